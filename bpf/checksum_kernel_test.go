@@ -2,6 +2,7 @@ package bpf_test
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -54,9 +55,11 @@ func TestN07NoChecksumIsWrittenOverWhatIsJudged(t *testing.T) {
 		}{
 			{"TCP's ports and flags", tcp, all(l4, l4+16), true},
 			{"TCP's own field", tcp, []int{l4 + 16}, false},
+			{"TCP's ports and flags, now that its flow is open", p.tcp(1, 80, "A"), all(l4, l4+16), true},
 			{"behind TCP's own field", tcp, all(l4+17, l4+19), true},
 			{"UDP's ports", udp, all(l4, l4+6), true},
 			{"UDP's own field", udp, []int{l4 + 6}, false},
+			{"UDP's ports, now that its flow is open", udp, all(l4, l4+6), true},
 			{"UDP's payload", udp, []int{l4 + 8, l4 + 10}, false},
 			{"SCTP's ports", sctp, []int{l4, l4 + 2}, true},
 			{"an echo's type and identifier", ping, []int{l4, l4 + 4}, true},
@@ -76,6 +79,9 @@ func TestN07NoChecksumIsWrittenOverWhatIsJudged(t *testing.T) {
 					before := n.counted(drop.PartialChecksum, egress)
 					var err error
 					pods[a].Do(t, func() { err = sendPartial(t, frame, start, at-start) })
+					if start < l4 && errors.Is(err, unix.EINVAL) {
+						continue // newer kernels, such as 7.3, refuse a sum that begins in the network header
+					}
 					if err != nil {
 						t.Fatalf("%s, the sum from byte %d to %d: %v", c.name, start, at, err)
 					}
