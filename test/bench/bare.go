@@ -91,7 +91,7 @@ func (b *bare) add(pod lab.Netns, tcx bool) error {
 	if err != nil {
 		return err
 	}
-	return pod.Do(func() error { return configurePod(floorA) })
+	return pod.Do(func() error { return configurePod(floorA, gateway) })
 }
 
 func (b *bare) del() error {

@@ -18,12 +18,16 @@ import (
 )
 
 var (
-	floorA  = netip.MustParseAddr("10.77.0.2")
-	floorB  = netip.MustParseAddr("10.77.0.3")
-	gateway = netip.MustParseAddr("169.254.1.1")
-	nodeMAC = net.HardwareAddr{2, 0, 0, 0, 0, 0xfe}
-	podMACs = [2]net.HardwareAddr{{2, 0, 0, 0, 0, 0x0a}, {2, 0, 0, 0, 0, 0x0b}}
+	floorA   = netip.MustParseAddr("10.77.0.2")
+	floorB   = netip.MustParseAddr("10.77.0.3")
+	gateway  = netip.MustParseAddr("169.254.1.1")
+	gateway6 = netip.MustParseAddr("fe80::1")
+	nodeMAC  = net.HardwareAddr{2, 0, 0, 0, 0, 0xfe}
+	podMACs  = [2]net.HardwareAddr{{2, 0, 0, 0, 0, 0x0a}, {2, 0, 0, 0, 0, 0x0b}}
 )
+
+// toIPv6 is the IPv6 address of the floor's pod that has an IPv4 address.
+func toIPv6(addr netip.Addr) netip.Addr { return netip.MustParseAddr("fd00::" + addr.String()) }
 
 // floor is two pods on routed veths whose host sides carry a bare program.
 type floor struct {
@@ -81,23 +85,23 @@ func (f *floor) wire(pod lab.Netns, name string, mac net.HardwareAddr, addr neti
 	if err != nil {
 		return err
 	}
-	return pod.Do(func() error { return configurePod(addr) })
+	return pod.Do(func() error { return errors.Join(configurePod(addr, gateway), configurePod(toIPv6(addr), gateway6)) })
 }
 
 // configurePod gives the pod in whose namespace it runs its address and a
 // default route by the gateway that a program or nobody answers for.
-func configurePod(addr netip.Addr) error {
+func configurePod(addr, gateway netip.Addr) error {
 	l, err := netlink.LinkByName("eth0")
 	if err != nil {
 		return err
 	}
-	index := l.Attrs().Index
+	index, bits := l.Attrs().Index, addr.BitLen()
 	return errors.Join(
 		netlink.LinkSetUp(l),
-		netlink.AddrAdd(l, &netlink.Addr{IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(32, 32)}}),
+		netlink.AddrAdd(l, &netlink.Addr{IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(bits, bits)}, Flags: unix.IFA_F_NODAD}),
 		netlink.NeighSet(&netlink.Neigh{LinkIndex: index, State: unix.NUD_PERMANENT, IP: gateway.AsSlice(), HardwareAddr: nodeMAC}),
 		netlink.RouteAdd(&netlink.Route{LinkIndex: index, Gw: gateway.AsSlice(), Flags: int(netlink.FLAG_ONLINK),
-			Dst: &net.IPNet{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}}),
+			Dst: &net.IPNet{IP: make(net.IP, bits/8), Mask: net.CIDRMask(0, bits)}}),
 	)
 }
 

@@ -34,7 +34,7 @@ type options struct {
 func main() {
 	var o options
 	flag.IntVar(&o.rounds, "rounds", 50, "interleaved rounds of the packet figures")
-	flag.Float64Var(&o.seconds, "seconds", 0.2, "seconds of one burst")
+	flag.Float64Var(&o.seconds, "seconds", 0.1, "seconds of one burst on one pair of pods")
 	flag.IntVar(&o.adds, "adds", 60, "CNI ADDs of each plugin")
 	flag.StringVar(&o.only, "only", "", "measure this part alone: programs, packets, adds, policy or scale")
 	flag.StringVar(&o.bin, "bin", "bin", "directory of weir-agent and weir-cni")
@@ -121,7 +121,7 @@ func install(from, to string) error {
 // buildPrograms compiles the load generator and the floor programs.
 func buildPrograms(ctx context.Context, dir string) error {
 	for _, line := range []string{
-		"gcc -O2 -w -o " + dir + "/pp test/bench/load/pp.c",
+		"gcc -O2 -Wall -o " + dir + "/pp test/bench/load/pp.c",
 		"clang-19 -O2 -g -target bpf -mcpu=v3 -I/usr/include/x86_64-linux-gnu -c test/bench/floor/redir.bpf.c -o " + dir + "/redir.o",
 	} {
 		words := strings.Fields(line)

@@ -55,7 +55,7 @@ func (l line) met() bool {
 }
 
 func (r *report) print(w io.Writer) {
-	const format = "%-40s %12s %-4s %-18s %s"
+	const format = "%-44s %12s %-4s %-18s %s"
 	fmt.Fprintf(w, "kernel %s, %d CPUs\n"+format+"\n", r.Kernel, r.CPUs, "what", "figure", "", "aim", "note")
 	for _, l := range r.Lines {
 		aim := "-"

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -89,12 +88,7 @@ func newTrieNode(ctx context.Context, o options, s trieSize) (t *trieNode, end t
 	if err != nil {
 		return nil, end, err
 	}
-	t = &trieNode{node: n, bed: bed{s.name, pod.Netns, outside}}
-	stop, err := serve(o, n.Record.Hosts[0].Netns)
-	if err != nil {
-		return nil, end, err
-	}
-	end = append(end, stop)
+	t = &trieNode{node: n, bed: n.newBed(s.name, pod.Netns, n.Record.Hosts[0].Netns, outside)}
 	return t, end, t.settle(ctx, s)
 }
 
@@ -152,27 +146,18 @@ func measureTrie(ctx context.Context, o options, r *report) (err error) {
 		}
 		nodes = append(nodes, n)
 	}
-	time.Sleep(300 * time.Millisecond) // until the servers listen
-	crr := bursts()[1]
-	samples := map[string][]float64{}
-	turn := slices.Clone(nodes)
-	for round := range o.rounds {
-		for _, n := range turn {
-			v, err := o.burst(ctx, crr, n.bed)
-			if err != nil {
-				return fmt.Errorf("node %s, round %d: %w", n.bed.name, round, err)
-			}
-			samples[n.bed.name] = append(samples[n.bed.name], v)
-		}
-		slices.Reverse(turn)
+	all, err := timeBeds(ctx, o, []bed{nodes[0].bed, nodes[1].bed}, freshPorts)
+	if err != nil {
+		return err
 	}
+	samples := all[freshPorts]
 	reportTrie(samples["little"], samples["much"], nodes[0].note, nodes[1].note, r)
 	return nodes[1].measureSharing(ctx, r)
 }
 
 func reportTrie(little, much []float64, littleNote, muchNote string, r *report) {
 	ratio := ratios(much, little)
-	r.add(line{What: "CRR p50 to an outside host", Value: quantile(little, 0.5), Unit: "us", Note: littleNote + "; " + spread(little)})
+	r.add(line{What: "CRR p50 to an outside host", Value: quantile(little, 0.5), Unit: "ns", Note: littleNote + "; " + spread(little)})
 	r.add(line{What: "CRR p50 where much is known", Value: quantile(ratio, 0.5), Unit: "x", Baseline: "little", Aim: 1.05, Note: muchNote + "; " + spread(ratio)})
 }
 

@@ -48,7 +48,6 @@ func measureVersions(ctx context.Context, o options, r *report) (err error) {
 		}
 		both[i] = v
 	}
-	time.Sleep(300 * time.Millisecond) // until the servers listen
 	if err := both[1].waitMoved(ctx); err != nil {
 		return err
 	}
@@ -71,18 +70,11 @@ func (v *version) start(ctx context.Context, name string, end *teardown) (err er
 		return err
 	}
 	*end = append(*end, v.close)
-	var ends [2]*lab.AttachedPod
-	for i, name := range []string{"client", "server"} {
-		if ends[i], err = v.AddPod(ctx, lab.Pod{Namespace: "bench", Name: name}); err != nil {
-			return err
-		}
-	}
-	stop, err := serve(v.options, ends[1].Netns)
+	beds, err := v.addBeds(ctx, name)
 	if err != nil {
 		return err
 	}
-	*end = append(*end, stop)
-	v.bed = bed{name, ends[0].Netns, ends[1].Addresses[0]}
+	v.bed = beds[0]
 	config, err := v.PluginConfig()
 	if err != nil {
 		return err
@@ -92,26 +84,12 @@ func (v *version) start(ctx context.Context, name string, end *teardown) (err er
 }
 
 func comparePackets(ctx context.Context, o options, both [2]*version, r *report) error {
-	samples := map[string]*[2][]float64{}
-	for _, b := range bursts() {
-		samples[b.key] = &[2][]float64{}
+	all, err := timeBeds(ctx, o, []bed{both[0].bed, both[1].bed}, bursts...)
+	if err != nil {
+		return err
 	}
-	for round := range o.rounds {
-		for _, b := range bursts() {
-			for n := range both {
-				i := (n + round) % 2
-				v, err := o.burst(ctx, b, both[i].bed)
-				if err != nil {
-					return fmt.Errorf("%s %s, round %d: %w", both[i].bed.name, b.mode, round, err)
-				}
-				samples[b.key][i] = append(samples[b.key][i], v)
-			}
-		}
-		fmt.Fprintf(os.Stderr, "  round %d of %d\r", round+1, o.rounds)
-	}
-	fmt.Fprintln(os.Stderr)
-	for _, b := range bursts() {
-		r.add(nowToBefore(b.what, *samples[b.key]))
+	for _, b := range bursts {
+		r.add(line{What: b.what, Unit: "x", Baseline: "before"}.medianOf(ratios(all[b]["now"], all[b]["before"])))
 	}
 	return nil
 }

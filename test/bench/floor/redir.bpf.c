@@ -26,7 +26,7 @@ static __always_inline int setmac(struct __sk_buff *skb)
 	struct ethhdr *h = d;
 	if ((void *)(h + 1) > e)
 		return -1;
-	if (h->h_proto != bpf_htons(ETH_P_IP))
+	if (h->h_proto != bpf_htons(ETH_P_IP) && h->h_proto != bpf_htons(ETH_P_IPV6))
 		return -1;
 	for (int i = 0; i < 6; i++) {
 		h->h_dest[i] = dst_mac[i];
