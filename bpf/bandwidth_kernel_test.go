@@ -12,6 +12,7 @@ import (
 func (n *node) limit(e *endpoint, direction uint32, burst uint64) {
 	n.t.Helper()
 	n.put("weir_bandwidth", e.id<<1|direction, [4]uint64{1000, burst, 0, 0})
+	n.setFlag(e, configLimited, true)
 }
 
 // A bucket lets what it holds pass and drops the rest, in one direction of one

@@ -5,7 +5,8 @@
  *
  * Each hook has a tiny entry program, loaded once per endpoint with the
  * endpoint's constants, and a body, loaded once per shape. The entry hands the
- * constants over in skb->cb and jumps into the body.
+ * constants over in skb->cb and jumps into the body. A packet that the pod sends
+ * from its own address visits the fast path of its family on the way.
  */
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
@@ -22,18 +23,19 @@
 #include "lib/deliver.h"
 #include "lib/drop.h"
 #include "lib/endpoint.h"
+#include "lib/fastpath.h"
 #include "lib/neighbour.h"
 
-/* For an entry that does not hand over to its body. */
-static __always_inline int refuse(struct __sk_buff *skb, __u8 hook, __u8 reason)
+/* Drops a packet whose body is not in the program array. */
+static __always_inline int missed_body(struct __sk_buff *skb, __u8 hook)
 {
-	struct packet p = { .hook = hook, .direction = hook, .endpoint = weir_endpoint_id };
+	struct packet p = { .hook = hook, .direction = hook, .endpoint = skb->cb[CB_ENDPOINT] };
 
 	if (hook == DIR_EGRESS)
-		p.src_identity = weir_identity;
+		p.src_identity = skb->cb[CB_IDENTITY];
 	else
-		p.dst_identity = weir_identity;
-	return drop(skb, &p, reason, true);
+		p.dst_identity = skb->cb[CB_IDENTITY];
+	return drop(skb, &p, DROP_MISSED_TAIL_CALL, true);
 }
 
 /* Makes length bytes at offset of the frame linear, if it has them; the caller
@@ -64,35 +66,35 @@ static __always_inline bool is_own6(struct __sk_buff *skb, const __u32 offset)
 	return a[0] == weir_ipv6[0] && a[1] == weir_ipv6[1] && a[2] == weir_ipv6[2] && a[3] == weir_ipv6[3];
 }
 
+/* Returns only if the body is missing. */
+static __always_inline void hand_over(struct __sk_buff *skb, __u32 flags, const __u32 body)
+{
+	skb->cb[CB_ENDPOINT] = weir_endpoint_id;
+	skb->cb[CB_IDENTITY] = weir_identity;
+	skb->cb[CB_FLAGS] = flags;
+	bpf_tail_call_static(skb, &weir_calls, body);
+}
+
 /* Ingress hook: all that the pod sends. */
 SEC("tc")
 int weir_from_container(struct __sk_buff *skb)
 {
-	__be16 protocol = skb->protocol;
-	__u8 reason = DROP_INVALID_SOURCE;
-	__u32 id = weir_endpoint_id;
-	struct endpoint_config *config;
-	bool own = false;
+	__u32 protocol = skb->protocol;
+	bool own = opaque(protocol) == bpf_htons(ETH_P_IP) && is_own4(skb, offsetof(struct iphdr, saddr));
 
-	config = bpf_map_lookup_elem(&weir_epconfig, &id);
-	if (protocol == bpf_htons(ETH_P_IP))
-		own = is_own4(skb, offsetof(struct iphdr, saddr));
-	else if (protocol == bpf_htons(ETH_P_IPV6))
-		own = is_own6(skb, offsetof(struct ipv6hdr, saddr));
-	else if (protocol == bpf_htons(ETH_P_ARP))
-		own = is_own4(skb, offsetof(struct arp_frame, sender) - ETH_HLEN);
-	if (likely(config && note_mac(skb, config, own))) {
-		if (protocol != bpf_htons(ETH_P_IP)) { /* the gateway's MAC, for ARP and neighbour discovery */
-			skb->cb[CB_MAC_HEAD] = MAC_HEAD(weir_node_mac);
-			skb->cb[CB_MAC_TAIL] = MAC_TAIL(weir_node_mac);
-		}
-		skb->cb[CB_ENDPOINT] = weir_endpoint_id;
-		skb->cb[CB_IDENTITY] = weir_identity;
-		skb->cb[CB_FLAGS] = own ? 0 : HANDOVER_FOREIGN;
-		bpf_tail_call_static(skb, &weir_calls, CALL_FROM_BODY);
-		reason = DROP_MISSED_TAIL_CALL;
+	if (likely(own))
+		hand_over(skb, 0, CALL_FAST4);
+	/* The gateway's MAC, for ARP and neighbour discovery. */
+	skb->cb[CB_MAC_HEAD] = MAC_HEAD(weir_node_mac);
+	skb->cb[CB_MAC_TAIL] = MAC_TAIL(weir_node_mac);
+	if (opaque(protocol) == bpf_htons(ETH_P_IPV6) && is_own6(skb, offsetof(struct ipv6hdr, saddr))) {
+		hand_over(skb, 0, CALL_FAST6);
+		own = true;
 	}
-	return refuse(skb, DIR_EGRESS, config ? reason : DROP_NO_CONFIG);
+	if (protocol == bpf_htons(ETH_P_ARP))
+		own = is_own4(skb, offsetof(struct arp_frame, sender) - ETH_HLEN);
+	hand_over(skb, own ? 0 : HANDOVER_FOREIGN, CALL_FROM_BODY);
+	return missed_body(skb, DIR_EGRESS);
 }
 
 /* Egress hook: all that the node sends to the pod. The device has no neighbour
@@ -120,11 +122,8 @@ int weir_to_container(struct __sk_buff *skb)
 		*(__u32 *)eth->h_source = MAC_HEAD(weir_node_mac);
 		*(__u16 *)(eth->h_source + 4) = MAC_TAIL(weir_node_mac);
 	}
-	skb->cb[CB_ENDPOINT] = weir_endpoint_id;
-	skb->cb[CB_IDENTITY] = weir_identity;
-	skb->cb[CB_FLAGS] = flags;
-	bpf_tail_call_static(skb, &weir_calls, CALL_TO_BODY);
-	return refuse(skb, DIR_INGRESS, DROP_MISSED_TAIL_CALL);
+	hand_over(skb, flags, CALL_TO_BODY);
+	return missed_body(skb, DIR_INGRESS);
 }
 
 /* What both bodies start with. */
@@ -200,16 +199,23 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	return unlikely(err) ? err : deliver_local(skb, p, family, to);
 }
 
+/* The full path, for any frame that a pod sends. */
 SEC("tc")
 int weir_from_body(struct __sk_buff *skb)
 {
+	struct endpoint_config *config = lookup_config(skb->cb[CB_ENDPOINT]);
 	__be16 protocol = skb->protocol;
 	__u32 flags = skb->cb[CB_FLAGS];
 	struct packet p = {};
 	int ret = -DROP_UNKNOWN_L3;
 
 	open_packet(skb, &p, DIR_EGRESS);
-	if (unlikely(skb->vlan_present || protocol == bpf_htons(ETH_P_8021Q) || protocol == bpf_htons(ETH_P_8021AD)))
+	p.src_identity = p.owner_identity; /* for drops before the addresses are read */
+	if (unlikely(!config))
+		ret = -DROP_NO_CONFIG;
+	else if (unlikely(!note_mac(skb, config, !(flags & HANDOVER_FOREIGN))))
+		ret = -DROP_INVALID_SOURCE;
+	else if (unlikely(skb->vlan_present || protocol == bpf_htons(ETH_P_8021Q) || protocol == bpf_htons(ETH_P_8021AD)))
 		ret = -DROP_VLAN;
 #ifdef ENABLE_IPV4
 	else if (protocol == bpf_htons(ETH_P_IP))
@@ -222,6 +228,29 @@ int weir_from_body(struct __sk_buff *skb)
 		ret = from_ip(skb, &p, FAMILY_V6, flags);
 #endif
 	return finish(skb, &p, ret);
+}
+
+/* Tries the fast path, and leaves all other packets to weir_from_body. */
+static __always_inline int from_fast(struct __sk_buff *skb, const __u8 family)
+{
+	int verdict;
+
+	if (is_enabled(family) && likely(fast_path(skb, family, &verdict)))
+		return verdict;
+	bpf_tail_call_static(skb, &weir_calls, CALL_FROM_BODY);
+	return missed_body(skb, DIR_EGRESS);
+}
+
+SEC("tc")
+int weir_from_fast4(struct __sk_buff *skb)
+{
+	return from_fast(skb, FAMILY_V4);
+}
+
+SEC("tc")
+int weir_from_fast6(struct __sk_buff *skb)
+{
+	return from_fast(skb, FAMILY_V6);
 }
 
 /* Neighbour discovery of the node reaches the pod without policy; everything

@@ -7,6 +7,8 @@
 // are weir_from_container (all that a pod sends) and weir_to_container (all that
 // the node sends to it): entry programs with the endpoint's constants, which jump
 // into weir_from_body and weir_to_body, one pair for all endpoints of a shape.
+// On the way to weir_from_body lie weir_from_fast4 and weir_from_fast6, which take
+// the ordinary packets (lib/fastpath.h).
 // lib/admit.h decides whether a packet may pass, for programs of any kind.
 //
 // # Neighbours
@@ -24,7 +26,8 @@
 // source MAC is learned, and refused only if no link can have it. Constants live
 // only in entry programs, in .rodata.config, with no zero 32-bit word. Functions
 // marked OUT_OF_LINE are global, so that the verifier reads each once: keep them
-// off the path of an established flow.
+// off the path of an established flow. A new feature goes into the full path; the fast
+// path must then give up on the packets that the feature concerns.
 //
 // # After a restart
 //

@@ -3,10 +3,12 @@ package bpf_test
 import (
 	"encoding/binary"
 	"testing"
+	"time"
 
 	"github.com/cilium/ebpf"
 
 	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -36,7 +38,10 @@ func flowsOfAFormerTable(t *testing.T, four, six string) {
 			t.Fatal(err)
 		}
 		defer former.Close()
-		show := func() { n.put(name, uint32(0), former) }
+		show := func() {
+			n.put(name, uint32(0), former)
+			time.Sleep(ctmap.UntilNoticed)
+		}
 		hide := func() { check(t, n.coll.Maps[name].Delete(uint32(0))) }
 		question := between(a, a.addr(f), b.addr(f)).tcp(40000, 80, "S")
 		answer := between(b, b.addr(f), a.addr(f)).tcp(80, 40000, "SA")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -115,6 +116,9 @@ type node struct {
 	events *ringbuf.Reader
 }
 
+// bodies are the programs of the program array, by slot.
+var bodies = []string{"weir_from_body", "weir_to_body", "weir_from_fast4", "weir_from_fast6"}
+
 // newNode loads the bodies and fills the program array.
 func newNode(t testing.TB, shape string) *node {
 	t.Helper()
@@ -130,7 +134,7 @@ func newNode(t testing.TB, shape string) *node {
 	}
 	n.coll = coll
 	t.Cleanup(coll.Close)
-	for slot, name := range []string{"weir_from_body", "weir_to_body"} {
+	for slot, name := range bodies {
 		n.put("weir_calls", uint32(slot), coll.Programs[name])
 	}
 	if n.events, err = ringbuf.NewReader(coll.Maps["weir_events"]); err != nil {
@@ -151,8 +155,10 @@ func (n *node) put(name string, key, value any) {
 func (n *node) entries(e *endpoint) {
 	n.t.Helper()
 	spec := n.spec.Copy()
-	delete(spec.Programs, "weir_from_body")
-	delete(spec.Programs, "weir_to_body")
+	for _, name := range bodies {
+		delete(spec.Programs, name)
+	}
+	maps.DeleteFunc(spec.Variables, func(_ string, v *ebpf.VariableSpec) bool { return v.SectionName != ".rodata.config" })
 	shared := map[string]*ebpf.Map{}
 	for name := range spec.Maps {
 		switch name {
@@ -202,6 +208,7 @@ func (n *node) expose(e *endpoint) {
 	for i := range 4 {
 		config[3+i] = binary.NativeEndian.Uint64(to[8*i:])
 	}
+	config[7] = uint64(e.prefix)<<32 | uint64(e.identity)
 	n.put("weir_epconfig", e.id, config)
 	for _, a := range []netip.Addr{e.v4, e.v6} {
 		n.put("weir_lxc", lxcKey(a), struct {
@@ -214,6 +221,15 @@ func (n *node) expose(e *endpoint) {
 			_                         [2]byte
 		}{IfIndex: e.ifindex, Identity: e.identity, Prefix: e.prefix, ID: uint16(e.id), MAC: e.mac, NodeMAC: e.nodeMAC})
 	}
+}
+
+// hide undoes expose, if that was done.
+func (n *node) hide(e *endpoint) {
+	n.coll.Maps["weir_lxc"].Delete(lxcKey(e.v4))
+	n.coll.Maps["weir_lxc"].Delete(lxcKey(e.v6))
+	config := n.config(e)
+	clear(config[3:7])
+	n.put("weir_epconfig", e.id, config)
 }
 
 func lxcKey(a netip.Addr) [20]byte {
@@ -313,6 +329,23 @@ func (n *node) setMAC(e *endpoint, mac [6]byte) {
 	b := binary.NativeEndian.AppendUint64(nil, config[2])
 	copy(b[2:], mac[:])
 	config[2] = binary.NativeEndian.Uint64(b)
+	n.put("weir_epconfig", e.id, config)
+}
+
+// Flags of an endpoint's configuration.
+const (
+	configAudit   = 1
+	configQuiet   = 2
+	configLimited = 1 << 15
+)
+
+// setFlag turns a flag of the endpoint on or off.
+func (n *node) setFlag(e *endpoint, flag uint64, on bool) {
+	n.t.Helper()
+	config := n.config(e)
+	if config[2] &^= flag; on {
+		config[2] |= flag
+	}
 	n.put("weir_epconfig", e.id, config)
 }
 

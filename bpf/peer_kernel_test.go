@@ -19,19 +19,12 @@ func TestPacketsFollowTheAddressWhateverIdTheirFlowKnows(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	hide := func(e *endpoint) {
-		n.coll.Maps["weir_lxc"].Delete(lxcKey(e.v4))
-		n.coll.Maps["weir_lxc"].Delete(lxcKey(e.v6))
-		config := n.config(e)
-		clear(config[3:])
-		n.put("weir_epconfig", e.id, config)
-	}
 	show := func(e *endpoint) {
 		n.setMAC(e, e.mac)
 		n.expose(e)
 	}
-	hide(third)
-	hide(first)
+	n.hide(third)
+	n.hide(first)
 	show(second)
 	there := []*endpoint{second}
 	both(t, func(t *testing.T, f family) {
@@ -39,7 +32,7 @@ func TestPacketsFollowTheAddressWhateverIdTheirFlowKnows(t *testing.T) {
 		for round := range 10000 {
 			if random.IntN(4) == 0 {
 				for _, e := range there {
-					hide(e)
+					n.hide(e)
 				}
 				there = [][]*endpoint{{}, {first}, {second}, {third}, {second, third}}[random.IntN(5)]
 				for _, e := range there {

@@ -4,6 +4,11 @@
 #include "common.h"
 #include "maps.h"
 
+static __always_inline int address_words(const __u8 family)
+{
+	return family == FAMILY_V4 ? 1 : 4;
+}
+
 static __always_inline bool same_address(const __be32 *a, const __be32 *b, const __u8 family)
 {
 	if (family == FAMILY_V4)

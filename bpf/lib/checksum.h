@@ -62,6 +62,23 @@ static __always_inline bool in_judged(const struct packet *p, const __u8 family,
 	return at < judged;
 }
 
+/* Offset in the frame of the two bytes that a partial checksum goes to. */
+static __always_inline __u32 checksum_place(const struct sk_buff___partial *k)
+{
+	return (__u32)k->csum_start + k->csum_offset - k->mac_header;
+}
+
+/* Whether a partial checksum, if the packet has one, goes to that offset of the frame. */
+static __always_inline bool leaves_checksum_at(struct __sk_buff *skb, __u32 offset)
+{
+	const struct sk_buff___partial *k;
+
+	if (!bpf_cast_to_kern_ctx)
+		return true;
+	k = bpf_cast_to_kern_ctx(skb);
+	return checksum_place(k) == offset || !is_partial(k);
+}
+
 static __always_inline bool writes_over_header(struct __sk_buff *skb, const struct packet *p, const __u8 family)
 {
 	const struct sk_buff___partial *k;
@@ -70,10 +87,8 @@ static __always_inline bool writes_over_header(struct __sk_buff *skb, const stru
 	if (!bpf_cast_to_kern_ctx)
 		return false;
 	k = bpf_cast_to_kern_ctx(skb);
-	if (!is_partial(k))
-		return false;
-	at = (__u32)k->csum_start + k->csum_offset - k->mac_header;
+	at = checksum_place(k);
 	if (likely(!p->fragment && p->protocol == IPPROTO_TCP && at == p->l4 + 16))
 		return false;
-	return in_judged(p, family, at);
+	return is_partial(k) && in_judged(p, family, at);
 }

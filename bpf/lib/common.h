@@ -14,6 +14,15 @@
  * instead of once a call and state; it must check its pointers itself. */
 #define OUT_OF_LINE __attribute__((noinline))
 
+/* Hides a value from the optimizer. BPF has no conditional move, so clang would turn
+ * arithmetic on a value that it knows to be 0 or 1 into jumps. */
+#define opaque(x)                            \
+	({                                   \
+		__typeof__(x) v_ = (x);      \
+		asm volatile("" : "+r"(v_)); \
+		v_;                          \
+	})
+
 /* The linear part of the frame. Read by hand: clang takes the fields for 32-bit
  * numbers and may move them in half registers, after which the verifier no
  * longer sees a pointer. */

@@ -16,6 +16,14 @@
 #error "shape.h switches on neither IPv4 nor IPv6"
 #endif
 
+#ifndef ENABLE_IPV4
+#define is_enabled(family) ((family) == FAMILY_V6)
+#elif !defined(ENABLE_IPV6)
+#define is_enabled(family) ((family) == FAMILY_V4)
+#else
+#define is_enabled(family) 1
+#endif
+
 #define CONSTANT volatile const __attribute__((section(".rodata.config"), aligned(8), used))
 
 /* bytes a.b.c.d of an address or MAC as they lie in memory */
@@ -40,7 +48,7 @@ enum handover {
 	CB_ENDPOINT = 0, /* endpoint id */
 	CB_IDENTITY = 1, /* its identity */
 	CB_FLAGS = 2,    /* HANDOVER_* */
-	CB_MAC_HEAD = 3, /* node MAC, only with ARP and ICMPv6 from the pod */
+	CB_MAC_HEAD = 3, /* node MAC, with all from the pod but IPv4 */
 	CB_MAC_TAIL = 4,
 };
 #define HANDOVER_FOREIGN     (1u << 0) /* from the pod: source address, of ARP the sender's, is not the endpoint's */

@@ -3,6 +3,7 @@
  * flows that have none or whose policy moved on.
  */
 #pragma once
+#include "clock.h"
 #include "endpoint.h"
 #include "flows.h"
 #include "identity.h"
@@ -16,13 +17,6 @@
 #define TIMEOUT_OTHER 60          /* everything else */
 
 #define CT_CLOSING (CT_CLOSING_INIT | CT_CLOSING_RESP)
-
-/* The coarse clock is read from memory; the exact ones cost 30 ns a packet. It
- * stands still while the machine sleeps, and so do the flows. */
-static __always_inline __u32 now_seconds(void)
-{
-	return bpf_ktime_get_coarse_ns() / 1000000000ULL;
-}
 
 /* The revision that an up-to-date entry holds for this end. A local endpoint
  * without policy has none, and matches no entry. */
@@ -52,7 +46,7 @@ static __always_inline bool is_denied(const struct ct_entry *e)
 static __always_inline bool rides(const struct ct_entry *e, const struct packet *p, const __u8 family, bool reply)
 {
 	if (p->protocol == IPPROTO_TCP)
-		return (p->tcp_flags & (TCP_SYN | TCP_ACK)) != TCP_SYN || (!reply && !(e->flags & CT_CLOSING));
+		return !is_syn(p->tcp_flags) || (!reply && !(e->flags & CT_CLOSING));
 	if (is_icmp(family, p->protocol))
 		return reply == (p->icmp_type == echo_reply(family));
 	return true;
@@ -63,44 +57,49 @@ static __always_inline bool is_outside(const struct packet *p)
 	return p->origin == ORIGIN_OUTSIDE;
 }
 
-/* Counts the packet, moves the flow's state and time on, and tells a reply its way.
- * Returns whether the state changed. */
-static __always_inline bool account(struct ct_entry *e, struct packet *p, bool reply, __u32 now)
+/* Counts the packet, and moves the flow's state and time on. reply is 0 or 1. Returns
+ * whether the state changed. */
+static __always_inline bool account(struct ct_entry *e, const struct packet *p, __u32 reply, __u32 now)
 {
-	__u32 old = e->flags, flags = old, expires;
+	__u32 old = e->flags, flags = old | reply * CT_SEEN_REPLY, expires = now + TIMEOUT_OTHER;
 
 	e->packets++;
 	e->bytes += p->length;
-	if (reply)
-		flags |= CT_SEEN_REPLY;
-	else
-		flags = (flags & ~CT_STACK) | p->stack;
-	p->stack = flags & CT_STACK;
-	expires = now + TIMEOUT_OTHER;
 	if (p->protocol == IPPROTO_TCP) {
-		if (!(p->tcp_flags & TCP_SYN))
-			flags |= CT_ESTABLISHED;
-		if (unlikely(p->tcp_flags & (TCP_FIN | TCP_RST))) {
-			flags |= reply ? CT_CLOSING_RESP : CT_CLOSING_INIT;
+		flags |= opaque(~p->tcp_flags & TCP_SYN) * (CT_ESTABLISHED / TCP_SYN);
+		expires = now + TIMEOUT_SYN + opaque(flags / CT_ESTABLISHED & 1) * (TIMEOUT_ESTABLISHED - TIMEOUT_SYN);
+		if (unlikely(opaque((p->tcp_flags & (TCP_FIN | TCP_RST)) | (old & CT_CLOSING)))) {
+			if (p->tcp_flags & (TCP_FIN | TCP_RST))
+				flags |= CT_CLOSING_INIT << reply;
 			if ((p->tcp_flags & TCP_RST) && !(old & CT_SEEN_REPLY))
 				flags |= CT_CLOSING;
+			/* A reset may be forged: the flow's time is back with the next packet
+			 * of any other kind, unless both ends have closed. */
+			if ((flags & CT_CLOSING) == CT_CLOSING || (p->tcp_flags & TCP_RST))
+				expires = now + TIMEOUT_CLOSING;
+			if ((old & CT_CLOSING) == CT_CLOSING)
+				expires = e->expires;
 		}
-		/* A reset may be forged: the flow's time is back with the next packet
-		 * of any other kind, unless both ends have closed. */
-		if ((flags & CT_CLOSING) == CT_CLOSING || (p->tcp_flags & TCP_RST))
-			expires = now + TIMEOUT_CLOSING;
-		else if (flags & CT_ESTABLISHED)
-			expires = now + TIMEOUT_ESTABLISHED;
-		else
-			expires = now + TIMEOUT_SYN;
-		if ((old & CT_CLOSING) == CT_CLOSING)
-			expires = e->expires;
 	}
-	if (flags != old)
-		e->flags = flags;
-	if (e->expires != expires)
-		e->expires = expires;
-	return flags != old;
+	e->expires = expires;
+	if (likely(flags == old))
+		return false;
+	e->flags = flags;
+	return true;
+}
+
+/* Notes whether a packet of the initiator passes the node's stack, and sends a reply the
+ * same way. Returns whether the entry changed. */
+static __always_inline bool note_way(struct ct_entry *e, struct packet *p, bool reply)
+{
+	__u32 flags = e->flags;
+
+	if (reply)
+		p->stack = flags & CT_STACK;
+	if (likely(p->stack == (flags & CT_STACK)))
+		return false;
+	e->flags = flags ^ CT_STACK;
+	return true;
 }
 
 /* What a judgement is about, and what it decided. known: rules of the entry, if there
@@ -117,22 +116,6 @@ struct judgement {
 	__u32 ingress_rule;
 };
 
-/* Whether the endpoint that judged p has a setting, one of CONFIG_*. */
-static __always_inline bool has_setting(const struct packet *p, __u32 flag)
-{
-	__u32 endpoint = p->endpoint;
-	struct endpoint_config *config = bpf_map_lookup_elem(&weir_epconfig, &endpoint);
-
-	return config && (config->flags & flag);
-}
-
-/* Whether the denial that stands in p is only to be told of: its endpoint audits
- * its policy. A packet that no rule was found for is never let through. */
-static __always_inline bool audits(const struct packet *p)
-{
-	return p->rule && has_setting(p, CONFIG_AUDIT);
-}
-
 /* Judges one direction. A packet that may pass is told of, unless the flow is
  * known and its rule the same as before, or the endpoint is quiet and allows it.
  * Returns 0 or the drop reason. */
@@ -143,12 +126,13 @@ static __always_inline int judge_side(struct __sk_buff *skb, struct packet *p, c
 	__u32 type = EVENT_VERDICT, told = 0;
 
 	if (reason) {
-		if (!audits(p))
+		/* Audit never lets a packet through for which no rule was found. */
+		if (!p->rule || !(side->settings & CONFIG_AUDIT))
 			return reason;
 		type = EVENT_AUDIT;
 		told = reason;
 	}
-	if ((!known || p->rule != known_rule) && (reason || !has_setting(p, CONFIG_QUIET)))
+	if ((!known || p->rule != known_rule) && (reason || !(side->settings & CONFIG_QUIET)))
 		notify(skb, p, type, told);
 	return 0;
 }
@@ -199,20 +183,13 @@ static __always_inline void note_ends(struct ct_entry *e, const struct judgement
 	e->endpoint[1] = j->responder.endpoint;
 }
 
-/* Judges a flow that has no entry, and records it if it is allowed. Out of line, as is
- * judge_again: the stack of the programs has no room for an entry. */
-OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, const union ct_key *key, struct judgement *j)
+/* The entry of a flow that j has just allowed, with its first packet counted. */
+static __always_inline struct ct_entry new_entry(const struct packet *p, const struct judgement *j)
 {
 	struct ct_entry e = {};
-	int err;
 
-	if (!p || !key || !j)
-		return -DROP_CT_CREATE;
-	j->egress_stale = j->ingress_stale = true;
-	err = judge(skb, p, j);
-	if (err)
-		return err;
 	e.flags = j->side ? CT_INITIATOR_1 : 0;
+	e.flags |= p->stack;
 	if (is_outside(p))
 		e.flags |= CT_OUTSIDE;
 	e.egress_revision = current_revision(&j->initiator);
@@ -222,9 +199,45 @@ OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, const union c
 	e.opened = j->now;
 	note_ends(&e, j);
 	account(&e, p, false, j->now);
-	if (has_former(p->family))
-		store_former(key, p->family, &e);
-	return store_flow(key, p->family, &e) ? -DROP_CT_CREATE : 0;
+	return e;
+}
+
+/* Stores the entry of a new flow. ended is the entry of an earlier flow with the same key,
+ * or NULL. If both have the same verdict, the earlier entry is reopened in place, which
+ * saves the insertion. No verdict is ever written through a pointer: see judge_again. */
+static __always_inline long record_flow(const union ct_key *key, const __u8 family, const struct ct_entry *e,
+					struct ct_entry *ended)
+{
+	if (!ended || ended->egress_revision != e->egress_revision || ended->ingress_revision != e->ingress_revision ||
+	    ended->egress_rule != e->egress_rule || ended->ingress_rule != e->ingress_rule ||
+	    ended->endpoint[0] != e->endpoint[0] || ended->endpoint[1] != e->endpoint[1] ||
+	    ((ended->flags ^ e->flags) & (CT_INITIATOR_1 | CT_OUTSIDE)))
+		return store_flow(key, family, e);
+	ended->packets = e->packets;
+	ended->bytes = e->bytes;
+	ended->opened = e->opened;
+	ended->flags = e->flags;
+	ended->expires = e->expires;
+	return 0;
+}
+
+/* Judges a new flow, and records it if it is allowed. Out of line, as is judge_again: the
+ * stack of the programs has no room for an entry. */
+OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, const union ct_key *key, struct ct_entry *ended,
+			  struct judgement *j)
+{
+	int err;
+
+	if (!p || !key || !j)
+		return -DROP_CT_CREATE;
+	j->egress_stale = j->ingress_stale = true;
+	err = judge(skb, p, j);
+	if (err)
+		return err;
+	struct ct_entry e = new_entry(p, j);
+
+	share_flow(key, p->family, &e);
+	return record_flow(key, p->family, &e, ended) ? -DROP_CT_CREATE : 0;
 }
 
 /* Judges a known flow again. The result goes in by an update, not through the
@@ -265,8 +278,10 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, const union
 	e.egress_rule = j->initiator.endpoint ? j->egress_rule : 0;
 	e.ingress_rule = j->responder.endpoint ? j->ingress_rule : 0;
 	note_ends(&e, j);
-	if (!p->quoted)
+	if (!p->quoted) {
+		note_way(&e, p, p->reply);
 		account(&e, p, p->reply, j->now);
+	}
 	return store_flow(key, p->family, &e) ? -DROP_CT_CREATE : 0;
 }
 
@@ -304,7 +319,7 @@ static __always_inline struct endpoint_config *known_peer(const struct ct_entry 
 	if (!id)
 		return NULL;
 	config = read_side(&j->responder, id);
-	if (likely(config && same_address(family == FAMILY_V4 ? &config->ip4 : config->ip6, p->daddr, family)))
+	if (likely(config && has_address(config, p->daddr, family)))
 		return config;
 	j->responder = (struct side){};
 	return NULL;
@@ -324,8 +339,10 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 		if (likely(rides(e, p, family, reply) && (reply || is_outside(p) == !!(e->flags & CT_OUTSIDE)))) {
 			if (likely(e->egress_revision == (reply ? dst_revision : src_revision) &&
 				   e->ingress_revision == (reply ? src_revision : dst_revision))) {
-				if (unlikely(account(e, p, reply, j->now)) && has_former(family))
-					store_former(key, family, e);
+				bool turned = note_way(e, p, reply);
+
+				if (account(e, p, reply, j->now) || turned)
+					share_flow(key, family, e);
 				return 0;
 			}
 			p->reply = reply;
@@ -338,5 +355,5 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 	}
 	if (unlikely(p->quoted)) /* its flow ended meanwhile */
 		return -DROP_ICMP_UNRELATED;
-	return open_flow(skb, p, key, j);
+	return open_flow(skb, p, key, e, j);
 }

@@ -13,7 +13,7 @@ static __always_inline int drop(struct __sk_buff *skb, struct packet *p, __u8 re
 	if (!p->length && skb->len >= ETH_HLEN)
 		p->length = skb->len - ETH_HLEN;
 	count(reason, p->direction & 1, p->length);
-	if (entry && has_share(p->endpoint, true, p->direction)) {
+	if (entry && has_share(p->endpoint, true, p->direction, read_clock())) {
 		send_event(skb, p, EVENT_DROP, reason, false);
 	} else if (!entry) {
 		if (p->family && !p->identified)

@@ -4,26 +4,43 @@
  */
 #pragma once
 #include <linux/if_ether.h>
-#include "maps.h"
+#include "address.h"
 #include "parse.h"
+
+static __always_inline struct endpoint_config *lookup_config(__u32 endpoint)
+{
+	return bpf_map_lookup_elem(&weir_epconfig, &endpoint);
+}
+
+static __always_inline bool has_address(const struct endpoint_config *config, const __be32 *addr, const __u8 family)
+{
+	return same_address(family == FAMILY_V4 ? &config->ip4 : config->ip6, addr, family);
+}
 
 /* One end of a flow, as far as it is an endpoint of this node. */
 struct side {
 	__u64 word; /* policy word of the endpoint, read before anything else is looked up */
 	__u32 endpoint; /* 0: it is none */
+	__u32 settings; /* CONFIG_* */
 };
+
+static __always_inline struct side side_of(const volatile struct endpoint_config *config, __u32 endpoint)
+{
+	__u64 word = config->policy; /* first: the agent changes it after a setting */
+
+	return (struct side){ word, endpoint, config->flags };
+}
 
 /* Reads the policy word of a local endpoint, and returns its configuration; NULL: it
  * has none. Called before the lookups that judge by the word, so that a race can only
  * cause one more judgement. */
 static __always_inline struct endpoint_config *read_side(struct side *s, __u32 endpoint)
 {
-	struct endpoint_config *config = bpf_map_lookup_elem(&weir_epconfig, &endpoint);
+	struct endpoint_config *config = lookup_config(endpoint);
 
 	if (!config)
 		return NULL;
-	s->word = *(volatile __u64 *)&config->policy;
-	s->endpoint = endpoint;
+	*s = side_of(config, endpoint);
 	return config;
 }
 
@@ -37,6 +54,13 @@ static __always_inline void copy_mac(void *to, const void *from)
 	t[2] = f[2];
 }
 
+static __always_inline bool same_mac(const void *one, const void *other)
+{
+	const __u16 *a = one, *b = other;
+
+	return a[0] == b[0] && a[1] == b[1] && a[2] == b[2];
+}
+
 /* A MAC that one link may have: neither zero nor a multicast one. */
 static __always_inline bool is_unicast_mac(const __u16 *mac)
 {
@@ -48,11 +72,11 @@ static __always_inline bool is_unicast_mac(const __u16 *mac)
  * pod, may have given another MAC. Returns false for one that no link has. */
 static __always_inline bool note_mac(struct __sk_buff *skb, struct endpoint_config *config, bool own)
 {
-	const __u16 *seen = frame_start(skb) + ETH_ALEN, *known = (const __u16 *)config->mac;
+	const __u16 *seen = frame_start(skb) + ETH_ALEN;
 
 	if ((void *)(seen + 3) > frame_end(skb))
 		return false;
-	if (likely(seen[0] == known[0] && seen[1] == known[1] && seen[2] == known[2]))
+	if (likely(same_mac(seen, config->mac)))
 		return true;
 	if (!is_unicast_mac(seen))
 		return false;

@@ -9,7 +9,7 @@
  */
 #pragma once
 #include <bpf/bpf_endian.h>
-#include "common.h"
+#include "address.h"
 #include "maps.h"
 
 union ct_key {
@@ -17,52 +17,30 @@ union ct_key {
 	struct ct6_key v6;
 };
 
-/* Writes the canonical key. Returns the side, 0 or 1, that the source is. */
-static __always_inline bool make_key(union ct_key *key, const __u8 family, const __be32 *saddr, const __be32 *daddr,
-				     __be16 sport, __be16 dport, __u8 protocol)
+/* Writes the canonical key. Returns the side, 0 or 1, that the source is. It has no jumps,
+ * because the side changes from packet to packet: the borrow of the subtraction
+ * destination - source is the mask that swaps them. */
+static __always_inline __u64 make_key(union ct_key *key, const __u8 family, const __be32 *saddr, const __be32 *daddr,
+				      __be16 sport, __be16 dport, __u8 protocol)
 {
-	bool swap = bpf_ntohs(sport) > bpf_ntohs(dport);
+	const int words = address_words(family);
+	__u32 *k = (__u32 *)key, differ;
+	__s64 swap = opaque((__s64)bpf_ntohs(dport) - bpf_ntohs(sport)) >> 32;
 
-	if (family == FAMILY_V4) {
-		__u32 s = bpf_ntohl(saddr[0]), d = bpf_ntohl(daddr[0]);
-		struct ct4_key *k = &key->v4;
-
-		if (s != d)
-			swap = s > d;
-		if (swap) {
-			k->addr[0] = daddr[0];
-			k->addr[1] = saddr[0];
-			k->port[0] = dport;
-			k->port[1] = sport;
-		} else {
-			k->addr[0] = saddr[0];
-			k->addr[1] = daddr[0];
-			k->port[0] = sport;
-			k->port[1] = dport;
-		}
-		k->protocol = protocol;
-		k->leg = k->pad[0] = k->pad[1] = 0;
-	} else {
-		__u64 s = bpf_be64_to_cpu((__u64)saddr[1] << 32 | saddr[0]);
-		__u64 d = bpf_be64_to_cpu((__u64)daddr[1] << 32 | daddr[0]);
-		struct ct6_key *k = &key->v6;
-
-		if (s == d) {
-			s = bpf_be64_to_cpu((__u64)saddr[3] << 32 | saddr[2]);
-			d = bpf_be64_to_cpu((__u64)daddr[3] << 32 | daddr[2]);
-		}
-		if (s != d)
-			swap = s > d;
-		for (int i = 0; i < 4; i++) {
-			k->addr[0][i] = swap ? daddr[i] : saddr[i];
-			k->addr[1][i] = swap ? saddr[i] : daddr[i];
-		}
-		k->port[0] = swap ? dport : sport;
-		k->port[1] = swap ? sport : dport;
-		k->protocol = protocol;
-		k->leg = k->pad[0] = k->pad[1] = 0;
+	for (int i = words - 1; i >= 0; i--)
+		swap = opaque(swap + bpf_ntohl(daddr[i]) - bpf_ntohl(saddr[i])) >> 32;
+	for (int i = 0; i < words; i++) {
+		if (family == FAMILY_V6)
+			barrier(); /* read them again: the stack has no room for a copy */
+		differ = (saddr[i] ^ daddr[i]) & swap;
+		k[i] = saddr[i] ^ differ;
+		k[words + i] = daddr[i] ^ differ;
 	}
-	return swap;
+	/* Whole words, as the hash function reads them: both ports; protocol, leg and pad. */
+	differ = (sport ^ dport) & swap;
+	k[2 * words] = (sport ^ differ) | (dport ^ differ) << 16;
+	k[2 * words + 1] = protocol;
+	return swap & 1;
 }
 
 static __always_inline struct ct_entry *find_flow(const union ct_key *key, const __u8 family)
@@ -163,6 +141,13 @@ OUT_OF_LINE int store_former(const union ct_key *key, __u32 family, const struct
 static __always_inline bool has_former(const __u8 family)
 {
 	return unlikely(resized_table(family) || former_table(family));
+}
+
+/* Called when a flow begins and when its state changes. */
+static __always_inline void share_flow(const union ct_key *key, const __u8 family, const struct ct_entry *e)
+{
+	if (has_former(family))
+		store_former(key, family, e);
 }
 
 /* The flow's entry, unless it has expired. */

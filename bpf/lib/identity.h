@@ -10,34 +10,50 @@
 #define IDENTITY_WORLD_IPV6 10
 #define IDENTITY_CLOSED 99 /* what the agent could not give an identity; see pkg/ipcache */
 
-/* The addresses of local pods are in weir_lxc; the trie is asked only on a
- * miss, and an address that it does not know is the world. So is the node's own,
- * but for packets that were made on the node. */
-static __always_inline void identify_peer(const __be32 *addr, __u8 family, __u8 origin, __u32 *identity,
-					  __u32 *prefix_identity)
+/* For an address that no local pod has. One that the trie does not know is the world. So
+ * is the node's own, except in packets that were made on the node. */
+static __always_inline void identify_remote(const __be32 *addr, __u8 family, __u8 origin, __u32 *identity,
+					    __u32 *prefix_identity)
 {
-	__u32 world = family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
 	struct ipcache_key key = { .family = family };
 	struct ipcache_entry *entry;
-	struct endpoint_info *info;
 
-	*identity = world;
+	*identity = family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
 	*prefix_identity = 0;
 	if (origin == ORIGIN_FORGED)
 		return;
-	info = lookup_endpoint(addr, family);
-	if (info) {
-		*identity = info->identity;
-		*prefix_identity = info->prefix_identity;
-		return;
-	}
 	key.prefixlen = family == FAMILY_V4 ? 64 : 160;
 	for (int i = 0; i < 4; i++)
 		key.ip6[i] = addr[i];
 	entry = bpf_map_lookup_elem(&weir_ipcache, &key);
-	if (entry) {
-		*identity = entry->identity == IDENTITY_HOST && origin == ORIGIN_OUTSIDE ? world : entry->identity;
-		*prefix_identity = entry->prefix_identity;
+	if (!entry)
+		return;
+	if (entry->identity != IDENTITY_HOST || origin != ORIGIN_OUTSIDE)
+		*identity = entry->identity;
+	*prefix_identity = entry->prefix_identity;
+}
+
+/* For a local pod, without a lookup. Returns false if weir_lxc must be asked. */
+static __always_inline bool identify_local(const struct endpoint_config *config, __u32 *identity, __u32 *prefix_identity)
+{
+	__u64 both = *(const volatile __u64 *)&config->identities;
+
+	*identity = both;
+	*prefix_identity = both >> 32;
+	return both;
+}
+
+/* The addresses of local pods are in weir_lxc; the trie is asked only on a miss. */
+static __always_inline void identify_peer(const __be32 *addr, __u8 family, __u8 origin, __u32 *identity,
+					  __u32 *prefix_identity)
+{
+	struct endpoint_info *info = origin == ORIGIN_FORGED ? NULL : lookup_endpoint(addr, family);
+
+	if (info) {
+		*identity = info->identity;
+		*prefix_identity = info->prefix_identity;
+	} else {
+		identify_remote(addr, family, origin, identity, prefix_identity);
 	}
 }
 

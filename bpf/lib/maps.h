@@ -13,12 +13,14 @@
 
 #define CALL_FROM_BODY 0
 #define CALL_TO_BODY 1
+#define CALL_FAST4 2
+#define CALL_FAST6 3
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
 	__uint(key_size, sizeof(__u32));
 	__uint(value_size, sizeof(__u32));
-	__uint(max_entries, 2);
+	__uint(max_entries, 4);
 } weir_calls SEC(".maps");
 
 struct {

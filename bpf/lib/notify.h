@@ -2,6 +2,7 @@
 /* Counters and events. An event never wakes the reader up: it polls, and all
  * producers of a ring must use the same discipline. */
 #pragma once
+#include "clock.h"
 #include "maps.h"
 #include "parse.h"
 
@@ -56,17 +57,15 @@ static __always_inline void fill_event(struct event *e, struct __sk_buff *skb, c
 	}
 }
 
-/* What one endpoint may have told of in a window (a second and a bit) by each CPU:
+/* What one endpoint may have told of in a window of one second by each CPU:
  * a pod that floods must not fill the ring, or a reader, for all others. What is
  * beyond it is counted. Drops have a share of their own, as anybody outside can cause
  * them. */
-#define SHARE_WINDOW 30 /* 2^n ns */
 #define SHARE_DROPS 2000
 #define SHARE_VERDICTS 4000
 
-static __always_inline bool has_share(__u32 owner, bool dropped, __u32 direction)
+static __always_inline bool has_share(__u32 owner, bool dropped, __u32 direction, __u32 window)
 {
-	__u64 window = bpf_ktime_get_coarse_ns() >> SHARE_WINDOW;
 	__u32 index = owner << 1 | dropped;
 	struct event_share *s = bpf_map_lookup_elem(&weir_shares, &index);
 
@@ -100,7 +99,7 @@ static __always_inline void send_event(struct __sk_buff *skb, const struct packe
 
 OUT_OF_LINE int may_tell(const struct packet *p, __u32 type)
 {
-	return p && has_share(p->owner, type == EVENT_DROP, p->direction);
+	return p && has_share(p->owner, type == EVENT_DROP, p->direction, now_seconds());
 }
 
 OUT_OF_LINE int tell(struct __sk_buff *skb, const struct packet *p, __u32 type, __u32 reason)

@@ -28,6 +28,12 @@ static __always_inline bool is_icmp(__u8 family, __u8 protocol)
 	return protocol == (family == FAMILY_V4 ? IPPROTO_ICMP : IPPROTO_ICMPV6);
 }
 
+/* Whether a segment with these flags opens a connection. */
+static __always_inline bool is_syn(__u8 tcp_flags)
+{
+	return (tcp_flags & (TCP_SYN | TCP_ACK)) == TCP_SYN;
+}
+
 /* The ports of an ICMP message in a conntrack key. */
 static __always_inline void icmp_ports(__u8 family, __u8 type, __be16 id, __be16 *sport, __be16 *dport)
 {
@@ -57,14 +63,14 @@ static __always_inline int parse_transport(struct __sk_buff *skb, struct packet 
 		if (likely(data + l4 + TCP_HEADER <= end)) {
 			p->sport = *(__be16 *)(data + l4);
 			p->dport = *(__be16 *)(data + l4 + 2);
-			p->tcp_flags = *(__u8 *)(data + l4 + 13);
+			p->tcp_flags = *(__u8 *)(data + l4 + TCP_FLAGS);
 			return 0;
 		}
 		if (bpf_skb_load_bytes(skb, l4, copy, TCP_HEADER))
 			return -DROP_INVALID_PACKET;
 		p->sport = ((__be16 *)copy)[0];
 		p->dport = ((__be16 *)copy)[1];
-		p->tcp_flags = ((__u8 *)copy)[13];
+		p->tcp_flags = ((__u8 *)copy)[TCP_FLAGS];
 		return 0;
 	}
 	if (protocol != IPPROTO_UDP && protocol != IPPROTO_SCTP && !is_icmp(family, protocol))

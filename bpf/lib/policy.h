@@ -41,6 +41,31 @@ strongest_entry(void *map, struct policy_key *key, __u32 identity, __u32 prefix_
 	return best;
 }
 
+static __always_inline void count_judged(struct policy_entry *entry)
+{
+	__sync_fetch_and_add(&entry->judged, 1);
+}
+
+static __always_inline bool is_closed(__u32 identity, __u32 prefix_identity)
+{
+	return identity == IDENTITY_CLOSED || prefix_identity == IDENTITY_CLOSED;
+}
+
+/* The line that allows a TCP connection with a peer at the first stage. NULL means that
+ * judge_direction must decide. */
+static __always_inline struct policy_entry *allowing_entry(__u32 slot, const __u8 direction, __be16 port, __u32 identity,
+							   __u32 prefix_identity)
+{
+	struct policy_key key = { POLICY_FULL_PREFIX, identity, direction, IPPROTO_TCP, port };
+	void *map = bpf_map_lookup_elem(&weir_policy, &slot);
+	struct policy_entry *entry;
+
+	if (!map || !slot || is_closed(identity, prefix_identity))
+		return NULL;
+	entry = strongest_entry(map, &key, identity, prefix_identity);
+	return entry && !entry->deny && !entry->pass ? entry : NULL;
+}
+
 /* Judges one direction. A line that passes (a Pass of an ordered tier) sends the
  * lookup to the stage that holds the tiers below. A closed peer is denied whatever
  * the policy says. Leaves rule, revision, endpoint and direction in p.
@@ -63,7 +88,7 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 	p->endpoint = endpoint;
 	p->revision = word >> 32;
 	p->rule = 0;
-	if (unlikely(identity == IDENTITY_CLOSED || prefix_identity == IDENTITY_CLOSED))
+	if (unlikely(is_closed(identity, prefix_identity)))
 		return DROP_PREFIX_CLOSED;
 	if (!slot)
 		return DROP_POLICY;
@@ -79,7 +104,7 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 		entry = strongest_entry(map, &key, identity, prefix_identity);
 		if (!entry)
 			return DROP_POLICY;
-		__sync_fetch_and_add(&entry->judged, 1);
+		count_judged(entry);
 		if (entry->pass) {
 			stage = entry->pass;
 			continue;

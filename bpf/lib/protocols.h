@@ -11,6 +11,7 @@
 #define TCP_RST 0x04
 #define TCP_ACK 0x10
 
+#define TCP_FLAGS 13 /* offset in the header */
 #define TCP_HEADER 20
 #define SCTP_HEADER 12
 #define OTHER_HEADER 8 /* UDP, ICMP, ICMPv6 */

@@ -46,10 +46,14 @@ struct endpoint_config {
 	__be32 ip4;
 	__be32 ip6[4];
 	__u8 node_mac[6];
-	__u8 room[10]; /* 0; agents keep what they do not know */
+	__u8 room[2]; /* 0; agents keep what they do not know */
+	/* prefix identity << 32 | identity, if weir_lxc has the same for both addresses above;
+	 * otherwise 0. Written in one aligned store. */
+	__u64 identities;
 };
 #define CONFIG_AUDIT (1u << 0) /* what a rule denies is let through and told of */
 #define CONFIG_QUIET (1u << 1) /* what a rule allows is not told of */
+#define CONFIG_LIMITED (1u << 15) /* weir_bandwidth has a limit for the endpoint; not a setting */
 
 /* inner map of weir_policy: LPM_TRIE. prefixlen counts the bits after itself:
  * 40 any protocol, 48 any port, 48 + n for a port prefix of n bits. */

@@ -18,6 +18,7 @@ import (
 	pkgendpoint "github.com/weirnet/weir/pkg/endpoint"
 	event "github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/monitor"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -179,7 +180,7 @@ func (w want) reason() drop.Reason {
 }
 
 // world runs one world: new connections, a change of policies for some of the
-// pods, packets of open connections, new connections again.
+// pods, packets of open connections, new connections again, ids that go to other pods.
 func (r *run) world(number uint64) error {
 	w := newWorld(r.seed, number, &r.numbers, r.node.pods)
 	open, used := map[flowKey]*flow{}, map[flowKey]bool{}
@@ -210,7 +211,38 @@ func (r *run) world(number uint64) error {
 	if err := r.compareCounters(w); err != nil {
 		return err
 	}
+	if err := r.reuseIDs(w, open); err != nil {
+		return err
+	}
 	return r.node.retire(w)
+}
+
+// reuseIDs gives the id of each responder to a pod with another address while its flow
+// lives, and even leaves the revision. No packet of the flow may reach that pod.
+func (r *run) reuseIDs(w *world, open map[flowKey]*flow) error {
+	for _, f := range open {
+		if !f.src.local() || !f.dst.local() {
+			continue
+		}
+		from, other := f.src.pod.at, f.dst.addr.Next()
+		if other == f.src.addr {
+			other = other.Next()
+		}
+		if err := r.node.Places(map[netip.Addr]lxcmap.Info{f.src.addr: f.src.info(), other: f.dst.info()}, nil); err != nil {
+			return err
+		}
+		act, _, err := r.node.run(from.From, f.frame(false, trial.TCPACK, from.Layout.MAC), f.src.addr)
+		if err != nil {
+			return err
+		}
+		if act == trial.ActRedirect {
+			r.disagree(w, f.conn, "the packet went to the pod at %s, which has the responder's id now", other)
+		}
+		if err := r.node.Places(nil, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *run) take(w *world, changed func(*pod) bool) error {

@@ -162,4 +162,19 @@ var mutations = []mutation{
 		"__sync_fetch_and_add(&entry->judged, 1);", "__sync_fetch_and_add(&entry->judged, 2);",
 		"a packet counts twice",
 	},
+	{
+		"reused-id", "bpf/lib/conntrack.h",
+		"config && has_address(config, p->daddr, family)", "config && (family || has_address(config, p->daddr, family))",
+		"a packet goes to the pod that has the id of its former peer",
+	},
+	{
+		"reused-id-fast", "bpf/lib/fastpath.h",
+		"has_address(to, plain_daddr(frame, family), family)", "(family || has_address(to, plain_daddr(frame, family), family))",
+		"the same on the fast path",
+	},
+	{
+		"where-of-both", "pkg/maps/lxcmap/exposed.go",
+		"err != nil || o != i {", "err != nil || o.ID != i.ID {",
+		"a pod's prefix identity of one family counts for the other one too",
+	},
 }

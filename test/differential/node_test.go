@@ -77,15 +77,20 @@ func (n *node) apply(w *world, changed func(*pod) bool) error {
 	}
 	for _, e := range w.ends {
 		if e.local() {
-			layout := e.pod.at.Layout
-			layout.Identity = e.id
-			addrs[e.addr] = pkgendpoint.KernelInfo(layout, e.where)
+			addrs[e.addr] = e.info()
 		}
 		if e.pod != nil || e.node != nil {
 			prefixes[netip.PrefixFrom(e.addr, e.addr.BitLen())] = ipcachemap.Entry{Identity: uint32(e.id), PrefixIdentity: uint32(e.where)}
 		}
 	}
 	return n.Places(addrs, prefixes)
+}
+
+// info is the entry of a local end in weir_lxc.
+func (e *end) info() lxcmap.Info {
+	layout := e.pod.at.Layout
+	layout.Identity = e.id
+	return pkgendpoint.KernelInfo(layout, e.where)
 }
 
 // retire takes the world's pods off the node and forgets all flows.

@@ -12,17 +12,20 @@ type Kind struct {
 	Hooks  []Hook // index = slot of the program array
 }
 
-// Hook is a place in the kernel to which an object attaches one program.
+// Hook is a place in the kernel to which an object attaches one program: on a device, or
+// only in the program array, where other programs jump to it.
 type Hook struct {
 	Name  string // on a device "from" (ingress) or "to" (egress); the body's pin has this name too
 	Body  string // the program that is loaded once per shape
-	Entry string // the program that is loaded once per endpoint and jumps into the body; empty: the body itself is attached
+	Entry string // the program that is loaded once per endpoint and jumps into the body; empty: there is none
 }
 
 // pod is the kind of the programs on the host side of a pod's veth.
 var pod = Kind{Source: "bpf_lxc.c", Hooks: []Hook{
 	{Name: "from", Body: "weir_from_body", Entry: "weir_from_container"},
 	{Name: "to", Body: "weir_to_body", Entry: "weir_to_container"},
+	{Name: "fast4", Body: "weir_from_fast4"},
+	{Name: "fast6", Body: "weir_from_fast6"},
 }}
 
 // hash writes all that makes the object, or its pins, another one.

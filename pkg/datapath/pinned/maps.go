@@ -121,7 +121,7 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Bandwidth)
-	return nil
+	return m.Bandwidth.Mirror(m.Config.SetLimited)
 }
 
 // Named are the maps by their names in C.

@@ -1,13 +1,17 @@
 package pinned
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/types"
 )
 
 func TestEveryMapIsPinnedUnderItsNameAndFoundAgain(t *testing.T) {
@@ -56,5 +60,32 @@ func TestAMapThatCannotBeHadClosesTheOthers(t *testing.T) {
 	if m, err := Open(root, Sizes{IPCacheEntries: 16, CTEntries: 64, EventBytes: 4097}); err == nil {
 		m.Close()
 		t.Error("a ring of 4097 bytes was made")
+	}
+}
+
+// The fast path looks only at this flag, so a limit without it would not hold.
+func TestTheConfigurationKnowsWhichEndpointsHaveALimit(t *testing.T) {
+	env := testutils.Kernel(t)
+	t.Cleanup(func() { os.RemoveAll(filepath.Join(env.BPFRoot, "maps")) })
+	open := func() *Maps {
+		m, err := Open(bpf.Root{Path: env.BPFRoot}, Sizes{IPCacheEntries: 16, CTEntries: 64, EventBytes: 1 << 16})
+		require.NoError(t, err)
+		t.Cleanup(func() { m.Close() })
+		return m
+	}
+	m := open()
+	limited := func() bool {
+		var config [32]uint16
+		require.NoError(t, m.Config.Map().Lookup(uint32(7), &config))
+		return config[8]&(1<<15) != 0 // CONFIG_LIMITED
+	}
+	for _, limit := range []types.Bandwidth{{Ingress: types.Limit{Rate: 1e6}}, {Egress: types.Limit{Rate: 1e6}}} {
+		require.NoError(t, errors.Join(m.Bandwidth.Set(7, limit), m.Config.Clear(7), m.Config.SetFlags(7, 0)))
+		require.True(t, limited())
+		require.NoError(t, m.Config.SetLimited(7, false)) // as an older version leaves it
+		m = open()
+		require.True(t, limited(), "after a start")
+		require.NoError(t, m.Bandwidth.Set(7, types.Bandwidth{}))
+		require.False(t, limited())
 	}
 }

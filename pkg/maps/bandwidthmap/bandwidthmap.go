@@ -36,8 +36,9 @@ var errClosed = errors.New("the map of bandwidth limits is closed")
 type Map struct {
 	m *ebpf.Map
 
-	mu  sync.Mutex
-	mem []byte // nil once closed
+	mu   sync.Mutex
+	mem  []byte                              // nil once closed
+	note func(id uint16, limited bool) error // nil: none; see Mirror
 }
 
 // Spec is the layout of the map.
@@ -98,7 +99,29 @@ func (b *Map) Set(id uint16, limits types.Bandwidth) error {
 		atomic.StoreUint64(&at.Rate, l.Rate)
 		atomic.StoreUint64(&at.Next, 0) // a changed limit starts with a full bucket
 	}
+	return b.noteLimited(id)
+}
+
+// Mirror tells note whether an endpoint has a limit: now for all ids, and then in each Set.
+func (b *Map) Mirror(note func(id uint16, limited bool) error) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.note = note
+	for id := range uint16(endpoints) {
+		if err := b.noteLimited(id); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// noteLimited is called with the lock held.
+func (b *Map) noteLimited(id uint16) error {
+	buckets, err := b.buckets(id)
+	if err != nil || b.note == nil {
+		return err
+	}
+	return b.note(id, atomic.LoadUint64(&buckets[0].Rate)|atomic.LoadUint64(&buckets[1].Rate) != 0)
 }
 
 // Limits returns the limits of an endpoint; the burst is the size of the bucket.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/cilium/ebpf"
 
@@ -12,6 +13,10 @@ import (
 
 // entry1Size is the size of struct ct_entry_1, by which maps of layout 1 are known.
 const entry1Size = 40
+
+// UntilNoticed is the time after which all programs know of a former map. The fast path
+// looks for one once in a tick of the kernel, which lasts at most 10 ms.
+const UntilNoticed = 100 * time.Millisecond
 
 // outside1 is the flag outside of layout 1.
 const outside1 = 1 << 5
@@ -171,6 +176,7 @@ func toLayout1(root bpf.Root, f Family, room uint32, path string) error {
 			return err
 		}
 	}
+	time.Sleep(UntilNoticed)
 	if err := bringOver(f, c.m, c.former); err != nil {
 		return err
 	}

@@ -38,7 +38,8 @@ type config struct {
 	IP4         [4]byte
 	IP6         [16]byte
 	NodeMAC     types.MAC
-	Room        [10]byte
+	Room        [2]byte
+	Identities  uint64 // prefix identity in the high half; 0: ask weir_lxc
 }
 
 // errClosed is returned by a Config after Close.
@@ -173,7 +174,7 @@ func (c *Config) Clear(id uint16) error {
 		for at := 24; at < configSize; at += 8 { // where packets to it go
 			atomic.StoreUint64(c.word(id, at), 0)
 		}
-		atomic.StoreUint64(c.linkWord(id), 0)
+		atomic.AndUint64(c.linkWord(id), joinLink(flagLimited, types.MAC{})) // that flag follows weir_bandwidth
 		atomic.StoreUint64(c.firstPacketWord(id), 0)
 	})
 }
@@ -207,6 +208,7 @@ func (c *Config) with(id uint16, fn func()) error {
 // multiple of 8 bytes.
 func (c *Config) policyWord(id uint16) *uint64      { return c.word(id, 0) }
 func (c *Config) firstPacketWord(id uint16) *uint64 { return c.word(id, 8) }
+func (c *Config) identitiesWord(id uint16) *uint64  { return c.word(id, 56) }
 func (c *Config) linkWord(id uint16) *uint64        { return c.word(id, 16) }
 
 func (c *Config) word(id uint16, offset int) *uint64 {

@@ -9,6 +9,7 @@
 // MAC of the pod's link, where all frames to the pod go, and the pod's addresses, which
 // Put and Delete of the Map write there too (Mirror): a packet of a known flow finds its
 // pod by the id that the flow's entry has, compares the address, and saves a lookup.
+// A new flow finds the pod's identities there too, unless its two addresses differ in them.
 //
 // # Neighbours
 //

@@ -2,11 +2,12 @@ package lxcmap
 
 import (
 	"encoding/binary"
+	"errors"
 	"net/netip"
 	"sync/atomic"
 )
 
-// Mirror lets Put and Delete keep the addresses in c too, where programs find them by
+// Mirror lets Put and Delete keep the addresses and identities in c too, where programs find them by
 // endpoint id, and writes those that are in the map already.
 func (l *Map) Mirror(c *Config) error {
 	all, err := l.Dump()
@@ -15,11 +16,52 @@ func (l *Map) Mirror(c *Config) error {
 	}
 	l.config = c
 	for addr, i := range all {
-		if err := c.expose(addr, i); err != nil {
+		if err := l.mirrored(addr, i, func() error { return nil }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// mirrored calls put, which writes an address into the map, and writes the same into the
+// configuration. The address comes first, because a program that finds it in the map goes
+// on by the endpoint's id. The identities are unknown meanwhile, so they are never stale,
+// even if the agent dies.
+func (l *Map) mirrored(addr netip.Addr, i Info, put func() error) error {
+	if err := errors.Join(l.config.setIdentities(i.ID, 0), l.config.expose(addr, i)); err != nil {
+		return err
+	}
+	if err := put(); err != nil {
+		return err
+	}
+	other, err := l.config.address(i.ID, !addr.Is4())
+	if err != nil {
+		return err
+	}
+	if !other.IsUnspecified() {
+		if o, _, err := l.Get(other); err != nil || o != i {
+			return err
+		}
+	}
+	return l.config.setIdentities(i.ID, uint64(i.PrefixIdentity)<<32|uint64(i.Identity))
+}
+
+func (c *Config) setIdentities(id uint16, both uint64) error {
+	return c.with(id, func() { atomic.StoreUint64(c.identitiesWord(id), both) })
+}
+
+// address returns an endpoint's address of one family; the unspecified one if it has none.
+func (c *Config) address(id uint16, is4 bool) (addr netip.Addr, err error) {
+	err = c.with(id, func() {
+		var b []byte // ifindex, ip4, ip6
+		for at := 24; at < 48; at += 8 {
+			b = binary.NativeEndian.AppendUint64(b, atomic.LoadUint64(c.word(id, at)))
+		}
+		if addr = netip.AddrFrom16([16]byte(b[8:])); is4 {
+			addr = netip.AddrFrom4([4]byte(b[4:]))
+		}
+	})
+	return addr, err
 }
 
 // expose says where packets to an address of an endpoint go. A program that compares the
@@ -49,22 +91,15 @@ func (c *Config) expose(addr netip.Addr, i Info) error {
 
 // hide takes an address of an endpoint away, if it is the one that is known.
 func (c *Config) hide(addr netip.Addr, id uint16) error {
+	if known, err := c.address(id, addr.Is4()); err != nil || known != addr {
+		return err
+	}
 	return c.with(id, func() {
-		if addr.Is6() {
-			a := addr.As16()
-			if atomic.LoadUint64(c.word(id, 32)) == binary.NativeEndian.Uint64(a[:8]) &&
-				atomic.LoadUint64(c.word(id, 40)) == binary.NativeEndian.Uint64(a[8:]) {
-				atomic.StoreUint64(c.word(id, 32), 0)
-				atomic.StoreUint64(c.word(id, 40), 0)
-			}
+		if addr.Is4() {
+			atomic.AndUint64(c.word(id, 24), binary.NativeEndian.Uint64([]byte{0xff, 0xff, 0xff, 0xff, 7: 0})) // ifindex stays
 			return
 		}
-		var b [8]byte
-		device := c.word(id, 24)
-		binary.NativeEndian.PutUint64(b[:], atomic.LoadUint64(device))
-		if [4]byte(b[4:]) == addr.As4() {
-			clear(b[4:])
-			atomic.StoreUint64(device, binary.NativeEndian.Uint64(b[:]))
-		}
+		atomic.StoreUint64(c.word(id, 32), 0)
+		atomic.StoreUint64(c.word(id, 40), 0)
 	})
 }

@@ -16,7 +16,9 @@ const (
 	FlagAudit Flags = 1 << iota
 	FlagQuiet
 
-	flagsEnd // higher bits belong to other versions and are never changed
+	flagsEnd // SetFlags never changes higher bits
+
+	flagLimited Flags = 1 << 15 // not a setting; see SetLimited
 )
 
 // SetFlags sets all flags that this agent knows. Flows that are open are judged anew
@@ -31,6 +33,17 @@ func (c *Config) SetFlags(id uint16, flags Flags) error {
 func (c *Config) Flags(id uint16) (flags Flags, err error) {
 	err = c.with(id, func() { flags, _ = splitLink(atomic.LoadUint64(c.linkWord(id))) })
 	return flags & (flagsEnd - 1), err
+}
+
+// SetLimited notes whether the endpoint has a limit of bandwidth. Packets of such an
+// endpoint do not take the fast path, which knows no limits.
+func (c *Config) SetLimited(id uint16, limited bool) error {
+	return c.changeLink(id, func(flags Flags, mac types.MAC) (Flags, types.MAC) {
+		if limited {
+			return flags | flagLimited, mac
+		}
+		return flags &^ flagLimited, mac
+	})
 }
 
 // SetMAC sets the MAC of a new pod's link. From then on the program updates it, with the

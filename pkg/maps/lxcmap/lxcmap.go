@@ -94,12 +94,12 @@ func (l *Map) Put(addr netip.Addr, i Info) error {
 		IfIndex: i.IfIndex, Identity: i.Identity, PrefixIdentity: i.PrefixIdentity,
 		ID: i.ID, MAC: i.MAC, NodeMAC: i.NodeMAC,
 	}
-	if l.config != nil { // first, as who finds the address goes on by the endpoint's id
-		err = l.config.expose(k.addr(), i)
-	}
-	if err == nil {
-		err = l.lock.Do(func() error { return l.m.Put(&k, &v) })
-	}
+	err = l.lock.Do(func() error {
+		if l.config == nil {
+			return l.m.Put(&k, &v)
+		}
+		return l.mirrored(k.addr(), i, func() error { return l.m.Put(&k, &v) })
+	})
 	if err != nil {
 		return fmt.Errorf("write endpoint address %s (endpoint %d): %w", addr, i.ID, err)
 	}

@@ -16,7 +16,7 @@ struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
 	__uint(key_size, 4);
 	__uint(value_size, 4);
-	__uint(max_entries, 2);
+	__uint(max_entries, 4);
 } weir_calls SEC(".maps");
 
 struct {
@@ -55,5 +55,9 @@ SEC("tc")
 int weir_from_body(struct __sk_buff *skb) { return body(skb, 0); }
 SEC("tc")
 int weir_to_body(struct __sk_buff *skb) { return body(skb, 1000); }
+SEC("tc")
+int weir_from_fast4(struct __sk_buff *skb) { return 0; }
+SEC("tc")
+int weir_from_fast6(struct __sk_buff *skb) { return 0; }
 
 char _license[] SEC("license") = "Dual BSD/GPL";

@@ -1,0 +1,247 @@
+package bpf_test
+
+import (
+	"encoding/binary"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"reflect"
+	"testing"
+
+	"github.com/cilium/ebpf"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/testutils"
+)
+
+// dropFastPath empties the slots of the fast path, so that all packets take the full path.
+func (n *node) dropFastPath() {
+	for slot := uint32(2); slot < 4; slot++ {
+		require.NoError(n.t, n.coll.Maps["weir_calls"].Delete(slot))
+	}
+}
+
+// Without the full path, a packet passes only if the fast path takes it.
+func TestOrdinaryConnectionsTakeTheFastPath(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, b := openPair(t)
+		there, back, out := between(a, a.addr(f), b.addr(f)), between(b, b.addr(f), a.addr(f)), between(a, a.addr(f), outside(f))
+		datagrams := func() {
+			require.EqualValues(t, actRedirect, n.from(a, there.udp(1, 53, "?").frame(t)).act)
+			require.EqualValues(t, actRedirect, n.from(b, back.udp(53, 1, "!").frame(t)).act)
+			require.EqualValues(t, actOK, n.from(a, out.udp(1, 53, "?").frame(t)).act)
+		}
+		datagrams()
+		check(t, n.coll.Maps["weir_calls"].Delete(uint32(0)))
+		datagrams()
+		for _, flags := range []string{"S", "A", "FA", "S", "A", "R"} {
+			require.EqualValues(t, actRedirect, n.from(a, there.tcp(1, 80, flags).frame(t)).act, flags)
+			require.EqualValues(t, actRedirect, n.from(b, back.tcp(80, 1, flags+"A").frame(t)).act, flags)
+			require.EqualValues(t, actOK, n.from(a, out.tcp(1, 80, flags).frame(t)).act, flags)
+		}
+		expect(t, n.from(a, there.ping(1).frame(t)), actShot, told{eventDrop, egress, drop.MissedTailCall, a.id, 0})
+	})
+}
+
+// Two nodes live through the same random history, one of them without the fast path.
+// Verdicts, frames, events, flows and counters must be the same after every packet.
+func TestTheFastPathChangesNoResult(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		seed := rand.Uint64()
+		t.Logf("seed %d", seed)
+		fast, full := newHistory(t, f, seed), newHistory(t, f, seed)
+		full.dropFastPath()
+		acts := map[uint32]int{}
+		const steps = 40_000
+		for step := range steps {
+			got, want := fast.step(step), full.step(step)
+			if !reflect.DeepEqual(got, want) {
+				t.Fatalf("step %d: with the fast path\n%+v\nwithout it\n%+v", step, got, want)
+			}
+			acts[got.act]++
+		}
+		if min(acts[actOK], acts[actShot], acts[actRedirect]) < steps/10 {
+			t.Errorf("packets by verdict: %v; the test proves little", acts)
+		}
+		for slot := uint32(1); slot <= slotMixed; slot++ {
+			require.Equal(t, full.judged(slot), fast.judged(slot), "packets that the rules of slot %d judged", slot)
+		}
+	})
+}
+
+const slotMixed = 3
+
+// history is a node with two pods to which random things happen.
+type history struct {
+	*node
+	*rand.Rand
+	f        family
+	pods     []*endpoint
+	revision uint32
+}
+
+func newHistory(t *testing.T, f family, seed uint64) *history {
+	n, a, b := openPair(t)
+	lines := defaults(true, 301)
+	for d := range uint8(2) {
+		rule := 310 + 10*uint32(d)
+		lines = append(lines,
+			line{identity: 1001, direction: d, proto: 6, port: 80, bits: 16, order: orderAllow, rule: rule},
+			line{identity: 2002, direction: d, order: orderAllow, rule: rule + 1},
+			line{identity: 50, direction: d, order: orderDeny, rule: rule + 2, deny: true})
+	}
+	n.fill(slotMixed, lines...)
+	return &history{n, rand.New(rand.NewPCG(seed, 0)), f, []*endpoint{a, b}, 1}
+}
+
+func oneOf[T any](h *history, all ...T) T { return all[h.IntN(len(all))] }
+
+// outcome is all that a packet can change.
+type outcome struct {
+	sent []byte
+	result
+	flows     map[string]flow
+	forwarded uint64
+	macs      [2][6]byte
+}
+
+func (h *history) step(number int) (o outcome) {
+	if number%60 == 0 {
+		h.begin()
+	}
+	if h.IntN(10) == 0 {
+		h.change(oneOf(h, h.pods...))
+	}
+	i := h.IntN(2)
+	pod, other := h.pods[i], h.pods[1-i]
+	peer := oneOf(h, other.addr(h.f), other.addr(h.f), outside(h.f))
+	if h.IntN(10) == 0 {
+		peer = oneOf(h, pod.addr(h.f), mustAddr(pick(peer, "224.0.0.9", "ff05::9")))
+	}
+	if h.IntN(6) == 0 {
+		o.sent = h.frame(between(nil, peer, pod.addr(h.f)))
+		o.result = h.via(pod, oneOf(h, 0, 7, other.ifindex), o.sent)
+	} else {
+		o.sent = h.frame(between(pod, pod.addr(h.f), peer))
+		o.result = h.from(pod, o.sent)
+	}
+	o.events = withoutTimes(o.events)
+	o.flows, o.forwarded = h.settleFlows(), h.counted(drop.Forwarded, egress)
+	o.macs = [2][6]byte{h.learned(pod), h.learned(other)}
+	return o
+}
+
+// begin takes back all changes, so that many packets find ordinary pods.
+func (h *history) begin() {
+	h.forget()
+	for _, e := range h.pods {
+		h.revision++
+		h.apply(e, oneOf[uint32](h, slotAllow, slotAllow, slotMixed), h.revision)
+		h.setFlag(e, configAudit|configQuiet|configLimited, false)
+		h.put("weir_bandwidth", e.id<<1|ingress, [4]uint64{})
+		h.put("weir_bandwidth", e.id<<1|egress, [4]uint64{})
+		e.prefix = 0
+		h.expose(e)
+		h.newShares(e)
+	}
+}
+
+func (h *history) change(e *endpoint) {
+	const closed, never = 99, 1 << 62
+	switch h.IntN(9) {
+	case 0, 1, 2:
+		h.revision++
+		h.apply(e, oneOf[uint32](h, 0, slotAllow, slotAllow, slotDeny, slotMixed), oneOf(h, h.revision, h.revision, h.revision, 0))
+	case 3:
+		h.setFlag(e, oneOf[uint64](h, configAudit, configQuiet), true)
+	case 4: // a bucket that is empty for good
+		h.put("weir_bandwidth", e.id<<1|h.Uint32N(2), [4]uint64{1000, 0, never, 0})
+		h.setFlag(e, configLimited, true)
+	case 5:
+		e.identity, e.prefix = oneOf[uint32](h, 1001, 2002), oneOf[uint32](h, 0, 0, 50, closed)
+		h.expose(e)
+	case 6:
+		h.hide(e)
+	case 7: // its addresses differ in their identities
+		config := h.config(e)
+		config[7] = 0
+		h.put("weir_epconfig", e.id, config)
+	case 8:
+		a := outside(h.f)
+		h.know(netip.PrefixFrom(a, a.BitLen()).String(), oneOf[uint32](h, 1, 1001, 2002, closed), oneOf[uint32](h, 0, 0, 50))
+	}
+}
+
+// frame completes the packet; some frames have a damaged header or are cut short.
+func (h *history) frame(p packet) []byte {
+	sport, dport := oneOf[uint16](h, 80, 80, 80, 81), oneOf[uint16](h, 80, 80, 80, 81)
+	if h.IntN(4) == 0 {
+		p = p.udp(sport, dport, "?")
+	} else {
+		p = p.tcp(sport, dport, oneOf(h, "S", "S", "S", "SA", "A", "A", "A", "FA", "R", "SF", ""))
+	}
+	frame, l4 := p.frame(h.t), 14+pick(p.src, 20, 40)
+	switch h.IntN(16) {
+	case 0, 1: // in the network header, before its addresses
+		frame[14+h.IntN(10)] = oneOf(h, 0, 1, 19, 27, 39, 0x20, 0x46, byte(h.Uint32()))
+	case 2:
+		frame[oneOf(h, h.IntN(12), 14+h.IntN(len(frame)-14))] ^= 1 << h.IntN(8)
+	case 3:
+		frame = frame[:l4+h.IntN(len(frame)-l4)]
+	}
+	return frame
+}
+
+// withoutTimes clears the timestamps, and leaves out the events that come once in a second.
+func withoutTimes(events []event) (out []event) {
+	for _, e := range events {
+		if e.Timestamp = 0; drop.Reason(e.Reason) != drop.Bandwidth {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// settleFlows returns the flows by their keys, with times that do not depend on the clock.
+// Then it lets them live for ever or, at times, expire.
+func (h *history) settleFlows() map[string]flow {
+	const ever = 1 << 31
+	m, expires := h.coll.Maps[pick(outside(h.f), "weir_ct4", "weir_ct6")], uint32(ever)
+	if h.IntN(50) == 0 {
+		expires = 0
+	}
+	flows := map[string]flow{}
+	var key []byte
+	var e flow
+	for it := m.Iterate(); it.Next(&key, &e); {
+		flows[string(key)] = e
+	}
+	for key, e := range maps.Clone(flows) {
+		if e.Expires == 0 || e.Expires == expires {
+			continue
+		}
+		long := e.Expires > uint32(bpf.FlowTime().Seconds())+3600
+		e.Expires, e.Opened = expires, min(e.Opened, 1)
+		require.NoError(h.t, m.Put([]byte(key), e))
+		e.Expires = map[bool]uint32{false: 1, true: 2}[long]
+		flows[key] = e
+	}
+	return flows
+}
+
+// judged returns how many packets each rule of a slot has decided.
+func (n *node) judged(slot uint32) map[uint32]uint64 {
+	var inner *ebpf.Map
+	require.NoError(n.t, n.coll.Maps["weir_policy"].Lookup(slot, &inner))
+	defer inner.Close()
+	counts := map[uint32]uint64{}
+	var key, value []byte
+	for it := inner.Iterate(); it.Next(&key, &value); {
+		counts[binary.NativeEndian.Uint32(value[8:])] += binary.NativeEndian.Uint64(value[16:])
+	}
+	return counts
+}
