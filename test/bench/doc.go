@@ -18,8 +18,8 @@
 //
 // Speed is a ratio to min_peer (MAC rewrite and bpf_redirect_peer) measured in
 // the same run, growth a ratio to the small case; the median of many short
-// rounds, because a shared machine is slow at times. full_peer is the least that an
-// enforcing program can do. CRR opens more connections than a pod's share of events
+// rounds, because a shared machine is slow at times. full_peer is a minimal
+// enforcing program. CRR opens more connections than a pod's share of events
 // covers, so its median connection has no events. A missed aim is printed, not
 // hidden; it is no failure. What the agent and ptp's host-local keep is in memory,
 // as /var/run is on a node.

@@ -44,7 +44,7 @@ func measurePackets(ctx context.Context, o options, r *report) error {
 	for _, aim := range []struct {
 		burst
 		toBaseline, toEnforcing float64
-	}{{roundTrips, 1.02, 1}, {freshPorts, 1.05, 1.01}, {reusedPorts, 1.04, 1.01}, {datagrams, 0, 0}} {
+	}{{roundTrips, 1.02, 1}, {freshPorts, 1.05, 1.01}, {reusedPorts, 1.04, 1.01}, {datagrams, 1.087, 0}} {
 		ns := all[aim.burst]
 		ratio := func(name, base string, values []float64, bar float64) {
 			r.add(line{What: name + " " + aim.what, Unit: "x", Baseline: base, Aim: bar}.medianOf(values))
@@ -77,7 +77,7 @@ func (l line) medianOf(rounds []float64) line {
 		medians[i] = quantile(drawn, 0.5)
 	}
 	l.Value = quantile(rounds, 0.5)
-	l.Note = fmt.Sprintf("90 %% interval %.5g to %.5g; %d rounds", quantile(medians, 0.05), quantile(medians, 0.95), len(rounds))
+	l.Note = fmt.Sprintf("90 %% interval %.4f to %.4f; %d rounds", quantile(medians, 0.05), quantile(medians, 0.95), len(rounds))
 	return l
 }
 

@@ -21,7 +21,6 @@ type line struct {
 	Unit     string  `json:"unit"` // "x" for a ratio to the baseline of the same run
 	Baseline string  `json:"baseline,omitempty"`
 	Aim      float64 `json:"aim,omitempty"`
-	AtLeast  bool    `json:"atLeast,omitempty"` // the aim is a lower bound
 	Note     string  `json:"note,omitempty"`
 }
 
@@ -44,15 +43,7 @@ func newReport() *report {
 func (r *report) add(l line) { r.Lines = append(r.Lines, l) }
 
 // met reports whether the aim, if there is one, is met.
-func (l line) met() bool {
-	switch {
-	case l.Aim == 0:
-		return true
-	case l.AtLeast:
-		return l.Value >= l.Aim
-	}
-	return l.Value <= l.Aim
-}
+func (l line) met() bool { return l.Aim == 0 || l.Value <= l.Aim }
 
 func (r *report) print(w io.Writer) {
 	const format = "%-44s %12s %-4s %-18s %s"
@@ -60,11 +51,7 @@ func (r *report) print(w io.Writer) {
 	for _, l := range r.Lines {
 		aim := "-"
 		if l.Aim != 0 {
-			sign := "<="
-			if l.AtLeast {
-				sign = ">="
-			}
-			aim = fmt.Sprintf("%s %g", sign, l.Aim)
+			aim = fmt.Sprintf("<= %g", l.Aim)
 			if !l.met() {
 				aim += " MISSED"
 			}

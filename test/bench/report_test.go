@@ -45,8 +45,6 @@ func TestAnAimIsMetOnTheRightSide(t *testing.T) {
 		{line{Value: 1e9}, true}, // no aim
 		{line{Value: 1.05, Aim: 1.05}, true},
 		{line{Value: 1.051, Aim: 1.05}, false},
-		{line{Value: 0.92, Aim: 0.92, AtLeast: true}, true},
-		{line{Value: 0.919, Aim: 0.92, AtLeast: true}, false},
 		{line{Value: math.NaN(), Aim: 1}, false},
 	} {
 		if got := c.line.met(); got != c.met {
@@ -58,7 +56,7 @@ func TestAnAimIsMetOnTheRightSide(t *testing.T) {
 func TestTheTableMarksAMissedAim(t *testing.T) {
 	r := &report{Kernel: "6.1", CPUs: 2}
 	r.add(line{What: "weir RR p50", Value: 1.0312, Unit: "x", Baseline: baseline, Aim: 1.05, Note: "25 rounds"})
-	r.add(line{What: "weir UDP", Value: 0.8, Unit: "x", Baseline: baseline, Aim: 0.92, AtLeast: true})
+	r.add(line{What: "weir UDP", Value: 1.2, Unit: "x", Baseline: baseline, Aim: 1.08})
 	r.add(line{What: "hit", Value: 0.000036, Unit: "x"})
 	r.add(line{What: "instructions", Value: 21885})
 	var b strings.Builder
@@ -67,7 +65,7 @@ func TestTheTableMarksAMissedAim(t *testing.T) {
 		"kernel 6.1, 2 CPUs",
 		"what figure aim note",
 		"weir RR p50 1.031 x <= 1.05 to min_peer; 25 rounds",
-		"weir UDP 0.800 x >= 0.92 MISSED to min_peer",
+		"weir UDP 1.200 x <= 1.08 MISSED to min_peer",
 		"hit 0.000036 x -",
 		"instructions 21885 -",
 	}
