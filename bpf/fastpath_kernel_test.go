@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/cilium/ebpf"
@@ -43,6 +44,21 @@ func TestOrdinaryConnectionsTakeTheFastPath(t *testing.T) {
 			require.EqualValues(t, actOK, n.from(a, out.tcp(1, 80, flags).frame(t)).act, flags)
 		}
 		expect(t, n.from(a, there.ping(1).frame(t)), actShot, told{eventDrop, egress, drop.MissedTailCall, a.id, 0})
+	})
+}
+
+// On a real veth the kernel takes the tag out of the frame before our programs see it.
+func TestATaggedFrameDoesNotRideAnOpenFlow(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	n, pods, a, b := livePair(t)
+	both(t, func(t *testing.T, f family) {
+		frame, l4 := between(a, a.addr(f), b.addr(f)).udp(2, 53, "question").frame(t), 14+pick(a.addr(f), 20, 40)
+		before := n.counted(drop.VLAN, egress)
+		pods[a].Do(t, func() {
+			check(t, sendPartial(t, frame, l4, 6))
+			check(t, sendPartial(t, slices.Insert(frame, 12, 0x81, 0, 0, 5), l4+4, 6))
+		})
+		require.Equal(t, before+1, n.counted(drop.VLAN, egress))
 	})
 }
 

@@ -17,6 +17,7 @@
 #define TIMEOUT_OTHER 60          /* everything else */
 
 #define CT_CLOSING (CT_CLOSING_INIT | CT_CLOSING_RESP)
+_Static_assert(CT_CLOSING_RESP == CT_CLOSING_INIT << 1 && CT_ESTABLISHED >= TCP_SYN, "account computes with these bits");
 
 /* The revision that an up-to-date entry holds for this end. A local endpoint
  * without policy has none, and matches no entry. */
@@ -77,8 +78,11 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 			 * of any other kind, unless both ends have closed. */
 			if ((flags & CT_CLOSING) == CT_CLOSING || (p->tcp_flags & TCP_RST))
 				expires = now + TIMEOUT_CLOSING;
-			if ((old & CT_CLOSING) == CT_CLOSING)
-				expires = e->expires;
+			if ((old & CT_CLOSING) != CT_CLOSING)
+				e->expires = expires;
+			/* Only the new bits, because another CPU may be reopening the entry. */
+			__sync_fetch_and_or(&e->flags, flags & ~old);
+			return flags != old;
 		}
 	}
 	e->expires = expires;
@@ -204,7 +208,7 @@ static __always_inline struct ct_entry new_entry(const struct packet *p, const s
 
 /* Stores the entry of a new flow. ended is the entry of an earlier flow with the same key,
  * or NULL. If both have the same verdict, the earlier entry is reopened in place, which
- * saves the insertion. No verdict is ever written through a pointer: see judge_again. */
+ * saves the insertion. No revision or rule is written through a pointer: see judge_again. */
 static __always_inline long record_flow(const union ct_key *key, const __u8 family, const struct ct_entry *e,
 					struct ct_entry *ended)
 {
@@ -216,6 +220,8 @@ static __always_inline long record_flow(const union ct_key *key, const __u8 fami
 	ended->packets = e->packets;
 	ended->bytes = e->bytes;
 	ended->opened = e->opened;
+	ended->service = e->service;
+	ended->kinds = e->kinds;
 	ended->flags = e->flags;
 	ended->expires = e->expires;
 	return 0;

@@ -6,8 +6,8 @@
 #include "identity.h"
 #include "notify.h"
 
-/* entry: the caller is an entry program, which must stay free of subprograms
- * beside its tail call and has read no address. */
+/* entry: the caller has read no address, and may be an entry program, which must stay
+ * free of subprograms. */
 static __always_inline int drop(struct __sk_buff *skb, struct packet *p, __u8 reason, const bool entry)
 {
 	if (!p->length && skb->len >= ETH_HLEN)

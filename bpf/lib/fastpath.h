@@ -71,7 +71,7 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 	struct packet syn = { .protocol = IPPROTO_TCP, .tcp_flags = TCP_SYN, .length = plain_length(frame, family) };
 	struct judgement j = { .now = f->now, .side = f->side };
 	struct policy_entry *egress, *ingress = NULL;
-	struct packet p = {}; /* for events */
+	struct packet p = {}; /* for events. syn stays apart, so that clang can fold its constants. */
 	struct ct_entry e;
 	__u32 peer = 0;
 
@@ -124,6 +124,7 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 /* The revision that the flow has for one end: 0 is the initiator, 1 the responder. */
 static __always_inline __u32 revision_of(const struct ct_entry *e, __u64 end)
 {
+	_Static_assert(offsetof(struct ct_entry, ingress_revision) == offsetof(struct ct_entry, egress_revision) + 4, "");
 	return *(const __u32 *)((const void *)e + offsetof(struct ct_entry, egress_revision) + end * sizeof(__u32));
 }
 

@@ -71,7 +71,7 @@ static __always_inline bool has_share(__u32 owner, bool dropped, __u32 direction
 
 	if (!s)
 		return true;
-	if (s->window != window) {
+	if (s->window < window) { /* two readings of the clock may differ for a tick */
 		s->window = window;
 		s->told = 0;
 	}

@@ -63,7 +63,7 @@ static __always_inline struct policy_entry *allowing_entry(__u32 slot, const __u
 	if (!map || !slot || is_closed(identity, prefix_identity))
 		return NULL;
 	entry = strongest_entry(map, &key, identity, prefix_identity);
-	return entry && !entry->deny && !entry->pass ? entry : NULL;
+	return entry && !entry->deny ? entry : NULL; /* a line that passes has deny set too */
 }
 
 /* Judges one direction. A line that passes (a Pass of an ordered tier) sends the
