@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/identity/cache"
 )
@@ -36,6 +37,11 @@ func convert(c *Config, layout int, out, logTo io.Writer) error {
 	}
 	if err := cache.WriteWhole(c.DataDir, newLogger(c, logTo)); err != nil {
 		return fmt.Errorf("convert the checkpoint of identities: %w", err)
+	}
+	if layout < pinned.Layout && pinned.CheckLayout(held.root) == nil { // Convert refuses a later layout
+		if err := loader.RemoveFastPath(held.root); err != nil {
+			return fmt.Errorf("convert: %w", err)
+		}
 	}
 	if err := pinned.Convert(held.root, c.mapSizes(), layout); err != nil {
 		return fmt.Errorf("convert: %w", err)

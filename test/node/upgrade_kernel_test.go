@@ -71,8 +71,15 @@ func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 // with both versions' real binaries. New connections are opened all the time, and their
 // answers pass only where the other pod's programs know them, of whichever version.
 func TestGoingToTheFormerLayoutAndBackLosesAndOpensNothing(t *testing.T) {
-	env := testutils.Kernel(t)
-	before := formerBinaries(t, lastLayout1)
+	goBackAndForth(t, testutils.Kernel(t), lastLayout1, "1")
+}
+
+func TestGoingToLayout2AndBackLosesAndOpensNothing(t *testing.T) {
+	goBackAndForth(t, testutils.Kernel(t), lastLayout2, "2")
+}
+
+func goBackAndForth(t *testing.T, env *testutils.Env, commit, layout string) {
+	before := formerBinaries(t, commit)
 	b, web, client, stranger := twentyOf(t, env.BPFRoot, before)
 	b.Write("answers.yaml", onlyAnswers)
 	b.InForce(3)
@@ -94,8 +101,11 @@ func TestGoingToTheFormerLayoutAndBackLosesAndOpensNothing(t *testing.T) {
 				if err := atomicfile.AppendSync(filepath.Join(b.Dir(), "data", cache.FileName), []byte(line)); err != nil {
 					t.Fatal(err)
 				}
-				if code, out := run(t, b, nodeCommand(t, append([]string{newAgent, "convert", "--to", "1"}, b.Record.AgentArgs...)...)); code != 0 {
+				if code, out := run(t, b, nodeCommand(t, append([]string{newAgent, "convert", "--to", layout}, b.Record.AgentArgs...)...)); code != 0 {
 					t.Fatalf("convert: exit code %d: %s", code, out)
+				}
+				if left, _ := filepath.Glob(filepath.Join(b.Record.BPFRoot, "shapes", "*", "fast*")); len(left) > 0 {
+					t.Errorf("convert left the fast path, whose fields the older agent does not update: %v", left)
 				}
 			}
 			b.Record.Agent = agent

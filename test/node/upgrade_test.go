@@ -17,6 +17,7 @@ import (
 const (
 	firstVersion = "c41cb37" // the first one that was used
 	lastLayout1  = "6aa2fde" // the last one whose maps had layout 1
+	lastLayout2  = "b6046f6"
 )
 
 // formerBinaries builds the agent and the plugin of a former version from the

@@ -95,10 +95,7 @@ func (l *Loader) listRetired() ([]retired, error) {
 		if l.isLoaded(e.Name()) {
 			continue
 		}
-		if r.calls, err = pinnedMapID(filepath.Join(r.dir, callsPin)); err != nil {
-			return nil, err
-		}
-		if r.bodies, err = pinnedBodies(r.dir); err != nil {
+		if r.calls, r.bodies, err = pinnedArray(r.dir); err != nil {
 			return nil, err
 		}
 		out = append(out, r)
@@ -117,7 +114,7 @@ func (l *Loader) isLoaded(hash string) bool {
 // isCurrent reports whether a directory that was seen as retired is used again
 // or holds another array by now.
 func (l *Loader) isCurrent(dir string, calls uint32) bool {
-	now, err := pinnedMapID(filepath.Join(dir, callsPin))
+	now, _, err := pinnedArray(dir)
 	return err != nil || now != calls || l.isLoaded(filepath.Base(dir))
 }
 
@@ -204,45 +201,23 @@ func waitGracePeriod(ctx context.Context) error {
 	}
 }
 
-func pinnedMapID(path string) (uint32, error) {
+// pinnedArray returns the ids of a shape's program array and of the bodies in it.
+func pinnedArray(dir string) (id uint32, bodies []uint32, err error) {
+	path := filepath.Join(dir, callsPin)
 	m, err := ebpf.LoadPinnedMap(path, nil)
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil // an unfinished load
+		return 0, nil, nil // an unfinished load, or a kind without entry programs
 	}
 	if err != nil {
-		return 0, fmt.Errorf("open the pin %s: %w", path, err)
+		return 0, nil, fmt.Errorf("open the pin %s: %w", path, err)
 	}
 	defer m.Close()
-	return mapID(m)
-}
-
-// pinnedBodies returns the ids of all programs that are pinned in a directory.
-func pinnedBodies(dir string) (ids []uint32, err error) {
-	pins, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, fmt.Errorf("list the pins of a shape: %w", err)
-	}
-	for _, pin := range pins {
-		if pin.Name() == callsPin {
-			continue
+	for slot := range m.MaxEntries() {
+		var body uint32
+		if m.Lookup(slot, &body) == nil {
+			bodies = append(bodies, body)
 		}
-		id, err := pinnedProgramID(filepath.Join(dir, pin.Name()))
-		if err != nil {
-			return nil, err
-		}
-		ids = append(ids, id)
 	}
-	return ids, nil
-}
-
-func pinnedProgramID(path string) (uint32, error) {
-	p, err := ebpf.LoadPinnedProgram(path, nil)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("open the pin %s: %w", path, err)
-	}
-	defer p.Close()
-	return programID(p)
+	id, err = mapID(m)
+	return id, bodies, err
 }

@@ -18,7 +18,8 @@ import (
 //	1  the first
 //	2  connections know their endpoints and when they were opened (56 bytes, before 40);
 //	   configurations of endpoints have 64 bytes, before 24
-const Layout = 2
+//	3  configurations of endpoints mirror identities and limits for the fast path; no size changes
+const Layout = 3
 
 // layoutLink is a link beside the pins that leads to the number of their layout.
 // Agents of layout 1 make none.
@@ -69,7 +70,7 @@ func writeLayout(root bpf.Root, layout int) error {
 // Convert gives the pinned maps a former layout, so that an agent which knows no later
 // one can start. Programs that run go on with the maps that they know, and share their
 // connections with those that the other agent loads. No agent may run. It may be called
-// again after it was interrupted.
+// again after it was interrupted. Call loader.RemoveFastPath first.
 func Convert(root bpf.Root, s Sizes, to int) error {
 	found, err := PinnedLayout(root)
 	if err != nil {
@@ -86,6 +87,9 @@ func Convert(root bpf.Root, s Sizes, to int) error {
 	}
 	if _, err := os.Lstat(layoutLink(root)); to == Layout || errors.Is(err, os.ErrNotExist) {
 		return nil // they have it; during a conversion to layout 1 the link is there
+	}
+	if to == 2 {
+		return writeLayout(root, to)
 	}
 	return toLayout1(root, s)
 }

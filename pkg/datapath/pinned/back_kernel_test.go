@@ -38,8 +38,8 @@ func TestAnAgentLeavesMapsOfALaterLayoutAlone(t *testing.T) {
 	require.NoError(t, writeLayout(root, Layout+1))
 	before := pinsOf(t, root)
 	_, err := Open(root, sizes)
-	require.ErrorContains(t, err, "weir-agent convert --to 2")
-	require.ErrorContains(t, Convert(root, sizes, 1), "weir-agent convert --to 2")
+	require.ErrorContains(t, err, "weir-agent convert --to 3")
+	require.ErrorContains(t, Convert(root, sizes, 1), "weir-agent convert --to 3")
 	require.Equal(t, before, pinsOf(t, root))
 
 	for _, garbage := range []string{"garbage", "0", "99999999999999999999"} {

@@ -39,7 +39,7 @@ func convert(root bpf.Root, s Sizes, formers map[string][]bpf.Layout) (all []bpf
 	note(nil, e)
 	was, e := PinnedLayout(root)
 	note(nil, e)
-	words = words || was != Layout
+	words = words || was == 1
 	done := false
 	replaceWords := func(known bool) error {
 		done = true

@@ -164,7 +164,7 @@ func (c *Config) BumpRevision(ids ...uint16) (uint32, error) {
 	return revision, nil
 }
 
-// Clear takes an endpoint's policy away (everything is denied), and forgets its flags, its
+// Clear takes an endpoint's policy away (everything is denied), and forgets its settings, its
 // MACs, its addresses and its first packet. Call it before an id is used again and when it
 // is freed.
 func (c *Config) Clear(id uint16) error {
