@@ -7,7 +7,7 @@
 // are weir_from_container (all that a pod sends) and weir_to_container (all that
 // the node sends to it): entry programs with the endpoint's constants, which jump
 // into weir_from_body and weir_to_body, one pair for all endpoints of a shape.
-// On the way to weir_from_body lie weir_from_fast4 and weir_from_fast6, which take
+// weir_from_fast4 and weir_from_fast6 run before weir_from_body and handle
 // the ordinary packets (lib/fastpath.h).
 // lib/admit.h decides whether a packet may pass, for programs of any kind.
 //
@@ -19,10 +19,10 @@
 //
 // # Rules
 //
-// Every packet ends counted once in weir_metrics, and every drop goes through
+// Every packet is counted once in weir_metrics, and every drop goes through
 // drop() in lib/drop.h. A policy word is read before the addresses and the
 // policy are looked up, so a race can cost one more judgement but never a stale
-// allow. Whether a frame from the pod is the pod's own is told by its address; its
+// allow. A frame counts as the pod's own if it has the pod's IP address as its source; its
 // source MAC is learned, and refused only if no link can have it. Constants live
 // only in entry programs, in .rodata.config, with no zero 32-bit word. Functions
 // marked OUT_OF_LINE are global, so that the verifier reads each once: keep them
@@ -32,8 +32,8 @@
 // # After a restart
 //
 // Programs keep running with the maps that they were loaded with. Ours have
-// names that begin with weir_. Programs with tables of flows of two sizes may run
-// beside each other: see find_live in lib/conntrack.h.
+// names that begin with weir_. Old and new programs may run side by side with
+// conntrack tables of different sizes: see find_live in lib/conntrack.h.
 //
 // # Try it
 //

@@ -31,7 +31,7 @@ func (a *app) endpoint() *cobra.Command {
 	log := &cobra.Command{Use: "log ID", Short: "show the endpoint's status log", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointLog}
 	timeline := &cobra.Command{Use: "timeline ID", Short: "show the stations that the endpoint passed, with times", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointTimeline}
 	audit := a.endpointSwitch("audit", "let packets pass that an endpoint's policy denies, and report them",
-		"In audit mode packets that a rule denies pass, and weir monitor prints an event of type audit that names the rule.\nThe mode stays on when the agent restarts, and weir status warns of it.",
+		"In audit mode, a packet passes even if a rule denies it, and weir monitor prints an event of type audit that names the rule.\nThe mode stays on when the agent restarts, and weir status warns of it.",
 		func(on *bool) gen.EndpointSettings { return gen.EndpointSettings{Audit: on} })
 	quiet := a.endpointSwitch("quiet", "report no events for connections that an endpoint's policy allows",
 		"In quiet mode there are no events of type verdict for connections that the endpoint's rules allow. It is meant for pods with\n"+

@@ -10,7 +10,7 @@ import (
 func (a *app) why() *cobra.Command {
 	return &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
 		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address with a port as\n" +
-			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so the answer is that for the node.\n" +
+			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so you get the answer for the node.\n" +
 			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; another\n" +
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
 			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +

@@ -108,11 +108,11 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.DurationVar(&c.NodeCheck, "node-check", 3*time.Second, "how often the agent's changes to the node (settings, addresses, routes, CNI configuration) are checked and restored")
 	fs.BoolVar(&c.AllowPoolOverlap, "allow-pool-overlap", false, "start even if a pool contains the network of the default gateway's link; addresses of the node, its router and known nodes are not leased")
 	fs.BoolVar(&c.AcceptForward, "accept-forward", false, "if a forward chain of the packet filter drops by default, keep rules in it that accept packets from and to the pools; cleanup removes them")
-	fs.BoolVar(&c.TCX, "tcx", true, "attach the programs of pods by TCX, which is faster, once no pod comes or goes (needs Linux 6.6); false: attach them by cls_bpf again, which is needed before a return to a version without this setting")
+	fs.BoolVar(&c.TCX, "tcx", true, "attach the programs of pods by TCX, which is faster, when no pods are being added or deleted (needs Linux 6.6); false: attach them by cls_bpf again, which is needed before a return to a version without this setting")
 	fs.Uint32Var(&c.IPCacheEntries, "ipcache-entries", 512000, "prefixes in the ipcache map; may be changed at any restart")
 	fs.Uint32Var(&c.EventBytes, "event-buffer", 2<<20, "bytes of the event ring, a power of two; may be changed at any restart")
 	fs.IntVar(&c.FlowBuffer, "flow-buffer", 16384, "number of latest events that are kept for slow or late readers")
-	fs.StringVar(&c.MetricsAddr, "prometheus-serve-addr", "", "where to serve metrics to Prometheus: a port, then on 127.0.0.1 alone, or IP:PORT (usual: 9962); empty: nowhere")
+	fs.StringVar(&c.MetricsAddr, "prometheus-serve-addr", "", "listen address for Prometheus metrics: IP:PORT, or a port (usually 9962) on 127.0.0.1; empty: no metrics")
 	fs.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error; info logs a line for every change (msg=Change)")
 	fs.StringVar(&c.LogFormat, "log-format", "text", "text or json")
 	return fs

@@ -93,7 +93,7 @@ func Execute(args []string, out, errOut io.Writer) int {
 			},
 			Long: "convert --to LAYOUT prepares the node for an older version of weir-agent: it gives the kernel's maps the layout that the older\n" +
 				"version knows, and writes the identity numbers so that it can read them. Stop the agent first, run this with the agent's flags,\n" +
-				"and start the older version. Traffic goes on meanwhile. If it is interrupted, run it again first. " + layoutsHelp()},
+				"and start the older version. Traffic goes on meanwhile. If convert is interrupted, run it again before that start. " + layoutsHelp()},
 		&cobra.Command{Use: "hive", Run: func(*cobra.Command, []string) {
 			if err := startup.Print(out, (&Config{}).modules(bpf.Root{}, "")); err != nil {
 				fail(1, err)

@@ -5,9 +5,8 @@
 // # What
 //
 // Root names every pin path of one agent. OpenOrCreate opens a pinned map or
-// creates and pins it, and refuses one whose layout differs; OpenResized puts one of
-// the wanted size in the place of a pinned one of another size; ConvertLayout puts one of
-// the wanted layout in the place of one of another. Update, Delete and
+// creates and pins it, and refuses one whose layout differs; OpenResized replaces a pinned map if
+// its size is not the wanted one; ConvertLayout does the same for the layout. Update, Delete and
 // Each move many entries with one system call where the kernel can, one by one
 // where it cannot. UpdateLock serialises the writers of one map.
 //
@@ -19,17 +18,17 @@
 // # Rules
 //
 // A missing kernel feature is looked for only after a call failed, so the good
-// path costs nothing. Functions return errors that say what was done on what.
+// path costs nothing. Errors name the failed action and its object.
 // An UpdateLock is held around one write or one batch, never across a call into
 // another package.
 //
 // # After a restart
 //
 // A map is recognised as ours by its pin path under Root; OpenOrCreate compares
-// type, sizes and flags before it is used. One that is pinned as NAME_former lost its
-// place to a map of another size and is still in use; NAME_new never got the place;
-// NAME_aside1 is of a layout that nobody knew.
-// Ids of kernel objects hold only until the next boot, which BootID tells apart.
+// type, sizes and flags before it is used. A map pinned as NAME_former
+// was replaced by a map of another size but is still in use; NAME_new
+// is an unfinished replacement; NAME_aside1 has an unknown layout.
+// Ids of kernel objects are valid only until the next boot; BootID identifies the boot.
 //
 // # Try it
 //

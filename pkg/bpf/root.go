@@ -71,7 +71,7 @@ func (r Root) tighten() error {
 		return err
 	}
 	if !info.IsDir() {
-		return errors.New("it is no directory, or a link to one; give the directory itself")
+		return errors.New("it is not a directory (a symbolic link does not count); give the directory itself")
 	}
 	if info.Mode()&fs.ModeSticky != 0 {
 		return errors.New("it is shared with other programs (it has the sticky bit); give a directory of its own below it")

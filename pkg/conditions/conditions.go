@@ -183,7 +183,7 @@ func endpointWarnings(rows []*endpoint.Row, node policytypes.Mode) map[string][]
 		}
 		if r.Degraded != "" {
 			add(codePolicyMap, health.Warning{Breaks: health.BreaksPods, Failing: true,
-				Text: r.Who() + " is denied more than its policies say, because they do not fit the policy map: " + r.Degraded,
+				Text: r.Who() + " loses traffic that its policies allow, because they do not fit the policy map: " + r.Degraded,
 				Next: "raise policy-entries and restart the agent, or make the policies smaller"})
 		}
 		if r.State.Alive() && r.Identity == identity.ReservedInit {

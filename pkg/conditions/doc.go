@@ -17,8 +17,7 @@
 //
 // # After a restart
 //
-// Everything is looked at again; Since of a warning is the start of the agent at the
-// earliest.
+// Everything is looked at again; a warning's field Since is never earlier than the agent's start.
 //
 // # Try it
 //

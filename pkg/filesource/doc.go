@@ -30,14 +30,14 @@
 //     longer configured is forgotten.
 //   - If a file has fewer objects than before, it counts only after it was unchanged for
 //     a second. Deleted files count only after no other file was deleted for a moment.
-//     While a file of a folder is wrong, an object that left another file is kept,
-//     because it may have moved to the wrong file. If the whole other file was deleted,
-//     the object is kept only if the wrong file contains its name.
+//     While a file of a folder is broken, an object that left another file is kept,
+//     because it may have moved to the broken file. If the whole other file was deleted,
+//     the object is kept only if the broken file contains its name.
 //   - A policy that came through the API can only be deleted through the API.
 //   - An object in force that can be read nowhere is Lost. Whoever asks the repository
 //     for a policy must ask Lost first; if a lost object may select the pod, the policy
 //     in the kernel stays.
-//   - If two files hold the same object, the file with the first name counts, and there
+//   - If two files hold the same object, the file whose name sorts first counts, and there
 //     is a warning. Tests of policies (kind PolicyTest) are skipped.
 //   - Subfolders are read, except hidden ones, links to folders, recipes (Recipe) and
 //     that of weir lab. After an upgrade from an agent that did not read subfolders, they
@@ -49,8 +49,8 @@
 // only these files (few.go). So its cost does not grow with the number of other objects.
 // In all other cases, all files are merged again.
 //
-// An address in a Pod object is ignored, with a warning, if it belongs to a node or not
-// to a single host. The rest of the object counts.
+// An address in a Pod object is ignored, with a warning, if it belongs to a node
+// or cannot be the address of a single host. The rest of the object counts.
 //
 // # Try it
 //

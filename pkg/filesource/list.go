@@ -47,7 +47,7 @@ type Recipe struct{ Dir, Command string }
 
 // String says that the folder is not read and what to do.
 func (r Recipe) String() string {
-	return fmt.Sprintf("is not read, because a program must make its objects; write them into a file of the source folder with: %s > FILE.yaml; to check them: %s | weir policy validate -", r.Command, r.Command)
+	return fmt.Sprintf("is not read, because its objects must be rendered first; write them into a file of the source folder with: %s > FILE.yaml; to check them: %s | weir policy validate -", r.Command, r.Command)
 }
 
 // List returns the files of a folder and its subfolders that are read. For a file it

@@ -102,7 +102,7 @@ func (s *Source) tell() {
 				Text: fmt.Sprintf("%s in subfolders of %s do not count yet, because the former version of the agent did not read subfolders; the first is %s", spell.Count(n, "file"), f.path, f.waiting[0])})
 		}
 		for _, r := range f.recipes {
-			recipes = append(recipes, health.Warning{Subject: r.Dir, Text: r.Dir + " is not read, because a program must make its objects", Next: "write its objects into a file of the source: " + r.Command + " > FILE.yaml"})
+			recipes = append(recipes, health.Warning{Subject: r.Dir, Text: r.Dir + " is not read, because its objects must be rendered first", Next: "write its objects into a file of the source: " + r.Command + " > FILE.yaml"})
 		}
 	}
 	if list := s.lost.Load(); list != nil {

@@ -17,11 +17,11 @@
 //
 // # Rules
 //
-// An outside address whose longest match in P is p has the identity of
-// {cidr:p, reserved:world-ipv4 or -ipv6} as identity and prefix identity;
+// If p is the longest match in P of an outside address, its identity and its
+// prefix identity are both the number of {cidr:p, reserved:world-ipv4 or -ipv6};
 // without a match there is no entry, which means world. An address with
-// metadata keeps its identity and has as prefix identity the one of {cidr:p} of
-// its longest match p among the prefixes used by a block that matches pods.
+// metadata keeps its identity. Its prefix identity is the number of {cidr:p},
+// where p is its longest match among the prefixes of blocks that also match pods.
 //
 // Of several owners of a prefix the strongest source wins, then the one that
 // was not removed before, then the latest. Only an owner removes its metadata.
@@ -37,7 +37,7 @@
 //
 // An address is closed if the cache cannot give it the right identity. It then has the
 // reserved identity closed, which the data plane denies in both directions, whatever the
-// policies say. There are two reasons. First, a prefix or an owner can have no number.
+// policies say. There are two reasons. First, a prefix or an owner cannot get a number.
 // Second, the map has too little room: for each prefix that is left out, the nearest
 // wider prefix is closed, or the whole family if there is none; narrower prefixes inside
 // that have room stay open. The addresses of this node get room first, then others of the

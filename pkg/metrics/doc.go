@@ -1,4 +1,4 @@
-// Package metrics serves what the agent counts and holds to Prometheus.
+// Package metrics serves the agent's counters and gauges to Prometheus.
 //
 // # What
 //
@@ -7,17 +7,17 @@
 //
 // # Neighbours
 //
-// The cell gives the sources and the address. The interfaces in collector.go say what is
-// read of each source, and who has it.
+// The cell gives the sources and the address. The interfaces in collector.go list
+// the methods called on each source, and name the types that implement them.
 //
 // # Rules
 //
-// A scrape takes what the agent knows already: it walks no table of connections and waits
+// A scrape reads only existing values: it walks no table of connections and waits
 // for nobody. The values of a label come from a fixed list, never from a pod or an address.
 // A metric keeps its name, its labels and their meaning.
 //
-// There are no metrics yet of flows, of single policies, or of how long builds take, no
-// names of other agents for dashboards that exist, and no dashboards.
+// There are no metrics yet of flows, of single policies, or of build times. There are no
+// dashboards, and no aliases for the metric names that dashboards of other agents use.
 //
 // # Try it
 //

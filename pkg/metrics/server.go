@@ -57,7 +57,7 @@ func (s *Server) Run(ctx context.Context) {
 		s.From.Warnings.Set(w)
 		if told != w.Text {
 			told = w.Text
-			s.Log.Warn("No metrics are served; it is tried again", "setting", "prometheus-serve-addr", "error", err, "next", w.Next)
+			s.Log.Warn("No metrics are served; the agent tries again", "setting", "prometheus-serve-addr", "error", err, "next", w.Next)
 		}
 		select {
 		case <-ctx.Done():
@@ -82,7 +82,7 @@ func (s *Server) serve(ctx context.Context, server *http.Server) error {
 func unserved(addr netip.AddrPort, err error) health.Warning {
 	return health.Warning{
 		Code: codeMetrics, Text: fmt.Sprintf("no metrics are served at the address of prometheus-serve-addr: %v", err),
-		Next: fmt.Sprintf("free the address, or give another one and restart the agent; who has the port: ss -Hltnp sport = :%d", addr.Port()),
+		Next: fmt.Sprintf("free the address, or give another one and restart the agent; to see who has the port, run: ss -Hltnp sport = :%d", addr.Port()),
 	}
 }
 

@@ -19,9 +19,9 @@
 // Speed is a ratio to min_peer (MAC rewrite and bpf_redirect_peer) measured in
 // the same run, growth a ratio to the small case; the median of many short
 // rounds, because a shared machine is slow at times. full_peer is the least that an
-// enforcing program can do. CRR opens more connections than a pod's share of events
-// covers, so its median connection has no events. A missed aim is printed, not
-// hidden; it is no failure. What the agent and ptp's host-local keep is in memory,
+// enforcing program can do. CRR (connect, request, response) exceeds a pod's rate limit
+// for events, so its median connection has no events. A missed aim is printed, not
+// hidden; it is no failure. The state of the agent and of ptp's host-local is in memory,
 // as /var/run is on a node.
 // Everything is made inside namespaces and taken away, also on an interrupt.
 //

@@ -38,7 +38,7 @@ func main() {
 	flag.IntVar(&o.adds, "adds", 60, "CNI ADDs of each plugin")
 	flag.StringVar(&o.only, "only", "", "measure this part alone: programs, packets, adds, policy or scale")
 	flag.StringVar(&o.bin, "bin", "bin", "directory of weir-agent and weir-cni")
-	flag.StringVar(&o.before, "before", "", "directory with weir-agent and weir-cni of another version: measure only the ratio of now to it")
+	flag.StringVar(&o.before, "before", "", "directory with weir-agent and weir-cni of another version: only compare this version with that one")
 	flag.StringVar(&o.out, "out", "build/bench.json", "where to save the figures")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -212,7 +212,7 @@ func (n *node) policyMemory(ctx context.Context) (m memory, err error) {
 	}
 	m.charged, err = chargedBytes(bpf.Root{Path: n.Record.BPFRoot}.Map(policymap.Name))
 	if err == nil && (m.told == 0 || m.charged == 0) {
-		err = errors.New("nobody tells the memory of the policy maps; the kernel does from Linux 5.8 on")
+		err = errors.New("the agent or the kernel reports no memory use for the policy maps; the kernel reports it from Linux 5.8 on")
 	}
 	return m, err
 }

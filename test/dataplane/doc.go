@@ -3,8 +3,8 @@
 //
 // # What
 //
-// The Node of cli/trial, which fails its test where it cannot go on and goes with
-// the test's end.
+// A wrapper for the Node of cli/trial: it fails the
+// test on an error, and is closed when the test ends.
 //
 // # Neighbours
 //

@@ -4,16 +4,15 @@
 //
 // The first YAML block, "yaml cast", is the pods, namespaces and nodes of all
 // examples. Every other YAML block is put beside it, and the "verdicts" block
-// after it says what has to come of it, one thing a line:
+// after it lists the expected results, one per line:
 //
 //	shop/web -> shop/db 5432: allow      a connection, PORT or PORT/PROTO
 //	lint: WL101 WL301                    what weir policy lint finds, in order of lines
 //	refused: has no rule                 a part of the reason why it is refused
 //
-// An end is a pod, a node, or an address. Where no lint line stands nothing may
-// be found.
+// An end is a pod, a node, or an address. Without a lint line, lint must find nothing.
 //
-// Of docs/testing.md the blocks "yaml PATH" are files and the lines of the "sh"
+// In docs/testing.md, the blocks "yaml PATH" become files, and the lines of the "sh"
 // blocks are run beside them, as the reader would; each must end with exit code 0.
 //
 // # Neighbours

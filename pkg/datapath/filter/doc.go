@@ -9,9 +9,8 @@
 //
 // # Neighbours
 //
-// Called by pkg/upkeep. It runs nft and iptables, which must be installed: nft
-// shows what iptables-nft has made too, and iptables-legacy is asked where the
-// kernel has its tables.
+// Called by pkg/upkeep. It runs nft and iptables, which must be installed: nft also shows the
+// rules of iptables-nft, and iptables-legacy is run only if the kernel has legacy tables.
 //
 // # Rules
 //

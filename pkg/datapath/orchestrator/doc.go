@@ -15,8 +15,8 @@
 //
 // A build waits for DatapathInitialized BEFORE it takes the compilation lock for
 // reading. The other order deadlocks: the build would hold the lock while it
-// waits for an initialisation that needs the lock for writing. The lock is the
-// one of the two documented exceptions to "no lock across a call into another
+// waits for an initialisation that needs the lock for writing. The
+// lock is an exception to the rule "no lock across a call into another
 // package" and lives in compilation_lock.go alone.
 //
 // # After a restart

@@ -82,7 +82,7 @@ func Convert(root bpf.Root, s Sizes, to int) error {
 		return CheckLayout(root)
 	}
 	if to > found {
-		return fmt.Errorf("the maps are of layout %d; to have them of layout %d, start this weir-agent", found, to)
+		return fmt.Errorf("the maps are of layout %d; to convert them to layout %d, start this weir-agent", found, to)
 	}
 	if _, err := os.Lstat(layoutLink(root)); to == Layout || errors.Is(err, os.ErrNotExist) {
 		return nil // they have it; during a conversion to layout 1 the link is there

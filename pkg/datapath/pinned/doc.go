@@ -7,8 +7,8 @@
 //
 // # Neighbours
 //
-// pkg/maps/* make the maps. pkg/datapath/cell and cli/trial open them and hand the single
-// ones on.
+// pkg/maps/* make the maps. pkg/datapath/cell and
+// cli/trial open them and pass each map to its users.
 //
 // # Rules
 //
@@ -16,8 +16,8 @@
 //
 // # After a restart
 //
-// Each map is recognised by its pin path. The link "layout" beside the pins leads to the
-// number of their layouts (back.go); maps of a later layout than ours are refused, and
+// Each map is recognised by its pin path. The target of the symbolic link "layout" beside the
+// pins is their layout number (back.go); maps of a later layout than ours are refused, and
 // nothing is changed. A map of a former layout (layouts.go) is replaced at Open, and its
 // entries are converted. Programs of the former agent go on with the former map, as it
 // was then, until their endpoint is built again; what they write to it is not converted.
@@ -25,12 +25,12 @@
 // policies are always replaced together. Convert goes back to a former layout.
 //
 // A map of an unknown layout is pinned as NAME_aside1 and replaced by an empty one; its
-// endpoints go on with their programs until they are built. Replaced says so.
+// endpoints go on with their programs until they are built. Such maps are listed in Replaced.
 //
 // A changed size of weir_ipcache, weir_ct4, weir_ct6 and weir_events takes effect at
 // Open: a new map takes the pin, all endpoints' programs are loaded again, as at any
-// start, and once no program uses the former map, TakeOver takes the rest of it over and
-// removes it. The size of a policy is no property of its map.
+// start, and once no program uses the former map, TakeOver moves its remaining
+// content and removes it. A changed limit on the size of policies needs no new map.
 //
 // # Try it
 //

@@ -79,7 +79,7 @@ func replaceConfig(root bpf.Root, spec *ebpf.MapSpec, layouts []bpf.Layout, poli
 	same := bpf.Layout{KeySize: spec.KeySize, ValueSize: spec.ValueSize, Convert: func(k, v []byte) ([]byte, []byte) { return k, v }}
 	layouts = append([]bpf.Layout{same}, layouts...)
 	return bpf.ReplaceLayout(spec, root.Map(spec.Name), func(*ebpf.Map) []string {
-		return []string{"it, or the map of the policies that it names, is of another layout"}
+		return []string{"this map or the policy map that it refers to has another layout"}
 	},
 		func(former, m *ebpf.Map) (known bool, entries int, err error) {
 			if !policiesKnown {

@@ -112,7 +112,7 @@ func (c *Changes) hearing(skip func(string) bool, own []Change) ([]Setting, erro
 			return nil, err
 		}
 		if now == "1" {
-			out = append(out, Setting{name, "2", "a node that forwards hears routers only with 2, and would lose its default route"})
+			out = append(out, Setting{name, "2", "a forwarding node accepts router advertisements only with the value 2; otherwise it would lose its default route"})
 		}
 	}
 	return out, nil

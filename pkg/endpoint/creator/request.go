@@ -54,7 +54,7 @@ var containerID = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.\-]*$`)
 // the field in the API.
 func (r *Request) Validate() error {
 	if !containerID.MatchString(r.ContainerID) {
-		return Invalid("containerId", "%q does not fit the CNI specification (letters, digits, and _ . - after the first)", r.ContainerID)
+		return Invalid("containerId", "%q does not fit the CNI specification (letters, digits, and _ . - after the first character)", r.ContainerID)
 	}
 	for _, n := range []struct{ field, name string }{{"interface.containerName", r.ContainerInterface}, {"interface.hostName", r.HostInterface}} {
 		if err := checkIfName(n.name); err != nil {

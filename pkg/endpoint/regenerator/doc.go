@@ -15,8 +15,8 @@
 //
 // The policy is in the kernel before the programs are attached. An address is exposed
 // after them, and is the first thing that a deletion removes. A failed build undoes its
-// steps in reverse order and is retried with a growing delay. Of a policy that does not
-// fit, the entries that deny are written first; if not even they fit, everything is
+// steps in reverse order and is retried with a growing delay. If a policy does not
+// fit, its deny entries are written first; if even those do not fit, everything is
 // denied (slot 0). The endpoint is then shown as degraded.
 //
 // # After a restart

@@ -192,7 +192,7 @@ func (r *Restorer) tellHeld(numbers []uint16) {
 	}
 	r.Log.Warn("Some links of pods may not be known", "numbers held", numbers)
 	r.Warnings.Until(health.Warning{Code: codeOrphan, Subject: "numbers", Breaks: health.BreaksNothing,
-		Text: fmt.Sprintf("some links of pods may not be known; because such links may use them, the policies of %s without an endpoint stay in force until the next start", spell.Count(len(numbers), "number")),
+		Text: fmt.Sprintf("some links of pods may not be known; the policies of %s without an endpoint stay in force until the next start, because such links may use them", spell.Count(len(numbers), "number")),
 		Next: "remove the cause that the agent's log names, then restart the agent"}, func() bool { return false })
 }
 

@@ -18,8 +18,8 @@
 // # Rules
 //
 // A complete record counts more than the kernel. In the kernel, the endpoint map counts
-// more than the mark on the link, and the mark more than the programs, which may be
-// older, and the leases. The mark does not have the labels that a runtime gave to a
+// more than the mark on the link, and the mark more than the leases and the programs
+// (which may be older). The mark does not have the labels that a runtime gave to a
 // container without a Pod object; only the labels of a Pod object can replace them. State
 // of the kernel that cannot be read is skipped: it never prevents a start.
 //

@@ -25,25 +25,25 @@
 // The maps are recognised by their pin paths <root>/maps/weir_ct4, weir_ct6 and
 // weir_frag. The entries stay valid, because policy revisions go on.
 //
-// If other room is asked for, or the pinned map has layout 1, an empty map takes the pin
-// and the former one is pinned beside it. The programs see it in weir_resized4/6 or, of
-// layout 1, in weir_former4/6. Programs of the former agent use the former map alone
-// until they are loaded again. Those of this agent look into both, take over what only
+// If the size has changed, or the pinned map has layout 1, an empty map takes the pin
+// and the former one is pinned beside it. The programs find it in weir_resized4/6 or, if it
+// has layout 1, in weir_former4/6. Programs of the former agent use the former map alone
+// until they are loaded again. Those of this agent look into both, copy flows that only
 // the former one has, and write a flow into both when it begins or its state changes, so
 // that it is known to whichever programs its packets pass. Dump and GC do not see a flow
 // that only the former map has. TakeOver brings the rest over and removes the former map:
-// first its pin, then the programs' sight of it. If an agent dies at any point, the
+// first its pin, then the programs' reference to it. If an agent dies at any point, the
 // programs go on with both maps, and the next agent finishes the change before it makes
-// another one. If an agent of layout 1 died so, the map of now takes the
-// place of the newer map, and the older one, which all programs know, stays the former map.
+// another one. If an agent of layout 1 died during a resize, a map of the current layout replaces
+// the newer of its two maps, and the older one, which all programs know, stays the former map.
 //
 // ToLayout1 does the same in the other direction, for an agent that knows only layout 1:
-// that agent gets the pin, and the programs of now see its map as the former one.
+// that agent gets the pin, and this version's programs see its map as the former one.
 //
 // A flow keeps its revisions, so one that is stale is judged again at its next packet, and
-// a denied one stays denied. A live entry of the new map wins over the former map's. What
-// programs of the former agent counted in an entry after another program took it over is
-// lost. A smaller map is refused if it would be crowded by the live flows.
+// a denied one stays denied. A live entry of the new map wins over the former
+// map's. Once an entry is copied, further counts by the former agent's programs
+// are lost. A smaller map is refused if it would be crowded by the live flows.
 //
 // # Try it
 //

@@ -112,7 +112,7 @@ func (c *Map) Write(prefixes []netip.Prefix, values []Entry) error {
 	}
 	err := c.lock.Do(func() error { return bpf.Update(c.m, keys, values) })
 	if errors.Is(err, unix.ENOSPC) {
-		return fmt.Errorf("write %d prefixes into %d: %w", len(keys), c.m.MaxEntries(), ErrFull)
+		return fmt.Errorf("write %d prefixes into a map of %d entries: %w", len(keys), c.m.MaxEntries(), ErrFull)
 	}
 	return err
 }

@@ -17,7 +17,7 @@ func copyAll(former, m *ebpf.Map) error {
 		return err
 	}
 	if uint64(len(keys)) > uint64(m.MaxEntries()) {
-		return fmt.Errorf("it holds %d prefixes; give ipcache-entries at least that", len(keys))
+		return fmt.Errorf("it holds %d prefixes; set ipcache-entries to at least that number", len(keys))
 	}
 	return bpf.Update(m, keys, values)
 }

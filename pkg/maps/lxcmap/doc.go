@@ -5,11 +5,12 @@
 //
 // Map is a hash from address to endpoint. Config is a memory-mapped array by
 // endpoint id whose first word names the policy slot and the policy revision,
-// so that a new policy takes effect in one atomic store. It also holds the flags, the
-// MAC of the pod's link, where all frames to the pod go, and the pod's addresses, which
-// Put and Delete of the Map write there too (Mirror): a packet of a known flow finds its
-// pod by the id that the flow's entry has, compares the address, and saves a lookup.
-// A new flow finds the pod's identities there too, unless its two addresses differ in them.
+// so that a new policy takes effect in one atomic store. Config also holds the flags,
+// the destination MAC of all frames to the pod, and a copy of the pod's addresses, which
+// Map.Put and Map.Delete maintain (Mirror). The copy saves a lookup: for a known flow,
+// the program finds the pod by the id in the flow's entry and only compares the address.
+// For a new flow, it reads the pod's identities from Config too,
+// unless they differ between the pod's IPv4 and IPv6 address.
 //
 // # Neighbours
 //

@@ -23,7 +23,7 @@ func Convert(root bpf.Root, slots uint32, layouts []bpf.Layout, always bool, wor
 	layouts = append([]bpf.Layout{same}, layouts...)
 	differs := func(former *ebpf.Map) (diff []string) {
 		if always {
-			diff = append(diff, "the words that name its slots are in another map")
+			diff = append(diff, "the endpoint configuration map, which refers to its slots, is replaced too")
 		}
 		if former.Type() != ebpf.ArrayOfMaps || former.MaxEntries() != slots {
 			diff = append(diff, fmt.Sprintf("it is %v, want %d slots", former, slots))

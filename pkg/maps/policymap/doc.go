@@ -18,25 +18,25 @@
 //
 // A group is a set of endpoints that always have the same policy, one per
 // identity and named ports. A slot is changed in place only while all its users
-// are of one group, and only by a small delta that adds or removes lines
-// without changing any, and adds to other planes (identity and direction) than
-// it removes from. Additions come first, denies before allows and long
+// are of one group, and only by a small delta. The delta must not change an
+// existing line, and must not both add and remove lines in the same plane
+// (identity and direction). Additions come first, denies before allows and long
 // prefixes before short ones; then removals, allows first and short prefixes
 // first. With this order, a packet that both the former and the new policy deny never
 // passes. A delta of any size may be made in place if it only adds, or only removes,
-// lines that allow, because then also no packet is denied that both policies allow; and
-// only if it is less work than to fill another slot. Every other change is written as a
+// allow lines, and if that is less work than filling another slot. Such a delta
+// never denies a packet that both policies allow. Every other change is written as a
 // complete policy into another slot.
 //
 // The caller has switched its endpoint to another slot before it calls Release.
 // A released slot's map is replaced by a fresh one, but only after a grace
-// period, so that no program still looks it up under the old number, and is used again
-// only after another one, when no program can still read the old map.
+// period, so that no program still looks it up under the old number. The slot is
+// reused only after a second grace period, when no program can still read the old map.
 //
 // Inserting into the outer array waits for a grace period (8 to 24 ms), so empty
-// maps are kept ready; a goroutine adds more in batches. Released slots beyond
-// that number give their maps back and share one that stays empty, with the last slot,
-// which holds it always. No descriptor of a
+// maps are kept ready; a goroutine adds more in batches. If there are
+// enough spares, released slots free their maps and point to one shared
+// empty map, which the last slot always holds. No descriptor of a
 // slot's map is kept: it is opened by its id while it is written or read.
 //
 // No other program should write to the maps; Repair, which is called regularly, reverts
@@ -48,7 +48,7 @@
 // by its number in the endpoint's configuration. Adopt takes it over as it is;
 // its contents are read when the first policy result is there. A map that several
 // slots share is no policy, so these are free at once. ReleaseUnadopted
-// frees what no restored endpoint claimed, and what was kept ready is so again. Until
+// frees the slots that no restored endpoint claimed, and refills the spares. Until
 // then only slots without a map of their own are used, and none is filled ahead.
 //
 // # Try it

@@ -1,4 +1,4 @@
-// Package cell joins the metrics for hive.
+// Package cell is the agent's module for metrics.
 //
 // # What
 //

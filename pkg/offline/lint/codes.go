@@ -35,7 +35,7 @@ var (
 	UnknownPort       = Code{"WL205", "unknown-port", "No pod that the rule applies to has a port of this name."}
 	HostNetworkOnly   = Code{"WL206", "host-network-only", "The policy selects only pods of the host network, to which no policy applies."}
 	NoReference       = Code{"WL207", "no-reference", "The policy refers to a service, a group of addresses or a label that does not exist."}
-	NoNamespaceObject = Code{"WL208", "no-namespace-object", "Pods live in a namespace that has no Namespace object, while others have one: only selectors of namespaces by name match it."}
+	NoNamespaceObject = Code{"WL208", "no-namespace-object", "Pods live in a namespace that has no Namespace object, while others have one: a selector can match this namespace only by its name."}
 	HostNetworkPeer   = Code{"WL209", "host-network-peer", "A peer selects only pods of the host network, whose packets have the identity of their node."}
 
 	Overridden    = Code{"WL301", "overridden", "A deny decides everything that the rule would allow."}

@@ -106,7 +106,7 @@ func (l *linter) peer(p part, r *types.Rule, i int, s labels.Selector) {
 			if p.object.HasField("spec.podSelector") {
 				fix = "put a namespaceSelector into the same peer, not into a separate one"
 			}
-			l.report(p, OtherNamespace, p.peerPath(r, i), fix, "the peer selects only pods of the namespace %s, but only pods of %s match %s",
+			l.report(p, OtherNamespace, p.peerPath(r, i), fix, "the peer is limited to the namespace %s, but only pods of %s match %s",
 				p.object.Namespace, strings.Join(where, ", "), describe(podPart(s)))
 			return
 		}

@@ -22,7 +22,7 @@
 // from and to are pods (namespace/name, or a name that is unique), hosts, "node"
 // for the local node, or addresses. port is a number or a name of the
 // destination, with /UDP or /SCTP where it is not TCP, or ICMP. A list stands for
-// each of its members. rule is what must have decided: "KIND NAMESPACE/NAME", with
+// each of its members. rule names the deciding policy: "KIND NAMESPACE/NAME",
 // followed by "SECTION[INDEX]" for one of its rules, or "default deny" or "not isolated".
 // family (IPv4 or IPv6) limits an expectation to one family; without it, all families
 // that both ends have are checked.

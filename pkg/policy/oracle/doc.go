@@ -9,7 +9,7 @@
 // # Neighbours
 //
 // Tests of policy, of the data plane and of the policy cases compare with it. It
-// imports floor 0 only, so that no mistake of the resolver can be its own.
+// imports floor 0 only, so that it cannot inherit a bug from the resolver.
 //
 // # Rules
 //
