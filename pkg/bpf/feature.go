@@ -16,7 +16,7 @@ type MissingFeatureError struct {
 
 // Error names the feature and what to do.
 func (e *MissingFeatureError) Error() string {
-	return fmt.Sprintf("the kernel has no %s (%v); run Linux 6.1 or newer", e.Feature, e.Err)
+	return fmt.Sprintf("the kernel has no %s (%v); run Linux 6.6 or newer", e.Feature, e.Err)
 }
 
 // Unwrap returns the failure of the call.

@@ -2,13 +2,13 @@
 //
 // # What
 //
-// Load reads policy-cases.json.gz, a file of policy/casefile; Sample chooses a
+// Load reads policy-cases.json.gz, a file of offline/casefile; Sample chooses a
 // few cases that are the same every time.
 //
 // # Neighbours
 //
-// policy/casefile says what a case is. The tests here run every cell on three
-// levels: policy/oracle, the map state of policy/simulate, and the programs in
+// offline/casefile says what a case is. The tests here run every cell on three
+// levels: policy/oracle, the map state of offline/simulate, and the programs in
 // the kernel (test/dataplane). test/node plays some of them with live packets.
 //
 // # Rules

@@ -17,7 +17,7 @@
 //
 // # Neighbours
 //
-// cli/folder reads the YAML, policy/simulate judges and policy/oracle judges
+// cli/folder reads the YAML, offline/simulate judges and policy/oracle judges
 // again; cli/cmd lints.
 //
 // # Rules

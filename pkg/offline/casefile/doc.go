@@ -10,7 +10,7 @@
 //
 // # Neighbours
 //
-// policy/k8s translates the objects of the steps, policy/simulate judges.
+// policy/k8s translates the objects of the steps, offline/simulate judges.
 // "weir policy test" plays files; test/cases holds the file that Weir's own tests play.
 //
 // # Rules

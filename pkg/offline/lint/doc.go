@@ -10,7 +10,7 @@
 //
 // # Neighbours
 //
-// policy/k8s decodes and translates, policy/simulate gives identities, policy
+// policy/k8s decodes and translates, offline/simulate gives identities, policy
 // says which rule decides. "weir policy lint" prints; docs/lint.md lists the codes.
 //
 // # Rules

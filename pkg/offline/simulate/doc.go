@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// policy resolves, policy/explain explains. policy/casefile and "weir policy"
+// policy resolves, policy/explain explains. offline/casefile and "weir policy"
 // fill Worlds; the tests compare with policy/oracle.
 //
 // # Rules

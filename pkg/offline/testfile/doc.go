@@ -32,7 +32,7 @@
 //
 // # Neighbours
 //
-// policy/k8s decodes strictly, policy/simulate judges, filesource skips the kind, "weir
+// policy/k8s decodes strictly, offline/simulate judges, filesource skips the kind, "weir
 // policy test" prints the results.
 //
 // # Rules

@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// pkg/why gives it the policies of two endpoints, policy/simulate those of two
+// pkg/why gives it the policies of two endpoints, offline/simulate those of two
 // ends; the API, "weir why" and "weir policy" print it.
 //
 // # Rules
