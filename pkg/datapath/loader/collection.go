@@ -146,7 +146,7 @@ func lastWords(log []string) string {
 	for _, line := range slices.Backward(log) {
 		line = strings.TrimSpace(line)
 		statistics := false
-		for _, p := range []string{"processed ", "verification time", "stack depth", "insns processed", "mark_precise"} {
+		for _, p := range []string{"processed ", "verification time", "stack depth", "insns processed", "subprog ", "mark_precise"} {
 			statistics = statistics || strings.HasPrefix(line, p)
 		}
 		if line != "" && !statistics {
