@@ -3,6 +3,7 @@ package labels
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -19,6 +20,7 @@ type Filter struct {
 type filterRule struct {
 	source  string // empty: every source
 	expr    *regexp.Regexp
+	needs   string // every match contains it
 	exclude bool
 	builtIn bool
 }
@@ -54,10 +56,10 @@ var (
 func DefaultFilter() *Filter {
 	f := &Filter{}
 	for _, e := range defaultInclude {
-		f.rules = append(f.rules, filterRule{expr: anchored(e), builtIn: true})
+		f.rules = append(f.rules, filterRule{expr: anchored(e), needs: neededBy(e), builtIn: true})
 	}
 	for _, e := range defaultExclude {
-		f.rules = append(f.rules, filterRule{expr: anchored(e), builtIn: true, exclude: true})
+		f.rules = append(f.rules, filterRule{expr: anchored(e), needs: neededBy(e), builtIn: true, exclude: true})
 	}
 	return f
 }
@@ -66,6 +68,13 @@ func anchored(expr string) *regexp.Regexp {
 	re := regexp.MustCompile("^(?:" + expr + ")")
 	re.Longest()
 	return re
+}
+
+// neededBy returns a text that every match of a built-in expression contains. It rules out
+// most keys much faster than the expression does.
+func neededBy(expr string) string {
+	text, _ := regexp.MustCompile(strings.TrimPrefix(expr, ".*")).LiteralPrefix()
+	return text
 }
 
 // ParseFilter adds rules to the built-in ones. Each is [!][source:][!]regex:
@@ -130,7 +139,7 @@ func isWord(s string) bool {
 // Split divides a set: identity takes part in the identity, information does
 // not. A nil Filter lets every label take part.
 func (f *Filter) Split(a LabelArray) (identity, information LabelArray) {
-	if f == nil {
+	if !slices.ContainsFunc(a, func(l Label) bool { return !f.Relevant(l) }) {
 		return a, nil
 	}
 	for _, l := range a {
@@ -140,7 +149,7 @@ func (f *Filter) Split(a LabelArray) (identity, information LabelArray) {
 			information = append(information, l)
 		}
 	}
-	return identity, information
+	return slices.Clone(identity), information // without spare room, because the set stays in memory
 }
 
 // Relevant reports whether a label takes part in identities, so that policies
@@ -153,7 +162,7 @@ func (f *Filter) relevant(l Label) bool {
 	}
 	best, found := 0, filterRule{}
 	for _, r := range f.rules {
-		if r.source != "" && r.source != l.Source {
+		if r.source != "" && r.source != l.Source || !strings.Contains(l.Key, r.needs) {
 			continue
 		}
 		loc := r.expr.FindStringIndex(l.Key)

@@ -1,7 +1,6 @@
 package labels
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 )
@@ -144,7 +143,10 @@ func (l Label) source() string {
 }
 
 func (l Label) compareName(source, key string) int {
-	return cmp.Or(cmp.Compare(l.Source, source), cmp.Compare(l.Key, key))
+	if l.Source != source {
+		return strings.Compare(l.Source, source)
+	}
+	return strings.Compare(l.Key, key)
 }
 
 // MarshalText writes the form of String.

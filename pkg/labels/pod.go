@@ -34,11 +34,12 @@ func PodLabels(p Pod) LabelArray {
 			ls = append(ls, Label{SourceK8s, KeyNamespaceLabels + "." + k, v})
 		}
 	}
-	for k, v := range map[string]string{
-		KeyPodNamespace: p.Namespace, KeyNamespaceName: p.Namespace, KeyServiceAccount: p.ServiceAccount, KeyCluster: p.Cluster,
+	for _, l := range []Label{
+		{SourceK8s, KeyNamespaceName, p.Namespace}, {SourceK8s, KeyCluster, p.Cluster},
+		{SourceK8s, KeyServiceAccount, p.ServiceAccount}, {SourceK8s, KeyPodNamespace, p.Namespace},
 	} {
-		if v != "" {
-			ls = append(ls, Label{SourceK8s, k, v})
+		if l.Value != "" {
+			ls = append(ls, l)
 		}
 	}
 	return NewLabelArray(ls...)
