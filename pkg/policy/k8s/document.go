@@ -26,12 +26,18 @@ type Document struct {
 // Split cuts a text with any number of YAML or JSON documents into objects.
 // Empty documents are skipped. Lists (kind List, NetworkPolicyList ...) are split into
 // their items. If there is an error, it still returns the documents that could be read.
-func Split(data []byte, file string) ([]Document, error) {
+func Split(data []byte, file string) (docs []Document, err error) {
+	err = EachDocument(data, file, func(d Document) { docs = append(docs, d) })
+	return docs, err
+}
+
+// EachDocument does the same as Split, but calls take with each document as soon as it is
+// read. So the parsed form of the whole text, many times its size, is never in memory.
+func EachDocument(data []byte, file string, take func(Document)) error {
 	if len(data) > MaxBytes {
-		return nil, &FieldError{File: file, Problem: fmt.Sprintf(
+		return &FieldError{File: file, Problem: fmt.Sprintf(
 			"the text has %d bytes, but at most %d are allowed; split it into several files", len(data), MaxBytes)}
 	}
-	var docs []Document
 	var errs []error
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	for {
@@ -49,12 +55,14 @@ func Split(data []byte, file string) ([]Document, error) {
 			continue
 		}
 		ds, err := newDocuments(root.Content[0], file, "", "")
-		docs = append(docs, ds...)
+		for _, d := range ds {
+			take(d)
+		}
 		if err != nil {
 			errs = append(errs, err)
 		}
 	}
-	return docs, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 // newDocuments makes the documents of a YAML node. If the node is an item of a list, at
@@ -130,7 +138,10 @@ func (d Document) problem(line int, path, problem string) *FieldError {
 // and doubled fields and values of the wrong type are errors, all of them
 // reported at once. A status is skipped where the type has none.
 func (d Document) Decode(into any) error {
-	_, err := d.decode(into, false)
+	_, err := d.decodeTo(into, false, nil)
+	if err != nil {
+		_, err = d.decode(into, false) // only an error needs the lines
+	}
 	return err
 }
 

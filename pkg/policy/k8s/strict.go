@@ -1,7 +1,6 @@
 package k8s
 
 import (
-	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,8 +9,8 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 
 	"go.yaml.in/yaml/v3"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -29,6 +28,12 @@ const (
 
 // lines holds the line of every field of an object, by path.
 type lines map[string]int
+
+func (l lines) note(path string, line int) {
+	if l != nil {
+		l[path] = line
+	}
+}
 
 // of returns the line of the path, or of the nearest field around it.
 func (l lines) of(path string) int {
@@ -55,7 +60,12 @@ type checker struct {
 
 // decode does the work of Decode, and also returns the line of each field.
 func (d Document) decode(into any, nullError bool) (lines, error) {
-	c := &checker{doc: d, lines: lines{"": d.Line}, left: maxValues, text: maxText, nullError: nullError}
+	return d.decodeTo(into, nullError, lines{"": d.Line})
+}
+
+// decodeTo notes the line of each field in where, unless that is nil.
+func (d Document) decodeTo(into any, nullError bool, where lines) (lines, error) {
+	c := &checker{doc: d, lines: where, left: maxValues, text: maxText, nullError: nullError}
 	t := reflect.TypeOf(into)
 	if t == nil || t.Kind() != reflect.Pointer || t.Elem().Kind() != reflect.Struct {
 		return nil, fmt.Errorf("decode %s: the target is %v, not a pointer to a struct", d.Kind, t)
@@ -67,7 +77,10 @@ func (d Document) decode(into any, nullError bool) (lines, error) {
 	if len(c.errs) > 0 {
 		return nil, errors.Join(c.errs...)
 	}
-	if err := fill(into, tree); err != nil {
+	if assign(reflect.ValueOf(into).Elem(), tree) {
+		return c.lines, nil
+	}
+	if err := fill(into, tree); err != nil { // package json names the field
 		path := "" // the checker found no problem, but the type cannot read the object
 		if wrong := (*json.UnmarshalTypeError)(nil); errors.As(err, &wrong) {
 			path = wrong.Field
@@ -77,15 +90,6 @@ func (d Document) decode(into any, nullError bool) (lines, error) {
 	return c.lines, nil
 }
 
-// fill sets what a pointer points to from the JSON form of a value.
-func fill(into, tree any) error {
-	text, err := json.Marshal(tree)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, into)
-}
-
 func (c *checker) fail(n *yaml.Node, path, format string, args ...any) {
 	if len(c.errs) < 20 {
 		c.errs = append(c.errs, c.doc.problem(n.Line, path, fmt.Sprintf(format, args...)))
@@ -93,17 +97,9 @@ func (c *checker) fail(n *yaml.Node, path, format string, args ...any) {
 }
 
 var (
-	unmarshaler     = reflect.TypeFor[json.Unmarshaler]()
-	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
-	intOrString     = reflect.TypeFor[intstr.IntOrString]()
-	quantity        = reflect.TypeFor[resource.Quantity]()
+	intOrString = reflect.TypeFor[intstr.IntOrString]()
+	quantity    = reflect.TypeFor[resource.Quantity]()
 )
-
-// readsItself reports whether a type decodes its own JSON.
-func readsItself(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	return p.Implements(unmarshaler) || p.Implements(textUnmarshaler)
-}
 
 // value returns the JSON form of a node for a field of type t. If t is nil, any value is
 // accepted.
@@ -133,7 +129,7 @@ func (c *checker) value(n *yaml.Node, t reflect.Type, path string, depth int) an
 		}
 		return nil
 	}
-	if t != nil && readsItself(t) {
+	if t != nil && shapeOf(t).readsItself {
 		return c.own(n, t, path, depth)
 	}
 	switch n.Kind {
@@ -192,9 +188,9 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 	}
 	out := make(map[string]any, len(n.Content)/2)
 	seen := make(map[string]int, len(n.Content)/2)
-	var known map[string]reflect.Type
+	var known map[string]member
 	if t != nil && t.Kind() == reflect.Struct {
-		known = fields(t)
+		known = shapeOf(t).fields
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, val := n.Content[i], n.Content[i+1]
@@ -221,8 +217,7 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		case t.Kind() == reflect.Map:
 			ft = t.Elem()
 		default:
-			var ok bool
-			if ft, ok = known[key.Value]; !ok {
+			if ft = known[key.Value].typ; ft == nil {
 				c.unknown(key, t, known, path, field)
 				continue
 			}
@@ -230,7 +225,7 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		if t == nil { // a value of any form: the line of the whole value is enough
 			field = path
 		} else {
-			c.lines[field] = key.Line
+			c.lines.note(field, key.Line)
 		}
 		out[key.Value] = c.value(val, ft, field, depth+1)
 	}
@@ -248,7 +243,7 @@ func join(path, key string) string {
 }
 
 // unknown refuses a field that the type does not have.
-func (c *checker) unknown(key *yaml.Node, t reflect.Type, fields map[string]reflect.Type, path, field string) {
+func (c *checker) unknown(key *yaml.Node, t reflect.Type, fields map[string]member, path, field string) {
 	if path == "" && key.Value == "status" {
 		return
 	}
@@ -283,8 +278,8 @@ func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int)
 	for i, item := range n.Content {
 		p := path
 		if t != nil {
-			p = fmt.Sprintf("%s[%d]", path, i)
-			c.lines[p] = item.Line
+			p = path + "[" + strconv.Itoa(i) + "]"
+			c.lines.note(p, item.Line)
 		}
 		if isNull(item) {
 			c.fail(item, p, "is null; remove the element, or give it a value")
@@ -374,40 +369,4 @@ func want(t reflect.Type) string {
 		return "a 32-bit integer"
 	}
 	return "an integer"
-}
-
-// knownFields caches the results of fields, because all objects use the same few types.
-var knownFields sync.Map
-
-// fields returns the JSON fields of a struct, those of inlined structs included;
-// not to be changed.
-func fields(t reflect.Type) map[string]reflect.Type {
-	if known, ok := knownFields.Load(t); ok {
-		return known.(map[string]reflect.Type)
-	}
-	out := fieldsOf(t)
-	knownFields.Store(t, out)
-	return out
-}
-
-func fieldsOf(t reflect.Type) map[string]reflect.Type {
-	out := map[string]reflect.Type{}
-	for i := range t.NumField() {
-		f := t.Field(i)
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		switch {
-		case name == "-" || !f.IsExported():
-		case name == "" && f.Anonymous:
-			ft := f.Type
-			if ft.Kind() == reflect.Pointer {
-				ft = ft.Elem()
-			}
-			maps.Copy(out, fields(ft))
-		case name == "":
-			out[f.Name] = f.Type
-		default:
-			out[name] = f.Type
-		}
-	}
-	return out
 }

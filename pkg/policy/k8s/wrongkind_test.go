@@ -80,7 +80,7 @@ func places(t reflect.Type, steps []string, into *[]place, done map[reflect.Type
 	if len(steps) > 0 {
 		*into = append(*into, place{slices.Clone(steps), t})
 	}
-	if readsItself(t) || done[t] {
+	if shapeOf(t).readsItself || done[t] {
 		return
 	}
 	if done != nil && t.Kind() == reflect.Struct {
@@ -92,7 +92,8 @@ func places(t reflect.Type, steps []string, into *[]place, done map[reflect.Type
 	case reflect.Map:
 		places(t.Elem(), append(steps, "k"), into, done)
 	case reflect.Struct:
-		for name, ft := range fields(t) {
+		for name, field := range shapeOf(t).fields {
+			ft := field.typ
 			if len(steps) > 0 || name != "apiVersion" && name != "kind" {
 				places(ft, append(steps, name), into, done)
 			}
@@ -129,7 +130,7 @@ func never(t reflect.Type, value string) bool {
 	case reflect.TypeFor[resource.Quantity]():
 		return list || mapping || value == "true" || value == "tbd"
 	}
-	if readsItself(t) {
+	if shapeOf(t).readsItself {
 		return false
 	}
 	switch t.Kind() {
@@ -204,7 +205,7 @@ func TestN60TypesThatReadThemselvesSayWhatTheyTake(t *testing.T) {
 	for _, k := range kindsRead {
 		all := placesOf(k.apiVersion, k.kind, k.empty())
 		for _, p := range all {
-			if !readsItself(p.t) || p.t == reflect.TypeFor[metav1.FieldsV1]() {
+			if !shapeOf(p.t).readsItself || p.t == reflect.TypeFor[metav1.FieldsV1]() {
 				continue // FieldsV1 takes anything
 			}
 			require.Contains(t, forms, p.t, "%s of %s", p.path(), k.kind)

@@ -1,0 +1,112 @@
+package k8s
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"strings"
+	"sync"
+)
+
+// fill sets what a pointer points to from the JSON form of a value.
+func fill(into, tree any) error {
+	text, err := json.Marshal(tree)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, into)
+}
+
+// assign does the same as fill for a value that the checker has accepted, and reports whether
+// it succeeded. It copies structs, lists and texts directly, which is several times faster,
+// and leaves all other values to fill.
+func assign(v reflect.Value, tree any) bool {
+	shape := shapeOf(v.Type())
+	object, isObject := tree.(map[string]any)
+	list, isList := tree.([]any)
+	text, isText := tree.(string)
+	switch {
+	case shape.readsItself:
+	case isText && v.Kind() == reflect.String:
+		v.SetString(text)
+		return true
+	case isList && v.Kind() == reflect.Slice && v.IsNil():
+		v.Set(reflect.MakeSlice(v.Type(), len(list), len(list)))
+		for i, item := range list {
+			if !assign(v.Index(i), item) {
+				return false
+			}
+		}
+		return true
+	case isObject && v.Kind() == reflect.Struct:
+		for name, value := range object {
+			if field, err := v.FieldByIndexErr(shape.fields[name].index); err != nil || !assign(field, value) {
+				return false
+			}
+		}
+		return true
+	case isObject && v.Type() == reflect.TypeFor[map[string]string]() && v.IsNil():
+		m := make(map[string]string, len(object))
+		for name, value := range object {
+			m[name], _ = value.(string) // or null
+		}
+		v.Set(reflect.ValueOf(m))
+		return true
+	}
+	return fill(v.Addr().Interface(), tree) == nil
+}
+
+// shape says how a type is read from JSON.
+type shape struct {
+	readsItself bool              // the type decodes its own JSON
+	fields      map[string]member // of a struct, those of inlined structs included
+}
+
+// member is a field of a struct.
+type member struct {
+	typ   reflect.Type
+	index []int // for reflect.Value.FieldByIndex
+}
+
+// shapes caches the results of shapeOf, because all objects use the same few types.
+var shapes sync.Map
+
+// shapeOf returns the shape of a type; not to be changed.
+func shapeOf(t reflect.Type) *shape {
+	if known, ok := shapes.Load(t); ok {
+		return known.(*shape)
+	}
+	p := reflect.PointerTo(t)
+	s := &shape{readsItself: p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())}
+	if t.Kind() == reflect.Struct {
+		s.fields = fieldsOf(t)
+	}
+	shapes.Store(t, s)
+	return s
+}
+
+func fieldsOf(t reflect.Type) map[string]member {
+	out := map[string]member{}
+	for i := range t.NumField() {
+		f := t.Field(i)
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		switch {
+		case name == "-" || !f.IsExported():
+		case name == "" && f.Anonymous:
+			ft := f.Type
+			if ft.Kind() == reflect.Pointer {
+				ft = ft.Elem()
+			}
+			for name, inner := range shapeOf(ft).fields {
+				if _, hidden := out[name]; !hidden {
+					out[name] = member{inner.typ, append([]int{i}, inner.index...)}
+				}
+			}
+		case name == "":
+			out[f.Name] = member{f.Type, f.Index}
+		default:
+			out[name] = member{f.Type, f.Index}
+		}
+	}
+	return out
+}
