@@ -1,6 +1,7 @@
 package lastgood
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -97,7 +98,10 @@ func (x *Index) encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(indexFile{indexVersion, Sum(inner), inner})
+	// The index replaces a null afterwards, because package json would parse it again, which
+	// takes longer than to encode it.
+	outer, err := json.Marshal(indexFile{Version: indexVersion, Sum: Sum(inner)})
+	return bytes.Replace(outer, []byte("null"), inner, 1), err
 }
 
 // readIndex reads one copy. Fields that this version does not know are passed over.
