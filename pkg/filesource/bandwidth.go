@@ -20,6 +20,9 @@ const (
 
 // bandwidthOf reads the bandwidth limits in a pod's annotations.
 func bandwidthOf(annotations map[string]string) (out workload.Bandwidth) {
+	if len(annotations) == 0 {
+		return out
+	}
 	for key, asked := range map[string]*workload.Rate{annotationIngress: &out.Ingress, annotationEgress: &out.Egress} {
 		text, ok := annotations[key]
 		if !ok {

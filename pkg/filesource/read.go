@@ -54,15 +54,14 @@ func (o Options) translation(r *k8s.References) k8s.Options {
 
 // parse reads a file's text. If there is an error, nothing of the file counts.
 func parse(text []byte, file string, o Options) (*contents, error) {
-	docs, err := k8s.Split(text, file)
-	errs := []error{err}
+	var errs []error
 	c := newContents()
-	for _, d := range docs {
+	err := k8s.EachDocument(text, file, func(d k8s.Document) {
 		if err := c.add(d, o); err != nil {
 			errs = append(errs, err)
 		}
-	}
-	if err := errors.Join(errs...); err != nil {
+	})
+	if err := errors.Join(append([]error{err}, errs...)...); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -131,7 +130,7 @@ func (c *contents) addPod(d k8s.Document) error {
 		return err
 	}
 	row := &workload.Pod{
-		Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Labels: p.Labels, Annotations: p.Annotations,
+		Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Labels: workload.LabelsOf(p.Labels), Annotations: p.Annotations,
 		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Phase: string(p.Status.Phase), ServiceAccount: p.Spec.ServiceAccountName,
 		Bandwidth: bandwidthOf(p.Annotations),
 	}

@@ -253,13 +253,13 @@ func (s *Snapshot) contradicted() (problems []source.Problem) {
 // take adds a file's objects, except those that count from another file.
 func (s *Snapshot) take(file string, c *contents, taken map[string]bool) {
 	for _, p := range c.pods {
-		if !taken["Pod/"+p.Key()] {
-			s.Pods[p.Key()] = p
-			s.PodOrder = append(s.PodOrder, p.Key())
-			if ports := c.ports[p.Key()]; len(ports) > 0 {
-				s.Ports[p.Key()] = ports
+		if key := p.Key(); !taken["Pod/"+key] {
+			s.Pods[key] = p
+			s.PodOrder = append(s.PodOrder, key)
+			if ports := c.ports[key]; len(ports) > 0 {
+				s.Ports[key] = ports
 			}
-			s.Places[p.Key()] = Place{file, c.lines["Pod/"+p.Key()]}
+			s.Places[key] = Place{file, c.lines["Pod/"+key]}
 		}
 	}
 	for _, n := range c.namespaces {

@@ -110,7 +110,7 @@ func TestAFolderBecomesRowsAndPolicies(t *testing.T) {
 	scan(t, s)
 	txn := rows.DB.ReadTxn()
 	pod, _, ok := rows.Pod(txn, "x", "a")
-	if !ok || pod.Labels["app"] != "a" || len(pod.NamedPorts) != 1 || pod.NamedPorts[0].Port != 80 {
+	if !ok || pod.Labels.Map()["app"] != "a" || len(pod.NamedPorts) != 1 || pod.NamedPorts[0].Port != 80 {
 		t.Fatalf("pod: %+v", pod)
 	}
 	if got := s.current.Ports["x/a"]; len(got) != 2 || got[1].Port != 53 {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -12,11 +13,11 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// said is the metadata for the addresses of a resource. Without prefixes there is none.
+// said is the metadata for the addresses of a resource. Without addresses there is none.
 type said struct {
 	source   ipcache.Source
 	metadata ipcache.Metadata
-	prefixes []netip.Prefix
+	addrs    []netip.Addr // shared with the row, never changed
 }
 
 // The nodes, and the pods in their network.
@@ -26,13 +27,17 @@ var (
 )
 
 func say(source ipcache.Source, m ipcache.Metadata, addrs []netip.Addr) said {
-	s := said{source: source, metadata: m}
-	for _, a := range addrs {
+	return said{source, m, addrs}
+}
+
+// prefixes returns the addresses that can have an owner.
+func (s said) prefixes() (out []netip.Prefix) {
+	for _, a := range s.addrs {
 		if a = a.Unmap().WithZone(""); a.IsValid() && !a.IsUnspecified() {
-			s.prefixes = append(s.prefixes, netip.PrefixFrom(a, a.BitLen()))
+			out = append(out, netip.PrefixFrom(a, a.BitLen()))
 		}
 	}
-	return s
+	return out
 }
 
 // same reports whether two resources have the same metadata.
@@ -72,23 +77,27 @@ func (n *Node) tell(moved bool) [3]<-chan struct{} {
 // update tells the ipcache the differences to the last call. It adds new metadata before
 // it removes old, so that an address that moves to another resource always has an owner.
 func (n *Node) update(want map[string]said) {
+	gone := map[string][]netip.Prefix{}
 	for resource, now := range want {
-		old := n.told[resource]
-		same := old.same(now)
-		for _, p := range now.prefixes {
-			if !same || !slices.Contains(old.prefixes, p) {
+		old := cmp.Or(n.told[resource], &said{})
+		same, before, after := old.same(now), old.prefixes(), now.prefixes()
+		for _, p := range after {
+			if !same || !slices.Contains(before, p) {
 				n.cfg.Book.UpsertMetadata(p, now.source, resource, now.metadata)
 			}
 		}
-	}
-	for resource, now := range want {
-		for _, p := range n.told[resource].prefixes {
-			if !slices.Contains(now.prefixes, p) {
-				n.cfg.Book.RemoveMetadata(p, resource)
+		for _, p := range before {
+			if !slices.Contains(after, p) {
+				gone[resource] = append(gone[resource], p)
 			}
 		}
-		if n.told[resource] = now; len(now.prefixes) == 0 {
+		if n.told[resource] = &now; len(after) == 0 {
 			delete(n.told, resource)
+		}
+	}
+	for resource, prefixes := range gone {
+		for _, p := range prefixes {
+			n.cfg.Book.RemoveMetadata(p, resource)
 		}
 	}
 }
@@ -150,7 +159,7 @@ func (n *Node) sayPod(txn statedb.ReadTxn, p *workload.Pod) said {
 // podIdentity returns the metadata of a pod on another node.
 func (n *Node) podIdentity(p *workload.Pod, namespaceLabels map[string]string) ipcache.Metadata {
 	ids, _ := n.cfg.Filter.Split(labels.PodLabels(labels.Pod{Namespace: p.Namespace, ServiceAccount: p.ServiceAccount,
-		Cluster: n.cfg.Cluster, Labels: p.Labels, NamespaceLabels: namespaceLabels}))
+		Cluster: n.cfg.Cluster, Labels: p.Labels.Map(), NamespaceLabels: namespaceLabels}))
 	if len(ids) == 0 {
 		return ipcache.Metadata{Identity: identity.ReservedUnmanaged}
 	}

@@ -55,8 +55,8 @@ type Node struct {
 
 	// Used only by the worker after Start.
 	changes *tables.Changes
-	told    map[string]said // by resource
-	nodes   []string        // resources that are updated together
+	told    map[string]*said // by resource
+	nodes   []string         // resources that are updated together
 }
 
 // New opens the network namespace of the calling thread, which must be the
@@ -73,7 +73,7 @@ func newNode(cfg Config, k addresses) *Node {
 	if cfg.OnAddresses == nil {
 		cfg.OnAddresses = func([]netip.Addr) {}
 	}
-	return &Node{cfg: cfg, kernel: k, told: map[string]said{}}
+	return &Node{cfg: cfg, kernel: k, told: map[string]*said{}}
 }
 
 // Name returns the local node's name.

@@ -118,7 +118,7 @@ func TestEverybodyButLocalEndpointsIsTold(t *testing.T) {
 		w.PutPod(&workload.Pod{Namespace: "a", Name: "here", Node: "n1", IPs: addrs("10.0.0.1")})
 		w.PutPod(&workload.Pod{Namespace: "a", Name: "nowhere", IPs: addrs("10.0.0.2")})
 		w.PutPod(&workload.Pod{Namespace: "a", Name: "there", Node: "n2", IPs: addrs("10.0.1.1", "fd00::1"), ServiceAccount: "sa",
-			Labels: map[string]string{"app": "web", "pod-template-hash": "1", "io.kubernetes.pod.namespace": "kube-system"}})
+			Labels: workload.LabelsOf(map[string]string{"app": "web", "pod-template-hash": "1", "io.kubernetes.pod.namespace": "kube-system"})})
 		w.PutPod(&workload.Pod{Namespace: "a", Name: "done", Node: "n2", IPs: addrs("10.0.1.2"), Phase: "Failed"})
 		w.PutPod(&workload.Pod{Namespace: "a", Name: "hosthere", Node: "n1", HostNetwork: true, IPs: addrs("192.0.2.1")})
 		w.PutPod(&workload.Pod{Namespace: "a", Name: "hostthere", Node: "n2", HostNetwork: true, IPs: addrs("192.0.2.2")})

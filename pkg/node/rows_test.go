@@ -84,7 +84,7 @@ func cluster(t testing.TB, pods int) (change func()) {
 	t.Cleanup(n.kernel.close)
 	row := func(i int, version string) *workload.Pod {
 		return &workload.Pod{Namespace: fmt.Sprint("ns-", i%50), Name: fmt.Sprint("pod-", i), Node: "n2", IPs: []netip.Addr{netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)})},
-			Labels: map[string]string{"app": fmt.Sprint("app-", i%100), "version": version}}
+			Labels: workload.LabelsOf(map[string]string{"app": fmt.Sprint("app-", i%100), "version": version})}
 	}
 	write(rows, func(w *tables.Txn) {
 		for i := range pods {

@@ -14,7 +14,7 @@ type Pod struct {
 	Namespace      string
 	Name           string
 	UID            string // empty: the source gave none
-	Labels         map[string]string
+	Labels         Labels
 	Annotations    map[string]string
 	NamedPorts     []NamedPort // of all its containers
 	Node           string      // name of the node it runs on; empty: not scheduled
@@ -23,6 +23,35 @@ type Pod struct {
 	IPs            []netip.Addr
 	ServiceAccount string // empty: none
 	Bandwidth      Bandwidth
+}
+
+// Labels are the labels of a pod, sorted by key. They are a list because the smallest map
+// takes more memory than all the rest of the row.
+type Labels []Label
+
+// Label is a label as the pod's author wrote it.
+type Label struct{ Key, Value string }
+
+// LabelsOf returns the labels in a map.
+func LabelsOf(m map[string]string) Labels {
+	out := slices.Grow(Labels(nil), len(m))
+	for k, v := range m {
+		out = append(out, Label{k, v})
+	}
+	slices.SortFunc(out, func(a, b Label) int { return strings.Compare(a.Key, b.Key) })
+	return out
+}
+
+// Map returns the labels as a new map; nil if there are none.
+func (ls Labels) Map() map[string]string {
+	if len(ls) == 0 {
+		return nil
+	}
+	m := make(map[string]string, len(ls))
+	for _, l := range ls {
+		m[l.Key] = l.Value
+	}
+	return m
 }
 
 // Bandwidth holds the bandwidth limits in a pod's object.

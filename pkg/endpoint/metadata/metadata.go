@@ -95,7 +95,7 @@ func (r *Resolver) look(spec *endpoint.Spec) found {
 			f.podHasEnded = true
 		default:
 			f.source = sourcePod
-			pod.Labels, pod.ServiceAccount = p.Labels, p.ServiceAccount
+			pod.Labels, pod.ServiceAccount = p.Labels.Map(), p.ServiceAccount
 			f.ports, f.bandwidth = namedPorts(p.NamedPorts), p.Bandwidth
 		}
 	}

@@ -58,7 +58,7 @@ func (s *scene) write(f func(*tables.Txn)) {
 func (s *scene) pod(uid, app, phase string) {
 	s.write(func(w *tables.Txn) {
 		w.PutPod(&workload.Pod{
-			Namespace: "shop", Name: "api", UID: uid, Phase: phase, Labels: map[string]string{"app": app}, ServiceAccount: "robot",
+			Namespace: "shop", Name: "api", UID: uid, Phase: phase, Labels: workload.LabelsOf(map[string]string{"app": app}), ServiceAccount: "robot",
 			NamedPorts: []workload.NamedPort{{Name: "http", Proto: types.ProtoTCP, Port: 8080}},
 		})
 	})
@@ -151,7 +151,7 @@ func TestAPodThatComesWithinThePatience(t *testing.T) {
 		go func() {
 			time.Sleep(time.Second)
 			txn := s.tables.Write()
-			txn.PutPod(&workload.Pod{Namespace: "shop", Name: "api", UID: "u1", Labels: map[string]string{"app": "api"}})
+			txn.PutPod(&workload.Pod{Namespace: "shop", Name: "api", UID: "u1", Labels: workload.LabelsOf(map[string]string{"app": "api"})})
 			txn.Commit()
 		}()
 		start := time.Now()
