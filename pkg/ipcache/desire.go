@@ -2,6 +2,7 @@ package ipcache
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -43,20 +44,21 @@ func (t *tombs) has(p netip.Prefix, resource string) bool {
 	return ok
 }
 
-// electOwner finds the winner among the owners of a prefix. c.mu is held.
-func (c *IPCache) electOwner(p netip.Prefix) {
-	var best owner
-	found := false
-	for _, o := range c.metadata[p] {
-		if !o.metadata.empty() && (!found || c.stronger(p, o, best)) {
-			best, found = o, true
+// electOwner stores the owners of a prefix, and finds the winner among them. c.mu is held.
+func (c *IPCache) electOwner(p netip.Prefix, all []*owner) {
+	var best *owner
+	for _, o := range all {
+		if !o.metadata.empty() && (best == nil || c.stronger(p, o, best)) {
+			best = o
 		}
 	}
-	old, had := c.owners.get(p)
-	if had == found && (!found || old.resource == best.resource && old.source == best.source && old.metadata.equal(best.metadata)) {
+	if c.losers[p] = slices.DeleteFunc(all, func(o *owner) bool { return o == best }); len(c.losers[p]) == 0 {
+		delete(c.losers, p)
+	}
+	if old, _ := c.owners.get(p); old == best {
 		return
 	}
-	if found {
+	if best != nil {
 		c.owners.put(p, best)
 	} else {
 		c.owners.remove(p)
@@ -67,7 +69,7 @@ func (c *IPCache) electOwner(p netip.Prefix) {
 	}
 }
 
-func (c *IPCache) stronger(p netip.Prefix, a, b owner) bool {
+func (c *IPCache) stronger(p netip.Prefix, a, b *owner) bool {
 	if a.source != b.source {
 		return a.source > b.source
 	}
@@ -90,7 +92,7 @@ func (c *IPCache) prefixChanged(p netip.Prefix, before, after bool) {
 		c.pods.remove(p)
 	}
 	markP := func(q netip.Prefix, _ bool) { c.mark(q) }
-	c.owners.under(p, func(q netip.Prefix, _ owner) {
+	c.owners.under(p, func(q netip.Prefix, _ *owner) {
 		c.mark(q)
 		if !q.IsSingleIP() {
 			c.prefixes.under(q, markP)

@@ -63,13 +63,13 @@ type IPCache struct {
 	stop   context.CancelFunc
 	worker sync.WaitGroup
 
-	mu       sync.Mutex               // guards all fields below; never held during a call to another package
-	metadata map[netip.Prefix][]owner // all owners of each prefix; most prefixes have one
-	owners   trie[owner]              // the winner of each prefix with metadata
-	prefixes trie[bool]               // P; true: used by a block that matches pods
-	pods     trie[struct{}]           // the prefixes of P whose value is true
-	removed  tombs                    // owners that were removed
-	sequence uint64                   // of upserts
+	mu       sync.Mutex                // guards all fields below; never held during a call to another package
+	owners   trie[*owner]              // the winner of each prefix with metadata
+	losers   map[netip.Prefix][]*owner // the other owners; most prefixes have none
+	prefixes trie[bool]                // P; true: used by a block that matches pods
+	pods     trie[struct{}]            // the prefixes of P whose value is true
+	removed  tombs                     // owners that were removed
+	sequence uint64                    // of upserts
 	dirty    map[netip.Prefix]struct{}
 	late     map[netip.Prefix]error    // closed prefixes that could get no number; tried again later
 	waiting  trie[error]               // prefixes that the kernel refused, or (nil) that must wait for a refused one
@@ -96,6 +96,7 @@ type info struct {
 	sequence uint64
 }
 
+// owner is immutable.
 type owner struct {
 	resource string
 	info
@@ -115,7 +116,7 @@ func New(cfg Config) *IPCache {
 	return &IPCache{
 		onAddress: func(netip.Addr, identity.NumericIdentity, identity.NumericIdentity) {}, onChange: func() {},
 		cfg: cfg, wake: make(chan struct{}, 1), advanced: make(chan struct{}),
-		metadata: map[netip.Prefix][]owner{}, dirty: map[netip.Prefix]struct{}{},
+		losers: map[netip.Prefix][]*owner{}, dirty: map[netip.Prefix]struct{}{},
 		late: map[netip.Prefix]error{}, leftover: map[netip.Prefix]struct{}{}, sealed: map[netip.Prefix]struct{}{},
 	}
 }
@@ -136,19 +137,19 @@ func (c *IPCache) UpsertMetadata(prefix netip.Prefix, src Source, resource strin
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := c.metadata[prefix]
+	all := c.ownersOf(prefix)
 	i := ownerAt(all, resource)
 	if i >= 0 && all[i].source == src && all[i].metadata.equal(m) {
 		return
 	}
 	c.sequence++
-	now := owner{resource, info{src, m, c.sequence}}
+	now := &owner{resource, info{src, m, c.sequence}}
 	if i >= 0 {
 		all[i] = now
 	} else {
-		c.metadata[prefix] = append(all, now)
+		all = append(all, now)
 	}
-	c.electOwner(prefix)
+	c.electOwner(prefix, all)
 }
 
 // RemoveMetadata removes the metadata of this owner for a prefix. It is no error if there
@@ -161,19 +162,25 @@ func (c *IPCache) RemoveMetadata(prefix netip.Prefix, resource string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.removed.add(tomb{prefix, resource})
-	all := c.metadata[prefix]
-	switch i := ownerAt(all, resource); {
-	case i >= 0 && len(all) == 1:
-		delete(c.metadata, prefix)
-	case i >= 0:
-		c.metadata[prefix] = slices.Delete(all, i, i+1)
+	all := c.ownersOf(prefix)
+	if i := ownerAt(all, resource); i >= 0 {
+		all = slices.Delete(all, i, i+1)
 	}
-	c.electOwner(prefix)
+	c.electOwner(prefix, all)
+}
+
+// ownersOf returns a new list of all owners of a prefix. c.mu is held.
+func (c *IPCache) ownersOf(p netip.Prefix) []*owner {
+	all := slices.Clone(c.losers[p])
+	if winner, ok := c.owners.get(p); ok {
+		all = append(all, winner)
+	}
+	return all
 }
 
 // ownerAt returns the index of a resource in a list of owners, or -1.
-func ownerAt(all []owner, resource string) int {
-	return slices.IndexFunc(all, func(o owner) bool { return o.resource == resource })
+func ownerAt(all []*owner, resource string) int {
+	return slices.IndexFunc(all, func(o *owner) bool { return o.resource == resource })
 }
 
 // Publish sets an existing identity for an address, for a local endpoint.

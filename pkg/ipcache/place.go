@@ -44,7 +44,7 @@ func (c *IPCache) target(p netip.Prefix, r *realized) ipcachemap.Entry {
 // plan compares the kernel's entries with the wanted ones. If everything has room, it
 // looks only at the tasks, else at all prefixes. c.mu is held.
 func (c *IPCache) plan(tasks []task) layout {
-	var l layout
+	l := layout{puts: make([]put, 0, len(tasks))}
 	if c.unsure || c.left > 0 || c.wanted > c.room-reservedPlaces {
 		c.fit(&l)
 	} else {
@@ -62,7 +62,12 @@ func (c *IPCache) plan(tasks []task) layout {
 }
 
 func narrowFirst(a, b netip.Prefix) int {
-	return cmp.Or(cmp.Compare(b.Bits(), a.Bits()), a.Compare(b))
+	return cmp.Or(cmp.Compare(b.Bits(), a.Bits()), a.Addr().Compare(b.Addr()))
+}
+
+// byAddress orders canonical prefixes like netip.Prefix.Compare, without masking them again.
+func byAddress(a, b netip.Prefix) int {
+	return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
 }
 
 func (l *layout) compare(p netip.Prefix, r *realized, there bool, e ipcachemap.Entry) {
@@ -278,20 +283,18 @@ func (c *IPCache) reread() (unsure bool, err error) {
 	changed := c.expel(entries)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	was := map[netip.Prefix]ipcachemap.Entry{}
+	var missing []netip.Prefix
 	c.realized.all(func(p netip.Prefix, r *realized) {
-		if r.in {
-			was[p] = r.kernel
+		if _, ok := entries[p]; r.in && !ok {
+			missing = append(missing, p)
 		}
 	})
-	for p := range was {
-		if _, ok := entries[p]; !ok {
-			c.inKernel(p, nil)
-			changed++
-		}
+	for _, p := range missing {
+		c.inKernel(p, nil)
+		changed++
 	}
 	for p, e := range entries {
-		if before, ok := was[p]; !ok || before != e {
+		if r, ok := c.realized.get(p); !ok || !r.in || r.kernel != e {
 			c.inKernel(p, &e)
 			changed++
 		}

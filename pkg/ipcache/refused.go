@@ -122,7 +122,7 @@ func (c *IPCache) free(s step) step {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := step{}
+	out := step{puts: make([]put, 0, len(s.puts))}
 	placed := c.placed
 	for _, x := range s.puts {
 		r, ok := c.realized.get(x.prefix)

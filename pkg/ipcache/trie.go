@@ -13,12 +13,36 @@ type trie[V any] struct {
 	size  int
 }
 
+// node holds its prefix as key, length and family, in half the room of a netip.Prefix.
 type node[V any] struct {
-	prefix netip.Prefix
 	key    key
+	length uint8
+	is4    bool
 	full   bool // holds a value, else only a fork
 	value  V
 	child  [2]*node[V]
+}
+
+// newNode returns a fork.
+func newNode[V any](p netip.Prefix) *node[V] {
+	return &node[V]{key: keyOf(p.Addr()), length: uint8(p.Bits()), is4: p.Addr().Is4()}
+}
+
+func (n *node[V]) bits() int { return int(n.length) }
+
+func (n *node[V]) prefix() netip.Prefix {
+	var b [16]byte
+	binary.BigEndian.PutUint64(b[:8], n.key.hi)
+	binary.BigEndian.PutUint64(b[8:], n.key.lo)
+	if n.is4 {
+		return netip.PrefixFrom(netip.AddrFrom4([4]byte(b[:4])), n.bits())
+	}
+	return netip.PrefixFrom(netip.AddrFrom16(b), n.bits())
+}
+
+// holds reports whether the node has a value for exactly this key and length. n may be nil.
+func (n *node[V]) holds(k key, bits int) bool {
+	return n != nil && n.full && n.key == k && n.bits() == bits
 }
 
 // key is the address left-aligned in 128 bits.
@@ -60,32 +84,23 @@ func (t *trie[V]) put(p netip.Prefix, v V) {
 	k := keyOf(p.Addr())
 	at := &t.roots[family(p)]
 	for {
-		n := *at
-		if n == nil {
-			*at = &node[V]{prefix: p, key: k, full: true, value: v}
-			t.size++
-			return
+		if *at == nil {
+			*at = newNode[V](p)
 		}
-		c := min(k.common(n.key), p.Bits(), n.prefix.Bits())
+		n := *at
+		c := min(k.common(n.key), p.Bits(), n.bits())
 		switch {
-		case c == n.prefix.Bits() && c == p.Bits():
+		case c == n.bits() && c == p.Bits():
 			if !n.full {
 				t.size++
 			}
 			n.full, n.value = true, v
 			return
-		case c == n.prefix.Bits():
+		case c == n.bits():
 			at = &n.child[k.bit(c)]
-		case c == p.Bits():
-			*at = &node[V]{prefix: p, key: k, full: true, value: v}
+		default: // the next turn finds the fork, which may be the node of p
+			*at = newNode[V](netip.PrefixFrom(p.Addr(), c).Masked())
 			(*at).child[n.key.bit(c)] = n
-			t.size++
-			return
-		default:
-			fork := netip.PrefixFrom(p.Addr(), c).Masked()
-			*at = &node[V]{prefix: fork, key: keyOf(fork.Addr())}
-			(*at).child[n.key.bit(c)] = n
-			at = &(*at).child[k.bit(c)]
 		}
 	}
 }
@@ -95,11 +110,11 @@ func (t *trie[V]) remove(p netip.Prefix) {
 	k := keyOf(p.Addr())
 	var path []**node[V]
 	at := &t.roots[family(p)]
-	for *at != nil && (*at).prefix.Bits() < p.Bits() {
+	for *at != nil && (*at).bits() < p.Bits() {
 		path = append(path, at)
-		at = &(*at).child[k.bit((*at).prefix.Bits())]
+		at = &(*at).child[k.bit((*at).bits())]
 	}
-	if *at == nil || (*at).prefix != p || !(*at).full {
+	if !(*at).holds(k, p.Bits()) {
 		return
 	}
 	var none V
@@ -125,12 +140,14 @@ func prune[V any](at **node[V]) {
 
 // get returns the value of exactly this prefix.
 func (t *trie[V]) get(p netip.Prefix) (v V, ok bool) {
-	q, v, ok := t.longest(p)
-	if !ok || q != p {
-		var none V
-		return none, false
+	k, n := keyOf(p.Addr()), t.roots[family(p)]
+	for n != nil && n.bits() < p.Bits() {
+		n = n.child[k.bit(n.bits())]
 	}
-	return v, true
+	if !n.holds(k, p.Bits()) {
+		return v, false
+	}
+	return n.value, true
 }
 
 // longest returns the longest prefix that contains p, itself included.
@@ -142,14 +159,14 @@ func (t *trie[V]) longest(p netip.Prefix) (q netip.Prefix, v V, ok bool) {
 // returns true.
 func (t *trie[V]) longestIf(p netip.Prefix, ok func(netip.Prefix, V) bool) (q netip.Prefix, v V, found bool) {
 	k := keyOf(p.Addr())
-	for n := t.roots[family(p)]; n != nil && n.prefix.Bits() <= p.Bits() && k.common(n.key) >= n.prefix.Bits(); {
-		if n.full && ok(n.prefix, n.value) {
-			q, v, found = n.prefix, n.value, true
+	for n := t.roots[family(p)]; n != nil && n.bits() <= p.Bits() && k.common(n.key) >= n.bits(); {
+		if n.full && ok(n.prefix(), n.value) {
+			q, v, found = n.prefix(), n.value, true
 		}
-		if n.prefix.Bits() == p.Bits() {
+		if n.bits() == p.Bits() {
 			break
 		}
-		n = n.child[k.bit(n.prefix.Bits())]
+		n = n.child[k.bit(n.bits())]
 	}
 	return q, v, found
 }
@@ -158,8 +175,8 @@ func (t *trie[V]) longestIf(p netip.Prefix, ok func(netip.Prefix, V) bool) (q ne
 func (t *trie[V]) under(p netip.Prefix, f func(netip.Prefix, V)) {
 	k := keyOf(p.Addr())
 	n := t.roots[family(p)]
-	for n != nil && n.prefix.Bits() < p.Bits() {
-		n = n.child[k.bit(n.prefix.Bits())]
+	for n != nil && n.bits() < p.Bits() {
+		n = n.child[k.bit(n.bits())]
 	}
 	if n != nil && k.common(n.key) >= p.Bits() {
 		n.walk(f)
@@ -168,7 +185,7 @@ func (t *trie[V]) under(p netip.Prefix, f func(netip.Prefix, V)) {
 
 func (n *node[V]) walk(f func(netip.Prefix, V)) {
 	if n.full {
-		f(n.prefix, n.value)
+		f(n.prefix(), n.value)
 	}
 	for _, c := range n.child {
 		if c != nil {

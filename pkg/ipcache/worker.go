@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -16,16 +17,16 @@ import (
 
 // realized is the state of a prefix after the work of the worker.
 type realized struct {
-	wanted   bool             // a source requests the prefix, or did before the start
-	wish     ipcachemap.Entry // the wanted entry
-	in       bool             // the kernel has an entry
-	kernel   ipcachemap.Entry // the entry in the kernel
+	wanted   bool // a source requests the prefix, or did before the start
+	in       bool // the kernel has an entry
 	own      bool
-	pod      identity.NumericIdentity // kept ready for pods inside; 0: none
+	untold   bool // the observer does not know the wanted entry yet
 	source   Source
+	wish     ipcachemap.Entry         // the wanted entry
+	kernel   ipcachemap.Entry         // the entry in the kernel
+	pod      identity.NumericIdentity // kept ready for pods inside; 0: none
 	resource string
 	holds    []identity.NumericIdentity // references taken for it
-	untold   bool                       // the observer does not know the wanted entry yet
 }
 
 func (r *realized) entry(p netip.Prefix) Entry {
@@ -106,7 +107,7 @@ func (c *IPCache) Prune() {
 	for p := range c.sealed {
 		c.mark(p)
 	}
-	clear(c.leftover)
+	c.leftover = map[netip.Prefix]struct{}{} // not clear, which would keep the memory
 	clear(c.sealed)
 }
 
@@ -195,7 +196,9 @@ func (c *IPCache) collect() ([]task, uint64) {
 	defer c.mu.Unlock()
 	c.retryWaiting()
 	tasks := make([]task, 0, len(c.dirty))
-	for p := range c.dirty {
+	dirty := slices.AppendSeq(make([]netip.Prefix, 0, len(c.dirty)), maps.Keys(c.dirty))
+	slices.SortFunc(dirty, byAddress) // first, because neighbours share their paths in the tries
+	for _, p := range dirty {
 		t := task{prefix: p, want: c.desire(p)}
 		if t.old, _ = c.realized.get(p); t.old != nil {
 			t.released = t.old.holds
@@ -207,7 +210,6 @@ func (c *IPCache) collect() ([]task, uint64) {
 		tasks = append(tasks, t)
 	}
 	c.dirty = map[netip.Prefix]struct{}{} // not clear, which would keep the memory of the largest batch
-	slices.SortFunc(tasks, func(a, b task) int { return a.prefix.Compare(b.prefix) })
 	return tasks, c.changes
 }
 
@@ -217,8 +219,7 @@ func (c *IPCache) collect() ([]task, uint64) {
 func (c *IPCache) number(ctx context.Context, tasks []task) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	var sets []labels.LabelArray
-	var asked []func(cache.Result)
+	sets, asked := make([]labels.LabelArray, 0, len(tasks)), make([]func(cache.Result), 0, len(tasks))
 	for i := range tasks {
 		t := &tasks[i]
 		w := t.want
