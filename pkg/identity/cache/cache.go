@@ -42,7 +42,6 @@ type backend interface {
 // claim is the answer of a backend for one set.
 type claim struct {
 	id  identity.NumericIdentity // 0 after an error
-	key string                   // the backend's copy of the set's key; empty: it has none
 	err error
 }
 
@@ -80,7 +79,7 @@ type Cache struct {
 	leaves sync.WaitGroup
 
 	mu    sync.Mutex // guards all below
-	byKey map[string]*entry
+	bySet bySet[*entry]
 	byID  map[identity.NumericIdentity]*entry
 }
 
@@ -105,7 +104,7 @@ func New(cfg Config) (*Cache, error) {
 	}
 	c := &Cache{
 		log: cfg.Logger, policy: cfg.Policy, backend: n, numbers: n, retry: cfg.Retry,
-		byKey: map[string]*entry{}, byID: map[identity.NumericIdentity]*entry{},
+		byID: map[identity.NumericIdentity]*entry{},
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	for _, id := range slices.Sorted(maps.Keys(cfg.Known)) {
@@ -177,7 +176,7 @@ func (c *Cache) LookupByLabels(a labels.LabelArray) (*identity.Identity, bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.byKey[a.Key()].inUse()
+	return c.bySet.get(a).inUse()
 }
 
 // List returns every identity in use and the reserved ones, in no order.

@@ -2,6 +2,7 @@ package cache
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -71,30 +72,34 @@ type contents struct {
 // generation.
 func (n *numbers) contents() (contents, uint64) {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	s := contents{next: map[string]identity.NumericIdentity{}, records: make([]record, 0, len(n.byID))}
+	next := map[string]identity.NumericIdentity{}
 	for scope, space := range n.spaces {
-		s.next[scope.String()] = space.next
+		next[scope.String()] = space.next
 	}
-	for _, t := range n.byID {
-		s.records = append(s.records, record{t.id, t.key, t.extra})
-	}
+	all, generation := slices.AppendSeq(make([]*number, 0, len(n.byID)), maps.Values(n.byID)), n.generation
 	n.fresh = nil
-	return s, n.generation
+	n.mu.Unlock()
+	slices.SortFunc(all, func(a, b *number) int { return cmp.Compare(a.id, b.id) })
+	return contents{next, recordsOf(all)}, generation
 }
 
 // news returns the numbers that are new since the last call, up to the returned generation,
 // and the count of all numbers.
-func (n *numbers) news() (born []record, all int, generation uint64) {
+func (n *numbers) news() (born []*number, all int, generation uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, t := range n.fresh {
-		if n.byID[t.id] == t {
-			born = append(born, record{t.id, t.key, t.extra})
-		}
-	}
+	born = slices.DeleteFunc(n.fresh, func(t *number) bool { return n.byID[t.id] != t })
 	n.fresh = nil
 	return born, len(n.byID), n.generation
+}
+
+// recordsOf needs no lock, because it reads only fields that never change.
+func recordsOf(ts []*number) []record {
+	out := make([]record, len(ts))
+	for i, t := range ts {
+		out[i] = record{t.id, t.array.Key(), t.extra}
+	}
+	return out
 }
 
 // flush returns when the file on disk has every number up to a generation. If whole is true,
@@ -112,7 +117,7 @@ func (f *checkpoint) flush(ctx context.Context, generation uint64, whole bool, n
 	if f.added >= 0 && !whole {
 		born, all, at := n.news()
 		if f.added+len(born) <= max(fewLines, all) {
-			err := f.add(f.path, lines(born))
+			err := f.add(f.path, lines(recordsOf(born)))
 			if err == nil {
 				f.added, f.flushed = f.added+len(born), at
 				return nil
@@ -143,7 +148,6 @@ func lines(rs []record) (out []byte) {
 }
 
 func encode(s contents, extra fields) ([]byte, error) {
-	slices.SortFunc(s.records, func(a, b record) int { return int(int64(a.ID) - int64(b.ID)) })
 	all := fields{}
 	for k, v := range extra {
 		all[k] = v
@@ -182,6 +186,9 @@ func (r record) append(out []byte) []byte {
 	} else {
 		text, _ := json.Marshal(r.Labels) // cannot fail for a string
 		out = append(out, text...)
+	}
+	if len(r.extra) == 0 { // sorting allocates even then
+		return append(out, '}')
 	}
 	for _, k := range slices.Sorted(maps.Keys(r.extra)) {
 		name, _ := json.Marshal(k)
@@ -316,10 +323,11 @@ func (n *numbers) read(data []byte) error {
 			errs = append(errs, fmt.Errorf("an added line: %w", err))
 			continue
 		}
-		for _, old := range []*number{n.byID[r.ID], n.byKey[r.Labels]} { // a later line replaces earlier records of its number and of its labels
+		a, _ := labels.ParseKey(r.Labels)                             // restored reports the error; no number has the empty set
+		for _, old := range []*number{n.byID[r.ID], n.bySet.get(a)} { // a later line replaces earlier records of its number and of its labels
 			if old != nil {
 				delete(n.byID, old.id)
-				delete(n.byKey, old.key)
+				n.bySet.remove(old.array)
 			}
 		}
 		n.restored(r)
@@ -354,11 +362,12 @@ func (n *numbers) hold(r record) error {
 	if r.ID.Scope() != scope || r.ID.IsReserved() || r.ID == 0 {
 		return fmt.Errorf("the number does not belong to scope %s", scope)
 	}
-	if n.byID[r.ID] != nil || n.byKey[r.Labels] != nil {
+	if n.byID[r.ID] != nil || n.bySet.get(a) != nil {
 		return fmt.Errorf("the number or the label set occurs twice")
 	}
-	t := &number{id: r.ID, array: a, key: r.Labels, extra: r.extra}
-	n.byID[r.ID], n.byKey[r.Labels] = t, t
+	t := &number{id: r.ID, array: a, extra: r.extra}
+	n.byID[r.ID] = t
+	n.bySet.add(t)
 	return nil
 }
 

@@ -19,13 +19,14 @@ const callTimeout = time.Minute
 // freed.
 type entry struct {
 	array   labels.LabelArray
-	key     string
 	refs    int                      // number of references, the only count of users
-	learned bool                     // from Learn, so it stays even without users
 	id      identity.NumericIdentity // 0: none yet
+	learned bool                     // from Learn, so it stays even without users
 	known   bool                     // all policy maps know the number
 	moving  chan struct{}            // closed when the move has ended; nil: nobody moves the entry
 }
+
+func (e *entry) set() labels.LabelArray { return e.array }
 
 func (e *entry) wanted() bool { return e.refs > 0 || e.learned }
 
@@ -70,11 +71,10 @@ func (c *Cache) AcquireAll(ctx context.Context, sets []labels.LabelArray) ([]Res
 			out[i].Identity = identity.New(id, a)
 			continue
 		}
-		key := a.Key()
-		if c.byKey[key] == nil {
-			c.byKey[key] = &entry{array: a, key: key}
+		if entries[i] = c.bySet.get(a); entries[i] == nil {
+			entries[i] = &entry{array: a}
+			c.bySet.add(entries[i])
 		}
-		entries[i] = c.byKey[key]
 		entries[i].refs++
 	}
 	c.mu.Unlock()
@@ -148,8 +148,7 @@ func (c *Cache) moveIn(ctx context.Context, entries []*entry) (failed map[*entry
 
 // introduce gets numbers for entries and tells the policy.
 func (c *Cache) introduce(ctx context.Context, entries []*entry, failed map[*entry]error) error {
-	var fresh []*entry
-	var sets []labels.LabelArray
+	fresh, sets := make([]*entry, 0, len(entries)), make([]labels.LabelArray, 0, len(entries))
 	for _, e := range entries {
 		if e.id == 0 {
 			fresh, sets = append(fresh, e), append(sets, e.array)
@@ -159,7 +158,7 @@ func (c *Cache) introduce(ctx context.Context, entries []*entry, failed map[*ent
 	if len(sets) > 0 {
 		claims = c.backend.Claim(ctx, sets)
 	}
-	added := identity.IdentityMap{}
+	added := make(identity.IdentityMap, len(entries))
 	c.mu.Lock()
 	for i, e := range fresh {
 		if claims[i].err != nil {
@@ -168,10 +167,6 @@ func (c *Cache) introduce(ctx context.Context, entries []*entry, failed map[*ent
 		}
 		e.id = claims[i].id
 		c.byID[e.id] = e
-		if claims[i].key == e.key { // share the backend's copy of the key, to save memory; the assignment replaces the copy in the map too
-			e.key = claims[i].key
-			c.byKey[e.key] = e
-		}
 	}
 	for _, e := range entries {
 		if e.id != 0 {
@@ -224,7 +219,7 @@ func (c *Cache) moveOut(entries []*entry) (wait func(context.Context) error) {
 		switch {
 		case e.wanted() || e.moving != nil: // a goroutine that moves it out checks again at the end
 		case e.id == 0:
-			delete(c.byKey, e.key)
+			c.bySet.remove(e.array)
 		default:
 			e.moving, e.known = done, false
 			mine = append(mine, e)

@@ -138,7 +138,7 @@ func TestWhoCannotHaveANumberHoldsNothing(t *testing.T) {
 		_, err := c.Acquire(ctx, app("a"))
 		require.ErrorContains(t, err, "identity of k8s:app=a")
 		require.ErrorContains(t, err, "away")
-		require.Empty(t, c.byKey, what)
+		require.Empty(t, c.bySet.hashed, what)
 		require.Empty(t, c.numbers.byID, what)
 		require.True(t, give(t, c, take(t, c, app("a"))))
 	}
@@ -156,7 +156,7 @@ func TestANumberOfAnotherNodeStaysWithoutUsers(t *testing.T) {
 	require.Nil(t, c.Held(301))
 	require.Equal(t, app("a"), c.LabelsOf(300), "it has a user here")
 	require.True(t, give(t, c, 300))
-	require.Empty(t, c.byKey)
+	require.Empty(t, c.bySet.hashed)
 
 	require.Equal(t, identity.MinimalNumericIdentity, take(t, c, app("c")))
 	err := c.Learn(ctx, identity.IdentityMap{256: app("d"), 300: app("c"), identity.MinLocalIdentity: set(t, "cidr:10.0.0.0/8"), 303: app("e")})

@@ -23,7 +23,7 @@ type numbers struct {
 
 	mu         sync.Mutex // guards all below
 	byID       map[identity.NumericIdentity]*number
-	byKey      map[string]*number
+	bySet      bySet[*number]
 	spaces     map[identity.Scope]*space
 	busy       map[identity.NumericIdentity]bool
 	resting    resting
@@ -33,18 +33,19 @@ type numbers struct {
 
 // number is a number with its label set.
 type number struct {
-	id         identity.NumericIdentity
 	array      labels.LabelArray
-	key        string
+	id         identity.NumericIdentity
 	claimed    bool   // false: only reserved, until somebody claims it
 	generation uint64 // generation in which it was made; it is on disk once the checkpoint has this generation
 	extra      fields // of its record in the checkpoint, not known to this version
 }
 
+func (t *number) set() labels.LabelArray { return t.array }
+
 func newNumbers(cfg Config) (*numbers, error) {
 	n := &numbers{
 		log: cfg.Logger, rest: cfg.Rest, now: cfg.Now,
-		byID: map[identity.NumericIdentity]*number{}, byKey: map[string]*number{},
+		byID: map[identity.NumericIdentity]*number{},
 		busy: map[identity.NumericIdentity]bool{}, spaces: newSpaces(cfg),
 	}
 	for _, id := range cfg.Busy {
@@ -70,7 +71,7 @@ func (n *numbers) Claim(ctx context.Context, sets []labels.LabelArray) []claim {
 	before := n.generation
 	for i, a := range sets {
 		if taken[i], out[i].err = n.take(a); out[i].err == nil {
-			out[i].id, out[i].key, newest = taken[i].id, taken[i].key, max(newest, taken[i].generation)
+			out[i].id, newest = taken[i].id, max(newest, taken[i].generation)
 		}
 	}
 	n.mu.Unlock()
@@ -91,9 +92,8 @@ func (n *numbers) Claim(ctx context.Context, sets []labels.LabelArray) []claim {
 
 // take finds or makes the number of a set. n.mu is held.
 func (n *numbers) take(a labels.LabelArray) (*number, error) {
-	key := a.Key()
-	t, ok := n.byKey[key]
-	if !ok {
+	t := n.bySet.get(a)
+	if t == nil {
 		scope, err := scopeOf(a)
 		if err != nil {
 			return nil, err
@@ -106,8 +106,9 @@ func (n *numbers) take(a labels.LabelArray) (*number, error) {
 			return nil, n.spaces[scope].exhausted()
 		}
 		n.generation++
-		t = &number{id: id, array: a, key: key, generation: n.generation}
-		n.byID[id], n.byKey[key] = t, t
+		t = &number{id: id, array: a, generation: n.generation}
+		n.byID[id] = t
+		n.bySet.add(t)
 		if n.file != nil {
 			n.fresh = append(n.fresh, t)
 		}
@@ -146,7 +147,7 @@ func (n *numbers) Free(_ context.Context, ids []identity.NumericIdentity) error 
 // forget drops a number. n.mu is held.
 func (n *numbers) forget(t *number) {
 	delete(n.byID, t.id)
-	delete(n.byKey, t.key)
+	n.bySet.remove(t.array)
 	if n.rest > 0 {
 		n.resting.add(t.id, n.now(), n.rest)
 	}
