@@ -44,32 +44,26 @@ func (x *Index) applyIdentities(e Events) (gone, came map[identity.NumericIdenti
 	gone = make(map[identity.NumericIdentity]*known, len(e.Removed))
 	came = make(map[identity.NumericIdentity]*known, len(e.Added))
 	all, terms := x.known.Txn(), x.terms.Txn()
-	drop := func(id identity.NumericIdentity, k *known) {
-		gone[id] = k
-		for _, t := range k.terms(id) {
-			terms.Delete(t)
-		}
-	}
 	for id := range e.Removed {
 		if k, was := all.Delete(idKey(id)); was {
-			drop(id, k)
+			gone[id] = k
 		}
 	}
-	for id, a := range e.Added {
+	for _, id := range e.Added.IDs() { // in order, because neighbours share their paths in the table
+		a := e.Added[id]
 		if old, was := all.Get(idKey(id)); was {
 			if old.labels.Equal(a) {
 				continue
 			}
-			drop(id, old)
+			gone[id] = old
 		}
 		k := &known{labels: a, world: a.HasWorld()}
 		k.prefix, _ = a.Prefix()
 		all.Insert(idKey(id), k)
-		for _, t := range k.terms(id) {
-			terms.Insert(t, id)
-		}
 		came[id] = k
 	}
+	changeTerms(terms, gone, false)
+	changeTerms(terms, came, true)
 	x.known, x.terms = all.Commit(), terms.Commit()
 	return gone, came
 }
@@ -106,6 +100,9 @@ func (x *Index) applyHosts(gone, came map[identity.NumericIdentity]*known, names
 // applyMatches updates the matches of selectors. It looks only at selectors that match,
 // or may match, one of the removed or added identities.
 func (x *Index) applyMatches(gone, came map[identity.NumericIdentity]*known, out map[string]Delta) {
+	if x.selections.Len() == 0 {
+		return
+	}
 	selections := x.selections.Txn()
 	touch := func(id identity.NumericIdentity, k *known, change func(s *selection, was bool, d *Delta)) {
 		seen := map[string]bool{}

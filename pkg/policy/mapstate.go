@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/weirnet/weir/pkg/identity"
@@ -47,10 +48,12 @@ func (sp *SelectorPolicy) MapState(x *Index) (MapState, error) {
 // caller must make sure that nothing else has changed: neither the selection of another
 // identity, nor a named port that gave it a line.
 func (sp *SelectorPolicy) Update(old MapState, x *Index, changed map[identity.NumericIdentity]bool) MapState {
-	b := builder{index: x, state: make(MapState, len(old)), only: changed}
-	for k, e := range old {
-		if !changed[k.Identity] {
-			b.write(k, e)
+	b := builder{index: x, state: maps.Clone(old), only: changed} // a clone hashes no key again
+	for k := range old {
+		if changed[k.Identity] {
+			delete(b.state, k)
+		} else {
+			b.lens[k.Direction] |= 1 << k.PortBits
 		}
 	}
 	sp.eachView(b.identities)

@@ -32,7 +32,7 @@ type Names struct {
 }
 
 // uses counts how often a prefix is used, and how often by blocks that match pods.
-type uses struct{ all, pods int }
+type uses struct{ all, pods int32 }
 
 // namedDestination is a named port of the pods that a peer selects.
 type namedDestination struct {
@@ -80,9 +80,9 @@ func (n *Names) Count(p *types.Policy, by int) (touched []netip.Prefix, apart bo
 
 func (n *Names) prefix(p netip.Prefix, pods bool, by int) (changed bool) {
 	before := n.prefixes[p]
-	now := uses{before.all + by, before.pods}
+	now := uses{before.all + int32(by), before.pods}
 	if pods {
-		now.pods += by
+		now.pods += int32(by)
 	}
 	if n.prefixes[p] = now; now.all == 0 {
 		delete(n.prefixes, p)

@@ -3,7 +3,10 @@ package policy
 import (
 	"bytes"
 	"encoding/binary"
+	"maps"
+	"math/bits"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/cilium/statedb/part"
@@ -17,7 +20,7 @@ import (
 // to the changed element.
 type tables struct {
 	known      part.Tree[*known]                   // by number
-	terms      part.Tree[identity.NumericIdentity] // by the labels and prefix of the identity, see terms
+	terms      part.Tree[run]                      // identities by their labels and prefixes, see changeTerms
 	selections part.Tree[*selection]               // by PeerKey
 	watchers   part.Tree[string]                   // PeerKeys by the terms that the peer requires, see anchors
 	pods       part.Tree[podAt]                    // by address
@@ -33,7 +36,7 @@ type podAt struct {
 }
 
 func newTables() tables {
-	return tables{part.New[*known](part.RootOnlyWatch), part.New[identity.NumericIdentity](part.RootOnlyWatch),
+	return tables{part.New[*known](part.RootOnlyWatch), part.New[run](part.RootOnlyWatch),
 		part.New[*selection](part.RootOnlyWatch), part.New[string](part.RootOnlyWatch), part.New[podAt](part.RootOnlyWatch),
 		part.New[podAt](part.RootOnlyWatch), part.New[*portPeer](part.RootOnlyWatch), part.New[identity.NumericIdentity](part.RootOnlyWatch)}
 }
@@ -79,20 +82,56 @@ func valueTerm(key, value string) []byte { return []byte(termValue + key + "\x00
 func keyTerm(key string) []byte          { return []byte(termKey + key + "\x00") }
 
 func blockTerm(p netip.Prefix) []byte {
-	return append(append([]byte(termBlock), addrKey(p.Addr())...), byte(p.Bits()))
+	return slices.Concat([]byte(termBlock), addrKey(p.Addr()), []byte{byte(p.Bits())})
 }
 
-// terms returns the keys by which an identity is found: every label with its value, and
-// the prefix, each followed by the number of the identity.
-func (k *known) terms(id identity.NumericIdentity) [][]byte {
-	out := make([][]byte, 0, len(k.labels)+1)
-	for _, l := range k.labels {
-		out = append(out, append(valueTerm(l.Key, l.Value), idKey(id)...))
+// run is a set of identities among runLength consecutive numbers. Numbers are given out in
+// order, so a label that many identities have needs few runs.
+type run struct {
+	first identity.NumericIdentity // a multiple of runLength
+	has   uint32                   // bit i stands for first+i
+}
+
+const runLength = 32
+
+func (r run) each(emit func(identity.NumericIdentity)) {
+	for rest := r.has; rest != 0; rest &= rest - 1 {
+		emit(r.first + identity.NumericIdentity(bits.TrailingZeros32(rest)))
 	}
-	if k.prefix.IsValid() {
-		out = append(out, append(blockTerm(k.prefix), idKey(id)...))
+}
+
+// changeTerms adds identities to the table terms, or removes them. An identity is found by
+// every label with its value, and by its prefix. The key of a run is such a term, followed by
+// the first number of the run.
+func changeTerms(terms *part.Txn[run], changed map[identity.NumericIdentity]*known, add bool) {
+	change := func(term []byte, by run) {
+		key := slices.Concat(term, idKey(by.first))
+		old, _ := terms.Get(key)
+		switch {
+		case add:
+			terms.Insert(key, run{by.first, old.has | by.has})
+		case old.has&^by.has != 0:
+			terms.Insert(key, run{by.first, old.has &^ by.has})
+		default:
+			terms.Delete(key)
+		}
 	}
-	return out
+	byLabel := map[labels.Label]uint32{} // of one run
+	for ids := slices.Sorted(maps.Keys(changed)); len(ids) > 0; clear(byLabel) {
+		first := ids[0] - ids[0]%runLength
+		for ; len(ids) > 0 && ids[0]-first < runLength; ids = ids[1:] {
+			k, bit := changed[ids[0]], uint32(1)<<(ids[0]-first)
+			for _, l := range k.labels {
+				byLabel[l] |= bit
+			}
+			if k.prefix.IsValid() {
+				change(blockTerm(k.prefix), run{first, bit})
+			}
+		}
+		for l, has := range byLabel {
+			change(valueTerm(l.Key, l.Value), run{first, has})
+		}
+	}
 }
 
 // anchors returns a small set of terms, rare ones if possible. Every identity that the
@@ -151,14 +190,14 @@ func (x *Index) scan(p types.Peer, emit func(identity.NumericIdentity)) {
 	for _, term := range anchors(p) {
 		switch string(term[:1]) {
 		case termBlock:
-			inBlock(&x.terms, []byte(termBlock), p.CIDR.Prefix, test)
+			inBlock(&x.terms, []byte(termBlock), p.CIDR.Prefix, func(r run) { r.each(test) })
 		case termNone:
 			for key := range x.known.All {
 				test(identity.NumericIdentity(binary.BigEndian.Uint32(key)))
 			}
 		default:
-			for _, id := range x.terms.Prefix(append([]byte(termValue), term[1:]...)).All {
-				test(id)
+			for _, r := range x.terms.Prefix(append([]byte(termValue), term[1:]...)).All {
+				r.each(test)
 			}
 		}
 	}
@@ -166,7 +205,7 @@ func (x *Index) scan(p types.Peer, emit func(identity.NumericIdentity)) {
 
 // demanded returns, for each label that a peer requires with a single value, the
 // identities that have it.
-func (x *Index) demanded(p types.Peer) (out []part.Iterator[identity.NumericIdentity]) {
+func (x *Index) demanded(p types.Peer) (out []part.Iterator[run]) {
 	if p.Labels == nil {
 		return nil
 	}
@@ -181,16 +220,16 @@ func (x *Index) demanded(p types.Peer) (out []part.Iterator[identity.NumericIden
 // shortest returns the shortest of the lists. It reads all lists in parallel and stops at
 // the end of the shortest, so that long lists cost no more than the short one. It cannot
 // know the shortest list before, because different labels are rare in different clusters.
-func shortest(lists []part.Iterator[identity.NumericIdentity]) []identity.NumericIdentity {
-	read := make([][]identity.NumericIdentity, len(lists))
+func shortest(lists []part.Iterator[run]) []identity.NumericIdentity {
+	read, count := make([][]identity.NumericIdentity, len(lists)), make([]int, len(lists))
 	for {
-		for i := range lists {
-			_, id, more := lists[i].Next()
-			if !more {
-				return read[i]
-			}
-			read[i] = append(read[i], id)
+		i := slices.Index(count, slices.Min(count))
+		_, r, more := lists[i].Next()
+		if !more {
+			return read[i]
 		}
+		r.each(func(id identity.NumericIdentity) { read[i] = append(read[i], id) })
+		count[i] = len(read[i])
 	}
 }
 
@@ -210,8 +249,10 @@ func (x *Index) eachWatcher(k *known, emit func(string)) {
 	if !k.prefix.IsValid() {
 		return
 	}
-	for bits := range k.prefix.Bits() + 1 {
-		p, _ := k.prefix.Addr().Prefix(bits)
-		at(blockTerm(p))
+	term := blockTerm(k.prefix) // becomes the term of each wider prefix in turn
+	addr, length := term[len(termBlock)+1:], &term[len(term)-1]
+	for at(term); *length > 0; at(term) {
+		*length--
+		addr[*length/8] &^= 0x80 >> (*length % 8)
 	}
 }

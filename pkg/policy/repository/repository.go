@@ -230,7 +230,7 @@ func (r *Repository) announce(added, removed identity.IdentityMap) (awaited []*a
 		}
 	}
 	if wait := r.change(policy.Events{Added: added, Removed: removed}); wait != nil {
-		mine := &announcement{added: map[identity.NumericIdentity]bool{}, wait: wait}
+		mine := &announcement{added: make(map[identity.NumericIdentity]bool, len(added)), wait: wait}
 		for id := range added {
 			mine.added[id] = true
 		}
@@ -301,9 +301,9 @@ func (r *Repository) tellPrefixes(touched []netip.Prefix, apart bool) {
 	}
 	first := r.told == nil
 	if first {
-		r.told = map[netip.Prefix]bool{}
+		r.told = make(map[netip.Prefix]bool, len(touched))
 	}
-	put, gone := map[netip.Prefix]bool{}, []netip.Prefix(nil)
+	put, gone := make(map[netip.Prefix]bool, len(touched)), []netip.Prefix(nil)
 	for _, p := range touched {
 		pods, wanted := r.names.Prefix(p)
 		if r.apart[p] {

@@ -1,0 +1,42 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+func TestIdentitiesThatShareRunsAreFoundAndLeaveNothing(t *testing.T) {
+	a, b := labels.New("k8s", "a", "1"), labels.New("k8s", "b", "1")
+	one, both := labels.Equals(a), labels.Equals(a).With(labels.Equals(b).Requirements()...)
+	sets := []labels.LabelArray{{a}, {b}, {a, b}, {labels.New("container", "a", "1"), a}}
+	peers := []types.Peer{{Labels: &one}, {Labels: &both}}
+	for _, text := range []string{"0.0.0.0/0", "255.128.0.0/9", "255.255.255.255/32", "::/0", "fd00::ff80/121", "fd00::ffff/128"} {
+		p := netip.MustParsePrefix(text)
+		sets = append(sets, labels.NewLabelArray(labels.CIDRLabel(p), labels.WorldLabel(p.Addr())))
+		peers = append(peers, types.Peer{CIDR: &types.CIDRPeer{Prefix: p}})
+	}
+	number := rapid.Map(rapid.IntRange(250, 250+2*runLength), func(n int) identity.NumericIdentity { return identity.NumericIdentity(n) })
+	some := rapid.MapOf(number, rapid.SampledFrom(sets))
+	rapid.Check(t, func(t *rapid.T) {
+		x, _ := NewIndex(nil).Apply(Events{Select: peers})
+		for range 8 {
+			x, _ = x.Apply(Events{Added: some.Draw(t, "added"), Removed: some.Draw(t, "removed")})
+			for _, p := range peers {
+				want := slices.DeleteFunc(x.Identities().IDs(), func(id identity.NumericIdentity) bool { return !x.get(id).matches(p) })
+				kept, _ := x.Matches(p)
+				require.ElementsMatch(t, want, kept)
+				require.ElementsMatch(t, want, x.found(p))
+			}
+		}
+		x, _ = x.Apply(Events{Removed: x.Identities()})
+		require.Zero(t, x.terms.Len())
+	})
+}
