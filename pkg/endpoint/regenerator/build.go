@@ -110,7 +110,7 @@ func (w *work) prepare(ctx context.Context) ([]plan.Step, error) {
 		Level: w.level, Realized: w.row.Layout, Desired: w.row.Desired(),
 		PolicyDiffers:         w.policyDiffers(),
 		PrefixIdentityDiffers: w.row.PrefixIdentities != w.prefixes,
-		Redirects:             endpoint.CountRedirects(w.resolved.Entries) + endpoint.CountRedirects(w.row.RealizedPolicy),
+		Redirects:             w.r.derive(w.resolved.Entries).redirects() + w.r.derive(w.row.RealizedPolicy).redirects(),
 	})
 	leave(nil)
 	return steps, nil
@@ -305,7 +305,7 @@ func (w *work) keep() error {
 // change may be written in place into the slot in force, but not in a build with steps
 // after the swap: they could fail, and then the old policy is needed again.
 func (w *work) fill(old uint32) (slot uint32, fresh bool, err error) {
-	want, group := endpoint.KernelLines(w.resolved.Entries), w.row.PolicyGroup()
+	want, group := w.r.derive(w.resolved.Entries).lines(), w.row.PolicyGroup()
 	if old != 0 && group == w.row.SlotGroup && w.programs == nil && w.refused == nil && w.row.PrefixIdentities == w.prefixes {
 		slot, err = w.r.cfg.Slots.Update(old, group, w.resolved.Version, want)
 		if err != nil {

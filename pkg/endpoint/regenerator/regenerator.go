@@ -16,7 +16,8 @@ const undoTimeout = 30 * time.Second
 
 // Regenerator consumes the build queue.
 type Regenerator struct {
-	cfg Config
+	cfg    Config
+	recent sync.Map // the results of derive, by the address of their map state
 
 	mu      sync.Mutex
 	retries map[*endpoint.Endpoint]*retry
