@@ -229,7 +229,7 @@ func (e *Endpoint) owner() {
 		case t := <-e.turns:
 			old := e.Row()
 			e.lend(t)
-			if e.own.retry || recordDiffers(old, e.Row()) {
+			if e.own.retry || !t.onlyRevisions && recordDiffers(old, e.Row()) {
 				e.persist()
 			}
 		case <-again.C:
@@ -256,7 +256,7 @@ func (e *Endpoint) lend(t *Turn) {
 	<-t.released
 	defer close(t.published)
 	t.Row.State = t.state
-	if reflect.DeepEqual(t.Row, old) {
+	if t.Row.NextPolicyRevision == old.NextPolicyRevision && reflect.DeepEqual(t.Row, old) { // the most frequent difference first
 		return
 	}
 	t.Row.Seq++

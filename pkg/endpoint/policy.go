@@ -194,6 +194,7 @@ func (e *Endpoint) PolicyChanged(affected func(labels.LabelArray) bool, revision
 			}
 			return
 		}
+		t.onlyRevisions = true
 		if r.InSync() {
 			r.PolicyRevision = r.NextPolicyRevision
 		}

@@ -18,6 +18,10 @@ type Turn struct {
 	after  []func() // run by Unlock, once the change is published
 
 	granted, released, published chan struct{}
+
+	// onlyRevisions means that the turn changed nothing but policy revisions, which are not in
+	// the record. Every change of policy makes such a turn for each endpoint of the node.
+	onlyRevisions bool
 }
 
 // LockAlive waits for the caller's turn. It fails with a NotAliveError once the
