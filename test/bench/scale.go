@@ -30,9 +30,9 @@ var (
 )
 
 const (
-	scaleRounds = 10               // repetitions of each change
-	idleTime    = 60 * time.Second // for which an idle agent is measured
-	scaleIdle   = 6 * time.Second  // longer than the intervals of the agent's regular work
+	scaleRounds = 10                     // repetitions of each change
+	idleTime    = 60 * time.Second       // for which an idle agent is measured
+	scaleRound  = 300 * time.Millisecond // the shortest time of a repetition
 )
 
 // apps is the number of different label sets of the local pods.
@@ -230,18 +230,13 @@ func measureAtRest(ctx context.Context, o options, w world, r *report) (anonymou
 // costs calls do scaleRounds times. It returns the agent's CPU time for each call in
 // milliseconds, without the CPU time that an idle agent needs.
 func (n *node) costs(ctx context.Context, do func(i int) error) (ms []float64, err error) {
-	begun, before := time.Now(), time.Duration(0)
-	if before, err = n.atRest(ctx); err != nil {
-		return nil, err
-	}
-	time.Sleep(scaleIdle)
-	after, err := n.cpu()
-	idle := (after - before).Seconds() / time.Since(begun).Seconds()
+	var before, after time.Duration
+	idle, err := n.idleShare(ctx)
 	for i := 0; i < scaleRounds && err == nil; i++ {
 		if before, err = n.atRest(ctx); err != nil {
 			return nil, err
 		}
-		begun = time.Now()
+		begun := time.Now()
 		if err = do(i); err != nil {
 			return nil, err
 		}
@@ -250,6 +245,24 @@ func (n *node) costs(ctx context.Context, do func(i int) error) (ms []float64, e
 		ms = append(ms, 1000*((after-before).Seconds()-idle*time.Since(begun).Seconds()))
 	}
 	return ms, err
+}
+
+// idleShare returns the share of one CPU that the idle agent needs in a typical round. It is
+// a median, like the figures from which it is subtracted. A mean would include rare work,
+// such as a garbage collection, that most rounds do not have.
+func (n *node) idleShare(ctx context.Context) (float64, error) {
+	var shares []float64
+	last, err := n.atRest(ctx)
+	for err == nil && len(shares) < scaleRounds {
+		begun, before := time.Now(), last
+		time.Sleep(scaleRound)
+		last, err = n.cpu()
+		shares = append(shares, (last-before).Seconds()/time.Since(begun).Seconds())
+	}
+	if err != nil {
+		return 0, err
+	}
+	return quantile(shares, 0.5), nil
 }
 
 // atRest waits until the agent is idle, and returns its CPU time so far.
