@@ -5,7 +5,8 @@
 //
 // Slots hands out slots by contents: equal policies share one. A slot's map is
 // complete before its number is returned, so that an endpoint takes a policy
-// over by one store of the number (lxcmap.Config.SetPolicy).
+// over by one store of the number (lxcmap.Config.SetPolicy). Update looks every wanted
+// line up in a copy of the slot (table.go), and encodes and writes only the differences.
 //
 // # Neighbours
 //
@@ -46,7 +47,8 @@
 //
 // The outer array is recognised by its pin path <root>/maps/weir_policy, a slot
 // by its number in the endpoint's configuration. Adopt takes it over as it is;
-// its contents are read when the first policy result is there. A map that several
+// its contents are read when the first policy result is there, and a slot with a line
+// that no agent can have written is then replaced as a whole. A map that several
 // slots share is no policy, so these are free at once. ReleaseUnadopted
 // frees what no restored endpoint claimed, and what was kept ready is so again. Until
 // then only slots without a map of their own are used, and none is filled ahead.

@@ -81,10 +81,9 @@ func (r record) plane() plane { return plane{r.key.Identity, r.key.Direction} }
 
 // set makes a record of a line.
 func (r *record) set(k *Key, e *Entry) error {
-	*r = record{
-		key:   key{Identity: k.Identity, Direction: k.Direction | k.Stage<<1, Protocol: k.Protocol},
-		entry: entry{Order: e.Order, Rule: e.Rule, Pass: e.Pass},
-	}
+	*r = record{} // a literal with the fields would be made elsewhere and then copied
+	r.key.Identity, r.key.Direction, r.key.Protocol = k.Identity, k.Direction|k.Stage<<1, k.Protocol
+	r.entry.Order, r.entry.Rule, r.entry.Pass = e.Order, e.Rule, e.Pass
 	binary.BigEndian.PutUint16(r.key.Port[:], k.Port)
 	binary.BigEndian.PutUint16(r.entry.ProxyPort[:], e.ProxyPort)
 	if e.Deny {
@@ -242,7 +241,7 @@ func encodeAll(want []Line) ([]record, error) {
 var hashSeed = maphash.MakeSeed()
 
 // hashOf returns a hash of contents in any order. Equal contents have equal hashes; contents
-// with equal hashes must still be compared with same. The hash is a sum over all records, so
+// with equal hashes must still be compared. The hash is a sum over all records, so
 // after a change only the changed records must be hashed (delta.hash).
 func hashOf(records []record) (sum uint64) {
 	var b [32]byte
@@ -267,6 +266,8 @@ type delta struct {
 	adds, deletes []record
 	changes       int // keys that both have with different entries
 }
+
+func (d delta) empty() bool { return d.changes+len(d.adds)+len(d.deletes) == 0 }
 
 // hash returns the hash of the contents after the delta, from the hash before. It is right
 // only if the delta changes no entry of an existing key.
@@ -320,16 +321,17 @@ func (d delta) oneWay() bool {
 // sortForAdding puts later stages before the lines that pass to them, then denies
 // first and, among equals, long prefixes first.
 func sortForAdding(records []record) {
-	slices.SortStableFunc(records, func(a, b record) int {
-		return cmp.Or(cmp.Compare(b.key.Direction>>1, a.key.Direction>>1), cmp.Compare(b.entry.Deny, a.entry.Deny), cmp.Compare(b.key.PrefixLen, a.key.PrefixLen))
-	})
+	slices.SortStableFunc(records, func(a, b record) int { return cmp.Compare(b.urgency(), a.urgency()) })
 }
 
 // sortForDeleting is the reverse of sortForAdding.
 func sortForDeleting(records []record) {
-	slices.SortStableFunc(records, func(a, b record) int {
-		return cmp.Or(cmp.Compare(a.key.Direction>>1, b.key.Direction>>1), cmp.Compare(a.entry.Deny, b.entry.Deny), cmp.Compare(a.key.PrefixLen, b.key.PrefixLen))
-	})
+	slices.SortStableFunc(records, func(a, b record) int { return cmp.Compare(a.urgency(), b.urgency()) })
+}
+
+// urgency is greater for a record that must be added earlier.
+func (r *record) urgency() uint64 {
+	return uint64(r.key.Direction>>1)<<40 | uint64(r.entry.Deny)<<32 | uint64(r.key.PrefixLen)
 }
 
 // split separates records for a batch.

@@ -151,7 +151,7 @@ func (s *Slots) Stats() Stats {
 			for _, n := range u.users {
 				st.Users += n
 			}
-			st.Lines += len(u.records)
+			st.Lines += len(u.lines)
 		}
 		return nil
 	})

@@ -37,16 +37,20 @@ func (s *Slots) repair(number uint32) (mended int, err error) {
 			return nil
 		}
 		return s.write(number, func(c contents) error {
-			have := make([]record, 0, len(u.records))
+			have := make([]record, 0, len(u.lines))
 			if err := c.each(func(k key, e entry) { have = append(have, record{k, e}) }); err != nil {
 				return err
 			}
+			want, err := encodeAll(u.lines)
+			if err != nil {
+				return err
+			}
 			have = sorted(have)
-			if same(have, u.records) {
+			if same(have, want) {
 				return nil
 			}
-			d := difference(have, u.records)
-			d.adds = append(d.adds, changed(have, u.records)...)
+			d := difference(have, want)
+			d.adds = append(d.adds, changed(have, want)...)
 			sortForAdding(d.adds)
 			sortForDeleting(d.deletes)
 			if err := c.update(split(d.adds)); err != nil {

@@ -51,8 +51,13 @@ func (s *Slots) learn(u *slot) error {
 	if err != nil {
 		return fmt.Errorf("read policy slot %d: %w", u.number, err)
 	}
-	records = sorted(records)
-	s.remember(u, records, hashOf(records))
+	for _, r := range records {
+		var again record
+		if l := r.line(); again.set(&l.Key, &l.Entry) != nil || again.key != r.key || !again.entry.says(r.entry) {
+			return fmt.Errorf("read policy slot %d: no agent can have written its line %+v", u.number, r)
+		}
+	}
+	s.remember(u, newTable(records), hashOf(records))
 	return nil
 }
 

@@ -87,9 +87,9 @@ type slot struct {
 	number  uint32
 	users   map[string]int // by group
 	version uint64         // the newest that its contents were computed for
-	known   bool           // records and hash are those of the map
-	records []record       // in the order of compareKeys
-	hash    uint64
+	known   bool           // table and hash are those of the map
+	table
+	hash uint64
 }
 
 // Slots is weir_policy. It is safe for concurrent use.
@@ -217,7 +217,10 @@ func (s *Slots) Close() error {
 // as a user. Version grows with everything that want was computed from; see
 // Update. On failure nothing has changed; ErrFull means no room.
 func (s *Slots) Acquire(group string, version uint64, want []Line) (uint32, error) {
-	records, err := s.encode(want)
+	if err := s.fits(want); err != nil {
+		return 0, err
+	}
+	records, err := encodeAll(want)
 	if err != nil {
 		return 0, err
 	}
@@ -286,7 +289,7 @@ func (s *Slots) fill(records []record, hash uint64) (*slot, error) {
 	}
 	u := &slot{number: n, users: map[string]int{}}
 	s.used[n] = u
-	s.remember(u, records, hash)
+	s.remember(u, newTable(records), hash)
 	return u, nil
 }
 
@@ -311,51 +314,51 @@ func (s *Slots) write(n uint32, fn func(contents) error) error {
 // only to a newer version, so that an endpoint that computed its policy from
 // older facts cannot take a newer one away from the others of its group.
 func (s *Slots) Update(number uint32, group string, version uint64, want []Line) (uint32, error) {
-	records, err := s.encode(want)
-	if err != nil {
+	if err := s.fits(want); err != nil {
 		return number, err
 	}
-	var hash uint64
 	kept := false
-	err = s.lock.Do(func() error {
+	err := s.lock.Do(func() error {
 		u, err := s.usedBy(number, group)
 		if err != nil {
 			return err
 		}
 		if !u.known && s.learn(u) != nil {
-			hash = hashOf(records)
 			return nil // a slot that cannot be read is replaced as a whole
 		}
-		d := difference(u.records, records)
-		if hash = d.hash(u.hash); d.changes > 0 {
-			hash = hashOf(records)
+		switch d, ok := u.deltaTo(want); {
+		case !ok: // Acquire fills another slot, or says what is wrong with the lines
+		case d.empty():
+			kept, u.version = true, max(u.version, version)
+		default:
+			kept, err = s.changeInPlace(u, group, version, want, d)
 		}
-		if d.changes+len(d.adds)+len(d.deletes) > 0 {
-			kept, err = s.changeInPlace(u, group, version, records, hash, d)
-			return err
-		}
-		kept = true
-		u.version = max(u.version, version)
-		return nil
+		return err
 	})
 	if err != nil || kept {
 		return number, err
 	}
-	other, err := s.acquire(group, version, records, hash)
+	other, err := s.Acquire(group, version, want)
 	if err != nil {
 		return number, err
 	}
 	return other, nil
 }
 
-// changeInPlace applies the delta to a slot if the package's rules allow it.
-// Locked.
-func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []record, hash uint64, d delta) (bool, error) {
-	if s.holder(want, hash) != nil || len(u.users) != 1 || u.users[group] == 0 || version <= u.version {
+// changeInPlace applies the delta to a slot if the package's rules allow it, and no other
+// slot holds want already. Locked.
+func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line, d delta) (bool, error) {
+	if len(u.users) != 1 || u.users[group] == 0 || version <= u.version {
 		return false, nil
 	}
-	if !d.fitsInPlace(len(u.records)) {
+	if !d.fitsInPlace(len(u.lines)) {
 		return false, nil
+	}
+	lines, hash := u.table, d.hash(u.hash)
+	if other := s.byHash[hash]; other != nil {
+		if rest, ok := other.deltaTo(want); ok && rest.empty() {
+			return false, nil
+		}
 	}
 	sortForAdding(d.adds)
 	sortForDeleting(d.deletes)
@@ -373,7 +376,8 @@ func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []reco
 		failure.Err = err
 		return false, failure
 	}
-	s.remember(u, want, hash)
+	lines.apply(d)
+	s.remember(u, lines, hash)
 	u.version = version
 	return true, nil
 }
@@ -413,18 +417,18 @@ func (s *Slots) usedBy(number uint32, group string) (*slot, error) {
 
 // holder finds a slot with these contents, nil if none is known. Locked.
 func (s *Slots) holder(records []record, hash uint64) *slot {
-	if u := s.byHash[hash]; u != nil && same(u.records, records) {
+	if u := s.byHash[hash]; u != nil && u.equal(records) {
 		return u
 	}
 	return nil
 }
 
-// encode checks the limit and the lines; nothing is changed yet.
-func (s *Slots) encode(want []Line) ([]record, error) {
+// fits checks the limit of lines.
+func (s *Slots) fits(want []Line) error {
 	if len(want) > s.limits.Entries {
-		return nil, &FullError{Lines, len(want), s.limits.Entries}
+		return &FullError{Lines, len(want), s.limits.Entries}
 	}
-	return encodeAll(want)
+	return nil
 }
 
 // forget marks a slot's contents as unknown. Locked.
@@ -432,12 +436,12 @@ func (s *Slots) forget(u *slot) {
 	if s.byHash[u.hash] == u {
 		delete(s.byHash, u.hash)
 	}
-	u.known, u.records = false, nil
+	u.known, u.table = false, table{}
 }
 
 // remember notes a slot's contents. Locked.
-func (s *Slots) remember(u *slot, records []record, hash uint64) {
-	u.known, u.records, u.hash = true, records, hash
+func (s *Slots) remember(u *slot, t table, hash uint64) {
+	u.known, u.table, u.hash = true, t, hash
 	if s.byHash[hash] == nil {
 		s.byHash[hash] = u
 	}
