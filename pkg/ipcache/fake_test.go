@@ -143,6 +143,14 @@ func (f *fakes) Dump() (map[netip.Prefix]ipcachemap.Entry, error) {
 	return maps.Clone(f.kernel), f.say("dump", "")
 }
 
+func (f *fakes) Each(fn func(netip.Prefix, ipcachemap.Entry)) error {
+	all, err := f.Dump()
+	for p, e := range all {
+		fn(p, e)
+	}
+	return err
+}
+
 func (f *fakes) onAddress(a netip.Addr, id, prefix identity.NumericIdentity) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -20,6 +20,7 @@ type kernelMap interface {
 	Write(prefixes []netip.Prefix, entries []ipcachemap.Entry) error // in this order
 	Delete(prefixes ...netip.Prefix) error                           // in this order
 	Dump() (map[netip.Prefix]ipcachemap.Entry, error)
+	Each(func(netip.Prefix, ipcachemap.Entry)) error
 }
 
 // identities is identity/cache.

@@ -276,6 +276,11 @@ func (c *IPCache) reread() (unsure bool, err error) {
 	if !unsure && !doubted {
 		return false, nil
 	}
+	if !unsure {
+		if same, err := c.confirm(); same || err != nil {
+			return false, err
+		}
+	}
 	entries, err := c.cfg.Kernel.Dump()
 	if err != nil {
 		return unsure, fmt.Errorf("read the ipcache map: %w", err)
@@ -304,6 +309,30 @@ func (c *IPCache) reread() (unsure bool, err error) {
 	}
 	c.unsure, c.doubted = c.unsure || changed > 0, false
 	return unsure, nil
+}
+
+// confirm reports whether the kernel has exactly the known entries, and then ends the doubt.
+// That is the usual result of a Check, so it needs no copy of the map.
+func (c *IPCache) confirm() (same bool, err error) {
+	same, count := true, 0
+	err = c.cfg.Kernel.Each(func(p netip.Prefix, e ipcachemap.Entry) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		r, ok := c.realized.get(p)
+		same, count = same && ok && r.in && r.kernel == e, count+1
+	})
+	if err != nil {
+		return false, fmt.Errorf("read the ipcache map: %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range everythings { // placed does not count them
+		if r, ok := c.realized.get(p); ok && r.in {
+			count--
+		}
+	}
+	c.doubted = !same || count != c.placed
+	return !c.doubted, nil
 }
 
 // expel deletes entries that only other programs can have written. It runs before all

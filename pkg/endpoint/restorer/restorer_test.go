@@ -189,6 +189,14 @@ type table struct{ closed atomic.Int32 }
 func (t *table) Room() int                                        { return 1 << 16 }
 func (t *table) Delete(...netip.Prefix) error                     { return nil }
 func (t *table) Dump() (map[netip.Prefix]ipcachemap.Entry, error) { return nil, nil }
+
+func (t *table) Each(fn func(netip.Prefix, ipcachemap.Entry)) error {
+	all, err := t.Dump()
+	for p, e := range all {
+		fn(p, e)
+	}
+	return err
+}
 func (t *table) Write(_ []netip.Prefix, es []ipcachemap.Entry) error {
 	for _, e := range es {
 		if e.Identity == uint32(identity.ReservedClosed) {

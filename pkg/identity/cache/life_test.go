@@ -103,6 +103,14 @@ func (n *node) Delete(ps ...netip.Prefix) error {
 
 func (n *node) Dump() (map[netip.Prefix]ipcachemap.Entry, error) { return nil, nil }
 
+func (n *node) Each(fn func(netip.Prefix, ipcachemap.Entry)) error {
+	all, err := n.Dump()
+	for p, e := range all {
+		fn(p, e)
+	}
+	return err
+}
+
 func app(name string) labels.LabelArray {
 	return labels.NewLabelArray(labels.New(labels.SourceK8s, "app", name))
 }

@@ -173,6 +173,12 @@ func (c *Map) Dump() (map[netip.Prefix]Entry, error) {
 	return all, err
 }
 
+// Each calls fn with every entry, without a copy of the whole map. A key that is no prefix
+// comes as an invalid one. fn must not use the map.
+func (c *Map) Each(fn func(netip.Prefix, Entry)) error {
+	return c.lock.Do(func() error { return bpf.Each(c.m, func(k key, e Entry) { fn(k.prefix(), e) }) })
+}
+
 // MemoryBytes estimates the kernel memory of the map: 122 bytes a prefix.
 func (c *Map) MemoryBytes() (uint64, error) {
 	all, err := c.Dump()
