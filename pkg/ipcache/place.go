@@ -44,7 +44,7 @@ func (c *IPCache) target(p netip.Prefix, r *realized) ipcachemap.Entry {
 // plan compares the kernel's entries with the wanted ones. If everything has room, it
 // looks only at the tasks, else at all prefixes. c.mu is held.
 func (c *IPCache) plan(tasks []task) layout {
-	var l layout
+	l := layout{puts: make([]put, 0, len(tasks))}
 	if c.unsure || c.left > 0 || c.wanted > c.room-reservedPlaces {
 		c.fit(&l)
 	} else {
@@ -62,7 +62,12 @@ func (c *IPCache) plan(tasks []task) layout {
 }
 
 func narrowFirst(a, b netip.Prefix) int {
-	return cmp.Or(cmp.Compare(b.Bits(), a.Bits()), a.Compare(b))
+	return cmp.Or(cmp.Compare(b.Bits(), a.Bits()), a.Addr().Compare(b.Addr()))
+}
+
+// byAddress orders canonical prefixes like netip.Prefix.Compare, without masking them again.
+func byAddress(a, b netip.Prefix) int {
+	return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
 }
 
 func (l *layout) compare(p netip.Prefix, r *realized, there bool, e ipcachemap.Entry) {
@@ -271,6 +276,11 @@ func (c *IPCache) reread() (unsure bool, err error) {
 	if !unsure && !doubted {
 		return false, nil
 	}
+	if !unsure {
+		if same, err := c.confirm(); same || err != nil {
+			return false, err
+		}
+	}
 	entries, err := c.cfg.Kernel.Dump()
 	if err != nil {
 		return unsure, fmt.Errorf("read the ipcache map: %w", err)
@@ -278,20 +288,18 @@ func (c *IPCache) reread() (unsure bool, err error) {
 	changed := c.expel(entries)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	was := map[netip.Prefix]ipcachemap.Entry{}
+	var missing []netip.Prefix
 	c.realized.all(func(p netip.Prefix, r *realized) {
-		if r.in {
-			was[p] = r.kernel
+		if _, ok := entries[p]; r.in && !ok {
+			missing = append(missing, p)
 		}
 	})
-	for p := range was {
-		if _, ok := entries[p]; !ok {
-			c.inKernel(p, nil)
-			changed++
-		}
+	for _, p := range missing {
+		c.inKernel(p, nil)
+		changed++
 	}
 	for p, e := range entries {
-		if before, ok := was[p]; !ok || before != e {
+		if r, ok := c.realized.get(p); !ok || !r.in || r.kernel != e {
 			c.inKernel(p, &e)
 			changed++
 		}
@@ -301,6 +309,30 @@ func (c *IPCache) reread() (unsure bool, err error) {
 	}
 	c.unsure, c.doubted = c.unsure || changed > 0, false
 	return unsure, nil
+}
+
+// confirm reports whether the kernel has exactly the known entries, and then ends the doubt.
+// That is the usual result of a Check, so it needs no copy of the map.
+func (c *IPCache) confirm() (same bool, err error) {
+	same, count := true, 0
+	err = c.cfg.Kernel.Each(func(p netip.Prefix, e ipcachemap.Entry) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		r, ok := c.realized.get(p)
+		same, count = same && ok && r.in && r.kernel == e, count+1
+	})
+	if err != nil {
+		return false, fmt.Errorf("read the ipcache map: %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range everythings { // placed does not count them
+		if r, ok := c.realized.get(p); ok && r.in {
+			count--
+		}
+	}
+	c.doubted = !same || count != c.placed
+	return !c.doubted, nil
 }
 
 // expel deletes entries that only other programs can have written. It runs before all
