@@ -27,10 +27,6 @@ const (
 	stopTimeout  = 15 * time.Second
 )
 
-// quietFor is the time without a garbage collection after which the agent returns unused
-// memory to the node.
-const quietFor = 10 * time.Second
-
 // helpWidth is how wide the list of settings is.
 const helpWidth = 120
 
@@ -135,7 +131,7 @@ func runAgent(cfg *Config, logTo io.Writer) error {
 		err = errors.New(text) // the module's own error is enough
 	}
 	if err == nil {
-		go giveBack(ctx, quietFor)
+		go giveBack(ctx, readHeap, freeHeap)
 		select {
 		case <-ctx.Done():
 			log.Info("Stopping; traffic goes on")
