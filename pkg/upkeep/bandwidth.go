@@ -16,7 +16,7 @@ import (
 // their packets bypass it.
 func Bandwidth() Step {
 	const code = "bandwidth-plugin"
-	return Step{Name: "Bandwidth of pods", Codes: []string{code}, Ensure: func(context.Context) (r Result, err error) {
+	return Step{Name: "Bandwidth of pods", topic: topicNetwork, Codes: []string{code}, Ensure: func(context.Context) (r Result, err error) {
 		hosts, err := link.List()
 		if err != nil {
 			return r, err

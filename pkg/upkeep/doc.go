@@ -12,11 +12,14 @@
 //
 // The agent makes a Keeper; datapath/orchestrator calls SetUp at base
 // initialisation, the agent's clean-up calls Undo. The steps use datapath/route, link,
-// sysctl and filter; problems go to pkg/health.
+// sysctl and filter; datapath/notice tells of changes; problems go to pkg/health.
 //
 // # Rules
 //
 //   - Steps run in their order and are undone in the reverse one.
+//   - Run leaves out a step that found nothing wrong, while the kernel announces no change
+//     of what the step reads. Every twentieth check does the step anyway. Kernel settings,
+//     files and tables of iptables-legacy are read by every check.
 //   - SetUp fails if a step fails. Later a failed step is only a warning, and the other
 //     steps continue.
 //   - If another program removed or changed something, it is restored and logged. A

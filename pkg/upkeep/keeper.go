@@ -27,6 +27,9 @@ type Step struct {
 	Undo   func(context.Context) error             // nil: nothing to undo
 	List   func(context.Context) ([]string, error) // the changes that Undo would undo; nil if Undo is nil
 	Codes  []string                                // of the warnings that Ensure returns
+
+	topic topic // has all that Ensure reads; 0: every check does the step
+	skips int   // number of checks that may still leave the step out
 }
 
 // Result of a step.
@@ -49,7 +52,7 @@ type Keeper struct {
 // New makes a Keeper with steps in their order. Without a log and warnings it can only
 // Undo and List.
 func New(log *slog.Logger, warnings *health.Registry, steps ...Step) *Keeper {
-	return &Keeper{log: log, warnings: warnings, steps: steps, putBack: map[string]int{}}
+	return &Keeper{log: log, warnings: warnings, steps: slices.Clone(steps), putBack: map[string]int{}}
 }
 
 // SetUp does all steps and stops at the first failure.
@@ -78,12 +81,14 @@ func (k *Keeper) Add(ctx context.Context, s Step) error {
 	return nil
 }
 
-// Run repeats all steps until ctx ends.
+// Run repeats the steps until ctx ends.
 func (k *Keeper) Run(ctx context.Context, every time.Duration) error {
 	t := time.NewTicker(every)
 	defer t.Stop()
+	news := k.subscribe()
+	defer news.close()
 	for {
-		k.check(ctx)
+		k.check(ctx, news.unchanged()...)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -92,12 +97,19 @@ func (k *Keeper) Run(ctx context.Context, every time.Duration) error {
 	}
 }
 
-// check does all steps once.
-func (k *Keeper) check(ctx context.Context) {
+// check does the steps once. It leaves out a step of an unchanged topic, if the last check
+// found nothing wrong there.
+func (k *Keeper) check(ctx context.Context, unchanged ...topic) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var failing []health.Warning
-	for _, s := range k.steps {
+	for i := range k.steps {
+		s := &k.steps[i]
+		if s.skips > 0 && slices.Contains(unchanged, s.topic) {
+			s.skips--
+			continue
+		}
+		s.skips = 0
 		r, err := s.Ensure(ctx)
 		if ctx.Err() != nil {
 			return
@@ -107,7 +119,10 @@ func (k *Keeper) check(ctx context.Context) {
 			k.log.Warn("Cannot maintain a setting that pods need on the node; trying again", "step", s.Name, "error", err)
 			continue
 		}
-		k.tell(s, r)
+		if len(r.Changed)+len(r.Warnings) == 0 {
+			s.skips = maxSkips
+		}
+		k.tell(*s, r)
 	}
 	k.warnings.Replace(codeFailing, failing...)
 }

@@ -127,6 +127,12 @@ func Look(ctx context.Context, pools []netip.Prefix, podLinks string) (State, er
 	return systemTools().look(ctx, pools, podLinks)
 }
 
+// Legacy reports whether the kernel has a filter table of iptables-legacy.
+func Legacy() bool {
+	t := systemTools()
+	return t.legacy("ip") || t.legacy("ip6")
+}
+
 // Keep inserts the missing rules and removes rules of Weir that are no longer needed. It
 // returns the inserted rules.
 func Keep(ctx context.Context, s State) ([]Rule, error) {
