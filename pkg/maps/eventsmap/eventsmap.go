@@ -133,6 +133,9 @@ func (e *Map) Run(ctx context.Context, fn func(record []byte)) error {
 // read passes the records in a ring to fn. It stops after a limited number, so that another
 // ring gets its turn. all is true if the ring was read to the end.
 func read(ctx context.Context, r *ringbuf.Reader, fn func([]byte)) (some, all bool, err error) {
+	if r.AvailableBytes() == 0 { // needs no system call
+		return false, true, nil
+	}
 	var rec ringbuf.Record
 	r.SetDeadline(time.Now())
 	for range turn {
