@@ -6,7 +6,8 @@
 // A Manager is the one registry of an agent. It gives out the numbers, refuses two
 // endpoints with the same attachment or address, and tells endpoints of policy changes.
 // RunMoves moves the programs of endpoints to TCX while no endpoints are added or
-// deleted.
+// deleted. No move begins while an ADD runs, counted from its request for a lease. An ADD
+// that begins during a move waits for that one move.
 //
 // # Neighbours
 //

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,11 +24,16 @@ type node struct {
 	left  map[int]int // hooks to move, by link
 	moves []time.Time
 	err   error // of every move
+	looks int   // at the rows
+
+	leased atomic.Bool // an ADD has a lease, but no endpoint yet
+	wake   func()
 }
 
 func newNode(t *testing.T) *node {
 	n := &node{left: map[int]int{}}
-	v := &mover{log: slog.New(slog.DiscardHandler), rows: n.list, move: n.move}
+	v := &mover{log: slog.New(slog.DiscardHandler), rows: n.list, move: n.move, changed: make(chan struct{}, 1)}
+	v.adding, n.wake = func(time.Duration) bool { return n.leased.Load() }, v.wake
 	go v.run(t.Context())
 	return n
 }
@@ -35,6 +41,7 @@ func newNode(t *testing.T) *node {
 func (n *node) list() []*endpoint.Row {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.looks++
 	return slices.Clone(n.rows)
 }
 
@@ -61,6 +68,7 @@ func (n *node) set(ifindex int, built bool) {
 		n.rows, n.left[ifindex] = append(n.rows, nil), 2
 	}
 	n.rows[ifindex-1] = r
+	n.wake()
 }
 
 // after lets time pass and returns how many hooks have been moved by then.
@@ -108,5 +116,33 @@ func TestWhatCannotBeMovedIsTriedAgainWhenTheEndpointChanges(t *testing.T) {
 		require.Zero(t, n.after(time.Minute))
 		n.set(1, true)
 		require.Equal(t, 2, n.after(time.Minute))
+	})
+}
+
+func TestNothingIsMovedBesideAnADDThatHasNoEndpointYet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		for i := range 125 {
+			n.set(i+1, true)
+		}
+		moved := n.after(5 * time.Second)
+		require.Greater(t, moved, 10)
+		n.leased.Store(true)
+		require.Equal(t, moved, n.after(time.Minute))
+		n.leased.Store(false) // it failed, so no endpoint changes
+		require.Equal(t, 250, n.after(time.Minute))
+	})
+}
+
+func TestTheMoverRestsWhenAllIsMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.set(1, true)
+		require.Equal(t, 2, n.after(time.Minute))
+		looks := n.looks
+		n.after(time.Hour)
+		require.Equal(t, looks, n.looks)
+		n.set(2, true)
+		require.Equal(t, 4, n.after(time.Minute))
 	})
 }

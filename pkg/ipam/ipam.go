@@ -35,6 +35,7 @@ const (
 	DefaultPool       = "default"
 	DefaultExpiration = 10 * time.Minute
 	expireEvery       = 30 * time.Second // of Run
+	longestADD        = time.Minute      // the plugin gives up then, unless it is configured otherwise
 )
 
 // PoolConfig is a pool of one or both families. A zero prefix means that the pool has no
@@ -111,6 +112,7 @@ type IPAM struct {
 	leases  map[string]*Lease // by id
 	byOwner map[string]*Lease
 	byAddr  map[netip.Addr]*Lease
+	asked   time.Time // of the last call of Allocate
 }
 
 // pair holds the pools of both families; nil: none of that family.
@@ -197,8 +199,23 @@ func (m *IPAM) Allocate(_ context.Context, r Request) (Lease, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.asked = m.now()
 	m.expire()
 	return m.allocate(r)
+}
+
+// Adding reports whether a CNI ADD began within the given time, or began earlier and has
+// not confirmed its lease yet. An ADD that takes longer than a minute counts as given up.
+func (m *IPAM) Adding(within time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.now()
+	for _, l := range m.leases {
+		if begun := l.Expires.Add(-m.expiry); !l.Expires.IsZero() && now.Sub(begun).Abs() < longestADD {
+			return true
+		}
+	}
+	return now.Sub(m.asked) < within
 }
 
 // allocate does the work of Allocate. m.mu is held.

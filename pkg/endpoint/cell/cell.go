@@ -56,11 +56,22 @@ func (c Config) Module() startup.Module {
 			startup.Do(startup.Endpoints, c.restore, startup.Sources, startup.Datapath),
 			startup.Do(startup.Builds, func(_ context.Context, r *regenerator.Regenerator) error { r.Start(); return nil }, startup.Endpoints),
 			startup.Loop("removing endpoints without a link", func(ctx context.Context, m *endpointmanager.Manager) error { m.RunSweeps(ctx, 0); return nil }, startup.Requests),
-			startup.Loop("moving programs to TCX", func(ctx context.Context, m *endpointmanager.Manager) error { m.RunMoves(ctx, c.TCX); return nil }, startup.Requests),
+			startup.Loop("moving programs to TCX", c.move, startup.Requests),
 			startup.Repeat("counting connections", flowSweep, func(_ context.Context, m *counters.Counters) error { return m.Sweep() }, startup.Requests),
 			startup.Do(startup.Waited, wait, startup.Requests),
 		},
 	}
+}
+
+type moved struct {
+	cell.In
+	Endpoints *endpointmanager.Manager
+	Leases    *ipam.PodLeases
+}
+
+func (c Config) move(ctx context.Context, m moved) error {
+	m.Endpoints.RunMoves(ctx, c.TCX, m.Leases.Adding)
+	return nil
 }
 
 // newMetadata tells what a pod's object says of its endpoint.
