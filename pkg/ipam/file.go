@@ -1,12 +1,13 @@
 package ipam
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -25,6 +26,15 @@ type file struct {
 	boot  string                     // id of this boot; empty: leases outlive the boot
 	extra map[string]json.RawMessage // members that this version does not know
 	write func(path string, data []byte) error
+
+	texts []leaseText // of the last write, by owner
+	data  []byte      // of the last write; the next one uses its memory
+}
+
+// leaseText is a lease with its JSON.
+type leaseText struct {
+	Lease
+	json []byte
 }
 
 // replace writes the file; see doc.go for why it does not sync.
@@ -51,11 +61,6 @@ func (m *IPAM) save() error {
 	if m.file == nil {
 		return nil
 	}
-	leases := make([]leaseRecord, 0, len(m.leases))
-	for _, l := range m.leases {
-		leases = append(leases, leaseRecord{l.ID, l.Owner, l.Pod, l.Pool, l.IPv4, l.IPv6, l.Expires})
-	}
-	slices.SortFunc(leases, func(a, b leaseRecord) int { return strings.Compare(a.Owner, b.Owner) })
 	next := map[string]nextRecord{}
 	for name, p := range m.pools {
 		var n nextRecord
@@ -67,18 +72,7 @@ func (m *IPAM) save() error {
 		}
 		next[name] = n
 	}
-	all := maps.Clone(m.file.extra)
-	if all == nil {
-		all = map[string]json.RawMessage{}
-	}
-	for k, v := range map[string]any{"version": formatVersion, "boot-id": m.file.boot, "next": next, "leases": leases} {
-		raw, err := json.Marshal(v)
-		if err != nil {
-			return fmt.Errorf("encode %s: %w", m.file.path, err)
-		}
-		all[k] = raw
-	}
-	data, err := json.Marshal(all)
+	data, err := m.file.encode(m.byOwner, next)
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", m.file.path, err)
 	}
@@ -86,6 +80,41 @@ func (m *IPAM) save() error {
 		return fmt.Errorf("write %s: %w; free space or repair the state directory", m.file.path, err)
 	}
 	return nil
+}
+
+// encode returns the content of the file, which is valid until the next call. It encodes
+// only the leases that have changed, because every ADD writes the file twice.
+func (f *file) encode(byOwner map[string]*Lease, next map[string]nextRecord) ([]byte, error) {
+	f.texts = slices.DeleteFunc(f.texts, func(t leaseText) bool { l := byOwner[t.Owner]; return l == nil || *l != t.Lease })
+	for owner, l := range byOwner {
+		i, found := sort.Find(len(f.texts), func(i int) int { return strings.Compare(owner, f.texts[i].Owner) })
+		if found {
+			continue
+		}
+		text, err := json.Marshal(leaseRecord{l.ID, l.Owner, l.Pod, l.Pool, l.IPv4, l.IPv6, l.Expires})
+		if err != nil {
+			return nil, err
+		}
+		f.texts = slices.Insert(f.texts, i, leaseText{*l, text})
+	}
+	others := map[string]any{"version": formatVersion, "boot-id": f.boot, "next": next}
+	for name, raw := range f.extra {
+		others[name] = raw
+	}
+	head, err := json.Marshal(others)
+	if err != nil {
+		return nil, err
+	}
+	// The texts are joined here, because encoding/json would check each of them again.
+	f.data = fmt.Appendf(f.data[:0], `%s,"leases":[`, bytes.TrimSuffix(head, []byte("}")))
+	for i := range f.texts {
+		if i > 0 {
+			f.data = append(f.data, ',')
+		}
+		f.data = append(f.data, f.texts[i].json...)
+	}
+	f.data = append(f.data, "]}"...)
+	return f.data, nil
 }
 
 // contents is a decoded file.
