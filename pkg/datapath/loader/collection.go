@@ -88,21 +88,20 @@ func withoutFunctions(spec *ebpf.CollectionSpec) *ebpf.CollectionSpec {
 	return spec
 }
 
-// alone returns a copy of the part that has only the named program.
+// alone returns a view of the part that has only the named program. It has no variables,
+// because the map of the constants is made beforehand.
 func (p part) alone(name string) part {
-	one := part{p.plain.Copy(), p.lines}
-	maps.DeleteFunc(one.plain.Programs, func(other string, _ *ebpf.ProgramSpec) bool { return other != name })
-	return one
+	one := *p.plain
+	one.Programs, one.Variables = map[string]*ebpf.ProgramSpec{name: p.plain.Programs[name]}, nil
+	return part{&one, p.lines}
 }
 
-// explained returns the programs with their source lines and the constants and
+// explained returns the programs with their source lines and the variables and
 // limits of plain.
 func (p part) explained() *ebpf.CollectionSpec {
 	c := p.lines.Copy()
 	maps.DeleteFunc(c.Programs, func(name string, _ *ebpf.ProgramSpec) bool { return p.plain.Programs[name] == nil })
-	for name, v := range c.Variables {
-		v.Value = slices.Clone(p.plain.Variables[name].Value)
-	}
+	c.Variables = p.plain.Variables
 	for name, m := range c.Maps {
 		m.MaxEntries = p.plain.Maps[name].MaxEntries
 	}

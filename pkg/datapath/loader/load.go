@@ -178,11 +178,19 @@ func (l *Loader) loadEntries(kind Kind, entries part, body *loadedShape, e Endpo
 	if err := substitute(entries.plain, e); err != nil {
 		return Programs{}, err
 	}
+	constants, err := newConstants(entries.plain)
+	if err != nil {
+		return Programs{}, err
+	}
+	defer constants.Close()
+	if err := sealConstants(constants, entries.plain); err != nil {
+		return Programs{}, err
+	}
 	maps, _, err := l.sharedMaps(entries)
 	if err != nil {
 		return Programs{}, err
 	}
-	maps[callsMap] = body.calls
+	maps[callsMap], maps[constantSection] = body.calls, constants
 	log := filepath.Join(l.cfg.StateDir, "endpoints", strconv.Itoa(int(e.ID)), "verifier.log")
 	var p Programs
 	var group errgroup.Group

@@ -2,12 +2,14 @@ package loader
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -66,6 +68,34 @@ func substitute(spec *ebpf.CollectionSpec, e Endpoint) error {
 		if v := spec.Variables[name]; v == nil || v.SectionName != constantSection {
 			return fmt.Errorf("the object lacks the constant %s in section %s: agent and BPF sources are of different versions", name, constantSection)
 		}
+	}
+	return nil
+}
+
+// newConstants makes an empty map for the constants of spec. Both entry programs of an
+// endpoint share it.
+func newConstants(spec *ebpf.CollectionSpec) (*ebpf.Map, error) {
+	s := *spec.Maps[constantSection]
+	s.Flags |= unix.BPF_F_MMAPABLE             // the library expects this of a section's map
+	s.Name, s.Contents = "weir_constants", nil // the library would freeze a map with the section's name
+	m, err := ebpf.NewMap(&s)
+	if err != nil {
+		return nil, fmt.Errorf("make the map of the constants: %w", err)
+	}
+	return m, nil
+}
+
+// sealConstants writes the constants of spec into their map, which nobody can change
+// afterwards.
+func sealConstants(m *ebpf.Map, spec *ebpf.CollectionSpec) error {
+	content := make([]byte, m.ValueSize())
+	for _, v := range spec.Variables {
+		if v.SectionName == constantSection {
+			copy(content[v.Offset:], v.Value)
+		}
+	}
+	if err := errors.Join(m.Put(uint32(0), content), m.Freeze()); err != nil {
+		return fmt.Errorf("write the constants into their map: %w", err)
 	}
 	return nil
 }
