@@ -47,6 +47,9 @@ func CreateVeth(ctx context.Context, p Pair) (Host, error) {
 	}
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr = p.HostName, p.MTU, net.HardwareAddr(p.HostMAC[:])
+	// A veth uses one queue. Without these numbers, the kernel makes one for each CPU and
+	// removes the others again, and waits for a grace period with the netlink lock held.
+	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1
 	veth := &netlink.Veth{
 		LinkAttrs: attrs, PeerName: p.PodName, PeerHardwareAddr: net.HardwareAddr(p.PodMAC[:]),
 		PeerNamespace: netlink.NsFd(p.NetNS), PeerMTU: uint32(p.MTU),

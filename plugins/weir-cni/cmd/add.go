@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,12 +153,9 @@ func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease
 // know what the agent made.
 func atOnce(node, agent func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- node() }()
-	asked := agent()
-	if err := <-done; err != nil {
-		return err
-	}
-	return asked
+	go func() { done <- agent() }()
+	err := node() // here, where the stack has grown already: a netlink call needs 64 KiB of it
+	return cmp.Or(err, <-done)
 }
 
 // mtu is the MTU in bytes. It comes from the network configuration, or from the agent
