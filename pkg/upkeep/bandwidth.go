@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 
@@ -17,6 +18,14 @@ import (
 func Bandwidth() Step {
 	const code = "bandwidth-plugin"
 	return Step{Name: "Bandwidth of pods", topic: topicNetwork, Codes: []string{code}, Ensure: func(context.Context) (r Result, err error) {
+		qdiscs, err := netlink.QdiscList(nil)
+		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+			return r, fmt.Errorf("list the queueing disciplines of links: %w", err)
+		}
+		qdiscs = slices.DeleteFunc(qdiscs, func(q netlink.Qdisc) bool { return q.Type() != "tbf" })
+		if len(qdiscs) == 0 {
+			return r, nil // without a list of all links, for which ADDs would wait
+		}
 		hosts, err := link.List()
 		if err != nil {
 			return r, err
@@ -25,13 +34,9 @@ func Bandwidth() Step {
 		for _, h := range hosts {
 			names[h.Index] = h.Name
 		}
-		qdiscs, err := netlink.QdiscList(nil)
-		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-			return r, fmt.Errorf("list the queueing disciplines of links: %w", err)
-		}
 		for _, q := range qdiscs {
 			name := names[q.Attrs().LinkIndex]
-			if name == "" || q.Type() != "tbf" {
+			if name == "" {
 				continue
 			}
 			r.Warnings = append(r.Warnings, health.Warning{Code: code, Subject: name, Breaks: health.BreaksPods,

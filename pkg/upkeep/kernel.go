@@ -55,10 +55,7 @@ func DefaultRoutes() Step {
 		if err != nil {
 			return Result{}, err
 		}
-		up, err := route.LinksUp()
-		if err != nil {
-			return Result{}, err
-		}
+		linksUp := sync.OnceValues(route.LinksUp) // only if needed, because ADDs wait while all links are listed
 		have := map[lostKey]bool{}
 		for _, d := range now {
 			keys := []lostKey{{v6: d.V6}}
@@ -77,7 +74,14 @@ func DefaultRoutes() Step {
 				family, flag = "IPv6", "-6"
 			}
 			told := k.link != "" && had[lostKey{v6: k.v6}].Link == k.link && !have[lostKey{v6: k.v6}] // the warning for the family covers it
-			if have[k] || told || k.link != "" && !up[k.link] {
+			if have[k] || told {
+				continue
+			}
+			up, err := linksUp()
+			if err != nil {
+				return Result{}, err
+			}
+			if k.link != "" && !up[k.link] {
 				continue
 			}
 			how := ""
