@@ -30,8 +30,8 @@ spec:
 `
 
 // trio is a node with a web pod, a client that may reach it and a stranger that may not.
-func trio(t *testing.T, env *testutils.Env) (b *box.Box, web, client, stranger *lab.AttachedPod) {
-	b = box.Start(t, box.Options{BPFRoot: env.BPFRoot, Files: map[string]string{
+func trio(t *testing.T, env *testutils.Env, flags ...string) (b *box.Box, web, client, stranger *lab.AttachedPod) {
+	b = box.Start(t, box.Options{BPFRoot: env.BPFRoot, AgentFlags: flags, Files: map[string]string{
 		"pods.yaml": box.PodYAML("x", "web", "app=web", "http=80") + box.PodYAML("x", "client", "role=client", "") + box.PodYAML("x", "stranger", "role=other", ""),
 		"web.yaml":  webOnly,
 	}})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/weirnet/weir/cli/lab"
 	hooks "github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -55,7 +56,49 @@ func TestProgramsMoveUnderTraffic(t *testing.T) {
 		expect(t, b, when, web, client, stranger)
 	}
 	tr.check(t, "over the moves")
+	cleanUpUnderTraffic(t, b, web, stranger)
+}
 
+// Programs that have reached their place stay there when the agent is stopped or killed,
+// follow the policy of the next agent, and go with the clean-up.
+func TestRestartKillAndCleanUpWithBothKindsOfAttachment(t *testing.T) {
+	for _, tcx := range []bool{false, true} {
+		t.Run(fmt.Sprintf("tcx=%t", tcx), func(t *testing.T) {
+			b, web, client, stranger := trio(t, testutils.Kernel(t), fmt.Sprintf("--tcx=%t", tcx))
+			inPlace := func() bool { _, all := movedLinks(t, b, tcx); return all }
+			check := func(when string) {
+				t.Helper()
+				if !inPlace() {
+					t.Errorf("%s: programs have left their place", when)
+				}
+				expect(t, b, when, web, client, stranger)
+			}
+			tr := startTraffic(t, b, web, client, stranger)
+			b.Eventually("all are in their place", inPlace)
+			for how, end := range map[string]func() error{"stopped": b.StopAgent, "killed": b.KillAgent} {
+				if err := end(); err != nil {
+					t.Fatal(err)
+				}
+				check(how)
+				restart(t, b)
+				b.Eventually("all endpoints ready", allReady(t, b, 3))
+				check(how + " and started")
+			}
+			tr.check(t, "over the restarts")
+
+			b.Write("all.yaml", policyYAML("x", "all", "web", "ingress: [{ports: [{port: 80}]}]"))
+			b.InForce(2)
+			if all, _ := reaches(b, stranger, web, http80); !all {
+				t.Error("a new policy is not in force")
+			}
+			cleanUpUnderTraffic(t, b, web, stranger)
+		})
+	}
+}
+
+// cleanUpUnderTraffic checks that the clean-up leaves nothing and lets no denied packet by.
+func cleanUpUnderTraffic(t *testing.T, b *box.Box, web, stranger *lab.AttachedPod) {
+	t.Helper()
 	sink := newSink(t, web.Netns, udp9)
 	stop := hammer(t, stranger.Netns, netip.AddrPortFrom(web.Addresses[0], udp9))
 	if err := b.StopAgent(); err != nil {
