@@ -68,7 +68,8 @@ func (s *shapeSlot) close() error {
 }
 
 // loadShape returns the loaded bodies of an object, from this process, from the
-// pins of a former one, or newly loaded.
+// pins of a former one, or newly loaded. Then it drops their instructions, which are
+// a third of a small agent's heap.
 func (l *Loader) loadShape(ctx context.Context, shape Shape, o *object) (*loadedShape, error) {
 	hash := o.hash
 	l.mu.Lock()
@@ -87,11 +88,14 @@ func (l *Loader) loadShape(ctx context.Context, shape Shape, o *object) (*loaded
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("load shape %s: %w", shape, err)
 	}
+	if o.bodies.plain == nil {
+		return nil, fmt.Errorf("load shape %s: the loader is closed", shape)
+	}
 	l.pins.Lock()
 	defer l.pins.Unlock()
 	loaded, err := l.reopenShape(hash, shape.kind())
 	if err == nil {
-		slot.loaded = loaded
+		slot.loaded, *o.bodies = loaded, part{}
 		return loaded, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -100,7 +104,7 @@ func (l *Loader) loadShape(ctx context.Context, shape Shape, o *object) (*loaded
 	if loaded, err = l.newShape(hash, shape.kind(), o.bodies.copy()); err != nil {
 		return nil, fmt.Errorf("load the bodies of shape %s: %w", shape, err)
 	}
-	slot.loaded = loaded
+	slot.loaded, *o.bodies = loaded, part{}
 	return loaded, nil
 }
 

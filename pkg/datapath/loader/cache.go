@@ -44,8 +44,9 @@ type objectCache struct {
 
 // object is a compiled object, parsed and cut in two.
 type object struct {
-	hash            string
-	entries, bodies part
+	hash    string
+	entries part
+	bodies  *part // shared by all copies; loadShape empties it, under the lock of the shape's slot
 }
 
 // part holds some of an object's programs with the maps and constants they
@@ -181,7 +182,7 @@ func split(hash string, spec *ebpf.CollectionSpec, kind Kind) *object {
 	}
 	entries := cut(kind.entries())
 	withoutFunctions(entries.plain)
-	return &object{hash, entries, cut(kind.bodies())}
+	return &object{hash, entries, new(cut(kind.bodies()))}
 }
 
 // produce looks into the binary, then on disk, then calls the compiler.

@@ -97,9 +97,8 @@ func (l *Loader) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var errs []error
-	for hash, slot := range l.shapes {
+	for _, slot := range l.shapes {
 		errs = append(errs, slot.close())
-		delete(l.shapes, hash)
 	}
 	return errors.Join(errs...)
 }

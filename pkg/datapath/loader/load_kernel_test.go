@@ -339,3 +339,15 @@ func TestACancelledLoadLoadsNothing(t *testing.T) {
 		t.Errorf("pinned: %v", names)
 	}
 }
+
+func TestTheInstructionsOfLoadedBodiesAreNotKept(t *testing.T) {
+	l := newLife(t, openRoot(t, testutils.Kernel(t)), t.TempDir(), newMarker(t, 100), small())
+	load(t, l, 1)
+	if o, err := l.fetch(t.Context(), v4); err != nil || *o.bodies != (part{}) {
+		t.Errorf("the object is %+v, %v", o, err)
+	}
+	l.Close()
+	if _, err := l.Load(t.Context(), v4, endpoint(2)); err == nil {
+		t.Error("a closed loader loads programs")
+	}
+}
