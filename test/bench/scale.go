@@ -221,9 +221,14 @@ func measureAtRest(ctx context.Context, o options, w world, r *report) (anonymou
 	if err != nil || w.remote+w.prefixes > 0 {
 		return m.anonymous, err
 	}
-	r.add(line{What: "agent RSS, idle, 2 endpoints", Value: m.all, Unit: "MiB", Aim: 30})
+	r.add(line{What: "agent RSS, idle, 2 endpoints", Value: m.all, Unit: "MiB", Aim: 30, Note: fmt.Sprintf("%.1f MiB are pages of the binary and its libraries", m.all-m.anonymous-m.ring)})
 	r.add(line{What: "agent anonymous memory and event ring", Value: m.anonymous + m.ring, Unit: "MiB", Aim: 13, Note: fmt.Sprintf("the mapped ring counts %.1f MiB", m.ring)})
 	r.add(line{What: "agent CPU, idle, 2 endpoints", Value: 100 * (after - before).Seconds() / idleTime.Seconds(), Unit: "%", Aim: 0.3, Note: fmt.Sprintf("of one CPU, over %s", idleTime)})
+	maps, err := n.agent.Maps(ctx)
+	if err != nil {
+		return 0, err
+	}
+	r.add(line{What: "kernel memory of maps", Value: float64(maps.TotalBytes) / (1 << 20), Unit: "MiB"})
 	return m.anonymous, nil
 }
 

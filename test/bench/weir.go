@@ -97,18 +97,3 @@ func (n *node) waitMoved(ctx context.Context) error {
 		}
 	}
 }
-
-// measureMemory reports the process and, apart from it, the maps.
-func (n *node) measureMemory(ctx context.Context, r *report) error {
-	m, err := n.resident()
-	if err != nil {
-		return err
-	}
-	r.add(line{What: fmt.Sprintf("agent RSS, %d endpoints", len(n.Record.Pods)), Value: m.all, Unit: "MiB", Aim: 60})
-	maps, err := n.agent.Maps(ctx)
-	if err != nil {
-		return err
-	}
-	r.add(line{What: "kernel memory of maps", Value: float64(maps.TotalBytes) / (1 << 20), Unit: "MiB"})
-	return nil
-}
