@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -60,6 +61,7 @@ func measureAdds(ctx context.Context, o options, r *report) (err error) {
 	adders := []adder{
 		plugin("ptp", ptpPlugin, ptp, plain), plugin("weir", n.Record.Plugin, weir, n.Node()), b.adder(false), b.adder(true),
 	}
+	byPTP, byWeir := adders[0], adders[1]
 	add, del := map[string][]float64{}, map[string][]float64{}
 	for i := range o.adds {
 		for _, a := range adders {
@@ -71,8 +73,60 @@ func measureAdds(ctx context.Context, o options, r *report) (err error) {
 		}
 		slices.Reverse(adders)
 	}
+	if err := addInTurn(ctx, o, []adder{byPTP, byWeir}, add); err != nil {
+		return err
+	}
 	reportAdds(add, del, r)
+	return measureCrowds(ctx, o, byPTP, r)
+}
+
+// addInTurn appends the times of enough further ADDs for a p99. It deletes the pods in
+// groups, because a single DEL takes several times as long as an ADD.
+func addInTurn(ctx context.Context, o options, adders []adder, ms map[string][]float64) error {
+	const size = 40 // pods of each adder in a group
+	for range o.adds / 5 {
+		err := withPods(ctx, o, adders, size, func(pods []benchPod) error {
+			for _, p := range pods {
+				took, err := p.add(ctx, p.id, p.netns)
+				if err != nil {
+					return err
+				}
+				ms[p.name] = append(ms[p.name], took)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		slices.Reverse(adders)
+	}
 	return nil
+}
+
+// comparison holds milliseconds of Weir and of a baseline, by round.
+type comparison struct {
+	baseline     string
+	values, base [][]float64
+}
+
+// line is the ratio of a quantile, with the interval that holds 90 % of the ratios of
+// resampled rounds (bootstrap). Rounds are drawn whole, because their times depend on each
+// other.
+func (c comparison) line(what string, q, aim float64) line {
+	random := rand.New(rand.NewPCG(1, 2))
+	var all []float64
+	for range 1000 {
+		var values, base []float64
+		for range c.values {
+			n := random.IntN(len(c.values))
+			values, base = append(values, c.values[n]...), append(base, c.base[n]...)
+		}
+		all = append(all, quantile(values, q)/quantile(base, q))
+	}
+	values := slices.Concat(c.values...)
+	value, base := quantile(values, q), quantile(slices.Concat(c.base...), q)
+	return line{What: what, Value: value / base, Unit: "x", Baseline: c.baseline, Aim: aim,
+		Note: fmt.Sprintf("90 %% interval %.3f to %.3f; %.4g and %.4g ms; %d ADDs each", quantile(all, 0.05), quantile(all, 0.95), value, base, len(values))}
 }
 
 func reportAdds(add, del map[string][]float64, r *report) {
@@ -86,13 +140,9 @@ func reportAdds(add, del map[string][]float64, r *report) {
 				Note: fmt.Sprintf("p99 %.3g ms; %s", quantile(ms, 0.99), spread(ms))})
 		}
 	}
-	for _, q := range []struct {
-		name string
-		q    float64
-		aim  float64
-	}{{"p50", 0.5, 1}, {"p99", 0.99, 0}} {
-		r.add(line{What: "weir CNI ADD " + q.name, Value: quantile(add["weir"], q.q) / quantile(add["ptp"], q.q), Unit: "x", Baseline: "ptp", Aim: q.aim})
-	}
+	pairs := comparison{"ptp", slices.Collect(slices.Chunk(add["weir"], 1)), slices.Collect(slices.Chunk(add["ptp"], 1))}
+	r.add(pairs.line("weir CNI ADD p50", 0.5, 0.98))
+	r.add(pairs.line("weir CNI ADD p99", 0.99, 1.1))
 	r.add(line{What: "weir CNI DEL p50", Value: quantile(del["weir"], 0.5) / quantile(del["ptp"], 0.5), Unit: "x", Baseline: "ptp"})
 }
 
