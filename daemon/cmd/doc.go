@@ -3,7 +3,8 @@
 // # What
 //
 // It reads the settings, passes them to the agent's modules, and has the command
-// cleanup, which undoes what agents changed on the node.
+// cleanup, which undoes what agents changed on the node. An agent at rest returns its
+// unused memory to the node (memory.go).
 //
 // # Neighbours
 //

@@ -23,6 +23,8 @@
 // for events, so its median connection has no events. A missed aim is printed, not
 // hidden; it is no failure. The state of the agent and of ptp's host-local is in memory,
 // as /var/run is on a node.
+// ADDs are compared with ptp's one by one and 250 at once, and with Weir's own while 250 pods
+// wait for their move to TCX; the number of samples of all three grows with -adds.
 // Everything is made inside namespaces and taken away, also on an interrupt.
 //
 // # Try it
