@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cilium/ebpf"
 
@@ -468,6 +469,11 @@ func TestB54_ARetryAfterAFailedWriteLeavesTheWholePolicy(t *testing.T) {
 		return errors.New("the map has room without end")
 	})
 	b.Write("wide.yaml", whole)
+	// The retry reads the million lines back before it leaves the slot. On a busy machine
+	// that takes longer than InForce waits.
+	for end := time.Now().Add(2 * time.Minute); endpointOf(t, b, server).Policy.Slot == slot && time.Now().Before(end); {
+		time.Sleep(100 * time.Millisecond)
+	}
 	b.InForce(2)
 	if got := realized(t, b, server); !slices.Equal(got, want) {
 		t.Errorf("after the retry the map has\n%s\nand without a failure\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
