@@ -97,9 +97,8 @@ func (l *Loader) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var errs []error
-	for hash, slot := range l.shapes {
+	for _, slot := range l.shapes {
 		errs = append(errs, slot.close())
-		delete(l.shapes, hash)
 	}
 	return errors.Join(errs...)
 }
@@ -178,11 +177,19 @@ func (l *Loader) loadEntries(kind Kind, entries part, body *loadedShape, e Endpo
 	if err := substitute(entries.plain, e); err != nil {
 		return Programs{}, err
 	}
+	constants, err := newConstants(entries.plain)
+	if err != nil {
+		return Programs{}, err
+	}
+	defer constants.Close()
+	if err := sealConstants(constants, entries.plain); err != nil {
+		return Programs{}, err
+	}
 	maps, _, err := l.sharedMaps(entries)
 	if err != nil {
 		return Programs{}, err
 	}
-	maps[callsMap] = body.calls
+	maps[callsMap], maps[constantSection] = body.calls, constants
 	log := filepath.Join(l.cfg.StateDir, "endpoints", strconv.Itoa(int(e.ID)), "verifier.log")
 	var p Programs
 	var group errgroup.Group
