@@ -155,6 +155,7 @@ func (w *liveWorld) play(c casefile.Case) (asked int, wrong []string) {
 		results[i] = lab.Result{From: from, Flow: lab.Flow{
 			Proto: cell.Probe.Proto, Src: netip.AddrPortFrom(from.Addrs[0], 0), Dst: netip.AddrPortFrom(to.Addrs[0], cell.Probe.Port)}}
 	}
+	w.inits.reset() // an earlier case may have drawn the same source ports
 	denials, err := probe.Send(w.t.Context(), w.Agent, results, lab.ProbeOptions{Timeout: time.Second, Parallel: 96})
 	if err != nil {
 		w.t.Fatal(err)
@@ -181,6 +182,12 @@ func (c *initCounter) of(f lab.Flow) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.seen[f]
+}
+
+func (c *initCounter) reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.seen)
 }
 
 // listen counts what arrives at a source's own address until the test ends.
