@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -103,32 +102,6 @@ func addInTurn(ctx context.Context, o options, adders []adder, ms map[string][]f
 	return nil
 }
 
-// comparison holds milliseconds of Weir and of a baseline, by round.
-type comparison struct {
-	baseline     string
-	values, base [][]float64
-}
-
-// line is the ratio of a quantile, with the interval that holds 90 % of the ratios of
-// resampled rounds (bootstrap). Rounds are drawn whole, because their times depend on each
-// other.
-func (c comparison) line(what string, q, aim float64) line {
-	random := rand.New(rand.NewPCG(1, 2))
-	var all []float64
-	for range 1000 {
-		var values, base []float64
-		for range c.values {
-			n := random.IntN(len(c.values))
-			values, base = append(values, c.values[n]...), append(base, c.base[n]...)
-		}
-		all = append(all, quantile(values, q)/quantile(base, q))
-	}
-	values := slices.Concat(c.values...)
-	value, base := quantile(values, q), quantile(slices.Concat(c.base...), q)
-	return line{What: what, Value: value / base, Unit: "x", Baseline: c.baseline, Aim: aim,
-		Note: fmt.Sprintf("90 %% interval %.3f to %.3f; %.4g and %.4g ms; %d ADDs each", quantile(all, 0.05), quantile(all, 0.95), value, base, len(values))}
-}
-
 func reportAdds(add, del map[string][]float64, r *report) {
 	for _, verb := range []struct {
 		name string
@@ -140,7 +113,7 @@ func reportAdds(add, del map[string][]float64, r *report) {
 				Note: fmt.Sprintf("p99 %.3g ms; %s", quantile(ms, 0.99), spread(ms))})
 		}
 	}
-	pairs := comparison{"ptp", slices.Collect(slices.Chunk(add["weir"], 1)), slices.Collect(slices.Chunk(add["ptp"], 1))}
+	pairs := inPairs("ptp", add["weir"], add["ptp"])
 	r.add(pairs.line("weir CNI ADD p50", 0.5, 0.98))
 	r.add(pairs.line("weir CNI ADD p99", 0.99, 1.1))
 	r.add(line{What: "weir CNI DEL p50", Value: quantile(del["weir"], 0.5) / quantile(del["ptp"], 0.5), Unit: "x", Baseline: "ptp"})

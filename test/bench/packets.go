@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -63,22 +62,6 @@ func measurePackets(ctx context.Context, o options, r *report) error {
 	}
 	r.add(line{What: "weir " + datagrams.what + ", more than " + baseline, Unit: "ns", Aim: 90}.medianOf(more))
 	return nil
-}
-
-// medianOf gives the line the median of the rounds, and the interval that holds 90 % of
-// the medians of resampled rounds (bootstrap).
-func (l line) medianOf(rounds []float64) line {
-	random := rand.New(rand.NewPCG(1, 2))
-	medians, drawn := make([]float64, 2000), make([]float64, len(rounds))
-	for i := range medians {
-		for j := range drawn {
-			drawn[j] = rounds[random.IntN(len(rounds))]
-		}
-		medians[i] = quantile(drawn, 0.5)
-	}
-	l.Value = quantile(rounds, 0.5)
-	l.Note = fmt.Sprintf("90 %% interval %.4f to %.4f; %d rounds", quantile(medians, 0.05), quantile(medians, 0.95), len(rounds))
-	return l
 }
 
 // teardown is what must be done at the end, in reverse order.

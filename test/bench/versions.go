@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
@@ -203,20 +202,7 @@ func (v *version) restart(ctx context.Context) (ms, cpu float64, err error) {
 	return ms, ran.Seconds(), err
 }
 
-// nowToBefore is the ratio of medians, with the interval that holds 90 % of the ratios
-// of resampled rounds (bootstrap).
+// nowToBefore is the ratio of the medians.
 func nowToBefore(what string, samples [2][]float64) line {
-	ratio := func(now, before []float64) float64 { return quantile(now, 0.5) / quantile(before, 0.5) }
-	random := rand.New(rand.NewPCG(1, 2))
-	var all []float64
-	for range 2000 {
-		var drawn [2][]float64
-		for range samples[0] {
-			n := random.IntN(len(samples[0]))
-			drawn[0], drawn[1] = append(drawn[0], samples[0][n]), append(drawn[1], samples[1][n])
-		}
-		all = append(all, ratio(drawn[1], drawn[0]))
-	}
-	return line{What: what, Value: ratio(samples[1], samples[0]), Unit: "x", Baseline: "before",
-		Note: fmt.Sprintf("90 %% interval %.4f to %.4f; %d rounds", quantile(all, 0.05), quantile(all, 0.95), len(samples[0]))}
+	return inPairs("before", samples[1], samples[0]).line(what, 0.5, 0)
 }
