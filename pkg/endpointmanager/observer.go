@@ -32,8 +32,8 @@ type observers struct {
 }
 
 // Observe calls f for every event, from the goroutine that owns the endpoint: f
-// must not block and must not take a turn of an endpoint. Call it before the
-// first endpoint exists.
+// must not block and must not take a turn of an endpoint. f gets no
+// events from before the call.
 func (m *Manager) Observe(f func(Event)) {
 	m.obs.mu.Lock()
 	defer m.obs.mu.Unlock()

@@ -59,7 +59,7 @@ func (a LabelArray) Key() string {
 		size += len(l.source()) + len(l.Key) + len(l.Value) + 3
 	}
 	var b strings.Builder
-	b.Grow(size) // exact, because many keys stay in memory
+	b.Grow(size)
 	for _, l := range a {
 		l.appendKey(&b)
 	}

@@ -46,7 +46,7 @@ func (sp *SelectorPolicy) MapState(x *Index) (MapState, error) {
 // Update returns the MapState for a new Index, based on old, the MapState for an earlier
 // one. It makes the planes of the changed identities again and copies the others. So the
 // caller must make sure that nothing else has changed: neither the selection of another
-// identity, nor a named port that gave it a line.
+// identity, nor a named port that gave it a line. old must not be nil.
 func (sp *SelectorPolicy) Update(old MapState, x *Index, changed map[identity.NumericIdentity]bool) MapState {
 	b := builder{index: x, state: maps.Clone(old), only: changed} // a clone hashes no key again
 	for k := range old {
