@@ -114,12 +114,12 @@ var mutations = []mutation{
 	},
 	{
 		"pass-encoding", "pkg/maps/policymap/record.go",
-		"Rule: e.Rule, Pass: e.Pass}", "Rule: e.Rule}",
+		"= e.Order, e.Rule, e.Pass", "= e.Order, e.Rule, 0",
 		"a pass is a deny",
 	},
 	{
 		"stage-encoding", "pkg/maps/policymap/record.go",
-		"k.Direction | k.Stage<<1", "k.Direction | k.Stage<<2",
+		"= k.Identity, k.Direction|k.Stage<<1", "= k.Identity, k.Direction|k.Stage<<2",
 		"the lines below a pass are not found",
 	},
 	{
