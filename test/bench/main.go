@@ -86,6 +86,7 @@ func run(ctx context.Context, o options) (err error) {
 		}
 		fmt.Fprintln(os.Stderr, "measuring", part.name)
 		if err := part.run(ctx, o, r); err != nil {
+			r.print(os.Stdout) // the figures so far took minutes
 			return fmt.Errorf("%s: %w", part.name, err)
 		}
 	}

@@ -55,7 +55,7 @@ func measurePrograms(ctx context.Context, o options, r *report) (err error) {
 
 // pinnedMaps opens the maps of an agent by their names in C.
 func pinnedMaps(root bpf.Root) (map[string]*ebpf.Map, error) {
-	pins, err := filepath.Glob(root.Map("*"))
+	pins, err := filepath.Glob(root.Map("weir_*")) // without the link that names the layout
 	if err != nil {
 		return nil, err
 	}
