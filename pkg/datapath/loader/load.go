@@ -182,9 +182,6 @@ func (l *Loader) loadEntries(kind Kind, entries part, body *loadedShape, e Endpo
 		return Programs{}, err
 	}
 	defer constants.Close()
-	if err := sealConstants(constants, entries.plain); err != nil {
-		return Programs{}, err
-	}
 	maps, _, err := l.sharedMaps(entries)
 	if err != nil {
 		return Programs{}, err

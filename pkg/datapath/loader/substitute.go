@@ -72,7 +72,7 @@ func substitute(spec *ebpf.CollectionSpec, e Endpoint) error {
 	return nil
 }
 
-// newConstants makes an empty map for the constants of spec. Both entry programs of an
+// newConstants makes a frozen map with the constants of spec. Both entry programs of an
 // endpoint share it.
 func newConstants(spec *ebpf.CollectionSpec) (*ebpf.Map, error) {
 	s := *spec.Maps[constantSection]
@@ -82,12 +82,6 @@ func newConstants(spec *ebpf.CollectionSpec) (*ebpf.Map, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the map of the constants: %w", err)
 	}
-	return m, nil
-}
-
-// sealConstants writes the constants of spec into their map, which nobody can change
-// afterwards.
-func sealConstants(m *ebpf.Map, spec *ebpf.CollectionSpec) error {
 	content := make([]byte, m.ValueSize())
 	for _, v := range spec.Variables {
 		if v.SectionName == constantSection {
@@ -95,7 +89,8 @@ func sealConstants(m *ebpf.Map, spec *ebpf.CollectionSpec) error {
 		}
 	}
 	if err := errors.Join(m.Put(uint32(0), content), m.Freeze()); err != nil {
-		return fmt.Errorf("write the constants into their map: %w", err)
+		m.Close()
+		return nil, fmt.Errorf("write the constants into their map: %w", err)
 	}
-	return nil
+	return m, nil
 }
