@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -163,7 +164,7 @@ func folderArg(args []string) string {
 func portsOf(flag []string, s simulate.Sketch) (func(string) []simulate.Port, error) {
 	var given []simulate.Port
 	for _, text := range flag {
-		p, err := testfile.ParsePort(text)
+		p, err := target.ParsePort(text)
 		if err != nil {
 			return nil, usageError{"--port: " + err.Error()}
 		}

@@ -137,6 +137,7 @@ func testsOf(text []byte, name string) (tests []*testfile.File, broken []error, 
 // address of their own: those in the node's network, and those that have ended.
 func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 	s := simulate.Sketch{Cluster: cluster, Namespaces: map[string]map[string]string{}}
+	s.Services, s.Ingresses = snap.References.Services, snap.Ingresses
 	for name, n := range snap.Namespaces {
 		s.Namespaces[name] = n.Labels
 	}

@@ -18,6 +18,7 @@ func (c *contents) only(ids map[string]bool) *contents {
 	out.groups = filter(c.groups, func(g *workload.CIDRGroup) bool { return ids[groupID(g)] })
 	out.services = filter(c.services, func(s *workload.Service) bool { return ids[serviceID(s)] })
 	out.slices = filter(c.slices, func(s *workload.EndpointSlice) bool { return ids[sliceID(s)] })
+	out.ingresses = filter(c.ingresses, func(i *workload.Ingress) bool { return ids[ingressID(i)] })
 	for _, p := range out.pods {
 		if ports, ok := c.ports[p.Key()]; ok {
 			out.ports[p.Key()] = ports
@@ -28,6 +29,9 @@ func (c *contents) only(ids map[string]bool) *contents {
 			continue
 		}
 		out.order, out.lines[id] = append(out.order, id), c.lines[id]
+		if p, ok := c.tolerated[id]; ok {
+			out.tolerated[id] = p
+		}
 		if p, ok := c.policies[id]; ok {
 			out.policies[id] = p
 		}

@@ -52,6 +52,9 @@
 // An address in a Pod object is ignored, with a warning, if it belongs to a node
 // or cannot be the address of a single host. The rest of the object counts.
 //
+// A mistake in an Ingress, or in the ports of a Service or EndpointSlice, is a warning too,
+// because no policy depends on them. Questions about such an object fail with the mistake.
+//
 // # Try it
 //
 //	go test ./pkg/filesource

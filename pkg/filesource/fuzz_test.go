@@ -30,7 +30,7 @@ func FuzzObjects(f *testing.F) {
 		if err != nil || !reflect.DeepEqual(c, again) {
 			t.Fatalf("read again: %+v, then %+v, %v", c, again, err)
 		}
-		objects := len(c.pods) + len(c.namespaces) + len(c.nodes) + len(c.policies) + len(c.groups) + len(c.services) + len(c.slices)
+		objects := len(c.pods) + len(c.namespaces) + len(c.nodes) + len(c.policies) + len(c.groups) + len(c.services) + len(c.slices) + len(c.ingresses)
 		if objects != len(c.order) || len(c.order) != len(c.lines) || objects > len(text) {
 			t.Fatalf("%d objects, %d ids, %d lines", objects, len(c.order), len(c.lines))
 		}

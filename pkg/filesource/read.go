@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -26,8 +27,10 @@ type contents struct {
 	groups     []*workload.CIDRGroup
 	services   []*workload.Service // without addresses
 	slices     []*workload.EndpointSlice
-	lines      map[string]int // by object id
-	order      []string       // object ids as they stand
+	ingresses  []*workload.Ingress
+	tolerated  map[string]source.Problem // by object id; see tolerate
+	lines      map[string]int            // by object id
+	order      []string                  // object ids as they stand
 }
 
 // translated is a policy object and its translation, at first without references.
@@ -37,7 +40,7 @@ type translated struct {
 }
 
 func newContents() *contents {
-	return &contents{policies: map[string]*translated{}, ports: map[string][]workload.NamedPort{}, lines: map[string]int{}}
+	return &contents{policies: map[string]*translated{}, ports: map[string][]workload.NamedPort{}, lines: map[string]int{}, tolerated: map[string]source.Problem{}}
 }
 
 // Options says how objects are read.
@@ -70,6 +73,9 @@ func parse(text []byte, file string, o Options) (*contents, error) {
 func (c *contents) add(d k8s.Document, o Options) error {
 	switch {
 	case d.IsTest(): // weir policy test reads them
+		return nil
+	case isIngress(d):
+		c.addIngress(d)
 		return nil
 	case d.IsPolicy():
 		return c.addPolicy(d, o)

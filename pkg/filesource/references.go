@@ -35,7 +35,11 @@ func (c *contents) addService(d k8s.Document) error {
 	s := &workload.Service{Namespace: v.Namespace, Name: v.Name, Labels: v.Labels, Selector: v.Spec.Selector}
 	if v.Spec.Type == corev1.ServiceTypeExternalName {
 		s.Selector = nil // ignored, as the Kubernetes API says
+		s.ExternalName = v.Spec.ExternalName
 	}
+	s.Headless = v.Spec.ClusterIP == corev1.ClusterIPNone || slices.Contains(v.Spec.ClusterIPs, corev1.ClusterIPNone)
+	ports, err := servicePorts(d, v.Spec.Ports)
+	s.Ports, s.Problem = ports, c.tolerate(d, serviceID(s), err)
 	c.services = append(c.services, s)
 	return c.note(d, serviceID(s))
 }
@@ -67,6 +71,8 @@ func (c *contents) addSlice(d k8s.Document) error {
 			s.Addresses = append(s.Addresses, a.Unmap())
 		}
 	}
+	ports, err := slicePorts(d, v.Ports)
+	s.Ports, s.Problem = ports, c.tolerate(d, sliceID(s), err)
 	c.slices = append(c.slices, s)
 	return c.note(d, sliceID(s))
 }
@@ -94,12 +100,13 @@ func (s *Snapshot) nodes() map[string]*workload.Node {
 // collector gathers from the files the objects to which policies can refer.
 type collector struct {
 	refs      *k8s.References
-	addresses map[string][]netip.Addr // by service
-	server    Place                   // of an EndpointSlice of the API server
+	addresses map[string][]netip.Addr              // by service
+	slices    map[string][]*workload.EndpointSlice // by service
+	server    Place                                // of an EndpointSlice of the API server
 }
 
 func newCollector() *collector {
-	return &collector{addresses: map[string][]netip.Addr{}, refs: &k8s.References{
+	return &collector{addresses: map[string][]netip.Addr{}, slices: map[string][]*workload.EndpointSlice{}, refs: &k8s.References{
 		Groups: map[string]*workload.CIDRGroup{}, Services: map[string]*workload.Service{}, Nodes: map[string]*workload.Node{}}}
 }
 
@@ -122,13 +129,16 @@ func (r *collector) take(file string, c *contents, taken map[string]bool) (probl
 			if key == apiServer {
 				r.server = at
 			}
-			r.addresses[key] = append(r.addresses[key], keep(s.Addresses, func(a netip.Addr) bool {
+			usable := *s
+			usable.Addresses = keep(s.Addresses, func(a netip.Addr) bool {
 				why := noHostAddress(a)
 				if why != "" {
 					problems = append(problems, foreign(at, fieldEndpoints, a, why, "service", "EndpointSlice "+serviceKey(s.Namespace, s.Name)))
 				}
 				return why == ""
-			})...)
+			})
+			r.addresses[key] = append(r.addresses[key], usable.Addresses...)
+			r.slices[key] = append(r.slices[key], &usable)
 		}
 	}
 	return problems
@@ -142,7 +152,7 @@ func (r *collector) all(nodes map[string]*workload.Node) *k8s.References {
 		r.addresses[key] = as
 		if s := r.refs.Services[key]; s != nil {
 			with := *s
-			with.Addresses = as
+			with.Addresses, with.Slices = as, r.slices[key]
 			r.refs.Services[key] = &with
 		}
 	}
@@ -187,7 +197,7 @@ func (m *merger) put(s *Snapshot, id string, p *translated) {
 	}
 }
 
-// warnings returns the warnings about all policies, sorted by the policies' ids.
+// warnings returns the warnings about all objects, sorted by their ids.
 func (m *merger) warnings() (out []source.Problem) {
 	for _, id := range slices.Sorted(maps.Keys(m.warned)) {
 		out = append(out, m.warned[id]...)

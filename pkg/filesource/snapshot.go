@@ -25,6 +25,8 @@ type Snapshot struct {
 	Policies   map[string][]*policytypes.Policy // by resource id
 	// References are the objects with which the policies were translated.
 	References *k8s.References
+	// Ingresses holds the Ingress objects by namespace/name; the Services are in References.
+	Ingresses map[string]*workload.Ingress
 	// Ports holds all declared container ports by pod, also ports without a name.
 	Ports map[string][]workload.NamedPort
 	// PodOrder lists the pods in the order of the file names and of their place in the
@@ -96,7 +98,7 @@ type merger struct {
 	references *k8s.References             // of the last merge
 	traced     map[string]*translated      // of the last merge: policies that depend on references
 	owner      map[string]string           // the file of each object in the last merge
-	warned     map[string][]source.Problem // warnings about each policy in the last merge
+	warned     map[string][]source.Problem // warnings about each object in the last merge
 	// files are those of the last merge. It is nil if they contradict each other, or if a
 	// former version of a file still counts; then the next scan must merge all files.
 	files map[string]*contents
@@ -145,7 +147,7 @@ func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
 	}
 	m.owner = j.owner
 	policies, references := map[string]*translated{}, newCollector()
-	s.uses = map[string][]k8s.Use{}
+	s.uses, s.Ingresses = map[string][]k8s.Use{}, map[string]*workload.Ingress{}
 	var problems []source.Problem
 	for _, e := range j.entries {
 		taken := map[string]bool{}
@@ -181,6 +183,11 @@ func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
 		}
 	}
 	m.translate(s, policies)
+	for _, e := range j.entries {
+		for id, p := range e.contents.tolerated {
+			m.warned[id] = append(m.warned[id], p)
+		}
+	}
 	return s, slices.Clip(append(problems, m.warnings()...))
 }
 
@@ -266,6 +273,11 @@ func (s *Snapshot) take(file string, c *contents, taken map[string]bool) {
 		if !taken["Namespace/"+n.Name] {
 			s.Namespaces[n.Name] = n
 			s.spacePlaces[n.Name] = Place{file, c.lines["Namespace/"+n.Name]}
+		}
+	}
+	for _, i := range c.ingresses {
+		if !taken[ingressID(i)] {
+			s.Ingresses[serviceKey(i.Namespace, i.Name)] = i
 		}
 	}
 	for _, n := range c.nodes {

@@ -2,7 +2,7 @@
 //
 // # What
 //
-// Plain rows of pods, namespaces, nodes, services, endpoint slices and groups of
+// Plain rows of pods, namespaces, nodes, services, endpoint slices, ingresses and groups of
 // addresses. They come from a source of the cluster's state: a folder, later the
 // Kubernetes API.
 //

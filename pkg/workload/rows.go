@@ -87,21 +87,6 @@ type Node struct {
 	APIServer bool // the row is not a node but the API servers of the cluster
 }
 
-// Service is a Service with the addresses of its endpoint slices.
-type Service struct {
-	Namespace, Name string
-	Labels          map[string]string
-	Selector        map[string]string // selects pods in its namespace; empty: Addresses are the backends
-	Addresses       []netip.Addr      // of all its endpoint slices, sorted
-}
-
-// EndpointSlice is a part of the addresses of a service.
-type EndpointSlice struct {
-	Namespace, Name string
-	Service         string // name of a service in its namespace; empty: none
-	Addresses       []netip.Addr
-}
-
 // CIDRGroup is a CiliumCIDRGroup: blocks of addresses under one name.
 type CIDRGroup struct {
 	Name   string

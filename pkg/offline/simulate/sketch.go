@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Sketch is a world as people write it down: labels before any filter, and
@@ -21,6 +22,8 @@ type Sketch struct {
 	Ended      []string // names of pods that have run to their end
 	Node       string   // name of the local node, unless one of Hosts is it; may be empty
 	Policies   []*types.Policy
+	Services   map[string]*workload.Service // by namespace/name
+	Ingresses  map[string]*workload.Ingress // by namespace/name
 	Mode       types.Mode
 	Filter     *labels.Filter // of labels that make identities; nil: the default one
 }
@@ -69,7 +72,7 @@ var (
 // World fills in what the sketch leaves open: addresses, and the local node
 // unless there is a host of that name.
 func (s Sketch) World() (World, error) {
-	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended}
+	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog()}
 	if s.Filter == nil {
 		s.Filter = labels.DefaultFilter() // once for all pods
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // World is what a Cluster is made from.
@@ -16,6 +17,7 @@ type World struct {
 	Ended    []string // names of pods that have run to their end
 	Policies []*types.Policy
 	Mode     types.Mode
+	Catalog  target.Catalog // Services and Ingresses
 }
 
 // Pod is a managed pod.

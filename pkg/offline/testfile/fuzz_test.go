@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // FuzzRun reads tests: every error has a place, the number of connections is
@@ -62,7 +63,7 @@ func FuzzParsePort(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		p, err := ParsePort(s)
+		p, err := target.ParsePort(s)
 		switch {
 		case err != nil:
 			if !strings.HasPrefix(err.Error(), "port ") || !strings.Contains(err.Error(), "give ") {

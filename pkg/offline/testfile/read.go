@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strconv"
 	"strings"
 
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -201,7 +201,7 @@ func (r *reader) expectation(e expect, at string) Expectation {
 	r.words(e.To, at+".to", "a pod, a host, node or an address")
 	if r.words(e.Port, at+".port", "a number or name with or without /PROTOCOL, or ICMP") {
 		for _, p := range e.Port {
-			if _, err := ParsePort(p); err != nil {
+			if _, err := target.ParsePort(p); err != nil {
 				r.fail(at+".port", "%s", err)
 			}
 		}
@@ -253,37 +253,4 @@ func (r *reader) ports(ports []port, at string) []simulate.Port {
 		out = append(out, simulate.Port{Name: p.Name, Proto: proto, Port: uint16(p.Port)})
 	}
 	return out
-}
-
-// Port is a destination port as people write it.
-type Port struct {
-	Name   string // of a port of the destination; empty: Number counts
-	Number uint16
-	Proto  wtypes.Proto
-}
-
-// ParsePort reads "80", "http", "53/UDP", "dns/UDP" or "ICMP".
-func ParsePort(s string) (Port, error) {
-	word, protocol, given := strings.Cut(s, "/")
-	p := Port{Proto: wtypes.ProtoTCP}
-	if !given && (strings.EqualFold(word, "icmp") || strings.EqualFold(word, "icmpv6")) {
-		p.Proto = wtypes.ProtoICMP // the family of the addresses says which
-		return p, nil
-	}
-	if given {
-		var err error
-		if p.Proto, err = wtypes.ParseProto(protocol); err != nil || !p.Proto.HasPorts() {
-			return p, fmt.Errorf("port %q: %q is not known; give TCP, UDP or SCTP", s, protocol)
-		}
-	}
-	if strings.Trim(word, "0123456789") != "" {
-		p.Name = word
-		return p, nil
-	}
-	n, err := strconv.ParseUint(word, 10, 16)
-	if err != nil || n == 0 {
-		return p, fmt.Errorf("port %q is out of range; give 1 to 65535 or the name of a port", s)
-	}
-	p.Number = uint16(n)
-	return p, nil
 }

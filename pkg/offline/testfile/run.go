@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -138,7 +139,7 @@ func fits(want string, r types.RuleRef) bool {
 // Ask explains a connection in every family that both ends have, or in the one
 // that is given.
 func Ask(c *simulate.Cluster, from, to, port, family string) ([]Answer, error) {
-	p, err := ParsePort(port)
+	p, err := target.ParsePort(port)
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +233,7 @@ func ends(c *simulate.Cluster, name string) ([]simulate.End, error) {
 				return nil, fmt.Errorf("pod %s has ended, and another pod may have its addresses now; use a running pod, or an address", n)
 			}
 		}
-		return nil, fmt.Errorf("there is no pod, host or address %q; known are %s", name, some(names))
+		return nil, fmt.Errorf("there is no pod, host or address %q; known are %s", name, target.Some(names))
 	case 1:
 		return ends(c, short[0])
 	}
@@ -252,15 +253,7 @@ func Named(c *simulate.Cluster, name string) (string, error) {
 		return "", err
 	}
 	if _, ok := c.Ends(found[0].Name); !ok {
-		return "", fmt.Errorf("no pod or host has the address %s; known are %s", name, some(c.Names()))
+		return "", fmt.Errorf("no pod or host has the address %s; known are %s", name, target.Some(c.Names()))
 	}
 	return found[0].Name, nil
-}
-
-// some lists up to ten names.
-func some(names []string) string {
-	if len(names) > 10 {
-		return strings.Join(names[:10], ", ") + fmt.Sprintf(" and %d more", len(names)-10)
-	}
-	return strings.Join(names, ", ")
 }

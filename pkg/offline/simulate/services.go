@@ -1,0 +1,32 @@
+package simulate
+
+import (
+	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// catalog returns the Services and Ingresses with the pods that they may select.
+func (s Sketch) catalog() target.Catalog {
+	c := target.Catalog{Services: s.Services, Ingresses: s.Ingresses}
+	if len(s.Services) == 0 {
+		return c
+	}
+	c.Pods = map[string][]target.Pod{}
+	add := func(p SketchedPod) {
+		pod := target.Pod{Name: p.Key(), Labels: p.Labels}
+		for _, port := range p.Ports {
+			pod.Ports = append(pod.Ports, workload.NamedPort(port))
+		}
+		c.Pods[p.Namespace] = append(c.Pods[p.Namespace], pod)
+	}
+	for _, p := range s.Pods {
+		add(p)
+	}
+	for _, p := range s.HostPods {
+		add(p.SketchedPod)
+	}
+	return c
+}
+
+// Catalog returns the cluster's Services and Ingresses.
+func (c *Cluster) Catalog() target.Catalog { return c.world.Catalog }

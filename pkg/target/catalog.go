@@ -1,0 +1,328 @@
+package target
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Catalog holds the objects from which backends follow. The zero value holds none.
+type Catalog struct {
+	Services  map[string]*workload.Service // by namespace/name
+	Ingresses map[string]*workload.Ingress // by namespace/name
+	Pods      map[string][]Pod             // by namespace, without those that have ended
+}
+
+// Pod is a pod that a Service may select. It may use the network of its node.
+type Pod struct {
+	Name   string            // namespace/name
+	Labels map[string]string // all of them, not only those of its identity
+	Ports  []workload.NamedPort
+}
+
+// Backend is the real destination of a connection to a Service. Exactly one of Pod, Addr
+// and Host is set.
+type Backend struct {
+	Pod   string     // namespace/name
+	Addr  netip.Addr // from an EndpointSlice
+	Host  string     // the DNS name of an ExternalName Service
+	Proto types.Proto
+	Port  uint16 // host byte order; 0 for ICMP, which means a ping
+}
+
+// Resolved is a Service or an Ingress with its backends.
+type Resolved struct {
+	Name     string    // in full, with the port if one was given: "svc:shop/api:80"
+	Backends []Backend // at least one, each once
+	Notes    []string  // sentences that a reader needs to understand the answer
+}
+
+// ErrNoBackends is wrapped by the error for a Service or an Ingress that leads nowhere.
+var ErrNoBackends = errors.New("has no backends")
+
+// maxAliases limits a chain of ExternalName Services, which may be a loop.
+const maxAliases = 8
+
+// Resolve returns the backends of "svc:[NAMESPACE/]NAME[:PORT]" or "ing:[NAMESPACE/]NAME".
+// The namespace may be left out if the name is unique. PORT is a port of the Service, as
+// ParsePort reads it; a port's name needs no protocol. Without PORT all ports count.
+//
+// It fails if the object or the port is unknown, if an object on the way has a mistake, or
+// if there are no backends (ErrNoBackends). The errors are written for people.
+func (c Catalog) Resolve(name string) (Resolved, error) {
+	kind, rest := cutKind(name)
+	key, port, hasPort := strings.Cut(rest, ":")
+	r := &resolver{Catalog: c, seen: map[Backend]bool{}}
+	var err error
+	switch {
+	case kind == "" || key == "" || hasPort && port == "":
+		err = fmt.Errorf("%q names no Service or Ingress; write svc:NAMESPACE/NAME:PORT or ing:NAMESPACE/NAME", name)
+	case kind == IngressPrefix && hasPort:
+		err = fmt.Errorf("%s: the rules of an Ingress choose the ports of its backends; leave out the port", name)
+	case kind == IngressPrefix:
+		err = r.ingress(key)
+	default:
+		err = r.service(key, port)
+	}
+	if err != nil {
+		return Resolved{}, err
+	}
+	return r.Resolved, nil
+}
+
+// find returns the full key of an object, of which the namespace may be left out.
+func find[T any](kind string, objects map[string]*T, name string) (string, error) {
+	if objects[name] != nil {
+		return name, nil
+	}
+	all := slices.Sorted(maps.Keys(objects))
+	fit := slices.DeleteFunc(slices.Clone(all), func(key string) bool { return !strings.HasSuffix(key, "/"+name) })
+	switch {
+	case len(fit) == 1:
+		return fit[0], nil
+	case len(fit) > 1:
+		return "", fmt.Errorf("%s %q can mean %s; write NAMESPACE/NAME", kind, name, strings.Join(fit, " or "))
+	case len(all) == 0:
+		return "", fmt.Errorf("there is no %s %q; add its object to the folder", kind, name)
+	}
+	return "", fmt.Errorf("there is no %s %q; known are %s", kind, name, Some(all))
+}
+
+// resolver collects the result of one call of Resolve.
+type resolver struct {
+	Catalog
+	Resolved
+	seen    map[Backend]bool
+	aliases int // length of the chain of ExternalName Services that is being followed
+}
+
+func (r *resolver) add(b Backend) {
+	if !r.seen[b] {
+		r.seen[b] = true
+		r.Backends = append(r.Backends, b)
+	}
+}
+
+func (r *resolver) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(r.Notes, text) {
+		r.Notes = append(r.Notes, text)
+	}
+}
+
+// ingress fails if a single route cannot be followed, because the answer would be incomplete.
+func (r *resolver) ingress(name string) error {
+	key, err := find("Ingress", r.Ingresses, name)
+	if err != nil {
+		return err
+	}
+	in := r.Ingresses[key]
+	switch {
+	case in.Problem != "":
+		return fmt.Errorf("the backends of Ingress %s are not known: %s", key, in.Problem)
+	case len(in.Backends) == 0:
+		return fmt.Errorf("Ingress %s %w: none of its rules names a Service; add one", key, ErrNoBackends)
+	}
+	r.Name = IngressPrefix + key
+	r.note("the backends of an Ingress see its controller as the source, not the client; ask from the controller's pod or addresses")
+	for _, b := range in.Backends {
+		s, err := r.usable(in.Namespace + "/" + b.Service)
+		if err == nil {
+			err = r.port(s, Port{Name: b.Port.Name, Number: b.Port.Number, Proto: types.ProtoTCP}, false)
+		}
+		if err != nil {
+			return fmt.Errorf("Ingress %s: %w", key, err)
+		}
+	}
+	return nil
+}
+
+// usable finds a Service whose ports are known.
+func (r *resolver) usable(name string) (*workload.Service, error) {
+	key, err := find("Service", r.Services, name)
+	if err != nil {
+		return nil, err
+	}
+	s := r.Services[key]
+	if s.Problem != "" {
+		return nil, fmt.Errorf("the ports of Service %s are not known: %s", key, s.Problem)
+	}
+	return s, nil
+}
+
+func keyOf(s *workload.Service) string { return s.Namespace + "/" + s.Name }
+
+// service adds the backends of one port, or of all if port is empty.
+func (r *resolver) service(name, port string) error {
+	s, err := r.usable(name)
+	if err != nil {
+		return err
+	}
+	r.Name = ServicePrefix + keyOf(s)
+	if port == "" {
+		if len(s.Ports) == 0 {
+			return fmt.Errorf("Service %s declares no ports; write %s:PORT", keyOf(s), r.Name)
+		}
+		for _, p := range s.Ports {
+			if err := r.backends(s, p, false); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	r.Name += ":" + port
+	p, err := ParsePort(port)
+	if err != nil {
+		return err
+	}
+	for _, declared := range s.Ports {
+		if declared.Name == port { // names are unique among all protocols
+			p = Port{Name: port, Proto: declared.Proto}
+		}
+	}
+	return r.port(s, p, s.Headless)
+}
+
+// port adds the backends of one port. direct means that the client gets their addresses
+// from DNS, so that nothing translates the number that it connects to.
+func (r *resolver) port(s *workload.Service, p Port, direct bool) error {
+	i := slices.IndexFunc(s.Ports, func(d workload.ServicePort) bool {
+		return d.Proto == p.Proto && (d.Port == p.Number || p.Name != "" && d.Name == p.Name)
+	})
+	switch {
+	case p.Name == "" && (direct || s.ExternalName != ""):
+		same := workload.ServicePort{NamedPort: workload.NamedPort{Proto: p.Proto, Port: p.Number}, Target: workload.PortRef{Number: p.Number}}
+		if direct && i >= 0 && s.Ports[i].Target != same.Target {
+			r.note("Service %s is headless, so port %s is not translated to its targetPort", keyOf(s), p)
+		}
+		return r.backends(s, same, true)
+	case i >= 0:
+		return r.backends(s, s.Ports[i], false)
+	case len(s.Ports) == 0:
+		return fmt.Errorf("Service %s has no port %s; add it to spec.ports", keyOf(s), p)
+	}
+	var known []string
+	for _, d := range s.Ports {
+		text := Port{Number: d.Port, Proto: d.Proto}.String()
+		if d.Name != "" {
+			text += " (" + d.Name + ")"
+		}
+		known = append(known, text)
+	}
+	return fmt.Errorf("Service %s has no port %s; give one of %s", keyOf(s), p, Some(known))
+}
+
+func (r *resolver) backends(s *workload.Service, p workload.ServicePort, direct bool) error {
+	switch {
+	case s.ExternalName != "":
+		return r.alias(s, Port{Number: p.Port, Proto: p.Proto})
+	case len(s.Selector) > 0:
+		return r.selected(s, p)
+	}
+	return r.listed(s, p, direct)
+}
+
+// alias follows an ExternalName, to another Service or to the outside.
+func (r *resolver) alias(s *workload.Service, p Port) error {
+	host := strings.TrimSuffix(s.ExternalName, ".")
+	r.note("Service %s is an alias of %s", keyOf(s), host)
+	words := strings.SplitN(host, ".", 4) // NAME.NAMESPACE.svc.DOMAIN
+	inside := len(words) >= 3 && words[2] == "svc" &&
+		(len(words) == 3 || words[3] == "cluster.local" || r.Services[words[1]+"/"+words[0]] != nil)
+	if !inside {
+		if strings.HasSuffix(host, ".cluster.local") {
+			return fmt.Errorf("Service %s is an alias of %s, which is in the cluster but is not a Service; ask about the pod instead", keyOf(s), host)
+		}
+		r.add(Backend{Host: host, Proto: p.Proto, Port: p.Number})
+		return nil
+	}
+	if r.aliases++; r.aliases > maxAliases {
+		return fmt.Errorf("Service %s is part of a loop of aliases; correct its spec.externalName", keyOf(s))
+	}
+	defer func() { r.aliases-- }()
+	next, err := r.usable(words[1] + "/" + words[0])
+	if err != nil {
+		return fmt.Errorf("Service %s is an alias of %s: %w", keyOf(s), host, err)
+	}
+	return r.port(next, p, next.Headless)
+}
+
+// selected adds the pods that the selector selects and that have the target port.
+func (r *resolver) selected(s *workload.Service, p workload.ServicePort) error {
+	var without []string
+	found := false
+	for _, pod := range r.Pods[s.Namespace] {
+		if !selects(s.Selector, pod.Labels) {
+			continue
+		}
+		number, ok := p.Target.Number, true
+		if p.Target.Name != "" {
+			number, ok = numberOf(pod.Ports, p.Target.Name, p.Proto)
+		}
+		if !ok {
+			without = append(without, pod.Name)
+			continue
+		}
+		found = true
+		r.add(Backend{Pod: pod.Name, Proto: p.Proto, Port: number})
+	}
+	switch {
+	case !found && without == nil:
+		return fmt.Errorf("Service %s %w: its selector selects no pod; correct spec.selector, or add the workload to the folder", keyOf(s), ErrNoBackends)
+	case !found:
+		return fmt.Errorf("Service %s %w: none of its pods (%s) has a %s port named %q; correct the targetPort", keyOf(s), ErrNoBackends, Some(without), p.Proto, p.Target.Name)
+	case without != nil:
+		r.note("Service %s leaves out pods without a %s port named %q: %s", keyOf(s), p.Proto, p.Target.Name, Some(without))
+	}
+	return nil
+}
+
+// listed adds the addresses of the EndpointSlices. Their ports count, not the targetPort.
+func (r *resolver) listed(s *workload.Service, p workload.ServicePort, direct bool) error {
+	found := false
+	for _, slice := range s.Slices {
+		if slice.Problem != "" {
+			return fmt.Errorf("the backends of Service %s are not known: %s", keyOf(s), slice.Problem)
+		}
+		number, ok := p.Port, true
+		if !direct {
+			number, ok = numberOf(slice.Ports, p.Name, p.Proto)
+		}
+		if !ok {
+			continue
+		}
+		for _, a := range slice.Addresses {
+			found = true
+			r.add(Backend{Addr: a, Proto: p.Proto, Port: number})
+		}
+	}
+	if !found {
+		return fmt.Errorf("Service %s %w: it has no selector, and no EndpointSlice has addresses for its port %s; add one whose port has the same name",
+			keyOf(s), ErrNoBackends, Port{Name: p.Name, Number: p.Port, Proto: p.Proto})
+	}
+	return nil
+}
+
+func selects(selector, labels map[string]string) bool {
+	for key, want := range selector {
+		if value, ok := labels[key]; !ok || value != want {
+			return false
+		}
+	}
+	return true
+}
+
+// numberOf returns the first port with a name, as Kubernetes does for Services.
+func numberOf(ports []workload.NamedPort, name string, proto types.Proto) (uint16, bool) {
+	for _, p := range ports {
+		if p.Name == name && p.Proto == proto {
+			return p.Port, true
+		}
+	}
+	return 0, false
+}

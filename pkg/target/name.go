@@ -1,0 +1,87 @@
+package target
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// Prefixes of the names of Services and Ingresses.
+const (
+	ServicePrefix = "svc:"
+	IngressPrefix = "ing:"
+)
+
+// cutKind splits a name into ServicePrefix or IngressPrefix and the rest. The kind is empty
+// for other names.
+func cutKind(name string) (kind, rest string) {
+	word, rest, found := strings.Cut(name, ":")
+	switch word = strings.ToLower(word); {
+	case found && (word == "svc" || word == "service"):
+		return ServicePrefix, rest
+	case found && (word == "ing" || word == "ingress"):
+		return IngressPrefix, rest
+	}
+	return "", name
+}
+
+// HasBackends reports whether a name is that of a Service or an Ingress: it begins with
+// "svc:", "service:", "ing:" or "ingress:".
+func HasBackends(name string) bool {
+	kind, _ := cutKind(name)
+	return kind != ""
+}
+
+// Port is a destination port as people write it.
+type Port struct {
+	Name   string // of a port of the destination; empty: Number counts
+	Number uint16
+	Proto  types.Proto
+}
+
+// ParsePort reads "80", "http", "53/UDP", "dns/UDP" or "ICMP".
+func ParsePort(s string) (Port, error) {
+	word, protocol, given := strings.Cut(s, "/")
+	p := Port{Proto: types.ProtoTCP}
+	if !given && (strings.EqualFold(word, "icmp") || strings.EqualFold(word, "icmpv6")) {
+		p.Proto = types.ProtoICMP // the family of the addresses says which
+		return p, nil
+	}
+	if given {
+		var err error
+		if p.Proto, err = types.ParseProto(protocol); err != nil || !p.Proto.HasPorts() {
+			return p, fmt.Errorf("port %q: %q is not known; give TCP, UDP or SCTP", s, protocol)
+		}
+	}
+	if strings.Trim(word, "0123456789") != "" {
+		p.Name = word
+		return p, nil
+	}
+	n, err := strconv.ParseUint(word, 10, 16)
+	if err != nil || n == 0 {
+		return p, fmt.Errorf("port %q is out of range; give 1 to 65535 or the name of a port", s)
+	}
+	p.Number = uint16(n)
+	return p, nil
+}
+
+// String prints the port as ParsePort reads it.
+func (p Port) String() string {
+	switch {
+	case !p.Proto.HasPorts():
+		return p.Proto.String()
+	case p.Name != "":
+		return p.Name + "/" + p.Proto.String()
+	}
+	return fmt.Sprintf("%d/%s", p.Number, p.Proto)
+}
+
+// Some lists up to ten names, for a message.
+func Some(names []string) string {
+	if len(names) > 10 {
+		return strings.Join(names[:10], ", ") + fmt.Sprintf(" and %d more", len(names)-10)
+	}
+	return strings.Join(names, ", ")
+}
