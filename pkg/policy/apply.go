@@ -10,7 +10,7 @@ import (
 // Apply returns the Index after a batch, and the changes that matter to its users.
 // Selectors in Select are not reported as changed.
 func (x *Index) Apply(e Events) (*Index, Changes) {
-	n := *x
+	n := Index{new(*tablesOf(x))}
 	ch := Changes{Selectors: map[string]Delta{}, NamedPorts: map[types.NamedPort]bool{}}
 	gone, came := n.applyIdentities(e)
 	if len(gone)+len(came) > 0 {
@@ -27,7 +27,7 @@ func (x *Index) Apply(e Events) (*Index, Changes) {
 // identities of their own.
 func (x *Index) toldApart(ids map[identity.NumericIdentity]*known) bool {
 	for id := range ids {
-		if peer, ok := x.peers.Get(idKey(id)); ok {
+		if peer, ok := tablesOf(x).peers.Get(idKey(id)); ok {
 			for _, n := range peer.names {
 				if !n.agreed {
 					return true
@@ -43,7 +43,7 @@ func (x *Index) toldApart(ids map[identity.NumericIdentity]*known) bool {
 func (x *Index) applyIdentities(e Events) (gone, came map[identity.NumericIdentity]*known) {
 	gone = make(map[identity.NumericIdentity]*known, len(e.Removed))
 	came = make(map[identity.NumericIdentity]*known, len(e.Added))
-	all, terms := x.known.Txn(), x.terms.Txn()
+	all, terms := tablesOf(x).known.Txn(), tablesOf(x).terms.Txn()
 	for id := range e.Removed {
 		if k, was := all.Delete(idKey(id)); was {
 			gone[id] = k
@@ -64,19 +64,19 @@ func (x *Index) applyIdentities(e Events) (gone, came map[identity.NumericIdenti
 	}
 	changeTerms(terms, gone, false)
 	changeTerms(terms, came, true)
-	x.known, x.terms = all.Commit(), terms.Commit()
+	tablesOf(x).known, tablesOf(x).terms = all.Commit(), terms.Commit()
 	return gone, came
 }
 
 // applyHosts updates the prefix identities of single pod addresses.
 func (x *Index) applyHosts(gone, came map[identity.NumericIdentity]*known, names map[types.NamedPort]bool) {
-	hosts := x.hosts.Txn()
+	hosts := tablesOf(x).hosts.Txn()
 	touch := func(k *known) (key []byte, ok bool) {
 		if !k.prefix.IsValid() || k.world || !k.prefix.IsSingleIP() {
 			return nil, false
 		}
 		key = addrKey(k.prefix.Addr())
-		pod, _ := x.pods.Get(key)
+		pod, _ := tablesOf(x).pods.Get(key)
 		for name := range pod.NamedPorts {
 			names[name] = true
 		}
@@ -94,16 +94,16 @@ func (x *Index) applyHosts(gone, came map[identity.NumericIdentity]*known, names
 			hosts.Insert(key, id)
 		}
 	}
-	x.hosts = hosts.Commit()
+	tablesOf(x).hosts = hosts.Commit()
 }
 
 // applyMatches updates the matches of selectors. It looks only at selectors that match,
 // or may match, one of the removed or added identities.
 func (x *Index) applyMatches(gone, came map[identity.NumericIdentity]*known, out map[string]Delta) {
-	if x.selections.Len() == 0 {
+	if tablesOf(x).selections.Len() == 0 {
 		return
 	}
-	selections := x.selections.Txn()
+	selections := tablesOf(x).selections.Txn()
 	touch := func(id identity.NumericIdentity, k *known, change func(s *selection, was bool, d *Delta)) {
 		seen := map[string]bool{}
 		x.eachWatcher(k, func(key string) {
@@ -111,7 +111,7 @@ func (x *Index) applyMatches(gone, came map[identity.NumericIdentity]*known, out
 				return
 			}
 			seen[key] = true
-			s, _ := x.selections.Get([]byte(key))
+			s, _ := tablesOf(x).selections.Get([]byte(key))
 			_, was := slices.BinarySearch(s.ids, id)
 			d := out[key]
 			if change(s, was, &d); len(d.Added)+len(d.Removed) > 0 {
@@ -136,10 +136,10 @@ func (x *Index) applyMatches(gone, came map[identity.NumericIdentity]*known, out
 	for key, d := range out {
 		slices.Sort(d.Added)
 		slices.Sort(d.Removed)
-		s, _ := x.selections.Get([]byte(key))
+		s, _ := tablesOf(x).selections.Get([]byte(key))
 		selections.Insert([]byte(key), s.apply(d))
 	}
-	x.selections = selections.Commit()
+	tablesOf(x).selections = selections.Commit()
 }
 
 // apply merges a delta into the matches.
@@ -163,7 +163,7 @@ func (x *Index) applySelections(e Events) {
 	if len(e.Select)+len(e.Unselect) == 0 {
 		return
 	}
-	selections, watchers := x.selections.Txn(), x.watchers.Txn()
+	selections, watchers := tablesOf(x).selections.Txn(), tablesOf(x).watchers.Txn()
 	use := func(key string, s *selection, more int) {
 		selections.Insert([]byte(key), &selection{peer: s.peer, ids: s.ids, uses: s.uses + more})
 	}
@@ -194,5 +194,5 @@ func (x *Index) applySelections(e Events) {
 			}
 		}
 	}
-	x.selections, x.watchers = selections.Commit(), watchers.Commit()
+	tablesOf(x).selections, tablesOf(x).watchers = selections.Commit(), watchers.Commit()
 }

@@ -53,7 +53,13 @@ func (c Changes) Empty() bool { return len(c.Selectors) == 0 && len(c.NamedPorts
 // identity of its own (Prefixes requests it); the entries then use these prefix
 // identities and are exact again. Until such a prefix identity exists, an allow is left
 // out, and a deny covers every number that any of the pods gives to the name.
-type Index struct{ tables }
+type Index struct {
+	// tables is a *tables. If its type were visible, every package that uses an Index would
+	// compile all the generic trees again, which more than doubles the time of a build.
+	tables any
+}
+
+func tablesOf(x *Index) *tables { return x.tables.(*tables) }
 
 // known is one identity.
 type known struct {
@@ -76,7 +82,7 @@ func NewIndex(ids identity.IdentityMap) *Index {
 }
 
 // Len is the number of identities.
-func (x *Index) Len() int { return x.known.Len() }
+func (x *Index) Len() int { return tablesOf(x).known.Len() }
 
 // Labels returns the labels of an identity; false if it is not known.
 func (x *Index) Labels(id identity.NumericIdentity) (labels.LabelArray, bool) {
@@ -89,15 +95,15 @@ func (x *Index) Labels(id identity.NumericIdentity) (labels.LabelArray, bool) {
 
 // Pod returns the pod with an address.
 func (x *Index) Pod(a netip.Addr) (Pod, bool) {
-	p, ok := x.pods.Get(addrKey(a.Unmap()))
+	p, ok := tablesOf(x).pods.Get(addrKey(a.Unmap()))
 	return p.Pod, ok
 }
 
 // PodCount is the number of pod addresses known.
-func (x *Index) PodCount() int { return x.pods.Len() }
+func (x *Index) PodCount() int { return tablesOf(x).pods.Len() }
 
 func (x *Index) get(id identity.NumericIdentity) *known {
-	k, _ := x.known.Get(idKey(id))
+	k, _ := tablesOf(x).known.Get(idKey(id))
 	return k
 }
 
@@ -107,7 +113,7 @@ func (x *Index) Matches(p types.Peer) (ids []identity.NumericIdentity, all bool)
 	if IsWildcard(p) {
 		return nil, true
 	}
-	if s, ok := x.selections.Get([]byte(PeerKey(p))); ok {
+	if s, ok := tablesOf(x).selections.Get([]byte(PeerKey(p))); ok {
 		return s.ids, false
 	}
 	return x.found(p), false
@@ -187,7 +193,7 @@ func PeerKey(p types.Peer) string {
 // Identities returns a copy of all identities.
 func (x *Index) Identities() identity.IdentityMap {
 	out := make(identity.IdentityMap, x.Len())
-	for key, k := range x.known.All {
+	for key, k := range tablesOf(x).known.All {
 		out[identity.NumericIdentity(binary.BigEndian.Uint32(key))] = k.labels
 	}
 	return out

@@ -27,7 +27,7 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 	if len(e.Pods)+len(e.GonePods) == 0 {
 		return
 	}
-	pods, named := x.pods.Txn(), x.named.Txn()
+	pods, named := tablesOf(x).pods.Txn(), tablesOf(x).named.Txn()
 	moved := map[identity.NumericIdentity]map[netip.Addr]bool{} // the changed addresses of each identity, and whether the identity has them now
 	move := func(p podAt, here bool) {
 		if moved[p.Identity] == nil {
@@ -62,8 +62,8 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 		pods.Insert(addrKey(a), podAt{a, p})
 		move(podAt{a, p}, true)
 	}
-	x.pods, x.named = pods.Commit(), named.Commit()
-	peers := x.peers.Txn()
+	tablesOf(x).pods, tablesOf(x).named = pods.Commit(), named.Commit()
+	peers := tablesOf(x).peers.Txn()
 	for id, addrs := range moved {
 		old, _ := peers.Get(idKey(id))
 		next := x.tabulate(old.moved(addrs))
@@ -80,7 +80,7 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 			}
 		}
 	}
-	x.peers = peers.Commit()
+	tablesOf(x).peers = peers.Commit()
 }
 
 // moved returns the addresses after the changes.
@@ -123,7 +123,7 @@ func (x *Index) tabulate(addrs []netip.Addr) *portPeer {
 
 // pod is the pod at an address without an IPv4-mapped form.
 func (x *Index) pod(a netip.Addr) podAt {
-	p, _ := x.pods.Get(addrKey(a))
+	p, _ := tablesOf(x).pods.Get(addrKey(a))
 	return p
 }
 
@@ -132,12 +132,12 @@ func (x *Index) pod(a netip.Addr) podAt {
 func (x *Index) eachPeer(p types.Peer, emit func(identity.NumericIdentity, *portPeer)) {
 	ids, all := x.Matches(p)
 	if all {
-		for key, peer := range x.peers.All {
+		for key, peer := range tablesOf(x).peers.All {
 			emit(identity.NumericIdentity(binary.BigEndian.Uint32(key)), peer)
 		}
 	}
 	for _, id := range ids {
-		if peer, ok := x.peers.Get(idKey(id)); ok {
+		if peer, ok := tablesOf(x).peers.Get(idKey(id)); ok {
 			emit(id, peer)
 		}
 	}
@@ -162,7 +162,7 @@ func (x *Index) eachNamedAt(p types.Peer, name types.NamedPort, ids []identity.N
 		return
 	}
 	for _, id := range x.podsOf(ids) {
-		peer, ok := x.peers.Get(idKey(id))
+		peer, ok := tablesOf(x).peers.Get(idKey(id))
 		if k := x.get(id); ok && (IsWildcard(p) || k != nil && k.matches(p)) {
 			x.namedOf(id, peer, name, emit)
 		}
@@ -197,7 +197,7 @@ func (x *Index) namedOf(id identity.NumericIdentity, peer *portPeer, name types.
 		if !gives {
 			continue
 		}
-		if host, ok := x.hosts.Get(addrKey(a)); ok {
+		if host, ok := tablesOf(x).hosts.Get(addrKey(a)); ok {
 			emit(host, number, true)
 		} else {
 			apart = false
@@ -216,7 +216,7 @@ func (x *Index) eachNamedInBlock(p types.Peer, name types.NamedPort, emit func(i
 	var ids []identity.NumericIdentity // identities in the block, filled when they are needed
 	x.eachGiver(p.CIDR, name, func(pod podAt) {
 		number := pod.NamedPorts[name]
-		if host, ok := x.hosts.Get(addrKey(pod.addr)); ok {
+		if host, ok := tablesOf(x).hosts.Get(addrKey(pod.addr)); ok {
 			emit(host, number, true)
 			return
 		}
@@ -236,7 +236,7 @@ func (x *Index) eachGiver(c *types.CIDRPeer, name types.NamedPort, emit func(pod
 	if !c.Pods {
 		return
 	}
-	inBlock(&x.named, nameKey(name), c.Prefix, func(pod podAt) {
+	inBlock(&tablesOf(x).named, nameKey(name), c.Prefix, func(pod podAt) {
 		if blockContains(c, netip.PrefixFrom(pod.addr, pod.addr.BitLen())) {
 			emit(pod)
 		}

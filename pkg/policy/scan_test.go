@@ -32,10 +32,10 @@ func TestASelectorIsSearchedByItsRarestLabel(t *testing.T) {
 	}
 	s := labels.NewSelector(label("app", "a"), label("team", "3"), label(labels.KeyPodNamespace, "x"))
 	peer := types.Peer{Labels: &s}
-	require.Len(t, shortest(x.demanded(peer)), 10, "of 500 with the other two labels")
+	require.Len(t, shortest(demanded(x, peer)), 10, "of 500 with the other two labels")
 	require.Len(t, x.found(peer), 10)
 	none := labels.NewSelector(label("app", "a"), label("team", "none"))
-	require.Empty(t, shortest(x.demanded(types.Peer{Labels: &none})))
+	require.Empty(t, shortest(demanded(x, types.Peer{Labels: &none})))
 	require.Empty(t, x.found(types.Peer{Labels: &none}))
 }
 

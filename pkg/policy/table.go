@@ -35,8 +35,8 @@ type podAt struct {
 	Pod
 }
 
-func newTables() tables {
-	return tables{part.New[*known](part.RootOnlyWatch), part.New[run](part.RootOnlyWatch),
+func newTables() *tables {
+	return &tables{part.New[*known](part.RootOnlyWatch), part.New[run](part.RootOnlyWatch),
 		part.New[*selection](part.RootOnlyWatch), part.New[string](part.RootOnlyWatch), part.New[podAt](part.RootOnlyWatch),
 		part.New[podAt](part.RootOnlyWatch), part.New[*portPeer](part.RootOnlyWatch), part.New[identity.NumericIdentity](part.RootOnlyWatch)}
 }
@@ -181,7 +181,7 @@ func (x *Index) scan(p types.Peer, emit func(identity.NumericIdentity)) {
 			emit(id)
 		}
 	}
-	if lists := x.demanded(p); len(lists) > 1 {
+	if lists := demanded(x, p); len(lists) > 1 {
 		for _, id := range shortest(lists) {
 			test(id)
 		}
@@ -190,13 +190,13 @@ func (x *Index) scan(p types.Peer, emit func(identity.NumericIdentity)) {
 	for _, term := range anchors(p) {
 		switch string(term[:1]) {
 		case termBlock:
-			inBlock(&x.terms, []byte(termBlock), p.CIDR.Prefix, func(r run) { r.each(test) })
+			inBlock(&tablesOf(x).terms, []byte(termBlock), p.CIDR.Prefix, func(r run) { r.each(test) })
 		case termNone:
-			for key := range x.known.All {
+			for key := range tablesOf(x).known.All {
 				test(identity.NumericIdentity(binary.BigEndian.Uint32(key)))
 			}
 		default:
-			for _, r := range x.terms.Prefix(append([]byte(termValue), term[1:]...)).All {
+			for _, r := range tablesOf(x).terms.Prefix(append([]byte(termValue), term[1:]...)).All {
 				r.each(test)
 			}
 		}
@@ -205,13 +205,13 @@ func (x *Index) scan(p types.Peer, emit func(identity.NumericIdentity)) {
 
 // demanded returns, for each label that a peer requires with a single value, the
 // identities that have it.
-func (x *Index) demanded(p types.Peer) (out []part.Iterator[run]) {
+func demanded(x *Index, p types.Peer) (out []part.Iterator[run]) {
 	if p.Labels == nil {
 		return nil
 	}
 	for _, r := range p.Labels.Requirements() {
 		if r.Operator == labels.In && len(r.Values) == 1 {
-			out = append(out, x.terms.Prefix(valueTerm(r.Key, r.Values[0])))
+			out = append(out, tablesOf(x).terms.Prefix(valueTerm(r.Key, r.Values[0])))
 		}
 	}
 	return out
@@ -237,7 +237,7 @@ func shortest(lists []part.Iterator[run]) []identity.NumericIdentity {
 // identity. Some of them do not select it, and a key may come several times.
 func (x *Index) eachWatcher(k *known, emit func(string)) {
 	at := func(term []byte) {
-		for _, key := range x.watchers.Prefix(term).All {
+		for _, key := range tablesOf(x).watchers.Prefix(term).All {
 			emit(key)
 		}
 	}

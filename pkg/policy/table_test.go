@@ -37,6 +37,6 @@ func TestIdentitiesThatShareRunsAreFoundAndLeaveNothing(t *testing.T) {
 			}
 		}
 		x, _ = x.Apply(Events{Removed: x.Identities()})
-		require.Zero(t, x.terms.Len())
+		require.Zero(t, tablesOf(x).terms.Len())
 	})
 }
