@@ -2,12 +2,14 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/cobra/doc"
+	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/cli/cmd"
 	"github.com/weirnet/weir/pkg/atomicfile"
@@ -43,36 +45,94 @@ func Page() ([]byte, error) {
 	}
 	var b bytes.Buffer
 	b.WriteString("<!-- Written by go generate ./cli from the commands. Do not edit. -->\n\n# Commands\n")
-	root := cmd.Root()
-	if err := write(&b, root); err != nil {
-		return nil, err
-	}
-	return append(bytes.TrimRight(b.Bytes(), "\n"), '\n'), nil
+	write(&b, cmd.Root(), map[string]*cobra.Command{})
+	return b.Bytes(), nil
 }
 
-// write adds a command and those below it.
-func write(b *bytes.Buffer, c *cobra.Command) error {
-	c.DisableAutoGenTag = true
-	var one bytes.Buffer
-	if err := doc.GenMarkdownCustom(c, &one, link); err != nil {
-		return fmt.Errorf("describing %s: %w", c.CommandPath(), err)
+// write adds a command and those below it. A flag is listed once, at the
+// command that declares it. A long paragraph that commands share is printed once
+// too; said holds the command under which each was printed.
+func write(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
+	fmt.Fprintf(b, "\n## %s\n\n", c.CommandPath())
+	children := slices.DeleteFunc(slices.Clone(c.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
+	if len(children) == 0 && c.Use != c.Name() {
+		fmt.Fprintf(b, "`%s %s`\n\n", c.Parent().CommandPath(), c.Use)
 	}
-	b.WriteString("\n")
-	b.Write(bytes.TrimRight(one.Bytes(), "\n"))
-	b.WriteString("\n")
-	for _, child := range c.Commands() {
-		if !child.IsAvailableCommand() || child.IsAdditionalHelpTopicCommand() || child.Name() == "help" {
-			continue
-		}
-		if err := write(b, child); err != nil {
-			return err
+	paragraphs := strings.Split(cmp.Or(c.Long, strings.ToUpper(c.Short[:1])+c.Short[1:]+"."), "\n\n")
+	for i, p := range paragraphs {
+		if first := said[p]; first != nil {
+			paragraphs[i] = fmt.Sprintf("The general notes of [%s](%s) apply here too.", first.CommandPath(), anchor(first))
+		} else if len(p) > longParagraph {
+			said[p] = c
 		}
 	}
-	return nil
+	b.WriteString(prose(strings.Join(slices.Compact(paragraphs), "\n\n")))
+	if len(children) > 0 {
+		b.WriteString("\n")
+	}
+	for _, child := range children {
+		fmt.Fprintf(b, "- [%s](%s): %s\n", child.Name(), anchor(child), child.Short)
+	}
+	head := "flag"
+	if len(children) > 0 {
+		head = "flag of all these commands"
+	}
+	writeFlags(b, head, c.NonInheritedFlags())
+	if c.Example != "" {
+		b.WriteString("\n" + prose(c.Example))
+	}
+	for _, child := range children {
+		write(b, child, said)
+	}
 }
 
-// link turns the name of the file that cobra would write for a command into the
-// anchor of its heading.
-func link(file string) string {
-	return "#" + strings.ReplaceAll(strings.TrimSuffix(file, ".md"), "_", "-")
+// longParagraph is the length, in bytes, above which a link is better than a repetition.
+const longParagraph = 250
+
+func anchor(c *cobra.Command) string { return "#" + strings.ReplaceAll(c.CommandPath(), " ", "-") }
+
+// prose turns a help text into Markdown: an indented paragraph keeps its layout.
+func prose(help string) string {
+	var b strings.Builder
+	indented := false
+	for line := range strings.SplitSeq(strings.Trim(help, "\n"), "\n") {
+		now := strings.HasPrefix(line, "  ")
+		if line != "" && now != indented && b.Len() > 0 && !strings.HasSuffix(b.String(), "\n\n") {
+			b.WriteString("\n")
+		}
+		if indented = now; indented {
+			b.WriteString("  " + line + "\n")
+		} else {
+			b.WriteString(escape(line) + "\n")
+		}
+	}
+	return b.String()
+}
+
+var escape = strings.NewReplacer("|", `\|`, "<", `\<`, "*", `\*`).Replace
+
+// writeFlags adds a table of the flags, if there are any.
+func writeFlags(b *bytes.Buffer, head string, flags *pflag.FlagSet) {
+	if !flags.HasAvailableFlags() {
+		return
+	}
+	fmt.Fprintf(b, "\n| %s | meaning |\n| --- | --- |\n", head)
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
+		name := "--" + f.Name
+		if f.Shorthand != "" {
+			name = "-" + f.Shorthand + ", " + name
+		}
+		value, usage := pflag.UnquoteUsage(f)
+		if f.NoOptDefVal == "" {
+			name += " " + value
+		}
+		usage = escape(strings.ReplaceAll(usage, "\n", " "))
+		if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
+			usage += " (default `" + f.DefValue + "`)"
+		}
+		fmt.Fprintf(b, "| `%s` | %s |\n", name, usage)
+	})
 }

@@ -37,9 +37,10 @@ func TestThePageHasEveryCommandAndNothingOfTheMachine(t *testing.T) {
 	require.NoError(t, err)
 	host, err := os.Hostname()
 	require.NoError(t, err)
-	for _, bad := range []string{home, host, "/somewhere/else", "Auto generated"} {
+	for _, bad := range []string{home, host, "/somewhere/else", "Auto generated", "help for", "SEE ALSO"} {
 		require.False(t, strings.Contains(text, bad), "the page has %q", bad)
 	}
+	require.Equal(t, 1, strings.Count(text, "| `--socket "), "an inherited flag is repeated")
 	date := regexp.MustCompile(`20[0-9]{2}-[0-9]{2}-[0-9]{2}|[0-9]{1,2}-[A-Z][a-z]{2}-20[0-9]{2}`)
 	require.Empty(t, date.FindString(text))
 	// Every link leads to a heading.
