@@ -5,7 +5,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -21,13 +20,14 @@ import (
 const policyRefHelp = "KIND is NetworkPolicy, CiliumNetworkPolicy, CiliumClusterwideNetworkPolicy or ClusterNetworkPolicy. The last two have no\nnamespace: give only the NAME."
 
 func (a *app) policy() *cobra.Command {
+	in := &input{}
 	return group("policy", "show, test and change policies",
 		a.policyListCommand(),
 		&cobra.Command{Use: "get KIND [NAMESPACE/]NAME", Short: "show one policy with its rules", Long: policyRefHelp, Args: exactArgs(2), RunE: a.policyGet},
 		&cobra.Command{Use: "apply FILE", Short: "put the policies of a YAML file in force, either all of them or none", Long: "FILE is a path, or - for the standard input.", Args: exactArgs(1), RunE: a.policyApply},
 		&cobra.Command{Use: "delete KIND [NAMESPACE/]NAME", Short: "delete one policy, which ends its enforcement", Long: policyRefHelp, Args: exactArgs(2), RunE: a.policyDelete},
-		&cobra.Command{Use: "validate PATH...", Short: "check files or folders of YAML, without an agent", Long: "PATH is a file, - for the standard input, or a folder, which is read with its subfolders as the agent reads it.\nPrints every problem with file, line and field, also problems of tests (kind PolicyTest), which the agent ignores.\nExit code 1 if a problem is more than a warning; an object with only a warning is still put in force. Some problems are known\nonly to the agent, for example that a file was emptied: see weir status.",
-			Args: atLeastArgs(1), RunE: a.policyValidate},
+		in.flags(&cobra.Command{Use: "validate PATH...", Short: "check files or folders of YAML, without an agent", Long: "PATH is a file, - for the standard input, or a folder, which is read with its subfolders as the agent reads it.\nPrints every problem with file, line and field, also problems of tests (kind PolicyTest), which the agent ignores.\nExit code 1 if a problem is more than a warning; an object with only a warning is still put in force. Some problems are known\nonly to the agent, for example that a file was emptied: see weir status.",
+			Args: atLeastArgs(1), RunE: func(_ *cobra.Command, args []string) error { return a.policyValidate(in, args) }}),
 		a.policyLint(), a.policyFmt(), a.policySuggest(),
 		a.policyTest(), a.policyTable(), a.policyExplain(), a.policyDiff(),
 	)
@@ -195,31 +195,6 @@ func readInput(path string) (text []byte, name string, err error) {
 	return text, path, err
 }
 
-// withInput copies the standard input to a file and replaces "-" by its path.
-func withInput(args []string) (paths []string, done func(), err error) {
-	at := slices.Index(args, "-")
-	if at < 0 {
-		return args, func() {}, nil
-	}
-	dir, err := os.MkdirTemp("", "weir-")
-	if err != nil {
-		return nil, nil, err
-	}
-	done = func() { os.RemoveAll(dir) }
-	text, _, err := readInput("-")
-	name := filepath.Join(dir, "stdin")
-	if err == nil {
-		err = os.WriteFile(name, text, 0o600)
-	}
-	if err != nil {
-		done()
-		return nil, nil, fmt.Errorf("reading the standard input: %w", err)
-	}
-	paths = slices.Clone(args)
-	paths[at] = name
-	return paths, done, nil
-}
-
 // notSelected says how many of the counted pods no policy can select, and why.
 func notSelected(snap *filesource.Snapshot) string {
 	host, ended := 0, 0
@@ -245,28 +220,12 @@ func notSelected(snap *filesource.Snapshot) string {
 }
 
 // policyValidate reads the paths as the agent would.
-func (a *app) policyValidate(_ *cobra.Command, args []string) error {
-	args, done, err := withInput(args)
+func (a *app) policyValidate(in *input, args []string) error {
+	snap, problems, err := in.load(args)
 	if err != nil {
 		return err
 	}
-	defer done()
-	for _, path := range args {
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			if _, err := filesource.Files(path); err != nil {
-				return err
-			}
-		}
-	}
-	snap, problems, err := filesource.Load(args, filesource.Options{ClusterName: clusterName})
-	if err != nil {
-		return err
-	}
-	tests, err := folder.CheckTests(args)
-	if err != nil {
-		return err
-	}
-	problems = append(problems, tests...)
+	problems = append(problems, folder.CheckTests(snap)...)
 	answer := gen.Validation{Valid: len(source.Errors(problems)) == 0, Policies: []gen.PolicyRef{}, Problems: []gen.Problem{}}
 	for _, id := range slices.Sorted(maps.Keys(snap.Policies)) {
 		for _, p := range snap.Policies[id] {
@@ -288,7 +247,7 @@ func (a *app) policyValidate(_ *cobra.Command, args []string) error {
 		if text := notSelected(snap); text != "" {
 			line = text + "\n" + line
 		}
-		_, err := fmt.Fprintln(a.out, line)
+		_, err := fmt.Fprintln(a.out, readSummary(snap)+line)
 		return err
 	})
 	if err == nil && !answer.Valid {

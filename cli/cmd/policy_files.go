@@ -2,8 +2,6 @@ package cmd
 
 import (
 	"errors"
-	"fmt"
-	"os"
 	"slices"
 
 	"github.com/weirnet/weir/cli/folder"
@@ -25,6 +23,7 @@ const clusterName = "default"
 type fileSet struct {
 	path  string // the folder, or the first file
 	files []string
+	given []string // the folder, or the files
 }
 
 // fileSets finds the YAML files of the paths: the files given are one set,
@@ -33,9 +32,13 @@ func fileSets(paths []string) ([]fileSet, error) {
 	var single fileSet
 	var out []fileSet
 	for _, p := range paths {
-		info, err := os.Stat(p)
+		if p == filesource.Stdin {
+			single.files = append(single.files, p)
+			continue
+		}
+		info, err := filesource.Stat(p)
 		if err != nil {
-			return nil, fmt.Errorf("reading policies and pods: %w", err)
+			return nil, err
 		}
 		if !info.IsDir() {
 			single.files = append(single.files, p)
@@ -45,33 +48,11 @@ func fileSets(paths []string) ([]fileSet, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, fileSet{p, files})
+		out = append(out, fileSet{p, files, []string{p}})
 	}
 	if len(single.files) > 0 {
-		single.path = single.files[0]
+		single.path, single.given = single.files[0], single.files
 		out = append(out, single)
-	}
-	return out, nil
-}
-
-// policyObjects reads the policy objects of files. It leaves out objects that cannot be
-// read; filesource.Load reports those.
-func policyObjects(files []string) ([]k8s.Object, error) {
-	var out []k8s.Object
-	for _, name := range files {
-		text, err := filesource.ReadFile(name)
-		if err != nil {
-			return nil, fmt.Errorf("reading policies and pods: %w", err)
-		}
-		docs, _ := k8s.Split(text, name)
-		for _, d := range docs {
-			if !d.IsPolicy() {
-				continue
-			}
-			if o, err := d.Policy(); err == nil {
-				out = append(out, o)
-			}
-		}
 	}
 	return out, nil
 }
@@ -108,15 +89,13 @@ func lintWorld(s *filesource.Snapshot) lint.World {
 }
 
 // lintSet lints the files of one set.
-func lintSet(set fileSet) (found []lint.Finding, leftOut []string, policies, pods int, err error) {
-	snap, problems, err := filesource.Load(set.files, filesource.Options{ClusterName: clusterName})
+func lintSet(in *input, set fileSet) (found []lint.Finding, leftOut []string, policies, pods int, err error) {
+	snap, problems, err := in.load(set.given)
 	if err != nil {
 		return nil, nil, 0, 0, err
 	}
-	objects, err := policyObjects(set.files)
-	if err != nil {
-		return nil, nil, 0, 0, err
-	}
+	in.tell(snap.Unread)
+	objects := snap.Objects
 	// Objects that filesource refuses are reported once, as its problems. Of its warnings
 	// only those about ignored fields are taken over: lint finds the others itself.
 	o := k8s.Options{ClusterName: clusterName, Labels: labels.DefaultFilter(), References: snap.References}

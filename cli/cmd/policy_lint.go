@@ -15,6 +15,7 @@ import (
 
 func (a *app) policyLint() *cobra.Command {
 	var format string
+	in := &input{}
 	c := &cobra.Command{Use: "lint PATH...", Short: "find probable mistakes and dead rules in policies, without an agent",
 		Long: "Finds parts of policies that are valid but probably a mistake: commonly misunderstood fields, rules that match nothing, and\n" +
 			"rules that never decide because others do. It also reads the pods, namespaces and nodes beside the policies.\n\n" + policyPathHelp + "\n\n" +
@@ -23,8 +24,8 @@ func (a *app) policyLint() *cobra.Command {
 		Example: "  weir policy lint examples/shop\n  weir policy lint --format sarif policies > lint.sarif",
 		Args:    atLeastArgs(1)}
 	c.Flags().StringVar(&format, "format", "", "text, json or sarif (default text, json with -o json)")
-	c.RunE = func(_ *cobra.Command, args []string) error { return a.runLint(args, format) }
-	return c
+	c.RunE = func(_ *cobra.Command, args []string) error { return a.runLint(in, args, format) }
+	return in.flags(c)
 }
 
 // lintReport is the answer as JSON.
@@ -46,7 +47,7 @@ type lintFinding struct {
 	Fix    string `json:"fix"`
 }
 
-func (a *app) runLint(paths []string, format string) error {
+func (a *app) runLint(in *input, paths []string, format string) error {
 	if format == "" {
 		if format = "text"; a.format == "json" {
 			format = "json"
@@ -62,7 +63,7 @@ func (a *app) runLint(paths []string, format string) error {
 	var found []lint.Finding
 	report := lintReport{Findings: []lintFinding{}, LeftOut: []string{}}
 	for _, s := range sets {
-		fs, leftOut, policies, pods, err := lintSet(s)
+		fs, leftOut, policies, pods, err := lintSet(in, s)
 		if err != nil {
 			return err
 		}

@@ -19,14 +19,17 @@ import (
 )
 
 // offline is the flags of commands that judge folders without an agent.
-type offline struct{ enforcement, cluster, node string }
+type offline struct {
+	input
+	enforcement, cluster, node string
+}
 
 // flags adds them to a command.
 func (o *offline) flags(c *cobra.Command) *cobra.Command {
 	c.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "default, always or never")
 	c.Flags().StringVar(&o.cluster, "cluster-name", clusterName, "name of the cluster, a label of every pod")
 	c.Flags().StringVar(&o.node, "node", "", "name of the Node object that is the local node")
-	return c
+	return o.input.flags(c)
 }
 
 const offlineHelp = "This needs no agent, no kernel and no root: it uses the agent's own resolver. Pods without an address get one from\n" +
@@ -35,12 +38,19 @@ const offlineHelp = "This needs no agent, no kernel and no root: it uses the age
 	"(spec.nodeName, or --node): it has the identity host for the pods of that node and remote-node for others, and no policy\n" +
 	"selects it. Folders are read with their subfolders, as the agent reads them."
 
-func (o *offline) read(path string) (*folder.Folder, error) {
+// read reads a folder, a file or "-".
+func (o *offline) read(path string) (*folder.Folder, error) { return o.readWith(folder.Read, path) }
+
+func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...string) (*folder.Folder, error), path string) (*folder.Folder, error) {
 	mode, err := types.ParseMode(o.enforcement)
 	if err != nil {
 		return nil, usageError{"--policy-enforcement: " + err.Error()}
 	}
-	return folder.Read(path, filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}, mode)
+	f, err := read(path, o.options(filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}), mode)
+	if err == nil {
+		o.tell(f.Unread)
+	}
+	return f, err
 }
 
 func (a *app) policyExplain() *cobra.Command {

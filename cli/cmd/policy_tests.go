@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/trial"
 	"github.com/weirnet/weir/pkg/offline/casefile"
 	"github.com/weirnet/weir/pkg/offline/testfile"
@@ -122,7 +123,7 @@ func (r *testRun) path(ctx context.Context, path string) error {
 		}
 		return err
 	}
-	f, err := r.read(path)
+	f, err := r.readWith(folder.ReadTests, path)
 	if err != nil {
 		return err
 	}

@@ -1,35 +1,35 @@
 package folder
 
 import (
-	"fmt"
-
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/source"
 )
 
-// CheckTests reads the tests in folders or files and returns their problems. It ignores
-// other objects and text that is not YAML, because filesource reports those.
-func CheckTests(paths []string) ([]source.Problem, error) {
-	var out []source.Problem
-	for _, p := range paths {
-		names, err := filesource.List(p)
-		if err != nil {
-			return nil, fmt.Errorf("reading tests: %w", err)
-		}
-		for _, name := range names {
-			text, err := filesource.ReadFile(name)
-			if err != nil {
-				return nil, fmt.Errorf("reading tests: %w", err)
-			}
-			if !testfile.MayHold(text) {
-				continue
-			}
-			_, broken, _ := testsOf(text, name)
-			for _, err := range broken {
-				out = append(out, filesource.ProblemsOf(err, name)...)
+// Load does the same as filesource.Load, but fails for a folder that holds no YAML or must
+// be rendered first.
+func Load(paths []string, o filesource.Options) (*filesource.Snapshot, []source.Problem, error) {
+	for _, path := range paths {
+		if isFolder(path) {
+			if _, err := filesource.Files(path); err != nil {
+				return nil, nil, err
 			}
 		}
 	}
-	return out, nil
+	return filesource.Load(paths, o)
+}
+
+func isFolder(path string) bool {
+	info, err := filesource.Stat(path)
+	return path != filesource.Stdin && err == nil && info.IsDir()
+}
+
+// CheckTests returns the problems of the tests in a snapshot.
+func CheckTests(snap *filesource.Snapshot) (out []source.Problem) {
+	for _, d := range snap.Tests {
+		if _, err := testfile.Read(d); err != nil {
+			out = append(out, filesource.ProblemsOf(err, d.File)...)
+		}
+	}
+	return out
 }

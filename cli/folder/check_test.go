@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/filesource"
 )
 
 func TestBadTestsOfPoliciesAreProblems(t *testing.T) {
@@ -27,10 +29,11 @@ func TestBadTestsOfPoliciesAreProblems(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, path := range []string{dir, filepath.Join(dir, "x.yaml")} {
-			problems, err := CheckTests([]string{path})
+			snap, _, err := Load([]string{path}, filesource.Options{Offline: true})
 			if err != nil {
 				t.Fatal(err)
 			}
+			problems := CheckTests(snap)
 			if c.want == "" {
 				if len(problems) != 0 {
 					t.Errorf("%s: %v", c.name, problems)
@@ -49,7 +52,7 @@ func TestTestsOfAFolderWithAPipeAreNotRead(t *testing.T) {
 	if err := unix.Mkfifo(filepath.Join(dir, "a.yaml"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := CheckTests([]string{dir}); err == nil {
+	if _, err := readDir(dir); err == nil {
 		t.Error("the tests of a folder with a pipe were read")
 	}
 }

@@ -4,15 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/source"
 )
 
 // Folder is what was read.
@@ -20,7 +21,8 @@ type Folder struct {
 	Path   string
 	Sketch simulate.Sketch
 	Tests  []*testfile.File
-	Broken []Broken // tests that cannot be read
+	Broken []Broken         // tests that cannot be read
+	Unread []source.Problem // objects, files and subfolders that were left out
 }
 
 // Broken is a test that cannot be read.
@@ -29,37 +31,53 @@ type Broken struct {
 	Err  error
 }
 
-// Read reads a folder. If path is a file, Read reads the folder that holds it, but only
-// the tests of that file.
-func Read(path string, o filesource.Options, mode policytypes.Mode) (*Folder, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, fmt.Errorf("reading policies and pods: %w", err)
+// Read reads a folder, a file or filesource.Stdin, together with the paths in more.
+func Read(path string, o filesource.Options, mode policytypes.Mode, more ...string) (*Folder, error) {
+	return read(append([]string{path}, more...), o, mode, func(string) bool { return true })
+}
+
+// ReadTests does the same as Read. But if path is a file, it reads the folder that holds
+// the file, and only the tests of that file.
+func ReadTests(path string, o filesource.Options, mode policytypes.Mode, more ...string) (*Folder, error) {
+	if path == filesource.Stdin || isFolder(path) {
+		return Read(path, o, mode, more...)
 	}
-	f := &Folder{Path: path}
-	if !info.IsDir() {
-		f.Path = filepath.Dir(path)
-	}
-	files, err := filesource.List(path)
-	if err != nil {
-		return nil, fmt.Errorf("reading tests: %w", err)
-	}
-	for _, name := range files {
-		if err := f.readTests(name); err != nil {
-			return nil, err
-		}
-	}
-	snap, problems, err := filesource.Load([]string{f.Path}, o)
+	return read(append([]string{filepath.Dir(path), path}, more...), o, mode, func(file string) bool { return filepath.Clean(file) == filepath.Clean(path) })
+}
+
+// read reads paths together, and the tests of the files that are wanted.
+func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted func(file string) bool) (*Folder, error) {
+	o.Offline = true
+	snap, problems, err := filesource.Load(paths, o)
 	if err != nil {
 		return nil, err
 	}
+	f := &Folder{Path: paths[0], Unread: snap.Unread}
+	if f.Path == filesource.Stdin {
+		f.Path = "the standard input"
+	}
+	for _, d := range snap.Tests {
+		if !wanted(d.File) {
+			continue
+		}
+		if t, err := testfile.Read(d); err != nil {
+			f.Broken = append(f.Broken, Broken{d.File, err})
+		} else {
+			f.Tests = append(f.Tests, t)
+		}
+	}
 	var errs []error
-	for _, p := range problems {
-		isBroken := slices.ContainsFunc(f.Broken, func(b Broken) bool { return b.Path == p.File })
-		if !p.Warning && !isBroken {
+	for _, p := range source.Errors(problems) {
+		// A wrong file of tests is a failed test, unless policies are lost with it.
+		isTest, _ := filepath.Match("*_test.y*ml", filepath.Base(p.File))
+		if isTest && wanted(p.File) && !slices.ContainsFunc(snap.Objects, func(o k8s.Object) bool { return o.File == p.File }) {
+			f.Broken = append(f.Broken, Broken{p.File, errors.New(p.String())})
+			f.Unread = append(f.Unread, p)
+		} else {
 			errs = append(errs, errors.New(p.String()))
 		}
 	}
+	slices.SortStableFunc(f.Broken, func(a, b Broken) int { return strings.Compare(a.Path, b.Path) })
 	if err := errors.Join(errs...); err != nil {
 		name := f.Path
 		if name == "." {
@@ -70,11 +88,16 @@ func Read(path string, o filesource.Options, mode policytypes.Mode) (*Folder, er
 	f.Sketch = Sketch(snap, o.ClusterName)
 	f.Sketch.Mode, f.Sketch.Filter, f.Sketch.Node = mode, o.Labels, o.NodeName
 	addOthers(&f.Sketch, snap)
-	hosts, err := Outside(filepath.Join(f.Path, "lab", "outside.yaml"))
-	if err != nil {
-		return nil, err
+	for _, path := range paths {
+		if !isFolder(path) {
+			continue
+		}
+		hosts, err := Outside(filepath.Join(path, "lab", "outside.yaml"))
+		if err != nil {
+			return nil, err
+		}
+		f.Sketch.Hosts = append(hosts, f.Sketch.Hosts...)
 	}
-	f.Sketch.Hosts = append(hosts, f.Sketch.Hosts...)
 	return f, nil
 }
 
@@ -89,48 +112,6 @@ func (f *Folder) Cluster() (*simulate.Cluster, error) {
 		return nil, fmt.Errorf("%s: %w", f.Path, err)
 	}
 	return c, nil
-}
-
-// readTests reads the tests of a file and ignores its other objects, whose mistakes
-// filesource reports. A file that is not YAML counts as a broken test if its name is
-// that of a file of tests.
-func (f *Folder) readTests(name string) error {
-	text, err := filesource.ReadFile(name)
-	if err != nil {
-		return fmt.Errorf("reading tests: %w", err)
-	}
-	isTest, _ := filepath.Match("*_test.y*ml", filepath.Base(name))
-	if !isTest && !testfile.MayHold(text) {
-		return nil
-	}
-	tests, broken, err := testsOf(text, name)
-	if err != nil && isTest {
-		broken = append([]error{err}, broken...)
-	}
-	for _, err := range broken {
-		f.Broken = append(f.Broken, Broken{name, err})
-	}
-	f.Tests = append(f.Tests, tests...)
-	return nil
-}
-
-// testsOf reads the tests of a text, which may also hold other objects. It returns the
-// valid tests, an error for each other test, and an error if the text itself cannot be
-// read.
-func testsOf(text []byte, name string) (tests []*testfile.File, broken []error, err error) {
-	docs, err := k8s.Split(text, name)
-	for _, d := range docs {
-		if !d.IsTest() {
-			continue
-		}
-		t, err := testfile.Read(d)
-		if err != nil {
-			broken = append(broken, err)
-			continue
-		}
-		tests = append(tests, t)
-	}
-	return tests, broken, err
 }
 
 // Sketch turns a snapshot into a sketch of a world. It leaves out the pods that have no

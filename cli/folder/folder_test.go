@@ -42,7 +42,7 @@ func write(t *testing.T, files map[string]string) string {
 }
 
 func readDir(path string) (*Folder, error) {
-	return Read(path, filesource.Options{ClusterName: "c", NodeName: "n1", Labels: labels.DefaultFilter()}, types.ModeAlways)
+	return ReadTests(path, filesource.Options{ClusterName: "c", NodeName: "n1", Labels: labels.DefaultFilter()}, types.ModeAlways)
 }
 
 func TestAFolderIsReadAsAWorld(t *testing.T) {

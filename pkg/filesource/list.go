@@ -50,25 +50,18 @@ func (r Recipe) String() string {
 	return fmt.Sprintf("is not read, because its objects must be rendered first; write them into a file of the source folder with: %s > FILE.yaml; to check them: %s | weir policy validate -", r.Command, r.Command)
 }
 
-// List returns the files of a folder and its subfolders that are read. For a file it
-// returns the file itself.
-func List(path string) ([]string, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
+// unrendered fails if a folder is itself a recipe.
+func unrendered(dir string) error {
+	for _, r := range renderers {
+		if _, err := os.Stat(filepath.Join(dir, r.file)); err == nil {
+			return fmt.Errorf("%s holds a %s, so its objects must be rendered first; give - instead of the folder, as in: %s | weir policy validate -", dir, r.file, fmt.Sprintf(r.command, dir))
+		}
 	}
-	if !info.IsDir() {
-		return []string{path}, nil
-	}
-	l, err := Look(path)
-	for _, failed := range l.Failed {
-		err = errors.Join(err, failed)
-	}
-	return l.Files, err
+	return nil
 }
 
-// Files does the same as List, but fails if the folder has no file to read, because that
-// is usually a mistake.
+// Files returns the files of a folder and its subfolders that are read. It fails if there
+// is none, because that is usually a mistake.
 func Files(dir string) ([]string, error) {
 	l, err := Look(dir)
 	for _, failed := range l.Failed {
@@ -167,20 +160,23 @@ func identify(dir string) (lastgood.Identity, error) {
 // ReadFile reads a file of objects. It refuses pipes and devices: reading them may never
 // end, and a second reader, such as lint or the tests, would find nothing.
 func ReadFile(name string) ([]byte, error) {
-	text, _, err := readFile(name, func(*os.File) bool { return false })
+	text, _, err := readFile(name, MaxOfflineBytes, func(*os.File) bool { return false })
+	if len(text) > MaxOfflineBytes {
+		return nil, refuse(name, fmt.Errorf("has more than %d bytes; split it into several files", MaxOfflineBytes))
+	}
 	return text, err
 }
 
 // readWritten does the same as ReadFile, and also reports whether somebody has the file
 // open for writing. While it reads, nobody can open the file for writing.
 func readWritten(name string) (text []byte, writing bool, err error) {
-	return readFile(name, func(f *os.File) bool {
+	return readFile(name, k8s.MaxBytes, func(f *os.File) bool {
 		_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK) // until it is closed
 		return errors.Is(err, unix.EAGAIN)                             // other errors: the file system cannot tell
 	})
 }
 
-func readFile(name string, before func(*os.File) bool) (text []byte, is bool, err error) {
+func readFile(name string, limit int64, before func(*os.File) bool) (text []byte, is bool, err error) {
 	if err := regular(os.Stat(name)); err != nil {
 		return nil, false, refuse(name, err)
 	}
@@ -193,7 +189,7 @@ func readFile(name string, before func(*os.File) bool) (text []byte, is bool, er
 		return nil, false, refuse(name, err)
 	}
 	is = before(f)
-	text, err = io.ReadAll(io.LimitReader(f, 2*k8s.MaxBytes)) // who gets more than MaxBytes refuses it
+	text, err = io.ReadAll(io.LimitReader(f, limit+1)) // the caller refuses a longer text
 	return text, is, err
 }
 

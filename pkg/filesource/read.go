@@ -1,6 +1,7 @@
 package filesource
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -31,6 +32,13 @@ type contents struct {
 	tolerated  map[string]source.Problem // by object id; see tolerate
 	lines      map[string]int            // by object id
 	order      []string                  // object ids as they stand
+	skipped    skips
+
+	// Only with Options.Offline:
+	templates []*template
+	parents   map[ref]ref // the owners of pods and workloads
+	objects   []k8s.Object
+	tests     []k8s.Document
 }
 
 // translated is a policy object and its translation, at first without references.
@@ -48,6 +56,14 @@ type Options struct {
 	ClusterName string         // cluster name of the pods that policies select
 	Labels      *labels.Filter // the agent's filter; nil: all labels are identity-relevant
 	NodeName    string         // the Node object of this name is the local node
+
+	// Offline is for the commands without an agent: pods are derived from workloads, and
+	// tests are kept. An agent sets none of the fields from here on.
+	Offline   bool
+	Replicas  bool                   // derive as many pods as a workload has replicas, instead of one
+	Namespace string                 // of the objects that name none; empty: "default"
+	SkipKinds []string               // unsupported kinds that are skipped instead of refused
+	Stdin     func() ([]byte, error) // returns the text of the path Stdin
 }
 
 // translation returns the options for translating policies that may use these references.
@@ -57,35 +73,46 @@ func (o Options) translation(r *k8s.References) k8s.Options {
 
 // parse reads a file's text. If there is an error, nothing of the file counts.
 func parse(text []byte, file string, o Options) (*contents, error) {
-	var errs []error
 	c := newContents()
-	err := k8s.EachDocument(text, file, func(d k8s.Document) {
-		if err := c.add(d, o); err != nil {
-			errs = append(errs, err)
-		}
-	})
-	if err := errors.Join(append([]error{err}, errs...)...); err != nil {
+	if err := c.read(text, file, o); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
+// read adds the valid objects of a text, and returns the errors of the others.
+func (c *contents) read(text []byte, file string, o Options) error {
+	var errs []error
+	err := k8s.EachDocument(text, file, func(d k8s.Document) {
+		d.DefaultNamespace = o.Namespace
+		if err := c.add(d, o); err != nil {
+			errs = append(errs, err)
+		}
+	})
+	return errors.Join(append([]error{err}, errs...)...)
+}
+
 func (c *contents) add(d k8s.Document, o Options) error {
 	switch {
-	case d.IsTest(): // weir policy test reads them
+	case d.IsTest():
+		if o.Offline {
+			c.tests = append(c.tests, d)
+		}
 		return nil
 	case isIngress(d):
 		c.addIngress(d)
 		return nil
 	case d.IsPolicy():
 		return c.addPolicy(d, o)
+	case o.Offline && isWorkload(d):
+		return c.addWorkload(d, o)
 	case d.Kind == api.KindCIDRGroup:
 		return c.addGroup(d)
 	case d.APIVersion == "discovery.k8s.io/v1" && d.Kind == "EndpointSlice":
 		return c.addSlice(d)
 	case d.APIVersion != "v1":
 	case d.Kind == "Pod":
-		return c.addPod(d)
+		return c.addPod(d, o)
 	case d.Kind == "Namespace":
 		return c.addNamespace(d)
 	case d.Kind == "Node":
@@ -93,12 +120,11 @@ func (c *contents) add(d k8s.Document, o Options) error {
 	case d.Kind == k8s.KindService:
 		return c.addService(d)
 	}
-	return problem(d, "kind", fmt.Sprintf("%s (%s) cannot be read from a source folder, which may hold only Pod, Namespace, Node, Service, "+
-		"EndpointSlice, CiliumCIDRGroup and policies; move it to another folder", d.Kind, d.APIVersion))
+	return c.skip(d, o)
 }
 
 func problem(d k8s.Document, path, text string) error {
-	return &k8s.FieldError{File: d.File, Line: d.Line, Kind: d.Kind, Namespace: d.Namespace, Name: d.Name, Path: path, Problem: text}
+	return &k8s.FieldError{File: d.File, Line: d.LineOf(path), Kind: d.Kind, Namespace: d.Namespace, Name: d.Name, Path: path, Problem: text}
 }
 
 // note records an object's id, and refuses an id that the file has already.
@@ -116,6 +142,9 @@ func (c *contents) addPolicy(d k8s.Document, o Options) error {
 	if err != nil {
 		return err
 	}
+	if o.Offline {
+		c.objects = append(c.objects, obj)
+	}
 	tr, err := k8s.TranslateTraced(obj, o.translation(nil))
 	if err != nil {
 		return err
@@ -127,7 +156,7 @@ func (c *contents) addPolicy(d k8s.Document, o Options) error {
 	return nil
 }
 
-func (c *contents) addPod(d k8s.Document) error {
+func (c *contents) addPod(d k8s.Document, o Options) error {
 	var p corev1.Pod
 	if err := d.Decode(&p); err != nil {
 		return err
@@ -140,8 +169,15 @@ func (c *contents) addPod(d k8s.Document) error {
 		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Phase: string(p.Status.Phase), ServiceAccount: p.Spec.ServiceAccountName,
 		Bandwidth: bandwidthOf(p.Annotations),
 	}
-	if err := c.addPorts(d, row, &p); err != nil {
+	ports, err := podPorts(d, "spec", containersOf(p.Spec.InitContainers), containersOf(p.Spec.Containers))
+	if err != nil {
 		return err
+	}
+	if len(ports) > 0 {
+		c.ports[row.Key()], row.NamedPorts = ports, withNames(ports)
+	}
+	if o.Offline {
+		c.noteOwner(ref{"Pod", p.Namespace, p.Name}, p.OwnerReferences)
 	}
 	ips := p.Status.PodIPs
 	if len(ips) == 0 && p.Status.PodIP != "" {
@@ -158,43 +194,47 @@ func (c *contents) addPod(d k8s.Document) error {
 	return c.note(d, "Pod/"+row.Key())
 }
 
-// addPorts adds the ports of all containers that run as long as the pod. An init
-// container counts only if its restartPolicy is Always; the ports of other init
-// containers are only checked.
-func (c *contents) addPorts(d k8s.Document, row *workload.Pod, p *corev1.Pod) error {
-	for i := range p.Spec.InitContainers {
-		ctr := &p.Spec.InitContainers[i]
-		ports, err := portsOf(d, fmt.Sprintf("spec.initContainers[%d]", i), ctr)
-		if err != nil {
-			return err
-		}
-		if ctr.RestartPolicy != nil && *ctr.RestartPolicy == corev1.ContainerRestartPolicyAlways {
-			c.takePorts(row, ports)
-		}
+func containersOf(list []corev1.Container) (out []container) {
+	for i := range list {
+		out = append(out, container{Ports: list[i].Ports, RestartPolicy: list[i].RestartPolicy})
 	}
-	for i := range p.Spec.Containers {
-		ports, err := portsOf(d, fmt.Sprintf("spec.containers[%d]", i), &p.Spec.Containers[i])
-		if err != nil {
-			return err
-		}
-		c.takePorts(row, ports)
-	}
-	return nil
+	return out
 }
 
-func (c *contents) takePorts(row *workload.Pod, ports []workload.NamedPort) {
-	if len(ports) > 0 {
-		c.ports[row.Key()] = append(c.ports[row.Key()], ports...)
-	}
-	for _, np := range ports {
-		if np.Name != "" {
-			row.NamedPorts = append(row.NamedPorts, np)
+// podPorts returns the ports of all containers that run as long as the pod, whose spec has
+// the path at. An init container counts only if its restartPolicy is Always; the ports of
+// other init containers are only checked.
+func podPorts(d k8s.Document, at string, inits, containers []container) (out []workload.NamedPort, err error) {
+	for i, ctr := range inits {
+		ports, err := portsOf(d, fmt.Sprintf("%s.initContainers[%d]", at, i), ctr)
+		if err != nil {
+			return nil, err
+		}
+		if ctr.RestartPolicy != nil && *ctr.RestartPolicy == corev1.ContainerRestartPolicyAlways {
+			out = append(out, ports...)
 		}
 	}
+	for i, ctr := range containers {
+		ports, err := portsOf(d, fmt.Sprintf("%s.containers[%d]", at, i), ctr)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, ports...)
+	}
+	return out, nil
+}
+
+func withNames(ports []workload.NamedPort) (out []workload.NamedPort) {
+	for _, p := range ports {
+		if p.Name != "" {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 // portsOf reads the ports of a container, also ports without a name.
-func portsOf(d k8s.Document, at string, ctr *corev1.Container) (out []workload.NamedPort, err error) {
+func portsOf(d k8s.Document, at string, ctr container) (out []workload.NamedPort, err error) {
 	for j, port := range ctr.Ports {
 		path := fmt.Sprintf("%s.ports[%d]", at, j)
 		if port.ContainerPort < 1 || port.ContainerPort > 65535 {
@@ -247,16 +287,19 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 }
 
 // named checks name and namespace of a namespaced object. An empty namespace becomes
-// "default".
+// the default one.
 func named(d k8s.Document, m *metav1.ObjectMeta) error {
 	if m.Namespace == "" {
-		m.Namespace = metav1.NamespaceDefault
+		m.Namespace = cmp.Or(d.DefaultNamespace, metav1.NamespaceDefault)
 	}
 	return checkNames(d, m.Namespace, m.Name)
 }
 
+// ValidNamespace reports whether a namespace can have the name.
+func ValidNamespace(name string) bool { return len(validation.IsDNS1123Label(name)) == 0 }
+
 func checkNames(d k8s.Document, namespace, name string) error {
-	if len(validation.IsDNS1123Label(namespace)) > 0 {
+	if !ValidNamespace(namespace) {
 		return problem(d, "metadata.namespace", fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", namespace))
 	}
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {

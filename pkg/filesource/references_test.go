@@ -209,16 +209,16 @@ func blocksPrefix(a labels.LabelArray) netip.Prefix {
 
 func TestProblemsOfWhatPoliciesName(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		"a bad address":             {strings.Replace(slice, "203.0.113.11", "203.0.113.256", 1), `bad.yaml:1: endpoints[1].addresses[0]: "203.0.113.256" is not an IPv4 address`},
-		"an address of a family":    {strings.Replace(slice, "203.0.113.11", "'2001:db8::1'", 1), `"2001:db8::1" is not an IPv4 address`},
-		"an address type":           {strings.Replace(slice, "IPv4", "ipv4", 1), `addressType: "ipv4" is not known; give IPv4, IPv6 or FQDN`},
-		"an unknown field":          {strings.Replace(service, "ports", "portz", 1), "portz"},
-		"a service's name":          {strings.Replace(service, "name: pay", "name: Pay_", 1), "metadata.name"},
-		"the same group twice":      {partners + "---\n" + strings.Replace(partners, "cilium.io/v2", "cilium.io/v2alpha1", 1), "also the name of the object in line 1"},
-		"the same service twice":    {service + "---\n" + service, "also the name of the object in line 1"},
-		"the same slice twice":      {slice + "---\n" + slice, "also the name of the object in line 1"},
-		"an old kind of endpoints":  {"apiVersion: v1\nkind: Endpoints\nmetadata: {name: a}\n", "kind: Endpoints (v1) cannot be read from a source folder"},
-		"a service of another kind": {"apiVersion: serving.knative.dev/v1\nkind: Service\nmetadata: {name: a}\n", "cannot be read from a source folder"},
+		"a bad address":              {strings.Replace(slice, "203.0.113.11", "203.0.113.256", 1), `bad.yaml:1: endpoints[1].addresses[0]: "203.0.113.256" is not an IPv4 address`},
+		"an address of a family":     {strings.Replace(slice, "203.0.113.11", "'2001:db8::1'", 1), `"2001:db8::1" is not an IPv4 address`},
+		"an address type":            {strings.Replace(slice, "IPv4", "ipv4", 1), `addressType: "ipv4" is not known; give IPv4, IPv6 or FQDN`},
+		"an unknown field":           {strings.Replace(service, "ports", "portz", 1), "portz"},
+		"a service's name":           {strings.Replace(service, "name: pay", "name: Pay_", 1), "metadata.name"},
+		"the same group twice":       {partners + "---\n" + strings.Replace(partners, "cilium.io/v2", "cilium.io/v2alpha1", 1), "also the name of the object in line 1"},
+		"the same service twice":     {service + "---\n" + service, "also the name of the object in line 1"},
+		"the same slice twice":       {slice + "---\n" + slice, "also the name of the object in line 1"},
+		"an old kind of endpoints":   {"apiVersion: v1\nkind: Endpoints\nmetadata: {name: a}\n", "kind: Endpoints (v1) is not supported"},
+		"a service of another group": {"apiVersion: apps/v1\nkind: Service\nmetadata: {name: a}\n", "give v1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _, _, dir := newSource(t)

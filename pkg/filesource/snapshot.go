@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -35,6 +34,13 @@ type Snapshot struct {
 	// Places says where each pod is defined.
 	Places map[string]Place
 
+	// Only Load fills the next fields, and the last three only with Options.Offline.
+	Skipped []Skipped        // the objects that were not read, sorted by kind
+	Unread  []source.Problem // those warnings of Load that tell of unknown kinds and of recipes
+	Owners  map[string]Owner // by namespace/name of the pod; a pod without a workload has none
+	Objects []k8s.Object     // the policies that could be decoded, also those of wrong files
+	Tests   []k8s.Document   // the tests of policies, also those of wrong files
+
 	uses        map[string][]k8s.Use  // of the policies, by resource id
 	nodePlaces  map[string]Place      // where the nodes stand
 	spacePlaces map[string]Place      // where the namespaces stand
@@ -46,39 +52,6 @@ type Snapshot struct {
 type Place struct {
 	File string
 	Line int // from 1
-}
-
-// Load reads folders or files once. Wrong files are left out and reported.
-func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
-	var entries []entry
-	var problems []source.Problem
-	l := look{options: o}
-	for _, p := range paths {
-		info, err := os.Stat(p)
-		if err != nil {
-			return nil, nil, fmt.Errorf("reading policies and pods: %w", err)
-		}
-		listing := Listing{Files: []string{p}}
-		if info.IsDir() {
-			if listing, err = Look(p); err != nil {
-				return nil, nil, fmt.Errorf("reading policies and pods: %w", err)
-			}
-		}
-		for _, dir := range slices.Sorted(maps.Keys(listing.Failed)) {
-			problems = append(problems, source.Problem{File: dir, Text: listing.Failed[dir].Error()})
-		}
-		for _, r := range listing.Recipes {
-			problems = append(problems, source.Problem{File: r.Dir, Text: r.String(), Warning: true})
-		}
-		for _, name := range listing.Files {
-			r := l.read(name, nil)
-			problems = append(problems, r.problems...)
-			entries = append(entries, entry{path: name, contents: r.contents})
-		}
-	}
-	m := &merger{options: o}
-	snap, more := m.merge(m.join(entries))
-	return snap, append(problems, more...), nil
 }
 
 // entry holds the objects of a file that are in force.

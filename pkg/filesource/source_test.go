@@ -181,7 +181,7 @@ func TestTestsOfPoliciesArePassedOver(t *testing.T) {
 func TestProblemsNameFileLineAndField(t *testing.T) {
 	for _, tt := range []struct{ name, text, want string }{
 		{"not YAML", "a: [", "bad.yaml"},
-		{"an unknown kind", "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: d}\n", "bad.yaml:1: kind: Deployment (apps/v1) cannot be read from a source folder"},
+		{"an unknown kind", "apiVersion: apps/v1\nkind: Deploymnet\nmetadata: {name: d}\n", "bad.yaml:2: kind: \"Deploymnet\" is not known; did you mean Deployment?"},
 		{"an unknown field of a pod", strings.Replace(podA, "image", "imaje", 1), "imaje"},
 		{"a port that is none", strings.Replace(podA, "80", "80000", 1), "ports[0].containerPort"},
 		{"a protocol that is none", strings.Replace(podA, "UDP", "UDPX", 1), "ports[1].protocol"},

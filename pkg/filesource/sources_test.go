@@ -724,7 +724,7 @@ func TestN59FoldersBelowAreRead(t *testing.T) {
 	must(t, os.Symlink("..", filepath.Join(dir, "team", "loop")))
 	scan(t, s)
 	have(t, "below", repo, "a")
-	list, err := List(dir)
+	list, err := Files(dir)
 	if err != nil || len(list) != 1 || list[0] != filepath.Join(dir, "team/sub/a.yaml") {
 		t.Errorf("%v, %v", list, err)
 	}

@@ -89,12 +89,13 @@ const (
 	codeNames     = "unknown-names"    // policies refer to unknown objects
 	codeAddress   = "pod-address"      // a Pod object has an address that no pod can have, or that another pod has too
 	codeNotTaken  = "not-taken"        // a field of another object is ignored
+	codeKind      = "source-kind"      // objects of an unknown kind are skipped
 	codeUnkept    = "source-unkept"    // changes cannot be stored
 )
 
 // tell makes the warnings from the results of the last scan.
 func (s *Source) tell() {
-	var held, below, recipes, lost, twice, names, foreign, refused, unkept []health.Warning
+	var held, below, recipes, lost, twice, names, foreign, refused, kinds, unkept []health.Warning
 	for _, f := range s.folders {
 		held = append(held, f.warnings()...)
 		if n := len(f.waiting); n > 0 {
@@ -133,6 +134,9 @@ func (s *Source) tell() {
 	for _, place := range slices.Sorted(maps.Keys(notTaken)) {
 		refused = append(refused, health.Warning{Subject: place, Text: andMore(notTaken[place]), Next: "correct the object; for details: weir policy validate " + s.around(notTaken[place][0].File)})
 	}
+	for _, p := range unknownKinds(skippedIn(s.entries(s.folders, nil))) {
+		kinds = append(kinds, health.Warning{Subject: fmt.Sprint(p.File, ":", p.Line), Text: andMore([]source.Problem{p}), Next: "move the objects of this kind out of " + s.around(p.File)})
+	}
 	if s.unkept != nil {
 		unkept = []health.Warning{{Breaks: health.BreaksEnforcement, Text: "changes of the sources cannot be stored on disk, so they are not in force: " + s.unkept.Error(), Next: "free space in or repair the directory " + s.cfg.DataDir}}
 	}
@@ -140,7 +144,7 @@ func (s *Source) tell() {
 	for _, c := range []struct {
 		code string
 		ws   []health.Warning
-	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeUnkept, unkept}} {
+	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}} {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}

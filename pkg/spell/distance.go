@@ -1,5 +1,22 @@
 package spell
 
+import "strings"
+
+// Near returns the known word that is closest to a word and differs from it in at most two
+// letters, whatever their case; "" if there is none.
+func Near(word string, known []string) string {
+	best, least := "", 3
+	for _, k := range known {
+		if max(len(k)-len(word), len(word)-len(k)) >= least {
+			continue
+		}
+		if d := Distance(strings.ToLower(word), strings.ToLower(k)); d < least {
+			best, least = k, d
+		}
+	}
+	return best
+}
+
 // Distance is the number of bytes to insert, delete or replace to make one word
 // of the other (Levenshtein 1966).
 func Distance(a, b string) int {

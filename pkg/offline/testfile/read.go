@@ -1,7 +1,6 @@
 package testfile
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,12 +20,6 @@ const APIVersion = "weir.net/v1"
 // maxExpectations is how many connections one test may ask for; three long lists
 // stand for far more than their text shows.
 const maxExpectations = 100_000
-
-// MayHold reports whether a text may hold a test. To find that out costs much less
-// than to read it as YAML, which may spell the kind with escapes or in UTF-16.
-func MayHold(text []byte) bool {
-	return bytes.Contains(text, []byte(k8s.KindTest)) || bytes.ContainsAny(text, "\\\x00")
-}
 
 // File is one test.
 type File struct {

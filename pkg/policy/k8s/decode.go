@@ -1,6 +1,7 @@
 package k8s
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -110,13 +111,13 @@ func (d Document) Policy() (Object, error) {
 	if err != nil {
 		return Object{}, err
 	}
-	return newObject(v, d.File, where)
+	return newObject(v, d.File, d.DefaultNamespace, where)
 }
 
 // NewObject wraps a policy object that did not come from a text.
-func NewObject(v any) (Object, error) { return newObject(v, "", nil) }
+func NewObject(v any) (Object, error) { return newObject(v, "", "", nil) }
 
-func newObject(v any, file string, where lines) (Object, error) {
+func newObject(v any, file, defaultNamespace string, where lines) (Object, error) {
 	o := Object{Value: v, lines: where, Resource: types.Resource{File: file, Line: where.of("")}}
 	switch p := v.(type) {
 	case *networkingv1.NetworkPolicy:
@@ -135,7 +136,7 @@ func newObject(v any, file string, where lines) (Object, error) {
 			return Object{}, o.problem("metadata.namespace", fmt.Sprintf("is %q, but objects of this kind have no namespace; remove it", clip(o.Namespace)))
 		}
 	} else if o.Namespace == "" {
-		o.Namespace = "default"
+		o.Namespace = cmp.Or(defaultNamespace, "default")
 	} else if len(validation.IsDNS1123Label(o.Namespace)) > 0 {
 		return Object{}, o.problem("metadata.namespace", fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", clip(o.Namespace)))
 	}

@@ -19,25 +19,38 @@ type Document struct {
 	Namespace, Name  string // as written; both may be empty
 	File             string // as given to Split
 	Line             int    // first line of the object, from 1
+	// DefaultNamespace is the namespace of a namespaced object that names none. The caller
+	// may set it; empty means "default".
+	DefaultNamespace string
 
 	node *yaml.Node
 }
+
+// Group returns the API group of the object; "" for the core group.
+func (d Document) Group() string {
+	return d.APIVersion[:max(0, strings.Index(d.APIVersion, "/"))]
+}
+
+// Partial, embedded in a struct, makes Decode skip the fields that the struct does not
+// have. A field that looks like a misspelling of one of the struct is still refused.
+type Partial struct{}
 
 // Split cuts a text with any number of YAML or JSON documents into objects.
 // Empty documents are skipped. Lists (kind List, NetworkPolicyList ...) are split into
 // their items. If there is an error, it still returns the documents that could be read.
 func Split(data []byte, file string) (docs []Document, err error) {
+	if len(data) > MaxBytes {
+		return nil, &FieldError{File: file, Problem: fmt.Sprintf(
+			"the text has %d bytes, but at most %d are allowed; split it into several files", len(data), MaxBytes)}
+	}
 	err = EachDocument(data, file, func(d Document) { docs = append(docs, d) })
 	return docs, err
 }
 
 // EachDocument does the same as Split, but calls take with each document as soon as it is
 // read. So the parsed form of the whole text, many times its size, is never in memory.
+// The caller limits the length of the text.
 func EachDocument(data []byte, file string, take func(Document)) error {
-	if len(data) > MaxBytes {
-		return &FieldError{File: file, Problem: fmt.Sprintf(
-			"the text has %d bytes, but at most %d are allowed; split it into several files", len(data), MaxBytes)}
-	}
 	var errs []error
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	for {
@@ -153,16 +166,22 @@ func (d Document) DecodeLined(into any) (lineOf func(path string) int, err error
 }
 
 // child returns the value of a key of a mapping, or nil.
-func child(n *yaml.Node, key string) *yaml.Node {
+func child(n *yaml.Node, name string) *yaml.Node {
+	_, value := lookUp(n, name)
+	return value
+}
+
+// lookUp finds a field of a mapping; both results are nil if there is none.
+func lookUp(n *yaml.Node, name string) (key, value *yaml.Node) {
 	if n == nil || n.Kind != yaml.MappingNode {
-		return nil
+		return nil, nil
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == key && n.Content[i].Kind == yaml.ScalarNode {
-			return n.Content[i+1]
+		if n.Content[i].Value == name && n.Content[i].Kind == yaml.ScalarNode {
+			return n.Content[i], n.Content[i+1]
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // text returns the value of a scalar that is text, else "".

@@ -3,7 +3,9 @@ package k8s
 import (
 	"encoding"
 	"encoding/json"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -18,15 +20,22 @@ func fill(into, tree any) error {
 }
 
 // assign does the same as fill for a value that the checker has accepted, and reports whether
-// it succeeded. It copies structs, lists and texts directly, which is several times faster,
+// it succeeded. It copies the common values directly, which is several times faster,
 // and leaves all other values to fill.
 func assign(v reflect.Value, tree any) bool {
 	shape := shapeOf(v.Type())
 	object, isObject := tree.(map[string]any)
 	list, isList := tree.([]any)
 	text, isText := tree.(string)
+	number, isInt := tree.(int64)
 	switch {
 	case shape.readsItself:
+	case tree != nil && v.Kind() == reflect.Pointer && v.IsNil():
+		v.Set(reflect.New(v.Type().Elem()))
+		return assign(v.Elem(), tree)
+	case isInt && v.CanInt():
+		v.SetInt(number)
+		return true
 	case isText && v.Kind() == reflect.String:
 		v.SetString(text)
 		return true
@@ -60,6 +69,8 @@ func assign(v reflect.Value, tree any) bool {
 type shape struct {
 	readsItself bool              // the type decodes its own JSON
 	fields      map[string]member // of a struct, those of inlined structs included
+	names       []string          // of the fields, sorted
+	partial     bool              // the struct embeds Partial
 }
 
 // member is a field of a struct.
@@ -80,6 +91,9 @@ func shapeOf(t reflect.Type) *shape {
 	s := &shape{readsItself: p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())}
 	if t.Kind() == reflect.Struct {
 		s.fields = fieldsOf(t)
+		s.names = slices.Sorted(maps.Keys(s.fields))
+		f, ok := t.FieldByName("Partial")
+		s.partial = ok && f.Type == reflect.TypeFor[Partial]()
 	}
 	shapes.Store(t, s)
 	return s

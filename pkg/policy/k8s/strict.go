@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"reflect"
 	"regexp"
@@ -16,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Limits against hostile texts: the number of values in one object, their bytes, and
@@ -218,7 +219,7 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 			ft = t.Elem()
 		default:
 			if ft = known[key.Value].typ; ft == nil {
-				c.unknown(key, t, known, path, field)
+				c.unknown(key, t, path, field)
 				continue
 			}
 		}
@@ -243,7 +244,7 @@ func join(path, key string) string {
 }
 
 // unknown refuses a field that the type does not have.
-func (c *checker) unknown(key *yaml.Node, t reflect.Type, fields map[string]member, path, field string) {
+func (c *checker) unknown(key *yaml.Node, t reflect.Type, path, field string) {
 	if path == "" && key.Value == "status" {
 		return
 	}
@@ -253,7 +254,10 @@ func (c *checker) unknown(key *yaml.Node, t reflect.Type, fields map[string]memb
 			return
 		}
 	}
-	known := slices.Sorted(maps.Keys(fields))
+	known := shapeOf(t).names
+	if shapeOf(t).partial && spell.Near(key.Value, known) == "" {
+		return
+	}
 	if near := nearest(key.Value, known); near != "" {
 		c.fail(key, field, "is an unknown field; did you mean %s?", near)
 		return

@@ -1,0 +1,112 @@
+package cmd
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// input holds the flags that say how the commands without an agent read objects.
+type input struct {
+	namespace namespaceFlag
+	replicas  bool
+	skipKinds []string
+
+	command *cobra.Command
+	text    []byte          // of the standard input, once it has been read
+	told    map[string]bool // warnings that have been printed
+}
+
+// flags adds them to a command.
+func (in *input) flags(c *cobra.Command) *cobra.Command {
+	in.command, in.namespace, in.told = c, "default", map[string]bool{}
+	c.Flags().VarP(&in.namespace, "namespace", "n", "namespace of the objects that name none")
+	c.Flags().BoolVar(&in.replicas, "replicas", false, "derive as many pods from a workload as it has replicas, instead of one")
+	c.Flags().StringSliceVar(&in.skipKinds, "skip-kind", nil, "skip the objects of an unsupported `KIND`, such as PodSecurityPolicy, instead of refusing them")
+	return c
+}
+
+// namespaceFlag is the value of --namespace.
+type namespaceFlag string
+
+func (n *namespaceFlag) String() string { return string(*n) }
+func (n *namespaceFlag) Type() string   { return "string" }
+
+func (n *namespaceFlag) Set(name string) error {
+	if !filesource.ValidNamespace(name) {
+		return errors.New("use at most 63 characters of a-z, 0-9 and -")
+	}
+	*n = namespaceFlag(name)
+	return nil
+}
+
+// options adds the flags to the options of the reader.
+func (in *input) options(o filesource.Options) filesource.Options {
+	o.Offline, o.Namespace, o.Replicas, o.SkipKinds, o.Stdin = true, string(in.namespace), in.replicas, in.skipKinds, in.stdin
+	return o
+}
+
+// load reads folders, files and "-" together.
+func (in *input) load(paths []string) (*filesource.Snapshot, []source.Problem, error) {
+	return folder.Load(paths, in.options(filesource.Options{ClusterName: clusterName}))
+}
+
+// stdin returns the standard input, the same at every call. An empty one is an error,
+// because it usually means that the command before the pipe has failed.
+func (in *input) stdin() ([]byte, error) {
+	if in.text != nil {
+		return in.text, nil
+	}
+	text, err := io.ReadAll(io.LimitReader(in.command.InOrStdin(), filesource.MaxOfflineBytes+1))
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("reading the standard input: %w", err)
+	case len(text) > filesource.MaxOfflineBytes:
+		return nil, fmt.Errorf("the standard input has more than %d bytes; split it into the files of a folder", filesource.MaxOfflineBytes)
+	case len(bytes.TrimSpace(text)) == 0:
+		return nil, errors.New("the standard input is empty; check the command that writes into the pipe")
+	}
+	in.text = text
+	return text, nil
+}
+
+// tell prints each warning once, on the standard error.
+func (in *input) tell(warnings []source.Problem) {
+	for _, w := range warnings {
+		if !in.told[w.Text] {
+			in.told[w.Text] = true
+			in.command.PrintErrln(w)
+		}
+	}
+}
+
+// readSummary returns lines that count the derived pods and the skipped objects.
+func readSummary(snap *filesource.Snapshot) (text string) {
+	derived, skipped := 0, 0
+	for _, o := range snap.Owners {
+		if o.Derived {
+			derived++
+		}
+	}
+	if derived > 0 {
+		text = spell.Count(derived, "pod") + " derived from workloads\n"
+	}
+	var kinds []string
+	for _, s := range snap.Skipped {
+		skipped += s.Count
+		kinds = append(kinds, fmt.Sprint(s.Count, " ", s.Kind))
+	}
+	if skipped > 0 {
+		text += spell.Count(skipped, "object") + " skipped: " + strings.Join(kinds, ", ") + "\n"
+	}
+	return text
+}

@@ -1,0 +1,155 @@
+package filesource
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// readKinds holds the apiVersion of each kind that is read, apart from policies and tests.
+var readKinds = map[string]string{
+	"Pod": "v1", "Namespace": "v1", "Node": "v1", k8s.KindService: "v1", "EndpointSlice": "discovery.k8s.io/v1", api.KindCIDRGroup: api.APIVersion,
+	kindDeployment: "apps/v1", kindStatefulSet: "apps/v1", kindDaemonSet: "apps/v1", kindReplicaSet: "apps/v1",
+	kindJob: "batch/v1", kindCronJob: "batch/v1", kindController: "v1",
+}
+
+// harmlessKinds lists, by API group, well-known kinds that change no verdict.
+var harmlessKinds = map[string][]string{
+	"": {"ConfigMap", "Secret", "ServiceAccount", "PersistentVolume", "PersistentVolumeClaim", "LimitRange", "ResourceQuota",
+		"Event", "PodTemplate", "Binding", "ComponentStatus"},
+	"admissionregistration.k8s.io": {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"},
+	"apiextensions.k8s.io":         {"CustomResourceDefinition"},
+	"apiregistration.k8s.io":       {"APIService"},
+	"apps":                         {"ControllerRevision"},
+	"argoproj.io":                  {"Application", "ApplicationSet", "AppProject"},
+	"autoscaling":                  {"HorizontalPodAutoscaler"},
+	"autoscaling.k8s.io":           {"VerticalPodAutoscaler"},
+	"bitnami.com":                  {"SealedSecret"},
+	"cert-manager.io":              {"Certificate", "CertificateRequest", "Issuer", "ClusterIssuer"},
+	"certificates.k8s.io":          {"CertificateSigningRequest"},
+	"coordination.k8s.io":          {"Lease"},
+	"events.k8s.io":                {"Event"},
+	"extensions":                   {"Ingress"},
+	"external-secrets.io":          {"ExternalSecret", "SecretStore", "ClusterSecretStore"},
+	"flowcontrol.apiserver.k8s.io": {"FlowSchema", "PriorityLevelConfiguration"},
+	"gateway.networking.k8s.io":    {"GatewayClass", "Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute", "ReferenceGrant"},
+	"keda.sh":                      {"ScaledObject", "TriggerAuthentication"},
+	"monitoring.coreos.com":        {"ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule", "ScrapeConfig", "AlertmanagerConfig"},
+	"networking.istio.io":          {"Gateway", "VirtualService", "DestinationRule", "ServiceEntry"},
+	"networking.k8s.io":            {"Ingress", "IngressClass"},
+	"node.k8s.io":                  {"RuntimeClass"},
+	"policy":                       {"PodDisruptionBudget"},
+	"rbac.authorization.k8s.io":    {"Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"},
+	"resource.k8s.io":              {"DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"},
+	"route.openshift.io":           {"Route"},
+	"scheduling.k8s.io":            {"PriorityClass"},
+	"snapshot.storage.k8s.io":      {"VolumeSnapshot", "VolumeSnapshotClass", "VolumeSnapshotContent"},
+	"storage.k8s.io":               {"StorageClass", "CSIDriver", "CSINode", "CSIStorageCapacity", "VolumeAttachment", "VolumeAttributesClass"},
+}
+
+// policyGroups are the API groups whose objects may allow or deny traffic.
+var policyGroups = []string{"networking.k8s.io", "policy.networking.k8s.io", "cilium.io", "crd.projectcalico.org", "projectcalico.org", "crd.antrea.io"}
+
+// Skipped counts the objects of one kind that were not read.
+type Skipped struct {
+	Kind, APIVersion string
+	Count            int
+	First            Place
+	Unknown          bool // the kind is not known to be harmless, so there is a warning
+}
+
+// skip counts an object that is not read, or refuses it if skipping could hide a policy or
+// a typing mistake.
+func (c *contents) skip(d k8s.Document, o Options) error {
+	harmless := isWorkload(d) || slices.Contains(harmlessKinds[d.Group()], d.Kind) || slices.Contains(o.SkipKinds, d.Kind)
+	if !harmless {
+		if err := refusal(d, o); err != nil {
+			return err
+		}
+	}
+	c.skipped.add(Skipped{d.Kind, d.APIVersion, 1, Place{d.File, d.Line}, !harmless})
+	return nil
+}
+
+// refusal says why an object of an unknown kind must not be skipped; nil if it may.
+func refusal(d k8s.Document, o Options) error {
+	group, leave := d.Group(), "move it to another folder"
+	if o.Offline {
+		leave = "leave it out with --skip-kind " + d.Kind
+	}
+	builtIn := !strings.Contains(group, ".") // the group of a custom resource has a dot
+	version, read := readKinds[d.Kind]
+	if read && (builtIn || spell.Near(group, []string{k8s.Document{APIVersion: version}.Group()}) != "") {
+		return problem(d, "apiVersion", fmt.Sprintf("%q is not known for this kind; give %s", d.APIVersion, version))
+	}
+	known := slices.Concat(k8s.Kinds(), []string{k8s.KindTest}, slices.Sorted(maps.Keys(readKinds)), harmlessKinds[group])
+	near := spell.Near(d.Kind, known)
+	switch {
+	case group == "kustomize.config.k8s.io":
+		return problem(d, "kind", "is an input of kustomize, not an object; use the output of: kubectl kustomize "+filepath.Dir(d.File))
+	case near != "" && near != d.Kind:
+		return problem(d, "kind", fmt.Sprintf("%q is not known; did you mean %s? If not, %s", d.Kind, near, leave))
+	case slices.Contains(policyGroups, group) || strings.Contains(strings.ToLower(d.Kind), "polic"):
+		return problem(d, "kind", fmt.Sprintf("%s (%s) is not supported and may affect traffic; write its rules as a NetworkPolicy or CiliumNetworkPolicy, or %s", d.Kind, d.APIVersion, leave))
+	case d.Kind == "Endpoints" && group == "": // a deny rule may refer to its Service
+		if !o.Offline {
+			return problem(d, "kind", "Endpoints (v1) is not supported; write its addresses as an EndpointSlice, or "+leave)
+		}
+	case builtIn:
+		return problem(d, "kind", fmt.Sprintf("%q is not a kind of %s; correct kind or apiVersion, or %s", d.Kind, d.APIVersion, leave))
+	case d.Name == "": // a file that was cut off may end like this
+		return problem(d, "metadata.name", "is missing, and the kind is not known; complete the object, or "+leave)
+	}
+	return nil
+}
+
+// skips holds the skipped objects by kind and apiVersion.
+type skips map[string]Skipped
+
+func (s *skips) add(more Skipped) {
+	if *s == nil {
+		*s = skips{}
+	}
+	key := more.Kind + " " + more.APIVersion
+	if was, ok := (*s)[key]; ok {
+		more.Count, more.First = more.Count+was.Count, was.First
+	}
+	(*s)[key] = more
+}
+
+// skippedIn adds up the skipped objects of files. The result is sorted by kind.
+func skippedIn(entries []entry) (out []Skipped) {
+	var all skips
+	for _, e := range inOrder(filter(entries, func(e entry) bool { return !e.rest && e.contents != nil && e.contents.skipped != nil })) {
+		for _, s := range e.contents.skipped {
+			all.add(s)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		out = append(out, all[key])
+	}
+	return out
+}
+
+// unknownKinds returns one warning for each skipped kind that is not known to be harmless.
+func unknownKinds(skipped []Skipped) (out []source.Problem) {
+	for _, s := range skipped {
+		if !s.Unknown {
+			continue
+		}
+		next := "if this kind creates pods, add a Pod with their labels"
+		if s.Kind == "Endpoints" {
+			next = "if the Service has no selector, write its addresses as an EndpointSlice"
+		}
+		out = append(out, source.Problem{File: s.First.File, Line: s.First.Line, Field: "kind", Warning: true,
+			Text: fmt.Sprintf("%s (%s) is not known, %s skipped; %s", s.Kind, s.APIVersion, spell.Count(s.Count, "object"), next)})
+	}
+	return out
+}

@@ -1,0 +1,136 @@
+package filesource
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+const (
+	// Stdin is the path that stands for the standard input.
+	Stdin = "-"
+	// StdinName is the file name of the standard input in problems and rules.
+	StdinName = "stdin"
+	// MaxOfflineBytes is the longest text that the commands without an agent read.
+	MaxOfflineBytes = 256 << 20
+)
+
+// Load reads folders, files or Stdin once. Wrong files are left out and reported. The error
+// says that a path cannot be read at all.
+func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
+	names, problems, err := listAll(paths, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	recipes := filter(problems, func(p source.Problem) bool { return p.Warning })
+	files := make([]loaded, len(names))
+	var g errgroup.Group
+	g.SetLimit(runtime.GOMAXPROCS(0))
+	for i, name := range names {
+		g.Go(func() (err error) {
+			files[i], err = loadFile(name, o)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, nil, err
+	}
+	var entries []entry
+	for _, f := range files {
+		problems = append(problems, f.problems...)
+		if len(source.Errors(f.problems)) == 0 {
+			entries = append(entries, f.entry)
+		}
+	}
+	m := &merger{options: o}
+	j := m.join(entries)
+	snap, more := m.merge(j)
+	snap.derive(familyOf(j), o.Replicas)
+	snap.Skipped = skippedIn(entries)
+	unknown := unknownKinds(snap.Skipped)
+	snap.Unread = append(recipes, unknown...)
+	for _, f := range files {
+		snap.Objects, snap.Tests = append(snap.Objects, f.contents.objects...), append(snap.Tests, f.contents.tests...)
+	}
+	return snap, slices.Concat(problems, more, unknown), nil
+}
+
+// Stat does the same as os.Stat for a path that a person gave, with an error for people.
+func Stat(path string) (fs.FileInfo, error) {
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w; give a folder, a YAML file, or - for the standard input", path, errors.Unwrap(err))
+	}
+	return info, err
+}
+
+// listAll returns the files of the paths, each once, and the problems of subfolders.
+func listAll(paths []string, o Options) (names []string, problems []source.Problem, err error) {
+	seen := map[string]bool{}
+	for _, p := range paths {
+		listing := Listing{Files: []string{p}}
+		if p != Stdin || o.Stdin == nil {
+			info, err := Stat(p)
+			if err != nil {
+				return nil, nil, err
+			}
+			if info.IsDir() {
+				if err := unrendered(p); err != nil {
+					return nil, nil, err
+				}
+				if listing, err = Look(p); err != nil {
+					return nil, nil, fmt.Errorf("reading policies and pods: %w", err)
+				}
+			}
+		}
+		for _, dir := range slices.Sorted(maps.Keys(listing.Failed)) {
+			problems = append(problems, source.Problem{File: dir, Text: listing.Failed[dir].Error()})
+		}
+		for _, r := range listing.Recipes {
+			problems = append(problems, source.Problem{File: r.Dir, Text: r.String(), Warning: true})
+		}
+		for _, name := range listing.Files {
+			if clean := filepath.Clean(name); !seen[clean] {
+				seen[clean], names = true, append(names, name)
+			}
+		}
+	}
+	return names, problems, nil
+}
+
+// loaded is a file that Load has read. Of a wrong file it holds the valid objects.
+type loaded struct {
+	entry
+	problems []source.Problem
+}
+
+func loadFile(name string, o Options) (f loaded, err error) {
+	f.entry = entry{path: name, contents: newContents()}
+	var text []byte
+	if name == Stdin && o.Stdin != nil {
+		f.path = StdinName
+		if text, err = o.Stdin(); err != nil {
+			return f, err
+		}
+	} else if text, err = ReadFile(name); len(text) > k8s.MaxBytes {
+		f.problems = []source.Problem{{File: name, Warning: o.Offline,
+			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; for an agent's folder, split it into several files", len(text), k8s.MaxBytes)}}
+	}
+	if err == nil {
+		err = f.contents.read(text, f.path, o)
+	}
+	if err != nil {
+		f.problems = append(f.problems, ProblemsOf(err, f.path)...)
+	}
+	return f, nil
+}

@@ -1,0 +1,148 @@
+package filesource
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// The kinds of workloads: objects with a pod template.
+const (
+	kindDeployment  = "Deployment"
+	kindStatefulSet = "StatefulSet"
+	kindDaemonSet   = "DaemonSet"
+	kindReplicaSet  = "ReplicaSet"
+	kindJob         = "Job"
+	kindCronJob     = "CronJob"
+	kindController  = "ReplicationController"
+)
+
+// isWorkload also accepts the former API versions, whose pod templates are the same.
+func isWorkload(d k8s.Document) bool {
+	switch d.Kind {
+	case kindDeployment, kindStatefulSet, kindDaemonSet, kindReplicaSet:
+		return slices.Contains([]string{"apps/v1", "apps/v1beta1", "apps/v1beta2", "extensions/v1beta1"}, d.APIVersion)
+	case kindJob, kindCronJob:
+		return d.APIVersion == "batch/v1" || d.APIVersion == "batch/v1beta1"
+	}
+	return d.Kind == kindController && d.APIVersion == "v1"
+}
+
+// maxReplicas bounds the pods that are derived from one workload.
+const maxReplicas = 5000
+
+// The fields of all workload kinds that matter for policies.
+type (
+	workloadObject struct {
+		k8s.Partial
+		Metadata struct {
+			k8s.Partial
+			Name            string                  `json:"name"`
+			GenerateName    string                  `json:"generateName"`
+			Namespace       string                  `json:"namespace"`
+			OwnerReferences []metav1.OwnerReference `json:"ownerReferences"`
+		} `json:"metadata"`
+		Spec workloadSpec `json:"spec"`
+	}
+	workloadSpec struct {
+		k8s.Partial
+		Replicas       *int32 `json:"replicas"`
+		Parallelism    *int32 `json:"parallelism"`
+		ManualSelector bool   `json:"manualSelector"`
+		CompletionMode string `json:"completionMode"`
+		Ordinals       struct {
+			Start int32 `json:"start"`
+		} `json:"ordinals"`
+		Template    *podTemplate `json:"template"`
+		JobTemplate struct {
+			k8s.Partial
+			Spec *workloadSpec `json:"spec"`
+		} `json:"jobTemplate"`
+	}
+	podTemplate struct {
+		Metadata struct {
+			k8s.Partial
+			Labels map[string]string `json:"labels"`
+		} `json:"metadata"`
+		Spec struct {
+			k8s.Partial
+			NodeName           string      `json:"nodeName"`
+			HostNetwork        bool        `json:"hostNetwork"`
+			ServiceAccountName string      `json:"serviceAccountName"`
+			ServiceAccount     string      `json:"serviceAccount"` // the former name of the field
+			InitContainers     []container `json:"initContainers"`
+			Containers         []container `json:"containers"`
+		} `json:"spec"`
+	}
+	container struct {
+		k8s.Partial
+		Ports         []corev1.ContainerPort         `json:"ports"`
+		RestartPolicy *corev1.ContainerRestartPolicy `json:"restartPolicy"`
+	}
+)
+
+// template is a workload that has been read.
+type template struct {
+	ref
+	pod      workload.Pod // without its name and the labels that the controller adds
+	ports    []workload.NamedPort
+	replicas int
+	first    int  // the first ordinal of a StatefulSet
+	manual   bool // the controller adds no job-name to the pods of this Job
+	indexed  bool // the pods of this Job are numbered
+}
+
+func (c *contents) addWorkload(d k8s.Document, o Options) error {
+	var w workloadObject
+	if err := d.Decode(&w); err != nil {
+		return err
+	}
+	meta := metav1.ObjectMeta{Namespace: w.Metadata.Namespace, Name: cmp.Or(w.Metadata.Name, strings.TrimRight(w.Metadata.GenerateName, "-."))}
+	if err := named(d, &meta); err != nil {
+		return err
+	}
+	spec, at := &w.Spec, "spec"
+	if d.Kind == kindCronJob {
+		spec, at = spec.JobTemplate.Spec, "spec.jobTemplate.spec"
+	}
+	if spec == nil || spec.Template == nil {
+		return problem(d, at+".template", "is missing; give the pod template, or, if this is a patch, read the output of kustomize")
+	}
+	pod := &spec.Template.Spec
+	ports, err := podPorts(d, at+".template.spec", pod.InitContainers, pod.Containers)
+	if err != nil {
+		return err
+	}
+	t := &template{ref: ref{d.Kind, meta.Namespace, meta.Name}, ports: ports, replicas: 1,
+		first: max(0, int(spec.Ordinals.Start)), manual: spec.ManualSelector, indexed: spec.CompletionMode == "Indexed",
+		pod: workload.Pod{Namespace: meta.Namespace, Labels: workload.LabelsOf(spec.Template.Metadata.Labels), NamedPorts: withNames(ports),
+			Node: pod.NodeName, HostNetwork: pod.HostNetwork, ServiceAccount: cmp.Or(pod.ServiceAccountName, pod.ServiceAccount, "default")}}
+	if n := cmp.Or(spec.Replicas, spec.Parallelism); n != nil {
+		t.replicas = int(*n)
+	}
+	if o.Replicas && t.replicas > maxReplicas {
+		return problem(d, at, fmt.Sprintf("asks for %d pods, but at most %d are derived from one workload; leave out --replicas", t.replicas, maxReplicas))
+	}
+	c.templates = append(c.templates, t)
+	c.noteOwner(t.ref, w.Metadata.OwnerReferences)
+	return c.note(d, t.id())
+}
+
+// noteOwner records the controller of an object, or else its first owner.
+func (c *contents) noteOwner(of ref, owners []metav1.OwnerReference) {
+	if len(owners) == 0 {
+		return
+	}
+	if c.parents == nil {
+		c.parents = map[ref]ref{}
+	}
+	o := owners[max(0, slices.IndexFunc(owners, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller }))]
+	c.parents[of] = ref{o.Kind, of.namespace, o.Name}
+}
