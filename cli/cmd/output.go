@@ -4,9 +4,25 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/spf13/cobra"
 )
+
+// moreFormats is the annotation in which a command lists further values of --output,
+// separated by spaces.
+const moreFormats = "formats"
+
+// checkFormat refuses a value of --output that the command does not know.
+func (a *app) checkFormat(c *cobra.Command) error {
+	known := strings.Fields("table json " + c.Annotations[moreFormats])
+	if last := len(known) - 1; !slices.Contains(known, a.format) {
+		return usageError{fmt.Sprintf("--output %q is not known; give %s or %s", a.format, strings.Join(known[:last], ", "), known[last])}
+	}
+	return nil
+}
 
 // show prints v as JSON if --output asks for it, otherwise it calls table.
 func (a *app) show(v any, table func() error) error {

@@ -94,7 +94,7 @@ func TestN64ANodeIsTheHostToItsOwnPods(t *testing.T) {
 
 func TestN64ATableNamesHostNetworkPods(t *testing.T) {
 	dir := hostPodsFolder(t, nil)
-	code, out, errOut := runWeir(t, "policy", "table", dir)
+	code, out, errOut := runWeir(t, "policy", "table", dir, "-o", "lab")
 	require.Equal(t, exitOK, code, errOut)
 	require.Contains(t, out, "n1:9100/TCP", "what it serves, its node serves")
 	require.Regexp(t, `(?m)^n1 +\. +\. +-`, out)
@@ -106,8 +106,8 @@ func TestN64ATableNamesHostNetworkPods(t *testing.T) {
 	require.Equal(t, exitOK, code)
 	var tables []simulate.Table
 	require.NoError(t, json.Unmarshal([]byte(out), &tables))
-	require.Equal(t, []simulate.TableHostPod{{Pod: "ops/exporter", As: "n1"}}, tables[0].HostPods)
-	require.Equal(t, "n1", tables[0].Rows[2].Name)
+	require.Contains(t, strings.Join(tables[0].Notes, "\n"), "ops/exporter is n1: ")
+	require.Equal(t, "n1", tables[0].Rows[0].Name)
 }
 
 func TestN64ATestNamesHostNetworkPods(t *testing.T) {

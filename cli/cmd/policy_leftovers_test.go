@@ -58,7 +58,7 @@ func TestFmtHasTheLimitOfValidate(t *testing.T) {
 func TestADifferenceAsJSONHasListsAndNoNull(t *testing.T) {
 	code, out, errOut := runWeir(t, "policy", "diff", "-o", "json", shop, shop)
 	require.Equal(t, exitOK, code, errOut)
-	require.JSONEq(t, `{"verdicts": [], "isolation": [], "gone": [], "came": [], "moved": [], "notAsked": 0}`, out)
+	require.JSONEq(t, `{"verdicts": [], "isolation": [], "gone": [], "came": [], "exposed": [], "backends": [], "moved": [], "notAsked": 0}`, out)
 }
 
 func TestATableOfNothingAsJSONHasListsAndNoNull(t *testing.T) {
@@ -68,15 +68,11 @@ func TestATableOfNothingAsJSONHasListsAndNoNull(t *testing.T) {
 }
 
 func TestATableOfICMPAsksForThePingOfEachFamily(t *testing.T) {
-	code, out, errOut := runWeir(t, "policy", "table", "--port", "ICMP", shop)
-	require.Equal(t, exitOK, code, errOut)
-	v4, v6, ok := strings.Cut(out, "IPv6")
-	require.True(t, ok)
-	require.Contains(t, v4, "shop/api:8/ICMP ")
-	require.NotContains(t, v4, "ICMPv6")
-	require.Contains(t, v6, "shop/api:128/ICMPv6")
-	require.NotContains(t, v6, "/ICMP ")
-	code, _, _ = runWeir(t, "policy", "table", "--port", "http", shop)
+	for rule, want := range map[string]string{"{type: 8}": "./I", "{type: 128, family: IPv6}": "I/."} {
+		dir := closedShop(t, ciliumRule("ingress: [{fromEntities: [world], icmps: [{fields: ["+rule+"]}]}]"))
+		require.Equal(t, want, cellsOf(t, dir, "--port", "ICMP")["world shop/web:ICMP"])
+	}
+	code, _, _ := runWeir(t, "policy", "table", "--port", "http", shop)
 	require.Equal(t, exitFailed, code)
 }
 

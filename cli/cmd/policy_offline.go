@@ -1,8 +1,6 @@
 package cmd
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -14,8 +12,6 @@ import (
 	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
-	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
 // offline is the flags of commands that judge folders without an agent.
@@ -121,74 +117,9 @@ func peerModel(c *simulate.Cluster, p explain.Peer) gen.Peer {
 	return gen.Peer{Name: p.Name, Address: p.Addr.String(), Labels: ls.Strings(), HostNetwork: hostNetwork}
 }
 
-func (a *app) policyTable() *cobra.Command {
-	o := &offline{}
-	var pod string
-	var ports []string
-	c := o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "print the truth table of a folder, without an agent", Args: atMostArgs(1),
-		Long: "Shows who reaches whom on the ports that pods and hosts declare, or on the ports of --port. The cells are those of weir\n" +
-			"lab probe: \".\" allowed, I denied at ingress, E denied at egress, B denied at both, \"-\" does not apply. ICMP means a ping.\n" +
-			"With --pod there are two smaller tables: connections from the pod, and connections to it. A table of more than 10,000,000\n" +
-			"cells is refused.\n\n" + offlineHelp,
-		Example: "  weir policy table examples/shop --pod shop/api",
-		RunE: func(_ *cobra.Command, args []string) error {
-			f, err := o.read(folderArg(args))
-			if err != nil {
-				return err
-			}
-			cluster, err := f.Cluster()
-			if err != nil {
-				return err
-			}
-			if len(f.Sketch.Pods) == 0 {
-				return fmt.Errorf("%s has no pods with a network of their own, so the table would be empty; add Pod objects (the pods of tests do not count)", f.Path)
-			}
-			if pod != "" {
-				if pod, err = testfile.Named(cluster, pod); err != nil {
-					return fmt.Errorf("--pod: %w", err)
-				}
-			}
-			portsOf, err := portsOf(ports, f.Sketch)
-			if err != nil {
-				return err
-			}
-			tables, err := cluster.Tables(portsOf, pod)
-			if err != nil {
-				return err
-			}
-			return a.show(tables, func() error { return a.writeTables(tables) })
-		}})
-	c.Flags().StringVar(&pod, "pod", "", "only connections from or to this pod or host")
-	c.Flags().StringArrayVar(&ports, "port", nil, "test this port on every pod and host, such as 80, 53/UDP or ICMP, instead of the declared ports")
-	return c
-}
-
 func folderArg(args []string) string {
 	if len(args) == 0 {
 		return "."
 	}
 	return args[0]
-}
-
-// portsOf gives the declared ports, or those of the flag.
-func portsOf(flag []string, s simulate.Sketch) (func(string) []simulate.Port, error) {
-	var given []simulate.Port
-	for _, text := range flag {
-		p, err := target.ParsePort(text)
-		if err != nil {
-			return nil, usageError{"--port: " + err.Error()}
-		}
-		if p.Proto == wtypes.ProtoICMP { // each address family has its own ping
-			given = append(given, simulate.Port{Proto: wtypes.ProtoICMP, Port: 8}, simulate.Port{Proto: wtypes.ProtoICMPv6, Port: 128})
-			continue
-		}
-		if p.Number == 0 {
-			return nil, usageError{fmt.Sprintf("--port %s: give a number", text)}
-		}
-		given = append(given, simulate.Port{Proto: p.Proto, Port: p.Number})
-	}
-	if given != nil {
-		return func(string) []simulate.Port { return given }, nil
-	}
-	return s.Ports(), nil
 }

@@ -132,7 +132,7 @@ func TestReportsAsJUnitAndTAP(t *testing.T) {
 
 // The lab's table, worked out by hand and proved there with packets.
 func TestTheTableOfTheShopIsTheExpectedOne(t *testing.T) {
-	code, out, errOut := runWeir(t, "policy", "table", shop)
+	code, out, errOut := runWeir(t, "policy", "table", shop, "-o", "lab")
 	require.Zero(t, code, errOut)
 	got, err := lab.ReadTables(strings.NewReader(out))
 	require.NoError(t, err)
@@ -147,8 +147,8 @@ func TestTheTableOfTheShopIsTheExpectedOne(t *testing.T) {
 	var tables []simulate.Table
 	require.NoError(t, json.Unmarshal([]byte(out), &tables))
 	require.Len(t, tables, 2)
-	require.Len(t, tables[0].Rows, 8)
-	require.Contains(t, tables[0].Columns, "ops/scanner:53/UDP")
+	require.Len(t, tables[0].Rows, 1)
+	require.Contains(t, tables[1].Columns, "ops/scanner:53/UDP")
 	for _, args := range [][]string{{"--port", "http"}, {"--port", "65536"}, {shop, shop}} {
 		code, _, errOut := runWeir(t, append([]string{"policy", "table", shop}, args...)...)
 		require.Equal(t, exitFailed, code, errOut)
@@ -204,23 +204,29 @@ func TestExplainTellsFamiliesApart(t *testing.T) {
 func TestDiffOfTwoFolders(t *testing.T) {
 	code, out, errOut := runWeir(t, "policy", "diff", shop, shop)
 	require.Zero(t, code, errOut)
-	require.Equal(t, "0 verdicts and 0 isolations differ\n", out)
+	require.Equal(t, "nothing differs\n", out)
 	dir := copyShop(t, "policies.yaml", "- port: sql", "- port: 5400\n          endPort: 5431")
 	code, out, errOut = runWeir(t, "policy", "diff", shop, dir)
 	require.Equal(t, exitNo, code, errOut)
-	require.True(t, strings.HasPrefix(out, "shop/api -> shop/db 5432/TCP (IPv4, IPv6): allow becomes deny\n    was allow by NetworkPolicy shop/api egress[0] ("+shop+"/policies.yaml:58) and NetworkPolicy shop/db ingress[0]"), out)
+	require.True(t, strings.HasPrefix(out, "shop/api -> shop/db 5432/TCP: allow becomes deny\n    was allow by NetworkPolicy shop/db ingress[0]"), out)
 	require.Contains(t, out, "\n    now deny by default deny, because the pod is selected by")
-	require.True(t, strings.HasSuffix(out, "\n1 verdict and 0 isolations differ\n"))
+	require.True(t, strings.HasSuffix(out, "\n### Network policy: 1 change: 1 newly denied\n\n**Newly denied**\n\n- `shop/api` -> `shop/db` `5432/TCP`: allow becomes deny\n"), out)
 
 	dir = copyShop(t, "policies.yaml", "name: default-deny\n  namespace: shop", "name: default-deny\n  namespace: ops")
 	code, out, _ = runWeir(t, "policy", "diff", shop, dir, "-o", "json", "--port", "80")
 	require.Equal(t, exitNo, code)
-	var d diffAnswer
+	var d struct {
+		Isolation []simulate.IsolationChange
+		Verdicts  []struct {
+			Ports    string
+			Old, New simulate.Outcome
+		}
+	}
 	require.NoError(t, json.Unmarshal([]byte(out), &d))
-	require.Contains(t, d.Isolation, diffIsolation{"ops/console", "egress", true, []string{"NetworkPolicy ops/default-deny (" + dir + "/policies.yaml:2)"}})
-	require.Contains(t, d.Isolation, diffIsolation{"shop/db", "egress", false, []string{"NetworkPolicy shop/default-deny (" + shop + "/policies.yaml:2)"}})
+	require.Contains(t, d.Isolation, simulate.IsolationChange{Pod: "ops/console", Direction: "egress", Isolated: true, By: []string{"NetworkPolicy ops/default-deny (" + dir + "/policies.yaml:2)"}})
+	require.Contains(t, d.Isolation, simulate.IsolationChange{Pod: "shop/db", Direction: "egress", By: []string{"NetworkPolicy shop/default-deny (" + shop + "/policies.yaml:2)"}})
 	for _, v := range d.Verdicts {
-		require.EqualValues(t, 80, v.Port)
+		require.Equal(t, "80/TCP", v.Ports)
 		require.NotEmpty(t, v.Old.Rules)
 		require.NotEmpty(t, v.New.Rules)
 	}

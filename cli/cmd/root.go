@@ -33,7 +33,9 @@ type app struct {
 	out    io.Writer
 	errOut io.Writer
 	socket string
-	format string // table or json
+	format string // table, json, or one of the command's moreFormats
+
+	progress progress
 }
 
 // exitError ends weir with an exit code and without a message: the command has printed
@@ -61,6 +63,7 @@ func Execute(args []string, out, errOut io.Writer) int {
 	root.SetOut(out)
 	root.SetErr(errOut)
 	err, gone := withoutPipe(root.ExecuteContext(ctx))
+	a.progress.stop()
 	var exit exitError
 	switch {
 	case err == nil && gone:
@@ -85,10 +88,8 @@ func (a *app) root() *cobra.Command {
 		RunE:          func(c *cobra.Command, _ []string) error { return c.Help() },
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			letSignalsEnd(c)
-			if a.format != "table" && a.format != "json" {
-				return usageError{fmt.Sprintf("--output %q is not known; give table or json", a.format)}
-			}
-			return nil
+			a.showProgress(c)
+			return a.checkFormat(c)
 		},
 	}
 	socket := os.Getenv("WEIR_SOCKET_PATH")
@@ -96,7 +97,7 @@ func (a *app) root() *cobra.Command {
 		socket = defaultSocket
 	}
 	root.PersistentFlags().StringVar(&a.socket, "socket", socket, "unix socket of the agent (environment: WEIR_SOCKET_PATH)")
-	root.PersistentFlags().StringVarP(&a.format, "output", "o", "table", "table or json")
+	root.PersistentFlags().StringVarP(&a.format, "output", "o", "table", "table or json; policy table and policy diff have more")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})

@@ -1,155 +1,234 @@
 package simulate
 
 import (
-	"encoding/binary"
-	"fmt"
-	"iter"
-	"maps"
+	"cmp"
 	"slices"
-
-	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/policy"
-	"github.com/weirnet/weir/pkg/policy/types"
+	"strings"
 )
 
-// A verdict can only differ where the rules that govern one of the ends differ,
-// or who the other end is. Most changes of policies touch few pods, so that most
-// pairs need not be asked about.
+// Risk says how dangerous a change is; the lowest is the most dangerous.
+type Risk int
 
-// change says what of an end differs between two clusters.
-type change struct {
-	egress, ingress bool // what its policies say
-	self            bool // its labels, addresses or named ports
+// The risks.
+const (
+	OpenedFromOutside Risk = iota
+	OpenedToOutside
+	OpenedInside
+	Closed
+)
+
+// MarshalText returns a word such as "opened-from-outside".
+func (r Risk) MarshalText() ([]byte, error) {
+	return []byte([...]string{"opened-from-outside", "opened-to-outside", "opened-inside", "closed"}[r]), nil
 }
 
-// newChanges compares the ends that both clusters have.
-func newChanges(old, now *Cluster, names []string) []change {
-	out := make([]change, len(names))
-	words := dictionary{}
-	a, b := texts{words, map[types.RuleID]uint64{}}, texts{words, map[types.RuleID]uint64{}}
-	for i, name := range names {
-		was, is := old.byName[name], now.byName[name]
-		c := change{self: !slices.EqualFunc(was, is, sameEnd)}
-		if len(was) > 0 && len(is) > 0 && was[0].Pod && is[0].Pod {
-			before, after := old.Policy(was[0]), now.Policy(is[0])
-			c.egress = c.self || a.direction(&before.Egress) != b.direction(&after.Egress)
-			c.ingress = c.self || a.direction(&before.Ingress) != b.direction(&after.Ingress)
+// Change says that the verdict differs from each of From to each other end of To, on all of Ports.
+type Change struct {
+	Risk Risk `json:"risk"`
+	// From and To hold pods, hosts, entities and outside addresses: "world", "10.0.0.0/8
+	// (except 10.1.0.0/16)". To may instead hold Services and Ingresses; Ports is then empty.
+	From  []string `json:"from"`
+	To    []string `json:"to"`
+	Ports PortSet  `json:"ports"`
+	// Family is IPv4 or IPv6; empty: every family that both ends have.
+	Family string  `json:"family,omitempty"`
+	Old    Outcome `json:"old"`
+	New    Outcome `json:"new"`
+
+	bits int // length of the widest outside prefix
+}
+
+// Outcome is a verdict, with the rules that decide at the ends whose verdict changes.
+type Outcome struct {
+	Verdict   string   `json:"verdict"` // allow or deny; of a Service or an Ingress also "partly allow" and "no backends"
+	Rules     []string `json:"rules"`
+	MoreRules int      `json:"moreRules,omitempty"` // the number of rules that are not listed
+}
+
+// maxRules is the most rules that an Outcome lists.
+const maxRules = 5
+
+// turn is a change of verdict on a set of ports. Equal turns are one object.
+type turn struct {
+	old, now string
+	opens    bool
+	ports    PortSet
+}
+
+// finding is the result for a pair of groups in one family.
+type finding struct {
+	asked bool
+	turn  *turn    // nil: no change
+	rules [2][]int // numbers of rules, by cluster
+}
+
+// blame adds the rules of one end on those ports of the turn where its verdict differs.
+func (f *finding) blame(old, now *profile) {
+	for a, b := old.steps, now.steps; len(a) > 0; {
+		both := portRange{max(a[0].first, b[0].first), min(a[0].end, b[0].end)}
+		if a[0].verdict != b[0].verdict && f.turn.ports.overlaps(both) {
+			f.rules[0], f.rules[1] = append(f.rules[0], int(a[0].rule)), append(f.rules[1], int(b[0].rule))
 		}
-		out[i] = c
+		a, b = a[bit(a[0].end == both.end):], b[bit(b[0].end == both.end):]
 	}
+}
+
+// entry is a Change in the making.
+type entry struct {
+	entryKey
+	from, to []*group
+	rules    [2][]int
+}
+
+type entryKey struct {
+	turn                   *turn
+	family                 family // families: all that the ends have
+	fromOutside, toOutside bool
+}
+
+func (e *entry) addRules(rules [2][]int) {
+	for i, list := range rules {
+		for _, n := range list {
+			if at, found := slices.BinarySearch(e.rules[i], n); !found && n != 0 {
+				e.rules[i] = slices.Insert(e.rules[i], at, n)
+			}
+		}
+	}
+}
+
+// collector merges findings into few changes: first the sources of one destination, then
+// the destinations that have the same sources.
+type collector struct {
+	turns   map[string]*turn
+	current []*entry // of the destination that is being compared
+	entries []*entry
+	byKey   map[entryKey][]*entry
+	listed  int // sources in entries
+}
+
+func newCollector() collector {
+	return collector{turns: map[string]*turn{}, byKey: map[entryKey][]*entry{}}
+}
+
+func (c *collector) turn(old, now string, opens bool, ports PortSet) *turn {
+	key := old + ">" + now + " " + ports.String()
+	if c.turns[key] == nil {
+		c.turns[key] = &turn{old, now, opens, ports}
+	}
+	return c.turns[key]
+}
+
+// record notes the findings of a pair. Outside addresses are always noted by family, so
+// that the regions of a family can be united.
+func (c *collector) record(from, to *group, found *[families]finding) {
+	agree := !found[ipv4].asked || !found[ipv6].asked || found[ipv4].turn == found[ipv6].turn
+	for f := range families {
+		if found[f].turn == nil {
+			continue
+		}
+		key := entryKey{found[f].turn, f, from.outside, to.outside}
+		if agree && !from.outside && !to.outside {
+			key.family = families
+		}
+		i := slices.IndexFunc(c.current, func(e *entry) bool { return e.entryKey == key })
+		if i < 0 {
+			i, c.current = len(c.current), append(c.current, &entry{entryKey: key})
+		}
+		e := c.current[i]
+		if len(e.from) == 0 || e.from[len(e.from)-1] != from {
+			e.from = append(e.from, from)
+		}
+		e.addRules(found[f].rules)
+	}
+}
+
+// finish must follow the last record of a destination.
+func (c *collector) finish(to *group) {
+	for _, e := range c.current {
+		similar := c.byKey[e.entryKey]
+		if i := slices.IndexFunc(similar, func(o *entry) bool { return slices.Equal(o.from, e.from) }); i >= 0 {
+			similar[i].to = append(similar[i].to, to)
+			similar[i].addRules(e.rules)
+			continue
+		}
+		e.to = []*group{to}
+		c.entries, c.byKey[e.entryKey] = append(c.entries, e), append(similar, e)
+		for _, from := range e.from {
+			c.listed += len(from.names)
+		}
+	}
+	c.current = nil
+}
+
+// changes returns all changes, sorted by risk. Within a risk, those with more addresses,
+// then more ports, then more pairs come first.
+func (c *collector) changes(clusters []*classifier) []Change {
+	type twinKey struct {
+		turn *turn
+		ends string
+	}
+	out, entries, twins := []Change{}, []*entry{}, map[twinKey]int{}
+	for _, e := range c.entries {
+		from, fromBits := endNames(e.from, e.family)
+		to, toBits := endNames(e.to, e.family)
+		change := Change{Risk: e.risk(), From: from, To: to, Ports: e.turn.ports, bits: min(fromBits, toBits)}
+		if e.family != families {
+			key := twinKey{e.turn, strings.Join(from, "\n") + "\n\n" + strings.Join(to, "\n")}
+			if i, ok := twins[key]; ok { // the other family changes in the same way
+				out[i].Family = ""
+				entries[i].addRules(e.rules)
+				continue
+			}
+			twins[key], change.Family = len(out), e.family.String()
+		}
+		out, entries = append(out, change), append(entries, e)
+	}
+	for i, e := range entries {
+		out[i].Old, out[i].New = clusters[0].outcome(e.turn.old, e.rules[0]), clusters[1].outcome(e.turn.now, e.rules[1])
+	}
+	slices.SortStableFunc(out, func(a, b Change) int {
+		return cmp.Or(int(a.Risk-b.Risk), a.bits-b.bits, b.Ports.size()-a.Ports.size(), len(b.From)*len(b.To)-len(a.From)*len(a.To))
+	})
 	return out
 }
 
-// sameEnd reports whether two ends are the same for the rules of others, whatever
-// their numbers are.
-func sameEnd(a, b End) bool {
-	return a.Addr == b.Addr && a.Pod == b.Pod && a.Node == b.Node && withoutPrefix(a).Equal(withoutPrefix(b)) && maps.Equal(a.NamedPorts, b.NamedPorts)
+func (k entryKey) risk() Risk {
+	switch {
+	case !k.turn.opens:
+		return Closed
+	case k.fromOutside:
+		return OpenedFromOutside
+	case k.toOutside:
+		return OpenedToOutside
+	}
+	return OpenedInside
 }
 
-// pair is a connection to ask about, and which directions of it may differ.
-type pair struct {
-	from, to        string
-	ports           []Port
-	egress, ingress bool
-}
-
-// pairsOf returns the pairs that may differ, in the order of the names, and how
-// many connections they are.
-func pairsOf(names []string, changes []change, portsOf func(string) []Port, only string) (iter.Seq[pair], int) {
-	ports := make([][]Port, len(names))
-	all, touched := make([]int, len(names)), []int{} // destinations: every one, and those that may answer anybody in another way
-	for i, name := range names {
-		ports[i], all[i] = distinct(portsOf(name)), i
-		if changes[i].ingress || changes[i].self {
-			touched = append(touched, i)
-		}
-	}
-	mine := func(i int) bool { return only == "" || names[i] == only }
-	others := func(i int) bool { return !mine(i) }
-	allMine, touchedMine := slices.DeleteFunc(slices.Clone(all), others), slices.DeleteFunc(slices.Clone(touched), others)
-	destinations := func(from int) []int {
-		switch every := changes[from].egress || changes[from].self; {
-		case every && mine(from):
-			return all
-		case every:
-			return allMine
-		case mine(from):
-			return touched
-		}
-		return touchedMine
-	}
-	asked := 0
-	for from := range names {
-		for _, to := range destinations(from) {
-			if from != to {
-				asked += len(ports[to])
+// endNames lists the regions of a family, then the other members of groups. bits is the
+// length of the widest prefix, or more than any length.
+func endNames(groups []*group, f family) (names []string, bits int) {
+	var regions []Region
+	for _, g := range groups {
+		for _, r := range g.regions {
+			if r.Addr.Is4() == (f == ipv4) {
+				regions = append(regions, r)
 			}
 		}
 	}
-	return func(yield func(pair) bool) {
-		for from, a := range changes {
-			for _, to := range destinations(from) {
-				b := changes[to]
-				if from != to && !yield(pair{names[from], names[to], ports[to], a.egress || b.self, b.ingress || a.self}) {
-					return
-				}
-			}
-		}
-	}, asked
+	bits = 129
+	for _, r := range unite(regions) {
+		names, bits = append(names, regionName(r)), min(bits, r.Prefix.Bits())
+	}
+	for _, g := range groups {
+		names = append(names, g.names...)
+	}
+	return names, bits
 }
 
-// dictionary gives equal texts equal numbers.
-type dictionary map[string]uint64
-
-func (d dictionary) of(text string) uint64 {
-	n, ok := d[text]
-	if !ok {
-		n = uint64(len(d)) + 1
-		d[text] = n
+func (c *Cluster) outcome(verdict string, rules []int) Outcome {
+	o := Outcome{Verdict: verdict, Rules: []string{}, MoreRules: max(0, len(rules)-maxRules)}
+	for _, n := range rules[:len(rules)-o.MoreRules] {
+		o.Rules = append(o.Rules, c.refs[n-1].String())
 	}
-	return n
-}
-
-// texts writes down what policies say so that two clusters can be compared.
-type texts struct {
-	words dictionary              // shared by the two
-	rules map[types.RuleID]uint64 // by the numbers of one
-}
-
-// direction is equal for directions that judge every connection alike.
-func (t *texts) direction(d *policy.DirectionPolicy) uint64 {
-	out := []byte{byte(d.Default.Verdict)}
-	if d.LocalNode != nil {
-		out = append(out, byte(d.LocalNode.Verdict))
-	}
-	for i := range d.Rules {
-		out = binary.AppendUvarint(out, t.rule(&d.Rules[i]))
-	}
-	return t.words.of(string(out))
-}
-
-func (t *texts) rule(r *policy.ResolvedRule) uint64 {
-	n, ok := t.rules[r.ID]
-	if ok {
-		return n
-	}
-	text := fmt.Sprintf("rule %d %v %v %v", r.Precedence, r.Verdict, r.Peers == nil, r.Ports == nil)
-	for _, p := range r.Peers {
-		text += fmt.Sprintf(" %q", policy.PeerKey(p))
-	}
-	for _, p := range r.Ports {
-		text += fmt.Sprintf(" %+v", p)
-	}
-	n = t.words.of(text)
-	t.rules[r.ID] = n
-	return n
-}
-
-// withoutPrefix leaves out the prefix that the policies give an address: it says
-// no more than the address.
-func withoutPrefix(e End) labels.LabelArray {
-	return slices.DeleteFunc(slices.Clone(e.Labels), func(l labels.Label) bool {
-		_, is := l.Prefix()
-		return is
-	})
+	return o
 }

@@ -3,292 +3,270 @@ package simulate
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/weirnet/weir/pkg/policy/types"
-	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
-// Difference is what two clusters judge differently.
+// Difference holds everything that two clusters judge differently. No list is nil.
 type Difference struct {
-	Pairs      []PairChange      // that have another verdict
-	Isolations []IsolationChange // pods that policies isolate now, or no longer
-	Gone, Came []string          // pods and hosts of only one of the two
-	Moved      []MovedPod        // pods that use the network of their node in only one of the two
-	NotAsked   int               // connections that may differ and were too many to ask about
+	Changes    []Change          `json:"verdicts"`  // the most dangerous first
+	Isolations []IsolationChange `json:"isolation"` // pods that policies isolate now, or no longer
+	Routes     []RouteChange     `json:"backends"`
+	Gone       []string          `json:"gone"`     // pods and hosts, or address families of them, that only the old cluster has
+	Came       []string          `json:"came"`     // the same for the new cluster
+	Exposed    []string          `json:"exposed"`  // those of Came that an outside address can reach
+	Moved      []MovedPod        `json:"moved"`    // pods that use the network of their node in only one of the two
+	NotAsked   int               `json:"notAsked"` // pairs inside the cluster that were not compared, because Changes was full
 }
 
 // Empty reports that there is no difference.
 func (d Difference) Empty() bool {
-	return len(d.Pairs)+len(d.Isolations)+len(d.Gone)+len(d.Came)+len(d.Moved)+d.NotAsked == 0
+	return len(d.Changes)+len(d.Isolations)+len(d.Routes)+len(d.Gone)+len(d.Came)+len(d.Moved)+d.NotAsked == 0
+}
+
+// Opens reports whether a connection becomes allowed, a pod loses its isolation, a new pod
+// is open to the outside, or the comparison is incomplete.
+func (d Difference) Opens() bool {
+	return d.NotAsked+len(d.Exposed) > 0 ||
+		slices.ContainsFunc(d.Changes, func(c Change) bool { return c.Risk != Closed }) ||
+		slices.ContainsFunc(d.Isolations, func(i IsolationChange) bool { return !i.Isolated }) ||
+		slices.ContainsFunc(d.Moved, func(p MovedPod) bool { return p.HostNetwork })
 }
 
 // MovedPod is a pod that now uses the network of its node, where no policy selects it,
 // or no longer does.
 type MovedPod struct {
-	Pod         string
-	HostNetwork bool // now
-}
-
-// PairChange is a connection whose verdict differs, in one or both families.
-type PairChange struct {
-	From, To string
-	Proto    wtypes.Proto
-	Port     uint16
-	Families []string // that change in the same way
-	Old, New Outcome
-}
-
-// Outcome is a verdict and the ends that made it.
-type Outcome struct {
-	Verdict         types.Verdict
-	Egress, Ingress Side
-}
-
-// Rules are those that decided: of a denial the denying ones.
-func (o Outcome) Rules() []types.RuleRef {
-	var out []types.RuleRef
-	for _, s := range []Side{o.Egress, o.Ingress} {
-		if s.Judged && s.Verdict == o.Verdict {
-			out = append(out, s.Rule)
-		}
-	}
-	return out
-}
-
-// String prints "deny by RULE and RULE".
-func (o Outcome) String() string {
-	s := o.Verdict.String()
-	for i, r := range o.Rules() {
-		word := " and "
-		if i == 0 {
-			word = " by "
-		}
-		s += word + r.String()
-	}
-	return s
+	Pod         string `json:"pod"`
+	HostNetwork bool   `json:"hostNetwork"` // now
 }
 
 // IsolationChange is a pod that policies isolate in a direction in only one of
 // the two clusters.
 type IsolationChange struct {
-	Pod       string
-	Direction types.Direction
-	Isolated  bool             // now
-	By        []types.Resource // the policies that do, or that did
+	Pod       string   `json:"pod"`
+	Direction string   `json:"direction"`
+	Isolated  bool     `json:"isolated"` // now
+	By        []string `json:"by"`       // the policies that do, or that did, with their places
 }
 
-// maxAsked is the most connections that Diff asks about.
-const maxAsked = 20_000_000
+// maxListed is the number of listed sources at which Diff stops comparing pairs inside the
+// cluster. It bounds the memory.
+const maxListed = 5_000_000
 
-// Diff compares what two clusters say of the ends that both have, on the ports
-// that portsOf gives for a destination. only, if set, limits it to one end.
-func Diff(old, now *Cluster, portsOf func(name string) []Port, only string) (Difference, error) {
-	d, _, err := diff(old, now, portsOf, only, maxAsked)
-	return d, err
+// Diff compares two clusters on all ports: the connections among the ends that both have,
+// and between them and all outside addresses. It fails only if the destination of the query
+// is a Service or an Ingress that has backends in neither cluster.
+func Diff(old, now *Cluster, q Query) (Difference, error) { return newDiffer(old, now, q).run() }
+
+// differ makes a Difference. Cluster 0 is the old one.
+type differ struct {
+	*grouping
+	Difference
+	collector
+	flips    map[flipKey][2]*turn
+	most     int // listed sources
+	compared int // pairs of groups
 }
 
-// diff also tells how many connections it asked about.
-func diff(old, now *Cluster, portsOf func(name string) []Port, only string, most int) (d Difference, asked int, err error) {
-	var both []string
-	for _, name := range old.Names() {
-		if _, ok := now.Ends(name); ok {
-			both = append(both, name)
-		}
-	}
-	d.others(old, now, only)
-	for _, name := range both {
-		if only == "" || name == only {
-			d.isolation(old, now, name)
-		}
-	}
-	pairs, asked := pairsOf(both, newChanges(old, now, both), portsOf, only)
-	if asked > most {
-		d.NotAsked = asked
-		return d, 0, nil
-	}
-	for p := range pairs {
-		for _, port := range p.ports {
-			if err := d.pair(old, now, p.from, p.to, port, p.egress, p.ingress); err != nil {
-				return d, asked, err
-			}
-		}
-	}
-	return d, asked, nil
+func newDiffer(old, now *Cluster, q Query) *differ {
+	return &differ{grouping: newGrouping(q, false, old, now), collector: newCollector(), flips: map[flipKey][2]*turn{}, most: maxListed,
+		Difference: Difference{Isolations: []IsolationChange{}, Routes: []RouteChange{},
+			Gone: []string{}, Came: []string{}, Exposed: []string{}, Moved: []MovedPod{}}}
 }
 
-// others lists the ends of only one of the clusters.
-func (d *Difference) others(old, now *Cluster, only string) {
-	wanted := func(name string) bool {
-		isOnly := func(e End) bool { return e.Name == only }
-		return only == "" || name == only || slices.ContainsFunc(old.hostPods[name], isOnly) || slices.ContainsFunc(now.hostPods[name], isOnly)
+func (d *differ) run() (Difference, error) {
+	d.members()
+	d.pairs()
+	err := d.routes()
+	d.Changes = d.changes(d.clusters)
+	return d.Difference, err
+}
+
+// members compares the pods and hosts themselves.
+func (d *differ) members() {
+	old, now := d.clusters[0], d.clusters[1]
+	outside := d.those(func(g *group) bool { return g.outside })
+	came := func(name string, ends []End) {
+		d.Came = append(d.Came, name)
+		if slices.ContainsFunc(ends, func(e End) bool { return reaches(outside, now.classOf(e), e.family()) }) {
+			d.Exposed = append(d.Exposed, name)
+		}
 	}
 	for _, name := range slices.Concat(old.Names(), old.HostPods()) {
 		_, was := old.HostPod(name)
 		_, is := now.HostPod(name)
-		_, own := now.Ends(name)
+		ends, own := now.Ends(name)
 		switch {
-		case !wanted(name):
+		case !d.concerns(name):
 		case !is && !own:
 			d.Gone = append(d.Gone, name)
 		case was != is:
 			d.Moved = append(d.Moved, MovedPod{name, is})
-		}
-	}
-	for _, name := range slices.Concat(now.Names(), now.HostPods()) {
-		_, host := old.HostPod(name)
-		if _, own := old.Ends(name); wanted(name) && !host && !own {
-			d.Came = append(d.Came, name)
-		}
-	}
-}
-
-// distinct leaves out the names of ports, and what is then there twice.
-func distinct(ports []Port) []Port {
-	var out []Port
-	for _, p := range ports {
-		if p.Name = ""; !slices.Contains(out, p) {
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-func (d *Difference) isolation(old, now *Cluster, name string) {
-	a, b := old.byName[name], now.byName[name]
-	if len(a) == 0 || len(b) == 0 || !a[0].Pod || !b[0].Pod {
-		return
-	}
-	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
-		was, is := old.Policy(a[0]).Direction(dir).Isolating, now.Policy(b[0]).Direction(dir).Isolating
-		switch {
-		case len(was) == 0 && len(is) > 0:
-			d.Isolations = append(d.Isolations, IsolationChange{name, dir, true, is})
-		case len(was) > 0 && len(is) == 0:
-			d.Isolations = append(d.Isolations, IsolationChange{name, dir, false, was})
-		}
-	}
-}
-
-// pair asks about a connection of which one direction or both may differ.
-func (d *Difference) pair(old, now *Cluster, from, to string, p Port, egress, ingress bool) error {
-	for _, is4 := range []bool{true, false} {
-		if !egress || !ingress {
-			same, err := sameSide(old, now, from, to, p, is4, egress)
-			if err != nil {
-				return err
-			}
-			if same {
-				continue
-			}
-		}
-		was, asked, err := old.outcome(from, to, p, is4)
-		if err != nil {
-			return fmt.Errorf("the old policies: %w", err)
-		}
-		is, askedNow, err := now.outcome(from, to, p, is4)
-		if err != nil {
-			return fmt.Errorf("the new policies: %w", err)
-		}
-		if !asked || !askedNow || was.Verdict == is.Verdict {
-			continue
-		}
-		c := PairChange{From: from, To: to, Proto: p.Proto, Port: p.Port, Families: []string{"IPv6"}, Old: was, New: is}
-		if is4 {
-			c.Families[0] = "IPv4"
-		}
-		if n := len(d.Pairs); n > 0 && d.Pairs[n-1].same(c) {
-			d.Pairs[n-1].Families = append(d.Pairs[n-1].Families, c.Families...)
-			continue
-		}
-		d.Pairs = append(d.Pairs, c)
-	}
-	return nil
-}
-
-// same reports whether two changes differ in nothing but the family.
-func (c PairChange) same(o PairChange) bool {
-	return c.From == o.From && c.To == o.To && c.Proto == o.Proto && c.Port == o.Port && c.Old.String() == o.Old.String() && c.New.String() == o.New.String()
-}
-
-// sameSide reports whether both clusters say the same of one direction.
-func sameSide(old, now *Cluster, from, to string, p Port, is4, egress bool) (bool, error) {
-	var verdicts []types.Verdict
-	for _, c := range []*Cluster{old, now} {
-		a, okA := c.familyOf(from, is4)
-		b, okB := c.familyOf(to, is4)
-		if !okA || !okB || p.otherFamily(is4) {
-			return true, nil
-		}
-		dir := types.Egress
-		if !egress {
-			a, b, dir = b, a, types.Ingress
-		}
-		side, err := c.side(a, Seen(b, a.Node), dir, p.Proto, p.Port)
-		if err != nil {
-			return false, err
-		}
-		verdicts = append(verdicts, side.Verdict)
-	}
-	return verdicts[0] == verdicts[1], nil
-}
-
-func (c *Cluster) outcome(from, to string, p Port, is4 bool) (o Outcome, asked bool, err error) {
-	a, okA := c.familyOf(from, is4)
-	b, okB := c.familyOf(to, is4)
-	if !okA || !okB || !a.Pod && !b.Pod || p.otherFamily(is4) {
-		return o, false, nil
-	}
-	o.Egress, o.Ingress, err = c.Decide(a, b, p.Proto, p.Port)
-	o.Verdict = types.Allow
-	if o.Egress.Verdict == types.Deny || o.Ingress.Verdict == types.Deny {
-		o.Verdict = types.Deny
-	}
-	return o, true, err
-}
-
-// NamedByRules lists a number of every part of the port space that the rules tell
-// apart: the first of each port or range, what follows its last where another
-// range goes on, and for each protocol with ports one that no rule names; and the
-// types of ICMP. Two sets of policies that differ at all differ on one of these,
-// or on a named port of the destination.
-func NamedByRules(sets ...[]*types.Policy) []Port {
-	distinct := map[types.Port]bool{}
-	for _, ps := range sets {
-		for _, p := range ps {
-			for i := range p.Rules {
-				for _, port := range p.Rules[i].Ports {
-					if port.Name == "" && (port.ICMPType || port.Port != 0) {
-						distinct[port] = true
-					}
+		default:
+			for f := range families {
+				in := func(e End) bool { return e.family() == f }
+				if had, i := slices.ContainsFunc(old.byName[name], in), slices.IndexFunc(ends, in); had && i < 0 {
+					d.Gone = append(d.Gone, fmt.Sprintf("%s (%s)", name, f))
+				} else if !had && i >= 0 {
+					came(fmt.Sprintf("%s (%s)", name, f), ends[i:i+1])
 				}
 			}
 		}
 	}
-	named := slices.Collect(maps.Keys(distinct))
-	covered := func(proto wtypes.Proto, n int) bool {
-		return slices.ContainsFunc(named, func(p types.Port) bool {
-			return p.Proto == proto && int(p.Port) <= n && n <= int(max(p.End, p.Port))
-		})
-	}
-	seen := map[Port]bool{}
-	for _, p := range named {
-		seen[Port{Proto: p.Proto, Port: p.Port}] = true
-		if after := int(max(p.End, p.Port)) + 1; !p.ICMPType && covered(p.Proto, after) {
-			seen[Port{Proto: p.Proto, Port: uint16(after)}] = true
+	for _, name := range slices.Concat(now.Names(), now.HostPods()) {
+		_, host := old.HostPod(name)
+		if _, own := old.Ends(name); d.concerns(name) && !host && !own {
+			came(name, now.byName[name])
 		}
 	}
-	for _, proto := range []wtypes.Proto{wtypes.ProtoTCP, wtypes.ProtoUDP, wtypes.ProtoSCTP} {
-		n := 1
-		for covered(proto, n) {
-			n++
-		}
-		if n <= 65535 {
-			seen[Port{Proto: proto, Port: uint16(n)}] = true
-		}
+	for _, g := range d.groups {
+		d.isolation(g)
 	}
-	return slices.SortedFunc(maps.Keys(seen), func(a, b Port) int {
-		return cmp.Or(cmp.Compare(a.Proto, b.Proto), cmp.Compare(a.Port, b.Port))
+}
+
+// concerns reports whether the query names a pod or host, or names no end at all.
+func (d *differ) concerns(name string) bool {
+	named := func(e End) bool { return e.Name == d.Pod || e.Name == d.To }
+	return d.Pod == "" && d.To == "" || named(End{Name: name}) ||
+		slices.ContainsFunc(d.clusters, func(c *classifier) bool { return slices.ContainsFunc(c.hostPods[name], named) })
+}
+
+// reaches reports whether one of the sources reaches a class of the new cluster on any port.
+func reaches(sources []*group, to *class, f family) bool {
+	return slices.ContainsFunc(sources, func(from *group) bool {
+		l := linkOf(from.classes[1][f], to)
+		return l.judged() && slices.ContainsFunc(append(l.cuts(), otherPorts), func(k portKey) bool { return l.allows(f, k) })
 	})
+}
+
+func (d *differ) isolation(g *group) {
+	old, now := cmp.Or(g.classes[0][:]...), cmp.Or(g.classes[1][:]...)
+	if !old.Pod || !now.Pod {
+		return
+	}
+	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
+		was, is := old.rules[dir].policy.Direction(dir).Isolating, now.rules[dir].policy.Direction(dir).Isolating
+		if (len(was) > 0) == (len(is) > 0) {
+			continue
+		}
+		var by []string
+		for _, r := range slices.Concat(was, is) {
+			by = append(by, r.Placed())
+		}
+		for _, name := range g.names {
+			if d.concerns(name) {
+				d.Isolations = append(d.Isolations, IsolationChange{name, dir.String(), len(is) > 0, by})
+			}
+		}
+	}
+}
+
+// pairs compares the connections between groups. A verdict can differ only if one of the
+// two ends is touched, and most edits touch few.
+func (d *differ) pairs() {
+	all, sources := d.those(func(g *group) bool { return g.source }), d.sources()
+	touched := slices.DeleteFunc(slices.Clone(sources), func(g *group) bool { return !d.touched(g, types.Egress) })
+	for _, to := range d.those((*group).isDestination) {
+		candidates := touched
+		if to.chosen {
+			candidates = all
+		} else if d.touched(to, types.Ingress) {
+			candidates = sources
+		}
+		for _, from := range candidates {
+			if !from.isOnly(to.names) && !d.skips(from, to) {
+				d.pair(from, to)
+			}
+		}
+		d.finish(to)
+	}
+}
+
+// skips counts a pair inside the cluster as not asked if the list of changes is full.
+func (d *differ) skips(from, to *group) bool {
+	if d.listed < d.most || from.outside || to.outside {
+		return false
+	}
+	d.NotAsked += len(from.names) * len(to.names)
+	return true
+}
+
+// touched reports whether the rules of a group differ in a direction, or whether an
+// unchanged rule of another end may treat the group differently.
+func (d *differ) touched(g *group, dir types.Direction) bool {
+	for f := range families {
+		old, now := g.classes[0][f], g.classes[1][f]
+		if old != nil && now != nil && (!d.samePeer(old, now) || old.Pod && old.rules[dir].meaning != now.rules[dir].meaning) {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *differ) samePeer(old, now *class) bool {
+	alsoIn := func(cluster int, c *class) []int {
+		return slices.DeleteFunc(slices.Clone(c.selectors), func(n int) bool { return !d.clusters[cluster].used[n] })
+	}
+	return old.traits == now.traits && slices.Equal(alsoIn(1, old), alsoIn(0, now)) &&
+		(old.seen[0] == nil || d.samePeer(old.seen[0], now.seen[0]) && d.samePeer(old.seen[1], now.seen[1]))
+}
+
+func (d *differ) pair(from, to *group) {
+	d.compared++
+	var found [2][families]finding // closed, opened
+	var was, is link
+	var last [4]*class
+	for f := range families {
+		if ends := [4]*class{from.classes[0][f], to.classes[0][f], from.classes[1][f], to.classes[1][f]}; ends != last {
+			was, is, last = linkOf(ends[0], ends[1]), linkOf(ends[2], ends[3]), ends
+		}
+		if !to.destination[f] || !was.judged() || !is.judged() {
+			continue
+		}
+		found[0][f].asked, found[1][f].asked = true, true
+		if was.shape() == is.shape() {
+			continue
+		}
+		for i, t := range d.flip(was, is, f) {
+			if found[i][f].turn = t; t != nil {
+				found[i][f].blame(was.egress, is.egress)
+				found[i][f].blame(was.ingress, is.ingress)
+			}
+		}
+	}
+	d.record(from, to, &found[0])
+	d.record(from, to, &found[1])
+}
+
+type flipKey struct {
+	was, is [2]int // shapes
+	family  family
+}
+
+// flip returns the ports that a link closes and those that it opens; nil means none.
+func (d *differ) flip(was, is link, f family) [2]*turn {
+	key := flipKey{was.shape(), is.shape(), f}
+	out, ok := d.flips[key]
+	if ok {
+		return out
+	}
+	cuts, asked := append(was.cuts(), is.cuts()...), map[portKey]bool{}
+	for _, p := range d.Ports {
+		cuts, asked[f.key(p)] = append(cuts, f.key(p), f.key(p)+1), true
+	}
+	var ports [2]PortSet
+	for r := range cutAt(cuts) {
+		if allowed := is.allows(f, r.first); allowed != was.allows(f, r.first) && (d.Ports == nil || asked[r.first]) {
+			ports[bit(allowed)].add(r)
+		}
+	}
+	verdicts := [2]string{types.Deny.String(), types.Allow.String()}
+	for i, set := range ports {
+		if set.ranges != nil {
+			out[i] = d.turn(verdicts[1-i], verdicts[i], i == 1, set)
+		}
+	}
+	d.flips[key] = out
+	return out
 }

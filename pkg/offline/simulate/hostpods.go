@@ -62,28 +62,3 @@ func (c *Cluster) HostPods() []string {
 
 // Ended are the names of pods that have run to their end: nobody's, or another's.
 func (c *Cluster) Ended() []string { return c.world.Ended }
-
-// rowHostPods are the pods that stand for a row or column of a table.
-func (c *Cluster) rowHostPods(t Table, targets []Target) []TableHostPod {
-	shown := map[string]bool{}
-	for _, r := range t.Rows {
-		shown[r.Name] = true
-	}
-	columns := map[string]bool{}
-	for _, column := range t.Columns {
-		columns[column] = true
-	}
-	for _, to := range targets {
-		shown[to.End.Name] = shown[to.End.Name] || columns[to.Column()]
-	}
-	var out []TableHostPod
-	for _, name := range c.HostPods() {
-		for _, e := range c.hostPods[name] {
-			if e.Addr.Is4() == (t.Family == "IPv4") && shown[e.Name] {
-				out = append(out, TableHostPod{Pod: name, As: e.Name})
-				break
-			}
-		}
-	}
-	return out
-}

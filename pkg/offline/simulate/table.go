@@ -3,9 +3,10 @@ package simulate
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/pkg/policy/types"
-	wtypes "github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // Letters of a cell.
@@ -30,232 +31,171 @@ func Letter(egress, ingress types.Verdict) byte {
 	return Allowed
 }
 
-// Table is the truth table of one address family.
+// Table says which sources reach which destinations.
 type Table struct {
-	Family  string   `json:"family"`  // IPv4 or IPv6
-	Columns []string `json:"columns"` // NAME:PORT/PROTOCOL
+	Title   string   `json:"title"`
+	Columns []string `json:"columns"` // "shop/api:80/TCP", "world:other"
 	Rows    []Row    `json:"rows"`
-	// HostPods are the pods that have no row and no column of their own.
-	HostPods []TableHostPod `json:"hostPods,omitempty"`
+	Groups  []Group  `json:"groups"` // the names that stand for something else
+	Notes   []string `json:"notes"`  // sentences for the legend
+	// Destinations holds the beginning of each column's name, without the port.
+	Destinations []string `json:"destinations"`
 }
 
-// TableHostPod is a pod in the network of its node, and the row that is its.
-type TableHostPod struct {
-	Pod string `json:"pod"`
-	As  string `json:"as"`
-}
-
-// Row is a source and its cells, one a column.
+// Row is a source with one cell per column. A cell is a letter, or "./I" (IPv4/IPv6) if
+// the families differ.
 type Row struct {
 	Name  string   `json:"name"`
 	Cells []string `json:"cells"`
 }
 
-// Target is a port of an end.
-type Target struct {
-	End   End
-	Proto wtypes.Proto
-	Port  uint16
-}
-
-// Column is the target's name in a table: "shop/api:80/TCP".
-func (t Target) Column() string { return fmt.Sprintf("%s:%d/%s", t.End.Name, t.Port, t.Proto) }
-
-// Targets lists the ports of every end of a family, in the order of the world.
-// One port that two names stand for is one target, and a type of ICMP is one of
-// its own family alone.
-func (c *Cluster) Targets(is4 bool, portsOf func(name string) []Port) []Target {
-	type place struct {
-		name  string
-		proto wtypes.Proto
-		port  uint16
-	}
-	var out []Target
-	seen := map[place]bool{}
-	for _, name := range c.Names() {
-		end, ok := c.familyOf(name, is4)
-		if !ok {
-			continue
-		}
-		for _, p := range portsOf(name) {
-			at := place{name, p.Proto, p.Port}
-			if !seen[at] && !p.otherFamily(is4) {
-				seen[at] = true
-				out = append(out, Target{end, p.Proto, p.Port})
-			}
-		}
-	}
-	return out
-}
-
-// otherFamily reports whether the port is a type of the other family's ICMP.
-func (p Port) otherFamily(is4 bool) bool {
-	return p.Proto == wtypes.ProtoICMP && !is4 || p.Proto == wtypes.ProtoICMPv6 && is4
-}
-
-func (c *Cluster) familyOf(name string, is4 bool) (End, bool) {
-	for _, e := range c.byName[name] {
-		if e.Addr.Is4() == is4 {
-			return e, true
-		}
-	}
-	return End{}, false
+// Group lists the pods, entities or address blocks behind a name in a table.
+type Group struct {
+	Name    string   `json:"name"`
+	Members []string `json:"members"`
 }
 
 // maxCells is the most cells of a table.
 const maxCells = 10_000_000
 
-// Tables judges every pair of ends on the ports of the destination. only, if
-// set, keeps the row and the columns of that end, in two tables where one would
-// be nearly all blank and too large. Without it a table that is too large is an
-// error.
-func (c *Cluster) Tables(portsOf func(name string) []Port, only string) ([]Table, error) {
-	return c.tables(portsOf, only, maxCells)
+// Tables judges the connections of a query. The result is one table, or for a Query.Pod
+// without Query.To two: from the pod, and to it. declared gives the ports of a pod or host.
+// It fails if a table would be too large, or if a Service or an Ingress has no backends.
+func (c *Cluster) Tables(q Query, declared func(name string) []Port) ([]Table, error) {
+	return tabulator{grouping: newGrouping(q, false, c), declared: declared, families: []family{ipv4, ipv6}, most: maxCells}.tables()
 }
 
-func (c *Cluster) tables(portsOf func(name string) []Port, only string, most int) ([]Table, error) {
-	out := []Table{}
-	for _, is4 := range []bool{true, false} {
-		g := grid{c: c, most: most, only: only, family: "IPv6", targets: c.Targets(is4, portsOf)}
-		if is4 {
-			g.family = "IPv4"
-		}
-		for _, name := range c.Names() {
-			if from, ok := c.familyOf(name, is4); ok {
-				g.sources = append(g.sources, from)
-			}
-		}
-		if len(g.targets) == 0 {
-			continue
-		}
-		tables, err := g.tables()
+// LabTables is like Tables, but limited to the connections that a lab probes: there are no
+// groups, no world and only declared ports. Each family has its own tables, with its name
+// as the title.
+func (c *Cluster) LabTables(q Query, declared func(name string) []Port) (out []Table, err error) {
+	g := newGrouping(q, true, c)
+	for f := range families {
+		tables, err := tabulator{grouping: g, declared: declared, families: []family{f}, plain: true, most: maxCells}.tables()
 		if err != nil {
 			return nil, err
 		}
 		for _, t := range tables {
-			t.HostPods = c.rowHostPods(t, g.targets)
-			out = append(out, t)
+			if t.Title = f.String(); len(t.Rows) > 0 {
+				out = append(out, t)
+			}
 		}
 	}
 	return out, nil
 }
 
-// grid is the ends of one family that are to be judged.
-type grid struct {
-	c       *Cluster
-	family  string
-	sources []End
-	targets []Target
-	only    string
-	most    int // cells of one table
+// tabulator makes a table.
+type tabulator struct {
+	*grouping
+	declared func(name string) []Port
+	families []family
+	plain    bool
+	most     int // cells
+
+	rows    []*group
+	columns []column
+	notes   []string
 }
 
-func (g grid) tables() ([]Table, error) {
-	if g.only == "" {
-		if cells := len(g.sources) * len(g.targets); cells > g.most {
-			return nil, fmt.Errorf("the table would have %d cells (%d sources, %d ports), but at most %d are allowed; ask for one pod with --pod",
-				cells, len(g.sources), len(g.targets), g.most)
-		}
-		t, err := g.table(g.sources, g.targets)
-		return []Table{t}, err
+func (t tabulator) tables() ([]Table, error) {
+	first, err := t.table(t.sources(), t.those((*group).isDestination))
+	if err != nil || t.Pod == "" || t.To != "" {
+		return []Table{first}, err
 	}
-	from, err := g.part(func(e End) bool { return e.Name == g.only }, func(t Target) bool { return t.End.Name != g.only })
-	if err != nil {
-		return nil, err
-	}
-	to, err := g.part(func(e End) bool { return e.Name != g.only }, func(t Target) bool { return t.End.Name == g.only })
-	if err != nil {
-		return nil, err
-	}
-	rows, columns := len(from.Rows)+len(to.Rows), len(from.Columns)+len(to.Columns)
-	if rows*columns > g.most {
-		return []Table{from, to}, nil
-	}
-	return []Table{g.join(from, to)}, nil
+	second, err := t.table(t.those(func(g *group) bool { return g.source }), t.sources())
+	first.Title, second.Title = "from "+t.Pod, "to "+t.Pod
+	return []Table{first, second}, err
 }
 
-// part judges those of the sources and targets that are asked for, and leaves out
-// rows and columns in which there is nothing to ask.
-func (g grid) part(source func(End) bool, target func(Target) bool) (Table, error) {
-	sources := slices.DeleteFunc(slices.Clone(g.sources), func(e End) bool { return !source(e) })
-	targets := slices.DeleteFunc(slices.Clone(g.targets), func(t Target) bool { return !target(t) })
-	asked := func(from End, to Target) bool { return from.Pod || to.End.Pod }
-	rows := slices.DeleteFunc(slices.Clone(sources), func(e End) bool {
-		return !slices.ContainsFunc(targets, func(t Target) bool { return asked(e, t) })
-	})
-	columns := slices.DeleteFunc(targets, func(t Target) bool {
-		return !slices.ContainsFunc(sources, func(e End) bool { return asked(e, t) })
-	})
-	return g.table(rows, columns)
-}
-
-// table judges sources and targets.
-func (g grid) table(sources []End, targets []Target) (Table, error) {
-	t := Table{Family: g.family, Columns: []string{}, Rows: []Row{}}
-	for _, target := range targets {
-		t.Columns = append(t.Columns, target.Column())
-	}
-	for _, from := range sources {
-		row := Row{Name: from.Name, Cells: make([]string, 0, len(targets))}
-		for _, to := range targets {
-			letter, err := g.c.cell(from, to)
-			if err != nil {
-				return t, err
-			}
-			row.Cells = append(row.Cells, letters[letter])
-		}
-		t.Rows = append(t.Rows, row)
-	}
-	return t, nil
-}
-
-// letters are the cells as texts, made once.
-var letters = map[byte]string{Allowed: string(Allowed), Ingress: string(Ingress), Egress: string(Egress), Both: string(Both), Nothing: string(Nothing)}
-
-// join makes one table, in the order of the world, of what comes from an end and
-// what goes to it. The rest is blank.
-func (g grid) join(from, to Table) Table {
-	type place struct{ row, column string }
-	cells := map[place]string{}
-	rows, columns := map[string]bool{}, map[string]bool{}
-	for _, t := range []Table{from, to} {
-		for _, column := range t.Columns {
-			columns[column] = true
-		}
-		for _, r := range t.Rows {
-			rows[r.Name] = true
-			for i, cell := range r.Cells {
-				cells[place{r.Name, t.Columns[i]}] = cell
-			}
+func (t tabulator) table(rows, destinations []*group) (Table, error) {
+	t.rows = rows
+	if target.HasBackends(t.To) {
+		if err := t.routeColumns(); err != nil {
+			return Table{}, err
 		}
 	}
-	out := Table{Family: g.family, Columns: []string{}, Rows: []Row{}}
-	for _, t := range g.targets {
-		if columns[t.Column()] {
-			out.Columns = append(out.Columns, t.Column())
+	var world []column
+	if i := slices.IndexFunc(destinations, (*group).isWorld); i >= 0 {
+		world = t.columnsOf(destinations[i])
+	}
+	var shown []*group
+	for i, to := range destinations {
+		if width := len(t.columns) + len(destinations) - i; len(rows)*width > t.most {
+			return Table{}, fmt.Errorf("the table would have %d rows and about %d columns, but at most %d cells are allowed; ask for less with --pod or --to",
+				len(rows), width, t.most)
+		}
+		columns := t.columnsOf(to)
+		f, isBlock := to.block()
+		if len(columns) > 0 && !(isBlock && sameColumns(columns, world, f)) {
+			t.columns, shown = append(t.columns, columns...), append(shown, to)
 		}
 	}
-	for _, e := range g.sources {
-		if !rows[e.Name] {
+	out := Table{Columns: []string{}, Destinations: []string{}, Rows: []Row{}}
+	for _, c := range t.columns {
+		out.Columns = append(out.Columns, strings.TrimSuffix(c.to+":"+c.port, ":"))
+		out.Destinations = append(out.Destinations, c.to)
+	}
+	worldRow := slices.IndexFunc(rows, (*group).isWorld)
+	for i, from := range rows {
+		needed := func(c column) bool { return c.cells[i] != blank }
+		if f, isBlock := from.block(); isBlock && worldRow >= 0 {
+			needed = func(c column) bool { return c.cells[i][f] != c.cells[worldRow][f] }
+		}
+		if !slices.ContainsFunc(t.columns, needed) {
 			continue
 		}
-		r := Row{Name: e.Name, Cells: make([]string, 0, len(out.Columns))}
-		for _, column := range out.Columns {
-			cell, asked := cells[place{e.Name, column}]
-			if !asked {
-				cell = string(Nothing)
-			}
-			r.Cells = append(r.Cells, cell)
+		row := Row{Name: from.name(), Cells: make([]string, len(t.columns))}
+		for j := range t.columns {
+			row.Cells[j] = t.columns[j].cells[i].String()
 		}
-		out.Rows = append(out.Rows, r)
+		out.Rows, shown = append(out.Rows, row), append(shown, from)
 	}
-	return out
+	out.Groups = t.legend(shown)
+	out.Notes = append([]string{}, t.notes...)
+	return out, nil
 }
 
-func (c *Cluster) cell(from End, to Target) (byte, error) {
-	if from.Name == to.End.Name || !from.Pod && !to.End.Pod {
-		return Nothing, nil
+// block returns the family of a group of regions other than the world.
+func (g *group) block() (f family, ok bool) {
+	return family(bit(g.classes[0][ipv4] == nil)), g.regions != nil && !g.isWorld()
+}
+
+func (t *tabulator) note(text string) {
+	if !slices.Contains(t.notes, text) {
+		t.notes = append(t.notes, text)
 	}
-	egress, ingress, err := c.Decide(from, to.End, to.Proto, to.Port)
-	return Letter(egress.Verdict, ingress.Verdict), err
+}
+
+// legend lists the groups whose names need an explanation, and adds notes.
+func (t *tabulator) legend(shown []*group) []Group {
+	out, seen := []Group{}, map[string]bool{}
+	for _, g := range shown {
+		name, members := g.name(), g.names
+		if seen[name] {
+			continue
+		}
+		seen[name] = true
+		if g.isWorld() {
+			t.note(WorldName + " is every outside address that has no row (as a source) or column (as a destination) of its own")
+			continue
+		}
+		if g.kin == entityPrefix {
+			t.note(entityPrefix + "NAME is an entity that a rule selects and of which the folder has no member")
+		}
+		for _, r := range unite(g.regions) {
+			members = append(members, regionName(r))
+		}
+		if !slices.Equal(members, []string{name}) {
+			out = append(out, Group{name, members})
+		}
+	}
+	if slices.ContainsFunc(t.columns, func(c column) bool { return c.port == otherName }) {
+		t.note("NAME:" + otherName + " stands for all ports of NAME that have no column")
+	}
+	for _, pod := range t.clusters[0].HostPods() {
+		if ends := t.clusters[0].hostPods[pod]; len(ends) > 0 && seen[ends[0].Name] {
+			t.notes = append(t.notes, fmt.Sprintf("%s is %s: it uses the network of its node, so no policy selects it; as a peer it is host or remote-node", pod, ends[0].Name))
+		}
+	}
+	return out
 }

@@ -1,8 +1,10 @@
 package simulate
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -81,27 +83,35 @@ func TestASketchGetsAddressesThatNobodyHas(t *testing.T) {
 	require.ErrorContains(t, err, "10.77.0.0/16 has too few addresses")
 }
 
-func TestATableHasARowPerSourceAndAColumnPerDeclaredPort(t *testing.T) {
-	s := village()
-	c := build(t, s)
-	tables, err := c.Tables(s.Ports(), "")
-	require.NoError(t, err)
-	require.Equal(t, []Table{
-		{"IPv4", []string{"x/a:80/TCP", "x/b:80/TCP", "x/b:53/UDP", "out:80/TCP"}, []Row{
-			{"x/a", []string{"-", ".", "I", "."}}, {"x/b", []string{"E", "-", "-", "E"}}, {"x/c", []string{".", "I", "I", "."}},
-			{"out", []string{".", "I", "I", "-"}}, {"node", []string{".", ".", ".", "-"}}}, nil},
-		{"IPv6", []string{"x/a:80/TCP", "x/b:80/TCP", "x/b:53/UDP"}, []Row{
-			{"x/a", []string{"-", ".", "I"}}, {"x/b", []string{"E", "-", "-"}}, {"node", []string{".", ".", "."}}}, nil},
-	}, tables)
+func lines(t Table) []string {
+	out := []string{strings.Join(t.Columns, " ")}
+	for _, r := range t.Rows {
+		out = append(out, r.Name+" "+strings.Join(r.Cells, " "))
+	}
+	return out
+}
 
-	tables, err = c.Tables(s.Ports(), "x/b")
+func changeLines(d Difference) (out []string) {
+	for _, c := range d.Changes {
+		out = append(out, fmt.Sprintf("%s %s %s %s %s", c.From, c.To, c.Ports, c.Family, c.New.Verdict))
+	}
+	return out
+}
+
+func TestALabTableHasARowPerSourceAndAColumnPerDeclaredPort(t *testing.T) {
+	s := village()
+	tables, err := build(t, s).LabTables(Query{}, s.Ports())
 	require.NoError(t, err)
-	require.Equal(t, []Row{{"x/a", []string{"-", ".", "I", "-"}}, {"x/b", []string{"E", "-", "-", "E"}}, {"x/c", []string{"-", "I", "I", "-"}},
-		{"out", []string{"-", "I", "I", "-"}}, {"node", []string{"-", ".", ".", "-"}}}, tables[0].Rows)
-	tables, err = c.Tables(s.Ports(), "x/c")
+	require.Equal(t, []string{"x/a:80/TCP x/b:80/TCP x/b:53/UDP out:80/TCP", "x/a - . I .", "x/b E - - E", "x/c . I I .", "out . I I -", "node . . . -"}, lines(tables[0]))
+	require.Equal(t, []string{"x/a:80/TCP x/b:80/TCP x/b:53/UDP", "x/a - . I", "x/b E - -", "node . . ."}, lines(tables[1]))
+}
+
+func TestAPodHasATableForEachDirection(t *testing.T) {
+	s := village()
+	tables, err := build(t, s).Tables(Query{Pod: "x/b"}, s.Ports())
 	require.NoError(t, err)
-	require.Equal(t, Table{"IPv4", []string{"x/a:80/TCP", "x/b:80/TCP", "x/b:53/UDP", "out:80/TCP"}, []Row{{"x/c", []string{".", "I", "I", "."}}}, nil}, tables[0])
-	require.Empty(t, tables[1].Rows)
+	require.Equal(t, []string{"x/a:80/TCP x/c:all out:80/TCP node:all world:all", "x/b E E E E E"}, lines(tables[0]))
+	require.Equal(t, []string{"x/b:80/TCP x/b:53/UDP", "x/a . I", "x/c I I", "out I I", "node . .", "world I I"}, lines(tables[1]))
 }
 
 func TestADifferenceNamesPairsRulesAndIsolation(t *testing.T) {
@@ -111,74 +121,40 @@ func TestADifferenceNamesPairsRulesAndIsolation(t *testing.T) {
 	open.Rules = append(slices.Clone(open.Rules), types.Rule{Ref: types.RuleRef{Resource: open.Resource, Section: "ingressDeny"}, Verdict: types.Deny, Peers: open.Rules[0].Peers})
 	now.Policies = []*types.Policy{&open, {Resource: types.Resource{Kind: "P", Namespace: "x", Name: "c"}, Subject: is("app", "a"), IsolatesIngress: true}}
 	now.Pods = append(now.Pods[:2:2], SketchedPod{Namespace: "x", Name: "d"})
-	d, err := Diff(build(t, old), build(t, now), now.Ports(), "")
+	d, err := Diff(build(t, old), build(t, now), Query{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"x/c"}, d.Gone)
 	require.Equal(t, []string{"x/d"}, d.Came)
-	require.Equal(t, []IsolationChange{
-		{"x/a", types.Ingress, true, []types.Resource{{Kind: "P", Namespace: "x", Name: "c"}}},
-		{"x/b", types.Egress, false, []types.Resource{open.Resource}}}, d.Isolations)
-	var got []string
-	for _, p := range d.Pairs {
-		got = append(got, p.From+" "+p.To+" "+p.Old.Verdict.String()+" "+p.New.String())
-	}
+	require.Equal(t, []string{"x/d"}, d.Exposed)
+	require.Equal(t, []IsolationChange{{"x/a", "ingress", true, []string{"P x/c"}}, {"x/b", "egress", false, []string{"P x/b"}}}, d.Isolations)
 	require.Equal(t, []string{
-		"x/a x/b allow deny by P x/b ingressDeny[0]",
-		"x/b out deny allow by default allow, because no policy selects the pod in this direction",
-		"out x/a allow deny by default deny, because the pod is selected by P x/c",
-	}, got, "x/b to x/a is denied before and after, by another end")
-	require.Equal(t, []string{"IPv4", "IPv6"}, d.Pairs[0].Families)
-	require.Equal(t, []string{"IPv4"}, d.Pairs[1].Families)
-	require.False(t, d.Empty())
+		"[x/b] [world out] all ports IPv4 allow", "[x/b] [world] all ports IPv6 allow", "[x/b] [node] all ports  allow",
+		"[world out] [x/a] all ports IPv4 deny", "[world] [x/a] all ports IPv6 deny", "[x/a] [x/b] 80/TCP  deny",
+	}, changeLines(d), "x/b to x/a is denied before and after, by another end")
+	require.Equal(t, []string{"P x/b ingress[0]"}, d.Changes[5].Old.Rules)
+	require.Equal(t, []string{"P x/b ingressDeny[0]"}, d.Changes[5].New.Rules)
 
-	same, err := Diff(build(t, old), build(t, old), old.Ports(), "")
+	same, err := Diff(build(t, old), build(t, old), Query{})
 	require.NoError(t, err)
 	require.True(t, same.Empty())
+
+	now = village()
+	now.Pods[2].Addrs = addrs("fd00:77::9")
+	d, err = Diff(build(t, old), build(t, now), Query{})
+	require.NoError(t, err)
+	require.Equal(t, []string{"x/c (IPv4)", "x/c (IPv6)"}, append(d.Gone, d.Came...))
 }
 
-// Where two sets of policies differ on any port at all, they differ on one that
-// NamedByRules lists.
-func TestTheListedPortsStandForAllOthers(t *testing.T) {
-	ports := rapid.Custom(func(t *rapid.T) types.Port {
-		p := types.Port{Proto: wtypes.ProtoTCP, Port: rapid.Uint16Range(0, 12).Draw(t, "first")}
-		if p.Port != 0 && rapid.Bool().Draw(t, "range") {
-			p.End = rapid.Uint16Range(p.Port, 13).Draw(t, "last")
-		}
-		return p
-	})
-	rapid.Check(t, func(t *rapid.T) {
-		draw := func() (Sketch, []*types.Policy) {
-			s := village()
-			p := &types.Policy{Resource: types.Resource{Kind: "P", Name: "q"}, Subject: is("app", "a"), IsolatesIngress: true}
-			for i, v := range []types.Verdict{types.Allow, types.Deny, types.Allow} {
-				p.Rules = append(p.Rules, types.Rule{Ref: types.RuleRef{Resource: p.Resource, Section: "r", Index: i}, Verdict: v,
-					Ports: rapid.SliceOfN(ports, 0, 2).Draw(t, "ports")})
-			}
-			s.Policies = []*types.Policy{p}
-			return s, s.Policies
-		}
-		a, oldPolicies := draw()
-		b, newPolicies := draw()
-		old, now := clusterOf(t, a), clusterOf(t, b)
-		differ := func(p Port) bool {
-			was, _, err := old.outcome("x/b", "x/a", p, true)
-			if err != nil {
-				t.Fatal(err)
-			}
-			is, _, err := now.outcome("x/b", "x/a", p, true)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return was.Verdict != is.Verdict
-		}
-		somewhere := false
-		for n := uint16(1); n < 20; n++ {
-			somewhere = somewhere || differ(Port{Proto: wtypes.ProtoTCP, Port: n})
-		}
-		if found := slices.ContainsFunc(NamedByRules(oldPolicies, newPolicies), differ); found != somewhere {
-			t.Fatalf("they differ somewhere: %v, on the listed ports: %v", somewhere, found)
-		}
-	})
+func TestPortSetsAreWrittenShortly(t *testing.T) {
+	tcp := func(n uint16) portKey { return keyOf(wtypes.ProtoTCP, n) }
+	for want, ranges := range map[string][]portRange{
+		"all ports":               {{0, endOfPorts}},
+		"all ports except 22/TCP": {{0, tcp(22)}, {tcp(23), endOfPorts}},
+		"80/TCP, 90-65535/TCP":    {{tcp(80), tcp(81)}, {tcp(90), tcp(65535) + 1}},
+		"*/TCP":                   {{tcp(0), tcp(65535) + 1}},
+	} {
+		require.Equal(t, want, PortSet{ranges}.String())
+	}
 }
 
 func TestICMPIsAskedInItsFamily(t *testing.T) {
@@ -187,16 +163,9 @@ func TestICMPIsAskedInItsFamily(t *testing.T) {
 	echo.Rules = append(slices.Clone(echo.Rules), types.Rule{Ref: types.RuleRef{Resource: echo.Resource, Section: "ingress", Index: 1}, Verdict: types.Allow,
 		Ports: []types.Port{{Proto: wtypes.ProtoICMP, Port: 0, ICMPType: true}, {Proto: wtypes.ProtoICMPv6, Port: 128, ICMPType: true}}})
 	now.Policies = []*types.Policy{&echo}
-	listed := NamedByRules(old.Policies, now.Policies)
-	d, err := Diff(build(t, old), build(t, now), func(string) []Port { return listed }, "")
+	d, err := Diff(build(t, old), build(t, now), Query{Pod: "x/a"})
 	require.NoError(t, err)
-	var got []string
-	for _, p := range d.Pairs {
-		if p.From == "x/a" {
-			got = append(got, p.To+" "+p.Proto.String()+" "+p.Families[0])
-		}
-	}
-	require.Equal(t, []string{"x/b ICMP IPv4", "x/b ICMPv6 IPv6"}, got)
+	require.Equal(t, []string{"[x/a] [x/b] 0/ICMP IPv4 allow", "[x/a] [x/b] 128/ICMPv6 IPv6 allow"}, changeLines(d))
 }
 
 func clusterOf(t *rapid.T, s Sketch) *Cluster {

@@ -1,0 +1,112 @@
+package cmd
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/pkg/offline/render"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/pkg/target"
+)
+
+var tableFormats = map[string]func(io.Writer, []simulate.Table) error{
+	"table": render.Text, "csv": render.CSV, "markdown": render.Markdown, "dot": render.Dot, "svg": render.SVG, "html": render.HTML, "lab": render.Lab,
+}
+
+func (a *app) policyTable() *cobra.Command {
+	o, s := &offline{}, &scope{}
+	return s.flags(o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "print the truth table of a folder, without an agent", Args: atMostArgs(1),
+		Long: "Shows who reaches whom: \".\" allowed, I denied at ingress, E denied at egress, B denied at both, \"-\" does not apply. A cell\n" +
+			"such as ./I differs between IPv4 and IPv6. Pods of a namespace that the policies treat alike share a row. Outside\n" +
+			"addresses are \"world\", apart from the blocks that get other verdicts. The columns are the declared ports; a destination\n" +
+			"that declares none gets the ports that rules name. With --pod there are two tables: from the pod, and to it. A table of\n" +
+			"more than 10,000,000 cells is refused.\n\n" +
+			"-o also takes csv, markdown, dot (a graph for Graphviz), svg, html, and lab: the form of weir lab probe, with a table per\n" +
+			"family, a row per pod and no world.\n\n" + offlineHelp,
+		Example:     "  weir policy table examples/shop --pod shop/api\n  weir policy table examples/shop --to world -o markdown",
+		Annotations: map[string]string{moreFormats: "csv markdown dot svg html lab"},
+		RunE: func(_ *cobra.Command, args []string) error {
+			a.progress.step("reading")
+			f, err := o.read(folderArg(args))
+			if err != nil {
+				return err
+			}
+			if len(f.Sketch.Pods) == 0 {
+				return fmt.Errorf("%s has no pods with a network of their own, so the table would be empty; add workloads or Pod objects (the pods of tests do not count)", f.Path)
+			}
+			a.progress.step("judging")
+			cluster, err := f.Cluster()
+			if err != nil {
+				return err
+			}
+			q, err := s.query(cluster)
+			if err != nil {
+				return err
+			}
+			compute := cluster.Tables
+			if a.format == "lab" {
+				compute = cluster.LabTables
+			}
+			tables, err := compute(q, f.Sketch.Ports())
+			if err != nil {
+				return err
+			}
+			return a.show(tables, func() error { return tableFormats[a.format](a.out, tables) })
+		}}))
+}
+
+// scope holds the flags that limit a table or a difference.
+type scope struct {
+	pod, to string
+	ports   []string
+}
+
+// flags adds them to a command.
+func (s *scope) flags(c *cobra.Command) *cobra.Command {
+	c.Flags().StringVar(&s.pod, "pod", "", "only connections from or to this pod or host")
+	c.Flags().StringVar(&s.to, "to", "", "only connections to this pod, host, address, CIDR, world, svc:NAMESPACE/NAME[:PORT] or ing:NAMESPACE/NAME")
+	c.Flags().StringArrayVar(&s.ports, "port", nil, "only this port, on every destination: 80, 53/UDP, or ICMP for a ping; may be repeated")
+	return c
+}
+
+// query checks the flags. A name must be known in one of the clusters.
+func (s scope) query(clusters ...*simulate.Cluster) (q simulate.Query, err error) {
+	for _, text := range s.ports {
+		p, err := target.ParsePort(text)
+		switch {
+		case err != nil:
+			return q, usageError{"--port: " + err.Error()}
+		case p.Name != "":
+			return q, usageError{fmt.Sprintf("--port %s: a name may mean another port on each pod; give a number", text)}
+		case target.HasBackends(s.to):
+			return q, usageError{"--port does not apply to a Service or an Ingress; leave it out, or write --to svc:NAMESPACE/NAME:PORT"}
+		}
+		q.Ports = append(q.Ports, p)
+	}
+	if q.Pod, err = namedIn(s.pod, clusters); err != nil {
+		return q, fmt.Errorf("--pod: %w", err)
+	}
+	q.To = s.to
+	if _, isPrefix := q.Prefix(); !isPrefix && s.to != simulate.WorldName && !target.HasBackends(s.to) {
+		if q.To, err = namedIn(s.to, clusters); err != nil {
+			return q, fmt.Errorf("--to: %w; it also takes a CIDR, world, svc:NAME and ing:NAME, and --port chooses the port", err)
+		}
+	}
+	return q, nil
+}
+
+// namedIn returns the full name of a pod or host; an empty name stays empty.
+func namedIn(name string, clusters []*simulate.Cluster) (full string, err error) {
+	if name == "" {
+		return "", nil
+	}
+	for _, c := range clusters {
+		if full, err = testfile.Named(c, name); err == nil {
+			break
+		}
+	}
+	return full, err
+}

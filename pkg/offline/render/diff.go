@@ -1,0 +1,232 @@
+package render
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// section is a kind of change.
+type section struct {
+	title string
+	items []item
+}
+
+// item is one change: a sentence, and lines that name its causes.
+type item struct {
+	text    string
+	details []string
+}
+
+// style says how to write names and lists.
+type style struct {
+	quote func(string) string
+	most  int // names of a list
+}
+
+var (
+	textStyle     = style{printable, 20}
+	markdownStyle = style{func(s string) string { return code(clip(s, 240)) }, 3}
+)
+
+func clip(s string, most int) string {
+	if len(s) <= most {
+		return s
+	}
+	return strings.ToValidUTF8(s[:most], "") + "..."
+}
+
+// list prints names; more is the number of further ones that the caller has left out.
+func (s style) list(names []string, more int) string {
+	if len(names) == 0 {
+		return "none"
+	}
+	shown := min(len(names), s.most)
+	text := strings.Join(mapped(names[:shown], s.quote), ", ")
+	if more += len(names) - shown; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// sections returns the sections that have items, the most dangerous first.
+func (s style) sections(d simulate.Difference) []section {
+	var incomplete, routes []item
+	if d.NotAsked > 0 {
+		incomplete = []item{{text: spell.Count(d.NotAsked, "pair") + " inside the cluster not compared, because too many differ; ask for less with --pod or --to"}}
+	}
+	for _, r := range d.Routes {
+		it := item{text: fmt.Sprintf("backends of %s: %s removed, %s added", s.quote(r.Name), s.list(without(r.Old, r.New), 0), s.list(without(r.New, r.Old), 0))}
+		if r.Problem != "" {
+			it.details = []string{"now " + s.quote(r.Problem)}
+		}
+		routes = append(routes, it)
+	}
+	return slices.DeleteFunc([]section{
+		{"Newly allowed from outside", append(s.changes(d, simulate.OpenedFromOutside), s.named("new, and reachable from outside", d.Exposed)...)},
+		{"No longer isolated", s.isolations(d, false)},
+		{"Newly allowed to outside", s.changes(d, simulate.OpenedToOutside)},
+		{"Not compared", incomplete},
+		{"Newly allowed inside the cluster", s.changes(d, simulate.OpenedInside)},
+		{"Newly denied", s.changes(d, simulate.Closed)},
+		{"Changed backends", routes},
+		{"Newly isolated", s.isolations(d, true)},
+		{"Added or removed", append(s.named("new, not compared", d.Came), s.named("gone, not compared", d.Gone)...)},
+	}, func(s section) bool { return len(s.items) == 0 })
+}
+
+func without(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
+}
+
+func (s style) named(what string, names []string) []item {
+	if len(names) == 0 {
+		return nil
+	}
+	return []item{{text: what + ": " + s.list(names, 0)}}
+}
+
+func (s style) changes(d simulate.Difference, risk simulate.Risk) (out []item) {
+	for _, c := range d.Changes {
+		if c.Risk != risk {
+			continue
+		}
+		it := item{text: s.list(c.From, 0) + " -> " + s.list(c.To, 0)}
+		if ports := c.Ports.String(); ports != "" {
+			it.text += " " + s.quote(ports)
+		}
+		if c.Family != "" {
+			it.text += " (" + c.Family + ")"
+		}
+		it.text += fmt.Sprintf(": %s becomes %s", c.Old.Verdict, c.New.Verdict)
+		it.details = append(s.causes("was", c.Old), s.causes("now", c.New)...)
+		out = append(out, it)
+	}
+	return out
+}
+
+func (s style) causes(when string, o simulate.Outcome) []string {
+	out := mapped(o.Rules, func(rule string) string { return fmt.Sprintf("%s %s by %s", when, o.Verdict, s.quote(rule)) })
+	if o.MoreRules > 0 {
+		out = append(out, fmt.Sprintf("%s %s by %s", when, o.Verdict, spell.Count(o.MoreRules, "more rule")))
+	}
+	return out
+}
+
+// isolations lists the pods that gain the protection of policies, or those that lose it.
+func (s style) isolations(d simulate.Difference, isolated bool) (out []item) {
+	verb, moved := "is no longer isolated by", "uses the network of its node now: no policy selects it any more, and other pods see it as its node"
+	if isolated {
+		verb, moved = "becomes isolated by", "no longer uses the network of its node: policies select it now"
+	}
+	for _, p := range d.Moved {
+		if p.HostNetwork != isolated {
+			out = append(out, item{text: fmt.Sprintf("%s %s; its verdicts are not compared", s.quote(p.Pod), moved)})
+		}
+	}
+	var order []string
+	pods := map[string][]string{}
+	for _, i := range d.Isolations {
+		if i.Isolated != isolated {
+			continue
+		}
+		text := fmt.Sprintf("%s %s %s", i.Direction, verb, s.list(i.By, 0))
+		if pods[text] == nil {
+			order = append(order, text)
+		}
+		pods[text] = append(pods[text], i.Pod)
+	}
+	for _, text := range order {
+		out = append(out, item{text: s.list(pods[text], 0) + " " + text})
+	}
+	return out
+}
+
+// DiffHeadline counts the changes in one line: "3 changes: 1 newly allowed from outside,
+// 2 newly denied", or "nothing differs".
+func DiffHeadline(d simulate.Difference) string { return headline(markdownStyle.sections(d)) }
+
+func headline(sections []section) string {
+	if len(sections) == 0 {
+		return "nothing differs"
+	}
+	var parts []string
+	total := 0
+	for _, s := range sections {
+		parts, total = append(parts, fmt.Sprintf("%d %s", len(s.items), strings.ToLower(s.title))), total+len(s.items)
+	}
+	return spell.Count(total, "change") + ": " + strings.Join(parts, ", ")
+}
+
+// DiffText writes every change with its rules, and ends with a summary in Markdown.
+func DiffText(w io.Writer, d simulate.Difference) error {
+	b := bufio.NewWriter(w)
+	if d.Empty() {
+		fmt.Fprintln(b, headline(nil))
+		return b.Flush()
+	}
+	for _, s := range textStyle.sections(d) {
+		for _, it := range s.items {
+			fmt.Fprintln(b, it.text)
+			for _, line := range it.details {
+				fmt.Fprintln(b, "   ", line)
+			}
+		}
+	}
+	b.WriteByte('\n')
+	summary(b, markdownStyle.sections(d), 3)
+	return b.Flush()
+}
+
+// Limits in bytes. GitHub refuses a comment of more than 65,536 characters.
+const (
+	maxSection = 2500
+	maxDetails = 20_000
+)
+
+// summary writes the first items of each section.
+func summary(b *bufio.Writer, sections []section, most int) {
+	fmt.Fprintf(b, "### Network policy: %s\n", headline(sections))
+	for _, s := range sections {
+		fmt.Fprintf(b, "\n**%s**\n\n", s.title)
+		size := 0
+		for i, it := range s.items {
+			if size += len(it.text); i == most || size > maxSection {
+				fmt.Fprintf(b, "- and %d more\n", len(s.items)-i)
+				break
+			}
+			fmt.Fprintf(b, "- %s\n", it.text)
+		}
+	}
+}
+
+// DiffMarkdown writes a comment for a pull request: a heading of level 3, the summary, and
+// the rules in a folded part. It is shorter than 45,000 bytes and says what it leaves out.
+func DiffMarkdown(w io.Writer, d simulate.Difference) error {
+	b, sections := bufio.NewWriter(w), markdownStyle.sections(d)
+	summary(b, sections, 10)
+	var details strings.Builder
+	omitted := 0
+	for _, s := range sections {
+		for _, it := range s.items {
+			text := "- " + strings.Join(append([]string{it.text}, it.details...), "\n  - ") + "\n"
+			if omitted > 0 || details.Len()+len(text) > maxDetails {
+				omitted++
+			} else {
+				details.WriteString(text)
+			}
+		}
+	}
+	if omitted > 0 {
+		fmt.Fprintf(&details, "- and %d more; `weir policy diff` lists all\n", omitted)
+	}
+	if details.Len() > 0 {
+		fmt.Fprintf(b, "\n<details><summary>The changes with their rules</summary>\n\n%s\n</details>\n", &details)
+	}
+	return b.Flush()
+}

@@ -1,0 +1,20 @@
+// Package render writes truth tables and differences for people.
+//
+// # What
+//
+// Text, Lab, CSV, Markdown, Dot, SVG and HTML write tables. DiffText and DiffMarkdown write
+// a difference with its summary, in which the most dangerous changes come first.
+//
+// # Neighbours
+//
+// offline/simulate computes tables and differences; "weir policy" chooses the format.
+//
+// # Rules
+//
+// Pure; the only errors are those of the writer. Names come from the files of a pull
+// request, so every format escapes them. Colour never carries a meaning alone.
+//
+// # Try it
+//
+//	bin/weir policy table examples/shop -o svg > shop.svg
+package render

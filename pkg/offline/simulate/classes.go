@@ -1,0 +1,232 @@
+package simulate
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// dictionary gives equal texts equal numbers, from 1.
+type dictionary map[string]int
+
+func (d dictionary) of(text string) int {
+	n, ok := d[text]
+	if !ok {
+		n = len(d) + 1
+		d[text] = n
+	}
+	return n
+}
+
+// appendInts adds a list to a key, so that different lists give different keys.
+func appendInts(key []byte, list ...int) []byte {
+	key = binary.AppendUvarint(key, uint64(len(list)))
+	for _, n := range list {
+		key = binary.AppendUvarint(key, uint64(n))
+	}
+	return key
+}
+
+func bit(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func sortedSet(list []int) []int {
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// class stands for all ends that the policies of a cluster cannot tell apart: the same
+// policies govern them, and the same selectors of peers match them.
+type class struct {
+	End                   // any one of them
+	selectors []int       // that match; sorted, beginning with everybody
+	traits    int         // everything else that matters: named ports, node, being the host
+	rules     [2]*ruleSet // by direction; nil if it is no pod
+	seen      [2]*class   // of a node: its class for the pods of other nodes, and for its own
+}
+
+// everybody is the selector of rules that match every peer.
+const everybody = 0
+
+// peerList identifies the peers of a rule; copies of the rule share them.
+type peerList struct {
+	first *types.Peer
+	n     int
+}
+
+// classifier sorts the ends of a cluster into classes. A selector is the number of a
+// label selector, or of all blocks of one rule together.
+type classifier struct {
+	*Cluster
+	words     dictionary               // shared by the clusters that are compared
+	portNames map[types.NamedPort]bool // that rules use; also shared
+	nodes     map[string]bool          // that a host stands for
+	selectors map[peerList][]int
+	used      map[int]bool // all selectors
+	matching  map[identity.NumericIdentity][]int
+	place     map[*types.Policy]int
+	governing map[identity.NumericIdentity]int // the number of the list of policies
+	ruleSets  map[[2]int][2]*ruleSet           // by governing and named ports
+	classes   map[string]*class
+}
+
+// newClassifiers returns one classifier per cluster. Their numbers can be compared.
+func newClassifiers(clusters ...*Cluster) []*classifier {
+	words, portNames := dictionary{}, map[types.NamedPort]bool{}
+	var out []*classifier
+	for _, cluster := range clusters {
+		c := &classifier{Cluster: cluster, words: words, portNames: portNames, nodes: map[string]bool{},
+			selectors: map[peerList][]int{}, used: map[int]bool{}, matching: map[identity.NumericIdentity][]int{},
+			place: map[*types.Policy]int{}, governing: map[identity.NumericIdentity]int{},
+			ruleSets: map[[2]int][2]*ruleSet{}, classes: map[string]*class{}}
+		for _, h := range c.world.Hosts {
+			if h.Node != "" {
+				c.nodes[h.Node] = true
+			}
+		}
+		for i, p := range c.world.Policies {
+			c.place[p] = i
+			for j := range p.Rules {
+				c.selectorsOf(p.Rules[j].Peers)
+				for _, name := range namesOf(p.Rules[j].Ports) {
+					portNames[name] = true
+				}
+			}
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+func namesOf(ports []types.Port) (out []types.NamedPort) {
+	for _, p := range ports {
+		if p.Name != "" {
+			out = append(out, types.NamedPort{Name: p.Name, Proto: p.Proto})
+		}
+	}
+	return out
+}
+
+// selectorsOf returns the selectors of a rule's peers.
+func (c *classifier) selectorsOf(peers []types.Peer) []int {
+	if peers == nil || slices.ContainsFunc(peers, policy.IsWildcard) {
+		return []int{everybody}
+	}
+	if len(peers) == 0 {
+		return nil
+	}
+	list := peerList{&peers[0], len(peers)}
+	out, ok := c.selectors[list]
+	if ok {
+		return out
+	}
+	var blocks []types.Peer
+	for _, p := range peers {
+		if p.CIDR != nil {
+			blocks = append(blocks, p)
+		} else {
+			out = append(out, c.selector(p))
+		}
+	}
+	if blocks != nil {
+		out = append(out, c.selector(blocks...))
+	}
+	c.selectors[list] = out
+	return out
+}
+
+// selector numbers the union of peers, and notes it at the identities that it matches.
+func (c *classifier) selector(peers ...types.Peer) int {
+	keys := make([]string, len(peers))
+	for i, p := range peers {
+		keys[i] = policy.PeerKey(p)
+	}
+	n := c.words.of(strings.Join(keys, " "))
+	if c.used[n] {
+		return n
+	}
+	c.used[n] = true
+	for _, p := range peers {
+		ids, _ := c.Index.Matches(p)
+		for _, id := range ids {
+			c.matching[id] = append(c.matching[id], n)
+		}
+	}
+	return n
+}
+
+// classOf returns the class of an end.
+func (c *classifier) classOf(e End) *class {
+	node, subject := e.Node, [2]int{}
+	if e.Pod {
+		subject = [2]int{c.policiesOf(e), c.portsOf(e)}
+		if len(c.nodes) == 0 {
+			node = ""
+		} else if node != "" && !c.nodes[node] {
+			node = "an unlisted node" // Seen treats all of them alike
+		}
+	} else {
+		e.NamedPorts = nil // rules cannot name the ports of a node
+	}
+	traits := c.words.of(string(appendInts(nil, subject[1], bit(e.Identity == identity.ReservedHost))) + node)
+	selectors := sortedSet(slices.Concat([]int{everybody}, c.matching[e.Identity], c.matching[e.Prefix]))
+	var seen [2]*class
+	key := appendInts(appendInts(nil, subject[0], traits), selectors...)
+	if !e.Pod && e.Node != "" {
+		for i, from := range []string{"another node", e.Node} {
+			as := Seen(e, from)
+			as.Node = ""
+			seen[i] = c.classOf(as)
+			key = appendInts(key, seen[i].selectors...)
+		}
+	}
+	if known := c.classes[string(key)]; known != nil {
+		return known
+	}
+	rules, ok := c.ruleSets[subject]
+	if e.Pod && !ok {
+		rules = [2]*ruleSet{types.Ingress: c.newRuleSet(e, types.Ingress), types.Egress: c.newRuleSet(e, types.Egress)}
+		c.ruleSets[subject] = rules
+	}
+	out := &class{End: e, selectors: selectors, traits: traits, rules: rules, seen: seen}
+	c.classes[string(key)] = out
+	return out
+}
+
+// policiesOf returns a number that is equal for pods that the same policies select.
+func (c *classifier) policiesOf(e End) int {
+	n, ok := c.governing[e.Identity]
+	if !ok {
+		list := []int{bit(e.Labels.HasReserved(labels.NameInit))} // isolated without a policy
+		for _, p := range c.subjects.of(e.Labels) {
+			if p.Subject.Matches(e.Labels) {
+				list = append(list, c.place[p])
+			}
+		}
+		n = c.words.of(string(appendInts(nil, list...)))
+		c.governing[e.Identity] = n
+	}
+	return n
+}
+
+// portsOf returns a number that is equal for pods that agree on the port names of rules.
+func (c *classifier) portsOf(e End) int {
+	var texts []string
+	for name, number := range e.NamedPorts {
+		if c.portNames[name] {
+			texts = append(texts, fmt.Sprint(name.Name, "=", uint32(keyOf(name.Proto, number))))
+		}
+	}
+	slices.Sort(texts)
+	return c.words.of(strings.Join(texts, " "))
+}

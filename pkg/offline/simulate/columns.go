@@ -1,0 +1,150 @@
+package simulate
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/pkg/target"
+)
+
+// cell holds a letter per family.
+type cell [families]byte
+
+var blank = cell{Nothing, Nothing}
+
+func (c cell) String() string {
+	switch {
+	case c[ipv4] == Nothing:
+		return string(c[ipv6:])
+	case c[ipv6] == Nothing || c[ipv4] == c[ipv6]:
+		return string(c[:ipv6])
+	}
+	return string([]byte{c[ipv4], '/', c[ipv6]})
+}
+
+// column is a port of a destination, with a cell for each row.
+type column struct {
+	to, port string
+	cells    []cell
+}
+
+// otherName is the port of the column for all ports that have none of their own.
+const otherName = "other"
+
+// sameColumns reports whether two destinations have the same ports and letters in a family.
+func sameColumns(a, b []column, f family) bool {
+	return slices.EqualFunc(a, b, func(a, b column) bool {
+		return a.port == b.port && slices.EqualFunc(a.cells, b.cells, func(a, b cell) bool { return a[f] == b[f] })
+	})
+}
+
+// links returns the links from each row to a destination.
+func (t *tabulator) links(to [families]*class, names []string) [][families]link {
+	out := make([][families]link, len(t.rows))
+	for i, from := range t.rows {
+		for _, f := range t.families {
+			if !from.isOnly(names) {
+				out[i][f] = linkOf(from.classes[0][f], to[f])
+			}
+		}
+	}
+	return out
+}
+
+func newColumn(links [][families]link, port string, keys [families]portKey) column {
+	c := column{port: port, cells: slices.Repeat([]cell{blank}, len(links))}
+	for i := range links {
+		for f := range families {
+			if f.has(keys[f]) {
+				c.cells[i][f] = links[i][f].letter(keys[f])
+			}
+		}
+	}
+	return c
+}
+
+func portColumn(links [][families]link, p target.Port) column {
+	return newColumn(links, p.String(), [families]portKey{ipv4.key(p), ipv6.key(p)})
+}
+
+// columnsOf returns the columns of a destination: the ports of the query, if it has any.
+// Otherwise they are the declared ports and those that rules single out for the outside. A
+// destination that declares none gets all ports that rules single out, and the rest.
+func (t *tabulator) columnsOf(to *group) (out []column) {
+	classes := to.classes[0]
+	for f, wanted := range to.destination {
+		if !wanted {
+			classes[f] = nil
+		}
+	}
+	links, have := t.links(classes, to.names), map[string]bool{}
+	add := func(c column) {
+		if c.to = to.name(); !have[c.port] && slices.ContainsFunc(c.cells, func(c cell) bool { return c != blank }) {
+			have[c.port], out = true, append(out, c)
+		}
+	}
+	ports := t.portsOf(to)
+	for _, p := range ports {
+		add(portColumn(links, p))
+	}
+	if t.Ports != nil || t.plain {
+		return out
+	}
+	for _, r := range singledOut(links, func(row int) bool { return ports == nil || t.rows[row].outside }) {
+		add(newColumn(links, r.String(), [families]portKey{r.first, r.first}))
+	}
+	if ports == nil {
+		name := "all"
+		if len(out) > 0 {
+			name = otherName
+		}
+		add(newColumn(links, name, [families]portKey{otherPorts, otherPorts}))
+	}
+	return out
+}
+
+// portsOf returns the ports of the query, or else those that a member declares.
+func (t *tabulator) portsOf(to *group) (out []target.Port) {
+	if t.Ports != nil {
+		return t.Ports
+	}
+	for _, name := range to.names {
+		for _, d := range t.declared(name) {
+			if p := (target.Port{Number: d.Port, Proto: d.Proto}); !slices.Contains(out, p) {
+				out = append(out, p)
+			}
+		}
+	}
+	return out
+}
+
+// singledOut returns the ranges on which a row that counts has another verdict than on
+// the ports that no rule names. Within each range, every row has one letter.
+func singledOut(links [][families]link, counts func(row int) bool) (out []portRange) {
+	var cuts []portKey
+	var special PortSet // not sorted
+	seen := map[[4]int]bool{}
+	for row := range links {
+		for f := range families {
+			l := links[row][f]
+			if !l.judged() {
+				continue
+			}
+			key := [4]int{l.egress.shape, l.ingress.shape, int(f), bit(counts(row))}
+			if seen[key] {
+				continue
+			}
+			seen[key], cuts = true, append(cuts, l.cuts()...)
+			for r := range cutAt(l.cuts()) {
+				if counts(row) && l.allows(f, r.first) != l.allows(f, otherPorts) {
+					special.ranges = append(special.ranges, r)
+				}
+			}
+		}
+	}
+	for r := range cutAt(cuts) {
+		if special.overlaps(r) {
+			out = append(out, r)
+		}
+	}
+	return out
+}

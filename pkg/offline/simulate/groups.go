@@ -1,0 +1,259 @@
+package simulate
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/target"
+)
+
+// Query limits a table or a difference. The zero value asks about everything.
+type Query struct {
+	// Pod is the full name of a pod or host that must be one of the two ends.
+	Pod string
+	// To is the destination: the full name of a pod or host, a Service or an Ingress as
+	// target.Catalog reads them, an address, a CIDR, or WorldName.
+	To string
+	// Ports are given by number; ICMP means a ping. They do not apply to a Service or an Ingress.
+	Ports []target.Port
+}
+
+// Prefix returns the destination if it is an address or a CIDR.
+func (q Query) Prefix() (netip.Prefix, bool) {
+	p, err := netip.ParsePrefix(q.To)
+	if a, notAddr := netip.ParseAddr(q.To); notAddr == nil {
+		p, err = netip.PrefixFrom(a, a.BitLen()), nil
+	}
+	return labels.CanonicalPrefix(p), err == nil
+}
+
+// group holds ends that are of one class in each of one or two clusters.
+type group struct {
+	groupKey
+	names   []string // of pods, hosts or entities
+	regions []Region // instead of names
+}
+
+type groupKey struct {
+	classes     [2][families]*class // by cluster; nil: no address of the family
+	kin         string              // only ends of the same kin may share a group
+	outside     bool
+	chosen      bool // it is the pod of the query
+	source      bool
+	destination [families]bool
+}
+
+// name is that of the first member, with the number of further ones: "shop/api+2".
+func (g *group) name() string {
+	first, n := WorldName, 1
+	if g.names != nil {
+		first, n = g.names[0], len(g.names)
+	} else if !g.isWorld() {
+		first, n = g.regions[0].Prefix.String(), len(g.regions)
+	}
+	if n == 1 {
+		return first
+	}
+	return fmt.Sprintf("%s+%d", first, n-1)
+}
+
+// isWorld reports whether the group holds the addresses that are in no block.
+func (g *group) isWorld() bool { return g.regions != nil && g.regions[0].Prefix.Bits() == 0 }
+
+func (g *group) isDestination() bool { return g.destination[ipv4] || g.destination[ipv6] }
+
+// isOnly reports whether the group and a list both consist of the same single end.
+func (g *group) isOnly(names []string) bool {
+	return len(g.names) == 1 && len(names) == 1 && g.names[0] == names[0]
+}
+
+// grouping sorts the ends that all its clusters have into groups.
+type grouping struct {
+	Query
+	within   netip.Prefix // the destination, if it is a prefix
+	clusters []*classifier
+	groups   []*group
+	byKey    map[groupKey]*group
+}
+
+// newGrouping groups pods, hosts, entities and regions, in this order. If plain is set,
+// there are only pods and hosts, each in a group of its own.
+func newGrouping(q Query, plain bool, clusters ...*Cluster) *grouping {
+	g := &grouping{Query: q, clusters: newClassifiers(clusters...), byKey: map[groupKey]*group{}}
+	g.within, _ = q.Prefix()
+	for _, name := range clusters[0].Names() {
+		g.addNamed(name, plain)
+	}
+	if plain {
+		return g
+	}
+	g.addEntities()
+	g.addRegions(Regions(Everywhere(), clusters...), true, q.To == "" || q.To == WorldName)
+	g.addRegions(Regions([]netip.Prefix{g.within}, clusters...), false, true)
+	return g
+}
+
+func (g *grouping) group(key groupKey) *group {
+	if g.byKey[key] == nil {
+		g.byKey[key] = &group{groupKey: key}
+		g.groups = append(g.groups, g.byKey[key])
+	}
+	return g.byKey[key]
+}
+
+// addNamed adds a pod or host. A further address of a family becomes an end of its own,
+// "NAME[ADDRESS]", if policies treat it differently.
+func (g *grouping) addNamed(name string, plain bool) {
+	var added []groupKey
+	for n := 0; n == 0 || !plain; n++ {
+		key := groupKey{kin: name, chosen: name == g.Pod, source: true}
+		var addr netip.Addr
+		for i, c := range g.clusters {
+			if len(c.byName[name]) == 0 {
+				return
+			}
+			var count [families]int
+			var ends [families]*End // the nth of each family, or the last
+			for j := range c.byName[name] {
+				e := &c.byName[name][j]
+				if f := e.family(); count[f] <= n {
+					ends[f] = e
+					count[f]++
+				}
+			}
+			for f, e := range ends {
+				if e == nil {
+					continue
+				}
+				if count[f] > n && !addr.IsValid() {
+					addr = e.Addr
+				}
+				if e.Pod && !plain {
+					key.kin = name[:strings.IndexByte(name, '/')+1] // its namespace
+				}
+				key.classes[i][f], key.outside = c.classOf(*e), !e.Pod && e.Labels.HasWorld()
+				key.destination[f] = key.destination[f] || g.To == "" || g.To == name || g.To == WorldName && key.outside || g.within.Contains(e.Addr)
+			}
+		}
+		if !addr.IsValid() {
+			return
+		}
+		if !slices.Contains(added, key) {
+			member, to := name, g.group(key)
+			if n > 0 {
+				member = fmt.Sprintf("%s[%s]", name, addr)
+			}
+			to.names, added = append(to.names, member), append(added, key)
+		}
+	}
+}
+
+// entityPrefix begins the name of an entity of which the folder has no member.
+const entityPrefix = "entity:"
+
+// addEntities adds an end for each entity that a rule selects and that no host stands
+// for. Like a pod without an address, it counts as a part of the pools.
+func (g *grouping) addEntities() {
+	for _, id := range []identity.NumericIdentity{identity.ReservedRemoteNode, identity.ReservedKubeAPIServer,
+		identity.ReservedIngress, identity.ReservedUnmanaged, identity.ReservedHealth, identity.ReservedInit} {
+		selected := slices.ContainsFunc(g.clusters, func(c *classifier) bool { return c.matching[id] != nil })
+		present := slices.ContainsFunc(g.clusters[0].world.Hosts, func(h Host) bool {
+			return !slices.ContainsFunc(g.clusters, func(c *classifier) bool {
+				return len(c.byName[h.Name]) == 0 || c.byName[h.Name][0].Identity != id
+			})
+		})
+		if !selected || present {
+			continue
+		}
+		who, _ := identity.LabelsOfReserved(id)
+		key := groupKey{kin: entityPrefix, source: true, destination: [families]bool{g.To == "", g.To == ""}}
+		for i, c := range g.clusters {
+			for f, pool := range []netip.Prefix{pool4, pool6} {
+				key.classes[i][f] = c.classOf(c.locate(pool.Addr(), End{Labels: who}))
+			}
+		}
+		to := g.group(key)
+		to.names = append(to.names, entityPrefix+id.String())
+	}
+}
+
+// addRegions adds regions. Those of the prefixes /0 are one group, the last.
+func (g *grouping) addRegions(regions []Region, source, destination bool) {
+	world := &group{groupKey: groupKey{outside: true, source: source}}
+	for _, r := range regions {
+		key := &groupKey{outside: true, source: source}
+		if r.Prefix.Bits() == 0 {
+			key = &world.groupKey
+		}
+		for i, c := range g.clusters {
+			e := c.End(r.Addr)
+			key.classes[i][e.family()], key.destination[e.family()] = c.classOf(e), destination
+		}
+		to := world
+		if r.Prefix.Bits() > 0 {
+			to = g.group(*key)
+		}
+		to.regions = append(to.regions, r)
+	}
+	if world.regions != nil {
+		g.groups = append(g.groups, world)
+	}
+}
+
+// those returns the groups for which keep is true.
+func (g *grouping) those(keep func(*group) bool) []*group {
+	return slices.DeleteFunc(slices.Clone(g.groups), func(x *group) bool { return !keep(x) })
+}
+
+// sources returns the sources of connections to another end than the pod of the query.
+func (g *grouping) sources() []*group {
+	return g.those(func(x *group) bool { return x.source && (g.Pod == "" || x.chosen) })
+}
+
+// unite describes the union of regions with few words: a region and one of its exceptions
+// become one. The widest comes first.
+func unite(regions []Region) []Region {
+	byPrefix, inner := map[netip.Prefix]Region{}, map[netip.Prefix]bool{}
+	for _, r := range regions {
+		byPrefix[r.Prefix] = r
+		for _, p := range r.Except {
+			inner[p] = true
+		}
+	}
+	var holes func(Region) []netip.Prefix
+	holes = func(r Region) (out []netip.Prefix) {
+		for _, p := range r.Except {
+			if filled, ok := byPrefix[p]; ok {
+				out = append(out, holes(filled)...)
+			} else {
+				out = append(out, p)
+			}
+		}
+		return out
+	}
+	var out []Region
+	for _, r := range regions {
+		if !inner[r.Prefix] {
+			r.Except = holes(r)
+			out = append(out, r)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b Region) int { return a.Prefix.Bits() - b.Prefix.Bits() })
+	return out
+}
+
+// regionName prints "10.0.0.0/8" or "world (except 10.0.0.0/8)".
+func regionName(r Region) string {
+	name, except, has := strings.Cut(r.String(), " ")
+	if r.Prefix.Bits() == 0 {
+		name = WorldName
+	}
+	if has {
+		name += " (" + except + ")"
+	}
+	return name
+}

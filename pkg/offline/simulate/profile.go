@@ -1,0 +1,173 @@
+package simulate
+
+import (
+	"encoding/binary"
+	"slices"
+	"sort"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// ruleSet is one direction of a pod's policy. Most peers match the same few of its rules,
+// so it computes a profile once for each combination of matching selectors.
+type ruleSet struct {
+	c         *classifier
+	policy    *policy.SelectorPolicy
+	dir       types.Direction
+	selectors []selectorUse // sorted
+	meaning   int           // equal for rule sets that have the same rules, also in two clusters
+	profiles  map[string]*profile
+}
+
+// selectorUse is a selector with the ports of one rule that uses it.
+type selectorUse struct {
+	selector int
+	ports    []types.Port
+	names    []types.NamedPort // those of the ports whose numbers depend on the peer
+}
+
+func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
+	s := &ruleSet{c: c, policy: c.Policy(e), dir: dir, profiles: map[string]*profile{}}
+	d := s.policy.Direction(dir)
+	meaning := appendInts(nil, int(d.Default.Verdict))
+	for i := range d.Rules {
+		r := &d.Rules[i]
+		selectors := c.selectorsOf(r.Peers)
+		for _, n := range selectors {
+			use := selectorUse{selector: n, ports: r.Ports}
+			if dir == types.Egress {
+				use.names = namesOf(r.Ports)
+			}
+			s.selectors = append(s.selectors, use)
+		}
+		meaning = appendInts(appendInts(meaning, int(r.Precedence), int(r.Verdict), bit(r.Ports == nil), len(r.Ports)), selectors...)
+		for _, p := range r.Ports {
+			meaning = appendInts(meaning, int(p.Proto), int(p.Port), int(p.End), bit(p.ICMPType), c.words.of(p.Name))
+		}
+	}
+	slices.SortFunc(s.selectors, func(a, b selectorUse) int { return a.selector - b.selector })
+	s.meaning = c.words.of(string(meaning))
+	return s
+}
+
+// profile holds the verdicts of one end about one peer, on all ports.
+type profile struct {
+	steps []step // sorted, without gaps
+	shape int    // equal for profiles with equal verdicts, whatever their rules
+}
+
+type step struct {
+	portRange
+	verdict types.Verdict
+	rule    types.RuleID
+}
+
+// unjudged is the profile of an end that is no pod.
+var unjudged = &profile{steps: []step{{portRange: portRange{otherPorts, endOfPorts}, verdict: types.Allow}}}
+
+func (p *profile) at(k portKey) step {
+	return p.steps[sort.Search(len(p.steps), func(i int) bool { return k < p.steps[i].end })]
+}
+
+// profile returns the verdicts of the class's policy about a peer.
+func (c *class) profile(dir types.Direction, peer *class) *profile {
+	s := c.rules[dir]
+	if s == nil {
+		return unjudged
+	}
+	if peer.seen[0] != nil && c.Node != "" {
+		peer = peer.seen[bit(peer.Node == c.Node)]
+	}
+	key := append(make([]byte, 0, 64), byte(bit(peer.Identity == identity.ReservedHost)))
+	rest := peer.selectors
+	for i := range s.selectors {
+		use := &s.selectors[i]
+		for len(rest) > 0 && rest[0] < use.selector {
+			rest = rest[1:]
+		}
+		if len(rest) > 0 && rest[0] == use.selector {
+			key = binary.AppendUvarint(key, uint64(i))
+			for _, name := range use.names {
+				key = binary.BigEndian.AppendUint16(key, peer.NamedPorts[name])
+			}
+		}
+	}
+	p := s.profiles[string(key)]
+	if p == nil {
+		p = s.judge(peer)
+		s.profiles[string(key)] = p
+	}
+	return p
+}
+
+// judge asks the resolver about one port of each range that the rules tell apart.
+func (s *ruleSet) judge(peer *class) *profile {
+	named := peer.NamedPorts
+	if s.dir == types.Ingress {
+		named = s.policy.Subject.NamedPorts
+	}
+	var cuts []portKey
+	for _, use := range s.selectors {
+		if slices.Contains(peer.selectors, use.selector) {
+			for _, port := range use.ports {
+				r := rangeOf(port, named)
+				cuts = append(cuts, r.first, r.end)
+			}
+		}
+	}
+	p := &profile{}
+	var shape []int
+	for r := range cutAt(cuts) {
+		e := s.policy.Matching(s.c.Index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))[0].Entry
+		if n := len(p.steps); n == 0 || p.steps[n-1].verdict != e.Verdict {
+			shape = append(shape, int(r.first), int(e.Verdict))
+		}
+		p.steps = append(p.steps, step{r, e.Verdict, e.Rule})
+	}
+	p.shape = s.c.words.of(string(appendInts(nil, shape...)))
+	return p
+}
+
+// link holds the verdicts of both ends about the connections from one class to another.
+type link struct{ egress, ingress *profile }
+
+// linkOf returns the zero link if an end is missing or neither is a pod.
+func linkOf(from, to *class) link {
+	if from == nil || to == nil || !from.Pod && !to.Pod {
+		return link{}
+	}
+	return link{from.profile(types.Egress, to), to.profile(types.Ingress, from)}
+}
+
+func (l link) judged() bool { return l.egress != nil }
+
+func (l link) shape() [2]int { return [2]int{l.egress.shape, l.ingress.shape} }
+
+func (l link) letter(k portKey) byte {
+	if !l.judged() {
+		return Nothing
+	}
+	return Letter(l.egress.at(k).verdict, l.ingress.at(k).verdict)
+}
+
+// allows treats the ICMP of the other family like a port that no rule names.
+func (l link) allows(f family, k portKey) bool {
+	if !f.has(k) {
+		k = otherPorts
+	}
+	return l.letter(k) == Allowed
+}
+
+// cuts returns the ports at which a verdict changes.
+func (l link) cuts() (out []portKey) {
+	for _, p := range []*profile{l.egress, l.ingress} {
+		for i, s := range p.steps[1:] {
+			if s.verdict != p.steps[i].verdict {
+				out = append(out, s.first)
+			}
+		}
+	}
+	return out
+}
