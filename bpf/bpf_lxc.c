@@ -26,16 +26,13 @@
 #include "lib/fastpath.h"
 #include "lib/neighbour.h"
 
-/* Drops a packet whose body is not in the program array. */
+/* Drops and counts a packet whose body is not in the program array. It sends no event:
+ * the kernel verifies the entry programs at every CNI ADD, and an event doubles that time.
+ * The agent turns the counter into a warning. */
 static __always_inline int missed_body(struct __sk_buff *skb, __u8 hook)
 {
-	struct packet p = { .hook = hook, .direction = hook, .endpoint = skb->cb[CB_ENDPOINT] };
-
-	if (hook == DIR_EGRESS)
-		p.src_identity = skb->cb[CB_IDENTITY];
-	else
-		p.dst_identity = skb->cb[CB_IDENTITY];
-	return drop(skb, &p, DROP_MISSED_TAIL_CALL, true);
+	count(DROP_MISSED_TAIL_CALL, hook, skb->len - ETH_HLEN);
+	return TC_ACT_SHOT;
 }
 
 /* Makes length bytes at offset of the frame linear, if it has them; the caller
@@ -80,18 +77,18 @@ SEC("tc")
 int weir_from_container(struct __sk_buff *skb)
 {
 	__u32 protocol = skb->protocol;
-	bool own = opaque(protocol) == bpf_htons(ETH_P_IP) && is_own4(skb, offsetof(struct iphdr, saddr));
+	bool own = is_enabled(FAMILY_V4) && opaque(protocol) == bpf_htons(ETH_P_IP) && is_own4(skb, offsetof(struct iphdr, saddr));
 
 	if (likely(own))
 		hand_over(skb, 0, CALL_FAST4);
 	/* The gateway's MAC, for ARP and neighbour discovery. */
 	skb->cb[CB_MAC_HEAD] = MAC_HEAD(weir_node_mac);
 	skb->cb[CB_MAC_TAIL] = MAC_TAIL(weir_node_mac);
-	if (opaque(protocol) == bpf_htons(ETH_P_IPV6) && is_own6(skb, offsetof(struct ipv6hdr, saddr))) {
+	if (is_enabled(FAMILY_V6) && opaque(protocol) == bpf_htons(ETH_P_IPV6) && is_own6(skb, offsetof(struct ipv6hdr, saddr))) {
 		hand_over(skb, 0, CALL_FAST6);
 		own = true;
 	}
-	if (protocol == bpf_htons(ETH_P_ARP))
+	if (is_enabled(FAMILY_V4) && protocol == bpf_htons(ETH_P_ARP))
 		own = is_own4(skb, offsetof(struct arp_frame, sender) - ETH_HLEN);
 	hand_over(skb, own ? 0 : HANDOVER_FOREIGN, CALL_FROM_BODY);
 	return missed_body(skb, DIR_EGRESS);
@@ -109,9 +106,9 @@ int weir_to_container(struct __sk_buff *skb)
 	struct ethhdr *eth;
 	__u32 flags = 0;
 
-	if (protocol == bpf_htons(ETH_P_IP) && !is_own4(skb, offsetof(struct iphdr, daddr)))
+	if (is_enabled(FAMILY_V4) && protocol == bpf_htons(ETH_P_IP) && !is_own4(skb, offsetof(struct iphdr, daddr)))
 		flags = HANDOVER_NOT_FOR_POD;
-	if (protocol == bpf_htons(ETH_P_IPV6) && !is_own6(skb, offsetof(struct ipv6hdr, daddr)))
+	if (is_enabled(FAMILY_V6) && protocol == bpf_htons(ETH_P_IPV6) && !is_own6(skb, offsetof(struct ipv6hdr, daddr)))
 		flags = HANDOVER_NOT_FOR_POD;
 	config = bpf_map_lookup_elem(&weir_epconfig, &id);
 	data = frame_start(skb);

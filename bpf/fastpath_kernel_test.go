@@ -43,7 +43,8 @@ func TestOrdinaryConnectionsTakeTheFastPath(t *testing.T) {
 			require.EqualValues(t, actRedirect, n.from(b, back.tcp(80, 1, flags+"A").frame(t)).act, flags)
 			require.EqualValues(t, actOK, n.from(a, out.tcp(1, 80, flags).frame(t)).act, flags)
 		}
-		expect(t, n.from(a, there.ping(1).frame(t)), actShot, told{eventDrop, egress, drop.MissedTailCall, a.id, 0})
+		expect(t, n.from(a, there.ping(1).frame(t)), actShot)
+		require.EqualValues(t, 1, n.counted(drop.MissedTailCall, egress))
 	})
 }
 

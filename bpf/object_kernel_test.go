@@ -150,12 +150,8 @@ func TestAMissingBodyIsACountedDrop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := n.from(a, between(a, a.v4, b.v4).tcp(1, 2, "S").frame(t))
-	expect(t, r, actShot, told{eventDrop, egress, drop.MissedTailCall, a.id, 0})
-	if len(r.events) == 1 && (r.events[0].SrcIdentity != 1001 || r.events[0].Length == 0) {
-		t.Errorf("event %+v", r.events[0])
-	}
-	expect(t, n.to(b, between(nil, outside(v4), b.v4).tcp(1, 2, "S").frame(t)), actShot, told{eventDrop, ingress, drop.MissedTailCall, b.id, 0})
+	expect(t, n.from(a, between(a, a.v4, b.v4).tcp(1, 2, "S").frame(t)), actShot)
+	expect(t, n.to(b, between(nil, outside(v4), b.v4).tcp(1, 2, "S").frame(t)), actShot)
 	if n.counted(drop.MissedTailCall, egress) != 1 || n.counted(drop.MissedTailCall, ingress) != 1 {
 		t.Error("the drops are not counted")
 	}

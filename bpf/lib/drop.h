@@ -1,26 +1,20 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* The one way to drop a packet: counted, told, refused. */
+/* The one way in which a body drops a packet: counted, told, refused. */
 #pragma once
 #include <linux/pkt_cls.h>
 #include "config.h"
 #include "identity.h"
 #include "notify.h"
 
-/* entry: the caller has read no address, and may be an entry program, which must stay
- * free of subprograms. */
-static __always_inline int drop(struct __sk_buff *skb, struct packet *p, __u8 reason, const bool entry)
+static __always_inline int drop(struct __sk_buff *skb, struct packet *p, __u8 reason)
 {
 	if (!p->length && skb->len >= ETH_HLEN)
 		p->length = skb->len - ETH_HLEN;
 	count(reason, p->direction & 1, p->length);
-	if (entry && has_share(p->endpoint, true, p->direction, read_clock())) {
-		send_event(skb, p, EVENT_DROP, reason, false);
-	} else if (!entry) {
-		if (p->family && !p->identified)
-			identify(p);
-		if (!p->untold)
-			notify(skb, p, EVENT_DROP, reason);
-	}
+	if (p->family && !p->identified)
+		identify(p);
+	if (!p->untold)
+		notify(skb, p, EVENT_DROP, reason);
 #ifdef DEBUG
 	{
 		char format[] = "weir: endpoint %d drops, reason %d, rule %d\n";
@@ -35,7 +29,7 @@ static __always_inline int drop(struct __sk_buff *skb, struct packet *p, __u8 re
 static __always_inline int finish(struct __sk_buff *skb, struct packet *p, int ret)
 {
 	if (unlikely(ret < 0))
-		return drop(skb, p, -ret, false);
+		return drop(skb, p, -ret);
 	count(0, p->hook, p->length);
 	return ret;
 }

@@ -13,12 +13,14 @@ import (
 
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -39,6 +41,7 @@ const (
 	codeEnforcement = "enforcement"
 	codeEvents      = "events"
 	codeIPCache     = "ipcache"
+	codeMissing     = "programs-missing"
 	codeNoLabels    = "no-labels"
 	codeNotReady    = "not-ready"
 	codePolicyMap   = "policy-map"
@@ -59,11 +62,12 @@ type Conditions struct {
 	SourceDir string   // of objects; empty: none
 	StateDirs []string // in which damaged state is set aside
 
-	mu        sync.Mutex // one look at a time, so that an older result never replaces a newer one
-	lost      uint64     // number of lost events at the start of the agent
-	lostKnown bool
-	ports     portNamesSeen
-	waiting   map[uint16]wait // endpoints that are not ready
+	mu       sync.Mutex       // one look at a time, so that an older result never replaces a newer one
+	first    map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
+	missed   uint64           // packets that found a program missing
+	missedAt time.Time        // when that number last grew
+	ports    portNamesSeen
+	waiting  map[uint16]wait // endpoints that are not ready
 }
 
 // wait says since when an endpoint has not been ready, and the last reason for it.
@@ -100,7 +104,7 @@ func (c *Conditions) Look() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.waiting == nil {
-		c.waiting = map[uint16]wait{}
+		c.waiting, c.first = map[uint16]wait{}, map[uint8]uint64{}
 	}
 	w := c.Warnings
 	w.Settle()
@@ -116,23 +120,31 @@ func (c *Conditions) Look() {
 		Text: "the conntrack table is full or nearly full: the kernel removes the connections that were unused for longest, and judges their next packet again",
 		Next: "raise conntrack-entries and restart the agent, which interrupts no connection; weir bpf ct shows who fills the table",
 	})...)
-	w.Replace(codeEvents, c.lostEvents()...)
+	lost := c.counted(metricsmap.ReasonEventLost)
+	w.Replace(codeEvents, when(lost > 0, health.Warning{
+		Text: fmt.Sprintf("%d events found no room in the ring since the agent started; weir monitor did not show them", lost),
+		Next: "raise event-buffer and restart the agent",
+	})...)
+	if n := c.counted(uint8(drop.MissedTailCall)); n > c.missed {
+		c.missed, c.missedAt = n, time.Now()
+	}
+	w.Replace(codeMissing, when(time.Since(c.missedAt) < time.Minute, health.Warning{Breaks: health.BreaksPods,
+		Text: "packets were dropped within the last minute, because a program was missing from Weir's program array",
+		Next: "restart the agent, which loads the missing programs",
+	})...)
 }
 
-// lostEvents warns of events that found no room since the agent started. Earlier ones do
-// not count: they were lost while no agent read the ring.
-func (c *Conditions) lostEvents() []health.Warning {
-	lost, err := c.Maps.Metrics.LostEvents()
+// counted returns the growth of a counter of the data plane since the agent started, or 0
+// if the counter cannot be read.
+func (c *Conditions) counted(reason uint8) uint64 {
+	now, err := c.Maps.Metrics.Packets(reason)
 	if err != nil {
-		return nil
+		return 0
 	}
-	if !c.lostKnown {
-		c.lost, c.lostKnown = lost, true
+	if first, ok := c.first[reason]; !ok || now < first {
+		c.first[reason] = now
 	}
-	return when(lost > c.lost, health.Warning{
-		Text: fmt.Sprintf("%d events found no room in the ring since the agent started; weir monitor did not show them", lost-c.lost),
-		Next: "raise event-buffer and restart the agent",
-	})
+	return now - c.first[reason]
 }
 
 // unknownPorts returns the port names that match nothing. It asks the resolver again only

@@ -82,10 +82,13 @@ func (c *Map) Dump() ([]Count, error) {
 }
 
 // LostEvents is the number of events that the programs could not put into the ring.
-func (c *Map) LostEvents() (uint64, error) {
+func (c *Map) LostEvents() (uint64, error) { return c.Packets(ReasonEventLost) }
+
+// Packets is the number of packets that were counted under a reason, in both directions.
+func (c *Map) Packets(reason uint8) (uint64, error) {
 	sum := uint64(0)
 	for direction := range uint32(2) {
-		n, err := c.read(ReasonEventLost<<1 | direction)
+		n, err := c.read(uint32(reason)<<1 | direction)
 		if err != nil {
 			return 0, err
 		}
