@@ -112,8 +112,11 @@ func List() ([]Host, error) {
 	return out, nil
 }
 
-// SetUp lets packets pass. The program's filters must be attached before.
+// SetUp makes a host side silent and lets packets pass. The programs must be attached before.
 func SetUp(index int) error {
+	if err := setSilent(index); err != nil {
+		return err
+	}
 	if err := netlink.LinkSetUp(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d up: %w", index, found(err))
 	}
@@ -128,9 +131,8 @@ func SetDown(index int) error {
 	return nil
 }
 
-// SetSilent switches off neighbour discovery and generated IPv6 addresses on a host side.
-// CreateVeth does this too; the agent repeats it for a restored link.
-func SetSilent(index int) error {
+// setSilent switches off neighbour discovery and generated IPv6 addresses on a host side.
+func setSilent(index int) error {
 	if err := netlink.LinkSetARPOff(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d to NOARP: %w", index, found(err))
 	}

@@ -36,12 +36,15 @@ func create(t *testing.T, pod *testutils.Netns) Host {
 	return h
 }
 
-func TestANewPairIsDownSilentAndBornInThePod(t *testing.T) {
+func TestANewPairIsBornDownInThePodAndComesUpSilent(t *testing.T) {
 	testutils.Kernel(t)
 	pod := testutils.NewNetns(t)
 	h := create(t, pod)
 	if h.Up || h.MTU != 1400 || h.MAC != pair(pod).HostMAC || h.Index == 0 || h.PeerIndex == 0 {
 		t.Errorf("host side: %+v", h)
+	}
+	if err := SetUp(h.Index); err != nil {
+		t.Fatal(err)
 	}
 	l, err := netlink.LinkByName(h.Name)
 	if err != nil {
@@ -133,7 +136,7 @@ func TestWhatIsGoneIsNoErrorToDeleteAndNamedElsewhere(t *testing.T) {
 	}
 	_, byName := ByName("lxc000000000000")
 	_, byNumber := ByIndex(4711)
-	for _, err := range []error{byName, byNumber, SetUp(4711), SetDown(4711), SetSilent(4711)} {
+	for _, err := range []error{byName, byNumber, SetUp(4711), SetDown(4711)} {
 		if !errors.Is(err, ErrNotFound) {
 			t.Errorf("got %v", err)
 		}

@@ -85,9 +85,6 @@ func finishVeth(ctx context.Context, p Pair) (Host, error) {
 		return Host{}, err
 	}
 	h.Mark, h.Marked = p.Mark, true
-	if err := SetSilent(h.Index); err != nil {
-		return Host{}, err
-	}
 	if err := ctx.Err(); err != nil {
 		return Host{}, fmt.Errorf("make the veth pair %s: %w", p.HostName, err)
 	}

@@ -375,11 +375,14 @@ func (w *work) releaseIf(fresh bool, slot uint32, group string) error {
 	return w.r.release(slot, group)
 }
 
-func (w *work) attach(ctx context.Context) error {
+func (w *work) attach(ctx context.Context) (err error) {
 	if w.fresh() {
 		if err := w.r.cfg.Words.SetMAC(w.row.ID, w.row.MAC); err != nil {
 			return err
 		}
+		// Meanwhile, the flows of an earlier owner of the addresses are removed.
+		wait := w.r.cfg.Conntrack.Purge(w.row.Desired().Addrs())
+		defer func() { err = errors.Join(err, wait()) }()
 	}
 	w.onUndo(w.unattach) // also where one of several hooks was attached before the error
 	return w.programs.Attach(ctx)
@@ -411,11 +414,6 @@ func (w *work) expose(ctx context.Context) error {
 	fresh := w.fresh()
 	w.onUndo(func(ctx context.Context) error { return w.unexpose(ctx, fresh) })
 	for _, a := range l.Addrs() {
-		if fresh { // remove the flows of an earlier owner of the address
-			if err := w.r.cfg.Conntrack.Purge(a); err != nil {
-				return fmt.Errorf("forgetting old connections of %s: %w", a, err)
-			}
-		}
 		if err := w.r.cfg.Endpoints.Put(a, endpoint.KernelInfo(l, w.prefixOf(a))); err != nil {
 			return fmt.Errorf("writing the endpoint map entry of %s: %w", a, err)
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
@@ -86,9 +88,6 @@ func (c Links) Connect(_ context.Context, r *endpoint.Row) error {
 	if err != nil {
 		return err
 	}
-	if err := link.SetSilent(l.IfIndex); err != nil {
-		return err
-	}
 	if err := sysctl.SetVeth(host.Name, c.IPv4, c.IPv6); err != nil {
 		return err
 	}
@@ -166,8 +165,16 @@ type Conntrack struct {
 	IPv4, IPv6 *ctmap.Map
 }
 
-// Purge deletes every flow of an address.
-func (c Conntrack) Purge(a netip.Addr) error {
+// Purge starts to delete every flow of the addresses. wait returns when they are gone.
+func (c Conntrack) Purge(addrs []netip.Addr) (wait func() error) {
+	var group errgroup.Group
+	for _, a := range addrs {
+		group.Go(func() error { return c.purge(a) })
+	}
+	return group.Wait
+}
+
+func (c Conntrack) purge(a netip.Addr) error {
 	m := c.IPv4
 	if a.Is6() {
 		m = c.IPv6

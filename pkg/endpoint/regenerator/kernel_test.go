@@ -413,7 +413,10 @@ func (k *kernel) Disconnect(_ context.Context, l plan.Layout) error {
 	return k.do(func() { delete(k.linked, l.ID) }, "disconnect")
 }
 
-func (k *kernel) Purge(netip.Addr) error { return k.do(func() {}, "conntrack purge") }
+func (k *kernel) Purge([]netip.Addr) func() error {
+	err := k.do(func() {}, "conntrack purge")
+	return func() error { return err }
+}
 
 func (k *kernel) link(ifindex int, there bool) {
 	k.mu.Lock()

@@ -93,9 +93,10 @@ type connector interface {
 	Disconnect(ctx context.Context, l plan.Layout) error
 }
 
-// conntrack deletes the flows of an address.
+// conntrack deletes the flows of addresses.
 type conntrack interface {
-	Purge(addr netip.Addr) error
+	// Purge starts to delete the flows of the addresses. wait returns when they are gone.
+	Purge(addrs []netip.Addr) (wait func() error)
 }
 
 // Config is what a Regenerator needs. All fields are required but Redirects

@@ -47,7 +47,7 @@ func (r *Regenerator) undo(ctx context.Context, e *endpoint.Endpoint, row *endpo
 	case plan.UndoPolicy:
 		return r.releasePolicy(e)
 	case plan.UndoConntrack:
-		return eachAddr(l, r.cfg.Conntrack.Purge)
+		return r.cfg.Conntrack.Purge(l.Addrs())()
 	case plan.UndoRecord:
 		return e.RemoveRecord()
 	case plan.UndoNumber:
