@@ -49,7 +49,8 @@ func (p *plugin) add(ctx context.Context, r *run) error {
 		a.undo(context.WithoutCancel(ctx))
 		return err
 	}
-	return r.print(res)
+	_, err = r.stdout.Write(res)
+	return err
 }
 
 // addition is an ADD under way, with the steps that undo it if it fails.
@@ -85,7 +86,7 @@ func (a *addition) undo(ctx context.Context) {
 
 // attach does the steps of an ADD. If an earlier ADD of this attachment left a working
 // endpoint, attach uses it again. undo removes only what this ADD made.
-func (a *addition) attach(ctx context.Context) (*result, error) {
+func (a *addition) attach(ctx context.Context) ([]byte, error) {
 	mtu, err := a.mtu(ctx)
 	if err != nil {
 		return nil, at(regeneration.StationCNIAdd, err)
@@ -122,12 +123,17 @@ func (a *addition) attach(ctx context.Context) (*result, error) {
 	return a.finish(ctx, v, addrs, lease.ID)
 }
 
-// finish configures the pod's end, and returns when the agent reports that the endpoint
-// of exactly this link is ready.
-func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease string) (*result, error) {
+// finish configures the pod's end, and returns the encoded result when the agent reports
+// that the endpoint of exactly this link is ready.
+func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease string) ([]byte, error) {
 	var e gen.Endpoint
-	err := atOnce(func() error {
-		return at(regeneration.StationLinkBuild, a.links.configure(ctx, a.netns, v, addrs))
+	var res []byte
+	err := atOnce(func() (err error) {
+		if err := a.links.configure(ctx, a.netns, v, addrs); err != nil {
+			return at(regeneration.StationLinkBuild, err)
+		}
+		res, err = a.encode(newResult(a.args.Netns, v, addrs)) // while the agent is still busy
+		return err
 	}, func() (err error) {
 		e, _, err = a.agent.PutEndpoint(ctx, a.request(ctx, v, addrs, lease))
 		return at(regeneration.StationCNIReply, err)
@@ -145,7 +151,7 @@ func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease
 			"endpoint %d has link %d and the addresses %v, but the pod has link %d and %v", e.ID, e.Interface.HostIndex, have, v.hostIndex, addrs))
 	}
 	a.log.Debug("endpoint ready", "endpoint", e.ID, "identity", e.Identity.ID)
-	return newResult(a.args.Netns, v, addrs), nil
+	return res, nil
 }
 
 // atOnce runs two independent functions at the same time, one that works on the node

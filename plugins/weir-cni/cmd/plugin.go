@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -60,8 +61,9 @@ func Main(version string) int {
 }
 
 func (p *plugin) main() int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, unix.SIGTERM)
-	defer stop()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go prepare(cancel)
 	err := skel.PluginMainFuncsWithError(skel.CNIFuncs{
 		Add:    p.verb(ctx, "ADD", p.add),
 		Del:    p.verb(ctx, "DEL", p.del),
@@ -79,6 +81,17 @@ func (p *plugin) main() int {
 		fmt.Fprintln(p.stderr, "weir-cni:", e)
 	}
 	return 1
+}
+
+// prepare does slow work on another CPU while the configuration is read. Afterwards, SIGINT
+// and SIGTERM call cancel. Before, they kill the process, and the runtime's DEL cleans up.
+func prepare(cancel func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, unix.SIGTERM)
+	// encoding/json analyses a type at its first use, which takes longer than the use itself.
+	_, _ = json.Marshal([]any{gen.IPAMRequest{}, gen.Lease{}, gen.EndpointRequest{}, gen.Endpoint{}})
+	<-signals
+	cancel()
 }
 
 // nextStep is the next thing to try for errors with which skel refuses a call before a

@@ -39,9 +39,9 @@ func newResult(sandbox string, v veth, addrs []netip.Addr) *result {
 	return res
 }
 
-// print writes the result in the version that the runtime asked for. Versions before
+// encode returns the result in the version that the runtime asked for. Versions before
 // 1.1.0 have no MTU of an interface.
-func (r *run) print(res *result) error {
+func (r *run) encode(res *result) ([]byte, error) {
 	if ok, err := version.GreaterThanOrEqualTo(r.conf.CNIVersion, "1.1.0"); err != nil || !ok {
 		for _, i := range res.Interfaces {
 			i.Mtu = 0
@@ -49,9 +49,9 @@ func (r *run) print(res *result) error {
 	}
 	out, err := res.GetAsVersion(r.conf.CNIVersion)
 	if err != nil {
-		return fmt.Errorf("write the result as CNI %s: %w", r.conf.CNIVersion, err)
+		return nil, fmt.Errorf("write the result as CNI %s: %w", r.conf.CNIVersion, err)
 	}
-	return out.PrintTo(r.stdout)
+	return json.MarshalIndent(out, "", "    ")
 }
 
 // readPrevResult reads the result of ADD that a runtime passes to CHECK.
