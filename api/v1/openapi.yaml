@@ -347,9 +347,9 @@ paths:
       operationId: getWhy
       summary: Judge a connection and say which rule decides in each direction. Nothing is sent.
       parameters:
-        - {name: from, in: query, required: true, description: "Pod as namespace/name, endpoint id, or address.", schema: {type: string, minLength: 1}}
-        - {name: to, in: query, required: true, description: "Pod as namespace/name, endpoint id, or address.", schema: {type: string, minLength: 1}}
-        - {name: port, in: query, description: "Destination port, as a number or as a port name of the destination pod. For ICMP the type, as a number or name; by default the echo request.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: from, in: query, required: true, description: "Pod as namespace/name, endpoint id, address, CIDR, name of an outside host, or world.", schema: {type: string, minLength: 1}}
+        - {name: to, in: query, required: true, description: "The same as from, or a Service as svc:namespace/name, or an Ingress as ing:namespace/name.", schema: {type: string, minLength: 1}}
+        - {name: port, in: query, description: "Destination port, as a number or as a port name of the destination pod or Service. A Service without a port means all its ports; an Ingress takes none. For ICMP the type, as a number or name; by default the echo request.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: proto, in: query, description: "Protocol; by default TCP.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
       responses:
         "200":
@@ -847,7 +847,10 @@ components:
         to: {$ref: "#/components/schemas/Peer"}
         port: {type: integer, format: uint16}
         proto: {type: string}
-        verdict: {$ref: "#/components/schemas/Verdict"}
+        verdict: {type: string, pattern: "^(allow|deny|mixed)$", x-go-type: Verdict, description: "allow or deny; mixed if the verdicts of the parts differ."}
+        parts: {type: array, items: {$ref: "#/components/schemas/Explanation"}, description: "Present if an end stands for many (a Service, Ingress, outside host, CIDR or world). Each part explains the first of a set of connections that the same rules decide. The whole then has no egress and ingress, and has the port of its first part."}
+        connections: {type: array, items: {type: string}, description: "In a part: all its connections, for people."}
+        notes: {type: array, items: {type: string}, description: "Remarks on how the backends were found."}
         egress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         ingress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         text: {type: string, description: "The whole explanation, in sentences."}

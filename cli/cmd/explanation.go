@@ -12,8 +12,13 @@ import (
 // explanationHelp describes the output of "weir policy explain".
 const explanationHelp = "Prints sentences; with -o table one line for each rule, with -o json everything.\nExit code 1 if the connection is denied."
 
+// manyHelp describes the ends that stand for many ends.
+const manyHelp = "Either end may also be an outside host, a CIDR, or \"world\" (all addresses outside the cluster). The destination may be a\n" +
+	"Service (svc:NAMESPACE/NAME:PORT; without a port, all its ports) or an Ingress (ing:NAMESPACE/NAME). You then get the answer\n" +
+	"for each backend and each part of the address space. If these differ, the verdict is \"mixed\" and the exit code is 1."
+
 // showExplanations prints explanations, of an agent or of a folder, and turns a
-// denial into the answer no.
+// denial, also of a single part, into the answer no.
 func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
 	var err error
 	switch {
@@ -21,6 +26,18 @@ func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
 		err = a.printJSON(es[0])
 	case a.format == "json":
 		err = a.printJSON(es)
+	case c.Flags().Changed("output") && len(es[0].Parts) > 0:
+		var lines [][]string
+		for _, part := range es[0].Parts {
+			for _, connection := range part.Connections {
+				for _, row := range explanationRows(part) {
+					if connection == part.Connections[0] || row[1] == "decides" { // the other rows hold only for the first
+						lines = append(lines, append([]string{connection}, row...))
+					}
+				}
+			}
+		}
+		err = a.rows("CONNECTION DIRECTION ROLE SAYS RULE PLACE WHY", lines)
 	case c.Flags().Changed("output"):
 		var lines [][]string
 		for _, e := range es {
@@ -33,7 +50,7 @@ func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
 		}
 	}
 	for _, e := range es {
-		if err == nil && e.Verdict == gen.VerdictDeny {
+		if err == nil && e.Verdict != gen.VerdictAllow {
 			return errNo
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/offline/casefile"
 	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // openKernel makes the maps of a node below the bpffs. done removes them.
@@ -55,8 +55,11 @@ func (r *testRun) by(ctx context.Context) func(*simulate.Cluster) (casefile.Ask,
 
 // askKernel sends the packets of answers through the kernel's programs and describes
 // the first verdict that differs.
-func (r *testRun) askKernel(c *simulate.Cluster, answers []testfile.Answer) string {
+func (r *testRun) askKernel(c *simulate.Cluster, answers []target.Answer) string {
 	for _, answer := range answers {
+		if !answer.Judged() {
+			continue
+		}
 		e := answer.Explanation
 		egress, ingress, err := r.judge.Ask(c.End(e.From.Addr), c.End(e.To.Addr), e.Proto, e.Port)
 		if err != nil {

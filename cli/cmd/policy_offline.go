@@ -5,13 +5,12 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/testfile"
-	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/target/wire"
 )
 
 // offline is the flags of commands that judge folders without an agent.
@@ -52,10 +51,10 @@ func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...
 func (a *app) policyExplain() *cobra.Command {
 	o := &offline{}
 	var dir, family string
-	c := o.flags(&cobra.Command{Use: "explain FROM TO PORT", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: exactArgs(3),
+	c := o.flags(&cobra.Command{Use: "explain FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), atMostArgs(3)),
 		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), hosts, \"node\", or addresses. PORT is a number\n" +
-			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP.\n" + explanationHelp + "\n\n" + offlineHelp,
-		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http",
+			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
+		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http\n  weir policy explain -f examples/shop world shop/frontend http",
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := o.read(dir)
 			if err != nil {
@@ -65,56 +64,45 @@ func (a *app) policyExplain() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answers, err := testfile.Ask(cluster, args[0], args[1], args[2], family)
+			q := target.Question{From: args[0], To: args[1], Family: family}
+			if len(args) == 3 {
+				q.Port = args[2]
+			}
+			result, err := testfile.Ask(cluster, q)
 			if err != nil {
 				return err
 			}
-			return a.showExplanations(c, explanations(cluster, answers)...)
+			return a.showExplanations(c, explanations(result)...)
 		}})
 	c.Flags().StringVarP(&dir, "folder", "f", ".", "folder of YAML")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
 	return c
 }
 
-// explanations turns answers into the form of the API; families that agree are
-// one.
-func explanations(c *simulate.Cluster, answers []testfile.Answer) []gen.Explanation {
-	var out []gen.Explanation
-	for _, answer := range answers {
-		e := answer.Explanation
-		m := api.ExplanationModel(e, peerModel(c, e.From), peerModel(c, e.To))
-		if len(out) > 0 && out[0].Text == m.Text {
-			continue
-		}
-		for _, d := range []*gen.DirectionVerdict{m.Egress, m.Ingress} {
-			if d != nil {
-				unnumber(d)
-			}
-		}
-		out = append(out, m)
-	}
-	if len(out) > 1 {
-		for i := range out {
-			out[i].Text = answers[i].Family + " " + out[i].Text
-		}
-	}
+// explanations gives a result the form of the API.
+func explanations(r target.Result) []gen.Explanation {
+	out := wire.Explanations(r)
+	unnumber(out)
 	return out
 }
 
-// unnumber removes the numbers of rules, which have a meaning only in the simulation.
-func unnumber(d *gen.DirectionVerdict) {
-	d.Rule.ID = 0
-	for i := range d.Losers {
-		d.Losers[i].ID = 0
-	}
-}
-
-// peerModel leaves out the identity numbers, which have a meaning only in the
+// unnumber removes the numbers of rules and identities, which have a meaning only in the
 // simulation.
-func peerModel(c *simulate.Cluster, p explain.Peer) gen.Peer {
-	ls, _ := c.Index.Labels(p.Identity)
-	_, hostNetwork := c.HostPod(p.Name)
-	return gen.Peer{Name: p.Name, Address: p.Addr.String(), Labels: ls.Strings(), HostNetwork: hostNetwork}
+func unnumber(es []gen.Explanation) {
+	for i := range es {
+		e := &es[i]
+		e.From.Identity, e.From.PrefixIdentity, e.To.Identity, e.To.PrefixIdentity = 0, 0, 0, 0
+		for _, d := range []*gen.DirectionVerdict{e.Egress, e.Ingress} {
+			if d == nil {
+				continue
+			}
+			d.Rule.ID = 0
+			for j := range d.Losers {
+				d.Losers[j].ID = 0
+			}
+		}
+		unnumber(e.Parts)
+	}
 }
 
 func folderArg(args []string) string {

@@ -68,6 +68,8 @@ func (a *app) policyTest() *cobra.Command {
 			"expect:\n" +
 			"  - {from: shop/frontend, to: shop/api, port: http, verdict: allow}\n" +
 			"  - {from: [lab/probe, customer], to: shop/db, port: [5432, 7946/UDP], verdict: deny, rule: NetworkPolicy shop/db}\n\n" +
+			"from and to take the same names as \"weir policy explain\". For a Service, an Ingress, a CIDR or world the expectation must\n" +
+			"hold for every backend and every address, so a mixed answer always fails.\n" +
 			"rule is optional: it names the policy that must decide at one of the two ends, as KIND NAMESPACE/NAME, or one of its rules,\n" +
 			"as KIND NAMESPACE/NAME SECTION[INDEX], or is \"default deny\" or \"not isolated\". family (IPv4 or IPv6) is optional too. A\n" +
 			"test with a mistake counts as failed here and as a problem in \"weir policy validate\"; the agent ignores tests.\n" +
@@ -148,9 +150,9 @@ func (r *testRun) path(ctx context.Context, path string) error {
 		suite := testfile.Suite{Name: t.Name, Path: t.Path}
 		for _, one := range asked {
 			if r.judge != nil && one.Passed() {
-				one.Problem = r.askKernel(c, one.Answers)
+				one.Problem = r.askKernel(c, one.Result.Answers)
 			}
-			r.add(&suite, one.Case(t.Path), func(res *testResult) { res.Explanations = explanations(c, one.Answers) })
+			r.add(&suite, one.Case(t.Path), func(res *testResult) { res.Explanations = explanations(one.Result) })
 		}
 		suite.Took = time.Since(start)
 		r.report.Suites = append(r.report.Suites, suite)

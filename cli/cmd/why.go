@@ -5,16 +5,18 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/pkg/target"
 )
 
 func (a *app) why() *cobra.Command {
 	return &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
-		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address with a port as\n" +
+		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address or CIDR with a port as\n" +
 			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so you get the answer for the node.\n" +
 			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; another\n" +
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
 			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +
-			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.",
+			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.\n\n" + manyHelp,
 		Example: "  weir why shop/frontend shop/api:http\n  weir why 203.0.113.7 shop/db:5432/TCP",
 		Args:    exactArgs(2), RunE: a.runWhy}
 }
@@ -37,6 +39,10 @@ type whyQuestion struct{ from, to, port, proto string }
 // parseWhy takes DST:PORT[/PROTO] apart. A pod's name holds one slash itself.
 func parseWhy(from, dst string) (whyQuestion, error) {
 	q := whyQuestion{from: from}
+	if target.HasBackends(dst) { // the agent reads the port of a Service
+		q.to = dst
+		return q, nil
+	}
 	rest := dst
 	if inner, ok := strings.CutPrefix(dst, "["); ok {
 		var closed bool

@@ -71,6 +71,9 @@ func (f *fakeEvents) Follow(ctx context.Context, _ func(*flow.Flow) bool, subscr
 func TestSideNamesAPodAnEndpointOrAnAddress(t *testing.T) {
 	for text, want := range map[string]why.Side{
 		"shop/web":        {Namespace: "shop", Name: "web"},
+		"world":           {Many: "world"},
+		"10.0.0.0/8":      {Many: "10.0.0.0/8"},
+		"svc:shop/api":    {Many: "svc:shop/api"},
 		"42":              {Endpoint: 42},
 		"10.0.0.7":        {Addr: netip.MustParseAddr("10.0.0.7")},
 		"fd00::7":         {Addr: netip.MustParseAddr("fd00::7")},
@@ -80,7 +83,7 @@ func TestSideNamesAPodAnEndpointOrAnAddress(t *testing.T) {
 		require.NoError(t, err, text)
 		require.Equal(t, want, have, text)
 	}
-	for _, text := range []string{"", "web", "a/b/c", "/b", "a/", "0", "70000", "10.0.0", "fe80::1%eth0"} {
+	for _, text := range []string{"", "a/b/c", "/b", "a/", "0", "70000", "10.0.0", "fe80::1%eth0"} {
 		_, err := side("from", text)
 		require.Equal(t, v1.CodeInvalid, v1.CodeOf(err), text)
 		require.ErrorContains(t, err, "from", text)

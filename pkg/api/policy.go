@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/target/wire"
 	wiretypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/why"
 )
@@ -160,7 +163,7 @@ func (h *Handlers) GetWhy(_ context.Context, r gen.GetWhyRequestObject) (gen.Get
 	if err != nil {
 		return nil, err
 	}
-	return gen.GetWhy200JSONResponse(ExplanationModel(e.Explanation, endModel(e.From), endModel(e.To))), nil
+	return gen.GetWhy200JSONResponse(wire.Explanations(e)[0]), nil
 }
 
 // question reads the parameters of GET /why.
@@ -184,7 +187,7 @@ func question(p gen.GetWhyParams) (q why.Question, err error) {
 		return q, nil
 	}
 	switch n, err := strconv.ParseUint(port, 10, 16); {
-	case proto.HasPorts() && port == "":
+	case proto.HasPorts() && port == "" && !target.HasBackends(p.To):
 		return q, v1.Errorf(v1.CodeInvalid, "write DESTINATION:PORT/PROTOCOL", "port is missing; %s needs one", proto)
 	case port == "":
 	case err == nil && n > 0:
@@ -197,10 +200,16 @@ func question(p gen.GetWhyParams) (q why.Question, err error) {
 	return q, nil
 }
 
-// side reads namespace/name, an endpoint id or an address.
+// side reads namespace/name, an endpoint id, an address, or a name of many ends.
 func side(field, text string) (why.Side, error) {
 	if a, err := parseAddr(field, text); err == nil {
 		return why.Side{Addr: a}, nil
+	}
+	first, _, slash := strings.Cut(text, "/")
+	_, notAddr := netip.ParseAddr(first)
+	isHost := !strings.ContainsAny(text, "/:") && strings.Trim(text, "0123456789.") != "" // or the world
+	if isHost || slash && notAddr == nil || target.HasBackends(text) {
+		return why.Side{Many: text}, nil
 	}
 	if ns, name, ok := strings.Cut(text, "/"); ok && ns != "" && name != "" && !strings.Contains(name, "/") {
 		return why.Side{Namespace: ns, Name: name}, nil
@@ -208,7 +217,7 @@ func side(field, text string) (why.Side, error) {
 	if n, err := id.ParseNumber(text); err == nil {
 		return why.Side{Endpoint: n}, nil
 	}
-	return why.Side{}, v1.Errorf(v1.CodeInvalid, "write namespace/name of a pod, an endpoint id or an IP address", "%s: %q is neither a pod nor an endpoint id nor an IP address", field, text)
+	return why.Side{}, v1.Errorf(v1.CodeInvalid, "write namespace/name of a pod, an endpoint id, an IP address, a CIDR, world or svc:namespace/name", "%s: %q is neither a pod nor an endpoint id nor an IP address", field, text)
 }
 
 func document(r io.Reader) ([]byte, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/why"
 )
 
@@ -122,7 +123,7 @@ type LeaseRequest struct {
 
 // explainer judges a connection without sending anything.
 type explainer interface {
-	Explain(q why.Question) (why.Answer, error)
+	Explain(q why.Question) (target.Result, error)
 }
 
 // eventSource gives the data plane's events with their names; hubble/ring implements it.

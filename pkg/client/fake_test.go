@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/target"
 	wiretypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/why"
 )
@@ -91,13 +92,13 @@ func (f *fake) LookupIP(a netip.Addr) (api.IPEntry, bool) {
 	return api.IPEntry{Prefix: netip.PrefixFrom(a, a.BitLen()), Identity: 1001, PrefixIdentity: 1 << 24, Labels: webLabels, Source: "local"}, true
 }
 
-func (f *fake) Explain(q why.Question) (why.Answer, error) {
+func (f *fake) Explain(q why.Question) (target.Result, error) {
 	e := explain.Explanation{Verdict: types.Deny, Egress: &explain.Judgement{Direction: types.Egress,
 		Rule:    policy.Match{Ref: types.RuleRef{Kind: types.KindDefaultDeny, Isolated: []types.Resource{allow}}, Entry: types.Entry{Rule: 3}},
 		Losers:  []explain.Loser{{Match: policy.Match{Ref: ruleRef, Entry: types.Entry{Rule: 12, Verdict: types.Pass}}, Why: "it passed"}},
 		Changes: []explain.Change{{Kind: explain.ChangeRule, Text: "with it", Rule: &ruleRef, Alone: true}}}}
 	e.Port, e.Proto = q.Port, wiretypes.ProtoTCP
-	return why.Answer{Explanation: e, From: why.End{Peer: explain.Peer{Name: q.From.Namespace + "/" + q.From.Name, Identity: 1001}}, To: why.End{Peer: explain.Peer{Name: q.To.Addr.String(), Identity: 2}}}, nil
+	return target.Result{Answers: []target.Answer{{Explanation: e, From: target.End{Peer: explain.Peer{Name: q.From.Namespace + "/" + q.From.Name, Identity: 1001}}, To: target.End{Peer: explain.Peer{Name: q.To.Addr.String(), Identity: 2}}}}}, nil
 }
 
 func (f *fake) HasEndpoint(id.Ref) bool { return true }

@@ -40,7 +40,7 @@ type Backend struct {
 type Resolved struct {
 	Name     string    // in full, with the port if one was given: "svc:shop/api:80"
 	Backends []Backend // at least one, each once
-	Notes    []string  // sentences that a reader needs to understand the answer
+	Notes    Notes
 }
 
 // ErrNoBackends is wrapped by the error for a Service or an Ingress that leads nowhere.
@@ -109,12 +109,6 @@ func (r *resolver) add(b Backend) {
 	}
 }
 
-func (r *resolver) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(r.Notes, text) {
-		r.Notes = append(r.Notes, text)
-	}
-}
-
 // ingress fails if a single route cannot be followed, because the answer would be incomplete.
 func (r *resolver) ingress(name string) error {
 	key, err := find("Ingress", r.Ingresses, name)
@@ -129,7 +123,7 @@ func (r *resolver) ingress(name string) error {
 		return fmt.Errorf("Ingress %s %w: none of its rules names a Service; add one", key, ErrNoBackends)
 	}
 	r.Name = IngressPrefix + key
-	r.note("the backends of an Ingress see its controller as the source, not the client; ask from the controller's pod or addresses")
+	r.Notes.add("the backends of an Ingress see its controller as the source, not the client; ask from the controller's pod or addresses")
 	for _, b := range in.Backends {
 		s, err := r.usable(in.Namespace + "/" + b.Service)
 		if err == nil {
@@ -198,7 +192,7 @@ func (r *resolver) port(s *workload.Service, p Port, direct bool) error {
 	case p.Name == "" && (direct || s.ExternalName != ""):
 		same := workload.ServicePort{NamedPort: workload.NamedPort{Proto: p.Proto, Port: p.Number}, Target: workload.PortRef{Number: p.Number}}
 		if direct && i >= 0 && s.Ports[i].Target != same.Target {
-			r.note("Service %s is headless, so port %s is not translated to its targetPort", keyOf(s), p)
+			r.Notes.add("Service %s is headless, so port %s is not translated to its targetPort", keyOf(s), p)
 		}
 		return r.backends(s, same, true)
 	case i >= 0:
@@ -230,7 +224,7 @@ func (r *resolver) backends(s *workload.Service, p workload.ServicePort, direct 
 // alias follows an ExternalName, to another Service or to the outside.
 func (r *resolver) alias(s *workload.Service, p Port) error {
 	host := strings.TrimSuffix(s.ExternalName, ".")
-	r.note("Service %s is an alias of %s", keyOf(s), host)
+	r.Notes.add("Service %s is an alias of %s", keyOf(s), host)
 	words := strings.SplitN(host, ".", 4) // NAME.NAMESPACE.svc.DOMAIN
 	inside := len(words) >= 3 && words[2] == "svc" &&
 		(len(words) == 3 || words[3] == "cluster.local" || r.Services[words[1]+"/"+words[0]] != nil)
@@ -277,7 +271,7 @@ func (r *resolver) selected(s *workload.Service, p workload.ServicePort) error {
 	case !found:
 		return fmt.Errorf("Service %s %w: none of its pods (%s) has a %s port named %q; correct the targetPort", keyOf(s), ErrNoBackends, Some(without), p.Proto, p.Target.Name)
 	case without != nil:
-		r.note("Service %s leaves out pods without a %s port named %q: %s", keyOf(s), p.Proto, p.Target.Name, Some(without))
+		r.Notes.add("Service %s leaves out pods without a %s port named %q: %s", keyOf(s), p.Proto, p.Target.Name, Some(without))
 	}
 	return nil
 }

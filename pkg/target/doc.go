@@ -6,16 +6,23 @@
 // its backends, each with the port on which the connection arrives. Policies judge these
 // connections; they never see the address or the port of a Service.
 //
+// Split divides a CIDR, or the world, into regions that every policy treats alike.
+//
+// Ask judges every connection for which a question stands: from each source to each
+// backend, address or region. The Result groups them into parts that the same rules decide.
+//
 // # Neighbours
 //
-// offline/simulate fills a Catalog from a folder, and why fills one from a running agent.
+// offline/testfile implements Cluster for a folder, and why for a running agent.
+// policy/explain judges each connection; target/wire gives a Result the form of the API.
 //
 // # Rules
 //
 // Pure. A destination without backends is an error, never an empty answer. Backends count
-// whether they are ready or not.
+// whether they are ready or not. A Result whose verdicts differ is mixed: it is neither
+// allowed nor denied.
 //
 // # Try it
 //
-//	go test ./pkg/target
+//	go test ./cli/folder -run 'ManyEnds|Question|CIDR'
 package target

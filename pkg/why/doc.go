@@ -3,7 +3,9 @@
 // # What
 //
 // It finds the two ends of a question (an endpoint, another pod, a node or an address),
-// and judges the connection with the policies in force, without sending a packet.
+// and judges the connection with the policies in force, without sending a packet. If an end
+// is a Service, an Ingress, an outside host, a CIDR or the world, package target lists the
+// connections.
 //
 // # Neighbours
 //

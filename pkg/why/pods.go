@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -71,36 +72,37 @@ func (k Pods) Absent(ref id.Ref) string {
 	return "the pod is scheduled on this node, but the container runtime has not asked for its endpoint yet"
 }
 
-// podElsewhere finds a pod that has no endpoint on this node.
-func (x Explainer) podElsewhere(namespace, name string) (End, error) {
+// podElsewhere finds a pod that has no endpoint on this node. addr chooses one of its
+// addresses; the zero value means the first.
+func (x Explainer) podElsewhere(namespace, name string, addr netip.Addr) (target.End, error) {
 	p := x.Pods.find(namespace, name)
 	if p == nil {
-		return End{}, v1.Errorf(v1.CodeNotFound, "list them with: weir endpoint list", "no pod %s/%s on this node", namespace, name)
+		return target.End{}, v1.Errorf(v1.CodeNotFound, "list them with: weir endpoint list", "no pod %s/%s on this node", namespace, name)
 	}
 	if p.Ended() || !p.HostNetwork && x.Pods.here(p) {
 		why := x.Pods.Absent(id.Ref{Kind: id.KindPod, Text: p.Key()})
-		return End{}, v1.Errorf(v1.CodeNotFound, "list them with: weir endpoint list", "no endpoint of pod %s on this node: %s", p.Key(), why)
+		return target.End{}, v1.Errorf(v1.CodeNotFound, "list them with: weir endpoint list", "no endpoint of pod %s on this node: %s", p.Key(), why)
 	}
-	var out End
+	var out target.End
 	addrs := x.Pods.addrs(p)
 	switch {
 	case len(addrs) > 0:
-		out = x.address(addrs[0])
+		out = x.address(cmp.Or(addr, addrs[0]))
 	case !p.HostNetwork:
-		return End{}, v1.Errorf(v1.CodeNotReady, "ask again when its object has them (status.podIPs)", "the addresses of pod %s on node %s are not known", p.Key(), p.Node)
+		return target.End{}, v1.Errorf(v1.CodeNotReady, "ask again when its object has them (status.podIPs)", "the addresses of pod %s on node %s are not known", p.Key(), p.Node)
 	}
 	if p.HostNetwork && !isNode(out.Identity) { // its address is not known as an address of its node
 		out.Identity = x.Pods.identity(p)
 		out.Labels = x.labelsOf(out.Identity)
 	}
-	out.Name, out.ports = p.Key(), policytypes.NamedPorts{}
+	out.Name, out.Ports = p.Key(), policytypes.NamedPorts{}
 	out.Reason = fmt.Sprintf("the pod runs on node %s", p.Node)
 	if p.HostNetwork {
 		out.Reason = explain.HostNetwork(out.Identity)
-		out.HostNetwork = true
+		out.Network = cmp.Or(p.Node, x.Pods.Node, "this node")
 	}
 	for _, np := range p.NamedPorts {
-		out.ports[policytypes.NamedPort{Name: np.Name, Proto: np.Proto}] = np.Port
+		out.Ports[policytypes.NamedPort{Name: np.Name, Proto: np.Proto}] = np.Port
 	}
 	return out, nil
 }
@@ -110,7 +112,7 @@ func isNode(id identity.NumericIdentity) bool {
 	return id == identity.ReservedHost || id == identity.ReservedRemoteNode || id == identity.ReservedKubeAPIServer
 }
 
-// orNone returns an empty set for nil, because a nil End.ports means that no pod is
+// orNone returns an empty set for nil, because a nil End.Ports means that no pod is
 // known.
 func orNone(ports policytypes.NamedPorts) policytypes.NamedPorts {
 	if ports == nil {

@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -27,27 +29,12 @@ type Question struct {
 	Proto    types.Proto
 }
 
-// Side is one end of the question: either a pod, an endpoint or an address.
+// Side is one end of the question: a pod, an endpoint, an address, or many ends.
 type Side struct {
 	Namespace, Name string
 	Endpoint        uint16
 	Addr            netip.Addr
-}
-
-// Answer is the explanation of a verdict, with its two ends.
-type Answer struct {
-	explain.Explanation
-	From, To End
-}
-
-// End is the result of the search for a Side.
-type End struct {
-	explain.Peer
-	Endpoint    uint16            // id; 0: not an endpoint of this node
-	Labels      labels.LabelArray // of the identity
-	HostNetwork bool              // a pod in the network of its node
-
-	ports policytypes.NamedPorts // of a known pod; nil: the end is not a known pod
+	Many            string // an outside host, or a Service, Ingress, CIDR or the world as package target writes them
 }
 
 // Explainer judges connections with the policies in force. All fields are required.
@@ -56,17 +43,22 @@ type Explainer struct {
 	Endpoints *endpointmanager.Manager
 	Addresses *ipcache.IPCache
 	Pods      Pods
+	Sources   Sources
 }
 
-// Explain judges a connection. If a side or port is not known, it returns an *v1.Error.
-func (x Explainer) Explain(q Question) (Answer, error) {
+// Explain judges a question. The result has a single answer unless it is about many ends.
+// If a side or port is not known, it returns an *v1.Error.
+func (x Explainer) Explain(q Question) (target.Result, error) {
+	if q.From.Many != "" || q.To.Many != "" {
+		return x.explainMany(q)
+	}
 	from, err := x.end(q.From)
 	if err != nil {
-		return Answer{}, err
+		return target.Result{}, err
 	}
 	to, err := x.end(q.To)
 	if err != nil {
-		return Answer{}, err
+		return target.Result{}, err
 	}
 	port := q.Port
 	switch {
@@ -76,11 +68,11 @@ func (x Explainer) Explain(q Question) (Answer, error) {
 		port, err = portByName(q.PortName, q.Proto, to)
 	}
 	if err != nil {
-		return Answer{}, err
+		return target.Result{}, err
 	}
 	_, policies := x.Policies.Policies()
 	e := explain.Explain(x.Policies.Index(), explain.Question{From: from.Peer, To: to.Peer, Proto: q.Proto, Port: port, Policies: policies})
-	return Answer{Explanation: e, From: from, To: to}, nil
+	return target.Result{Answers: []target.Answer{{Explanation: e, From: from, To: to}}}, nil
 }
 
 // icmpType reads a type by number or name. An empty text means the type of a ping.
@@ -98,15 +90,15 @@ func icmpType(text string, proto types.Proto) (uint16, error) {
 	return uint16(n), nil
 }
 
-func portByName(name string, proto types.Proto, to End) (uint16, error) {
-	if to.ports == nil {
+func portByName(name string, proto types.Proto, to target.End) (uint16, error) {
+	if to.Ports == nil {
 		return 0, v1.Errorf(v1.CodeInvalid, "give the port's number", "port %q: the destination is not a pod of this node, so the names of its ports are not known", name)
 	}
-	port, ok := to.ports[policytypes.NamedPort{Name: name, Proto: proto}]
+	port, ok := to.Ports[policytypes.NamedPort{Name: name, Proto: proto}]
 	if !ok {
 		next := "give the port's number"
 		var names []string
-		for p := range to.ports {
+		for p := range to.Ports {
 			if p.Proto == proto {
 				names = append(names, p.Name)
 			}
@@ -120,7 +112,7 @@ func portByName(name string, proto types.Proto, to End) (uint16, error) {
 }
 
 // end finds a side: an endpoint of this node, another pod that is known, or an address.
-func (x Explainer) end(s Side) (End, error) {
+func (x Explainer) end(s Side) (target.End, error) {
 	var e *endpoint.Endpoint
 	switch {
 	case s.Name != "":
@@ -130,11 +122,11 @@ func (x Explainer) end(s Side) (End, error) {
 			}
 		}
 		if e == nil {
-			return x.podElsewhere(s.Namespace, s.Name)
+			return x.podElsewhere(s.Namespace, s.Name, s.Addr)
 		}
 	case s.Endpoint != 0:
 		if e = x.Endpoints.ByID(s.Endpoint); e == nil {
-			return End{}, v1.Errorf(v1.CodeNotFound, "list them with: weir endpoint list", "no endpoint %d on this node", s.Endpoint)
+			return target.End{}, v1.Errorf(v1.CodeNotFound, "list them with: weir endpoint list", "no endpoint %d on this node", s.Endpoint)
 		}
 	default:
 		e = x.Endpoints.ByAddr(s.Addr)
@@ -144,29 +136,29 @@ func (x Explainer) end(s Side) (End, error) {
 	}
 	row := e.Row()
 	if row.Identity == 0 {
-		return End{}, v1.Errorf(v1.CodeNotReady, fmt.Sprintf("weir endpoint log %d", row.ID), "endpoint %d has no identity yet", row.ID)
+		return target.End{}, v1.Errorf(v1.CodeNotReady, fmt.Sprintf("weir endpoint log %d", row.ID), "endpoint %d has no identity yet", row.ID)
 	}
 	answer, err := x.Policies.Resolve(row.Subject())
 	if err != nil {
-		return End{}, err
+		return target.End{}, err
 	}
 	name := row.Pod.String()
 	if name == "" {
 		name = fmt.Sprintf("endpoint %d", row.ID)
 	}
-	addr := row.Addrs()[0]
+	addr := cmp.Or(s.Addr, row.Addrs()[0])
 	prefix := x.Addresses.PrefixIdentity(addr)
-	return End{
+	return target.End{
 		Peer:     explain.Peer{Name: name, Identity: row.Identity, PrefixIdentity: prefix, Policy: answer.Policy, Audit: row.SettingsInForce().Audit, Addr: addr},
 		Endpoint: row.ID, Labels: row.Labels,
-		ports: orNone(row.NamedPorts),
+		Ports: orNone(row.NamedPorts),
 	}, nil
 }
 
 // address returns the end for an address that is not an endpoint of this node.
-func (x Explainer) address(a netip.Addr) End {
+func (x Explainer) address(a netip.Addr) target.End {
 	entry := x.Addresses.Lookup(a)
-	return End{
+	return target.End{
 		Peer:   explain.Peer{Name: a.String(), Identity: entry.Identity, PrefixIdentity: entry.PrefixIdentity, Addr: a},
 		Labels: x.labelsOf(entry.Identity),
 	}

@@ -685,15 +685,25 @@ type EventType string
 
 // Explanation defines model for Explanation.
 type Explanation struct {
-	Egress  *DirectionVerdict `json:"egress,omitempty"`
-	From    Peer              `json:"from"`
-	Ingress *DirectionVerdict `json:"ingress,omitempty"`
-	Port    uint16            `json:"port"`
-	Proto   string            `json:"proto"`
+	// Connections In a part: all its connections, for people.
+	Connections []string          `json:"connections,omitempty,omitzero"`
+	Egress      *DirectionVerdict `json:"egress,omitempty"`
+	From        Peer              `json:"from"`
+	Ingress     *DirectionVerdict `json:"ingress,omitempty"`
+
+	// Notes Remarks on how the backends were found.
+	Notes []string `json:"notes,omitempty,omitzero"`
+
+	// Parts Present if an end stands for many (a Service, Ingress, outside host, CIDR or world). Each part explains the first of a set of connections that the same rules decide. The whole then has no egress and ingress, and has the port of its first part.
+	Parts []Explanation `json:"parts,omitempty,omitzero"`
+	Port  uint16        `json:"port"`
+	Proto string        `json:"proto"`
 
 	// Text The whole explanation, in sentences.
-	Text    string  `json:"text"`
-	To      Peer    `json:"to"`
+	Text string `json:"text"`
+	To   Peer   `json:"to"`
+
+	// Verdict allow or deny; mixed if the verdicts of the parts differ.
 	Verdict Verdict `json:"verdict"`
 }
 
@@ -1189,13 +1199,13 @@ type AcceptSourceParams struct {
 
 // GetWhyParams defines parameters for GetWhy.
 type GetWhyParams struct {
-	// From Pod as namespace/name, endpoint id, or address.
+	// From Pod as namespace/name, endpoint id, address, CIDR, name of an outside host, or world.
 	From string `form:"from" json:"from"`
 
-	// To Pod as namespace/name, endpoint id, or address.
+	// To The same as from, or a Service as svc:namespace/name, or an Ingress as ing:namespace/name.
 	To string `form:"to" json:"to"`
 
-	// Port Destination port, as a number or as a port name of the destination pod. For ICMP the type, as a number or name; by default the echo request.
+	// Port Destination port, as a number or as a port name of the destination pod or Service. A Service without a port means all its ports; an Ingress takes none. For ICMP the type, as a number or name; by default the echo request.
 	Port *string `form:"port,omitempty" json:"port,omitempty"`
 
 	// Proto Protocol; by default TCP.

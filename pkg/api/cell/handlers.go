@@ -71,7 +71,7 @@ func (c Config) newHandlers(m asked) handlers {
 			Keeper:     sources{m.Source},
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			IPAM:       api.Leases{PodLeases: m.Leases},
-			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Pods: pods},
+			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Pods: pods, Sources: m.Source},
 			Events:     events{m.Flows, m.Endpoints},
 			Absent:     pods.Absent,
 		}, version.String()),

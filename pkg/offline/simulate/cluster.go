@@ -221,9 +221,14 @@ func (c *Cluster) side(subject, peer End, dir types.Direction, proto wtypes.Prot
 
 // Explain judges a connection by the rules that match, and says why.
 func (c *Cluster) Explain(from, to End, proto wtypes.Proto, port uint16) explain.Explanation {
-	return explain.Explain(c.Index, explain.Question{
-		From: c.peer(Seen(from, to.Node)), To: c.peer(Seen(to, from.Node)), Proto: proto, Port: port, Policies: c.world.Policies,
-	})
+	q := c.Question(from, to)
+	q.Proto, q.Port = proto, port
+	return explain.Explain(c.Index, q)
+}
+
+// Question returns the two ends as they see each other, without protocol and port.
+func (c *Cluster) Question(from, to End) explain.Question {
+	return explain.Question{From: c.peer(Seen(from, to.Node)), To: c.peer(Seen(to, from.Node)), Policies: c.world.Policies}
 }
 
 func (c *Cluster) peer(e End) explain.Peer {

@@ -1,6 +1,8 @@
 package simulate
 
 import (
+	"net/netip"
+
 	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -30,3 +32,22 @@ func (s Sketch) catalog() target.Catalog {
 
 // Catalog returns the cluster's Services and Ingresses.
 func (c *Cluster) Catalog() target.Catalog { return c.world.Catalog }
+
+// stated returns the addresses that the sketch gives to pods and nodes.
+func (s Sketch) stated() (out []netip.Addr) {
+	for _, p := range s.Pods {
+		out = append(out, p.Addrs...)
+	}
+	for _, p := range s.HostPods {
+		out = append(out, p.Addrs...)
+	}
+	for _, h := range s.Hosts {
+		if h.Labels != nil {
+			out = append(out, h.Addrs...)
+		}
+	}
+	return out
+}
+
+// Stated returns the addresses of pods and nodes that are not made up; some may be repeated.
+func (c *Cluster) Stated() []netip.Addr { return c.world.Stated }

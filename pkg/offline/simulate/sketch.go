@@ -72,7 +72,7 @@ var (
 // World fills in what the sketch leaves open: addresses, and the local node
 // unless there is a host of that name.
 func (s Sketch) World() (World, error) {
-	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog()}
+	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog(), Stated: s.stated()}
 	if s.Filter == nil {
 		s.Filter = labels.DefaultFilter() // once for all pods
 	}

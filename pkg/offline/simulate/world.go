@@ -18,6 +18,7 @@ type World struct {
 	Policies []*types.Policy
 	Mode     types.Mode
 	Catalog  target.Catalog // Services and Ingresses
+	Stated   []netip.Addr   // addresses of pods and nodes that are not made up
 }
 
 // Pod is a managed pod.

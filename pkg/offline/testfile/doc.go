@@ -27,6 +27,10 @@
 // family (IPv4 or IPv6) limits an expectation to one family; without it, all families
 // that both ends have are checked.
 //
+// Either end may also be a CIDR or "world", and to may be a Service (svc:NAMESPACE/NAME:PORT)
+// or an Ingress (ing:NAMESPACE/NAME), which need no port. The expectation must then hold for
+// every connection that package target finds, so a mixed answer always fails.
+//
 // Read reads, Run asks a simulate.Cluster, Report is printed as a table, JUnit
 // and TAP.
 //

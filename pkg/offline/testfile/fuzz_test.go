@@ -50,7 +50,7 @@ func FuzzRun(f *testing.F) {
 				t.Fatalf("asked twice: %v and %v", err, err2)
 			}
 			for i, a := range first {
-				if a.Problem != again[i].Problem || a.Problem == "" && len(a.Answers) == 0 {
+				if a.Problem != again[i].Problem || a.Problem == "" && len(a.Result.Answers) == 0 {
 					t.Fatalf("%s: %q, then %q", a.Name(), a.Problem, again[i].Problem)
 				}
 			}

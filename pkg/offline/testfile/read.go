@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -159,6 +160,9 @@ func Read(d k8s.Document) (*File, error) {
 	for i, e := range doc.Expect {
 		at := fmt.Sprintf("expect[%d]", i)
 		one := r.expectation(e, at)
+		if len(e.Port) == 0 {
+			e.Port = words{""}
+		}
 		if n := len(e.From) * len(e.To); n > maxExpectations || len(f.Expectations)+n*len(e.Port) > maxExpectations {
 			r.fail(at, "the test has more than %d connections; split it", maxExpectations)
 			break
@@ -187,11 +191,14 @@ func (r *reader) expectation(e expect, at string) Expectation {
 	default:
 		r.fail(at+".verdict", "%q is not known; give allow or deny", e.Verdict)
 	}
-	if e.Family != "" && e.Family != IPv4 && e.Family != IPv6 {
+	if e.Family != "" && e.Family != target.IPv4 && e.Family != target.IPv6 {
 		r.fail(at+".family", "%q is not known; give IPv4 or IPv6, or remove the field for both", e.Family)
 	}
 	r.words(e.From, at+".from", "a pod, a host, node or an address")
 	r.words(e.To, at+".to", "a pod, a host, node or an address")
+	if len(e.Port) == 0 && len(e.To) > 0 && !slices.ContainsFunc(e.To, func(to string) bool { return !target.HasBackends(to) }) {
+		return one // Services and Ingresses know their ports
+	}
 	if r.words(e.Port, at+".port", "a number or name with or without /PROTOCOL, or ICMP") {
 		for _, p := range e.Port {
 			if _, err := target.ParsePort(p); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -51,7 +52,7 @@ func TestATestIsReadWithTheLinesOfItsExpectations(t *testing.T) {
 	require.Equal(t, "customer", f.Hosts[0].Name)
 	require.Len(t, f.Expectations, 1+2*2*3)
 	require.Equal(t, Expectation{Line: 11, From: "lab/probe", To: "customer", Port: "443", Verdict: types.Allow}, f.Expectations[0])
-	require.Equal(t, Expectation{Line: 12, From: "customer", To: "10.9.9.9", Port: "443", Family: IPv4, Rule: "NetworkPolicy shop/db"}, f.Expectations[12])
+	require.Equal(t, Expectation{Line: 12, From: "customer", To: "10.9.9.9", Port: "443", Family: target.IPv4, Rule: "NetworkPolicy shop/db"}, f.Expectations[12])
 }
 
 func TestWhatIsWrongIsSaidWithItsLine(t *testing.T) {

@@ -62,21 +62,12 @@ func (s Suite) Count() (passed, failed int) {
 
 // Detail says what is wrong, with the whole explanation of every family.
 func (a Asked) Detail() string {
-	var b strings.Builder
-	fmt.Fprintln(&b, a.Problem)
-	for i, answer := range a.Answers {
-		text := answer.Explanation.String()
-		if i > 0 && text == a.Answers[i-1].Explanation.String() {
-			continue
-		}
-		b.WriteString(text)
-	}
-	return strings.TrimRight(b.String(), "\n")
+	return strings.TrimRight(a.Problem+"\n"+a.Result.String(), "\n")
 }
 
 // Case is the expectation in a report.
 func (a Asked) Case(path string) Case {
-	c := Case{Name: a.Name(), Place: fmt.Sprintf("%s:%d", path, a.Line), Problem: a.Problem, Broken: len(a.Answers) == 0}
+	c := Case{Name: a.Name(), Place: fmt.Sprintf("%s:%d", path, a.Line), Problem: a.Problem, Broken: len(a.Result.Answers) == 0}
 	if !a.Passed() {
 		c.Detail = a.Detail()
 	}

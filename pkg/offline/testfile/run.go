@@ -1,6 +1,7 @@
 package testfile
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,26 +11,13 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
-	wtypes "github.com/weirnet/weir/pkg/types"
-)
-
-// Address families of an expectation.
-const (
-	IPv4 = "IPv4"
-	IPv6 = "IPv6"
 )
 
 // Asked is an expectation that was put to a cluster.
 type Asked struct {
 	Expectation
-	Answers []Answer // one per family
-	Problem string   // why it could not be asked, or where the answers differ from what is expected; empty: passed
-}
-
-// Answer is what the policies make of the connection in one family.
-type Answer struct {
-	Family      string
-	Explanation explain.Explanation
+	Result  target.Result // without answers if it could not be asked
+	Problem string        // why it could not be asked, or where the answers differ from what is expected; empty: passed
 }
 
 // Passed reports whether everything is as expected.
@@ -37,7 +25,11 @@ func (a Asked) Passed() bool { return a.Problem == "" }
 
 // Name is "shop/a -> shop/b:80 is allow".
 func (a Asked) Name() string {
-	name := fmt.Sprintf("%s -> %s:%s is %s", a.From, a.To, a.Port, a.Verdict)
+	to := a.To
+	if a.Port != "" {
+		to += ":" + a.Port
+	}
+	name := fmt.Sprintf("%s -> %s is %s", a.From, to, a.Verdict)
 	if a.Family != "" {
 		name += " (" + a.Family + ")"
 	}
@@ -81,17 +73,24 @@ func (f *File) Run(s simulate.Sketch) ([]Asked, *simulate.Cluster, error) {
 
 func (e Expectation) ask(c *simulate.Cluster) Asked {
 	a := Asked{Expectation: e}
-	answers, err := Ask(c, e.From, e.To, e.Port, e.Family)
+	r, err := Ask(c, target.Question{From: e.From, To: e.To, Port: e.Port, Family: e.Family})
 	if err != nil {
 		a.Problem = err.Error()
 		return a
 	}
-	a.Answers = answers
-	for _, answer := range answers {
-		if p := e.differs(answer.Explanation); p != "" {
+	a.Result = r
+	for _, answer := range r.Answers {
+		switch p := e.differs(answer.Explanation); {
+		case p == "":
+			continue
+		case !r.Many():
 			a.Problem = answer.Family + ": " + p
-			break
+		case r.Verdict() == target.Mixed:
+			a.Problem = fmt.Sprintf("the answer is mixed: %s (%s): %s", answer.Connection, answer.Family, p)
+		default:
+			a.Problem = fmt.Sprintf("%s (%s): %s", answer.Connection, answer.Family, p)
 		}
+		break
 	}
 	return a
 }
@@ -114,7 +113,7 @@ func (e Expectation) differs(x explain.Explanation) string {
 		}
 		decided = append(decided, j.Rule.Ref.String())
 	}
-	return fmt.Sprintf("expected a decision by %q, got %s", e.Rule, strings.Join(decided, " and "))
+	return fmt.Sprintf("expected a decision by %q, got %s", e.Rule, cmp.Or(strings.Join(decided, " and "), "none"))
 }
 
 // fits reports whether the words of an expectation name the rule.
@@ -134,74 +133,6 @@ func fits(want string, r types.RuleRef) bool {
 		return want == "not isolated"
 	}
 	return want == r.String()
-}
-
-// Ask explains a connection in every family that both ends have, or in the one
-// that is given.
-func Ask(c *simulate.Cluster, from, to, port, family string) ([]Answer, error) {
-	p, err := target.ParsePort(port)
-	if err != nil {
-		return nil, err
-	}
-	src, err := ends(c, from)
-	if err != nil {
-		return nil, err
-	}
-	dst, err := ends(c, to)
-	if err != nil {
-		return nil, err
-	}
-	if src[0].Name == dst[0].Name {
-		return nil, fmt.Errorf("no policy judges a connection of %s to itself%s", src[0].Name, hostPods(src[0], dst[0]))
-	}
-	if !src[0].Pod && !dst[0].Pod {
-		return nil, fmt.Errorf("neither %s nor %s is a pod, so no policy judges the connection%s", from, to, hostPods(src[0], dst[0]))
-	}
-	var out []Answer
-	for _, f := range []string{IPv4, IPv6} {
-		a, b := first(src, f), first(dst, f)
-		if a == nil || b == nil || family != "" && f != family {
-			continue
-		}
-		proto, number := p.Proto, p.Number
-		switch {
-		case proto == wtypes.ProtoICMP && f == IPv6:
-			proto, number = wtypes.ProtoICMPv6, 128 // echo request, RFC 4443 section 4.1
-		case proto == wtypes.ProtoICMP:
-			number = 8 // echo request, RFC 792
-		case p.Name != "":
-			var ok bool
-			if number, ok = b.NamedPorts[types.NamedPort{Name: p.Name, Proto: proto}]; !ok || number == 0 {
-				return nil, fmt.Errorf("%s has no %s port named %q; use the port's number, or another name", b.Name, proto, p.Name)
-			}
-		}
-		out = append(out, Answer{f, c.Explain(*a, *b, proto, number)})
-	}
-	if len(out) == 0 {
-		return nil, fmt.Errorf("%s and %s have no addresses of the same family", from, to)
-	}
-	return out, nil
-}
-
-// hostPods says of ends that are a pod in the network of its node why they are no pod
-// to policies.
-func hostPods(ends ...simulate.End) string {
-	s := ""
-	for _, e := range ends {
-		if e.HostPod != "" {
-			s += fmt.Sprintf("; pod %s uses the network of its node (%s), so no policy selects it", e.HostPod, e.Name)
-		}
-	}
-	return s
-}
-
-func first(ends []simulate.End, family string) *simulate.End {
-	for i := range ends {
-		if ends[i].Addr.Is4() == (family == IPv4) {
-			return &ends[i]
-		}
-	}
-	return nil
 }
 
 // ends finds a pod, a host or an address.

@@ -1,0 +1,55 @@
+package testfile
+
+import (
+	"net/netip"
+
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/target"
+)
+
+// Ask puts a question to a cluster; see target.Ask.
+func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
+	return target.Ask(cluster{c}, q)
+}
+
+// cluster implements target.Cluster.
+type cluster struct{ *simulate.Cluster }
+
+func (c cluster) Named(name string) ([]target.End, error) {
+	found, err := ends(c.Cluster, name)
+	out := make([]target.End, len(found))
+	for i, e := range found {
+		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr}, Ports: e.NamedPorts}
+		if e.HostPod != "" {
+			out[i].Name, out[i].Network = e.HostPod, e.Name
+		}
+	}
+	return out, err
+}
+
+func (c cluster) Pod(name string) ([]target.End, error) { return c.Named(name) }
+
+func (c cluster) Host(name string) ([]target.End, error) {
+	if _, known := c.Ends(name); !known {
+		return nil, nil
+	}
+	return c.Named(name)
+}
+
+func (c cluster) Split(within []netip.Prefix) ([]target.Region, []netip.Addr) {
+	return simulate.Regions(within, c.Cluster), c.Stated()
+}
+
+func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question) {
+	end := func(e target.End) simulate.End {
+		out := c.End(e.Addr)
+		if e.Network != "" {
+			out.HostPod = e.Name
+		}
+		return out
+	}
+	q := c.Cluster.Question(end(from), end(to))
+	return c.Index, q
+}

@@ -1,0 +1,78 @@
+package wire
+
+import (
+	"strings"
+
+	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/target"
+)
+
+// Explanations converts a result. A question about many ends gives one explanation with
+// parts. Any other gives one for each family, or a single one if the families agree.
+func Explanations(r target.Result) []gen.Explanation {
+	if r.Many() {
+		to, _, _ := strings.Cut(r.To, " ")
+		first := r.Answers[0].Explanation
+		whole := gen.Explanation{From: gen.Peer{Name: r.From}, To: gen.Peer{Name: to}, Port: first.Port, Proto: first.Proto.String(),
+			Verdict: gen.Verdict(r.Verdict()), Notes: r.Notes, Text: r.String()}
+		for _, p := range r.Parts() {
+			part := answerModel(p.Answer)
+			part.Connections = p.Connections
+			whole.Parts = append(whole.Parts, part)
+		}
+		return []gen.Explanation{whole}
+	}
+	var out []gen.Explanation
+	for _, a := range r.Answers {
+		if m := answerModel(a); len(out) == 0 || out[0].Text != m.Text {
+			out = append(out, m)
+		}
+	}
+	if len(out) > 1 {
+		for i := range out {
+			out[i].Text = r.Answers[i].Family + " " + out[i].Text
+		}
+	}
+	return out
+}
+
+func answerModel(a target.Answer) gen.Explanation {
+	e := a.Explanation
+	return gen.Explanation{From: endModel(a.From), To: endModel(a.To), Port: e.Port, Proto: e.Proto.String(), Text: e.String(),
+		Verdict: gen.Verdict(e.Verdict.String()), Egress: judgementModel(e.Egress), Ingress: judgementModel(e.Ingress)}
+}
+
+func endModel(e target.End) gen.Peer {
+	out := gen.Peer{Name: e.Name, Endpoint: e.Endpoint, Identity: uint32(e.Identity), PrefixIdentity: uint32(e.PrefixIdentity), Labels: e.Labels.Strings(), HostNetwork: e.Network != ""}
+	if e.Addr.IsValid() {
+		out.Address = e.Addr.String()
+	}
+	return out
+}
+
+func judgementModel(j *explain.Judgement) *gen.DirectionVerdict {
+	if j == nil {
+		return nil
+	}
+	out := &gen.DirectionVerdict{Verdict: gen.Verdict(j.Verdict.String()), Rule: matchModel(j.Rule, ""), Isolating: v1.RefModels(j.Isolating)}
+	for _, l := range j.Losers {
+		out.Losers = append(out.Losers, matchModel(l.Match, l.Why))
+	}
+	for _, c := range j.Changes {
+		change := gen.VerdictChange{Kind: gen.VerdictChangeKind(c.Kind), Text: c.Text, Alone: c.Alone}
+		if c.Rule != nil {
+			change.Rule = v1.RuleModel(0, *c.Rule)
+		}
+		out.Changes = append(out.Changes, change)
+	}
+	return out
+}
+
+func matchModel(m policy.Match, why string) gen.Rule {
+	r := v1.RuleModel(m.Entry.Rule, m.Ref)
+	r.Says, r.Why = gen.RuleSays(m.Entry.Verdict.String()), why
+	return r
+}
