@@ -2,10 +2,11 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := $(CURDIR)/bin
+CROSS ?= darwin-amd64 windows-amd64
 # The only list of the Debian packages that building, testing and the demo need.
 DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
 
-.PHONY: help deps build demo lab test soak bench lint generate
+.PHONY: help deps build cross demo lab test soak bench lint generate
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -27,6 +28,9 @@ build: ## compile the binaries into bin/ and the built-in data plane objects
 	@$(GO) build -o $(BIN)/weir-agent ./daemon
 	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
 	@$(GO) build -o $(BIN)/weir ./cli
+
+cross: ## compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
+	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cli || exit 1; done
 
 demo: deps build ## bring examples/shop up, print its truth table from real packets, explain two verdicts (root)
 	@$(BIN)/weir lab demo examples/shop

@@ -5,8 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
-
-	"golang.org/x/sys/unix"
+	"runtime"
+	"syscall"
 )
 
 // keepPipes catches SIGPIPE, so that a write to a reader that went away fails with an
@@ -15,7 +15,7 @@ import (
 // this.
 func keepPipes() func() {
 	caught := make(chan os.Signal, 1)
-	signal.Notify(caught, unix.SIGPIPE)
+	signal.Notify(caught, syscall.SIGPIPE)
 	return func() { signal.Stop(caught) }
 }
 
@@ -35,8 +35,16 @@ func withoutPipe(err error) (rest error, gone bool) {
 	}
 	// A socket's error is a net.OpError; only files give a PathError.
 	var path *fs.PathError
-	if errors.As(err, &path) && errors.Is(path.Err, unix.EPIPE) {
+	if errors.As(err, &path) && brokenPipe(path.Err) {
 		return nil, true
 	}
 	return err, false
+}
+
+func brokenPipe(err error) bool {
+	if runtime.GOOS == "windows" {
+		const errorBrokenPipe, errorNoData = syscall.Errno(109), syscall.Errno(232)
+		return errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData)
+	}
+	return errors.Is(err, syscall.EPIPE)
 }

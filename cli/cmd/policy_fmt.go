@@ -7,10 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/pkg/fileinfo"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/format"
 )
@@ -56,6 +56,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 			no = true
 			continue
 		}
+		out = keepLineEnds(text, out)
 		switch {
 		case check:
 			if !bytes.Equal(text, out) {
@@ -122,11 +123,11 @@ func replaceFile(name string, text []byte) (err error) {
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}
-	info, err := os.Stat(target)
+	info, err := fileinfo.Stat(target)
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}
-	if info.Sys().(*syscall.Stat_t).Nlink > 1 {
+	if info.Links > 1 {
 		return fmt.Errorf("%s: %w", name, errLinked)
 	}
 	// The leading dot keeps agents from reading it.
@@ -144,6 +145,8 @@ func replaceFile(name string, text []byte) (err error) {
 	if err != nil {
 		return err
 	}
+	// Windows renames only closed files and cannot sync a directory. Without that sync, a
+	// power cut leaves the old text or the new one, and both mean the same.
 	return os.Rename(tmp.Name(), target)
 }
 
@@ -153,14 +156,20 @@ var errLinked = errors.New("has other names (hard links), which would keep the o
 const modeBits = os.ModePerm | os.ModeSetuid | os.ModeSetgid | os.ModeSticky
 
 // keepOwner gives a new file the owner and group of the one that it replaces.
-func keepOwner(f *os.File, old os.FileInfo) error {
-	info, err := f.Stat()
-	if err != nil {
+func keepOwner(f *os.File, old fileinfo.Info) error {
+	now, err := fileinfo.Stat(f.Name())
+	if err != nil || now.UID == old.UID && now.GID == old.GID {
 		return err
 	}
-	is, was := info.Sys().(*syscall.Stat_t), old.Sys().(*syscall.Stat_t)
-	if is.Uid == was.Uid && is.Gid == was.Gid {
-		return nil
+	return f.Chown(old.UID, old.GID)
+}
+
+// keepLineEnds gives the formatted text CRLF if all lines of the old one end so. Git checks
+// files out that way on Windows, where --check would otherwise name every file.
+func keepLineEnds(old, formatted []byte) []byte {
+	lf, crlf := []byte("\n"), []byte("\r\n")
+	if n := bytes.Count(old, crlf); n == 0 || n != bytes.Count(old, lf) {
+		return formatted
 	}
-	return f.Chown(int(was.Uid), int(was.Gid))
+	return bytes.ReplaceAll(bytes.ReplaceAll(formatted, crlf, lf), lf, crlf)
 }

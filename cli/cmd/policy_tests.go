@@ -17,7 +17,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/trial"
 	"github.com/weirnet/weir/pkg/offline/casefile"
 	"github.com/weirnet/weir/pkg/offline/testfile"
 )
@@ -29,7 +28,7 @@ type testRun struct {
 	kernel     bool
 	bpffs      string
 
-	judge   *trial.Judge // with --kernel
+	judge   kernelJudge // with --kernel
 	report  testfile.Report
 	results testResults
 	cases   bool // a file of policy cases was among the paths

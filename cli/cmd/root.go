@@ -7,9 +7,9 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/spell"
@@ -22,7 +22,7 @@ const (
 	exitNo     = 1 // the answer is "no"
 	exitFailed = 2 // no answer: wrong usage, no agent, or another failure
 	// exitPipe is the code of a command whose reader went away (SIGPIPE), as shells report it.
-	exitPipe = 128 + int(unix.SIGPIPE)
+	exitPipe = 128 + int(syscall.SIGPIPE)
 )
 
 // defaultSocket is where an agent with default settings listens.
@@ -54,7 +54,7 @@ func (e usageError) Error() string { return e.text }
 
 // Execute runs the command line and returns the exit code.
 func Execute(args []string, out, errOut io.Writer) int {
-	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	defer keepPipes()()
 	a := &app{out: out, errOut: errOut}

@@ -2,15 +2,15 @@ package cmd
 
 import (
 	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 )
 
 // letSignalsEnd lets SIGINT and SIGTERM end a command at once if it has nothing to
 // undo. Most such commands only compute or read, and do not check a context.
 func letSignalsEnd(c *cobra.Command) {
 	if kernel := c.Flag("kernel"); c.HasParent() && c.Parent().Name() == "policy" && (kernel == nil || !kernel.Changed) {
-		signal.Reset(unix.SIGINT, unix.SIGTERM)
+		signal.Reset(syscall.SIGINT, syscall.SIGTERM)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/weirnet/weir/pkg/fileinfo"
 )
 
 // Damage is the error for a state file that could not be used. It says where the file is
@@ -56,15 +58,15 @@ func Load(path string, take func([]byte) error) *Damage {
 }
 
 func readState(path string) ([]byte, error) {
-	info, err := os.Stat(path)
+	info, err := fileinfo.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() { // reading a pipe would block
 		return nil, errors.New("it is not a regular file")
 	}
-	if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid != 0 && int(s.Uid) != os.Geteuid() {
-		return nil, fmt.Errorf("it belongs to user %d", s.Uid)
+	if info.UID != 0 && info.UID != os.Geteuid() {
+		return nil, fmt.Errorf("it belongs to user %d", info.UID)
 	}
 	return os.ReadFile(path)
 }
@@ -115,13 +117,12 @@ func Private(path string, perm fs.FileMode) error {
 	if err := DirSync(path, perm); err != nil {
 		return err
 	}
-	info, err := os.Stat(path)
+	info, err := fileinfo.Stat(path)
 	if err != nil {
 		return err
 	}
-	s, ok := info.Sys().(*syscall.Stat_t)
-	if ok && s.Uid != 0 && int(s.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s belongs to user %d, who could change the state in it; check its content, then remove it or give it to root (chown -R root %s)", path, s.Uid, path)
+	if info.UID != 0 && info.UID != os.Geteuid() {
+		return fmt.Errorf("%s belongs to user %d, who could change the state in it; check its content, then remove it or give it to root (chown -R root %s)", path, info.UID, path)
 	}
 	switch mode := info.Mode(); {
 	case mode&fs.ModeSticky != 0:

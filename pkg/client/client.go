@@ -8,9 +8,8 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
@@ -138,7 +137,7 @@ func (c *Client) check(what string, resp *http.Response) error {
 // system's text, because the HTTP client's text would repeat the socket.
 func (c *Client) explain(what string, err error) error {
 	var timeout net.Error
-	if errno := unix.Errno(0); errors.As(err, &errno) {
+	if errno := syscall.Errno(0); errors.As(err, &errno) {
 		err = errno
 	}
 	switch {
@@ -148,14 +147,14 @@ func (c *Client) explain(what string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return v1.Errorf(v1.CodePermission, "run as root, or as a member of the group that the agent's socket-group setting names",
 			"%s: this user may not use the agent's socket %s: %w", what, c.socket, err)
-	case errors.Is(err, unix.ECONNREFUSED):
+	case errors.Is(err, syscall.ECONNREFUSED):
 		return v1.Errorf(v1.CodeUnreachable, "start weir-agent; its log says why it ended",
 			"%s: the agent is not running: nobody listens on %s: %w", what, c.socket, err)
 	case errors.Is(err, context.Canceled):
 		return v1.Errorf(v1.CodeTimeout, "try again", "%s: cancelled: %w", what, err)
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
 		return v1.Errorf(v1.CodeTimeout, "weir status shows what the agent waits for", "%s: no answer from the agent on %s in time: %w", what, c.socket, err)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, unix.ECONNRESET), errors.Is(err, unix.EPIPE):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return v1.Errorf(v1.CodeUnreachable, "check whether weir-agent was restarted, and try again",
 			"%s: the agent on %s closed the connection before it answered: %w", what, c.socket, err)
 	}

@@ -3,14 +3,12 @@ package client
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/fileinfo"
 )
 
 // absentWait is how long a patient client repeats a request while no agent process
@@ -79,9 +77,12 @@ func AgentAlive(runDir string) bool {
 		return !os.IsNotExist(err)
 	}
 	defer f.Close()
-	l := unix.Flock_t{Type: unix.F_RDLCK, Whence: io.SeekStart}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &l); err != nil {
-		return true
-	}
-	return l.Type != unix.F_UNLCK
+	return fileinfo.Locked(f)
+}
+
+// away reports whether the agent may not have carried out the request, because it does
+// not run, is starting, or ended meanwhile.
+func away(err error) bool {
+	code := v1.CodeOf(err)
+	return code == v1.CodeUnreachable || code == v1.CodeStarting
 }

@@ -1,3 +1,5 @@
+//go:build linux
+
 package client
 
 import (
@@ -42,13 +44,6 @@ func (c *Client) DeleteOrQueue(ctx context.Context, runDir, containerID, ifName 
 		return false, fmt.Errorf("queue the deletion of %s %s: %w", containerID, ifName, err)
 	}
 	return true, nil
-}
-
-// away reports whether the agent may not have carried out the request, because it does
-// not run, is starting, or ended meanwhile.
-func away(err error) bool {
-	code := v1.CodeOf(err)
-	return code == v1.CodeUnreachable || code == v1.CodeStarting
 }
 
 // lockShared takes the queue's lock as a writer. An agent holds the lock only for

@@ -11,8 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/weirnet/weir/pkg/fileinfo"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -51,15 +50,15 @@ type reading struct {
 type stamp struct {
 	device, inode uint64
 	size          int64
-	mtime, ctime  unix.Timespec
+	mtime, ctime  int64 // Unix nanoseconds
 }
 
 func stampOf(path string) stamp {
-	var st unix.Stat_t
-	if unix.Stat(path, &st) != nil {
+	info, err := fileinfo.Stat(path)
+	if err != nil {
 		return stamp{}
 	}
-	return stamp{st.Dev, st.Ino, st.Size, st.Mtim, st.Ctim}
+	return stamp{info.Device, info.Inode, info.Size(), info.ModTime().UnixNano(), info.Changed}
 }
 
 // folder is the state of a source.

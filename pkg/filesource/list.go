@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/weirnet/weir/pkg/fileinfo"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
@@ -147,14 +147,14 @@ func linkToFolder(path string, e fs.DirEntry) bool {
 
 // identify returns the identity of a folder. It fails for anything else.
 func identify(dir string) (lastgood.Identity, error) {
-	var st unix.Stat_t
-	if err := unix.Stat(dir, &st); err != nil {
-		return lastgood.Identity{}, &os.PathError{Op: "open", Path: dir, Err: err}
+	info, err := fileinfo.Stat(dir)
+	if err != nil {
+		return lastgood.Identity{}, &os.PathError{Op: "open", Path: dir, Err: errors.Unwrap(err)}
 	}
-	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
+	if !info.IsDir() {
 		return lastgood.Identity{}, &os.PathError{Op: "open", Path: dir, Err: errors.New("is not a folder; give the folder that holds the YAML")}
 	}
-	return lastgood.Identity{Device: st.Dev, Inode: st.Ino}, nil
+	return lastgood.Identity{Device: info.Device, Inode: info.Inode}, nil
 }
 
 // ReadFile reads a file of objects. It refuses pipes and devices: reading them may never
@@ -170,17 +170,14 @@ func ReadFile(name string) ([]byte, error) {
 // readWritten does the same as ReadFile, and also reports whether somebody has the file
 // open for writing. While it reads, nobody can open the file for writing.
 func readWritten(name string) (text []byte, writing bool, err error) {
-	return readFile(name, k8s.MaxBytes, func(f *os.File) bool {
-		_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK) // until it is closed
-		return errors.Is(err, unix.EAGAIN)                             // other errors: the file system cannot tell
-	})
+	return readFile(name, k8s.MaxBytes, fileinfo.BeingWritten)
 }
 
 func readFile(name string, limit int64, before func(*os.File) bool) (text []byte, is bool, err error) {
 	if err := regular(os.Stat(name)); err != nil {
 		return nil, false, refuse(name, err)
 	}
-	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe or device may have replaced the file
+	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe or device may have replaced the file
 	if err != nil {
 		return nil, false, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -171,7 +172,7 @@ func inOrder(entries []entry) []entry {
 		if a.rest != b.rest { // objects that left their file come after all others
 			return map[bool]int{false: -1, true: 1}[a.rest]
 		}
-		return strings.Compare(a.path, b.path)
+		return strings.Compare(filepath.ToSlash(a.path), filepath.ToSlash(b.path)) // the same order on Windows
 	})
 	return entries
 }

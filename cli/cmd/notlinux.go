@@ -1,0 +1,25 @@
+//go:build !linux
+
+package cmd
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+)
+
+func (a *app) lab() *cobra.Command { return needsLinux("lab", "run pods with real packets") }
+func (a *app) bpf() *cobra.Command { return needsLinux("bpf", "read the kernel's maps") }
+
+// needsLinux is a command that refuses to run, whatever its arguments are.
+func needsLinux(name, short string) *cobra.Command {
+	return &cobra.Command{Use: name, Short: short + " (needs Linux)", DisableFlagParsing: true,
+		RunE: func(*cobra.Command, []string) error {
+			return fmt.Errorf("%s needs Linux; to check policies on this system, see: weir policy --help", name)
+		}}
+}
+
+func (r *testRun) openKernel() (done func() error, err error) {
+	return nil, errors.New("--kernel needs Linux; leave it out to run the tests without the kernel")
+}

@@ -1,0 +1,60 @@
+package cmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/offline/casefile"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// kernelJudge is a *trial.Judge, which exists only on Linux.
+type kernelJudge interface {
+	Take(context.Context, *simulate.Cluster) error
+	Ask(from, to simulate.End, proto types.Proto, port uint16) (egress, ingress simulate.Side, err error)
+}
+
+// by chooses what judges the cells of policy cases: the resolver or the kernel.
+func (r *testRun) by(ctx context.Context) func(*simulate.Cluster) (casefile.Ask, error) {
+	if r.judge == nil {
+		return casefile.ByMapState
+	}
+	return func(c *simulate.Cluster) (casefile.Ask, error) {
+		if err := r.judge.Take(ctx, c); err != nil {
+			return nil, fmt.Errorf("filling the kernel's maps: %w", err)
+		}
+		return r.judge.Ask, nil
+	}
+}
+
+// askKernel sends the packets of answers through the kernel's programs and describes
+// the first verdict that differs.
+func (r *testRun) askKernel(c *simulate.Cluster, answers []target.Answer) string {
+	for _, answer := range answers {
+		if !answer.Judged() {
+			continue
+		}
+		e := answer.Explanation
+		egress, ingress, err := r.judge.Ask(c.End(e.From.Addr), c.End(e.To.Addr), e.Proto, e.Port)
+		if err != nil {
+			return answer.Family + ": the kernel: " + err.Error()
+		}
+		var differ []string
+		for _, side := range []struct {
+			want *explain.Judgement
+			got  simulate.Side
+		}{{e.Egress, egress}, {e.Ingress, ingress}} {
+			if side.want != nil && (side.got.Verdict != side.want.Verdict || side.got.Rule.Key() != side.want.Rule.Ref.Key()) {
+				differ = append(differ, fmt.Sprintf("%s: the kernel says %s by %s", side.want.Direction, side.got.Verdict, side.got.Rule))
+			}
+		}
+		if differ != nil {
+			return answer.Family + ": " + strings.Join(differ, "; ")
+		}
+	}
+	return ""
+}
