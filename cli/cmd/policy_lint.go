@@ -20,7 +20,7 @@ func (a *app) policyLint() *cobra.Command {
 		Long: "Finds parts of policies that are valid but probably a mistake: commonly misunderstood fields, rules that match nothing, and\n" +
 			"rules that never decide because others do. It also reads the pods, namespaces and nodes beside the policies.\n\n" + policyPathHelp + "\n\n" +
 			"Each finding has a code, which docs/lint.md explains. To silence codes for an object, list them in its annotation\n" +
-			lint.IgnoreAnnotation + ". Exit code 1 if there is a finding.",
+			lint.IgnoreAnnotation + ". Exit code 1 if there is a finding. Notes, such as those about public address ranges, do not count.",
 		Example: "  weir policy lint examples/shop\n  weir policy lint --format sarif policies > lint.sarif",
 		Args:    atLeastArgs(1)}
 	c.Flags().StringVar(&format, "format", "", "text, json or sarif (default text, json with -o json)")
@@ -31,6 +31,7 @@ func (a *app) policyLint() *cobra.Command {
 // lintReport is the answer as JSON.
 type lintReport struct {
 	Findings []lintFinding `json:"findings"`
+	Notes    []lintFinding `json:"notes"` // they do not change the exit code
 	Policies int           `json:"policies"`
 	Pods     int           `json:"pods"`
 	LeftOut  []string      `json:"leftOut"` // checks that were skipped, in words
@@ -61,7 +62,7 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 		return err
 	}
 	var found []lint.Finding
-	report := lintReport{Findings: []lintFinding{}, LeftOut: []string{}}
+	report := lintReport{Findings: []lintFinding{}, Notes: []lintFinding{}, LeftOut: []string{}}
 	for _, s := range sets {
 		fs, leftOut, policies, pods, err := lintSet(in, s)
 		if err != nil {
@@ -80,7 +81,11 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 		if f.Resource.Name != "" {
 			one.Object = f.Resource.String()
 		}
-		report.Findings = append(report.Findings, one)
+		if f.Code.Severity() == lint.Note {
+			report.Notes = append(report.Notes, one)
+		} else {
+			report.Findings = append(report.Findings, one)
+		}
 	}
 	switch format {
 	case "json":
@@ -91,9 +96,13 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 		for _, f := range found {
 			fmt.Fprintln(a.out, f)
 		}
-		_, err = fmt.Fprintln(a.out, counts(report.Policies, report.Pods, len(found), "finding"))
+		last := counts(report.Policies, report.Pods, len(report.Findings), "finding")
+		if len(report.Notes) > 0 {
+			last += ", " + spell.Count(len(report.Notes), "note")
+		}
+		_, err = fmt.Fprintln(a.out, last)
 	}
-	if err == nil && len(found) > 0 {
+	if err == nil && len(report.Findings) > 0 {
 		return errNo
 	}
 	return err
@@ -114,15 +123,11 @@ func sarifReport(found []lint.Finding) *sarif.Report {
 		run.AddRule(c.ID).WithName(c.Name).WithDescription(c.Short).WithHelpURI("https://github.com/weirnet/weir/blob/main/docs/lint.md#codes")
 	}
 	for _, f := range found {
-		level := "warning"
-		if f.Code == lint.Refused || f.Code == lint.ExceptOutside {
-			level = "error"
-		}
 		place := sarif.NewPhysicalLocation().WithArtifactLocation(sarif.NewSimpleArtifactLocation((&url.URL{Path: filepath.ToSlash(f.File)}).String()))
 		if f.Line > 0 {
 			place.WithRegion(sarif.NewRegion().WithStartLine(f.Line))
 		}
-		run.CreateResultForRule(f.Code.ID).WithLevel(level).
+		run.CreateResultForRule(f.Code.ID).WithLevel(string(f.Code.Severity())).
 			WithMessage(sarif.NewTextMessage(f.Reason + "; " + f.Fix)).
 			AddLocation(sarif.NewLocationWithPhysicalLocation(place))
 	}

@@ -51,7 +51,7 @@ func lintJSON(t *testing.T, wantCode int, path string) []lintFinding {
 	require.Equal(t, wantCode, code, "%s%s", out, errOut)
 	var r lintReport
 	require.NoError(t, json.Unmarshal([]byte(out), &r))
-	return r.Findings
+	return append(r.Findings, r.Notes...)
 }
 
 func TestLintFindsEveryTrapOnceAndNothingElse(t *testing.T) {
@@ -132,5 +132,41 @@ func TestLintRefusesWrongUsage(t *testing.T) {
 		code, _, errOut := runWeir(t, args...)
 		require.Equal(t, exitFailed, code)
 		require.NotEmpty(t, errOut)
+	}
+}
+
+func TestLintShowsWhatIsOpenToTheWorld(t *testing.T) {
+	const (
+		np   = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: p, namespace: x}, spec: {podSelector: "
+		web  = np + "{matchLabels: {app: web}}, "
+		cnp  = "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: p, namespace: x}, spec: {endpointSelector: {}, "
+		none = "0 findings\n"
+	)
+	for _, tt := range []struct {
+		spec string
+		exit int
+		want string
+	}{
+		{web + "ingress: [{from: [{ipBlock: {cidr: 0.0.0.0/0}}]}]", exitNo, "WL401 open-to-world: the rule allows ingress from the whole internet (0.0.0.0/0) on every port, for the pods with app=web"},
+		{web + "ingress: [{from: [{ipBlock: {cidr: 0.0.0.0/1}}, {ipBlock: {cidr: 128.0.0.0/1}}]}]", exitNo, "WL401"},
+		{web + "ingress: [{from: [{ipBlock: {cidr: '::/0'}}], ports: [{protocol: TCP}]}]", exitNo, "WL401"},
+		{web + "ingress: [{}]", exitNo, "the rule names no peer"},
+		{np + "{}, ingress: [{ports: [{port: 443}]}]", exitNo, "on 443/TCP, for every pod of the namespace x"},
+		{cnp + "ingress: [{fromEntities: [world]}]", exitNo, "(entity world)"},
+		{cnp + "ingress: [{fromEntities: [all]}]", exitNo, "(entity all)"},
+		{web + "ingress: [{ports: [{port: 443}]}]", exitOK, "WL402 open-to-outside (note)"},
+		{web + "ingress: [{from: [{ipBlock: {cidr: 203.0.113.0/24}}]}]", exitOK, "203.0.113.0/24 (256 public addresses)"},
+		{web + "ingress: [{from: [{ipBlock: {cidr: 203.0.0.0/16}}]}]", exitOK, "203.0.0.0/16 (65536 public addresses)"},
+		{cnp + "egress: [{toEntities: [world]}]", exitOK, "0 findings, 1 note"},
+		{cnp + "egress: [{toPorts: [{ports: [{port: '53'}]}]}]", exitOK, none},
+		{cnp + "ingress: [{fromCIDR: [10.0.0.0/8, 'fd00::/8', 203.0.113.7/32]}]", exitOK, none},
+		{cnp + "ingress: [{fromEntities: [cluster]}], ingressDeny: [{fromEntities: [world]}]", exitOK, none},
+		{cnp + "ingress: [{}]", exitOK, none},
+	} {
+		file := filepath.Join(t.TempDir(), "p.yaml")
+		require.NoError(t, os.WriteFile(file, []byte(tt.spec+"}}"), 0o600))
+		exit, out, errOut := runWeir(t, "policy", "lint", file)
+		require.Equal(t, tt.exit, exit, "%s\n%s%s", tt.spec, out, errOut)
+		require.Contains(t, out, tt.want, tt.spec)
 	}
 }

@@ -60,3 +60,15 @@ func plausibleKey(k string) bool {
 		return r <= ' ' || r == 0x7f || strings.ContainsRune(`:=;\`, r)
 	})
 }
+
+// ReleaseKeys returns the keys of well-known labels whose values differ between the
+// releases, runs or replicas of one workload.
+func ReleaseKeys() []string {
+	return []string{
+		"app.kubernetes.io/version", "helm.sh/chart", "chart",
+		"pod-template-hash", "rollouts-pod-template-hash", "pod-template-generation", "controller-revision-hash",
+		"statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index",
+		"controller-uid", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-completion-index",
+		"service.istio.io/canonical-revision", "skaffold.dev/run-id",
+	}
+}

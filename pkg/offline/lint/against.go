@@ -56,6 +56,7 @@ func (l *linter) against() {
 }
 
 func (l *linter) shadowed(p part, r *types.Rule, f *fate) {
+	l.idle[r] = true
 	if r.Verdict == types.Allow && !f.byAllow {
 		l.report(p, Overridden, p.rulePath(r), "remove the rule, or narrow the deny", "everything that this rule would allow is denied by %s", f.by)
 		return

@@ -41,7 +41,32 @@ var (
 	Overridden    = Code{"WL301", "overridden", "A deny decides everything that the rule would allow."}
 	Shadowed      = Code{"WL302", "shadowed", "Other rules decide everything that the rule applies to."}
 	RedundantPeer = Code{"WL303", "redundant-peer", "Another peer of the same list already covers everything that this peer covers."}
+
+	OpenToWorld   = Code{"WL401", "open-to-world", "A rule lets the whole internet in, on every port or to every pod of a namespace."}
+	OpenToOutside = Code{"WL402", "open-to-outside", "A rule allows connections from or to a range of public addresses."}
+	ReleaseLabel  = Code{"WL403", "release-label", "A selector depends on the value of a label that changes with a release, a run or a replica."}
 )
+
+// Severity says how serious a finding is. The values are the levels of SARIF.
+type Severity string
+
+// Errors and warnings fail a run; notes only inform the reviewer.
+const (
+	Error   Severity = "error"
+	Warning Severity = "warning"
+	Note    Severity = "note"
+)
+
+// Severity returns the severity of all findings with this code.
+func (c Code) Severity() Severity {
+	switch c {
+	case Refused, ExceptOutside:
+		return Error
+	case OpenToOutside:
+		return Note
+	}
+	return Warning
+}
 
 // Codes returns all codes, in order.
 func Codes() []Code {
@@ -51,5 +76,6 @@ func Codes() []Code {
 		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer,
 		Overridden, Shadowed, RedundantPeer,
+		OpenToWorld, OpenToOutside, ReleaseLabel,
 	}
 }

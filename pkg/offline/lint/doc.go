@@ -4,9 +4,10 @@
 // # What
 //
 // Run takes decoded policy objects and the known pods, namespaces and nodes. It returns
-// Findings: each has a code of Codes, the place, the reason and a fix. There are three
+// Findings: each has a code of Codes, the place, the reason and a fix. There are four
 // kinds of checks: of the text (WL1..), of the selection among the known pods (WL2..),
-// and of rules against each other (WL3..).
+// of rules against each other (WL3..), and of risks and costs (WL4..). A code has a
+// Severity; notes do not fail a run.
 //
 // # Neighbours
 //

@@ -56,7 +56,11 @@ func (f Finding) String() string {
 	if f.Line > 0 {
 		place += fmt.Sprintf(":%d", f.Line)
 	}
-	return fmt.Sprintf("%s: %s %s: %s; %s", place, f.Code.ID, f.Code.Name, f.Reason, f.Fix)
+	name := f.Code.Name
+	if f.Code.Severity() == Note {
+		name += " (note)"
+	}
+	return fmt.Sprintf("%s: %s %s: %s; %s", place, f.Code.ID, name, f.Reason, f.Fix)
 }
 
 // Run checks the objects against themselves, each other and the world. Findings
@@ -73,7 +77,7 @@ func Check(objects []k8s.Object, w World, opts k8s.Options) (found []Finding, le
 }
 
 func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linter {
-	l := &linter{world: w, most: most, known: newKnown(w), dead: map[string]bool{}, unseen: map[string]bool{}}
+	l := &linter{world: w, most: most, known: newKnown(w), dead: map[string]bool{}, unseen: map[string]bool{}, fields: map[field]bool{}, idle: map[*types.Rule]bool{}}
 	for i := range objects {
 		l.add(&objects[i], opts)
 	}
@@ -87,6 +91,10 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 	if len(l.parts) > 0 {
 		l.namespaces()
 		l.against()
+	}
+	for _, p := range l.parts {
+		l.exposure(p)
+		l.labelKeys(p)
 	}
 	slices.SortStableFunc(l.found, Compare)
 	return l
@@ -123,10 +131,18 @@ type linter struct {
 	parts   []part
 	found   []Finding
 	leftOut []string
-	asked   int             // packets of which it was asked who decides
-	most    int             // of them
-	dead    map[string]bool // rules that have a finding which says why they never decide, by RuleRef.Key
-	unseen  map[string]bool // rules with a peer of which the pods are not known, by RuleRef.Key
+	asked   int                  // packets of which it was asked who decides
+	most    int                  // of them
+	dead    map[string]bool      // rules that have a finding which says why they never decide, by RuleRef.Key
+	unseen  map[string]bool      // rules with a peer of which the pods are not known, by RuleRef.Key
+	idle    map[*types.Rule]bool // rules that are shadowed or overridden
+	fields  map[field]bool       // that have a finding
+}
+
+// field is a place in an object.
+type field struct {
+	object *k8s.Object
+	path   string
 }
 
 // part is one policy of an object: the object has one, or one per spec.
@@ -238,6 +254,7 @@ func (l *linter) reportOf(o *k8s.Object, c Code, path, fix, reason string, args 
 	if slices.Contains(ignored(o), c.ID) {
 		return
 	}
+	l.fields[field{o, path}] = true
 	l.found = append(l.found, Finding{Code: c, Resource: o.Resource, File: o.File, Line: o.LineOf(path), Field: path,
 		Reason: fmt.Sprintf(reason, args...), Fix: fix})
 }

@@ -21,7 +21,7 @@ func to(peers string) string {
 
 func check(t *testing.T, w World, spec string) []Finding {
 	t.Helper()
-	return Run(objects(t, spec), w, k8s.Options{ClusterName: "default"})
+	return slices.DeleteFunc(Run(objects(t, spec), w, k8s.Options{ClusterName: "default"}), func(f Finding) bool { return f.Code == OpenToWorld || f.Code == OpenToOutside })
 }
 
 func TestN61APeerOfTheHostNetworkIsToldAsSuch(t *testing.T) {

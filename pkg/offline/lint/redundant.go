@@ -43,7 +43,7 @@ func (l *linter) redundant(p part) {
 
 // reported reports whether the object has a finding at the field.
 func (l *linter) reported(p part, path string) bool {
-	return slices.ContainsFunc(l.found, func(f Finding) bool { return f.Field == path && f.Resource == p.object.Resource })
+	return l.fields[field{p.object, path}]
 }
 
 // swallower is the place of a peer that stands for all that the i-th does, or -1.

@@ -34,10 +34,10 @@ func TestWhatIsTooMuchToAskIsSaid(t *testing.T) {
 	require.NoError(t, err)
 	w := World{Pods: []simulate.Pod{{Name: "x/a", Labels: labels.PodLabels(labels.Pod{Namespace: "x"})}}}
 	found, leftOut := Check(objects, w, k8s.Options{})
-	require.Len(t, found, 1, "the second rule is shadowed")
+	require.Equal(t, "WL302", codes(found), "the second rule is shadowed")
 	require.Empty(t, leftOut)
 	l := newLinter(w, objects, k8s.Options{}, 3)
-	require.Empty(t, l.found)
+	require.Empty(t, codes(l.found))
 	require.LessOrEqual(t, l.asked, 3)
 	require.Len(t, l.leftOut, 1)
 	require.Contains(t, l.leftOut[0], "WL302")
