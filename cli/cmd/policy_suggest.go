@@ -24,6 +24,8 @@ func (a *app) policySuggest() *cobra.Command {
 			"prints policies as YAML. They apply to the pods and directions for which there are events, and allow only the recorded\n" +
 			"connections that passed, so record until everything that has to work has happened. If a rule had to be wider than the\n" +
 			"recorded connections, a comment at the top says so.\n" +
+			"There is one policy for each workload. Selectors leave out labels that change with a release, a run or a replica, such as\n" +
+			"app.kubernetes.io/version and helm.sh/chart. If a policy allows no recorded connection, there is a warning.\n" +
 			"Packets that passed only in audit mode (events of type audit) count as passed. So if the policies of a pod deny too much,\n" +
 			"turn on audit mode (weir endpoint audit ID on), record, and let this command suggest better ones. Review the result: it\n" +
 			"also allows unwanted connections, if they were recorded.",
@@ -36,6 +38,9 @@ func (a *app) policySuggest() *cobra.Command {
 		}}
 	c.Flags().StringVar(&o.Kind, "kind", "", "NetworkPolicy or CiliumNetworkPolicy (default NetworkPolicy, if that kind can express the rules)")
 	c.Flags().IntVar(&o.MaxAddresses, "max-addresses", 32, "list at most this many outside addresses one by one; if there are more, allow all outside addresses")
+	c.Flags().StringSliceVar(&o.IgnoreLabels, "ignore-label", nil, "also leave these label keys out of selectors")
+	c.Flags().StringSliceVar(&o.KeepLabels, "keep-label", nil, "select by these label keys, although they change with a release")
+	c.Flags().BoolVar(&o.DNS, "dns", true, "allow DNS with the name servers in kube-system, even if it was not recorded")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		in, name := c.InOrStdin(), "stdin"
 		if len(args) == 1 && args[0] != "-" {
@@ -90,12 +95,15 @@ func (a *app) runSuggest(events []gen.Event, o suggest.Options) error {
 	if len(r.Objects) == 0 {
 		return fmt.Errorf("none of the %d events is about a pod, so there is nothing to suggest; record with weir monitor -o json while the pods work", len(events))
 	}
+	for _, w := range r.Warnings {
+		fmt.Fprintln(a.errOut, "warning:", w)
+	}
 	if a.format == "json" {
 		policies := []any{}
 		for _, p := range r.Objects {
 			policies = append(policies, p.Value)
 		}
-		return a.printJSON(map[string]any{"policies": policies, "notes": append([]string{}, r.Notes...)})
+		return a.printJSON(map[string]any{"policies": policies, "notes": append([]string{}, r.Notes...), "warnings": append([]string{}, r.Warnings...)})
 	}
 	var b bytes.Buffer
 	for _, n := range r.Notes {

@@ -72,7 +72,7 @@ func TestSuggestedPoliciesAreValidAndInForm(t *testing.T) {
 func TestSuggestReadsTheStandardInput(t *testing.T) {
 	var out, errOut bytes.Buffer
 	root := (&app{out: &out, errOut: &errOut}).root()
-	root.SetArgs([]string{"policy", "suggest", "-"})
+	root.SetArgs([]string{"policy", "suggest", "--dns=false", "-"})
 	root.SetIn(bytes.NewReader(suggestInput(t, shopFlow(gen.DirectionEgress, "shop/frontend", "shop/api", "GRE", 0))))
 	require.Error(t, root.Execute(), "a protocol without a name is written as its number")
 	root.SetIn(bytes.NewReader(suggestInput(t, shopFlow(gen.DirectionEgress, "shop/frontend", "shop/api", "47", 0))))
@@ -99,4 +99,16 @@ func TestSuggestSaysWhatIsWrongWithItsInput(t *testing.T) {
 	require.Equal(t, exitFailed, code)
 	code, _, _ = runWeir(t, "policy", "suggest", filepath.Join(dir, "none"))
 	require.Equal(t, exitFailed, code)
+}
+
+func TestSuggestWarnsIfAPolicyAllowsNothing(t *testing.T) {
+	flows := filepath.Join(t.TempDir(), "flows.jsonl")
+	e := shopFlow(gen.DirectionEgress, "shop/frontend", "shop/api", "TCP", 9000)
+	for _, e.Verdict = range []gen.Verdict{gen.VerdictAllow, gen.VerdictDeny} {
+		require.NoError(t, os.WriteFile(flows, suggestInput(t, e), 0o600))
+		code, out, errOut := runWeir(t, "policy", "suggest", flows)
+		require.Equal(t, exitOK, code)
+		require.Contains(t, out, "k8s-app: kube-dns")
+		require.Equal(t, e.Verdict == gen.VerdictDeny, strings.Contains(errOut, "shop/suggested-frontend allows nothing"), errOut)
+	}
 }

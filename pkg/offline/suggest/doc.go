@@ -2,9 +2,10 @@
 //
 // # What
 //
-// From takes events in the form of the monitor and returns policy objects. For every set
-// of pods and every direction in which events have a verdict, it makes a policy that
-// isolates the pods and allows exactly the flows that passed.
+// From takes events in the form of the monitor and returns policy objects. It makes one
+// policy for each workload: the pods whose labels are equal but for those that change with
+// a release. The policy isolates the pods in the directions in which events have a verdict,
+// and allows exactly the flows that passed, and DNS if asked.
 //
 // # Neighbours
 //

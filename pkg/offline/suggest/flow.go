@@ -21,6 +21,7 @@ type end struct {
 	labels    map[string]string // of a pod, those that its author gave
 	entity    string            // of what is neither a pod nor outside
 	addr      netip.Addr        // of what is no pod
+	wide      bool              // it also stands for pods that have more labels
 }
 
 // group is a set of pods that policies cannot tell apart.
@@ -87,8 +88,8 @@ type recorded struct {
 	audited int                                 // events of what passed because its endpoint only audits
 }
 
-// read takes the events apart.
-func read(events []gen.Event) (*recorded, error) {
+// read takes the events apart, without the labels that have an ignored key.
+func read(events []gen.Event, ignored []string) (*recorded, error) {
 	r := &recorded{judged: map[string]map[types.Direction]bool{}, groups: map[string]group{}}
 	passed, denied := map[tuple]flow{}, map[tuple]bool{}
 	for i, e := range events {
@@ -104,6 +105,7 @@ func read(events []gen.Event) (*recorded, error) {
 			r.skipped++
 			continue
 		}
+		f.from, f.to = f.from.workload(ignored), f.to.workload(ignored)
 		t := tuple{e.Source.IP, e.Destination.IP, e.Source.Port, e.Destination.Port, e.Proto, e.IcmpType}
 		subject, dir := f.from, types.Egress
 		if e.Direction == gen.DirectionIngress {

@@ -23,12 +23,18 @@ type Options struct {
 	// MaxAddresses is the most addresses outside that pods are allowed one by
 	// one on the same ports; where there are more, all outside is. 0: 32.
 	MaxAddresses int
+	// Selectors leave out labels.ReleaseKeys, the names of Jobs and the keys IgnoreLabels,
+	// except the keys KeepLabels.
+	IgnoreLabels, KeepLabels []string
+	// DNS allows all pods to ask the name servers in kube-system, recorded or not.
+	DNS bool
 }
 
 // Result is what From suggests.
 type Result struct {
-	Objects []k8s.Object
-	Notes   []string // what is allowed more widely than it was recorded, and what was left out
+	Objects  []k8s.Object
+	Notes    []string // what is allowed more widely than it was recorded, and what was left out
+	Warnings []string // policies that allow no recorded connection
 }
 
 // From suggests policies for the pods that the events judge.
@@ -39,7 +45,7 @@ func From(events []gen.Event, o Options) (Result, error) {
 		return Result{}, fmt.Errorf("kind %q cannot be suggested; give %s or %s", o.Kind, k8s.KindNetworkPolicy, api.KindNamespaced)
 	}
 	o.MaxAddresses = cmp.Or(o.MaxAddresses, 32)
-	r, err := read(events)
+	r, err := read(events, o.ignored())
 	if err != nil {
 		return Result{}, fmt.Errorf("reading flows: %w", err)
 	}
@@ -52,6 +58,11 @@ func From(events []gen.Event, o Options) (Result, error) {
 	for _, o := range m.result.Objects {
 		if _, err := k8s.Translate(o, k8s.Options{ClusterName: r.cluster}); err != nil {
 			return Result{}, fmt.Errorf("the policy made from the flows is not valid: %w", err)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(r.groups)) {
+		if g := r.groups[key]; slices.ContainsFunc(o.ignored(), func(k string) bool { _, has := g.labels[k]; return has }) {
+			m.note("%s have only labels that change, so the selectors use these; give the pods a label that stays", describe(end{namespace: g.namespace, labels: g.labels}))
 		}
 	}
 	if r.audited > 0 {
@@ -81,9 +92,10 @@ func (m *maker) note(format string, args ...any) {
 
 // rule is peers with the ports that all of them may use; no ports is every port.
 type rule struct {
-	peers []end
-	world []string // families of addresses outside that are allowed as a whole
-	ports []port
+	peers    []end
+	everyPod bool     // all pods of the cluster are peers
+	world    []string // families of addresses outside that are allowed as a whole
+	ports    []port
 }
 
 // policy makes the policy of one group of pods.
@@ -98,7 +110,12 @@ func (m *maker) policy(g group) error {
 			s.ingress = append(s.ingress, f)
 		}
 	}
-	in, out := m.rules(s, types.Ingress), m.rules(s, types.Egress)
+	if len(s.ingress)+len(s.egress) == 0 {
+		m.result.Warnings = append(m.result.Warnings, fmt.Sprintf("the policy %s/%s allows nothing that was recorded, because the connections of its pods "+
+			"were denied or came from their node; if they need more, record again in audit mode (weir endpoint audit ID on)", s.namespace, s.name))
+	}
+	s.ingress, s.egress = slices.DeleteFunc(s.ingress, m.coveredByDNS), slices.DeleteFunc(s.egress, m.coveredByDNS)
+	in, out := m.withDNS(s, m.rules(s, types.Ingress), m.rules(s, types.Egress))
 	kind := cmp.Or(m.opts.Kind, k8s.KindNetworkPolicy)
 	if m.opts.Kind == "" && (m.needsCilium(in) || m.needsCilium(out)) {
 		kind = api.KindNamespaced
@@ -133,6 +150,9 @@ func (m *maker) name(g group) string {
 			base = v
 			break
 		}
+	}
+	if part := clean(g.labels["app.kubernetes.io/component"]); !strings.Contains(base, part) {
+		base += "-" + part // the workloads of one chart have the same name
 	}
 	name := "suggested-" + base
 	for i := 2; m.names[g.namespace+"/"+name]; i++ {

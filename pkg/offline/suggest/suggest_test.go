@@ -325,3 +325,39 @@ func TestSuggestRefuses(t *testing.T) {
 	_, err = suggest.From([]gen.Event{odd.event(gen.DirectionIngress, gen.VerdictAllow)}, suggest.Options{})
 	require.ErrorContains(t, err, "is not valid")
 }
+
+func TestOnePolicyForAWorkloadHoldsForItsNextRelease(t *testing.T) {
+	release := func(i int, app string) actor {
+		v := fmt.Sprint(i)
+		return podActor(i, "x", map[string]string{"app": app, "app.kubernetes.io/version": v, "helm.sh/chart": "c-" + v, "pod-template-hash": v, "build": v})
+	}
+	web1, web2, web3, db1, db2 := release(0, "web"), release(1, "web"), release(2, "web"), release(3, "db"), release(4, "db")
+	dns := podActor(5, "kube-system", map[string]string{"k8s-app": "kube-dns", "component": "coredns"})
+	job, unseen := podActor(6, "x", map[string]string{"job-name": "once"}), podActor(7, "x", map[string]string{"other": "pod"})
+	tcp, udp := wtypes.ProtoTCP, wtypes.ProtoUDP
+	var events []gen.Event
+	for _, k := range []talk{{web1, db1, tcp, 80}, {web2, db1, tcp, 81}, {web1, dns, udp, 53}, {job, db1, tcp, 80}} {
+		events = append(events, k.event(gen.DirectionEgress, gen.VerdictAllow), k.event(gen.DirectionIngress, gen.VerdictAllow))
+	}
+	for _, kind := range []string{k8s.KindNetworkPolicy, api.KindNamespaced} {
+		o := suggest.Options{Kind: kind, DNS: true, IgnoreLabels: []string{"build"}}
+		r, err := suggest.From(events, o)
+		require.NoError(t, err)
+		require.Len(t, r.Objects, 4, "web, db, the job and the name server")
+		require.Contains(t, fmt.Sprint(r.Notes), "job-name=once of x have only labels that change")
+		w := world([]actor{web3, db2, dns, job, unseen})
+		policies := translate(t, r.Objects)
+		for want, talks := range map[bool][]talk{
+			true:  {{web3, db2, tcp, 80}, {web3, db2, tcp, 81}, {web3, dns, tcp, 53}, {job, dns, udp, 53}, {unseen, dns, udp, 53}},
+			false: {{web3, db2, tcp, 82}, {unseen, db2, tcp, 80}, {unseen, dns, tcp, 80}, {web3, unseen, udp, 53}},
+		} {
+			for _, k := range talks {
+				require.Equal(t, want, oracle.Judge(w, policies, types.ModeDefault, oracle.Connection{Src: k.from.addr, Dst: k.to.addr, Proto: k.proto, Port: k.port}).Allowed(), "%s: %v", kind, k)
+			}
+		}
+		o.KeepLabels = []string{"helm.sh/chart"}
+		r, err = suggest.From(events, o)
+		require.NoError(t, err)
+		require.Len(t, r.Objects, 5, "the two releases of web are apart")
+	}
+}

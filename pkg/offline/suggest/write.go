@@ -35,6 +35,15 @@ func (m *maker) selector(g group) metav1.LabelSelector {
 	return s
 }
 
+// peerSelector selects the pods of an end in their namespace.
+func (m *maker) peerSelector(e end) metav1.LabelSelector {
+	s := m.selector(e.group())
+	if e.wide {
+		s.MatchExpressions = nil
+	}
+	return s
+}
+
 func (m *maker) networkPolicy(s subject, in, out []rule) *networkingv1.NetworkPolicy {
 	p := &networkingv1.NetworkPolicy{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "networking.k8s.io/v1", Kind: k8s.KindNetworkPolicy},
@@ -58,12 +67,15 @@ func (m *maker) networkPolicy(s subject, in, out []rule) *networkingv1.NetworkPo
 
 func (m *maker) npPeers(s subject, r rule) []networkingv1.NetworkPolicyPeer {
 	var out []networkingv1.NetworkPolicyPeer
+	if r.everyPod {
+		out = append(out, networkingv1.NetworkPolicyPeer{NamespaceSelector: &metav1.LabelSelector{}, PodSelector: &metav1.LabelSelector{}})
+	}
 	for _, e := range r.peers {
 		if !e.isPod() {
 			out = append(out, networkingv1.NetworkPolicyPeer{IPBlock: &networkingv1.IPBlock{CIDR: single(e.addr)}})
 			continue
 		}
-		sel := m.selector(e.group())
+		sel := m.peerSelector(e)
 		peer := networkingv1.NetworkPolicyPeer{PodSelector: &sel}
 		if e.namespace != s.namespace {
 			peer.NamespaceSelector = &metav1.LabelSelector{MatchLabels: map[string]string{labels.NamespaceName: e.namespace}}
@@ -135,6 +147,9 @@ type peerLists struct {
 
 func (m *maker) ciliumPeers(s subject, r rule) []peerLists {
 	var pods, blocks, others peerLists
+	if r.everyPod {
+		pods.endpoints = []metav1.LabelSelector{{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: "k8s:" + labels.KeyPodNamespace, Operator: metav1.LabelSelectorOpExists}}}}
+	}
 	others.entities = append(others.entities, r.world...)
 	for _, e := range r.peers {
 		switch {
@@ -162,7 +177,7 @@ func (m *maker) ciliumPeers(s subject, r rule) []peerLists {
 // endpoints selects pods as a peer; its namespace and cluster where they are not
 // the subject's.
 func (m *maker) endpoints(s subject, e end) metav1.LabelSelector {
-	sel := m.selector(e.group())
+	sel := m.peerSelector(e)
 	add := func(k, v string) {
 		if sel.MatchLabels == nil {
 			sel.MatchLabels = map[string]string{}

@@ -1,0 +1,65 @@
+package suggest
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/types"
+	wtypes "github.com/weirnet/weir/pkg/types"
+)
+
+// ignored returns the label keys that selectors leave out. The name of a Job is among them,
+// because it changes with every run of a CronJob.
+func (o Options) ignored() []string {
+	keys := slices.Concat(labels.ReleaseKeys(), []string{"job-name", "batch.kubernetes.io/job-name"}, o.IgnoreLabels)
+	return slices.DeleteFunc(keys, func(k string) bool { return slices.Contains(o.KeepLabels, k) })
+}
+
+// workload returns an end without the ignored labels, so that it stands for all replicas
+// and releases. A pod that has no other labels keeps them: an empty selector would match
+// its whole namespace.
+func (e end) workload(ignored []string) end {
+	stable := maps.Clone(e.labels)
+	maps.DeleteFunc(stable, func(k, _ string) bool { return slices.Contains(ignored, k) })
+	if len(stable) > 0 {
+		e.labels = stable
+	}
+	return e
+}
+
+// The name servers of a cluster, CoreDNS too, are the pods with this label.
+const (
+	dnsNamespace = "kube-system"
+	dnsKey       = "k8s-app"
+	dnsValue     = "kube-dns"
+)
+
+var dnsPorts = []port{{wtypes.ProtoTCP, 53}, {wtypes.ProtoUDP, 53}}
+
+func (g group) servesDNS() bool { return g.namespace == dnsNamespace && g.labels[dnsKey] == dnsValue }
+
+// coveredByDNS reports whether the rules of withDNS allow a flow.
+func (m *maker) coveredByDNS(f flow) bool {
+	return m.opts.DNS && f.from.isPod() && f.from.cluster == m.cluster && f.to.cluster == m.cluster &&
+		f.to.group().servesDNS() && slices.Contains(dnsPorts, f.port)
+}
+
+// withDNS adds the rules that let every pod ask the cluster's name servers. A recording
+// rarely has all of these flows: answers are cached, and TCP is used only for large ones.
+func (m *maker) withDNS(s subject, in, out []rule) ([]rule, []rule) {
+	if !m.opts.DNS {
+		return in, out
+	}
+	const note = "DNS with the pods " + dnsKey + "=" + dnsValue + " of " + dnsNamespace + " is allowed, whether it was recorded or not"
+	if s.judged[types.Ingress] && s.servesDNS() {
+		in = append(in, rule{everyPod: true, ports: dnsPorts})
+		m.note(note)
+	}
+	if s.judged[types.Egress] {
+		servers := end{namespace: dnsNamespace, cluster: m.cluster, labels: map[string]string{dnsKey: dnsValue}, wide: true}
+		out = append(out, rule{peers: []end{servers}, ports: dnsPorts})
+		m.note(note)
+	}
+	return in, out
+}
