@@ -326,7 +326,7 @@ const otherProto = 47
 
 // ports finds port names that no pod has.
 func (l *linter) ports() {
-	if len(l.world.Pods) == 0 {
+	if len(l.world.Pods) == 0 || !l.anyRule(hasNamedPort) {
 		return
 	}
 	c, err := l.newCluster(nil)

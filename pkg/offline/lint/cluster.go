@@ -94,7 +94,7 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 		w.Policies = append(w.Policies, p.policy)
 	}
 	next := netip.MustParseAddr("240.0.0.1") // of a block that nobody uses
-	for _, p := range slices.Concat(l.world.Pods, more) {
+	for _, p := range slices.Concat(l.distinctPods(), more) {
 		if len(p.Addrs) == 0 {
 			p.Addrs = []netip.Addr{next}
 			next = next.Next()
@@ -121,6 +121,34 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 	out := &cluster{Cluster: c, pods: w.Pods, ports: ports, numbers: map[types.NamedPort][]uint16{}}
 	out.classify()
 	return out, nil
+}
+
+// distinctPods returns the known pods without their replicas, which have the same labels
+// and named ports. If a rule has named ports of the pods in a block, addresses matter too,
+// and it returns all pods.
+func (l *linter) distinctPods() []simulate.Pod {
+	if l.anyRule(func(r *types.Rule) bool {
+		return r.Direction == types.Egress && hasNamedPort(r) && slices.ContainsFunc(r.Peers, func(p types.Peer) bool { return p.CIDR != nil })
+	}) {
+		return l.world.Pods
+	}
+	var out []simulate.Pod
+	seen := map[string]bool{}
+	for _, p := range l.world.Pods {
+		if key := p.Labels.Key() + portsText(p.NamedPorts); !seen[key] {
+			seen[key] = true
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+func (l *linter) anyRule(is func(*types.Rule) bool) bool {
+	return slices.ContainsFunc(l.parts, func(p part) bool { return slices.ContainsFunc(p.rules, is) })
+}
+
+func hasNamedPort(r *types.Rule) bool {
+	return slices.ContainsFunc(r.Ports, func(p types.Port) bool { return p.Name != "" })
 }
 
 // portsText is equal for equal named ports.

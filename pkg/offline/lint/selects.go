@@ -158,7 +158,7 @@ func podPart(s labels.Selector) []labels.Requirement {
 }
 
 func (l *linter) namespaceExists(name string) bool {
-	return slices.Contains(l.namespaceNames(), name) || slices.Contains(alwaysThere, name)
+	return slices.ContainsFunc(l.world.Namespaces, func(n Namespace) bool { return n.Name == name }) || slices.Contains(alwaysThere, name)
 }
 
 func (l *linter) namespaceNames() []string {
