@@ -6,7 +6,6 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -62,7 +61,7 @@ func fileSets(paths []string) ([]fileSet, error) {
 func lintWorld(s *filesource.Snapshot) lint.World {
 	var w lint.World
 	sketch := folder.Sketch(s, clusterName)
-	sketch.Filter = labels.DefaultFilter()
+	sketch.Filter = sketch.IdentityFilter()
 	for _, p := range sketch.Pods {
 		w.Pods = append(w.Pods, sketch.Pod(p))
 	}
@@ -98,7 +97,7 @@ func lintSet(in *input, set fileSet) (found []lint.Finding, leftOut []string, po
 	objects := snap.Objects
 	// Objects that filesource refuses are reported once, as its problems. Of its warnings
 	// only those about ignored fields are taken over: lint finds the others itself.
-	o := k8s.Options{ClusterName: clusterName, Labels: labels.DefaultFilter(), References: snap.References}
+	o := k8s.Options{ClusterName: clusterName, References: snap.References}
 	var good []k8s.Object
 	for _, p := range objects {
 		if _, err := k8s.Translate(p, o); err == nil {

@@ -75,7 +75,7 @@ func TestLintFindsEveryTrapOnceAndNothingElse(t *testing.T) {
 }
 
 func TestLintFindsNothingInTheExamples(t *testing.T) {
-	require.Empty(t, lintJSON(t, exitOK, "../../examples"))
+	require.Len(t, lintJSON(t, exitOK, "../../examples"), 1, "the note about the blocks of the customers")
 	_, out, _ := runWeir(t, "policy", "lint", "../../examples")
 	require.Contains(t, out, "0 findings")
 	require.NotContains(t, out, "0 policies", "the folders below were not read")
@@ -169,4 +169,18 @@ func TestLintShowsWhatIsOpenToTheWorld(t *testing.T) {
 		require.Equal(t, tt.exit, exit, "%s\n%s%s", tt.spec, out, errOut)
 		require.Contains(t, out, tt.want, tt.spec)
 	}
+}
+
+func TestAFilteredLabelCountsOfflineAndLintSaysItsCost(t *testing.T) {
+	const key = "statefulset.kubernetes.io/pod-name"
+	text := "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: p, namespace: x}, spec: {podSelector: {matchLabels: {" + key + ": db-0}}}}\n"
+	for i := range 3 {
+		text += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {name: db-%d, namespace: x, labels: {app: db, %s: db-%[1]d}}, spec: {containers: [{name: c, image: i}]}}\n", i, key)
+	}
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "p.yaml"), []byte(text), 0o600))
+	found := lintJSON(t, exitNo, dir)
+	require.Len(t, found, 2, "the policy selects a pod, so there is no WL202")
+	require.Equal(t, "WL403", found[0].Code)
+	require.Contains(t, found[1].Reason, "3 with the label, 1 without")
 }

@@ -132,7 +132,7 @@ func (m *merger) take(whole *Snapshot, list []changed) (before, now *Snapshot) {
 // part returns an empty snapshot for the objects of a few files.
 func part() *Snapshot {
 	return &Snapshot{Pods: map[string]*workload.Pod{}, Ports: map[string][]workload.NamedPort{}, Places: map[string]Place{},
-		Policies: map[string][]*policytypes.Policy{}, uses: map[string][]k8s.Use{}}
+		Policies: map[string][]*policytypes.Policy{}, uses: map[string][]k8s.Use{}, keys: map[string][]string{}}
 }
 
 // replace removes the objects of before from the snapshot and adds those of now.
@@ -148,6 +148,7 @@ func (s *Snapshot) replace(before, now *Snapshot) {
 	for id := range before.Policies {
 		delete(s.Policies, id)
 		delete(s.uses, id)
+		delete(s.keys, id)
 	}
 	for key, p := range now.Pods {
 		for _, a := range p.IPs {
@@ -159,6 +160,7 @@ func (s *Snapshot) replace(before, now *Snapshot) {
 	maps.Copy(s.Ports, now.Ports)
 	maps.Copy(s.Policies, now.Policies)
 	maps.Copy(s.uses, now.uses)
+	maps.Copy(s.keys, now.keys)
 }
 
 // noted records the changed files as merged.
@@ -181,12 +183,17 @@ func (m *merger) noted(list []changed) {
 	}
 }
 
-// enforceFew puts the stored changes of a few files in force.
-func (s *Source) enforceFew(folders []*folder, api map[string]*file, list []changed) error {
+// putFew does the work of put for a few changed files.
+func (s *Source) putFew(folders []*folder, api map[string]*file, list []changed) error {
+	before, now := s.merger.take(s.current, list)
+	keys := union(s.current.namedKeys(before), now.namedKeys(nil))
+	if err := s.prepare(folders, api, joined{}, keys, false); err != nil { // the files share no object with others
+		s.merger.files = nil // the next scan merges all files
+		return err
+	}
 	s.folders, s.api = folders, api
 	var err error
 	if len(list) > 0 {
-		before, now := s.merger.take(s.current, list)
 		if err = s.apply(before, now); err == nil {
 			s.tellChanges(before, now)
 			s.current.replace(before, now)

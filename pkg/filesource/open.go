@@ -46,6 +46,7 @@ func (s *Source) open() error {
 	}
 	s.takeOver(store)
 	s.store = store
+	s.assumeKeys(x.Keys)
 	ordered := inOrder(s.entries(s.folders, s.api))
 	for i := range ordered { // nothing was looked at yet
 		ordered[i].firm = true

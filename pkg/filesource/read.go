@@ -45,6 +45,7 @@ type contents struct {
 type translated struct {
 	object k8s.Object
 	k8s.Translation
+	keys []string // filtered label keys that it names
 }
 
 func newContents() *contents {
@@ -68,7 +69,7 @@ type Options struct {
 
 // translation returns the options for translating policies that may use these references.
 func (o Options) translation(r *k8s.References) k8s.Options {
-	return k8s.Options{ClusterName: o.ClusterName, Labels: o.Labels, References: r}
+	return k8s.Options{ClusterName: o.ClusterName, References: r}
 }
 
 // parse reads a file's text. If there is an error, nothing of the file counts.
@@ -152,7 +153,7 @@ func (c *contents) addPolicy(d k8s.Document, o Options) error {
 	if err := c.note(d, obj.ID()); err != nil {
 		return err
 	}
-	c.policies[obj.ID()] = &translated{obj, tr}
+	c.policies[obj.ID()] = o.translated(obj, tr)
 	return nil
 }
 

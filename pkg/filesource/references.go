@@ -183,7 +183,7 @@ func (m *merger) translateAgain(id string, p *translated) *translated {
 		m.warned[id] = ProblemsOf(err, p.object.File)
 		return p
 	}
-	return &translated{p.object, tr}
+	return m.options.translated(p.object, tr)
 }
 
 // put puts a translated policy into the snapshot.
@@ -192,6 +192,9 @@ func (m *merger) put(s *Snapshot, id string, p *translated) {
 		m.traced[id] = p
 	}
 	s.Policies[id] = p.Policies
+	if len(p.keys) > 0 {
+		s.keys[id] = p.keys
+	}
 	if ws := warningsOf(p.Translation); len(ws) > 0 {
 		m.warned[id] = append(m.warned[id], ws...)
 	}

@@ -43,6 +43,7 @@ type Snapshot struct {
 	Tests   []k8s.Document   // the tests of policies, also those of wrong files
 
 	uses        map[string][]k8s.Use  // of the policies, by resource id
+	keys        map[string][]string   // filtered label keys, of the policies that name some
 	nodePlaces  map[string]Place      // where the nodes stand
 	spacePlaces map[string]Place      // where the namespaces stand
 	podAt       map[netip.Addr]string // the pod that has an address of its own
@@ -122,6 +123,7 @@ func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
 	m.owner = j.owner
 	policies, references := map[string]*translated{}, newCollector()
 	s.uses, s.Ingresses = map[string][]k8s.Use{}, map[string]*workload.Ingress{}
+	s.keys = map[string][]string{}
 	var problems []source.Problem
 	for _, e := range j.entries {
 		taken := map[string]bool{}

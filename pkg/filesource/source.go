@@ -53,7 +53,8 @@ type Endpoints interface {
 // Source applies the folders to the tables and the repository.
 type Source struct {
 	cfg  Config
-	pods Endpoints // nil: there are none
+	pods Endpoints  // nil: there are none
+	ids  Identities // nil: there are none
 	lost atomic.Pointer[[]Lost]
 	kick chan struct{} // asks Run for a look
 	now  func() time.Time
@@ -67,9 +68,11 @@ type Source struct {
 	api     map[string]*file // policies put through the API, by resource id
 	merger  *merger
 	current *Snapshot
+	keys    []string // filtered label keys that all identities have, sorted
 	// Results of the last scan.
 	problems []source.Problem
 	unkept   error // why changes cannot be stored, so that they are not in force
+	waiting  error // why changes wait for the identities of pods
 	wake     time.Duration
 	synced   bool
 }
@@ -105,10 +108,12 @@ func (s *Source) Scan() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.scan("")
-	if err == nil || s.synced || s.unkept == nil || !s.allKnown() {
+	if err == nil || s.synced || s.unkept == nil && s.waiting == nil || !s.allKnown() {
 		return err
 	}
-	return s.enforce(s.folders, s.api, s.merger.join(s.entries(s.folders, s.api)))
+	snap, problems := s.merger.merge(s.merger.join(s.entries(s.folders, s.api)))
+	s.assumeKeys(snap.namedKeys(nil))
+	return s.enforce(s.folders, s.api, snap, problems, findLost(s.folders, s.api, snap, s.started))
 }
 
 // allKnown reports whether the agent can continue after a failed scan: every folder has
@@ -144,28 +149,53 @@ func (s *Source) scanWith(accept string, api map[string]*file) error {
 // former state stays in force.
 func (s *Source) put(folders []*folder, api map[string]*file) error {
 	entries := s.entries(folders, api)
-	var j joined // empty for a few files: they share no object with others
-	list, few := s.merger.few(s.current, entries)
-	if few = few && s.nothingLost(folders, api); !few {
-		j = s.merger.join(entries)
+	var err error
+	if list, few := s.merger.few(s.current, entries); few && s.nothingLost(folders, api) {
+		err = s.putFew(folders, api, list)
+	} else {
+		err = s.putAll(folders, api, s.merger.join(entries))
 	}
-	if err := s.keep(folders, api, j); err != nil {
-		first := s.unkept == nil
-		s.unkept = err
-		if first {
+	if err == nil {
+		s.releaseKeys()
+	}
+	return err
+}
+
+// putAll does the work of put by merging all files.
+func (s *Source) putAll(folders []*folder, api map[string]*file, j joined) error {
+	next := *s.merger // merge replaces the maps, so s.merger stays as it is
+	snap, problems := next.merge(j)
+	lost := findLost(folders, api, snap, s.started)
+	if err := s.prepare(folders, api, j, snap.namedKeys(nil), len(lost) > 0); err != nil {
+		return err
+	}
+	*s.merger = next
+	return s.enforce(folders, api, snap, problems, lost)
+}
+
+// prepare does what must come before a change is in force: the identities get the keys that
+// its policies name, then it is stored. lost says that objects are lost after the change.
+func (s *Source) prepare(folders []*folder, api map[string]*file, j joined, keys []string, lost bool) error {
+	if lost { // they may name any of the keys
+		keys = union(keys, s.keys)
+	}
+	s.waiting = s.gainKeys(keys, lost)
+	err := s.waiting
+	if err == nil {
+		if err = s.keep(folders, api, j, keys); err != nil && s.unkept == nil {
 			s.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", err)
 		}
+		s.unkept = err
+	}
+	if err != nil {
 		if s.synced {
 			s.tell()
 		}
 		return err
 	}
-	s.unkept, s.upgrade = nil, false
+	s.upgrade = false
 	s.dropFormer()
-	if few {
-		return s.enforceFew(folders, api, list)
-	}
-	return s.enforce(folders, api, j)
+	return nil
 }
 
 // nothingLost reports whether every object in force can be read, now and at the last scan.
@@ -175,11 +205,9 @@ func (s *Source) nothingLost(folders []*folder, api map[string]*file) bool {
 }
 
 // enforce puts the stored changes in force.
-func (s *Source) enforce(folders []*folder, api map[string]*file, j joined) error {
+func (s *Source) enforce(folders []*folder, api map[string]*file, snap *Snapshot, problems []source.Problem, lost []Lost) error {
 	s.folders, s.api = folders, api
-	snap, problems := s.merger.merge(j)
 	s.problems = append(s.wrong(), problems...)
-	lost := findLost(folders, api, snap, s.started)
 	found := s.nowFound(lost)
 	closed := append(slices.Clone(found), lost...) // until the policies are in force
 	s.lost.Store(&closed)
@@ -213,8 +241,8 @@ func (s *Source) nowFound(lost []Lost) []Lost {
 }
 
 // keep writes the changes to disk.
-func (s *Source) keep(folders []*folder, api map[string]*file, j joined) error {
-	x := &lastgood.Index{Boot: s.cfg.Boot, Sources: map[string]*lastgood.Source{}, API: map[string]*lastgood.File{}}
+func (s *Source) keep(folders []*folder, api map[string]*file, j joined, keys []string) error {
+	x := &lastgood.Index{Boot: s.cfg.Boot, Keys: keys, Sources: map[string]*lastgood.Source{}, API: map[string]*lastgood.File{}}
 	for _, f := range folders {
 		for path, one := range f.files {
 			for i := range one.versions {

@@ -144,7 +144,7 @@ func (s *Source) tell() {
 	for _, c := range []struct {
 		code string
 		ws   []health.Warning
-	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}} {
+	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, s.keyWarnings()}} {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}

@@ -316,3 +316,11 @@ func (c *IPCache) Problem() error {
 	defer c.mu.Unlock()
 	return c.problem
 }
+
+// Refused returns an error if the kernel has refused entries, so that their addresses keep
+// their former identities.
+func (c *IPCache) Refused() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.refusedError()
+}

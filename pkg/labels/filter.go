@@ -11,10 +11,12 @@ import (
 // longest part of the key, from its start, decides; on a tie a configured rule
 // beats a built-in one, then an exclusion beats an inclusion. A label that no
 // rule matches takes part unless the configuration has an inclusion. Labels of
-// the reserved source, the pod's namespace and the cluster always take part.
+// the reserved source, the pod's namespace and the cluster always take part, and so do
+// the keys given to With. A Filter is immutable.
 type Filter struct {
 	rules   []filterRule
-	onlyInc bool // the configuration has an inclusion
+	onlyInc bool     // the configuration has an inclusion
+	keys    []string // take part whatever the rules say
 }
 
 type filterRule struct {
@@ -45,6 +47,7 @@ var (
 		`controller-uid`,
 		`annotation.*`,
 		`etcd_node`,
+		`statefulset\.kubernetes\.io/pod-name`,
 		`apps\.kubernetes\.io/pod-index`,
 		`batch\.kubernetes\.io/job-completion-index`,
 		`batch\.kubernetes\.io/controller-uid`,
@@ -152,12 +155,51 @@ func (f *Filter) Split(a LabelArray) (identity, information LabelArray) {
 	return slices.Clone(identity), information // without spare room, because the set stays in memory
 }
 
-// Relevant reports whether a label takes part in identities, so that policies
-// can select by it. A nil Filter lets every label take part.
+// With returns a filter that also lets the labels with these keys take part.
+func (f *Filter) With(keys ...string) *Filter {
+	if f == nil || len(keys) == 0 {
+		return f
+	}
+	return &Filter{rules: f.rules, onlyInc: f.onlyInc, keys: slices.Concat(f.keys, keys)}
+}
+
+// Keeping returns a filter that also lets the keys of a set take part.
+func (f *Filter) Keeping(a LabelArray) *Filter {
+	for _, l := range a {
+		if !f.Relevant(l) {
+			f = f.With(l.Key)
+		}
+	}
+	return f
+}
+
+// Hidden returns the keys of pod labels that a selector names and the filter leaves out.
+// The selector works only on identities made by f.With(keys...).
+func (f *Filter) Hidden(s Selector) (keys []string) {
+	for _, r := range s.requirements {
+		if (r.Source == SourceK8s || r.Source == SourceAny) && !f.Relevant(Label{Source: SourceK8s, Key: r.Key}) && !slices.Contains(keys, r.Key) {
+			keys = append(keys, r.Key)
+		}
+	}
+	return keys
+}
+
+// Fits reports whether identity is the identity of the set all, under the rules of the
+// filter and any choice of keys for With.
+func (f *Filter) Fits(identity, all LabelArray) bool {
+	if f != nil {
+		f = &Filter{rules: f.rules, onlyInc: f.onlyInc}
+	}
+	split, _ := f.Keeping(identity).Split(all)
+	return split.Equal(identity)
+}
+
+// Relevant reports whether a label takes part in identities.
+// A nil Filter lets every label take part.
 func (f *Filter) Relevant(l Label) bool { return f == nil || f.relevant(l) }
 
 func (f *Filter) relevant(l Label) bool {
-	if l.Source == SourceReserved || l.Source == SourceK8s && (l.Key == KeyPodNamespace || l.Key == KeyCluster) {
+	if l.Source == SourceReserved || l.Source == SourceK8s && (l.Key == KeyPodNamespace || l.Key == KeyCluster) || slices.Contains(f.keys, l.Key) {
 		return true
 	}
 	best, found := 0, filterRule{}

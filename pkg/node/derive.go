@@ -49,6 +49,8 @@ func (s said) same(o said) bool {
 // node's own addresses if moved is true. The returned channels close when the tables
 // change again.
 func (n *Node) tell(moved bool) [3]<-chan struct{} {
+	n.telling.Lock()
+	defer n.telling.Unlock()
 	txn := n.cfg.Tables.DB.ReadTxn()
 	changed := n.changes.Next(txn)
 	want := map[string]said{}
@@ -71,7 +73,50 @@ func (n *Node) tell(moved bool) [3]<-chan struct{} {
 		}
 	}
 	n.update(want)
+	n.started = true
 	return changed.More
+}
+
+// Assume sets the filter for pods that are read from now on. Until the next Refilter, every
+// pod also keeps the keys that its identity has.
+func (n *Node) Assume(f *labels.Filter) {
+	n.telling.Lock()
+	defer n.telling.Unlock()
+	n.cfg.Filter, n.keep = f, true
+}
+
+// Refilter sets the filter and applies it to all pods of other nodes. It does not wait for
+// the ipcache.
+func (n *Node) Refilter(f *labels.Filter) {
+	n.telling.Lock()
+	defer n.telling.Unlock()
+	n.cfg.Filter, n.keep = f, false
+	txn := n.cfg.Tables.DB.ReadTxn()
+	want := map[string]said{}
+	for pod := range n.cfg.Tables.Pods.All(txn) {
+		if resource := "pod/" + pod.Key(); n.told[resource] != nil { // the worker tells new pods
+			want[resource] = n.sayPod(txn, pod)
+		}
+	}
+	n.update(want)
+}
+
+// split returns the labels that make the identity of a pod. At the start, a pod whose
+// labels have not changed keeps its identity, because the policies in the kernel know no
+// other.
+func (n *Node) split(p *workload.Pod, all labels.LabelArray) labels.LabelArray {
+	f := n.cfg.Filter
+	if n.keep {
+		if told := n.told["pod/"+p.Key()]; told != nil {
+			f = f.Keeping(told.metadata.Labels)
+		} else if !n.started && n.cfg.Former != nil && len(p.IPs) > 0 {
+			if former := n.cfg.Former(p.IPs[0]); f.Fits(former, all) {
+				return former
+			}
+		}
+	}
+	ids, _ := f.Split(all)
+	return ids
 }
 
 // update tells the ipcache the differences to the last call. It adds new metadata before
@@ -158,7 +203,7 @@ func (n *Node) sayPod(txn statedb.ReadTxn, p *workload.Pod) said {
 
 // podIdentity returns the metadata of a pod on another node.
 func (n *Node) podIdentity(p *workload.Pod, namespaceLabels map[string]string) ipcache.Metadata {
-	ids, _ := n.cfg.Filter.Split(labels.PodLabels(labels.Pod{Namespace: p.Namespace, ServiceAccount: p.ServiceAccount,
+	ids := n.split(p, labels.PodLabels(labels.Pod{Namespace: p.Namespace, ServiceAccount: p.ServiceAccount,
 		Cluster: n.cfg.Cluster, Labels: p.Labels.Map(), NamespaceLabels: namespaceLabels}))
 	if len(ids) == 0 {
 		return ipcache.Metadata{Identity: identity.ReservedUnmanaged}

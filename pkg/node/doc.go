@@ -26,7 +26,8 @@
 //
 // # After a restart
 //
-// Nothing is kept. When Start returns, the ipcache has everything that is known.
+// When Start returns, the ipcache has everything that is known. After Assume, pods keep the
+// filtered labels of their identities in the kernel until Refilter; see endpoint/relabel.
 //
 // # Try it
 //

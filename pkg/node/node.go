@@ -30,7 +30,7 @@ type addresses interface {
 	close()
 }
 
-// Config of a Node. All fields but Cluster, Filter and OnAddresses are required.
+// Config of a Node. All fields but Cluster, Filter, Former and OnAddresses are required.
 type Config struct {
 	Logger  *slog.Logger
 	Name    string // of the local node, as in the Node and Pod objects
@@ -38,6 +38,9 @@ type Config struct {
 	Filter  *labels.Filter
 	Tables  *tables.Tables
 	Book    addressBook
+	// Former returns the labels of the identity that the last agent left for an address;
+	// nil: none.
+	Former func(netip.Addr) labels.LabelArray
 	// OnAddresses is called with the node's own addresses, sorted, in Start and after
 	// every change.
 	OnAddresses func([]netip.Addr)
@@ -53,7 +56,9 @@ type Node struct {
 	mu    sync.Mutex
 	local []netip.Addr // sorted
 
-	// Used only by the worker after Start.
+	telling sync.Mutex // guards cfg.Filter and the rest of this block
+	keep    bool       // pods keep the keys that their identities have
+	started bool       // all rows were told once
 	changes *tables.Changes
 	told    map[string]*said // by resource
 	nodes   []string         // resources that are updated together

@@ -16,6 +16,9 @@ import (
 type Pod struct {
 	Identity   identity.NumericIdentity // who, not the prefix identity
 	NamedPorts types.NamedPorts
+	// Also is a second identity, while the pod changes from one to the other; 0: none.
+	// The named ports count for both.
+	Also identity.NumericIdentity
 }
 
 // Events is a batch of changes for Index.Apply. Removals are applied first, so that one

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"net/netip"
@@ -30,10 +31,12 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 	pods, named := tablesOf(x).pods.Txn(), tablesOf(x).named.Txn()
 	moved := map[identity.NumericIdentity]map[netip.Addr]bool{} // the changed addresses of each identity, and whether the identity has them now
 	move := func(p podAt, here bool) {
-		if moved[p.Identity] == nil {
-			moved[p.Identity] = map[netip.Addr]bool{}
+		for _, id := range [2]identity.NumericIdentity{p.Identity, cmp.Or(p.Also, p.Identity)} {
+			if moved[id] == nil {
+				moved[id] = map[netip.Addr]bool{}
+			}
+			moved[id][p.addr] = here
 		}
-		moved[p.Identity][p.addr] = here
 		for name := range p.NamedPorts {
 			names[name] = true
 			if key := append(nameKey(name), addrKey(p.addr)...); here {
@@ -55,7 +58,7 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 		a = a.Unmap()
 		p.NamedPorts = maps.Clone(p.NamedPorts)
 		maps.DeleteFunc(p.NamedPorts, func(_ types.NamedPort, number uint16) bool { return number == 0 })
-		if old, ok := pods.Get(addrKey(a)); ok && old.Identity == p.Identity && maps.Equal(old.NamedPorts, p.NamedPorts) {
+		if old, ok := pods.Get(addrKey(a)); ok && old.Identity == p.Identity && old.Also == p.Also && maps.Equal(old.NamedPorts, p.NamedPorts) {
 			continue
 		}
 		drop(a)
@@ -174,7 +177,8 @@ func (x *Index) podsOf(ids []identity.NumericIdentity) []identity.NumericIdentit
 	out := slices.Clone(ids)
 	for _, id := range ids {
 		if k := x.get(id); k != nil && k.prefix.IsValid() && k.prefix.IsSingleIP() {
-			out = append(out, x.pod(k.prefix.Addr()).Identity)
+			pod := x.pod(k.prefix.Addr())
+			out = append(out, pod.Identity, cmp.Or(pod.Also, pod.Identity))
 		}
 	}
 	slices.Sort(out)

@@ -17,12 +17,15 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpoint/metadata"
 	"github.com/weirnet/weir/pkg/endpoint/regenerator"
+	"github.com/weirnet/weir/pkg/endpoint/relabel"
+	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -49,13 +52,14 @@ func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "endpoint", Does: "endpoints of this node",
 		Provide: []any{
-			c.newSurvey, c.newSettings, c.newMetadata, c.newQueue, c.newBuilder, c.newManager, newCreator, newAttachments, newCounters, newBefore,
+			c.newSurvey, c.newSettings, c.newMetadata, c.newQueue, c.newBuilder, c.newManager, newCreator, newAttachments, newCounters, newBefore, c.newMover,
 		},
-		Invoke: []any{tellManager, hearManager},
+		Invoke: []any{tellManager, hearManager, func(s *filesource.Source, m *relabel.Mover) { s.SetIdentities(m) }},
 		Steps: []startup.Step{
 			startup.Do(startup.Endpoints, c.restore, startup.Sources, startup.Datapath),
 			startup.Do(startup.Builds, func(_ context.Context, r *regenerator.Regenerator) error { r.Start(); return nil }, startup.Endpoints),
 			startup.Loop("removing endpoints without a link", func(ctx context.Context, m *endpointmanager.Manager) error { m.RunSweeps(ctx, 0); return nil }, startup.Requests),
+			startup.Loop("changing the labels that count", func(ctx context.Context, m *relabel.Mover) error { m.Run(ctx); return nil }, startup.Builds),
 			startup.Loop("moving programs to TCX", c.move, startup.Requests),
 			startup.Repeat("counting connections", flowSweep, func(_ context.Context, m *counters.Counters) error { return m.Sweep() }, startup.Requests),
 			startup.Do(startup.Waited, wait, startup.Requests),
@@ -77,6 +81,25 @@ func (c Config) move(ctx context.Context, m moved) error {
 // newMetadata tells what a pod's object says of its endpoint.
 func (c Config) newMetadata(rows *tables.Tables, source *filesource.Source, log *slog.Logger) *metadata.Resolver {
 	return metadata.New(log, rows, c.Labels, c.Cluster).InNamespace(c.Namespace).Admit(admission(source))
+}
+
+type mover struct {
+	cell.In
+	Log        *slog.Logger
+	Found      *survey.Survey
+	Endpoints  *endpointmanager.Manager
+	Local      *metadata.Resolver
+	Remote     *node.Node
+	Identities *cache.Cache
+	Addresses  *ipcache.IPCache
+	Policies   *repository.Repository
+}
+
+func (c Config) newMover(m mover) *relabel.Mover {
+	return relabel.New(relabel.Config{
+		Logger: m.Log, Filter: c.Labels, Found: m.Found, Endpoints: m.Endpoints, Local: m.Local, Remote: m.Remote,
+		Identities: m.Identities, Addresses: m.Addresses, Policies: m.Policies,
+	})
 }
 
 func (c Config) newQueue(lc cell.Lifecycle) *endpoint.BuildQueue {

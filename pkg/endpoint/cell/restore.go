@@ -18,9 +18,11 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/metadata"
+	"github.com/weirnet/weir/pkg/endpoint/relabel"
 	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -73,6 +75,7 @@ type restored struct {
 	Addresses  *ipcache.IPCache
 	Maps       *pinned.Maps
 	Before     *before
+	Mover      *relabel.Mover
 }
 
 func (c Config) restore(ctx context.Context, m restored) error {
@@ -80,7 +83,7 @@ func (c Config) restore(ctx context.Context, m restored) error {
 		Log: m.Log, Warnings: m.Warnings, Found: m.Found, Labels: m.Metadata.Labels, Ports: m.Metadata.Ports, Identities: m.Identities, Endpoints: m.Endpoints,
 		Leases: m.Leases, Addresses: m.Addresses, Maps: m.Maps, DataDir: c.DataDir,
 	}
-	m.Before.endpoints = r.Restore(ctx)
+	m.Mover.Restore(ctx, func() { m.Before.endpoints = r.Restore(ctx) })
 	return nil
 }
 
@@ -91,10 +94,12 @@ type waited struct {
 	Endpoints *endpointmanager.Manager
 	Addresses *ipcache.IPCache
 	Before    *before
+	Source    *filesource.Source
 }
 
 // wait returns when all restored endpoints have the current policy.
 func wait(ctx context.Context, m waited) error {
+	m.Source.CatchUp()
 	limit, cancel := context.WithTimeout(ctx, restoreWait)
 	defer cancel()
 	err := errors.Join(m.Addresses.WaitSynced(limit), m.Endpoints.WaitRestored(limit, m.Before.endpoints), m.Endpoints.WaitForPolicyRevision(limit, m.Policies.Revision()))

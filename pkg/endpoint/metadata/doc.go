@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// Reads the tables of workload; calls Endpoint.SetLabels.
+// Reads the tables of workload; calls Endpoint.SetLabels. endpoint/relabel sets the filter.
 //
 // # Rules
 //

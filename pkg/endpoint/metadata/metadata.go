@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -17,14 +18,18 @@ import (
 // Patience is how long a new endpoint waits for its pod to appear in the tables.
 const Patience = 2 * time.Second
 
-// Resolver reads the labels of pods. It has no state of its own.
+// Resolver reads the labels of pods.
 type Resolver struct {
 	log     *slog.Logger
 	tables  *tables.Tables
-	filter  *labels.Filter
 	cluster string
 	space   string                                      // namespace for pods whose runtime gives none
 	admit   func(endpoint.Pod, labels.LabelArray) error // nil: every pod
+
+	// mu is read-locked from the use of the filter until the endpoint has the result.
+	mu     sync.RWMutex
+	filter *labels.Filter
+	keep   bool // endpoints keep the keys that their identities have
 }
 
 // New returns a Resolver. cluster is the name of the cluster, which becomes a
@@ -64,7 +69,7 @@ const (
 // found holds what the tables know about an endpoint's pod at one moment.
 type found struct {
 	source        source
-	ids, infos    labels.LabelArray
+	all           labels.LabelArray // before the filter
 	ports         policytypes.NamedPorts
 	podChanged    <-chan struct{} // nil: the endpoint has no pod name
 	nsChanged     <-chan struct{}
@@ -110,10 +115,7 @@ func (r *Resolver) look(spec *endpoint.Spec) found {
 		}
 	}
 	if f.source != sourceNone {
-		f.ids, f.infos = r.filter.Split(labels.PodLabels(pod))
-	}
-	if f.source != sourceNone && len(f.ids) == 0 {
-		f.ids = initLabels() // the label filter removed all labels
+		f.all = labels.PodLabels(pod)
 	}
 	return f
 }
@@ -139,16 +141,14 @@ func (r *Resolver) Attach(ctx context.Context, e *endpoint.Endpoint) error {
 	leave := e.Enter(regeneration.StationMetadata, "")
 	f, err := r.await(ctx, e)
 	if err == nil {
-		ids, infos := f.ids, f.infos
 		if f.source == sourceNone {
-			ids = initLabels()
 			r.explain(e, f)
 		}
 		if r.admit != nil && !e.Row().Restored {
-			err = r.admit(e.Row().Pod, ids)
+			err = r.admit(e.Row().Pod, orInit(f.all))
 		}
 		if err == nil {
-			err = set(e, found{source: f.source, ids: ids, infos: infos, ports: f.ports, bandwidth: f.bandwidth})
+			err = r.set(e, f)
 		}
 	}
 	leave(err)
@@ -165,7 +165,10 @@ func (r *Resolver) Labels(p endpoint.Pod) labels.LabelArray {
 	if f.source != sourcePod {
 		return nil
 	}
-	return f.ids
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	ids, _ := r.split(f.all, nil)
+	return ids
 }
 
 // Ports returns the named ports that the Pod object gives now.
@@ -193,9 +196,8 @@ func (r *Resolver) Resume(e *endpoint.Endpoint, built <-chan struct{}) {
 			return
 		}
 		named := labels.WithNamespaceName(row.Labels) // not in the records of former versions
-		if r.filter.Relevant(labels.Label{Source: labels.SourceK8s, Key: labels.KeyNamespaceName}) &&
-			!named.Equal(row.Labels) && !r.improves(r.look(&row.Spec), row) {
-			if e.SetLabels(named, row.InfoLabels, row.NamedPorts) != nil {
+		if !named.Equal(row.Labels) && !r.improves(r.look(&row.Spec), row) {
+			if r.set(e, found{all: named.With(row.InfoLabels...), ports: row.NamedPorts}) != nil {
 				return
 			}
 		}
@@ -257,7 +259,7 @@ func (r *Resolver) follow(e *endpoint.Endpoint, last found) {
 			return // nothing that could change
 		}
 		if r.improves(f, e.Row()) {
-			if set(e, f) != nil {
+			if r.set(e, f) != nil {
 				return
 			}
 		}
@@ -267,7 +269,7 @@ func (r *Resolver) follow(e *endpoint.Endpoint, last found) {
 
 // set gives the endpoint its labels. If they come from a Pod object, it records this, and
 // also sets the bandwidth limits of the object.
-func set(e *endpoint.Endpoint, f found) error {
+func (r *Resolver) set(e *endpoint.Endpoint, f found) error {
 	if row := e.Row(); f.source == sourcePod {
 		limits, problem := bandwidth(f.bandwidth, row)
 		if !row.PodSeen || limits != row.Bandwidth || problem != row.BandwidthProblem {
@@ -278,7 +280,10 @@ func set(e *endpoint.Endpoint, f found) error {
 			}
 		}
 	}
-	return e.SetLabels(f.ids, f.infos, f.ports)
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	ids, infos := r.split(f.all, e.Row().Labels)
+	return e.SetLabels(ids, infos, f.ports)
 }
 
 // improves reports whether what was found should replace the labels in force. A pod that

@@ -91,9 +91,17 @@ func (r *Regenerator) build(b *endpoint.Build) {
 	level = regeneration.Max(level, b.Level)
 	work := &work{r: r, e: e, row: row, level: level}
 	out, err := work.run(b.Context)
+	if errors.Is(err, errStale) {
+		// This was no attempt at the revision: a new identity must not be used before this
+		// endpoint's policy knows it. So the policy is built at once, under the old identity.
+		if e.FailBuild(err, level, 0) {
+			e.Retry(level, err.Error())
+		}
+		return
+	}
 	if err != nil {
 		retry := e.FailBuild(err, level, work.resolved.Revision)
-		if errors.Is(err, errStale) || e.Alive().Err() != nil || b.Context.Err() != nil {
+		if e.Alive().Err() != nil || b.Context.Err() != nil {
 			return
 		}
 		e.Logger("").Warn("Endpoint not built; the state before the build stays in force", endpoint.LogError, err, "retry", retry)

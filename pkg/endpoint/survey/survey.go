@@ -359,3 +359,8 @@ func (s *Survey) Name(ports func(endpoint.Pod) policytypes.NamedPorts) {
 		}
 	}
 }
+
+// IdentityAt returns the identity that the kernel's ipcache had for a single address; 0: none.
+func (s *Survey) IdentityAt(a netip.Addr) identity.NumericIdentity {
+	return identity.NumericIdentity(s.prefixes[netip.PrefixFrom(a, a.BitLen())].Identity)
+}

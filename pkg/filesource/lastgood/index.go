@@ -26,6 +26,9 @@ type Index struct {
 	API     map[string]*File   `json:"api,omitempty"`     // policies put through the API, by their id
 	// Shared lists the objects that several files hold, each with the file that counts.
 	Shared map[string]string `json:"shared,omitempty"`
+	// Keys are the filtered label keys that the policies name, sorted. All identities had
+	// them when the index was written.
+	Keys []string `json:"keys,omitempty"`
 }
 
 // Source is a folder.

@@ -10,7 +10,9 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
@@ -59,8 +61,9 @@ func (c Config) newKeeper(l *ipam.PodLeases, warnings *health.Registry, log *slo
 	return upkeep.New(log, warnings, append(c.Upkeep(l.SetRouters), upkeep.AddressConflicts(l, func(a netip.Addr) uint16 { return l.User(a) }))...)
 }
 
-func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, log *slog.Logger) (*node.Node, error) {
-	n, err := node.New(node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Tables: rows, Book: ips})
+func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, log *slog.Logger) (*node.Node, error) {
+	former := func(a netip.Addr) labels.LabelArray { return ids.Held(found.IdentityAt(a)) }
+	n, err := node.New(node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips})
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ var (
 	OtherNamespace    = Code{"WL204", "other-namespace", "A peer selects pods of the policy's own namespace, and only other namespaces have such pods."}
 	UnknownPort       = Code{"WL205", "unknown-port", "No pod that the rule applies to has a port of this name."}
 	HostNetworkOnly   = Code{"WL206", "host-network-only", "The policy selects only pods of the host network, to which no policy applies."}
-	NoReference       = Code{"WL207", "no-reference", "The policy refers to a service, a group of addresses or a label that does not exist."}
+	NoReference       = Code{"WL207", "no-reference", "The policy refers to a service or a group of addresses that does not exist."}
 	NoNamespaceObject = Code{"WL208", "no-namespace-object", "Pods live in a namespace that has no Namespace object, while others have one: a selector can match this namespace only by its name."}
 	HostNetworkPeer   = Code{"WL209", "host-network-peer", "A peer selects only pods of the host network, whose packets have the identity of their node."}
 
@@ -45,6 +45,7 @@ var (
 	OpenToWorld   = Code{"WL401", "open-to-world", "A rule lets the whole internet in, on every port or to every pod of a namespace."}
 	OpenToOutside = Code{"WL402", "open-to-outside", "A rule allows connections from or to a range of public addresses."}
 	ReleaseLabel  = Code{"WL403", "release-label", "A selector depends on the value of a label that changes with a release, a run or a replica."}
+	IdentityCost  = Code{"WL404", "identity-cost", "A selector names a label that identities leave out, so the label counts and makes more identities."}
 )
 
 // Severity says how serious a finding is. The values are the levels of SARIF.
@@ -62,7 +63,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case Refused, ExceptOutside:
 		return Error
-	case OpenToOutside:
+	case OpenToOutside, IdentityCost:
 		return Note
 	}
 	return Warning
@@ -76,6 +77,6 @@ func Codes() []Code {
 		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer,
 		Overridden, Shadowed, RedundantPeer,
-		OpenToWorld, OpenToOutside, ReleaseLabel,
+		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
 	}
 }

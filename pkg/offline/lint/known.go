@@ -16,6 +16,8 @@ type known struct {
 	values         map[string][]string   // of a label's key, each once, as pods come
 	around         map[bool]netip.Prefix // the smallest prefix around all pods' addresses, by whether they are IPv4
 	addrs          []podAddr             // sorted
+	filter         *labels.Filter        // the default one
+	costs          map[string]string     // results of cost, by key
 	nodes          map[netip.Addr]string
 	system         []labels.LabelArray // pods that every cluster has, where nothing of their namespace is known
 }
@@ -39,7 +41,7 @@ type podAddr struct {
 func newKnown(w World) *known {
 	k := &known{
 		pods: newPodSet(w.Pods), hostPods: newPodSet(w.HostPods), spaceMatches: map[string]bool{}, values: map[string][]string{},
-		around: map[bool]netip.Prefix{}, nodes: map[netip.Addr]string{},
+		around: map[bool]netip.Prefix{}, nodes: map[netip.Addr]string{}, filter: labels.DefaultFilter(), costs: map[string]string{},
 	}
 	for _, n := range w.Namespaces {
 		k.spaces = append(k.spaces, labels.PodLabels(labels.Pod{Namespace: n.Name, NamespaceLabels: n.Labels}))

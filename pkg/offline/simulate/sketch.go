@@ -69,13 +69,21 @@ var (
 	pool6 = netip.MustParsePrefix("fd00:77::/64")
 )
 
+// IdentityFilter returns the filter that makes the identities: Filter, with the keys that
+// the policies name.
+func (s Sketch) IdentityFilter() *labels.Filter {
+	f := s.Filter
+	if f == nil {
+		f = labels.DefaultFilter()
+	}
+	return f.With(types.HiddenKeys(f, s.Policies)...)
+}
+
 // World fills in what the sketch leaves open: addresses, and the local node
 // unless there is a host of that name.
 func (s Sketch) World() (World, error) {
 	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog(), Stated: s.stated()}
-	if s.Filter == nil {
-		s.Filter = labels.DefaultFilter() // once for all pods
-	}
+	s.Filter = s.IdentityFilter() // once for all pods
 	used := map[netip.Addr]bool{}
 	node := Host{Name: NodeName, Node: s.Node, Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost))}
 	if !slices.ContainsFunc(s.Hosts, func(h SketchedHost) bool { return h.Name == NodeName }) {
@@ -171,7 +179,7 @@ func (s Sketch) Pod(p SketchedPod) Pod {
 		Labels: p.Labels, NamespaceLabels: s.Namespaces[p.Namespace]})
 	filter := s.Filter
 	if filter == nil {
-		filter = labels.DefaultFilter()
+		filter = s.IdentityFilter()
 	}
 	ids, _ := filter.Split(all)
 	return Pod{Name: p.Key(), Labels: ids, Addrs: p.Addrs, NamedPorts: namedPorts(p.Ports), Node: p.Node}

@@ -91,9 +91,6 @@ func without(p netip.Prefix, except []netip.Prefix) *types.CIDRPeer {
 
 // objects reads a selector for objects that are not pods.
 func (t *translator) objects(s *metav1.LabelSelector, path string) labels.Selector {
-	pods := t.filter
-	defer func() { t.filter = pods }()
-	t.filter = nil // the label filter applies only to pods
 	return labels.NewSelector(t.requirements(s, path, podKey)...)
 }
 

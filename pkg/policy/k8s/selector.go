@@ -57,7 +57,6 @@ func (t *translator) requirements(s *metav1.LabelSelector, path string, key keyF
 		if problem != "" {
 			t.fail(at, "%s", problem)
 		}
-		t.inIdentities(source, name, at)
 		v := s.MatchLabels[k]
 		t.labelValue(at, v)
 		out = append(out, labels.Requirement{Source: source, Key: name, Operator: labels.In, Values: []string{v}})
@@ -68,7 +67,6 @@ func (t *translator) requirements(s *metav1.LabelSelector, path string, key keyF
 		if problem != "" {
 			t.fail(at+".key", "%q %s", clip(e.Key), problem)
 		}
-		t.inIdentities(source, name, at+".key")
 		r := labels.Requirement{Source: source, Key: name, Values: e.Values}
 		switch e.Operator {
 		case metav1.LabelSelectorOpIn, metav1.LabelSelectorOpNotIn:
@@ -94,18 +92,6 @@ func (t *translator) requirements(s *metav1.LabelSelector, path string, key keyF
 		out = append(out, r)
 	}
 	return out
-}
-
-// inIdentities warns of a label that is not identity-relevant. Selectors cannot see such
-// a label: one that asks for it matches nobody, and one that excludes it matches
-// everybody.
-func (t *translator) inIdentities(source, name, path string) {
-	if source == labels.SourceAny {
-		source = labels.SourceK8s
-	}
-	if !t.filter.Relevant(labels.Label{Source: source, Key: name}) {
-		t.note(path, "the label %s is not part of identities, so policies cannot see it on any pod; use another label, or include this one with the agent's --labels", clip(name))
-	}
 }
 
 func (t *translator) labelValue(path, v string) {

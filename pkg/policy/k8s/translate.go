@@ -7,7 +7,6 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -17,9 +16,6 @@ type Options struct {
 	// ClusterName limits the pods that peers select to those of this cluster,
 	// unless the peer names a cluster. Pods must carry the same name. Empty: no limit.
 	ClusterName string
-	// Labels says which labels are identity-relevant; nil: all. A selector that uses
-	// another label is reported in Missing.
-	Labels *labels.Filter
 	// References holds the objects, other than pods, to which policies can refer; nil:
 	// none are known.
 	References *References
@@ -47,7 +43,7 @@ func Translate(o Object, opts Options) ([]*types.Policy, error) {
 // TranslateTraced does the same as Translate. It also returns the references, for callers
 // that must translate again when a referenced object changes.
 func TranslateTraced(o Object, opts Options) (Translation, error) {
-	t := &translator{object: &o, cluster: opts.ClusterName, filter: opts.Labels, refs: opts.References, uses: map[Use]bool{}}
+	t := &translator{object: &o, cluster: opts.ClusterName, refs: opts.References, uses: map[Use]bool{}}
 	if t.refs == nil {
 		t.refs = &References{}
 	}
@@ -88,7 +84,6 @@ func TranslateAll(objects []Object, opts Options) ([]*types.Policy, error) {
 type translator struct {
 	object  *Object
 	cluster string
-	filter  *labels.Filter
 	refs    *References // never nil
 	uses    map[Use]bool
 	missing []*FieldError

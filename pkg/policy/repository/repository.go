@@ -51,6 +51,7 @@ type Repository struct {
 	observer  func(put map[netip.Prefix]bool, gone []netip.Prefix)
 	updater   updater
 	unsettled []*announcement
+	moves     map[netip.Addr]Move
 
 	current atomic.Pointer[state]
 	mu      sync.Mutex // one replacement of current at a time
@@ -244,7 +245,46 @@ func (r *Repository) announce(added, removed identity.IdentityMap) (awaited []*a
 func (r *Repository) UpdatePods(put map[netip.Addr]policy.Pod, gone []netip.Addr) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	r.change(policy.Events{Pods: put, GonePods: gone})
+	r.change(policy.Events{Pods: r.moving(put), GonePods: gone})
+}
+
+// Move is the change of a pod from one identity to another that the same rules select.
+type Move struct{ From, To identity.NumericIdentity }
+
+// SetMoves replaces the moves that are under way, by the pods' addresses. Rules with named
+// ports have entries for both identities of such a pod. It does not wait for the endpoints.
+func (r *Repository) SetMoves(moves map[netip.Addr]Move) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	pods := map[netip.Addr]policy.Pod{}
+	for _, list := range []map[netip.Addr]Move{r.moves, moves} {
+		for a := range list {
+			if p, ok := r.Index().Pod(a); ok {
+				p.Also = 0
+				pods[a] = p
+			}
+		}
+	}
+	r.moves = moves
+	r.change(policy.Events{Pods: r.moving(pods)})
+}
+
+// moving returns the pods with the second identities of their moves.
+func (r *Repository) moving(pods map[netip.Addr]policy.Pod) map[netip.Addr]policy.Pod {
+	if len(r.moves) == 0 {
+		return pods
+	}
+	out := make(map[netip.Addr]policy.Pod, len(pods))
+	for a, p := range pods {
+		switch m := r.moves[a]; p.Identity {
+		case m.From:
+			p.Also = m.To
+		case m.To:
+			p.Also = m.From
+		}
+		out[a] = p
+	}
+	return out
 }
 
 // change changes the index and tells the observers. wait is nil if no map state can have

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -316,4 +317,22 @@ type Policy struct {
 	IsolatesIngress bool
 	IsolatesEgress  bool
 	Rules           []Rule
+}
+
+// HiddenKeys returns the label keys that the selectors of the policies name and the filter
+// leaves out, sorted and each once. They must count for identities while the policies are
+// in force.
+func HiddenKeys(f *labels.Filter, policies []*Policy) (keys []string) {
+	for _, p := range policies {
+		keys = append(keys, f.Hidden(p.Subject)...)
+		for i := range p.Rules {
+			for _, peer := range p.Rules[i].Peers {
+				if peer.Labels != nil {
+					keys = append(keys, f.Hidden(*peer.Labels)...)
+				}
+			}
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }

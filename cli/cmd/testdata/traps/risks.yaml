@@ -17,3 +17,4 @@ spec:
     - from: [{ipBlock: {cidr: 0.0.0.0/0}}] # want WL401
   egress:
     - to: [{ipBlock: {cidr: 203.0.113.0/24}}] # want WL402
+    - to: [{podSelector: {matchExpressions: [{key: pod-template-hash, operator: Exists}]}}] # want WL404

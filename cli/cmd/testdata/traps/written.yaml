@@ -66,7 +66,7 @@ spec:
 ---
 apiVersion: cilium.io/v2
 kind: CiliumNetworkPolicy
-metadata: {name: blocks, namespace: shop}
+metadata: {name: blocks, namespace: shop, annotations: {weir/lint-ignore: WL402}}
 spec:
   endpointSelector: {matchLabels: {app: cache}}
   egress:

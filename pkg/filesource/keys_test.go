@@ -1,0 +1,104 @@
+package filesource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/labels"
+)
+
+// fakeIdentities records every change of the keys, with the number of policies in force.
+type fakeIdentities struct {
+	repo  *fakeRepository
+	calls []string
+	last  string
+	err   error
+}
+
+func (f *fakeIdentities) Restored() bool       { return true }
+func (f *fakeIdentities) Assume(keys []string) { f.note(fmt.Sprint("assume ", keys)) }
+
+func (f *fakeIdentities) Want(keys []string) func(context.Context) error {
+	f.note(fmt.Sprint("want ", keys))
+	return func(context.Context) error { return f.err }
+}
+
+func (f *fakeIdentities) note(call string) {
+	if call != f.last {
+		f.last, f.calls = call, append(f.calls, fmt.Sprint(call, " at ", len(f.repo.policies)))
+	}
+}
+
+func TestFilteredKeysComeBeforeTheirPolicyAndGoAfterIt(t *testing.T) {
+	dir := t.TempDir()
+	s := New(Config{Options: Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	var ids *fakeIdentities
+	start := func() {
+		ids = &fakeIdentities{}
+		s, ids.repo = restarted(t, s)
+		s.SetIdentities(ids)
+		must(t, s.Scan())
+	}
+	called := func(want ...string) {
+		t.Helper()
+		require.Equal(t, want, ids.calls)
+		ids.calls = nil
+	}
+	by := func(name, key string) string { return strings.Replace(policyOf(name), "{app:", "{"+key+":", 1) }
+	put(t, dir, "a.yaml", policyOf("a"))
+	start()
+	called("assume [] at 0", "want [] at 1")
+
+	_, _, _, err := s.Put([]byte(by("b", "controller-uid")), "b")
+	must(t, err)
+	_, _, err = s.Delete("NetworkPolicy", "x", "b")
+	must(t, err)
+	called("want [controller-uid] at 1", "want [] at 1")
+
+	ids.err = errors.New("no number is free")
+	put(t, dir, "b.yaml", by("b", "controller-uid"))
+	require.Error(t, s.Scan())
+	have(t, "the pods cannot change", ids.repo, "a")
+	told(t, "the pods cannot change", s, codeKeys, "controller-uid", "no number is free")
+
+	start()
+	have(t, "before the endpoints are restored", ids.repo, "a")
+	s.CatchUp()
+	have(t, "after it", ids.repo, "a", "b")
+	called("assume [] at 0", "want [controller-uid] at 1")
+	well(t, "after it", s)
+
+	put(t, dir, "b.yaml", "{")
+	start() // held
+	called("assume [controller-uid] at 0", "want [controller-uid] at 2")
+
+	name := s.folders[0].files[filepath.Join(dir, "b.yaml")].versions[0].Name
+	must(t, filepath.WalkDir(s.cfg.DataDir, func(path string, _ os.DirEntry, err error) error {
+		if strings.HasSuffix(path, name) {
+			return os.Remove(path)
+		}
+		return err
+	}))
+	start() // lost
+	_, _, _, err = s.Put([]byte(by("c", "etcd_node")), "c")
+	require.ErrorContains(t, err, "while an object is lost")
+	called("assume [controller-uid] at 0")
+	put(t, dir, "b.yaml", policyOf("b"))
+	must(t, s.Scan())
+	called("want [] at 2")
+
+	put(t, dir, "c.yaml", `{apiVersion: v1, kind: Service, metadata: {name: s, namespace: x}, spec: {selector: {etcd_node: a}}}
+---
+{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: c, namespace: x},
+ spec: {endpointSelector: {}, egress: [{toServices: [{k8sService: {serviceName: s, namespace: x}}]}]}}`)
+	must(t, s.Scan())
+	called("want [etcd_node] at 2")
+}
