@@ -100,7 +100,7 @@ func TestAFilteredLabelComesAndGoesWithoutAWrongPacket(t *testing.T) {
 		t.Helper()
 		b.Settle()
 		b.Eventually(when+": the identities follow the selectors by "+key, func() bool {
-			ids, err := b.Agent.Identities(t.Context())
+			ids, err := b.Agent.Identities(t.Context(), nil)
 			require.NoError(t, err)
 			with := func(key string) int {
 				return len(slices.DeleteFunc(slices.Clone(ids), func(id gen.Identity) bool { return !strings.Contains(fmt.Sprint(id.Labels), "k8s:"+key+"=") }))

@@ -135,7 +135,7 @@ type linter struct {
 	most    int                  // of them
 	dead    map[string]bool      // rules that have a finding which says why they never decide, by RuleRef.Key
 	unseen  map[string]bool      // rules with a peer of which the pods are not known, by RuleRef.Key
-	idle    map[*types.Rule]bool // rules that are shadowed or overridden
+	idle    map[*types.Rule]bool // rules that are shadowed or overridden, or whose pods use the host network
 	fields  map[field]bool       // that have a finding
 }
 

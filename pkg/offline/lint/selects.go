@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -68,11 +69,14 @@ func (l *linter) subject(p part) {
 		l.dead[r.Ref.Key()] = true
 	}
 	if l.known.hostPods.any(s) {
+		for _, r := range p.rules {
+			l.idle[r] = true
+		}
 		l.report(p, HostNetworkOnly, field, "run the pods without the host network, or remove the policy",
 			"the selected pods use the network of their node, so the policy does not apply to them")
 		return
 	}
-	l.report(p, NoSubject, field, "correct the labels"+l.hint(s), "%s, so the policy selects no pod", l.lacking(s))
+	l.report(p, NoSubject, field, l.relabel(s), "%s, so the policy selects no pod", l.lacking(s))
 }
 
 // peer reports a label selector that nothing known matches.
@@ -111,7 +115,7 @@ func (l *linter) peer(p part, r *types.Rule, i int, s labels.Selector) {
 			return
 		}
 	}
-	l.report(p, NoPeer, p.peerPath(r, i), "correct the labels"+l.hint(s), "%s, so the peer matches nobody", l.lacking(s))
+	l.report(p, NoPeer, p.peerPath(r, i), l.relabel(s), "%s, so the peer matches nobody", l.lacking(s))
 }
 
 // hostPodOf names the first pod of the host network that the selector matches.
@@ -197,6 +201,11 @@ func (l *linter) unmet(s labels.Selector) (labels.Requirement, bool) {
 		}
 	}
 	return labels.Requirement{}, false
+}
+
+// relabel is the fix for a selector that matches no known pod.
+func (l *linter) relabel(s labels.Selector) string {
+	return "correct the labels" + cmp.Or(l.hint(s), ", or add a Pod with them if an operator or another folder creates the pods")
 }
 
 // hint names the nearest value that a pod has for an unmet requirement.
