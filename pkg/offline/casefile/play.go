@@ -20,7 +20,8 @@ var entityAddrs = map[string]string{
 // Simulate gives everything in the world its numbers under the policies of now.
 func (w *World) Simulate(n *simulate.Numbers) (*simulate.Cluster, error) {
 	s := simulate.World{Policies: w.Policies()}
-	sketch := simulate.Sketch{Cluster: w.Cluster, Namespaces: w.Namespaces, Filter: labels.DefaultFilter()}
+	sketch := simulate.Sketch{Cluster: w.Cluster, Namespaces: w.Namespaces, Policies: s.Policies}
+	sketch.Filter = sketch.IdentityFilter()
 	for _, id := range slices.Sorted(maps.Keys(w.Pods)) {
 		p, err := pod(sketch, w.Pods[id])
 		if err != nil {
