@@ -15,23 +15,11 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
-// Format returns the canonical form of a text of YAML documents. A text without
-// a document is returned as it is.
-func Format(text []byte) ([]byte, error) {
-	if len(text) > k8s.MaxBytes {
-		return nil, fmt.Errorf("has %d bytes, but at most %d are allowed; split it into several files", len(text), k8s.MaxBytes)
-	}
-	given := text
-	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
-	if bytes.HasPrefix(text, []byte("%")) || bytes.Contains(text, []byte("\n%")) {
-		return nil, errors.New("the text has a YAML directive (a line that starts with %), which would be lost; remove it")
-	}
+// settle formats a text until it stays the same, and checks that nothing is lost.
+func settle(text []byte) ([]byte, error) {
 	docs, err := read(text)
 	if err != nil {
 		return nil, err
-	}
-	if len(docs) == 0 {
-		return given, nil
 	}
 	out, err := write(docs)
 	if err != nil {
@@ -154,6 +142,9 @@ func canonical(n *yaml.Node, parent string, policy bool) {
 			raise(item, item)
 		}
 	case yaml.ScalarNode:
+		if n.Tag == "!!merge" {
+			n.Tag = "" // the encoder would print it
+		}
 		if n.Tag == "!!str" && n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle) != 0 && plainWord(n.Value) {
 			n.Style &^= yaml.DoubleQuotedStyle | yaml.SingleQuotedStyle
 		}
@@ -173,9 +164,11 @@ func raise(n, to *yaml.Node) {
 }
 
 // sortFields puts the fields of a mapping in order, unless its keys are the
-// author's own words.
+// author's own words. An anchor must stay before its aliases, and a merge key before the
+// fields that override it, so a mapping that holds either keeps its order too.
 func sortFields(n *yaml.Node, parent string, policy bool) {
-	if parent == "labels" || parent == "annotations" || parent == "matchLabels" {
+	if parent == "labels" || parent == "annotations" || parent == "matchLabels" ||
+		holds(n, func(below *yaml.Node) bool { return below != n && below.Anchor != "" || below.Value == "<<" }) {
 		return
 	}
 	rank := func(i int) int {
@@ -269,12 +262,32 @@ func values(text []byte) ([]any, error) {
 	var out []any
 	for _, d := range docs {
 		var v any
+		dropRepeats(d)
 		if err := d.Decode(&v); err != nil {
 			return nil, fmt.Errorf("not readable as YAML: %s", strings.TrimPrefix(err.Error(), "yaml: "))
 		}
 		out = append(out, v)
 	}
 	return out, nil
+}
+
+// dropRepeats removes the fields that repeat an earlier one with the same plain value. Charts
+// write such labels, and the decoder refuses them.
+func dropRepeats(n *yaml.Node) {
+	for _, below := range n.Content {
+		dropRepeats(below)
+	}
+	if n.Kind != yaml.MappingNode {
+		return
+	}
+	var kept []*yaml.Node
+	seen := map[[2]string]bool{}
+	for field := range slices.Chunk(n.Content, 2) {
+		if pair := [2]string{field[0].Value, field[1].Value}; field[1].Kind != yaml.ScalarNode || !seen[pair] {
+			seen[pair], kept = true, append(kept, field...)
+		}
+	}
+	n.Content = kept
 }
 
 // comments counts what may be a comment: from " #" or a leading "#" to the end of

@@ -1,0 +1,94 @@
+package format
+
+import (
+	"bytes"
+	"errors"
+	"regexp"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+var (
+	// separator is a line between two documents, up to its comment. YAML forbids such a line
+	// inside a value.
+	separator = regexp.MustCompile(`^---(?:[ \t]*(?:\n|$)|[ \t]+(#))`)
+	// helmHeader is the comment with which Helm starts a document.
+	helmHeader = regexp.MustCompile(`^(?:# Source: .*\n)+`)
+)
+
+// Format returns the canonical form of a text of YAML documents. A text without a document
+// is returned as it is. If all lines end with CR LF, so do those of the result.
+func Format(given []byte) ([]byte, error) {
+	text := bytes.ReplaceAll(given, []byte("\r\n"), []byte("\n"))
+	if bytes.HasPrefix(text, []byte("%")) || bytes.Contains(text, []byte("\n%")) {
+		return nil, errors.New("the text has a YAML directive (a line that starts with %), which would be lost; remove it")
+	}
+	docs, err := read(text)
+	if err != nil {
+		return nil, err
+	}
+	if len(docs) == 0 {
+		return given, nil
+	}
+	var parts [][]byte
+	for _, part := range split(text) {
+		if part, err = formatPart(part); err != nil {
+			return nil, err
+		}
+		if len(part) > 0 {
+			parts = append(parts, part)
+		}
+	}
+	out := bytes.Join(parts, []byte("---\n"))
+	if crlf := len(given) - len(text); crlf > 0 && crlf == bytes.Count(text, []byte("\n")) {
+		out = bytes.ReplaceAll(out, []byte("\n"), []byte("\r\n"))
+	}
+	return out, nil
+}
+
+// split cuts a text at its separators, so that no comment can move to another document.
+func split(text []byte) [][]byte {
+	parts := [][]byte{nil}
+	for line := range bytes.Lines(text) {
+		if m := separator.FindSubmatch(line); m != nil {
+			parts, line = append(parts, nil), line[len(m[0])-len(m[1]):]
+		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], line...)
+	}
+	return parts
+}
+
+// formatPart formats the text between two separators. Comments without an object stay. An
+// object that is not a policy stays as it is if formatting would harm it.
+func formatPart(text []byte) ([]byte, error) {
+	docs, err := read(text)
+	switch {
+	case err != nil: // the whole text could be read
+		return nil, errors.New("an alias refers to an anchor of another document, which kubectl refuses; write the value itself")
+	case len(docs) == 0 && !bytes.Contains(text, []byte("#")):
+		return nil, nil
+	case len(docs) == 0:
+		return slices.Concat(bytes.Trim(text, " \n"), []byte("\n")), nil
+	}
+	text = bytes.TrimLeft(text, "\n")
+	header := helmHeader.Find(text)
+	out, err := settle(text[len(header):])
+	if !slices.ContainsFunc(docs, isPolicy) && (err != nil || slices.ContainsFunc(docs, func(d *yaml.Node) bool { return holds(d, isRaggedBlock) })) {
+		return text, nil
+	}
+	return slices.Concat(header, out), err
+}
+
+var blankAtEnd = regexp.MustCompile(`(?m) $`)
+
+// isRaggedBlock reports whether a value is a block of text with a space at the end of a line.
+// The encoder would write the whole block as one quoted line.
+func isRaggedBlock(n *yaml.Node) bool {
+	return n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 && blankAtEnd.MatchString(n.Value)
+}
+
+// holds reports whether the function is true for a node or for one below it.
+func holds(n *yaml.Node, is func(*yaml.Node) bool) bool {
+	return is(n) || slices.ContainsFunc(n.Content, func(below *yaml.Node) bool { return holds(below, is) })
+}
