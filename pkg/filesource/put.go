@@ -29,7 +29,7 @@ func (s *Source) Check(text []byte, name string) ([]*policytypes.Policy, []sourc
 	var errs []error
 	for _, d := range docs {
 		if !d.IsPolicy() {
-			errs = append(errs, problem(d, "kind", "is not a kind of policy; only policies can be applied"))
+			errs = append(errs, problem(d, "kind", "is not a kind of policy that Weir supports; only policies can be applied"))
 			continue
 		}
 		if err := c.add(d, s.cfg.Options); err != nil {

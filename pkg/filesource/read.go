@@ -86,6 +86,12 @@ func (c *contents) read(text []byte, file string, o Options) error {
 	var errs []error
 	err := k8s.EachDocument(text, file, func(d k8s.Document) {
 		d.DefaultNamespace = o.Namespace
+		// kustomize gives its namespace to all kinds that it does not know. In a file,
+		// which an agent may read, the namespace is refused.
+		if clean, stray := d.WithoutStrayNamespace(); stray && o.Offline && file == StdinName {
+			c.tolerate(d, d.Kind+"/"+d.Name, problem(d, "metadata.namespace", "is ignored, because this kind applies to the whole cluster; remove it before an agent reads the object"))
+			d = clean
+		}
 		if err := c.add(d, o); err != nil {
 			errs = append(errs, err)
 		}
@@ -187,7 +193,11 @@ func (c *contents) addPod(d k8s.Document, o Options) error {
 	for i, ip := range ips {
 		a, err := netip.ParseAddr(ip.IP)
 		if err != nil || a.Zone() != "" {
-			return problem(d, fmt.Sprintf("status.podIPs[%d].ip", i), fmt.Sprintf("%q is not an IP address", ip.IP))
+			field := "status.podIP"
+			if len(p.Status.PodIPs) > 0 {
+				field = fmt.Sprintf("status.podIPs[%d].ip", i)
+			}
+			return problem(d, field, fmt.Sprintf("%q is not an IP address; give one like 10.0.0.1, or remove it", ip.IP))
 		}
 		row.IPs = append(row.IPs, a.Unmap())
 	}
@@ -279,7 +289,7 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		}
 		addr, err := netip.ParseAddr(a.Address)
 		if err != nil || addr.Zone() != "" {
-			return problem(d, fmt.Sprintf("status.addresses[%d].address", i), fmt.Sprintf("%q is not an IP address", a.Address))
+			return problem(d, fmt.Sprintf("status.addresses[%d].address", i), fmt.Sprintf("%q is not an IP address; give one like 192.0.2.1", a.Address))
 		}
 		row.Addresses = append(row.Addresses, addr.Unmap())
 	}
@@ -300,8 +310,15 @@ func named(d k8s.Document, m *metav1.ObjectMeta) error {
 func ValidNamespace(name string) bool { return len(validation.IsDNS1123Label(name)) == 0 }
 
 func checkNames(d k8s.Document, namespace, name string) error {
+	if name == "" {
+		return problem(d, "metadata.name", "is missing; give the object a name")
+	}
 	if !ValidNamespace(namespace) {
-		return problem(d, "metadata.namespace", fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", namespace))
+		field := "metadata.namespace"
+		if d.Kind == "Namespace" {
+			field = "metadata.name"
+		}
+		return problem(d, field, fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", namespace))
 	}
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		return problem(d, "metadata.name", fmt.Sprintf("%q is not a valid object name; use at most 253 characters of a-z, 0-9, - and .", name))

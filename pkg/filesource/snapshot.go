@@ -98,7 +98,7 @@ func ProblemsOf(err error, name string) []source.Problem {
 func problemOf(fe *k8s.FieldError, name string) source.Problem {
 	text := fe.Problem
 	if fe.Kind != "" {
-		text = fmt.Sprintf("%s (%s %s)", text, fe.Kind, fe.Name)
+		text = fmt.Sprintf("%s (%s)", text, strings.TrimSpace(fe.Kind+" "+fe.Name))
 	}
 	return source.Problem{File: name, Line: fe.Line, Field: fe.Path, Text: text}
 }

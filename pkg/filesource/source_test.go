@@ -185,7 +185,7 @@ func TestProblemsNameFileLineAndField(t *testing.T) {
 		{"an unknown field of a pod", strings.Replace(podA, "image", "imaje", 1), "imaje"},
 		{"a port that is none", strings.Replace(podA, "80", "80000", 1), "ports[0].containerPort"},
 		{"a protocol that is none", strings.Replace(podA, "UDP", "UDPX", 1), "ports[1].protocol"},
-		{"a bad address", podA + "status: {podIP: 10.0.0.300}\n", "status.podIPs[0].ip"},
+		{"a bad address", podA + "status: {podIP: 10.0.0.300}\n", "bad.yaml:9: status.podIP: "},
 		{"the same object twice", podA + "---\n" + podA, "also the name of the object in line 1"},
 		{"a name that is none", strings.Replace(podA, "name: a,", "name: A_b,", 1), "metadata.name"},
 		{"a field that comes later", denyAll + "---\napiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {name: later}\nspec:\n  endpointSelector: {}\n  egress: [{toFQDNs: [{matchName: a.example}]}]\n", "toFQDNs"},

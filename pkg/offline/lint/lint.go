@@ -297,6 +297,9 @@ func (p part) peerPath(r *types.Rule, i int) string {
 		if v, ok := p.object.Value.(*npapi.ClusterNetworkPolicy); ok && r.Direction == types.Egress {
 			return tierPath(path, v.Spec.Egress[r.Ref.Index].To, i)
 		}
+		if v, ok := p.object.Value.(*k8s.AdminPolicy); ok && r.Direction == types.Egress {
+			return tierPath(path, v.Spec.Egress[r.Ref.Index].To, i)
+		}
 	}
 	for _, list := range lists {
 		at := fmt.Sprintf("%s.%s%s[%d]", path, word, list, i)

@@ -10,6 +10,7 @@ import (
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -137,7 +138,7 @@ func (l *linter) instead(p part, r *types.Rule) string {
 	switch p.object.Value.(type) {
 	case *networkingv1.NetworkPolicy:
 		return "run the pods without the host network, or give the addresses of their nodes as ipBlock"
-	case *npapi.ClusterNetworkPolicy:
+	case *npapi.ClusterNetworkPolicy, *k8s.AdminPolicy:
 		if r.Direction == types.Egress {
 			return "run the pods without the host network, or select their nodes with nodes or networks"
 		}

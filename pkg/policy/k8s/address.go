@@ -3,6 +3,7 @@ package k8s
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -77,7 +78,12 @@ func (t *translator) portRange(first int64, last *int32, path string) (port, end
 
 // portName checks the name of a port (RFC 6335, as Kubernetes limits it).
 func (t *translator) portName(name, path string) string {
-	if len(validation.IsValidPortName(name)) > 0 {
+	var first, last uint16
+	switch _, noRange := fmt.Sscanf(name, "%d-%d", &first, &last); {
+	case len(validation.IsValidPortName(name)) == 0:
+	case noRange == nil && strings.HasSuffix(path, ".port"):
+		t.fail(path, "%q is neither a port number nor a port name; for a range, give %d as port and %d as endPort", clip(name), first, last)
+	default:
 		t.fail(path, "%q is neither a port number nor a port name; a name has at most 15 characters of a-z, 0-9 and -, with at least one letter", clip(name))
 	}
 	return name

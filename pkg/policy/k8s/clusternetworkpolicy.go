@@ -3,6 +3,7 @@ package k8s
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
@@ -38,22 +39,17 @@ func (t *translator) clusterNetworkPolicy(s *npapi.ClusterNetworkPolicySpec) *ty
 	default:
 		t.fail("spec.tier", "%q is not known; give Admin or Baseline", clip(string(s.Tier)))
 	}
-	if l := t.object.lines; l != nil && l["spec.priority"] == 0 {
-		t.fail("spec.priority", "is missing; give a number from 0 to %d, where 0 is asked first", maxTierPriority)
+	given := &s.Priority
+	if t.unwritten("spec.priority") {
+		given = nil
 	}
-	if s.Priority < 0 || s.Priority > maxTierPriority {
-		t.fail("spec.priority", "is %d; give a number from 0 to %d, where 0 is asked first", s.Priority, maxTierPriority)
-	}
+	priority := t.tierPriority(given)
 	t.atMost(len(s.Ingress), maxTierRules, "spec.ingress")
 	t.atMost(len(s.Egress), maxTierRules, "spec.egress")
 	add := func(section string, i int, dir types.Direction, name string, action npapi.ClusterNetworkPolicyRuleAction,
 		peers func(path string) []types.Peer, protocols []npapi.ClusterNetworkPolicyProtocol) {
 		path := fmt.Sprintf("spec.%s[%d]", section, i)
-		r := types.Rule{Ref: t.ref(section, i, path), Direction: dir, Tier: tier, Priority: uint16(s.Priority)}
-		if len(name) > maxRuleName {
-			t.fail(path+".name", "has %d characters; use at most %d", len(name), maxRuleName)
-		}
-		r.Ref.Name = name
+		r := types.Rule{Ref: t.namedRef(section, i, path, name), Direction: dir, Tier: tier, Priority: priority}
 		r.Verdict = t.tierAction(action, path+".action")
 		r.Peers = peers(path)
 		r.Ports = t.tierProtocols(protocols, path+".protocols")
@@ -61,13 +57,42 @@ func (t *translator) clusterNetworkPolicy(s *npapi.ClusterNetworkPolicySpec) *ty
 	}
 	for i := range s.Ingress {
 		r := &s.Ingress[i]
-		add(types.SectionIngress, i, types.Ingress, r.Name, r.Action, func(path string) []types.Peer { return t.tierSources(r.From, path+".from") }, r.Protocols)
+		add(types.SectionIngress, i, types.Ingress, r.Name, r.Action, func(path string) []types.Peer { return t.tierSources(r.From, maxTierMembers, path+".from") }, r.Protocols)
 	}
 	for i := range s.Egress {
-		r := &s.Egress[i]
-		add(types.SectionEgress, i, types.Egress, r.Name, r.Action, func(path string) []types.Peer { return t.tierDestinations(r, path) }, r.Protocols)
+		r, named := &s.Egress[i], ""
+		if slices.ContainsFunc(r.Protocols, func(p npapi.ClusterNetworkPolicyProtocol) bool { return p.DestinationNamedPort != "" }) {
+			named = "destinationNamedPort"
+		}
+		add(types.SectionEgress, i, types.Egress, r.Name, r.Action, func(path string) []types.Peer { return t.tierDestinations(r.To, maxTierMembers, named, path+".to") }, r.Protocols)
 	}
 	return p
+}
+
+// unwritten reports whether the object came from a text that lacks the field.
+func (t *translator) unwritten(path string) bool {
+	return t.object.lines != nil && !t.object.HasField(path)
+}
+
+func (t *translator) tierPriority(p *int32) uint16 {
+	if p == nil {
+		t.fail("spec.priority", "is missing; give a number from 0 to %d, where 0 is asked first", maxTierPriority)
+		return 0
+	}
+	if *p < 0 || *p > maxTierPriority {
+		t.fail("spec.priority", "is %d; give a number from 0 to %d, where 0 is asked first", *p, maxTierPriority)
+	}
+	return uint16(*p)
+}
+
+// namedRef does the same as ref for a rule that may have a name.
+func (t *translator) namedRef(section string, index int, path, name string) types.RuleRef {
+	if len(name) > maxRuleName {
+		t.fail(path+".name", "has %d characters; use at most %d", len(name), maxRuleName)
+	}
+	ref := t.ref(section, index, path)
+	ref.Name = name
+	return ref
 }
 
 func (t *translator) atMost(n, limit int, path string) {
@@ -94,6 +119,13 @@ func (t *translator) tierSubject(s *npapi.ClusterNetworkPolicySubject) labels.Se
 }
 
 func (t *translator) namespacedPod(p *npapi.NamespacedPod, path string) []labels.Requirement {
+	if _, alpha := t.object.Value.(*AdminPolicy); alpha { // v1alpha1 requires both selectors
+		for _, field := range []string{".namespaceSelector", ".podSelector"} {
+			if t.unwritten(path + field) {
+				t.fail(path+field, "is missing; give a selector ({} selects all)")
+			}
+		}
+	}
 	rs := t.requirements(&p.NamespaceSelector, path+".namespaceSelector", namespaceKey)
 	rs = append(rs, t.requirements(&p.PodSelector, path+".podSelector", podKey)...)
 	return append(rs, inSomeNamespace())
@@ -112,8 +144,8 @@ func (t *translator) tierAction(a npapi.ClusterNetworkPolicyRuleAction, path str
 	return types.Deny
 }
 
-func (t *translator) tierSources(from []npapi.ClusterNetworkPolicyIngressPeer, path string) []types.Peer {
-	t.tierPeerCount(len(from), path)
+func (t *translator) tierSources(from []npapi.ClusterNetworkPolicyIngressPeer, limit int, path string) []types.Peer {
+	t.tierPeerCount(len(from), limit, path)
 	var out []types.Peer
 	for i := range from {
 		at := fmt.Sprintf("%s[%d]", path, i)
@@ -125,15 +157,13 @@ func (t *translator) tierSources(from []npapi.ClusterNetworkPolicyIngressPeer, p
 	return out
 }
 
-func (t *translator) tierDestinations(r *npapi.ClusterNetworkPolicyEgressRule, path string) []types.Peer {
-	t.tierPeerCount(len(r.To), path+".to")
-	named := false
-	for _, p := range r.Protocols {
-		named = named || p.DestinationNamedPort != ""
-	}
+// tierDestinations translates at most limit peers. If their rule has a named port, named is
+// the name of that field.
+func (t *translator) tierDestinations(peers []npapi.ClusterNetworkPolicyEgressPeer, limit int, named, path string) []types.Peer {
+	t.tierPeerCount(len(peers), limit, path)
 	var out []types.Peer
-	for i := range r.To {
-		to, at := &r.To[i], fmt.Sprintf("%s.to[%d]", path, i)
+	for i := range peers {
+		to, at := &peers[i], fmt.Sprintf("%s[%d]", path, i)
 		if to.DomainNames != nil {
 			t.fail(at+".domainNames", "is not supported yet; list the addresses in networks until DNS names are supported")
 			continue
@@ -141,8 +171,8 @@ func (t *translator) tierDestinations(r *npapi.ClusterNetworkPolicyEgressRule, p
 		if !t.oneOf(at, "namespaces, pods, nodes or networks", to.Namespaces != nil, to.Pods != nil, to.Nodes != nil, to.Networks != nil) {
 			continue
 		}
-		if named && (to.Nodes != nil || to.Networks != nil) {
-			t.fail(at, "cannot be combined with a destinationNamedPort, because only pods have named ports; write two rules")
+		if named != "" && (to.Nodes != nil || to.Networks != nil) {
+			t.fail(at, "cannot be combined with a %s, because only pods have named ports; write two rules", named)
 		}
 		switch {
 		case to.Nodes != nil:
@@ -159,11 +189,11 @@ func (t *translator) tierDestinations(r *npapi.ClusterNetworkPolicyEgressRule, p
 	return out
 }
 
-func (t *translator) tierPeerCount(n int, path string) {
+func (t *translator) tierPeerCount(n, limit int, path string) {
 	if n == 0 {
 		t.fail(path, "is missing or empty; list the peers of the rule (namespaces: {} selects every pod)")
 	}
-	t.atMost(n, maxTierMembers, path)
+	t.atMost(n, limit, path)
 }
 
 // oneOf reports whether exactly one field is set.
@@ -236,13 +266,16 @@ func (t *translator) tierProtocols(ps []npapi.ClusterNetworkPolicyProtocol, path
 		case p.SCTP != nil:
 			out = append(out, t.tierPort(wtypes.ProtoSCTP, p.SCTP.DestinationPort, at+".sctp.destinationPort"))
 		default:
-			name := t.portName(p.DestinationNamedPort, at+".destinationNamedPort")
-			for _, proto := range []wtypes.Proto{wtypes.ProtoTCP, wtypes.ProtoUDP, wtypes.ProtoSCTP} {
-				out = append(out, types.Port{Proto: proto, Name: name})
-			}
+			out = append(out, t.tierNamedPort(p.DestinationNamedPort, at+".destinationNamedPort")...)
 		}
 	}
 	return out
+}
+
+// tierNamedPort matches the port of a name, whatever its protocol.
+func (t *translator) tierNamedPort(name, path string) []types.Port {
+	name = t.portName(name, path)
+	return []types.Port{{Proto: wtypes.ProtoTCP, Name: name}, {Proto: wtypes.ProtoUDP, Name: name}, {Proto: wtypes.ProtoSCTP, Name: name}}
 }
 
 func (t *translator) tierPort(proto wtypes.Proto, p *npapi.Port, path string) types.Port {

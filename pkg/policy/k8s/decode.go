@@ -22,7 +22,7 @@ const KindNetworkPolicy = "NetworkPolicy"
 type Object struct {
 	types.Resource
 	// Value is *networkingv1.NetworkPolicy, *api.CiliumNetworkPolicy,
-	// *api.CiliumClusterwideNetworkPolicy or *npapi.ClusterNetworkPolicy.
+	// *api.CiliumClusterwideNetworkPolicy, *npapi.ClusterNetworkPolicy or *AdminPolicy.
 	Value any
 
 	lines lines
@@ -34,32 +34,34 @@ var dialects = map[string]struct {
 	clustered   bool // has no namespace
 	empty       func() any
 }{
-	KindNetworkPolicy:        {[]string{"networking.k8s.io/v1"}, false, func() any { return new(networkingv1.NetworkPolicy) }},
-	api.KindNamespaced:       {[]string{api.APIVersion}, false, func() any { return new(api.CiliumNetworkPolicy) }},
-	api.KindClusterwide:      {[]string{api.APIVersion}, true, func() any { return new(api.CiliumClusterwideNetworkPolicy) }},
-	KindClusterNetworkPolicy: {[]string{npapi.GroupName + "/v1alpha2", npapi.GroupName + "/v1beta1"}, true, func() any { return new(npapi.ClusterNetworkPolicy) }},
+	KindNetworkPolicy:              {[]string{"networking.k8s.io/v1"}, false, func() any { return new(networkingv1.NetworkPolicy) }},
+	api.KindNamespaced:             {[]string{api.APIVersion}, false, func() any { return new(api.CiliumNetworkPolicy) }},
+	api.KindClusterwide:            {[]string{api.APIVersion}, true, func() any { return new(api.CiliumClusterwideNetworkPolicy) }},
+	KindClusterNetworkPolicy:       {[]string{npapi.GroupName + "/v1alpha2", npapi.GroupName + "/v1beta1"}, true, func() any { return new(npapi.ClusterNetworkPolicy) }},
+	KindAdminNetworkPolicy:         {[]string{npapi.GroupName + "/v1alpha1"}, true, func() any { return new(AdminPolicy) }},
+	KindBaselineAdminNetworkPolicy: {[]string{npapi.GroupName + "/v1alpha1"}, true, func() any { return new(AdminPolicy) }},
 }
 
 // Kinds returns the supported policy kinds.
 func Kinds() []string {
-	return []string{KindNetworkPolicy, api.KindNamespaced, api.KindClusterwide, KindClusterNetworkPolicy}
+	return []string{KindNetworkPolicy, api.KindNamespaced, api.KindClusterwide, KindClusterNetworkPolicy, KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy}
 }
 
-// later lists policy kinds that are not supported yet, each with an alternative.
-var later = map[string]string{
-	"AdminNetworkPolicy":         "use ClusterNetworkPolicy with tier Admin",
-	"BaselineAdminNetworkPolicy": "use ClusterNetworkPolicy with tier Baseline",
-	"CiliumEgressGatewayPolicy":  "remove it",
-	"CiliumLocalRedirectPolicy":  "remove it",
-}
-
-// IsPolicy reports whether the document is of a policy kind, supported or not.
+// IsPolicy reports whether the document is of a supported policy kind. Calico and Antrea
+// have kinds with the same names, which are not supported.
 func (d Document) IsPolicy() bool {
 	_, ok := dialects[d.Kind]
-	if !ok {
-		_, ok = later[d.Kind]
+	return ok && !strings.HasSuffix(d.Group(), "projectcalico.org") && !strings.HasSuffix(d.Group(), "antrea.io")
+}
+
+// WithoutStrayNamespace removes the namespace from a policy or CIDR group whose kind has
+// none, as the API server does, and reports whether there was one.
+func (d Document) WithoutStrayNamespace() (Document, bool) {
+	if d.Namespace == "" || !(d.IsPolicy() && dialects[d.Kind].clustered || d.Kind == api.KindCIDRGroup) {
+		return d, false
 	}
-	return ok
+	d.Namespace, d.node = "", withField(d.node, "metadata", withField(child(d.node, "metadata"), "namespace", textNode("", d.Line)))
+	return d, true
 }
 
 // KindTest is the kind of policy tests, which may be in the same files as policies.
@@ -96,15 +98,12 @@ func Decode(data []byte, file string) ([]Object, error) {
 // Policy decodes a document of a policy kind.
 func (d Document) Policy() (Object, error) {
 	k, ok := dialects[d.Kind]
-	if next, known := later[d.Kind]; known {
-		return Object{}, d.problem(d.Line, "kind", fmt.Sprintf("%s (%s) is not supported yet; %s", d.Kind, d.APIVersion, next))
-	}
 	if !ok {
 		return Object{}, d.problem(d.Line, "kind", fmt.Sprintf("%q is not a policy kind; use one of %s",
 			clip(d.Kind), strings.Join(Kinds(), ", ")))
 	}
 	if !slices.Contains(k.apiVersions, d.APIVersion) {
-		return Object{}, d.problem(d.Line, "apiVersion", fmt.Sprintf("%q is not known for this kind; give %s", clip(d.APIVersion), strings.Join(k.apiVersions, " or ")))
+		return Object{}, d.problem(d.LineOf("apiVersion"), "apiVersion", fmt.Sprintf("%q is not known for this kind; give %s", clip(d.APIVersion), strings.Join(k.apiVersions, " or ")))
 	}
 	v := k.empty()
 	where, err := d.decode(v, d.APIVersion == api.APIVersion)
@@ -128,6 +127,8 @@ func newObject(v any, file, defaultNamespace string, where lines) (Object, error
 		o.Kind, o.Namespace, o.Name = api.KindClusterwide, p.Namespace, p.Name
 	case *npapi.ClusterNetworkPolicy:
 		o.Kind, o.Namespace, o.Name = KindClusterNetworkPolicy, p.Namespace, p.Name
+	case *AdminPolicy:
+		o.Kind, o.Namespace, o.Name = cmp.Or(p.Kind, KindAdminNetworkPolicy), p.Namespace, p.Name
 	default:
 		return Object{}, fmt.Errorf("object of type %T is not a policy", v)
 	}
@@ -139,6 +140,9 @@ func newObject(v any, file, defaultNamespace string, where lines) (Object, error
 		o.Namespace = cmp.Or(defaultNamespace, "default")
 	} else if len(validation.IsDNS1123Label(o.Namespace)) > 0 {
 		return Object{}, o.problem("metadata.namespace", fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", clip(o.Namespace)))
+	}
+	if o.Name == "" {
+		return Object{}, o.problem("metadata.name", "is missing; give the object a name")
 	}
 	if len(validation.IsDNS1123Subdomain(o.Name)) > 0 {
 		return Object{}, o.problem("metadata.name", fmt.Sprintf("%q is not a valid object name; use at most 253 characters of a-z, 0-9, - and .", clip(o.Name)))

@@ -54,16 +54,11 @@ func TestTheGoodObjectsOfABadFileAreReturned(t *testing.T) {
 	require.True(t, errors.As(err, &fe))
 	for _, want := range []string{
 		"p.yaml:6: NetworkPolicy shop/p: spec.ingres: ", "p.yaml:7: NetworkPolicy shop/p: spec.egres: ",
-		"p.yaml:16: X: apiVersion: is missing; give it as text", "p.yaml:18: is a list, not an object", `p.yaml:20: ConfigMap: kind: "ConfigMap" is not a policy kind`,
+		"p.yaml:16: X: apiVersion: is missing; add it", "p.yaml:18: is a list, not an object", `p.yaml:20: ConfigMap: kind: "ConfigMap" is not a policy kind`,
 		"p.yaml:23: CiliumNetworkPolicy shop/p: metadata.name: is also the name of the object in line 9", "p.yaml:30: not readable as YAML: did not find expected node content; look at",
 	} {
 		require.ErrorContains(t, err, want)
 	}
-}
-
-func TestKindsOfLaterIssuesAreRefusedByName(t *testing.T) {
-	_, err := Decode([]byte("apiVersion: policy.networking.k8s.io/v1alpha1\nkind: AdminNetworkPolicy\nmetadata: {name: a}\nspec: {}\n"), "p.yaml")
-	require.EqualError(t, err, "p.yaml:1: AdminNetworkPolicy a: kind: AdminNetworkPolicy (policy.networking.k8s.io/v1alpha1) is not supported yet; use ClusterNetworkPolicy with tier Admin")
 }
 
 func TestHostileTextsAreRefused(t *testing.T) {
@@ -114,7 +109,7 @@ func TestOtherKindsAreDecodedByTheSameRules(t *testing.T) {
 	err = docs[0].Decode(&p)
 	require.ErrorContains(t, err, "pods.yaml:3: Pod a: metadata.lables: is an unknown field; did you mean labels?")
 	require.ErrorContains(t, err, `spec.hostNetwork: is the text "true"; give true or false`)
-	require.ErrorContains(t, err, "spec.containers[0].ports[0].containerPort: is the number 80.5; give a 32-bit integer")
+	require.ErrorContains(t, err, "spec.containers[0].ports[0].containerPort: is the number 80.5; give an integer")
 	require.Error(t, docs[0].Decode(p), "not a pointer")
 	require.Error(t, docs[0].Decode(nil))
 }

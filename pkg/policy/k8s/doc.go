@@ -5,7 +5,8 @@
 //
 // Split cuts a text into documents, Decode makes policy objects of them and
 // Translate makes policies. The dialects are NetworkPolicy of
-// networking.k8s.io/v1, the two kinds of policy/api and ClusterNetworkPolicy of
+// networking.k8s.io/v1, the two kinds of policy/api, and ClusterNetworkPolicy,
+// AdminNetworkPolicy and BaselineAdminNetworkPolicy of
 // policy.networking.k8s.io. Policies can refer to other objects than pods: CIDR groups,
 // services and nodes. Translate gets these as References; TranslateTraced also returns
 // which of them a policy depends on.
@@ -23,6 +24,10 @@
 // whole or not at all. A missing list and an empty one differ (B15); in cilium.io objects
 // null is refused, because it could mean either. A selector matches hosts outside the
 // cluster, or nodes, only if it names a reserved label (B16).
+//
+// Anchors and merge keys are read; a merge that YAML parsers read differently is refused. A
+// label may be repeated with the same value. Only a struct that embeds Partial skips unknown
+// fields; no policy does.
 //
 // # Try it
 //

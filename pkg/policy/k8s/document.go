@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -91,6 +92,9 @@ func newDocuments(n *yaml.Node, file, at, list string) ([]Document, error) {
 	if d.APIVersion == "" || d.Kind == "" {
 		return nil, d.unnamed(at, list)
 	}
+	if err := d.glued(at); err != nil {
+		return nil, err
+	}
 	items := child(n, "items")
 	if !strings.HasSuffix(d.Kind, "List") || items == nil && d.Kind != "List" {
 		return []Document{d}, nil
@@ -100,13 +104,13 @@ func newDocuments(n *yaml.Node, file, at, list string) ([]Document, error) {
 		return nil, d.problem(n.Line, at, "is a list inside a list; move its items to the outer list")
 	case items == nil:
 		return nil, d.problem(n.Line, "items", "is missing; give a list of objects")
-	case items.Kind != yaml.SequenceNode:
+	case items.Kind != yaml.SequenceNode && !isNull(items):
 		return nil, d.problem(items.Line, "items", "is "+describe(items)+"; give a list of objects")
 	}
 	var docs []Document
 	var errs []error
 	for i, item := range items.Content {
-		ds, err := newDocuments(item, file, fmt.Sprintf("items[%d]", i), d.Kind)
+		ds, err := newDocuments(d.typed(item), file, fmt.Sprintf("items[%d]", i), d.Kind)
 		docs = append(docs, ds...)
 		if err != nil {
 			errs = append(errs, err)
@@ -115,28 +119,54 @@ func newDocuments(n *yaml.Node, file, at, list string) ([]Document, error) {
 	return docs, errors.Join(errs...)
 }
 
+// typed gives an item of a list such as a PodList the kind and apiVersion that the API
+// server leaves out.
+func (d Document) typed(item *yaml.Node) *yaml.Node {
+	if d.Kind == "List" || item.Kind != yaml.MappingNode {
+		return item
+	}
+	for _, f := range [][2]string{{"apiVersion", d.APIVersion}, {"kind", strings.TrimSuffix(d.Kind, "List")}} {
+		if child(item, f[0]) == nil {
+			item = withField(item, f[0], textNode(f[1], item.Line))
+		}
+	}
+	return item
+}
+
+// glued refuses two objects without a separator. Otherwise an object that is skipped would
+// hide the policy after it. A test is checked only when it is decoded, because its mistakes
+// must not make an agent refuse the file.
+func (d Document) glued(at string) error {
+	first, _ := lookUp(d.node, "kind")
+	for i := 0; i < len(d.node.Content) && !d.IsTest(); i += 2 {
+		if key := d.node.Content[i]; key.Value == "kind" && key != first {
+			return d.problem(key.Line, join(at, "kind"), fmt.Sprintf("is given twice, first in line %d; put a line with --- between two objects", first.Line))
+		}
+	}
+	return nil
+}
+
 // unnamed refuses an object of which apiVersion or kind is not text.
 func (d Document) unnamed(at, list string) error {
+	if list == "" && child(d.node, "apiVersion") == nil && child(d.node, "kind") == nil {
+		return d.problem(d.Line, "", "has neither apiVersion nor kind; add them, or, if this is not a Kubernetes object, move the file out of the folder")
+	}
 	var errs []error
 	for _, field := range []string{"apiVersion", "kind"} {
 		v := child(d.node, field)
-		merge := child(d.node, mergeKey)
 		if text(v) != "" {
 			continue
 		}
-		line, path, problem := d.Line, join(at, field), "is missing; give it as text"
+		line, path, problem := d.Line, join(at, field), "is missing; add it, because every object needs apiVersion and kind"
 		switch {
 		case v != nil && v.Kind == yaml.ScalarNode && v.ShortTag() == "!!str":
 			line, problem = v.Line, "is empty; give it as text"
 		case v != nil:
 			line, problem = v.Line, "is "+describe(v)+"; give it as text"
-		case merge != nil:
-			line, problem = merge.Line, "is missing, and "+noMerge
 		case list != "":
 			problem = "is missing; give every item of a " + clip(list) + " its own apiVersion and kind"
-			if kind := strings.TrimSuffix(list, "List"); kind != "" && field == "kind" {
-				problem += ", here " + clip(kind)
-			}
+		case slices.ContainsFunc(d.node.Content, func(n *yaml.Node) bool { return strings.EqualFold(n.Value, field) }):
+			problem = "is missing; write the field exactly as " + field
 		}
 		errs = append(errs, d.problem(line, path, problem))
 	}
@@ -158,6 +188,19 @@ func (d Document) Decode(into any) error {
 	return err
 }
 
+// DecodeFile does the same as Document.DecodeLined for a text that is not a Kubernetes object.
+func DecodeFile(data []byte, file string, into any) (lineOf func(path string) int, err error) {
+	var root yaml.Node
+	if err := yaml.Unmarshal(data, &root); err != nil {
+		line, problem := Unreadable(data, err)
+		return nil, &FieldError{File: file, Line: line, Problem: problem}
+	}
+	if len(root.Content) == 0 {
+		return lines(nil).of, nil
+	}
+	return Document{File: file, Line: root.Line, node: root.Content[0]}.DecodeLined(into)
+}
+
 // DecodeLined does the same as Decode. It also returns a function that finds the line of
 // a field by its path, or the line of the nearest field around it.
 func (d Document) DecodeLined(into any) (lineOf func(path string) int, err error) {
@@ -171,17 +214,22 @@ func child(n *yaml.Node, name string) *yaml.Node {
 	return value
 }
 
-// lookUp finds a field of a mapping; both results are nil if there is none.
-func lookUp(n *yaml.Node, name string) (key, value *yaml.Node) {
-	if n == nil || n.Kind != yaml.MappingNode {
-		return nil, nil
-	}
+// withField returns a copy of a mapping in which a field has the value.
+func withField(n *yaml.Node, name string, value *yaml.Node) *yaml.Node {
+	out := *n
+	out.Content = slices.Clone(n.Content)
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == name && n.Content[i].Kind == yaml.ScalarNode {
-			return n.Content[i], n.Content[i+1]
+		if n.Content[i].Value == name {
+			out.Content[i+1] = value
+			return &out
 		}
 	}
-	return nil, nil
+	out.Content = append(out.Content, textNode(name, n.Line), value)
+	return &out
+}
+
+func textNode(text string, line int) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text, Line: line}
 }
 
 // text returns the value of a scalar that is text, else "".

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
 // fill sets what a pointer points to from the JSON form of a value.
@@ -29,6 +31,9 @@ func assign(v reflect.Value, tree any) bool {
 	text, isText := tree.(string)
 	number, isInt := tree.(int64)
 	switch {
+	case isInt && v.Type() == intOrString:
+		v.Set(reflect.ValueOf(intstr.FromInt32(int32(number))))
+		return true
 	case shape.readsItself:
 	case tree != nil && v.Kind() == reflect.Pointer && v.IsNil():
 		v.Set(reflect.New(v.Type().Elem()))

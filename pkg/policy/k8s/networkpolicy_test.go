@@ -186,7 +186,7 @@ func TestNetworkPolicyRefusals(t *testing.T) {
 		"text for a list":       {np("ingress: all"), `spec.ingress: is the text "all"; give a list`},
 		"field given twice":     {np("ingress: []\ningress: [{}]"), "spec.ingress: is given twice, first in line 6"},
 		"API version":           {strings.Replace(np(""), "networking.k8s.io/v1", "networking.k8s.io/v1beta1", 1), `apiVersion: "networking.k8s.io/v1beta1" is not known for this kind; give networking.k8s.io/v1`},
-		"no name":               {strings.Replace(np(""), "name: p, ", "", 1), `metadata.name: "" is not a valid object name`},
+		"no name":               {strings.Replace(np(""), "name: p, ", "", 1), `metadata.name: is missing`},
 		"name":                  {strings.Replace(np(""), "name: p", "name: ../p", 1), `metadata.name: "../p" is not a valid object name`},
 		"namespace":             {strings.Replace(np(""), "namespace: shop", "namespace: a.b", 1), `metadata.namespace: "a.b" is not a valid namespace name`},
 	} {

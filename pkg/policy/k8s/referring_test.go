@@ -313,7 +313,7 @@ func TestICMPTypes(t *testing.T) {
 		in("{fields: [{type: 256}]}"):                     "spec.ingress[0].icmps[0].fields[0].type: is 256; give a number from 0 to 255",
 		in("{fields: [{type: -1}]}"):                      "type: is -1; give a number from 0 to 255",
 		in("{fields: [{type: '256'}]}"):                   "type: is 256",
-		in("{fields: [{type: 4294967304}]}"):              "type: is the number 4294967304; give a 32-bit integer",
+		in("{fields: [{type: 4294967304}]}"):              "type: is the number 4294967304; give a number in the range of the field (for a port, 1 to 65535)",
 		in("{fields: [{}]}"):                              "type: is missing; give a number from 0 to 255 or a name such as EchoRequest",
 		in("{fields: [{type: echoRequest}]}"):             `"echoRequest" is not a type of ICMP; did you mean EchoRequest?`,
 		in("{fields: [{type: PacketTooBig}]}"):            `"PacketTooBig" is a type of ICMPv6, not of ICMP; change the family`,

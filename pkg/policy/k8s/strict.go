@@ -176,25 +176,23 @@ var longExponent = regexp.MustCompile(`[eE][+-]?[0-9]{4}`)
 // "1e-999999999", would take hours.
 func ShortQuantity(text string) bool { return len(text) <= 64 && !longExponent.MatchString(text) }
 
-// mergeKey is the key with which YAML 1.1 includes the fields of an anchor.
-const (
-	mergeKey = "<<"
-	noMerge  = "the merge key << is not supported; write the fields of its anchor here"
-)
-
 func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) any {
+	if len(n.Content) == 2 && n.Style&n.Content[0].Style&yaml.FlowStyle != 0 && n.Content[0].Kind == yaml.MappingNode {
+		c.fail(n, path, "is a template ({{ ... }}); %s", renderFirst)
+		return nil
+	}
 	if t != nil && t.Kind() != reflect.Struct && t.Kind() != reflect.Map {
 		c.fail(n, path, "is a mapping; give %s", want(t))
 		return nil
 	}
 	out := make(map[string]any, len(n.Content)/2)
-	seen := make(map[string]int, len(n.Content)/2)
+	content, seen := c.fields(n, path, depth), map[string]int{}
 	var known map[string]member
 	if t != nil && t.Kind() == reflect.Struct {
 		known = shapeOf(t).fields
 	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, val := n.Content[i], n.Content[i+1]
+	for i := 0; i+1 < len(content); i += 2 {
+		key, val := content[i], content[i+1]
 		if c.text -= len(key.Value); c.text < 0 {
 			return nil
 		}
@@ -202,16 +200,10 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 			c.fail(key, path, "has %s as a key; use the name of a field", describe(key))
 			continue
 		}
-		if key.ShortTag() == "!!merge" {
-			c.fail(key, join(path, mergeKey), noMerge)
-			continue
+		field := key.Value // a walk without lines is repeated if it fails, so it needs no paths
+		if c.lines != nil {
+			field = join(path, key.Value)
 		}
-		field := join(path, key.Value)
-		if first, ok := seen[key.Value]; ok {
-			c.fail(key, field, "is given twice, first in line %d; remove one of them", first)
-			continue
-		}
-		seen[key.Value] = key.Line
 		ft := t
 		switch {
 		case t == nil:
@@ -223,6 +215,14 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 				continue
 			}
 		}
+		if first, ok := seen[key.Value]; ok {
+			// Charts often write a label twice. With one value, that leaves no doubt.
+			if known != nil || text(val) == "" || text(val) != text(content[first+1]) {
+				c.fail(key, field, "is given twice, first in line %d; remove one of them", content[first].Line)
+			}
+			continue
+		}
+		seen[key.Value] = i
 		if t == nil { // a value of any form: the line of the whole value is enough
 			field = path
 		} else {
@@ -281,7 +281,7 @@ func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int)
 	out := make([]any, 0, len(n.Content))
 	for i, item := range n.Content {
 		p := path
-		if t != nil {
+		if t != nil && c.lines != nil {
 			p = path + "[" + strconv.Itoa(i) + "]"
 			c.lines.note(p, item.Line)
 		}
@@ -313,7 +313,7 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 	switch t.Kind() {
 	case reflect.String:
 		plain := n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) == 0
-		if tag == "!!str" && !(plain && slices.Contains(oldBooleans, strings.ToLower(n.Value))) {
+		if tag == "!!str" && !(plain && len(n.Value) <= 3 && slices.Contains(oldBooleans, strings.ToLower(n.Value))) {
 			return n.Value
 		}
 		c.fail(n, path, "is not read as text by every YAML parser; write %q in quotes", clip(n.Value))
@@ -325,7 +325,7 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 		}
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		var v int64
-		if tag == "!!int" && n.Decode(&v) == nil && !reflect.Zero(t).OverflowInt(v) {
+		if tag == "!!int" && n.Decode(&v) == nil && !t.OverflowInt(v) {
 			return v
 		}
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
@@ -339,13 +339,20 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 			return v
 		}
 	}
-	c.fail(n, path, "is %s; give %s", describe(n), want(t))
+	next := "give " + want(t)
+	switch bare, integer := (&yaml.Node{Kind: yaml.ScalarNode, Value: n.Value}).ShortTag(), reflect.Zero(t).CanInt() || reflect.Zero(t).CanUint(); {
+	case integer && tag == "!!int" && bare == tag:
+		next = "give a number in the range of the field (for a port, 1 to 65535)"
+	case tag == "!!str" && (integer && bare == "!!int" || t.Kind() == reflect.Bool && bare == "!!bool"):
+		next += ", without quotes"
+	}
+	c.fail(n, path, "is %s; %s", describe(n), next)
 	return nil
 }
 
 // forms describes for people the values of types that decode their own JSON.
 var forms = map[reflect.Type]string{
-	intOrString:                         "a 32-bit integer, or a name as text",
+	intOrString:                         "an integer or a name",
 	reflect.TypeFor[metav1.Time]():      "a time like 2006-01-02T15:04:05Z",
 	reflect.TypeFor[metav1.MicroTime](): "a time like 2006-01-02T15:04:05.000000Z",
 	reflect.TypeFor[metav1.Duration]():  "a duration like 1m30s",
@@ -364,13 +371,16 @@ func want(t reflect.Type) string {
 	case reflect.Bool:
 		return "true or false"
 	case reflect.Slice:
-		return "a list"
-	case reflect.Struct, reflect.Map:
+		return `a list, with "- " before each element`
+	case reflect.Map:
+		return `a mapping, written as "key: value"`
+	case reflect.Struct:
+		if s := shapeOf(t); len(s.names) > 0 && len(s.names) <= 4 && !s.partial {
+			return "a mapping; its fields are " + strings.Join(s.names, ", ")
+		}
 		return "a mapping"
 	case reflect.Float32, reflect.Float64:
 		return "a number"
-	case reflect.Int32:
-		return "a 32-bit integer"
 	}
 	return "an integer"
 }

@@ -57,6 +57,8 @@ func TranslateTraced(o Object, opts Options) (Translation, error) {
 		ps = t.cilium(v.Spec, v.Specs)
 	case *npapi.ClusterNetworkPolicy:
 		ps = []*types.Policy{t.clusterNetworkPolicy(&v.Spec)}
+	case *AdminPolicy:
+		ps = []*types.Policy{t.adminPolicy(v)}
 	default:
 		return Translation{}, fmt.Errorf("translate %s: object of type %T is not a policy", o.Resource, o.Value)
 	}

@@ -36,7 +36,14 @@ func Unreadable(text []byte, err error) (line int, problem string) {
 	case slices.Contains(readerErrors, what):
 		line = max(1, 1+slices.IndexFunc(rows, func(row string) bool { return strings.ContainsFunc(row, unprintable) }))
 		what, next = "a byte is not valid text", "remove it, or save the file as UTF-8"
+	case strings.HasPrefix(rows[line-1], "<<<<<<< "):
+		what, next = "the file has the markers of a merge conflict", "resolve the conflict"
+	case strings.Contains(rows[line-1], "{{"):
+		what, next = "the line holds a template ({{ ... }})", renderFirst
 	default:
+		if plain, ok := plainErrors[what]; ok {
+			what, next = plain[0], plain[1]
+		}
 		last := min(line+1, len(rows)) // the decoder may name the line before the mistake
 		if strings.Contains(what, "tab character") {
 			last = len(rows)
@@ -49,6 +56,18 @@ func Unreadable(text []byte, err error) (line int, problem string) {
 		}
 	}
 	return line, "not readable as YAML: " + what + "; " + next
+}
+
+const renderFirst = "render it first, for example with helm template"
+
+// plainErrors holds the usual cause and the next step for errors of the decoder.
+var plainErrors = map[string][2]string{
+	"found unexpected end of stream":                        {"a quote is not closed", "add the closing quote"},
+	"mapping values are not allowed in this context":        {"a colon stands inside a value", "indent the line like the field above it, or put the value in quotes"},
+	"could not find expected ':'":                           {"a field has no colon", `write it as "name: value"`},
+	"did not find expected ',' or ']'":                      {"a list in brackets is not closed", "add the missing comma or ]"},
+	"did not find expected ',' or '}'":                      {"a mapping in braces is not closed", "add the missing comma or }"},
+	"did not find expected alphabetic or numeric character": {"a value starts with * or &", "put it in quotes"},
 }
 
 var unknownAnchor = regexp.MustCompile(`^unknown anchor '(.*)' referenced$`)

@@ -217,12 +217,12 @@ func TestN60PortsOfAWrongKind(t *testing.T) {
 	const head = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: web, namespace: shop}\nspec:\n" +
 		"  podSelector: {}\n  ingress:\n    - ports:\n        - protocol: TCP\n          port: "
 	for value, want := range map[string]string{
-		"[tbd]":       "is a list; give a 32-bit integer, or a name as text",
-		"{a: 80}":     "is a mapping; give a 32-bit integer, or a name as text",
-		"80.5":        "is the number 80.5; give a 32-bit integer, or a name as text",
-		"80.0":        "is the number 80.0; give a 32-bit integer, or a name as text",
-		"true":        "is the boolean true; give a 32-bit integer, or a name as text",
-		"99999999999": "is the number 99999999999; give a 32-bit integer",
+		"[tbd]":       "is a list; give an integer or a name",
+		"{a: 80}":     "is a mapping; give an integer or a name",
+		"80.5":        "is the number 80.5; give an integer or a name",
+		"80.0":        "is the number 80.0; give an integer or a name",
+		"true":        "is the boolean true; give an integer or a name",
+		"99999999999": "is the number 99999999999; give a number in the range of the field (for a port, 1 to 65535)",
 		"on":          `is not read as text by every YAML parser; write "on" in quotes`,
 		`"80"`:        `"80" is text; write the number without quotes`,
 		"70000":       "is 70000; give a number from 1 to 65535",
@@ -257,10 +257,6 @@ func TestN60WhatIsNoObjectOrNoYAMLSaysWhere(t *testing.T) {
 		{"an alias of nothing", head + "  ingress: *all\n",
 			"f.yaml:6: not readable as YAML: the alias *all has no anchor before it in the document; write the value itself, or put &all before the intended value"},
 		{"a bracket in the first line", "{", "f.yaml:1: not readable as YAML: did not find expected node content; look at indentation, brackets and quotes around this line"},
-		{"a merge key", head + "  ingress:\n    - <<: {ports: []}\n",
-			"f.yaml:7: NetworkPolicy a: spec.ingress[0].<<: the merge key << is not supported; write the fields of its anchor here"},
-		{"a merge key that brings the kind", "apiVersion: v1\n<<: {kind: Pod}\nmetadata: {name: a}\n",
-			"f.yaml:2: kind: is missing, and the merge key << is not supported; write the fields of its anchor here"},
 		{"a list as a key", head + "  ? [a]\n  : b\n", "f.yaml:6: NetworkPolicy a: spec: has a list as a key; use the name of a field"},
 		{"a kind that is a number", "apiVersion: v1\nkind: 3\n", "f.yaml:2: kind: is the number 3; give it as text"},
 		{"a version that is a list", "kind: Pod\napiVersion:\n- v1\n", "f.yaml:3: Pod: apiVersion: is a list; give it as text"},
@@ -272,8 +268,6 @@ func TestN60WhatIsNoObjectOrNoYAMLSaysWhere(t *testing.T) {
 			"f.yaml:4: List: items[0]: is a list inside a list; move its items to the outer list"},
 		{"an item without kind", "apiVersion: v1\nkind: List\nitems:\n- apiVersion: v1\n  metadata: {name: a}\n",
 			"f.yaml:4: items[0].kind: is missing; give every item of a List its own apiVersion and kind"},
-		{"an item of a list of policies without kind", "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicyList\nitems:\n- apiVersion: networking.k8s.io/v1\n",
-			"f.yaml:4: items[0].kind: is missing; give every item of a NetworkPolicyList its own apiVersion and kind, here NetworkPolicy"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := translateText(tt.text)
