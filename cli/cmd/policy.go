@@ -17,7 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-const policyRefHelp = "KIND is NetworkPolicy, CiliumNetworkPolicy, CiliumClusterwideNetworkPolicy or ClusterNetworkPolicy. The last two have no\nnamespace: give only the NAME."
+const policyRefHelp = "KIND is NetworkPolicy, CiliumNetworkPolicy, CiliumClusterwideNetworkPolicy, ClusterNetworkPolicy, AdminNetworkPolicy or\nBaselineAdminNetworkPolicy. The last four have no namespace: give only the NAME."
 
 func (a *app) policy() *cobra.Command {
 	in := &input{}

@@ -12,8 +12,8 @@ import (
 )
 
 // policyPathHelp says how commands that read files without an agent read a PATH.
-const policyPathHelp = "PATH is a file or a folder. A folder is read as the agent reads it, with its subfolders, except hidden ones, links to\n" +
-	"folders, and folders with a kustomization.yaml or Chart.yaml."
+const policyPathHelp = "PATH is a file, a folder, or - for the standard input. A folder is read as the agent reads it, with its subfolders, except\n" +
+	"hidden ones, links to folders, and folders with a kustomization.yaml or Chart.yaml."
 
 // clusterName is the name of the cluster if no agent gives one.
 const clusterName = "default"

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,8 +22,10 @@ type input struct {
 	namespace namespaceFlag
 	replicas  bool
 	skipKinds []string
+	contexts  contexts
 
 	command *cobra.Command
+	cache   filesource.Cache
 	text    []byte          // of the standard input, once it has been read
 	told    map[string]bool // warnings that have been printed
 }
@@ -32,6 +36,7 @@ func (in *input) flags(c *cobra.Command) *cobra.Command {
 	c.Flags().VarP(&in.namespace, "namespace", "n", "namespace of the objects that name none")
 	c.Flags().BoolVar(&in.replicas, "replicas", false, "derive as many pods from a workload as it has replicas, instead of one")
 	c.Flags().StringSliceVar(&in.skipKinds, "skip-kind", nil, "skip the objects of an unsupported `KIND`, such as PodSecurityPolicy, instead of refusing them")
+	c.Flags().Var(&in.contexts, "context", "also read the objects of a cluster, given as `NAME=FOLDER`; if repeated, the command runs once for each")
 	return c
 }
 
@@ -52,12 +57,21 @@ func (n *namespaceFlag) Set(name string) error {
 // options adds the flags to the options of the reader.
 func (in *input) options(o filesource.Options) filesource.Options {
 	o.Offline, o.Namespace, o.Replicas, o.SkipKinds, o.Stdin = true, string(in.namespace), in.replicas, in.skipKinds, in.stdin
+	o.Cache = &in.cache
 	return o
 }
 
 // load reads folders, files and "-" together.
 func (in *input) load(paths []string) (*filesource.Snapshot, []source.Problem, error) {
-	return folder.Load(paths, in.options(filesource.Options{ClusterName: clusterName}))
+	defer collectLess()()
+	return folder.Load(slices.Concat(paths, in.contexts.current), in.options(filesource.Options{ClusterName: clusterName}))
+}
+
+// collectLess makes the garbage collector run less often until restore is called. The YAML
+// parser allocates many times the memory that is kept.
+func collectLess() (restore func()) {
+	was := debug.SetGCPercent(300)
+	return func() { debug.SetGCPercent(was) }
 }
 
 // stdin returns the standard input, the same at every call. An empty one is an error,

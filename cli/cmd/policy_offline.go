@@ -31,7 +31,8 @@ const offlineHelp = "This needs no agent, no kernel and no root: it uses the age
 	"10.77.0.0/16 and fd00:77::/64; the first address of each belongs to the local node, which is called \"node\".\n" +
 	"FOLDER/lab/outside.yaml may list outside hosts. A pod in the network of its node (hostNetwork) counts as its node\n" +
 	"(spec.nodeName, or --node): it has the identity host for the pods of that node and remote-node for others, and no policy\n" +
-	"selects it. Folders are read with their subfolders, as the agent reads them."
+	"selects it. Folders are read with their subfolders, as the agent reads them. A file, or - for the standard input, can\n" +
+	"stand for a folder. Each workload (Deployment, Job ...) counts as one pod with its name."
 
 // read reads a folder, a file or "-".
 func (o *offline) read(path string) (*folder.Folder, error) { return o.readWith(folder.Read, path) }
@@ -41,7 +42,8 @@ func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...
 	if err != nil {
 		return nil, usageError{"--policy-enforcement: " + err.Error()}
 	}
-	f, err := read(path, o.options(filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}), mode)
+	defer collectLess()()
+	f, err := read(path, o.options(filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}), mode, o.contexts.current...)
 	if err == nil {
 		o.tell(f.Unread)
 	}

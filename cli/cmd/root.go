@@ -101,7 +101,7 @@ func (a *app) root() *cobra.Command {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
-	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.policy(), a.source(), a.ip(), a.bpf(), a.monitor(), a.why(), a.lab(), a.version())
+	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.source(), a.ip(), a.bpf(), a.monitor(), a.why(), a.lab(), a.version())
 	root.CompletionOptions.DisableDefaultCmd = true
 	return root
 }
@@ -145,6 +145,13 @@ func atLeastArgs(n int) cobra.PositionalArgs {
 // noCommand refuses arguments for a command that only has subcommands.
 func noCommand(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
+		var names []string
+		for _, sub := range c.Commands() {
+			names = append(names, sub.Name())
+		}
+		if near := spell.Near(args[0], names); near != "" {
+			return usageError{fmt.Sprintf("%q is not a command of %s; did you mean %s?", args[0], c.CommandPath(), near)}
+		}
 		return usageError{fmt.Sprintf("%q is not a command of %s; see %s --help", args[0], c.CommandPath(), c.CommandPath())}
 	}
 	return nil

@@ -4,7 +4,8 @@
 // # What
 //
 // Read reads the pods, namespaces, nodes, policies and tests of a folder, and its file
-// lab/outside.yaml, which lists outside hosts.
+// lab/outside.yaml, which lists outside hosts. It derives pods from workloads. A file or the
+// standard input can stand for the folder.
 //
 // # Neighbours
 //

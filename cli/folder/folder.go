@@ -88,7 +88,7 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 	f.Sketch = Sketch(snap, o.ClusterName)
 	f.Sketch.Mode, f.Sketch.Filter, f.Sketch.Node = mode, o.Labels, o.NodeName
 	addOthers(&f.Sketch, snap)
-	for _, path := range paths {
+	for _, path := range slices.Compact(paths) {
 		if !isFolder(path) {
 			continue
 		}

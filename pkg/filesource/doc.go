@@ -7,7 +7,10 @@
 // policy kinds, and the kinds that policies refer to (Service, EndpointSlice,
 // CiliumCIDRGroup). It watches the folders, and writes the changes to the tables of
 // pkg/workload and to the policy repository. The agent and the commands without an agent
-// find the files of a folder with Look and List.
+// find the files of a folder with Look.
+//
+// Load reads files once. With Options.Offline it also derives pods from workloads
+// (derive.go). An agent skips workloads, because only Pod objects are its endpoints.
 //
 // # Neighbours
 //
@@ -41,6 +44,9 @@
 //     in the kernel stays.
 //   - If two files hold the same object, the file whose name sorts first counts, and there
 //     is a warning. Tests of policies (kind PolicyTest) are skipped.
+//   - Well-known kinds that change no verdict are skipped; so are unknown kinds, with one
+//     warning each. A kind that may be a policy or a typing mistake makes its file wrong
+//     (kinds.go). Skipped objects do not count as objects of their file in the rules above.
 //   - Subfolders are read, except hidden ones, links to folders, recipes (Recipe) and
 //     that of weir lab. After an upgrade from an agent that did not read subfolders, they
 //     do not count until somebody accepts the source.

@@ -127,7 +127,7 @@ func loadFile(name string, o Options) (f loaded, err error) {
 			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; for an agent's folder, split it into several files", len(text), k8s.MaxBytes)}}
 	}
 	if err == nil {
-		err = f.contents.read(text, f.path, o)
+		f.contents, err = o.Cache.read(text, f.path, o)
 	}
 	if err != nil {
 		f.problems = append(f.problems, ProblemsOf(err, f.path)...)

@@ -65,6 +65,7 @@ type Options struct {
 	Namespace string                 // of the objects that name none; empty: "default"
 	SkipKinds []string               // unsupported kinds that are skipped instead of refused
 	Stdin     func() ([]byte, error) // returns the text of the path Stdin
+	Cache     *Cache                 // nil: every text is parsed
 }
 
 // translation returns the options for translating policies that may use these references.

@@ -209,7 +209,7 @@ func blocksPrefix(a labels.LabelArray) netip.Prefix {
 
 func TestProblemsOfWhatPoliciesName(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		"a bad address":              {strings.Replace(slice, "203.0.113.11", "203.0.113.256", 1), `bad.yaml:1: endpoints[1].addresses[0]: "203.0.113.256" is not an IPv4 address`},
+		"a bad address":              {strings.Replace(slice, "203.0.113.11", "203.0.113.256", 1), `bad.yaml:8: endpoints[1].addresses[0]: "203.0.113.256" is not an IPv4 address`},
 		"an address of a family":     {strings.Replace(slice, "203.0.113.11", "'2001:db8::1'", 1), `"2001:db8::1" is not an IPv4 address`},
 		"an address type":            {strings.Replace(slice, "IPv4", "ipv4", 1), `addressType: "ipv4" is not known; give IPv4, IPv6 or FQDN`},
 		"an unknown field":           {strings.Replace(service, "ports", "portz", 1), "portz"},

@@ -127,7 +127,8 @@ func TestTheAgentSkipsWorkloadsAndNeverAPolicy(t *testing.T) {
 	scan(t, s)
 	require.Len(t, repo.policies, 1)
 	require.Empty(t, s.current.Pods)
-	told(t, "an unknown kind", s, codeKind, "Widget")
+	require.Len(t, s.cfg.Warnings.List(), 1)
+	require.Contains(t, s.cfg.Warnings.List()[0].Text, "Widget")
 	for _, text := range []string{
 		objectOf("v1", "ConfigMap"),
 		podA + "---\n" + objectOf("v1", "ConfigMap") + denyAll,
@@ -143,6 +144,19 @@ func TestTheAgentSkipsWorkloadsAndNeverAPolicy(t *testing.T) {
 		require.Len(t, repo.policies, 1, text)
 		require.NotEmpty(t, source.Errors(s.Problems()), text)
 	}
+}
+
+func TestACachedTextGivesTheSameSnapshot(t *testing.T) {
+	text := strings.Join([]string{podA, denyAll, service, objectOf("example.com/v1", "Widget"), objectOf("weir.net/v1", "PolicyTest"), workloadOf(kindJob, "j", "")}, "---\n")
+	o, dir := Options{Offline: true, Cache: &Cache{}}, t.TempDir()
+	put(t, dir, "a.yaml", text)
+	first, _, err := Load([]string{dir}, o)
+	require.NoError(t, err)
+	got, gotProblems := piped(t, o, text)
+	want, wantProblems := piped(t, Options{}, text)
+	require.Equal(t, want, got)
+	require.Equal(t, wantProblems, gotProblems)
+	require.Same(t, first.Objects[0].Value, got.Objects[0].Value, "the text was parsed once")
 }
 
 // BenchmarkLoad reads 5,000 policies and 20,000 pods.

@@ -1,0 +1,57 @@
+package filesource
+
+import (
+	"crypto/sha256"
+	"slices"
+	"sync"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+)
+
+// Cache lets several calls of Load parse a text only once, whatever the name of its file.
+// The two sides of a diff share most of their files. The zero value is empty. All calls must
+// have the same Namespace, Replicas, SkipKinds and NodeName.
+type Cache struct {
+	texts sync.Map // *contents by the SHA-256 of the text
+}
+
+// read returns the valid objects of a text, and the errors of the others. The cache may be
+// nil.
+func (cache *Cache) read(text []byte, file string, o Options) (*contents, error) {
+	c := newContents()
+	if cache == nil || !o.Offline {
+		return c, c.read(text, file, o)
+	}
+	sum := sha256.Sum256(text)
+	if known, ok := cache.texts.Load(sum); ok {
+		return known.(*contents).movedTo(file, o)
+	}
+	err := c.read(text, file, o)
+	if err == nil && len(c.tolerated) == 0 { // the texts of problems name the file
+		cache.texts.Store(sum, c)
+	}
+	return c, err
+}
+
+// movedTo returns the contents as if they had been read from another file.
+func (c *contents) movedTo(file string, o Options) (*contents, error) {
+	out := *c
+	out.objects, out.tests, out.policies, out.skipped = slices.Clone(c.objects), slices.Clone(c.tests), map[string]*translated{}, nil
+	for i := range out.tests {
+		out.tests[i].File = file
+	}
+	for _, s := range c.skipped {
+		s.First.File = file
+		out.skipped.add(s)
+	}
+	for i := range out.objects {
+		obj := &out.objects[i]
+		obj.File = file
+		tr, err := k8s.TranslateTraced(*obj, o.translation(nil))
+		if err != nil {
+			return &out, err
+		}
+		out.policies[obj.ID()] = o.translated(*obj, tr)
+	}
+	return &out, nil
+}
