@@ -56,7 +56,6 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 			no = true
 			continue
 		}
-		out = keepLineEnds(text, out)
 		switch {
 		case check:
 			if !bytes.Equal(text, out) {
@@ -162,14 +161,4 @@ func keepOwner(f *os.File, old fileinfo.Info) error {
 		return err
 	}
 	return f.Chown(old.UID, old.GID)
-}
-
-// keepLineEnds gives the formatted text CRLF if all lines of the old one end so. Git checks
-// files out that way on Windows, where --check would otherwise name every file.
-func keepLineEnds(old, formatted []byte) []byte {
-	lf, crlf := []byte("\n"), []byte("\r\n")
-	if n := bytes.Count(old, crlf); n == 0 || n != bytes.Count(old, lf) {
-		return formatted
-	}
-	return bytes.ReplaceAll(bytes.ReplaceAll(formatted, crlf, lf), lf, crlf)
 }

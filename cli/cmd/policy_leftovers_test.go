@@ -45,14 +45,14 @@ func TestFmtLeavesAFileOfTwoNamesAndGoesOn(t *testing.T) {
 	require.Equal(t, untidy, string(text))
 }
 
-func TestFmtHasTheLimitOfValidate(t *testing.T) {
+func TestOnlyAFileGivenByNameMayBeLongerThanAnAgentAllows(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "a.yaml")
 	require.NoError(t, os.WriteFile(name, []byte("# "+strings.Repeat("x", k8s.MaxBytes)), 0o600))
-	_, validate, _ := runWeir(t, "policy", "validate", name)
-	code, _, errOut := runWeir(t, "policy", "fmt", "--check", name)
-	require.Equal(t, exitNo, code)
-	line, _, _ := strings.Cut(validate, "\n")
-	require.Equal(t, line+"\n", errOut)
+	for path, want := range map[string]int{name: exitOK, filepath.Dir(name): exitNo} {
+		code, out, _ := runWeir(t, "policy", "validate", path)
+		require.Equal(t, want, code)
+		require.Contains(t, out, "an agent reads at most")
+	}
 }
 
 func TestADifferenceAsJSONHasListsAndNoNull(t *testing.T) {

@@ -77,7 +77,7 @@ func readEvents(in io.Reader, name string) ([]gen.Event, error) {
 		}
 		var e gen.Event
 		if err := json.Unmarshal(text, &e); err != nil {
-			return nil, fmt.Errorf("%s:%d: not an event as weir monitor -o json prints it: %w", name, line, err)
+			return nil, fmt.Errorf("%s:%d: not an event as weir monitor -o json prints it; record the flows with: weir monitor -o json > FILE", name, line)
 		}
 		out = append(out, e)
 	}

@@ -155,7 +155,7 @@ func TestTheTableOfTheShopIsTheExpectedOne(t *testing.T) {
 	}
 	code, _, errOut = runWeir(t, "policy", "table", shop, "--pod", "ops/skanner")
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errOut, `there is no pod, host or address "ops/skanner"; known are shop/frontend`)
+	require.Contains(t, errOut, `there is no pod, host or address "ops/skanner"; did you mean ops/scanner?`)
 }
 
 func TestExplainWithoutAnAgent(t *testing.T) {
@@ -306,10 +306,10 @@ func TestATableNeedsPods(t *testing.T) {
 
 func TestAWrongWordNamesTheHelp(t *testing.T) {
 	for want, args := range map[string][]string{
-		`"polcy" is not a command of weir; see weir --help`:              {"polcy"},
-		`"tset" is not a command of weir policy; see weir policy --help`: {"policy", "tset"},
-		"unknown flag: --junti; see weir policy test --help":             {"policy", "test", "--junti"},
-		"1 argument given; the form is: weir policy diff OLD NEW":        {"policy", "diff", "a"},
+		`"polcy" is not a command of weir; did you mean policy?`:          {"polcy"},
+		`"tset" is not a command of weir policy; did you mean test?`: {"policy", "tset"},
+		"unknown flag: --junti; see weir policy test --help":         {"policy", "test", "--junti"},
+		"1 argument given; the form is: weir policy diff OLD NEW":    {"policy", "diff", "a"},
 	} {
 		code, _, errOut := runWeir(t, args...)
 		require.Equal(t, exitFailed, code)

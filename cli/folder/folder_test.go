@@ -99,8 +99,8 @@ func TestHalfAFolderIsNotJudged(t *testing.T) {
 		"a file that is no YAML":     {map[string]string{"p.yaml": "{"}, "not readable as YAML"},
 		"two hosts of one address":   {map[string]string{"lab/outside.yaml": "hosts: [{name: a, addresses: [203.0.113.1]}, {name: b, addresses: [203.0.113.1]}]"}, "a and b both have the address 203.0.113.1"},
 		"a host without an address":  {map[string]string{"lab/outside.yaml": "hosts: [{name: a}]"}, "a host needs a name and addresses"},
-		"a host's protocol":          {map[string]string{"lab/outside.yaml": "hosts: [{name: a, addresses: [203.0.113.1], ports: [{port: 1, protocol: TPC}]}]"}, "host a"},
-		"a field of hosts":           {map[string]string{"lab/outside.yaml": "host: []"}, `unknown field "host"`},
+		"a host's protocol":          {map[string]string{"lab/outside.yaml": "hosts: [{name: a, addresses: [203.0.113.1], ports: [{port: 1, protocol: TPC}]}]"}, "outside.yaml:1: hosts[0].ports[0].protocol"},
+		"a field of hosts":           {map[string]string{"lab/outside.yaml": "host: []"}, "host: is an unknown field"},
 		"a pod with the node's name": {map[string]string{"p.yaml": world, "lab/outside.yaml": "hosts: [{name: x/a, addresses: [203.0.113.1]}]"}, "there are two objects named x/a"},
 	} {
 		f, err := readDir(write(t, c.files))

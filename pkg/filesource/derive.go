@@ -75,7 +75,7 @@ func (s *Snapshot) derive(f family, replicas bool) {
 	s.Owners = map[string]Owner{}
 	running := map[ref]bool{}
 	for key, p := range s.Pods {
-		if parent, ok := f.parents[ref{"Pod", p.Namespace, p.Name}]; ok {
+		if parent, ok := f.parents[ref{"Pod", p.Namespace, p.Name}]; ok && parent.kind != "Node" { // a Node owns its static pods
 			top := f.above(parent, p.Labels)
 			s.Owners[key] = Owner{Kind: top.kind, Name: top.name}
 			running[top] = running[top] || !p.Ended()

@@ -38,7 +38,7 @@ func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
 	g.SetLimit(runtime.GOMAXPROCS(0))
 	for i, name := range names {
 		g.Go(func() (err error) {
-			files[i], err = loadFile(name, o)
+			files[i], err = loadFile(name, slices.Contains(paths, name), o)
 			return err
 		})
 	}
@@ -114,7 +114,8 @@ type loaded struct {
 	problems []source.Problem
 }
 
-func loadFile(name string, o Options) (f loaded, err error) {
+// loadFile reads a file. Only a file that was given by name may be longer than an agent allows.
+func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 	f.entry = entry{path: name, contents: newContents()}
 	var text []byte
 	if name == Stdin && o.Stdin != nil {
@@ -123,8 +124,8 @@ func loadFile(name string, o Options) (f loaded, err error) {
 			return f, err
 		}
 	} else if text, err = ReadFile(name); len(text) > k8s.MaxBytes {
-		f.problems = []source.Problem{{File: name, Warning: o.Offline,
-			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; for an agent's folder, split it into several files", len(text), k8s.MaxBytes)}}
+		f.problems = []source.Problem{{File: name, Warning: o.Offline && byName,
+			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; split it into several files, or pipe it into the command", len(text), k8s.MaxBytes)}}
 	}
 	if err == nil {
 		f.contents, err = o.Cache.read(text, f.path, o)

@@ -7,8 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"sigs.k8s.io/yaml"
-
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -42,19 +41,23 @@ func Outside(path string) ([]OutsideHost, error) {
 		return nil, err
 	}
 	var file outside
-	if err := yaml.UnmarshalStrict(text, &file); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	lineOf, err := k8s.DecodeFile(text, path, &file)
+	if err != nil {
+		return nil, err
+	}
+	wrong := func(field, problem string) error {
+		return &k8s.FieldError{File: path, Line: lineOf(field), Path: field, Problem: problem}
 	}
 	var hosts []OutsideHost
-	for _, h := range file.Hosts {
+	for i, h := range file.Hosts {
 		if h.Name == "" || len(h.Addresses) == 0 {
-			return nil, fmt.Errorf("%s: a host needs a name and addresses", path)
+			return nil, wrong(fmt.Sprintf("hosts[%d]", i), "is incomplete; a host needs a name and addresses")
 		}
 		host := OutsideHost{Name: h.Name, Addrs: h.Addresses}
-		for _, p := range h.Ports {
+		for j, p := range h.Ports {
 			proto, err := types.ParseProto(p.Protocol)
 			if err != nil {
-				return nil, fmt.Errorf("%s: host %s: %w", path, h.Name, err)
+				return nil, wrong(fmt.Sprintf("hosts[%d].ports[%d].protocol", i, j), fmt.Sprintf("%q is not known; give TCP, UDP or SCTP", p.Protocol))
 			}
 			host.Ports = append(host.Ports, workload.NamedPort{Proto: proto, Port: p.Port})
 		}

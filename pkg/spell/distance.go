@@ -3,14 +3,14 @@ package spell
 import "strings"
 
 // Near returns the known word that is closest to a word and differs from it in at most two
-// letters, whatever their case; "" if there is none.
+// letters, whatever their case; "" if there is none. In a tie, a word of the same length wins.
 func Near(word string, known []string) string {
 	best, least := "", 3
 	for _, k := range known {
-		if max(len(k)-len(word), len(word)-len(k)) >= least {
+		if max(len(k)-len(word), len(word)-len(k)) > least {
 			continue
 		}
-		if d := Distance(strings.ToLower(word), strings.ToLower(k)); d < least {
+		if d := Distance(strings.ToLower(word), strings.ToLower(k)); d < least || d == least && best != "" && len(k) == len(word) {
 			best, least = k, d
 		}
 	}

@@ -142,6 +142,9 @@ func canonical(n *yaml.Node, parent string, policy bool) {
 			raise(item, item)
 		}
 	case yaml.ScalarNode:
+		if n.Style == yaml.FoldedStyle && strings.Contains(n.Value, "\n ") {
+			n.Style = yaml.LiteralStyle // the encoder would add an empty line before an indented one
+		}
 		if n.Tag == "!!merge" {
 			n.Tag = "" // the encoder would print it
 		}

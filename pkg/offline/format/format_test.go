@@ -82,6 +82,7 @@ spec:
 		{"the comments of Helm stay with their documents", "---\n# Source: a\n# off\n\n---\n# Source: b\nkind: B\napiVersion: v1\n--- # c\nkind: C\n---\n# Source: d\n",
 			"# Source: a\n# off\n---\n# Source: b\napiVersion: v1\nkind: B\n---\n# c\nkind: C\n---\n# Source: d\n"},
 		{"a script stays readable", "kind: ConfigMap\ndata:\n  a: |\n    # x \n    y\n", "kind: ConfigMap\ndata:\n  a: |\n    # x \n    y\n"},
+		{"a folded text with an indented line", "kind: Policy\na: >\n  b\n    c\n", "kind: Policy\na: |\n  b\n    c\n"},
 		{"a repeated label", "kind: Policy\nlabels: {a: b, a: b}\n", "kind: Policy\nlabels:\n  a: b\n  a: b\n"},
 		{"anchors and merge keys keep their order", "kind: Policy\negress: &a {protocol: UDP, port: 1}\ningress: {<<: *a, port: 2}\n",
 			"kind: Policy\negress: &a\n  port: 1\n  protocol: UDP\ningress:\n  <<: *a\n  port: 2\n"},

@@ -188,6 +188,8 @@ func (r *reader) expectation(e expect, at string) Expectation {
 	case "allow":
 		one.Verdict = types.Allow
 	case "deny":
+	case "":
+		r.fail(at+".verdict", "is missing; give allow or deny")
 	default:
 		r.fail(at+".verdict", "%q is not known; give allow or deny", e.Verdict)
 	}
@@ -228,7 +230,7 @@ func (r *reader) addrs(texts []string, at string) []netip.Addr {
 	for i, s := range texts {
 		a, err := netip.ParseAddr(s)
 		if err != nil || a.Zone() != "" {
-			r.fail(fmt.Sprintf("%s.addresses[%d]", at, i), "%q is not an IP address", s)
+			r.fail(fmt.Sprintf("%s.addresses[%d]", at, i), "%q is not an IP address; give one like 203.0.113.10", s)
 			continue
 		}
 		out = append(out, a.Unmap())

@@ -62,7 +62,7 @@ func TestWhatIsWrongIsSaidWithItsLine(t *testing.T) {
 		"a field that is none":       {"verdict: allow", "verdikt: allow", "dir/shop_test.yaml:11: expect[0].verdikt: is an unknown field; did you mean verdict?"},
 		"a field twice":              {"    verdict: deny", "    verdict: deny\n    verdict: allow", "dir/shop_test.yaml:16: expect[1].verdict: is given twice"},
 		"a verdict that is none":     {"verdict: allow", "verdict: maybe", `dir/shop_test.yaml:11: expect[0].verdict: "maybe" is not known; give allow or deny`},
-		"no verdict":                 {", verdict: allow", "", `dir/shop_test.yaml:11: expect[0].verdict: "" is not known`},
+		"no verdict":                 {", verdict: allow", "", `dir/shop_test.yaml:11: expect[0].verdict: is missing`},
 		"a family that is none":      {"family: IPv4", "family: v4", `dir/shop_test.yaml:16: expect[1].family: "v4" is not known`},
 		"no source":                  {"from: lab/probe, to", "to", "dir/shop_test.yaml:11: expect[0].from: is missing; give a pod"},
 		"an empty list":              {"from: [lab/probe, customer]", "from: []", "dir/shop_test.yaml:12: expect[1].from: is missing"},

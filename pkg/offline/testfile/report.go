@@ -29,7 +29,7 @@ type Case struct {
 // Broken is a suite that could not be run.
 func Broken(name, path string, err error) Suite {
 	first, _, _ := strings.Cut(err.Error(), "\n")
-	return Suite{Name: name, Path: path, Cases: []Case{{Name: "the test can be run", Place: path, Problem: first, Detail: err.Error(), Broken: true}}}
+	return Suite{Name: name, Path: path, Cases: []Case{{Name: "reading the test", Place: path, Problem: first, Detail: err.Error(), Broken: true}}}
 }
 
 // Report is everything that was run.

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/target"
 )
 
@@ -163,6 +164,9 @@ func ends(c *simulate.Cluster, name string) ([]simulate.End, error) {
 			if n == name || isShort(name, n) {
 				return nil, fmt.Errorf("pod %s has ended, and another pod may have its addresses now; use a running pod, or an address", n)
 			}
+		}
+		if near := spell.Near(name, names); near != "" {
+			return nil, fmt.Errorf("there is no pod, host or address %q; did you mean %s?", name, near)
 		}
 		return nil, fmt.Errorf("there is no pod, host or address %q; known are %s", name, target.Some(names))
 	case 1:

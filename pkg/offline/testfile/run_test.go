@@ -103,7 +103,7 @@ func TestExpectationsThatAreNotMetSayWhy(t *testing.T) {
 
 func TestWhatCannotBeAskedIsAFailureToo(t *testing.T) {
 	for e, want := range map[string]string{
-		"from: shop/wep, to: api, port: 1, verdict: deny":                    `there is no pod, host or address "shop/wep"; known are shop/web, shop/api`,
+		"from: shop/wep, to: api, port: 1, verdict: deny":                    `there is no pod, host or address "shop/wep"; did you mean shop/web?`,
 		"from: web, to: api, port: 1, verdict: deny":                         `"web" can mean shop/web or ops/web; write NAMESPACE/NAME`,
 		"from: api, to: nobody, port: 1, verdict: deny":                      `there is no pod, host or address "nobody"`,
 		"from: shop/web, to: api, port: sql, verdict: deny":                  `shop/api has no TCP port named "sql"`,
