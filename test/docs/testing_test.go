@@ -38,7 +38,7 @@ func TestTheTourOfTheTestingPage(t *testing.T) {
 	text, err := os.ReadFile("../../docs/testing.md")
 	require.NoError(t, err)
 	files, commands := tour(string(text))
-	require.Len(t, files, 3)
+	require.Len(t, files, 4)
 	require.Greater(t, len(commands), 6)
 	t.Chdir(t.TempDir())
 	for path, text := range files {
