@@ -2,15 +2,11 @@ package cmd
 
 import (
 	"fmt"
-	"net/url"
-	"path/filepath"
 
-	"github.com/owenrumney/go-sarif/v3/pkg/report/v210/sarif"
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/version"
 )
 
 func (a *app) policyLint() *cobra.Command {
@@ -91,7 +87,7 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 	case "json":
 		err = a.printJSON(report)
 	case "sarif":
-		err = sarifReport(found).PrettyWrite(a.out)
+		err = writeSARIF(a.out, sarifRun("weir policy lint", lintRemarks(found)))
 	default:
 		for _, f := range found {
 			fmt.Fprintln(a.out, f)
@@ -112,24 +108,4 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 // are.
 func counts(policies, pods, wrong int, what string) string {
 	return spell.Count(policies, "policy") + ", " + spell.Count(pods, "pod") + ", " + spell.Count(wrong, what)
-}
-
-// sarifReport is the findings in the static analysis results interchange format,
-// version 2.1.0.
-func sarifReport(found []lint.Finding) *sarif.Report {
-	run := sarif.NewRunWithInformationURI("weir policy lint", "https://github.com/weirnet/weir")
-	run.Tool.Driver.WithVersion(version.String())
-	for _, c := range lint.Codes() {
-		run.AddRule(c.ID).WithName(c.Name).WithDescription(c.Short).WithHelpURI("https://github.com/weirnet/weir/blob/main/docs/lint.md#codes")
-	}
-	for _, f := range found {
-		place := sarif.NewPhysicalLocation().WithArtifactLocation(sarif.NewSimpleArtifactLocation((&url.URL{Path: filepath.ToSlash(f.File)}).String()))
-		if f.Line > 0 {
-			place.WithRegion(sarif.NewRegion().WithStartLine(f.Line))
-		}
-		run.CreateResultForRule(f.Code.ID).WithLevel(string(f.Code.Severity())).
-			WithMessage(sarif.NewTextMessage(f.Reason + "; " + f.Fix)).
-			AddLocation(sarif.NewLocationWithPhysicalLocation(place))
-	}
-	return sarif.NewReport().AddRun(run)
 }

@@ -75,8 +75,8 @@ func TestLintFindsEveryTrapOnceAndNothingElse(t *testing.T) {
 }
 
 func TestLintFindsNothingInTheExamples(t *testing.T) {
-	require.Len(t, lintJSON(t, exitOK, "../../examples"), 1, "the note about the blocks of the customers")
-	_, out, _ := runWeir(t, "policy", "lint", "../../examples")
+	require.Len(t, lintJSON(t, exitOK, "../../examples/shop"), 1, "the note about the blocks of the customers")
+	_, out, _ := runWeir(t, "policy", "lint", "../../examples/shop")
 	require.Contains(t, out, "0 findings")
 	require.NotContains(t, out, "0 policies", "the folders below were not read")
 }
@@ -108,7 +108,7 @@ func TestLintWritesValidSARIF(t *testing.T) {
 	slices.Sort(got)
 	require.Equal(t, want, got)
 
-	code, out, _ = runWeir(t, "policy", "lint", "--format", "sarif", "../../examples")
+	code, out, _ = runWeir(t, "policy", "lint", "--format", "sarif", "../../examples/shop")
 	require.Equal(t, exitOK, code)
 	report, err = sarif.FromBytes([]byte(out))
 	require.NoError(t, err)

@@ -86,7 +86,7 @@ func (a *app) runTests(ctx context.Context, r *testRun, paths []string) (err err
 	if r.junit == "-" && r.tap == "-" {
 		return usageError{"--junit - and --tap - exclude each other; give one of them a file"}
 	}
-	r.report = testfile.Report{Started: time.Now()}
+	r.report = newReport()
 	r.results.Results = []testResult{}
 	if r.kernel {
 		done, failed := r.openKernel()
@@ -94,9 +94,6 @@ func (a *app) runTests(ctx context.Context, r *testRun, paths []string) (err err
 			return failed
 		}
 		defer func() { err = errors.Join(err, done()) }()
-	}
-	if r.report.Host, err = os.Hostname(); err != nil {
-		r.report.Host = "localhost"
 	}
 	for _, path := range paths {
 		if err := r.path(ctx, path); err != nil {
@@ -115,6 +112,15 @@ func (a *app) runTests(ctx context.Context, r *testRun, paths []string) (err err
 	return err
 }
 
+// newReport starts a report of tests.
+func newReport() testfile.Report {
+	host, err := os.Hostname()
+	if err != nil {
+		host = "localhost"
+	}
+	return testfile.Report{Started: time.Now(), Host: host}
+}
+
 // path runs what one path holds.
 func (r *testRun) path(ctx context.Context, path string) error {
 	if set, err := readCases(path); err != nil || set != nil {
@@ -131,6 +137,11 @@ func (r *testRun) path(ctx context.Context, path string) error {
 	if len(f.Tests)+len(f.Broken) == 0 {
 		return fmt.Errorf("%s holds no test; write one, see: weir policy test --help", path)
 	}
+	return r.folder(ctx, f)
+}
+
+// folder runs the tests of a folder.
+func (r *testRun) folder(ctx context.Context, f *folder.Folder) error {
 	for _, b := range f.Broken {
 		r.failedSuite(filepath.Base(b.Path), b.Path, b.Err)
 	}

@@ -21,6 +21,7 @@ type Suite struct {
 type Case struct {
 	Name    string
 	Place   string // file:line, or what else helps to find it
+	Line    int    // in the suite's file, from 1; 0: not known
 	Problem string // one line; empty: passed
 	Detail  string // of a problem: everything that is known
 	Broken  bool   // of a problem: it could not be asked
@@ -67,7 +68,7 @@ func (a Asked) Detail() string {
 
 // Case is the expectation in a report.
 func (a Asked) Case(path string) Case {
-	c := Case{Name: a.Name(), Place: fmt.Sprintf("%s:%d", path, a.Line), Problem: a.Problem, Broken: len(a.Result.Answers) == 0}
+	c := Case{Name: a.Name(), Place: fmt.Sprintf("%s:%d", path, a.Line), Line: a.Line, Problem: a.Problem, Broken: len(a.Result.Answers) == 0}
 	if !a.Passed() {
 		c.Detail = a.Detail()
 	}
