@@ -74,6 +74,7 @@ func TestManyEndsGetAnAnswerEachAndMixedNeverPasses(t *testing.T) {
 		{"every address of a host", "office web 80", "office (203.0.113.1) -> web 80", "office (203.0.113.130) -> web 80"},
 		{"a CIDR with one denied address", "203.0.113.0/25 web 80", "203.0.113.0/25 except 203.0.113.7/32 -> web 80", "203.0.113.7/32 -> web 80"},
 		{"a CIDR includes known pods", "10.0.0.0/8 api-new http", "web -> api-new 8080", "api-new 8080"},
+		{"a CIDR leaves out the other end", "10.0.0.0/8 web 80", "", "web 80"},
 		{"the world in one family", "world web 443 IPv6", "", "::/0 -> web 443"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -60,8 +60,9 @@ type Question struct {
 // member is one of the ends for which a name stands.
 type member struct {
 	End
-	label string // for people: the name, or the region for which the address stands
-	port  Port   // of a destination
+	label  string // for people: the name, or the region for which the address stands
+	port   Port   // of a destination
+	inCIDR bool   // a pod or node that only its address made a member
 }
 
 func (m member) has(family string) bool { return !m.Addr.IsValid() || m.Addr.Is4() == (family == IPv4) }
@@ -207,7 +208,7 @@ func (a *asker) block(within []netip.Prefix, cluster bool) ([]member, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, a.each(ends)...)
+		out = append(out, member{End: ends[0], label: ends[0].Name, inCIDR: true})
 	}
 	if len(out) == 0 {
 		return nil, fmt.Errorf("%s holds only addresses that were made up for pods; give the pods by name", within[0])
@@ -301,6 +302,9 @@ func (a *asker) judge(from, to member, family string, icmpType *uint16) error {
 		}
 	}
 	if from.owner() == to.owner() {
+		if from.inCIDR || to.inCIDR { // nobody means the pod itself by the CIDR around it
+			return nil
+		}
 		const reason = "no policy applies to a connection to itself"
 		q.From.Policy, q.From.Reason, q.To.Policy, q.To.Reason = nil, reason, nil, reason
 	}
