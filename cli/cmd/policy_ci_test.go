@@ -114,7 +114,7 @@ func TestTheRedExampleNamesItsCauses(t *testing.T) {
 		at := result.Locations[0].PhysicalLocation
 		places = append(places, fmt.Sprintf("%s %s:%d", *result.RuleID, strings.TrimPrefix(*at.ArtifactLocation.URI, ciExamples), *at.Region.StartLine))
 	}
-	require.Subset(t, places, []string{"WL401 red/policies.yaml:21", "test red/blog_test.yaml:7"})
+	require.Subset(t, places, []string{"WL401 red/policies.yaml:39", "test red/blog_test.yaml:7"})
 	require.Contains(t, r.junit, `<failure message="the answer is mixed: 0.0.0.0/0`)
 	require.Contains(t, r.html, "<h2>Network policy checks: failed</h2>")
 	require.Contains(t, r.html, "<strong>Newly allowed from outside</strong>")

@@ -1,21 +1,41 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {name: web, namespace: blog}
+metadata:
+  name: web
+  namespace: blog
 spec:
-  podSelector: {matchLabels: {app: web}}
+  podSelector:
+    matchLabels:
+      app: web
   policyTypes: [Ingress]
   ingress:
-    - from: [{ipBlock: {cidr: 192.168.8.0/24}}] # the load balancers
-      ports: [{port: http, protocol: TCP}]
+    - # the load balancers
+      from:
+        - ipBlock:
+            cidr: 192.168.8.0/24
+      ports:
+        - port: http
+          protocol: TCP
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {name: db, namespace: blog}
+metadata:
+  name: db
+  namespace: blog
 spec:
-  podSelector: {matchLabels: {app: db}}
+  podSelector:
+    matchLabels:
+      app: db
   policyTypes: [Ingress]
   ingress:
-    - from: [{podSelector: {matchLabels: {app: web}}}]
-      ports: [{port: sql, protocol: TCP}]
+    - from:
+        - podSelector:
+            matchLabels:
+              app: web
+      ports:
+        - port: sql
+          protocol: TCP
     # The change: meant for the backup, but it lets everybody in.
-    - from: [{ipBlock: {cidr: 0.0.0.0/0}}]
+    - from:
+        - ipBlock:
+            cidr: 0.0.0.0/0
