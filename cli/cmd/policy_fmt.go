@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/pkg/fileinfo"
+	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/format"
 )
@@ -122,7 +122,7 @@ func replaceFile(name string, text []byte) (err error) {
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}
-	info, err := fileinfo.Stat(target)
+	info, err := atomicfile.Stat(target)
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}
@@ -155,8 +155,8 @@ var errLinked = errors.New("has other names (hard links), which would keep the o
 const modeBits = os.ModePerm | os.ModeSetuid | os.ModeSetgid | os.ModeSticky
 
 // keepOwner gives a new file the owner and group of the one that it replaces.
-func keepOwner(f *os.File, old fileinfo.Info) error {
-	now, err := fileinfo.Stat(f.Name())
+func keepOwner(f *os.File, old atomicfile.Info) error {
+	now, err := atomicfile.Stat(f.Name())
 	if err != nil || now.UID == old.UID && now.GID == old.GID {
 		return err
 	}

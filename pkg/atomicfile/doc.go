@@ -8,6 +8,9 @@
 // another name (SetAside); ListAside finds it until somebody removes it. Dir, DirSync and
 // Private make directories for state.
 //
+// Stat, Locked and BeingWritten report facts about a file that package os does not have on
+// all systems. With them, the packages of the command compile for macOS and Windows.
+//
 // # Neighbours
 //
 // All packages from floor 2 up that store state in files use it. There are two

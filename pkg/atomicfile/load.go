@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"github.com/weirnet/weir/pkg/fileinfo"
 )
 
 // Damage is the error for a state file that could not be used. It says where the file is
@@ -58,7 +56,7 @@ func Load(path string, take func([]byte) error) *Damage {
 }
 
 func readState(path string) ([]byte, error) {
-	info, err := fileinfo.Stat(path)
+	info, err := Stat(path)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +115,7 @@ func Private(path string, perm fs.FileMode) error {
 	if err := DirSync(path, perm); err != nil {
 		return err
 	}
-	info, err := fileinfo.Stat(path)
+	info, err := Stat(path)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/pkg/fileinfo"
+	"github.com/weirnet/weir/pkg/atomicfile"
 )
 
 // absentWait is how long a patient client repeats a request while no agent process
@@ -77,7 +77,7 @@ func AgentAlive(runDir string) bool {
 		return !os.IsNotExist(err)
 	}
 	defer f.Close()
-	return fileinfo.Locked(f)
+	return atomicfile.Locked(f)
 }
 
 // away reports whether the agent may not have carried out the request, because it does

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/pkg/fileinfo"
+	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -54,7 +54,7 @@ type stamp struct {
 }
 
 func stampOf(path string) stamp {
-	info, err := fileinfo.Stat(path)
+	info, err := atomicfile.Stat(path)
 	if err != nil {
 		return stamp{}
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/weirnet/weir/pkg/fileinfo"
+	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
@@ -147,7 +147,7 @@ func linkToFolder(path string, e fs.DirEntry) bool {
 
 // identify returns the identity of a folder. It fails for anything else.
 func identify(dir string) (lastgood.Identity, error) {
-	info, err := fileinfo.Stat(dir)
+	info, err := atomicfile.Stat(dir)
 	if err != nil {
 		return lastgood.Identity{}, &os.PathError{Op: "open", Path: dir, Err: errors.Unwrap(err)}
 	}
@@ -170,7 +170,7 @@ func ReadFile(name string) ([]byte, error) {
 // readWritten does the same as ReadFile, and also reports whether somebody has the file
 // open for writing. While it reads, nobody can open the file for writing.
 func readWritten(name string) (text []byte, writing bool, err error) {
-	return readFile(name, k8s.MaxBytes, fileinfo.BeingWritten)
+	return readFile(name, k8s.MaxBytes, atomicfile.BeingWritten)
 }
 
 func readFile(name string, limit int64, before func(*os.File) bool) (text []byte, is bool, err error) {

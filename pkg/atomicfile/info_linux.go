@@ -1,4 +1,4 @@
-package fileinfo
+package atomicfile
 
 import (
 	"errors"
