@@ -1,0 +1,2 @@
+gatewayPort: http
+storage: [198.51.100.0/24]

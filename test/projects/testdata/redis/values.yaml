@@ -1,0 +1,3 @@
+allowExternal: false
+replicas: 3
+port: 6379
