@@ -20,3 +20,5 @@
 //	go test ./daemon/cmd
 //	bin/weir-agent --help
 package cmd
+
+//go:generate go test -run TestTheSettingsPageIsCurrent . -update
