@@ -56,7 +56,7 @@ func (a *app) policyExplain() *cobra.Command {
 	c := o.flags(&cobra.Command{Use: "explain FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), atMostArgs(3)),
 		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), hosts, \"node\", or addresses. PORT is a number\n" +
 			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
-		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http\n  weir policy explain -f examples/shop world shop/frontend http",
+		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)",
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := o.read(dir)
 			if err != nil {

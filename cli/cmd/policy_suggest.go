@@ -29,7 +29,7 @@ func (a *app) policySuggest() *cobra.Command {
 			"Packets that passed only in audit mode (events of type audit) count as passed. So if the policies of a pod deny too much,\n" +
 			"turn on audit mode (weir endpoint audit ID on), record, and let this command suggest better ones. Review the result: it\n" +
 			"also allows unwanted connections, if they were recorded.",
-		Example: "  weir monitor -o json > flows.jsonl\n  weir policy suggest flows.jsonl > policies/suggested.yaml",
+		Example: "  weir policy suggest flows.jsonl > policies/suggested.yaml",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 1 {
 				return usageError{spell.Count(len(args), "argument") + " given; the form is: " + c.UseLine()}

@@ -17,7 +17,7 @@ func (a *app) why() *cobra.Command {
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
 			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +
 			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.\n\n" + manyHelp,
-		Example: "  weir why shop/frontend shop/api:http\n  weir why 203.0.113.7 shop/db:5432/TCP",
+		Example: "  weir why shop/frontend shop/api:http\n  weir why 203.0.113.7 shop/db:5432/TCP   # denied (exit 1)",
 		Args:    exactArgs(2), RunE: a.runWhy}
 }
 

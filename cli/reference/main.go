@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -49,16 +48,15 @@ func Page() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// write adds a command and those below it. A flag is listed once, at the
-// command that declares it. A long paragraph that commands share is printed once
-// too; said holds the command under which each was printed.
+// write adds a command and those below it. Flags and long paragraphs that commands share
+// are printed once; said holds the command under which each was printed.
 func write(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
 	fmt.Fprintf(b, "\n## %s\n\n", c.CommandPath())
 	children := slices.DeleteFunc(slices.Clone(c.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
 	if len(children) == 0 && c.Use != c.Name() {
 		fmt.Fprintf(b, "`%s %s`\n\n", c.Parent().CommandPath(), c.Use)
 	}
-	paragraphs := strings.Split(cmp.Or(c.Long, strings.ToUpper(c.Short[:1])+c.Short[1:]+"."), "\n\n")
+	paragraphs := strings.Split(strings.ToUpper(c.Short[:1])+c.Short[1:]+".\n\n"+c.Long, "\n\n")
 	for i, p := range paragraphs {
 		if first := said[p]; first != nil {
 			paragraphs[i] = fmt.Sprintf("The general notes of [%s](%s) apply here too.", first.CommandPath(), anchor(first))
@@ -73,13 +71,10 @@ func write(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
 	for _, child := range children {
 		fmt.Fprintf(b, "- [%s](%s): %s\n", child.Name(), anchor(child), child.Short)
 	}
-	head := "flag"
-	if len(children) > 0 {
-		head = "flag of all these commands"
-	}
-	writeFlags(b, head, c.NonInheritedFlags())
+	writeFlags(b, c, said)
 	if c.Example != "" {
-		b.WriteString("\n" + prose(c.Example))
+		// test/docs runs these blocks.
+		fmt.Fprintf(b, "\n```sh test=TestExamplesOfTheHelp%s\n```\n", strings.ReplaceAll("\n"+c.Example, "\n  ", "\n"))
 	}
 	for _, child := range children {
 		write(b, child, said)
@@ -91,48 +86,59 @@ const longParagraph = 250
 
 func anchor(c *cobra.Command) string { return "#" + strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// prose turns a help text into Markdown: an indented paragraph keeps its layout.
+// prose turns a help text into Markdown. A paragraph with an indented line keeps its layout.
 func prose(help string) string {
-	var b strings.Builder
-	indented := false
-	for line := range strings.SplitSeq(strings.Trim(help, "\n"), "\n") {
-		now := strings.HasPrefix(line, "  ")
-		if line != "" && now != indented && b.Len() > 0 && !strings.HasSuffix(b.String(), "\n\n") {
-			b.WriteString("\n")
-		}
-		if indented = now; indented {
-			b.WriteString("  " + line + "\n")
+	paragraphs := strings.Split(strings.Trim(help, "\n"), "\n\n")
+	for i, p := range paragraphs {
+		if strings.Contains("\n"+p, "\n  ") {
+			paragraphs[i] = "    " + strings.ReplaceAll(p, "\n", "\n    ")
 		} else {
-			b.WriteString(escape(line) + "\n")
+			paragraphs[i] = escape(p)
 		}
 	}
-	return b.String()
+	return strings.Join(paragraphs, "\n\n") + "\n"
 }
 
 var escape = strings.NewReplacer("|", `\|`, "<", `\<`, "*", `\*`).Replace
 
-// writeFlags adds a table of the flags, if there are any.
-func writeFlags(b *bytes.Buffer, head string, flags *pflag.FlagSet) {
-	if !flags.HasAvailableFlags() {
-		return
-	}
-	fmt.Fprintf(b, "\n| %s | meaning |\n| --- | --- |\n", head)
-	flags.VisitAll(func(f *pflag.Flag) {
+// writeFlags adds a table of the command's new flags, and links to those that were explained before.
+func writeFlags(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
+	var rows, links []string
+	c.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
 		}
-		name := "--" + f.Name
-		if f.Shorthand != "" {
-			name = "-" + f.Shorthand + ", " + name
+		row := flagRow(f)
+		if first := said[row]; first != nil {
+			links = append(links, fmt.Sprintf("[`--%s`](%s)", f.Name, anchor(first)))
+		} else {
+			said[row], rows = c, append(rows, row)
 		}
-		value, usage := pflag.UnquoteUsage(f)
-		if f.NoOptDefVal == "" {
-			name += " " + value
-		}
-		usage = escape(strings.ReplaceAll(usage, "\n", " "))
-		if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
-			usage += " (default `" + f.DefValue + "`)"
-		}
-		fmt.Fprintf(b, "| `%s` | %s |\n", name, usage)
 	})
+	if len(rows) > 0 {
+		head := "flag"
+		if c.HasAvailableSubCommands() {
+			head = "flag of all these commands"
+		}
+		fmt.Fprintf(b, "\n| %s | meaning |\n| --- | --- |\n%s", head, strings.Join(rows, ""))
+	}
+	if len(links) > 0 {
+		fmt.Fprintf(b, "\nShared flags: %s.\n", strings.Join(links, ", "))
+	}
+}
+
+func flagRow(f *pflag.Flag) string {
+	name := "--" + f.Name
+	if f.Shorthand != "" {
+		name = "-" + f.Shorthand + ", " + name
+	}
+	value, usage := pflag.UnquoteUsage(f)
+	if f.NoOptDefVal == "" {
+		name += " " + value
+	}
+	usage = escape(strings.ReplaceAll(usage, "\n", " "))
+	if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
+		usage += " (default `" + f.DefValue + "`)"
+	}
+	return fmt.Sprintf("| `%s` | %s |\n", name, usage)
 }
