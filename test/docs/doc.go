@@ -1,8 +1,21 @@
-// Package docs runs the examples of docs/policy.md and the tour of docs/testing.md.
+// Package docs checks that README.md and the pages of docs/ are true.
 //
 // # What
 //
-// The first YAML block, "yaml cast", is the pods, namespaces and nodes of all
+// The words behind the opening fence of a block say how it is tested:
+//
+//	sh                    commands; each ends with 0, or with the N of a comment "# ... (exit N)"
+//	sh root               the same as root, with the programs of "make build", in new namespaces
+//	text output           lines that the block before it printed; "..." stands for any text
+//	LANGUAGE PATH         a file for the commands after it
+//	LANGUAGE test=NAME    the test NAME reads the page and checks the block
+//	yaml config           settings of another program (also json); only the syntax is checked
+//
+// One bash runs the blocks of a page in their order, in a folder with a copy of examples/.
+// A command is one line, unless the line ends with \, | or &&. Links, names of tests, the
+// messages of docs/troubleshooting.md and the pictures are checked too.
+//
+// In docs/policy.md, the block "yaml cast" is the pods, namespaces and nodes of all
 // examples. Every other YAML block is put beside it, and the "verdicts" block
 // after it lists the expected results, one per line:
 //
@@ -12,9 +25,6 @@
 //
 // An end is a pod, a node, or an address. Without a lint line, lint must find nothing.
 //
-// In docs/testing.md, the blocks "yaml PATH" become files, and the lines of the "sh"
-// blocks are run beside them, as the reader would; each must end with exit code 0.
-//
 // # Neighbours
 //
 // cli/folder reads the YAML, offline/simulate judges and policy/oracle judges
@@ -22,10 +32,12 @@
 //
 // # Rules
 //
-// A YAML block without expectations is an error, and so is a line that cannot be
-// read: what the page says is what Weir does.
+// Any other block is an error. So are an example without verdicts and a verdict that
+// cannot be read.
 //
 // # Try it
 //
 //	go test ./test/docs
 package docs
+
+//go:generate go test -run TestThePicturesAreCurrent . -update
