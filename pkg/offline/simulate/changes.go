@@ -62,6 +62,9 @@ type finding struct {
 	rules [2][]int // numbers of rules, by cluster
 }
 
+// reset empties the finding and keeps its memory.
+func (f *finding) reset() { *f = finding{rules: [2][]int{f.rules[0][:0], f.rules[1][:0]}} }
+
 // blame adds the rules of one end on those ports of the turn where its verdict differs.
 func (f *finding) blame(old, now *profile) {
 	for a, b := old.steps, now.steps; len(a) > 0; {

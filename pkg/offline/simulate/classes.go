@@ -1,8 +1,8 @@
 package simulate
 
 import (
+	"cmp"
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -68,9 +68,9 @@ type peerList struct {
 // label selector, or of all blocks of one rule together.
 type classifier struct {
 	*Cluster
-	words     dictionary               // shared by the clusters that are compared
-	portNames map[types.NamedPort]bool // that rules use; also shared
-	nodes     map[string]bool          // that a host stands for
+	words     dictionary              // shared by the clusters that are compared
+	portNames map[types.NamedPort]int // numbers the names that rules use; also shared
+	nodes     map[string]bool         // that a host stands for
 	selectors map[peerList][]int
 	used      map[int]bool // all selectors
 	matching  map[identity.NumericIdentity][]int
@@ -82,7 +82,7 @@ type classifier struct {
 
 // newClassifiers returns one classifier per cluster. Their numbers can be compared.
 func newClassifiers(clusters ...*Cluster) []*classifier {
-	words, portNames := dictionary{}, map[types.NamedPort]bool{}
+	words, portNames := dictionary{}, map[types.NamedPort]int{}
 	var out []*classifier
 	for _, cluster := range clusters {
 		c := &classifier{Cluster: cluster, words: words, portNames: portNames, nodes: map[string]bool{},
@@ -99,7 +99,7 @@ func newClassifiers(clusters ...*Cluster) []*classifier {
 			for j := range p.Rules {
 				c.selectorsOf(p.Rules[j].Peers)
 				for _, name := range namesOf(p.Rules[j].Ports) {
-					portNames[name] = true
+					portNames[name] = cmp.Or(portNames[name], len(portNames)+1)
 				}
 			}
 		}
@@ -221,12 +221,11 @@ func (c *classifier) policiesOf(e End) int {
 
 // portsOf returns a number that is equal for pods that agree on the port names of rules.
 func (c *classifier) portsOf(e End) int {
-	var texts []string
+	var list []int
 	for name, number := range e.NamedPorts {
-		if c.portNames[name] {
-			texts = append(texts, fmt.Sprint(name.Name, "=", uint32(keyOf(name.Proto, number))))
+		if n, used := c.portNames[name]; used {
+			list = append(list, n<<16|int(number))
 		}
 	}
-	slices.Sort(texts)
-	return c.words.of(strings.Join(texts, " "))
+	return c.words.of(string(appendInts(nil, sortedSet(list)...)))
 }

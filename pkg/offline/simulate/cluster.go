@@ -20,6 +20,7 @@ type Cluster struct {
 
 	world    World
 	numbers  *Numbers
+	lengths  [129]bool // of Prefixes
 	ends     map[netip.Addr]End
 	byName   map[string][]End // in the order of addresses
 	hostPods map[string][]End // ends of nodes, by the name of a pod in their network
@@ -42,9 +43,10 @@ func New(w World, n *Numbers) (*Cluster, error) {
 	}
 	ids := identity.ReservedIdentities()
 	pods := map[netip.Addr]policy.Pod{}
-	for _, p := range w.Pods {
+	who := make([]identity.NumericIdentity, len(w.Pods))
+	for i, p := range w.Pods {
 		id := c.numbers.Of(p.Labels)
-		ids[id] = p.Labels
+		ids[id], who[i] = p.Labels, id
 		for _, a := range p.Addrs {
 			pods[a.Unmap()] = policy.Pod{Identity: id, NamedPorts: p.NamedPorts}
 		}
@@ -53,6 +55,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 	c.Prefixes = policy.Prefixes(w.Policies, c.Index)
 	where := identity.IdentityMap{}
 	for p, matchesPods := range c.Prefixes {
+		c.lengths[p.Bits()] = true
 		outside := labels.NewLabelArray(labels.CIDRLabel(p), labels.WorldLabel(p.Addr()))
 		where[c.numbers.Of(outside)] = outside
 		if matchesPods {
@@ -61,8 +64,8 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		}
 	}
 	c.Index, _ = c.Index.Apply(policy.Events{Added: where})
-	for _, p := range w.Pods {
-		if err := c.add(p.Name, p.Addrs, End{Pod: true, Labels: p.Labels, NamedPorts: p.NamedPorts, Node: p.Node}); err != nil {
+	for i, p := range w.Pods {
+		if err := c.add(p.Name, p.Addrs, End{Pod: true, Identity: who[i], Labels: p.Labels, NamedPorts: p.NamedPorts, Node: p.Node}); err != nil {
 			return nil, err
 		}
 	}
@@ -110,7 +113,9 @@ func (c *Cluster) locate(a netip.Addr, e End) End {
 	} else if p := c.longest(a, true); p.IsValid() {
 		e.Prefix = c.numbers.Of(labels.NewLabelArray(labels.CIDRLabel(p)))
 	}
-	e.Identity = c.numbers.Of(e.Labels)
+	if e.Identity == 0 {
+		e.Identity = c.numbers.Of(e.Labels)
+	}
 	return e
 }
 
@@ -118,6 +123,9 @@ func (c *Cluster) locate(a netip.Addr, e End) End {
 // looks only at those of blocks that match pods.
 func (c *Cluster) longest(a netip.Addr, podsOnly bool) netip.Prefix {
 	for bits := a.BitLen(); bits >= 0; bits-- {
+		if !c.lengths[bits] {
+			continue
+		}
 		p, err := a.Prefix(bits)
 		if pods, named := c.Prefixes[p]; err == nil && named && (pods || !podsOnly) {
 			return p

@@ -65,8 +65,9 @@ type differ struct {
 	Difference
 	collector
 	flips    map[flipKey][2]*turn
-	most     int // listed sources
-	compared int // pairs of groups
+	found    [2][families]finding // of the current pair: closed, opened
+	most     int                  // listed sources
+	compared int                  // pairs of groups
 }
 
 func newDiffer(old, now *Cluster, q Query) *differ {
@@ -160,113 +161,4 @@ func (d *differ) isolation(g *group) {
 			}
 		}
 	}
-}
-
-// pairs compares the connections between groups. A verdict can differ only if one of the
-// two ends is touched, and most edits touch few.
-func (d *differ) pairs() {
-	all, sources := d.those(func(g *group) bool { return g.source }), d.sources()
-	touched := slices.DeleteFunc(slices.Clone(sources), func(g *group) bool { return !d.touched(g, types.Egress) })
-	for _, to := range d.those((*group).isDestination) {
-		candidates := touched
-		if to.chosen {
-			candidates = all
-		} else if d.touched(to, types.Ingress) {
-			candidates = sources
-		}
-		for _, from := range candidates {
-			if !from.isOnly(to.names) && !d.skips(from, to) {
-				d.pair(from, to)
-			}
-		}
-		d.finish(to)
-	}
-}
-
-// skips counts a pair inside the cluster as not asked if the list of changes is full.
-func (d *differ) skips(from, to *group) bool {
-	if d.listed < d.most || from.outside || to.outside {
-		return false
-	}
-	d.NotAsked += len(from.names) * len(to.names)
-	return true
-}
-
-// touched reports whether the rules of a group differ in a direction, or whether an
-// unchanged rule of another end may treat the group differently.
-func (d *differ) touched(g *group, dir types.Direction) bool {
-	for f := range families {
-		old, now := g.classes[0][f], g.classes[1][f]
-		if old != nil && now != nil && (!d.samePeer(old, now) || old.Pod && old.rules[dir].meaning != now.rules[dir].meaning) {
-			return true
-		}
-	}
-	return false
-}
-
-func (d *differ) samePeer(old, now *class) bool {
-	alsoIn := func(cluster int, c *class) []int {
-		return slices.DeleteFunc(slices.Clone(c.selectors), func(n int) bool { return !d.clusters[cluster].used[n] })
-	}
-	return old.traits == now.traits && slices.Equal(alsoIn(1, old), alsoIn(0, now)) &&
-		(old.seen[0] == nil || d.samePeer(old.seen[0], now.seen[0]) && d.samePeer(old.seen[1], now.seen[1]))
-}
-
-func (d *differ) pair(from, to *group) {
-	d.compared++
-	var found [2][families]finding // closed, opened
-	var was, is link
-	var last [4]*class
-	for f := range families {
-		if ends := [4]*class{from.classes[0][f], to.classes[0][f], from.classes[1][f], to.classes[1][f]}; ends != last {
-			was, is, last = linkOf(ends[0], ends[1]), linkOf(ends[2], ends[3]), ends
-		}
-		if !to.destination[f] || !was.judged() || !is.judged() {
-			continue
-		}
-		found[0][f].asked, found[1][f].asked = true, true
-		if was.shape() == is.shape() {
-			continue
-		}
-		for i, t := range d.flip(was, is, f) {
-			if found[i][f].turn = t; t != nil {
-				found[i][f].blame(was.egress, is.egress)
-				found[i][f].blame(was.ingress, is.ingress)
-			}
-		}
-	}
-	d.record(from, to, &found[0])
-	d.record(from, to, &found[1])
-}
-
-type flipKey struct {
-	was, is [2]int // shapes
-	family  family
-}
-
-// flip returns the ports that a link closes and those that it opens; nil means none.
-func (d *differ) flip(was, is link, f family) [2]*turn {
-	key := flipKey{was.shape(), is.shape(), f}
-	out, ok := d.flips[key]
-	if ok {
-		return out
-	}
-	cuts, asked := append(was.cuts(), is.cuts()...), map[portKey]bool{}
-	for _, p := range d.Ports {
-		cuts, asked[f.key(p)] = append(cuts, f.key(p), f.key(p)+1), true
-	}
-	var ports [2]PortSet
-	for r := range cutAt(cuts) {
-		if allowed := is.allows(f, r.first); allowed != was.allows(f, r.first) && (d.Ports == nil || asked[r.first]) {
-			ports[bit(allowed)].add(r)
-		}
-	}
-	verdicts := [2]string{types.Deny.String(), types.Allow.String()}
-	for i, set := range ports {
-		if set.ranges != nil {
-			out[i] = d.turn(verdicts[1-i], verdicts[i], i == 1, set)
-		}
-	}
-	d.flips[key] = out
-	return out
 }

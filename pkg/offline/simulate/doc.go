@@ -7,10 +7,16 @@
 // The Cluster then judges any connection between two of its ends: Decide with the map
 // state that the kernel would hold, Explain with the rules that match.
 //
+// Tables and Diff answer for all connections at once. Regions splits the outside addresses
+// by the policies' blocks. Ends that the policies cannot tell apart form a class, and a
+// profile holds the verdicts of one class about another on all ports. So the work grows
+// with the number of classes, not with that of pods, addresses or ports.
+//
 // # Neighbours
 //
 // policy resolves, policy/explain explains. offline/casefile and "weir policy"
-// fill Worlds; the tests compare with policy/oracle.
+// fill Worlds, offline/render writes tables and differences; the tests compare with
+// policy/oracle.
 //
 // # Rules
 //

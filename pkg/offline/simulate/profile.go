@@ -19,6 +19,8 @@ type ruleSet struct {
 	selectors []selectorUse // sorted
 	meaning   int           // equal for rule sets that have the same rules, also in two clusters
 	profiles  map[string]*profile
+	lastKey   string // the next peer usually has the same one
+	last      *profile
 }
 
 // selectorUse is a selector with the ports of one rule that uses it.
@@ -94,12 +96,14 @@ func (c *class) profile(dir types.Direction, peer *class) *profile {
 			}
 		}
 	}
-	p := s.profiles[string(key)]
-	if p == nil {
-		p = s.judge(peer)
-		s.profiles[string(key)] = p
+	if string(key) != s.lastKey {
+		s.lastKey = string(key)
+		if s.last = s.profiles[s.lastKey]; s.last == nil {
+			s.last = s.judge(peer)
+			s.profiles[s.lastKey] = s.last
+		}
 	}
-	return p
+	return s.last
 }
 
 // judge asks the resolver about one port of each range that the rules tell apart.

@@ -107,6 +107,20 @@ func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "the table would have 13 rows and about 13 columns, but at most 100 cells are allowed; ask for less with --pod or --to")
 }
 
+func TestAnEditOfEveryPolicyAsksOnlyAboutThePeersOfRules(t *testing.T) {
+	old, now := town(20), town(20)
+	for _, p := range now.Policies {
+		p.Rules[0].Ports = []types.Port{{Proto: wtypes.ProtoTCP, Port: 80}}
+	}
+	differ := newDiffer(build(t, old), build(t, now), Query{})
+	d, err := differ.run()
+	require.NoError(t, err)
+	require.Equal(t, 20+21, differ.compared, "from ns-0/0 and from the node")
+	require.Len(t, d.Changes, 1)
+	require.Len(t, d.Changes[0].To, 199)
+	require.Equal(t, 15, d.Changes[0].Old.MoreRules)
+}
+
 func TestADifferenceAsksOnlyWhereItMayBe(t *testing.T) {
 	old, now := town(20), town(20)
 	now.Policies = append(now.Policies, policyFor("ns-3", "id", "3-4"))
