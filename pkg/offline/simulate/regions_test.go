@@ -11,7 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-func (r Region) contains(a netip.Addr) bool {
+func inRegion(r Region, a netip.Addr) bool {
 	return r.Prefix.Contains(a) && !slices.ContainsFunc(r.Except, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
@@ -33,11 +33,11 @@ func TestEveryOutsideAddressIsInOneRegionAndLikeItsSample(t *testing.T) {
 		within := rapid.OneOf(prefix, rapid.SampledFrom(Everywhere())).Draw(t, "within")
 		regions := Regions([]netip.Prefix{within}, c)
 		for _, r := range regions {
-			require.True(t, r.contains(r.Addr) && within.Contains(r.Addr) && c.End(r.Addr).Labels.HasWorld(), "%s: %s", r, r.Addr)
+			require.True(t, inRegion(r, r.Addr) && within.Contains(r.Addr) && c.End(r.Addr).Labels.HasWorld(), "%s: %s", r, r.Addr)
 		}
 		for _, a := range all {
 			if within.Contains(a) && c.End(a).Labels.HasWorld() {
-				holding := slices.DeleteFunc(slices.Clone(regions), func(r Region) bool { return !r.contains(a) })
+				holding := slices.DeleteFunc(slices.Clone(regions), func(r Region) bool { return !inRegion(r, a) })
 				require.Len(t, holding, 1, "%s", a)
 				require.Equal(t, c.End(a).Identity, c.End(holding[0].Addr).Identity, "%s", a)
 			}
