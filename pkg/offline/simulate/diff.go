@@ -88,6 +88,7 @@ func (d *differ) run() (Difference, error) {
 func (d *differ) members() {
 	old, now := d.clusters[0], d.clusters[1]
 	outside := d.those(func(g *group) bool { return g.outside })
+	wanted := func(name string) bool { return d.Pod == "" || d.concerns(name) } // any end may be a source
 	came := func(name string, ends []End) {
 		d.Came = append(d.Came, name)
 		if slices.ContainsFunc(ends, func(e End) bool { return reaches(outside, now.classOf(e), e.family()) }) {
@@ -99,7 +100,7 @@ func (d *differ) members() {
 		_, is := now.HostPod(name)
 		ends, own := now.Ends(name)
 		switch {
-		case !d.concerns(name):
+		case !wanted(name):
 		case !is && !own:
 			d.Gone = append(d.Gone, name)
 		case was != is:
@@ -117,7 +118,7 @@ func (d *differ) members() {
 	}
 	for _, name := range slices.Concat(now.Names(), now.HostPods()) {
 		_, host := old.HostPod(name)
-		if _, own := old.Ends(name); d.concerns(name) && !host && !own {
+		if _, own := old.Ends(name); wanted(name) && !host && !own {
 			came(name, now.byName[name])
 		}
 	}

@@ -134,6 +134,10 @@ func TestADifferenceNamesPairsRulesAndIsolation(t *testing.T) {
 	require.Equal(t, []string{"P x/b ingress[0]"}, d.Changes[5].Old.Rules)
 	require.Equal(t, []string{"P x/b ingressDeny[0]"}, d.Changes[5].New.Rules)
 
+	d, err = Diff(build(t, old), build(t, now), Query{To: WorldName})
+	require.NoError(t, err)
+	require.Equal(t, []string{"x/d"}, d.Came, "a new pod may reach the destination")
+
 	same, err := Diff(build(t, old), build(t, old), Query{})
 	require.NoError(t, err)
 	require.True(t, same.Empty())
