@@ -1,6 +1,9 @@
 package cmd
 
 import (
+	"cmp"
+	"sync"
+
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/folder"
@@ -19,6 +22,7 @@ func (a *app) policyDiff() *cobra.Command {
 		Example:     "  weir policy diff examples/shop examples/shop\n  weir policy diff examples/shop examples/shop --to world -o markdown",
 		Annotations: map[string]string{moreFormats: "markdown"},
 		RunE: func(_ *cobra.Command, args []string) error {
+			defer collectLess()()
 			var folders [2]*folder.Folder
 			for i, path := range args {
 				a.progress.step("reading " + [...]string{"OLD", "NEW"}[i])
@@ -44,12 +48,13 @@ func (a *app) policyDiff() *cobra.Command {
 }
 
 func diffFolders(old, now *folder.Folder, s scope) (simulate.Difference, error) {
-	before, err := old.Cluster()
-	if err != nil {
-		return simulate.Difference{}, err
-	}
+	var before *simulate.Cluster
+	var oldErr error
+	var both sync.WaitGroup
+	both.Go(func() { before, oldErr = old.Cluster() })
 	after, err := now.Cluster()
-	if err != nil {
+	both.Wait()
+	if err := cmp.Or(oldErr, err); err != nil {
 		return simulate.Difference{}, err
 	}
 	q, err := s.query(before, after)

@@ -29,6 +29,7 @@ func (a *app) policyTable() *cobra.Command {
 		Example:     "  weir policy table examples/shop --pod shop/api\n  weir policy table examples/shop --to world -o markdown",
 		Annotations: map[string]string{moreFormats: "csv markdown dot svg html lab"},
 		RunE: func(_ *cobra.Command, args []string) error {
+			defer collectLess()()
 			a.progress.step("reading")
 			f, err := o.read(folderArg(args))
 			if err != nil {

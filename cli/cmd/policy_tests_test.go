@@ -306,7 +306,7 @@ func TestATableNeedsPods(t *testing.T) {
 
 func TestAWrongWordNamesTheHelp(t *testing.T) {
 	for want, args := range map[string][]string{
-		`"polcy" is not a command of weir; did you mean policy?`:          {"polcy"},
+		`"polcy" is not a command of weir; did you mean policy?`:     {"polcy"},
 		`"tset" is not a command of weir policy; did you mean test?`: {"policy", "tset"},
 		"unknown flag: --junti; see weir policy test --help":         {"policy", "test", "--junti"},
 		"1 argument given; the form is: weir policy diff OLD NEW":    {"policy", "diff", "a"},

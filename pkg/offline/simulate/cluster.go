@@ -37,12 +37,13 @@ type Cluster struct {
 // agree on those of equal label sets; nil means numbers of its own.
 func New(w World, n *Numbers) (*Cluster, error) {
 	c := &Cluster{
-		world: w, numbers: cmp.Or(n, &Numbers{}), ends: map[netip.Addr]End{}, byName: map[string][]End{}, hostPods: map[string][]End{},
+		world: w, numbers: cmp.Or(n, &Numbers{}),
+		ends: make(map[netip.Addr]End, 2*len(w.Pods)), byName: make(map[string][]End, len(w.Pods)), hostPods: map[string][]End{},
 		policies: map[string]*policy.SelectorPolicy{}, states: map[string]policy.MapState{}, shared: map[string]policy.MapState{},
 		subjects: newSubjects(w.Policies), rules: map[string]types.RuleID{},
 	}
 	ids := identity.ReservedIdentities()
-	pods := map[netip.Addr]policy.Pod{}
+	pods := make(map[netip.Addr]policy.Pod, 2*len(w.Pods))
 	who := make([]identity.NumericIdentity, len(w.Pods))
 	for i, p := range w.Pods {
 		id := c.numbers.Of(p.Labels)
@@ -87,7 +88,7 @@ func (c *Cluster) add(name string, addrs []netip.Addr, e End) error {
 	if _, twice := c.byName[name]; twice {
 		return fmt.Errorf("there are two objects named %s; rename one of them", name)
 	}
-	c.byName[name] = nil
+	c.byName[name] = make([]End, 0, len(addrs))
 	for _, a := range addrs {
 		a = a.Unmap()
 		if other, taken := c.ends[a]; taken {
