@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/weirnet/weir/cli/folder"
@@ -89,6 +88,7 @@ func lintWorld(s *filesource.Snapshot) lint.World {
 
 // lintSet lints the files of one set.
 func lintSet(in *input, set fileSet) (found []lint.Finding, leftOut []string, policies, pods int, err error) {
+	defer collectLess()()
 	snap, problems, err := in.load(set.given)
 	if err != nil {
 		return nil, nil, 0, 0, err
@@ -98,14 +98,6 @@ func lintSet(in *input, set fileSet) (found []lint.Finding, leftOut []string, po
 	// Objects that filesource refuses are reported once, as its problems. Of its warnings
 	// only those about ignored fields are taken over: lint finds the others itself.
 	o := k8s.Options{ClusterName: clusterName, References: snap.References}
-	var good []k8s.Object
-	for _, p := range objects {
-		if _, err := k8s.Translate(p, o); err == nil {
-			good = append(good, p)
-		} else if fe := new(k8s.FieldError); !errors.As(err, &fe) {
-			return nil, nil, 0, 0, err
-		}
-	}
 	for _, p := range problems {
 		if !p.Warning {
 			found = append(found, lint.Problem(p.File, p.Line, p.Field, p.Text))
@@ -113,8 +105,8 @@ func lintSet(in *input, set fileSet) (found []lint.Finding, leftOut []string, po
 			found = append(found, lint.Unheeded(p.File, p.Line, p.Field, p.Text))
 		}
 	}
-	more, leftOut := lint.Check(good, lintWorld(snap), o)
-	found = append(found, more...)
+	more, leftOut := lint.Check(objects, lintWorld(snap), o)
+	found = append(found, slices.DeleteFunc(more, func(f lint.Finding) bool { return f.Code.Severity() == lint.Error })...)
 	slices.SortStableFunc(found, lint.Compare)
 	return found, leftOut, len(objects), len(snap.Pods), nil
 }

@@ -1,14 +1,17 @@
 package lint
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
@@ -16,24 +19,26 @@ import (
 
 // against checks rules against those that govern the same pods.
 func (l *linter) against() {
-	l.ports()
-	pods, unsure, crowded := l.madeUpPods()
-	c, err := l.newCluster(pods)
+	c, err := l.newCluster(nil)
 	if err != nil {
 		return // two pods with one address: that is reported where they are read
 	}
-	w := &watch{rules: map[string]*fate{}, byID: map[types.RuleID]*fate{}, most: l.most, over: crowded}
-	done := map[string]bool{}
-	for _, p := range c.pods {
-		ends, ok := c.Ends(p.Name)
-		if !ok || len(ends) == 0 {
-			continue
+	l.ports(c)
+	w := &watch{rules: map[string]*fate{}, most: l.most}
+	for key, dead := range l.dead {
+		w.rules[key] = &fate{decided: dead} // it has its finding, so nothing is asked for it
+	}
+	w.cluster(c)
+	var unsure map[string]bool
+	if l.anyRule(w.open) { // mostly the known pods show that every rule is needed
+		var pods []simulate.Pod
+		var crowded bool
+		pods, unsure, crowded = l.madeUpPods()
+		if c, err = l.newCluster(pods); err != nil {
+			return
 		}
-		sp := c.Policy(ends[0])
-		if key := subjectKey(sp); !done[key] {
-			done[key] = true
-			w.subject(c, sp)
-		}
+		w.over = w.over || crowded
+		w.cluster(c)
 	}
 	if l.asked = w.asked; w.over {
 		l.leftOut = append(l.leftOut, "there are too many kinds of pods and packets to say which rules are shadowed (WL301, WL302); lint fewer namespaces at a time")
@@ -102,10 +107,38 @@ type fate struct {
 func (w *watch) of(r types.RuleRef, id types.RuleID) *fate {
 	f := w.byID[id]
 	if f == nil {
-		f = &fate{}
-		w.byID[id], w.rules[r.Key()] = f, f
+		key := r.Key()
+		if f = w.rules[key]; f == nil {
+			f = &fate{}
+		}
+		f.last = 0 // a number of another cluster
+		w.byID[id], w.rules[key] = f, f
 	}
 	return f
+}
+
+// open reports whether a rule has not decided any packet yet.
+func (w *watch) open(r *types.Rule) bool {
+	f := w.rules[r.Ref.Key()]
+	return f == nil || !f.decided
+}
+
+// undecided reports whether a rule of the direction has not decided any packet yet.
+func (w *watch) undecided(d *policy.DirectionPolicy) bool {
+	for i := range d.Rules {
+		if r := &d.Rules[i]; !w.of(r.Ref, r.ID).decided {
+			return true
+		}
+	}
+	return false
+}
+
+// cluster asks about all subjects of a cluster.
+func (w *watch) cluster(c *cluster) {
+	w.byID = map[types.RuleID]*fate{}
+	for _, sp := range c.subjects {
+		w.subject(c, sp)
+	}
 }
 
 // subject asks about every kind of packet that the subject's rules can tell apart.
@@ -115,21 +148,54 @@ func (w *watch) subject(c *cluster, sp *policy.SelectorPolicy) {
 		if len(d.Rules) == 0 {
 			continue
 		}
-		packets := packetsOf(d, sp.Subject.NamedPorts, c)
-		w.peers(c, sp, dir, packets)
+		packets := sync.OnceValue(func() []packet { return packetsOf(d, dir, sp.Subject.NamedPorts, c) })
+		for i := range d.Rules {
+			w.typical(c, sp, dir, &d.Rules[i])
+		}
+		if !w.over && w.undecided(d) {
+			w.peers(c, sp, dir, packets())
+		}
 		for i := range d.Rules {
 			w.excepts(c, sp, dir, &d.Rules[i], packets)
 		}
 	}
 }
 
+// typical asks about one packet, with the first peer and the first port of a rule. Most rules
+// decide it, and then nothing more need be asked for them.
+func (w *watch) typical(c *cluster, sp *policy.SelectorPolicy, dir types.Direction, r *policy.ResolvedRule) {
+	f := w.of(r.Ref, r.ID)
+	if f.decided {
+		return
+	}
+	peer := peerIDs{id: identity.ReservedWorld}
+	if len(r.Peers) > 0 {
+		if block := r.Peers[0].CIDR; block != nil {
+			id := prefixID(c, block.Prefix)
+			peer = peerIDs{id, id}
+		} else if ids, _ := c.Index.Matches(r.Peers[0]); len(ids) > 0 && c.kinds[ids[0]] == "who" {
+			peer.id = ids[0]
+		}
+	}
+	q := packet{proto: otherProto}
+	if len(r.Ports) > 0 {
+		p, names := r.Ports[0], sp.Subject.NamedPorts
+		if dir == types.Egress {
+			names = c.names[peer.id]
+		}
+		q = packet{cmp.Or(p.Proto, q.proto), cmp.Or(p.Port, names[types.NamedPort{Name: p.Name, Proto: p.Proto}])}
+	}
+	f.decided = sp.Matching(c.Index, dir, peer.id, peer.where, q.proto, q.port)[0].Entry.Rule == r.ID
+}
+
 // peers asks about the packets to or from every kind of peer, as long as all
 // together are not too many.
 func (w *watch) peers(c *cluster, sp *policy.SelectorPolicy, dir types.Direction, packets []packet) {
-	if w.over {
-		return
-	}
-	for _, peer := range peersOf(c, sp.Direction(dir), dir) {
+	d := sp.Direction(dir)
+	for _, peer := range peersOf(c, d, dir) {
+		if !w.undecided(d) {
+			return
+		}
 		if w.over = w.asked+len(packets) > w.most; w.over {
 			return
 		}
@@ -165,17 +231,17 @@ func (w *watch) note(ms []policy.Match) {
 }
 
 // excepts finds excepts that other rules allow as widely as this one allows the block.
-func (w *watch) excepts(c *cluster, sp *policy.SelectorPolicy, dir types.Direction, r *policy.ResolvedRule, packets []packet) {
+func (w *watch) excepts(c *cluster, sp *policy.SelectorPolicy, dir types.Direction, r *policy.ResolvedRule, packets func() []packet) {
 	if r.Verdict != types.Allow {
 		return
 	}
 	for _, peer := range r.Peers {
-		if peer.CIDR == nil {
+		if peer.CIDR == nil || len(peer.CIDR.Except) == 0 {
 			continue
 		}
 		inside := prefixID(c, peer.CIDR.Prefix)
 		for _, e := range peer.CIDR.Except {
-			if by := w.undoer(c, sp, dir, r, prefixID(c, e), inside, packets); by != "" {
+			if by := w.undoer(c, sp, dir, r, prefixID(c, e), inside, packets()); by != "" {
 				f := w.of(r.Ref, r.ID)
 				if !slices.Contains(f.undone, e.String()) {
 					f.undone, f.undoer = append(f.undone, e.String()), by
@@ -289,7 +355,7 @@ type packet struct {
 
 // packetsOf returns one packet of every kind that the rules can tell apart: the
 // first of every stretch of ports between the ends of their ranges.
-func packetsOf(d *policy.DirectionPolicy, own types.NamedPorts, c *cluster) []packet {
+func packetsOf(d *policy.DirectionPolicy, dir types.Direction, own types.NamedPorts, c *cluster) []packet {
 	var out []packet
 	add := func(proto wtypes.Proto, port uint16) {
 		if q := (packet{proto, port}); !slices.Contains(out, q) {
@@ -312,7 +378,10 @@ func packetsOf(d *policy.DirectionPolicy, own types.NamedPorts, c *cluster) []pa
 				continue
 			}
 			name := types.NamedPort{Name: p.Name, Proto: p.Proto}
-			ends(p.Proto, own[name], own[name])
+			if dir == types.Ingress { // the name is the subject's
+				ends(p.Proto, own[name], own[name])
+				continue
+			}
 			for _, number := range c.numbersOf(name) {
 				ends(p.Proto, number, number)
 			}
@@ -325,12 +394,8 @@ func packetsOf(d *policy.DirectionPolicy, own types.NamedPorts, c *cluster) []pa
 const otherProto = 47
 
 // ports finds port names that no pod has.
-func (l *linter) ports() {
+func (l *linter) ports(c *cluster) {
 	if len(l.world.Pods) == 0 || !l.anyRule(hasNamedPort) {
-		return
-	}
-	c, err := l.newCluster(nil)
-	if err != nil {
 		return
 	}
 	type name struct {
@@ -338,18 +403,7 @@ func (l *linter) ports() {
 		port types.NamedPort
 	}
 	asked, missing := map[string]int{}, map[name]int{}
-	done := map[string]bool{}
-	for _, p := range c.pods {
-		ends, _ := c.Ends(p.Name)
-		if len(ends) == 0 {
-			continue
-		}
-		sp := c.Policy(ends[0])
-		if key := subjectKey(sp); done[key] {
-			continue
-		} else {
-			done[key] = true
-		}
+	for _, sp := range c.subjects {
 		for _, d := range []*policy.DirectionPolicy{&sp.Ingress, &sp.Egress} {
 			for i := range d.Rules {
 				asked[d.Rules[i].Ref.Key()]++

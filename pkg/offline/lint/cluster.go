@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/weirnet/weir/pkg/identity"
@@ -17,9 +18,11 @@ import (
 // cluster is the world with every pod at an address.
 type cluster struct {
 	*simulate.Cluster
-	pods  []simulate.Pod
-	ports map[identity.NumericIdentity]string // the named ports of an identity's pods
-	kinds map[identity.NumericIdentity]string // "outside", "where" of a prefix that pods are in, or "who"
+	pods     []simulate.Pod
+	subjects []*policy.SelectorPolicy                      // one for all pods that the same rules govern in the same way
+	ports    map[identity.NumericIdentity]string           // the named ports of an identity's pods
+	names    map[identity.NumericIdentity]types.NamedPorts // those of one of these pods
+	kinds    map[identity.NumericIdentity]string           // "outside", "where" of a prefix that pods are in, or "who"
 	// classes are the identities, sorted, that differ in nothing but which peers match them.
 	classes [][]identity.NumericIdentity
 	numbers map[types.NamedPort][]uint16 // see numbersOf
@@ -113,12 +116,20 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 	}
 	c.Index, _ = c.Index.Apply(policy.Events{Select: peers})
 	ports := map[identity.NumericIdentity]string{}
+	names := map[identity.NumericIdentity]types.NamedPorts{}
+	var subjects []*policy.SelectorPolicy
+	seen := map[string]bool{}
 	for _, p := range w.Pods {
 		if ends, _ := c.Ends(p.Name); len(ends) > 0 {
 			ports[ends[0].Identity] += portsText(p.NamedPorts) + ";"
+			names[ends[0].Identity] = p.NamedPorts
+			sp := c.Policy(ends[0])
+			if key := subjectKey(sp); !seen[key] {
+				seen[key], subjects = true, append(subjects, sp)
+			}
 		}
 	}
-	out := &cluster{Cluster: c, pods: w.Pods, ports: ports, numbers: map[types.NamedPort][]uint16{}}
+	out := &cluster{Cluster: c, pods: w.Pods, subjects: subjects, ports: ports, names: names, numbers: map[types.NamedPort][]uint16{}}
 	out.classify()
 	return out, nil
 }
@@ -134,7 +145,10 @@ func (l *linter) distinctPods() []simulate.Pod {
 	}
 	var out []simulate.Pod
 	seen := map[string]bool{}
-	for _, p := range l.world.Pods {
+	for i, p := range l.world.Pods {
+		if i > 0 && p.Labels.Equal(l.world.Pods[i-1].Labels) && maps.Equal(p.NamedPorts, l.world.Pods[i-1].NamedPorts) {
+			continue // replicas mostly follow each other, and this is cheaper than a key
+		}
 		if key := p.Labels.Key() + portsText(p.NamedPorts); !seen[key] {
 			seen[key] = true
 			out = append(out, p)
@@ -155,7 +169,7 @@ func hasNamedPort(r *types.Rule) bool {
 func portsText(ports types.NamedPorts) string {
 	names := make([]string, 0, len(ports))
 	for n, number := range ports {
-		names = append(names, fmt.Sprintf("%s=%d", n, number))
+		names = append(names, n.Name+"/"+strconv.Itoa(int(n.Proto))+"="+strconv.Itoa(int(number)))
 	}
 	slices.Sort(names)
 	return strings.Join(names, ",")

@@ -117,6 +117,7 @@ func (k *known) inside(p netip.Prefix) (pod, n int) {
 // podSet finds pods by their labels.
 type podSet struct {
 	pods    []simulate.Pod
+	all     []int               // the places of the pods
 	byLabel map[[2]string][]int // by key and value
 	answers map[string]bool     // of any, by the key of the selector
 }
@@ -124,6 +125,7 @@ type podSet struct {
 func newPodSet(pods []simulate.Pod) podSet {
 	s := podSet{pods: pods, byLabel: map[[2]string][]int{}, answers: map[string]bool{}}
 	for i, p := range pods {
+		s.all = append(s.all, i)
 		for _, l := range p.Labels {
 			at := [2]string{l.Key, l.Value}
 			s.byLabel[at] = append(s.byLabel[at], i)
@@ -135,24 +137,23 @@ func newPodSet(pods []simulate.Pod) podSet {
 // any reports whether the selector matches one of the pods.
 func (s podSet) any(sel labels.Selector) bool {
 	found, ok := s.answers[sel.Key()]
-	if ok {
-		return found
+	if !ok {
+		found = slices.ContainsFunc(s.candidates(sel), func(i int) bool { return sel.Matches(s.pods[i].Labels) })
+		s.answers[sel.Key()] = found
 	}
-	var few []int
-	narrowed := false
+	return found
+}
+
+// candidates returns the places of the pods that have the rarest label of a selector.
+func (s podSet) candidates(sel labels.Selector) []int {
+	few := s.all
 	for _, r := range sel.Requirements() {
 		if r.Operator != labels.In || len(r.Values) != 1 {
 			continue
 		}
-		if have := s.byLabel[[2]string{r.Key, r.Values[0]}]; !narrowed || len(have) < len(few) {
-			few, narrowed = have, true
+		if have := s.byLabel[[2]string{r.Key, r.Values[0]}]; len(have) < len(few) {
+			few = have
 		}
 	}
-	if narrowed {
-		found = slices.ContainsFunc(few, func(i int) bool { return sel.Matches(s.pods[i].Labels) })
-	} else {
-		found = slices.ContainsFunc(s.pods, func(p simulate.Pod) bool { return sel.Matches(p.Labels) })
-	}
-	s.answers[sel.Key()] = found
-	return found
+	return few
 }

@@ -16,7 +16,8 @@ import (
 // How many peers are asked about depends on the rules, not on how many pods there are.
 func TestManyPodsOfOneKindAreAskedAboutOnce(t *testing.T) {
 	objects, err := k8s.Decode([]byte(`{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: a, namespace: x},
-  spec: {podSelector: {}, ingress: [{from: [{podSelector: {matchLabels: {id: "1"}}}], ports: [{port: 80}]}]}}`), "a")
+  spec: {podSelector: {}, ingress: [{from: [{podSelector: {matchLabels: {id: "1"}}}], ports: [{port: 80}]},
+    {from: [{podSelector: {matchLabels: {id: "1"}}}], ports: [{port: 80}]}]}}`), "a") // shadowed, so every kind of peer is asked about
 	require.NoError(t, err)
 	asked := func(pods int) int {
 		var w World

@@ -177,8 +177,8 @@ func (l *linter) namespaceNames() []string {
 // namespacesOf lists the namespaces with pods that the selector matches.
 func (l *linter) namespacesOf(s labels.Selector) []string {
 	var out []string
-	for _, p := range l.world.Pods {
-		if s.Matches(p.Labels) {
+	for _, i := range l.known.pods.candidates(s) {
+		if p := l.world.Pods[i]; s.Matches(p.Labels) {
 			ns, _ := p.Labels.Get(labels.SourceK8s, labels.KeyPodNamespace)
 			out = append(out, ns)
 		}

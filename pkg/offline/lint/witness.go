@@ -122,7 +122,9 @@ func contradiction(s labels.Selector) string {
 	byName := map[name][]labels.Requirement{}
 	for _, r := range s.Requirements() {
 		n := name{r.Source, r.Key}
-		byName[n] = append(byName[n], r)
+		if byName[n] = append(byName[n], r); len(byName[n]) == 1 {
+			continue // a valid requirement alone can be met
+		}
 		if values, needed := candidates(byName[n], nil); needed && len(values) == 0 {
 			return r.Key
 		}

@@ -220,8 +220,8 @@ func (l *linter) mayShare(a, b part) bool {
 	if an != "" && bn != "" && an != bn {
 		return false
 	}
-	for _, p := range l.world.Pods {
-		if a.policy.Subject.Matches(p.Labels) && b.policy.Subject.Matches(p.Labels) {
+	for _, i := range l.known.pods.candidates(a.policy.Subject) {
+		if p := l.world.Pods[i]; a.policy.Subject.Matches(p.Labels) && b.policy.Subject.Matches(p.Labels) {
 			return true
 		}
 	}
