@@ -30,7 +30,8 @@
 	X(PREFIX_CLOSED, 227, "prefix-closed", "There was no room in the ipcache map, or no identity number, for the prefix of the other end, so nothing may pass. Look at `weir status`; raise ipcache-entries.") \
 	X(FORGED_POD, 228, "pod-address-forged", "The packet has the address of a pod of this node as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces.") \
 	X(PARTIAL_CHECKSUM, 229, "partial-checksum", "The pod asked the node to write a checksum into a header that the policy checks. Only an attack or a broken packet generator does this; look at the processes in the pod.") \
-	X(BANDWIDTH, 230, "bandwidth", "The endpoint reached its bandwidth limit in this direction; only one such drop per second is reported. `weir endpoint get` shows the limit, which comes from the pod's annotation or from the CNI runtime.")
+	X(BANDWIDTH, 230, "bandwidth", "The endpoint reached its bandwidth limit in this direction; only one such drop per second is reported. `weir endpoint get` shows the limit, which comes from the pod's annotation or from the CNI runtime.") \
+	X(IDENTITY_UNKNOWN, 231, "identity-unknown", "The other end is in the pod prefix of another node, but its pod is not known yet, so the policy cannot judge it. If this lasts, check spec.nodeName and status.podIPs of its Pod object.")
 
 enum drop_reason {
 #define X(name, number, ...) DROP_##name = number,

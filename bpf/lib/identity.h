@@ -8,6 +8,7 @@
 #define IDENTITY_HOST 1
 #define IDENTITY_WORLD_IPV4 9
 #define IDENTITY_WORLD_IPV6 10
+#define IDENTITY_UNKNOWN_POD 98 /* in the pod prefix of another node; see pkg/cluster */
 #define IDENTITY_CLOSED 99 /* what the agent could not give an identity; see pkg/ipcache */
 
 /* For an address that no local pod has. One that the trie does not know is the world. So

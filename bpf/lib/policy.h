@@ -112,6 +112,8 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 		p->rule = entry->rule;
 		if (!entry->deny)
 			return 0;
+		if (identity == IDENTITY_UNKNOWN_POD)
+			return DROP_IDENTITY_UNKNOWN;
 		return ((entry->order >> 32) & 0xff) == POLICY_CLASS_DEFAULT ? DROP_POLICY : DROP_POLICY_DENY;
 	}
 	return DROP_POLICY;

@@ -28,6 +28,7 @@ const (
 	ForgedPod       Reason = 228 // pod-address-forged
 	PartialChecksum Reason = 229 // partial-checksum
 	Bandwidth       Reason = 230 // bandwidth
+	IdentityUnknown Reason = 231 // identity-unknown
 )
 
 var texts = map[Reason]text{
@@ -55,4 +56,5 @@ var texts = map[Reason]text{
 	ForgedPod:       {"pod-address-forged", "The packet has the address of a pod of this node as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces."},
 	PartialChecksum: {"partial-checksum", "The pod asked the node to write a checksum into a header that the policy checks. Only an attack or a broken packet generator does this; look at the processes in the pod."},
 	Bandwidth:       {"bandwidth", "The endpoint reached its bandwidth limit in this direction; only one such drop per second is reported. `weir endpoint get` shows the limit, which comes from the pod's annotation or from the CNI runtime."},
+	IdentityUnknown: {"identity-unknown", "The other end is in the pod prefix of another node, but its pod is not known yet, so the policy cannot judge it. If this lasts, check spec.nodeName and status.podIPs of its Pod object."},
 }

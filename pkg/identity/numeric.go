@@ -46,6 +46,9 @@ const (
 	ReservedIngress       NumericIdentity = 8
 	ReservedWorldIPv4     NumericIdentity = 9
 	ReservedWorldIPv6     NumericIdentity = 10
+	// ReservedUnknownPod is the identity of an address in the pod prefix of another node while
+	// no pod with the address is known. It has no labels, so no selector matches it.
+	ReservedUnknownPod NumericIdentity = 98
 	// ReservedClosed is the identity and prefix identity of a closed address: the kernel
 	// has no room or no number for its prefix, so nobody may communicate with it. It has
 	// no labels, so no selector matches it, and the data plane denies it without asking a

@@ -18,6 +18,7 @@ var names = map[NumericIdentity]string{
 	ReservedIngress:       labels.NameIngress,
 	ReservedWorldIPv4:     labels.NameWorldIPv4,
 	ReservedWorldIPv6:     labels.NameWorldIPv6,
+	ReservedUnknownPod:    "unknown-pod",
 	ReservedClosed:        "closed",
 }
 
@@ -29,7 +30,7 @@ var (
 func init() {
 	for id, name := range names {
 		numbers[name] = id
-		if id != InvalidIdentity && id != ReservedClosed {
+		if id != InvalidIdentity && id != ReservedClosed && id != ReservedUnknownPod {
 			reserved[id] = labels.NewLabelArray(labels.Reserved(name))
 		}
 	}
@@ -37,8 +38,8 @@ func init() {
 		labels.Reserved(labels.NameKubeAPIServer), labels.Reserved(labels.NameRemoteNode))
 }
 
-// ReservedIdentities returns a copy of the table of reserved numbers. It lacks closed,
-// which has no labels.
+// ReservedIdentities returns a copy of the table of reserved numbers. It lacks closed
+// and unknown-pod, which have no labels.
 func ReservedIdentities() IdentityMap { return maps.Clone(reserved) }
 
 // LookupReservedByLabels returns the fixed number of a label set, if it has one.

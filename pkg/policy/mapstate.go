@@ -143,6 +143,9 @@ func (b *builder) anybody(d *DirectionPolicy, v view) {
 
 // identities writes the planes of single identities.
 func (b *builder) identities(d *DirectionPolicy, v view) {
+	if u := d.UnknownPod; u != nil {
+		b.write(u.Key, u.Entry)
+	}
 	if n := d.LocalNode; n != nil && b.makes(identity.ReservedHost) {
 		b.putUnder(identity.ReservedHost, v, portKey{}, types.Entry{
 			Precedence: types.ImplicitPrecedence, Rule: n.ID, Verdict: n.Verdict})

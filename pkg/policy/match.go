@@ -31,6 +31,9 @@ func (sp *SelectorPolicy) Matching(x *Index, dir types.Direction, id, prefixID i
 			out = append(out, Match{Ref: r.Ref, Tier: r.Tier, Entry: e, Key: k})
 		}
 	}
+	if u := d.UnknownPod; u != nil && id == u.Key.Identity {
+		out = append(out, *u)
+	}
 	if n := d.LocalNode; n != nil && id == identity.ReservedHost {
 		out = append(out, Match{Ref: n.Ref, Key: types.Key{Identity: id, Direction: dir},
 			Entry: types.Entry{Precedence: types.ImplicitPrecedence, Rule: n.ID, Verdict: n.Verdict}})

@@ -64,10 +64,11 @@ type Default struct {
 
 // DirectionPolicy is the policy of one direction of a subject.
 type DirectionPolicy struct {
-	Rules     []ResolvedRule   // in rank order; rules of TierBaseline only if no policy isolates the subject
-	Isolating []types.Resource // the policies that isolate the subject here, sorted; whatever the mode
-	Default   Default
-	LocalNode *Default // at ingress with a default deny: allows the local node
+	Rules      []ResolvedRule   // in rank order; rules of TierBaseline only if no policy isolates the subject
+	Isolating  []types.Resource // the policies that isolate the subject here, sorted; whatever the mode
+	Default    Default
+	LocalNode  *Default // at ingress with a default deny: allows the local node
+	UnknownPod *Match   // denies unknown pods; see DenyUnknownPods
 }
 
 // SelectorPolicy is the policy of a subject, independent of the existing identities.
@@ -127,6 +128,20 @@ func Resolve(s Subject, policies []*types.Policy, mode types.Mode, numberOf func
 		sp.Direction(dir).finish(dir, s, mode, numberOf)
 	}
 	return sp
+}
+
+// DenyUnknownPods returns the policy with a deny for the identity unknown-pod in each
+// direction in which a policy selects the subject. Without it, a pod on another node would
+// escape the rules that deny its labels until they are known. numberOf is as for Resolve.
+func (sp *SelectorPolicy) DenyUnknownPods(numberOf func(types.RuleRef) types.RuleID) *SelectorPolicy {
+	out, ref := *sp, types.RuleRef{Kind: types.KindUnknownPod}
+	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
+		if d := out.Direction(dir); len(d.Rules) > 0 || d.Default.Verdict == types.Deny {
+			d.UnknownPod = &Match{Ref: ref, Tier: types.TierAdmin, Key: types.Key{Identity: identity.ReservedUnknownPod, Direction: dir},
+				Entry: types.Entry{Precedence: types.UnknownPodPrecedence, Rule: numberOf(ref), Verdict: types.Deny}}
+		}
+	}
+	return &out
 }
 
 func (d *DirectionPolicy) finish(dir types.Direction, s Subject, mode types.Mode, numberOf func(types.RuleRef) types.RuleID) {

@@ -20,10 +20,11 @@ import (
 
 // Config of the policy.
 type Config struct {
-	StateDir string
-	DataDir  string // of identity numbers
-	Mode     policytypes.Mode
-	Pools    []netip.Prefix // of this node's pods
+	StateDir    string
+	DataDir     string // of identity numbers
+	Mode        policytypes.Mode
+	Pools       []netip.Prefix // of this node's pods
+	UnknownPods bool           // see repository.Config
 }
 
 // Module holds the identities, the addresses of each, and the policies.
@@ -51,7 +52,7 @@ func (c Config) newIdentities(lc cell.Lifecycle, maps *pinned.Maps, found *surve
 }
 
 func (c Config) newRepository(maps *pinned.Maps, log *slog.Logger) (*repository.Repository, error) {
-	return repository.New(repository.Config{Logger: log, StateDir: c.StateDir, Mode: c.Mode, Greatest: func() policytypes.RuleID { return maps.GreatestRule(log) }})
+	return repository.New(repository.Config{Logger: log, StateDir: c.StateDir, Mode: c.Mode, UnknownPods: c.UnknownPods, Greatest: func() policytypes.RuleID { return maps.GreatestRule(log) }})
 }
 
 func (c Config) newIPCache(lc cell.Lifecycle, maps *pinned.Maps, ids *cache.Cache, log *slog.Logger) *ipcache.IPCache {

@@ -84,7 +84,7 @@ type Explanation struct {
 func Explain(x *policy.Index, q Question) Explanation {
 	e := explain(x, q)
 	for _, j := range e.judgements() {
-		if j.Verdict == e.Verdict && !j.closed() {
+		if j.Verdict == e.Verdict && !j.closed() && q.From.Identity != identity.ReservedUnknownPod && q.To.Identity != identity.ReservedUnknownPod {
 			j.Changes = changes(x, q, e.Verdict, j)
 		}
 	}

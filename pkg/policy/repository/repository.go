@@ -32,13 +32,16 @@ type Config struct {
 	// Greatest returns the greatest rule number in the kernel. It is called if rules.json
 	// is missing or damaged. Nil: the kernel has none.
 	Greatest func() types.RuleID
+	// UnknownPods says that addresses can have the identity unknown-pod, which policies then deny.
+	UnknownPods bool
 }
 
 // Repository is safe for concurrent use.
 type Repository struct {
-	log   *slog.Logger
-	mode  types.Mode
-	rules *ruleTable
+	log         *slog.Logger
+	mode        types.Mode
+	unknownPods bool
+	rules       *ruleTable
 
 	// changing is held from the start of a change until all observers know of it, so that
 	// they hear of revisions in order. The order matters because an endpoint that a
@@ -77,7 +80,7 @@ func New(cfg Config) (*Repository, error) {
 	if damage != nil {
 		cfg.Logger.Warn("The names of former rule numbers are lost; new numbers begin above them", "error", damage, "from", rules.next)
 	}
-	r := &Repository{log: cfg.Logger, mode: cfg.Mode, rules: rules, needs: needs{}}
+	r := &Repository{log: cfg.Logger, mode: cfg.Mode, unknownPods: cfg.UnknownPods, rules: rules, needs: needs{}}
 	r.current.Store(&state{revision: 1, index: policy.NewIndex(identity.ReservedIdentities())})
 	return r, nil
 }

@@ -22,6 +22,9 @@ func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 		s, kept, last := r.kept(subject)
 		if kept == nil { // the policies have changed, not only the index
 			sp := policy.Resolve(subject, s.list, r.mode, r.rules.number)
+			if r.unknownPods {
+				sp = sp.DenyUnknownPods(r.rules.number)
+			}
 			if err := r.keepNumbers(sp); err != nil {
 				return Resolved{}, err
 			}
@@ -95,6 +98,9 @@ func ruleIDs(sp *policy.SelectorPolicy) []types.RuleID {
 			out = append(out, d.Rules[i].ID)
 		}
 		out = append(out, d.Default.ID)
+		if d.UnknownPod != nil {
+			out = append(out, d.UnknownPod.Entry.Rule)
+		}
 		if d.LocalNode != nil {
 			out = append(out, d.LocalNode.ID)
 		}

@@ -85,6 +85,9 @@ const (
 	ImplicitPrecedence Precedence = ClassImplicit
 )
 
+// UnknownPodPrecedence is that of the deny for unknown pods, which beats every rule.
+const UnknownPodPrecedence = ^Precedence(0)
+
 // Entry is the value of a policy map for a key.
 type Entry struct {
 	Precedence Precedence

@@ -107,6 +107,9 @@ const (
 	// KindClosed denies because the kernel has no room or no number for the other
 	// end's prefix; no policy is asked.
 	KindClosed
+	// KindUnknownPod denies because the other end is a pod on another node whose labels are
+	// not known, and a policy selects the pod in this direction.
+	KindUnknownPod
 )
 
 // OfEndpoint returns the kind that replaces k if the mode is the endpoint's own and not
@@ -228,6 +231,8 @@ func (r RuleRef) String() string {
 		return "the endpoint's own enforcement mode never"
 	case KindEndpointAlways:
 		return "the endpoint's own enforcement mode always, and no rule allows it"
+	case KindUnknownPod:
+		return "the rule for unknown pods: the other end is in the pod prefix of another node, but no Pod object has its address"
 	case KindClosed:
 		return "the closed prefix of the other end, which has no room in the ipcache map or no identity number; see: weir status"
 	}
