@@ -1,4 +1,4 @@
-// Package route manages the node's routes to its own pods and their pools.
+// Package route manages the node's routes to pods and their pools.
 //
 // # What
 //
@@ -6,11 +6,12 @@
 // side of its veth: Ensure, Remove, List. One unreachable route per pool, with the worst
 // metric, catches packets to pool addresses that no pod has. Networks, Defaults and
 // Overlaps return the networks of the node itself, and whether a pool overlaps with them.
+// A direct route leads to the pod prefix of another node: Direct, SetDirect, RemoveDirect.
 //
 // # Neighbours
 //
-// Called by pkg/endpoint when it exposes and withdraws an endpoint, and by
-// pkg/upkeep for the pools.
+// Called by pkg/endpoint when it exposes and withdraws an endpoint, by
+// pkg/upkeep for the pools, and by pkg/cluster for other nodes.
 //
 // # Rules
 //

@@ -81,7 +81,7 @@ func (t Table) Remove(addr netip.Addr) error {
 	return nil
 }
 
-// List returns all our routes in the table, IPv4 first.
+// List returns our routes to local pods, IPv4 first.
 func (t Table) List() ([]Route, error) {
 	var out []Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
@@ -91,7 +91,7 @@ func (t Table) List() ([]Route, error) {
 			return nil, fmt.Errorf("list routes to pods: %w", err)
 		}
 		for _, r := range routes {
-			if addr, ok := hostAddr(r.Dst); ok && r.Type == unix.RTN_UNICAST {
+			if addr, ok := hostAddr(r.Dst); ok && r.Type == unix.RTN_UNICAST && r.Gw == nil {
 				out = append(out, Route{addr, r.LinkIndex})
 			}
 		}

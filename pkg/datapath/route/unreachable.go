@@ -71,7 +71,7 @@ func (t Table) Unreachable() ([]netip.Prefix, error) {
 
 func (t Table) unreachable(pool netip.Prefix) *netlink.Route {
 	return &netlink.Route{
-		Dst:  &net.IPNet{IP: pool.Addr().AsSlice(), Mask: net.CIDRMask(pool.Bits(), pool.Addr().BitLen())},
+		Dst:  netOf(pool),
 		Type: unix.RTN_UNREACHABLE, Priority: worst, Table: int(t), Protocol: protocol,
 	}
 }

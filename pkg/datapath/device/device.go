@@ -1,0 +1,94 @@
+package device
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Device is a network device of the node.
+type Device struct {
+	Name     string
+	Index    int
+	Ethernet bool // it finds its neighbours by ARP or neighbour discovery
+}
+
+// Address is an address of the node.
+type Address struct {
+	Device  Device
+	Addr    netip.Addr
+	Network netip.Prefix // the addresses that are reached without a router
+}
+
+// Addresses returns the node's global unicast addresses, except those of the loopback
+// device.
+func Addresses() ([]Address, error) {
+	addrs, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list the node's addresses: %w", err)
+	}
+	var out []Address
+	links := map[int]netlink.Link{}
+	for _, a := range addrs {
+		if a.IPNet == nil || !a.IP.IsGlobalUnicast() {
+			continue
+		}
+		if links[a.LinkIndex] == nil {
+			l, err := netlink.LinkByIndex(a.LinkIndex)
+			if isGone(err) {
+				continue
+			}
+			if err != nil {
+				return nil, fmt.Errorf("find the device of address %s: %w", a.IP, err)
+			}
+			links[a.LinkIndex] = l
+		}
+		l, network := links[a.LinkIndex].Attrs(), a.IPNet
+		if a.Peer != nil { // of a point-to-point link
+			network = a.Peer
+		}
+		if bits, _ := network.Mask.Size(); l.Flags&net.FlagLoopback == 0 {
+			d := Device{l.Name, l.Index, l.EncapType == "ether" && l.RawFlags&unix.IFF_NOARP == 0}
+			out = append(out, Address{d, addrOf(a.IP), netip.PrefixFrom(addrOf(network.IP), bits).Masked()})
+		}
+	}
+	return out, nil
+}
+
+// LeastMTU returns the least MTU of the named devices in bytes, or 0 if none of them exists.
+func LeastMTU(names []string) (least int, err error) {
+	for _, name := range names {
+		l, err := netlink.LinkByName(name)
+		if isGone(err) {
+			continue
+		}
+		if err != nil {
+			return 0, fmt.Errorf("read the MTU of device %s: %w", name, err)
+		}
+		if mtu := l.Attrs().MTU; least == 0 || mtu < least {
+			least = mtu
+		}
+	}
+	return least, nil
+}
+
+func isGone(err error) bool { return errors.As(err, &netlink.LinkNotFoundError{}) }
+
+func addrOf(ip net.IP) netip.Addr {
+	a, _ := netip.AddrFromSlice(ip)
+	return a.Unmap()
+}
+
+// dump repeats a listing that a change has interrupted.
+func dump[T any](list func() ([]T, error)) (out []T, err error) {
+	for range 5 {
+		if out, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	return out, err
+}

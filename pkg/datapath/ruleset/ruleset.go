@@ -1,0 +1,164 @@
+package ruleset
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// Table is the family and name of the table.
+const Table = "inet weir"
+
+// timeout bounds one call of nft.
+const timeout = 20 * time.Second
+
+// Rules is the content of the table.
+type Rules struct {
+	Pools    []netip.Prefix // of this node's pods
+	PodLinks string         // the beginning of the names of their links
+
+	// Guarded sources are dropped unless they come from their Owner or, for Pools, from a
+	// pod's link or the node itself.
+	Guarded []netip.Prefix
+	Owners  []Owner // their prefixes must not overlap
+
+	Masquerade bool           // packets from Pools get the address of the device that they leave by
+	Persistent bool           // a pod gets the same address for every destination
+	Inside     []netip.Prefix // destinations without masquerading; they may overlap
+}
+
+// Owner is the neighbour that may send packets from a prefix.
+type Owner struct {
+	Prefix  netip.Prefix
+	IfIndex int
+	MAC     types.MAC
+}
+
+// family has nft's words for an address family.
+type family struct {
+	match, addrType string
+	bits            int
+}
+
+var families = []family{{"ip", "ipv4_addr", 32}, {"ip6", "ipv6_addr", 128}}
+
+// Text returns the body of the table in nft's syntax; empty: no table is needed.
+func (r Rules) Text() string {
+	if len(r.Guarded) == 0 && !r.Masquerade {
+		return ""
+	}
+	var b strings.Builder
+	prefixSets(&b, "pools", r.Pools)
+	if len(r.Guarded) > 0 {
+		r.sources(&b)
+	}
+	if r.Masquerade {
+		r.masquerade(&b)
+	}
+	return b.String()
+}
+
+// sources writes the check of source addresses. Its priority is before the kernel's
+// reassembly (-400), so that it sees every fragment.
+func (r Rules) sources(b *strings.Builder) {
+	prefixSets(b, "guarded", r.Guarded)
+	for _, f := range families {
+		var elements []string
+		for _, o := range r.Owners {
+			if o.Prefix.Addr().BitLen() == f.bits {
+				elements = append(elements, fmt.Sprintf("%s . %s . %d", o.Prefix, o.MAC, o.IfIndex))
+			}
+		}
+		set(b, "owners_"+f.match, "type "+f.addrType+" . ether_addr . iface_index; flags interval", elements)
+	}
+	b.WriteString("chain sources { type filter hook prerouting priority -450\niif lo accept\n")
+	for _, f := range families {
+		fmt.Fprintf(b, `iifname "%[2]s*" %[1]s saddr @pools_%[1]s accept
+%[1]s saddr . ether saddr . iif @owners_%[1]s accept
+%[1]s saddr @guarded_%[1]s counter drop comment "forged pod address"
+`, f.match, r.PodLinks)
+	}
+	b.WriteString("}\n")
+}
+
+// masquerade writes the translation. It runs after that of other programs (srcnat is 100),
+// and skips packets that kube-proxy (0x4000) or portmap (0x2000) has marked for its own.
+// Random ports keep parallel flows from racing for one port. The ports from 61000 stay free
+// for node ports.
+func (r Rules) masquerade(b *strings.Builder) {
+	prefixSets(b, "inside", r.Inside)
+	random, plain := "fully-random", ""
+	if r.Persistent {
+		random, plain = "fully-random,persistent", "persistent"
+	}
+	b.WriteString("chain outside { type nat hook postrouting priority 101\noif lo accept\nmeta mark & 0x6000 != 0 accept\n")
+	for _, f := range families {
+		fmt.Fprintf(b, `%[1]s daddr @inside_%[1]s accept
+%[1]s saddr @pools_%[1]s meta l4proto { tcp, udp } masquerade to :1024-60999 %[2]s
+%[1]s saddr @pools_%[1]s masquerade %[3]s
+`, f.match, random, plain)
+	}
+	b.WriteString("}\n")
+}
+
+// prefixSets writes the sets NAME_ip and NAME_ip6.
+func prefixSets(b *strings.Builder, name string, prefixes []netip.Prefix) {
+	for _, f := range families {
+		var elements []string
+		for _, p := range prefixes {
+			if p.Addr().BitLen() == f.bits {
+				elements = append(elements, p.String())
+			}
+		}
+		set(b, name+"_"+f.match, "type "+f.addrType+"; flags interval; auto-merge", elements)
+	}
+}
+
+func set(b *strings.Builder, name, declaration string, elements []string) {
+	fmt.Fprintf(b, "set %s { %s\n", name, declaration)
+	if len(elements) > 0 {
+		fmt.Fprintf(b, "elements = { %s }\n", strings.Join(elements, ",\n"))
+	}
+	b.WriteString("}\n")
+}
+
+// Write replaces the table by a result of Rules.Text. An empty text removes the table.
+func Write(ctx context.Context, text string) error {
+	script := fmt.Sprintf("add table %[1]s\ndelete table %[1]s\n", Table)
+	if text != "" {
+		script += fmt.Sprintf("table %s {\n%s}\n", Table, text)
+	}
+	_, err := nft(ctx, script, "-f", "-")
+	return err
+}
+
+// Read returns nft's listing of the table, without counters; empty: there is no table. The
+// error wraps exec.ErrNotFound if nft is not installed.
+func Read(ctx context.Context) (string, error) {
+	tables, err := nft(ctx, "", "list tables")
+	if err != nil || !strings.Contains(tables, "table "+Table+"\n") {
+		return "", err
+	}
+	return nft(ctx, "", "--stateless", "list table "+Table)
+}
+
+func nft(ctx context.Context, input string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var complaint strings.Builder
+	cmd := exec.CommandContext(ctx, "nft", args...)
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &complaint
+	out, err := cmd.Output()
+	if err == nil {
+		return string(out), nil
+	}
+	if line, _, _ := strings.Cut(complaint.String(), "\n"); line != "" {
+		err = fmt.Errorf("%w: %s", err, line)
+	}
+	return "", fmt.Errorf("nft %s: %w", strings.Join(args, " "), err)
+}
