@@ -17,7 +17,7 @@ import (
 // their packets bypass it.
 func Bandwidth() Step {
 	const code = "bandwidth-plugin"
-	return Step{Name: "Bandwidth of pods", topic: topicNetwork, Codes: []string{code}, Ensure: func(context.Context) (r Result, err error) {
+	return Step{Name: "Bandwidth of pods", Topic: TopicNetwork, Codes: []string{code}, Ensure: func(context.Context) (r Result, err error) {
 		qdiscs, err := netlink.QdiscList(nil)
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return r, fmt.Errorf("list the queueing disciplines of links: %w", err)

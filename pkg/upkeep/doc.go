@@ -18,7 +18,8 @@
 //
 //   - Steps run in their order and are undone in the reverse one.
 //   - Run leaves out a step that found nothing wrong, while the kernel announces no change
-//     of what the step reads. Every twentieth check does the step anyway. Kernel settings,
+//     of what the step reads and the step is not Due.
+//     Every twentieth check does the step anyway. Kernel settings,
 //     files and tables of iptables-legacy are read by every check.
 //   - SetUp fails if a step fails. Later a failed step is only a warning, and the other
 //     steps continue.

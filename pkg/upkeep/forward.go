@@ -18,7 +18,7 @@ func Forward(pools []Pool, accept bool) Step {
 	look := func(ctx context.Context) (filter.State, error) {
 		return filter.Look(ctx, prefixes(pools), link.HostPrefix)
 	}
-	return Step{Name: "Packet filter", topic: topicFilter, Codes: []string{code},
+	return Step{Name: "Packet filter", Topic: TopicFilter, Codes: []string{code},
 		Ensure: func(ctx context.Context) (r Result, err error) {
 			s, err := look(ctx)
 			if err != nil {

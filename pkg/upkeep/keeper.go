@@ -27,9 +27,12 @@ type Step struct {
 	Undo   func(context.Context) error             // nil: nothing to undo
 	List   func(context.Context) ([]string, error) // the changes that Undo would undo; nil if Undo is nil
 	Codes  []string                                // of the warnings that Ensure returns
+	Topic  Topic                                   // has all that Ensure reads; 0: every check does the step
+	// Due reports whether the wanted state has changed, so that a check must do the step
+	// although its Topic is unchanged. It may be nil.
+	Due func() bool
 
-	topic topic // has all that Ensure reads; 0: every check does the step
-	skips int   // number of checks that may still leave the step out
+	skips int // number of checks that may still leave the step out
 }
 
 // Result of a step.
@@ -42,6 +45,7 @@ type Result struct {
 type Keeper struct {
 	log      *slog.Logger
 	warnings *health.Registry
+	wake     chan struct{}
 
 	mu      sync.Mutex // one run at a time
 	steps   []Step
@@ -52,7 +56,7 @@ type Keeper struct {
 // New makes a Keeper with steps in their order. Without a log and warnings it can only
 // Undo and List.
 func New(log *slog.Logger, warnings *health.Registry, steps ...Step) *Keeper {
-	return &Keeper{log: log, warnings: warnings, steps: slices.Clone(steps), putBack: map[string]int{}}
+	return &Keeper{log: log, warnings: warnings, wake: make(chan struct{}, 1), steps: slices.Clone(steps), putBack: map[string]int{}}
 }
 
 // SetUp does all steps and stops at the first failure.
@@ -93,19 +97,28 @@ func (k *Keeper) Run(ctx context.Context, every time.Duration) error {
 		case <-ctx.Done():
 			return nil
 		case <-t.C:
+		case <-k.wake:
 		}
+	}
+}
+
+// Wake makes Run do its next check now. It does not wait.
+func (k *Keeper) Wake() {
+	select {
+	case k.wake <- struct{}{}:
+	default:
 	}
 }
 
 // check does the steps once. It leaves out a step of an unchanged topic, if the last check
 // found nothing wrong there.
-func (k *Keeper) check(ctx context.Context, unchanged ...topic) {
+func (k *Keeper) check(ctx context.Context, unchanged ...Topic) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var failing []health.Warning
 	for i := range k.steps {
 		s := &k.steps[i]
-		if s.skips > 0 && slices.Contains(unchanged, s.topic) {
+		if s.skips > 0 && slices.Contains(unchanged, s.Topic) && (s.Due == nil || !s.Due()) {
 			s.skips--
 			continue
 		}

@@ -53,25 +53,25 @@ func TestN31WhatOthersTookAwayIsPutBackAndTold(t *testing.T) {
 func TestAStepIsLeftOutOnlyWhileNothingChangesAndNothingIsWrong(t *testing.T) {
 	const checks = 2 * (maxSkips + 1)
 	for name, c := range map[string]struct {
-		topic  topic
+		topic  Topic
 		result Result
 		err    error
 		want   int
 	}{
-		"its topic is unchanged": {topic: topicNetwork, want: 2},
-		"its topic changes":      {topic: topicFilter, want: checks},
+		"its topic is unchanged": {topic: TopicNetwork, want: 2},
+		"its topic changes":      {topic: TopicFilter, want: checks},
 		"it has no topic":        {want: checks},
-		"it fails":               {topic: topicNetwork, err: errors.New("not now"), want: checks},
-		"it warns":               {topic: topicNetwork, result: Result{Warnings: []health.Warning{{}}}, want: checks},
-		"it corrects something":  {topic: topicNetwork, result: Result{Changed: []string{"it was removed"}}, want: checks},
+		"it fails":               {topic: TopicNetwork, err: errors.New("not now"), want: checks},
+		"it warns":               {topic: TopicNetwork, result: Result{Warnings: []health.Warning{{}}}, want: checks},
+		"it corrects something":  {topic: TopicNetwork, result: Result{Changed: []string{"it was removed"}}, want: checks},
 	} {
 		runs := 0
-		k := New(slog.New(slog.DiscardHandler), health.New(), Step{topic: c.topic, Ensure: func(context.Context) (Result, error) {
+		k := New(slog.New(slog.DiscardHandler), health.New(), Step{Topic: c.topic, Ensure: func(context.Context) (Result, error) {
 			runs++
 			return c.result, c.err
 		}})
 		for range checks {
-			k.check(t.Context(), topicNetwork)
+			k.check(t.Context(), TopicNetwork)
 		}
 		require.Equal(t, c.want, runs, name)
 	}

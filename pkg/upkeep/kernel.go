@@ -97,7 +97,7 @@ func DefaultRoutes() Step {
 		}
 		return r, nil
 	}
-	return Step{Name: "Default routes", topic: topicNetwork, Ensure: ensure, Codes: []string{code}}
+	return Step{Name: "Default routes", Topic: TopicNetwork, Ensure: ensure, Codes: []string{code}}
 }
 
 func through(d route.Default) string {

@@ -5,12 +5,13 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/notice"
 )
 
-// topic is a part of the node whose changes the kernel announces.
-type topic int
+// Topic is a part of the node whose changes the kernel announces.
+type Topic int
 
+// The topics.
 const (
-	topicNetwork topic = iota + 1 // links, addresses, routes, queueing disciplines
-	topicFilter                   // the packet filter
+	TopicNetwork Topic = iota + 1 // links, addresses, routes, queueing disciplines
+	TopicFilter                   // the packet filter
 )
 
 // maxSkips is the number of checks in a row that may leave a step out. A change without a
@@ -18,11 +19,11 @@ const (
 const maxSkips = 19
 
 // news holds the kernel's notices. A topic is missing if the kernel does not offer them.
-type news map[topic]*notice.Box
+type news map[Topic]*notice.Box
 
 func (k *Keeper) subscribe() news {
 	n := news{}
-	for t, open := range map[topic]func() (*notice.Box, error){topicNetwork: notice.Network, topicFilter: notice.Filter} {
+	for t, open := range map[Topic]func() (*notice.Box, error){TopicNetwork: notice.Network, TopicFilter: notice.Filter} {
 		box, err := open()
 		if err != nil {
 			k.log.Info("The kernel does not announce some changes of the node; every check looks for them", "error", err)
@@ -34,9 +35,9 @@ func (k *Keeper) subscribe() news {
 }
 
 // unchanged returns the topics that have not changed since the last call.
-func (n news) unchanged() (out []topic) {
+func (n news) unchanged() (out []Topic) {
 	for t, box := range n {
-		if !box.Take() && (t != topicFilter || !filter.Legacy()) {
+		if !box.Take() && (t != TopicFilter || !filter.Legacy()) {
 			out = append(out, t)
 		}
 	}

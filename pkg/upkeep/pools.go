@@ -75,7 +75,7 @@ func Overlaps(pools []Pool, allow bool, routers func([]netip.Addr)) Step {
 		first = false
 		return r, nil
 	}
-	return Step{Name: "Pools and networks", topic: topicNetwork, Ensure: ensure, Codes: []string{code}}
+	return Step{Name: "Pools and networks", Topic: TopicNetwork, Ensure: ensure, Codes: []string{code}}
 }
 
 // refuse returns an error for a pool that would cut off the node from its own network.
@@ -95,7 +95,7 @@ func refuse(p Pool, s surroundings, allow bool) error {
 
 // Addresses maintains the node's own address in each pool.
 func Addresses(pools []Pool) Step {
-	return Step{Name: "Addresses of the node", topic: topicNetwork,
+	return Step{Name: "Addresses of the node", Topic: TopicNetwork,
 		Ensure: func(context.Context) (r Result, err error) {
 			for _, p := range pools {
 				changed, err := link.EnsureNodeAddress(p.Gateway)
@@ -132,7 +132,7 @@ func Addresses(pools []Pool) Step {
 // Routes adds unreachable routes, so that packets to pool addresses without a pod do not
 // leave the node. It leaves out addresses that also belong to a network of the node.
 func Routes(table route.Table, pools []Pool) Step {
-	return Step{Name: "Routes of the pools", topic: topicNetwork,
+	return Step{Name: "Routes of the pools", Topic: TopicNetwork,
 		Ensure: func(context.Context) (Result, error) {
 			s, err := look()
 			if err != nil {
