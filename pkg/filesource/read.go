@@ -294,8 +294,32 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		}
 		row.Addresses = append(row.Addresses, addr.Unmap())
 	}
+	var err error
+	if row.PodCIDRs, err = podCIDRs(d, n.Spec); err != nil {
+		return err
+	}
 	c.nodes = append(c.nodes, row)
 	return c.note(d, "Node/"+n.Name)
+}
+
+// podCIDRs reads spec.podCIDRs, or spec.podCIDR if the list is empty.
+func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err error) {
+	texts := spec.PodCIDRs
+	if len(texts) == 0 && spec.PodCIDR != "" {
+		texts = []string{spec.PodCIDR}
+	}
+	for i, text := range texts {
+		p, err := netip.ParsePrefix(text)
+		if p = p.Masked(); err != nil || p.Addr().Is4In6() || !p.Addr().IsGlobalUnicast() {
+			field := "spec.podCIDR"
+			if len(spec.PodCIDRs) > 0 {
+				field = fmt.Sprintf("spec.podCIDRs[%d]", i)
+			}
+			return nil, problem(d, field, fmt.Sprintf("%q is not a prefix that pods can have; give one such as 10.244.1.0/24", text))
+		}
+		out = append(out, p)
+	}
+	return out, nil
 }
 
 // named checks name and namespace of a namespaced object. An empty namespace becomes

@@ -83,8 +83,9 @@ type Node struct {
 	Name      string
 	Labels    map[string]string
 	Addresses []netip.Addr
-	Local     bool // the node that this agent runs on
-	APIServer bool // the row is not a node but the API servers of the cluster
+	PodCIDRs  []netip.Prefix // of its pods, without host bits
+	Local     bool           // the node that this agent runs on
+	APIServer bool           // the row is not a node but the API servers of the cluster
 }
 
 // CIDRGroup is a CiliumCIDRGroup: blocks of addresses under one name.
