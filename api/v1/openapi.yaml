@@ -341,13 +341,23 @@ paths:
           description: The entries by prefix.
           content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/IPEntry"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /cluster/nodes:
+    get:
+      tags: [daemon]
+      operationId: listNodes
+      summary: The nodes, and how this node reaches their pods.
+      responses:
+        "200":
+          description: The nodes by name.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Node"}}}}
+        default: {$ref: "#/components/responses/Error"}
   /why:
     get:
       tags: [policy]
       operationId: getWhy
       summary: Judge a connection and say which rule decides in each direction. Nothing is sent.
       parameters:
-        - {name: from, in: query, required: true, description: "Pod as namespace/name, endpoint id, address, CIDR, name of an outside host, or world.", schema: {type: string, minLength: 1}}
+        - {name: from, in: query, required: true, description: "Pod as namespace/name, node as node:name, endpoint id, address, CIDR, name of an outside host, or world.", schema: {type: string, minLength: 1}}
         - {name: to, in: query, required: true, description: "The same as from, or a Service as svc:namespace/name, or an Ingress as ing:namespace/name.", schema: {type: string, minLength: 1}}
         - {name: port, in: query, description: "Destination port, as a number or as a port name of the destination pod or Service. A Service without a port means all its ports; an Ingress takes none. For ICMP the type, as a number or name; by default the echo request.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: proto, in: query, description: "Protocol; by default TCP.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
@@ -675,7 +685,7 @@ components:
       required: [id, kind, text]
       properties:
         id: {type: integer, format: uint32, description: 0 where the rule has no number.}
-        kind: {type: string, enum: [policy, default-deny, not-isolated, mode-never, mode-always, endpoint-never, endpoint-always, local-node, init, unknown], x-enum-varnames: [RulePolicy, RuleDefaultDeny, RuleNotIsolated, RuleModeNever, RuleModeAlways, RuleEndpointNever, RuleEndpointAlways, RuleLocalNode, RuleInit, RuleUnknown]}
+        kind: {type: string, enum: [policy, default-deny, not-isolated, mode-never, mode-always, endpoint-never, endpoint-always, unknown-pod, local-node, init, unknown], x-enum-varnames: [RulePolicy, RuleDefaultDeny, RuleNotIsolated, RuleModeNever, RuleModeAlways, RuleEndpointNever, RuleEndpointAlways, RuleUnknownPod, RuleLocalNode, RuleInit, RuleUnknown]}
         text: {type: string, description: One line for people.}
         policy: {$ref: "#/components/schemas/PolicyRef"}
         section: {type: string, description: "ingress, ingressDeny, egress or egressDeny."}
@@ -783,6 +793,23 @@ components:
         field: {type: string, description: "Path of the field, such as spec.egress[0].toFQDNs."}
         text: {type: string}
         warning: {type: boolean, description: "This is only a warning, and the object is valid."}
+    Node:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        local: {type: boolean, description: The agent runs on this node.}
+        addresses: {type: array, items: {type: string}}
+        paths: {type: array, items: {$ref: "#/components/schemas/NodePath"}}
+    NodePath:
+      type: object
+      description: The way to one pod prefix of a node.
+      required: [prefix, state]
+      properties:
+        prefix: {type: string}
+        state: {type: string, description: "One of local, direct, routed, unreachable, overlapping, refused and off; later versions may add others."}
+        via: {type: string, description: Address of the next hop.}
+        problem: {type: string, description: "The reason for unreachable, overlapping and refused."}
     IPEntry:
       type: object
       required: [prefix, identity, source]

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/netip"
 
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
@@ -28,12 +27,6 @@ import (
 // boot.
 func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 	ipv4, ipv6 := c.pool.v4.IsValid(), c.pool.v6.IsValid()
-	var pools []netip.Prefix
-	for _, p := range []netip.Prefix{c.pool.v4, c.pool.v6} {
-		if p.IsValid() {
-			pools = append(pools, p)
-		}
-	}
 	var dirs []string
 	if c.SourceDir != "" {
 		dirs = []string{c.SourceDir}
@@ -47,17 +40,17 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Settings: api.Settings{
 				NodeName: c.NodeName, ClusterName: c.ClusterName, Socket: c.SocketPath, ConfigFile: c.ConfigFile,
 				RunDir: c.RunDir, StateDir: c.StateDir, CNIConfDir: c.CNIConfDir, BPF: c.BPFRoot, SourceDir: c.SourceDir, Mode: mode,
-				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6, MTU: c.MTU,
+				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
 			},
 			Root: root, SocketGroup: c.SocketGroup, DataDir: c.DataDir,
-			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, MTU: c.MTU, Wait: c.CNIWait},
+			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait},
 		}.Module(),
 		sourcecell.Config{
 			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName},
 			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot,
 		}.Module(),
 		c.node(boot).Module(),
-		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: pools}.Module(),
+		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.Native}.Module(),
 		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6, Check: c.PolicyCheck}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
@@ -72,6 +65,7 @@ func (c *Config) node(boot string) nodecell.Config {
 		Name: c.NodeName, Cluster: c.ClusterName, Labels: c.identity, StateDir: c.StateDir, Boot: boot,
 		IPv4: upkeep.Pool{Setting: "ipv4-pool", Prefix: c.pool.v4, Gateway: c.pool.gw4}, IPv6: upkeep.Pool{Setting: "ipv6-pool", Prefix: c.pool.v6, Gateway: c.pool.gw6},
 		RouteTable: c.RouteTable, LeaseExpiry: c.LeaseExpiry, Check: c.NodeCheck, AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
+		Routing: c.cluster,
 	}
 }
 

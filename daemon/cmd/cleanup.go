@@ -46,7 +46,7 @@ func cleanUp(c *Config, dry bool, out io.Writer) error {
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err) // the pins stay, because programs may still need them
 	}
-	errs = []error{os.RemoveAll(c.BPFRoot), upkeep.New(nil, nil, c.node("").Upkeep(nil)...).Undo(context.Background())}
+	errs = []error{os.RemoveAll(c.BPFRoot), upkeep.New(nil, nil, c.node("").Upkeep()...).Undo(context.Background())}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err)
 	}
@@ -84,7 +84,7 @@ func listCleanUp(c *Config, out io.Writer) error {
 	for _, r := range routes {
 		fmt.Fprintf(out, "route to %s\n", r.Addr)
 	}
-	kept, failed := upkeep.New(nil, nil, c.node("").Upkeep(nil)...).List(context.Background())
+	kept, failed := upkeep.New(nil, nil, c.node("").Upkeep()...).List(context.Background())
 	for _, what := range kept {
 		fmt.Fprintln(out, what)
 	}

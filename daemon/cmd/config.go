@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/policymap"
@@ -60,7 +61,10 @@ type Config struct {
 	FlowBuffer          int
 	MetricsAddr         string
 	LogLevel, LogFormat string
+	Routing, Masquerade string
+	NonMasquerade       []string
 
+	cluster  cluster.Settings
 	pool     pools
 	identity *labels.Filter
 	metrics  netip.AddrPort // invalid: off
@@ -93,7 +97,8 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.IPv4Gateway, "ipv4-gateway", "", "address of the node in the IPv4 pool (default: the first one)")
 	fs.StringVar(&c.IPv6Pool, "ipv6-pool", "", "IPv6 prefix of this node's pods; empty: no IPv6")
 	fs.StringVar(&c.IPv6Gateway, "ipv6-gateway", "", "address of the node in the IPv6 pool (default: the first one)")
-	fs.IntVar(&c.MTU, "mtu", 1500, "MTU of pod interfaces, bytes")
+	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing=native the least MTU of the node's uplinks, otherwise 1500)")
+	c.clusterFlags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	fs.StringSliceVar(&c.LabelFilter, "labels", nil, "prefixes of the labels that make identities; \"!\" before a prefix excludes its labels (default: the built-in list)")
 	fs.IntVar(&c.Parallel, "regenerations-in-parallel", max(2, runtime.NumCPU()), "endpoints that may be built at the same time")
@@ -259,7 +264,7 @@ func (c *Config) validate() error {
 	if !slices.Contains([]string{"default", "always", "never"}, c.Enforcement) {
 		return fmt.Errorf("policy-enforcement: %q is not known; give default, always or never", c.Enforcement)
 	}
-	if c.MTU < 576 || c.MTU > 65535 || c.IPv6Pool != "" && c.MTU < 1280 {
+	if c.MTU != 0 && (c.MTU < 576 || c.MTU > 65535 || c.IPv6Pool != "" && c.MTU < 1280) {
 		return fmt.Errorf("mtu: %d is outside 576 to 65535 (IPv6 needs at least 1280, RFC 8200 section 5)", c.MTU)
 	}
 	if c.Parallel < 1 {
@@ -294,7 +299,7 @@ func (c *Config) validate() error {
 	if c.RouteTable < 1 {
 		return fmt.Errorf("route-table: %d is not a table; 254 is main", c.RouteTable)
 	}
-	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateLabels())
+	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels())
 }
 
 func (c *Config) validateLog() error {

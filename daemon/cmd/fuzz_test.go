@@ -51,7 +51,7 @@ func FuzzLoad(f *testing.F) {
 		if !p.v4.IsValid() && !p.v6.IsValid() || p.v4.IsValid() && !p.v4.Contains(p.gw4) || p.v6.IsValid() && !p.v6.Contains(p.gw6) {
 			t.Fatalf("pools %+v", p)
 		}
-		if !filepath.IsAbs(c.StateDir) || !filepath.IsAbs(c.SocketPath) || c.identity == nil || c.MTU < 576 || c.PolicyEntries < 16 || c.NodeName != "n" {
+		if !filepath.IsAbs(c.StateDir) || !filepath.IsAbs(c.SocketPath) || c.identity == nil || c.MTU != 0 && c.MTU < 576 || c.PolicyEntries < 16 || c.NodeName != "n" {
 			t.Fatalf("%+v was taken", c)
 		}
 	})

@@ -17,6 +17,7 @@ import (
 // Agent answers the API's questions about the agent (statusSource). All fields are
 // required.
 type Agent struct {
+	MTU      func() int // of new pods, in bytes
 	State    func() State
 	Settings Settings
 	Pools    func() []ipam.PoolStatus
@@ -41,7 +42,6 @@ type Settings struct {
 	Pool                              string           // the default one
 	Gateway4, Gateway6                netip.Addr
 	IPv4, IPv6                        bool
-	MTU                               int
 }
 
 // badness orders the states, the best first.
@@ -100,7 +100,7 @@ func (a Agent) Config(context.Context) gen.Config {
 	return gen.Config{
 		BpffsRoot: s.BPF, ClusterName: s.ClusterName, CniConfDir: s.CNIConfDir, ConfigFile: s.ConfigFile,
 		DefaultPool: s.Pool, Gateway: gen.Addressing{Ipv4: addrText(s.Gateway4), Ipv6: addrText(s.Gateway6)}, Ipv4: s.IPv4, Ipv6: s.IPv6,
-		Mtu: s.MTU, NodeName: s.NodeName, PolicyDir: s.SourceDir, PolicyMode: gen.ConfigPolicyMode(s.Mode.String()), Pools: poolModels(a.Pools()),
+		Mtu: a.MTU(), NodeName: s.NodeName, PolicyDir: s.SourceDir, PolicyMode: gen.ConfigPolicyMode(s.Mode.String()), Pools: poolModels(a.Pools()),
 		RunDir: s.RunDir, Socket: s.Socket, StateDir: s.StateDir,
 	}
 }

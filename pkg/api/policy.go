@@ -200,10 +200,13 @@ func question(p gen.GetWhyParams) (q why.Question, err error) {
 	return q, nil
 }
 
-// side reads namespace/name, an endpoint id, an address, or a name of many ends.
+// side reads namespace/name, node:name, an endpoint id, an address, or a name of many ends.
 func side(field, text string) (why.Side, error) {
 	if a, err := parseAddr(field, text); err == nil {
 		return why.Side{Addr: a}, nil
+	}
+	if name, ok := strings.CutPrefix(text, why.NodePrefix); ok && name != "" {
+		return why.Side{Node: name}, nil
 	}
 	first, _, slash := strings.Cut(text, "/")
 	_, notAddr := netip.ParseAddr(first)
@@ -217,7 +220,7 @@ func side(field, text string) (why.Side, error) {
 	if n, err := id.ParseNumber(text); err == nil {
 		return why.Side{Endpoint: n}, nil
 	}
-	return why.Side{}, v1.Errorf(v1.CodeInvalid, "write namespace/name of a pod, an endpoint id, an IP address, a CIDR, world or svc:namespace/name", "%s: %q is neither a pod nor an endpoint id nor an IP address", field, text)
+	return why.Side{}, v1.Errorf(v1.CodeInvalid, "write namespace/name of a pod, an endpoint id, an IP address, a CIDR, world, node:name or svc:namespace/name", "%s: %q is neither a pod nor an endpoint id nor an IP address", field, text)
 }
 
 func document(r io.Reader) ([]byte, error) {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
@@ -27,6 +28,7 @@ type Sources struct {
 	IPAM       leaseKeeper
 	Explainer  explainer
 	Events     eventSource
+	Nodes      func() []cluster.Node
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if
 	// the reason is not known.
 	Absent func(ref id.Ref) string

@@ -116,6 +116,12 @@ func (c *Client) Sources(ctx context.Context) (gen.SourceList, error) {
 	return v, err
 }
 
+// Nodes lists the nodes by name, with the paths to their pods.
+func (c *Client) Nodes(ctx context.Context) ([]gen.Node, error) {
+	v, _, err := call[[]gen.Node](ctx, c, "list the nodes", func(ctx context.Context) (*http.Response, error) { return c.api.ListNodes(ctx) })
+	return v, err
+}
+
 // AcceptSource accepts the present content of a held folder.
 func (c *Client) AcceptSource(ctx context.Context, path string) (gen.Source, error) {
 	p := &gen.AcceptSourceParams{Path: path}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/api"
+	"github.com/weirnet/weir/pkg/cluster"
 	endpointapi "github.com/weirnet/weir/pkg/endpoint/api"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpoint/id"
@@ -21,6 +22,7 @@ import (
 	"github.com/weirnet/weir/pkg/target"
 	wiretypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/why"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // fake is every source of the agent's handlers with one of everything.
@@ -36,6 +38,9 @@ type joined struct {
 func newHandlers() gen.StrictServerInterface {
 	f := &fake{}
 	src := api.Sources{Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Events: f}
+	src.Nodes = func() []cluster.Node {
+		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}
+	}
 	return joined{api.NewHandlers(src, "9.9"), endpointapi.NewHandlers(f, f, f)}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/cilium/statedb"
 
@@ -19,6 +20,9 @@ type said struct {
 	metadata ipcache.Metadata
 	addrs    []netip.Addr // shared with the row, never changed
 }
+
+// podResource and the key of a pod are the pod's name as an owner in the ipcache.
+const podResource = "pod/"
 
 // The nodes, and the pods in their network.
 var (
@@ -62,14 +66,14 @@ func (n *Node) tell(moved bool) [3]<-chan struct{} {
 	}
 	for namespace := range changed.Namespaces {
 		for pod := range n.cfg.Tables.PodsOf(txn, namespace.Name) {
-			want["pod/"+pod.Key()] = n.sayPod(txn, pod)
+			want[podResource+pod.Key()] = n.sayPod(txn, pod)
 		}
 	}
 	for pod, gone := range changed.Pods {
 		if gone {
-			want["pod/"+pod.Key()] = said{}
+			want[podResource+pod.Key()] = said{}
 		} else {
-			want["pod/"+pod.Key()] = n.sayPod(txn, pod)
+			want[podResource+pod.Key()] = n.sayPod(txn, pod)
 		}
 	}
 	n.update(want)
@@ -94,7 +98,7 @@ func (n *Node) Refilter(f *labels.Filter) {
 	txn := n.cfg.Tables.DB.ReadTxn()
 	want := map[string]said{}
 	for pod := range n.cfg.Tables.Pods.All(txn) {
-		if resource := "pod/" + pod.Key(); n.told[resource] != nil { // the worker tells new pods
+		if resource := podResource + pod.Key(); n.told[resource] != nil { // the worker tells new pods
 			want[resource] = n.sayPod(txn, pod)
 		}
 	}
@@ -107,7 +111,7 @@ func (n *Node) Refilter(f *labels.Filter) {
 func (n *Node) split(p *workload.Pod, all labels.LabelArray) labels.LabelArray {
 	f := n.cfg.Filter
 	if n.keep {
-		if told := n.told["pod/"+p.Key()]; told != nil {
+		if told := n.told[podResource+p.Key()]; told != nil {
 			f = f.Keeping(told.metadata.Labels)
 		} else if !n.started && n.cfg.Former != nil && len(p.IPs) > 0 {
 			if former := n.cfg.Former(p.IPs[0]); f.Fits(former, all) {
@@ -123,8 +127,12 @@ func (n *Node) split(p *workload.Pod, all labels.LabelArray) labels.LabelArray {
 // it removes old, so that an address that moves to another resource always has an owner.
 func (n *Node) update(want map[string]said) {
 	gone := map[string][]netip.Prefix{}
+	var ofPods []netip.Addr
 	for resource, now := range want {
 		old := cmp.Or(n.told[resource], &said{})
+		if n.cfg.OnPods != nil && strings.HasPrefix(resource, podResource) {
+			ofPods = append(append(ofPods, old.addrs...), now.addrs...)
+		}
 		same, before, after := old.same(now), old.prefixes(), now.prefixes()
 		for _, p := range after {
 			if !same || !slices.Contains(before, p) {
@@ -144,6 +152,9 @@ func (n *Node) update(want map[string]said) {
 		for _, p := range prefixes {
 			n.cfg.Book.RemoveMetadata(p, resource)
 		}
+	}
+	if len(ofPods) > 0 {
+		n.cfg.OnPods(ofPods)
 	}
 }
 

@@ -8,11 +8,11 @@
 // identities: addresses of this node are host, addresses of other nodes remote-node, and
 // other endpoints of the service default/kubernetes kube-apiserver. Pods that use a
 // node's network count as that node. Pods on other nodes have the identity of their
-// labels.
+// labels; Ports tells the policy their named ports.
 //
 // # Neighbours
 //
-// Reads workload and the kernel; writes ipcache.
+// Reads workload and the kernel; writes ipcache and the policy repository.
 //
 // # Rules
 //

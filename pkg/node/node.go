@@ -30,7 +30,7 @@ type addresses interface {
 	close()
 }
 
-// Config of a Node. All fields but Cluster, Filter, Former and OnAddresses are required.
+// Config of a Node. All fields but Cluster, Filter, Former, OnAddresses and OnPods are required.
 type Config struct {
 	Logger  *slog.Logger
 	Name    string // of the local node, as in the Node and Pod objects
@@ -44,6 +44,9 @@ type Config struct {
 	// OnAddresses is called with the node's own addresses, sorted, in Start and after
 	// every change.
 	OnAddresses func([]netip.Addr)
+	// OnPods is called with the former and present addresses of changed pods on other nodes,
+	// after Book has got the change.
+	OnPods func([]netip.Addr)
 }
 
 // Node follows the local node and its surroundings.

@@ -9,8 +9,8 @@
 //
 // # Neighbours
 //
-// Reads the policy repository, the endpoints, the ipcache and the tables of pods. "weir
-// why" calls it through the API.
+// Reads the policy repository, the endpoints, the ipcache and the tables of pods and
+// nodes. "weir why" calls it through the API.
 //
 // # Rules
 //

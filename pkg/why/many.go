@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,6 +31,8 @@ func (s Side) String() string {
 	switch {
 	case s.Many != "":
 		return s.Many
+	case s.Node != "":
+		return NodePrefix + s.Node
 	case s.Name != "":
 		return workload.PodKey(s.Namespace, s.Name)
 	case s.Endpoint != 0:
@@ -127,7 +130,7 @@ func (c cluster) Host(name string) ([]target.End, error) {
 	return ends, err
 }
 
-// ends returns an end for each address of a pod or an endpoint.
+// ends returns an end for each address of a pod, a node or an endpoint.
 func (c cluster) ends(s Side) ([]target.End, error) {
 	first, err := c.end(s)
 	if err != nil {
@@ -138,6 +141,8 @@ func (c cluster) ends(s Side) ([]target.End, error) {
 		addrs = e.Row().Addrs()
 	} else if p := c.Pods.find(s.Namespace, s.Name); p != nil {
 		addrs = c.Pods.addrs(p)
+	} else if s.Node != "" {
+		addrs = c.Pods.nodeAddrs(s.Node)
 	}
 	if len(addrs) < 2 {
 		return []target.End{first}, nil
@@ -169,7 +174,11 @@ func (c cluster) Split(within []netip.Prefix) (outside []target.Region, inside [
 			blocks = append(blocks, e.Prefix)
 		}
 	}
-	return target.Split(within, blocks, func(a netip.Addr) bool { return taken[a] }), inside
+	outside = target.Split(within, blocks, func(a netip.Addr) bool { return taken[a] })
+	if slices.Equal(within, target.Everywhere()) { // the pod prefixes of other nodes are not part of the world
+		outside = slices.DeleteFunc(outside, func(r target.Region) bool { return c.Addresses.Lookup(r.Addr).Identity == identity.ReservedUnknownPod })
+	}
+	return outside, inside
 }
 
 func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question) {

@@ -44,12 +44,7 @@ func (k Pods) addrs(p *workload.Pod) []netip.Addr {
 	if len(p.IPs) > 0 || !p.HostNetwork {
 		return p.IPs
 	}
-	txn := k.Tables.DB.ReadTxn()
-	node, _, ok := k.Tables.Nodes.Get(txn, tables.NodeByName.Query(cmp.Or(p.Node, k.Node)))
-	if !ok {
-		return nil
-	}
-	return node.Addresses
+	return k.nodeAddrs(cmp.Or(p.Node, k.Node))
 }
 
 // Absent says why a pod has no endpoint on this node; empty: the pod is not known.
@@ -95,6 +90,11 @@ func (x Explainer) podElsewhere(namespace, name string, addr netip.Addr) (target
 		out.Identity = x.Pods.identity(p)
 		out.Labels = x.labelsOf(out.Identity)
 	}
+	return x.asPod(out, p), nil
+}
+
+// asPod returns the end with the name and ports of a pod that has no endpoint on this node.
+func (x Explainer) asPod(out target.End, p *workload.Pod) target.End {
 	out.Name, out.Ports = p.Key(), policytypes.NamedPorts{}
 	out.Reason = fmt.Sprintf("the pod runs on node %s", p.Node)
 	if p.HostNetwork {
@@ -104,7 +104,7 @@ func (x Explainer) podElsewhere(namespace, name string, addr netip.Addr) (target
 	for _, np := range p.NamedPorts {
 		out.Ports[policytypes.NamedPort{Name: np.Name, Proto: np.Proto}] = np.Port
 	}
-	return out, nil
+	return out
 }
 
 // isNode reports whether an identity is one that a node may have.

@@ -29,9 +29,10 @@ type Question struct {
 	Proto    types.Proto
 }
 
-// Side is one end of the question: a pod, an endpoint, an address, or many ends.
+// Side is one end of the question: a pod, a node, an endpoint, an address, or many ends.
 type Side struct {
 	Namespace, Name string
+	Node            string
 	Endpoint        uint16
 	Addr            netip.Addr
 	Many            string // an outside host, or a Service, Ingress, CIDR or the world as package target writes them
@@ -115,6 +116,8 @@ func portByName(name string, proto types.Proto, to target.End) (uint16, error) {
 func (x Explainer) end(s Side) (target.End, error) {
 	var e *endpoint.Endpoint
 	switch {
+	case s.Node != "":
+		return x.nodeNamed(s.Node, s.Addr)
 	case s.Name != "":
 		for _, c := range x.Endpoints.List() {
 			if p := c.Row().Pod; p.Name == s.Name && p.Namespace == s.Namespace {
@@ -132,7 +135,7 @@ func (x Explainer) end(s Side) (target.End, error) {
 		e = x.Endpoints.ByAddr(s.Addr)
 	}
 	if e == nil {
-		return x.address(s.Addr), nil
+		return x.named(s.Addr), nil
 	}
 	row := e.Row()
 	if row.Identity == 0 {

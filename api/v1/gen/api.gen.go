@@ -218,6 +218,7 @@ const (
 	RuleNotIsolated    RuleKind = "not-isolated"
 	RulePolicy         RuleKind = "policy"
 	RuleUnknown        RuleKind = "unknown"
+	RuleUnknownPod     RuleKind = "unknown-pod"
 )
 
 // Valid indicates whether the value is a known member of the RuleKind enum.
@@ -242,6 +243,8 @@ func (e RuleKind) Valid() bool {
 	case RulePolicy:
 		return true
 	case RuleUnknown:
+		return true
+	case RuleUnknownPod:
 		return true
 	default:
 		return false
@@ -836,6 +839,30 @@ type NamedPort struct {
 	Proto string `json:"proto"`
 }
 
+// Node defines model for Node.
+type Node struct {
+	Addresses []string `json:"addresses,omitempty,omitzero"`
+
+	// Local The agent runs on this node.
+	Local bool       `json:"local,omitempty,omitzero"`
+	Name  string     `json:"name"`
+	Paths []NodePath `json:"paths,omitempty,omitzero"`
+}
+
+// NodePath The way to one pod prefix of a node.
+type NodePath struct {
+	Prefix string `json:"prefix"`
+
+	// Problem The reason for unreachable, overlapping and refused.
+	Problem string `json:"problem,omitempty,omitzero"`
+
+	// State One of local, direct, routed, unreachable, overlapping, refused and off; later versions may add others.
+	State string `json:"state"`
+
+	// Via Address of the next hop.
+	Via string `json:"via,omitempty,omitzero"`
+}
+
 // Peer defines model for Peer.
 type Peer struct {
 	Address  string `json:"address,omitempty,omitzero"`
@@ -1199,7 +1226,7 @@ type AcceptSourceParams struct {
 
 // GetWhyParams defines parameters for GetWhy.
 type GetWhyParams struct {
-	// From Pod as namespace/name, endpoint id, address, CIDR, name of an outside host, or world.
+	// From Pod as namespace/name, node as node:name, endpoint id, address, CIDR, name of an outside host, or world.
 	From string `form:"from" json:"from"`
 
 	// To The same as from, or a Service as svc:namespace/name, or an Ingress as ing:namespace/name.
@@ -1294,6 +1321,11 @@ func WithRequestEditorFn(fn RequestEditorFn) ClientOption {
 
 // The interface specification for the client above.
 type ClientInterface interface {
+
+	// ListNodes The nodes, and how this node reaches their pods.
+	//
+	// Corresponds with GET /cluster/nodes (the `ListNodes` operationId).
+	ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetConfig The configuration in force, and what the CNI plugin needs to build a link.
 	//
@@ -1482,6 +1514,21 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /why (the `GetWhy` operationId).
 	GetWhy(ctx context.Context, params *GetWhyParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+}
+
+// ListNodes The nodes, and how this node reaches their pods.
+//
+// Corresponds with GET /cluster/nodes (the `ListNodes` operationId).
+func (c *Client) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListNodesRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
 }
 
 // GetConfig The configuration in force, and what the CNI plugin needs to build a link.
@@ -2000,6 +2047,33 @@ func (c *Client) GetWhy(ctx context.Context, params *GetWhyParams, reqEditors ..
 		return nil, err
 	}
 	return c.Client.Do(req)
+}
+
+// NewListNodesRequest constructs an http.Request for the ListNodes method
+func NewListNodesRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/cluster/nodes")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
 }
 
 // NewGetConfigRequest constructs an http.Request for the GetConfig method
@@ -3440,6 +3514,13 @@ func WithBaseURL(baseURL string) ClientOption {
 // ClientWithResponsesInterface is the interface specification for the client with responses above.
 type ClientWithResponsesInterface interface {
 
+	// ListNodesWithResponse The nodes, and how this node reaches their pods.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /cluster/nodes (the `ListNodes` operationId).
+	ListNodesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListNodesResponse, error)
+
 	// GetConfigWithResponse The configuration in force, and what the CNI plugin needs to build a link.
 	//
 	// Returns a wrapper object for the known response body format(s).
@@ -3677,6 +3758,54 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /why (the `GetWhy` operationId).
 	GetWhyWithResponse(ctx context.Context, params *GetWhyParams, reqEditors ...RequestEditorFn) (*GetWhyResponse, error)
+}
+
+type ListNodesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *[]Node
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListNodesResponse) GetJSON200() *[]Node {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r ListNodesResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r ListNodesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListNodesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListNodesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListNodesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
 }
 
 type GetConfigResponse struct {
@@ -5112,6 +5241,19 @@ func (r GetWhyResponse) ContentType() string {
 	return ""
 }
 
+// ListNodesWithResponse The nodes, and how this node reaches their pods.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /cluster/nodes (the `ListNodes` operationId).
+func (c *ClientWithResponses) ListNodesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListNodesResponse, error) {
+	rsp, err := c.ListNodes(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListNodesResponse(rsp)
+}
+
 // GetConfigWithResponse The configuration in force, and what the CNI plugin needs to build a link.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -5546,6 +5688,39 @@ func (c *ClientWithResponses) GetWhyWithResponse(ctx context.Context, params *Ge
 		return nil, err
 	}
 	return ParseGetWhyResponse(rsp)
+}
+
+// ParseListNodesResponse parses an HTTP response from a ListNodesWithResponse call
+func ParseListNodesResponse(rsp *http.Response) (*ListNodesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListNodesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest []Node
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
 }
 
 // ParseGetConfigResponse parses an HTTP response from a GetConfigWithResponse call
@@ -6536,6 +6711,9 @@ func ParseGetWhyResponse(rsp *http.Response) (*GetWhyResponse, error) {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
+	// ListNodes The nodes, and how this node reaches their pods.
+	// (GET /cluster/nodes)
+	ListNodes(w http.ResponseWriter, r *http.Request)
 	// GetConfig The configuration in force, and what the CNI plugin needs to build a link.
 	// (GET /config)
 	GetConfig(w http.ResponseWriter, r *http.Request)
@@ -6640,6 +6818,20 @@ type ServerInterfaceWrapper struct {
 }
 
 type MiddlewareFunc func(http.Handler) http.Handler
+
+// ListNodes operation middleware
+func (siw *ServerInterfaceWrapper) ListNodes(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.ListNodes(w, r)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
 
 // GetConfig operation middleware
 func (siw *ServerInterfaceWrapper) GetConfig(w http.ResponseWriter, r *http.Request) {
@@ -7768,6 +7960,7 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 	m.HandleFunc(http.MethodPost+" "+options.BaseURL+"/source/accept", wrapper.AcceptSource)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/rule/{id}", wrapper.GetRule)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ip", wrapper.ListIPs)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/cluster/nodes", wrapper.ListNodes)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/why", wrapper.GetWhy)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ipam", wrapper.GetIPAM)
 	m.HandleFunc(http.MethodPost+" "+options.BaseURL+"/ipam", wrapper.PostIPAM)
@@ -7777,6 +7970,44 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 }
 
 type ErrorJSONResponse Error
+
+type ListNodesRequestObject struct {
+}
+
+type ListNodesResponseObject interface {
+	VisitListNodesResponse(w http.ResponseWriter) error
+}
+
+type ListNodes200JSONResponse []Node
+
+func (response ListNodes200JSONResponse) VisitListNodesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListNodesdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response ListNodesdefaultJSONResponse) VisitListNodesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
 
 type GetConfigRequestObject struct {
 }
@@ -8989,6 +9220,9 @@ func (response GetWhydefaultJSONResponse) VisitGetWhyResponse(w http.ResponseWri
 
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
+	// ListNodes The nodes, and how this node reaches their pods.
+	// (GET /cluster/nodes)
+	ListNodes(ctx context.Context, request ListNodesRequestObject) (ListNodesResponseObject, error)
 	// GetConfig The configuration in force, and what the CNI plugin needs to build a link.
 	// (GET /config)
 	GetConfig(ctx context.Context, request GetConfigRequestObject) (GetConfigResponseObject, error)
@@ -9122,6 +9356,30 @@ type strictHandler struct {
 	ssi         StrictServerInterface
 	middlewares []StrictMiddlewareFunc
 	options     StrictHTTPServerOptions
+}
+
+// ListNodes operation middleware
+func (sh *strictHandler) ListNodes(w http.ResponseWriter, r *http.Request) {
+	var request ListNodesRequestObject
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.ListNodes(ctx, request.(ListNodesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListNodes")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(ListNodesResponseObject); ok {
+		if err := validResponse.VisitListNodesResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
 }
 
 // GetConfig operation middleware

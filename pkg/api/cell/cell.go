@@ -10,6 +10,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -79,15 +80,23 @@ func (c Config) replay(ctx context.Context, m replayed) error {
 	return err
 }
 
+type kept struct {
+	cell.In
+	Keeper  *upkeep.Keeper
+	Cluster *cluster.Cluster
+}
+
 // letIn writes the CNI configuration and keeps it in place. The container runtime starts
 // pods once it finds this file.
-func (c Config) letIn(ctx context.Context, keeper *upkeep.Keeper) error {
+func (c Config) letIn(ctx context.Context, m kept) error {
 	if c.Conflist.Dir == "" {
 		return nil
 	}
-	return keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Ensure: func(context.Context) (r upkeep.Result, err error) {
+	return m.Keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Ensure: func(context.Context) (r upkeep.Result, err error) {
+		former := c.Conflist.MTU
+		c.Conflist.MTU = m.Cluster.MTU()
 		was, err := c.Conflist.Write()
-		if was != "" {
+		if was != "" && c.Conflist.MTU == former {
 			r.Changed = []string{"the CNI configuration " + c.Conflist.Path() + " was " + was}
 		}
 		return r, err

@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/api"
+	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/conditions"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	endpointapi "github.com/weirnet/weir/pkg/endpoint/api"
@@ -55,6 +56,7 @@ type asked struct {
 	Counters    *counters.Counters
 	Maps        *pinned.Maps
 	Flows       *ring.Ring
+	Cluster     *cluster.Cluster
 }
 
 func (c Config) newHandlers(m asked) handlers {
@@ -64,7 +66,7 @@ func (c Config) newHandlers(m asked) handlers {
 	endpoints.Absent = pods.Absent
 	return handlers{
 		api.NewHandlers(api.Sources{
-			Status:     api.Agent{State: m.state, Settings: c.Settings, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
+			Status:     api.Agent{State: m.state, Settings: c.Settings, MTU: m.Cluster.MTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
 			Identities: api.Identities{Cache: m.Identities},
 			Policies:   &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses},
 			Editor:     editor{m.Source, m.Endpoints},
@@ -73,6 +75,7 @@ func (c Config) newHandlers(m asked) handlers {
 			IPAM:       api.Leases{PodLeases: m.Leases},
 			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Pods: pods, Sources: m.Source},
 			Events:     events{m.Flows, m.Endpoints},
+			Nodes:      m.Cluster.Nodes,
 			Absent:     pods.Absent,
 		}, version.String()),
 		endpoints,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/health"
@@ -17,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -34,6 +36,7 @@ type Config struct {
 	Check         time.Duration // how often the agent checks its settings on the node
 	AllowOverlap  bool          // allow that a pool overlaps with the network of the default gateway's link
 	AcceptForward bool          // see upkeep.Forward
+	Routing       cluster.Settings
 }
 
 // Module holds the nodes, leases addresses, and maintains the settings that pods need on
@@ -41,13 +44,39 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "node", Does: "address leases and settings of the node",
-		Provide: []any{c.newLeases, c.newKeeper, c.newNode},
+		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, newPorts},
 		Steps: []startup.Step{
-			startup.Do(startup.Node, func(ctx context.Context, n *node.Node) error { return n.Start(ctx) }, startup.Sources),
+			startup.Do(startup.Node, start, startup.Sources),
+			startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
+			startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
+			startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
 			startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check) }, startup.Requests),
 		},
 	}
+}
+
+type nodes struct {
+	cell.In
+	Node    *node.Node
+	Cluster *cluster.Cluster
+	Keeper  *upkeep.Keeper
+}
+
+// start tells the ipcache of all nodes and their pods.
+func start(ctx context.Context, m nodes) error {
+	if err := m.Cluster.Plan(); err != nil {
+		return err
+	}
+	return m.Node.Start(ctx)
+}
+
+func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache) *cluster.Cluster {
+	return cluster.New(c.Routing, rows, ips)
+}
+
+func newPorts(rows *tables.Tables, ips *ipcache.IPCache, repo *repository.Repository) *node.Ports {
+	return node.NewPorts(rows, ips, repo)
 }
 
 func (c Config) newLeases(rows *tables.Tables, log *slog.Logger) (*ipam.PodLeases, error) {
@@ -57,13 +86,17 @@ func (c Config) newLeases(rows *tables.Tables, log *slog.Logger) (*ipam.PodLease
 	}, rows)
 }
 
-func (c Config) newKeeper(l *ipam.PodLeases, warnings *health.Registry, log *slog.Logger) *upkeep.Keeper {
-	return upkeep.New(log, warnings, append(c.Upkeep(l.SetRouters), upkeep.AddressConflicts(l, func(a netip.Addr) uint16 { return l.User(a) }))...)
+func (c Config) newKeeper(l *ipam.PodLeases, nodes *cluster.Cluster, warnings *health.Registry, log *slog.Logger) *upkeep.Keeper {
+	return upkeep.New(log, warnings, append(c.upkeep(l.SetRouters, nodes), upkeep.AddressConflicts(l, func(a netip.Addr) uint16 { return l.User(a) }))...)
 }
 
-func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, log *slog.Logger) (*node.Node, error) {
+func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, ports *node.Ports, log *slog.Logger) (*node.Node, error) {
 	former := func(a netip.Addr) labels.LabelArray { return ids.Held(found.IdentityAt(a)) }
-	n, err := node.New(node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips})
+	cfg := node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips}
+	if c.Routing.Native {
+		cfg.OnPods = ports.Changed
+	}
+	n, err := node.New(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -73,16 +106,18 @@ func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPC
 }
 
 // Upkeep returns the steps for everything that an agent with this configuration changes
-// on the node, except links and routes of pods. routers gets the addresses of default
-// gateways; it may be nil.
-func (c Config) Upkeep(routers func([]netip.Addr)) []upkeep.Step {
+// on the node, except links and routes of pods. They can only be listed and undone.
+func (c Config) Upkeep() []upkeep.Step { return c.upkeep(nil, cluster.New(c.Routing, nil, nil)) }
+
+// upkeep returns the steps. routers gets the addresses of default gateways.
+func (c Config) upkeep(routers func([]netip.Addr), nodes *cluster.Cluster) []upkeep.Step {
 	var pools []upkeep.Pool
 	for _, p := range []upkeep.Pool{c.IPv4, c.IPv6} {
 		if p.Prefix.IsValid() {
 			pools = append(pools, p)
 		}
 	}
-	return []upkeep.Step{
+	return append([]upkeep.Step{
 		upkeep.Overlaps(pools, c.AllowOverlap, routers),
 		upkeep.DefaultRoutes(),
 		upkeep.Settings(filepath.Join(c.StateDir, "sysctls.json"), c.IPv4.Prefix.IsValid(), c.IPv6.Prefix.IsValid()),
@@ -90,5 +125,5 @@ func (c Config) Upkeep(routers func([]netip.Addr)) []upkeep.Step {
 		upkeep.Routes(route.Table(c.RouteTable), pools),
 		upkeep.Forward(pools, c.AcceptForward),
 		upkeep.Bandwidth(),
-	}
+	}, nodes.Steps()...)
 }

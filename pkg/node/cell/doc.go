@@ -3,7 +3,7 @@
 // # What
 //
 // The module "node": address leases, the addresses of nodes, and the steps that maintain
-// the settings that pods need on this node.
+// the settings that pods need on this node and the routes to other nodes.
 //
 // # Neighbours
 //

@@ -1,0 +1,46 @@
+package cmd
+
+import (
+	"fmt"
+	"net/netip"
+
+	"github.com/spf13/pflag"
+
+	"github.com/weirnet/weir/pkg/datapath/route"
+)
+
+// clusterFlags declares the settings for traffic that leaves the node.
+func (c *Config) clusterFlags(fs *pflag.FlagSet) {
+	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects) or off (a single node)")
+	fs.BoolVar(&c.cluster.DirectRoutes, "auto-direct-node-routes", true, "with --routing=native, keep routes to the pods of the nodes that share a link with this one; false: the network or a routing daemon has the routes")
+	fs.BoolVar(&c.cluster.StrictSources, "strict-sources", true, "with --routing=native, drop packets from the pod prefix of a node on the same link unless they come from that node's MAC (needs nft); set it to false if they pass a router")
+	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address; needs nft) or off")
+	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
+	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
+}
+
+// validateCluster completes c.cluster. The pools must have been parsed.
+func (c *Config) validateCluster() error {
+	s := &c.cluster
+	s.Native, s.Masquerade, s.Table, s.MTU = c.Routing == "native", c.Masquerade == "nftables", route.Table(c.RouteTable), c.MTU
+	// An unquoted off in the configuration file is read as false.
+	if !s.Native && c.Routing != "off" && c.Routing != "false" {
+		return fmt.Errorf("routing: %q is not supported; give native or off", c.Routing)
+	}
+	if !s.Masquerade && c.Masquerade != "off" && c.Masquerade != "false" {
+		return fmt.Errorf("masquerade: %q is not known; give nftables or off", c.Masquerade)
+	}
+	for _, p := range []netip.Prefix{c.pool.v4, c.pool.v6} {
+		if p.IsValid() {
+			s.Pools = append(s.Pools, p)
+		}
+	}
+	for _, text := range c.NonMasquerade {
+		p, err := netip.ParsePrefix(text)
+		if err != nil || p.Addr().Is4In6() {
+			return fmt.Errorf("non-masquerade-cidrs: %q is not a prefix; give one such as 10.0.0.0/8", text)
+		}
+		s.NonMasquerade = append(s.NonMasquerade, p.Masked())
+	}
+	return nil
+}

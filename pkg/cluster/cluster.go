@@ -1,0 +1,171 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+
+	"github.com/cilium/statedb"
+
+	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// DefaultMTU is the MTU of pods, in bytes, if none is set or found.
+const DefaultMTU = 1500
+
+// Settings say how this node takes part in a cluster.
+type Settings struct {
+	Pools []netip.Prefix // of this node's pods, at most one per family
+	Table route.Table
+	MTU   int // of pods, in bytes; 0: that of the uplinks
+
+	Native        bool // packets between nodes are routed as they are; false: pod prefixes get no paths
+	DirectRoutes  bool // with Native: add routes to the nodes that share a link with this one
+	StrictSources bool // with Native: check that their pods' packets come from their MAC
+
+	Masquerade    bool
+	Persistent    bool           // see ruleset.Rules
+	NonMasquerade []netip.Prefix // destinations that see the pods' addresses, beside the cluster
+}
+
+// addressBook is ipcache.
+type addressBook interface {
+	UpsertMetadata(prefix netip.Prefix, src ipcache.Source, resource string, m ipcache.Metadata)
+	RemoveMetadata(prefix netip.Prefix, resource string)
+}
+
+// Cluster is this node's view of all nodes. Nodes and MTU may be called from any goroutine.
+type Cluster struct {
+	cfg    Settings
+	tables *tables.Tables
+	book   addressBook
+
+	shown atomic.Pointer[[]Node]
+	mtu   atomic.Int64 // of the uplinks; 0: not known
+
+	// Used by Plan and the steps, which run one at a time.
+	planned  bool
+	revision statedb.Revision // of the table of nodes, when the plan was made
+	nodes    []Node
+	kernel   surroundings
+	unknown  map[netip.Prefix]bool          // told to the ipcache
+	routes   map[netip.Prefix]route.Hop     // in the kernel after the last check
+	macs     map[device.Neighbour]types.MAC // the last known ones; zero: it has never answered
+	table    *writtenTable                  // nil: not written yet
+}
+
+// New returns a Cluster that changes nothing yet. Without rows and book, its Steps can only
+// be listed and undone.
+func New(s Settings, rows *tables.Tables, book addressBook) *Cluster {
+	c := &Cluster{cfg: s, tables: rows, book: book}
+	c.shown.Store(&[]Node{})
+	return c
+}
+
+// Nodes returns all nodes by name, as of the last check. The result must not be changed.
+func (c *Cluster) Nodes() []Node { return *c.shown.Load() }
+
+// MTU returns the MTU for new pods in bytes.
+func (c *Cluster) MTU() int { return cmp.Or(c.cfg.MTU, int(c.mtu.Load()), DefaultMTU) }
+
+// Steps returns the steps that carry the plan out. They must run in this order.
+func (c *Cluster) Steps() []upkeep.Step {
+	return []upkeep.Step{c.routeStep(), c.neighbourStep(), c.tableStep()}
+}
+
+// Watch calls changed once the sources are in sync, and after every change of a node, until
+// ctx ends.
+func (c *Cluster) Watch(ctx context.Context, changed func()) {
+	_, more := c.tables.Synced(c.tables.DB.ReadTxn())
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-more:
+		}
+		_, more = c.tables.Nodes.AllWatch(c.tables.DB.ReadTxn())
+		changed()
+	}
+}
+
+// outdated reports whether the nodes have changed since the plan was made.
+func (c *Cluster) outdated() bool {
+	return !c.planned || c.revision != c.tables.Nodes.Revision(c.tables.DB.ReadTxn())
+}
+
+// Plan decides the paths and the MTU, and tells the ipcache the pod prefixes. It does nothing
+// before the sources are in sync, and fails if the kernel cannot be read. Call it once before
+// the ipcache starts; later the steps call it.
+func (c *Cluster) Plan() error {
+	txn := c.tables.DB.ReadTxn()
+	if synced, _ := c.tables.Synced(txn); !synced {
+		return nil
+	}
+	rows := slices.DeleteFunc(statedb.Collect(c.tables.Nodes.All(txn)), func(n *workload.Node) bool { return n.APIServer })
+	k, err := c.look()
+	if err != nil {
+		return err
+	}
+	nodes := c.cfg.plan(rows, k)
+	mtu, err := device.LeastMTU(k.uplinks(nodes, ownAddresses(rows)))
+	if err != nil {
+		return err
+	}
+	c.mtu.Store(int64(c.cfg.usable(mtu)))
+	c.planned, c.revision, c.nodes, c.kernel = true, c.tables.Nodes.Revision(txn), nodes, k
+	c.tellUnknown()
+	return nil
+}
+
+// look reads the kernel. Without routing, only the routes of an earlier agent matter.
+func (c *Cluster) look() (k surroundings, err error) {
+	if c.cfg.Native || c.routes == nil {
+		k.ours, k.others, err = c.cfg.Table.Direct()
+	}
+	if err != nil || !c.cfg.Native {
+		return k, err
+	}
+	if k.addresses, err = device.Addresses(); err == nil {
+		k.defaults, err = route.Defaults()
+	}
+	return k, err
+}
+
+// usable brings an MTU into the range that pods can have; 0 stays 0.
+func (s Settings) usable(mtu int) int {
+	if mtu == 0 {
+		return 0
+	}
+	if slices.ContainsFunc(s.Pools, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+		mtu = max(mtu, 1280)
+	}
+	return min(max(mtu, 576), 65535)
+}
+
+// tellUnknown gives the pod prefixes of other nodes the identity unknown-pod. All have one
+// owner, so the entry of a prefix that moves to another node is not touched.
+func (c *Cluster) tellUnknown() {
+	const owner = "pod-prefixes"
+	now := map[netip.Prefix]bool{}
+	for _, p := range paths(c.nodes) {
+		if p.ofPods() {
+			now[p.Prefix] = true
+			c.book.UpsertMetadata(p.Prefix, ipcache.SourceGenerated, owner, ipcache.Metadata{Identity: identity.ReservedUnknownPod})
+		}
+	}
+	for p := range c.unknown {
+		if !now[p] {
+			c.book.RemoveMetadata(p, owner)
+		}
+	}
+	c.unknown = now
+}

@@ -1,0 +1,36 @@
+// Package cluster connects the pods of this node to the pods of other nodes.
+//
+// # What
+//
+// From the Node objects and the node's own networks it plans a Path for every pod prefix.
+// The routes, the MTU of new pods, the ipcache entries for unknown pods and the nftables
+// table all follow from that plan.
+//
+// # Neighbours
+//
+// Reads the table of nodes, whichever source fills it. pkg/upkeep runs its Steps, which use
+// datapath/device, route and ruleset. The API shows Nodes. The addresses of single nodes and
+// pods get their identities from pkg/node.
+//
+// # Rules
+//
+//   - Nothing is changed before the sources are in sync.
+//   - The plan is made from all nodes at once, so the order of changes does not matter.
+//   - A prefix moves to another node or address by one write.
+//   - If the prefixes of two nodes overlap, the one with a route keeps it; otherwise the
+//     first node by name gets it.
+//   - A prefix is refused if it would take over this node's pool, one of its networks or
+//     routers, or the address of another node.
+//   - A route of another program is never changed.
+//   - Packets from the prefix of a node on the same link are dropped until the node's MAC is
+//     known. A node that stops answering keeps its route and its last MAC.
+//
+// # After a restart
+//
+// Routes and table stay while no agent runs. The next agent compares them with its plan, and
+// removes them if their settings are off.
+//
+// # Try it
+//
+//	make build && go test ./pkg/cluster ./test/cluster
+package cluster

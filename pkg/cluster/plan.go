@@ -1,0 +1,192 @@
+package cluster
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// State says how packets get to a pod prefix.
+type State string
+
+// The states of a Path.
+const (
+	Local       State = "local"       // the prefix belongs to this node
+	Direct      State = "direct"      // by a route of Weir
+	Routed      State = "routed"      // by a route of somebody else, which may be the default route
+	Unreachable State = "unreachable" // there is no route, or the node does not answer
+	Overlapping State = "overlapping" // another node's prefix has some of the addresses
+	Refused     State = "refused"     // the prefix has addresses that cannot be those of pods
+	Off         State = "off"         // routing, or the address family, is off on this node
+)
+
+// Node is a node with a Path for each of its pod prefixes.
+type Node struct {
+	*workload.Node
+	Paths []Path
+}
+
+// Path is the way to a pod prefix.
+type Path struct {
+	Prefix  netip.Prefix
+	State   State
+	Via     netip.Addr // the next hop; invalid: none
+	Problem string     // the reason for Unreachable, Overlapping and Refused
+
+	node   string
+	hop    route.Hop     // the node on a link of this one; zero: they share no link
+	device device.Device // of hop
+}
+
+// ofPods reports whether the addresses of the prefix count as pods of another node.
+func (p *Path) ofPods() bool { return p.State != Local && p.State != Refused && p.State != Off }
+
+// neighbour returns the node that has the prefix; false: it is on no Ethernet link of this node.
+func (p *Path) neighbour() (device.Neighbour, bool) {
+	return device.Neighbour{IfIndex: p.hop.IfIndex, Addr: p.hop.Via}, p.device.Ethernet
+}
+
+// surroundings is the state of the kernel that a plan depends on.
+type surroundings struct {
+	addresses    []device.Address
+	defaults     []route.Default
+	ours, others map[netip.Prefix]route.Hop
+}
+
+// paths returns the paths of all nodes.
+func paths(nodes []Node) (out []*Path) {
+	for _, n := range nodes {
+		for i := range n.Paths {
+			out = append(out, &n.Paths[i])
+		}
+	}
+	return out
+}
+
+// plan decides the path of every prefix. The rows are sorted by name. It does not check
+// whether a Routed prefix has a route.
+func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
+	nodes, own := make([]Node, len(rows)), ownAddresses(rows)
+	var routed, fresh []*Path
+	for i, row := range rows {
+		nodes[i] = Node{row, make([]Path, len(row.PodCIDRs))}
+		for j, prefix := range row.PodCIDRs {
+			p := &nodes[i].Paths[j]
+			*p = Path{Prefix: prefix, node: row.Name}
+			if p.State, p.Problem = s.admit(row, prefix, rows, k); !p.ofPods() {
+				continue
+			}
+			if p.hop, p.device = k.hopTo(row, prefix, own); slices.Contains(row.Addresses, k.ours[prefix].Via) {
+				routed = append(routed, p)
+			} else {
+				fresh = append(fresh, p)
+			}
+		}
+	}
+	var taken []*Path
+	for _, p := range append(routed, fresh...) {
+		if i := slices.IndexFunc(taken, func(o *Path) bool { return o.Prefix.Overlaps(p.Prefix) }); i >= 0 {
+			*p = Path{Prefix: p.Prefix, node: p.node, State: Overlapping, Problem: fmt.Sprintf("it overlaps with %s of node %s", taken[i].Prefix, taken[i].node)}
+			continue
+		}
+		taken = append(taken, p)
+		switch other, exists := k.others[p.Prefix]; {
+		case !s.DirectRoutes || !p.hop.Via.IsValid():
+		case !exists:
+			p.State, p.Via = Direct, p.hop.Via
+		case other.Via != p.hop.Via:
+			p.State, p.Problem = Unreachable, fmt.Sprintf("another program has a route to the prefix that does not lead to %s", p.hop.Via)
+		}
+	}
+	return nodes
+}
+
+// admit returns Routed for a prefix that needs a path, and the final state for any other.
+func (s Settings) admit(node *workload.Node, p netip.Prefix, all []*workload.Node, k surroundings) (_ State, problem string) {
+	pool := slices.IndexFunc(s.Pools, func(pool netip.Prefix) bool { return pool.Addr().Is4() == p.Addr().Is4() })
+	switch {
+	case node.Local:
+		return Local, ""
+	case !s.Native || pool < 0:
+		return Off, ""
+	case s.Pools[pool].Overlaps(p):
+		return Refused, fmt.Sprintf("it overlaps with this node's pool %s", s.Pools[pool])
+	}
+	if problem := k.conflict(p); problem != "" {
+		return Refused, problem
+	}
+	for _, other := range all {
+		if i := slices.IndexFunc(other.Addresses, p.Contains); i >= 0 && other != node {
+			return Refused, fmt.Sprintf("it contains the address %s of node %s", other.Addresses[i], other.Name)
+		}
+	}
+	return Routed, ""
+}
+
+// conflict names a network or router of this node that shares addresses with a prefix.
+func (k surroundings) conflict(p netip.Prefix) string {
+	for _, a := range k.addresses {
+		if a.Network.Overlaps(p) {
+			return fmt.Sprintf("it overlaps with the network %s of device %s", a.Network, a.Device.Name)
+		}
+	}
+	for _, d := range k.defaults {
+		if p.Contains(d.Via) {
+			return fmt.Sprintf("it contains the router %s", d.Via)
+		}
+	}
+	return ""
+}
+
+// hopTo finds the node's first address of the prefix's family that is on a link of this
+// node. The source is one of own if possible, because other nodes know only these as
+// remote-node.
+func (k surroundings) hopTo(node *workload.Node, p netip.Prefix, own []netip.Addr) (h route.Hop, d device.Device) {
+	for _, via := range node.Addresses {
+		if via.Is4() != p.Addr().Is4() || slices.ContainsFunc(k.addresses, func(a device.Address) bool { return a.Addr == via }) {
+			continue
+		}
+		for _, a := range k.addresses {
+			switch {
+			case !a.Network.Contains(via):
+			case slices.Contains(own, a.Addr):
+				return route.Hop{Via: via, IfIndex: a.Device.Index, Source: a.Addr}, a.Device
+			case !h.Via.IsValid():
+				h, d = route.Hop{Via: via, IfIndex: a.Device.Index}, a.Device
+			}
+		}
+	}
+	return h, d
+}
+
+// ownAddresses returns the addresses in this node's Node object.
+func ownAddresses(rows []*workload.Node) []netip.Addr {
+	for _, row := range rows {
+		if row.Local {
+			return row.Addresses
+		}
+	}
+	return nil
+}
+
+// uplinks names the devices by which packets of pods leave: those with an address of the
+// Node object, with a default route, or with another node on their link.
+func (k surroundings) uplinks(nodes []Node, own []netip.Addr) (names []string) {
+	for _, a := range k.addresses {
+		if slices.Contains(own, a.Addr) {
+			names = append(names, a.Device.Name)
+		}
+	}
+	for _, d := range k.defaults {
+		names = append(names, d.Link)
+	}
+	for _, p := range paths(nodes) {
+		names = append(names, p.device.Name)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}

@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/ruleset"
+	"github.com/weirnet/weir/pkg/upkeep"
+)
+
+// writtenTable is the nftables table as it was written, and as nft listed it afterwards.
+type writtenTable struct{ text, listing string }
+
+// tableStep maintains the nftables table.
+func (c *Cluster) tableStep() upkeep.Step {
+	return upkeep.Step{Name: "Table " + ruleset.Table, Topic: upkeep.TopicFilter,
+		Due: func() bool { return c.table == nil || c.table.text != c.rules().Text() },
+		Ensure: func(ctx context.Context) (upkeep.Result, error) {
+			r, err := c.ensureTable(ctx)
+			if err != nil {
+				err = fmt.Errorf("keep the nftables table %s: %w; install nftables, or start with --strict-sources=false and --masquerade=off", ruleset.Table, err)
+			}
+			return r, err
+		},
+		Undo: func(ctx context.Context) error {
+			if found, err := listTable(ctx); len(found) == 0 {
+				return err
+			}
+			return ruleset.Write(ctx, "")
+		},
+		List: listTable}
+}
+
+func listTable(ctx context.Context) ([]string, error) {
+	listing, err := ruleset.Read(ctx)
+	if errors.Is(err, exec.ErrNotFound) {
+		return nil, nil
+	}
+	if listing == "" {
+		return nil, err
+	}
+	return []string{"nftables table " + ruleset.Table}, nil
+}
+
+func (c *Cluster) ensureTable(ctx context.Context) (r upkeep.Result, err error) {
+	text := c.rules().Text()
+	same := c.table != nil && c.table.text == text
+	if !c.planned || same && text == "" {
+		return r, nil
+	}
+	listing, err := ruleset.Read(ctx)
+	switch {
+	case text == "" && listing == "": // also after an error: a node without a table does not need nft
+		c.table = &writtenTable{}
+		return r, nil
+	case err != nil || same && listing == c.table.listing:
+		return r, err
+	case same:
+		r.Changed = []string{"the nftables table " + ruleset.Table + " was removed or changed"}
+	}
+	c.table = nil
+	if err := ruleset.Write(ctx, text); err != nil {
+		return r, err
+	}
+	if listing, err = ruleset.Read(ctx); listing != "" { // otherwise the next check looks again
+		c.table = &writtenTable{text, listing}
+	}
+	return r, err
+}
+
+// rules returns the content of the table for the plan and the known MACs.
+func (c *Cluster) rules() ruleset.Rules {
+	r := ruleset.Rules{Pools: c.cfg.Pools, PodLinks: link.HostPrefix, Masquerade: c.cfg.Masquerade, Persistent: c.cfg.Persistent}
+	if r.Masquerade {
+		r.Inside = c.inside()
+	}
+	if !c.cfg.Native || !c.cfg.StrictSources {
+		return r
+	}
+	// The pools are guarded too. Otherwise this node would forward a forged packet to
+	// another node, with the right MAC.
+	for _, pool := range c.cfg.Pools {
+		if c.kernel.conflict(pool) == "" {
+			r.Guarded = append(r.Guarded, pool)
+		}
+	}
+	for _, p := range paths(c.nodes) {
+		n, ok := p.neighbour()
+		if !ok {
+			continue
+		}
+		r.Guarded = append(r.Guarded, p.Prefix)
+		if mac := c.macs[n]; !mac.IsZero() {
+			r.Owners = append(r.Owners, ruleset.Owner{Prefix: p.Prefix, IfIndex: n.IfIndex, MAC: mac})
+		}
+	}
+	return r
+}
+
+// inside returns the destinations that see the addresses of pods. A node without pod
+// prefixes is not among them: it runs no agent, so it has no route back.
+func (c *Cluster) inside() []netip.Prefix {
+	out := slices.Concat(c.cfg.Pools, c.cfg.NonMasquerade)
+	for _, p := range paths(c.nodes) {
+		if p.State != Refused {
+			out = append(out, p.Prefix)
+		}
+	}
+	for _, n := range c.nodes {
+		for _, a := range n.Addresses {
+			if len(n.Paths) > 0 {
+				out = append(out, netip.PrefixFrom(a, a.BitLen()))
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,50 @@
+package why
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// NodePrefix and the name of a node are an end of a question.
+const NodePrefix = "node:"
+
+// nodeAddrs returns the addresses in a Node object; none if the node is not known.
+func (k Pods) nodeAddrs(name string) []netip.Addr {
+	n, _, ok := k.Tables.Nodes.Get(k.Tables.DB.ReadTxn(), tables.NodeByName.Query(name))
+	if !ok {
+		return nil
+	}
+	return n.Addresses
+}
+
+// nodeNamed returns the end for a node. addr chooses one of its addresses; the zero value
+// means the first.
+func (x Explainer) nodeNamed(name string, addr netip.Addr) (target.End, error) {
+	addrs := x.Pods.nodeAddrs(name)
+	if len(addrs) == 0 {
+		return target.End{}, v1.Errorf(v1.CodeNotFound, "list them with: weir node list", "no Node object %s with an address", name)
+	}
+	out := x.address(cmp.Or(addr, addrs[0]))
+	out.Name = NodePrefix + name
+	return out, nil
+}
+
+// named does the same as address, and names the other node or its pod that has the address.
+func (x Explainer) named(a netip.Addr) target.End {
+	out, rows := x.address(a), x.Pods.Tables
+	if p := node.PodOf(rows, x.Addresses.Lookup(a)); p != nil {
+		return x.asPod(out, p)
+	}
+	for n := range rows.Nodes.All(rows.DB.ReadTxn()) {
+		if !n.Local && !n.APIServer && slices.Contains(n.Addresses, a) {
+			out.Name = NodePrefix + n.Name
+		}
+	}
+	return out
+}
