@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/version"
 )
@@ -82,7 +83,7 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 		return false, err
 	}
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
-	p, err := a.probe(ctx, l, o.timeout)
+	p, err := probe.Matrix(ctx, l, o.timeout)
 	if err != nil {
 		return false, err
 	}
@@ -136,7 +137,7 @@ func (a *app) demoOpen(ctx context.Context, o *labOptions, folder string) (denie
 		return false, err
 	}
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
-	p, err := a.probe(ctx, l, o.timeout)
+	p, err := probe.Matrix(ctx, l, o.timeout)
 	if err != nil {
 		return false, err
 	}

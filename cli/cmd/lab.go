@@ -30,6 +30,8 @@ import (
 // labOptions are the flags of the lab commands.
 type labOptions struct {
 	dir, bpffs, binDir, enforcement string
+	nodes                           int
+	routing                         string
 	agentFlags                      []string
 	timeout                         time.Duration
 }
@@ -41,18 +43,23 @@ func (a *app) lab() *cobra.Command {
 	up := &cobra.Command{Use: "up FOLDER", Short: "start an agent in a namespace and attach every pod of the folder", Args: exactArgs(1),
 		Long: "FOLDER holds Kubernetes YAML: pods, namespaces, policies. FOLDER/lab/outside.yaml may list outside hosts, which Weir does\n" +
 			"not manage. Pods in the network of the node (hostNetwork) are not attached; the node serves their ports instead. The\n" +
-			"command prints the pods that it left out.",
+			"command prints the pods that it left out.\n" +
+			"With --nodes, the nodes n1, n2 ... share one link. A pod goes to the node in its spec.nodeName, or else to the next one in\n" +
+			"turn. Their agents watch a copy of FOLDER, in DIR/source.",
 		RunE: func(c *cobra.Command, args []string) error {
 			l, skipped, err := a.labUp(c.Context(), o, args[0])
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.out, "lab in %s: %d pods, %d outside hosts\nask its agent with: weir --socket %s status\n", l.Dir(), len(l.Record.Pods), len(l.Record.Hosts), l.Socket())
+			fmt.Fprintf(a.out, "lab in %s: %d pods, %d outside hosts\n", l.Dir(), len(l.Record.Pods), len(l.Record.Hosts))
+			a.labAgents(l)
 			for _, line := range slices.Concat(l.HostPodLines(), skipped) {
 				fmt.Fprintln(a.out, line)
 			}
 			return nil
 		}}
+	up.Flags().IntVar(&o.nodes, "nodes", 1, "number of nodes, each with its own agent")
+	up.Flags().StringVar(&o.routing, "routing", "native", "how packets travel between several nodes; only native is supported")
 	up.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "default, always or never")
 	up.Flags().StringVar(&o.binDir, "bin-dir", "", "where weir-agent and weir-cni are (default: beside this binary)")
 	up.Flags().StringVar(&o.bpffs, "bpffs", "/sys/fs/bpf", "a mounted bpffs")
@@ -60,13 +67,15 @@ func (a *app) lab() *cobra.Command {
 	probe := &cobra.Command{Use: "probe", Short: "send real packets for the whole matrix and print the truth table", Args: exactArgs(0),
 		Long: "Sends real packets from every pod and host to every port that a pod or host declares. In the table, \".\" means allowed,\n" +
 			"I denied at ingress, E denied at egress, B denied at both, \"-\" not probed, and \"?\" no answer and no reason known. The\n" +
-			"rules of the denied cells are listed below the table.",
+			"rules of the denied cells are listed below the table.\n" +
+			"With several nodes, \"node\" is the node of the pod at the other end. A packet that is denied at egress does not reach\n" +
+			"another node, so that node's agent is asked whether the cell is E or B.",
 		RunE: func(c *cobra.Command, _ []string) error { return a.labProbe(c.Context(), o) }}
 	probe.Flags().DurationVar(&o.timeout, "timeout", 700*time.Millisecond, "how long one probe waits for its answer")
 	exec := &cobra.Command{Use: "exec [flags] POD -- COMMAND...", DisableFlagsInUseLine: true, Short: "run a command inside a pod's or host's namespace", Args: atLeastArgs(2),
 		Long: "POD is NAMESPACE/NAME, or NAME if it is unique, the name of an outside host, or \"node\" for the node itself. A pod in the\n" +
 			"network of the node (hostNetwork) means the node. All arguments after POD belong to the command. The exit code is that of\n" +
-			"the command, or 128 plus the number of the signal that ended it.",
+			"the command, or 128 plus the number of the signal that ended it. Of several nodes, name one (n1, n2 ...); \"node\" is n1.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if args[1] == "--" {
 				args = slices.Delete(args, 1, 2)
@@ -89,6 +98,7 @@ func (a *app) lab() *cobra.Command {
 		return l.Serve(c.Context())
 	}}
 	g := group("lab", "a node in a box: real agent, real plugin, real packets (root)", up, probe, exec, down, serve, a.labDemo(o))
+	g.AddCommand(labFaults(o)...)
 	g.PersistentFlags().StringVar(&o.dir, "dir", "/run/weir-lab", "directory of the lab; each directory is a lab of its own")
 	return g
 }
@@ -124,12 +134,19 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 		Ready:   func(socket string) error { return client.WaitReady(ctx, socket, version.String()) },
 		BPFRoot: filepath.Join(o.bpffs, "weir-lab"+strings.ReplaceAll(o.dir, "/", "-")),
 	}
-	cfg.NodeAddrs = []netip.Addr{netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("fd00:77::1")} // of the pools below
-	cfg.AgentFlags = append([]string{"--policy-enforcement=" + o.enforcement, "--ipv4-pool=10.77.0.0/24", "--ipv6-pool=fd00:77::/112"}, o.agentFlags...)
+	if cfg.Nodes, err = o.nodeSpecs(); err != nil {
+		return nil, nil, err
+	}
+	cfg.AgentFlags = []string{"--routing=" + o.routing}
+	if len(cfg.Nodes) == 0 {
+		cfg.AgentFlags = []string{"--ipv4-pool=10.77.0.0/24", "--ipv6-pool=fd00:77::/112"}
+		cfg.NodeAddrs = []netip.Addr{netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("fd00:77::1")}
+	}
+	cfg.AgentFlags = slices.Concat(cfg.AgentFlags, []string{"--policy-enforcement=" + o.enforcement}, o.agentFlags)
 	if err := labBinaries(&cfg, o.binDir); err != nil {
 		return nil, nil, err
 	}
-	if cfg.Pods, cfg.HostPods, skipped, err = labPods(dir); err != nil {
+	if cfg.Pods, cfg.HostPods, skipped, err = labPods(dir, cfg.Nodes...); err != nil {
 		return nil, nil, err
 	}
 	if cfg.Hosts, err = labHosts(filepath.Join(dir, "lab", "outside.yaml")); err != nil {
@@ -160,7 +177,7 @@ func labBinaries(cfg *lab.Config, dir string) error {
 
 // labPods lists the folder's pods that have a network of their own and those in the
 // node's network. For each other pod, skipped says why it is not in the lab.
-func labPods(folder string) (pods, hostPods []lab.Pod, skipped []string, err error) {
+func labPods(folder string, nodes ...lab.NodeSpec) (pods, hostPods []lab.Pod, skipped []string, err error) {
 	snap, problems, err := filesource.Load([]string{folder}, filesource.Options{ClusterName: clusterName, NodeName: labNode})
 	if err != nil {
 		return nil, nil, nil, err
@@ -168,17 +185,25 @@ func labPods(folder string) (pods, hostPods []lab.Pod, skipped []string, err err
 	if problems = source.Errors(problems); len(problems) > 0 {
 		return nil, nil, nil, fmt.Errorf("%s (and %d more); see: weir policy validate %s", problems[0], len(problems)-1, folder)
 	}
+	here := fmt.Sprintf("the only node here is %q", labNode)
+	if len(nodes) > 0 {
+		here = fmt.Sprintf("the nodes here are %s to %s", nodes[0].Name, nodes[len(nodes)-1].Name)
+	}
 	for _, key := range snap.PodOrder {
 		p := snap.Pods[key]
 		if p.Ended() {
 			skipped = append(skipped, fmt.Sprintf("# %s is not in the lab: it has run to its end", key))
 			continue
 		}
-		if p.Node != "" && p.Node != labNode {
-			skipped = append(skipped, fmt.Sprintf("# %s is not in the lab: it runs on node %s, and the only node here is %q", key, p.Node, labNode))
+		placed := slices.ContainsFunc(nodes, func(n lab.NodeSpec) bool { return n.Name == p.Node })
+		if !placed && p.Node != "" && p.Node != labNode {
+			skipped = append(skipped, fmt.Sprintf("# %s is not in the lab: it runs on node %s, and %s", key, p.Node, here))
 			continue
 		}
 		pod := lab.Pod{Namespace: p.Namespace, Name: p.Name, UID: p.UID, IPs: p.IPs}
+		if placed {
+			pod.Node = p.Node
+		}
 		for _, port := range snap.Ports[key] {
 			pod.Ports = append(pod.Ports, lab.Port{Proto: port.Proto, Port: port.Port})
 		}
@@ -262,7 +287,7 @@ func (a *app) labProbe(ctx context.Context, o *labOptions) error {
 	if err != nil {
 		return err
 	}
-	p, err := a.probe(ctx, l, o.timeout)
+	p, err := probe.Matrix(ctx, l, o.timeout)
 	if err != nil {
 		return err
 	}
@@ -273,13 +298,6 @@ func (a *app) labProbe(ctx context.Context, o *labOptions) error {
 		}
 		return err
 	})
-}
-
-// probe follows the agent's events while the packets are sent.
-func (a *app) probe(ctx context.Context, l *lab.Lab, timeout time.Duration) (*probe.Outcome, error) {
-	agent := client.New(l.Socket(), version.String())
-	defer agent.Close()
-	return probe.Matrix(ctx, l, agent, timeout)
 }
 
 // beside is a second lab of the same folder beside the first.

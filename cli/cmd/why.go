@@ -13,6 +13,7 @@ func (a *app) why() *cobra.Command {
 	return &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
 		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address or CIDR with a port as\n" +
 			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so you get the answer for the node.\n" +
+			"A node is node:NAME. The agent judges only the ends on its own node; for the other end, ask the agent of that node.\n" +
 			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; another\n" +
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
 			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +
@@ -49,7 +50,7 @@ func parseWhy(from, dst string) (whyQuestion, error) {
 		if q.to, rest, closed = strings.Cut(inner, "]"); !closed {
 			return q, usageError{fmt.Sprintf("%q has no closing bracket; write [ADDRESS]:PORT", dst)}
 		}
-	} else if colon := strings.LastIndex(dst, ":"); colon >= 0 {
+	} else if colon := strings.LastIndex(dst, ":"); colon >= 0 && !namesNode(dst) {
 		q.to, rest = dst[:colon], dst[colon:]
 	} else if slash := strings.LastIndex(dst, "/"); slash >= 0 {
 		q.to, rest = dst[:slash], dst[slash:]
@@ -63,6 +64,14 @@ func parseWhy(from, dst string) (whyQuestion, error) {
 		return q, usageError{fmt.Sprintf("%q is not DST:PORT, DST:PORT/PROTO or DST/ICMP", dst)}
 	}
 	return q, nil
+}
+
+// namesNode reports whether the only colon in dst is that of node:NAME/ICMP. Otherwise
+// "node" may be the name of an end, as in node:80 and node:EchoReply/ICMP.
+func namesNode(dst string) bool {
+	rest, ok := strings.CutPrefix(dst, "node:")
+	name, proto, _ := strings.Cut(rest, "/")
+	return ok && isICMP(proto) && !strings.Contains(name, ":") && name == strings.ToLower(name) && strings.Trim(name, "0123456789") != ""
 }
 
 func isICMP(proto string) bool {

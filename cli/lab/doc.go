@@ -8,10 +8,14 @@
 // Down removes everything. Each lab has its own directory, so several can run side by
 // side.
 //
+// A lab of several nodes has a fabric (a bridge and router), and below nodes/ a lab of one
+// node for each. It plays scheduler and kubelet: the agents watch a copy of the folder in
+// which every Pod has its node and addresses.
+//
 // # Neighbours
 //
 // cli and the tests in test/ call it. It starts weir-agent and weir-cni as processes;
-// it imports none of their packages and knows nothing of Kubernetes.
+// pkg/filesource lists the files to copy.
 //
 // # Rules
 //

@@ -28,7 +28,8 @@ type Pod struct {
 	Namespace string       `json:"namespace"`
 	Name      string       `json:"name"`
 	UID       string       `json:"uid"`
-	IPs       []netip.Addr `json:"ips,omitempty"` // requested addresses; empty: any
+	Node      string       `json:"node,omitempty"` // one of Config.Nodes; empty: any
+	IPs       []netip.Addr `json:"ips,omitempty"`  // requested addresses; empty: any
 	Ports     []Port       `json:"ports,omitempty"`
 }
 
@@ -57,14 +58,19 @@ type Config struct {
 	Hosts      []Host
 	NodeName   string
 	NodeAddrs  []netip.Addr // source addresses of the node's packets to pods
+	// Nodes makes a lab of several nodes, whose agents watch a copy of SourceDir. NodeName and
+	// NodeAddrs are not used then.
+	Nodes []NodeSpec
 	// Ready waits until the agent behind the socket is ready.
 	Ready func(socket string) error
 }
 
-// Lab is a running lab, as its directory describes it.
+// Lab is a running lab, as its directory describes it. A lab of several nodes has no agent
+// of its own: the methods for the agent and for attaching pods are those of its Nodes.
 type Lab struct {
 	dir    string
 	Record Record
+	nodes  []*Lab
 }
 
 // Record is what lab.json holds.
@@ -83,6 +89,7 @@ type Record struct {
 	Pods      []*AttachedPod  `json:"pods"`
 	HostPods  []Pod           `json:"hostPods,omitempty"` // in the node's network
 	Hosts     []*AttachedHost `json:"hosts"`
+	Nodes     []string        `json:"nodes,omitempty"` // each has its own record; Pods then repeats their pods
 }
 
 // AttachedPod is a pod with the addresses that the plugin gave it.
@@ -99,11 +106,13 @@ type AttachedHost struct {
 	Netns Netns `json:"netns"`
 }
 
+var errNoLab = errors.New("no lab")
+
 // Open reads the lab in a directory.
 func Open(dir string) (*Lab, error) {
 	text, err := os.ReadFile(filepath.Join(dir, "lab.json"))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("no lab in %s; start one with: weir lab up FOLDER", dir)
+		return nil, fmt.Errorf("%w in %s; start one with: weir lab up FOLDER", errNoLab, dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the lab's record: %w", err)
@@ -112,7 +121,7 @@ func Open(dir string) (*Lab, error) {
 	if err := json.Unmarshal(text, &l.Record); err != nil {
 		return nil, fmt.Errorf("reading %s/lab.json: %w; take the lab down with: weir lab down", dir, err)
 	}
-	return l, nil
+	return l, l.openNodes()
 }
 
 // Dir is the lab's directory.
@@ -121,7 +130,7 @@ func (l *Lab) Dir() string { return l.dir }
 // Socket is the path of the agent's REST socket.
 func (l *Lab) Socket() string { return filepath.Join(l.dir, "run", "weir.sock") }
 
-// Node is the namespace that the agent runs in.
+// Node is the namespace that the agent runs in; in a lab of several nodes, that of the fabric.
 func (l *Lab) Node() Netns { return Netns(filepath.Join(l.dir, "netns", "node")) }
 
 // LogFile is where the agent's log goes.

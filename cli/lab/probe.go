@@ -82,7 +82,13 @@ func (l *Lab) Sources() []Source {
 	for _, h := range l.Record.Hosts {
 		out = append(out, Source{h.Name, h.Netns, h.Addresses})
 	}
-	return append(out, Source{nodeName, l.Node(), l.Record.NodeAddrs})
+	return append(out, l.nodeSource())
+}
+
+// nodeSource is the node as a source; of several nodes, the first.
+func (l *Lab) nodeSource() Source {
+	n := l.Nodes()[0]
+	return Source{nodeName, n.Node(), n.Record.NodeAddrs}
 }
 
 // nodeName is the name of the node among the sources and targets.
@@ -101,6 +107,9 @@ func (l *Lab) HostPodLines() []string {
 // that is unique; a host; or the node, also by the name of a pod in the node's network.
 func (l *Lab) Source(name string) (Source, error) {
 	sources := l.Sources()
+	for _, n := range l.nodes {
+		sources = append(sources, Source{n.Record.NodeName, n.Node(), n.Record.NodeAddrs})
+	}
 	names := make([]string, len(sources))
 	for i, s := range sources {
 		if s.Name == name {
@@ -119,7 +128,7 @@ func (l *Lab) Source(name string) (Source, error) {
 	}
 	for _, p := range l.Record.HostPods {
 		if p.Name == name || p.Key() == name {
-			return Source{nodeName, l.Node(), l.Record.NodeAddrs}, nil
+			return l.nodeSource(), nil
 		}
 	}
 	return Source{}, fmt.Errorf("nothing in the lab has the name %q; the names are %s", name, strings.Join(names, ", "))
@@ -141,23 +150,29 @@ func (l *Lab) Targets() []Target {
 	for _, h := range l.Record.Hosts {
 		add(h.Name, h.Addresses, h.Ports)
 	}
-	add(nodeName, l.Record.NodeAddrs, l.nodePorts())
+	add(nodeName, l.nodeSource().Addrs, l.nodePorts())
 	return out
 }
 
 // Matrix lists the probes of a truth table: one from every source to every target, if
 // the source has an address of the target's family. It leaves out probes from an end to
-// itself, and those without a pod at either end.
+// itself, and those without a pod at either end. Of several nodes, "node" is the node of the
+// pod at the other end.
 func (l *Lab) Matrix(sources []Source, targets []Target) []Result {
-	managed := map[string]bool{}
+	nodeOf := map[string]*Lab{}
 	for _, p := range l.Record.Pods {
-		managed[p.Key()] = true
+		nodeOf[p.Key()] = l.NodeOf(p.Key())
 	}
 	var results []Result
 	for _, s := range sources {
 		for _, t := range targets {
-			if s.Name == t.Name || !managed[s.Name] && !managed[t.Name] {
+			if s.Name == t.Name || nodeOf[s.Name] == nil && nodeOf[t.Name] == nil {
 				continue
+			}
+			if len(l.nodes) > 0 && s.Name == nodeName {
+				s = nodeOf[t.Name].nodeSource()
+			} else if len(l.nodes) > 0 && t.Name == nodeName {
+				t.Addr, _ = nodeOf[s.Name].nodeSource().addr(t.Addr.Is4())
 			}
 			if src, ok := s.addr(t.Addr.Is4()); ok {
 				flow := Flow{t.Port.Proto, netip.AddrPortFrom(src, 0), netip.AddrPortFrom(t.Addr, t.Port.Port)}

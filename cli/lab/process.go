@@ -31,6 +31,17 @@ func (l *Lab) StartAgent() error {
 	return l.save()
 }
 
+// StartReady starts the agent and waits for it with ready, as in Config.Ready.
+func (l *Lab) StartReady(ready func(socket string) error) error {
+	if err := l.StartAgent(); err != nil {
+		return err
+	}
+	if err := ready(l.Socket()); err != nil {
+		return l.notReady(err)
+	}
+	return nil
+}
+
 // StopAgent ends the agent and waits until it is gone. Traffic goes on.
 func (l *Lab) StopAgent() error { return l.stop(&l.Record.AgentPID, l.Record.Agent, unix.SIGTERM) }
 

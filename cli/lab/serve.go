@@ -15,7 +15,7 @@ import (
 )
 
 // Serve opens every port that the lab's pods and hosts declare; the ports of pods in
-// the node's network are opened on the node. Then it writes server.ready and answers
+// the node's network are opened on every node. Then it writes server.ready and answers
 // until ctx ends: by an echo on TCP and UDP, by an INIT ACK to each INIT on SCTP.
 func (l *Lab) Serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -32,8 +32,10 @@ func (l *Lab) Serve(ctx context.Context) error {
 			return fmt.Errorf("serving host %s: %w", h.Name, err)
 		}
 	}
-	if err := ServePorts(ctx, &wg, l.Node(), l.nodePorts()); err != nil {
-		return fmt.Errorf("serving the pods in the node's network: %w", err)
+	for _, n := range l.Nodes() {
+		if err := ServePorts(ctx, &wg, n.Node(), l.nodePorts()); err != nil {
+			return fmt.Errorf("serving the pods in the node's network: %w", err)
+		}
 	}
 	ready := filepath.Join(l.dir, "server.ready")
 	if err := os.WriteFile(ready, nil, 0o644); err != nil {

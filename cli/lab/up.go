@@ -11,21 +11,29 @@ import (
 
 // Up builds the lab. After an error it removes everything that it had built.
 func Up(ctx context.Context, cfg Config) (*Lab, error) {
+	l, err := create(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.build(ctx, cfg); err != nil {
+		tail := l.logTail(8)
+		return nil, errors.Join(fmt.Errorf("%w%s", err, tail), l.Down(context.WithoutCancel(ctx)))
+	}
+	return l, nil
+}
+
+// create makes the directory of a lab.
+func create(cfg Config) (*Lab, error) {
 	if entries, err := os.ReadDir(cfg.Dir); err == nil && len(entries) > 0 {
 		return nil, fmt.Errorf("directory %s is not empty; if a lab is there take it down with: weir lab down --dir %s", cfg.Dir, cfg.Dir)
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	l := &Lab{dir: cfg.Dir, Record: Record{
+	return &Lab{dir: cfg.Dir, Record: Record{
 		Version: 1, SourceDir: cfg.SourceDir, BPFRoot: cfg.BPFRoot, Agent: cfg.Agent, Plugin: cfg.Plugin,
 		NodeName: cfg.NodeName, NodeAddrs: cfg.NodeAddrs, HostPods: cfg.HostPods, Started: time.Now(),
-	}}
-	if err := l.build(ctx, cfg); err != nil {
-		tail := l.logTail(8)
-		return nil, errors.Join(fmt.Errorf("%w%s", err, tail), l.Down(context.WithoutCancel(ctx)))
-	}
-	return l, nil
+	}}, nil
 }
 
 func (l *Lab) build(ctx context.Context, cfg Config) error {
@@ -35,27 +43,41 @@ func (l *Lab) build(ctx context.Context, cfg Config) error {
 	if _, err := NewNetns(string(l.Node())); err != nil {
 		return err
 	}
+	if len(cfg.Nodes) > 0 {
+		if err := l.Node().Do(makeFabric); err != nil {
+			return fmt.Errorf("making the fabric: %w", err)
+		}
+	}
 	for i, h := range cfg.Hosts {
 		if err := l.AddHost(h, i); err != nil {
 			return err
 		}
 	}
-	l.Record.AgentArgs = l.agentArgs(cfg)
-	if err := l.StartAgent(); err != nil {
+	build := l.buildNode
+	if len(cfg.Nodes) > 0 {
+		build = l.buildNodes
+	}
+	if err := build(ctx, cfg); err != nil {
 		return err
 	}
-	if err := cfg.Ready(l.Socket()); err != nil {
-		return l.notReady(err)
+	if len(cfg.Server) == 0 {
+		return nil
+	}
+	return l.startServer(cfg.Server)
+}
+
+// buildNode starts the agent of a lab of one node, and attaches the pods.
+func (l *Lab) buildNode(ctx context.Context, cfg Config) error {
+	l.Record.AgentArgs = l.agentArgs(cfg)
+	if err := l.StartReady(cfg.Ready); err != nil {
+		return err
 	}
 	for _, p := range cfg.Pods {
 		if _, err := l.AddPod(ctx, p); err != nil {
 			return err
 		}
 	}
-	if len(cfg.Server) == 0 {
-		return nil
-	}
-	return l.startServer(cfg.Server)
+	return nil
 }
 
 // agentArgs are the flags that put everything of the agent below the lab's directory.
@@ -70,11 +92,19 @@ func (l *Lab) agentArgs(cfg Config) []string {
 	return append(args, cfg.AgentFlags...)
 }
 
-// Down removes the lab: the pods (through the plugin), the servers, the agent, the
+// Down removes the lab: its nodes, the pods (through the plugin), the servers, the agent, the
 // namespaces, the pins and the directory. It goes on after a failure and returns all
 // errors.
 func (l *Lab) Down(ctx context.Context) error {
 	var errs []error
+	for _, n := range l.nodes {
+		if err := n.Down(ctx); err != nil {
+			errs = append(errs, fmt.Errorf("node %s: %w", n.Record.NodeName, err))
+		}
+	}
+	if len(l.Record.Nodes) > 0 {
+		l.Record.Pods = nil // they belong to the nodes
+	}
 	for _, p := range append([]*AttachedPod(nil), l.Record.Pods...) {
 		if err := l.DelPod(ctx, p.Key()); err != nil {
 			errs = append(errs, err)

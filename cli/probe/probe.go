@@ -17,10 +17,10 @@ import (
 	"github.com/weirnet/weir/pkg/types"
 )
 
-// Recorder keeps the events of an agent while packets are sent.
+// Recorder keeps the events of agents while packets are sent.
 type Recorder struct {
 	cancel context.CancelFunc
-	done   chan error
+	done   chan error // has room for the result of each agent
 
 	mu      sync.Mutex
 	events  []gen.Event
@@ -32,21 +32,23 @@ type Recorder struct {
 // eventDelay is longer than the agent lets an event wait in the ring.
 const eventDelay = 300 * time.Millisecond
 
-// Follow starts to record the events of an agent. It returns once the agent sends them.
-func Follow(ctx context.Context, agent *client.Client) (*Recorder, error) {
+// Follow starts to record the events of agents. It returns once all agents send them.
+func Follow(ctx context.Context, agents ...*client.Client) (*Recorder, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	d := &Recorder{cancel: cancel, done: make(chan error, 1), denials: map[lab.Flow][]lab.Denial{}, waits: map[lab.Flow]chan struct{}{}}
-	started := make(chan struct{})
-	go func() {
-		d.done <- agent.Monitor(ctx, gen.GetMonitorParams{}, func() { close(started) }, d.add)
-	}()
-	select {
-	case <-started:
-		return d, nil
-	case err := <-d.done:
-		cancel()
-		return nil, fmt.Errorf("following the agent's events: %w", err)
+	d := &Recorder{cancel: cancel, done: make(chan error, len(agents)), denials: map[lab.Flow][]lab.Denial{}, waits: map[lab.Flow]chan struct{}{}}
+	for _, agent := range agents {
+		started := make(chan struct{})
+		go func() {
+			d.done <- agent.Monitor(ctx, gen.GetMonitorParams{}, func() { close(started) }, d.add)
+		}()
+		select {
+		case <-started:
+		case err := <-d.done:
+			cancel()
+			return nil, fmt.Errorf("following the agent's events: %w", err)
+		}
 	}
+	return d, nil
 }
 
 func (d *Recorder) add(e gen.Event) error {
@@ -104,8 +106,10 @@ func FlowOf(e gen.Event) (lab.Flow, bool) {
 func (d *Recorder) Stop() (map[lab.Flow][]lab.Denial, []gen.Event, error) {
 	time.Sleep(eventDelay)
 	d.cancel()
-	if err := <-d.done; err != nil {
-		return nil, nil, fmt.Errorf("following the agent's events: %w", err)
+	for range cap(d.done) {
+		if err := <-d.done; err != nil {
+			return nil, nil, fmt.Errorf("following the agent's events: %w", err)
+		}
 	}
 	if d.lost > 0 {
 		return nil, nil, fmt.Errorf("%d events were lost, so denied probes cannot be told from probes without an answer; probe again", d.lost)
@@ -118,25 +122,19 @@ type Outcome struct {
 	Results []lab.Result
 	Denials map[lab.Flow][]lab.Denial
 	Tables  []lab.Table
-}
-
-// Matrix sends packets for the whole matrix of a lab while following its
-// agent's events.
-func Matrix(ctx context.Context, l *lab.Lab, agent *client.Client, timeout time.Duration) (*Outcome, error) {
-	targets := l.Targets()
-	results := l.Matrix(l.Sources(), targets)
-	denials, err := Send(ctx, agent, results, lab.ProbeOptions{Timeout: timeout})
-	if err != nil {
-		return nil, err
-	}
-	return &Outcome{results, denials, lab.Tables(results, targets, denials)}, nil
+	Stopped []string // nodes whose agent does not run
 }
 
 // Send sends the flows of results and returns the denials that the agent reported. A
 // flow that got neither an answer nor a denial is sent once more with three times the
 // timeout, because on a busy machine a packet may take longer than a probe waits.
 func Send(ctx context.Context, agent *client.Client, results []lab.Result, opt lab.ProbeOptions) (map[lab.Flow][]lab.Denial, error) {
-	denials, err := sendOnce(ctx, agent, results, opt)
+	return SendAcross(ctx, []*client.Client{agent}, results, opt)
+}
+
+// SendAcross does the same as Send with the agents of several nodes.
+func SendAcross(ctx context.Context, agents []*client.Client, results []lab.Result, opt lab.ProbeOptions) (map[lab.Flow][]lab.Denial, error) {
+	denials, err := sendOnce(ctx, agents, results, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +153,7 @@ func Send(ctx context.Context, agent *client.Client, results []lab.Result, opt l
 		opt.Timeout = lab.DefaultProbeTimeout
 	}
 	opt.Timeout *= 3
-	more, err := sendOnce(ctx, agent, again, opt)
+	more, err := sendOnce(ctx, agents, again, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -166,8 +164,8 @@ func Send(ctx context.Context, agent *client.Client, results []lab.Result, opt l
 	return denials, nil
 }
 
-func sendOnce(ctx context.Context, agent *client.Client, results []lab.Result, opt lab.ProbeOptions) (map[lab.Flow][]lab.Denial, error) {
-	rec, err := Follow(ctx, agent)
+func sendOnce(ctx context.Context, agents []*client.Client, results []lab.Result, opt lab.ProbeOptions) (map[lab.Flow][]lab.Denial, error) {
+	rec, err := Follow(ctx, agents...)
 	if err != nil {
 		return nil, err
 	}
@@ -184,6 +182,9 @@ func (p *Outcome) Write(w io.Writer) error {
 			return err
 		}
 		fmt.Fprintln(w)
+	}
+	for _, name := range p.Stopped {
+		fmt.Fprintf(w, "# the agent of node %s is stopped, so its denials show as %s; start it with: weir lab start %[1]s\n", name, lab.CellSilent)
 	}
 	for _, r := range p.Results {
 		for _, d := range p.Denials[r.Flow] {

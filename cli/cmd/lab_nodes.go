@@ -1,0 +1,77 @@
+//go:build linux
+
+package cmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/version"
+)
+
+// nodeSpecs checks --nodes and --routing. It returns no specs for a lab of one node.
+func (o *labOptions) nodeSpecs() ([]lab.NodeSpec, error) {
+	switch {
+	case o.nodes < 1 || o.nodes > lab.MaxNodes:
+		return nil, usageError{fmt.Sprintf("--nodes %d is outside 1 to %d", o.nodes, lab.MaxNodes)}
+	case o.routing != "native":
+		return nil, usageError{fmt.Sprintf("--routing %q is not supported; give native", o.routing)}
+	case o.nodes == 1:
+		return nil, nil
+	}
+	return lab.NodeSpecs(o.nodes), nil
+}
+
+// labAgents says how to ask the agents of a lab.
+func (a *app) labAgents(l *lab.Lab) {
+	if len(l.Nodes()) == 1 {
+		fmt.Fprintf(a.out, "ask its agent with: weir --socket %s status\n", l.Socket())
+		return
+	}
+	for _, n := range l.Nodes() {
+		var pods []string
+		for _, p := range n.Record.Pods {
+			pods = append(pods, p.Key())
+		}
+		fmt.Fprintf(a.out, "node %s: %s\n  ask its agent with: weir --socket %s status\n", n.Record.NodeName, or(strings.Join(pods, ", ")), n.Socket())
+	}
+	fmt.Fprintf(a.out, "the agents watch a copy of the folder; change policies there: %s\n", l.Record.SourceDir)
+}
+
+// labFaults returns the commands that break and repair a running lab.
+func labFaults(o *labOptions) []*cobra.Command {
+	command := func(use, short string, run func(context.Context, *lab.Lab, []string) error) *cobra.Command {
+		return &cobra.Command{Use: use, Short: short, Args: exactArgs(strings.Count(use, " ")), RunE: func(c *cobra.Command, args []string) error {
+			l, err := openLab(o.dir)
+			if err != nil {
+				return err
+			}
+			return run(c.Context(), l, args)
+		}}
+	}
+	return []*cobra.Command{
+		command("cut NODE NODE", "drop all packets between two nodes", func(ctx context.Context, l *lab.Lab, args []string) error {
+			return l.Cut(ctx, args[0], args[1])
+		}),
+		command("heal", "end all cuts", func(ctx context.Context, l *lab.Lab, _ []string) error { return l.Heal(ctx) }),
+		command("stop NODE", "stop the agent of a node; its pods and their traffic go on", func(_ context.Context, l *lab.Lab, args []string) error {
+			n, err := l.NodeNamed(args[0])
+			if err != nil {
+				return err
+			}
+			return n.StopAgent()
+		}),
+		command("start NODE", "start the stopped agent of a node", func(ctx context.Context, l *lab.Lab, args []string) error {
+			n, err := l.NodeNamed(args[0])
+			if err != nil {
+				return err
+			}
+			return n.StartReady(func(socket string) error { return client.WaitReady(ctx, socket, version.String()) })
+		}),
+	}
+}

@@ -1,0 +1,31 @@
+package cmd
+
+import (
+	"github.com/spf13/cobra"
+)
+
+func (a *app) node() *cobra.Command {
+	list := &cobra.Command{Use: "list", Short: "list the nodes, and how this node reaches their pods", Args: exactArgs(0),
+		Long: "Prints a line for each pod prefix of each Node object. STATE is local (this node), direct (by a route of Weir), routed (by\n" +
+			"another route, perhaps the default route), off (routing or the address family is off on this node), or one of unreachable,\n" +
+			"overlapping and refused, which PROBLEM explains.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			nodes, err := a.agent().Nodes(c.Context())
+			if err != nil {
+				return err
+			}
+			return a.show(nodes, func() error {
+				var lines [][]string
+				for _, n := range nodes {
+					for _, p := range n.Paths {
+						lines = append(lines, []string{n.Name, joined(n.Addresses), p.Prefix, p.State, or(p.Via), or(p.Problem)})
+					}
+					if len(n.Paths) == 0 {
+						lines = append(lines, []string{n.Name, joined(n.Addresses), "-", "-", "-", "-"})
+					}
+				}
+				return a.rows("NODE ADDRESSES PODS STATE VIA PROBLEM", lines)
+			})
+		}}
+	return group("node", "show the nodes of the cluster", list)
+}
