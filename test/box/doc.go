@@ -4,11 +4,11 @@
 // # What
 //
 // Start builds a lab that the test's end takes down again, and fails the test if
-// something is left over.
+// something is left over. StartCluster does the same with several nodes.
 //
 // # Neighbours
 //
-// The tests in test/node use it; it uses cli/lab, cli/probe and pkg/client.
+// The tests in test/node and test/cluster use it; it uses cli/lab, cli/probe and pkg/client.
 //
 // # Rules
 //

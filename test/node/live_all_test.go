@@ -255,7 +255,7 @@ func (w *fullWorld) realize() {
 	for _, key := range slices.Sorted(maps.Keys(w.policies)) {
 		fmt.Fprintf(&text, "---\n%s\n", w.policies[key])
 	}
-	w.put("world.yaml", worldYAML(w.t, &current)+w.base)
+	w.put("world.yaml", box.WorldYAML(w.t, &current)+w.base)
 	w.put("case.yaml", text.String())
 	w.InForce(len(w.now.Policies()))
 	for _, p := range current.Pods {

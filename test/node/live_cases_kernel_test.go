@@ -1,7 +1,6 @@
 package node
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net"
@@ -74,7 +73,7 @@ func startWorld(t *testing.T, env *testutils.Env, name string, data *casefile.Wo
 	for _, p := range data.Probes {
 		ports = append(ports, lab.Port{Proto: p.Proto, Port: p.Port})
 	}
-	o := box.Options{BPFRoot: env.BPFRoot + "/" + name, Files: map[string]string{"world.yaml": worldYAML(t, data)}, IPv4: "10.42.0.0/16", IPv6: "none"}
+	o := box.Options{BPFRoot: env.BPFRoot + "/" + name, Files: map[string]string{"world.yaml": box.WorldYAML(t, data)}, IPv4: "10.42.0.0/16", IPv6: "none"}
 	if netip.MustParseAddr(data.Pods[0].IP).Is6() {
 		o.IPv4, o.IPv6 = "none", "fd00:42::/48"
 	}
@@ -98,35 +97,6 @@ func startWorld(t *testing.T, env *testutils.Env, name string, data *casefile.Wo
 		w.inits.listen(t, s)
 	}
 	return w
-}
-
-// worldYAML is a world's namespaces and pods as objects.
-func worldYAML(t *testing.T, data *casefile.WorldData) string {
-	t.Helper()
-	var out strings.Builder
-	object := func(kind string, meta, spec map[string]any) {
-		text, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": kind, "metadata": meta, "spec": spec})
-		if err != nil {
-			t.Fatal(err)
-		}
-		fmt.Fprintf(&out, "---\n%s\n", text)
-	}
-	for name, labels := range data.Namespaces {
-		object("Namespace", map[string]any{"name": name, "labels": labels}, nil)
-	}
-	for _, p := range data.Pods {
-		var ports []map[string]any
-		for _, port := range p.Ports {
-			one := map[string]any{"containerPort": port.Port, "protocol": port.Proto}
-			if port.Name != "" {
-				one["name"] = port.Name
-			}
-			ports = append(ports, one)
-		}
-		object("Pod", map[string]any{"name": p.Name, "namespace": p.Namespace, "labels": p.Labels},
-			map[string]any{"serviceAccountName": "default", "containers": []map[string]any{{"name": "c", "image": "i", "ports": ports}}})
-	}
-	return out.String()
 }
 
 // play puts a case's policies in force, compares every cell and takes the

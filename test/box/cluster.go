@@ -1,0 +1,79 @@
+package box
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
+)
+
+// Cluster is several running nodes with native routing.
+type Cluster struct {
+	*lab.Lab
+	// Boxes are the nodes. They share one folder, so Write of any of them reaches all.
+	Boxes []*Box
+	// Close takes the cluster down before the test ends.
+	Close func()
+}
+
+// StartCluster brings nodes up, attaches the pods and serves the ports of pods and hosts.
+// o.Files must have a Pod object for each pod; the pools of o are not used.
+func StartCluster(t testing.TB, o Options, nodes []lab.NodeSpec, pods ...lab.Pod) *Cluster {
+	t.Helper()
+	dir, err := os.MkdirTemp("/run", "weir-box-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	original := &Box{Source: t.TempDir(), t: t}
+	for name, text := range o.Files {
+		original.Write(name, text)
+	}
+	l, err := lab.Up(t.Context(), lab.Config{
+		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts,
+		Agent: binary(t, o.Binaries, "weir-agent"), Plugin: binary(t, o.Binaries, "weir-cni"), Server: []string{Binary(t, "weir"), "lab", "serve"},
+		AgentFlags: append([]string{"--routing=native", "--conntrack-entries=8192"}, o.AgentFlags...), Ready: WaitReady,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &Cluster{Lab: l}
+	ctx, cancel := context.WithCancel(context.Background())
+	c.Close = sync.OnceFunc(func() {
+		cancel()
+		for _, b := range c.Boxes {
+			b.serve.Wait()
+			b.Agent.Close()
+			if t.Failed() {
+				t.Logf("end of the log of %s:\n%s", b.Record.NodeName, tail(b.LogFile(), 10))
+			}
+		}
+		if err := l.Down(context.Background()); err != nil {
+			t.Errorf("taking the cluster down: %v", err)
+		}
+	})
+	for _, n := range l.Nodes() {
+		c.Boxes = append(c.Boxes, &Box{Lab: n, Agent: client.New(n.Socket(), "test"), Source: l.Record.SourceDir, t: t, ctx: ctx, close: c.Close})
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+// Agents returns the clients of all agents.
+func (c *Cluster) Agents() (out []*client.Client) {
+	for _, b := range c.Boxes {
+		out = append(out, b.Agent)
+	}
+	return out
+}
+
+// InForce waits until the folder, with that many policies, is in force on all nodes.
+func (c *Cluster) InForce(policies int) {
+	for _, b := range c.Boxes {
+		b.InForce(policies)
+	}
+}

@@ -1,0 +1,19 @@
+// Package cluster tests several nodes with real agents and real packets.
+//
+// # What
+//
+// Policy across nodes, routes that follow the Node objects, cuts and stopped agents, forged
+// sources and masquerading.
+//
+// # Neighbours
+//
+// It uses test/box, cli/lab, cli/probe and the binaries of "make build".
+//
+// # Rules
+//
+// With WEIR_SOAK=1 all sampled policy cases are played, otherwise a few.
+//
+// # Try it
+//
+//	make build && go test ./test/cluster
+package cluster
