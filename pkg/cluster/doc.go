@@ -20,7 +20,7 @@
 //   - If the prefixes of two nodes overlap, the one with a route keeps it; otherwise the
 //     first node by name gets it.
 //   - A prefix is refused if it would take over this node's pool, one of its networks or
-//     routers, or the address of another node.
+//     routers, or, unless it has its route already, the address of another node.
 //   - A route of another program is never changed.
 //   - Packets from the prefix of a node on the same link are dropped until the node's MAC is
 //     known. A node that stops answering keeps its route and its last MAC.

@@ -77,10 +77,16 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 		for j, prefix := range row.PodCIDRs {
 			p := &nodes[i].Paths[j]
 			*p = Path{Prefix: prefix, node: row.Name}
-			if p.State, p.Problem = s.admit(row, prefix, rows, k); !p.ofPods() {
+			hop, dev := k.hopTo(row, prefix, own)
+			hasRoute := hop.Via.IsValid() && (k.ours[prefix].Via == hop.Via || k.others[prefix].Via == hop.Via)
+			rivals := rows
+			if hasRoute { // a wrong address of another node must not end the route and the source check
+				rivals = nil
+			}
+			if p.State, p.Problem = s.admit(row, prefix, rivals, k); !p.ofPods() {
 				continue
 			}
-			if p.hop, p.device = k.hopTo(row, prefix, own); slices.Contains(row.Addresses, k.ours[prefix].Via) {
+			if p.hop, p.device = hop, dev; hasRoute {
 				routed = append(routed, p)
 			} else {
 				fresh = append(fresh, p)

@@ -57,3 +57,20 @@ func TestThePathOfAPrefix(t *testing.T) {
 	require.Empty(t, s.wrongPrefixes(nodes))
 	require.Equal(t, "other nodes do not know this node's pool 10.0.1.0/24", s.wrongPrefixes(nodes[1:])[0].Text)
 }
+
+func TestAWrongNodeCannotTakeTheRouteOfAnother(t *testing.T) {
+	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
+	s := Settings{Native: true, DirectRoutes: true, StrictSources: true, Pools: []netip.Prefix{prefix("10.0.1.0/24")}}
+	victim := row("b", "192.0.2.2", "10.0.2.0/24")
+	k := surroundings{
+		addresses: []device.Address{{Device: device.Device{Name: "eth0", Index: 2, Ethernet: true}, Addr: addr("192.0.2.1"), Network: prefix("192.0.2.0/24")}},
+		ours:      map[netip.Prefix]route.Hop{victim.PodCIDRs[0]: {Via: victim.Addresses[0]}},
+	}
+	thief := row("a", "192.0.2.66", "10.0.2.0/24")
+	thief.Addresses = append(thief.Addresses, victim.Addresses...)
+	for what, wrong := range map[string]*workload.Node{"an address in its prefix": row("a", "10.0.2.9", "10.0.3.0/24"), "its prefix and address": thief} {
+		c := Cluster{cfg: s, kernel: k, nodes: s.plan([]*workload.Node{wrong, victim}, k)}
+		require.Equal(t, Direct, c.nodes[1].Paths[0].State, what)
+		require.Contains(t, c.rules().Guarded, victim.PodCIDRs[0], what)
+	}
+}
