@@ -46,7 +46,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait},
 		}.Module(),
 		sourcecell.Config{
-			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName},
+			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.Native},
 			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot,
 		}.Module(),
 		c.node(boot).Module(),

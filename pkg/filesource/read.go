@@ -57,6 +57,7 @@ type Options struct {
 	ClusterName string         // cluster name of the pods that policies select
 	Labels      *labels.Filter // the agent's filter; nil: all labels are identity-relevant
 	NodeName    string         // the Node object of this name is the local node
+	NoRouting   bool           // no route depends on the pod prefixes of nodes, so a wrong one is only a warning
 
 	// Offline is for the commands without an agent: pods are derived from workloads, and
 	// tests are kept. An agent sets none of the fields from here on.
@@ -295,9 +296,10 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		row.Addresses = append(row.Addresses, addr.Unmap())
 	}
 	var err error
-	if row.PodCIDRs, err = podCIDRs(d, n.Spec); err != nil {
+	if row.PodCIDRs, err = podCIDRs(d, n.Spec); err != nil && !o.NoRouting {
 		return err
 	}
+	c.tolerate(d, "Node/"+n.Name, err)
 	c.nodes = append(c.nodes, row)
 	return c.note(d, "Node/"+n.Name)
 }
