@@ -25,8 +25,9 @@
 //     files are not affected. A file that held objects and now holds none is wrong.
 //   - Changes are written to disk before they come into force (Source.put). Changes that
 //     cannot be written do not come into force.
-//   - If a policy names a label key that the filter leaves out, the whole change waits until
-//     all identities have the key, and is stored only then (keys.go).
+//   - If a policy names a label key that the filter leaves out, its file waits until
+//     all identities have the key, and is stored only then (keys.go). Meanwhile the file
+//     counts as broken, and files that were deleted within a second of it stay in force.
 //   - A missing file counts as deleted only if its folder is still the same one (same
 //     device and inode; after a reboot: it still holds other files from before). A folder
 //     is held as a whole if it is missing, is a different folder, or holds none of its

@@ -187,7 +187,7 @@ func (m *merger) noted(list []changed) {
 func (s *Source) putFew(folders []*folder, api map[string]*file, list []changed) error {
 	before, now := s.merger.take(s.current, list)
 	keys := union(s.current.namedKeys(before), now.namedKeys(nil))
-	if err := s.prepare(folders, api, joined{}, keys, false); err != nil { // the files share no object with others
+	if err := s.prepare(folders, api, joined{}, now, keys, false); err != nil { // the files share no object with others
 		s.merger.files = nil // the next scan merges all files
 		return err
 	}

@@ -26,11 +26,12 @@ const (
 
 // file is the state of one file. Every look makes a new one.
 type file struct {
-	versions []version // in force: the last good one, and earlier ones of which objects are kept
-	read     reading
-	state    source.State
-	problems []source.Problem
-	since    time.Time // of the state, unless it is good
+	versions  []version // in force: the last good one, and earlier ones of which objects are kept
+	read      reading
+	state     source.State
+	problems  []source.Problem
+	since     time.Time // of the state, unless it is good
+	needsKeys bool      // its new text waits for label keys
 }
 
 // reading is the result of reading a file.
@@ -86,6 +87,7 @@ type look struct {
 	options Options
 	accept  bool          // somebody has accepted the present content of the folder
 	upgrade bool          // the first look after an agent that kept no index
+	missing *keysError    // changed files that need these keys wait; may be nil
 	wake    time.Duration // when to look again; 0: no need
 }
 
@@ -166,7 +168,7 @@ func (f *file) hides() bool {
 	case source.StateBroken, source.StateNever, source.StateLost:
 		return true
 	case source.StateWaiting:
-		return f.read.writing
+		return f.read.writing || f.needsKeys
 	}
 	return false
 }
@@ -432,6 +434,10 @@ func (l *look) judge(path string, was *file, r reading) *file {
 	case !first && !l.accept && len(r.contents.order) < f.versions[0].count() && l.now.Sub(r.seen) < fewerAfter:
 		l.again(fewerAfter - l.now.Sub(r.seen))
 		return l.state(f, was, lostOr(f, source.StateWaiting))
+	case l.missing != nil && l.missing.concerns(r.contents):
+		f.needsKeys = true
+		l.again(whileIn)
+		return l.state(f, was, lostOr(f, source.StateWaiting))
 	}
 	v := newVersion(r.text, r.contents)
 	v.Sum, v.Good = r.sum, l.now.UTC().Round(0)
@@ -477,7 +483,7 @@ func (l *look) settle(next *folder, meant bool) {
 		waits := f.state == source.StateGone && !meant && l.now.Sub(f.since) < goneAfter
 		for _, v := range f.versions[first:] {
 			left, ok := v.without(there)
-			if ok && f.state == source.StateGone && keep && !waits { // the file was deleted: its objects are kept only if a wrong file names them
+			if ok && f.state == source.StateGone && keep && !waits && !next.mayReplace(f) { // the file was deleted: its objects are kept only if a wrong file names them
 				left, ok = left.without(next.nowhere(left.ids()))
 			}
 			if ok && (keep || waits) {
@@ -495,6 +501,17 @@ func (l *look) settle(next *folder, meant bool) {
 			l.again(goneAfter - l.now.Sub(f.since))
 		}
 	}
+}
+
+// mayReplace reports whether a file that waits for label keys was written about when another
+// was deleted. Both are then one change, of which the deletion must not come first.
+func (f *folder) mayReplace(gone *file) bool {
+	for _, one := range f.files {
+		if one.needsKeys && gone.since.Sub(one.since).Abs() < fewerAfter {
+			return true
+		}
+	}
+	return false
 }
 
 // nowhere returns the objects that no wrong file or folder can hold, because its text

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Identities makes filtered label keys count for the identities of pods; see
@@ -27,11 +28,31 @@ type Identities interface {
 const (
 	codeKeys = "identity-labels" // of the warning that a change waits for identities
 
-	// A scan waits for the identities for keysWait. After a failure it only looks briefly,
-	// so that it does not block the readers of the source's status.
-	keysWait  = 20 * time.Second
-	keysAgain = 10 * time.Millisecond
+	// The longest waits for the identities. Only a scan holds the lock meanwhile.
+	keysFirst = 400 * time.Millisecond // of the first scan that needs the keys
+	keysAgain = 10 * time.Millisecond  // of later scans
+	keysWait  = 20 * time.Second       // of a request
 )
+
+// keysError says that policies name keys which the identities do not have yet.
+type keysError struct {
+	fresh []string            // the missing keys
+	named map[string][]string // the keys of the policies, by resource id
+	cause error
+	wait  func(context.Context) error // for the keys; nil: they are not on their way
+}
+
+func (e *keysError) Error() string {
+	return fmt.Sprintf("a policy selects by %s, which the identities of pods must get first: %v", firstOf(e.fresh), e.cause)
+}
+
+// concerns reports whether a policy or the selector of a Service names a missing key.
+func (e *keysError) concerns(c *contents) bool {
+	return slices.ContainsFunc(e.fresh, func(key string) bool {
+		return slices.ContainsFunc(c.order, func(id string) bool { return slices.Contains(e.named[id], key) }) ||
+			slices.ContainsFunc(c.services, func(s *workload.Service) bool { _, has := s.Selector[key]; return has })
+	})
+}
 
 // errStarting holds a change back at the first scan.
 var errStarting = errors.New("the endpoints are not restored yet")
@@ -45,9 +66,37 @@ func (s *Source) SetIdentities(ids Identities) { s.ids = ids }
 func (s *Source) CatchUp() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if errors.Is(s.waiting, errStarting) {
-		_ = s.scan("")
+	if s.waiting == nil {
+		return
 	}
+	_ = s.retryForKeys(func() error {
+		if err := s.scan(""); s.waiting == nil {
+			return err
+		}
+		return s.waiting
+	})
+}
+
+// retryForKeys repeats a change while it fails because keys are on their way, for at most
+// keysWait. It releases s.mu between the attempts.
+func (s *Source) retryForKeys(change func() error) error {
+	for end := time.Now().Add(keysWait); ; {
+		var missing *keysError
+		if err := change(); !errors.As(err, &missing) || missing.wait == nil || time.Now().After(end) {
+			return err
+		}
+		s.requests++
+		s.mu.Unlock()
+		_ = within(whileIn, missing.wait) // the next attempt has the result
+		s.mu.Lock()
+		s.requests--
+	}
+}
+
+func within(limit time.Duration, wait func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	return wait(ctx)
 }
 
 // translated joins an object with its translation and the filtered keys in it.
@@ -75,45 +124,49 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// gainKeys returns nil once policies may name the keys. lost says that objects are lost
-// after the change.
-func (s *Source) gainKeys(keys []string, lost bool) error {
+// gainKeys returns nil once policies may name the keys; otherwise it sets s.waiting. snap has
+// the changed policies. lost says that objects are lost after the change.
+func (s *Source) gainKeys(snap *Snapshot, keys []string, lost bool) error {
 	fresh := filter(keys, func(k string) bool { return !slices.Contains(s.keys, k) })
 	if len(fresh) == 0 || s.ids == nil {
 		return nil
 	}
-	var err error
+	e := &keysError{fresh: fresh, named: snap.keys}
 	switch {
+	case s.waiting != nil: // this scan has waited already
+		return s.waiting
 	case !s.synced && (!s.ids.Restored() || !s.allKnown()):
 		s.assumeKeys(keys) // no pod runs, or there are no former policies to start with
 	case lost:
-		err = errors.New("identities cannot change while an object is lost")
+		e.cause = errors.New("identities cannot change while an object is lost")
 	case len(findLost(s.folders, s.api, s.current, s.started)) > 0:
 		s.assumeKeys(keys) // no endpoint can change before the lost objects are back
 	case !s.synced:
-		err = errStarting
+		e.cause = errStarting
 	default:
-		err = s.awaitKeys(union(s.keys, keys))
+		e.wait, e.cause = s.awaitKeys(union(s.keys, keys))
 	}
-	if err != nil {
-		return fmt.Errorf("a policy selects by %s, which the identities of pods must get first: %w", firstOf(fresh), err)
+	if e.cause == nil {
+		return nil
 	}
-	return nil
+	s.waiting = e
+	return e
 }
 
-// awaitKeys gives all pods the keys and waits for that.
-func (s *Source) awaitKeys(keys []string) error {
-	limit := keysWait
-	if s.waiting != nil && !errors.Is(s.waiting, errStarting) {
+// awaitKeys gives all pods the keys and waits briefly for that. wait can wait longer.
+func (s *Source) awaitKeys(keys []string) (wait func(context.Context) error, err error) {
+	if s.requests > 0 {
+		keys = union(keys, s.wanted)
+	}
+	limit := keysFirst
+	if slices.Equal(keys, s.wanted) {
 		limit = keysAgain
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	err := s.ids.Want(keys)(ctx)
-	if err == nil {
+	s.wanted, wait = keys, s.ids.Want(keys)
+	if err = within(limit, wait); err == nil {
 		s.keys = keys
 	}
-	return err
+	return wait, err
 }
 
 // assumeKeys adds keys without waiting for the pods that run.
@@ -125,18 +178,20 @@ func (s *Source) assumeKeys(keys []string) {
 }
 
 // releaseKeys lets the identities lose the keys that no policy names. While an object is
-// lost they stay: pods keep their policies, which would not know new identities.
+// lost they stay: pods keep their policies, which would not know new identities. They also
+// stay while a file or a request waits for keys.
 func (s *Source) releaseKeys() {
-	if s.ids != nil && len(*s.lost.Load()) == 0 {
+	if s.ids != nil && len(*s.lost.Load()) == 0 && s.waiting == nil && s.requests == 0 {
 		s.keys = s.current.namedKeys(nil)
+		s.wanted = s.keys
 		s.ids.Want(s.keys)
 	}
 }
 
 func (s *Source) keyWarnings() []health.Warning {
-	if s.waiting == nil || errors.Is(s.waiting, errStarting) {
+	if s.waiting == nil || errors.Is(s.waiting.cause, errStarting) {
 		return nil
 	}
-	return []health.Warning{{Breaks: health.BreaksEnforcement, Text: "changes of the sources are not in force: " + s.waiting.Error(),
+	return []health.Warning{{Breaks: health.BreaksEnforcement, Text: "a change of the sources is not in force: " + s.waiting.Error(),
 		Next: "remove the cause, or the selector; weir policy lint finds it (WL404)"}}
 }

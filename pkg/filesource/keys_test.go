@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -65,7 +66,7 @@ func TestFilteredKeysComeBeforeTheirPolicyAndGoAfterIt(t *testing.T) {
 
 	ids.err = errors.New("no number is free")
 	put(t, dir, "b.yaml", by("b", "controller-uid"))
-	require.Error(t, s.Scan())
+	must(t, s.Scan())
 	have(t, "the pods cannot change", ids.repo, "a")
 	told(t, "the pods cannot change", s, codeKeys, "controller-uid", "no number is free")
 
@@ -101,4 +102,69 @@ func TestFilteredKeysComeBeforeTheirPolicyAndGoAfterIt(t *testing.T) {
  spec: {endpointSelector: {}, egress: [{toServices: [{k8sService: {serviceName: s, namespace: x}}]}]}}`)
 	must(t, s.Scan())
 	called("want [etcd_node] at 2")
+}
+
+// stuckIdentities gains no key before free is closed.
+type stuckIdentities struct {
+	free   chan struct{}
+	wanted []string
+}
+
+func (*stuckIdentities) Restored() bool  { return false }
+func (*stuckIdentities) Assume([]string) {}
+
+func (f *stuckIdentities) Want(keys []string) func(context.Context) error {
+	f.wanted = keys
+	return func(ctx context.Context) error {
+		select {
+		case <-f.free:
+			return nil
+		case <-ctx.Done():
+			return errors.New("an endpoint is stuck")
+		}
+	}
+}
+
+func TestAPolicyThatWaitsForKeysHoldsBackNoOtherChange(t *testing.T) {
+	dir, now, ids := t.TempDir(), time.Now(), &stuckIdentities{free: make(chan struct{})}
+	s, repo := restarted(t, New(Config{Options: Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}))
+	s.SetIdentities(ids)
+	s.now = func() time.Time { return now }
+	scan := func() {
+		t.Helper()
+		for range 2 {
+			must(t, s.Scan())
+			s.mu.Lock()
+			now = now.Add(2 * fewerAfter)
+			s.mu.Unlock()
+		}
+	}
+	by := func(name, key string) string { return strings.Replace(policyOf(name), "{app:", "{"+key+":", 1) }
+	put(t, dir, "old.yaml", policyOf("old"))
+	put(t, dir, "other.yaml", policyOf("other"))
+	scan()
+
+	put(t, dir, "new.yaml", by("new", "controller-uid"))
+	must(t, os.Remove(filepath.Join(dir, "old.yaml")))
+	put(t, dir, "deny.yaml", policyOf("deny"))
+	scan()
+	have(t, "the replaced file stays", repo, "deny", "old", "other")
+	told(t, "a file waits", s, codeKeys, "controller-uid", "stuck")
+
+	done := make(chan error, 1)
+	go func() { _, _, _, err := s.Put([]byte(by("slow", "etcd_node")), "slow"); done <- err }()
+	require.Eventually(t, func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.requests == 1 }, time.Minute, time.Millisecond)
+	must(t, os.Remove(filepath.Join(dir, "other.yaml")))
+	_, _, _, err := s.Put([]byte(policyOf("fast")), "fast")
+	must(t, err)
+	scan()
+	s.mu.Lock()
+	have(t, "a request waits too", repo, "deny", "fast", "old")
+	require.Equal(t, []string{"controller-uid", "etcd_node"}, ids.wanted)
+	s.mu.Unlock()
+
+	close(ids.free)
+	must(t, <-done)
+	have(t, "the keys are there", repo, "deny", "fast", "new", "slow")
+	well(t, "the keys are there", s)
 }

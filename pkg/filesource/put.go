@@ -67,18 +67,26 @@ func (s *Source) Put(text []byte, name string) (policies []*policytypes.Policy, 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.open(); err != nil {
+	if err := s.retryForKeys(func() error { return s.putText(text, name, policies) }); err != nil {
 		return nil, 0, nil, err
+	}
+	return policies, s.cfg.Policies.Revision(), nil, nil
+}
+
+// putText makes one attempt to store and apply a checked text with these policies.
+func (s *Source) putText(text []byte, name string, policies []*policytypes.Policy) error {
+	if err := s.open(); err != nil {
+		return err
 	}
 	for _, p := range policies {
 		id := p.Resource.ID()
 		if file := s.fileOf(id); file != "" && file != s.store.APIPath(id) {
-			return nil, 0, nil, fmt.Errorf("%w: %s is defined in %s; change it there", ErrForeign, p.Resource, file)
+			return fmt.Errorf("%w: %s is defined in %s; change it there", ErrForeign, p.Resource, file)
 		}
 	}
 	docs, err := k8s.Split(text, name)
 	if err != nil {
-		return nil, 0, nil, err
+		return err
 	}
 	api := maps.Clone(s.api)
 	for _, d := range docs {
@@ -91,9 +99,9 @@ func (s *Source) Put(text []byte, name string) (policies []*policytypes.Policy, 
 	}
 	if err != nil {
 		s.store.Forget()
-		return nil, 0, nil, fmt.Errorf("storing policies: %w", err)
+		return fmt.Errorf("storing policies: %w", err)
 	}
-	return policies, s.cfg.Policies.Revision(), nil, nil
+	return nil
 }
 
 // keepPolicy stores a policy and adds it to the policies of the API.

@@ -59,20 +59,22 @@ type Source struct {
 	kick chan struct{} // asks Run for a look
 	now  func() time.Time
 
-	mu      sync.Mutex // one scan at a time; guards what follows
-	started time.Time
-	store   *lastgood.Store // nil before the first scan
-	upgrade bool            // the last agent was an older one that had no index
-	former  []string        // files of an older agent that are being taken over
-	folders []*folder
-	api     map[string]*file // policies put through the API, by resource id
-	merger  *merger
-	current *Snapshot
-	keys    []string // filtered label keys that all identities have, sorted
+	mu       sync.Mutex // one scan at a time; guards what follows
+	started  time.Time
+	store    *lastgood.Store // nil before the first scan
+	upgrade  bool            // the last agent was an older one that had no index
+	former   []string        // files of an older agent that are being taken over
+	folders  []*folder
+	api      map[string]*file // policies put through the API, by resource id
+	merger   *merger
+	current  *Snapshot
+	keys     []string // filtered label keys that all identities have, sorted
+	wanted   []string // the keys that the identities have or are getting
+	requests int      // that wait for keys without the lock
 	// Results of the last scan.
 	problems []source.Problem
-	unkept   error // why changes cannot be stored, so that they are not in force
-	waiting  error // why changes wait for the identities of pods
+	unkept   error      // why changes cannot be stored, so that they are not in force
+	waiting  *keysError // why changes wait for the identities of pods
 	wake     time.Duration
 	synced   bool
 }
@@ -131,9 +133,21 @@ func (s *Source) scan(accept string) error {
 	return s.scanWith(accept, s.api)
 }
 
-// scanWith does the same as scan, with a new set of policies of the API.
+// scanWith does the same as scan, with a new set of policies of the API. Files that wait for
+// label keys do not hold back the others, unless a folder is accepted, which is all or nothing.
 func (s *Source) scanWith(accept string, api map[string]*file) error {
-	l := &look{now: s.now(), options: s.cfg.Options, upgrade: s.upgrade}
+	s.waiting = nil
+	now := s.now()
+	err := s.put(s.lookAll(now, accept), api)
+	if s.waiting != nil && s.synced && accept == "" {
+		return s.put(s.lookAll(now, ""), api)
+	}
+	return err
+}
+
+// lookAll returns the new state of the folders.
+func (s *Source) lookAll(now time.Time, accept string) []*folder {
+	l := &look{now: now, options: s.cfg.Options, upgrade: s.upgrade, missing: s.waiting}
 	next := make([]*folder, len(s.folders))
 	for i, f := range s.folders {
 		l.accept = f.path == accept
@@ -142,7 +156,7 @@ func (s *Source) scanWith(accept string, api map[string]*file) error {
 	if s.wake = l.wake; s.wake == 0 {
 		s.wake = rescan
 	}
-	return s.put(next, api)
+	return next
 }
 
 // put stores changes on disk and then puts them in force. If they cannot be stored, the
@@ -166,7 +180,7 @@ func (s *Source) putAll(folders []*folder, api map[string]*file, j joined) error
 	next := *s.merger // merge replaces the maps, so s.merger stays as it is
 	snap, problems := next.merge(j)
 	lost := findLost(folders, api, snap, s.started)
-	if err := s.prepare(folders, api, j, snap.namedKeys(nil), len(lost) > 0); err != nil {
+	if err := s.prepare(folders, api, j, snap, snap.namedKeys(nil), len(lost) > 0); err != nil {
 		return err
 	}
 	*s.merger = next
@@ -175,12 +189,11 @@ func (s *Source) putAll(folders []*folder, api map[string]*file, j joined) error
 
 // prepare does what must come before a change is in force: the identities get the keys that
 // its policies name, then it is stored. lost says that objects are lost after the change.
-func (s *Source) prepare(folders []*folder, api map[string]*file, j joined, keys []string, lost bool) error {
+func (s *Source) prepare(folders []*folder, api map[string]*file, j joined, snap *Snapshot, keys []string, lost bool) error {
 	if lost { // they may name any of the keys
 		keys = union(keys, s.keys)
 	}
-	s.waiting = s.gainKeys(keys, lost)
-	err := s.waiting
+	err := s.gainKeys(snap, keys, lost)
 	if err == nil {
 		if err = s.keep(folders, api, j, keys); err != nil && s.unkept == nil {
 			s.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", err)
@@ -361,7 +374,7 @@ func (s *Source) Accept(dir string) (source.Folder, error) {
 	if i < 0 {
 		return source.Folder{}, fmt.Errorf("%w: %s", ErrNoSource, dir)
 	}
-	if err := s.scan(dir); err != nil {
+	if err := s.retryForKeys(func() error { return s.scan(dir) }); err != nil {
 		return source.Folder{}, err
 	}
 	s.ask()

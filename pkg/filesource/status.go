@@ -68,6 +68,9 @@ func fileStatus(path string, f *file) source.File {
 	if len(f.versions) > 0 {
 		out.Sum = f.versions[0].Sum
 	}
+	if f.needsKeys {
+		out.Text = "waits until the identities of pods have a label that it selects by"
+	}
 	if len(f.problems) > 0 {
 		out.Text = andMore(f.problems)
 	}

@@ -15,7 +15,7 @@ const (
 	StateNever   State = "never"   // broken, and there was never a good version
 	StateHeld    State = "held"    // its folder is missing, empty or a different one than before
 	StateGone    State = "gone"    // the file is gone; some of its objects are kept
-	StateWaiting State = "waiting" // it has fewer objects than before or is open for writing, so it may be incomplete
+	StateWaiting State = "waiting" // it may be incomplete (fewer objects than before, or open for writing), or needs new identities
 	StateLost    State = "lost"    // broken or held, and the last good version cannot be read
 )
 
