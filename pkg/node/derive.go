@@ -105,6 +105,26 @@ func (n *Node) Refilter(f *labels.Filter) {
 	n.update(want)
 }
 
+// Preview calls visit for each pod whose identity Refilter would change, if the policy
+// knows the ports of pods on other nodes. visit must not call n.
+func (n *Node) Preview(f *labels.Filter, visit func(addrs []netip.Addr, from, to labels.LabelArray)) {
+	if n.cfg.OnPods == nil {
+		return
+	}
+	n.telling.Lock()
+	defer n.telling.Unlock()
+	txn := n.cfg.Tables.DB.ReadTxn()
+	for pod := range n.cfg.Tables.Pods.All(txn) {
+		told := n.told[podResource+pod.Key()]
+		if told == nil || len(told.metadata.Labels) == 0 {
+			continue
+		}
+		if to, _ := f.Split(n.podLabels(txn, pod)); len(to) > 0 && !to.Equal(told.metadata.Labels) {
+			visit(told.addrs, told.metadata.Labels, to)
+		}
+	}
+}
+
 // split returns the labels that make the identity of a pod. At the start, a pod whose
 // labels have not changed keeps its identity, because the policies in the kernel know no
 // other.
@@ -205,17 +225,21 @@ func (n *Node) sayPod(txn statedb.ReadTxn, p *workload.Pod) said {
 	case p.HostNetwork:
 		return say(ipcache.SourceKubernetes, remote, p.IPs)
 	}
-	var namespaceLabels map[string]string
+	return say(ipcache.SourceKubernetes, n.podIdentity(txn, p), p.IPs)
+}
+
+// podLabels returns the labels of a pod before the filter.
+func (n *Node) podLabels(txn statedb.ReadTxn, p *workload.Pod) labels.LabelArray {
+	pod := labels.Pod{Namespace: p.Namespace, ServiceAccount: p.ServiceAccount, Cluster: n.cfg.Cluster, Labels: p.Labels.Map()}
 	if ns, _, ok := n.cfg.Tables.Namespace(txn, p.Namespace); ok {
-		namespaceLabels = ns.Labels
+		pod.NamespaceLabels = ns.Labels
 	}
-	return say(ipcache.SourceKubernetes, n.podIdentity(p, namespaceLabels), p.IPs)
+	return labels.PodLabels(pod)
 }
 
 // podIdentity returns the metadata of a pod on another node.
-func (n *Node) podIdentity(p *workload.Pod, namespaceLabels map[string]string) ipcache.Metadata {
-	ids := n.split(p, labels.PodLabels(labels.Pod{Namespace: p.Namespace, ServiceAccount: p.ServiceAccount,
-		Cluster: n.cfg.Cluster, Labels: p.Labels.Map(), NamespaceLabels: namespaceLabels}))
+func (n *Node) podIdentity(txn statedb.ReadTxn, p *workload.Pod) ipcache.Metadata {
+	ids := n.split(p, n.podLabels(txn, p))
 	if len(ids) == 0 {
 		return ipcache.Metadata{Identity: identity.ReservedUnmanaged}
 	}

@@ -38,7 +38,8 @@ type Ports struct {
 	mu      sync.Mutex
 	changed []netip.Addr
 
-	unsure map[netip.Addr]bool // the ipcache may not have their final entries; only used by Tell
+	telling sync.Mutex          // one Tell at a time
+	unsure  map[netip.Addr]bool // the ipcache may not have their final entries; guarded by telling
 }
 
 // NewPorts returns a Ports that knows no pod yet.
@@ -57,9 +58,10 @@ func (p *Ports) Changed(addrs []netip.Addr) {
 	}
 }
 
-// Tell waits for the ipcache and passes the changes on. It fails only when ctx ends. It must
-// not be called while Run runs.
+// Tell waits for the ipcache and passes the changes on. It fails only when ctx ends.
 func (p *Ports) Tell(ctx context.Context) error {
+	p.telling.Lock()
+	defer p.telling.Unlock()
 	p.mu.Lock()
 	for _, a := range p.changed {
 		p.unsure[a] = true
@@ -98,9 +100,11 @@ func (p *Ports) Tell(ctx context.Context) error {
 func (p *Ports) Run(ctx context.Context) {
 	for p.Tell(ctx) == nil {
 		var again <-chan time.Time
+		p.telling.Lock()
 		if len(p.unsure) > 0 {
 			again = time.After(time.Second)
 		}
+		p.telling.Unlock()
 		select {
 		case <-ctx.Done():
 			return

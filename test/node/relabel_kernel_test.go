@@ -150,3 +150,39 @@ func TestAFilteredLabelComesAndGoesWithoutAWrongPacket(t *testing.T) {
 		t.Logf("%s: %d sent, %d arrived", d.name, d.sent.Load(), d.arrived.Load())
 	}
 }
+
+// Rules by port name have entries only for the identities that have the name.
+func TestAFilteredLabelKeepsThePortNamesOfRemotePods(t *testing.T) {
+	env := testutils.Kernel(t)
+	policy := func(key string) string {
+		return `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: p, namespace: x}, spec: {endpointSelector: {},
+ egress: [{toEndpoints: [{matchLabels: {` + key + `: far}}], toPorts: [{ports: [{port: data, protocol: UDP}, {port: "7001", protocol: UDP}]}]}],
+ egressDeny: [{toEndpoints: [{}], toPorts: [{ports: [{port: admin, protocol: UDP}]}]}]}}`
+	}
+	far := lab.Host{Name: "far", Addresses: []netip.Addr{netip.MustParseAddr("198.51.100.7")}}
+	pods := box.PodYAML("x", "near", "", "") + `---
+{apiVersion: v1, kind: Pod, metadata: {name: far, namespace: x, labels: {pod: far, ` + podNameKey + `: far}}, status: {podIP: 198.51.100.7},
+ spec: {nodeName: elsewhere, containers: [{name: c, ports: [{name: data, containerPort: 7000, protocol: UDP}, {name: admin, containerPort: 7001, protocol: UDP}]}]}}`
+	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, Hosts: []lab.Host{far}, AgentFlags: []string{"--routing=native", "--strict-sources=false"},
+		Files: map[string]string{"pods.yaml": pods, "p.yaml": policy("pod")}})
+	near := b.Add(lab.Pod{Namespace: "x", Name: "near"})
+	b.Settle()
+	to, err := b.Lab.Source(far.Name)
+	require.NoError(t, err)
+
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var senders sync.WaitGroup
+	var allowed, denied datagrams
+	allowed.start(ctx, t, &senders, near.Netns, to.Netns, netip.AddrPortFrom(far.Addresses[0], 7000))
+	denied.start(ctx, t, &senders, near.Netns, to.Netns, netip.AddrPortFrom(far.Addresses[0], 7001))
+	for _, key := range slices.Repeat([]string{podNameKey, "pod"}, times(10, 100)) {
+		b.Write("p.yaml", policy(key))
+		b.Settle()
+	}
+	stop()
+	senders.Wait()
+	require.Zero(t, denied.arrived.Load())
+	require.NotZero(t, allowed.sent.Load())
+	b.Eventually("all allowed packets arrive", func() bool { return allowed.arrived.Load() == allowed.sent.Load() })
+}

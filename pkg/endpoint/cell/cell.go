@@ -90,6 +90,7 @@ type mover struct {
 	Endpoints  *endpointmanager.Manager
 	Local      *metadata.Resolver
 	Remote     *node.Node
+	Ports      *node.Ports
 	Identities *cache.Cache
 	Addresses  *ipcache.IPCache
 	Policies   *repository.Repository
@@ -97,7 +98,7 @@ type mover struct {
 
 func (c Config) newMover(m mover) *relabel.Mover {
 	return relabel.New(relabel.Config{
-		Logger: m.Log, Filter: c.Labels, Found: m.Found, Endpoints: m.Endpoints, Local: m.Local, Remote: m.Remote,
+		Logger: m.Log, Filter: c.Labels, Found: m.Found, Endpoints: m.Endpoints, Local: m.Local, Remote: m.Remote, Ports: m.Ports,
 		Identities: m.Identities, Addresses: m.Addresses, Policies: m.Policies,
 	})
 }

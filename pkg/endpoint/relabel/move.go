@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/identity"
@@ -26,6 +27,12 @@ func (m *Mover) move(ctx context.Context, f *labels.Filter) error {
 			changes = append(changes, change{row.Addrs(), row.Labels, to})
 		}
 	}
+	m.cfg.Remote.Preview(f, func(addrs []netip.Addr, from, to labels.LabelArray) {
+		// A pod without an identity number has no ports to keep, and must not block the move.
+		if slices.ContainsFunc(addrs, func(a netip.Addr) bool { _, ok := m.cfg.Policies.Index().Pod(a); return ok }) {
+			changes = append(changes, change{addrs, from, to})
+		}
+	})
 	if err := m.announce(ctx, changes); err != nil {
 		return err
 	}
@@ -55,10 +62,13 @@ func (m *Mover) settle(ctx context.Context) error {
 	if err := m.cfg.Addresses.WaitSynced(ctx); err != nil {
 		return err
 	}
+	if err := m.cfg.Ports.Tell(ctx); err != nil {
+		return err
+	}
 	return m.cfg.Endpoints.WaitForPolicyRevision(ctx, m.cfg.Policies.Revision())
 }
 
-// change is the old and the new identity of a local pod.
+// change is the old and the new identity of a pod.
 type change struct {
 	addrs    []netip.Addr
 	from, to labels.LabelArray

@@ -33,6 +33,7 @@ type Config struct {
 	Endpoints  *endpointmanager.Manager
 	Local      *metadata.Resolver
 	Remote     *node.Node
+	Ports      *node.Ports
 	Identities *cache.Cache
 	Addresses  *ipcache.IPCache
 	Policies   *repository.Repository
