@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -47,7 +48,7 @@ func (n *namespaceFlag) String() string { return string(*n) }
 func (n *namespaceFlag) Type() string   { return "string" }
 
 func (n *namespaceFlag) Set(name string) error {
-	if !filesource.ValidNamespace(name) {
+	if !k8s.ValidNamespace(name) {
 		return errors.New("use at most 63 characters of a-z, 0-9 and -")
 	}
 	*n = namespaceFlag(name)

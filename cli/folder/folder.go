@@ -122,6 +122,7 @@ func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 	for name, n := range snap.Namespaces {
 		s.Namespaces[name] = n.Labels
 	}
+	s.Pods = slices.Grow(s.Pods, len(snap.PodOrder))
 	for _, key := range snap.PodOrder {
 		if snap.Pods[key].OwnsAddresses() {
 			s.Pods = append(s.Pods, Pod(snap, key))

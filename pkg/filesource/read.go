@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
@@ -249,14 +248,14 @@ func withNames(ports []workload.NamedPort) (out []workload.NamedPort) {
 // portsOf reads the ports of a container, also ports without a name.
 func portsOf(d k8s.Document, at string, ctr container) (out []workload.NamedPort, err error) {
 	for j, port := range ctr.Ports {
-		path := fmt.Sprintf("%s.ports[%d]", at, j)
+		path := func(field string) string { return fmt.Sprintf("%s.ports[%d].%s", at, j, field) }
 		if port.ContainerPort < 1 || port.ContainerPort > 65535 {
-			return nil, problem(d, path+".containerPort", fmt.Sprintf("%d is not a port; give 1 to 65535", port.ContainerPort))
+			return nil, problem(d, path("containerPort"), fmt.Sprintf("%d is not a port; give 1 to 65535", port.ContainerPort))
 		}
 		proto := types.ProtoTCP
 		if port.Protocol != "" {
 			if proto, err = types.ParseProto(string(port.Protocol)); err != nil || !proto.HasPorts() {
-				return nil, problem(d, path+".protocol", fmt.Sprintf("%q is not known; give TCP, UDP or SCTP", port.Protocol))
+				return nil, problem(d, path("protocol"), fmt.Sprintf("%q is not known; give TCP, UDP or SCTP", port.Protocol))
 			}
 		}
 		out = append(out, workload.NamedPort{Name: port.Name, Proto: proto, Port: uint16(port.ContainerPort)})
@@ -333,21 +332,18 @@ func named(d k8s.Document, m *metav1.ObjectMeta) error {
 	return checkNames(d, m.Namespace, m.Name)
 }
 
-// ValidNamespace reports whether a namespace can have the name.
-func ValidNamespace(name string) bool { return len(validation.IsDNS1123Label(name)) == 0 }
-
 func checkNames(d k8s.Document, namespace, name string) error {
 	if name == "" {
 		return problem(d, "metadata.name", "is missing; give the object a name")
 	}
-	if !ValidNamespace(namespace) {
+	if !k8s.ValidNamespace(namespace) {
 		field := "metadata.namespace"
 		if d.Kind == "Namespace" {
 			field = "metadata.name"
 		}
 		return problem(d, field, fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", namespace))
 	}
-	if len(validation.IsDNS1123Subdomain(name)) > 0 {
+	if !k8s.ValidName(name) {
 		return problem(d, "metadata.name", fmt.Sprintf("%q is not a valid object name; use at most 253 characters of a-z, 0-9, - and .", name))
 	}
 	return nil

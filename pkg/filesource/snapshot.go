@@ -116,9 +116,13 @@ func (m *merger) join(entries []entry) joined {
 
 // merge makes a snapshot of the files. Each object is taken from its owner.
 func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
+	pods := 0
+	for _, e := range j.entries {
+		pods += len(e.contents.pods)
+	}
 	s := &Snapshot{
-		Pods: map[string]*workload.Pod{}, Namespaces: map[string]*workload.Namespace{}, Nodes: map[string]*workload.Node{},
-		Policies: map[string][]*policytypes.Policy{}, Ports: map[string][]workload.NamedPort{}, Places: map[string]Place{}, nodePlaces: map[string]Place{}, spacePlaces: map[string]Place{},
+		Pods: make(map[string]*workload.Pod, pods), Namespaces: map[string]*workload.Namespace{}, Nodes: map[string]*workload.Node{},
+		Policies: map[string][]*policytypes.Policy{}, Ports: make(map[string][]workload.NamedPort, pods), Places: make(map[string]Place, pods), nodePlaces: map[string]Place{}, spacePlaces: map[string]Place{},
 	}
 	m.owner = j.owner
 	policies, references := map[string]*translated{}, newCollector()
@@ -182,7 +186,11 @@ func inOrder(entries []entry) []entry {
 // owners returns for each object the file that counts. This is the first in order, but a
 // held file keeps the objects that counted from it before.
 func owners(ordered []entry, before map[string]string) map[string]string {
-	owner := map[string]string{}
+	objects := 0
+	for _, e := range ordered {
+		objects += len(e.contents.order)
+	}
+	owner := make(map[string]string, objects)
 	for _, e := range ordered {
 		if !e.firm || e.rest {
 			continue

@@ -78,9 +78,11 @@ func (t *translator) portRange(first int64, last *int32, path string) (port, end
 
 // portName checks the name of a port (RFC 6335, as Kubernetes limits it).
 func (t *translator) portName(name, path string) string {
+	if len(validation.IsValidPortName(name)) == 0 {
+		return name
+	}
 	var first, last uint16
 	switch _, noRange := fmt.Sscanf(name, "%d-%d", &first, &last); {
-	case len(validation.IsValidPortName(name)) == 0:
 	case noRange == nil && strings.HasSuffix(path, ".port"):
 		t.fail(path, "%q is neither a port number nor a port name; for a range, give %d as port and %d as endPort", clip(name), first, last)
 	default:

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
 	"github.com/weirnet/weir/pkg/policy/api"
@@ -138,13 +137,13 @@ func newObject(v any, file, defaultNamespace string, where lines) (Object, error
 		}
 	} else if o.Namespace == "" {
 		o.Namespace = cmp.Or(defaultNamespace, "default")
-	} else if len(validation.IsDNS1123Label(o.Namespace)) > 0 {
+	} else if !ValidNamespace(o.Namespace) {
 		return Object{}, o.problem("metadata.namespace", fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", clip(o.Namespace)))
 	}
 	if o.Name == "" {
 		return Object{}, o.problem("metadata.name", "is missing; give the object a name")
 	}
-	if len(validation.IsDNS1123Subdomain(o.Name)) > 0 {
+	if !ValidName(o.Name) {
 		return Object{}, o.problem("metadata.name", fmt.Sprintf("%q is not a valid object name; use at most 253 characters of a-z, 0-9, - and .", clip(o.Name)))
 	}
 	return o, nil

@@ -12,6 +12,26 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
+// jsonObject is the JSON form of a struct or of a typed map. It is cheaper than a map.
+type jsonObject []jsonField
+
+type jsonField struct {
+	name   string
+	value  any
+	member *member // nil in a map
+}
+
+func (o jsonObject) asMap() map[string]any {
+	m := make(map[string]any, len(o))
+	for _, f := range o {
+		m[f.name] = f.value
+	}
+	return m
+}
+
+// MarshalJSON writes the fields as one object.
+func (o jsonObject) MarshalJSON() ([]byte, error) { return json.Marshal(o.asMap()) }
+
 // fill sets what a pointer points to from the JSON form of a value.
 func fill(into, tree any) error {
 	text, err := json.Marshal(tree)
@@ -25,8 +45,7 @@ func fill(into, tree any) error {
 // it succeeded. It copies the common values directly, which is several times faster,
 // and leaves all other values to fill.
 func assign(v reflect.Value, tree any) bool {
-	shape := shapeOf(v.Type())
-	object, isObject := tree.(map[string]any)
+	object, isObject := tree.(jsonObject)
 	list, isList := tree.([]any)
 	text, isText := tree.(string)
 	number, isInt := tree.(int64)
@@ -34,7 +53,9 @@ func assign(v reflect.Value, tree any) bool {
 	case isInt && v.Type() == intOrString:
 		v.Set(reflect.ValueOf(intstr.FromInt32(int32(number))))
 		return true
-	case shape.readsItself:
+	case isText && v.Type() == intOrString:
+		v.Set(reflect.ValueOf(intstr.FromString(text)))
+		return true
 	case tree != nil && v.Kind() == reflect.Pointer && v.IsNil():
 		v.Set(reflect.New(v.Type().Elem()))
 		return assign(v.Elem(), tree)
@@ -53,16 +74,16 @@ func assign(v reflect.Value, tree any) bool {
 		}
 		return true
 	case isObject && v.Kind() == reflect.Struct:
-		for name, value := range object {
-			if field, err := v.FieldByIndexErr(shape.fields[name].index); err != nil || !assign(field, value) {
+		for _, f := range object {
+			if field, err := v.FieldByIndexErr(f.member.index); err != nil || !assign(field, f.value) {
 				return false
 			}
 		}
 		return true
 	case isObject && v.Type() == reflect.TypeFor[map[string]string]() && v.IsNil():
 		m := make(map[string]string, len(object))
-		for name, value := range object {
-			m[name], _ = value.(string) // or null
+		for _, f := range object {
+			m[f.name], _ = f.value.(string) // or null
 		}
 		v.Set(reflect.ValueOf(m))
 		return true
@@ -72,10 +93,10 @@ func assign(v reflect.Value, tree any) bool {
 
 // shape says how a type is read from JSON.
 type shape struct {
-	readsItself bool              // the type decodes its own JSON
-	fields      map[string]member // of a struct, those of inlined structs included
-	names       []string          // of the fields, sorted
-	partial     bool              // the struct embeds Partial
+	readsItself bool               // the type decodes its own JSON
+	fields      map[string]*member // of a struct, those of inlined structs included
+	names       []string           // of the fields, sorted
+	partial     bool               // the struct embeds Partial
 }
 
 // member is a field of a struct.
@@ -86,6 +107,11 @@ type member struct {
 
 // shapes caches the results of shapeOf, because all objects use the same few types.
 var shapes sync.Map
+
+// readsItself reports whether a type decodes its own JSON.
+func readsItself(t reflect.Type) bool {
+	return t != reflect.TypeFor[string]() && shapeOf(t).readsItself // the most common type needs no look-up
+}
 
 // shapeOf returns the shape of a type; not to be changed.
 func shapeOf(t reflect.Type) *shape {
@@ -104,8 +130,8 @@ func shapeOf(t reflect.Type) *shape {
 	return s
 }
 
-func fieldsOf(t reflect.Type) map[string]member {
-	out := map[string]member{}
+func fieldsOf(t reflect.Type) map[string]*member {
+	out := map[string]*member{}
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -118,13 +144,13 @@ func fieldsOf(t reflect.Type) map[string]member {
 			}
 			for name, inner := range shapeOf(ft).fields {
 				if _, hidden := out[name]; !hidden {
-					out[name] = member{inner.typ, append([]int{i}, inner.index...)}
+					out[name] = &member{inner.typ, append([]int{i}, inner.index...)}
 				}
 			}
 		case name == "":
-			out[f.Name] = member{f.Type, f.Index}
+			out[f.Name] = &member{f.Type, f.Index}
 		default:
-			out[name] = member{f.Type, f.Index}
+			out[name] = &member{f.Type, f.Index}
 		}
 	}
 	return out

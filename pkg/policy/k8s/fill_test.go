@@ -1,6 +1,7 @@
 package k8s
 
 import (
+	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
@@ -22,7 +23,9 @@ func drawTree(t *rapid.T, of reflect.Type) any {
 	switch kind := of.Kind(); {
 	case n == 7:
 		return nil
-	case of == intOrString || of == quantity:
+	case of == quantity:
+		return json.RawMessage([]string{`"1"`, `2`}[n%2])
+	case of == intOrString:
 		return []any{"1", int64(2)}[n%2]
 	case shapeOf(of).readsItself:
 		return nil
@@ -39,16 +42,16 @@ func drawTree(t *rapid.T, of reflect.Type) any {
 		}
 		return list
 	case kind == reflect.Map:
-		object := map[string]any{}
+		object := jsonObject{}
 		for range n % 3 {
-			object[rapid.String().Draw(t, "key")] = drawTree(t, of.Elem())
+			object = append(object, jsonField{rapid.String().Draw(t, "key"), drawTree(t, of.Elem()), nil})
 		}
 		return object
 	case kind == reflect.Struct:
-		object, fields := map[string]any{}, shapeOf(of).fields
+		object, fields := jsonObject{}, shapeOf(of).fields
 		for _, name := range slices.Sorted(maps.Keys(fields)) {
 			if rapid.Bool().Draw(t, name) {
-				object[name] = drawTree(t, fields[name].typ)
+				object = append(object, jsonField{name, drawTree(t, fields[name].typ), fields[name]})
 			}
 		}
 		return object

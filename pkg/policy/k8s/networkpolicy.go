@@ -2,6 +2,7 @@ package k8s
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -20,8 +21,9 @@ func (t *translator) networkPolicy(s *networkingv1.NetworkPolicySpec) *types.Pol
 	subject := append(t.requirements(&s.PodSelector, "spec.podSelector", podKey), inNamespace(ns))
 	p := &types.Policy{Resource: t.object.Resource, Subject: labels.NewSelector(subject...)}
 	p.IsolatesIngress, p.IsolatesEgress = t.policyTypes(s)
+	p.Rules = slices.Grow(p.Rules, len(s.Ingress)+len(s.Egress))
 	for i, r := range s.Ingress {
-		path := fmt.Sprintf("spec.ingress[%d]", i)
+		path := element("spec.ingress", i)
 		rule := types.Rule{Ref: t.ref(types.SectionIngress, i, path), Direction: types.Ingress, Verdict: types.Allow}
 		rule.Peers = t.peers(r.From, path+".from")
 		rule.Ports = t.ports(r.Ports, path+".ports")
@@ -30,7 +32,7 @@ func (t *translator) networkPolicy(s *networkingv1.NetworkPolicySpec) *types.Pol
 		}
 	}
 	for i, r := range s.Egress {
-		path := fmt.Sprintf("spec.egress[%d]", i)
+		path := element("spec.egress", i)
 		rule := types.Rule{Ref: t.ref(types.SectionEgress, i, path), Direction: types.Egress, Verdict: types.Allow}
 		rule.Peers = t.peers(r.To, path+".to")
 		rule.Ports = t.ports(r.Ports, path+".ports")
@@ -68,7 +70,7 @@ func (t *translator) peers(ps []networkingv1.NetworkPolicyPeer, path string) []t
 	}
 	out := make([]types.Peer, 0, len(ps))
 	for i, p := range ps {
-		at := fmt.Sprintf("%s[%d]", path, i)
+		at := element(path, i)
 		switch {
 		case p.IPBlock != nil:
 			if p.PodSelector != nil || p.NamespaceSelector != nil {
@@ -108,7 +110,7 @@ func (t *translator) ports(ps []networkingv1.NetworkPolicyPort, path string) []t
 	}
 	out := make([]types.Port, 0, len(ps))
 	for i, p := range ps {
-		at := fmt.Sprintf("%s[%d]", path, i)
+		at := element(path, i)
 		port := types.Port{Proto: wtypes.ProtoTCP}
 		if p.Protocol != nil {
 			port.Proto = t.protocol(string(*p.Protocol), at+".protocol")

@@ -8,8 +8,6 @@ import (
 	"reflect"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/util/validation"
-
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/workload"
@@ -111,7 +109,7 @@ func (d Document) CIDRGroup() (*workload.CIDRGroup, error) {
 	if v.Namespace != "" {
 		t.fail("metadata.namespace", "is %q, but objects of this kind have no namespace; remove it", clip(v.Namespace))
 	}
-	if len(validation.IsDNS1123Subdomain(v.Name)) > 0 {
+	if !ValidName(v.Name) {
 		t.fail("metadata.name", "%q is not a valid object name; use at most 253 characters of a-z, 0-9, - and .", clip(v.Name))
 	}
 	if v.Spec.ExternalCIDRs == nil {

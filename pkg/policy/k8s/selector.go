@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/weirnet/weir/pkg/labels"
 )
@@ -42,7 +41,7 @@ func ciliumKey(key string) (string, string, string) {
 }
 
 func badKey(key string) string {
-	if len(validation.IsQualifiedName(key)) > 0 {
+	if !validLabelKey(key) {
 		return "is not a valid label key; use at most 63 letters, digits, '-', '_' and '.', optionally with a DNS name and '/' before them"
 	}
 	return ""
@@ -52,7 +51,7 @@ func badKey(key string) string {
 func (t *translator) requirements(s *metav1.LabelSelector, path string, key keyFunc) []labels.Requirement {
 	out := make([]labels.Requirement, 0, len(s.MatchLabels)+len(s.MatchExpressions)+2)
 	for _, k := range slices.Sorted(maps.Keys(s.MatchLabels)) {
-		at := fmt.Sprintf("%s.matchLabels[%s]", path, clip(k))
+		at := path + ".matchLabels[" + clip(k) + "]"
 		source, name, problem := key(k)
 		if problem != "" {
 			t.fail(at, "%s", problem)
@@ -95,7 +94,7 @@ func (t *translator) requirements(s *metav1.LabelSelector, path string, key keyF
 }
 
 func (t *translator) labelValue(path, v string) {
-	if len(validation.IsValidLabelValue(v)) > 0 {
+	if !validLabelValue(v) {
 		t.fail(path, "%q is not a valid label value; use at most 63 letters, digits, '-', '_' and '.'", clip(v))
 	}
 }

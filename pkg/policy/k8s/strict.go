@@ -130,7 +130,7 @@ func (c *checker) value(n *yaml.Node, t reflect.Type, path string, depth int) an
 		}
 		return nil
 	}
-	if t != nil && shapeOf(t).readsItself {
+	if t != nil && readsItself(t) {
 		return c.own(n, t, path, depth)
 	}
 	switch n.Kind {
@@ -145,7 +145,7 @@ func (c *checker) value(n *yaml.Node, t reflect.Type, path string, depth int) an
 }
 
 // own returns the JSON form of a node for a type that decodes its own JSON, if the type
-// accepts it.
+// accepts it. Apart from an IntOrString, the result is a json.RawMessage.
 func (c *checker) own(n *yaml.Node, t reflect.Type, path string, depth int) any {
 	if t == intOrString && n.Kind == yaml.ScalarNode {
 		switch n.ShortTag() {
@@ -163,11 +163,15 @@ func (c *checker) own(n *yaml.Node, t reflect.Type, path string, depth int) any 
 	}
 	before := len(c.errs)
 	tree := c.value(n, nil, path, depth+1)
-	if len(c.errs) == before && c.left >= 0 && c.text >= 0 && fill(reflect.New(t).Interface(), tree) != nil {
+	if len(c.errs) > before || c.left < 0 || c.text < 0 {
+		return nil
+	}
+	encoded, err := json.Marshal(tree)
+	if err != nil || json.Unmarshal(encoded, reflect.New(t).Interface()) != nil {
 		c.fail(n, path, "is %s; give %s", describe(n), want(t))
 		return nil
 	}
-	return tree
+	return json.RawMessage(encoded)
 }
 
 var longExponent = regexp.MustCompile(`[eE][+-]?[0-9]{4}`)
@@ -185,9 +189,9 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		c.fail(n, path, "is a mapping; give %s", want(t))
 		return nil
 	}
-	out := make(map[string]any, len(n.Content)/2)
+	out := make(jsonObject, 0, len(n.Content)/2)
 	content, seen := c.fields(n, path, depth), map[string]int{}
-	var known map[string]member
+	var known map[string]*member
 	if t != nil && t.Kind() == reflect.Struct {
 		known = shapeOf(t).fields
 	}
@@ -204,16 +208,16 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		if c.lines != nil {
 			field = join(path, key.Value)
 		}
-		ft := t
+		ft, to := t, known[key.Value]
 		switch {
 		case t == nil:
 		case t.Kind() == reflect.Map:
 			ft = t.Elem()
+		case to != nil:
+			ft = to.typ
 		default:
-			if ft = known[key.Value].typ; ft == nil {
-				c.unknown(key, t, path, field)
-				continue
-			}
+			c.unknown(key, t, path, field)
+			continue
 		}
 		if first, ok := seen[key.Value]; ok {
 			// Charts often write a label twice. With one value, that leaves no doubt.
@@ -228,7 +232,10 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		} else {
 			c.lines.note(field, key.Line)
 		}
-		out[key.Value] = c.value(val, ft, field, depth+1)
+		out = append(out, jsonField{key.Value, c.value(val, ft, field, depth+1), to})
+	}
+	if t == nil { // package json would scan a nested jsonObject once per level
+		return out.asMap()
 	}
 	return out
 }
@@ -242,6 +249,9 @@ func join(path, key string) string {
 	}
 	return path + "." + clip(key)
 }
+
+// element returns the path of an element of a list.
+func element(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }
 
 // unknown refuses a field that the type does not have.
 func (c *checker) unknown(key *yaml.Node, t reflect.Type, path, field string) {
@@ -282,7 +292,7 @@ func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int)
 	for i, item := range n.Content {
 		p := path
 		if t != nil && c.lines != nil {
-			p = path + "[" + strconv.Itoa(i) + "]"
+			p = element(path, i)
 			c.lines.note(p, item.Line)
 		}
 		if isNull(item) {
@@ -324,8 +334,9 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 			return v
 		}
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		var v int64
-		if tag == "!!int" && n.Decode(&v) == nil && !t.OverflowInt(v) {
+		v, err := strconv.ParseInt(n.Value, 10, 64)
+		decimal := err == nil && n.Value[0] >= '1' // the library reads signs and octal numbers
+		if tag == "!!int" && (decimal || n.Decode(&v) == nil) && !t.OverflowInt(v) {
 			return v
 		}
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
