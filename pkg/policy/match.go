@@ -23,7 +23,7 @@ type Match struct {
 // is 0 if the peer's address has no prefix identity.
 func (sp *SelectorPolicy) Matching(x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, proto wtypes.Proto, dport uint16) []Match {
 	d := sp.Direction(dir)
-	var out []Match
+	out := make([]Match, 0, 2) // usually one rule and the default
 	packet := portKey{proto, dport, 16}
 	for i := range d.Rules {
 		r := &d.Rules[i]
@@ -74,13 +74,10 @@ func decidingFirst(sorted []Match) []Match {
 
 // match returns the first line of the rule that covers the packet.
 func (r *ResolvedRule) match(x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, packet portKey) (key types.Key, e types.Entry, found bool) {
-	for _, plane := range []identity.NumericIdentity{0, id, prefixID} {
-		if plane == 0 && !r.anybody() || plane != 0 && !r.selects(x, plane) {
-			continue
-		}
-		for _, p := range r.ports {
-			if p.covers(packet) {
-				return p.key(plane, view{dir: dir}), r.entry(), true
+	if i := slices.IndexFunc(r.ports, func(p portKey) bool { return p.covers(packet) }); i >= 0 {
+		for _, plane := range []identity.NumericIdentity{0, id, prefixID} {
+			if plane == 0 && r.anybody() || plane != 0 && r.selects(x, plane) {
+				return r.ports[i].key(plane, view{dir: dir}), r.entry(), true
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 		}
 		for name := range p.NamedPorts {
 			names[name] = true
-			if key := append(nameKey(name), addrKey(p.addr)...); here {
+			if key := appendAddr(nameKey(name), p.addr); here {
 				named.Insert(key, p)
 			} else {
 				named.Delete(key)
@@ -54,10 +54,15 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 	for _, a := range e.GonePods {
 		drop(a.Unmap())
 	}
-	for a, p := range e.Pods {
-		a = a.Unmap()
-		p.NamedPorts = maps.Clone(p.NamedPorts)
-		maps.DeleteFunc(p.NamedPorts, func(_ types.NamedPort, number uint16) bool { return number == 0 })
+	// In order, because neighbours share their paths in the tables, and often their ports.
+	var ports types.NamedPorts
+	for _, a := range slices.SortedFunc(maps.Keys(e.Pods), netip.Addr.Compare) {
+		p := e.Pods[a]
+		if len(ports) == 0 || !maps.Equal(ports, p.NamedPorts) {
+			ports = maps.Clone(p.NamedPorts)
+			maps.DeleteFunc(ports, func(_ types.NamedPort, number uint16) bool { return number == 0 })
+		}
+		a, p.NamedPorts = a.Unmap(), ports
 		if old, ok := pods.Get(addrKey(a)); ok && old.Identity == p.Identity && old.Also == p.Also && maps.Equal(old.NamedPorts, p.NamedPorts) {
 			continue
 		}

@@ -42,16 +42,23 @@ func newTables() *tables {
 }
 
 func idKey(id identity.NumericIdentity) []byte {
-	return binary.BigEndian.AppendUint32(nil, uint32(id))
+	return binary.BigEndian.AppendUint32(make([]byte, 0, 4), uint32(id))
 }
 
 // addrKey sorts the addresses of a family as numbers.
-func addrKey(a netip.Addr) []byte { return append([]byte{byte(a.BitLen())}, a.AsSlice()...) }
+func addrKey(a netip.Addr) []byte { return appendAddr(make([]byte, 0, maxAddrKey), a) }
+
+const maxAddrKey = 1 + 16 // bytes
+
+func appendAddr(key []byte, a netip.Addr) []byte {
+	all := a.As16()
+	return append(append(key, byte(a.BitLen())), all[16-a.BitLen()/8:]...)
+}
 
 // nameKey returns the common start of all keys of a port name in the table named. No
-// other key has the same start.
+// other key has the same start. The result has room for an address.
 func nameKey(n types.NamedPort) []byte {
-	key := binary.BigEndian.AppendUint32(nil, uint32(len(n.Name)))
+	key := binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(n.Name)+1+maxAddrKey), uint32(len(n.Name)))
 	return append(append(key, n.Name...), byte(n.Proto))
 }
 
