@@ -3,6 +3,7 @@ package simulate
 import (
 	"cmp"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"strings"
 
@@ -78,6 +79,13 @@ type classifier struct {
 	governing map[identity.NumericIdentity]int // the number of the list of policies
 	ruleSets  map[[2]int][2]*ruleSet           // by governing and named ports
 	classes   map[string]*class
+	last      [families]classified // the next pod is often a replica
+}
+
+// classified is an end with its class.
+type classified struct {
+	End
+	class *class
 }
 
 // newClassifiers returns one classifier per cluster. Their numbers can be compared.
@@ -167,6 +175,15 @@ func (c *classifier) selector(peers ...types.Peer) int {
 
 // classOf returns the class of an end.
 func (c *classifier) classOf(e End) *class {
+	last := &c.last[e.family()]
+	replica := e.Pod && last.Pod && e.Identity == last.Identity && e.Prefix == last.Prefix && e.Node == last.Node && maps.Equal(e.NamedPorts, last.NamedPorts)
+	if !replica {
+		*last = classified{e, c.classify(e)}
+	}
+	return last.class
+}
+
+func (c *classifier) classify(e End) *class {
 	node, subject := e.Node, [2]int{}
 	if e.Pod {
 		subject = [2]int{c.policiesOf(e), c.portsOf(e)}

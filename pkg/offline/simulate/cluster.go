@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -20,8 +21,9 @@ type Cluster struct {
 
 	world    World
 	numbers  *Numbers
-	lengths  [129]bool // of Prefixes
-	ends     map[netip.Addr]End
+	lengths  [129]bool                                 // of Prefixes
+	inside   map[netip.Prefix]identity.NumericIdentity // of the Prefixes that match pods
+	ends     map[netip.Addr]*End
 	byName   map[string][]End // in the order of addresses
 	hostPods map[string][]End // ends of nodes, by the name of a pod in their network
 	policies map[string]*policy.SelectorPolicy
@@ -30,15 +32,15 @@ type Cluster struct {
 	states   map[string]policy.MapState
 	shared   map[string]policy.MapState // by stateKey
 	rules    map[string]types.RuleID    // by RuleRef.Key
-	refs     []types.RuleRef            // by number, less one
+	refs     []*types.RuleRef           // by number, less one
 }
 
 // New gives everything in the world its numbers. Clusters that share Numbers
 // agree on those of equal label sets; nil means numbers of its own.
 func New(w World, n *Numbers) (*Cluster, error) {
 	c := &Cluster{
-		world: w, numbers: cmp.Or(n, &Numbers{}),
-		ends: make(map[netip.Addr]End, 2*len(w.Pods)), byName: make(map[string][]End, len(w.Pods)), hostPods: map[string][]End{},
+		world: w, numbers: cmp.Or(n, &Numbers{}), inside: map[netip.Prefix]identity.NumericIdentity{},
+		ends: make(map[netip.Addr]*End, 2*len(w.Pods)), byName: make(map[string][]End, len(w.Pods)), hostPods: map[string][]End{},
 		policies: map[string]*policy.SelectorPolicy{}, states: map[string]policy.MapState{}, shared: map[string]policy.MapState{},
 		subjects: newSubjects(w.Policies), rules: map[string]types.RuleID{},
 	}
@@ -46,10 +48,14 @@ func New(w World, n *Numbers) (*Cluster, error) {
 	pods := make(map[netip.Addr]policy.Pod, 2*len(w.Pods))
 	who := make([]identity.NumericIdentity, len(w.Pods))
 	for i, p := range w.Pods {
-		id := c.numbers.Of(p.Labels)
-		ids[id], who[i] = p.Labels, id
+		if i > 0 && p.Labels.Equal(w.Pods[i-1].Labels) {
+			who[i] = who[i-1]
+		} else {
+			who[i] = c.numbers.Of(p.Labels)
+			ids[who[i]] = p.Labels
+		}
 		for _, a := range p.Addrs {
-			pods[a.Unmap()] = policy.Pod{Identity: id, NamedPorts: p.NamedPorts}
+			pods[a.Unmap()] = policy.Pod{Identity: who[i], NamedPorts: p.NamedPorts}
 		}
 	}
 	c.Index, _ = policy.NewIndex(ids).Apply(policy.Events{Pods: pods})
@@ -61,7 +67,8 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		where[c.numbers.Of(outside)] = outside
 		if matchesPods {
 			inside := labels.NewLabelArray(labels.CIDRLabel(p))
-			where[c.numbers.Of(inside)] = inside
+			c.inside[p] = c.numbers.Of(inside)
+			where[c.inside[p]] = inside
 		}
 	}
 	c.Index, _ = c.Index.Apply(policy.Events{Added: where})
@@ -88,16 +95,15 @@ func (c *Cluster) add(name string, addrs []netip.Addr, e End) error {
 	if _, twice := c.byName[name]; twice {
 		return fmt.Errorf("there are two objects named %s; rename one of them", name)
 	}
-	c.byName[name] = make([]End, 0, len(addrs))
-	for _, a := range addrs {
+	ends := make([]End, len(addrs))
+	c.byName[name], e.Name = ends, name
+	for i, a := range addrs {
 		a = a.Unmap()
 		if other, taken := c.ends[a]; taken {
 			return fmt.Errorf("%s and %s both have the address %s", other.Name, name, a)
 		}
-		end := c.locate(a, e)
-		end.Name = name
-		c.ends[a] = end
-		c.byName[name] = append(c.byName[name], end)
+		ends[i] = c.locate(a, e)
+		c.ends[a] = &ends[i]
 	}
 	return nil
 }
@@ -112,7 +118,7 @@ func (c *Cluster) locate(a netip.Addr, e End) End {
 			e.Prefix = c.numbers.Of(e.Labels)
 		}
 	} else if p := c.longest(a, true); p.IsValid() {
-		e.Prefix = c.numbers.Of(labels.NewLabelArray(labels.CIDRLabel(p)))
+		e.Prefix = c.inside[p]
 	}
 	if e.Identity == 0 {
 		e.Identity = c.numbers.Of(e.Labels)
@@ -137,7 +143,7 @@ func (c *Cluster) longest(a netip.Addr, podsOnly bool) netip.Prefix {
 
 // Names returns the pods, then the hosts, in the order of the world.
 func (c *Cluster) Names() []string {
-	var out []string
+	out := slices.Grow([]string(nil), len(c.byName))
 	for _, p := range c.world.Pods {
 		out = append(out, p.Name)
 	}
@@ -158,7 +164,7 @@ func (c *Cluster) Ends(name string) ([]End, bool) {
 func (c *Cluster) End(a netip.Addr) End {
 	a = a.Unmap().WithZone("")
 	if e, ok := c.ends[a]; ok {
-		return e
+		return *e
 	}
 	e := c.locate(a, End{})
 	e.Name = a.String()
@@ -189,7 +195,7 @@ func (c *Cluster) number(ref types.RuleRef) types.RuleID {
 	key := ref.Key()
 	id, ok := c.rules[key]
 	if !ok {
-		c.refs = append(c.refs, ref)
+		c.refs = append(c.refs, new(ref))
 		id = types.RuleID(len(c.refs))
 		c.rules[key] = id
 	}
@@ -225,7 +231,7 @@ func (c *Cluster) side(subject, peer End, dir types.Direction, proto wtypes.Prot
 	if !d.Found || d.Rule == 0 {
 		return Side{}, fmt.Errorf("%s of %s: no entry was found", dir, subject.Name)
 	}
-	return Side{Judged: true, Verdict: d.Verdict, Rule: c.refs[d.Rule-1]}, nil
+	return Side{Judged: true, Verdict: d.Verdict, Rule: *c.refs[d.Rule-1]}, nil
 }
 
 // Explain judges a connection by the rules that match, and says why.

@@ -30,7 +30,7 @@ func (c *Cluster) addHostPod(p HostPod) error {
 	var ends []End
 	for _, a := range p.Addrs {
 		if e, ok := c.ends[a.Unmap()]; ok && !e.Pod && !e.Labels.HasWorld() {
-			ends = append(ends, e)
+			ends = append(ends, *e)
 		}
 	}
 	if len(ends) == 0 {

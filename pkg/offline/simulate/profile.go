@@ -33,7 +33,8 @@ type selectorUse struct {
 func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 	s := &ruleSet{c: c, policy: c.Policy(e), dir: dir, profiles: map[string]*profile{}}
 	d := s.policy.Direction(dir)
-	meaning := appendInts(nil, int(d.Default.Verdict))
+	s.selectors = make([]selectorUse, 0, len(d.Rules))
+	meaning := appendInts(make([]byte, 0, 128), int(d.Default.Verdict))
 	for i := range d.Rules {
 		r := &d.Rules[i]
 		selectors := c.selectorsOf(r.Peers)
@@ -121,7 +122,7 @@ func (s *ruleSet) judge(peer *class) *profile {
 			}
 		}
 	}
-	p := &profile{}
+	p := &profile{steps: make([]step, 0, len(cuts)+1)}
 	var shape []int
 	for r := range cutAt(cuts) {
 		e := s.policy.Matching(s.c.Index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))[0].Entry

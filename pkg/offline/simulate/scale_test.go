@@ -104,7 +104,7 @@ func TestPodsThatAreGovernedAlikeShareARow(t *testing.T) {
 func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	s := town(10)
 	_, err := tabulator{grouping: newGrouping(Query{}, false, build(t, s)), declared: s.Ports(), most: 100}.tables()
-	require.ErrorContains(t, err, "the table would have 13 rows and about 13 columns, but at most 100 cells are allowed; ask for less with --pod or --to")
+	require.ErrorContains(t, err, "the table would have 13 rows and about 13 columns, but at most 100 cells are allowed; ask for less with --pod or --to, such as --pod ")
 }
 
 func TestAnEditOfEveryPolicyAsksOnlyAboutThePeersOfRules(t *testing.T) {

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -46,6 +47,11 @@ type SketchedHostPod struct {
 
 // Key is namespace/name.
 func (p SketchedPod) Key() string { return p.Namespace + "/" + p.Name }
+
+// isReplicaOf reports whether two pods differ only in name, addresses and node.
+func (p SketchedPod) isReplicaOf(o SketchedPod) bool {
+	return p.Namespace == o.Namespace && p.ServiceAccount == o.ServiceAccount && slices.Equal(p.Ports, o.Ports) && maps.Equal(p.Labels, o.Labels)
+}
 
 // SketchedHost is a Host with the ports that it serves.
 type SketchedHost struct {
@@ -119,14 +125,21 @@ func (s Sketch) World() (World, error) {
 			}
 		}
 	}
-	for _, p := range s.Pods {
+	w.Pods = slices.Grow(w.Pods, len(s.Pods))
+	var pod Pod
+	for i, p := range s.Pods {
 		if len(p.Addrs) == 0 {
 			var err error
 			if p.Addrs, err = pool.take(); err != nil {
 				return w, err
 			}
 		}
-		w.Pods = append(w.Pods, s.Pod(p))
+		if i > 0 && p.isReplicaOf(s.Pods[i-1]) { // they share labels and ports
+			pod.Name, pod.Addrs, pod.Node = p.Key(), p.Addrs, p.Node
+		} else {
+			pod = s.Pod(p)
+		}
+		w.Pods = append(w.Pods, pod)
 	}
 	return w, nil
 }
@@ -157,18 +170,18 @@ type addresses struct {
 
 // take returns a free address of each family.
 func (p *addresses) take() ([]netip.Addr, error) {
-	p.next4, p.next6 = free(p.next4, p.used), free(p.next6, p.used)
-	if !pool4.Contains(p.next4) {
+	a4, a6 := free(p.next4, p.used), free(p.next6, p.used)
+	if !pool4.Contains(a4) {
 		return nil, fmt.Errorf("%s has too few addresses for all pods without one; give some pods an address", pool4)
 	}
-	return []netip.Addr{p.next4, p.next6}, nil
+	p.next4, p.next6 = a4.Next(), a6.Next()
+	return []netip.Addr{a4, a6}, nil
 }
 
 func free(a netip.Addr, used map[netip.Addr]bool) netip.Addr {
 	for used[a] {
 		a = a.Next()
 	}
-	used[a] = true
 	return a
 }
 

@@ -49,5 +49,5 @@ func (c *Cluster) Rule(id types.RuleID) (types.RuleRef, bool) {
 	if id == 0 || int(id) > len(c.refs) {
 		return types.RuleRef{}, false
 	}
-	return c.refs[id-1], true
+	return *c.refs[id-1], true
 }

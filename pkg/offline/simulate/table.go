@@ -121,8 +121,7 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 	var shown []*group
 	for i, to := range destinations {
 		if width := len(t.columns) + len(destinations) - i; len(rows)*width > t.most {
-			return Table{}, fmt.Errorf("the table would have %d rows and about %d columns, but at most %d cells are allowed; ask for less with --pod or --to",
-				len(rows), width, t.most)
+			return Table{}, t.tooLarge(width)
 		}
 		columns := t.columnsOf(to)
 		f, isBlock := to.block()
@@ -153,6 +152,16 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 	out.Groups = t.legend(shown)
 	out.Notes = append([]string{}, t.notes...)
 	return out, nil
+}
+
+// tooLarge refuses the table, and names a query that has few rows or columns.
+func (t *tabulator) tooLarge(columns int) error {
+	example := ""
+	if names := t.clusters[0].Names(); t.Pod == "" && len(names) > 0 {
+		example = ", such as --pod " + names[0]
+	}
+	return fmt.Errorf("the table would have %d rows and about %d columns, but at most %d cells are allowed; ask for less with --pod or --to%s",
+		len(t.rows), columns, t.most, example)
 }
 
 // block returns the family of a group of regions other than the world.

@@ -73,7 +73,8 @@ func (n *Numbers) Of(a labels.LabelArray) identity.NumericIdentity {
 	if id, ok := identity.LookupReservedByLabels(a); ok {
 		return id
 	}
-	if id, ok := n.byKey[a.Key()]; ok {
+	key := a.Key()
+	if id, ok := n.byKey[key]; ok {
 		return id
 	}
 	if n.byKey == nil {
@@ -86,6 +87,6 @@ func (n *Numbers) Of(a labels.LabelArray) identity.NumericIdentity {
 	} else {
 		n.pods++
 	}
-	n.byKey[a.Key()] = id
+	n.byKey[key] = id
 	return id
 }
