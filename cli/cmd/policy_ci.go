@@ -71,7 +71,7 @@ func (a *app) policyCI() *cobra.Command {
 	c.Flags().StringVar(&r.junit, "junit", "", "write every step and expectation as JUnit XML to this `FILE`; - is the standard output")
 	c.Flags().StringVar(&r.sarif, "sarif", "", "write problems, findings and failed tests as SARIF to this `FILE`; - is the standard output")
 	c.Flags().StringVar(&r.markdown, "markdown", "", "write a summary for a pull request to this `FILE`; - is the standard output")
-	c.Flags().StringVar(&r.failOnDiff, "fail-on-diff", "never", "never, opens (something is newly allowed), or any")
+	c.Flags().StringVar(&r.failOnDiff, "fail-on-diff", "never", "when a difference fails the run: never, opens (something is newly allowed), or any")
 	return c
 }
 

@@ -28,7 +28,7 @@ func (x *contexts) Set(text string) error {
 	case name == "" || path == "":
 		return errors.New("give NAME=FOLDER, such as prod=clusters/prod (weir reads no kubeconfig)")
 	case slices.Contains(x.names, name):
-		return errors.New("another context has this name")
+		return errors.New("another context has this name, so choose a different one")
 	}
 	x.names, x.paths = append(x.names, name), append(x.paths, path)
 	return nil

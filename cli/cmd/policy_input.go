@@ -34,7 +34,7 @@ type input struct {
 // flags adds them to a command.
 func (in *input) flags(c *cobra.Command) *cobra.Command {
 	in.command, in.namespace, in.told = c, "default", map[string]bool{}
-	c.Flags().VarP(&in.namespace, "namespace", "n", "namespace of the objects that name none")
+	c.Flags().VarP(&in.namespace, "namespace", "n", "namespace for objects without metadata.namespace")
 	c.Flags().BoolVar(&in.replicas, "replicas", false, "derive as many pods from a workload as it has replicas, instead of one")
 	c.Flags().StringSliceVar(&in.skipKinds, "skip-kind", nil, "skip the objects of an unsupported `KIND`, such as PodSecurityPolicy, instead of refusing them")
 	c.Flags().Var(&in.contexts, "context", "also read the objects of a cluster, given as `NAME=FOLDER`; if repeated, the command runs once for each")

@@ -1,6 +1,8 @@
 package cmd
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -21,18 +23,16 @@ type offline struct {
 
 // flags adds them to a command.
 func (o *offline) flags(c *cobra.Command) *cobra.Command {
-	c.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "default, always or never")
+	c.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	c.Flags().StringVar(&o.cluster, "cluster-name", clusterName, "name of the cluster, a label of every pod")
 	c.Flags().StringVar(&o.node, "node", "", "name of the Node object that is the local node")
 	return o.input.flags(c)
 }
 
-const offlineHelp = "This needs no agent, no kernel and no root: it uses the agent's own resolver. Pods without an address get one from\n" +
-	"10.77.0.0/16 and fd00:77::/64; the first address of each belongs to the local node, which is called \"node\".\n" +
-	"FOLDER/lab/outside.yaml may list outside hosts. A pod in the network of its node (hostNetwork) counts as its node\n" +
-	"(spec.nodeName, or --node): it has the identity host for the pods of that node and remote-node for others, and no policy\n" +
-	"selects it. Folders are read with their subfolders, as the agent reads them. A file, or - for the standard input, can\n" +
-	"stand for a folder. Each workload (Deployment, Job ...) counts as one pod with its name."
+const offlineHelp = "The command needs no agent and no root. It reads a folder with its subfolders, a file, or - for the standard input.\n" +
+	"Each workload (Deployment, Job ...) counts as one pod with its name. Pods without an address get one from 10.77.0.0/16\n" +
+	"and fd00:77::/64; the first address of each belongs to the local node, which is called \"node\". A pod with hostNetwork\n" +
+	"counts as its node (spec.nodeName, or --node), so no policy selects it. FOLDER/lab/outside.yaml may name outside hosts."
 
 // read reads a folder, a file or "-".
 func (o *offline) read(path string) (*folder.Folder, error) { return o.readWith(folder.Read, path) }
@@ -53,9 +53,9 @@ func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...
 func (a *app) policyExplain() *cobra.Command {
 	o := &offline{}
 	var dir, family string
-	c := o.flags(&cobra.Command{Use: "explain FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), atMostArgs(3)),
+	c := o.flags(&cobra.Command{Use: "explain [-f FOLDER] FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), atMostArgs(3)),
 		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), hosts, \"node\", or addresses. PORT is a number\n" +
-			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
+			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP. NAME:PORT works too.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
 		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)",
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := o.read(dir)
@@ -69,6 +69,8 @@ func (a *app) policyExplain() *cobra.Command {
 			q := target.Question{From: args[0], To: args[1], Family: family}
 			if len(args) == 3 {
 				q.Port = args[2]
+			} else if !target.HasBackends(q.To) && strings.Count(q.To, ":") == 1 { // as in weir why and the columns of a table
+				q.To, q.Port, _ = strings.Cut(q.To, ":")
 			}
 			result, err := testfile.Ask(cluster, q)
 			if err != nil {
@@ -76,7 +78,7 @@ func (a *app) policyExplain() *cobra.Command {
 			}
 			return a.showExplanations(c, explanations(result)...)
 		}})
-	c.Flags().StringVarP(&dir, "folder", "f", ".", "folder of YAML")
+	c.Flags().StringVarP(&dir, "folder", "f", ".", "folder or file to read, or - for the standard input")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
 	return c
 }

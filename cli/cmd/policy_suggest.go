@@ -32,7 +32,7 @@ func (a *app) policySuggest() *cobra.Command {
 		Example: "  weir policy suggest flows.jsonl > policies/suggested.yaml",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return usageError{spell.Count(len(args), "argument") + " given; the form is: " + c.UseLine()}
+				return usageError{spell.Count(len(args), "argument") + " given; usage: " + c.UseLine()}
 			}
 			return nil
 		}}
@@ -77,7 +77,7 @@ func readEvents(in io.Reader, name string) ([]gen.Event, error) {
 		}
 		var e gen.Event
 		if err := json.Unmarshal(text, &e); err != nil {
-			return nil, fmt.Errorf("%s:%d: not an event as weir monitor -o json prints it; record the flows with: weir monitor -o json > FILE", name, line)
+			return nil, fmt.Errorf("%s:%d: the line is not a JSON event of weir monitor; record the flows with: weir monitor -o json > FILE", name, line)
 		}
 		out = append(out, e)
 	}

@@ -18,7 +18,7 @@ var tableFormats = map[string]func(io.Writer, []simulate.Table) error{
 
 func (a *app) policyTable() *cobra.Command {
 	o, s := &offline{}, &scope{}
-	return s.flags(o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "print the truth table of a folder, without an agent", Args: atMostArgs(1),
+	return s.flags(o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "show who can reach whom, without an agent", Args: atMostArgs(1),
 		Long: "Shows who reaches whom: \".\" allowed, I denied at ingress, E denied at egress, B denied at both, \"-\" does not apply. A cell\n" +
 			"such as ./I differs between IPv4 and IPv6. Pods of a namespace that the policies treat alike share a row. Outside\n" +
 			"addresses are \"world\", apart from the blocks that get other verdicts. The columns are the declared ports; a destination\n" +

@@ -54,7 +54,7 @@ type testResult struct {
 
 func (a *app) policyTest() *cobra.Command {
 	r := &testRun{}
-	c := r.flags(&cobra.Command{Use: "test PATH...", Short: "run the tests beside policies, without an agent", Args: atLeastArgs(1),
+	c := r.flags(&cobra.Command{Use: "test PATH...", Short: "run the policy tests of a folder, without an agent", Args: atLeastArgs(1),
 		Long: "PATH is a folder with policies and tests (objects of kind PolicyTest, usually in files NAME_test.yaml), or one file\n" +
 			"of tests in such a folder, or a file of policy cases (JSON, format netpol-cases/1, also compressed with gzip).\n" +
 			"Each expectation that fails is printed with its explanation. Exit code 1 if one fails, 2 if there is no test.\n\n" +
@@ -135,7 +135,7 @@ func (r *testRun) path(ctx context.Context, path string) error {
 		return err
 	}
 	if len(f.Tests)+len(f.Broken) == 0 {
-		return fmt.Errorf("%s holds no test; write one, see: weir policy test --help", path)
+		return fmt.Errorf("%s holds no test; write one of kind PolicyTest (weir policy test --help has an example), or, if the tests are elsewhere, run: weir policy test TESTS --context app=%[1]s", path)
 	}
 	return r.folder(ctx, f)
 }

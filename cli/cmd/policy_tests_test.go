@@ -36,7 +36,7 @@ func TestTheShopKeepsItsPromises(t *testing.T) {
 	code, out, errOut := runWeir(t, "policy", "test", shop)
 	require.Zero(t, code, "%s%s", out, errOut)
 	require.Contains(t, out, "38 expectations passed, 0 failed\n")
-	require.Contains(t, out, "passed  shop  customer -> shop/frontend:http is allow by NetworkPolicy shop/frontend ingress[0]")
+	require.Contains(t, out, "passed  shop  customer -> shop/frontend:http must be allowed by NetworkPolicy shop/frontend ingress[0]")
 	code, out, _ = runWeir(t, "policy", "test", filepath.Join(shop, "shop_test.yaml"), shop)
 	require.Zero(t, code)
 	require.Contains(t, out, "76 expectations passed, 0 failed\n")
@@ -53,10 +53,10 @@ func TestAWrongExpectationFailsWithItsExplanation(t *testing.T) {
   ops/scanner -> shop/db 5432/TCP: deny
     egress of ops/scanner: allow by default allow, because no policy selects the pod in this direction
     ingress of shop/db: deny by CiliumNetworkPolicy shop/operators ingressDeny[0] (`+dir+`/policies.yaml:96)
-      lost: allow by CiliumNetworkPolicy shop/operators ingress[0] (`+dir+`/policies.yaml:92), because a deny beats an allow
+      overridden: allow by CiliumNetworkPolicy shop/operators ingress[0] (`+dir+`/policies.yaml:92), because a deny beats an allow
       isolated by CiliumNetworkPolicy shop/operators, NetworkPolicy shop/db, NetworkPolicy shop/default-deny
-      would be allow without label app on ops/scanner
-      would be allow without CiliumNetworkPolicy shop/operators ingressDeny[0] (`+dir+`/policies.yaml:96)
+      would be allowed without label app on ops/scanner
+      would be allowed without CiliumNetworkPolicy shop/operators ingressDeny[0] (`+dir+`/policies.yaml:96)
 `)
 	code, out, _ = runWeir(t, "-o", "json", "policy", "test", dir)
 	require.Equal(t, exitNo, code)
@@ -308,8 +308,8 @@ func TestAWrongWordNamesTheHelp(t *testing.T) {
 	for want, args := range map[string][]string{
 		`"polcy" is not a command of weir; did you mean policy?`:     {"polcy"},
 		`"tset" is not a command of weir policy; did you mean test?`: {"policy", "tset"},
-		"unknown flag: --junti; see weir policy test --help":         {"policy", "test", "--junti"},
-		"1 argument given; the form is: weir policy diff OLD NEW":    {"policy", "diff", "a"},
+		"unknown flag: --junti; did you mean --junit?":               {"policy", "test", "--junti"},
+		"1 argument given; usage: weir policy diff OLD NEW":          {"policy", "diff", "a"},
 	} {
 		code, _, errOut := runWeir(t, args...)
 		require.Equal(t, exitFailed, code)

@@ -7,9 +7,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/spell"
@@ -99,6 +101,13 @@ func (a *app) root() *cobra.Command {
 	root.PersistentFlags().StringVar(&a.socket, "socket", socket, "unix socket of the agent (environment: WEIR_SOCKET_PATH)")
 	root.PersistentFlags().StringVarP(&a.format, "output", "o", "table", "table or json; policy table and policy diff have more")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
+			var known []string
+			c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
+			if near := spell.Near(name, known); near != "" {
+				return usageError{fmt.Sprintf("%s; did you mean --%s?", err, near)}
+			}
+		}
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
 	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.source(), a.ip(), a.node(), a.bpf(), a.monitor(), a.why(), a.lab(), a.version())
@@ -116,7 +125,7 @@ func (a *app) agent() *client.Client { return client.New(a.socket, version.Strin
 func exactArgs(n int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) != n {
-			return usageError{spell.Count(len(args), "argument") + " given; the form is: " + c.UseLine()}
+			return usageError{spell.Count(len(args), "argument") + " given; usage: " + c.UseLine()}
 		}
 		return nil
 	}
@@ -126,7 +135,7 @@ func exactArgs(n int) cobra.PositionalArgs {
 func atMostArgs(n int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) > n {
-			return usageError{spell.Count(len(args), "argument") + " given; the form is: " + c.UseLine()}
+			return usageError{spell.Count(len(args), "argument") + " given; usage: " + c.UseLine()}
 		}
 		return nil
 	}
@@ -136,7 +145,7 @@ func atMostArgs(n int) cobra.PositionalArgs {
 func atLeastArgs(n int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < n {
-			return usageError{spell.Count(len(args), "argument") + " given; the form is: " + c.UseLine()}
+			return usageError{spell.Count(len(args), "argument") + " given; usage: " + c.UseLine()}
 		}
 		return nil
 	}

@@ -83,7 +83,7 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 		if name == "." {
 			name = "the current folder (no folder was given)"
 		}
-		return nil, fmt.Errorf("%s cannot be judged:\n%w", name, err)
+		return nil, fmt.Errorf("correct these problems in %s first:\n%w", name, err)
 	}
 	f.Sketch = Sketch(snap, o.ClusterName)
 	f.Sketch.Mode, f.Sketch.Filter, f.Sketch.Node = mode, o.Labels, o.NodeName

@@ -115,7 +115,7 @@ func TestAQuestionWithoutAnAnswerPassesNoTest(t *testing.T) {
 		"web svc:api:8080":     "has no port 8080/TCP; give one of 80/TCP (web), 53/UDP (dns)",
 		"web svc:api ICMP":     "has no port ICMP",
 		"web svc:api:80 80":    "has a port already",
-		"web svc:apo:80":       `there is no Service "apo"; known are shop/alias, shop/api`,
+		"web svc:apo:80":       `there is no Service "apo"; choose one of shop/alias, shop/api`,
 		"web svc:pay":          "declares no ports",
 		"web svc:loop:80":      "loop of aliases",
 		"web svc:wrong:80":     "spec.ports[0].port: 70000 is not a port",

@@ -23,7 +23,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("%d arguments given; the form is: reference FILE", len(args))
+		return fmt.Errorf("%d arguments given; usage: reference FILE", len(args))
 	}
 	page, err := Page()
 	if err != nil {

@@ -1,6 +1,7 @@
 package filesource
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -57,6 +58,9 @@ var harmlessKinds = map[string][]string{
 // policyGroups are the API groups whose objects may allow or deny traffic.
 var policyGroups = []string{"networking.k8s.io", "policy.networking.k8s.io", "cilium.io", "crd.projectcalico.org", "projectcalico.org", "crd.antrea.io"}
 
+// shortNames holds the kinds of policies by their short names in kubectl.
+var shortNames = map[string]string{"netpol": "NetworkPolicy", "cnp": "CiliumNetworkPolicy", "ccnp": "CiliumClusterwideNetworkPolicy"}
+
 // Skipped counts the objects of one kind that were not read.
 type Skipped struct {
 	Kind, APIVersion string
@@ -82,7 +86,7 @@ func (c *contents) skip(d k8s.Document, o Options) error {
 func refusal(d k8s.Document, o Options) error {
 	group, leave := d.Group(), "move it to another folder"
 	if o.Offline {
-		leave = "leave it out with --skip-kind " + d.Kind
+		leave = "skip it with --skip-kind " + d.Kind
 	}
 	builtIn := !strings.Contains(group, ".") // the group of a custom resource has a dot
 	version, read := readKinds[d.Kind]
@@ -90,14 +94,14 @@ func refusal(d k8s.Document, o Options) error {
 		return problem(d, "apiVersion", fmt.Sprintf("%q is not known for this kind; give %s", d.APIVersion, version))
 	}
 	known := slices.Concat(k8s.Kinds(), []string{k8s.KindTest}, slices.Sorted(maps.Keys(readKinds)), harmlessKinds[group])
-	near := spell.Near(d.Kind, known)
+	near := cmp.Or(shortNames[d.Kind], spell.Near(d.Kind, known))
 	switch {
 	case group == "kustomize.config.k8s.io":
 		return problem(d, "kind", "is an input of kustomize, not an object; use the output of: kubectl kustomize "+filepath.Dir(d.File))
 	case near != "" && near != d.Kind:
 		return problem(d, "kind", fmt.Sprintf("%q is not known; did you mean %s? If not, %s", d.Kind, near, leave))
 	case slices.Contains(policyGroups, group) || strings.Contains(strings.ToLower(d.Kind), "polic"):
-		return problem(d, "kind", fmt.Sprintf("%s (%s) is not supported and may affect traffic; write its rules as a NetworkPolicy or CiliumNetworkPolicy, or %s", d.Kind, d.APIVersion, leave))
+		return problem(d, "kind", fmt.Sprintf("%s (%s) is not supported and may affect traffic; rewrite it as a Kubernetes NetworkPolicy or a CiliumNetworkPolicy if possible, or %s", d.Kind, d.APIVersion, leave))
 	case d.Kind == "Endpoints" && group == "": // a deny rule may refer to its Service
 		if !o.Offline {
 			return problem(d, "kind", "Endpoints (v1) is not supported; write its addresses as an EndpointSlice, or "+leave)

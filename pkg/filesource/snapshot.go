@@ -138,7 +138,7 @@ func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
 			}
 			taken[id] = true
 			if !e.rest {
-				problems = append(problems, source.Problem{File: e.path, Line: e.contents.lines[id], Text: fmt.Sprintf("%s is also defined in %s, and only the object there counts; remove one of them", id, first)})
+				problems = append(problems, source.Problem{File: e.path, Line: e.contents.lines[id], Text: fmt.Sprintf("%s is also defined in %s, so this definition is ignored; remove one of them", id, first)})
 			}
 		}
 		s.take(e.path, e.contents, taken)

@@ -284,6 +284,19 @@ func (a *asker) backend(b Backend) ([]member, error) {
 	return a.each(ends), err
 }
 
+// orNames offers the names of ports at the end of an error; it is empty if there are none.
+func orNames(ports policytypes.NamedPorts) string {
+	if len(ports) == 0 {
+		return ""
+	}
+	var names []string
+	for p := range ports {
+		names = append(names, Port{Name: p.Name, Proto: p.Proto}.String())
+	}
+	slices.Sort(names)
+	return ", or one of its names: " + Some(names)
+}
+
 // judge adds the answer for one connection.
 func (a *asker) judge(from, to member, family string, icmpType *uint16) error {
 	index, q := a.Question(from.End, to.End)
@@ -298,7 +311,7 @@ func (a *asker) judge(from, to member, family string, icmpType *uint16) error {
 		}
 	case to.port.Name != "":
 		if q.Port = to.Ports[policytypes.NamedPort{Name: to.port.Name, Proto: q.Proto}]; q.Port == 0 {
-			return fmt.Errorf("%s has no %s port named %q; use the port's number, or another name", to.label, q.Proto, to.port.Name)
+			return fmt.Errorf("%s has no %s port named %q; give a port number%s", to.label, q.Proto, to.port.Name, orNames(to.Ports))
 		}
 	}
 	if from.owner() == to.owner() {

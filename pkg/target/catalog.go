@@ -91,7 +91,7 @@ func find[T any](kind string, objects map[string]*T, name string) (string, error
 	case len(all) == 0:
 		return "", fmt.Errorf("there is no %s %q; add its object to the folder", kind, name)
 	}
-	return "", fmt.Errorf("there is no %s %q; known are %s", kind, name, Some(all))
+	return "", fmt.Errorf("there is no %s %q; choose one of %s", kind, name, Some(all))
 }
 
 // resolver collects the result of one call of Resolve.

@@ -52,7 +52,7 @@ func ParsePort(s string) (Port, error) {
 	if given {
 		var err error
 		if p.Proto, err = types.ParseProto(protocol); err != nil || !p.Proto.HasPorts() {
-			return p, fmt.Errorf("port %q: %q is not known; give TCP, UDP or SCTP after the port, as in 53/UDP", s, protocol)
+			return p, fmt.Errorf("port %q: %q is not TCP, UDP or SCTP; give PORT/PROTOCOL, as in 53/UDP", s, protocol)
 		}
 	}
 	if strings.Trim(word, "0123456789") != "" {

@@ -131,5 +131,5 @@ func TestWrongCommandsAndOutputsAreFound(t *testing.T) {
 func TestThePolicyTestOfTheTestingPageCanFail(t *testing.T) {
 	p := readPage(t, "docs/testing.md")
 	p = newPage(t, p.name, strings.Replace(p.text, ", except: [198.51.100.128/25]", "", 1))
-	require.ErrorContains(t, userShell(t).run(t, p), "hole -> web:https is deny")
+	require.ErrorContains(t, userShell(t).run(t, p), "hole -> web:https must be denied")
 }

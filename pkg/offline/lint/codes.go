@@ -24,10 +24,10 @@ var (
 	NotOutside        = Code{"WL108", "not-outside", "namespaceSelector {} matches every pod of the cluster, but no node and nothing outside."}
 	DenyOnly          = Code{"WL109", "deny-only", "A policy with deny rules alone also isolates its pods, and no rule allows anything."}
 	CIDROfPods        = Code{"WL110", "cidr-of-pods", "A CIDR of a cilium.io policy covers addresses of pods or nodes, which it does not match."}
-	ExceptIsNoDeny    = Code{"WL111", "except-is-no-deny", "Another rule allows what an except leaves out."}
+	ExceptIsNoDeny    = Code{"WL111", "except-is-no-deny", "Another rule allows addresses that an except leaves out."}
 	NothingLeft       = Code{"WL112", "nothing-left", "The excepts of a block cover all of it."}
 	Contradiction     = Code{"WL113", "contradiction", "A selector contradicts itself and matches nothing."}
-	HostBits          = Code{"WL114", "host-bits", "An address block has host bits set behind its prefix length; they are ignored."}
+	HostBits          = Code{"WL114", "host-bits", "An address block has host bits set beyond its prefix length; they are ignored."}
 	NoNamespace       = Code{"WL201", "no-namespace", "The selector matches no known namespace."}
 	NoSubject         = Code{"WL202", "no-subject", "The policy selects none of the known pods."}
 	NoPeer            = Code{"WL203", "no-peer", "A peer selects none of the known pods."}

@@ -84,7 +84,7 @@ func (l *linter) subject(p part) {
 func (l *linter) peer(p part, r *types.Rule, i int, s labels.Selector) {
 	if len(l.world.Namespaces) > 0 && !l.known.namespace(s) {
 		l.dead[r.Ref.Key()] = true
-		l.report(p, NoNamespace, p.peerPath(r, i), "correct the selector"+l.meantNamespace(s), "no namespace matches %s", describe(namespacePart(s)))
+		l.report(p, NoNamespace, p.peerPath(r, i), "add its Namespace object to the input, or correct the selector"+l.meantNamespace(s), "no namespace matches %s", describe(namespacePart(s)))
 		return
 	}
 	if len(podPart(s)) == 0 || l.known.pods.any(s) {
@@ -264,6 +264,11 @@ func (l *linter) meantNamespace(s labels.Selector) string {
 
 // describe prints requirements as authors write them.
 func describe(rs []labels.Requirement) string {
+	if len(rs) > 1 { // the translation adds "is in some namespace", which the author did not write
+		rs = slices.DeleteFunc(slices.Clone(rs), func(r labels.Requirement) bool {
+			return r.Key == labels.KeyPodNamespace && r.Operator == labels.Exists
+		})
+	}
 	out := make([]string, len(rs))
 	for i, r := range rs {
 		text := strings.ReplaceAll(labels.NewSelector(r).String(), labels.KeyNamespaceLabels+".", "namespace label ")

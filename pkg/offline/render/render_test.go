@@ -38,7 +38,7 @@ world    .             I/.           -
 
 # . allowed, I denied at ingress, E denied at egress, B denied at both, - does not apply
 # a cell with two letters differs between the address families: IPv4/IPv6
-# x/a+1 = x/a, x/b
+# x/a+1 stands for x/a, x/b
 `, written(t, Text, sample("x/a+1")))
 	wide := sample(strings.Repeat("n", 80))
 	require.Regexp(t, `# column 3: world:all\nFROM\\TO +1  2    3\n`, written(t, Text, wide))
@@ -66,7 +66,7 @@ func TestEveryFormatEscapesNames(t *testing.T) {
 		Rects []struct{} `xml:"rect"`
 	}
 	require.NoError(t, xml.Unmarshal([]byte(written(t, SVG, tables)), &picture))
-	require.Subset(t, picture.Texts, []string{clean, clean + ":80/TCP", clean + " = x/a, x/b"})
+	require.Subset(t, picture.Texts, []string{clean, clean + ":80/TCP", clean + " stands for x/a, x/b"})
 	require.Len(t, picture.Rects, 11, "the background, five runs of cells, five letters of the legend")
 
 	var page struct {

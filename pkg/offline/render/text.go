@@ -59,7 +59,7 @@ func legend(tables []simulate.Table) (out []string) {
 	}
 	for _, t := range tables {
 		for _, g := range t.Groups {
-			add(g.Name + " = " + strings.Join(g.Members, ", "))
+			add(g.Name + " stands for " + strings.Join(g.Members, ", "))
 		}
 	}
 	return out

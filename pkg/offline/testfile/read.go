@@ -196,12 +196,12 @@ func (r *reader) expectation(e expect, at string) Expectation {
 	if e.Family != "" && e.Family != target.IPv4 && e.Family != target.IPv6 {
 		r.fail(at+".family", "%q is not known; give IPv4 or IPv6, or remove the field for both", e.Family)
 	}
-	r.words(e.From, at+".from", "a pod, a host, node or an address")
-	r.words(e.To, at+".to", "a pod, a host, node or an address")
+	r.words(e.From, at+".from", "a name such as shop/web, node or world, an address")
+	r.words(e.To, at+".to", "a name such as shop/web, node or world, an address")
 	if len(e.Port) == 0 && len(e.To) > 0 && !slices.ContainsFunc(e.To, func(to string) bool { return !target.HasBackends(to) }) {
 		return one // Services and Ingresses know their ports
 	}
-	if r.words(e.Port, at+".port", "a number or name with or without /PROTOCOL, or ICMP") {
+	if r.words(e.Port, at+".port", "a port such as 80, http, 53/UDP or ICMP") {
 		for _, p := range e.Port {
 			if _, err := target.ParsePort(p); err != nil {
 				r.fail(at+".port", "%s", err)

@@ -24,17 +24,19 @@ type Asked struct {
 // Passed reports whether everything is as expected.
 func (a Asked) Passed() bool { return a.Problem == "" }
 
-// Name is "shop/a -> shop/b:80 is allow".
+// Name is "shop/a -> shop/b:80 must be allowed".
 func (a Asked) Name() string {
 	to := a.To
 	if a.Port != "" {
 		to += ":" + a.Port
 	}
-	name := fmt.Sprintf("%s -> %s is %s", a.From, to, a.Verdict)
+	name := fmt.Sprintf("%s -> %s must be %s", a.From, to, explain.Outcome(a.Verdict))
 	if a.Family != "" {
 		name += " (" + a.Family + ")"
 	}
-	if a.Rule != "" {
+	if a.Rule == "not isolated" {
+		name += " (not isolated)"
+	} else if a.Rule != "" {
 		name += " by " + a.Rule
 	}
 	return name
@@ -165,10 +167,13 @@ func ends(c *simulate.Cluster, name string) ([]simulate.End, error) {
 				return nil, fmt.Errorf("pod %s has ended, and another pod may have its addresses now; use a running pod, or an address", n)
 			}
 		}
+		if strings.Count(name, ".") == 3 && strings.Trim(name, "0123456789.") == "" {
+			return nil, fmt.Errorf("%q is not an IP address; give four numbers from 0 to 255, without leading zeros", name)
+		}
 		if near := spell.Near(name, names); near != "" {
 			return nil, fmt.Errorf("there is no pod, host or address %q; did you mean %s?", name, near)
 		}
-		return nil, fmt.Errorf("there is no pod, host or address %q; known are %s", name, target.Some(names))
+		return nil, fmt.Errorf("there is no pod, host or address %q; choose one of %s", name, target.Some(names))
 	case 1:
 		return ends(c, short[0])
 	}
@@ -188,7 +193,7 @@ func Named(c *simulate.Cluster, name string) (string, error) {
 		return "", err
 	}
 	if _, ok := c.Ends(found[0].Name); !ok {
-		return "", fmt.Errorf("no pod or host has the address %s; known are %s", name, target.Some(c.Names()))
+		return "", fmt.Errorf("no pod or host has the address %s; choose one of %s", name, target.Some(c.Names()))
 	}
 	return found[0].Name, nil
 }

@@ -83,8 +83,8 @@ func TestExpectationsThatAreNotMetSayWhy(t *testing.T) {
 	for e, want := range map[string]string{
 		"from: shop/web, to: api, port: http, verdict: deny": "IPv4: expected deny, got allow\nshop/web -> shop/api 8080/TCP: allow\n" +
 			"  egress of shop/web: allow by default allow, because no policy selects the pod in this direction\n" +
-			"    would be deny with a policy that isolates shop/web and does not allow this\n  ingress of shop/api: allow by NetworkPolicy shop/api ingress[0] (p.yaml:7)",
-		"from: ops/web, to: api, port: http, verdict: allow": "would be allow with label app=web on ops/web",
+			"    would be denied with a policy that isolates shop/web and does not allow this\n  ingress of shop/api: allow by NetworkPolicy shop/api ingress[0] (p.yaml:7)",
+		"from: ops/web, to: api, port: http, verdict: allow": "would be allowed with label app=web on ops/web",
 		"from: shop/web, to: api, port: http, verdict: allow, rule: NetworkPolicy shop/ap": `IPv4: expected a decision by "NetworkPolicy shop/ap", got default allow, because no policy selects the pod in this direction and ` +
 			"NetworkPolicy shop/api ingress[0] (p.yaml:7)",
 		`from: shop/web, to: api, port: 8080, verdict: allow, rule: "NetworkPolicy shop/api ingress[1]"`: `expected a decision by "NetworkPolicy shop/api ingress[1]"`,
@@ -180,7 +180,7 @@ func TestJUnitIsValid(t *testing.T) {
 	for _, part := range []string{
 		`<testsuite id="0" name="shop &#34;&lt;1&gt;&#34; # &amp; co" package="dir/&lt;a&gt;&amp;_test.yaml" timestamp="2026-02-03T03:05:06" hostname="box" tests="4" failures="2" errors="1" time="0.002">`,
 		`<failure message="IPv4: expected allow, got deny" type="verdict">dir/&lt;a&gt;&amp;_test.yaml:5`,
-		"would be allow with label app=web on ops/web", `<error message="there is no pod, host or address`,
+		"would be allowed with label app=web on ops/web", `<error message="there is no pod, host or address`,
 		`<testsuite id="1" name="b_test.yaml" package="dir/b_test.yaml" timestamp="2026-02-03T03:05:06" hostname="box" tests="1" failures="0" errors="1"`,
 	} {
 		require.Contains(t, b.String(), part)
@@ -197,7 +197,7 @@ func TestTAP(t *testing.T) {
 	var b bytes.Buffer
 	require.NoError(t, report(t).TAP(&b))
 	lines := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
-	require.Equal(t, []string{"TAP version 13", "1..5", `ok 1 - shop "<1>" \# & co: shop/web -> api:http is allow`, `not ok 2 - shop "<1>" \# & co: ops/web -> api:http is allow`,
+	require.Equal(t, []string{"TAP version 13", "1..5", `ok 1 - shop "<1>" \# & co: shop/web -> api:http must be allowed`, `not ok 2 - shop "<1>" \# & co: ops/web -> api:http must be allowed`,
 		"  ---", `  at: "dir/<a>&_test.yaml:5"`, "  message: |", "    IPv4: expected allow, got deny"}, lines[:8])
 	results := 0
 	for _, line := range lines[2:] {

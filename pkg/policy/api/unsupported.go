@@ -40,7 +40,7 @@ func (EgressPeers) Unsupported() map[string]string {
 // Unsupported lists fields that Weir refuses, each with an alternative.
 func (PortRule) Unsupported() map[string]string {
 	return map[string]string{
-		"rules":          "remove it to allow the whole port; rules for HTTP, DNS and other protocols are not supported yet",
+		"rules":          "Weir cannot filter HTTP or DNS requests, and removing this field allows all traffic on the port",
 		"terminatingTLS": "remove it; TLS inspection is not supported yet",
 		"originatingTLS": "remove it; TLS inspection is not supported yet",
 		"serverNames":    "remove it; rules for TLS server names are not supported yet",

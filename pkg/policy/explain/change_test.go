@@ -123,7 +123,7 @@ func TestTheSmallestChangeIsNamed(t *testing.T) {
 			if what[:3] == "an " || strings.HasPrefix(what, "two") {
 				require.Len(t, got, len(c.want), "%q", got)
 			}
-			require.Contains(t, e.String(), "    would be "+got[0])
+			require.Contains(t, e.String(), strings.NewReplacer("be allow ", "be allowed ", "be deny ", "be denied ").Replace("    would be "+got[0]))
 		})
 	}
 }
@@ -169,7 +169,7 @@ func TestAPassIsPrintedAsOne(t *testing.T) {
 	text := e.String()
 	require.Contains(t, text, "ingress of shop/api: allow by P shop/a ingress[0] (f:10)\n")
 	require.Contains(t, text, "    passed to the next tier by P shop/admin ingress[0] (f:10)\n")
-	require.Contains(t, text, "    lost: deny by P shop/admin ingress[1] (f:11), skipped, because a stronger rule of the same tier passed to the next tier\n")
+	require.Contains(t, text, "    overridden: deny by P shop/admin ingress[1] (f:11), skipped, because a stronger rule of the same tier passed to the next tier\n")
 	require.Equal(t, "passed to the next tier", e.Ingress.Losers[0].Why)
 }
 

@@ -50,7 +50,7 @@ func TestAnExplanationNamesWhatDecidedAndWhatLost(t *testing.T) {
 	for _, want := range []string{
 		"shop/web -> shop/api 80/TCP: deny", "egress of shop/web: allow by default allow, because no policy selects the pod",
 		"ingress of shop/api: deny by NetworkPolicy shop/api ingressDeny[1] (api.yaml:11)",
-		"lost: allow by NetworkPolicy shop/api ingress[0] (api.yaml:10), because a deny beats an allow",
+		"overridden: allow by NetworkPolicy shop/api ingress[0] (api.yaml:10), because a deny beats an allow",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)

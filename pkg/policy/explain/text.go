@@ -47,7 +47,7 @@ func (j *Judgement) write(b *strings.Builder, where string, end Peer) {
 			fmt.Fprintf(b, "    passed to the next tier by %s\n", l.Ref)
 			continue
 		}
-		fmt.Fprintf(b, "    lost: %s by %s, %s\n", l.Entry.Verdict, l.Ref, l.Why)
+		fmt.Fprintf(b, "    overridden: %s by %s, %s\n", l.Entry.Verdict, l.Ref, l.Why)
 	}
 	if j.Rule.Ref.Kind == types.KindPolicy && len(j.Isolating) > 0 {
 		names := make([]string, len(j.Isolating))
@@ -57,8 +57,16 @@ func (j *Judgement) write(b *strings.Builder, where string, end Peer) {
 		fmt.Fprintf(b, "    isolated by %s\n", strings.Join(names, ", "))
 	}
 	for _, c := range j.Changes {
-		fmt.Fprintf(b, "    would be %s %s\n", opposite(j.Verdict), c)
+		fmt.Fprintf(b, "    would be %s %s\n", Outcome(opposite(j.Verdict)), c)
 	}
+}
+
+// Outcome returns "allowed" or "denied", for a final verdict in a sentence.
+func Outcome(v types.Verdict) string {
+	if v == types.Allow {
+		return "allowed"
+	}
+	return "denied"
 }
 
 func opposite(v types.Verdict) types.Verdict {

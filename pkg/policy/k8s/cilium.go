@@ -35,8 +35,8 @@ func (t *translator) ciliumRule(r *api.Rule, path, section string) *types.Policy
 	p := &types.Policy{Resource: t.object.Resource, Subject: t.ciliumSubject(r.EndpointSelector, path+".endpointSelector")}
 	in, out := len(r.Ingress)+len(r.IngressDeny), len(r.Egress)+len(r.EgressDeny)
 	if in+out == 0 {
-		t.fail(path, "has no rule, so it would do nothing; give ingress, ingressDeny, egress or egressDeny "+
-			"a member (ingress: [{}] denies everything)")
+		t.fail(path, "has no rule, so it would do nothing; add a rule to ingress, ingressDeny, egress or egressDeny "+
+			"(ingress: [{}] turns on default deny for ingress)")
 	}
 	p.IsolatesIngress = enabled(r.EnableDefaultDeny.Ingress, in > 0)
 	p.IsolatesEgress = enabled(r.EnableDefaultDeny.Egress, out > 0)
@@ -246,7 +246,7 @@ func (t *translator) entity(name, path string) []types.Peer {
 	if near := nearest(name, api.Entities()); near != "" {
 		t.fail(path, "%q is not an entity; did you mean %s?", clip(name), near)
 	} else {
-		t.fail(path, "%q is not an entity; use one of %v", clip(name), api.Entities())
+		t.fail(path, "%q is not an entity; use one of %s", clip(name), strings.Join(api.Entities(), ", "))
 	}
 	return nil
 }

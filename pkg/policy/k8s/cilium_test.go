@@ -44,11 +44,11 @@ func TestB15_CiliumEmptyLists(t *testing.T) {
 		flow{"db", "web", "TCP/80", true})
 	for _, spec := range []string{"ingress: []", "", "ingress: []\negress: []\ningressDeny: []\negressDeny: []", "enableDefaultDeny: {ingress: true}"} {
 		_, err := translate(cnp(spec))
-		require.ErrorContains(t, err, "spec: has no rule, so it would do nothing; give ingress", spec)
+		require.ErrorContains(t, err, "spec: has no rule, so it would do nothing; add a rule to ingress", spec)
 	}
 	for _, spec := range []string{"ingress:\n- fromEndpoints:", "ingress: [{fromCIDR: null}]", "ingress:", "ingress: [{fromEndpoints: []}]\negress: null"} {
 		_, err := translate(cnp(spec))
-		require.ErrorContains(t, err, "is null, which could mean two things: leave out the field, or write {} or []", spec)
+		require.ErrorContains(t, err, "has no value (null), which is ambiguous; remove the field, or write {} or [] if it is meant to be empty", spec)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestCiliumRefusals(t *testing.T) {
 		"entity":             {out("toEntities: [al]"), `toEntities[0]: "al" is not an entity; did you mean all?`},
 		"entity in capitals": {out("toEntities: [World]"), `did you mean world?`},
 		"two kinds of peers": {out("toEntities: [all], toCIDR: [10.0.0.0/8]"), "spec.egress[0].toEntities: cannot be combined with toCIDR; write two elements"},
-		"port as number":     {in("toPorts: [{ports: [{port: 80}]}]"), `toPorts[0].ports[0].port: is not read as text by every YAML parser; write "80" in quotes`},
+		"port as number":     {in("toPorts: [{ports: [{port: 80}]}]"), `toPorts[0].ports[0].port: is the number 80, but must be text; write "80" in quotes`},
 		"port missing":       {in("toPorts: [{ports: [{protocol: TCP}]}]"), "port: is missing"},
 		"port too big":       {in("toPorts: [{ports: [{port: '70000'}]}]"), "port: is 70000; give a number from 1 to 65535"},
 		"endPort below":      {in("toPorts: [{ports: [{port: '80', endPort: 8}]}]"), "endPort: is 8; give a number from 80 (the port) to 65535"},

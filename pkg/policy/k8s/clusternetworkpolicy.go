@@ -76,11 +76,11 @@ func (t *translator) unwritten(path string) bool {
 
 func (t *translator) tierPriority(p *int32) uint16 {
 	if p == nil {
-		t.fail("spec.priority", "is missing; give a number from 0 to %d, where 0 is asked first", maxTierPriority)
+		t.fail("spec.priority", "is missing; give a number from 0 to %d, where the lowest number wins", maxTierPriority)
 		return 0
 	}
 	if *p < 0 || *p > maxTierPriority {
-		t.fail("spec.priority", "is %d; give a number from 0 to %d, where 0 is asked first", *p, maxTierPriority)
+		t.fail("spec.priority", "is %d; give a number from 0 to %d, where the lowest number wins", *p, maxTierPriority)
 	}
 	return uint16(*p)
 }

@@ -54,8 +54,8 @@ func TestTheGoodObjectsOfABadFileAreReturned(t *testing.T) {
 	require.True(t, errors.As(err, &fe))
 	for _, want := range []string{
 		"p.yaml:6: NetworkPolicy shop/p: spec.ingres: ", "p.yaml:7: NetworkPolicy shop/p: spec.egres: ",
-		"p.yaml:16: X: apiVersion: is missing; add it", "p.yaml:18: is a list, not an object", `p.yaml:20: ConfigMap: kind: "ConfigMap" is not a policy kind`,
-		"p.yaml:23: CiliumNetworkPolicy shop/p: metadata.name: is also the name of the object in line 9", "p.yaml:30: not readable as YAML: did not find expected node content; look at",
+		"p.yaml:16: X: apiVersion: is missing; add it", "p.yaml:18: is a list, not a Kubernetes object", `p.yaml:20: ConfigMap: kind: "ConfigMap" is not a policy kind`,
+		"p.yaml:23: CiliumNetworkPolicy shop/p: metadata.name: is also the name of the object in line 9", "p.yaml:30: not readable as YAML: a value is missing; check",
 	} {
 		require.ErrorContains(t, err, want)
 	}

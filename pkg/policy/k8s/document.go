@@ -84,7 +84,7 @@ func EachDocument(data []byte, file string, take func(Document)) error {
 func newDocuments(n *yaml.Node, file, at, list string) ([]Document, error) {
 	d := Document{File: file, Line: n.Line, node: n}
 	if n.Kind != yaml.MappingNode {
-		return nil, &FieldError{File: file, Line: n.Line, Path: at, Problem: "is " + describe(n) + ", not an object; start it with apiVersion and kind"}
+		return nil, &FieldError{File: file, Line: n.Line, Path: at, Problem: "is " + describe(n) + ", not a Kubernetes object with apiVersion and kind; remove it from the input, or correct it"}
 	}
 	meta := child(n, "metadata")
 	d.APIVersion, d.Kind = text(child(n, "apiVersion")), text(child(n, "kind"))
@@ -166,7 +166,7 @@ func (d Document) unnamed(at, list string) error {
 		case list != "":
 			problem = "is missing; give every item of a " + clip(list) + " its own apiVersion and kind"
 		case slices.ContainsFunc(d.node.Content, func(n *yaml.Node) bool { return strings.EqualFold(n.Value, field) }):
-			problem = "is missing; write the field exactly as " + field
+			problem = "is missing; field names are case-sensitive, so write " + field
 		}
 		errs = append(errs, d.problem(line, path, problem))
 	}

@@ -131,9 +131,9 @@ func TestANameThatNothingIsKnownUnderIsToldAndNobody(t *testing.T) {
 		told = append(told, m.Error())
 	}
 	require.Equal(t, []string{
-		"p.yaml:6: CiliumNetworkPolicy shop/p: spec.egress[0].toCIDRSet[0].cidrGroupRef: there is no CiliumCIDRGroup gone; until it exists, it matches nobody",
-		"p.yaml:6: CiliumNetworkPolicy shop/p: spec.egress[1].toServices[0].k8sService: there is no Service shop/none; until it exists, it matches nobody",
-		"p.yaml:6: CiliumNetworkPolicy shop/p: spec.egress[1].toServices[1].k8sService: there is no Service none; until it exists, it matches nobody",
+		"p.yaml:6: CiliumNetworkPolicy shop/p: spec.egress[0].toCIDRSet[0].cidrGroupRef: there is no CiliumCIDRGroup gone, so this peer matches nobody; add the object, or correct the name",
+		"p.yaml:6: CiliumNetworkPolicy shop/p: spec.egress[1].toServices[0].k8sService: there is no Service shop/none, so this peer matches nobody; add the object, or correct the name",
+		"p.yaml:6: CiliumNetworkPolicy shop/p: spec.egress[1].toServices[1].k8sService: there is no Service none, so this peer matches nobody; add the object, or correct the name",
 	}, told)
 	ask(t, tr.Policies, []flow{{"web", "out10", "TCP/80", false}, {"web", "db", "TCP/80", false}})
 }
@@ -204,7 +204,7 @@ func TestCIDRGroups(t *testing.T) {
 		group("{externalCIDRs: ['fe80::1%eth0/64']}"):                                "spec.externalCIDRs[0]",
 		group("{externalCIDRs: ['']}"):                                               "spec.externalCIDRs[0]",
 		group("{externalCIDRs: [{cidr: 10.0.0.0/8}]}"):                               "spec.externalCIDRs[0]: is a mapping; give text",
-		group("{externalCIDRs: null}"):                                               "spec.externalCIDRs: is null",
+		group("{externalCIDRs: null}"):                                               "spec.externalCIDRs: has no value (null)",
 		group("{}"):                                                                  "spec.externalCIDRs: is missing",
 		group("{externalCIDR: []}"):                                                  "spec.externalCIDR: is an unknown field; did you mean externalCIDRs?",
 		strings.Replace(group("{externalCIDRs: []}"), "v2", "v3", 1):                 `apiVersion: "cilium.io/v3" is not known for this kind`,

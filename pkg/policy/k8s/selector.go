@@ -95,7 +95,11 @@ func (t *translator) requirements(s *metav1.LabelSelector, path string, key keyF
 
 func (t *translator) labelValue(path, v string) {
 	if !validLabelValue(v) {
-		t.fail(path, "%q is not a valid label value; use at most 63 letters, digits, '-', '_' and '.'", clip(v))
+		next := "use at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+		if strings.Contains(v, "*") {
+			next = "selectors have no wildcards, so use matchExpressions with the operator In or Exists"
+		}
+		t.fail(path, "%q is not a valid label value; %s", clip(v), next)
 	}
 }
 

@@ -126,7 +126,7 @@ func (c *checker) value(n *yaml.Node, t reflect.Type, path string, depth int) an
 	}
 	if isNull(n) {
 		if c.nullError && strings.HasPrefix(path, "spec") {
-			c.fail(n, path, "is null, which could mean two things: leave out the field, or write {} or []")
+			c.fail(n, path, "has no value (null), which is ambiguous; remove the field, or write {} or [] if it is meant to be empty")
 		}
 		return nil
 	}
@@ -186,7 +186,11 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		return nil
 	}
 	if t != nil && t.Kind() != reflect.Struct && t.Kind() != reflect.Map {
-		c.fail(n, path, "is a mapping; give %s", want(t))
+		if strings.HasSuffix(path, "selector.matchLabels") {
+			c.fail(n, path, "does not exist in this kind; write the labels directly under selector")
+		} else {
+			c.fail(n, path, "is a mapping; give %s", want(t))
+		}
 		return nil
 	}
 	out := make(jsonObject, 0, len(n.Content)/2)
@@ -272,11 +276,38 @@ func (c *checker) unknown(key *yaml.Node, t reflect.Type, path, field string) {
 		c.fail(key, field, "is an unknown field; did you mean %s?", near)
 		return
 	}
+	if parent := parentOf(key.Value, t); parent != "" {
+		c.fail(key, field, "is an unknown field here; move it under %s", parent)
+		return
+	}
+	if slices.Contains(known, "matchLabels") {
+		c.fail(key, field, "is an unknown field; a selector has only matchLabels and matchExpressions, so move labels under matchLabels")
+		return
+	}
 	if len(known) > 12 {
 		c.fail(key, field, "is an unknown field; remove it")
 		return
 	}
 	c.fail(key, field, "is an unknown field; known fields here are %s", strings.Join(known, ", "))
+}
+
+// parentOf returns the field of the struct t that has a field with the name. It returns ""
+// if there is none, or more than one.
+func parentOf(name string, t reflect.Type) (parent string) {
+	for field, m := range shapeOf(t).fields {
+		inner := m.typ
+		if inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		if _, ok := shapeOf(inner).fields[name]; !ok {
+			continue
+		}
+		if parent != "" {
+			return ""
+		}
+		parent = field
+	}
+	return parent
 }
 
 func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int) any {
@@ -325,6 +356,10 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 		plain := n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) == 0
 		if tag == "!!str" && !(plain && len(n.Value) <= 3 && slices.Contains(oldBooleans, strings.ToLower(n.Value))) {
 			return n.Value
+		}
+		if tag == "!!int" || tag == "!!float" || tag == "!!bool" {
+			c.fail(n, path, "is %s, but must be text; write %q in quotes", describe(n), clip(n.Value))
+			return nil
 		}
 		c.fail(n, path, "is not read as text by every YAML parser; write %q in quotes", clip(n.Value))
 		return nil

@@ -103,7 +103,7 @@ func (t *translator) use(kind, name string) { t.uses[Use{kind, name}] = true }
 
 // miss records a reference to an unknown object.
 func (t *translator) miss(kind, name, path string) {
-	t.note(path, "there is no %s %s; until it exists, it matches nobody", kind, clip(name))
+	t.note(path, "there is no %s %s, so this peer matches nobody; add the object, or correct the name", kind, clip(name))
 }
 
 func (t *translator) note(path, format string, args ...any) {

@@ -26,7 +26,7 @@ func Unreadable(text []byte, err error) (line int, problem string) {
 	rows := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
 	line = min(max(line, 1), len(rows)) // the decoder names no line for a mistake in the first line, and for a mistake at the end the line after it
 	anchor := unknownAnchor.FindStringSubmatch(what)
-	next := "look at indentation, brackets and quotes around this line"
+	next := checkAround
 	switch {
 	case anchor != nil:
 		use := regexp.MustCompile(`(^|[\s\[{,:])\*` + regexp.QuoteMeta(anchor[1]) + `($|[\s\]},])`)
@@ -58,12 +58,16 @@ func Unreadable(text []byte, err error) (line int, problem string) {
 	return line, "not readable as YAML: " + what + "; " + next
 }
 
-const renderFirst = "render it first, for example with helm template"
+const (
+	renderFirst = "render it first, for example with helm template"
+	checkAround = "check indentation, brackets and quotes around this line"
+)
 
 // plainErrors holds the usual cause and the next step for errors of the decoder.
 var plainErrors = map[string][2]string{
 	"found unexpected end of stream":                        {"a quote is not closed", "add the closing quote"},
-	"mapping values are not allowed in this context":        {"a colon stands inside a value", "indent the line like the field above it, or put the value in quotes"},
+	"mapping values are not allowed in this context":        {"the line is indented too far, or its value contains a colon", "align it with the field above, or put the value in quotes"},
+	"did not find expected node content":                    {"a value is missing", checkAround},
 	"could not find expected ':'":                           {"a field has no colon", `write it as "name: value"`},
 	"did not find expected ',' or ']'":                      {"a list in brackets is not closed", "add the missing comma or ]"},
 	"did not find expected ',' or '}'":                      {"a mapping in braces is not closed", "add the missing comma or }"},
