@@ -19,8 +19,8 @@ import (
 // folder is empty on purpose.
 const EmptyMark = ".weir-empty"
 
-// labMark is a file that lists outside hosts for weir lab. Only weir lab reads its
-// folder.
+// labMark is a file that lists outside hosts for weir lab. A subfolder named lab that
+// holds it is not searched for objects.
 const labMark = "outside.yaml"
 
 // maxDepth bounds how far below a folder files are looked for.
@@ -104,7 +104,7 @@ func (l *Listing) look(dir string, depth int) error {
 		holds := func(name string) bool {
 			return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name && !e.IsDir() })
 		}
-		if holds(labMark) {
+		if filepath.Base(dir) == "lab" && holds(labMark) {
 			return nil
 		}
 		for _, r := range renderers {

@@ -53,6 +53,7 @@ func Split(data []byte, file string) (docs []Document, err error) {
 // The caller limits the length of the text.
 func EachDocument(data []byte, file string, take func(Document)) error {
 	var errs []error
+	aliases := newExpansion(len(data))
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	for {
 		var root yaml.Node
@@ -67,6 +68,10 @@ func EachDocument(data []byte, file string, take func(Document)) error {
 		}
 		if len(root.Content) == 0 || isNull(root.Content[0]) {
 			continue
+		}
+		if !aliases.allows(root.Content[0]) {
+			errs = append(errs, &FieldError{File: file, Line: root.Content[0].Line, Problem: "the aliases of the text stand for too many values; use smaller anchors, or split it into several files"})
+			break
 		}
 		ds, err := newDocuments(root.Content[0], file, "", "")
 		for _, d := range ds {
@@ -92,14 +97,16 @@ func newDocuments(n *yaml.Node, file, at, list string) ([]Document, error) {
 	if d.APIVersion == "" || d.Kind == "" {
 		return nil, d.unnamed(at, list)
 	}
-	if err := d.glued(at); err != nil {
+	if err := d.ambiguous(at); err != nil {
 		return nil, err
 	}
 	items := child(n, "items")
-	if !strings.HasSuffix(d.Kind, "List") || items == nil && d.Kind != "List" {
+	if items == nil && d.Kind != "List" || d.IsTest() {
 		return []Document{d}, nil
 	}
 	switch {
+	case !strings.HasSuffix(d.Kind, "List"):
+		return nil, d.problem(items.Line, join(at, "items"), "makes kubectl read the object as a list; remove the field, or give the kind List")
 	case at != "":
 		return nil, d.problem(n.Line, at, "is a list inside a list; move its items to the outer list")
 	case items == nil:
@@ -133,17 +140,29 @@ func (d Document) typed(item *yaml.Node) *yaml.Node {
 	return item
 }
 
-// glued refuses two objects without a separator. Otherwise an object that is skipped would
-// hide the policy after it. A test is checked only when it is decoded, because its mistakes
-// must not make an agent refuse the file.
-func (d Document) glued(at string) error {
-	first, _ := lookUp(d.node, "kind")
-	for i := 0; i < len(d.node.Content) && !d.IsTest(); i += 2 {
-		if key := d.node.Content[i]; key.Value == "kind" && key != first {
-			return d.problem(key.Line, join(at, "kind"), fmt.Sprintf("is given twice, first in line %d; put a line with --- between two objects", first.Line))
-		}
+// ambiguous refuses an object with two values for kind or items, such as two objects without a
+// separator. Otherwise an object that is skipped could hide a policy that kubectl applies. A
+// test is checked only when it is decoded, because its mistakes must not make an agent refuse
+// the file.
+func (d Document) ambiguous(at string) error {
+	if d.IsTest() {
+		return nil
 	}
-	return nil
+	c, first := &checker{doc: d, left: maxValues}, map[string]int{}
+	for field := range slices.Chunk(c.fields(d.node, at, 0), 2) {
+		key, name := field[0], resolved(field[0]).Value
+		if line, twice := first[name]; twice && (name == "kind" || name == "items") {
+			return d.problem(key.Line, join(at, name), fmt.Sprintf("is given twice, first in line %d; put a line with --- between two objects", line))
+		}
+		first[name] = key.Line
+	}
+	return errors.Join(c.errs...)
+}
+
+// fromServer reports whether an API server has printed the object, and it is a Pod, a Service
+// or the like. Its unknown fields are then those of a newer Kubernetes, not mistakes.
+func (d Document) fromServer() bool {
+	return (d.APIVersion == "v1" || d.Kind == "EndpointSlice" || d.Kind == "Ingress") && text(child(child(d.node, "metadata"), "resourceVersion")) != ""
 }
 
 // unnamed refuses an object of which apiVersion or kind is not text.

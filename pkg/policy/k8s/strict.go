@@ -269,7 +269,7 @@ func (c *checker) unknown(key *yaml.Node, t reflect.Type, path, field string) {
 		}
 	}
 	known := shapeOf(t).names
-	if shapeOf(t).partial && spell.Near(key.Value, known) == "" {
+	if (shapeOf(t).partial || c.doc.fromServer()) && spell.Near(key.Value, known) == "" {
 		return
 	}
 	if near := nearest(key.Value, known); near != "" {
