@@ -53,3 +53,12 @@ func TestFmtKeepsCRLF(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, crlf(want), string(got))
 }
+
+func TestFmtKeepsTheCommentsOfUTF16AndSeparatesFiles(t *testing.T) {
+	const text, unended = "kind: Namespace\n---\n# only a comment\n", "kind: ConfigMap\na: |\n  x \nb: c"
+	wide, err := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+text)))
+	require.NoError(t, err)
+	inFolderOf(t, map[string]string{"a.yaml": unended, "b.yaml": string(wide)})
+	_, out, errOut := runWeir(t, "policy", "fmt", ".")
+	require.Equal(t, unended+"\n---\n"+text, out, errOut)
+}

@@ -75,6 +75,9 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 			}
 			fmt.Fprintln(a.out, name)
 		default:
+			if i < len(files)-1 && !bytes.HasSuffix(out, []byte("\n")) {
+				out = append(out, '\n')
+			}
 			if i > 0 {
 				fmt.Fprintln(a.out, "---")
 			}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"regexp"
 	"slices"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/encoding/unicode"
 )
 
 var (
@@ -18,8 +20,12 @@ var (
 )
 
 // Format returns the canonical form of a text of YAML documents. A text without a document
-// is returned as it is. If all lines end with CR LF, so do those of the result.
+// is returned as it is. If all lines end with CR LF, so do those of the result. UTF-16
+// becomes UTF-8.
 func Format(given []byte) ([]byte, error) {
+	if decoded, err := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(given); err == nil && !bytes.ContainsRune(decoded, utf8.RuneError) {
+		given = decoded
+	}
 	text := bytes.ReplaceAll(given, []byte("\r\n"), []byte("\n"))
 	if bytes.HasPrefix(text, []byte("%")) || bytes.Contains(text, []byte("\n%")) {
 		return nil, errors.New("the text has a YAML directive (a line that starts with %), which would be lost; remove it")
