@@ -81,7 +81,7 @@ func (a *app) eachContext(c *cobra.Command, x *contexts, run func() error) error
 		x.current = x.paths
 		return run()
 	}
-	for _, name := range []string{"junit", "tap", "sarif", "summary", "markdown", "format"} {
+	for _, name := range []string{"junit", "tap", "sarif", "markdown", "format"} {
 		if c.Flags().Changed(name) {
 			return usageError{"--" + name + " writes the report of one context; run the command once for each --context"}
 		}

@@ -14,7 +14,7 @@ import (
 func (a *app) policyDiff() *cobra.Command {
 	o, s := &offline{}, &scope{}
 	return s.flags(o.flags(&cobra.Command{Use: "diff OLD NEW", Short: "compare the verdicts of two folders of policies, without an agent", Args: exactArgs(2),
-		Long: "Compares all ports between the pods and hosts that are in both folders, and between them and all outside addresses. It\n" +
+		Long: "Compares all ports between the pods and hosts that are in both folders, the new pods, and all outside addresses. It\n" +
 			"prints the connections whose verdict changes, with the rules; the pods that become isolated or stop being isolated; and\n" +
 			"the Services and Ingresses whose backends change. The most dangerous changes come first, and a summary in Markdown comes\n" +
 			"last. -o markdown prints a comment for a pull request; -o json has the lists of pods in full.\n" +

@@ -58,7 +58,7 @@ func TestOnlyAFileGivenByNameMayBeLongerThanAnAgentAllows(t *testing.T) {
 func TestADifferenceAsJSONHasListsAndNoNull(t *testing.T) {
 	code, out, errOut := runWeir(t, "policy", "diff", "-o", "json", shop, shop)
 	require.Equal(t, exitOK, code, errOut)
-	require.JSONEq(t, `{"verdicts": [], "isolation": [], "gone": [], "came": [], "exposed": [], "backends": [], "moved": [], "notAsked": 0}`, out)
+	require.JSONEq(t, `{"verdicts": [], "isolation": [], "gone": [], "came": [], "unmatched": [], "backends": [], "moved": [], "notAsked": 0}`, out)
 }
 
 func TestATableOfNothingAsJSONHasListsAndNoNull(t *testing.T) {

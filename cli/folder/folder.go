@@ -147,7 +147,8 @@ func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 // Pod converts a pod of the snapshot to one of a sketch.
 func Pod(snap *filesource.Snapshot, key string) simulate.SketchedPod {
 	p := snap.Pods[key]
-	pod := simulate.SketchedPod{Namespace: p.Namespace, Name: p.Name, ServiceAccount: p.ServiceAccount, Labels: p.Labels.Map(), Addrs: p.IPs, Node: p.Node}
+	pod := simulate.SketchedPod{Namespace: p.Namespace, Name: p.Name, ServiceAccount: p.ServiceAccount, Labels: p.Labels.Map(), Addrs: p.IPs, Node: p.Node,
+		Replicas: snap.Owners[key].Derived}
 	for _, port := range snap.Ports[key] {
 		pod.Ports = append(pod.Ports, simulate.Port{Name: port.Name, Proto: port.Proto, Port: port.Port})
 	}

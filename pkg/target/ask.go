@@ -30,6 +30,7 @@ type End struct {
 	Labels   labels.LabelArray      // of the identity
 	Ports    policytypes.NamedPorts // nil: the end is not a known pod
 	Network  string                 // the node whose network a hostNetwork pod uses; empty for other ends
+	Replicas bool                   // it stands for all pods of a workload, so a connection to itself is judged
 }
 
 // Cluster is a folder or a running agent, as Ask needs it.
@@ -314,7 +315,7 @@ func (a *asker) judge(from, to member, family string, icmpType *uint16) error {
 			return fmt.Errorf("%s has no %s port named %q; give a port number%s", to.label, q.Proto, to.port.Name, orNames(to.Ports))
 		}
 	}
-	if from.owner() == to.owner() {
+	if from.owner() == to.owner() && !from.Replicas {
 		if from.inCIDR || to.inCIDR { // nobody means the pod itself by the CIDR around it
 			return nil
 		}

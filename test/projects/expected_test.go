@@ -70,7 +70,7 @@ var projects = []project{{
 	services: map[string]bool{"world svc:argocd-server 443": true, "argocd-redis svc:argocd-server 443": false},
 	lint:     []string{"WL108 repo-server", "WL401 server"},
 	edit:     edit{"install.yaml", "- port: 8084", "- port: 8084\n    - port: 8081"},
-	changes:  []string{"argocd-dex-server -> argocd-repo-server 8081/TCP: allow"}, // redis may still not send
+	changes:  []string{"argocd-dex-server -> argocd-repo-server 8081/TCP: allow", "argocd-repo-server -> argocd-repo-server 8081/TCP: allow"}, // redis may still not send
 }, {
 	name: "flux",
 	cells: []string{
@@ -133,7 +133,7 @@ var projects = []project{{
 	},
 	services: map[string]bool{"world svc:demo-admission https-webhook": true},
 	edit:     edit{"values.yaml", "metrics: false", "metrics: true"},
-	changes:  []string{"world -> demo-controller 10254/TCP: allow", "demo-admission-create -> demo-controller 10254/TCP: allow"},
+	changes:  []string{"world -> demo-controller 10254/TCP: allow", "demo-admission-create -> demo-controller 10254/TCP: allow", "demo-controller -> demo-controller 10254/TCP: allow"},
 }, {
 	name: "cert-manager",
 	cells: []string{
@@ -143,7 +143,7 @@ var projects = []project{{
 	},
 	lint:    []string{"WL401 demo-allow-ingress"},
 	edit:    edit{"values.yaml", "{cidr: 0.0.0.0/0}", "{cidr: 0.0.0.0/0, except: [203.0.113.0/24]}"},
-	changes: []string{"203.0.113.0/24 -> demo-webhook all ports: deny"},
+	changes: []string{"203.0.113.0/24 -> demo-webhook all ports (IPv4): deny"},
 }, {
 	name: "redis",
 	cells: []string{
@@ -170,5 +170,5 @@ var projects = []project{{
 	},
 	services: map[string]bool{"coredns svc:demo-gateway 80": true},
 	edit:     edit{"values.yaml", "198.51.100.0/24", "198.51.100.0/24, 192.0.2.0/24"},
-	changes:  []string{"demo-write-0 -> 192.0.2.0/24 443/TCP: allow"},
+	changes:  []string{"demo-write-0 -> 192.0.2.0/24 443/TCP (IPv4): allow"},
 }}

@@ -143,15 +143,15 @@ func findings(t *testing.T, dir string, clean bool) (all []string) {
 func changes(t *testing.T, old, now string) (all []string) {
 	var diff struct {
 		Verdicts []struct {
-			From, To, Families []string
-			Ports              string
-			New                struct{ Verdict string }
+			From, To      []string
+			Ports, Family string
+			New           struct{ Verdict string }
 		}
 	}
 	require.NoError(t, json.Unmarshal(policy(t, false, "diff", old, now, "-o", "json"), &diff))
 	for _, v := range diff.Verdicts {
-		if len(v.Families) == 1 {
-			v.Ports += " (" + v.Families[0] + ")"
+		if v.Family != "" {
+			v.Ports += " (" + v.Family + ")"
 		}
 		for _, from := range v.From {
 			for _, to := range v.To {

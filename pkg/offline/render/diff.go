@@ -60,6 +60,14 @@ func (s style) sections(d simulate.Difference) []section {
 	if d.NotAsked > 0 {
 		incomplete = []item{{text: spell.Count(d.NotAsked, "pair") + " inside the cluster not compared, because too many differ; ask for less with --pod or --to"}}
 	}
+	for _, u := range d.Unmatched {
+		effect := "it can only deny more"
+		if u.MayOpen {
+			effect = "it may allow more"
+		}
+		incomplete = append(incomplete, item{text: s.quote(u.Policy) + " changes for pods that are not in the input: " + effect,
+			details: []string{"to see the verdicts, add such pods with --context"}})
+	}
 	for _, r := range d.Routes {
 		it := item{text: fmt.Sprintf("backends of %s: %s removed, %s added", s.quote(r.Name), s.list(without(r.Old, r.New), 0), s.list(without(r.New, r.Old), 0))}
 		if r.Problem != "" {
@@ -68,7 +76,7 @@ func (s style) sections(d simulate.Difference) []section {
 		routes = append(routes, it)
 	}
 	return slices.DeleteFunc([]section{
-		{"Newly allowed from outside", append(s.changes(d, simulate.OpenedFromOutside), s.named("new, and reachable from outside", d.Exposed)...)},
+		{"Newly allowed from outside", s.changes(d, simulate.OpenedFromOutside)},
 		{"No longer isolated", s.isolations(d, false)},
 		{"Newly allowed to outside", s.changes(d, simulate.OpenedToOutside)},
 		{"Not compared", incomplete},
@@ -76,7 +84,7 @@ func (s style) sections(d simulate.Difference) []section {
 		{"Newly denied", s.changes(d, simulate.Closed)},
 		{"Changed backends", routes},
 		{"Newly isolated", s.isolations(d, true)},
-		{"Added or removed", append(s.named("new, not compared", d.Came), s.named("gone, not compared", d.Gone)...)},
+		{"Added or removed", append(s.named("new", d.Came), s.named("gone, not compared", d.Gone)...)},
 	}, func(s section) bool { return len(s.items) == 0 })
 }
 

@@ -23,6 +23,7 @@ func (r Risk) MarshalText() ([]byte, error) {
 }
 
 // Change says that the verdict differs from each of From to each other end of To, on all of Ports.
+// A workload in both lists also stands for the connections between its replicas.
 type Change struct {
 	Risk Risk `json:"risk"`
 	// From and To hold pods, hosts, entities and outside addresses: "world", "10.0.0.0/8
@@ -40,7 +41,7 @@ type Change struct {
 
 // Outcome is a verdict, with the rules that decide at the ends whose verdict changes.
 type Outcome struct {
-	Verdict   string   `json:"verdict"` // allow or deny; of a Service or an Ingress also "partly allow" and "no backends"
+	Verdict   string   `json:"verdict"` // allow, deny or "no pod"; of a Service or an Ingress also "partly allow" and "no backends"
 	Rules     []string `json:"rules"`
 	MoreRules int      `json:"moreRules,omitempty"` // the number of rules that are not listed
 }

@@ -56,6 +56,9 @@ type class struct {
 	seen      [2]*class   // of a node: its class for the pods of other nodes, and for its own
 }
 
+// absent is the old class of a new pod, and of a pod's new address family.
+var absent = &class{}
+
 // everybody is the selector of rules that match every peer.
 const everybody = 0
 
@@ -73,7 +76,8 @@ type classifier struct {
 	portNames map[types.NamedPort]int // numbers the names that rules use; also shared
 	nodes     map[string]bool         // that a host stands for
 	selectors map[peerList][]int
-	used      map[int]bool // all selectors
+	used      map[int]bool    // all selectors
+	inhabited map[string]bool // see hasPod
 	matching  map[identity.NumericIdentity][]int
 	place     map[*types.Policy]int
 	governing map[identity.NumericIdentity]int // the number of the list of policies
@@ -96,7 +100,7 @@ func newClassifiers(clusters ...*Cluster) []*classifier {
 		c := &classifier{Cluster: cluster, words: words, portNames: portNames, nodes: map[string]bool{},
 			selectors: map[peerList][]int{}, used: map[int]bool{}, matching: map[identity.NumericIdentity][]int{},
 			place: map[*types.Policy]int{}, governing: map[identity.NumericIdentity]int{},
-			ruleSets: map[[2]int][2]*ruleSet{}, classes: map[string]*class{}}
+			ruleSets: map[[2]int][2]*ruleSet{}, classes: map[string]*class{}, inhabited: map[string]bool{}}
 		for _, h := range c.world.Hosts {
 			if h.Node != "" {
 				c.nodes[h.Node] = true

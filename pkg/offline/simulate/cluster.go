@@ -73,7 +73,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 	}
 	c.Index, _ = c.Index.Apply(policy.Events{Added: where})
 	for i, p := range w.Pods {
-		if err := c.add(p.Name, p.Addrs, End{Pod: true, Identity: who[i], Labels: p.Labels, NamedPorts: p.NamedPorts, Node: p.Node}); err != nil {
+		if err := c.add(p.Name, p.Addrs, End{Pod: true, Identity: who[i], Labels: p.Labels, NamedPorts: p.NamedPorts, Node: p.Node, Replicas: p.Replicas}); err != nil {
 			return nil, err
 		}
 	}

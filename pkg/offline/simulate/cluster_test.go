@@ -83,9 +83,9 @@ func drawWorld(t *rapid.T) World {
 	}
 	w := World{
 		Pods: []Pod{
-			{"x/a", podLabels("x", "a"), addrs("10.0.0.1", "fd00::1"), web(80), ""},
-			{"x/a2", podLabels("x", "a"), addrs("10.0.0.2"), web(81), ""},
-			{"y/b", podLabels("y", "b"), addrs("10.0.1.3", "fd00::3"), nil, ""},
+			{"x/a", podLabels("x", "a"), addrs("10.0.0.1", "fd00::1"), web(80), "", false},
+			{"x/a2", podLabels("x", "a"), addrs("10.0.0.2"), web(81), "", false},
+			{"y/b", podLabels("y", "b"), addrs("10.0.1.3", "fd00::3"), nil, "", false},
 		},
 		Hosts: []Host{
 			{"host", addrs("192.0.2.1"), labels.NewLabelArray(labels.Reserved(labels.NameHost)), ""},

@@ -13,22 +13,23 @@ type Difference struct {
 	Changes    []Change          `json:"verdicts"`  // the most dangerous first
 	Isolations []IsolationChange `json:"isolation"` // pods that policies isolate now, or no longer
 	Routes     []RouteChange     `json:"backends"`
-	Gone       []string          `json:"gone"`     // pods and hosts, or address families of them, that only the old cluster has
-	Came       []string          `json:"came"`     // the same for the new cluster
-	Exposed    []string          `json:"exposed"`  // those of Came that an outside address can reach
+	Gone       []string          `json:"gone"` // pods and hosts, or address families of them, that only the old cluster has
+	Came       []string          `json:"came"` // the same for the new cluster
+	Unmatched  []UnmatchedChange `json:"unmatched"`
 	Moved      []MovedPod        `json:"moved"`    // pods that use the network of their node in only one of the two
 	NotAsked   int               `json:"notAsked"` // pairs inside the cluster that were not compared, because Changes was full
 }
 
 // Empty reports that there is no difference.
 func (d Difference) Empty() bool {
-	return len(d.Changes)+len(d.Isolations)+len(d.Routes)+len(d.Gone)+len(d.Came)+len(d.Moved)+d.NotAsked == 0
+	return len(d.Changes)+len(d.Isolations)+len(d.Routes)+len(d.Gone)+len(d.Came)+len(d.Moved)+len(d.Unmatched)+d.NotAsked == 0
 }
 
-// Opens reports whether a connection becomes allowed, a pod loses its isolation, a new pod
-// is open to the outside, or the comparison is incomplete.
+// Opens reports whether a connection becomes allowed, a pod loses its isolation, or a change
+// that was not compared may have such an effect.
 func (d Difference) Opens() bool {
-	return d.NotAsked+len(d.Exposed) > 0 ||
+	return d.NotAsked > 0 ||
+		slices.ContainsFunc(d.Unmatched, func(u UnmatchedChange) bool { return u.MayOpen }) ||
 		slices.ContainsFunc(d.Changes, func(c Change) bool { return c.Risk != Closed }) ||
 		slices.ContainsFunc(d.Isolations, func(i IsolationChange) bool { return !i.Isolated }) ||
 		slices.ContainsFunc(d.Moved, func(p MovedPod) bool { return p.HostNetwork })
@@ -55,7 +56,7 @@ type IsolationChange struct {
 const maxListed = 5_000_000
 
 // Diff compares two clusters on all ports: the connections among the ends that both have,
-// and between them and all outside addresses. It fails only if the destination of the query
+// the new pods, and all outside addresses. It fails only if the destination of the query
 // is a Service or an Ingress that has backends in neither cluster.
 func Diff(old, now *Cluster, q Query) (Difference, error) { return newDiffer(old, now, q).run() }
 
@@ -73,12 +74,15 @@ type differ struct {
 func newDiffer(old, now *Cluster, q Query) *differ {
 	return &differ{grouping: newGrouping(q, false, old, now), collector: newCollector(), flips: map[flipKey][2]*turn{}, most: maxListed,
 		Difference: Difference{Isolations: []IsolationChange{}, Routes: []RouteChange{},
-			Gone: []string{}, Came: []string{}, Exposed: []string{}, Moved: []MovedPod{}}}
+			Gone: []string{}, Came: []string{}, Unmatched: []UnmatchedChange{}, Moved: []MovedPod{}}}
 }
 
 func (d *differ) run() (Difference, error) {
 	d.members()
 	d.pairs()
+	if d.Pod == "" {
+		d.unmatched()
+	}
 	err := d.routes()
 	d.Changes = d.changes(d.clusters)
 	return d.Difference, err
@@ -87,14 +91,7 @@ func (d *differ) run() (Difference, error) {
 // members compares the pods and hosts themselves.
 func (d *differ) members() {
 	old, now := d.clusters[0], d.clusters[1]
-	outside := d.those(func(g *group) bool { return g.outside })
 	wanted := func(name string) bool { return d.Pod == "" || d.concerns(name) } // any end may be a source
-	came := func(name string, ends []End) {
-		d.Came = append(d.Came, name)
-		if slices.ContainsFunc(ends, func(e End) bool { return reaches(outside, now.classOf(e), e.family()) }) {
-			d.Exposed = append(d.Exposed, name)
-		}
-	}
 	for _, name := range slices.Concat(old.Names(), old.HostPods()) {
 		_, was := old.HostPod(name)
 		_, is := now.HostPod(name)
@@ -108,10 +105,10 @@ func (d *differ) members() {
 		default:
 			for f := range families {
 				in := func(e End) bool { return e.family() == f }
-				if had, i := slices.ContainsFunc(old.byName[name], in), slices.IndexFunc(ends, in); had && i < 0 {
+				if had, has := slices.ContainsFunc(old.byName[name], in), slices.ContainsFunc(ends, in); had && !has {
 					d.Gone = append(d.Gone, fmt.Sprintf("%s (%s)", name, f))
-				} else if !had && i >= 0 {
-					came(fmt.Sprintf("%s (%s)", name, f), ends[i:i+1])
+				} else if !had && has {
+					d.Came = append(d.Came, fmt.Sprintf("%s (%s)", name, f))
 				}
 			}
 		}
@@ -119,7 +116,7 @@ func (d *differ) members() {
 	for _, name := range slices.Concat(now.Names(), now.HostPods()) {
 		_, host := old.HostPod(name)
 		if _, own := old.Ends(name); wanted(name) && !host && !own {
-			came(name, now.byName[name])
+			d.Came = append(d.Came, name)
 		}
 	}
 	for _, g := range d.groups {
@@ -132,14 +129,6 @@ func (d *differ) concerns(name string) bool {
 	named := func(e End) bool { return e.Name == d.Pod || e.Name == d.To }
 	return d.Pod == "" && d.To == "" || named(End{Name: name}) ||
 		slices.ContainsFunc(d.clusters, func(c *classifier) bool { return slices.ContainsFunc(c.hostPods[name], named) })
-}
-
-// reaches reports whether one of the sources reaches a class of the new cluster on any port.
-func reaches(sources []*group, to *class, f family) bool {
-	return slices.ContainsFunc(sources, func(from *group) bool {
-		l := linkOf(from.classes[1][f], to)
-		return l.judged() && slices.ContainsFunc(append(l.cuts(), otherPorts), func(k portKey) bool { return l.allows(f, k) })
-	})
 }
 
 func (d *differ) isolation(g *group) {

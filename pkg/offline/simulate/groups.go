@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -34,8 +35,9 @@ func (q Query) Prefix() (netip.Prefix, bool) {
 // group holds ends that are of one class in each of one or two clusters.
 type group struct {
 	groupKey
-	names   []string // of pods, hosts or entities
-	regions []Region // instead of names
+	names    []string // of pods, hosts or entities
+	regions  []Region // instead of names
+	replicas bool     // a member stands for several pods
 }
 
 type groupKey struct {
@@ -68,10 +70,10 @@ func (g *group) isDestination() bool { return g.destination[ipv4] || g.destinati
 
 // isOnly reports whether the group and a list both consist of the same single end.
 func (g *group) isOnly(names []string) bool {
-	return len(g.names) == 1 && len(names) == 1 && g.names[0] == names[0]
+	return !g.replicas && len(g.names) == 1 && len(names) == 1 && g.names[0] == names[0]
 }
 
-// grouping sorts the ends that all its clusters have into groups.
+// grouping sorts the ends that all its clusters have, and new pods, into groups.
 type grouping struct {
 	Query
 	within   netip.Prefix // the destination, if it is a prefix
@@ -86,7 +88,10 @@ func newGrouping(q Query, plain bool, clusters ...*Cluster) *grouping {
 	g := &grouping{Query: q, clusters: newClassifiers(clusters...), byKey: map[groupKey]*group{}}
 	g.within, _ = q.Prefix()
 	for _, name := range clusters[0].Names() {
-		g.addNamed(name, plain)
+		g.addNamed([2]string{name, name}, plain)
+	}
+	if len(clusters) > 1 {
+		g.addNewPods()
 	}
 	if plain {
 		return g
@@ -105,21 +110,41 @@ func (g *grouping) group(key groupKey) *group {
 	return g.byKey[key]
 }
 
-// addNamed adds a pod or host. A further address of a family becomes an end of its own,
-// "NAME[ADDRESS]", if policies treat it differently.
-func (g *grouping) addNamed(name string, plain bool) {
+// addNewPods adds the pods that only the new cluster has. Each is compared with an old pod
+// of the same identity, if there is one, so that a new name alone changes no verdict.
+func (g *grouping) addNewPods() {
+	old := g.clusters[0]
+	byLabels := sync.OnceValue(func() map[string]string {
+		names := map[string]string{}
+		for _, p := range old.world.Pods {
+			names[p.Labels.Key()] = p.Name
+		}
+		return names
+	})
+	for _, p := range g.clusters[1].world.Pods {
+		if old.byName[p.Name] == nil && old.hostPods[p.Name] == nil {
+			g.addNamed([2]string{byLabels()[p.Labels.Key()], p.Name}, false)
+		}
+	}
+}
+
+// addNamed adds a pod or host by its name in each cluster; the old name may be empty. A further
+// address of a family becomes an end of its own, "NAME[ADDRESS]", if policies treat it differently.
+func (g *grouping) addNamed(names [2]string, plain bool) {
+	name, replicas := names[1], false
 	var added []groupKey
 	for n := 0; n == 0 || !plain; n++ {
 		key := groupKey{kin: name, chosen: name == g.Pod, source: true}
 		var addr netip.Addr
 		for i, c := range g.clusters {
-			if len(c.byName[name]) == 0 {
+			all := c.byName[names[i]]
+			if len(all) == 0 && names[i] != "" {
 				return
 			}
 			var count [families]int
 			var ends [families]*End // the nth of each family, or the last
-			for j := range c.byName[name] {
-				e := &c.byName[name][j]
+			for j := range all {
+				e := &all[j]
 				if f := e.family(); count[f] <= n {
 					ends[f] = e
 					count[f]++
@@ -134,6 +159,10 @@ func (g *grouping) addNamed(name string, plain bool) {
 				}
 				if e.Pod && !plain {
 					key.kin = name[:strings.IndexByte(name, '/')+1] // its namespace
+					replicas = replicas || e.Replicas
+				}
+				if i > 0 && e.Pod && key.classes[0][f] == nil {
+					key.classes[0][f] = absent
 				}
 				key.classes[i][f], key.outside = c.classOf(*e), !e.Pod && e.Labels.HasWorld()
 				key.destination[f] = key.destination[f] || g.To == "" || g.To == name || g.To == WorldName && key.outside || g.within.Contains(e.Addr)
@@ -147,6 +176,7 @@ func (g *grouping) addNamed(name string, plain bool) {
 			if n > 0 {
 				member = fmt.Sprintf("%s[%s]", name, addr)
 			}
+			to.replicas = to.replicas || replicas
 			to.names, added = append(to.names, member), append(added, key)
 		}
 	}

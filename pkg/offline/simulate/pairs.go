@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -129,6 +130,9 @@ func (d *differ) pair(from, to *group) {
 		if !to.destination[f] || !was.judged() || !is.judged() {
 			continue
 		}
+		if to.classes[0][f] == absent && Seen(from.classes[1][f].End, to.classes[1][f].Node).Identity == identity.ReservedHost {
+			continue // every pod admits its own node
+		}
 		found[0][f].asked, found[1][f].asked = true, true
 		if was.shape() == is.shape() {
 			continue
@@ -167,6 +171,9 @@ func (d *differ) flip(was, is link, f family) [2]*turn {
 		}
 	}
 	verdicts := [2]string{types.Deny.String(), types.Allow.String()}
+	if was.egress == unconnected {
+		verdicts[0] = "no pod"
+	}
 	for i, set := range ports {
 		if set.ranges != nil {
 			out[i] = d.turn(verdicts[1-i], verdicts[i], i == 1, set)

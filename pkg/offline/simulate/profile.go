@@ -70,6 +70,9 @@ type step struct {
 // unjudged is the profile of an end that is no pod.
 var unjudged = &profile{steps: []step{{portRange: portRange{otherPorts, endOfPorts}, verdict: types.Allow}}}
 
+// unconnected is the profile of both ends if one of them is absent.
+var unconnected = &profile{steps: []step{{portRange: portRange{otherPorts, endOfPorts}, verdict: types.Deny}}, shape: -1}
+
 func (p *profile) at(k portKey) step {
 	return p.steps[sort.Search(len(p.steps), func(i int) bool { return k < p.steps[i].end })]
 }
@@ -140,6 +143,9 @@ type link struct{ egress, ingress *profile }
 
 // linkOf returns the zero link if an end is missing or neither is a pod.
 func linkOf(from, to *class) link {
+	if from == absent || to == absent {
+		return link{unconnected, unconnected}
+	}
 	if from == nil || to == nil || !from.Pod && !to.Pod {
 		return link{}
 	}

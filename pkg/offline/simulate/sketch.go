@@ -37,6 +37,7 @@ type SketchedPod struct {
 	Addrs                           []netip.Addr
 	Ports                           []Port
 	Node                            string // that it runs on; empty: the local one
+	Replicas                        bool   // it stands for all pods of a workload
 }
 
 // SketchedHostPod is a pod in the network of the Host of a name.
@@ -195,7 +196,7 @@ func (s Sketch) Pod(p SketchedPod) Pod {
 		filter = s.IdentityFilter()
 	}
 	ids, _ := filter.Split(all)
-	return Pod{Name: p.Key(), Labels: ids, Addrs: p.Addrs, NamedPorts: namedPorts(p.Ports), Node: p.Node}
+	return Pod{Name: p.Key(), Labels: ids, Addrs: p.Addrs, NamedPorts: namedPorts(p.Ports), Node: p.Node, Replicas: p.Replicas}
 }
 
 func namedPorts(ports []Port) types.NamedPorts {

@@ -120,19 +120,18 @@ func TestADifferenceNamesPairsRulesAndIsolation(t *testing.T) {
 	open.IsolatesEgress = false
 	open.Rules = append(slices.Clone(open.Rules), types.Rule{Ref: types.RuleRef{Resource: open.Resource, Section: "ingressDeny"}, Verdict: types.Deny, Peers: open.Rules[0].Peers})
 	now.Policies = []*types.Policy{&open, {Resource: types.Resource{Kind: "P", Namespace: "x", Name: "c"}, Subject: is("app", "a"), IsolatesIngress: true}}
-	now.Pods = append(now.Pods[:2:2], SketchedPod{Namespace: "x", Name: "d"})
+	now.Pods[2].Name = "d"
 	d, err := Diff(build(t, old), build(t, now), Query{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"x/c"}, d.Gone)
 	require.Equal(t, []string{"x/d"}, d.Came)
-	require.Equal(t, []string{"x/d"}, d.Exposed)
 	require.Equal(t, []IsolationChange{{"x/a", "ingress", true, []string{"P x/c"}}, {"x/b", "egress", false, []string{"P x/b"}}}, d.Isolations)
 	require.Equal(t, []string{
-		"[x/b] [world out] all ports IPv4 allow", "[x/b] [world] all ports IPv6 allow", "[x/b] [node] all ports  allow",
-		"[world out] [x/a] all ports IPv4 deny", "[world] [x/a] all ports IPv6 deny", "[x/a] [x/b] 80/TCP  deny",
+		"[x/b] [world out] all ports IPv4 allow", "[x/b] [world] all ports IPv6 allow", "[x/b] [node x/d] all ports  allow",
+		"[world out] [x/a] all ports IPv4 deny", "[world] [x/a] all ports IPv6 deny", "[x/d] [x/a] all ports  deny", "[x/a] [x/b] 80/TCP  deny",
 	}, changeLines(d), "x/b to x/a is denied before and after, by another end")
-	require.Equal(t, []string{"P x/b ingress[0]"}, d.Changes[5].Old.Rules)
-	require.Equal(t, []string{"P x/b ingressDeny[0]"}, d.Changes[5].New.Rules)
+	require.Equal(t, []string{"P x/b ingress[0]"}, d.Changes[6].Old.Rules)
+	require.Equal(t, []string{"P x/b ingressDeny[0]"}, d.Changes[6].New.Rules)
 
 	d, err = Diff(build(t, old), build(t, now), Query{To: WorldName})
 	require.NoError(t, err)

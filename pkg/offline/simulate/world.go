@@ -28,6 +28,7 @@ type Pod struct {
 	Addrs      []netip.Addr      // its own; a pod without one cannot be asked about
 	NamedPorts types.NamedPorts
 	Node       string // that it runs on; empty: the local one
+	Replicas   bool   // it stands for all pods of a workload
 }
 
 // HostPod is a pod in the network of its node: a further name of the node. No policy
@@ -54,6 +55,7 @@ type End struct {
 	Node       string // that a pod runs on, or that a host is; empty: not known
 	Addr       netip.Addr
 	Pod        bool              // its policy is asked
+	Replicas   bool              // see Pod
 	Labels     labels.LabelArray // who: those that make the identity
 	NamedPorts types.NamedPorts
 	Identity   identity.NumericIdentity // who

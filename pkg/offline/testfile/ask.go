@@ -21,7 +21,7 @@ func (c cluster) Named(name string) ([]target.End, error) {
 	found, err := ends(c.Cluster, name)
 	out := make([]target.End, len(found))
 	for i, e := range found {
-		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr}, Ports: e.NamedPorts}
+		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr}, Ports: e.NamedPorts, Replicas: e.Replicas}
 		if e.HostPod != "" {
 			out[i].Name, out[i].Network = e.HostPod, e.Name
 		}

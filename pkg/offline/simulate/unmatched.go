@@ -1,0 +1,106 @@
+package simulate
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// UnmatchedChange is a policy that changes for pods that the input does not have, such as
+// those of another team's namespace. No verdict can show such a change.
+type UnmatchedChange struct {
+	Policy  string `json:"policy"` // with its place
+	MayOpen bool   `json:"mayOpen"`
+}
+
+// clause is the smallest part of a policy: its isolation in a direction, or a rule for one
+// peer and one port. Clauses stay equal if policies are renamed, split or merged.
+type clause struct {
+	subject, peer string // keys; an isolation has no peer
+	direction     types.Direction
+	verdict       types.Verdict
+	port          types.Port // zero: all
+	rank          [3]int     // tier, priority, and the rule's position where it matters
+}
+
+// eachClause visits the clauses of a policy.
+func eachClause(p *types.Policy, visit func(clause, types.Peer)) {
+	for dir, isolates := range [...]bool{types.Ingress: p.IsolatesIngress, types.Egress: p.IsolatesEgress} {
+		if isolates {
+			visit(clause{subject: p.Subject.Key(), direction: types.Direction(dir), verdict: types.Deny}, types.Peer{})
+		}
+	}
+	for _, r := range p.Rules {
+		if r.Peers == nil {
+			r.Peers = []types.Peer{{Entity: types.EntityAll}}
+		}
+		if r.Ports == nil {
+			r.Ports = []types.Port{{}}
+		}
+		rank := [3]int{int(r.Tier), int(r.Priority), r.Ref.Index * bit(r.Tier != types.TierNormal)}
+		for _, peer := range r.Peers {
+			key := policy.PeerKey(peer)
+			for _, port := range r.Ports {
+				visit(clause{p.Subject.Key(), key, r.Direction, r.Verdict, port, rank}, peer)
+			}
+		}
+	}
+}
+
+// unmatched lists the policies with a clause that only one cluster has, and whose subject or
+// peer matches no pod there.
+func (d *differ) unmatched() {
+	in := map[clause]uint8{} // a bit per cluster
+	for i, c := range d.clusters {
+		for _, p := range c.world.Policies {
+			eachClause(p, func(cl clause, _ types.Peer) { in[cl] |= 1 << i })
+		}
+	}
+	listed := map[string]int{}
+	for i, c := range slices.Backward(d.clusters) { // the new place of a policy is shown
+		closes := [...]types.Verdict{types.Allow, types.Deny}[i] // if it is removed, or added
+		for _, p := range c.world.Policies {
+			eachClause(p, func(cl clause, peer types.Peer) {
+				if in[cl] != 1<<i || c.hasPod(p.Subject) && c.hasPeer(peer, p.Resource.Namespace) {
+					return
+				}
+				n, ok := listed[p.Resource.ID()]
+				if !ok {
+					n = len(d.Unmatched)
+					listed[p.Resource.ID()], d.Unmatched = n, append(d.Unmatched, UnmatchedChange{Policy: p.Resource.Placed()})
+				}
+				d.Unmatched[n].MayOpen = d.Unmatched[n].MayOpen || cl.verdict != closes
+			})
+		}
+	}
+}
+
+// hasPod reports whether a selector matches a pod.
+func (c *classifier) hasPod(s labels.Selector) bool {
+	has, ok := c.inhabited[s.Key()]
+	if !ok {
+		ids, all := c.Index.Matches(types.Peer{Labels: &s})
+		has = len(c.world.Pods) > 0 && (all || len(ids) > 0)
+		c.inhabited[s.Key()] = has
+	}
+	return has
+}
+
+// hasPeer reports whether verdicts can show a peer of a policy in a namespace. Addresses and
+// entities always have an end. A selector that names no namespace needs a pod in another one.
+func (c *classifier) hasPeer(peer types.Peer, namespace string) bool {
+	if peer.Labels == nil || policy.IsWildcard(peer) {
+		return true
+	}
+	for _, r := range peer.Labels.Requirements() {
+		if r.Source == labels.SourceReserved {
+			return true
+		}
+		if r.Operator == labels.In && (r.Key == labels.KeyPodNamespace || r.Key == labels.KeyNamespaceName) {
+			return c.hasPod(*peer.Labels)
+		}
+	}
+	return c.hasPod(peer.Labels.With(labels.Requirement{Key: labels.KeyPodNamespace, Operator: labels.NotIn, Values: []string{namespace}}))
+}
