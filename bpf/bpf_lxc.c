@@ -24,7 +24,9 @@
 #include "lib/drop.h"
 #include "lib/endpoint.h"
 #include "lib/fastpath.h"
+#include "lib/lb.h"
 #include "lib/neighbour.h"
+#include "lib/refuse.h"
 
 /* Drops and counts a packet whose body is not in the program array. It sends no event:
  * the kernel verifies the entry programs at every CNI ADD, and an event doubles that time.
@@ -170,6 +172,15 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (unlikely(!config->first_packet))
 		config->first_packet = bpf_ktime_get_boot_ns();
 
+	if (lb_table()) {
+		err = lb_select(skb, p, family);
+		if (unlikely(err))
+			return err;
+		if (unlikely(p->lb & LB_HAIRPIN)) { /* no policy stands between a pod and itself */
+			err = lb_translate(skb, p, true);
+			return err ? err : deliver_local(skb, p, family, config);
+		}
+	}
 	e = find_packet(p, family, &key, &j);
 	if (likely(e))
 		to = known_peer(e, p, family, &j);
@@ -188,6 +199,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (unlikely(err))
 		return err;
 	err = within_bandwidth(skb, p, owner, DIR_EGRESS);
+	if (p->lb && !err)
+		err = lb_translate(skb, p, to && !p->stack);
 	if (unlikely(err))
 		return err;
 	if (!to || unlikely(p->stack))
@@ -204,7 +217,7 @@ int weir_from_body(struct __sk_buff *skb)
 	__be16 protocol = skb->protocol;
 	__u32 flags = skb->cb[CB_FLAGS];
 	struct packet p = {};
-	int ret = -DROP_UNKNOWN_L3;
+	int ret = -DROP_UNKNOWN_L3, verdict;
 
 	open_packet(skb, &p, DIR_EGRESS);
 	p.src_identity = p.owner_identity; /* for drops before the addresses are read */
@@ -224,7 +237,8 @@ int weir_from_body(struct __sk_buff *skb)
 	else if (protocol == bpf_htons(ETH_P_IPV6))
 		ret = from_ip(skb, &p, FAMILY_V6, flags);
 #endif
-	return finish(skb, &p, ret);
+	verdict = finish(skb, &p, ret);
+	return unlikely(ret == -DROP_NO_SERVICE_BACKEND) ? refuse(skb, &p) : verdict;
 }
 
 /* Tries the fast path, and leaves all other packets to weir_from_body. */
@@ -316,6 +330,8 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 		return -DROP_FORBIDDEN_ICMP4;
 	e = find_packet(p, family, &key, &j);
 	err = admit(skb, p, family, &key, e, &j);
+	if ((p->lb & LB_REPLY) && !err)
+		err = lb_turn_back(skb, p);
 	if (unlikely(err))
 		return err;
 	return within_bandwidth(skb, p, p->owner, DIR_INGRESS);

@@ -10,6 +10,7 @@
 // weir_from_fast4 and weir_from_fast6 run before weir_from_body and handle
 // the ordinary packets (lib/fastpath.h).
 // lib/admit.h decides whether a packet may pass, for programs of any kind.
+// lib/lb.h translates the addresses of Services.
 //
 // # Neighbours
 //

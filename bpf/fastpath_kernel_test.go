@@ -14,7 +14,10 @@ import (
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // dropFastPath empties the slots of the fast path, so that all packets take the full path.
@@ -112,6 +115,14 @@ func newHistory(t *testing.T, f family, seed uint64) *history {
 			line{identity: 50, direction: d, order: orderDeny, rule: rule + 2, deny: true})
 	}
 	n.fill(slotMixed, lines...)
+	// Port 81 of the outside address is a frontend, with backends of each kind.
+	services, err := lbmap.New(n.coll.Maps, 4096)
+	require.NoError(t, err)
+	at := netip.AddrPortFrom
+	for _, proto := range []types.Proto{types.ProtoTCP, types.ProtoUDP} {
+		backends := []netip.AddrPort{at(a.addr(f), 80), at(b.addr(f), 80), at(outside(f), 80)}
+		require.NoError(t, services.Set(workload.Frontend{Addr: at(outside(f), 81), Proto: proto}, backends, 0))
+	}
 	return &history{n, rand.New(rand.NewPCG(seed, 0)), f, []*endpoint{a, b}, 1}
 }
 

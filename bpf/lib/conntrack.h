@@ -92,17 +92,41 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 	return true;
 }
 
-/* Notes whether a packet of the initiator passes the node's stack, and sends a reply the
- * same way. Returns whether the entry changed. */
+/* CT_STACK and CT_SERVICE, as a packet of the initiator sets them. */
+static __always_inline __u32 way_of(const struct packet *p)
+{
+	return p->stack | (p->lb & LB_REQUEST) * (CT_SERVICE / LB_REQUEST);
+}
+
+/* Marks a packet to the initiator of a flow with these flags for lb_turn_back. */
+static __always_inline void note_reply(struct packet *p, __u32 flags)
+{
+	p->lb |= (flags & CT_SERVICE) / (CT_SERVICE / LB_REPLY);
+}
+
+/* Whether a segment of the initiator belongs to another connection than the entry: one of
+ * the two goes through a Service, and the other one straight to its backend. */
+static __always_inline bool collides(const struct ct_entry *e, const struct packet *p)
+{
+	return ((e->flags ^ way_of(p)) & CT_SERVICE) && p->protocol == IPPROTO_TCP && !p->quoted;
+}
+
+/* Notes whether a packet of the initiator passes the node's stack or a Service, and sends a
+ * reply the same way. Returns whether the entry changed. */
 static __always_inline bool note_way(struct ct_entry *e, struct packet *p, bool reply)
 {
 	__u32 flags = e->flags;
 
-	if (reply)
-		p->stack = flags & CT_STACK;
-	if (likely(p->stack == (flags & CT_STACK)))
+	if (unlikely(p->quoted)) /* check_error has chosen its way */
 		return false;
-	e->flags = flags ^ CT_STACK;
+	if (reply) {
+		p->stack = flags & CT_STACK;
+		note_reply(p, flags);
+		return false;
+	}
+	if (likely(way_of(p) == (flags & (CT_STACK | CT_SERVICE))))
+		return false;
+	e->flags = (flags & ~(CT_STACK | CT_SERVICE)) | way_of(p);
 	return true;
 }
 
@@ -193,7 +217,7 @@ static __always_inline struct ct_entry new_entry(const struct packet *p, const s
 	struct ct_entry e = {};
 
 	e.flags = j->side ? CT_INITIATOR_1 : 0;
-	e.flags |= p->stack;
+	e.flags |= way_of(p);
 	if (is_outside(p))
 		e.flags |= CT_OUTSIDE;
 	e.egress_revision = current_revision(&j->initiator);
@@ -343,6 +367,8 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 	if (likely(e)) {
 		reply = is_reply(e, j);
 		if (likely(rides(e, p, family, reply) && (reply || is_outside(p) == !!(e->flags & CT_OUTSIDE)))) {
+			if (unlikely(!reply && collides(e, p)))
+				return -DROP_SERVICE_COLLISION;
 			if (likely(e->egress_revision == (reply ? dst_revision : src_revision) &&
 				   e->ingress_revision == (reply ? src_revision : dst_revision))) {
 				bool turned = note_way(e, p, reply);

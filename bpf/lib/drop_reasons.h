@@ -14,6 +14,8 @@
 	X(MISSED_TAIL_CALL, 140, "missed-tail-call", "A program that the packet needs is not loaded. Look at `weir status` and at the agent's log for a load error.") \
 	X(CT_CREATE, 155, "conntrack-create-failed", "The connection could not be recorded in the conntrack table. Raise conntrack-entries or look at `weir bpf ct`.") \
 	X(INVALID_EXTHDR, 156, "invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod.") \
+	X(NO_SERVICE_BACKEND, 158, "no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason.") \
+	X(SERVICE_COLLISION, 232, "service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port.") \
 	X(NO_CONFIG, 165, "no-endpoint-config", "The endpoint has no configuration entry yet. Run `weir endpoint get` and look at its state.") \
 	X(FRAG_NOT_FOUND, 175, "fragment-without-first", "A later fragment of a packet arrived before the first one, or too long after it. The sender usually retransmits; lower the packet size below the MTU to avoid fragments.") \
 	X(FORBIDDEN_ICMP6, 176, "forbidden-icmpv6", "Router advertisements, redirects and similar ICMPv6 messages may not pass. A pod has no reason to send them; find the sender with tcpdump.") \

@@ -4,7 +4,7 @@
  *
  * The fast path drops nothing. Either it does exactly the same as the full path, or it
  * gives up before it has changed anything. TestTheFastPathChangesNoResult
- * compares the two.
+ * compares the two. Flows with a Service take the full path.
  *
  * Between two packets the kernel runs so much other code that ours is cold. Each
  * instruction counts then, and each jump that is taken counts several times. clang does not
@@ -15,6 +15,7 @@
 #include "config.h"
 #include "conntrack.h"
 #include "deliver.h"
+#include "lb.h"
 #include "plain.h"
 
 /* By family: the last reading of the clock at which there was no former table of flows. */
@@ -92,6 +93,8 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 	/* Policy words are read before identities: see read_side. */
 	j.initiator = side_of(f->own, skb->cb[CB_ENDPOINT]);
 	if (!peer) {
+		if (is_for_service(frame, family, IPPROTO_TCP))
+			return false;
 		identify_remote(p.daddr, family, ORIGIN_HERE, &p.dst_identity, &p.dst_prefix_identity);
 		syn.stack = CT_STACK;
 	} else {
@@ -150,13 +153,14 @@ static __always_inline bool fast_ride(const void *frame, const __u8 family, cons
 		return false;
 	peer = e->endpoint[reply ^ 1];
 	if (!peer) {
-		if (revision_of(e, reply ^ 1) || !(e->flags & CT_STACK) || (!reply && (e->flags & CT_OUTSIDE)) ||
-		    is_multicast(daddr, family) || lookup_endpoint(daddr, family))
+		if (revision_of(e, reply ^ 1) || (e->flags & (CT_STACK | CT_SERVICE)) != CT_STACK ||
+		    (!reply && (e->flags & CT_OUTSIDE)) || is_multicast(daddr, family) || lookup_endpoint(daddr, family) ||
+		    is_for_service(frame, family, protocol))
 			return false;
 	} else {
 		f->to = lookup_config(peer);
 		if (!is_fast_peer(f->to, frame, family) || !is_current(revision_of(e, reply ^ 1), f->to) ||
-		    (e->flags & (CT_STACK | CT_OUTSIDE)))
+		    (e->flags & (CT_STACK | CT_OUTSIDE | CT_SERVICE)))
 			return false;
 	}
 	p.length = plain_length(frame, family);

@@ -128,6 +128,35 @@ struct {
 } weir_frag SEC(".maps");
 
 struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 32768);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct lb_addr);
+	__type(value, struct lb_service);
+} weir_services SEC(".maps");
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 131072);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct lb_backend_key);
+	__type(value, struct lb_addr);
+} weir_backends SEC(".maps");
+struct svcflow_map {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 1); /* the agent chooses the room */
+	__uint(key_size, sizeof(struct lb_flow_key));
+	__uint(value_size, sizeof(struct lb_flow));
+};
+/* Empty while the node has no Services, which saves it the table's memory and all lookups. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY_OF_MAPS);
+	__uint(max_entries, 1);
+	__uint(key_size, sizeof(__u32));
+	__uint(value_size, sizeof(__u32));
+	__array(values, struct svcflow_map);
+} weir_svcflows SEC(".maps");
+
+struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 512); /* reason << 1 | direction */
 	__type(key, __u32);

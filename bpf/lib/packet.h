@@ -31,6 +31,7 @@ struct packet {
 	__u8 identified; /* the four identities are filled in */
 	__u8 reply;      /* the packet goes from the responder to the initiator */
 	__u8 stack;      /* CT_STACK if it passes the node's stack, else 0 */
+	__u8 lb;         /* LB_* */
 	__u32 src_identity;
 	__u32 dst_identity;
 	__u32 src_prefix_identity;
@@ -44,6 +45,12 @@ struct packet {
 	__u32 rule;
 	__u32 revision;
 };
+
+/* The part of a packet in a flow with a Service; see lb.h. */
+#define LB_REQUEST (1u << 0) /* it was sent to a frontend; daddr and dport are the backend's */
+#define LB_CHOSEN  (1u << 1) /* the backend was chosen for this packet */
+#define LB_REPLY   (1u << 2) /* it goes to the client */
+#define LB_HAIRPIN (1u << 3) /* client and backend are the same pod */
 
 /* What a packet's way says of the end whose address it is. */
 enum origin {

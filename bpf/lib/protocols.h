@@ -26,6 +26,10 @@
 #define ICMP4_TIME_EXCEEDED 11
 #define ICMP4_PARAMETER_PROBLEM 12
 
+#define ICMP4_CODE_PORT 3 /* of ICMP4_UNREACHABLE */
+#define ICMP6_CODE_PORT 4 /* of ICMP6_UNREACHABLE */
+
+#define ICMP6_UNREACHABLE 1
 #define ICMP6_LAST_ERROR 4 /* 1 to 4 are the errors of live flows */
 #define ICMP6_ECHO_REQUEST 128
 #define ICMP6_ECHO_REPLY 129

@@ -146,8 +146,10 @@ static __always_inline int check_error(struct __sk_buff *skb, struct packet *p, 
 	reply = side != !!(e->flags & CT_INITIATOR_1);
 	if (is_icmp(family, q.protocol) && reply != (q.icmp_type == echo_reply(family)))
 		return -DROP_ICMP_UNRELATED;
-	if (!reply) /* the error is an answer */
+	if (!reply) { /* the error is an answer */
 		p->stack |= e->flags & CT_STACK;
+		note_reply(p, e->flags);
+	}
 	if (likely(e->egress_revision == current_revision(reply ? &to : &from) &&
 		   e->ingress_revision == current_revision(reply ? &from : &to)))
 		return 0;

@@ -131,8 +131,9 @@ struct ct_entry {
 #define CT_CLOSING_RESP  (1u << 3)
 #define CT_ESTABLISHED   (1u << 4) /* a TCP segment other than SYN was seen */
 #define CT_STACK         (1u << 7) /* the initiator's last packet passed the node's stack, which may have translated it: so do the answers */
+#define CT_SERVICE       (1u << 8) /* the initiator's last packet went to a frontend: the answers are translated back */
 #define CT_OUTSIDE       (1u << 11) /* the initiator is no local pod, and its packets came here by a device */
-/* Bits 5, 6 and 8 to 10 are kept for flows of proxies and services and for audit. */
+/* Bits 5, 6, 9 and 10 are kept for flows of proxies and for audit. */
 
 /* struct ct_entry of layout 1; programs of agents of then go by a table of these. */
 struct ct_entry_1 {
@@ -164,6 +165,46 @@ struct frag_entry {
 	__u8 protocol;
 	__u8 icmp_type;
 	__u8 pad[2];
+};
+
+/* A frontend, a backend or a client of a Service. */
+struct lb_addr {
+	__be32 addr[4]; /* IPv4 in the first word, the others 0 */
+	__be16 port;
+	__u8 protocol;
+	__u8 family;
+};
+
+/* weir_services: HASH, by the frontend. */
+struct lb_service {
+	__u64 run;      /* names one list of backends, which never changes */
+	__u32 count;    /* of the backends */
+	__u32 affinity; /* seconds for which a client keeps its backend; 0: it does not */
+};
+
+/* weir_backends: HASH, to struct lb_addr. A run is sorted by address, then by port. */
+struct lb_backend_key {
+	__u64 run;
+	__u32 index;
+	struct lb_addr frontend;
+};
+
+/* inner map of weir_svcflows: LRU_HASH, written only by the programs. */
+enum lb_kind {
+	LB_FORWARD = 0,  /* client and frontend to the backend */
+	LB_REVERSE = 1,  /* client and backend to the frontend */
+	LB_AFFINITY = 2, /* client with port 0 and frontend to the backend */
+};
+
+struct lb_flow_key {
+	struct lb_addr client;
+	struct lb_addr peer;
+	__u32 kind; /* enum lb_kind */
+};
+
+struct lb_flow {
+	struct lb_addr to;
+	__u32 used; /* of LB_AFFINITY: seconds of CLOCK_MONOTONIC at the last new flow */
 };
 
 /* weir_metrics: PERCPU_ARRAY, index = reason << 1 | direction; reason 0 counts forwarded packets. */

@@ -28,7 +28,7 @@ func (s *Snapshot) dropForeign() (problems []source.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
 		n := s.Nodes[name]
 		own := keep(n.Addresses, func(a netip.Addr) bool {
-			why := noHostAddress(a)
+			why := workload.NoHostAddress(a)
 			if first, ok := nodes[a]; ok && first != name {
 				why = "is an address of node " + first
 			}
@@ -52,7 +52,7 @@ func (s *Snapshot) dropForeign() (problems []source.Problem) {
 				continue
 			}
 			own := keep(p.IPs, func(a netip.Addr) bool {
-				why := noHostAddress(a)
+				why := workload.NoHostAddress(a)
 				if why == "" && hostNetwork {
 					why = s.notOfNode(p.Node, nodes[a], pods[a])
 				} else if why == "" && nodes[a] != "" {
@@ -127,21 +127,4 @@ func withAddresses(p *workload.Pod, own []netip.Addr) *workload.Pod {
 	q := *p
 	q.IPs = own
 	return &q
-}
-
-// noHostAddress says why no host can have an address; empty: one can.
-func noHostAddress(a netip.Addr) string {
-	switch {
-	case a.IsUnspecified():
-		return "is the unspecified address, which no host can have (RFC 1122, RFC 4291)"
-	case a.IsLoopback():
-		return "is a loopback address"
-	case a.IsMulticast():
-		return "is a multicast address"
-	case a.IsLinkLocalUnicast():
-		return "is a link-local address"
-	case a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return "is the broadcast address"
-	}
-	return ""
 }

@@ -85,7 +85,7 @@ func (m *merger) fit(whole *Snapshot, list []changed) bool {
 		}
 		for _, p := range c.now.pods {
 			for _, a := range p.IPs {
-				if pod, taken := whole.podAt[a]; at[a] || taken && !went["Pod/"+pod] || whole.nodeAt[a] != "" || noHostAddress(a) != "" || slices.Contains(whole.APIServer, a) {
+				if pod, taken := whole.podAt[a]; at[a] || taken && !went["Pod/"+pod] || whole.nodeAt[a] != "" || workload.NoHostAddress(a) != "" || slices.Contains(whole.APIServer, a) {
 					return false
 				}
 				at[a] = true

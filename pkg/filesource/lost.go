@@ -48,6 +48,14 @@ func (s *Source) Lost(ls labels.LabelArray) (Lost, bool) {
 	return (*list)[i], true
 }
 
+// Complete reports whether the sources were read and no object of a folder is lost.
+func (s *Source) Complete() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.synced && !slices.ContainsFunc(s.folders, func(f *folder) bool { return !f.unknown.IsZero() }) &&
+		!slices.ContainsFunc(s.entries(s.folders, nil), func(e entry) bool { return e.contents == nil })
+}
+
 // findLost lists the lost objects.
 func findLost(folders []*folder, api map[string]*file, snap *Snapshot, started time.Time) []Lost {
 	var out []Lost

@@ -38,6 +38,9 @@ func (c *contents) addService(d k8s.Document) error {
 		s.ExternalName = v.Spec.ExternalName
 	}
 	s.Headless = v.Spec.ClusterIP == corev1.ClusterIPNone || slices.Contains(v.Spec.ClusterIPs, corev1.ClusterIPNone)
+	balancing, err := balancingOf(d, &v)
+	balancing.Invalid = c.tolerate(d, serviceID(s), err)
+	s.Balancing = balancing
 	ports, err := servicePorts(d, v.Spec.Ports)
 	s.Ports, s.Problem = ports, c.tolerate(d, serviceID(s), err)
 	c.services = append(c.services, s)
@@ -69,6 +72,9 @@ func (c *contents) addSlice(d k8s.Document) error {
 				return problem(d, fmt.Sprintf("endpoints[%d].addresses[%d]", i, j), fmt.Sprintf("%q is not an %s address", text, v.AddressType))
 			}
 			s.Addresses = append(s.Addresses, a.Unmap())
+			if j == 0 {
+				s.Endpoints = append(s.Endpoints, endpointOf(e, v.Namespace, a.Unmap()))
+			}
 		}
 	}
 	ports, err := slicePorts(d, v.Ports)
@@ -84,7 +90,7 @@ func serviceKey(ns, name string) string        { return ns + "/" + name }
 
 // apiServer is the service whose endpoints are the cluster's API server; the
 // server itself keeps them.
-const apiServer = "default/kubernetes"
+const apiServer = workload.APIServerService
 
 // nodes returns the rows of the nodes, and one row for the API server, whose name no Node
 // can have.
@@ -131,7 +137,7 @@ func (r *collector) take(file string, c *contents, taken map[string]bool) (probl
 			}
 			usable := *s
 			usable.Addresses = keep(s.Addresses, func(a netip.Addr) bool {
-				why := noHostAddress(a)
+				why := workload.NoHostAddress(a)
 				if why != "" {
 					problems = append(problems, foreign(at, fieldEndpoints, a, why, "service", "EndpointSlice "+serviceKey(s.Namespace, s.Name)))
 				}

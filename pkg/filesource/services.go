@@ -15,9 +15,9 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// tolerate turns an error in the ports of a Service or in an Ingress into a warning, and
-// returns its text; empty for nil. No policy depends on these fields, so a mistake in them
-// must not hold back the policies of the file. Only questions about the object fail.
+// tolerate turns an error in the ports or the balancing of a Service, or in an Ingress, into a
+// warning, and returns its text; empty for nil. No policy depends on these fields, so a mistake
+// in them must not hold back the policies of the file. Only the uses of these fields fail.
 func (c *contents) tolerate(d k8s.Document, id string, err error) string {
 	if err == nil {
 		return ""

@@ -333,6 +333,7 @@ func (s *Source) apply(old, snap *Snapshot) error {
 	diff(old.Namespaces, snap.Namespaces, txn.PutNamespace, func(n *workload.Namespace) { txn.DeleteNamespace(n.Name) })
 	diff(old.nodes(), snap.nodes(), txn.PutNode, func(n *workload.Node) { txn.DeleteNode(n.Name) })
 	diff(old.Pods, snap.Pods, txn.PutPod, func(p *workload.Pod) { txn.DeletePod(p.Namespace, p.Name) })
+	diff(orZero(old.References).Services, orZero(snap.References).Services, txn.PutService, func(s *workload.Service) { txn.DeleteService(s.Namespace, s.Name) })
 	for id := range old.Policies {
 		if _, still := snap.Policies[id]; !still {
 			_, err := s.cfg.Policies.DeleteByResource(id)

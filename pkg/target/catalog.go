@@ -21,8 +21,8 @@ type Catalog struct {
 
 // Pod is a pod that a Service may select. It may use the network of its node.
 type Pod struct {
-	Name   string            // namespace/name
-	Labels map[string]string // all of them, not only those of its identity
+	Name   string          // namespace/name
+	Labels workload.Labels // all of them, not only those of its identity
 	Ports  []workload.NamedPort
 }
 
@@ -149,18 +149,16 @@ func (r *resolver) usable(name string) (*workload.Service, error) {
 	return s, nil
 }
 
-func keyOf(s *workload.Service) string { return s.Namespace + "/" + s.Name }
-
 // service adds the backends of one port, or of all if port is empty.
 func (r *resolver) service(name, port string) error {
 	s, err := r.usable(name)
 	if err != nil {
 		return err
 	}
-	r.Name = ServicePrefix + keyOf(s)
+	r.Name = ServicePrefix + s.Key()
 	if port == "" {
 		if len(s.Ports) == 0 {
-			return fmt.Errorf("Service %s declares no ports; write %s:PORT", keyOf(s), r.Name)
+			return fmt.Errorf("Service %s declares no ports; write %s:PORT", s.Key(), r.Name)
 		}
 		for _, p := range s.Ports {
 			if err := r.backends(s, p, false); err != nil {
@@ -192,13 +190,13 @@ func (r *resolver) port(s *workload.Service, p Port, direct bool) error {
 	case p.Name == "" && (direct || s.ExternalName != ""):
 		same := workload.ServicePort{NamedPort: workload.NamedPort{Proto: p.Proto, Port: p.Number}, Target: workload.PortRef{Number: p.Number}}
 		if direct && i >= 0 && s.Ports[i].Target != same.Target {
-			r.Notes.add("Service %s is headless, so port %s is not translated to its targetPort", keyOf(s), p)
+			r.Notes.add("Service %s is headless, so port %s is not translated to its targetPort", s.Key(), p)
 		}
 		return r.backends(s, same, true)
 	case i >= 0:
 		return r.backends(s, s.Ports[i], false)
 	case len(s.Ports) == 0:
-		return fmt.Errorf("Service %s has no port %s; add it to spec.ports", keyOf(s), p)
+		return fmt.Errorf("Service %s has no port %s; add it to spec.ports", s.Key(), p)
 	}
 	var known []string
 	for _, d := range s.Ports {
@@ -208,7 +206,7 @@ func (r *resolver) port(s *workload.Service, p Port, direct bool) error {
 		}
 		known = append(known, text)
 	}
-	return fmt.Errorf("Service %s has no port %s; give one of %s", keyOf(s), p, Some(known))
+	return fmt.Errorf("Service %s has no port %s; give one of %s", s.Key(), p, Some(known))
 }
 
 func (r *resolver) backends(s *workload.Service, p workload.ServicePort, direct bool) error {
@@ -224,24 +222,24 @@ func (r *resolver) backends(s *workload.Service, p workload.ServicePort, direct 
 // alias follows an ExternalName, to another Service or to the outside.
 func (r *resolver) alias(s *workload.Service, p Port) error {
 	host := strings.TrimSuffix(s.ExternalName, ".")
-	r.Notes.add("Service %s is an alias of %s", keyOf(s), host)
+	r.Notes.add("Service %s is an alias of %s", s.Key(), host)
 	words := strings.SplitN(host, ".", 4) // NAME.NAMESPACE.svc.DOMAIN
 	inside := len(words) >= 3 && words[2] == "svc" &&
 		(len(words) == 3 || words[3] == "cluster.local" || r.Services[words[1]+"/"+words[0]] != nil)
 	if !inside {
 		if strings.HasSuffix(host, ".cluster.local") {
-			return fmt.Errorf("Service %s is an alias of %s, which is in the cluster but is not a Service; ask about the pod instead", keyOf(s), host)
+			return fmt.Errorf("Service %s is an alias of %s, which is in the cluster but is not a Service; ask about the pod instead", s.Key(), host)
 		}
 		r.add(Backend{Host: host, Proto: p.Proto, Port: p.Number})
 		return nil
 	}
 	if r.aliases++; r.aliases > maxAliases {
-		return fmt.Errorf("Service %s is part of a loop of aliases; correct its spec.externalName", keyOf(s))
+		return fmt.Errorf("Service %s is part of a loop of aliases; correct its spec.externalName", s.Key())
 	}
 	defer func() { r.aliases-- }()
 	next, err := r.usable(words[1] + "/" + words[0])
 	if err != nil {
-		return fmt.Errorf("Service %s is an alias of %s: %w", keyOf(s), host, err)
+		return fmt.Errorf("Service %s is an alias of %s: %w", s.Key(), host, err)
 	}
 	return r.port(next, p, next.Headless)
 }
@@ -251,13 +249,10 @@ func (r *resolver) selected(s *workload.Service, p workload.ServicePort) error {
 	var without []string
 	found := false
 	for _, pod := range r.Pods[s.Namespace] {
-		if !selects(s.Selector, pod.Labels) {
+		if !s.Selects(pod.Labels) {
 			continue
 		}
-		number, ok := p.Target.Number, true
-		if p.Target.Name != "" {
-			number, ok = numberOf(pod.Ports, p.Target.Name, p.Proto)
-		}
+		number, ok := p.TargetIn(pod.Ports)
 		if !ok {
 			without = append(without, pod.Name)
 			continue
@@ -267,11 +262,11 @@ func (r *resolver) selected(s *workload.Service, p workload.ServicePort) error {
 	}
 	switch {
 	case !found && without == nil:
-		return fmt.Errorf("Service %s %w: its selector selects no pod; correct spec.selector, or add the workload to the folder", keyOf(s), ErrNoBackends)
+		return fmt.Errorf("Service %s %w: its selector selects no pod; correct spec.selector, or add the workload to the folder", s.Key(), ErrNoBackends)
 	case !found:
-		return fmt.Errorf("Service %s %w: none of its pods (%s) has a %s port named %q; correct the targetPort", keyOf(s), ErrNoBackends, Some(without), p.Proto, p.Target.Name)
+		return fmt.Errorf("Service %s %w: none of its pods (%s) has a %s port named %q; correct the targetPort", s.Key(), ErrNoBackends, Some(without), p.Proto, p.Target.Name)
 	case without != nil:
-		r.Notes.add("Service %s leaves out pods without a %s port named %q: %s", keyOf(s), p.Proto, p.Target.Name, Some(without))
+		r.Notes.add("Service %s leaves out pods without a %s port named %q: %s", s.Key(), p.Proto, p.Target.Name, Some(without))
 	}
 	return nil
 }
@@ -281,11 +276,11 @@ func (r *resolver) listed(s *workload.Service, p workload.ServicePort, direct bo
 	found := false
 	for _, slice := range s.Slices {
 		if slice.Problem != "" {
-			return fmt.Errorf("the backends of Service %s are not known: %s", keyOf(s), slice.Problem)
+			return fmt.Errorf("the backends of Service %s are not known: %s", s.Key(), slice.Problem)
 		}
 		number, ok := p.Port, true
 		if !direct {
-			number, ok = numberOf(slice.Ports, p.Name, p.Proto)
+			number, ok = workload.PortNumber(slice.Ports, p.Name, p.Proto)
 		}
 		if !ok {
 			continue
@@ -297,26 +292,7 @@ func (r *resolver) listed(s *workload.Service, p workload.ServicePort, direct bo
 	}
 	if !found {
 		return fmt.Errorf("Service %s %w: it has no selector, and no EndpointSlice has addresses for its port %s; add one whose port has the same name",
-			keyOf(s), ErrNoBackends, Port{Name: p.Name, Number: p.Port, Proto: p.Proto})
+			s.Key(), ErrNoBackends, Port{Name: p.Name, Number: p.Port, Proto: p.Proto})
 	}
 	return nil
-}
-
-func selects(selector, labels map[string]string) bool {
-	for key, want := range selector {
-		if value, ok := labels[key]; !ok || value != want {
-			return false
-		}
-	}
-	return true
-}
-
-// numberOf returns the first port with a name, as Kubernetes does for Services.
-func numberOf(ports []workload.NamedPort, name string, proto types.Proto) (uint16, bool) {
-	for _, p := range ports {
-		if p.Name == name && p.Proto == proto {
-			return p.Port, true
-		}
-	}
-	return 0, false
 }

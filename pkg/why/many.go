@@ -89,7 +89,7 @@ func (c cluster) Catalog() target.Catalog {
 	out.Services, out.Ingresses = c.Sources.Services()
 	for p := range c.Pods.Tables.Pods.All(c.Pods.Tables.DB.ReadTxn()) {
 		if !p.Ended() {
-			out.Pods[p.Namespace] = append(out.Pods[p.Namespace], target.Pod{Name: p.Key(), Labels: p.Labels.Map(), Ports: p.NamedPorts})
+			out.Pods[p.Namespace] = append(out.Pods[p.Namespace], target.Pod{Name: p.Key(), Labels: p.Labels, Ports: p.NamedPorts})
 		}
 	}
 	return out

@@ -19,6 +19,7 @@ type Pod struct {
 	NamedPorts     []NamedPort // of all its containers
 	Node           string      // name of the node it runs on; empty: not scheduled
 	HostNetwork    bool        // it uses the node's own network and addresses
+	Condition      Condition   // as a backend of Services
 	Phase          string      // Pending, Running, Succeeded, Failed, Unknown or empty
 	IPs            []netip.Addr
 	ServiceAccount string // empty: none

@@ -1,6 +1,14 @@
 package workload
 
-import "net/netip"
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// APIServerService is the key of the Service whose endpoints are the cluster's API servers.
+const APIServerService = "default/kubernetes"
 
 // Service is a Service with its endpoint slices.
 type Service struct {
@@ -13,12 +21,66 @@ type Service struct {
 	Headless        bool   // it has no address of its own: clients connect to the backends directly
 	ExternalName    string // the DNS name for which it is an alias; empty: it is no alias
 	Problem         string // why its ports are not known, with file, line and field; empty: they are
+	Balancing
+}
+
+// Balancing holds the fields of a Service that only the load balancer needs.
+type Balancing struct {
+	ClusterIPs      []netip.Addr // at most one of each family
+	AffinitySeconds uint32       // how long a client keeps its backend; 0: it does not
+	LocalOnly       bool         // internalTrafficPolicy is Local
+	PreferZone      bool         // by trafficDistribution
+	PreferNode      bool
+	PublishNotReady bool     // all selected pods count as ready
+	Unsupported     []string // names of fields that are set but have no effect
+	Invalid         string   // a mistake in these fields, with file, line and field; empty: none
+}
+
+// Key is namespace/name.
+func (s *Service) Key() string { return s.Namespace + "/" + s.Name }
+
+// Selects reports whether a pod of the Service's namespace with these labels is selected.
+func (s *Service) Selects(labels Labels) bool {
+	for key, value := range s.Selector {
+		if !slices.Contains(labels, Label{key, value}) {
+			return false
+		}
+	}
+	return len(s.Selector) > 0
+}
+
+// TableHeader names the columns of TableRow.
+func (s *Service) TableHeader() []string {
+	return []string{"Namespace", "Name", "ClusterIPs", "Selector"}
+}
+
+// TableRow prints the row for people.
+func (s *Service) TableRow() []string {
+	return []string{s.Namespace, s.Name, join(s.ClusterIPs), joinLabels(s.Selector)}
 }
 
 // ServicePort is a port of a Service, with the port of the backends that serves it.
 type ServicePort struct {
 	NamedPort
 	Target PortRef
+}
+
+// TargetIn returns the number of the target port in a pod with these ports; false: it has none.
+func (p ServicePort) TargetIn(ports []NamedPort) (uint16, bool) {
+	if p.Target.Name == "" {
+		return p.Target.Number, true
+	}
+	return PortNumber(ports, p.Target.Name, p.Proto)
+}
+
+// PortNumber returns the first port with a name, as Kubernetes does for Services.
+func PortNumber(ports []NamedPort, name string, proto types.Proto) (uint16, bool) {
+	for _, p := range ports {
+		if p.Name == name && p.Proto == proto {
+			return p.Port, true
+		}
+	}
+	return 0, false
 }
 
 // PortRef refers to a port by number or by name; at most one field is set.
@@ -30,11 +92,31 @@ type PortRef struct {
 // EndpointSlice is a part of the addresses of a service.
 type EndpointSlice struct {
 	Namespace, Name string
-	Service         string // name of a service in its namespace; empty: none
-	Addresses       []netip.Addr
-	Ports           []NamedPort // of the backends, under the names of the service's ports
-	Problem         string      // why its ports are not known, with file, line and field; empty: they are
+	Service         string            // name of a service in its namespace; empty: none
+	Addresses       []netip.Addr      // for policies: all that a host can have, ready or not
+	Endpoints       []ServiceEndpoint // for the load balancer
+	Ports           []NamedPort       // of the backends, under the names of the service's ports
+	Problem         string            // why its ports are not known, with file, line and field; empty: they are
 }
+
+// ServiceEndpoint is an endpoint of an EndpointSlice. All fields but Addr may be empty.
+type ServiceEndpoint struct {
+	Addr               netip.Addr
+	Condition          Condition
+	Pod                string // namespace/name
+	Node               string
+	ForZones, ForNodes []string // hints: whose clients should use it
+}
+
+// Condition says whether a backend takes new connections.
+type Condition uint8
+
+// The conditions, the best first.
+const (
+	Ready       Condition = iota
+	Terminating           // it still serves, but is used only if no backend is ready
+	NotReady
+)
 
 // Ingress is an Ingress object, reduced to the Services that it routes to.
 type Ingress struct {

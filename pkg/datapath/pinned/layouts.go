@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/eventsmap"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
@@ -67,7 +68,7 @@ func convert(root bpf.Root, s Sizes, formers map[string][]bpf.Layout) (all []bpf
 			specs = append(specs, known[0])
 		}
 	}
-	for _, spec := range specs {
+	for _, spec := range append(specs, lbmap.Specs()...) {
 		note(bpf.ConvertLayout(spec, root.Map(spec.Name), formers[spec.Name]))
 	}
 	return all, err

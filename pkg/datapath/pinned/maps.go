@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/eventsmap"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
@@ -39,6 +40,7 @@ type Maps struct {
 	Events    *eventsmap.Map
 	Shares    *eventsmap.Shares
 	Bandwidth *bandwidthmap.Map
+	Services  *lbmap.Maps
 
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
@@ -121,6 +123,10 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Bandwidth)
+	if m.Services, err = lbmap.OpenOrCreate(root, m.CT4.Map().MaxEntries()); err != nil {
+		return err
+	}
+	m.closers = append(m.closers, m.Services)
 	return m.Bandwidth.Mirror(m.Config.SetLimited)
 }
 
@@ -134,6 +140,7 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 	}
 	maps.Copy(all, m.CT4.Shown())
 	maps.Copy(all, m.CT6.Shown())
+	maps.Copy(all, m.Services.Named())
 	return all
 }
 

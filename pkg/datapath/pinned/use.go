@@ -3,6 +3,7 @@ package pinned
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
@@ -45,6 +46,7 @@ func (m *Maps) Uses(root bpf.Root) ([]Use, error) {
 		"weir_ct4": m.CT4.MemoryBytes() + m.CT4.FormerBytes(), "weir_ct6": m.CT6.MemoryBytes() + m.CT6.FormerBytes(), "weir_frag": m.Fragments.MemoryBytes(),
 		"weir_metrics": metrics, "weir_events": m.Events.MemoryBytes(), "weir_shares": m.Shares.MemoryBytes(), "weir_bandwidth": m.Bandwidth.MemoryBytes(),
 	}
+	maps.Copy(sizes, m.Services.MemoryBytes())
 	var out []Use
 	for name, em := range m.Named() {
 		out = append(out, Use{Name: name, Type: em.Type().String(), Pin: root.Map(name), MaxEntries: em.MaxEntries(), Bytes: sizes[name]})

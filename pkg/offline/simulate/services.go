@@ -15,7 +15,7 @@ func (s Sketch) catalog() target.Catalog {
 	}
 	c.Pods = map[string][]target.Pod{}
 	add := func(p SketchedPod) {
-		pod := target.Pod{Name: p.Key(), Labels: p.Labels}
+		pod := target.Pod{Name: p.Key(), Labels: workload.LabelsOf(p.Labels)}
 		for _, port := range p.Ports {
 			pod.Ports = append(pod.Ports, workload.NamedPort(port))
 		}

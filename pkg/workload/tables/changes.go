@@ -9,8 +9,8 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// Changes returns all changes of the tables, row by row, starting with the existing rows.
-// It is for a single reader.
+// Changes returns all changes of pods, namespaces and nodes, row by row, starting with the
+// existing rows. It is for a single reader.
 type Changes struct {
 	pods       statedb.ChangeIterator[*workload.Pod]
 	namespaces statedb.ChangeIterator[*workload.Namespace]

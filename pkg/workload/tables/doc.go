@@ -1,13 +1,13 @@
-// Package tables holds the pods, namespaces and nodes that a source knows.
+// Package tables holds the pods, namespaces, nodes and Services that a source knows.
 //
 // # What
 //
-// Three statedb tables of the rows of package workload, and a transaction over them for
+// Four statedb tables of the rows of package workload, and a transaction over them for
 // the writer.
 //
 // # Neighbours
 //
-// Written by filesource. Read and followed by endpoint/metadata, node and the
+// Written by filesource. Read and followed by endpoint/metadata, node, service and the
 // feeders of ipcache.
 //
 // # Rules

@@ -22,6 +22,11 @@ var (
 		FromObject: func(n *workload.Namespace) index.KeySet { return index.NewKeySet(index.String(n.Name)) },
 		FromKey:    index.String, FromString: index.FromString, Unique: true,
 	}
+	ServiceByKey = statedb.Index[*workload.Service, string]{
+		Name:       "key",
+		FromObject: func(s *workload.Service) index.KeySet { return index.NewKeySet(index.String(s.Key())) },
+		FromKey:    index.String, FromString: index.FromString, Unique: true,
+	}
 	NodeByName = statedb.Index[*workload.Node, string]{
 		Name:       "name",
 		FromObject: func(n *workload.Node) index.KeySet { return index.NewKeySet(index.String(n.Name)) },
@@ -29,21 +34,23 @@ var (
 	}
 )
 
-// Tables are the three tables of one database. Readers use the tables, the writer
+// Tables are the tables of one database. Readers use the tables, the writer
 // uses Write.
 type Tables struct {
 	DB         *statedb.DB
 	Pods       statedb.Table[*workload.Pod]
 	Namespaces statedb.Table[*workload.Namespace]
 	Nodes      statedb.Table[*workload.Node]
+	Services   statedb.Table[*workload.Service] // each with all its slices
 
 	pods       statedb.RWTable[*workload.Pod]
 	namespaces statedb.RWTable[*workload.Namespace]
 	nodes      statedb.RWTable[*workload.Node]
+	services   statedb.RWTable[*workload.Service]
 	synced     []func(statedb.WriteTxn)
 }
 
-// New registers the tables "pods", "namespaces" and "nodes" in db. It
+// New registers the tables "pods", "namespaces", "nodes" and "services" in db. It
 // fails if the database has tables of these names.
 func New(db *statedb.DB) (*Tables, error) {
 	pods, err := statedb.NewTable(db, "pods", PodByKey)
@@ -58,11 +65,16 @@ func New(db *statedb.DB) (*Tables, error) {
 	if err != nil {
 		return nil, fmt.Errorf("register the table nodes: %w", err)
 	}
-	t := &Tables{DB: db, Pods: pods, Namespaces: namespaces, Nodes: nodes, pods: pods, namespaces: namespaces, nodes: nodes}
-	txn := db.WriteTxn(pods, namespaces, nodes)
+	services, err := statedb.NewTable(db, "services", ServiceByKey)
+	if err != nil {
+		return nil, fmt.Errorf("register the table services: %w", err)
+	}
+	t := &Tables{DB: db, Pods: pods, Namespaces: namespaces, Nodes: nodes, Services: services, pods: pods, namespaces: namespaces, nodes: nodes, services: services}
+	txn := db.WriteTxn(pods, namespaces, nodes, services)
 	defer txn.Commit()
 	t.synced = []func(statedb.WriteTxn){
 		pods.RegisterInitializer(txn, "source"), namespaces.RegisterInitializer(txn, "source"), nodes.RegisterInitializer(txn, "source"),
+		services.RegisterInitializer(txn, "source"),
 	}
 	return t, nil
 }
@@ -99,14 +111,14 @@ func (t *Tables) LocalNode(txn statedb.ReadTxn) (*workload.Node, bool) {
 // Synced reports whether the source has written all its objects once. The channel closes
 // when it has.
 func (t *Tables) Synced(txn statedb.ReadTxn) (bool, <-chan struct{}) {
-	// MarkSynced initialises all three tables in one transaction.
+	// MarkSynced initialises all tables in one transaction.
 	return t.Nodes.Initialized(txn)
 }
 
-// Write opens a transaction over the three tables. It holds the writers' lock
+// Write opens a transaction over the tables. It holds the writers' lock
 // until Commit or Abort.
 func (t *Tables) Write() *Txn {
-	return &Txn{t: t, txn: t.DB.WriteTxn(t.pods, t.namespaces, t.nodes)}
+	return &Txn{t: t, txn: t.DB.WriteTxn(t.pods, t.namespaces, t.nodes, t.services)}
 }
 
 // Txn is a set of changes that readers see all at once.
@@ -137,6 +149,14 @@ func (w *Txn) PutNode(n *workload.Node) { must(w.t.nodes.Insert(w.txn, n)) }
 // DeleteNode removes a node; false if there was none.
 func (w *Txn) DeleteNode(name string) bool {
 	return must(w.t.nodes.Delete(w.txn, &workload.Node{Name: name}))
+}
+
+// PutService inserts or replaces a Service.
+func (w *Txn) PutService(s *workload.Service) { must(w.t.services.Insert(w.txn, s)) }
+
+// DeleteService removes a Service; false if there was none.
+func (w *Txn) DeleteService(namespace, name string) bool {
+	return must(w.t.services.Delete(w.txn, &workload.Service{Namespace: namespace, Name: name}))
 }
 
 // MarkSynced says that the source has written all its objects.

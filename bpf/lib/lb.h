@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* Services: a pod's packet to a frontend goes to one of its backends.
+ *
+ * 1. lb_select puts the backend into struct packet. From there on policy, conntrack and
+ *    events treat the packet as if the pod had sent it to the backend.
+ * 2. lb_commit runs if the packet may pass. It records the choice, and writes the judged
+ *    destination into the frame. So denied flows cannot push others out of the table.
+ * 3. lb_turn_back gives a reply the frontend as its source, after policy and only on the
+ *    last hop. So no program ever judges a translated source.
+ */
+#pragma once
+#include "backends.h"
+#include "config.h"
+#include "rewrite.h"
+
+/* Whether a plain frame goes to a frontend. */
+static __always_inline bool is_for_service(const void *frame, const __u8 family, const __u8 protocol)
+{
+	if (likely(!lb_table()))
+		return false;
+	struct lb_addr key = { .port = ((const __be16 *)(frame + plain_l4(family)))[1], .protocol = protocol, .family = family };
+
+	for (int i = 0; i < address_words(family); i++)
+		key.addr[i] = plain_daddr(frame, family)[i];
+	return bpf_map_lookup_elem(&weir_services, &key);
+}
+
+/* The source that a pod sees when it is its own backend: 169.254.42.1 or fd57:6569:72::1.
+ * It would not answer its own address through the link. */
+static __always_inline void hairpin_address(__be32 *addr, __u8 family)
+{
+	addr[0] = family == FAMILY_V4 ? WIRE32(169, 254, 42, 1) : bpf_htonl(0xfd576569);
+	addr[1] = family == FAMILY_V4 ? 0 : bpf_htonl(0x00720000);
+	addr[2] = 0;
+	addr[3] = family == FAMILY_V4 ? 0 : bpf_htonl(1);
+}
+
+/* Whether the packet cannot begin a flow. It then follows its flow even to a removed backend. */
+static __always_inline bool continues_flow(const struct packet *p)
+{
+	return p->fragment == FRAGMENT_LATER || (p->protocol == IPPROTO_TCP && !is_syn(p->tcp_flags));
+}
+
+/* Makes a backend the destination in p. */
+static __always_inline void aim_at(struct packet *p, const __be32 *backend)
+{
+	copy_address(p->daddr, backend);
+	if (!addresses_differ(p->daddr, p->saddr))
+		p->lb |= LB_HAIRPIN;
+}
+
+OUT_OF_LINE int select_for_packet(struct packet *p)
+{
+	const struct lb_service *service;
+	const struct lb_flow *flow;
+	struct lb_choice c = {};
+	int err;
+
+	if (!p)
+		return -DROP_INVALID_PACKET;
+	fill_end(&c.key.peer, p->daddr, p->dport, p->protocol, p->family);
+	service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
+	if (!service)
+		return 0;
+	c.service = *service;
+	fill_end(&c.key.client, p->saddr, p->sport, p->protocol, p->family);
+	flow = lb_find(&c.key, LB_FORWARD);
+	if (flow)
+		c.backend = flow->to;
+	else if (p->protocol == IPPROTO_TCP && continues_flow(p) && flow_flags(&c.key.client, &c.key.peer) >= 0)
+		return 0; /* the connection is older than the frontend; the node's stack may translate it */
+	else if (p->fragment == FRAGMENT_LATER)
+		return -DROP_FRAG_NOT_FOUND;
+	p->lb = LB_REQUEST;
+	if (!flow || (!continues_flow(p) &&
+		      (!is_open(flow_flags(&c.key.client, &c.backend)) || has_other_frontend(&c) || backend_index(&c) < 0))) {
+		p->lb |= LB_CHOSEN;
+		err = choose_backend(&c);
+		if (err)
+			return err;
+	}
+	p->dport = c.backend.port;
+	aim_at(p, c.backend.addr);
+	return 0;
+}
+
+/* A client's ICMP error about a reply is rewritten at once, because its quote is judged. */
+OUT_OF_LINE int select_for_error(struct __sk_buff *skb, struct packet *p)
+{
+	struct lb_flow_key key = {};
+	const struct lb_flow *flow;
+	int quote = read_error_ends(skb, p, &key.client, &key.peer);
+
+	if (!p || quote < 0 || addresses_differ(key.client.addr, p->saddr) || addresses_differ(key.peer.addr, p->daddr))
+		return 0;
+	flow = lb_find(&key, LB_FORWARD);
+	if (!flow || !bpf_map_lookup_elem(&weir_services, &key.peer))
+		return 0;
+	key.peer = flow->to;
+	aim_at(p, key.peer.addr);
+	return set_end(skb, p, END_DESTINATION, &key.peer, quote);
+}
+
+/* A packet to the hairpin address goes back to its sender, if lb_turn_back knows its flow. */
+OUT_OF_LINE int select_for_hairpin(struct __sk_buff *skb, struct packet *p)
+{
+	struct lb_addr src = {}, dst = {};
+	int quote;
+
+	if (!p)
+		return -DROP_INVALID_PACKET;
+	quote = read_ends(skb, p, &src, &dst);
+	if (quote < 0 || (dst.protocol != IPPROTO_TCP && dst.protocol != IPPROTO_UDP))
+		return -DROP_SELF;
+	p->lb = LB_REPLY;
+	aim_at(p, p->saddr);
+	copy_address(dst.addr, p->saddr);
+	return set_end(skb, p, END_DESTINATION, &dst, quote);
+}
+
+/* Step 1, for a packet with the pod's own source. Sets p->lb, and the destination in p.
+ * Returns 0 or a negative drop reason. */
+static __always_inline int lb_select(struct __sk_buff *skb, struct packet *p, const __u8 family)
+{
+	__be32 hairpin[4];
+
+	hairpin_address(hairpin, family);
+	if (unlikely(same_address(p->daddr, hairpin, family)))
+		return select_for_hairpin(skb, p);
+	return unlikely(is_error(p, family)) ? select_for_error(skb, p) : select_for_packet(p);
+}
+
+/* Records both directions of a flow. The frame still has the frontend, p has the backend. */
+static __always_inline int lb_record(struct __sk_buff *skb, const struct packet *p, struct lb_flow_key *key)
+{
+	struct lb_flow flow = { .to = key->peer };
+	const struct lb_flow *known;
+
+	if (load_address(skb, ETH_HLEN, p->family, END_DESTINATION, flow.to.addr) ||
+	    bpf_skb_load_bytes(skb, p->l4 + 2, &flow.to.port, 2))
+		return -DROP_INVALID_PACKET;
+	known = lb_find(key, LB_REVERSE);
+	if (!known || !same_end(&known->to, &flow.to)) {
+		if (known && !(p->lb & LB_CHOSEN)) /* a newer connection has the tuple */
+			return -DROP_SERVICE_COLLISION;
+		if (lb_store(key, LB_REVERSE, &flow))
+			return -DROP_CT_CREATE;
+	}
+	if (!(p->lb & LB_CHOSEN))
+		return 0;
+	key->peer = flow.to;
+	fill_end(&flow.to, p->daddr, p->dport, p->protocol, p->family);
+	known = lb_find(key, LB_FORWARD);
+	return known && same_end(&known->to, &flow.to) ? 0 : lb_store(key, LB_FORWARD, &flow);
+}
+
+/* Step 2, for a packet with LB_REQUEST. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int lb_commit(struct __sk_buff *skb, const struct packet *p)
+{
+	struct lb_flow_key key;
+	int err;
+
+	if (!p)
+		return -DROP_INVALID_PACKET;
+	fill_end(&key.client, p->saddr, p->sport, p->protocol, p->family);
+	fill_end(&key.peer, p->daddr, p->dport, p->protocol, p->family);
+	err = p->fragment == FRAGMENT_LATER ? 0 : lb_record(skb, p, &key);
+	fill_end(&key.peer, p->daddr, p->dport, p->protocol, p->family);
+	return err ? err : set_end(skb, p, END_DESTINATION, &key.peer, 0);
+}
+
+/* Step 3, for a packet with LB_REPLY. Only the flow's present backend may speak as the
+ * frontend; a former one keeps its own address. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int lb_turn_back(struct __sk_buff *skb, const struct packet *p)
+{
+	struct lb_flow_key key = {};
+	const struct lb_flow *flow;
+	struct lb_addr backend;
+	int quote;
+
+	if (!p)
+		return -DROP_INVALID_PACKET;
+	quote = read_ends(skb, p, &key.peer, &key.client);
+	if (quote < 0)
+		return quote;
+	backend = key.peer;
+	flow = lb_find(&key, LB_REVERSE);
+	if (flow) {
+		key.peer = flow->to;
+		flow = lb_find(&key, LB_FORWARD);
+	}
+	if (!flow || !same_end(&flow->to, &backend))
+		return p->lb & LB_HAIRPIN ? -DROP_SELF : 0;
+	return set_end(skb, p, END_SOURCE, &key.peer, quote);
+}
+
+OUT_OF_LINE int set_hairpin_source(struct __sk_buff *skb, const struct packet *p)
+{
+	struct lb_addr src = {}, dst = {};
+	int quote;
+
+	if (!p)
+		return -DROP_INVALID_PACKET;
+	quote = read_ends(skb, p, &src, &dst);
+	hairpin_address(src.addr, p->family);
+	return quote < 0 ? quote : set_end(skb, p, END_SOURCE, &src, quote);
+}
+
+/* Steps 2 and 3 for a packet from a pod. last_hop: it goes straight into a pod. */
+static __always_inline int lb_translate(struct __sk_buff *skb, const struct packet *p, bool last_hop)
+{
+	int err = p->lb & LB_REQUEST ? lb_commit(skb, p) : 0;
+
+	if (err || !last_hop)
+		return err;
+	if (p->lb & LB_REPLY)
+		return lb_turn_back(skb, p);
+	return p->lb & LB_HAIRPIN ? set_hairpin_source(skb, p) : 0;
+}

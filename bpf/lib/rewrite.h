@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* Reads and changes the two ends of a TCP or UDP packet, with its checksums.
+ *
+ * An ICMP error counts as a packet of the flow that it is about: its source is the
+ * destination of the quoted packet, and its destination is the source of that packet.
+ */
+#pragma once
+#include "checksum.h"
+#include "plain.h"
+
+enum end { END_SOURCE = 0, END_DESTINATION = 1 };
+
+static __always_inline void copy_address(__be32 *to, const __be32 *from)
+{
+	for (int i = 0; i < 4; i++)
+		to[i] = from[i];
+}
+
+/* For both families, and without jumps: the unused words of IPv4 are 0. */
+static __always_inline __u32 addresses_differ(const __be32 *a, const __be32 *b)
+{
+	return opaque((a[0] ^ b[0]) | (a[1] ^ b[1]) | (a[2] ^ b[2]) | (a[3] ^ b[3]));
+}
+
+static __always_inline bool same_end(const struct lb_addr *a, const struct lb_addr *b)
+{
+	return !addresses_differ(a->addr, b->addr) && a->port == b->port;
+}
+
+static __always_inline void fill_end(struct lb_addr *end, const __be32 *addr, __be16 port, __u8 protocol, __u8 family)
+{
+	copy_address(end->addr, addr);
+	end->port = port;
+	end->protocol = protocol;
+	end->family = family;
+}
+
+/* ip is the offset of a network header in the frame. */
+static __always_inline long load_address(struct __sk_buff *skb, __u32 ip, __u8 family, __u32 end, __be32 *addr)
+{
+	if (family == FAMILY_V4)
+		return bpf_skb_load_bytes(skb, ip + offsetof(struct iphdr, saddr) + 4 * end, addr, 4);
+	return bpf_skb_load_bytes(skb, ip + offsetof(struct ipv6hdr, saddr) + 16 * end, addr, 16);
+}
+
+/* diff is the change of the address's sum, for the checksum of an IPv4 header. */
+static __always_inline long store_address(struct __sk_buff *skb, __u32 ip, __u8 family, __u32 end, const __be32 *addr, __u32 diff)
+{
+	if (family == FAMILY_V4)
+		return bpf_skb_store_bytes(skb, ip + offsetof(struct iphdr, saddr) + 4 * end, addr, 4, 0) ||
+		       bpf_l3_csum_replace(skb, ip + offsetof(struct iphdr, check), 0, diff, 0);
+	return bpf_skb_store_bytes(skb, ip + offsetof(struct ipv6hdr, saddr) + 16 * end, addr, 16, 0);
+}
+
+OUT_OF_LINE int read_error_ends(struct __sk_buff *skb, const struct packet *p, struct lb_addr *src, struct lb_addr *dst)
+{
+	struct quote q = {};
+
+	if (!p || !src || !dst || p->fragment || read_quote(skb, p->l4 + OTHER_HEADER, p->family, &q) ||
+	    read_quoted_ports(skb, p->family, &q))
+		return -DROP_ICMP_UNRELATED;
+	fill_end(src, q.addr[1], q.dport, q.protocol, p->family);
+	fill_end(dst, q.addr[0], q.sport, q.protocol, p->family);
+	return q.l4;
+}
+
+/* Returns the offset of the quoted ports for an ICMP error, 0 for any other packet, or a
+ * negative drop reason. */
+static __always_inline int read_ends(struct __sk_buff *skb, const struct packet *p, struct lb_addr *src, struct lb_addr *dst)
+{
+	if (unlikely(p->quoted || is_error(p, p->family)))
+		return read_error_ends(skb, p, src, dst);
+	fill_end(src, p->saddr, p->sport, p->protocol, p->family);
+	fill_end(dst, p->daddr, p->dport, p->protocol, p->family);
+	return 0;
+}
+
+static __always_inline long set_port(struct __sk_buff *skb, __u32 at, const __be16 *port, __u32 checksum, __u32 flags)
+{
+	__be16 old;
+
+	return bpf_skb_load_bytes(skb, at, &old, 2) || bpf_skb_store_bytes(skb, at, port, 2, 0) ||
+	       bpf_l4_csum_replace(skb, checksum, old, *port, flags | 2);
+}
+
+OUT_OF_LINE int set_packet_end(struct __sk_buff *skb, const struct packet *p, __u32 end, struct lb_addr *to)
+{
+	__u32 diff, checksum, flags;
+	__be32 old[4] = {};
+
+	if (!p || !to || load_address(skb, ETH_HLEN, p->family, end, old))
+		return 1;
+	diff = bpf_csum_diff(old, sizeof(old), to->addr, sizeof(old), 0);
+	if (store_address(skb, ETH_HLEN, p->family, end, to->addr, diff))
+		return 1;
+	if (p->fragment == FRAGMENT_LATER)
+		return 0;
+	checksum = p->l4 + checksum_field(p->family, p->protocol == IPPROTO_UDP ? IPPROTO_UDP : IPPROTO_TCP);
+	flags = p->protocol == IPPROTO_UDP ? BPF_F_MARK_MANGLED_0 : 0; /* 0 means that it has no checksum */
+	return bpf_l4_csum_replace(skb, checksum, 0, diff, flags | BPF_F_PSEUDO_HDR) ||
+	       set_port(skb, p->l4 + 2 * end, &to->port, checksum, flags);
+}
+
+/* The address of a router that sent the error stays. So does the quoted transport checksum,
+ * which receivers do not check (RFC 5508, REQ-3). */
+OUT_OF_LINE int set_error_end(struct __sk_buff *skb, const struct packet *p, __u32 end, struct lb_addr *to, __u32 ports)
+{
+	__be32 old[4] = {}, outer[4] = {};
+	__u32 diff;
+
+	if (!p || !to || set_port(skb, ports + 2 * (end ^ 1), &to->port, p->l4 + 2, 0) ||
+	    load_address(skb, p->l4 + OTHER_HEADER, p->family, end ^ 1, old) || load_address(skb, ETH_HLEN, p->family, end, outer))
+		return 1;
+	diff = bpf_csum_diff(old, sizeof(old), to->addr, sizeof(old), 0);
+	/* In IPv4 the checksum of the quoted header makes up for its address. */
+	if (store_address(skb, p->l4 + OTHER_HEADER, p->family, end ^ 1, to->addr, diff) ||
+	    (p->family == FAMILY_V6 && bpf_l4_csum_replace(skb, p->l4 + 2, 0, diff, 0)))
+		return 1;
+	if (addresses_differ(old, outer))
+		return 0;
+	return store_address(skb, ETH_HLEN, p->family, end, to->addr, diff) ||
+	       (p->family == FAMILY_V6 && bpf_l4_csum_replace(skb, p->l4 + 2, 0, diff, BPF_F_PSEUDO_HDR));
+}
+
+/* Changes one end in the frame, but not in p. quote is the result of read_ends. Returns 0 or
+ * a negative drop reason. Pointers into the frame are invalid afterwards. */
+static __always_inline int set_end(struct __sk_buff *skb, const struct packet *p, const enum end end, struct lb_addr *to, int quote)
+{
+	return (quote ? set_error_end(skb, p, end, to, quote) : set_packet_end(skb, p, end, to)) ? -DROP_INVALID_PACKET : 0;
+}

@@ -1,0 +1,141 @@
+package filesource
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// maxAffinity is the limit of the Kubernetes API, in seconds.
+const maxAffinity = 86400
+
+// balancingOf reads the fields of a Service that only the load balancer needs.
+func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err error) {
+	spec := &v.Spec
+	b.PublishNotReady, b.Unsupported = spec.PublishNotReadyAddresses, unsupportedOf(v)
+	if b.ClusterIPs, err = clusterIPs(d, spec); err != nil {
+		return b, err
+	}
+	switch spec.SessionAffinity {
+	case "", corev1.ServiceAffinityNone:
+	case corev1.ServiceAffinityClientIP:
+		seconds := *cmp.Or(orZero(orZero(spec.SessionAffinityConfig).ClientIP).TimeoutSeconds, new(corev1.DefaultClientIPServiceAffinitySeconds))
+		if seconds < 1 || seconds > maxAffinity {
+			return b, problem(d, "spec.sessionAffinityConfig.clientIP.timeoutSeconds", fmt.Sprintf("%d is out of range; give 1 to %d", seconds, maxAffinity))
+		}
+		b.AffinitySeconds = uint32(seconds)
+	default:
+		return b, problem(d, "spec.sessionAffinity", fmt.Sprintf("%q is not known; give ClientIP or None", spec.SessionAffinity))
+	}
+	switch policy := orZero(spec.InternalTrafficPolicy); policy {
+	case "", corev1.ServiceInternalTrafficPolicyCluster:
+	case corev1.ServiceInternalTrafficPolicyLocal:
+		b.LocalOnly = true
+	default:
+		return b, problem(d, "spec.internalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
+	}
+	switch prefer := orZero(spec.TrafficDistribution); prefer {
+	case "":
+	case "PreferClose", corev1.ServiceTrafficDistributionPreferSameZone:
+		b.PreferZone = true
+	case corev1.ServiceTrafficDistributionPreferSameNode:
+		b.PreferZone, b.PreferNode = true, true
+	default:
+		b.Unsupported = append(b.Unsupported, fmt.Sprintf("spec.trafficDistribution %q", prefer))
+	}
+	if len(b.ClusterIPs) == 1 && (len(spec.IPFamilies) > 1 || orZero(spec.IPFamilyPolicy) == corev1.IPFamilyPolicyRequireDualStack) {
+		b.Unsupported = append(b.Unsupported, "a second family in spec.ipFamilies or spec.ipFamilyPolicy without its address in spec.clusterIPs")
+	}
+	return b, nil
+}
+
+func clusterIPs(d k8s.Document, spec *corev1.ServiceSpec) (out []netip.Addr, err error) {
+	field, texts := "spec.clusterIPs", spec.ClusterIPs
+	if len(texts) == 0 {
+		field, texts = "spec.clusterIP", []string{spec.ClusterIP}
+	} else if spec.ClusterIP != "" && spec.ClusterIP != texts[0] {
+		return nil, problem(d, field, "does not begin with spec.clusterIP; make them equal, or give only one of the two")
+	}
+	for _, text := range texts {
+		if text == "" || text == corev1.ClusterIPNone {
+			continue
+		}
+		a, err := netip.ParseAddr(text)
+		if err != nil || a.Zone() != "" || a.Is4In6() {
+			return nil, problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or None", text))
+		}
+		if slices.ContainsFunc(out, func(b netip.Addr) bool { return a.Is4() == b.Is4() }) {
+			return nil, problem(d, field, "has two addresses of one family; remove one")
+		}
+		out = append(out, a)
+	}
+	return out, nil
+}
+
+// unsupportedOf names the fields that ask for more than the load balancer does.
+func unsupportedOf(v *corev1.Service) (out []string) {
+	note := func(set bool, field string) {
+		if set {
+			out = append(out, field)
+		}
+	}
+	s := &v.Spec
+	note(s.Type != "" && s.Type != corev1.ServiceTypeClusterIP && s.Type != corev1.ServiceTypeExternalName, fmt.Sprintf("spec.type %q", s.Type))
+	for i, p := range s.Ports {
+		note(p.NodePort != 0, fmt.Sprintf("spec.ports[%d].nodePort", i))
+	}
+	note(len(s.ExternalIPs) > 0, "spec.externalIPs")
+	note(s.ExternalTrafficPolicy != "", "spec.externalTrafficPolicy")
+	note(s.HealthCheckNodePort != 0, "spec.healthCheckNodePort")
+	note(s.LoadBalancerIP != "", "spec.loadBalancerIP")
+	note(s.LoadBalancerClass != nil, "spec.loadBalancerClass")
+	note(len(s.LoadBalancerSourceRanges) > 0, "spec.loadBalancerSourceRanges")
+	note(s.AllocateLoadBalancerNodePorts != nil, "spec.allocateLoadBalancerNodePorts")
+	note(len(v.Status.LoadBalancer.Ingress) > 0, "status.loadBalancer.ingress")
+	note(v.Annotations[corev1.AnnotationTopologyMode] != "", "the annotation "+corev1.AnnotationTopologyMode)
+	const proxyName = "service.kubernetes.io/service-proxy-name"
+	note(v.Labels[proxyName] != "", "the label "+proxyName)
+	return out
+}
+
+// endpointOf reads an endpoint of a slice in a namespace. a is its first address; the API
+// gives the others no meaning.
+func endpointOf(e discoveryv1.Endpoint, namespace string, a netip.Addr) workload.ServiceEndpoint {
+	out := workload.ServiceEndpoint{Addr: a, Node: orZero(e.NodeName), Condition: workload.NotReady}
+	if c := e.Conditions; c.Ready == nil && !orZero(c.Terminating) || orZero(c.Ready) {
+		out.Condition = workload.Ready
+	} else if orZero(c.Terminating) && (c.Serving == nil || *c.Serving) {
+		out.Condition = workload.Terminating
+	}
+	if ref := orZero(e.TargetRef); ref.Kind == "Pod" {
+		out.Pod = workload.PodKey(cmp.Or(ref.Namespace, namespace), ref.Name)
+	}
+	for _, z := range orZero(e.Hints).ForZones {
+		out.ForZones = append(out.ForZones, z.Name)
+	}
+	for _, n := range orZero(e.Hints).ForNodes {
+		out.ForNodes = append(out.ForNodes, n.Name)
+	}
+	return out
+}
+
+// conditionOf counts a pod without the condition Ready as ready, because nothing probes the
+// pods of a folder.
+func conditionOf(p *corev1.Pod) workload.Condition {
+	for _, c := range p.Status.Conditions {
+		if c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue {
+			return workload.NotReady
+		}
+	}
+	if p.DeletionTimestamp != nil {
+		return workload.Terminating
+	}
+	return workload.Ready
+}

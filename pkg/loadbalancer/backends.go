@@ -1,0 +1,140 @@
+package loadbalancer
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// candidate is an endpoint with its number of one port.
+type candidate struct {
+	workload.ServiceEndpoint
+	port   uint16 // 0: it lacks the port
+	unused string
+}
+
+type candidates []candidate
+
+// keep gives a reason to the candidates in use for which ok is false.
+func (cs candidates) keep(ok func(candidate) bool, reason string) {
+	for i, c := range cs {
+		if c.unused == "" && !ok(c) {
+			cs[i].unused = reason
+		}
+	}
+}
+
+// some reports whether ok is true for a candidate in use.
+func (cs candidates) some(ok func(candidate) bool) bool {
+	return slices.ContainsFunc(cs, func(c candidate) bool { return c.unused == "" && ok(c) })
+}
+
+// followHints keeps the candidates whose hints have the name. Hints count only if all
+// candidates have some and one of them fits; it reports whether they did.
+func (cs candidates) followHints(hints func(candidate) []string, name, reason string) bool {
+	fits := func(c candidate) bool { return slices.Contains(hints(c), name) }
+	if !cs.some(fits) || cs.some(func(c candidate) bool { return len(hints(c)) == 0 }) {
+		return false
+	}
+	cs.keep(fits, reason)
+	return true
+}
+
+func (p *planner) backends(s *Service, port workload.ServicePort, ipv4 bool) []Backend {
+	cs, name := listed(s, port), port.Name
+	if len(s.Slices) == 0 {
+		cs, name = p.selected(s, port), port.Target.Name
+	}
+	cs = slices.DeleteFunc(cs, func(c candidate) bool { return c.Addr.Is4() != ipv4 })
+	// While an endpoint moves between slices, both have it. The better condition counts.
+	slices.SortFunc(cs, func(a, b candidate) int {
+		return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(a.port, b.port), cmp.Compare(a.Condition, b.Condition),
+			cmp.Compare(b.Pod, a.Pod), cmp.Compare(b.Node, a.Node), slices.Compare(a.ForNodes, b.ForNodes), slices.Compare(a.ForZones, b.ForZones))
+	})
+	cs = slices.CompactFunc(cs, func(a, b candidate) bool { return a.Addr == b.Addr && a.port == b.port })
+	for i, c := range cs {
+		if why := p.badBackend(s, c); why != "" {
+			cs[i].unused = "refused: it " + why
+			s.problem("the backend %s is %s", c.Addr, cs[i].unused)
+		} else if c.port == 0 {
+			cs[i].unused = fmt.Sprintf("it has no %s port named %q", port.Proto, name)
+		}
+	}
+	p.narrow(s, cs)
+	out := make([]Backend, len(cs))
+	for i, c := range cs {
+		out[i] = Backend{netip.AddrPortFrom(c.Addr, c.port), c.Pod, c.unused}
+	}
+	return out
+}
+
+// narrow applies the traffic policy, the conditions and the hints, in this order.
+func (p *planner) narrow(s *Service, cs candidates) {
+	if s.LocalOnly {
+		cs.keep(func(c candidate) bool { return c.Node == p.Node }, "it is not on this node, and internalTrafficPolicy is Local")
+	}
+	cs.keep(func(c candidate) bool { return c.Condition != workload.NotReady }, "it is not ready")
+	ready := func(c candidate) bool { return c.Condition == workload.Ready }
+	if !cs.some(ready) {
+		return
+	}
+	cs.keep(ready, "it is terminating")
+	if !s.LocalOnly && !cs.followHints(func(c candidate) []string { return c.ForNodes }, p.Node, "it serves other nodes") {
+		cs.followHints(func(c candidate) []string { return c.ForZones }, p.zones[p.Node], "it serves other zones")
+	}
+}
+
+// badBackend says why a Service may not lead to an address; empty: it may.
+func (p *planner) badBackend(s *Service, c candidate) string {
+	onHost := func(pod *workload.Pod) bool {
+		return pod.HostNetwork && pod.Namespace == s.Namespace && pod.Key() == c.Pod
+	}
+	switch {
+	case p.serviceAt[c.Addr] != "":
+		return "is the cluster IP of Service " + p.serviceAt[c.Addr]
+	case p.nodeAt[c.Addr] && s.Key() != workload.APIServerService && !slices.ContainsFunc(p.podsAt[c.Addr], onHost):
+		return "is the address of a node, and its targetRef is no hostNetwork pod of the namespace with that address"
+	}
+	return workload.NoHostAddress(c.Addr)
+}
+
+// listed returns the endpoints of the slices. Their ports count, not the targetPort.
+func listed(s *Service, port workload.ServicePort) (out candidates) {
+	for _, slice := range s.Slices {
+		if slice.Problem != "" {
+			s.problem("%s", slice.Problem)
+		}
+		number, _ := workload.PortNumber(slice.Ports, port.Name, port.Proto)
+		for _, e := range slice.Endpoints {
+			out = append(out, candidate{ServiceEndpoint: e, port: number})
+		}
+	}
+	return out
+}
+
+// selected returns the endpoints that Kubernetes would write into the slices of a Service.
+func (p *planner) selected(s *Service, port workload.ServicePort) (out candidates) {
+	for _, pod := range p.podsIn[s.Namespace] {
+		if !s.Selects(pod.Labels) {
+			continue
+		}
+		c := candidate{ServiceEndpoint: workload.ServiceEndpoint{Pod: pod.Key(), Node: pod.Node, Condition: pod.Condition}}
+		c.port, _ = port.TargetIn(pod.NamedPorts)
+		if s.PublishNotReady {
+			c.Condition = workload.Ready
+		}
+		if s.PreferNode {
+			c.ForNodes = []string{pod.Node}
+		}
+		if zone := p.zones[pod.Node]; s.PreferZone && zone != "" {
+			c.ForZones = []string{zone}
+		}
+		for _, c.Addr = range pod.IPs {
+			out = append(out, c)
+		}
+	}
+	return out
+}

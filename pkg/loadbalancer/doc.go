@@ -1,0 +1,21 @@
+// Package loadbalancer decides which backends serve the ports of Services on one node.
+//
+// # What
+//
+// Plan turns Services, their EndpointSlices and pods into frontends with backends. Each
+// backend that is not used, and each field that has no effect, comes with its reason.
+//
+// # Neighbours
+//
+// pkg/service gathers the input and writes the result to the kernel. pkg/target answers
+// questions about policy, so it counts all backends, ready or not.
+//
+// # Rules
+//
+// The result does not depend on the order of the input. A Service cannot take the address of
+// a pod or a node, and cannot lead to a loopback, link-local or multicast address.
+//
+// # Try it
+//
+//	go test ./pkg/loadbalancer
+package loadbalancer

@@ -1,0 +1,169 @@
+package loadbalancer
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Cluster is the input of Plan.
+type Cluster struct {
+	Node     string         // name of the node that the plan is for
+	Own      []netip.Addr   // its addresses, beside those in Nodes
+	Pools    []netip.Prefix // of its pods, beside the prefixes in Nodes
+	Nodes    []*workload.Node
+	Pods     []*workload.Pod // those that run, with their nodes and addresses
+	Services []*workload.Service
+}
+
+// Service is the plan of one Service.
+type Service struct {
+	*workload.Service
+	Frontends []Frontend // by cluster IP and port, in the order of the object
+	Note      string     // why it needs no frontend; empty: it needs some
+	Problems  []string   // parts that are not in force, each with its reason
+}
+
+// Frontend is one port on one cluster IP.
+type Frontend struct {
+	workload.Frontend
+	Name     string    // of the port
+	Backends []Backend // sorted by address and port, each once
+}
+
+// Backend is a possible destination of a frontend.
+type Backend struct {
+	Addr   netip.AddrPort // the port is 0 if the backend lacks it
+	Pod    string         // namespace/name; empty: not known
+	Unused string         // why it gets no new connections; empty: it gets them
+}
+
+// Used returns the backends that get new connections.
+func (f Frontend) Used() (out []netip.AddrPort) {
+	for _, b := range f.Backends {
+		if b.Unused == "" {
+			out = append(out, b.Addr)
+		}
+	}
+	return out
+}
+
+// planner is a Cluster with indexes.
+type planner struct {
+	Cluster
+	zones     map[string]string // by node
+	nodeAt    map[netip.Addr]bool
+	podsAt    map[netip.Addr][]*workload.Pod
+	podsIn    map[string][]*workload.Pod // by namespace
+	serviceAt map[netip.Addr]string      // the Service that got a cluster IP
+}
+
+// Plan returns the plans of all Services, sorted by namespace and name. Of two Services with
+// the same cluster IP, the first one gets it.
+func Plan(c Cluster) []Service {
+	p := newPlanner(c)
+	out := make([]Service, len(c.Services))
+	for i, s := range c.Services {
+		out[i].Service = s
+	}
+	slices.SortFunc(out, func(a, b Service) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
+	for _, s := range out {
+		for _, a := range s.ClusterIPs {
+			if p.badClusterIP(s.Service, a) == "" {
+				p.serviceAt[a] = s.Key()
+			}
+		}
+	}
+	for i := range out {
+		p.fill(&out[i])
+	}
+	return out
+}
+
+func newPlanner(c Cluster) *planner {
+	p := &planner{Cluster: c, zones: map[string]string{}, nodeAt: map[netip.Addr]bool{}, podsAt: map[netip.Addr][]*workload.Pod{},
+		podsIn: map[string][]*workload.Pod{}, serviceAt: map[netip.Addr]string{}}
+	for _, a := range c.Own {
+		p.nodeAt[a] = true
+	}
+	p.Pools = slices.Clone(c.Pools)
+	for _, n := range c.Nodes {
+		p.Pools = append(p.Pools, n.PodCIDRs...)
+		p.zones[n.Name] = n.Labels["topology.kubernetes.io/zone"]
+		for _, a := range n.Addresses {
+			p.nodeAt[a] = true
+		}
+	}
+	for _, pod := range c.Pods {
+		p.podsIn[pod.Namespace] = append(p.podsIn[pod.Namespace], pod)
+		for _, a := range pod.IPs {
+			p.podsAt[a] = append(p.podsAt[a], pod)
+		}
+	}
+	return p
+}
+
+// badClusterIP says why a Service cannot have an address; empty: it can.
+func (p *planner) badClusterIP(s *workload.Service, a netip.Addr) string {
+	switch owner := p.serviceAt[a]; {
+	case p.nodeAt[a]:
+		return "is the address of a node"
+	case len(p.podsAt[a]) > 0 || slices.ContainsFunc(p.Pools, func(pool netip.Prefix) bool { return pool.Contains(a) }):
+		return "is an address for pods"
+	case owner != "" && owner != s.Key():
+		return "belongs to Service " + owner
+	}
+	return workload.NoHostAddress(a)
+}
+
+func (s *Service) problem(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(s.Problems, text) {
+		s.Problems = append(s.Problems, text)
+	}
+}
+
+func (p *planner) fill(s *Service) {
+	for _, field := range s.Unsupported {
+		s.problem("%s is not supported and has no effect", field)
+	}
+	switch {
+	case s.Problem != "" || s.Invalid != "":
+		s.problem("%s", cmp.Or(s.Problem, s.Invalid))
+	case s.ExternalName != "":
+		s.Note = "it is a DNS alias of " + s.ExternalName
+	case s.Headless:
+		s.Note = "it is headless: clients connect to its pods directly"
+	case len(s.ClusterIPs) == 0:
+		s.Note = "it has no spec.clusterIP, and Weir assigns none"
+	case len(s.Ports) == 0:
+		s.problem("spec.ports is empty")
+	default:
+		for _, a := range s.ClusterIPs {
+			if why := p.badClusterIP(s.Service, a); why != "" {
+				s.problem("the cluster IP %s is refused: it %s", a, why)
+			} else {
+				p.addFrontends(s, a)
+			}
+		}
+	}
+}
+
+func (p *planner) addFrontends(s *Service, a netip.Addr) {
+	for i, port := range s.Ports {
+		at := workload.Frontend{Addr: netip.AddrPortFrom(a, port.Port), Proto: port.Proto}
+		switch {
+		case port.Proto == types.ProtoSCTP:
+			s.problem("spec.ports[%d].protocol SCTP is not supported, so the port has no effect", i)
+		case slices.ContainsFunc(s.Frontends, func(f Frontend) bool { return f.Frontend == at }):
+			s.problem("spec.ports[%d] repeats an earlier port and has no effect", i)
+		default:
+			s.Frontends = append(s.Frontends, Frontend{at, port.Name, p.backends(s, port, a.Is4())})
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package lbmap
+
+import (
+	"encoding/binary"
+	"net/netip"
+
+	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Names of the maps, which are also the last parts of their pin paths.
+const (
+	ServicesName = "weir_services"
+	BackendsName = "weir_backends"
+	FlowsName    = "weir_svcflows"
+)
+
+const (
+	maxFrontends = 32768
+	maxBackends  = 131072  // of all frontends
+	maxRun       = 1 << 16 // LB_INDEX_BITS
+
+	familyV4, familyV6 = 1, 2
+)
+
+// addr is struct lb_addr.
+type addr struct {
+	Addr             [16]byte
+	Port             [2]byte
+	Protocol, Family uint8
+}
+
+// service is struct lb_service.
+type service struct {
+	Run             uint64
+	Count, Affinity uint32
+}
+
+// backendKey is struct lb_backend_key.
+type backendKey struct {
+	Run      uint64
+	Index    uint32
+	Frontend addr
+}
+
+func addrOf(a netip.AddrPort, proto types.Proto) addr {
+	out := addr{Protocol: uint8(proto), Family: familyV6}
+	if a.Addr().Is4() {
+		out.Family = familyV4
+	}
+	copy(out.Addr[:], a.Addr().AsSlice())
+	binary.BigEndian.PutUint16(out.Port[:], a.Port())
+	return out
+}
+
+func (a addr) frontend() workload.Frontend {
+	ip := netip.AddrFrom16(a.Addr)
+	if a.Family == familyV4 {
+		ip = netip.AddrFrom4([4]byte(a.Addr[:4]))
+	}
+	return workload.Frontend{Addr: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(a.Port[:])), Proto: types.Proto(a.Protocol)}
+}
+
+// tableSpec is the layout of the table of translations.
+func tableSpec(entries uint32) *ebpf.MapSpec {
+	return &ebpf.MapSpec{Name: "weir_svcflow", Type: ebpf.LRUHash, KeySize: 44, ValueSize: 24, MaxEntries: entries}
+}
+
+// Specs are the layouts of the pinned maps.
+func Specs() []*ebpf.MapSpec {
+	return []*ebpf.MapSpec{
+		{Name: ServicesName, Type: ebpf.Hash, KeySize: 20, ValueSize: 16, MaxEntries: maxFrontends, Flags: unix.BPF_F_NO_PREALLOC},
+		{Name: BackendsName, Type: ebpf.Hash, KeySize: 32, ValueSize: 20, MaxEntries: maxBackends, Flags: unix.BPF_F_NO_PREALLOC},
+		{Name: FlowsName, Type: ebpf.ArrayOfMaps, KeySize: 4, ValueSize: 4, MaxEntries: 1, InnerMap: tableSpec(1)},
+	}
+}

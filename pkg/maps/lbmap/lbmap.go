@@ -1,0 +1,191 @@
+package lbmap
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Maps are the maps of Services. Only Named and MemoryBytes are safe for concurrent use.
+type Maps struct {
+	services, backends, flows *ebpf.Map
+
+	connections uint32
+	hasTable    bool
+	written     map[addr]service // the content of weir_services
+	dirty       bool             // Sweep may find work
+}
+
+// OpenOrCreate opens the pinned maps or creates them. connections is the room of the table of
+// translations; a table that exists keeps its room.
+func OpenOrCreate(root bpf.Root, connections uint32) (m *Maps, err error) {
+	named := map[string]*ebpf.Map{}
+	for _, spec := range Specs() {
+		if named[spec.Name], err = bpf.OpenOrCreate(spec, root.Map(spec.Name)); err != nil {
+			break
+		}
+	}
+	if err == nil {
+		m, err = New(named, connections)
+	}
+	if err != nil {
+		for _, open := range named {
+			open.Close()
+		}
+	}
+	return m, err
+}
+
+// New is OpenOrCreate for open maps, which are given by their names.
+func New(named map[string]*ebpf.Map, connections uint32) (*Maps, error) {
+	m := &Maps{services: named[ServicesName], backends: named[BackendsName], flows: named[FlowsName],
+		connections: connections, written: map[addr]service{}, dirty: true}
+	var id uint32
+	m.hasTable = m.flows.Lookup(uint32(0), &id) == nil
+	if err := bpf.Each(m.services, func(k addr, v service) { m.written[k] = v }); err != nil {
+		return nil, fmt.Errorf("read %s: %w", ServicesName, err)
+	}
+	for k, v := range m.written {
+		var last addr
+		if v.Count > 0 && m.backends.Lookup(backendKey{v.Run, v.Count - 1, k}, &last) != nil {
+			m.written[k] = service{} // weir_backends was replaced; the next Set writes the run again
+		}
+	}
+	return m, nil
+}
+
+// Named returns the maps by their names in C.
+func (m *Maps) Named() map[string]*ebpf.Map {
+	return map[string]*ebpf.Map{ServicesName: m.services, BackendsName: m.backends, FlowsName: m.flows}
+}
+
+// MemoryBytes returns the memory that the kernel reports for each map, by name.
+func (m *Maps) MemoryBytes() map[string]uint64 {
+	named, out := m.Named(), map[string]uint64{}
+	var table *ebpf.Map
+	if m.flows.Lookup(uint32(0), &table) == nil {
+		defer table.Close()
+		named[FlowsName] = table
+	}
+	for name, one := range named {
+		if info, err := one.Info(); err == nil {
+			out[name], _ = info.Memlock()
+		}
+	}
+	return out
+}
+
+// Close closes the descriptors; the pins keep the maps.
+func (m *Maps) Close() error {
+	return errors.Join(m.services.Close(), m.backends.Close(), m.flows.Close())
+}
+
+// Frontends returns the frontends that the kernel has, in no order.
+func (m *Maps) Frontends() (out []workload.Frontend) {
+	for k := range m.written {
+		out = append(out, k.frontend())
+	}
+	return out
+}
+
+// Set adds a frontend or replaces its backends, which must be of its family. affinity is in
+// seconds; 0: none. After an error, such as a full map, the frontend is as it was.
+func (m *Maps) Set(f workload.Frontend, backends []netip.AddrPort, affinity uint32) error {
+	if len(backends) > maxRun {
+		return fmt.Errorf("%d backends are more than the %d that a frontend can have", len(backends), maxRun)
+	}
+	if err := m.makeTable(); err != nil {
+		return fmt.Errorf("make the table of translations: %w", err)
+	}
+	var run []addr
+	var text []byte
+	for _, b := range slices.SortedFunc(slices.Values(backends), netip.AddrPort.Compare) {
+		a := addrOf(b, f.Proto)
+		run, text = append(run, a), append(append(text, a.Addr[:]...), a.Port[:]...)
+	}
+	sum := sha256.Sum256(text)
+	key, want := addrOf(f.Addr, f.Proto), service{binary.LittleEndian.Uint64(sum[:]), uint32(len(run)), affinity}
+	if m.written[key] == want {
+		return nil
+	}
+	m.dirty = true
+	for i := range run {
+		// An entry that exists is right, and packets may be reading it.
+		err := m.backends.Update(&backendKey{want.Run, uint32(i), key}, &run[i], ebpf.UpdateNoExist)
+		if err != nil && !errors.Is(err, ebpf.ErrKeyExist) {
+			return writeError(BackendsName, m.backends, err)
+		}
+	}
+	if err := m.services.Put(&key, &want); err != nil {
+		return writeError(ServicesName, m.services, err)
+	}
+	m.written[key] = want
+	return nil
+}
+
+func writeError(name string, m *ebpf.Map, err error) error {
+	if errors.Is(err, unix.E2BIG) {
+		return fmt.Errorf("%s is full with %d entries; use fewer Services, ports or backends", name, m.MaxEntries())
+	}
+	return fmt.Errorf("write %s: %w", name, err)
+}
+
+func (m *Maps) makeTable() error {
+	if m.hasTable {
+		return nil
+	}
+	table, err := bpf.Create(tableSpec(2 * m.connections)) // an entry for each direction
+	if err != nil {
+		return err
+	}
+	defer table.Close()
+	err = m.flows.Put(uint32(0), table)
+	m.hasTable = err == nil
+	return err
+}
+
+// Delete removes a frontend, if it is there.
+func (m *Maps) Delete(f workload.Frontend) error {
+	key := addrOf(f.Addr, f.Proto)
+	if err := m.services.Delete(&key); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
+		return fmt.Errorf("delete %s from %s: %w", f, ServicesName, err)
+	}
+	delete(m.written, key)
+	m.dirty = true
+	return nil
+}
+
+// Sweep deletes the runs that no frontend uses, and the table of translations if there is no
+// frontend. Packets that began before the last Set or Delete must have had time to finish.
+func (m *Maps) Sweep() error {
+	if !m.dirty {
+		return nil
+	}
+	var unused []backendKey
+	err := bpf.Each(m.backends, func(k backendKey, _ addr) {
+		if m.written[k.Frontend].Run != k.Run {
+			unused = append(unused, k)
+		}
+	})
+	if err == nil {
+		err = bpf.Delete(m.backends, unused)
+	}
+	if err == nil && m.hasTable && len(m.written) == 0 {
+		err = m.flows.Delete(uint32(0))
+		m.hasTable = err != nil
+	}
+	if err != nil {
+		return fmt.Errorf("delete former backends: %w", err)
+	}
+	m.dirty = false
+	return nil
+}

@@ -1,0 +1,79 @@
+package lbmap
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/cilium/ebpf"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+func TestTheLayoutIsThatOfC(t *testing.T) {
+	testutils.SameStructs(t, map[string]any{"lb_addr": addr{}, "lb_service": service{}, "lb_backend_key": backendKey{}})
+	for _, spec := range Specs() {
+		testutils.SameMap(t, spec)
+	}
+}
+
+func TestT25RunsAreReplacedWholeAndOutliveTheAgent(t *testing.T) {
+	testutils.Kernel(t)
+	named := map[string]*ebpf.Map{}
+	for _, spec := range Specs() {
+		spec.MaxEntries = min(spec.MaxEntries, 5)
+		one, err := bpf.Create(spec)
+		require.NoError(t, err)
+		defer one.Close()
+		named[spec.Name] = one
+	}
+	start := func() *Maps {
+		m, err := New(named, 64)
+		require.NoError(t, err)
+		return m
+	}
+	m, f := start(), workload.Frontend{Addr: netip.MustParseAddrPort("10.96.0.1:80"), Proto: types.ProtoTCP}
+	set := func(ports ...uint16) error {
+		var list []netip.AddrPort
+		for _, p := range ports {
+			list = append(list, netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), p))
+		}
+		return m.Set(f, list, 0)
+	}
+	// holds checks the number of all backends in the kernel, and those that a packet finds.
+	holds := func(entries int, ports ...uint16) {
+		t.Helper()
+		all := map[backendKey]addr{}
+		require.NoError(t, bpf.Each(m.backends, func(k backendKey, v addr) { all[k] = v }))
+		require.Len(t, all, entries)
+		var got []uint16
+		require.NoError(t, bpf.Each(m.services, func(k addr, v service) {
+			for i := range v.Count {
+				got = append(got, all[backendKey{v.Run, i, k}].frontend().Addr.Port())
+			}
+		}))
+		require.Equal(t, ports, got)
+	}
+	require.NoError(t, set(2, 1))
+	holds(2, 1, 2)
+	require.NoError(t, set(2, 3))
+	holds(4, 2, 3)
+	require.ErrorContains(t, set(4, 5), "weir_backends is full")
+	holds(5, 2, 3)
+
+	m = start()
+	require.Equal(t, []workload.Frontend{f}, m.Frontends())
+	require.NoError(t, m.Sweep())
+	holds(2, 2, 3)
+	require.NoError(t, set(3, 2))
+	require.False(t, m.dirty, "an unchanged frontend was written")
+	require.True(t, start().hasTable)
+
+	require.NoError(t, m.Delete(f))
+	require.NoError(t, m.Sweep())
+	holds(0)
+	require.False(t, start().hasTable)
+}

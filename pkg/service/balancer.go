@@ -1,0 +1,169 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+const (
+	// pause is the least time between two rounds. It batches changes, and it lets packets
+	// finish with the former backends before these are deleted.
+	pause  = 100 * time.Millisecond
+	retry  = time.Second // after a round that left work
+	resync = time.Minute // the addresses of this node change without an event
+
+	codeService = "service-incomplete"
+	codeMaps    = "service-maps"
+)
+
+// kernel is lbmap.Maps.
+type kernel interface {
+	Frontends() []workload.Frontend
+	Set(f workload.Frontend, backends []netip.AddrPort, affinity uint32) error
+	Delete(workload.Frontend) error
+	Sweep() error
+}
+
+// Config of a Balancer. All fields but Pools are required.
+type Config struct {
+	Node      string // name of this node
+	Pools     []netip.Prefix
+	Tables    *tables.Tables
+	Kernel    kernel
+	Warnings  *health.Registry
+	Addresses func() []netip.Addr // of this node
+	Endpoints func() []*endpoint.Row
+	Complete  func() bool // false: the tables may lack objects that were in force
+}
+
+// Balancer writes the Services to the kernel. It is safe for concurrent use.
+type Balancer struct {
+	cfg  Config
+	kick chan struct{}
+	plan atomic.Pointer[[]loadbalancer.Service]
+}
+
+// New returns a Balancer that does nothing before Run.
+func New(cfg Config) *Balancer { return &Balancer{cfg: cfg, kick: make(chan struct{}, 1)} }
+
+// EndpointsChanged asks for a round. It does not block.
+func (b *Balancer) EndpointsChanged() {
+	select {
+	case b.kick <- struct{}{}:
+	default:
+	}
+}
+
+// List returns the Services as they were last written, by namespace and name; false before
+// the first round. The caller must not change them.
+func (b *Balancer) List() ([]loadbalancer.Service, bool) {
+	if plan := b.plan.Load(); plan != nil {
+		return *plan, true
+	}
+	return nil, false
+}
+
+// Run waits for the tables to be in sync, and then follows them until the context ends.
+func (b *Balancer) Run(ctx context.Context) error {
+	if synced, done := b.cfg.Tables.Synced(b.cfg.Tables.DB.ReadTxn()); !synced {
+		select {
+		case <-ctx.Done():
+		case <-done:
+		}
+	}
+	for ctx.Err() == nil {
+		began := time.Now()
+		complete := b.cfg.Complete() // before the tables, which get found objects first
+		cluster, changed := b.gather()
+		plan := loadbalancer.Plan(cluster)
+		err := b.write(plan, complete)
+		b.warn(plan)
+		b.plan.Store(&plan)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(max(pause, 4*time.Since(began))): // a large cluster must not take a whole CPU
+		}
+		wait := resync
+		if !b.sweep(err) || !complete {
+			wait = retry
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(wait):
+		case <-changed.services:
+		case <-changed.pods:
+		case <-changed.nodes:
+		case <-changed.endpoints:
+		}
+	}
+	return nil
+}
+
+// write brings the kernel to the plan, and adds each failure to the problems of its Service.
+// It returns the last error.
+func (b *Balancer) write(plan []loadbalancer.Service, complete bool) (last error) {
+	left := map[workload.Frontend]bool{}
+	for _, f := range b.cfg.Kernel.Frontends() {
+		left[f] = true
+	}
+	for i := range plan {
+		s := &plan[i]
+		for _, f := range s.Frontends {
+			if used := f.Used(); !complete && len(used) == 0 && left[f.Frontend] {
+				s.Problems = append(s.Problems, fmt.Sprintf("%s stays as it was, because objects of the sources are lost", f.Frontend))
+			} else if err := b.cfg.Kernel.Set(f.Frontend, used, s.AffinitySeconds); err != nil {
+				s.Problems, last = append(s.Problems, fmt.Sprintf("%s stays as it was: %v", f.Frontend, err)), err
+			}
+			delete(left, f.Frontend)
+		}
+	}
+	if !complete {
+		return last
+	}
+	for f := range left {
+		if err := b.cfg.Kernel.Delete(f); err != nil {
+			last = err
+		}
+	}
+	return last
+}
+
+// sweep ends a round whose writes gave err, and reports whether the round succeeded.
+func (b *Balancer) sweep(err error) bool {
+	if failed := b.cfg.Kernel.Sweep(); failed != nil {
+		err = failed
+	}
+	if err == nil {
+		b.cfg.Warnings.Clear(codeMaps, "")
+	} else {
+		b.cfg.Warnings.Set(health.Warning{Code: codeMaps, Text: "the Services in the kernel are out of date: " + err.Error(), Next: "weir service list"})
+	}
+	return err == nil
+}
+
+// warn sets one warning for all Services with a cluster IP and a problem. Those without a
+// cluster IP are often in a folder only for its policies.
+func (b *Balancer) warn(plan []loadbalancer.Service) {
+	wrong := slices.DeleteFunc(slices.Clone(plan), func(s loadbalancer.Service) bool { return len(s.Problems) == 0 || !hasClusterIP(s.Service) })
+	if len(wrong) == 0 {
+		b.cfg.Warnings.Clear(codeService, "")
+		return
+	}
+	s := wrong[0]
+	w := health.Warning{Code: codeService, Text: "Service " + s.Key() + ": " + s.Problems[0], Next: "weir service get " + s.Key()}
+	if len(wrong) > 1 {
+		w.Text, w.Next = fmt.Sprintf("%d Services have problems; the first is %s", len(wrong), w.Text), "weir service list"
+	}
+	b.cfg.Warnings.Set(w)
+}

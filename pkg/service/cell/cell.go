@@ -1,0 +1,40 @@
+package cell
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpointmanager"
+	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/service"
+	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// Config of the Services.
+type Config struct {
+	Pools []netip.Prefix // of this node's pods
+}
+
+// Module writes the Services to the kernel.
+func (c Config) Module() startup.Module {
+	return startup.Module{
+		ID: "service", Does: "frontends and backends of Services",
+		Provide: []any{c.newBalancer},
+		Steps: []startup.Step{
+			startup.Loop("writing Services", func(ctx context.Context, b *service.Balancer) error { return b.Run(ctx) }, startup.Waited),
+		},
+	}
+}
+
+func (c Config) newBalancer(rows *tables.Tables, source *filesource.Source, n *node.Node, endpoints *endpointmanager.Manager, maps *pinned.Maps, warnings *health.Registry) *service.Balancer {
+	b := service.New(service.Config{
+		Node: n.Name(), Pools: c.Pools, Tables: rows, Kernel: maps.Services, Warnings: warnings,
+		Addresses: n.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
+	})
+	endpoints.Observe(func(endpointmanager.Event) { b.EndpointsChanged() })
+	return b
+}

@@ -1,0 +1,29 @@
+// Package service keeps the kernel's maps of Services up to date.
+//
+// # What
+//
+// A Balancer plans all Services again when a Service, a pod, a node or an endpoint changes,
+// and writes the frontends that differ. List returns the last plan.
+//
+// # Neighbours
+//
+// It reads pkg/workload/tables and the endpoints of this node. pkg/loadbalancer makes the
+// plan, and pkg/maps/lbmap takes it.
+//
+// # Rules
+//
+// A pod of this node is a backend only while it has an endpoint with a policy in force. A
+// frontend that cannot be written stays as it was, causes a warning, and is tried again. While
+// no Service has a cluster IP, changes of pods and endpoints cause no work.
+//
+// # After a restart
+//
+// The kernel goes on with the pinned maps. Nothing is written before the tables are in sync
+// and the endpoints are restored. While objects of the sources are lost, no frontend is
+// removed or emptied.
+//
+// # Try it
+//
+//	go test ./pkg/service
+//	weir service list
+package service
