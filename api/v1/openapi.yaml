@@ -328,6 +328,29 @@ paths:
           description: The rule.
           content: {application/json: {schema: {$ref: "#/components/schemas/Rule"}}}
         default: {$ref: "#/components/responses/Error"}
+  /service:
+    get:
+      tags: [daemon]
+      operationId: listServices
+      summary: The Services, with the frontends and backends that they have on this node.
+      responses:
+        "200":
+          description: The Services by namespace and name.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Service"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /service/{namespace}/{name}:
+    get:
+      tags: [daemon]
+      operationId: getService
+      summary: One Service.
+      parameters:
+        - {name: namespace, in: path, required: true, schema: {type: string}}
+        - {name: name, in: path, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The Service.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Service"}}}
+        default: {$ref: "#/components/responses/Error"}
   /ip:
     get:
       tags: [policy]
@@ -784,6 +807,31 @@ components:
         valid: {type: boolean}
         policies: {type: array, items: {$ref: "#/components/schemas/PolicyRef"}}
         problems: {type: array, items: {$ref: "#/components/schemas/Problem"}}
+    Service:
+      type: object
+      required: [namespace, name]
+      properties:
+        namespace: {type: string}
+        name: {type: string}
+        affinitySeconds: {type: integer, format: uint32, description: How long a client keeps its backend after its last new connection.}
+        frontends: {type: array, items: {$ref: "#/components/schemas/ServiceFrontend"}}
+        note: {type: string, description: Why the Service needs no frontends.}
+        problems: {type: array, items: {type: string}, description: "Parts that are not in force, each with its reason."}
+    ServiceFrontend:
+      type: object
+      required: [address, proto]
+      properties:
+        name: {type: string, description: Name of the port.}
+        address: {type: string, description: "Cluster IP and port, such as 10.96.0.10:53."}
+        proto: {type: string}
+        backends: {type: array, items: {$ref: "#/components/schemas/ServiceBackend"}}
+    ServiceBackend:
+      type: object
+      required: [address]
+      properties:
+        address: {type: string, description: Address and port. The port is 0 if the backend lacks it.}
+        pod: {type: string, description: The pod as namespace/name.}
+        unused: {type: string, description: Why the backend gets no new connections. It is absent if the backend gets them.}
     Problem:
       type: object
       required: [text]

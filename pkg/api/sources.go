@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/target"
@@ -25,6 +26,7 @@ type Sources struct {
 	Editor     policyEditor
 	Keeper     sourceKeeper
 	IPs        ipSource
+	Services   func() (list []loadbalancer.Service, ready bool)
 	IPAM       leaseKeeper
 	Explainer  explainer
 	Events     eventSource

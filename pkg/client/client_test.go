@@ -191,6 +191,13 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	nodes, err := c.Nodes(ctx)
 	ok(err)
 	require.Equal(t, []gen.Node{{Name: "n2", Paths: []gen.NodePath{{Prefix: "10.0.2.0/24", State: "routed"}}}}, nodes)
+	services, err := c.Services(ctx)
+	ok(err)
+	service, err := c.Service(ctx, "shop", "web")
+	ok(err)
+	require.Equal(t, []gen.Service{service}, services)
+	require.Equal(t, []gen.ServiceFrontend{{Address: "10.96.0.1:80", Proto: "TCP",
+		Backends: []gen.ServiceBackend{{Address: "10.0.0.7:8080", Unused: "it is not ready"}}}}, service.Frontends)
 	ips, err := c.IPs(ctx, gen.ListIPsParams{})
 	ok(err)
 	require.Len(t, ips, 2)

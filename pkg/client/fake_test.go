@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -37,7 +38,8 @@ type joined struct {
 
 func newHandlers() gen.StrictServerInterface {
 	f := &fake{}
-	src := api.Sources{Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Events: f}
+	src := api.Sources{Services: services,
+		Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Events: f}
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}
 	}
@@ -182,4 +184,11 @@ func (fakeKeeper) Sources() []source.Folder {
 
 func (fakeKeeper) Accept(folder string) (source.Folder, error) {
 	return source.Folder{Path: folder, State: source.StateGood}, nil
+}
+
+func services() ([]loadbalancer.Service, bool) {
+	return []loadbalancer.Service{{Service: &workload.Service{Namespace: "shop", Name: "web"}, Frontends: []loadbalancer.Frontend{{
+		Frontend: workload.Frontend{Addr: netip.MustParseAddrPort("10.96.0.1:80"), Proto: wiretypes.ProtoTCP},
+		Backends: []loadbalancer.Backend{{Addr: netip.MustParseAddrPort("10.0.0.7:8080"), Unused: "it is not ready"}},
+	}}}}, true
 }

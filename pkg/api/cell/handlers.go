@@ -25,6 +25,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/version"
@@ -53,6 +54,7 @@ type asked struct {
 	Source      *filesource.Source
 	Endpoints   *endpointmanager.Manager
 	Attachments *creator.Attachments
+	Balancer    *service.Balancer
 	Counters    *counters.Counters
 	Maps        *pinned.Maps
 	Flows       *ring.Ring
@@ -72,6 +74,7 @@ func (c Config) newHandlers(m asked) handlers {
 			Editor:     editor{m.Source, m.Endpoints},
 			Keeper:     sources{m.Source},
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
+			Services:   m.Balancer.List,
 			IPAM:       api.Leases{PodLeases: m.Leases},
 			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Pods: pods, Sources: m.Source},
 			Events:     events{m.Flows, m.Endpoints},

@@ -1,0 +1,57 @@
+package api
+
+import (
+	"context"
+
+	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/loadbalancer"
+)
+
+func (h *Handlers) services() ([]loadbalancer.Service, error) {
+	if h.src.Services != nil {
+		if list, ok := h.src.Services(); ok {
+			return list, nil
+		}
+	}
+	return nil, notReady("services")
+}
+
+// ListServices lists the Services with their frontends and backends.
+func (h *Handlers) ListServices(context.Context, gen.ListServicesRequestObject) (gen.ListServicesResponseObject, error) {
+	list, err := h.services()
+	if err != nil {
+		return nil, err
+	}
+	out := gen.ListServices200JSONResponse{}
+	for _, s := range list {
+		out = append(out, serviceModel(s))
+	}
+	return out, nil
+}
+
+// GetService returns one Service.
+func (h *Handlers) GetService(_ context.Context, r gen.GetServiceRequestObject) (gen.GetServiceResponseObject, error) {
+	list, err := h.services()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range list {
+		if s.Namespace == r.Namespace && s.Name == r.Name {
+			return gen.GetService200JSONResponse(serviceModel(s)), nil
+		}
+	}
+	return nil, v1.Errorf(v1.CodeNotFound, "list them with: weir service list", "there is no Service %q", r.Namespace+"/"+r.Name)
+}
+
+func serviceModel(s loadbalancer.Service) gen.Service {
+	out := gen.Service{Namespace: s.Namespace, Name: s.Name, AffinitySeconds: s.AffinitySeconds, Note: s.Note, Problems: s.Problems}
+	for _, f := range s.Frontends {
+		front := gen.ServiceFrontend{Name: f.Name, Address: f.Addr.String(), Proto: f.Proto.String()}
+		for _, b := range f.Backends {
+			front.Backends = append(front.Backends, gen.ServiceBackend{Address: b.Addr.String(), Pod: b.Pod, Unused: b.Unused})
+		}
+		out.Frontends = append(out.Frontends, front)
+	}
+	return out
+}
