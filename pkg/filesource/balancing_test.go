@@ -2,6 +2,7 @@ package filesource
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/cilium/statedb"
@@ -55,5 +56,45 @@ func TestAWrongFieldOfAServiceIsNamed(t *testing.T) {
 		{"sessionAffinity: ClientIP, sessionAffinityConfig: {clientIP: {timeoutSeconds: 0}}", "clientIP.timeoutSeconds"},
 	} {
 		require.Contains(t, serviceRow(t, c[0], "").Invalid, c[1])
+	}
+}
+
+func TestAMistakeKeepsAWorkingServiceInForce(t *testing.T) {
+	const good = `apiVersion: v1
+kind: Service
+metadata: {name: web, namespace: x}
+spec: {clusterIP: 10.96.0.1, sessionAffinity: None, internalTrafficPolicy: Local, ports: [{port: 80}]}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: web, namespace: x, labels: {kubernetes.io/service-name: web}}
+addressType: IPv4
+ports: [{port: 90}]
+endpoints: [{addresses: [10.0.0.1]}]
+`
+	for _, value := range []string{"10.96.0.1", "None", "Local", "80", "90"} {
+		s, _, _, dir := newSource(t)
+		rows := func() []*workload.Service {
+			later(t, s)
+			return statedb.Collect(s.cfg.Tables.Services.All(s.cfg.Tables.DB.ReadTxn()))
+		}
+		put(t, dir, "pod.yaml", podA)
+		put(t, dir, "a.yaml", good)
+		want, wrong := rows(), strings.Replace(good, value, value+"000", 1)
+		kept := func(when string) {
+			require.Equal(t, want, rows(), "%s: %s", value, when)
+			require.Contains(t, s.Problems()[0].Text, value+"000", when)
+			require.NotEmpty(t, s.cfg.Warnings.List(), when)
+		}
+		put(t, dir, "a.yaml", wrong)
+		kept("edited")
+		s, _ = restarted(t, s)
+		kept("restarted")
+		remove(t, dir, "a.yaml")
+		put(t, dir, "b.yaml", wrong)
+		kept("moved")
+		put(t, dir, "b.yaml", strings.Replace(good, "80", "81", 1))
+		require.EqualValues(t, 81, rows()[0].Ports[0].Port)
+		require.Empty(t, s.Problems())
 	}
 }

@@ -63,6 +63,7 @@
 //
 // A mistake in an Ingress, or in the ports of a Service or EndpointSlice, is a warning too,
 // because no policy depends on them. Questions about such an object fail with the mistake.
+// But a mistake that would break a working Service with a cluster IP makes its file wrong.
 //
 // # Try it
 //

@@ -89,6 +89,8 @@ type look struct {
 	upgrade bool          // the first look after an agent that kept no index
 	missing *keysError    // changed files that need these keys wait; may be nil
 	wake    time.Duration // when to look again; 0: no need
+
+	balanced func() map[string]bool // the result of balancedIDs before this look
 }
 
 func (l *look) again(after time.Duration) {
@@ -414,6 +416,9 @@ func (l *look) judge(path string, was *file, r reading) *file {
 	}
 	if r.contents != nil && !first && f.versions[0].count() > 0 && len(r.contents.order) == 0 {
 		r.problems = []source.Problem{{File: path, Text: holdsNothing}}
+	}
+	if len(r.problems) == 0 && (first || f.versions[0].Sum != r.sum) {
+		r.problems = l.breaksServices(r.contents)
 	}
 	switch {
 	case len(r.problems) > 0:

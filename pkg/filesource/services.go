@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -18,6 +19,7 @@ import (
 // tolerate turns an error in the ports or the balancing of a Service, or in an Ingress, into a
 // warning, and returns its text; empty for nil. No policy depends on these fields, so a mistake
 // in them must not hold back the policies of the file. Only the uses of these fields fail.
+// breaksServices makes the one exception.
 func (c *contents) tolerate(d k8s.Document, id string, err error) string {
 	if err == nil {
 		return ""
@@ -27,6 +29,40 @@ func (c *contents) tolerate(d k8s.Document, id string, err error) string {
 	p.Warning, p.NotTaken = true, true
 	c.tolerated[id] = p
 	return text
+}
+
+// breaksServices returns, as errors, the tolerated mistakes that would replace a working Service
+// or one of its slices. Their file then stays at its last good version.
+func (l *look) breaksServices(c *contents) (out []source.Problem) {
+	for _, id := range c.order {
+		if p, wrong := c.tolerated[id]; wrong && l.balanced()[id] {
+			p.Warning, p.NotTaken = false, false
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// balancedIDs returns the ids of the Services in force that have a cluster IP, and of their
+// slices. Objects with a mistake are left out.
+func (s *Source) balancedIDs() map[string]bool {
+	ids := map[string]bool{}
+	var all []*workload.EndpointSlice
+	for _, e := range s.entries(s.folders, nil) {
+		c := orZero(e.contents)
+		all = append(all, c.slices...)
+		for _, v := range c.services {
+			if len(v.ClusterIPs) > 0 && v.Problem == "" && v.Invalid == "" {
+				ids[serviceID(v)] = true
+			}
+		}
+	}
+	for _, v := range all {
+		if v.Problem == "" && ids[serviceID(&workload.Service{Namespace: v.Namespace, Name: v.Service})] {
+			ids[sliceID(v)] = true
+		}
+	}
+	return ids
 }
 
 func portNumber(d k8s.Document, path string, n int32) (uint16, error) {

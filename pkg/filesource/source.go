@@ -147,7 +147,7 @@ func (s *Source) scanWith(accept string, api map[string]*file) error {
 
 // lookAll returns the new state of the folders.
 func (s *Source) lookAll(now time.Time, accept string) []*folder {
-	l := &look{now: now, options: s.cfg.Options, upgrade: s.upgrade, missing: s.waiting}
+	l := &look{now: now, options: s.cfg.Options, upgrade: s.upgrade, missing: s.waiting, balanced: sync.OnceValue(s.balancedIDs)}
 	next := make([]*folder, len(s.folders))
 	for i, f := range s.folders {
 		l.accept = f.path == accept
