@@ -99,7 +99,7 @@ func (m *Maps) Frontends() (out []workload.Frontend) {
 
 // Set adds a frontend or replaces its backends, which must be of its family. affinity is in
 // seconds; 0: none. After an error, such as a full map, the frontend is as it was.
-func (m *Maps) Set(f workload.Frontend, backends []netip.AddrPort, affinity uint32) error {
+func (m *Maps) Set(f workload.Frontend, backends []netip.AddrPort, affinity uint32) (err error) {
 	if len(backends) > maxRun {
 		return fmt.Errorf("%d backends are more than the %d that a frontend can have", len(backends), maxRun)
 	}
@@ -118,10 +118,18 @@ func (m *Maps) Set(f workload.Frontend, backends []netip.AddrPort, affinity uint
 		return nil
 	}
 	m.dirty = true
+	var added []backendKey
+	defer func() {
+		if err != nil { // half a run must not take the room of the frontends that are written next
+			err = errors.Join(err, bpf.Delete(m.backends, added))
+		}
+	}()
 	for i := range run {
 		// An entry that exists is right, and packets may be reading it.
-		err := m.backends.Update(&backendKey{want.Run, uint32(i), key}, &run[i], ebpf.UpdateNoExist)
-		if err != nil && !errors.Is(err, ebpf.ErrKeyExist) {
+		at := backendKey{want.Run, uint32(i), key}
+		if err := m.backends.Update(&at, &run[i], ebpf.UpdateNoExist); err == nil {
+			added = append(added, at)
+		} else if !errors.Is(err, ebpf.ErrKeyExist) {
 			return writeError(BackendsName, m.backends, err)
 		}
 	}

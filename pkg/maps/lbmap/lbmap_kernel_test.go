@@ -62,7 +62,7 @@ func TestT25RunsAreReplacedWholeAndOutliveTheAgent(t *testing.T) {
 	require.NoError(t, set(2, 3))
 	holds(4, 2, 3)
 	require.ErrorContains(t, set(4, 5), "weir_backends is full")
-	holds(5, 2, 3)
+	holds(4, 2, 3) // the failed run takes no room
 
 	m = start()
 	require.Equal(t, []workload.Frontend{f}, m.Frontends())
