@@ -121,7 +121,7 @@ func newHistory(t *testing.T, f family, seed uint64) *history {
 	at := netip.AddrPortFrom
 	for _, proto := range []types.Proto{types.ProtoTCP, types.ProtoUDP} {
 		backends := []netip.AddrPort{at(a.addr(f), 80), at(b.addr(f), 80), at(outside(f), 80)}
-		require.NoError(t, services.Set(workload.Frontend{Addr: at(outside(f), 81), Proto: proto}, backends, 0))
+		require.NoError(t, services.Set("x/web", workload.Frontend{Addr: at(outside(f), 81), Proto: proto}, backends, 0))
 	}
 	return &history{n, rand.New(rand.NewPCG(seed, 0)), f, []*endpoint{a, b}, 1}
 }

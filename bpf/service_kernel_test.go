@@ -36,7 +36,7 @@ func (s *balanced) serve(frontend netip.Addr, affinity uint32, backends ...netip
 		list = append(list, netip.AddrPortFrom(b, 8080))
 	}
 	for _, proto := range []types.Proto{types.ProtoTCP, types.ProtoUDP} {
-		require.NoError(s.t, s.lb.Set(workload.Frontend{Addr: netip.AddrPortFrom(frontend, 80), Proto: proto}, list, affinity))
+		require.NoError(s.t, s.lb.Set("x/web", workload.Frontend{Addr: netip.AddrPortFrom(frontend, 80), Proto: proto}, list, affinity))
 	}
 }
 

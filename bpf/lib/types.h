@@ -180,6 +180,7 @@ struct lb_service {
 	__u64 run;      /* names one list of backends, which never changes */
 	__u32 count;    /* of the backends */
 	__u32 affinity; /* seconds for which a client keeps its backend; 0: it does not */
+	__u64 owner;    /* hash of the Service's namespace and name; only the agent reads it */
 };
 
 /* weir_backends: HASH, to struct lb_addr. A run is sorted by address, then by port. */

@@ -18,6 +18,9 @@ type Cluster struct {
 	Nodes    []*workload.Node
 	Pods     []*workload.Pod // those that run, with their nodes and addresses
 	Services []*workload.Service
+
+	// Owns reports whether the Service with this namespace/name has a frontend already; nil: none has.
+	Owns func(service string, f workload.Frontend) bool
 }
 
 // Service is the plan of one Service.
@@ -63,7 +66,7 @@ type planner struct {
 }
 
 // Plan returns the plans of all Services, sorted by namespace and name. Of two Services with
-// the same cluster IP, the first one gets it.
+// the same cluster IP, the one that has it already keeps it; otherwise the first one gets it.
 func Plan(c Cluster) []Service {
 	p := newPlanner(c)
 	out := make([]Service, len(c.Services))
@@ -73,17 +76,30 @@ func Plan(c Cluster) []Service {
 	slices.SortFunc(out, func(a, b Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
-	for _, s := range out {
-		for _, a := range s.ClusterIPs {
-			if p.badClusterIP(s.Service, a) == "" {
-				p.serviceAt[a] = s.Key()
-			}
-		}
-	}
+	p.assign(out, p.owns)
+	p.assign(out, func(s Service, _ netip.Addr) bool { return s.Problem == "" && s.Invalid == "" && len(s.Ports) > 0 })
 	for i := range out {
 		p.fill(&out[i])
 	}
 	return out
+}
+
+// assign gives each free cluster IP to the first Service for which may is true.
+func (p *planner) assign(services []Service, may func(Service, netip.Addr) bool) {
+	for _, s := range services {
+		for _, a := range s.ClusterIPs {
+			if p.serviceAt[a] == "" && may(s, a) && p.badClusterIP(s.Service, a) == "" {
+				p.serviceAt[a] = s.Key()
+			}
+		}
+	}
+}
+
+// owns reports whether one of the Service's ports is in force on an address.
+func (p *planner) owns(s Service, a netip.Addr) bool {
+	return p.Owns != nil && slices.ContainsFunc(s.Ports, func(port workload.ServicePort) bool {
+		return p.Owns(s.Key(), workload.Frontend{Addr: netip.AddrPortFrom(a, port.Port), Proto: port.Proto})
+	})
 }
 
 func newPlanner(c Cluster) *planner {

@@ -141,3 +141,18 @@ func TestTheAPIServerMayBeANodeAndAClusterIPHasOneOwner(t *testing.T) {
 	require.Empty(t, got[1].Frontends)
 	require.Equal(t, []string{"the cluster IP 10.96.0.1 is refused: it belongs to Service default/kubernetes"}, got[1].Problems)
 }
+
+func TestANewOrWrongServiceTakesNoClusterIPFromAnother(t *testing.T) {
+	in, s := cluster()
+	want, other := Plan(in)[0], *s
+	other.Namespace, other.Invalid = "a", "wrong"
+	in.Services = append(in.Services, &other)
+	require.Equal(t, want, Plan(in)[1])
+
+	other.Invalid = ""
+	in.Owns = func(key string, f workload.Frontend) bool { return key == s.Key() && f == want.Frontends[0].Frontend }
+	got := Plan(in)
+	require.Equal(t, want, got[1])
+	require.Empty(t, got[0].Frontends)
+	require.Contains(t, got[0].Problems[0], "belongs to Service x/web")
+}

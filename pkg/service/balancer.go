@@ -29,7 +29,8 @@ const (
 // kernel is lbmap.Maps.
 type kernel interface {
 	Frontends() []workload.Frontend
-	Set(f workload.Frontend, backends []netip.AddrPort, affinity uint32) error
+	Owns(owner string, f workload.Frontend) bool
+	Set(owner string, f workload.Frontend, backends []netip.AddrPort, affinity uint32) error
 	Delete(workload.Frontend) error
 	Sweep() error
 }
@@ -122,7 +123,7 @@ func (b *Balancer) write(plan []loadbalancer.Service, complete bool) (last error
 		for _, f := range s.Frontends {
 			if used := f.Used(); !complete && len(used) == 0 && left[f.Frontend] {
 				s.Problems = append(s.Problems, fmt.Sprintf("%s stays as it was, because objects of the sources are lost", f.Frontend))
-			} else if err := b.cfg.Kernel.Set(f.Frontend, used, s.AffinitySeconds); err != nil {
+			} else if err := b.cfg.Kernel.Set(s.Key(), f.Frontend, used, s.AffinitySeconds); err != nil {
 				s.Problems, last = append(s.Problems, fmt.Sprintf("%s stays as it was: %v", f.Frontend, err)), err
 			}
 			delete(left, f.Frontend)

@@ -40,7 +40,9 @@ func (n *fakeNode) Frontends() (out []workload.Frontend) {
 	return out
 }
 
-func (n *fakeNode) Set(f workload.Frontend, backends []netip.AddrPort, _ uint32) (err error) {
+func (n *fakeNode) Owns(string, workload.Frontend) bool { return false }
+
+func (n *fakeNode) Set(_ string, f workload.Frontend, backends []netip.AddrPort, _ uint32) (err error) {
 	n.do(func() {
 		if err = n.err; err == nil {
 			n.has[f] = len(backends)

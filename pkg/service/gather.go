@@ -23,7 +23,7 @@ func (b *Balancer) gather() (loadbalancer.Cluster, changes) {
 	t := b.cfg.Tables
 	txn := t.DB.ReadTxn()
 	services, servicesChanged := t.Services.AllWatch(txn)
-	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Services: statedb.Collect(services)}
+	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns}
 	if !slices.ContainsFunc(c.Services, hasClusterIP) {
 		return c, changes{services: servicesChanged}
 	}

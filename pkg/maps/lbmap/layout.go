@@ -37,6 +37,7 @@ type addr struct {
 type service struct {
 	Run             uint64
 	Count, Affinity uint32
+	Owner           uint64
 }
 
 // backendKey is struct lb_backend_key.
@@ -72,7 +73,7 @@ func tableSpec(entries uint32) *ebpf.MapSpec {
 // Specs are the layouts of the pinned maps.
 func Specs() []*ebpf.MapSpec {
 	return []*ebpf.MapSpec{
-		{Name: ServicesName, Type: ebpf.Hash, KeySize: 20, ValueSize: 16, MaxEntries: maxFrontends, Flags: unix.BPF_F_NO_PREALLOC},
+		{Name: ServicesName, Type: ebpf.Hash, KeySize: 20, ValueSize: 24, MaxEntries: maxFrontends, Flags: unix.BPF_F_NO_PREALLOC},
 		{Name: BackendsName, Type: ebpf.Hash, KeySize: 32, ValueSize: 20, MaxEntries: maxBackends, Flags: unix.BPF_F_NO_PREALLOC},
 		{Name: FlowsName, Type: ebpf.ArrayOfMaps, KeySize: 4, ValueSize: 4, MaxEntries: 1, InnerMap: tableSpec(1)},
 	}

@@ -57,7 +57,7 @@ func New(named map[string]*ebpf.Map, connections uint32) (*Maps, error) {
 	for k, v := range m.written {
 		var last addr
 		if v.Count > 0 && m.backends.Lookup(backendKey{v.Run, v.Count - 1, k}, &last) != nil {
-			m.written[k] = service{} // weir_backends was replaced; the next Set writes the run again
+			m.written[k] = service{Owner: v.Owner} // weir_backends was replaced; the next Set writes the run again
 		}
 	}
 	return m, nil
@@ -97,9 +97,21 @@ func (m *Maps) Frontends() (out []workload.Frontend) {
 	return out
 }
 
+// Owns reports whether the kernel has a frontend for the Service with this namespace/name.
+func (m *Maps) Owns(owner string, f workload.Frontend) bool {
+	s, ok := m.written[addrOf(f.Addr, f.Proto)]
+	return ok && s.Owner == hash([]byte(owner))
+}
+
+func hash(text []byte) uint64 {
+	sum := sha256.Sum256(text)
+	return binary.LittleEndian.Uint64(sum[:])
+}
+
 // Set adds a frontend or replaces its backends, which must be of its family. affinity is in
 // seconds; 0: none. After an error, such as a full map, the frontend is as it was.
-func (m *Maps) Set(f workload.Frontend, backends []netip.AddrPort, affinity uint32) (err error) {
+// owner is the namespace/name of its Service.
+func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort, affinity uint32) (err error) {
 	if len(backends) > maxRun {
 		return fmt.Errorf("%d backends are more than the %d that a frontend can have", len(backends), maxRun)
 	}
@@ -112,8 +124,7 @@ func (m *Maps) Set(f workload.Frontend, backends []netip.AddrPort, affinity uint
 		a := addrOf(b, f.Proto)
 		run, text = append(run, a), append(append(text, a.Addr[:]...), a.Port[:]...)
 	}
-	sum := sha256.Sum256(text)
-	key, want := addrOf(f.Addr, f.Proto), service{binary.LittleEndian.Uint64(sum[:]), uint32(len(run)), affinity}
+	key, want := addrOf(f.Addr, f.Proto), service{hash(text), uint32(len(run)), affinity, hash([]byte(owner))}
 	if m.written[key] == want {
 		return nil
 	}

@@ -41,7 +41,7 @@ func TestT25RunsAreReplacedWholeAndOutliveTheAgent(t *testing.T) {
 		for _, p := range ports {
 			list = append(list, netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), p))
 		}
-		return m.Set(f, list, 0)
+		return m.Set("x/web", f, list, 0)
 	}
 	// holds checks the number of all backends in the kernel, and those that a packet finds.
 	holds := func(entries int, ports ...uint16) {
@@ -66,6 +66,8 @@ func TestT25RunsAreReplacedWholeAndOutliveTheAgent(t *testing.T) {
 
 	m = start()
 	require.Equal(t, []workload.Frontend{f}, m.Frontends())
+	require.True(t, m.Owns("x/web", f))
+	require.False(t, m.Owns("a/copy", f))
 	require.NoError(t, m.Sweep())
 	holds(2, 2, 3)
 	require.NoError(t, set(3, 2))
