@@ -144,6 +144,8 @@ func TestServices(t *testing.T) {
 		"two flows never share a tuple":            avoidsCollisions,
 		"nobody forges the frontend":               forgesNothing,
 		"flows may be older than the Service":      meetsOlderFlows,
+		"a late UDP reply breaks no later query":   survivesLateReplies,
+		"a stale translation passes no policy":     judgesStaleFlows,
 	} {
 		t.Run(name, func(t *testing.T) {
 			both(t, func(t *testing.T, f family) {
@@ -388,6 +390,31 @@ func meetsOlderFlows(s *balanced) {
 	for _, p := range []packet{to.tcp(2, 80, "S"), to.tcp(2, 80, "A"), to.udp(1, 80, "q")} {
 		require.Equal(s.t, s.B, s.backendOf(p))
 	}
+}
+
+// A reply that comes after its flow has expired opens a flow in the other direction.
+func survivesLateReplies(s *balanced) {
+	for _, backend := range []netip.Addr{s.B, s.far} {
+		s.serve(s.S, 0, backend)
+		reply := s.p(backend, s.A).udp(8080, 1, "r")
+		s.becomes(reply, reply)
+		s.becomes(s.p(s.A, s.S).udp(1, 80, "q"), s.p(s.A, backend).udp(1, 8080, "q"))
+		s.becomes(reply, s.p(s.S, s.A).udp(80, 1, "r"))
+	}
+}
+
+// When an address goes to another pod, its flows are purged, but its translations stay.
+func judgesStaleFlows(s *balanced) {
+	arrived, reply := s.p(s.A, s.B).tcp(1, 8080, "S"), s.p(s.B, s.A).tcp(8080, 1, "A")
+	s.becomes(s.p(s.A, s.S).tcp(1, 80, "S"), arrived)
+	s.forget()
+	require.Len(s.t, s.translations(), 2)
+	s.apply(s.b, slotDeny, 2)
+	s.drops(s.p(s.A, s.S).tcp(1, 80, "A"), drop.Policy)
+	s.drops(s.unreachable(s.B, arrived), drop.ICMPUnrelated)
+	s.drops(s.unreachable(s.A, s.p(s.S, s.A).tcp(80, 1, "A")), drop.ICMPUnrelated)
+	s.apply(s.b, slotAllow, 3)
+	s.becomes(reply, reply)
 }
 
 // table opens the table of translations until the test ends.

@@ -50,7 +50,8 @@ static __always_inline bool rides(const struct ct_entry *e, const struct packet 
 		return !is_syn(p->tcp_flags) || (!reply && !(e->flags & CT_CLOSING));
 	if (is_icmp(family, p->protocol))
 		return reply == (p->icmp_type == echo_reply(family));
-	return true;
+	/* A datagram to a frontend opens its own flow, or its replies would not be translated. */
+	return !(reply && (p->lb & LB_REQUEST) && !(e->flags & CT_SERVICE));
 }
 
 static __always_inline bool is_outside(const struct packet *p)
