@@ -57,7 +57,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
 			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX,
 		}.Module(),
-		servicecell.Config{Pools: c.cluster.Pools}.Module(),
+		servicecell.Config{Pools: c.cluster.Pools, Ranges: c.services}.Module(),
 	}
 }
 

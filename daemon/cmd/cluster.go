@@ -9,7 +9,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/route"
 )
 
-// clusterFlags declares the settings for traffic that leaves the node.
+// clusterFlags declares the settings for traffic that leaves the node or goes to a Service.
 func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects) or off (a single node)")
 	fs.BoolVar(&c.cluster.DirectRoutes, "auto-direct-node-routes", true, "with --routing=native, keep routes to the pods of the nodes that share a link with this one; false: the network or a routing daemon has the routes")
@@ -17,10 +17,11 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address; needs nft) or off")
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
+	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; empty: Weir balances no Services")
 }
 
-// validateCluster completes c.cluster. The pools must have been parsed.
-func (c *Config) validateCluster() error {
+// validateCluster completes c.cluster and c.services. The pools must have been parsed.
+func (c *Config) validateCluster() (err error) {
 	s := &c.cluster
 	s.Native, s.Masquerade, s.Table, s.MTU = c.Routing == "native", c.Masquerade == "nftables", route.Table(c.RouteTable), c.MTU
 	// An unquoted off in the configuration file is read as false.
@@ -35,12 +36,20 @@ func (c *Config) validateCluster() error {
 			s.Pools = append(s.Pools, p)
 		}
 	}
-	for _, text := range c.NonMasquerade {
+	if s.NonMasquerade, err = parsePrefixes("non-masquerade-cidrs", c.NonMasquerade); err != nil {
+		return err
+	}
+	c.services, err = parsePrefixes("service-cidrs", c.ServiceCIDRs)
+	return err
+}
+
+func parsePrefixes(setting string, texts []string) (out []netip.Prefix, _ error) {
+	for _, text := range texts {
 		p, err := netip.ParsePrefix(text)
 		if err != nil || p.Addr().Is4In6() {
-			return fmt.Errorf("non-masquerade-cidrs: %q is not a prefix; give one such as 10.0.0.0/8", text)
+			return nil, fmt.Errorf("%s: %q is not a prefix; give one such as 10.0.0.0/8", setting, text)
 		}
-		s.NonMasquerade = append(s.NonMasquerade, p.Masked())
+		out = append(out, p.Masked())
 	}
-	return nil
+	return out, nil
 }

@@ -62,8 +62,10 @@ type Config struct {
 	MetricsAddr         string
 	LogLevel, LogFormat string
 	Routing, Masquerade string
+	ServiceCIDRs        []string
 	NonMasquerade       []string
 
+	services []netip.Prefix
 	cluster  cluster.Settings
 	pool     pools
 	identity *labels.Filter

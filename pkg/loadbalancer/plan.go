@@ -15,6 +15,7 @@ type Cluster struct {
 	Node     string         // name of the node that the plan is for
 	Own      []netip.Addr   // its addresses, beside those in Nodes
 	Pools    []netip.Prefix // of its pods, beside the prefixes in Nodes
+	Ranges   []netip.Prefix // of cluster IPs; none: no Service gets a frontend
 	Nodes    []*workload.Node
 	Pods     []*workload.Pod // those that run, with their nodes and addresses
 	Services []*workload.Service
@@ -135,7 +136,11 @@ func (p *planner) badClusterIP(s *workload.Service, a netip.Addr) string {
 	case owner != "" && owner != s.Key():
 		return "belongs to Service " + owner
 	}
-	return workload.NoHostAddress(a)
+	why := workload.NoHostAddress(a)
+	if why == "" && !slices.ContainsFunc(p.Ranges, func(r netip.Prefix) bool { return r.Contains(a) }) {
+		return "is outside the agent's service-cidrs"
+	}
+	return why
 }
 
 func (s *Service) problem(format string, args ...any) {
@@ -145,6 +150,10 @@ func (s *Service) problem(format string, args ...any) {
 }
 
 func (p *planner) fill(s *Service) {
+	if len(p.Ranges) == 0 {
+		s.Note = "the agent balances no Services, because its setting service-cidrs is empty"
+		return
+	}
 	for _, field := range s.Unsupported {
 		s.problem("%s is not supported and has no effect", field)
 	}

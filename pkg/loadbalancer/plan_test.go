@@ -34,6 +34,7 @@ func cluster() (Cluster, *workload.Service) {
 		Ports: []workload.ServicePort{{NamedPort: http(80)[0], Target: workload.PortRef{Name: "http"}}}}
 	s.ClusterIPs = ips("10.96.0.1")
 	c := Cluster{Node: "n1", Own: ips("192.0.2.1"), Pools: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}, Services: []*workload.Service{s}}
+	c.Ranges = []netip.Prefix{netip.MustParsePrefix("10.96.0.0/12"), netip.MustParsePrefix("fd00::/8")}
 	for name, zone := range map[string]string{"n1": "a", "n2": "a", "n3": "b"} {
 		c.Nodes = append(c.Nodes, &workload.Node{Name: name, Labels: map[string]string{"topology.kubernetes.io/zone": zone}})
 	}
@@ -155,4 +156,18 @@ func TestANewOrWrongServiceTakesNoClusterIPFromAnother(t *testing.T) {
 	require.Equal(t, want, got[1])
 	require.Empty(t, got[0].Frontends)
 	require.Contains(t, got[0].Problems[0], "belongs to Service x/web")
+}
+
+func TestOnlyClusterIPsInTheRangesGetFrontends(t *testing.T) {
+	c, s := cluster()
+	c.Ranges, s.ClusterIPs = nil, ips("10.96.0.1 2001:db8::1")
+	off := Plan(c)[0]
+	require.Empty(t, off.Frontends)
+	require.Empty(t, off.Problems)
+	require.Contains(t, off.Note, "service-cidrs")
+
+	c.Ranges = []netip.Prefix{netip.MustParsePrefix("10.96.0.0/12")}
+	on := Plan(c)[0]
+	require.Len(t, on.Frontends, 1)
+	require.Equal(t, []string{"the cluster IP 2001:db8::1 is refused: it is outside the agent's service-cidrs"}, on.Problems)
 }

@@ -35,10 +35,11 @@ type kernel interface {
 	Sweep() error
 }
 
-// Config of a Balancer. All fields but Pools are required.
+// Config of a Balancer. All fields but Pools and Ranges are required.
 type Config struct {
 	Node      string // name of this node
 	Pools     []netip.Prefix
+	Ranges    []netip.Prefix // of cluster IPs; none: no Service is balanced
 	Tables    *tables.Tables
 	Kernel    kernel
 	Warnings  *health.Registry

@@ -61,7 +61,7 @@ func TestT10NothingGoesBeforeAllIsKnownAndFailuresAreRetried(t *testing.T) {
 		n, warnings := &fakeNode{has: counts{web: 3, old: 3}, complete: true}, health.New()
 		rows, err := tables.New(statedb.New())
 		require.NoError(t, err)
-		b := New(Config{Node: "n1", Tables: rows, Kernel: n, Warnings: warnings, Addresses: func() []netip.Addr { return nil },
+		b := New(Config{Node: "n1", Ranges: []netip.Prefix{netip.MustParsePrefix("10.96.0.0/12")}, Tables: rows, Kernel: n, Warnings: warnings, Addresses: func() []netip.Addr { return nil },
 			Endpoints: func() (out []*endpoint.Row) { n.do(func() { out = n.rows }); return out },
 			Complete:  func() (ok bool) { n.do(func() { ok = n.complete }); return ok }})
 		go b.Run(t.Context())

@@ -24,7 +24,7 @@ func measureServices(ctx context.Context, o options, r *report) (err error) {
 	defer func() { err = errors.Join(err, end.run()) }()
 	var beds []bed
 	for name, count := range map[string]int{"few": 10, "many": 10_000} {
-		n, err := startNode(ctx, o, name, serviceFiles(count), nil, "--ipv4-pool=10.99.0.0/16")
+		n, err := startNode(ctx, o, name, serviceFiles(count), nil, "--ipv4-pool=10.99.0.0/16", "--service-cidrs=10.96.0.0/16")
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAServiceLeadsToAnotherNode(t *testing.T) {
-	p := startPair(t, testutils.Kernel(t, tools...), "--masquerade=nftables")
+	p := startPair(t, testutils.Kernel(t, tools...), "--masquerade=nftables", "--service-cidrs=10.96.0.0/16,fd00:96::/112")
 	const service = `apiVersion: v1
 kind: Service
 metadata: {name: b, namespace: t}

@@ -64,7 +64,7 @@ func TestAServiceFollowsItsBackendsAndOutlivesTheAgent(t *testing.T) {
 			box.PodYAML("x", "client", "role=client", "") + box.PodYAML("x", "stranger", "", "")
 	}
 	ports := []lab.Port{{Proto: types.ProtoTCP, Port: 8080}, {Proto: types.ProtoUDP, Port: 5353}}
-	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot,
+	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot, AgentFlags: []string{"--service-cidrs=10.96.0.0/16,fd00:96::/112"},
 		Files: map[string]string{"service.yaml": service, "pods.yaml": pods("app=web"), "policy.yaml": webOnly},
 		Hosts: []lab.Host{{Name: "far", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.9"), netip.MustParseAddr("2001:db8::9")}}}})
 	client, stranger := b.Add(lab.Pod{Namespace: "x", Name: "client"}), b.Add(lab.Pod{Namespace: "x", Name: "stranger"})

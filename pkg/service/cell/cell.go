@@ -16,7 +16,8 @@ import (
 
 // Config of the Services.
 type Config struct {
-	Pools []netip.Prefix // of this node's pods
+	Pools  []netip.Prefix // of this node's pods
+	Ranges []netip.Prefix // of cluster IPs; none: no Service is balanced
 }
 
 // Module writes the Services to the kernel.
@@ -32,7 +33,7 @@ func (c Config) Module() startup.Module {
 
 func (c Config) newBalancer(rows *tables.Tables, source *filesource.Source, n *node.Node, endpoints *endpointmanager.Manager, maps *pinned.Maps, warnings *health.Registry) *service.Balancer {
 	b := service.New(service.Config{
-		Node: n.Name(), Pools: c.Pools, Tables: rows, Kernel: maps.Services, Warnings: warnings,
+		Node: n.Name(), Pools: c.Pools, Ranges: c.Ranges, Tables: rows, Kernel: maps.Services, Warnings: warnings,
 		Addresses: n.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
 	})
 	endpoints.Observe(func(endpointmanager.Event) { b.EndpointsChanged() })
