@@ -3,12 +3,15 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"sort"
 	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // event is a line of "go test -json" (go doc test2json).
@@ -19,6 +22,7 @@ type event struct {
 
 // results counts the top-level tests and keeps the output of what may fail.
 type results struct {
+	mu      sync.Mutex
 	outcome map[string]string // "package.Test" to pass, fail or skip
 	output  map[string][]string
 	failed  []string // packages and tests, in order of failing
@@ -40,9 +44,31 @@ func run(patterns []string) error {
 	if err != nil {
 		return err
 	}
-	// Packages run one after the other: kernel and lab tests share two cores.
-	args := append([]string{"test", "-json", "-count=1", "-p", "1", "-timeout", "60m"}, patterns...)
-	cmd := exec.Command("go", args...)
+	packages, err := exec.Command("go", append([]string{"list"}, patterns...)...).Output()
+	if err != nil {
+		return fmt.Errorf("go list: %w", err)
+	}
+	// test/node takes longer than all other packages together, and it waits half of that
+	// time. So the others run beside it, at a lower priority.
+	byNiceness := map[string][]string{}
+	for p := range strings.FieldsSeq(string(packages)) {
+		niceness := "5"
+		if strings.HasSuffix(p, "/test/node") {
+			niceness = "0"
+		}
+		byNiceness[niceness] = append(byNiceness[niceness], p)
+	}
+	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
+	var group errgroup.Group
+	for niceness, packages := range byNiceness {
+		group.Go(func() error { return res.test(niceness, packages) })
+	}
+	return report(res, callers, group.Wait())
+}
+
+// test runs the packages one after the other and prints a line for each.
+func (r *results) test(niceness string, packages []string) error {
+	cmd := exec.Command("nice", append([]string{"-n", niceness, "go", "test", "-json", "-count=1", "-p", "1", "-timeout", "60m"}, packages...)...)
 	cmd.Env = append(os.Environ(), "WEIR_KERNEL_TESTS=1")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
@@ -52,18 +78,7 @@ func run(patterns []string) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("starting go test: %w", err)
 	}
-	res, err := collect(out)
-	waitErr := cmd.Wait()
-	if err != nil {
-		return err
-	}
-	return report(res, callers, waitErr)
-}
-
-// collect reads the events to the end and prints a line per package.
-func collect(r io.Reader) (*results, error) {
-	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
-	sc := bufio.NewScanner(r)
+	sc := bufio.NewScanner(out)
 	sc.Buffer(make([]byte, 1<<20), 16<<20)
 	for sc.Scan() {
 		var e event
@@ -71,12 +86,14 @@ func collect(r io.Reader) (*results, error) {
 			fmt.Println(sc.Text()) // build errors come as plain text
 			continue
 		}
-		res.add(e)
+		r.add(e)
 	}
-	return res, sc.Err()
+	return errors.Join(sc.Err(), cmd.Wait())
 }
 
 func (r *results) add(e event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	key := e.Package + "." + e.Test
 	switch e.Action {
 	case "output", "build-output":
@@ -90,7 +107,7 @@ func (r *results) add(e event) {
 				fmt.Printf("%-4s %s %.1fs\n", e.Action, e.Package, e.Elapsed)
 			}
 			if e.Action == "fail" {
-				r.failed = append(r.failed, key)
+				r.fail(key)
 			}
 			return
 		}
@@ -98,17 +115,23 @@ func (r *results) add(e event) {
 			r.outcome[key] = e.Action
 		}
 		if e.Action == "fail" {
-			r.failed = append(r.failed, key)
+			r.fail(key)
 		} else {
 			delete(r.output, key)
 		}
 	}
 }
 
-// report prints what failed and the closing lines.
+// fail prints the output of a failed package or test at once.
+func (r *results) fail(key string) {
+	r.failed = append(r.failed, key)
+	fmt.Printf("\n--- output of %s\n%s", key, strings.Join(r.output[key], ""))
+}
+
+// report prints the names of the failures and the closing lines.
 func report(res *results, callers []string, waitErr error) error {
 	for _, key := range res.failed {
-		fmt.Printf("\n--- output of %s\n%s", key, strings.Join(res.output[key], ""))
+		fmt.Println("failed:", key)
 	}
 	var passed, failed, skipped int
 	for _, o := range res.outcome {
