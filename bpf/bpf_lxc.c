@@ -96,31 +96,19 @@ int weir_from_container(struct __sk_buff *skb)
 	return missed_body(skb, DIR_EGRESS);
 }
 
-/* Egress hook: all that the node sends to the pod. The device has no neighbour
- * discovery of its own, so the frame gets its MACs here. */
+/* Egress hook: all that the node sends to the pod. */
 SEC("tc")
 int weir_to_container(struct __sk_buff *skb)
 {
-	const struct endpoint_config *config;
 	__be16 protocol = skb->protocol;
-	__u32 id = weir_endpoint_id;
-	void *data, *end;
-	struct ethhdr *eth;
 	__u32 flags = 0;
 
 	if (is_enabled(FAMILY_V4) && protocol == bpf_htons(ETH_P_IP) && !is_own4(skb, offsetof(struct iphdr, daddr)))
 		flags = HANDOVER_NOT_FOR_POD;
 	if (is_enabled(FAMILY_V6) && protocol == bpf_htons(ETH_P_IPV6) && !is_own6(skb, offsetof(struct ipv6hdr, daddr)))
 		flags = HANDOVER_NOT_FOR_POD;
-	config = bpf_map_lookup_elem(&weir_epconfig, &id);
-	data = frame_start(skb);
-	end = frame_end(skb);
-	eth = data;
-	if (config && (void *)(eth + 1) <= end) {
-		copy_mac(eth->h_dest, config->mac);
-		*(__u32 *)eth->h_source = MAC_HEAD(weir_node_mac);
-		*(__u16 *)(eth->h_source + 4) = MAC_TAIL(weir_node_mac);
-	}
+	skb->cb[CB_MAC_HEAD] = MAC_HEAD(weir_node_mac);
+	skb->cb[CB_MAC_TAIL] = MAC_TAIL(weir_node_mac);
 	hand_over(skb, flags, CALL_TO_BODY);
 	return missed_body(skb, DIR_INGRESS);
 }
@@ -337,6 +325,19 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	return within_bandwidth(skb, p, p->owner, DIR_INGRESS);
 }
 
+/* The device has no neighbour discovery of its own, so a frame to the pod gets its MACs here. */
+static __always_inline void address_frame(struct __sk_buff *skb)
+{
+	const struct endpoint_config *config = lookup_config(skb->cb[CB_ENDPOINT]);
+	struct ethhdr *eth = frame_start(skb);
+
+	if (config && (void *)(eth + 1) <= frame_end(skb)) {
+		copy_mac(eth->h_dest, config->mac);
+		*(__u32 *)eth->h_source = skb->cb[CB_MAC_HEAD];
+		*(__u16 *)(eth->h_source + 4) = skb->cb[CB_MAC_TAIL];
+	}
+}
+
 SEC("tc")
 int weir_to_body(struct __sk_buff *skb)
 {
@@ -345,6 +346,7 @@ int weir_to_body(struct __sk_buff *skb)
 	struct packet p = {};
 	int ret = -DROP_UNKNOWN_L3;
 
+	address_frame(skb);
 	open_packet(skb, &p, DIR_INGRESS);
 	if (unlikely(skb->vlan_present || protocol == bpf_htons(ETH_P_8021Q) || protocol == bpf_htons(ETH_P_8021AD)))
 		ret = -DROP_VLAN;

@@ -48,7 +48,7 @@ enum handover {
 	CB_ENDPOINT = 0, /* endpoint id */
 	CB_IDENTITY = 1, /* its identity */
 	CB_FLAGS = 2,    /* HANDOVER_* */
-	CB_MAC_HEAD = 3, /* node MAC, with all from the pod but IPv4 */
+	CB_MAC_HEAD = 3, /* node MAC; not set for the IPv4 fast path */
 	CB_MAC_TAIL = 4,
 };
 #define HANDOVER_FOREIGN     (1u << 0) /* from the pod: source address, of ARP the sender's, is not the endpoint's */
