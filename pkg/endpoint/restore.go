@@ -88,7 +88,15 @@ func recordDiffers(old, new *Row) bool {
 	if old == new || new.State == regeneration.StateDisconnected {
 		return false
 	}
-	return old.State.Alive() != new.State.Alive() || !reflect.DeepEqual(&old.Spec, &new.Spec) || !reflect.DeepEqual(&old.Wish, &new.Wish)
+	if old.State.Alive() != new.State.Alive() || old.Settings != new.Settings || !reflect.DeepEqual(&old.Spec, &new.Spec) {
+		return true
+	}
+	// A new endpoint's first labels are written with its identity, which follows at once. If
+	// the agent dies between the two, the next one reads the Pod object again.
+	if !new.Restored && new.PodSeen && len(old.Labels) == 0 && new.Identity == 0 {
+		return false
+	}
+	return !reflect.DeepEqual(&old.Wish, &new.Wish)
 }
 
 // writeRecord replaces the endpoint's record: a reader sees the old or the new
