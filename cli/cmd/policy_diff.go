@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"cmp"
+	"fmt"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -9,6 +10,7 @@ import (
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/source"
 )
 
 func (a *app) policyDiff() *cobra.Command {
@@ -29,6 +31,9 @@ func (a *app) policyDiff() *cobra.Command {
 				var err error
 				if folders[i], err = o.read(path); err != nil {
 					return err
+				}
+				if wrong := source.Errors(folders[i].Unread); len(wrong) > 0 {
+					return fmt.Errorf("correct %s first, because it may hold a policy", wrong[0].File)
 				}
 			}
 			a.progress.step("comparing")

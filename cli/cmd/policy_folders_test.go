@@ -53,3 +53,10 @@ func TestN59FoldersBelowAreReadByAllCommands(t *testing.T) {
 	_, out, _ = runWeir(t, "policy", "lint", dir)
 	require.Contains(t, out, "1 policy")
 }
+
+func TestDiffGivesNoAnswerIfAFileOfTestsMayHideAPolicy(t *testing.T) {
+	next := greenWith(t, "more_test.yaml", "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nspec: [")
+	code, _, errOut := runWeir(t, "policy", "diff", ciExamples+"green", next)
+	require.Equal(t, 2, code, errOut)
+	require.Contains(t, errOut, "it may hold a policy")
+}
