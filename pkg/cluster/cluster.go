@@ -45,15 +45,17 @@ type addressBook interface {
 
 // Cluster is this node's view of all nodes. Nodes and MTU may be called from any goroutine.
 type Cluster struct {
-	cfg    Settings
-	tables *tables.Tables
-	book   addressBook
+	cfg      Settings
+	tables   *tables.Tables
+	book     addressBook
+	complete func() bool
 
 	shown atomic.Pointer[[]Node]
 	mtu   atomic.Int64 // of the uplinks; 0: not known
 
 	// Used by Plan and the steps, which run one at a time.
 	planned  bool
+	partial  bool             // the plan was made while objects were lost
 	revision statedb.Revision // of the table of nodes, when the plan was made
 	nodes    []Node
 	kernel   surroundings
@@ -63,10 +65,10 @@ type Cluster struct {
 	table    *writtenTable                  // nil: not written yet
 }
 
-// New returns a Cluster that changes nothing yet. Without rows and book, its Steps can only
-// be listed and undone.
-func New(s Settings, rows *tables.Tables, book addressBook) *Cluster {
-	c := &Cluster{cfg: s, tables: rows, book: book}
+// New returns a Cluster that changes nothing yet. complete returns false while the rows may
+// lack nodes that were in force. With nothing but s, its Steps can only be listed and undone.
+func New(s Settings, rows *tables.Tables, book addressBook, complete func() bool) *Cluster {
+	c := &Cluster{cfg: s, tables: rows, book: book, complete: complete}
 	c.shown.Store(&[]Node{})
 	return c
 }
@@ -99,13 +101,14 @@ func (c *Cluster) Watch(ctx context.Context, changed func()) {
 
 // outdated reports whether the nodes have changed since the plan was made.
 func (c *Cluster) outdated() bool {
-	return !c.planned || c.revision != c.tables.Nodes.Revision(c.tables.DB.ReadTxn())
+	return !c.planned || c.partial && c.complete() || c.revision != c.tables.Nodes.Revision(c.tables.DB.ReadTxn())
 }
 
 // Plan decides the paths and the MTU, and tells the ipcache the pod prefixes. It does nothing
 // before the sources are in sync, and fails if the kernel cannot be read. Call it once before
 // the ipcache starts; later the steps call it.
 func (c *Cluster) Plan() error {
+	partial := c.cfg.Native && !c.complete() // before the tables, which get found objects first
 	txn := c.tables.DB.ReadTxn()
 	if synced, _ := c.tables.Synced(txn); !synced {
 		return nil
@@ -115,13 +118,16 @@ func (c *Cluster) Plan() error {
 	if err != nil {
 		return err
 	}
+	if partial {
+		rows = append(rows, k.lostNodes(rows)...)
+	}
 	nodes := c.cfg.plan(rows, k)
 	mtu, err := device.LeastMTU(k.uplinks(nodes, ownAddresses(rows)))
 	if err != nil {
 		return err
 	}
 	c.mtu.Store(int64(c.cfg.usable(mtu)))
-	c.planned, c.revision, c.nodes, c.kernel = true, c.tables.Nodes.Revision(txn), nodes, k
+	c.planned, c.partial, c.revision, c.nodes, c.kernel = true, partial, c.tables.Nodes.Revision(txn), nodes, k
 	c.tellUnknown()
 	return nil
 }

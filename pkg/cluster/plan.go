@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -109,6 +110,18 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 		}
 	}
 	return nodes
+}
+
+// lostNodes returns a node for each of Weir's routes whose prefix no row has. So a node whose
+// object cannot be read keeps its route and its source check, and its pods do not count as world.
+func (k surroundings) lostNodes(rows []*workload.Node) (out []*workload.Node) {
+	for _, p := range slices.SortedFunc(maps.Keys(k.ours), netip.Prefix.Compare) {
+		if !slices.ContainsFunc(rows, func(n *workload.Node) bool { return slices.Contains(n.PodCIDRs, p) }) {
+			via := k.ours[p].Via
+			out = append(out, &workload.Node{Name: "lost-" + via.String(), Addresses: []netip.Addr{via}, PodCIDRs: []netip.Prefix{p}})
+		}
+	}
+	return out
 }
 
 // admit returns Routed for a prefix that needs a path, and the final state for any other.

@@ -176,3 +176,20 @@ func TestRoutesAreKeptReportedAndCleanedUp(t *testing.T) {
 	}
 	require.Contains(t, sh(t, p.n1.Node(), "ip route"), foreign)
 }
+
+func TestALostNodeObjectOpensAndCutsNothing(t *testing.T) {
+	p := startPair(t, testutils.Kernel(t, tools...))
+	all := lab.NodeSpecs(2)
+	require.NoError(t, p.n1.StopAgent())
+	p.n1.Write(lab.NodesFile, "kind: [")
+	sh(t, p.n1.Node(), "rm $(grep -rl podCIDRs %s/data/sources)", p.n1.Dir())
+	restart(t, p.n1)
+	require.Contains(t, weir(t, "--socket", p.n1.Socket(), "node", "list"), "lost-"+all[1].Uplink[0].String())
+	awaitRoutes(t, p.n1, all[1])
+	awaitIdentity(t, p.n1, identity.ReservedUnknownPod, all[1].Pools[0].Addr(), all[1].Pools[1].Addr())
+	require.Contains(t, sh(t, p.n1.Node(), "nft list table inet weir"), "10.77.2.")
+	p.awaitTraffic(p.a, p.b)
+
+	p.setNodes(t, all[0])
+	awaitRoutes(t, p.n1)
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -71,8 +72,8 @@ func start(ctx context.Context, m nodes) error {
 	return m.Node.Start(ctx)
 }
 
-func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache) *cluster.Cluster {
-	return cluster.New(c.Routing, rows, ips)
+func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *filesource.Source) *cluster.Cluster {
+	return cluster.New(c.Routing, rows, ips, source.Complete)
 }
 
 func newPorts(rows *tables.Tables, ips *ipcache.IPCache, repo *repository.Repository) *node.Ports {
@@ -107,7 +108,7 @@ func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPC
 
 // Upkeep returns the steps for everything that an agent with this configuration changes
 // on the node, except links and routes of pods. They can only be listed and undone.
-func (c Config) Upkeep() []upkeep.Step { return c.upkeep(nil, cluster.New(c.Routing, nil, nil)) }
+func (c Config) Upkeep() []upkeep.Step { return c.upkeep(nil, cluster.New(c.Routing, nil, nil, nil)) }
 
 // upkeep returns the steps. routers gets the addresses of default gateways.
 func (c Config) upkeep(routers func([]netip.Addr), nodes *cluster.Cluster) []upkeep.Step {
