@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,7 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -99,9 +102,15 @@ func TestAServiceFollowsItsBackendsAndOutlivesTheAgent(t *testing.T) {
 		require.Error(t, b.Try(stranger.Netns, stranger.Addresses[i], a, http80))
 		talks = append(talks, talk(t, client.Netns, netip.AddrPortFrom(a, 80)))
 	}
-	denied := denialsOf(events(), types.ProtoTCP)
+	// The ring is polled, so the refusals from before the backend came may still arrive.
+	denied := slices.DeleteFunc(denialsOf(events(), types.ProtoTCP), func(e gen.Event) bool {
+		f, _ := probe.FlowOf(e)
+		return e.Reason == "no-service-backend" && slices.Contains(client.Addresses, f.Src.Addr())
+	})
 	require.NotEmpty(t, denied)
-	require.EqualValues(t, 8080, denied[0].Destination.Port)
+	for _, e := range denied {
+		require.EqualValues(t, 8080, e.Destination.Port, e.Reason)
+	}
 	for words, want := range map[string]string{
 		"list":      `x/web +dns +\[fd00:96::10\]:53/UDP +1/1`,
 		"get x/web": `10.96.0.10:80/TCP +` + web.Addresses[0].String() + `:8080 +x/web +in use`,
