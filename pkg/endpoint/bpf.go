@@ -30,7 +30,8 @@ func KernelKey(k policytypes.Key) policymap.Key {
 func kernelEntry(e policytypes.Entry) policymap.Entry {
 	return policymap.Entry{
 		Order: uint64(e.Precedence)<<32 | uint64(^e.Rank), Rule: uint32(e.Rule),
-		ProxyPort: e.ProxyPort, Deny: e.Verdict != policytypes.Allow, Pass: uint8(e.Next),
+		// The programs have no redirect, and would take a line with an L7 set for a plain allow.
+		Deny: e.Verdict != policytypes.Allow || e.L7 != 0, Pass: uint8(e.Next),
 	}
 }
 

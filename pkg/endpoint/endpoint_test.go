@@ -547,7 +547,7 @@ func TestKernelOrderSaysWhatBeatsSays(t *testing.T) {
 		}
 	}
 	k := policytypes.Key{Identity: 1001, Direction: policytypes.Egress, Proto: types.ProtoTCP, Port: 8080, PortBits: 12}
-	out := KernelLines(map[policytypes.Key]policytypes.Entry{k: {Rule: 3, Verdict: policytypes.Allow, ProxyPort: 10}})
+	out := KernelLines(map[policytypes.Key]policytypes.Entry{k: {Rule: 3, Verdict: policytypes.Allow}})
 	require.Len(t, out, 1)
 	for _, line := range out {
 		kk, ke := line.Key, line.Entry
@@ -558,8 +558,8 @@ func TestKernelOrderSaysWhatBeatsSays(t *testing.T) {
 		require.EqualValues(t, 12, kk.PortBits)
 		require.False(t, ke.Deny)
 		require.EqualValues(t, 3, ke.Rule)
-		require.EqualValues(t, 10, ke.ProxyPort)
 	}
+	require.True(t, kernelEntry(policytypes.Entry{Verdict: policytypes.Allow, L7: 1}).Deny)
 	require.True(t, kernelEntry(policytypes.Entry{}).Deny, "what was never judged is denied")
 	info := KernelInfo(plan.Layout{ID: 7, Identity: 9, IfIndex: 3}, 11)
 	require.EqualValues(t, 11, info.PrefixIdentity)

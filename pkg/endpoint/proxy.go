@@ -20,7 +20,7 @@ type Redirector interface {
 func CountRedirects(entries map[policytypes.Key]policytypes.Entry) int {
 	n := 0
 	for _, e := range entries {
-		if e.ProxyPort != 0 {
+		if e.L7 != 0 {
 			n++
 		}
 	}

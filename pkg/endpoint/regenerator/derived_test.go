@@ -21,7 +21,7 @@ func TestOnlyBuildsOfTheSameStateShareItsLinesAndOnlyForAMoment(t *testing.T) {
 			state[types.Key{Identity: id}] = types.Entry{}
 		}
 		other := maps.Clone(state)
-		other[types.Key{}] = types.Entry{ProxyPort: 1}
+		other[types.Key{}] = types.Entry{L7: 1}
 		first := r.derive(state).lines()
 		require.Same(t, &first[0], &r.derive(state).lines()[0])
 		require.Zero(t, r.derive(state).redirects())

@@ -67,7 +67,7 @@ const (
 	ClassImplicit = 1   // the local node
 	ClassAllow    = 2   // allow
 	ClassOrdered  = 2   // Accept, Deny and Pass of an ordered tier
-	ClassRedirect = 3   // allow through a proxy; 3 to 254 by listener priority
+	ClassRedirect = 3   // allow through a proxy
 	ClassDeny     = 255 // deny
 )
 
@@ -93,11 +93,11 @@ type Entry struct {
 	Precedence Precedence
 	// Rank breaks ties of Precedence: the lower rank wins. It is the position
 	// of the rule among the subject's rules in the order of RuleRef.Compare.
-	Rank      uint32
-	Rule      RuleID
-	Verdict   Verdict
-	Next      Stage  // for Pass: the stage that decides instead
-	ProxyPort uint16 // host byte order; 0: no redirect
+	Rank    uint32
+	Rule    RuleID
+	Verdict Verdict
+	Next    Stage   // for Pass: the stage that decides instead
+	L7      L7SetID // of an Allow: the proxy judges each request by this set; 0: no proxy
 }
 
 // Beats reports whether e decides where both e and o match.

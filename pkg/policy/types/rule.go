@@ -254,6 +254,8 @@ type Peer struct {
 	// Entity is "all": every peer, known or not, both families.
 	// Other entities are translated to Labels.
 	Entity string
+	// Name is set beside Labels if those stand for DNS names; see NameMatch.Peer.
+	Name NameMatch
 }
 
 // EntityAll is the only entity that is not a label selector.
@@ -306,6 +308,7 @@ type Rule struct {
 	Verdict   Verdict
 	Peers     []Peer // nil: anybody; empty: nobody
 	Ports     []Port // nil: every port of every protocol; empty: none
+	L7        *L7    // of an Allow in TierNormal; nil: all traffic of the connection
 	// Tier and Priority order rules; lower is stronger. Between rules of equal tier and
 	// priority, in TierNormal a deny wins over an allow; in the other tiers the first in
 	// the order of Ref wins.
