@@ -421,6 +421,8 @@ func (n *node) kill(t *testing.T, step string, rt *libcni.RuntimeConf) {
 			n.settle()
 		} else {
 			require.NoError(t, cmd.Process.Signal(unix.SIGSTOP)) // it never reads the answer
+			// The other threads of the plugin run on until one thread has taken the signal.
+			require.NoError(t, unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WSTOPPED, nil))
 			close(killed)
 			n.settle()
 			require.NoError(t, cmd.Process.Kill())
