@@ -183,3 +183,35 @@ struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 2 << 20); /* bytes */
 } weir_events SEC(".maps");
+
+#ifdef ENABLE_L7
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 65536);
+	__uint(key_size, sizeof(struct row_key));
+	__uint(value_size, sizeof(struct flow_row));
+} weir_rows SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 65536);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(key_size, sizeof(struct endpoint_key));
+	__uint(value_size, sizeof(struct names_entry));
+} weir_names SEC(".maps");
+
+/* The index of the node's side of the proxy's veth. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u32);
+} weir_proxy SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_SOCKMAP);
+	__uint(max_entries, 4);
+	__uint(key_size, sizeof(__u32));
+	__uint(value_size, sizeof(__u64));
+} weir_listeners SEC(".maps");
+#endif

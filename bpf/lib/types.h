@@ -148,6 +148,32 @@ struct ct_entry_1 {
 };
 #define CT1_OUTSIDE      (1u << 5)
 
+/* weir_rows: LRU_HASH. The proxy's view of a proxied flow. In each array the client comes
+ * first and the server second. */
+struct row_key {
+	__be32 addr[2][4];
+	__be16 port[2];
+	__u8 protocol;
+	__u8 family;
+	__u8 pad[2];
+};
+
+struct flow_row {
+	__u32 identity[2];
+	__u32 revision[2]; /* as in the conntrack entry; both 0: denied */
+	__u16 sets[2][2];  /* a request must match one L7 set of each end that has any */
+	__u16 endpoint[2];
+	__u8 audit[2];
+	__u8 pad[2];
+};
+#define L7_EVERYTHING 0xffff /* the set that all requests match */
+
+/* weir_names: HASH, by struct endpoint_key. An address that the proxy saw in a DNS answer. */
+struct names_entry {
+	__u32 identity;
+	__u32 expires; /* seconds of CLOCK_MONOTONIC */
+};
+
 /* weir_frag: LRU_HASH. What a datagram's first fragment says of its transport
  * header. protocol is 0 for IPv6, whose fragments are matched without it. */
 struct frag_key {

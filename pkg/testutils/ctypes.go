@@ -78,7 +78,7 @@ func sameStruct(types *btf.Spec, name string, twin any) error {
 // definition of a map.
 func sharedMap(t testing.TB, name string) *ebpf.MapSpec {
 	t.Helper()
-	object := compile(t, "#define ENABLE_IPV4\n#define ENABLE_IPV6\n#include \"maps.h\"\n")
+	object := compile(t, "#define ENABLE_IPV4\n#define ENABLE_IPV6\n#define ENABLE_L7\n#include \"maps.h\"\n")
 	spec, err := ebpf.LoadCollectionSpec(object)
 	if err != nil {
 		t.Fatalf("read the maps of %s: %v", object, err)
