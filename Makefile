@@ -6,13 +6,16 @@ CROSS ?= darwin-amd64 windows-amd64
 # The only list of the Debian packages that building, testing and the demo need.
 DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
 
-.PHONY: help deps build cross demo lab test soak bench lint generate
+.PHONY: help deps debs build cross demo lab test soak bench lint generate
 .DEFAULT_GOAL := help
 
 help: ## list the targets
 	@grep -hE '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## /\1\t/' | expand -t 12
 
-deps: ## install every Debian package that is missing, mount bpffs if it is not
+deps: debs ## install the missing Debian packages and the Kubernetes programs for tests, mount bpffs
+	@test/kube/programs.sh || echo "going on without the Kubernetes programs" >&2
+
+debs:
 	@missing=; for p in $(DEBS); do dpkg-query -W -f='$${db:Status-Status}' $$p 2>/dev/null | grep -qx installed || missing="$$missing $$p"; done; \
 	if [ -n "$$missing" ]; then \
 		if [ $$(id -u) != 0 ]; then echo "missing packages:$$missing; run 'make deps' as root" >&2; exit 1; fi; \
@@ -32,7 +35,7 @@ build: ## compile the binaries into bin/ and the built-in data plane objects
 cross: ## compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
 	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cli || exit 1; done
 
-demo: deps build ## bring examples/shop up, print its truth table from real packets, explain two verdicts (root)
+demo: debs build ## bring examples/shop up, print its truth table from real packets, explain two verdicts (root)
 	@$(BIN)/weir lab demo examples/shop
 
 lab: build ## bring examples/shop up and leave it running (root); take it down with bin/weir lab down
@@ -44,7 +47,7 @@ test: deps build ## all tests: unit, kernel and lab (root)
 soak: deps build ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/node ./test/cluster ./pkg/...
 
-bench: deps build ## measure Weir against the bare redirect in one run (root)
+bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
 
 lint: ## gofmt, go vet, architecture

@@ -1,0 +1,69 @@
+#!/usr/bin/env bash
+# programs.sh [node] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# folder bin: Kubernetes, etcd and Helm; with "node" also containerd, runc and the upstream specs.
+# WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
+set -euo pipefail
+cd "$(dirname "$0")"
+cache=${WEIR_KUBE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/weir-kube}
+go=${GO:-go}
+packages=(kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 kubernetes-helm=4.2.0)
+
+mkdir -p "$cache/bin"
+
+# cached STEP KEY calls the function STEP with a new folder, unless it has run with this KEY, and links its programs.
+cached() {
+	local dir program
+	dir=$cache/$1-$(sha256sum <<<"$2" | cut -c1-12)
+	exec 9>"$dir.lock"
+	flock 9
+	if [ ! -e "$dir/complete" ]; then
+		rm -rf "$dir"
+		"$1" "$dir"
+		touch "$dir/complete"
+	fi
+	for program in "$dir"/bin/*; do
+		[ "$program" -ef "$cache/bin/${program##*/}" ] || ln -sf "$program" "$cache/bin/"
+	done
+}
+
+kubernetes() {
+	echo "installing into $cache: ${packages[*]}"
+	micromamba create -q -y -p "$1" --override-channels -c conda-forge "${packages[@]}"
+}
+
+# The packages are only unpacked: installing them would start a service, and could remove Docker's containerd.
+runtime() (
+	echo "unpacking into $cache: containerd runc"
+	mkdir -p "$1/bin"
+	cd "$1"
+	apt-get download -qq containerd runc 2>/dev/null || { apt-get update -qq && apt-get download -qq containerd runc; }
+	for package in *.deb; do dpkg-deb -x "$package" .; done
+	cp usr/bin/{containerd,containerd-shim-runc-v2,ctr} usr/sbin/runc bin/
+	rm -r ./*.deb usr
+)
+
+upstream() {
+	echo "building the upstream NetworkPolicy specs; the first time takes some minutes"
+	"$go" test -C upstream -c -vet=off -ldflags "-s -w" -o "$1/bin/netpol.test"
+	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./agnhost github.com/onsi/ginkgo/v2/ginkgo
+}
+
+if command -v micromamba >/dev/null; then
+	cached kubernetes "${packages[*]}"
+fi
+needed=(etcd kube-apiserver kubectl helm)
+[ "${1:-}" != node ] || needed+=(kube-controller-manager kube-scheduler kubelet kube-proxy)
+missing=
+for program in "${needed[@]}"; do
+	PATH=$cache/bin:$PATH command -v "$program" >/dev/null || missing+=" $program"
+done
+if [ -n "$missing" ]; then
+	echo "The Kubernetes tests need these programs:$missing." >&2
+	echo "Install micromamba and run this again, or put the programs into PATH (tested: ${packages[*]})." >&2
+	echo "Without them, 'go test' skips these tests and 'make test' counts them as failed. Building and the demo do not need them." >&2
+	exit 1
+fi
+if [ "${1:-}" = node ]; then
+	cached runtime "$(cat /etc/os-release)"
+	cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go upstream/*/*.go)"
+fi

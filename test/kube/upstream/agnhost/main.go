@@ -1,0 +1,20 @@
+// Command agnhost has those commands of Kubernetes' test program that the NetworkPolicy specs use, unchanged. Every probe
+// starts it, and it starts much faster than the whole program.
+package main
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+	"k8s.io/kubernetes/test/images/agnhost/connect"
+	"k8s.io/kubernetes/test/images/agnhost/pause"
+	"k8s.io/kubernetes/test/images/agnhost/porter"
+)
+
+func main() {
+	root := &cobra.Command{Use: "agnhost"}
+	root.AddCommand(connect.CmdConnect, pause.CmdPause, porter.CmdPorter)
+	if root.Execute() != nil {
+		os.Exit(1)
+	}
+}
