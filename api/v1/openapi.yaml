@@ -72,6 +72,38 @@ paths:
           description: A stream of Event objects.
           content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/Event"}}}
         default: {$ref: "#/components/responses/Error"}
+  /flow:
+    get:
+      tags: [daemon]
+      operationId: getFlows
+      summary: Flows of the history, oldest first, one JSON object on each line. Without number and since, all of them, or with follow only new ones.
+      parameters:
+        - {name: number, in: query, description: Only this many of the newest flows that match; 0 is no limit., schema: {type: integer, minimum: 0}}
+        - {name: first, in: query, description: The number counts the oldest flows instead., schema: {type: boolean}}
+        - {name: follow, in: query, description: Go on with new flows. A client that has received the header misses none., schema: {type: boolean}}
+        - {name: since, in: query, schema: {type: string, format: date-time, x-go-type-skip-optional-pointer: false}}
+        - {name: until, in: query, schema: {type: string, format: date-time, x-go-type-skip-optional-pointer: false}}
+        - {name: allow, in: query, description: 'A JSON list of filters, such as [{"verdict":["deny"]}]; see docs/flows.md. A flow must match one of them.', schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: deny, in: query, description: A JSON list of filters. A flow must match none of them., schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: mask, in: query, description: "Only these fields, such as source.pod, beside time and type.", schema: {type: array, items: {type: string}}}
+      responses:
+        "200":
+          description: A stream of Event objects.
+          content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/Event"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /flow/stats:
+    get:
+      tags: [daemon]
+      operationId: getFlowStats
+      summary: A summary of the flows in the history.
+      parameters:
+        - {name: top, in: query, description: Length of the lists; 0 is 10., schema: {type: integer, minimum: 0}}
+        - {name: since, in: query, schema: {type: string, format: date-time, x-go-type-skip-optional-pointer: false}}
+      responses:
+        "200":
+          description: The summary.
+          content: {application/json: {schema: {$ref: "#/components/schemas/FlowStats"}}}
+        default: {$ref: "#/components/responses/Error"}
 
   /endpoint:
     get:
@@ -963,7 +995,7 @@ components:
         entries: {type: integer, format: int64, description: Absent if the entries cannot be counted.}
         maxEntries: {type: integer, format: uint32}
         bytes: {type: integer, format: uint64, description: Kernel memory.}
-    EventType: {type: string, enum: [drop, verdict, audit, lost], x-enum-varnames: [EventDrop, EventVerdict, EventAudit, EventLost]}
+    EventType: {type: string, enum: [drop, verdict, audit, lost, end, l7, agent], description: GET /monitor has only the first four., x-enum-varnames: [EventDrop, EventVerdict, EventAudit, EventLost, EventEnd, EventL7, EventAgent]}
     EventPeer:
       type: object
       required: [identity]
@@ -974,6 +1006,69 @@ components:
         prefixIdentity: {type: integer, format: uint32, description: Absent if no prefix of a policy covers the address.}
         pod: {type: string, description: "namespace/name, if known."}
         labels: {type: array, items: {type: string}}
+        endpoint: {type: integer, format: uint16, description: "Absent if the end is not on this node. Only in GET /flow, like the following fields."}
+        workload: {type: string, description: "The pod's controller as Kind/name."}
+        service: {type: string, description: namespace/name of the Service through which the client reached this end.}
+        names: {type: array, items: {type: string}, description: DNS names that the client resolved to the address.}
+    FlowEnd:
+      type: object
+      required: [how, ended, packets, bytes]
+      properties:
+        how: {type: string, description: "closed, reset, expired or purged."}
+        opened: {type: string, format: date-time, description: Exact to a second.}
+        ended: {type: string, format: date-time, description: "Time of the last packet, exact to a second."}
+        packets: {type: integer, format: uint64, description: Of both directions.}
+        bytes: {type: integer, format: uint64, description: Of both directions.}
+        egress: {$ref: "#/components/schemas/Rule"}
+        ingress: {$ref: "#/components/schemas/Rule"}
+    FlowRequest:
+      type: object
+      required: [protocol]
+      properties:
+        protocol: {type: string, description: "DNS, or a version of HTTP such as HTTP/1.1."}
+        latencyNs: {type: integer, format: int64}
+        method: {type: string}
+        host: {type: string}
+        path: {type: string}
+        status: {type: integer}
+        query: {type: string, description: The name in a DNS query.}
+        queryType: {type: string}
+        rcode: {type: integer, description: Absent if 0.}
+        addresses: {type: array, items: {type: string}}
+        ttl: {type: integer, format: uint32, description: Seconds.}
+    AgentChange:
+      type: object
+      required: [kind]
+      properties:
+        kind: {type: string, description: "agent-started, policy-updated, policy-deleted, endpoint-created, endpoint-built, endpoint-failed or endpoint-deleted."}
+        endpoint: {$ref: "#/components/schemas/EventPeer"}
+        error: {type: string}
+        policy: {$ref: "#/components/schemas/PolicyRef"}
+        revision: {type: integer, format: uint64}
+    FlowPair:
+      type: object
+      required: [from, to, port, count, last]
+      properties:
+        from: {type: string, description: "A workload, pod, DNS name or identity."}
+        to: {type: string}
+        port: {type: string, description: "Such as 80/TCP, or only the protocol."}
+        count: {type: integer, format: uint64, description: "Allowed connections, or denied packets and requests."}
+        bytes: {type: integer, format: uint64, description: Of the connections that have ended.}
+        last: {type: string, format: date-time}
+        why: {type: string, description: The rule or the reason of the last denial.}
+    FlowStats:
+      type: object
+      required: [held, size, seen, rate, lost, types, talkers, denied]
+      properties:
+        held: {type: integer, format: uint64, description: Flows in the history.}
+        size: {type: integer, format: uint64, description: Flows that the history has room for.}
+        seen: {type: integer, format: uint64, description: Flows since the agent started.}
+        oldest: {type: string, format: date-time, description: Time of the oldest flow in the summary.}
+        rate: {type: number, format: double, description: Flows per second since then.}
+        lost: {type: integer, format: uint64, description: Events that were lost since then.}
+        types: {type: object, additionalProperties: {type: integer, format: uint64}, description: Flows by type.}
+        talkers: {type: array, items: {$ref: "#/components/schemas/FlowPair"}}
+        denied: {type: array, items: {$ref: "#/components/schemas/FlowPair"}}
     Event:
       type: object
       required: [time, type]
@@ -993,3 +1088,10 @@ components:
         reason: {type: string, description: Why it was dropped.}
         rule: {$ref: "#/components/schemas/Rule"}
         lost: {type: integer, format: uint64, description: "For the type lost: the number of events that this reader missed, or that were left out because the endpoint exceeded its share of the event ring."}
+        uuid: {type: string, description: "Only in GET /flow, like the following fields."}
+        node: {type: string, description: cluster/node of the agent.}
+        outcome: {type: string, description: "forwarded, redirected (to the proxy), dropped, or audit (denied, but let through)."}
+        lostAt: {type: string, description: "kernel, reader, ends, proxy or disk."}
+        closed: {$ref: "#/components/schemas/FlowEnd"}
+        l7: {$ref: "#/components/schemas/FlowRequest"}
+        agent: {$ref: "#/components/schemas/AgentChange"}

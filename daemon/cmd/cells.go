@@ -35,7 +35,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 	mode, _ := policytypes.ParseMode(c.Enforcement) // validated
 	return []startup.Module{
 		{ID: "health", Does: "the warnings of this node", Provide: []any{health.New}},
-		hubblecell.Config{Flows: c.FlowBuffer}.Module(),
+		hubblecell.Config{Cluster: c.ClusterName, Node: c.NodeName, Flows: c.FlowBuffer}.Module(),
 		metricscell.Config{Addr: c.metrics}.Module(),
 		apicell.Config{
 			Settings: api.Settings{

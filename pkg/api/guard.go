@@ -61,7 +61,7 @@ func (g guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	var ctx context.Context
 	var cancel context.CancelFunc
-	if r.URL.Path == v1.Base+"/monitor" {
+	if r.URL.Path == v1.Base+"/monitor" || r.URL.Path == v1.Base+"/flow" {
 		ctx, cancel = context.WithCancel(r.Context())
 		defer context.AfterFunc(g.streams, cancel)()
 	} else {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -182,8 +183,8 @@ func TestEventFilterConditionsAreANDed(t *testing.T) {
 	} {
 		f, _, err := newEventFilter(c.params)
 		require.NoError(t, err, name)
-		require.Equal(t, c.want, f.Match(drop), name)
-		require.Equal(t, len(c.params.Type) == 0, f.Match(lost), name)
+		require.Equal(t, c.want, f(drop), name)
+		require.Equal(t, len(c.params.Type) == 0, f(lost), name)
 	}
 	for name, bad := range map[string]gen.GetMonitorParams{
 		"type": p(func(p *gen.GetMonitorParams) { p.Type = []gen.EventType{"noise"} }), "verdict": p(func(p *gen.GetMonitorParams) { p.Verdict = ptr(gen.Verdict("maybe")) }),
@@ -200,7 +201,7 @@ func TestAnEventSaysWhoAndWhereBothEndsAre(t *testing.T) {
 	numbered := func(n string) labels.LabelArray {
 		return labels.NewLabelArray(labels.New(labels.SourceK8s, "number", n))
 	}
-	got := eventModel(flow.Flow{
+	got := wire.Packet(&flow.Flow{
 		Type: flow.Verdict, Verdict: types.Allow, Rule: 17,
 		Source:      flow.Peer{End: &flow.End{Identity: 1000, Labels: numbered("1000")}},
 		Destination: flow.Peer{Addr: netip.MustParseAddr("10.0.0.1"), Port: 80, PrefixIdentity: 1 << 24, End: &flow.End{Identity: 1001, Labels: numbered("1001"), Pod: "shop/db"}},

@@ -3,16 +3,16 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
-	"net/netip"
+	"slices"
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/flow/filter"
-	"github.com/weirnet/weir/pkg/identity"
-	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/flow/wire"
 	wiretypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -34,7 +34,7 @@ func (h *Handlers) GetMonitor(ctx context.Context, r gen.GetMonitorRequestObject
 		}
 		return nil, v1.Errorf(v1.CodeNotFound, "weir endpoint list shows the endpoints of this node", "no endpoint matches %s, so there can be no events%s", ref, why)
 	}
-	return stream{ctx: ctx, source: h.src.Events, filter: f}, nil
+	return stream{ctx: ctx, source: h.src.Events, wanted: f}, nil
 }
 
 // stream is the answer to GET /monitor: it writes events until one side closes the
@@ -42,7 +42,7 @@ func (h *Handlers) GetMonitor(ctx context.Context, r gen.GetMonitorRequestObject
 type stream struct {
 	ctx    context.Context
 	source eventSource
-	filter filter.Filter
+	wanted func(*flow.Flow) bool
 }
 
 // VisitGetMonitorResponse is called by the generated server. It sends the header once the
@@ -57,8 +57,8 @@ func (s stream) VisitGetMonitorResponse(w http.ResponseWriter) error {
 	}
 	// The status is already sent, or the client has left. So a failure can only end the
 	// stream.
-	_ = s.source.Follow(s.ctx, s.filter.Match, subscribed, func(f flow.Flow) error {
-		if err := enc.Encode(eventModel(f)); err != nil {
+	_ = s.source.Follow(s.ctx, s.wanted, subscribed, func(f flow.Flow) error {
+		if err := enc.Encode(wire.Packet(&f)); err != nil {
 			return err
 		}
 		return conn.Flush()
@@ -66,99 +66,61 @@ func (s stream) VisitGetMonitorResponse(w http.ResponseWriter) error {
 	return nil
 }
 
-// eventModel is the wire form of a flow.
-func eventModel(f flow.Flow) gen.Event {
-	if f.Type == flow.Lost {
-		return gen.Event{Time: f.Time, Type: gen.EventLost, Lost: f.Lost, Endpoint: f.Endpoint}
-	}
-	out := gen.Event{
-		Time: f.Time, Type: gen.EventType(f.Type.String()), Verdict: gen.Verdict(f.Verdict.String()), Direction: gen.Direction(f.Direction.String()),
-		Endpoint: f.Endpoint, Proto: f.Protocol.String(), IcmpType: f.ICMPType, IcmpCode: f.ICMPCode, TCPFlags: f.TCPFlags.String(),
-		Length: f.Length, Source: eventPeer(f.Source), Destination: eventPeer(f.Destination),
-	}
-	if f.Verdict == policytypes.Deny {
-		out.Reason = f.Reason.String()
-	}
-	if f.Ref != nil {
-		out.Rule = v1.RuleModel(f.Rule, *f.Ref)
-	}
-	return out
-}
-
-func eventPeer(p flow.Peer) gen.EventPeer {
-	out := gen.EventPeer{Port: p.Port, Identity: uint32(p.Identity), PrefixIdentity: uint32(p.PrefixIdentity), Labels: p.Labels.Strings(), Pod: p.Pod}
-	if p.Addr.IsValid() {
-		out.IP = p.Addr.String()
-	}
-	return out
-}
-
-// The words that a request may use in its conditions, with their meaning.
-var (
-	eventTypes = map[gen.EventType]flow.Type{
-		gen.EventDrop: flow.Drop, gen.EventVerdict: flow.Verdict, gen.EventAudit: flow.Audit, gen.EventLost: flow.Lost,
-	}
-	verdicts   = map[gen.Verdict]policytypes.Verdict{gen.VerdictAllow: policytypes.Allow, gen.VerdictDeny: policytypes.Deny}
-	directions = map[gen.Direction]policytypes.Direction{gen.DirectionIngress: policytypes.Ingress, gen.DirectionEgress: policytypes.Egress}
-)
+// monitorTypes are the types of events that the data plane sends.
+var monitorTypes = []string{"drop", "verdict", "audit", "lost"}
 
 // newEventFilter reads the conditions of a request. ref is the endpoint that the request
 // names; if it names none, ref.Kind is "".
-func newEventFilter(p gen.GetMonitorParams) (f filter.Filter, ref id.Ref, err error) {
-	f.Port = value(p.Port)
-	for _, word := range p.Type {
-		t, err := meaning("type", word, eventTypes, "use drop, verdict, audit or lost")
-		if err != nil {
-			return f, ref, err
+func newEventFilter(p gen.GetMonitorParams) (wanted func(*flow.Flow) bool, ref id.Ref, err error) {
+	f := filter.Filter{"verdict": fieldValues(p.Verdict), "traffic_direction": fieldValues(p.Direction), "identity": fieldValues(p.Identity), "ip": fieldValues(p.IP), "port": fieldValues(p.Port)}
+	for _, t := range p.Type {
+		if !slices.Contains(monitorTypes, string(t)) {
+			return nil, ref, v1.Errorf(v1.CodeInvalid, "use drop, verdict, audit or lost; weir observe has more", "type: %q is not known", t)
 		}
-		f.Types = append(f.Types, *t)
+		f["type"] = append(f["type"], string(t))
 	}
-	if v := value(p.Verdict); v != "" {
-		if f.Verdict, err = meaning("verdict", v, verdicts, "use allow or deny"); err != nil {
-			return f, ref, err
-		}
-	}
-	if d := value(p.Direction); d != "" {
-		if f.Direction, err = meaning("direction", d, directions, "use ingress or egress"); err != nil {
-			return f, ref, err
-		}
-	}
-	if p.Identity != nil {
-		n := identity.NumericIdentity(*p.Identity)
-		f.Identity = &n
+	if len(p.Type) == 0 {
+		f["type"] = monitorTypes
 	}
 	if text := value(p.Endpoint); text != "" {
 		if ref, err = id.Parse(text); err != nil {
-			return f, ref, v1.NewError(v1.CodeInvalid, err, "")
+			return nil, ref, v1.NewError(v1.CodeInvalid, err, "")
 		}
 		if ref.Kind == id.KindContainer || ref.Kind == id.KindCNIAttachment {
-			return f, ref, v1.Errorf(v1.CodeInvalid, "use the endpoint's id, its pod-name: or its address", "endpoint: events cannot be selected by %s", ref.Kind)
-		}
-		f.Endpoint, f.Pod, f.Addr = ref.ID, ref.Text, ref.Addr // exactly one of the three is set
-	}
-	if text := value(p.IP); text != "" {
-		if f.Prefix, err = netip.ParsePrefix(text); err != nil {
-			a, err := parseAddr("ip", text)
-			if err != nil {
-				return f, ref, err
-			}
-			f.Prefix = netip.PrefixFrom(a, a.BitLen())
+			return nil, ref, v1.Errorf(v1.CodeInvalid, "use the endpoint's id, its pod-name: or its address", "endpoint: events cannot be selected by %s", ref.Kind)
 		}
 	}
 	if text := value(p.Proto); text != "" {
 		proto, err := wiretypes.ParseProto(text)
 		if err != nil {
-			return f, ref, v1.NewError(v1.CodeInvalid, err, "")
+			return nil, ref, v1.NewError(v1.CodeInvalid, err, "")
 		}
-		f.Protocol = &proto
+		f["protocol"] = fieldValues(new(uint8(proto)))
 	}
-	return f, ref, nil
+	match, err := filter.Compile([]filter.Filter{f}, nil)
+	if err != nil {
+		return nil, ref, v1.NewError(v1.CodeInvalid, err, "")
+	}
+	return func(f *flow.Flow) bool { return match(f) && concerns(f, ref) }, ref, nil
 }
 
-// meaning returns what a word of a request stands for.
-func meaning[W ~string, T any](field string, word W, known map[W]T, next string) (*T, error) {
-	if m, ok := known[word]; ok {
-		return &m, nil
+// concerns reports whether an event may be about the packets of an endpoint.
+func concerns(f *flow.Flow, ref id.Ref) bool {
+	switch {
+	case f.Type == flow.Lost:
+		return f.Loss == flow.LossKernel || f.Loss == flow.LossReader
+	case ref.Text != "":
+		return f.Source.Pod == ref.Text || f.Destination.Pod == ref.Text
+	case ref.Addr.IsValid():
+		return f.Source.Addr == ref.Addr || f.Destination.Addr == ref.Addr
 	}
-	return nil, v1.Errorf(v1.CodeInvalid, next, "%s: %q is not known", field, word)
+	return ref.ID == 0 || f.Endpoint == ref.ID
+}
+
+// fieldValues returns an optional parameter as the values of a filter field.
+func fieldValues[T any](v *T) []string {
+	if v == nil || fmt.Sprint(*v) == "" {
+		return nil
+	}
+	return []string{fmt.Sprint(*v)}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/loadbalancer"
@@ -30,6 +31,7 @@ type Sources struct {
 	IPAM       leaseKeeper
 	Explainer  explainer
 	Events     eventSource
+	Flows      *ring.Ring
 	Nodes      func() []cluster.Node
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if
 	// the reason is not known.

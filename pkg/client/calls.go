@@ -3,14 +3,10 @@ package client
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 	"net/netip"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 )
 
@@ -235,47 +231,6 @@ func (c *Client) Release(ctx context.Context, addr netip.Addr, lease string) err
 		return c.api.DeleteIPAM(ctx, addr.String(), p)
 	})
 	return err
-}
-
-// Monitor calls emit for every event that passes the filter, until ctx ends, emit fails
-// or the agent closes the connection. It returns nil if ctx ended, and the unchanged
-// error of emit. started is called once the agent has subscribed; nil is fine.
-func (c *Client) Monitor(ctx context.Context, p gen.GetMonitorParams, started func(), emit func(gen.Event) error) error {
-	const what = "follow the events"
-	ended := func(err error) error {
-		if ctx.Err() != nil {
-			return nil
-		}
-		return c.explain(what, err)
-	}
-	resp, err := c.api.GetMonitor(ctx, &p)
-	if err != nil {
-		return ended(err)
-	}
-	defer resp.Body.Close()
-	if err := c.check(what, resp); err != nil {
-		return err
-	}
-	if started != nil {
-		started()
-	}
-	lines := json.NewDecoder(resp.Body)
-	for {
-		var e gen.Event
-		err := lines.Decode(&e)
-		var syntax *json.SyntaxError
-		switch {
-		case errors.As(err, &syntax):
-			return v1.Errorf(v1.CodeInternal, "compare the versions with weir version", "%s: read an event: %w", what, err)
-		case errors.Is(err, io.EOF) && ctx.Err() == nil:
-			return v1.Errorf(v1.CodeUnreachable, "check whether weir-agent was stopped", "%s: the agent on %s ended the stream", what, c.socket)
-		case err != nil:
-			return ended(err)
-		}
-		if err := emit(e); err != nil {
-			return err
-		}
-	}
 }
 
 func segment(namespace string) string {

@@ -59,7 +59,7 @@ func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("the request differs from the spec: %w", err)
 	}
 	resp, err := v.next.RoundTrip(r)
-	if err != nil || route.Operation.OperationID == "getMonitor" && resp.StatusCode == 200 {
+	if err != nil || resp.Header.Get("Content-Type") == "application/x-ndjson" {
 		v.seen[route.Operation.OperationID] = err == nil
 		return resp, err
 	}
@@ -236,6 +236,7 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 		return nil
 	}))
 	require.Equal(t, uint32(12), got[0].Rule.ID)
+	tryFlows(t, c)
 
 	doc, err := openapi3.NewLoader().LoadFromData(v1.Spec)
 	ok(err)

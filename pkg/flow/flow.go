@@ -3,6 +3,7 @@ package flow
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/weirnet/weir/pkg/drop"
@@ -20,10 +21,13 @@ const (
 	Drop    Type = 1   // a packet was dropped
 	Verdict Type = 2   // a connection was judged in one direction
 	Audit   Type = 3   // a connection was denied in one direction and let through all the same
-	Lost    Type = 255 // events are missing here; only Time, Lost and maybe Endpoint are set
+	Ended   Type = 4   // a connection left the conntrack table; see Flow.Closed
+	Request Type = 129 // the proxy handled an HTTP request or a DNS query; see Flow.L7
+	Change  Type = 130 // the agent changed its state; only Time and Agent are set
+	Lost    Type = 255 // events are missing here; only Time, Lost, Loss and maybe Endpoint are set
 )
 
-// String prints "drop", "verdict", "audit" or "lost".
+// String prints "drop", "verdict", "audit", "end", "l7", "agent" or "lost".
 func (t Type) String() string {
 	switch t {
 	case Drop:
@@ -32,6 +36,12 @@ func (t Type) String() string {
 		return "verdict"
 	case Audit:
 		return "audit"
+	case Ended:
+		return "end"
+	case Request:
+		return "l7"
+	case Change:
+		return "agent"
 	case Lost:
 		return "lost"
 	}
@@ -42,20 +52,63 @@ func (t Type) String() string {
 type End struct {
 	Identity identity.NumericIdentity
 	Labels   labels.LabelArray // of the identity; nil: not known
-	Pod      string            // namespace/name; empty: no pod of this node
+	Pod      string            // namespace/name; empty: no known pod
+	Endpoint uint16            // 0: no endpoint of this node
+	Workload string            // the pod's controller as Kind/name, such as Deployment/web; empty: none
+	Service  string            // namespace/name of the Service through which the client reached this end
+	Names    []string          // DNS names that the client resolved to this address, without the final dot
+}
+
+// Namespace returns the namespace of the pod, from its name or its labels, or else that of
+// the Service; empty: neither is known.
+func (e *End) Namespace() string {
+	if namespace, _, ok := strings.Cut(e.Pod, "/"); ok {
+		return namespace
+	}
+	if namespace, ok := e.Labels.Get(labels.SourceK8s, labels.KeyPodNamespace); ok {
+		return namespace
+	}
+	namespace, _, _ := strings.Cut(e.Service, "/")
+	return namespace
+}
+
+// Group names the end together with its replicas: namespace/workload, or else the pod, the
+// Service, a DNS name or the identity. All outside addresses without a name are "world".
+func (e *End) Group() string {
+	_, workload, _ := strings.Cut(e.Workload, "/")
+	switch {
+	case workload != "":
+		return e.Namespace() + "/" + workload
+	case e.Pod != "":
+		return e.Pod
+	case e.Service != "":
+		return "svc:" + e.Service
+	case len(e.Names) > 0:
+		return e.Names[0]
+	case e.Labels.HasWorld():
+		return labels.NameWorld
+	case e.Identity.IsReserved() || e.Identity == identity.InvalidIdentity:
+		return e.Identity.String()
+	}
+	return fmt.Sprintf("identity %d", uint32(e.Identity))
 }
 
 // Peer is one end of a flow.
 type Peer struct {
-	*End                                    // nil only in a flow of type Lost
+	*End                                    // nil only in flows of the types Lost and Change
 	Addr           netip.Addr               // zero if the packet was not IP
 	PrefixIdentity identity.NumericIdentity // 0 if no prefix selector covers the address
 	Port           uint16                   // of an ICMP echo: the identifier, at the source
 }
 
-// Flow is one event with names. In a verdict of a policy, source and destination are
-// those of the connection; in every other event, those of the packet.
+// Flow is one event with names. Its source is the initiator of the connection if
+// OfConnection says so, and otherwise the sender of the packet.
 type Flow struct {
+	Seq         uint64  // position in the history, from 1; 0 for a reader's own loss
+	Origin      *Origin // set by the history
+	L7          *L7     // of type Request
+	Closed      *Closed // of type Ended
+	Agent       *Agent  // of type Change
 	Time        time.Time
 	Source      Peer
 	Destination Peer
@@ -72,6 +125,39 @@ type Flow struct {
 	TCPFlags    TCPFlags
 	ICMPType    uint8 // of ICMP and ICMPv6
 	ICMPCode    uint8
+	Match       Match // of Ref
+	Proxied     bool  // the connection goes to the proxy
+	Loss        Loss  // of type Lost
+}
+
+// HasPeers reports whether the flow is about traffic, so that both of its peers have an End.
+func (f *Flow) HasPeers() bool { return f.Source.End != nil && f.Destination.End != nil }
+
+// OfConnection reports whether the source is known to be the initiator of a connection.
+func (f *Flow) OfConnection() bool { return f.HasPeers() && (f.Type != Drop || f.Reason.IsPolicy()) }
+
+// Outcome says what happened to the traffic: "forwarded", "redirected" (to the proxy),
+// "dropped", or "audit" (denied, but let through).
+func (f *Flow) Outcome() string {
+	switch {
+	case f.Type == Audit || f.L7 != nil && f.L7.Audit:
+		return "audit"
+	case f.Verdict != policytypes.Allow:
+		return "dropped"
+	case f.Proxied && f.Type == Verdict:
+		return "redirected"
+	}
+	return "forwarded"
+}
+
+// UUID identifies the flow among those of all nodes and all starts of their agents. It is
+// empty for a flow that is in no history.
+func (f *Flow) UUID() string {
+	if f.Origin == nil || f.Seq == 0 {
+		return ""
+	}
+	run := f.Origin.Run
+	return fmt.Sprintf("%08x-%04x-8%03x-8%03x-%012x", run>>32, run>>16&0xffff, run>>4&0xfff, run&0xf, f.Seq&(1<<48-1)) // RFC 9562, version 8
 }
 
 // TCPFlags are the flags of a TCP header (RFC 9293, section 3.1).

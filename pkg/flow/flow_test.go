@@ -7,8 +7,8 @@ import (
 
 // The history of an agent is 16384 flows by value.
 func TestAFlowStaysSmall(t *testing.T) {
-	if size := unsafe.Sizeof(Flow{}); size > 144 {
-		t.Errorf("a flow has %d bytes, want at most 144", size)
+	if size := unsafe.Sizeof(Flow{}); size > 192 {
+		t.Errorf("a flow has %d bytes, want at most 192", size)
 	}
 }
 

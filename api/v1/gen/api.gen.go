@@ -163,8 +163,11 @@ func (e Enforcement) Valid() bool {
 
 // Defines values for EventType.
 const (
+	EventAgent   EventType = "agent"
 	EventAudit   EventType = "audit"
 	EventDrop    EventType = "drop"
+	EventEnd     EventType = "end"
+	EventL7      EventType = "l7"
 	EventLost    EventType = "lost"
 	EventVerdict EventType = "verdict"
 )
@@ -172,9 +175,15 @@ const (
 // Valid indicates whether the value is a known member of the EventType enum.
 func (e EventType) Valid() bool {
 	switch e {
+	case EventAgent:
+		return true
 	case EventAudit:
 		return true
 	case EventDrop:
+		return true
+	case EventEnd:
+		return true
+	case EventL7:
 		return true
 	case EventLost:
 		return true
@@ -369,6 +378,17 @@ func (e VerdictChangeKind) Valid() bool {
 type Addressing struct {
 	Ipv4 string `json:"ipv4,omitempty,omitzero"`
 	Ipv6 string `json:"ipv6,omitempty,omitzero"`
+}
+
+// AgentChange defines model for AgentChange.
+type AgentChange struct {
+	Endpoint EventPeer `json:"endpoint,omitempty,omitzero"`
+	Error    string    `json:"error,omitempty,omitzero"`
+
+	// Kind agent-started, policy-updated, policy-deleted, endpoint-created, endpoint-built, endpoint-failed or endpoint-deleted.
+	Kind     string    `json:"kind"`
+	Policy   PolicyRef `json:"policy,omitempty,omitzero"`
+	Revision uint64    `json:"revision,omitempty,omitzero"`
 }
 
 // Bandwidth Limits of bandwidth, with the names and units of the CNI capability bandwidth. Ingress is the traffic to the pod,
@@ -640,8 +660,10 @@ type Error struct {
 
 // Event defines model for Event.
 type Event struct {
-	Destination EventPeer `json:"destination,omitempty,omitzero"`
-	Direction   Direction `json:"direction,omitempty,omitzero"`
+	Agent       AgentChange `json:"agent,omitempty,omitzero"`
+	Closed      FlowEnd     `json:"closed,omitempty,omitzero"`
+	Destination EventPeer   `json:"destination,omitempty,omitzero"`
+	Direction   Direction   `json:"direction,omitempty,omitzero"`
 
 	// Endpoint Endpoint that judged or dropped the packet.
 	Endpoint uint16 `json:"endpoint,omitempty,omitzero"`
@@ -650,14 +672,24 @@ type Event struct {
 	IcmpCode uint8 `json:"icmpCode,omitempty,omitzero"`
 
 	// IcmpType Absent if 0.
-	IcmpType uint8 `json:"icmpType,omitempty,omitzero"`
+	IcmpType uint8       `json:"icmpType,omitempty,omitzero"`
+	L7       FlowRequest `json:"l7,omitempty,omitzero"`
 
 	// Length Bytes of the packet.
 	Length uint32 `json:"length,omitempty,omitzero"`
 
 	// Lost For the type lost: the number of events that this reader missed, or that were left out because the endpoint exceeded its share of the event ring.
-	Lost  uint64 `json:"lost,omitempty,omitzero"`
-	Proto string `json:"proto,omitempty,omitzero"`
+	Lost uint64 `json:"lost,omitempty,omitzero"`
+
+	// LostAt kernel, reader, ends, proxy or disk.
+	LostAt string `json:"lostAt,omitempty,omitzero"`
+
+	// Node cluster/node of the agent.
+	Node string `json:"node,omitempty,omitzero"`
+
+	// Outcome forwarded, redirected (to the proxy), dropped, or audit (denied, but let through).
+	Outcome string `json:"outcome,omitempty,omitzero"`
+	Proto   string `json:"proto,omitempty,omitzero"`
 
 	// Reason Why it was dropped.
 	Reason   string    `json:"reason,omitempty,omitzero"`
@@ -665,15 +697,25 @@ type Event struct {
 	Source   EventPeer `json:"source,omitempty,omitzero"`
 	TCPFlags string    `json:"tcpFlags,omitempty,omitzero"`
 	Time     time.Time `json:"time"`
-	Type     EventType `json:"type"`
-	Verdict  Verdict   `json:"verdict,omitempty,omitzero"`
+
+	// Type GET /monitor has only the first four.
+	Type EventType `json:"type"`
+
+	// UUID Only in GET /flow, like the following fields.
+	UUID    string  `json:"uuid,omitempty,omitzero"`
+	Verdict Verdict `json:"verdict,omitempty,omitzero"`
 }
 
 // EventPeer defines model for EventPeer.
 type EventPeer struct {
+	// Endpoint Absent if the end is not on this node. Only in GET /flow, like the following fields.
+	Endpoint uint16   `json:"endpoint,omitempty,omitzero"`
 	Identity uint32   `json:"identity"`
 	IP       string   `json:"ip,omitempty,omitzero"`
 	Labels   []string `json:"labels,omitempty,omitzero"`
+
+	// Names DNS names that the client resolved to the address.
+	Names []string `json:"names,omitempty,omitzero"`
 
 	// Pod namespace/name, if known.
 	Pod  string `json:"pod,omitempty,omitzero"`
@@ -681,9 +723,15 @@ type EventPeer struct {
 
 	// PrefixIdentity Absent if no prefix of a policy covers the address.
 	PrefixIdentity uint32 `json:"prefixIdentity,omitempty,omitzero"`
+
+	// Service namespace/name of the Service through which the client reached this end.
+	Service string `json:"service,omitempty,omitzero"`
+
+	// Workload The pod's controller as Kind/name.
+	Workload string `json:"workload,omitempty,omitzero"`
 }
 
-// EventType defines model for EventType.
+// EventType GET /monitor has only the first four.
 type EventType string
 
 // Explanation defines model for Explanation.
@@ -708,6 +756,96 @@ type Explanation struct {
 
 	// Verdict allow or deny; mixed if the verdicts of the parts differ.
 	Verdict Verdict `json:"verdict"`
+}
+
+// FlowEnd defines model for FlowEnd.
+type FlowEnd struct {
+	// Bytes Of both directions.
+	Bytes  uint64 `json:"bytes"`
+	Egress Rule   `json:"egress,omitempty,omitzero"`
+
+	// Ended Time of the last packet, exact to a second.
+	Ended time.Time `json:"ended"`
+
+	// How closed, reset, expired or purged.
+	How     string `json:"how"`
+	Ingress Rule   `json:"ingress,omitempty,omitzero"`
+
+	// Opened Exact to a second.
+	Opened time.Time `json:"opened,omitempty,omitzero"`
+
+	// Packets Of both directions.
+	Packets uint64 `json:"packets"`
+}
+
+// FlowPair defines model for FlowPair.
+type FlowPair struct {
+	// Bytes Of the connections that have ended.
+	Bytes uint64 `json:"bytes,omitempty,omitzero"`
+
+	// Count Allowed connections, or denied packets and requests.
+	Count uint64 `json:"count"`
+
+	// From A workload, pod, DNS name or identity.
+	From string    `json:"from"`
+	Last time.Time `json:"last"`
+
+	// Port Such as 80/TCP, or only the protocol.
+	Port string `json:"port"`
+	To   string `json:"to"`
+
+	// Why The rule or the reason of the last denial.
+	Why string `json:"why,omitempty,omitzero"`
+}
+
+// FlowRequest defines model for FlowRequest.
+type FlowRequest struct {
+	Addresses []string `json:"addresses,omitempty,omitzero"`
+	Host      string   `json:"host,omitempty,omitzero"`
+	LatencyNs int64    `json:"latencyNs,omitempty,omitzero"`
+	Method    string   `json:"method,omitempty,omitzero"`
+	Path      string   `json:"path,omitempty,omitzero"`
+
+	// Protocol DNS, or a version of HTTP such as HTTP/1.1.
+	Protocol string `json:"protocol"`
+
+	// Query The name in a DNS query.
+	Query     string `json:"query,omitempty,omitzero"`
+	QueryType string `json:"queryType,omitempty,omitzero"`
+
+	// Rcode Absent if 0.
+	Rcode  int `json:"rcode,omitempty,omitzero"`
+	Status int `json:"status,omitempty,omitzero"`
+
+	// TTL Seconds.
+	TTL uint32 `json:"ttl,omitempty,omitzero"`
+}
+
+// FlowStats defines model for FlowStats.
+type FlowStats struct {
+	Denied []FlowPair `json:"denied"`
+
+	// Held Flows in the history.
+	Held uint64 `json:"held"`
+
+	// Lost Events that were lost since then.
+	Lost uint64 `json:"lost"`
+
+	// Oldest Time of the oldest flow in the summary.
+	Oldest time.Time `json:"oldest,omitempty,omitzero"`
+
+	// Rate Flows per second since then.
+	Rate float64 `json:"rate"`
+
+	// Seen Flows since the agent started.
+	Seen uint64 `json:"seen"`
+
+	// Size Flows that the history has room for.
+	Size    uint64     `json:"size"`
+	Talkers []FlowPair `json:"talkers"`
+
+	// Types Flows by type.
+	Types map[string]uint64 `json:"types"`
 }
 
 // IPAMRequest defines model for IPAMRequest.
@@ -1200,6 +1338,36 @@ type ListEndpointsParams struct {
 	State []EndpointState `form:"state,omitempty" json:"state,omitempty,omitzero"`
 }
 
+// GetFlowsParams defines parameters for GetFlows.
+type GetFlowsParams struct {
+	// Number Only this many of the newest flows that match; 0 is no limit.
+	Number int `form:"number,omitempty" json:"number,omitempty,omitzero"`
+
+	// First The number counts the oldest flows instead.
+	First bool `form:"first,omitempty" json:"first,omitempty,omitzero"`
+
+	// Follow Go on with new flows. A client that has received the header misses none.
+	Follow bool       `form:"follow,omitempty" json:"follow,omitempty,omitzero"`
+	Since  *time.Time `form:"since,omitempty" json:"since,omitempty"`
+	Until  *time.Time `form:"until,omitempty" json:"until,omitempty"`
+
+	// Allow A JSON list of filters, such as [{"verdict":["deny"]}]; see docs/flows.md. A flow must match one of them.
+	Allow *string `form:"allow,omitempty" json:"allow,omitempty"`
+
+	// Deny A JSON list of filters. A flow must match none of them.
+	Deny *string `form:"deny,omitempty" json:"deny,omitempty"`
+
+	// Mask Only these fields, such as source.pod, beside time and type.
+	Mask []string `form:"mask,omitempty" json:"mask,omitempty,omitzero"`
+}
+
+// GetFlowStatsParams defines parameters for GetFlowStats.
+type GetFlowStatsParams struct {
+	// Top Length of the lists; 0 is 10.
+	Top   int        `form:"top,omitempty" json:"top,omitempty,omitzero"`
+	Since *time.Time `form:"since,omitempty" json:"since,omitempty"`
+}
+
 // ListIdentitiesParams defines parameters for ListIdentities.
 type ListIdentitiesParams struct {
 	// Label Only identities that have all of these labels, as source:key=value.
@@ -1444,6 +1612,16 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /endpoint/{id}/timeline (the `GetEndpointTimeline` operationId).
 	GetEndpointTimeline(ctx context.Context, id EndpointID, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetFlows Flows of the history, oldest first, one JSON object on each line. Without number and since, all of them, or with follow only new ones.
+	//
+	// Corresponds with GET /flow (the `GetFlows` operationId).
+	GetFlows(ctx context.Context, params *GetFlowsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetFlowStats A summary of the flows in the history.
+	//
+	// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
+	GetFlowStats(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetHealthz The overall state of the agent and the state of every component. The answer is 200 in every state.
 	//
@@ -1779,6 +1957,36 @@ func (c *Client) GetEndpointLog(ctx context.Context, id EndpointID, reqEditors .
 // Corresponds with GET /endpoint/{id}/timeline (the `GetEndpointTimeline` operationId).
 func (c *Client) GetEndpointTimeline(ctx context.Context, id EndpointID, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetEndpointTimelineRequest(c.Server, id)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetFlows Flows of the history, oldest first, one JSON object on each line. Without number and since, all of them, or with follow only new ones.
+//
+// Corresponds with GET /flow (the `GetFlows` operationId).
+func (c *Client) GetFlows(ctx context.Context, params *GetFlowsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetFlowsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetFlowStats A summary of the flows in the history.
+//
+// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
+func (c *Client) GetFlowStats(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetFlowStatsRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -2609,6 +2817,194 @@ func NewGetEndpointTimelineRequest(server string, id EndpointID) (*http.Request,
 	queryURL, err := serverURL.Parse(operationPath)
 	if err != nil {
 		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetFlowsRequest constructs an http.Request for the GetFlows method
+func NewGetFlowsRequest(server string, params *GetFlowsParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/flow")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "number", params.Number, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "first", params.First, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "follow", params.Follow, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if params.Since != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "since", *params.Since, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Until != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "until", *params.Until, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Allow != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "allow", *params.Allow, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Deny != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deny", *params.Deny, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Mask != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "mask", params.Mask, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetFlowStatsRequest constructs an http.Request for the GetFlowStats method
+func NewGetFlowStatsRequest(server string, params *GetFlowStatsParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/flow/stats")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "top", params.Top, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if params.Since != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "since", *params.Since, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
 	}
 
 	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
@@ -3765,6 +4161,20 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /endpoint/{id}/timeline (the `GetEndpointTimeline` operationId).
 	GetEndpointTimelineWithResponse(ctx context.Context, id EndpointID, reqEditors ...RequestEditorFn) (*GetEndpointTimelineResponse, error)
 
+	// GetFlowsWithResponse Flows of the history, oldest first, one JSON object on each line. Without number and since, all of them, or with follow only new ones.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /flow (the `GetFlows` operationId).
+	GetFlowsWithResponse(ctx context.Context, params *GetFlowsParams, reqEditors ...RequestEditorFn) (*GetFlowsResponse, error)
+
+	// GetFlowStatsWithResponse A summary of the flows in the history.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
+	GetFlowStatsWithResponse(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*GetFlowStatsResponse, error)
+
 	// GetHealthzWithResponse The overall state of the agent and the state of every component. The answer is 200 in every state.
 	//
 	// Returns a wrapper object for the known response body format(s).
@@ -4497,6 +4907,95 @@ func (r GetEndpointTimelineResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetEndpointTimelineResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetFlowsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r GetFlowsResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r GetFlowsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetFlowsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetFlowsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetFlowsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetFlowStatsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *FlowStats
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetFlowStatsResponse) GetJSON200() *FlowStats {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r GetFlowStatsResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r GetFlowStatsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetFlowStatsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetFlowStatsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetFlowStatsResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -5686,6 +6185,32 @@ func (c *ClientWithResponses) GetEndpointTimelineWithResponse(ctx context.Contex
 	return ParseGetEndpointTimelineResponse(rsp)
 }
 
+// GetFlowsWithResponse Flows of the history, oldest first, one JSON object on each line. Without number and since, all of them, or with follow only new ones.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /flow (the `GetFlows` operationId).
+func (c *ClientWithResponses) GetFlowsWithResponse(ctx context.Context, params *GetFlowsParams, reqEditors ...RequestEditorFn) (*GetFlowsResponse, error) {
+	rsp, err := c.GetFlows(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetFlowsResponse(rsp)
+}
+
+// GetFlowStatsWithResponse A summary of the flows in the history.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
+func (c *ClientWithResponses) GetFlowStatsWithResponse(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*GetFlowStatsResponse, error) {
+	rsp, err := c.GetFlowStats(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetFlowStatsResponse(rsp)
+}
+
 // GetHealthzWithResponse The overall state of the agent and the state of every component. The answer is 200 in every state.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -6358,6 +6883,65 @@ func ParseGetEndpointTimelineResponse(rsp *http.Response) (*GetEndpointTimelineR
 	switch {
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
 		var dest []Station
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetFlowsResponse parses an HTTP response from a GetFlowsWithResponse call
+func ParseGetFlowsResponse(rsp *http.Response) (*GetFlowsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetFlowsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetFlowStatsResponse parses an HTTP response from a GetFlowStatsWithResponse call
+func ParseGetFlowStatsResponse(rsp *http.Response) (*GetFlowStatsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetFlowStatsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest FlowStats
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
@@ -7099,6 +7683,12 @@ type ServerInterface interface {
 	// GetEndpointTimeline The stations that the endpoint passed, in order, with times.
 	// (GET /endpoint/{id}/timeline)
 	GetEndpointTimeline(w http.ResponseWriter, r *http.Request, id EndpointID)
+	// GetFlows Flows of the history, oldest first, one JSON object on each line. Without number and since, all of them, or with follow only new ones.
+	// (GET /flow)
+	GetFlows(w http.ResponseWriter, r *http.Request, params GetFlowsParams)
+	// GetFlowStats A summary of the flows in the history.
+	// (GET /flow/stats)
+	GetFlowStats(w http.ResponseWriter, r *http.Request, params GetFlowStatsParams)
 	// GetHealthz The overall state of the agent and the state of every component. The answer is 200 in every state.
 	// (GET /healthz)
 	GetHealthz(w http.ResponseWriter, r *http.Request)
@@ -7505,6 +8095,176 @@ func (siw *ServerInterfaceWrapper) GetEndpointTimeline(w http.ResponseWriter, r 
 
 	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		siw.Handler.GetEndpointTimeline(w, r, id)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// GetFlows operation middleware
+func (siw *ServerInterfaceWrapper) GetFlows(w http.ResponseWriter, r *http.Request) {
+
+	var err error
+	_ = err
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params GetFlowsParams
+
+	// ------------- Optional query parameter "number" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "number", r.URL.Query(), &params.Number, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "number"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "number", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "first" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "first", r.URL.Query(), &params.First, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "first"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "first", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "follow" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "follow", r.URL.Query(), &params.Follow, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "follow"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "follow", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "since" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "since", r.URL.Query(), &params.Since, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "since"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "since", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "until" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "until", r.URL.Query(), &params.Until, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "until"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "until", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "allow" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "allow", r.URL.Query(), &params.Allow, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "allow"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "allow", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "deny" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "deny", r.URL.Query(), &params.Deny, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "deny"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "deny", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "mask" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "mask", r.URL.Query(), &params.Mask, runtime.BindQueryParameterOptions{Type: "array", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "mask"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "mask", Err: err})
+		}
+		return
+	}
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.GetFlows(w, r, params)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// GetFlowStats operation middleware
+func (siw *ServerInterfaceWrapper) GetFlowStats(w http.ResponseWriter, r *http.Request) {
+
+	var err error
+	_ = err
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params GetFlowStatsParams
+
+	// ------------- Optional query parameter "top" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "top", r.URL.Query(), &params.Top, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "top"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "top", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "since" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "since", r.URL.Query(), &params.Since, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "since"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "since", Err: err})
+		}
+		return
+	}
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.GetFlowStats(w, r, params)
 	}))
 
 	for _, middleware := range siw.HandlerMiddlewares {
@@ -8341,6 +9101,8 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/config", wrapper.GetConfig)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/map", wrapper.ListMaps)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/monitor", wrapper.GetMonitor)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/flow", wrapper.GetFlows)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/flow/stats", wrapper.GetFlowStats)
 	m.HandleFunc(http.MethodDelete+" "+options.BaseURL+"/endpoint", wrapper.DeleteEndpoints)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/endpoint", wrapper.ListEndpoints)
 	m.HandleFunc(http.MethodDelete+" "+options.BaseURL+"/endpoint/{id}", wrapper.DeleteEndpoint)
@@ -8847,6 +9609,113 @@ type GetEndpointTimelinedefaultJSONResponse struct {
 }
 
 func (response GetEndpointTimelinedefaultJSONResponse) VisitGetEndpointTimelineResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetFlowsRequestObject struct {
+	Params GetFlowsParams
+}
+
+type GetFlowsResponseObject interface {
+	VisitGetFlowsResponse(w http.ResponseWriter) error
+}
+
+type GetFlows200ApplicationXNdjsonResponse struct {
+	Body          io.Reader
+	ContentLength int64
+}
+
+func (response GetFlows200ApplicationXNdjsonResponse) VisitGetFlowsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	if response.ContentLength != 0 {
+		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
+	}
+	w.WriteHeader(200)
+
+	if closer, ok := response.Body.(io.ReadCloser); ok {
+		defer closer.Close()
+	}
+	flusher, ok := w.(http.Flusher)
+	if !ok {
+		// If w doesn't support flushing, fall back to io.Copy.
+		_, err := io.Copy(w, response.Body)
+		return err
+	}
+	// text/event-stream messages are typically small; use a
+	// modest buffer and flush after each chunk so clients see
+	// events immediately instead of waiting on OS buffering.
+	buf := make([]byte, 4096)
+	for {
+		n, err := response.Body.Read(buf)
+		if n > 0 {
+			if _, writeErr := w.Write(buf[:n]); writeErr != nil {
+				return writeErr
+			}
+			flusher.Flush()
+		}
+		if err != nil {
+			if err == io.EOF {
+				return nil
+			}
+			return err
+		}
+	}
+}
+
+type GetFlowsdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response GetFlowsdefaultJSONResponse) VisitGetFlowsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetFlowStatsRequestObject struct {
+	Params GetFlowStatsParams
+}
+
+type GetFlowStatsResponseObject interface {
+	VisitGetFlowStatsResponse(w http.ResponseWriter) error
+}
+
+type GetFlowStats200JSONResponse FlowStats
+
+func (response GetFlowStats200JSONResponse) VisitGetFlowStatsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetFlowStatsdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response GetFlowStatsdefaultJSONResponse) VisitGetFlowStatsResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
@@ -9743,6 +10612,12 @@ type StrictServerInterface interface {
 	// GetEndpointTimeline The stations that the endpoint passed, in order, with times.
 	// (GET /endpoint/{id}/timeline)
 	GetEndpointTimeline(ctx context.Context, request GetEndpointTimelineRequestObject) (GetEndpointTimelineResponseObject, error)
+	// GetFlows Flows of the history, oldest first, one JSON object on each line. Without number and since, all of them, or with follow only new ones.
+	// (GET /flow)
+	GetFlows(ctx context.Context, request GetFlowsRequestObject) (GetFlowsResponseObject, error)
+	// GetFlowStats A summary of the flows in the history.
+	// (GET /flow/stats)
+	GetFlowStats(ctx context.Context, request GetFlowStatsRequestObject) (GetFlowStatsResponseObject, error)
 	// GetHealthz The overall state of the agent and the state of every component. The answer is 200 in every state.
 	// (GET /healthz)
 	GetHealthz(ctx context.Context, request GetHealthzRequestObject) (GetHealthzResponseObject, error)
@@ -10162,6 +11037,58 @@ func (sh *strictHandler) GetEndpointTimeline(w http.ResponseWriter, r *http.Requ
 		sh.options.ResponseErrorHandlerFunc(w, r, err)
 	} else if validResponse, ok := response.(GetEndpointTimelineResponseObject); ok {
 		if err := validResponse.VisitGetEndpointTimelineResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// GetFlows operation middleware
+func (sh *strictHandler) GetFlows(w http.ResponseWriter, r *http.Request, params GetFlowsParams) {
+	var request GetFlowsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.GetFlows(ctx, request.(GetFlowsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetFlows")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(GetFlowsResponseObject); ok {
+		if err := validResponse.VisitGetFlowsResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// GetFlowStats operation middleware
+func (sh *strictHandler) GetFlowStats(w http.ResponseWriter, r *http.Request, params GetFlowStatsParams) {
+	var request GetFlowStatsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.GetFlowStats(ctx, request.(GetFlowStatsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetFlowStats")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(GetFlowStatsResponseObject); ok {
+		if err := validResponse.VisitGetFlowStatsResponse(w); err != nil {
 			sh.options.ResponseErrorHandlerFunc(w, r, err)
 		}
 	} else if response != nil {

@@ -78,6 +78,7 @@ func (c Config) newHandlers(m asked) handlers {
 			IPAM:       api.Leases{PodLeases: m.Leases},
 			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Pods: pods, Sources: m.Source},
 			Events:     events{m.Flows, m.Endpoints},
+			Flows:      m.Flows,
 			Nodes:      m.Cluster.Nodes,
 			Absent:     pods.Absent,
 		}, version.String()),

@@ -2,20 +2,22 @@
 //
 // # What
 //
-// A Filter is a set of conditions on the typed values of a flow.
+// A Filter holds conditions as text, under the field names of the observer API. Compile
+// turns lists of filters into one function on the typed values of a flow.
 //
 // # Neighbours
 //
-// Made from a request by the packages of floor 4; hubble/ring asks it before a flow
-// leaves the history, so that text is made only for selected flows.
+// The packages of floor 4 make filters from requests. hubble/ring calls the function
+// before a flow leaves the history, so that text is made only for selected flows.
 //
 // # Rules
 //
-// All conditions must hold; a condition on a peer holds if one of the two ends meets it.
-// Match allocates nothing. A notice of lost events ignores every condition except the one
-// on the type, because the lost events may have been among the wanted ones.
+// An unknown field is an error, because ignoring it would select too much. A notice of
+// lost events is filtered only by its type, because the lost events may have been among
+// the wanted ones. An agent event matches no condition on traffic. Only conditions on URLs
+// and DNS queries allocate memory.
 //
 // # Try it
 //
-//	go test -bench . ./pkg/flow/filter
+//	go test ./pkg/flow/filter
 package filter

@@ -1,50 +1,100 @@
 package filter
 
 import (
-	"net/netip"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/identity"
-	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/types"
 )
 
-// Filter holds conditions. A field with its zero value is no condition.
-type Filter struct {
-	Types     []flow.Type // any of these
-	Verdict   *policytypes.Verdict
-	Direction *policytypes.Direction
-	Protocol  *types.Proto
-	Endpoint  uint16 // the endpoint that judged or dropped the packet
-	// The conditions below are on a peer.
-	Port     uint16
-	Identity *identity.NumericIdentity
-	Addr     netip.Addr
-	Prefix   netip.Prefix // contains the peer's address
-	Pod      string       // namespace/name
+// maxValues bounds the values in a list of filters, because each is tried on every flow.
+const maxValues = 1000
+
+// Filter holds conditions: the accepted values by the name of their field. A flow matches
+// if it has one of the values in every field. A field without values is no condition.
+// docs/flows.md lists the fields.
+type Filter map[string][]string
+
+// test is a compiled condition.
+type test = func(*flow.Flow) bool
+
+// Compile returns a function that reports whether a flow matches some filter of allow and
+// none of deny. An empty allow matches every flow. The function is safe for concurrent use.
+// The error names an unknown field or a wrong value.
+func Compile(allow, deny []Filter) (func(*flow.Flow) bool, error) {
+	if len(allow) == 0 {
+		allow = []Filter{{}}
+	}
+	allowed, err := compileList(allow, true)
+	if err != nil || len(deny) == 0 {
+		return allowed, err
+	}
+	denied, err := compileList(deny, false)
+	if err != nil {
+		return nil, err
+	}
+	return func(f *flow.Flow) bool { return allowed(f) && !denied(f) }, nil
 }
 
-// Match reports whether the flow meets all conditions.
-func (f *Filter) Match(fl *flow.Flow) bool {
-	if len(f.Types) > 0 && !slices.Contains(f.Types, fl.Type) {
-		return false
+// Fields returns the names of all fields, sorted.
+func Fields() []string { return slices.Sorted(maps.Keys(fields())) }
+
+// compileList compiles alternatives. ofLoss is the result of a condition that a notice of
+// lost events cannot answer.
+func compileList(list []Filter, ofLoss bool) (test, error) {
+	var alternatives []test
+	values := 0
+	for _, f := range list {
+		var all []test
+		for _, name := range slices.Sorted(maps.Keys(f)) {
+			if values += len(f[name]); values > maxValues {
+				return nil, fmt.Errorf("the filters have more than %d values; use prefixes or patterns", maxValues)
+			}
+			t, err := compileField(name, f[name], ofLoss)
+			if err != nil {
+				return nil, err
+			}
+			if len(f[name]) > 0 {
+				all = append(all, t)
+			}
+		}
+		alternatives = append(alternatives, func(f *flow.Flow) bool {
+			return !slices.ContainsFunc(all, func(t test) bool { return !t(f) })
+		})
 	}
-	if fl.Type == flow.Lost {
-		return true
+	return anyOf(alternatives), nil
+}
+
+func compileField(name string, values []string, ofLoss bool) (test, error) {
+	parse, known := fields()[name]
+	if !known {
+		return nil, fmt.Errorf("the filter field %q is not supported; use one of %s", name, strings.Join(Fields(), ", "))
 	}
-	switch {
-	case f.Verdict != nil && fl.Verdict != *f.Verdict:
-	case f.Direction != nil && fl.Direction != *f.Direction:
-	case f.Protocol != nil && fl.Protocol != *f.Protocol:
-	case f.Endpoint != 0 && fl.Endpoint != f.Endpoint:
-	case f.Port != 0 && fl.Source.Port != f.Port && fl.Destination.Port != f.Port:
-	case f.Identity != nil && fl.Source.Identity != *f.Identity && fl.Destination.Identity != *f.Identity:
-	case f.Addr.IsValid() && fl.Source.Addr != f.Addr && fl.Destination.Addr != f.Addr:
-	case f.Prefix.IsValid() && !f.Prefix.Contains(fl.Source.Addr) && !f.Prefix.Contains(fl.Destination.Addr):
-	case f.Pod != "" && fl.Source.Pod != f.Pod && fl.Destination.Pod != f.Pod:
-	default:
-		return true
+	tests := make([]test, len(values))
+	for i, value := range values {
+		var err error
+		if tests[i], err = parse(value); err != nil {
+			return nil, fmt.Errorf("filter field %s, value %q: %w", name, value, err)
+		}
 	}
-	return false
+	match := anyOf(tests)
+	if name == "type" {
+		return match, nil
+	}
+	ofAgent := name == "node_name" || name == "uuid"
+	return func(f *flow.Flow) bool {
+		if f.Type == flow.Lost {
+			return ofLoss
+		}
+		return (ofAgent || f.HasPeers()) && match(f)
+	}, nil
+}
+
+func anyOf(tests []test) test {
+	if len(tests) == 1 {
+		return tests[0]
+	}
+	return func(f *flow.Flow) bool { return slices.ContainsFunc(tests, func(t test) bool { return t(f) }) }
 }

@@ -2,80 +2,142 @@ package filter
 
 import (
 	"net/netip"
+	"os"
+	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
 )
 
-func ptr[T any](v T) *T { return &v }
-
+// dropped returns a flow with every field set. Only its source has names.
 func dropped() *flow.Flow {
 	return &flow.Flow{
-		Type: flow.Drop, Verdict: policytypes.Deny, Direction: policytypes.Ingress, Endpoint: 7, Protocol: types.ProtoTCP,
-		Source:      flow.Peer{Addr: netip.MustParseAddr("10.0.0.1"), Port: 4000, End: &flow.End{Identity: 1001, Pod: "shop/web"}},
-		Destination: flow.Peer{Addr: netip.MustParseAddr("fd00::9"), Port: 80, End: &flow.End{Identity: 1002, Pod: "shop/db"}},
+		Seq: 26, Origin: &flow.Origin{Cluster: "eu", Node: "node-1", Run: 0x0123456789abcdef},
+		Type: flow.Drop, Reason: drop.Policy, Endpoint: 7, Protocol: types.ProtoTCP, TCPFlags: 0x12, Rule: 17,
+		Ref: &policytypes.RuleRef{Kind: policytypes.KindDefaultDeny, Isolated: []policytypes.Resource{{Kind: "NetworkPolicy", Namespace: "shop", Name: "db"}}},
+		Source: flow.Peer{Addr: netip.MustParseAddr("10.0.0.1"), Port: 4000, End: &flow.End{
+			Identity: 1001, Pod: "shop/web-1", Workload: "Deployment/web", Service: "shop/front", Names: []string{"a.example.com"},
+			Labels: labels.PodLabels(labels.Pod{Namespace: "shop", Cluster: "eu", Labels: map[string]string{"app": "web"}}),
+		}},
+		Destination: flow.Peer{End: &flow.End{Identity: 2}},
+		L7:          &flow.L7{HTTP: &flow.HTTP{Method: "GET", Host: "db", Path: "/private/x", Status: 403}, DNS: &flow.DNS{Query: "a.example.com"}},
 	}
 }
 
-func TestAllConditionsMustHold(t *testing.T) {
-	for name, c := range map[string]struct {
-		filter Filter
-		want   bool
-	}{
-		"no condition":                  {Filter{}, true},
-		"its type":                      {Filter{Types: []flow.Type{flow.Audit, flow.Drop}}, true},
-		"another type":                  {Filter{Types: []flow.Type{flow.Audit}}, false},
-		"its verdict, the zero value":   {Filter{Verdict: ptr(policytypes.Deny)}, true},
-		"another verdict":               {Filter{Verdict: ptr(policytypes.Allow)}, false},
-		"its direction, the zero value": {Filter{Direction: ptr(policytypes.Ingress)}, true},
-		"another direction":             {Filter{Direction: ptr(policytypes.Egress)}, false},
-		"its port and protocol":         {Filter{Port: 80, Protocol: ptr(types.ProtoTCP)}, true},
-		"its port, other protocol":      {Filter{Port: 80, Protocol: ptr(types.ProtoUDP)}, false},
-		"a protocol that is none":       {Filter{Protocol: ptr(types.ProtoAny)}, false},
-		"port of the source":            {Filter{Port: 4000}, true},
-		"another port":                  {Filter{Port: 81}, false},
-		"identity of either side":       {Filter{Identity: ptr(identity.NumericIdentity(1001))}, true},
-		"identity 0 is a number":        {Filter{Identity: ptr(identity.NumericIdentity(0))}, false},
-		"prefix of either side":         {Filter{Prefix: netip.MustParsePrefix("fd00::/8")}, true},
-		"another prefix":                {Filter{Prefix: netip.MustParsePrefix("10.0.0.2/32")}, false},
-		"address of either side":        {Filter{Addr: netip.MustParseAddr("10.0.0.1"), Prefix: netip.MustParsePrefix("10.0.0.0/8")}, true},
-		"another address":               {Filter{Addr: netip.MustParseAddr("10.0.0.2"), Prefix: netip.MustParsePrefix("10.0.0.0/8")}, false},
-		"its endpoint":                  {Filter{Endpoint: 7}, true},
-		"another endpoint":              {Filter{Endpoint: 8}, false},
-		"pod of either side":            {Filter{Pod: "shop/db"}, true},
-		"another pod":                   {Filter{Pod: "shop/d"}, false},
-	} {
-		if got := c.filter.Match(dropped()); got != c.want {
-			t.Errorf("%s: %v", name, got)
-		}
-		lost := &flow.Flow{Type: flow.Lost, Lost: 3}
-		if got := c.filter.Match(lost); got != (len(c.filter.Types) == 0) {
-			t.Errorf("%s: a notice of lost events: %v", name, got)
+// cases has, by field, values that match dropped, values that do not, and wrong ones.
+var cases = map[string][3]string{
+	"type":              {"drop|DROP", "audit|end", "noise"},
+	"verdict":           {"deny|DROPPED", "allow|AUDIT|FORWARDED|ERROR", "maybe"},
+	"traffic_direction": {"INGRESS", "egress", "up"},
+	"ip_version":        {"IPv4", "IPv6|IP_NOT_USED", "5"},
+	"reply":             {"false", "true", "no"},
+	"event_type":        {"1|1:133|0", "5|1:181", "x|1:"},
+	"drop_reason_desc":  {"133|POLICY_DENIED|policy-default-deny", "POLICY_DENY|0", "256|bad"},
+	"protocol":          {"tcp|6|http|dns", "udp|icmp|icmpv4|any", "quic"},
+	"tcp_flags":         {"SYN|syn,ack", "SYN,FIN|NS", "XMAS"},
+	"node_name":         {"node-1|eu/|*/node-*", "node|us/node-1", "\xff"},
+	"uuid":              {"01234567-89ab-8cde-800f-00000000001a", "11234567-89ab-8cde-800f-00000000001a|x", ""},
+	"endpoint":          {"7", "8", "65536"},
+	"rule":              {"17", "18", "-1"},
+	"policy":            {"db|shop/db|NetworkPolicy/db|networkpolicy/shop/db|shop/*", "d|bank/db|CiliumNetworkPolicy/shop/db", "a/b/c/d|shop/"},
+	"kind":              {"NetworkPolicy", "CiliumNetworkPolicy", "a/b"},
+	"http_status_code":  {"403|4+|40+", "404|5+|41+", "4|403+|+|0403"},
+	"http_method":       {"get", "POST", ""},
+	"http_path":         {"^/private|x$", "^/x", "("},
+	"http_url":          {"^http://db/pri", "^/private", "("},
+	"dns_query":         {`example\.com\.$`, "^example", "("},
+	"ip":                {"10.0.0.1|0.0.0.0/0", "10.0.0.2|::/0", "10.0.0"},
+	"port":              {"4000", "81", "http"},
+	"identity":          {"1001", "0", "x"},
+	"label":             {"app|k8s:app==web|app in (a, web),!x|app, x!=y,x notin (z)", "app=db|reserved:app|app,app notin (web)|app,!app", "app in web|!app=web|,"},
+	"fqdn":              {"A.example.com.|*.com", "example.com|a.example.c.m", ""},
+	"workload":          {"web|Deployment/|Deployment/web|/web", "we|Job/web", ""},
+	"pod":               {"shop/|shop/web|/web", "web|sho/|shop/web-12", ""},
+	"service":           {"shop/fr", "shop/web", ""},
+	"namespace":         {"shop", "sho", ""},
+	"cluster_name":      {"eu", "us", ""},
+}
+
+func compiled(t testing.TB, allow []Filter, deny ...Filter) test {
+	match, err := Compile(allow, deny)
+	require.NoError(t, err)
+	return match
+}
+
+func TestEveryField(t *testing.T) {
+	turned := dropped()
+	turned.Source, turned.Destination = turned.Destination, turned.Source
+	for _, name := range Fields() {
+		plain := strings.TrimPrefix(strings.TrimPrefix(name, "source_"), "destination_")
+		require.Contains(t, cases, plain)
+		for kind, values := range cases[plain] {
+			for v := range strings.FieldsFuncSeq(values, func(r rune) bool { return r == '|' }) {
+				match, err := Compile([]Filter{{name: {v}}}, nil)
+				if kind == 2 {
+					require.ErrorContains(t, err, name, v)
+					continue
+				}
+				require.NoError(t, err)
+				require.Equal(t, kind == 0 && name != "destination_"+plain, match(dropped()), "%s=%s", name, v)
+				if fields()["source_"+plain] != nil {
+					require.Equal(t, kind == 0 && name != "source_"+plain, match(turned), "%s=%s", name, v)
+				}
+				require.Equal(t, name != "type", match(&flow.Flow{Type: flow.Lost}), name)
+				require.False(t, match(&flow.Flow{Type: flow.Change}), name)
+			}
 		}
 	}
 }
 
-func TestAFrameThatIsNotIPHasNoAddress(t *testing.T) {
-	f := &flow.Flow{Type: flow.Drop, Source: flow.Peer{End: &flow.End{}}, Destination: flow.Peer{End: &flow.End{}}}
-	if all := (Filter{Prefix: netip.MustParsePrefix("0.0.0.0/0")}); all.Match(f) {
-		t.Error("it is in a prefix")
+func TestTheDocsListEveryField(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/flows.md")
+	require.NoError(t, err)
+	for name := range cases {
+		require.True(t, strings.Contains(string(page), "`"+name+"`"), name)
 	}
+}
+
+func TestFiltersCombine(t *testing.T) {
+	yes, no, lost := Filter{"port": {"1", "4000"}, "pod": nil}, Filter{"port": {"4000"}, "verdict": {"allow"}}, &flow.Flow{Type: flow.Lost}
+	require.True(t, compiled(t, nil)(dropped()))
+	require.False(t, compiled(t, []Filter{no})(dropped()))
+	require.True(t, compiled(t, []Filter{no, yes}, no)(dropped()))
+	require.False(t, compiled(t, []Filter{yes}, no, yes)(dropped()))
+	require.True(t, compiled(t, nil, yes)(lost), "an exclusion hides no loss")
+	require.False(t, compiled(t, nil, Filter{"type": {"lost"}})(lost))
+	_, err := Compile(nil, []Filter{{"cel_expression": nil}})
+	require.ErrorContains(t, err, `"cel_expression" is not supported`)
+	_, err = Compile([]Filter{{"uuid": make([]string, maxValues+1)}}, nil)
+	require.ErrorContains(t, err, "more than")
 }
 
 func TestMatchAllocatesNothing(t *testing.T) {
-	f, fl := &Filter{Types: []flow.Type{flow.Drop}, Verdict: ptr(policytypes.Deny), Pod: "shop/none"}, dropped()
-	if n := testing.AllocsPerRun(100, func() { f.Match(fl) }); n != 0 {
-		t.Errorf("%v allocations", n)
-	}
+	match, f := compiled(t, []Filter{{"type": {"drop"}, "label": {"app"}, "pod": {"shop/"}, "policy": {"db"}, "verdict": {"allow"}}}), dropped()
+	require.Zero(t, testing.AllocsPerRun(100, func() { match(f) }))
 }
 
-func BenchmarkMatch(b *testing.B) {
-	f, fl := &Filter{Types: []flow.Type{flow.Drop}, Verdict: ptr(policytypes.Deny), Pod: "shop/none"}, dropped()
-	b.ReportAllocs()
-	for b.Loop() {
-		f.Match(fl)
+func FuzzFilter(f *testing.F) {
+	for name, values := range cases {
+		for v := range strings.SplitSeq(strings.Join(values[:], "|")+"|", "|") {
+			f.Add(name, v)
+		}
 	}
+	bare := flow.Peer{End: &flow.End{}}
+	flows := []*flow.Flow{dropped(), {}, {Type: flow.Change}, {Source: bare, Destination: bare, L7: &flow.L7{}, Closed: &flow.Closed{}}}
+	f.Fuzz(func(t *testing.T, name, value string) {
+		allow, err := Compile([]Filter{{name: {value}}}, nil)
+		if err != nil {
+			return
+		}
+		deny := compiled(t, nil, Filter{name: {value}})
+		for _, fl := range flows {
+			require.NotEqual(t, allow(fl), deny(fl))
+		}
+	})
 }

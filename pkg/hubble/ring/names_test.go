@@ -63,7 +63,7 @@ func TestALateReaderGetsTheNamesOfThen(t *testing.T) {
 	next.Created, next.Pod.Name = time.Now().Add(time.Second), "db"
 	names.Observe(endpointmanager.Event{Kind: endpointmanager.EventCreated, New: &next})
 
-	f, err := flows.Reader(1, new(filter.Filter).Match).Next(t.Context())
+	f, err := flows.Open(ring.Query{Last: 1}).Next(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, &flow.End{Identity: 1000, Labels: eventLabels, Pod: "shop/web"}, f.Source.End)
 	require.Equal(t, &policytypes.RuleRef{Line: 3}, f.Ref)
@@ -91,10 +91,10 @@ func BenchmarkReadingAnEvent(b *testing.B) {
 			for range 16384 {
 				flows.Put(names.Flow(event))
 			}
-			none := &filter.Filter{Port: 81}
+			none, _ := filter.Compile([]filter.Filter{{"port": {"81"}}}, nil)
 			for range readers {
 				go func() {
-					_ = flows.Follow(b.Context(), none.Match, func() error { return nil }, func(flow.Flow) error { return nil })
+					_ = flows.Follow(b.Context(), none, func() error { return nil }, func(flow.Flow) error { return nil })
 				}()
 			}
 			const burst = 10000

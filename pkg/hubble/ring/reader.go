@@ -2,6 +2,7 @@ package ring
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/weirnet/weir/pkg/flow"
@@ -11,8 +12,11 @@ const (
 	// batch is the shortest time between two wake-ups of a reader. Waking a goroutine
 	// costs more than filtering a hundred flows.
 	batch = 10 * time.Millisecond
-	// span is how many flows a reader looks at while Put has to wait for it.
-	span = 256
+	// span is how many flows a reader copies at a time. It filters the copies, so that Put
+	// never waits for a filter.
+	span = 32
+	// whole is the number of last flows that stands for the whole history.
+	whole = math.MaxInt
 	// maxSkip is the largest number of flows that an overtaken reader skips.
 	maxSkip = 4096
 )
@@ -21,28 +25,54 @@ const (
 type Reader struct {
 	ring   *Ring
 	wanted func(*flow.Flow) bool
-	next   uint64    // number of the next flow to read
-	passed uint64    // number of events in all flows before it
-	woken  time.Time // when a flow last ended a wait
+	next   uint64 // number of the next flow to read
+	passed uint64 // number of events in all flows before it
+	stop   uint64 // number of the first flow that it does not read
+	copies [span]flow.Flow
+	unread []flow.Flow // of copies; they come before next
+	woken  time.Time   // when a flow last ended a wait
 }
 
 // Reader returns a reader of the wanted flows. It starts with the last ones of the
-// history, as many as requested, and continues with new ones. wanted must be quick and
-// must not keep the flow.
+// history, as many as requested, and continues with new ones. wanted must not keep the flow.
 func (r *Ring) Reader(last int, wanted func(*flow.Flow) bool) *Reader {
+	return r.reader(last, wanted, true)
+}
+
+func (r *Ring) reader(last int, wanted func(*flow.Flow) bool, follow bool) *Reader {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	rd := &Reader{ring: r, wanted: wanted, next: r.end, passed: r.told}
-	for last > 0 && rd.next > r.oldest() {
-		rd.next--
-		f := r.at(rd.next)
-		rd.passed -= events(f)
-		if wanted(f) {
+	rd := &Reader{ring: r, wanted: wanted, next: r.end, passed: r.told, stop: r.end}
+	if last == whole {
+		rd.next, rd.passed = r.oldest(), r.gone
+	}
+	r.mu.Unlock()
+	if follow {
+		rd.stop = math.MaxUint64
+	}
+	for f := &rd.copies[0]; last > 0 && rd.back(f); {
+		if f.Type != flow.Lost && wanted(f) {
 			last--
 		}
 	}
 	return rd
 }
+
+// back moves the reader one flow back and copies that flow; false: it is at the oldest one.
+func (rd *Reader) back(to *flow.Flow) bool {
+	r := rd.ring
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if rd.next <= r.oldest() {
+		return false
+	}
+	rd.next--
+	*to = *r.at(rd.next)
+	rd.passed -= events(to)
+	return true
+}
+
+// done reports whether a reader that does not follow has read its last flow.
+func (rd *Reader) done() bool { return len(rd.unread) == 0 && rd.next >= rd.stop }
 
 // Follow calls subscribed once no later flow can be missed, then emit for every flow
 // that is wanted, until ctx ends or one of the two fails; that failure is returned.
@@ -65,10 +95,10 @@ func (r *Ring) Follow(ctx context.Context, wanted func(*flow.Flow) bool, subscri
 // Next returns the next wanted flow. It returns an error if ctx ends and there is none.
 func (rd *Reader) Next(ctx context.Context) (flow.Flow, error) {
 	for {
-		f, found, more := rd.look()
+		f, more := rd.look()
 		switch {
-		case found:
-			return f, nil
+		case f != nil:
+			return *f, nil
 		case ctx.Err() != nil:
 			return flow.Flow{}, ctx.Err()
 		case !more:
@@ -77,28 +107,35 @@ func (rd *Reader) Next(ctx context.Context) (flow.Flow, error) {
 	}
 }
 
-// look searches a number of flows; more says that there are further ones.
-func (rd *Reader) look() (f flow.Flow, found, more bool) {
+// look searches a few flows for a wanted one, which is valid until the next call. more says
+// that there may be further ones.
+func (rd *Reader) look() (f *flow.Flow, more bool) {
+	if len(rd.unread) == 0 {
+		rd.fetch()
+	}
+	more = len(rd.unread) > 0
+	for len(rd.unread) > 0 {
+		if f, rd.unread = &rd.unread[0], rd.unread[1:]; rd.wanted(f) {
+			return f, true
+		}
+	}
+	return nil, more
+}
+
+// fetch copies the next flows, after a notice if the reader was overtaken.
+func (rd *Reader) fetch() {
 	r := rd.ring
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	rd.unread = rd.copies[:0]
 	if rd.next < r.oldest() {
-		if notice := rd.catchUp(); rd.wanted(&notice) {
-			return notice, true, true
-		}
+		rd.unread = append(rd.unread, rd.catchUp())
 	}
-	for range span {
-		if rd.next == r.end {
-			return flow.Flow{}, false, false
-		}
+	for ; len(rd.unread) < span && rd.next < min(r.end, rd.stop); rd.next++ {
 		at := r.at(rd.next)
-		rd.next++
+		rd.unread = append(rd.unread, *at)
 		rd.passed += events(at)
-		if rd.wanted(at) {
-			return *at, true, true
-		}
 	}
-	return flow.Flow{}, false, true
 }
 
 // catchUp moves an overtaken reader to a flow after the oldest one, and returns a flow of
@@ -111,7 +148,7 @@ func (rd *Reader) catchUp() flow.Flow {
 		rd.passed += events(r.at(rd.next))
 		rd.next++
 	}
-	return flow.Flow{Type: flow.Lost, Time: r.at(rd.next).Time, Lost: rd.passed - before}
+	return flow.Flow{Type: flow.Lost, Loss: flow.LossReader, Origin: r.origin, Time: r.at(rd.next).Time, Lost: rd.passed - before}
 }
 
 // wait returns when there may be a new flow, or when ctx ends.

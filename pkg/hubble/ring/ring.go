@@ -2,6 +2,7 @@ package ring
 
 import (
 	"sync"
+	"time"
 
 	"github.com/weirnet/weir/pkg/flow"
 )
@@ -11,7 +12,9 @@ const chunkFlows = 128
 
 // Ring holds the newest flows. Flows are numbered from 0 in the order of Put.
 type Ring struct {
-	size uint64
+	size    uint64
+	origin  *flow.Origin
+	started time.Time
 
 	mu     sync.Mutex
 	chunks []*[chunkFlows]flow.Flow // nil until a flow gets there
@@ -22,12 +25,30 @@ type Ring struct {
 }
 
 // New returns an empty ring for size flows, at least one.
-func New(size int) *Ring {
+func New(size int) *Ring { return NewOf(&flow.Origin{}, size) }
+
+// NewOf is like New, for the flows of a named agent.
+func NewOf(origin *flow.Origin, size int) *Ring {
 	n := max(size, 1)
-	return &Ring{size: uint64(n), chunks: make([]*[chunkFlows]flow.Flow, (n+chunkFlows-1)/chunkFlows)}
+	return &Ring{size: uint64(n), origin: origin, started: time.Now(), chunks: make([]*[chunkFlows]flow.Flow, (n+chunkFlows-1)/chunkFlows)}
 }
 
-// Put adds a flow and wakes those who wait for one.
+// Status describes a ring.
+type Status struct {
+	Origin     *flow.Origin
+	Held, Size uint64 // flows that it has, and that it has room for
+	Seen       uint64 // flows since Started
+	Started    time.Time
+}
+
+// Status returns the present state.
+func (r *Ring) Status() Status {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return Status{Origin: r.origin, Held: r.end - r.oldest(), Size: r.size, Seen: r.end, Started: r.started}
+}
+
+// Put adds a flow, sets its Seq and Origin, and wakes those who wait for one.
 func (r *Ring) Put(f flow.Flow) {
 	if news := r.put(&f); news != nil {
 		close(news) // outside the lock, because all woken readers need it
@@ -48,6 +69,7 @@ func (r *Ring) put(f *flow.Flow) (news chan struct{}) {
 	}
 	*at = *f
 	r.end++
+	at.Seq, at.Origin = r.end, r.origin
 	r.told += events(at)
 	news, r.news = r.news, nil
 	return news

@@ -58,7 +58,7 @@ func TestLossIsToldWhereFlowsAreMissing(t *testing.T) {
 	read := func(want ...flow.Flow) {
 		t.Helper()
 		for _, w := range want {
-			if f := next(t, rd); f != w {
+			if f := next(t, rd); f.Type != w.Type || f.Lost != w.Lost || f.Length != w.Length {
 				t.Errorf("got %+v, want %+v", f, w)
 			}
 		}
@@ -226,8 +226,8 @@ func TestMemoryIsTakenAsFlowsCome(t *testing.T) {
 // unwanted is a reader of a ring who wants nothing of what comes, by a condition of
 // each kind.
 func unwanted(r *Ring) *Reader {
-	none := &filter.Filter{Port: 81, Endpoint: 7, Types: []flow.Type{flow.Drop}}
-	return r.Reader(0, none.Match)
+	none, _ := filter.Compile([]filter.Filter{{"port": {"81"}, "endpoint": {"7"}, "type": {"drop"}}}, nil)
+	return r.Reader(0, none)
 }
 
 func other() flow.Flow {
@@ -244,7 +244,7 @@ func TestAFlowThatNobodyWantsAllocatesNothing(t *testing.T) {
 	n := testing.AllocsPerRun(100, func() {
 		r.Put(f)
 		for more := true; more; {
-			_, _, more = rd.look()
+			_, more = rd.look()
 		}
 	})
 	if n != 0 {
@@ -264,7 +264,7 @@ func BenchmarkAFlowThatNobodyWants(b *testing.B) {
 	for i := 0; i < b.N; i += 16384 {
 		rd.next, rd.passed = r.oldest(), r.gone
 		for more := true; more; {
-			_, _, more = rd.look()
+			_, more = rd.look()
 		}
 	}
 }

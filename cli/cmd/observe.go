@@ -1,0 +1,126 @@
+package cmd
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/flow/filter"
+)
+
+// defaultLast is the number of flows that observe prints if nothing else is asked.
+const defaultLast = 20
+
+// flowQuery selects flows of an agent. Without last, first and since it selects the whole
+// history, or with follow only new flows.
+type flowQuery struct {
+	allow, deny  []filter.Filter
+	last, first  int
+	since, until time.Time
+	follow       bool
+}
+
+func (a *app) observe() *cobra.Command {
+	var (
+		q                 flowQuery
+		conditions        flowConditions
+		all, printFilters bool
+	)
+	c := &cobra.Command{Use: "observe", Short: "print recent flows, and follow new ones", Args: exactArgs(0),
+		Long: "Prints the last 20 flows of the agent's history that match: verdicts, drops, ends of connections, HTTP requests and DNS\n" +
+			"queries. Different flags must all match; a repeated flag matches any of its values; --not excludes the flows that match\n" +
+			"the next flag. Changes of the agent are printed only with --type agent. Lost events are a line of the output.\n" +
+			"-o is compact (the default), table or json. The exit code is 0 even if nothing matches. docs/flows.md has the details.",
+		Example:     "  weir observe --last 5 --verdict deny\n  weir observe --since 1m --namespace shop --not --port 53 -o json",
+		Annotations: map[string]string{moreFormats: "compact"}}
+	fl := c.Flags()
+	fl.BoolVarP(&q.follow, "follow", "f", false, "print new flows until interrupted")
+	fl.IntVar(&q.last, "last", 0, "print the newest `N` flows that match")
+	fl.IntVar(&q.first, "first", 0, "print the oldest `N` flows that match")
+	fl.BoolVar(&all, "all", false, "print the whole history")
+	fl.Func("since", "only flows since `TIME`: an age such as 5m, or a time in RFC 3339", setTime(&q.since))
+	fl.Func("until", "only flows until `TIME`", setTime(&q.until))
+	fl.BoolVar(&printFilters, "print-filters", false, "print the filters as JSON, for the API or an export, instead of flows")
+	conditions.addFlags(fl)
+	c.MarkFlagsMutuallyExclusive("last", "first", "all")
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
+		if q.allow, q.deny, err = conditions.filters(); err != nil {
+			return err
+		}
+		switch {
+		case printFilters:
+			return a.printJSON(map[string]any{"allow": q.allow, "deny": q.deny})
+		case fl.Changed("last") || fl.Changed("first"):
+			if q.last+q.first < 1 {
+				return usageError{"--last and --first need a number from 1; --all prints the whole history"}
+			}
+		case !q.since.IsZero():
+		case all:
+			q.since = time.Unix(0, 0)
+		case !q.follow:
+			q.last = defaultLast
+		}
+		if !fl.Changed("output") {
+			a.format = "compact"
+		}
+		return a.readFlows(c.Context(), q, a.flowPrinter())
+	}
+	return c
+}
+
+// setTime returns the parser of a flag that takes an age or a time.
+func setTime(to *time.Time) func(string) error {
+	return func(text string) (err error) {
+		if age, err := time.ParseDuration(text); err == nil {
+			*to = time.Now().Add(-age)
+			return nil
+		}
+		if *to, err = time.Parse(time.RFC3339, text); err != nil {
+			return usageError{"give an age such as 5m, or a time in RFC 3339"}
+		}
+		return nil
+	}
+}
+
+// readFlows calls emit with the flows of a query. If it follows without an end, it waits for
+// an agent that stops, and goes on with the history of the next one.
+func (a *app) readFlows(ctx context.Context, q flowQuery, emit func(gen.Event) error) error {
+	agent := a.agent()
+	defer agent.Close()
+	allow, _ := json.Marshal(q.allow) // strings cannot fail
+	deny, _ := json.Marshal(q.deny)
+	p := gen.GetFlowsParams{
+		Number: q.last + q.first, First: q.first > 0, Follow: q.follow,
+		Since: given(q.since), Until: given(q.until), Allow: new(string(allow)), Deny: new(string(deny)),
+	}
+	endless := q.follow && q.first == 0 && q.until.IsZero()
+	for waiting := false; ; {
+		connected := false
+		err := agent.Flows(ctx, p, func() { connected = true }, emit)
+		switch {
+		case err == nil && !q.follow:
+			return ctx.Err() // an interrupted answer is incomplete
+		case !endless || v1.CodeOf(err) != v1.CodeUnreachable || !connected && !waiting:
+			return err
+		case connected:
+			fmt.Fprintf(a.errOut, "weir: %s the agent stopped, so flows may be missing; waiting for it to come back\n", time.Now().Format(time.TimeOnly))
+			waiting, p.Number, p.Since = true, 0, new(time.Unix(0, 0))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(reconnectPoll):
+		}
+	}
+}
+
+// collectFlows returns the flows of a query that does not follow.
+func (a *app) collectFlows(ctx context.Context, q flowQuery) (events []gen.Event, err error) {
+	err = a.readFlows(ctx, q, func(e gen.Event) error { events = append(events, e); return nil })
+	return events, err
+}

@@ -1,0 +1,117 @@
+package cmd
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/weirnet/weir/pkg/flow/filter"
+)
+
+// flowConditions collects the conditions of a command line in their order.
+type flowConditions struct {
+	negate bool                     // --not came last
+	wanted map[string]filter.Filter // by flag; here the fields of a filter are alternatives
+	deny   []filter.Filter
+}
+
+func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
+	c.wanted, c.deny = map[string]filter.Filter{}, []filter.Filter{}
+	fl.BoolFunc("not", "exclude the flows that match the next flag", func(string) error { c.negate = true; return nil })
+	for _, f := range [][3]string{
+		{"pod", "pod", "a pod whose name begins with `NAMESPACE/NAME` is at either end"},
+		{"namespace", "namespace", "either end is in this `NAMESPACE`"},
+		{"label", "label", "either end matches this label `SELECTOR`"},
+		{"ip", "ip", "either end has this `ADDRESS`, or is in this CIDR"},
+		{"port", "port", "either end has this `PORT`"},
+		{"proto", "protocol", "the `PROTOCOL`: tcp, udp, sctp, icmp, http, dns or a number"},
+		{"verdict", "verdict", "the `VERDICT`: allow or deny, or the outcome: forwarded, redirected, dropped or audit"},
+		{"type", "type", "the `TYPE`: verdict, drop, audit, end, l7, agent or lost"},
+		{"policy", "policy", "the policy `[KIND/][NAMESPACE/]NAME` decided, by a rule or by default deny"},
+		{"rule", "rule", "the rule with this `NUMBER` decided"},
+	} {
+		fl.Func(f[0], f[2], func(v string) error { return c.add(f[0], filter.Filter{f[1]: {v}}) })
+	}
+	fl.Func("from", "the source is this `END`: NAMESPACE/POD (a prefix), an address, a CIDR or world", func(v string) error {
+		return c.add("from", endCondition("source_", v))
+	})
+	fl.Func("to", "the destination is this `END`: as for --from, or svc:NAMESPACE/NAME or a DNS name", func(v string) error {
+		return c.add("to", endCondition("destination_", v))
+	})
+	fl.Func("http-path", "the path of an HTTP request matches this `PATTERN`, in which * is any text", func(v string) error {
+		return c.add("http-path", filter.Filter{"http_path": {filter.Glob(v)}})
+	})
+	fl.Func("dns", "a DNS query asks for, or an end has, a name that matches this `PATTERN`", func(v string) error {
+		return c.add("dns", filter.Filter{"fqdn": {v}, "dns_query": {"(?i)" + filter.Glob(strings.TrimSuffix(v, ".")+".")}})
+	})
+	fl.Func("filter", "any condition of docs/flows.md as `FIELD=VALUE`", func(v string) error {
+		field, value, _ := strings.Cut(v, "=")
+		return c.add(field, filter.Filter{field: {value}})
+	})
+}
+
+// endCondition tells the kind of an end by its form.
+func endCondition(side, end string) filter.Filter {
+	first, _, slash := strings.Cut(end, "/")
+	_, notAddress := netip.ParseAddr(first)
+	switch service, isService := strings.CutPrefix(end, "svc:"); {
+	case notAddress == nil:
+		return filter.Filter{side + "ip": {end}}
+	case isService:
+		return filter.Filter{side + "service": {service}}
+	case end == "world":
+		return filter.Filter{side + "label": {"reserved:world", "reserved:world-ipv4", "reserved:world-ipv6"}}
+	case !slash && strings.Contains(end, "."):
+		return filter.Filter{side + "fqdn": {end}}
+	}
+	return filter.Filter{side + "pod": {end}}
+}
+
+// add takes one flag, which matches if any of the fields does.
+func (c *flowConditions) add(flag string, alternatives filter.Filter) error {
+	for _, field := range slices.Sorted(maps.Keys(alternatives)) {
+		if c.negate {
+			c.deny = append(c.deny, filter.Filter{field: alternatives[field]})
+			continue
+		}
+		if c.wanted[flag] == nil {
+			c.wanted[flag] = filter.Filter{}
+		}
+		c.wanted[flag][field] = append(c.wanted[flag][field], alternatives[field]...)
+	}
+	c.negate = false
+	_, err := filter.Compile([]filter.Filter{alternatives}, nil)
+	return err
+}
+
+// filters returns one filter for each combination of the flags' alternatives, and the
+// exclusions.
+func (c *flowConditions) filters() (allow, deny []filter.Filter, err error) {
+	if c.negate {
+		return nil, nil, usageError{"--not needs a condition after it, as in --not --port 53"}
+	}
+	if types := c.wanted["type"]; types != nil {
+		types["type"] = append(types["type"], "lost")
+	} else {
+		c.deny = append(c.deny, filter.Filter{"type": {"agent"}})
+	}
+	allow = []filter.Filter{{}}
+	for _, flag := range slices.Sorted(maps.Keys(c.wanted)) {
+		var next []filter.Filter
+		for _, field := range slices.Sorted(maps.Keys(c.wanted[flag])) {
+			for _, f := range allow {
+				if f[field] != nil {
+					return nil, nil, usageError{"two different flags set the filter field " + field + "; use only one of them"}
+				}
+				f = maps.Clone(f)
+				f[field] = c.wanted[flag][field]
+				next = append(next, f)
+			}
+		}
+		allow = next
+	}
+	return allow, c.deny, nil
+}

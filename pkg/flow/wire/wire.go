@@ -1,0 +1,85 @@
+package wire
+
+import (
+	"cmp"
+
+	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow"
+)
+
+// Packet returns the fields of a flow that GET /monitor has.
+func Packet(f *flow.Flow) gen.Event {
+	out := gen.Event{Time: f.Time, Type: gen.EventType(f.Type.String()), Lost: f.Lost, Endpoint: f.Endpoint}
+	if !f.HasPeers() {
+		return out
+	}
+	out.Verdict, out.Direction = gen.Verdict(f.Verdict.String()), gen.Direction(f.Direction.String())
+	out.Proto, out.IcmpType, out.IcmpCode, out.TCPFlags = f.Protocol.String(), f.ICMPType, f.ICMPCode, f.TCPFlags.String()
+	out.Length, out.Source, out.Destination = f.Length, peer(f.Source), peer(f.Destination)
+	out.Rule = rule(flow.Rule{ID: f.Rule, Ref: f.Ref})
+	if f.Reason != drop.Forwarded {
+		out.Reason = f.Reason.String()
+	}
+	return out
+}
+
+// Event returns all fields of a flow. The result shares lists with the flow.
+func Event(f *flow.Flow) gen.Event {
+	out := Packet(f)
+	if f.Origin != nil {
+		out.UUID, out.Node = f.UUID(), f.Origin.String()
+	}
+	if f.HasPeers() {
+		out.Outcome, out.Source, out.Destination = f.Outcome(), named(out.Source, f.Source.End), named(out.Destination, f.Destination.End)
+	}
+	switch c, a := f.Closed, f.Agent; {
+	case f.Type == flow.Lost:
+		out.LostAt = f.Loss.String()
+	case f.L7 != nil:
+		out.L7 = request(f.L7)
+	case c != nil:
+		out.Closed = gen.FlowEnd{How: c.How, Opened: c.Opened, Ended: c.Ended, Packets: c.Packets, Bytes: c.Bytes, Egress: rule(c.Egress), Ingress: rule(c.Ingress)}
+	case a != nil:
+		out.Agent = gen.AgentChange{Kind: string(a.Kind), Error: a.Error, Policy: v1.RefModel(a.Policy), Revision: a.Revision}
+		if a.Endpoint != nil {
+			out.Agent.Endpoint = named(peer(flow.Peer{End: a.Endpoint}), a.Endpoint)
+		}
+	}
+	return out
+}
+
+func rule(r flow.Rule) gen.Rule {
+	if r.Ref == nil {
+		return gen.Rule{}
+	}
+	return v1.RuleModel(r.ID, *r.Ref)
+}
+
+func peer(p flow.Peer) gen.EventPeer {
+	out := gen.EventPeer{Port: p.Port, Identity: uint32(p.Identity), PrefixIdentity: uint32(p.PrefixIdentity), Labels: p.Labels.Strings(), Pod: p.Pod}
+	if p.Addr.IsValid() {
+		out.IP = p.Addr.String()
+	}
+	return out
+}
+
+func named(p gen.EventPeer, e *flow.End) gen.EventPeer {
+	p.Endpoint, p.Workload, p.Service, p.Names = e.Endpoint, e.Workload, e.Service, e.Names
+	return p
+}
+
+func request(r *flow.L7) gen.FlowRequest {
+	out := gen.FlowRequest{LatencyNs: r.Latency.Nanoseconds()}
+	if h := r.HTTP; h != nil {
+		out.Protocol, out.Method, out.Host, out.Path, out.Status = cmp.Or(h.Protocol, "HTTP"), h.Method, h.Host, h.Path, h.Status
+	}
+	if d := r.DNS; d != nil {
+		out.Protocol, out.Query, out.QueryType, out.Rcode, out.TTL = "DNS", d.Query, d.Type, d.RCode, d.TTL
+		for _, a := range d.Addrs {
+			out.Addresses = append(out.Addresses, a.String())
+		}
+	}
+	return out
+}
