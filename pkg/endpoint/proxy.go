@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"context"
-	"fmt"
 
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
@@ -28,12 +27,9 @@ func CountRedirects(entries map[policytypes.Key]policytypes.Entry) int {
 }
 
 // PrepareRedirects is the station redirect. Without a redirector an entry that
-// asks for a proxy is refused, so that it never falls open.
+// asks for a proxy reaches the kernel as a deny, so that it never falls open.
 func (e *Endpoint) PrepareRedirects(ctx context.Context, r Redirector, entries map[policytypes.Key]policytypes.Entry) (undo, finish func(), err error) {
 	if r == nil {
-		if n := CountRedirects(entries); n > 0 {
-			return nil, nil, fmt.Errorf("the policy needs %d proxy redirects, but no proxy is configured; remove the layer-7 rules", n)
-		}
 		return func() {}, func() {}, nil
 	}
 	return r.Prepare(ctx, e.ID, entries)

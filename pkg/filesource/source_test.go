@@ -188,7 +188,7 @@ func TestProblemsNameFileLineAndField(t *testing.T) {
 		{"a bad address", podA + "status: {podIP: 10.0.0.300}\n", "bad.yaml:9: status.podIP: "},
 		{"the same object twice", podA + "---\n" + podA, "also the name of the object in line 1"},
 		{"a name that is none", strings.Replace(podA, "name: a,", "name: A_b,", 1), "metadata.name"},
-		{"a field that comes later", denyAll + "---\napiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {name: later}\nspec:\n  endpointSelector: {}\n  egress: [{toFQDNs: [{matchName: a.example}]}]\n", "toFQDNs"},
+		{"a field that comes later", denyAll + "---\napiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {name: later}\nspec:\n  endpointSelector: {}\n  egress: [{toGroups: [{}]}]\n", "toGroups"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s, repo, _, dir := newSource(t)

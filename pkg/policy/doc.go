@@ -25,6 +25,10 @@
 // identities. If the kernel cannot distinguish two pods for a named port, the connection
 // is denied; see Index.
 //
+// A rule with an L7 part is a redirect, which beats the plain allows of its tier and priority.
+// Its line names an L7 set that holds all those rules, so the plain allows still let every
+// request pass. The local node bypasses redirects for anybody.
+//
 // # Try it
 //
 //	go test ./pkg/policy

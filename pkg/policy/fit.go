@@ -8,7 +8,7 @@ import (
 )
 
 // Fit reduces the map state to at most limit lines, and returns how many lines it left
-// out. It keeps every line that denies or passes, the defaults and the line of the local
+// out. It keeps every line that denies, passes or redirects, the defaults and the line of the local
 // node; the remaining room gets the strongest lines that allow. To leave out lines that
 // allow can never allow more traffic, because only a weaker line can decide instead. Fit
 // returns nil if not even the lines that must be kept have room; then everything must be
@@ -20,7 +20,7 @@ func (m MapState) Fit(limit int) (fits MapState, left int) {
 	var allows []types.Key
 	fits = make(MapState, limit)
 	for k, e := range m {
-		if e.Verdict == types.Allow && e.Precedence > types.ImplicitPrecedence {
+		if e.Verdict == types.Allow && e.L7 == 0 && e.Precedence > types.ImplicitPrecedence {
 			allows = append(allows, k)
 			continue
 		}

@@ -23,7 +23,7 @@ func (sp *SelectorPolicy) MapState(x *Index) (MapState, error) {
 	if x == nil {
 		return nil, errors.New("map state: no index of identities was given")
 	}
-	b := builder{index: x}
+	b := builder{index: x, numberSet: sp.numberSet}
 	size := 4
 	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
 		for i := range sp.Direction(dir).Rules {
@@ -48,7 +48,7 @@ func (sp *SelectorPolicy) MapState(x *Index) (MapState, error) {
 // caller must make sure that nothing else has changed: neither the selection of another
 // identity, nor a named port that gave it a line. old must not be nil.
 func (sp *SelectorPolicy) Update(old MapState, x *Index, changed map[identity.NumericIdentity]bool) MapState {
-	b := builder{index: x, state: maps.Clone(old), only: changed} // a clone hashes no key again
+	b := builder{index: x, numberSet: sp.numberSet, state: maps.Clone(old), only: changed} // a clone hashes no key again
 	for k := range old {
 		if changed[k.Identity] {
 			delete(b.state, k)
@@ -81,6 +81,8 @@ type builder struct {
 	lens  [2]uint32                         // by direction: bit n is set if a key with n port bits exists
 	exact []portKey                         // scratch: ports of a rule that no stronger wildcard covers
 	only  map[identity.NumericIdentity]bool // the planes to make; nil: all
+
+	numberSet func(types.L7Set) types.L7SetID
 }
 
 // makes reports whether the plane of an identity must be made.
@@ -132,7 +134,7 @@ func (b *builder) anybody(d *DirectionPolicy, v view) {
 		Precedence: types.DefaultPrecedence, Rule: d.Default.ID, Verdict: d.Default.Verdict})
 	for i := range d.Rules {
 		r := &d.Rules[i]
-		if !r.anybody() || !v.stage.Holds(r.Tier) {
+		if !r.anybody() || !v.stage.Holds(r.Tier) || r.L7 != nil {
 			continue
 		}
 		for _, p := range r.ports {
@@ -141,7 +143,7 @@ func (b *builder) anybody(d *DirectionPolicy, v view) {
 	}
 }
 
-// identities writes the planes of single identities.
+// identities writes the planes of single identities, and the redirects of all planes.
 func (b *builder) identities(d *DirectionPolicy, v view) {
 	if u := d.UnknownPod; u != nil {
 		b.write(u.Key, u.Entry)
@@ -151,9 +153,12 @@ func (b *builder) identities(d *DirectionPolicy, v view) {
 			Precedence: types.ImplicitPrecedence, Rule: n.ID, Verdict: n.Verdict})
 	}
 	for i := range d.Rules {
-		if r := &d.Rules[i]; v.stage.Holds(r.Tier) {
+		if r := &d.Rules[i]; v.stage.Holds(r.Tier) && r.L7 == nil {
 			b.rule(r, v)
 		}
+	}
+	if d.Unproxied != nil && v.stage.Holds(types.TierNormal) {
+		b.redirects(d, v)
 	}
 }
 
@@ -264,6 +269,9 @@ func (b *builder) outdoneAbove(k types.Key, e types.Entry) bool {
 // also beats everything that the removed line would beat.
 func (b *builder) fold() {
 	for k, e := range b.state {
+		if e.L7 != 0 {
+			e.Precedence++ // it stays below a wider redirect of its level, whose set has fewer rules
+		}
 		if b.makes(k.Identity) && b.outdoneAbove(k, e) {
 			delete(b.state, k)
 		}
@@ -281,7 +289,7 @@ func (m MapState) Decide(dir types.Direction, id, prefixID identity.NumericIdent
 		case !ok || e.Verdict == types.Pass && e.Next <= v.stage:
 			return types.Decision{Verdict: types.Deny}
 		case e.Verdict != types.Pass:
-			return types.Decision{Verdict: e.Verdict, Rule: e.Rule, Key: k, Found: true}
+			return types.Decision{Verdict: e.Verdict, Rule: e.Rule, Key: k, Found: true, L7: m.sets(k, e, id, prefixID, portKey{proto, dport, 16})}
 		}
 		v.stage = e.Next
 	}

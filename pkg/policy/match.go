@@ -49,7 +49,10 @@ func (sp *SelectorPolicy) Matching(x *Index, dir types.Direction, id, prefixID i
 		}
 		return 0
 	})
-	return decidingFirst(out)
+	if out = decidingFirst(out); d.Unproxied != nil {
+		return d.withUnproxied(x, id, out)
+	}
+	return out
 }
 
 // decidingFirst applies passes to sorted matches, and moves the match that decides to the

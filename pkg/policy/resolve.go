@@ -69,6 +69,9 @@ type DirectionPolicy struct {
 	Default    Default
 	LocalNode  *Default // at ingress with a default deny: allows the local node
 	UnknownPod *Match   // denies unknown pods; see DenyUnknownPods
+	// Unproxied decides where redirects match but the proxy is not used. At ingress it allows
+	// the local node; at egress it denies a conflict of parsers. nil: no rule has an L7 part.
+	Unproxied *Default
 }
 
 // SelectorPolicy is the policy of a subject, independent of the existing identities.
@@ -79,6 +82,8 @@ type SelectorPolicy struct {
 	Mode     types.Mode // of the subject: its own, or the node's
 	Ingress  DirectionPolicy
 	Egress   DirectionPolicy
+
+	numberSet func(types.L7Set) types.L7SetID // see WithSets
 }
 
 // At returns the same policy with another revision of the repository.
@@ -158,6 +163,9 @@ func (d *DirectionPolicy) finish(dir types.Direction, s Subject, mode types.Mode
 			class = types.ClassOrdered
 		case r.Verdict == types.Deny:
 			class = types.ClassDeny
+		case r.L7 != nil:
+			class = types.ClassRedirect
+			d.Unproxied = unproxied(dir, numberOf)
 		}
 		r.Precedence = types.MakePrecedence(r.Tier, r.Priority, class)
 		r.resolvePorts(dir, s.NamedPorts)
@@ -230,6 +238,9 @@ func compactNames(names []types.NamedPort) []types.NamedPort {
 func (r *ResolvedRule) validate() error {
 	if r.Verdict == types.Pass && !r.Tier.Ordered() {
 		return fmt.Errorf("rule %s: it passes to the next tier, but after tier %s there is none", r.Ref, r.Tier)
+	}
+	if r.L7 != nil && (r.Verdict != types.Allow || r.Tier.Ordered() || r.Direction == types.Ingress && r.L7.Parser != types.ParserHTTP) {
+		return fmt.Errorf("rule %s: only an allow of tier %s can have HTTP rules, and DNS rules only at egress", r.Ref, types.TierNormal)
 	}
 	for i, p := range r.Peers {
 		set := 0

@@ -33,6 +33,7 @@ type Cluster struct {
 	shared   map[string]policy.MapState // by stateKey
 	rules    map[string]types.RuleID    // by RuleRef.Key
 	refs     []*types.RuleRef           // by number, less one
+	sets     dictionary                 // by L7Set.Key
 }
 
 // New gives everything in the world its numbers. Clusters that share Numbers

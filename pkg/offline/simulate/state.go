@@ -19,13 +19,24 @@ func (c *Cluster) MapState(e End) (policy.MapState, error) {
 	if m, ok = c.shared[key]; !ok {
 		c.selectPeers()
 		var err error
-		if m, err = sp.MapState(c.Index); err != nil {
+		if m, err = sp.WithSets(c.numberSet).MapState(c.Index); err != nil {
 			return m, fmt.Errorf("policy of %s: %w", e.Name, err)
 		}
 		c.shared[key] = m
 	}
 	c.states[e.Name] = m
 	return m, nil
+}
+
+// numberSet gives each L7 set a number, while there are free ones.
+func (c *Cluster) numberSet(s types.L7Set) types.L7SetID {
+	if c.sets == nil {
+		c.sets = dictionary{}
+	}
+	if n := c.sets.of(s.Key()); n <= int(types.MaxL7Set) {
+		return types.L7SetID(n)
+	}
+	return 0
 }
 
 // selectPeers has the Index keep what all peers match: many pods' rules name the

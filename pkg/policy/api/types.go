@@ -101,6 +101,7 @@ type EgressPeers struct {
 	ToEntities  []string               `json:"toEntities,omitzero"`
 	ToNodes     []metav1.LabelSelector `json:"toNodes,omitzero"`
 	ToServices  []Service              `json:"toServices,omitzero"`
+	ToFQDNs     []FQDNSelector         `json:"toFQDNs,omitzero"` // only in allow rules
 }
 
 // IngressRule allows sources to reach ports of the subject. Only one of ToPorts and ICMPs
@@ -189,6 +190,8 @@ const (
 // PortRule is a list of up to MaxPorts ports.
 type PortRule struct {
 	Ports []PortProtocol `json:"ports,omitzero"`
+	// Rules limits an allow rule to some requests on these ports.
+	Rules *L7Rules `json:"rules,omitempty"`
 }
 
 // MaxPorts is the most ports that one PortRule may list.

@@ -31,7 +31,6 @@ func (IngressPeers) Unsupported() map[string]string {
 // Unsupported lists fields that Weir refuses, each with an alternative.
 func (EgressPeers) Unsupported() map[string]string {
 	return peers(map[string]string{
-		"toFQDNs":    "list the addresses in toCIDR until DNS names are supported",
 		"toGroups":   "list the addresses in toCIDRSet",
 		"toRequires": "write the requirement into every toEndpoints selector",
 	})
@@ -40,12 +39,22 @@ func (EgressPeers) Unsupported() map[string]string {
 // Unsupported lists fields that Weir refuses, each with an alternative.
 func (PortRule) Unsupported() map[string]string {
 	return map[string]string{
-		"rules":          "Weir cannot filter HTTP or DNS requests, and removing this field allows all traffic on the port",
 		"terminatingTLS": "remove it; TLS inspection is not supported yet",
 		"originatingTLS": "remove it; TLS inspection is not supported yet",
 		"serverNames":    "remove it; rules for TLS server names are not supported yet",
 		"listener":       "remove it; redirection to a listener is not supported yet",
 	}
+}
+
+// Unsupported lists fields that Weir refuses, each with an alternative.
+func (L7Rules) Unsupported() map[string]string {
+	const next = "Weir filters only HTTP and DNS, and removing this field allows all traffic on the port"
+	return map[string]string{"kafka": next, "l7proto": next, "l7": next}
+}
+
+// Unsupported lists fields that Weir refuses, each with an alternative.
+func (HeaderMatch) Unsupported() map[string]string {
+	return map[string]string{"secret": "give the value in the field value; Weir reads no Secrets"}
 }
 
 // Names of entities.

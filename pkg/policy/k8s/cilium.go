@@ -84,14 +84,15 @@ type ciliumPeers struct {
 	entities  []string
 	nodes     []metav1.LabelSelector
 	services  []api.Service
+	names     []api.FQDNSelector
 }
 
 func ingressPeers(p *api.IngressPeers) ciliumPeers {
-	return ciliumPeers{"from", p.FromEndpoints, p.FromCIDR, p.FromCIDRSet, p.FromEntities, p.FromNodes, nil}
+	return ciliumPeers{"from", p.FromEndpoints, p.FromCIDR, p.FromCIDRSet, p.FromEntities, p.FromNodes, nil, nil}
 }
 
 func egressPeers(p *api.EgressPeers) ciliumPeers {
-	return ciliumPeers{"to", p.ToEndpoints, p.ToCIDR, p.ToCIDRSet, p.ToEntities, p.ToNodes, p.ToServices}
+	return ciliumPeers{"to", p.ToEndpoints, p.ToCIDR, p.ToCIDRSet, p.ToEntities, p.ToNodes, p.ToServices, p.ToFQDNs}
 }
 
 // ciliumPorts holds the ports and ICMP types of an element.
@@ -112,6 +113,9 @@ func (t *translator) element(p *types.Policy, peers ciliumPeers, ports ciliumPor
 		r.Verdict = types.Deny
 	}
 	r.Peers = t.ciliumPeers(peers, path)
+	if r.Verdict == types.Deny && peers.names != nil {
+		t.fail(path+".toFQDNs", "cannot deny, because a pod can use an address without asking for its name; allow the wanted names in egress")
+	}
 	switch {
 	case len(ports.icmps) == 0:
 		r.Ports = t.ciliumPorts(ports.ports, path+".toPorts")
@@ -123,7 +127,11 @@ func (t *translator) element(p *types.Policy, peers ciliumPeers, ports ciliumPor
 	if r.Peers == nil && r.Ports == nil {
 		r.Peers = []types.Peer{}
 	}
-	p.Rules = append(p.Rules, r)
+	parts := t.l7Rules(r, peers, ports.ports, path)
+	if parts == nil || len(r.Ports) > 0 {
+		p.Rules = append(p.Rules, r)
+	}
+	p.Rules = append(p.Rules, parts...)
 }
 
 // ciliumPeers translates the peers of an element: nil if it has no peer list.
@@ -140,6 +148,7 @@ func (t *translator) ciliumPeers(p ciliumPeers, path string) []types.Peer {
 		{p.word + "Entities", p.entities != nil, len(p.entities)},
 		{p.word + "Nodes", p.nodes != nil, len(p.nodes)},
 		{p.word + "Services", p.services != nil, len(p.services)},
+		{p.word + "FQDNs", p.names != nil, len(p.names)},
 	} {
 		given = given || list.given
 		if list.members == 0 {
@@ -171,6 +180,9 @@ func (t *translator) ciliumPeers(p ciliumPeers, path string) []types.Peer {
 	}
 	for i := range p.nodes {
 		out = append(out, t.nodePeers(&p.nodes[i], fmt.Sprintf("%s.%sNodes[%d]", path, p.word, i))...)
+	}
+	for _, m := range t.nameMatches(p.names, path+".toFQDNs") {
+		out = append(out, m.Peer())
 	}
 	for i, s := range p.services {
 		out = append(out, t.servicePeers(s, fmt.Sprintf("%s.%sServices[%d]", path, p.word, i))...)
@@ -260,8 +272,8 @@ func reservedPeers(names ...string) []types.Peer {
 	return out
 }
 
-// ciliumPorts translates toPorts. If it is missing or empty, the result is nil, which
-// means every port.
+// ciliumPorts translates the members of toPorts that have no L7 rules. If toPorts is missing
+// or empty, the result is nil, which means every port.
 func (t *translator) ciliumPorts(rules []api.PortRule, path string) []types.Port {
 	if len(rules) == 0 {
 		return nil
@@ -269,7 +281,7 @@ func (t *translator) ciliumPorts(rules []api.PortRule, path string) []types.Port
 	out := []types.Port{}
 	for i, r := range rules {
 		at := fmt.Sprintf("%s[%d].ports", path, i)
-		if !t.listed(len(r.Ports), api.MaxPorts, at, "ports", "toPorts", "port") {
+		if !t.listed(len(r.Ports), api.MaxPorts, at, "ports", "toPorts", "port") || hasL7(r) {
 			continue
 		}
 		for j, p := range r.Ports {

@@ -153,16 +153,14 @@ func TestCiliumRefusals(t *testing.T) {
 	out := func(s string) string { return cnp("egress: [{" + s + "}]") }
 	many := strings.Repeat("{port: '80'}, ", api.MaxPorts) + "{port: '81'}"
 	for name, c := range map[string]struct{ text, want string }{
-		"toFQDNs":            {out("toFQDNs: [{matchName: a}]"), "p.yaml:6: CiliumNetworkPolicy shop/p: spec.egress[0].toFQDNs: not supported yet; list the addresses"},
 		"deny section":       {cnp("ingressDeny: [{authentication: {}}]"), "spec.ingressDeny[0].authentication: not supported yet; "},
 		"fromGroups":         {in("fromGroups: []"), "spec.ingress[0].fromGroups: not supported yet; "},
 		"toGroups":           {out("toGroups: []"), "spec.egress[0].toGroups: not supported yet; "},
 		"fromRequires":       {in("fromRequires: []"), "spec.ingress[0].fromRequires: not supported yet; "},
 		"authentication":     {in("authentication: {mode: required}"), "spec.ingress[0].authentication: not supported yet; "},
-		"rules":              {in("toPorts: [{ports: [{port: '80'}], rules: {http: []}}]"), "spec.ingress[0].toPorts[0].rules: not supported yet; "},
 		"serverNames":        {out("toPorts: [{serverNames: [a]}]"), "toPorts[0].serverNames: not supported yet; "},
 		"nodeSelector":       {cnp("nodeSelector: {}\ningress: [{}]"), "spec.nodeSelector: not supported yet; use endpointSelector"},
-		"in specs":           {strings.Replace(out("toFQDNs: []"), "spec:\n ", "specs:\n-", 1), "specs[0].egress[0].toFQDNs: not supported yet; "},
+		"in specs":           {strings.Replace(out("toGroups: []"), "spec:\n ", "specs:\n-", 1), "specs[0].egress[0].toGroups: not supported yet; "},
 		"wrong section":      {in("toEndpoints: []"), "spec.ingress[0].toEndpoints: is an unknown field; did you mean fromEndpoints?"},
 		"misspelt":           {out("toEntites: [all]"), "did you mean toEntities?"},
 		"wrong case":         {out("toCidr: []"), "did you mean toCIDR?"},

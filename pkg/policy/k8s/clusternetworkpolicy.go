@@ -165,7 +165,7 @@ func (t *translator) tierDestinations(peers []npapi.ClusterNetworkPolicyEgressPe
 	for i := range peers {
 		to, at := &peers[i], fmt.Sprintf("%s[%d]", path, i)
 		if to.DomainNames != nil {
-			t.fail(at+".domainNames", "is not supported yet; list the addresses in networks until DNS names are supported")
+			t.fail(at+".domainNames", "is not supported yet; list the addresses in networks, or use toFQDNs of a CiliumClusterwideNetworkPolicy")
 			continue
 		}
 		if !t.oneOf(at, "namespaces, pods, nodes or networks", to.Namespaces != nil, to.Pods != nil, to.Nodes != nil, to.Networks != nil) {

@@ -161,7 +161,9 @@ func FuzzCiliumNetworkPolicy(f *testing.F) {
 		"egress: [{icmps: [{fields: [{type: EchoReply}, {family: IPv6, type: 128}]}], toServices: [{k8sService: {serviceName: a}}]}, {toNodes: [{}]}]\nlog: {value: x}",
 		"ingress: [{fromCIDRSet: [{cidrGroupRef: partners, except: [10.0.0.0/9]}, {cidrGroupSelector: {}}]}]",
 		"ingressDeny: [{fromEndpoints: [{matchLabels: {'k8s:io.kubernetes.pod.namespace': x}}], toPorts: [{ports: [{port: '1', endPort: 5, protocol: ANY}]}]}]",
-		"ingress: [{fromEntities: [world, cluster]}, {fromRequires: [{}]}]", "ingress: []\negress: [{toEndpoints: []}]", "egress: [{toFQDNs: [{matchName: a.b}]}]")
+		"ingress: [{fromEntities: [world, cluster]}, {fromRequires: [{}]}]", "ingress: []\negress: [{toEndpoints: []}]", "egress: [{toFQDNs: [{matchName: a.b}]}]",
+		"ingress: [{toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [{path: /a.*, headers: ['A: b']}]}}]}]",
+		"egress: [{toPorts: [{ports: [{port: '53'}], rules: {dns: [{matchPattern: '**.a'}]}}]}]")
 }
 
 func FuzzCiliumClusterwideNetworkPolicy(f *testing.F) {

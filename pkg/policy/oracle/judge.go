@@ -21,6 +21,7 @@ type Judgement struct {
 	Judged  bool // false: this end is no pod, nothing is asked and Verdict is Allow
 	Verdict types.Verdict
 	Ref     types.RuleRef // zero if not judged
+	Proxy   *Proxy        // nil: the connection is direct, or denied
 }
 
 // Verdict is what happens to a connection: it passes if both ends allow.
@@ -59,6 +60,7 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 		return allow(never)
 	}
 	var isolating []types.Resource
+	var matching []*types.Rule
 	best := map[types.Tier]*types.Rule{}
 	for _, p := range policies {
 		if !p.Subject.Matches(subject.labels) {
@@ -69,14 +71,21 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 		}
 		for i := range p.Rules {
 			r := &p.Rules[i]
-			if r.Direction == dir && peersMatch(r.Peers, peer) && portsMatch(r.Ports, c, dst) && (best[r.Tier] == nil || stronger(r, best[r.Tier])) {
+			if r.Direction != dir || !peersMatch(r.Peers, peer) || !portsMatch(r.Ports, c, dst) {
+				continue
+			}
+			if matching = append(matching, r); best[r.Tier] == nil || stronger(r, best[r.Tier]) {
 				best[r.Tier] = r
 			}
 		}
 	}
+	isInit := subject.labels.HasReserved(labels.NameInit)
 	fromNode := dir == types.Ingress && peer.local
 	for _, tier := range []types.Tier{types.TierAdmin, types.TierNormal, types.TierBaseline} {
 		if r := best[tier]; r != nil && r.Verdict != types.Pass {
+			if r.L7 != nil {
+				return redirect(r, matching, peer, len(isolating) == 0 && mode != types.ModeAlways && !isInit)
+			}
 			return Judgement{Judged: true, Verdict: r.Verdict, Ref: r.Ref}
 		}
 		if tier != types.TierNormal || len(isolating) == 0 {
@@ -89,7 +98,6 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 		isolating = slices.CompactFunc(isolating, func(a, b types.Resource) bool { return a.Compare(b) == 0 })
 		return Judgement{Judged: true, Ref: types.RuleRef{Kind: types.KindDefaultDeny, Isolated: isolating}}
 	}
-	isInit := subject.labels.HasReserved(labels.NameInit)
 	switch {
 	case mode != types.ModeAlways && !isInit:
 		return allow(types.KindNotIsolated)
@@ -106,13 +114,16 @@ func allow(k types.RuleKind) Judgement {
 }
 
 // stronger compares rules of one tier: the lower priority, then a deny over an
-// allow unless the tier is ordered, then the first by name and place.
+// allow unless the tier is ordered, then a redirect, then the first by name and place.
 func stronger(a, b *types.Rule) bool {
 	if a.Priority != b.Priority {
 		return a.Priority < b.Priority
 	}
 	if a.Verdict != b.Verdict && !a.Tier.Ordered() {
 		return a.Verdict == types.Deny
+	}
+	if (a.L7 == nil) != (b.L7 == nil) {
+		return a.L7 != nil
 	}
 	return a.Ref.Compare(b.Ref) < 0
 }

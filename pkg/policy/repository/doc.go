@@ -28,8 +28,9 @@
 //
 // # After a restart
 //
-// rules.json in the state directory holds the rule numbers. It is written before the
-// kernel gets a new number. Everything else comes from the sources again.
+// rules.json in the state directory holds the rule numbers, and l7sets.json the L7 sets. Each
+// is written before the kernel gets a new number.
+// Everything else comes from the sources again.
 //
 // # Try it
 //

@@ -32,6 +32,9 @@ type Config struct {
 	// Greatest returns the greatest rule number in the kernel. It is called if rules.json
 	// is missing or damaged. Nil: the kernel has none.
 	Greatest func() types.RuleID
+	// BusySets returns the L7 sets in the kernel. It is called if l7sets.json is missing or
+	// damaged; these numbers are then not given again. Nil: the kernel has none.
+	BusySets func() map[types.L7SetID]bool
 	// UnknownPods says that addresses can have the identity unknown-pod, which policies then deny.
 	UnknownPods bool
 }
@@ -42,6 +45,7 @@ type Repository struct {
 	mode        types.Mode
 	unknownPods bool
 	rules       *ruleTable
+	sets        *setTable
 
 	// changing is held from the start of a change until all observers know of it, so that
 	// they hear of revisions in order. The order matters because an endpoint that a
@@ -55,6 +59,8 @@ type Repository struct {
 	updater   updater
 	unsettled []*announcement
 	moves     map[netip.Addr]Move
+
+	beforeNames atomic.Pointer[func([]types.NameMatch)]
 
 	current atomic.Pointer[state]
 	mu      sync.Mutex // one replacement of current at a time
@@ -80,7 +86,11 @@ func New(cfg Config) (*Repository, error) {
 	if damage != nil {
 		cfg.Logger.Warn("The names of former rule numbers are lost; new numbers begin above them", "error", damage, "from", rules.next)
 	}
-	r := &Repository{log: cfg.Logger, mode: cfg.Mode, unknownPods: cfg.UnknownPods, rules: rules, needs: needs{}}
+	sets, damage := openSets(cfg.StateDir, cfg.BusySets)
+	if damage != nil {
+		cfg.Logger.Warn("The former L7 sets are lost; their requests may be refused until the endpoints are built again", "error", damage)
+	}
+	r := &Repository{log: cfg.Logger, mode: cfg.Mode, unknownPods: cfg.UnknownPods, rules: rules, sets: sets, needs: needs{}}
 	r.current.Store(&state{revision: 1, index: policy.NewIndex(identity.ReservedIdentities())})
 	return r, nil
 }
@@ -114,6 +124,10 @@ func (r *Repository) ObservePrefixChanges(f func(put map[netip.Prefix]bool, gone
 	r.tellPrefixes(slices.Collect(maps.Keys(r.names.Prefixes())), true)
 }
 
+// BeforeNames sets a function that gets the DNS names among the peers of a policy before
+// that policy is in force. The function may change the repository.
+func (r *Repository) BeforeNames(f func([]types.NameMatch)) { r.beforeNames.Store(&f) }
+
 // Revision is the number of the current state, from 1.
 func (r *Repository) Revision() uint64 { return r.current.Load().revision }
 
@@ -131,6 +145,9 @@ func (r *Repository) Index() *policy.Index { return r.current.Load().index }
 func (r *Repository) ReplaceByResource(resource string, ps []*types.Policy) (revision uint64, err error) {
 	if resource == "" {
 		return 0, fmt.Errorf("replace policies: the resource has no name")
+	}
+	if f, names := r.beforeNames.Load(), types.NameSelectors(ps); f != nil && names != nil {
+		(*f)(names)
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()

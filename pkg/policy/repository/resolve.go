@@ -15,8 +15,8 @@ type Resolved struct {
 }
 
 // Resolve computes the policy of a subject. It reuses the parts of an earlier answer that
-// no change has affected since. It fails only if a rule cannot be compiled, or if rule
-// numbers cannot be stored.
+// no change has affected since. It fails only if a rule cannot be compiled, or if the
+// numbers of rules and L7 sets cannot be given or stored.
 func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 	for {
 		s, kept, last := r.kept(subject)
@@ -31,7 +31,7 @@ func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 			r.register(subject, s, sp)
 			continue
 		}
-		state, err := last.at(s.index)
+		state, err := r.mapState(last, s.index)
 		if err != nil {
 			return Resolved{}, fmt.Errorf("resolving the policy of identity %d: %w", subject.Identity, err)
 		}
@@ -100,6 +100,9 @@ func ruleIDs(sp *policy.SelectorPolicy) []types.RuleID {
 		out = append(out, d.Default.ID)
 		if d.UnknownPod != nil {
 			out = append(out, d.UnknownPod.Entry.Rule)
+		}
+		if d.Unproxied != nil {
+			out = append(out, d.Unproxied.ID)
 		}
 		if d.LocalNode != nil {
 			out = append(out, d.LocalNode.ID)

@@ -68,6 +68,7 @@ const (
 	ClassAllow    = 2   // allow
 	ClassOrdered  = 2   // Accept, Deny and Pass of an ordered tier
 	ClassRedirect = 3   // allow through a proxy
+	ClassConflict = 254 // deny, because the redirects that match cannot be enforced
 	ClassDeny     = 255 // deny
 )
 
@@ -76,6 +77,15 @@ func MakePrecedence(tier Tier, priority uint16, class uint8) Precedence {
 	level := uint32(tier-TierAdmin)<<16 | uint32(priority)
 	return Precedence((0xFFFFFF-level)<<8 | uint32(class))
 }
+
+// Class returns the class of a precedence.
+func (p Precedence) Class() uint8 { return uint8(p) }
+
+// WithClass returns the precedence of another class in the same tier and priority.
+func (p Precedence) WithClass(class uint8) Precedence { return p&^0xFF | Precedence(class) }
+
+// SameLevel reports whether both have the same tier and priority.
+func (p Precedence) SameLevel(o Precedence) bool { return p>>8 == o>>8 }
 
 // DefaultPrecedence is the precedence of a direction's default, the weakest of all.
 // ImplicitPrecedence is that of the allow for the local node: stronger than every default
@@ -114,4 +124,6 @@ type Decision struct {
 	Rule    RuleID
 	Key     Key // the entry that decided
 	Found   bool
+	// L7 holds the set of the entry that decided, and that of the other plane; 0: none.
+	L7 [2]L7SetID
 }

@@ -2,6 +2,7 @@ package types
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 )
@@ -134,4 +135,10 @@ type L7Rule struct {
 	// AnyServer says that the rule lets the pod choose the DNS server freely, so that the
 	// answers cannot be trusted.
 	AnyServer bool `json:"anyServer,omitempty"`
+}
+
+// Key is equal for sets with equal content, and for no others.
+func (s L7Set) Key() string {
+	text, _ := json.Marshal(s) // none of its types can fail
+	return string(text)
 }

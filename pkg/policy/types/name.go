@@ -3,7 +3,9 @@ package types
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/pkg/identity"
@@ -98,4 +100,40 @@ type NameSet struct {
 	Selectors []NameMatch              `json:"selectors"` // sorted
 	IPv4      identity.NumericIdentity `json:"ipv4"`
 	IPv6      identity.NumericIdentity `json:"ipv6"`
+}
+
+// NameSelectors returns the names and patterns among the peers of the policies, sorted and
+// each once; nil if there are none.
+func NameSelectors(policies []*Policy) (out []NameMatch) {
+	for _, p := range policies {
+		for i := range p.Rules {
+			for _, peer := range p.Rules[i].Peers {
+				if peer.Name != "" {
+					out = append(out, peer.Name)
+				}
+			}
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// Selecting returns those of the selectors that match one of the names, in their order.
+func Selecting(selectors []NameMatch, names ...string) (out []NameMatch) {
+	for _, m := range selectors {
+		if slices.ContainsFunc(names, m.Matches) {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// NameLabels returns the labels of an outside address whose names the selectors match. Only
+// the family of the address counts.
+func NameLabels(a netip.Addr, selectors []NameMatch) labels.LabelArray {
+	ls := []labels.Label{labels.WorldLabel(a)}
+	for _, m := range selectors {
+		ls = append(ls, m.Label())
+	}
+	return labels.NewLabelArray(ls...)
 }

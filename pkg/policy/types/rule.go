@@ -110,6 +110,8 @@ const (
 	// KindUnknownPod denies because the other end is a pod on another node whose labels are
 	// not known, and a policy selects the pod in this direction.
 	KindUnknownPod
+	// KindParserConflict denies because an HTTP rule and a DNS rule match the same connection.
+	KindParserConflict
 )
 
 // OfEndpoint returns the kind that replaces k if the mode is the endpoint's own and not
@@ -169,9 +171,11 @@ func (r Resource) Compare(o Resource) int {
 // RuleRef names one rule so that a person can find it.
 type RuleRef struct {
 	Kind     RuleKind
-	Resource Resource   // of KindPolicy
-	Section  string     // one of the Section constants; for a rule in specs with its index, "specs[0].ingress"
-	Index    int        // position in the section, from 0
+	Resource Resource // of KindPolicy
+	Section  string   // one of the Section constants; for a rule in specs with its index, "specs[0].ingress"
+	Index    int      // position in the section, from 0
+	// Part is n+1 for toPorts[n] if that member has HTTP or DNS rules, which makes it a rule of its own.
+	Part     int        `json:",omitempty"`
 	Name     string     // given by the author; may be empty
 	Line     int        // first line of the rule in Resource.File; 0 unknown
 	Isolated []Resource // for KindDefaultDeny: the policies that isolate the pod, sorted
@@ -182,24 +186,32 @@ type RuleRef struct {
 // resource come after those with one.
 func (r RuleRef) Compare(o RuleRef) int {
 	return cmp.Or(cmp.Compare(r.Kind, o.Kind), r.Resource.Compare(o.Resource),
-		cmp.Compare(r.Section, o.Section), cmp.Compare(r.Index, o.Index))
+		cmp.Compare(r.Section, o.Section), cmp.Compare(r.Index, o.Index), cmp.Compare(r.Part, o.Part))
 }
 
 // Key identifies a rule. It stays the same when the rule moves to another line of its
 // file, and differs between any two rules. It does not change between releases.
 func (r RuleRef) Key() string {
-	key := fmt.Sprintf("%d|%s|%s|%d", r.Kind, r.Resource.ID(), r.Section, r.Index)
+	key := fmt.Sprintf("%d|%s|%s|%d", r.Kind, r.Resource.ID(), r.Section, r.Index) + r.PartPath()
 	for _, p := range r.Isolated {
 		key += "|" + p.ID()
 	}
 	return key
 }
 
+// PartPath returns ".toPorts[n]" for a rule with a Part, and otherwise nothing.
+func (r RuleRef) PartPath() string {
+	if r.Part == 0 {
+		return ""
+	}
+	return fmt.Sprintf(".toPorts[%d]", r.Part-1)
+}
+
 // String prints one line for people: the policy, the rule and its place.
 func (r RuleRef) String() string {
 	switch r.Kind {
 	case KindPolicy:
-		s := fmt.Sprintf("%s %s[%d]", r.Resource, r.Section, r.Index)
+		s := fmt.Sprintf("%s %s[%d]", r.Resource, r.Section, r.Index) + r.PartPath()
 		if r.Name != "" {
 			s += " " + strconv.Quote(r.Name)
 		}
@@ -233,6 +245,8 @@ func (r RuleRef) String() string {
 		return "the endpoint's own enforcement mode always, and no rule allows it"
 	case KindUnknownPod:
 		return "the rule for unknown pods: the other end is in the pod prefix of another node, but no Pod object has its address"
+	case KindParserConflict:
+		return "a conflict: an HTTP rule and a DNS rule match the same peer and port"
 	case KindClosed:
 		return "the closed prefix of the other end, which has no room in the ipcache map or no identity number; see: weir status"
 	}
