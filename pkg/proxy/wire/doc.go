@@ -1,0 +1,23 @@
+// Package wire defines the messages between the agent and weir-proxy.
+//
+// # What
+//
+// The proxy listens on a unix socket, and the agent connects. Each Message is one line of
+// JSON. The proxy begins with Hello. The agent sends the whole Policy then and after each
+// change, and gets an Ack. The connection that sent the latest Policy also gets Log, Want
+// and Status.
+//
+// # Neighbours
+//
+// pkg/proxy is the agent's end, proxy/cmd the proxy's.
+//
+// # Rules
+//
+// Agent and proxy are upgraded separately, so both ignore unknown fields and messages. A
+// field whose absence would allow more needs a new Protocol. An Access has no query string,
+// no header value and no body.
+//
+// # Try it
+//
+//	go test ./pkg/proxy/wire
+package wire

@@ -1,0 +1,107 @@
+package wire
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Protocol is the version of the messages.
+const Protocol = 1
+
+// Message has one field set, besides ID.
+type Message struct {
+	// ID is chosen by the sender of a request and repeated in the reply.
+	ID uint64 `json:"id,omitempty"`
+
+	// From the agent.
+	Policy    *Policy `json:"policy,omitempty"`    // the reply has Ack
+	ListNames bool    `json:"listNames,omitempty"` // the reply has Names, which may be empty
+
+	// From the proxy.
+	Hello  *Hello   `json:"hello,omitempty"`
+	Ack    *Ack     `json:"ack,omitempty"`
+	Names  []Name   `json:"names,omitempty"`
+	Log    []Access `json:"log,omitempty"`
+	Status *Status  `json:"status,omitempty"` // at most once a second, when it has changed
+	// Want asks for a Policy that has a NameSet with exactly these selectors.
+	Want []types.NameMatch `json:"want,omitempty"`
+
+	// Between two proxies.
+	HandOver bool    `json:"handOver,omitempty"` // a new proxy asks for the sockets
+	Learn    *Answer `json:"learn,omitempty"`    // from a draining proxy; the reply is empty
+}
+
+// Hello tells that the proxy accepts traffic.
+type Hello struct {
+	Protocol int    `json:"protocol"`
+	PID      int    `json:"pid"` // in the proxy's own pid namespace
+	Version  string `json:"version"`
+	Build    string `json:"build,omitempty"` // the value of --build
+}
+
+// Policy is the whole configuration of the proxy. It replaces the one before.
+type Policy struct {
+	Revision uint64                        `json:"revision"` // only repeated in the Ack
+	Sets     map[types.L7SetID]types.L7Set `json:"sets,omitempty"`
+	NameSets []types.NameSet               `json:"nameSets,omitempty"`
+	DNS      DNSConfig                     `json:"dns"`
+}
+
+// DNSConfig holds the agent's settings for DNS.
+type DNSConfig struct {
+	// Servers may teach names even if the rule lets the pod choose any server.
+	Servers []netip.Addr `json:"servers,omitempty"`
+	// MinTTL is the least time for which a learned address is usable. 0 means 5 minutes.
+	MinTTL time.Duration `json:"minTTL,omitempty"`
+	// NameError answers a forbidden query with NXDOMAIN instead of REFUSED.
+	NameError bool `json:"nameError,omitempty"`
+}
+
+// Ack says that a Policy is in force. With an Error it says that the former one stays.
+type Ack struct {
+	Revision uint64       `json:"revision"`
+	Error    string       `json:"error,omitempty"`
+	Rule     types.RuleID `json:"rule,omitempty"` // the cause of Error, or 0
+}
+
+// Status holds the proxy's gauges, and its problems since it started.
+type Status struct {
+	Connections int `json:"connections"` // open TCP connections of clients
+	Addresses   int `json:"addresses"`   // in weir_names
+	// Problems counts events by Problem.
+	Problems map[Problem]uint64 `json:"problems,omitempty"`
+}
+
+// Problem is a kind of event that an operator should know of.
+type Problem string
+
+// The problems.
+const (
+	LogLost        Problem = "log-lost"        // an access record found the queue full
+	Overloaded     Problem = "overloaded"      // a connection or a query was over a limit
+	UnknownFlow    Problem = "unknown-flow"    // the kernel had evicted the row of a flow
+	UnknownSet     Problem = "unknown-set"     // a flow named a set that the Policy lacks
+	DNSMalformed   Problem = "dns-malformed"   // a message could not be parsed
+	NamesLate      Problem = "names-late"      // an answer left before the kernel knew its addresses
+	NamesFull      Problem = "names-full"      // an address was not learned because of a limit
+	NamesUntrusted Problem = "names-untrusted" // a selected name came from a server that may not teach
+)
+
+// Name is one address of one name in the proxy's table.
+type Name struct {
+	Name     string        `json:"name"` // lower case, no dot at the end
+	Addr     netip.Addr    `json:"addr"`
+	Identity uint32        `json:"identity,omitempty"` // of Addr in weir_names; 0: not there
+	TTL      time.Duration `json:"ttl"`                // as the server gave it
+	Seen     time.Time     `json:"seen"`
+	Expires  time.Time     `json:"expires"`
+}
+
+// Answer is the part of a DNS answer that teaches addresses.
+type Answer struct {
+	Names []string     `json:"names"` // the question, then the targets of its CNAME chain
+	Addrs []netip.Addr `json:"addrs"`
+	TTL   uint32       `json:"ttl"` // seconds; the least of the records
+}
