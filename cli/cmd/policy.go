@@ -22,7 +22,7 @@ const policyRefHelp = "KIND is NetworkPolicy, CiliumNetworkPolicy, CiliumCluster
 func (a *app) policy() *cobra.Command {
 	in := &input{}
 	return group("policy", "show, test and change policies",
-		a.policyListCommand(),
+		a.policyListCommand(), a.policyStatusCommand(),
 		&cobra.Command{Use: "get KIND [NAMESPACE/]NAME", Short: "show one policy with its rules", Long: policyRefHelp, Args: exactArgs(2), RunE: a.policyGet},
 		&cobra.Command{Use: "apply FILE", Short: "put the policies of a YAML file in force, either all of them or none", Long: "FILE is a path, or - for the standard input.", Args: exactArgs(1), RunE: a.policyApply},
 		&cobra.Command{Use: "delete KIND [NAMESPACE/]NAME", Short: "delete one policy, which ends its enforcement", Long: policyRefHelp, Args: exactArgs(2), RunE: a.policyDelete},
