@@ -31,6 +31,7 @@ build: ## compile the binaries into bin/ and the built-in data plane objects
 	@$(GO) build -o $(BIN)/weir-agent ./daemon
 	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
 	@$(GO) build -o $(BIN)/weir ./cli
+	@$(GO) build -o $(BIN)/weir-operator ./operator
 
 cross: ## compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
 	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cli || exit 1; done

@@ -1,5 +1,6 @@
 // +kubebuilder:object:generate=true
 // +groupName=cilium.io
+// +versionName=v2
 
 package api
 
@@ -20,6 +21,8 @@ const (
 // CiliumNetworkPolicy governs pods of its namespace.
 //
 // +kubebuilder:object:root=true
+// +kubebuilder:resource:shortName=cnp;ciliumnp,categories=cilium;ciliumpolicy
+// +kubebuilder:validation:XValidation:rule="has(self.spec) || has(self.specs)",message="has neither spec nor specs; give one of them"
 type CiliumNetworkPolicy struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -31,6 +34,8 @@ type CiliumNetworkPolicy struct {
 // CiliumClusterwideNetworkPolicy governs pods of every namespace.
 //
 // +kubebuilder:object:root=true
+// +kubebuilder:resource:scope=Cluster,shortName=ccnp,categories=cilium;ciliumpolicy
+// +kubebuilder:validation:XValidation:rule="has(self.spec) || has(self.specs)",message="has neither spec nor specs; give one of them"
 type CiliumClusterwideNetworkPolicy struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -41,6 +46,9 @@ type CiliumClusterwideNetworkPolicy struct {
 
 // Rule lists the connections that are allowed or denied for the pods that its selector
 // matches. It has no effect on a direction whose lists are missing or empty.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.endpointSelector)",message="endpointSelector is missing; give {} to select every pod in scope"
+// +kubebuilder:validation:XValidation:rule="has(self.ingress) || has(self.ingressDeny) || has(self.egress) || has(self.egressDeny)",message="has no rule, so it would do nothing; add a rule to ingress, ingressDeny, egress or egressDeny"
 type Rule struct {
 	// EndpointSelector selects the subjects; nil is refused, an empty one
 	// selects every pod in scope.
@@ -146,6 +154,8 @@ type CIDRRule struct {
 // Service selects the backends of services: the pods of a service with a selector, or the
 // addresses in the endpoint slices of a service without one. Exactly one of the two
 // fields must be set.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.k8sService) != has(self.k8sServiceSelector)",message="must select services in one way; give either k8sService or k8sServiceSelector"
 type Service struct {
 	K8sService         *ServiceName     `json:"k8sService,omitempty"`
 	K8sServiceSelector *ServiceSelector `json:"k8sServiceSelector,omitempty"`
@@ -210,6 +220,7 @@ type PortProtocol struct {
 // CiliumCIDRGroup is a list of blocks outside the cluster to which policies can refer.
 //
 // +kubebuilder:object:root=true
+// +kubebuilder:resource:scope=Cluster,shortName=ccg,categories=cilium
 type CiliumCIDRGroup struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`

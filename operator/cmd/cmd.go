@@ -1,0 +1,147 @@
+package cmd
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/weirnet/weir/operator/crds"
+	"github.com/weirnet/weir/operator/status"
+	"github.com/weirnet/weir/operator/webhook"
+	"github.com/weirnet/weir/pkg/version"
+)
+
+const (
+	period  = 30 * time.Second // between two checks of the CRDs or of the certificate
+	timeout = time.Minute      // of one such check, and of a request to the operator
+)
+
+type operator struct {
+	kubeconfig, webhookAddr, healthAddr string
+	crds                                bool
+	certificates                        webhook.Certificates
+	log                                 *slog.Logger
+}
+
+// New returns the command. It runs until its context ends, and logs to its error output.
+func New() *cobra.Command {
+	o := &operator{}
+	c := &cobra.Command{
+		Use: "weir-operator", Short: "install Weir's CRDs, refuse wrong policies, and report those that are stored",
+		Version: version.String(), Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
+		RunE: func(c *cobra.Command, _ []string) error {
+			o.log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+			return o.run(c.Context())
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.kubeconfig, "kubeconfig", "", "file with the API server's address and credentials; empty: use the pod's service account")
+	f.BoolVar(&o.crds, "crds", true, "install and upgrade the CRDs of the cilium.io kinds")
+	f.StringVar(&o.webhookAddr, "webhook-addr", ":9443", "address of the webhook, whose path is /validate; empty: no webhook")
+	f.StringVar(&o.certificates.Configuration, "webhook-configuration", "weir", "ValidatingWebhookConfiguration whose caBundle is kept up to date")
+	f.StringVar(&o.certificates.Secret, "webhook-secret", "weir-operator-webhook", "existing Secret in which the webhook's certificate is kept")
+	f.StringVar(&o.certificates.Namespace, "namespace", "kube-system", "namespace of the Secret")
+	f.StringVar(&o.healthAddr, "health-addr", "127.0.0.1:9234", "address of /healthz and /readyz; empty: none")
+	return c
+}
+
+func (o *operator) connect() (dynamic.Interface, error) {
+	config, err := rest.InClusterConfig()
+	if o.kubeconfig != "" {
+		config, err = clientcmd.BuildConfigFromFlags("", o.kubeconfig)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("find the API server: %w; check --kubeconfig", err)
+	}
+	config.UserAgent, config.QPS, config.Burst = "weir-operator/"+version.Release, 50, 100
+	return dynamic.NewForConfig(config)
+}
+
+func (o *operator) run(ctx context.Context) error {
+	client, err := o.connect()
+	if err != nil {
+		return err
+	}
+	o.log.Info("starting", "version", version.String())
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { status.Run(ctx, client, o.log); return nil })
+	if o.crds {
+		g.Go(o.keep(ctx, "CRDs", func(ctx context.Context) error { return crds.Ensure(ctx, client) }))
+	}
+	if o.webhookAddr != "" {
+		o.certificates.Client = client
+		mux := http.NewServeMux()
+		mux.HandleFunc("POST /validate", webhook.Validate)
+		g.Go(o.keep(ctx, "certificate", o.certificates.Sync))
+		g.Go(o.serve(ctx, "--webhook-addr", &http.Server{Addr: o.webhookAddr, Handler: mux, TLSConfig: &tls.Config{GetCertificate: o.certificates.Get}}))
+	}
+	if o.healthAddr != "" {
+		mux := http.NewServeMux()
+		mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+		mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+			if _, err := o.certificates.Get(nil); err != nil && o.webhookAddr != "" {
+				http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			}
+		})
+		g.Go(o.serve(ctx, "--health-addr", &http.Server{Addr: o.healthAddr, Handler: mux}))
+	}
+	return g.Wait()
+}
+
+// keep returns a task that calls sync once a period, and sooner after a failure.
+func (o *operator) keep(ctx context.Context, part string, sync func(context.Context) error) func() error {
+	return func() error {
+		for failures := 0; ; {
+			call, cancel := context.WithTimeout(ctx, timeout)
+			err := sync(call)
+			cancel()
+			pause := period
+			if err != nil && ctx.Err() == nil {
+				failures++
+				pause = min(period, time.Duration(failures)*time.Second)
+				o.log.Warn("not up to date", "part", part, "error", err, "retry", pause)
+			} else if err == nil && failures > 0 {
+				failures = 0
+				o.log.Info("up to date", "part", part)
+			}
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(pause):
+			}
+		}
+	}
+}
+
+// serve returns a task that runs a server until the context ends.
+func (o *operator) serve(ctx context.Context, flag string, s *http.Server) func() error {
+	s.ReadTimeout, s.WriteTimeout, s.ErrorLog = timeout, timeout, slog.NewLogLogger(o.log.Handler(), slog.LevelWarn)
+	return func() error {
+		failed := make(chan error, 1)
+		go func() {
+			if s.TLSConfig != nil {
+				failed <- s.ListenAndServeTLS("", "")
+			} else {
+				failed <- s.ListenAndServe()
+			}
+		}()
+		select {
+		case err := <-failed:
+			return fmt.Errorf("%w; give another %s", err, flag)
+		case <-ctx.Done():
+		}
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+		defer cancel()
+		_ = s.Shutdown(grace) // Close ends the requests that take longer
+		return s.Close()
+	}
+}

@@ -1,0 +1,93 @@
+package crds
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/dynamic"
+	"sigs.k8s.io/yaml"
+)
+
+// SchemaLabel marks a CRD as Weir's. Its value is a number that grows with every change.
+const SchemaLabel = "weir.net/schema"
+
+// Resource is the resource of CustomResourceDefinitions.
+var Resource = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
+
+//go:embed *.yaml
+var files embed.FS
+
+// Ensure installs the CRDs that are missing or older, and waits until they are established or
+// the context ends. It leaves a CRD without SchemaLabel as it is. A failure with one CRD does
+// not keep the others from being installed.
+func Ensure(ctx context.Context, client dynamic.Interface) error {
+	entries, err := files.ReadDir(".")
+	errs := []error{err}
+	for _, e := range entries {
+		crd, err := read(e.Name())
+		if err != nil {
+			return err
+		}
+		if err := ensure(ctx, client.Resource(Resource), crd); err != nil {
+			errs = append(errs, fmt.Errorf("install the CRD %s: %w", crd.GetName(), err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func read(file string) (*unstructured.Unstructured, error) {
+	text, err := files.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	crd := &unstructured.Unstructured{}
+	return crd, yaml.Unmarshal(text, crd)
+}
+
+func ensure(ctx context.Context, crds dynamic.ResourceInterface, want *unstructured.Unstructured) error {
+	options := metav1.ApplyOptions{FieldManager: "weir-operator"}
+	switch have, err := crds.Get(ctx, want.GetName(), metav1.GetOptions{}); {
+	case apierrors.IsNotFound(err):
+		// If another release installs its CRD meanwhile, the two managers conflict.
+		options.FieldManager += "-" + want.GetLabels()[SchemaLabel]
+	case err != nil:
+		return err
+	case !older(have, want):
+		return nil
+	default:
+		want.SetResourceVersion(have.GetResourceVersion())
+		options.Force = true
+	}
+	if _, err := crds.Apply(ctx, want.GetName(), want, options); err != nil {
+		return err
+	}
+	return wait.PollUntilContextCancel(ctx, 100*time.Millisecond, true, func(ctx context.Context) (bool, error) {
+		crd, err := crds.Get(ctx, want.GetName(), metav1.GetOptions{})
+		return err == nil && established(crd), err
+	})
+}
+
+// older reports whether both CRDs are Weir's, and a has the lower number.
+func older(a, b *unstructured.Unstructured) bool {
+	m, errA := strconv.Atoi(a.GetLabels()[SchemaLabel])
+	n, errB := strconv.Atoi(b.GetLabels()[SchemaLabel])
+	return errA == nil && errB == nil && m < n
+}
+
+func established(crd *unstructured.Unstructured) bool {
+	conditions, _, _ := unstructured.NestedSlice(crd.Object, "status", "conditions")
+	return slices.ContainsFunc(conditions, func(c any) bool {
+		fields, _ := c.(map[string]any)
+		return fields["type"] == "Established" && fields["status"] == "True"
+	})
+}

@@ -1,0 +1,27 @@
+// Package crds holds the CustomResourceDefinitions of the cilium.io kinds and installs
+// them.
+//
+// # What
+//
+// The YAML files are generated from pkg/policy/api by controller-gen and gen.go. Ensure
+// applies them.
+//
+// # Neighbours
+//
+// operator/cmd calls Ensure regularly.
+//
+// # Rules
+//
+// The API server must store a policy as it was written, because a rule that loses a field
+// allows more. So the schemas keep unknown fields and nulls, which the webhook and the
+// agents refuse. The schemas themselves refuse the fields that Weir does not support.
+//
+// Ensure never replaces a newer schema or the CRD of another project, and it deletes
+// nothing.
+//
+// # Try it
+//
+//	go generate ./operator/crds
+package crds
+
+//go:generate go run gen.go

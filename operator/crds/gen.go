@@ -1,0 +1,172 @@
+//go:build ignore
+
+// This program writes the CRD files. It adds to the output of controller-gen the parts that
+// markers cannot express, and raises the schema number of each file that changes.
+package main
+
+import (
+	"bytes"
+	"log"
+	"maps"
+	"os"
+	"os/exec"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/policy/api"
+)
+
+type object = map[string]any
+
+const schemaLabel = "weir.net/schema"
+
+var kinds = map[any]reflect.Type{
+	api.KindNamespaced:  reflect.TypeFor[api.CiliumNetworkPolicy](),
+	api.KindClusterwide: reflect.TypeFor[api.CiliumClusterwideNetworkPolicy](),
+	api.KindCIDRGroup:   reflect.TypeFor[api.CiliumCIDRGroup](),
+}
+
+const (
+	aMapping = `{type: object, x-kubernetes-preserve-unknown-fields: true}`
+	mappings = `{type: array, items: ` + aMapping + `}`
+)
+
+// unsupported has the schemas of the unsupported fields, because a CEL rule needs a type.
+var unsupported = map[string]string{
+	"authentication": aMapping, "listener": aMapping, "nodeSelector": aMapping, "originatingTLS": aMapping, "terminatingTLS": aMapping,
+	"fromGroups": mappings, "fromRequires": mappings, "toGroups": mappings, "toRequires": mappings,
+	"kafka": mappings, "l7": mappings, "l7proto": `{type: string}`, "secret": aMapping,
+	"serverNames": `{type: array, items: {type: string}}`,
+}
+
+const status = `
+type: object
+description: Status is written by weir-operator.
+properties:
+  conditions:
+    type: array
+    x-kubernetes-list-type: map
+    x-kubernetes-list-map-keys: [type]
+    items:
+      type: object
+      required: [type, status]
+      properties:
+        type: {type: string}
+        status: {type: string}
+        reason: {type: string}
+        message: {type: string}
+        observedGeneration: {type: integer, format: int64}
+        lastTransitionTime: {type: string, format: date-time}`
+
+const showStatus = `
+subresources: {status: {}}
+additionalPrinterColumns:
+- {name: Valid, type: string, jsonPath: '.status.conditions[?(@.type=="Valid")].status'}
+- {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+- {name: Message, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Valid")].message'}`
+
+func main() {
+	cmd := exec.Command("go", "tool", "controller-gen", "crd", "paths=../../pkg/policy/api", "output:stdout")
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	check(err)
+	for text := range strings.SplitSeq(string(out), "\n---\n") {
+		crd := parse(text)
+		spec := at(crd, "spec")
+		kind, version := at(spec, "names")["kind"], spec["versions"].([]any)[0].(object)
+		root := at(version, "schema", "openAPIV3Schema")
+		complete(root, kinds[kind])
+		delete(root, "nullable")
+		at(root, "properties")["status"] = parse(status)
+		maps.Copy(version, parse(showStatus))
+		if kind == api.KindCIDRGroup {
+			alpha := maps.Clone(version)
+			alpha["name"], alpha["storage"] = "v2alpha1", false
+			spec["versions"] = []any{version, alpha}
+		}
+		write(at(spec, "names")["plural"].(string)+".yaml", crd)
+	}
+}
+
+// complete makes the schema of a type keep nulls and unknown fields, and refuse unsupported ones.
+func complete(schema object, t reflect.Type) {
+	schema["nullable"] = true
+	switch {
+	case t.Kind() == reflect.Pointer:
+		complete(schema, t.Elem())
+	case t.Kind() == reflect.Slice:
+		complete(at(schema, "items"), t.Elem())
+	case t.Kind() == reflect.Map:
+		complete(at(schema, "additionalProperties"), t.Elem())
+	case schema["type"] == "object":
+		schema["x-kubernetes-preserve-unknown-fields"] = true
+		properties := at(schema, "properties")
+		for f := range t.Fields() {
+			switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
+			case f.Name == "TypeMeta" || f.Name == "ObjectMeta":
+			case f.Anonymous:
+				complete(schema, f.Type)
+			default:
+				complete(at(properties, name), f.Type)
+				if strings.HasPrefix(t.PkgPath(), "k8s.io/") { // the texts of selectors would be most of the file
+					delete(schema, "description")
+					delete(at(properties, name), "description")
+				}
+			}
+		}
+		if u, ok := reflect.Zero(t).Interface().(interface{ Unsupported() map[string]string }); ok {
+			for name, next := range u.Unsupported() {
+				if properties[name] == nil {
+					properties[name] = refused(name, "not supported yet; "+next)
+				}
+			}
+		}
+	}
+}
+
+func refused(name, message string) object {
+	if unsupported[name] == "" {
+		log.Fatalf("the unsupported field %s has no schema; add it to gen.go", name)
+	}
+	schema := parse(unsupported[name])
+	maps.Copy(schema, object{"nullable": true, "description": "This field is " + message + ".",
+		"x-kubernetes-validations": []any{object{"rule": "false", "reason": "FieldValueForbidden", "message": message}}})
+	return schema
+}
+
+func write(file string, crd object) {
+	old, _ := os.ReadFile(file) // a new file gets the number 1
+	label, _ := at(parse(string(old)), "metadata", "labels")[schemaLabel].(string)
+	number, _ := strconv.Atoi(label)
+	render := func(number int) []byte {
+		at(crd, "metadata")["labels"] = object{schemaLabel: strconv.Itoa(number)}
+		text, err := yaml.Marshal(crd)
+		check(err)
+		return append([]byte("# Code generated by gen.go. DO NOT EDIT.\n"), text...)
+	}
+	if !bytes.Equal(render(number), old) {
+		check(atomicfile.WriteSync(file, render(number+1), 0o644))
+	}
+}
+
+func at(o object, path ...string) object {
+	for _, name := range path {
+		o, _ = o[name].(object)
+	}
+	return o
+}
+
+func parse(text string) (o object) {
+	check(yaml.Unmarshal([]byte(text), &o))
+	return o
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}

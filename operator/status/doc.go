@@ -1,0 +1,21 @@
+// Package status reports on each stored policy whether Weir accepts it.
+//
+// # What
+//
+// Run watches the policy kinds. It sets the condition Valid, and makes an Event for a wrong
+// object. A NetworkPolicy has no status, so it gets only the Event.
+//
+// # Neighbours
+//
+// pkg/policy/k8s judges the objects.
+//
+// # Rules
+//
+// A change of the status alone causes no write, so two writers that disagree cannot keep
+// each other busy. An Event's name is a hash of object and message, so replicas make it
+// only once.
+//
+// # Try it
+//
+//	kubectl get ciliumnetworkpolicies
+package status

@@ -1,0 +1,91 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+)
+
+const (
+	timeout    = time.Minute // of a list, and of the calls about one object
+	maxMessage = 1024        // bytes, the limit for an Event
+)
+
+var events = schema.GroupVersionResource{Version: "v1", Resource: "events"}
+
+// report checks an object and writes the result. It changes o.
+func (k kind) report(ctx context.Context, client dynamic.Interface, o *unstructured.Unstructured) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	text, err := o.MarshalJSON()
+	if err != nil {
+		return err
+	}
+	c := metav1.Condition{Type: "Valid", Status: metav1.ConditionTrue, Reason: "Accepted", Message: "Weir accepts this object", ObservedGeneration: o.GetGeneration()}
+	if problem := k8s.Check(text); problem != nil {
+		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Refused", problem.Error()
+		if len(c.Message) > maxMessage {
+			c.Message = strings.ToValidUTF8(c.Message[:maxMessage-3], "") + "..."
+		}
+		err = createEvent(ctx, client, o, c)
+	}
+	if o.GetKind() == k8s.KindNetworkPolicy {
+		return err
+	}
+	resource := o.GroupVersionKind().GroupVersion().WithResource(k.resource)
+	return errors.Join(err, setCondition(ctx, client.Resource(resource).Namespace(o.GetNamespace()), o, c))
+}
+
+// setCondition writes a condition if it differs, and keeps the rest of the status.
+func setCondition(ctx context.Context, client dynamic.ResourceInterface, o *unstructured.Unstructured, c metav1.Condition) error {
+	var status struct {
+		Conditions []metav1.Condition `json:"conditions"`
+	}
+	fields, _ := o.Object["status"].(map[string]any)
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(fields, &status); err != nil {
+		return err
+	}
+	if !meta.SetStatusCondition(&status.Conditions, c) {
+		return nil
+	}
+	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&status)
+	if err != nil {
+		return err
+	}
+	if err := unstructured.SetNestedField(o.Object, fields["conditions"], "status", "conditions"); err != nil {
+		return err
+	}
+	_, err = client.UpdateStatus(ctx, o, metav1.UpdateOptions{})
+	return err
+}
+
+func createEvent(ctx context.Context, client dynamic.Interface, o *unstructured.Unstructured, c metav1.Condition) error {
+	hash, now := sha256.Sum256([]byte(string(o.GetUID())+c.Message)), time.Now().UTC().Format(time.RFC3339)
+	event := &unstructured.Unstructured{Object: map[string]any{
+		"apiVersion": "v1", "kind": "Event", "metadata": map[string]any{"name": fmt.Sprintf("weir-%x", hash[:12])},
+		"involvedObject": map[string]any{
+			"apiVersion": o.GetAPIVersion(), "kind": o.GetKind(), "namespace": o.GetNamespace(), "name": o.GetName(), "uid": string(o.GetUID()),
+		},
+		"type": "Warning", "reason": c.Reason, "message": c.Message, "source": map[string]any{"component": "weir-operator"},
+		"count": int64(1), "firstTimestamp": now, "lastTimestamp": now,
+	}}
+	_, err := client.Resource(events).Namespace(cmp.Or(o.GetNamespace(), metav1.NamespaceDefault)).Create(ctx, event, metav1.CreateOptions{})
+	if apierrors.IsAlreadyExists(err) {
+		return nil
+	}
+	return err
+}

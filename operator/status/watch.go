@@ -1,0 +1,110 @@
+package status
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/util/workqueue"
+)
+
+// resync is the time between two checks of an unchanged object. A check renews an expired Event.
+const resync = 10 * time.Minute
+
+type kind struct {
+	group, resource string
+	versions        []string // the first one that the API server has is used
+}
+
+var kinds = []kind{
+	{"networking.k8s.io", "networkpolicies", []string{"v1"}},
+	{"cilium.io", "ciliumnetworkpolicies", []string{"v2"}},
+	{"cilium.io", "ciliumclusterwidenetworkpolicies", []string{"v2"}},
+	{"cilium.io", "ciliumcidrgroups", []string{"v2", "v2alpha1"}},
+	{"policy.networking.k8s.io", "clusternetworkpolicies", []string{"v1beta1", "v1alpha2"}},
+	{"policy.networking.k8s.io", "adminnetworkpolicies", []string{"v1alpha1"}},
+	{"policy.networking.k8s.io", "baselineadminnetworkpolicies", []string{"v1alpha1"}},
+}
+
+// Run reports on all policies until the context ends. It logs failures and tries again. A kind
+// whose CRD is installed later is found within a minute.
+func Run(ctx context.Context, client dynamic.Interface, log *slog.Logger) {
+	var wg sync.WaitGroup
+	for _, k := range kinds {
+		wg.Go(func() { k.follow(ctx, client, log.With("resource", k.resource)) })
+	}
+	wg.Wait()
+}
+
+func (k kind) follow(ctx context.Context, client dynamic.Interface, log *slog.Logger) {
+	queue := workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[string](50*time.Millisecond, time.Minute))
+	context.AfterFunc(ctx, queue.ShutDown)
+	add := func(o any) { queue.Add(cache.MetaObjectToName(o.(metav1.Object)).String()) }
+	informer := cache.NewSharedInformer(k.listWatch(client), &unstructured.Unstructured{}, resync)
+	// These two calls fail only after the informer has started.
+	_ = informer.SetWatchErrorHandler(func(_ *cache.Reflector, err error) {
+		if !apierrors.IsNotFound(err) && ctx.Err() == nil {
+			log.Warn("cannot watch policies", "error", err)
+		}
+	})
+	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: add, UpdateFunc: func(before, after any) {
+		a, b := before.(metav1.Object), after.(metav1.Object)
+		isResync := a.GetResourceVersion() == b.GetResourceVersion()
+		if isResync || a.GetUID() != b.GetUID() || a.GetGeneration() != b.GetGeneration() {
+			add(after)
+		}
+	}})
+	go informer.RunWithContext(ctx)
+	for {
+		key, stopped := queue.Get()
+		if stopped || ctx.Err() != nil {
+			return
+		}
+		o, exists, err := informer.GetStore().GetByKey(key)
+		if exists {
+			err = k.report(ctx, client, o.(*unstructured.Unstructured).DeepCopy())
+		}
+		switch {
+		case err == nil || apierrors.IsNotFound(err):
+			queue.Forget(key)
+		case apierrors.IsConflict(err):
+			queue.AddRateLimited(key)
+		default:
+			log.Warn("cannot report on a policy", "object", key, "error", err)
+			queue.AddRateLimited(key)
+		}
+		queue.Done(key)
+	}
+}
+
+func (k kind) listWatch(client dynamic.Interface) *cache.ListWatch {
+	return &cache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			return firstServed(k, func(r schema.GroupVersionResource) (runtime.Object, error) { return client.Resource(r).List(ctx, o) })
+		},
+		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+			return firstServed(k, func(r schema.GroupVersionResource) (watch.Interface, error) { return client.Resource(r).Watch(ctx, o) })
+		},
+	}
+}
+
+// firstServed tries a call with each version of a kind, until the API server knows one.
+func firstServed[T any](k kind, call func(schema.GroupVersionResource) (T, error)) (result T, err error) {
+	for _, v := range k.versions {
+		if result, err = call(schema.GroupVersionResource{Group: k.group, Version: v, Resource: k.resource}); !apierrors.IsNotFound(err) {
+			break
+		}
+	}
+	return result, err
+}

@@ -1,0 +1,57 @@
+package webhook
+
+import (
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"strings"
+
+	admissionv1 "k8s.io/api/admission/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+)
+
+// maxReview is the most bytes of a review, which holds two versions of an object.
+const maxReview = 2 * k8s.MaxBytes
+
+// Validate answers an AdmissionReview of admission.k8s.io/v1. Any other body gets the status 400.
+func Validate(w http.ResponseWriter, r *http.Request) {
+	var review admissionv1.AdmissionReview
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxReview)).Decode(&review); err != nil || review.Request == nil {
+		http.Error(w, "the body is not an AdmissionReview with a request", http.StatusBadRequest)
+		return
+	}
+	review.Request, review.Response = nil, judge(review.Request)
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(review) // fails only if the caller has gone
+}
+
+func judge(r *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
+	answer := &admissionv1.AdmissionResponse{UID: r.UID, Allowed: true}
+	if r.Operation == admissionv1.Delete {
+		return answer
+	}
+	switch err := k8s.Check(r.Object.Raw); {
+	case err == nil:
+	case r.Operation == admissionv1.Update && sameRules(r.Object.Raw, r.OldObject.Raw):
+		// A refusal would keep a finalizer from being removed.
+		answer.Warnings = strings.Split(err.Error(), "\n")
+	default:
+		answer.Allowed, answer.Result = false, &metav1.Status{Code: http.StatusBadRequest, Message: err.Error()}
+	}
+	return answer
+}
+
+// sameRules reports whether two objects differ only in metadata and status.
+func sameRules(a, b []byte) bool {
+	var objects [2]map[string]any
+	for i, text := range [][]byte{a, b} {
+		if json.Unmarshal(text, &objects[i]) != nil {
+			return false
+		}
+		delete(objects[i], "metadata")
+		delete(objects[i], "status")
+	}
+	return reflect.DeepEqual(objects[0], objects[1])
+}

@@ -1,0 +1,53 @@
+package k8s
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// FromJSON makes the document of one object that an API server has sent. It has no line
+// numbers. Unlike Split, it accepts all characters that JSON allows in strings.
+func FromJSON(data []byte, file string) (Document, error) {
+	var object map[string]any
+	dec := json.NewDecoder(bytes.NewReader(data))
+	dec.UseNumber()
+	if err := dec.Decode(&object); err != nil {
+		return Document{}, &FieldError{File: file, Problem: "is not a JSON object: " + err.Error()}
+	}
+	docs, err := newDocuments(jsonNode(object), file, "", "")
+	if err != nil {
+		return Document{}, err
+	}
+	if len(docs) != 1 {
+		return Document{}, &FieldError{File: file, Problem: "is a list; give one object"}
+	}
+	return docs[0], nil
+}
+
+func jsonNode(value any) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode}
+	switch v := value.(type) {
+	case map[string]any:
+		n.Kind = yaml.MappingNode
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			n.Content = append(n.Content, jsonNode(key), jsonNode(v[key]))
+		}
+	case []any:
+		n.Kind = yaml.SequenceNode
+		for _, item := range v {
+			n.Content = append(n.Content, jsonNode(item))
+		}
+	case string:
+		n.Tag, n.Style, n.Value = "!!str", yaml.DoubleQuotedStyle, v
+	case nil:
+		n.Value = "null"
+	default: // a number or a boolean
+		n.Value = fmt.Sprint(v)
+	}
+	return n
+}
