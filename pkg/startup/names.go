@@ -6,6 +6,7 @@ const (
 	Sources   = "reading policies and pods"
 	Node      = "reading the addresses of the node"
 	Addresses = "writing the identities of addresses"
+	Names     = "giving identities to DNS names"
 	Ports     = "reading the ports of pods on other nodes"
 	Datapath  = "loading the data plane"
 	Endpoints = "restoring endpoints"

@@ -82,9 +82,7 @@ func (w *work) run(ctx context.Context) (endpoint.Realized, error) {
 func (w *work) prepare(ctx context.Context) ([]plan.Step, error) {
 	leave := w.e.Enter(regeneration.StationPolicyResolve, "")
 	var err error
-	if err = w.e.RefreshNames(ctx, nil); err == nil {
-		w.resolved, err = w.r.cfg.Policy.Resolve(ctx, w.row)
-	}
+	w.resolved, err = w.r.cfg.Policy.Resolve(ctx, w.row)
 	leave(err)
 	if err == nil {
 		err = w.mayKeep()

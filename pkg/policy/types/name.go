@@ -86,6 +86,15 @@ func (m NameMatch) Matches(name string) bool {
 	return true
 }
 
+// Example returns a name that m matches. For a pattern it is so unusual that, as a rule, only
+// the patterns which cover all of m match it too.
+func (m NameMatch) Example() string {
+	if m == AnyName {
+		m = "**.*"
+	}
+	return strings.ReplaceAll(strings.Replace(string(m), "**.", strings.Repeat("*.", 9), 1), "*", "0_0")
+}
+
 // Label is the label of the outside addresses that have a name which m selects.
 func (m NameMatch) Label() labels.Label { return labels.New(labels.SourceFQDN, string(m), "") }
 
