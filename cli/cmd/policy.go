@@ -103,8 +103,8 @@ func (a *app) policyList(c *cobra.Command) error {
 
 // place prints "file:line" of a policy, or "-".
 func place(r gen.PolicyRef) string {
-	if r.File == "" {
-		return "-"
+	if r.File == "" || r.Line == 0 {
+		return or(r.File)
 	}
 	return fmt.Sprintf("%s:%d", r.File, r.Line)
 }

@@ -3,12 +3,14 @@ package cmd
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -25,13 +27,17 @@ func (a *app) source() *cobra.Command {
 				"- waiting: the file may still be incomplete, or counts only after weir source accept\n" +
 				"- lost: the file has a mistake, and its last good version cannot be read either\n\n" +
 				"SINCE is when the state began, LAST-GOOD when the version in force was read. KEEPS lists the objects that are not in the\n" +
-				"file any more, but are still in force.",
+				"file any more, but are still in force.\n\n" +
+				"An API server is the source kubernetes. It has a line for each kind, for each policy, and for other objects with a mistake.\n" +
+				"A kind is held while it cannot be read.",
 			Args: exactArgs(0), RunE: a.sourceList},
 		&cobra.Command{Use: "accept FOLDER", Short: "confirm that the present content of a folder is intended",
 			Long: "Deletes the objects that the folder does not hold any more, also if the folder is missing, replaced or empty. YAML in\n" +
 				"subfolders, which an older agent did not read, counts from then on. If a file has a mistake, its last good version stays in\n" +
 				"force, if that can be read: to delete the objects of such a file, remove the file. To confirm without this command that a\n" +
-				"folder without YAML is empty on purpose, put an empty file " + emptyMark + " into it.",
+				"folder without YAML is empty on purpose, put an empty file " + emptyMark + " into it.\n\n" +
+				"The name kubernetes stands for the API server: this node then deletes the policies that are held, because the server lacks\n" +
+				"them or refuses their kind. For a folder of that name, write ./kubernetes.",
 			Args: exactArgs(1), RunE: a.sourceAccept},
 	)
 }
@@ -62,7 +68,7 @@ func (a *app) sourceList(c *cobra.Command, _ []string) error {
 					rel = filepath.Base(f.Path)
 				}
 				lines = append(lines, []string{name, rel, string(f.State), moment(f.Since), moment(f.LastGood), joined(f.Keeps)})
-				if f.Text != "" {
+				if f.Text != "" && !slices.Contains(wrong, f.Text) {
 					wrong = append(wrong, f.Text)
 				}
 			}
@@ -85,7 +91,7 @@ func moment(t time.Time) string {
 
 func (a *app) sourceAccept(c *cobra.Command, args []string) error {
 	path := args[0]
-	if abs, err := filepath.Abs(path); err == nil {
+	if abs, err := filepath.Abs(path); err == nil && path != source.Kubernetes {
 		path = abs
 	}
 	s, err := a.agent().AcceptSource(c.Context(), path)

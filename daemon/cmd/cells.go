@@ -48,7 +48,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		}.Module(),
 		sourcecell.Config{
 			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.Native},
-			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot,
+			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot, Kubernetes: c.kubernetes.client, PodPrefixes: c.kubernetes.prefixes,
 		}.Module(),
 		c.node(boot).Module(),
 		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.Native}.Module(),

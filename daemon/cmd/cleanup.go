@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
@@ -23,6 +24,9 @@ import (
 func cleanUp(c *Config, dry bool, out io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("cleanup reads the node's network settings, so it must run as root, also with --dry-run")
+	}
+	if err := c.usePrefixes(k8s.LastPodPrefixes(c.DataDir, newLogger(c, out))); err != nil {
+		return err
 	}
 	if dry {
 		return listCleanUp(c, out)
@@ -60,7 +64,7 @@ func cleanUp(c *Config, dry bool, out io.Writer) error {
 // durable lists the files that agents keep in the data directory. Other files there are
 // not removed: the directory may have been given by mistake.
 func (c *Config) durable() []string {
-	names := append(lastgood.Folders(), endpoint.SettingsDir)
+	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir)
 	found, _ := filepath.Glob(filepath.Join(c.DataDir, cache.FileName+"*")) // also damaged ones that were set aside
 	for _, name := range names {
 		found = append(found, filepath.Join(c.DataDir, name))

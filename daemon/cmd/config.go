@@ -23,7 +23,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/policymap"
 )
 
-// Config is everything that a person can set. It is read-only after Load.
+// Config is everything that a person can set. It is read-only after Load and connect.
 // Every field has a flag; the same name is the key in the configuration file
 // and, upper case with WEIR_ before it and _ for -, the environment variable.
 type Config struct {
@@ -70,6 +70,8 @@ type Config struct {
 	pool     pools
 	identity *labels.Filter
 	metrics  netip.AddrPort // invalid: off
+
+	kubernetes kubernetes
 }
 
 // pools holds the parsed addresses; they are invalid if a family is off.
@@ -94,6 +96,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.SocketGroup, "socket-group", "", "group that may also use the socket; empty: root only")
 	fs.StringVar(&c.BPFRoot, "bpf-root", "/sys/fs/bpf/weir", "directory on a bpffs for maps and programs")
 	fs.StringVar(&c.SourceDir, "source-dir", "", "folder of Kubernetes YAML to watch, with the folders below it; empty: none")
+	c.kubernetes.flags(fs)
 	fs.StringVar(&c.CNIConfDir, "cni-conf-dir", "", "folder for the CNI configuration, which is written once the agent is ready; empty: it is not written")
 	fs.StringVar(&c.IPv4Pool, "ipv4-pool", "10.244.0.0/24", "IPv4 prefix of this node's pods; empty: no IPv4")
 	fs.StringVar(&c.IPv4Gateway, "ipv4-gateway", "", "address of the node in the IPv4 pool (default: the first one)")
@@ -301,7 +304,7 @@ func (c *Config) validate() error {
 	if c.RouteTable < 1 {
 		return fmt.Errorf("route-table: %d is not a table; 254 is main", c.RouteTable)
 	}
-	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels())
+	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.validateKubernetes())
 }
 
 func (c *Config) validateLog() error {
@@ -330,6 +333,9 @@ func (c *Config) validateMetrics() error {
 }
 
 func (c *Config) validatePools() (err error) {
+	if c.kubernetes.ipam == "kubernetes" && c.kubernetes.prefixes == nil {
+		return nil // see usePrefixes
+	}
 	if c.IPv4Pool == "" && c.IPv6Pool == "" {
 		return errors.New("ipv4-pool and ipv6-pool are both empty; give at least one prefix")
 	}

@@ -121,6 +121,11 @@ func runAgent(cfg *Config, logTo io.Writer) error {
 	defer held.release()
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer cancel()
+	if err := cfg.connect(ctx, log); ctx.Err() != nil {
+		return nil // stopped while waiting
+	} else if err != nil {
+		return err
+	}
 	begun := startup.New(log)
 	h := startup.Hive(begun, cfg.modules(held.root, bootID(log)))
 	log.Info("Starting", "version", version.String(), "node", cfg.NodeName)

@@ -34,6 +34,8 @@ type guard struct {
 	timeout   time.Duration
 	streams   context.Context // ends with the server
 	open      *atomic.Bool    // false: only reads are answered
+
+	onlyStatus bool // see Config
 }
 
 func (g guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -51,7 +53,7 @@ func (g guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.fail.response(out, r, err)
 		return
 	}
-	if r.Method != http.MethodGet && r.Method != http.MethodHead && !g.open.Load() {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead && !g.open.Load() || g.onlyStatus && r.URL.Path != v1.Base+"/healthz" {
 		g.fail.response(out, r, v1.Errorf(v1.CodeStarting, "wait; weir status shows how far the start is", "%s %s: the agent is starting", r.Method, r.URL.Path))
 		return
 	}

@@ -11,12 +11,19 @@ import (
 )
 
 // Leases answers the API's requests for address leases (leaseKeeper).
-type Leases struct{ *ipam.PodLeases }
+type Leases struct {
+	*ipam.PodLeases
+	// AwaitPod returns when a pod may get addresses. Its error refuses the request.
+	AwaitPod func(context.Context, gen.PodRef) error
+}
 
 // Allocate leases addresses.
 func (l Leases) Allocate(ctx context.Context, r LeaseRequest) (gen.Lease, error) {
 	req := ipam.Request{Owner: r.Owner, Pool: r.Pool, IPv4: value(r.IPv4), IPv6: value(r.IPv6), Requested: r.Requested, Expiration: r.Expires}
 	if r.Pod.Name != "" {
+		if err := l.AwaitPod(ctx, r.Pod); err != nil {
+			return gen.Lease{}, err
+		}
 		req.Pod = workload.PodKey(r.Pod.Namespace, r.Pod.Name)
 	}
 	lease, err := l.PodLeases.Allocate(ctx, req)

@@ -24,6 +24,8 @@ type Config struct {
 	// Starting means that only reads are answered until Open is called; other requests
 	// are refused with the code "starting".
 	Starting bool
+	// OnlyStatus refuses all requests in that way, except those for the status.
+	OnlyStatus bool
 
 	// RequestTimeout bounds a request, streams excepted. Zero means 10 minutes,
 	// the longest wait that a request may ask for.
@@ -65,7 +67,7 @@ func NewServer(cfg Config) *Server {
 		_, pattern := mux.Handler(r)
 		return pattern
 	}
-	guard := guard{next: mux, operation: operation, fail: fail, software: cfg.Software, timeout: cfg.RequestTimeout, streams: streams, open: &s.open}
+	guard := guard{next: mux, operation: operation, fail: fail, software: cfg.Software, timeout: cfg.RequestTimeout, streams: streams, open: &s.open, onlyStatus: cfg.OnlyStatus}
 	s.http = &http.Server{
 		Handler:           guard,
 		ConnContext:       withPeer,

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+
+	"github.com/weirnet/weir/pkg/source"
 )
 
 // Change lists the objects in force that one look at the folders changed, for one file.
@@ -55,6 +57,9 @@ func (s *Source) tellChanges(old, new *Snapshot) {
 		return
 	}
 	for _, c := range changes(old, new) {
+		if s.mirrors(c.File) && below(c.File, source.Kubernetes+"/Pod") {
+			continue // every node would log every pod of the cluster
+		}
 		if c.File == "" || !s.isOwn(c.File) {
 			c.Revision = revision
 			s.cfg.Changed(c)

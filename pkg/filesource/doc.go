@@ -1,5 +1,5 @@
-// Package filesource is the source of a node without a cluster: folders of
-// Kubernetes YAML, and policies put through the API.
+// Package filesource puts the objects of all sources in force: folders of Kubernetes YAML,
+// policies put through the API, and the objects of a Kubernetes API server.
 //
 // # What
 //
@@ -8,6 +8,10 @@
 // CiliumCIDRGroup). It watches the folders, and writes the changes to the tables of
 // pkg/workload and to the policy repository. The agent and the commands without an agent
 // find the files of a folder with Look.
+//
+// The API server, which pkg/k8s mirrors, counts as a folder with one file for each object
+// (kubernetes.go). Of these, only policies and CIDR groups are stored on disk. The mirror
+// decides whether a missing object is deleted or held.
 //
 // Load reads files once. With Options.Offline it also derives pods from workloads
 // (derive.go). An agent skips workloads, because only Pod objects are its endpoints.

@@ -64,15 +64,16 @@ func stampOf(path string) stamp {
 
 // folder is the state of a source.
 type folder struct {
-	path    string
-	dirs    map[string]lastgood.Identity // zero: not known, because the index is from another boot
-	files   map[string]*file
-	held    map[string]trouble // folders that are held: changes in them do not count
-	flat    bool               // see lastgood.Source
-	unknown time.Time          // see lastgood.Source
-	missing string             // why it cannot be read, although it never held anything
-	recipes []Recipe
-	waiting []string // files of folders below that wait until the source is accepted
+	path     string
+	mirrored bool                         // it is the API server, not a folder on disk
+	dirs     map[string]lastgood.Identity // zero: not known, because the index is from another boot
+	files    map[string]*file
+	held     map[string]trouble // folders that are held: changes in them do not count
+	flat     bool               // see lastgood.Source
+	unknown  time.Time          // see lastgood.Source
+	missing  string             // why it cannot be read, although it never held anything
+	recipes  []Recipe
+	waiting  []string // files of folders below that wait until the source is accepted
 }
 
 // trouble says why a folder is held.
@@ -236,6 +237,11 @@ func (l *look) read(path string, old *file) reading {
 	r.text = string(text)
 	r.final = !writing && r.stamp != stamp{} && l.now.Sub(r.seen) >= fewerAfter
 	r.sum = lastgood.Sum(text)
+	return l.parsed(r, path, old, parse)
+}
+
+// parsed completes a reading that has its text and checksum.
+func (l *look) parsed(r reading, path string, old *file, parse func([]byte, string, Options) (*contents, error)) reading {
 	if old != nil && old.read.sum == r.sum {
 		r.contents, r.problems = old.read.contents, old.read.problems
 		return r
@@ -244,7 +250,8 @@ func (l *look) read(path string, old *file) reading {
 		r.contents = old.versions[0].contents
 		return r
 	}
-	if r.contents, err = parse(text, path, l.options); err != nil {
+	var err error
+	if r.contents, err = parse([]byte(r.text), path, l.options); err != nil {
 		r.problems = ProblemsOf(err, path)
 	}
 	return r

@@ -26,7 +26,11 @@ func (s *Source) open() error {
 	}
 	x := store.Index()
 	s.upgrade = store.New() && s.formerAgent()
-	for _, dir := range s.cfg.Dirs {
+	names := s.cfg.Dirs
+	if s.HasMirror() {
+		names = append([]string{source.Kubernetes}, names...)
+	}
+	for _, dir := range names {
 		known := x.Sources[dir]
 		if known == nil {
 			known = &lastgood.Source{}
@@ -57,7 +61,7 @@ func (s *Source) open() error {
 
 // known returns the state of a folder from the index.
 func (s *Source) known(store *lastgood.Store, dir string, x *lastgood.Source, sameBoot bool) *folder {
-	f := &folder{path: dir, dirs: map[string]lastgood.Identity{}, files: map[string]*file{}, flat: x.Flat, unknown: x.Unknown}
+	f := &folder{path: dir, mirrored: s.mirrors(dir), dirs: map[string]lastgood.Identity{}, files: map[string]*file{}, flat: x.Flat, unknown: x.Unknown}
 	for d, id := range x.Dirs {
 		if f.dirs[d] = (lastgood.Identity{}); sameBoot {
 			f.dirs[d] = id
@@ -72,7 +76,10 @@ func (s *Source) known(store *lastgood.Store, dir string, x *lastgood.Source, sa
 // readVersions reads the versions of a file that were in force. Of a text that cannot be
 // read, only the index entry is known.
 func (s *Source) readVersions(x *lastgood.File, path string, read func(lastgood.Version) ([]byte, error)) *file {
-	f := &file{state: source.StateGood}
+	f, parse := &file{state: source.StateGood}, parse
+	if s.mirrors(path) {
+		parse = parseObject
+	}
 	for _, known := range x.Versions {
 		v := version{Version: known}
 		text, err := read(known)

@@ -15,8 +15,8 @@ import (
 // ErrNotFound says that no such policy is in force.
 var ErrNotFound = errors.New("no such policy")
 
-// ErrForeign says that a policy comes from a file of a watched folder.
-var ErrForeign = errors.New("the policy comes from a watched folder")
+// ErrForeign says that a policy comes from a watched folder or from Kubernetes.
+var ErrForeign = errors.New("the policy comes from a watched source")
 
 // Check reads a text in the same way as Put and returns its policies, but changes
 // nothing. If there is a problem that is not a warning, it returns no policies.

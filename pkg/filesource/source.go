@@ -32,6 +32,7 @@ type policies interface {
 type Config struct {
 	Options
 	Dirs     []string // folders to watch
+	Mirror   Mirror   // of an API server; nil: none
 	DataDir  string   // durable: last good versions, policies put through the API
 	StateDir string   // the agent's state directory, with a copy of the index and the files of older agents; empty: none
 	Boot     string   // of the node; see lastgood.Index
@@ -65,7 +66,8 @@ type Source struct {
 	upgrade  bool            // the last agent was an older one that had no index
 	former   []string        // files of an older agent that are being taken over
 	folders  []*folder
-	api      map[string]*file // policies put through the API, by resource id
+	api      map[string]*file     // policies put through the API, by resource id
+	unstored map[string]*unstored // by path
 	merger   *merger
 	current  *Snapshot
 	keys     []string // filtered label keys that all identities have, sorted
@@ -151,7 +153,13 @@ func (s *Source) lookAll(now time.Time, accept string) []*folder {
 	next := make([]*folder, len(s.folders))
 	for i, f := range s.folders {
 		l.accept = f.path == accept
-		next[i] = l.folder(f)
+		if !f.mirrored {
+			next[i] = l.folder(f)
+			continue
+		}
+		kinds := s.cfg.Mirror.Kinds()
+		s.readUnstored(kinds)
+		next[i] = l.mirror(f, kinds)
 	}
 	if s.wake = l.wake; s.wake == 0 {
 		s.wake = rescan
@@ -298,6 +306,11 @@ func (s *Source) entries(folders []*folder, api map[string]*file) []entry {
 	for id, one := range api {
 		add(s.store.APIPath(id), one)
 	}
+	for path, u := range s.unstored {
+		if u.contents != nil {
+			out = append(out, entry{path: path, contents: u.contents})
+		}
+	}
 	return out
 }
 
@@ -374,6 +387,9 @@ func (s *Source) Accept(dir string) (source.Folder, error) {
 	i := slices.IndexFunc(s.folders, func(f *folder) bool { return f.path == dir })
 	if i < 0 {
 		return source.Folder{}, fmt.Errorf("%w: %s", ErrNoSource, dir)
+	}
+	if s.folders[i].mirrored {
+		s.cfg.Mirror.Accept()
 	}
 	if err := s.retryForKeys(func() error { return s.scan(dir) }); err != nil {
 		return source.Folder{}, err

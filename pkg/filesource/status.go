@@ -54,6 +54,9 @@ func (s *Source) folderStatus(f *folder) source.Folder {
 		t := f.held[dir]
 		out.State, out.Since, out.Text = source.StateHeld, t.since, t.why
 	}
+	if f.mirrored {
+		s.mirrorStatus(&out)
+	}
 	switch {
 	case f.missing != "":
 		out.State, out.Since, out.Text = source.StateNever, time.Time{}, f.missing
@@ -100,6 +103,10 @@ const (
 func (s *Source) tell() {
 	var held, below, recipes, lost, twice, names, foreign, refused, kinds, unkept []health.Warning
 	for _, f := range s.folders {
+		if f.mirrored {
+			held = append(held, s.wrongObjects(f)...)
+			continue
+		}
 		held = append(held, f.warnings()...)
 		if n := len(f.waiting); n > 0 {
 			below = append(below, health.Warning{Subject: f.path, Breaks: health.BreaksEnforcement, Next: f.command(),
@@ -125,17 +132,17 @@ func (s *Source) tell() {
 		case p.Warning:
 			odd[p.File] = append(odd[p.File], p)
 		case !slices.Contains(wrong, p):
-			twice = append(twice, health.Warning{Subject: place, Breaks: health.BreaksEnforcement, Text: p.String(), Next: "weir policy validate " + s.around(p.File)})
+			twice = append(twice, health.Warning{Subject: place, Breaks: health.BreaksEnforcement, Text: p.String(), Next: s.inspect("validate", p.File)})
 		}
 	}
 	for _, file := range slices.Sorted(maps.Keys(odd)) {
-		names = append(names, health.Warning{Subject: file, Text: andMore(odd[file]), Next: "add the missing object, or remove the reference to it; for details: weir policy lint " + s.around(file)})
+		names = append(names, health.Warning{Subject: file, Text: andMore(odd[file]), Next: "add the missing object, or remove the reference to it; for details: " + s.inspect("lint", file)})
 	}
 	for _, place := range slices.Sorted(maps.Keys(ofPods)) {
-		foreign = append(foreign, health.Warning{Subject: place, Breaks: health.BreaksPods, Text: andMore(ofPods[place]), Next: "correct the Pod object; for details: weir policy validate " + s.around(ofPods[place][0].File)})
+		foreign = append(foreign, health.Warning{Subject: place, Breaks: health.BreaksPods, Text: andMore(ofPods[place]), Next: "correct the Pod object; for details: " + s.inspect("validate", ofPods[place][0].File)})
 	}
 	for _, place := range slices.Sorted(maps.Keys(notTaken)) {
-		refused = append(refused, health.Warning{Subject: place, Text: andMore(notTaken[place]), Next: "correct the object; for details: weir policy validate " + s.around(notTaken[place][0].File)})
+		refused = append(refused, health.Warning{Subject: place, Text: andMore(notTaken[place]), Next: "correct the object; for details: " + s.inspect("validate", notTaken[place][0].File)})
 	}
 	for _, p := range unknownKinds(skippedIn(s.entries(s.folders, nil))) {
 		kinds = append(kinds, health.Warning{Subject: fmt.Sprint(p.File, ":", p.Line), Text: andMore([]source.Problem{p}), Next: "move the objects of this kind out of " + s.around(p.File)})
@@ -151,6 +158,15 @@ func (s *Source) tell() {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}
+}
+
+// inspect returns the command that shows the details of a problem in a file. check is the
+// subcommand of weir policy.
+func (s *Source) inspect(check, file string) string {
+	if s.mirrors(file) {
+		return kubectl("describe", file)
+	}
+	return "weir policy " + check + " " + s.around(file)
 }
 
 // around returns the source folder of a file, or the file itself if it is in no source.

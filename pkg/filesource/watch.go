@@ -58,7 +58,7 @@ func (w *watch) follow(sources []string) (fresh bool) {
 	return fresh
 }
 
-// Run watches the folders until ctx ends. It needs a first Scan.
+// Run watches the folders and the mirror until ctx ends. It needs a first Scan.
 func (s *Source) Run(ctx context.Context) error {
 	watcher, err := fsnotify.NewWatcher()
 	if err != nil {
@@ -69,6 +69,10 @@ func (s *Source) Run(ctx context.Context) error {
 	timer := time.NewTimer(settle)
 	defer timer.Stop()
 	w.follow(s.cfg.Dirs)
+	var mirrored <-chan struct{}
+	if s.HasMirror() {
+		mirrored = s.cfg.Mirror.Changed()
+	}
 	var first time.Time // time of the oldest change that was not looked at yet
 	soon := func() {
 		if first.IsZero() {
@@ -84,6 +88,8 @@ func (s *Source) Run(ctx context.Context) error {
 			if !ok {
 				return errors.New("watching folders: the watcher ended")
 			}
+			soon()
+		case <-mirrored:
 			soon()
 		case <-s.kick:
 			soon()

@@ -43,6 +43,11 @@ func Do[T any](name string, run func(context.Context, T) error, needs ...string)
 	return s
 }
 
+// Await returns a step like Do, but without a time limit.
+func Await[T any](name string, run func(context.Context, T) error, needs ...string) Step {
+	return Do(name, func(_ context.Context, with loop[T]) error { return run(with.Start.ctx, with.With) }, needs...)
+}
+
 // Loop returns a step that starts a function which runs until the program stops. The next
 // step does not wait for it. If the function returns an error, the program ends.
 func Loop[T any](name string, run func(context.Context, T) error, needs ...string) Step {

@@ -75,7 +75,7 @@ func (c Config) newHandlers(m asked) handlers {
 			Keeper:     sources{m.Source},
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			Services:   m.Balancer.List,
-			IPAM:       api.Leases{PodLeases: m.Leases},
+			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: m.awaitPod},
 			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Pods: pods, Sources: m.Source},
 			Events:     events{m.Flows, m.Endpoints},
 			Flows:      m.Flows,

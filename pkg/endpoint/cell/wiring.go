@@ -111,9 +111,12 @@ func limitBandwidth(m limits, log *slog.Logger) func(endpointmanager.Event) {
 }
 
 // admission refuses a new pod if a lost object may select it: one that was in force and
-// can be read nowhere.
+// can be read nowhere. It also refuses a pod of a kubelet whose labels are not known.
 func admission(s *filesource.Source) func(endpoint.Pod, labels.LabelArray) error {
 	return func(pod endpoint.Pod, ls labels.LabelArray) error {
+		if s.HasMirror() && pod.UID != "" && ls.Equal(labels.NewLabelArray(labels.Reserved(labels.NameInit))) {
+			return v1.Errorf(v1.CodeNotReady, "weir status shows whether the API server can be read", "pod %s is refused at %s: its labels are not known", pod, regeneration.StationMetadata)
+		}
 		lost, is := s.Lost(ls)
 		if !is {
 			return nil

@@ -3,6 +3,7 @@ package cell
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
@@ -11,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -21,16 +23,20 @@ type Config struct {
 	filesource.Options
 	Dirs              []string // of objects, to watch
 	DataDir, StateDir string
-	Boot              string // of the node
+	Boot              string         // of the node
+	Kubernetes        *k8s.Client    // nil: no API server is read
+	PodPrefixes       []netip.Prefix // the pools, if they were taken from the Node
 }
 
-// Module reads policies and pods from folders, and stores the policies of the API.
+// Module reads policies and pods from folders and from Kubernetes, and stores the policies of the API.
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "source", Does: "policies and pods from folders and from the API",
-		Provide: []any{newTables, c.newSource},
+		Provide: []any{newTables, c.newMirror, c.newSource},
 		Steps: []startup.Step{
-			startup.Do(startup.Sources, scan, startup.API),
+			startup.Await(stepMirror, awaitMirror, startup.API),
+			startup.Do(startup.Sources, scan, stepMirror),
+			startup.Loop("checking the pod prefixes of the Node", c.guardPrefixes, startup.Sources),
 			startup.Loop("watching the folders", func(ctx context.Context, s *filesource.Source) error { return s.Run(ctx) }, startup.Requests),
 		},
 	}
@@ -38,11 +44,15 @@ func (c Config) Module() startup.Module {
 
 func newTables() (*tables.Tables, error) { return tables.New(statedb.New()) }
 
-func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, warnings *health.Registry, log *slog.Logger) *filesource.Source {
-	return filesource.New(filesource.Config{
+func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirror *k8s.Mirror, warnings *health.Registry, log *slog.Logger) *filesource.Source {
+	cfg := filesource.Config{
 		Options: c.Options, Dirs: c.Dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: c.Boot,
 		Tables: rows, Policies: repo, Warnings: warnings, Logger: log, Changed: tellTrail(log),
-	})
+	}
+	if mirror != nil {
+		cfg.Mirror = mirror
+	}
+	return filesource.New(cfg)
 }
 
 type read struct {

@@ -3,7 +3,7 @@
 // # What
 //
 // The module "source": the tables of pods, namespaces and nodes, and the reader of folders
-// that fills them and the repository.
+// that fills them and the repository. With an API server, also its mirror (pkg/k8s).
 //
 // # Neighbours
 //

@@ -156,7 +156,7 @@ func (r Resource) String() string {
 
 // Placed is like String, followed by the place if it is known: "... (file:line)".
 func (r Resource) Placed() string {
-	if r.File == "" {
+	if r.File == "" || r.Line == 0 {
 		return r.String()
 	}
 	return fmt.Sprintf("%s (%s:%d)", r, r.File, r.Line)
@@ -215,11 +215,7 @@ func (r RuleRef) String() string {
 		if r.Name != "" {
 			s += " " + strconv.Quote(r.Name)
 		}
-		if r.Resource.File != "" {
-			line := r.Line
-			if line == 0 {
-				line = r.Resource.Line
-			}
+		if line := cmp.Or(r.Line, r.Resource.Line); r.Resource.File != "" && line != 0 {
 			s += fmt.Sprintf(" (%s:%d)", r.Resource.File, line)
 		}
 		return s

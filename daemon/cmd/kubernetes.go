@@ -1,0 +1,96 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirnet/weir/pkg/api"
+	apicell "github.com/weirnet/weir/pkg/api/cell"
+	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+// kubernetes holds the settings for an API server as a source.
+type kubernetes struct {
+	access   k8s.Access
+	ipam     string
+	client   *k8s.Client    // set by connect
+	prefixes []netip.Prefix // of the Node, if they are the pools
+}
+
+func (k *kubernetes) flags(fs *pflag.FlagSet) {
+	fs.StringVar(&k.access.Kubeconfig, "kubeconfig", "", "read pods, policies, nodes and Services from the Kubernetes API server of this file")
+	fs.BoolVar(&k.access.InCluster, "in-cluster", false, "like --kubeconfig, but with the service account of the agent's pod")
+	fs.StringVar(&k.access.Server, "k8s-api-server", "", "URL that replaces the address of the API server, such as https://192.0.2.1:6443; --in-cluster needs it on nodes without kube-proxy")
+	fs.StringVar(&k.ipam, "ipam", "pool", "source of the prefixes of this node's pods: pool (--ipv4-pool and --ipv6-pool) or kubernetes (spec.podCIDRs of the Node)")
+}
+
+func (k *kubernetes) on() bool { return k.access.InCluster || k.access.Kubeconfig != "" }
+
+func (c *Config) validateKubernetes() error {
+	switch k := &c.kubernetes; {
+	case k.ipam != "pool" && k.ipam != "kubernetes":
+		return fmt.Errorf("ipam: %q is not supported; give pool or kubernetes", k.ipam)
+	case k.access.InCluster && k.access.Kubeconfig != "":
+		return errors.New("kubeconfig and in-cluster are both set; give only one of them")
+	case !k.on() && (k.ipam == "kubernetes" || k.access.Server != ""):
+		return errors.New("ipam=kubernetes and k8s-api-server need credentials; give kubeconfig or in-cluster too")
+	case k.on() && strings.HasPrefix(filepath.Clean(c.SourceDir)+"/", source.Kubernetes+"/"):
+		return fmt.Errorf("source-dir: %q is the name of the API server among the sources; give an absolute path", source.Kubernetes)
+	}
+	return nil
+}
+
+// connect reads the credentials. With --ipam=kubernetes it waits for the pod prefixes, which
+// most modules need, and shows the reason for the wait in the status.
+func (c *Config) connect(ctx context.Context, log *slog.Logger) (err error) {
+	k := &c.kubernetes
+	if !k.on() {
+		return nil
+	}
+	if k.client, err = k8s.NewClient(k.access); err != nil || k.ipam != "kubernetes" {
+		return err
+	}
+	const step = "waiting for the pod prefixes of this node"
+	var doing atomic.Value
+	doing.Store(step)
+	ctx, done := context.WithCancel(ctx)
+	g, ctx := errgroup.WithContext(ctx)
+	door := apicell.Config{Settings: api.Settings{Socket: c.SocketPath}, SocketGroup: c.SocketGroup}
+	g.Go(func() error { return door.ServeStatus(ctx, log, func() string { return doing.Load().(string) }) })
+	prefixes, err := k.client.PodPrefixes(ctx, c.NodeName, c.DataDir, log, func(why error) {
+		if now := step + ": " + why.Error(); doing.Swap(now) != now {
+			log.Warn("Waiting for the pod prefixes of this node", "why", why)
+		}
+	})
+	done()
+	if err = errors.Join(g.Wait(), err); err != nil {
+		return err
+	}
+	return c.usePrefixes(prefixes)
+}
+
+// usePrefixes makes the prefixes of the Node the pools, if --ipam says so.
+func (c *Config) usePrefixes(prefixes []netip.Prefix) error {
+	if c.kubernetes.ipam != "kubernetes" || len(prefixes) == 0 {
+		return nil
+	}
+	c.kubernetes.prefixes, c.IPv4Pool, c.IPv6Pool, c.cluster.Pools = prefixes, "", "", nil
+	for _, p := range prefixes {
+		if p.Addr().Is4() {
+			c.IPv4Pool = p.String()
+		} else {
+			c.IPv6Pool = p.String()
+		}
+	}
+	return c.validate()
+}

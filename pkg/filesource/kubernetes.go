@@ -1,0 +1,191 @@
+package filesource
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirnet/weir/pkg/filesource/lastgood"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+// Mirror holds the objects of a Kubernetes API server; see pkg/k8s.
+type Mirror interface {
+	// Restore names an object of which a version is in force.
+	Restore(kind, key string)
+	// Kinds returns all objects. Namespaces come before pods.
+	Kinds() []source.Kind
+	// Changed has a value after objects have changed.
+	Changed() <-chan struct{}
+	// Accept gives up the objects that are source.Held.
+	Accept()
+}
+
+// unstored is an object of the API server that is not kept on disk, such as a pod.
+type unstored struct {
+	text     string
+	contents *contents // of its last good version; nil: there is none
+	problems []source.Problem
+}
+
+// Restore reads the stored versions, and tells the mirror which of its objects are in force.
+// Call it before the mirror runs, and call Scan only once the mirror is in sync.
+func (s *Source) Restore() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.open(); err != nil {
+		return err
+	}
+	for _, f := range filter(s.folders, func(f *folder) bool { return f.mirrored }) {
+		for path := range f.files {
+			s.cfg.Mirror.Restore(objectAt(path))
+		}
+	}
+	return nil
+}
+
+// HasMirror reports whether a Kubernetes API server is one of the sources.
+func (s *Source) HasMirror() bool { return s.cfg.Mirror != nil }
+
+// mirrors reports whether a path stands for the API server or for one of its objects.
+func (s *Source) mirrors(path string) bool {
+	return s.HasMirror() && (path == source.Kubernetes || below(path, source.Kubernetes))
+}
+
+func objectPath(kind, key string) string { return source.Kubernetes + "/" + kind + "/" + key }
+
+func objectAt(path string) (kind, key string) {
+	kind, key, _ = strings.Cut(strings.TrimPrefix(path, source.Kubernetes+"/"), "/")
+	return kind, key
+}
+
+// kubectl returns the command that applies a verb to the object at a path.
+func kubectl(verb, path string) string {
+	kind, name := objectAt(path)
+	if namespace, rest, ok := strings.Cut(name, "/"); ok {
+		name = rest + " -n " + namespace
+	}
+	return fmt.Sprintf("kubectl %s %s %s", verb, strings.ToLower(kind), name)
+}
+
+// parseObject does the same as parse for an object of the API server.
+func parseObject(text []byte, path string, o Options) (*contents, error) {
+	c := newContents()
+	d, err := k8s.FromJSON(text, path)
+	if err == nil {
+		err = c.add(d, o)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// readUnstored brings s.unstored up to date. A pod waits for its Namespace, which another
+// watch brings: without the labels of the namespace, it could escape a policy.
+func (s *Source) readUnstored(kinds []source.Kind) {
+	next := make(map[string]*unstored, len(s.unstored))
+	for _, k := range filter(kinds, func(k source.Kind) bool { return !k.Stored }) {
+		for key, text := range k.Objects {
+			if namespace, _, _ := strings.Cut(key, "/"); k.Name == "Pod" && next[objectPath("Namespace", namespace)] == nil {
+				continue
+			}
+			path := objectPath(k.Name, key)
+			u := s.unstored[path]
+			if u == nil || u.text != text {
+				c, err := parseObject([]byte(text), path, s.cfg.Options)
+				if u = (&unstored{text: text, contents: cmp.Or(c, orZero(u).contents)}); err != nil {
+					u.problems = ProblemsOf(err, path)
+				}
+			}
+			next[path] = u
+		}
+	}
+	s.unstored = next
+}
+
+// mirror returns the new state of the stored objects of the API server. Each is one file.
+func (l *look) mirror(old *folder, kinds []source.Kind) *folder {
+	next := &folder{path: old.path, mirrored: true, files: make(map[string]*file, len(old.files)), unknown: old.unknown}
+	kinds = filter(kinds, func(k source.Kind) bool { return k.Stored })
+	for _, k := range kinds {
+		for key, text := range k.Objects {
+			path := objectPath(k.Name, key)
+			if was := old.files[path]; text != source.Held {
+				next.files[path] = l.object(path, text, was)
+			} else if len(orZero(was).versions) > 0 {
+				next.files[path] = l.held(was)
+			}
+		}
+	}
+	for path, was := range old.files {
+		if next.files[path] != nil || len(was.versions) == 0 {
+			continue
+		}
+		if gone := l.state(&file{versions: was.versions}, was, source.StateGone); next.mayReplace(gone) {
+			next.files[path] = gone
+		}
+	}
+	if l.accept || !next.broken() && !slices.ContainsFunc(kinds, func(k source.Kind) bool { return k.Problem != "" }) {
+		next.unknown = time.Time{}
+	}
+	return next
+}
+
+// object judges the present text of a stored object.
+func (l *look) object(path, text string, was *file) *file {
+	r := reading{text: text, sum: lastgood.Sum([]byte(text))}
+	f := l.judge(path, was, l.parsed(r, path, was, parseObject))
+	if len(f.versions) > 1 { // the object cannot have moved to another file
+		f.versions = slices.Clone(f.versions[:1])
+	}
+	return f
+}
+
+// wrongObjects returns a warning for each object of the API server that has a mistake.
+func (s *Source) wrongObjects(f *folder) (out []health.Warning) {
+	add := func(path string, problems []source.Problem, inForce bool) {
+		if len(problems) == 0 {
+			return
+		}
+		result := "; this node has no good version of the object, so it is not in force"
+		if inForce {
+			result = "; the last good version of the object stays in force"
+		}
+		out = append(out, health.Warning{Subject: path, Breaks: health.BreaksEnforcement, Text: andMore(problems) + result, Next: kubectl("edit", path)})
+	}
+	for path, one := range f.files {
+		add(path, one.problems, len(one.versions) > 0)
+	}
+	for path, u := range s.unstored {
+		add(path, u.problems, u.contents != nil)
+	}
+	return out
+}
+
+// mirrorStatus adds a line for each kind, and one for each unstored object with a mistake.
+func (s *Source) mirrorStatus(out *source.Folder) {
+	for _, path := range slices.Sorted(maps.Keys(s.unstored)) {
+		if u := s.unstored[path]; len(u.problems) > 0 {
+			f := source.File{Path: path, State: source.StateBroken, Text: andMore(u.problems)}
+			if u.contents == nil {
+				f.State = source.StateNever
+			}
+			out.State, out.Files = source.StateBroken, append(out.Files, f)
+		}
+	}
+	for _, k := range s.cfg.Mirror.Kinds() {
+		f := source.File{Path: source.Kubernetes + "/" + k.Name, State: source.StateGood}
+		if k.Problem != "" {
+			f.State, f.Since, f.Text = source.StateHeld, k.Since, k.Problem
+			out.State, out.Since = source.StateHeld, k.Since
+		}
+		out.Files = append(out.Files, f)
+	}
+	slices.SortFunc(out.Files, func(a, b source.File) int { return strings.Compare(a.Path, b.Path) })
+}

@@ -1,0 +1,222 @@
+package k8s
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/weirnet/weir/pkg/version"
+)
+
+// Time limits of requests.
+const (
+	oneTimeout  = 10 * time.Second // for a single object
+	pageTimeout = time.Minute
+	watchFor    = 5 * time.Minute // a watch is renewed after one to two times this
+)
+
+// Access says how to reach the API server.
+type Access struct {
+	Kubeconfig string // path of a file; its current context is used
+	InCluster  bool   // use the service account of the pod instead
+	Server     string // URL that replaces the server's address; may be empty
+}
+
+// Config reads the credentials.
+func (a Access) Config() (cfg *rest.Config, err error) {
+	if a.InCluster {
+		if cfg, err = rest.InClusterConfig(); err != nil {
+			return nil, fmt.Errorf("in-cluster: %w; outside a pod, give --kubeconfig instead", err)
+		}
+	} else {
+		file, err := (&clientcmd.ClientConfigLoadingRules{ExplicitPath: a.Kubeconfig}).Load()
+		if err == nil {
+			cfg, err = clientcmd.NewNonInteractiveClientConfig(*file, "", &clientcmd.ConfigOverrides{}, nil).ClientConfig()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("kubeconfig: %w; check it with: kubectl --kubeconfig %s get nodes", err, a.Kubeconfig)
+		}
+	}
+	if a.Server != "" {
+		cfg.Host = a.Server
+	}
+	return cfg, nil
+}
+
+// Client reads from an API server. It is safe for concurrent use.
+type Client struct {
+	http *http.Client
+	base *url.URL
+}
+
+// NewClient reads the credentials, and sends no request.
+func NewClient(a Access) (*Client, error) {
+	cfg, err := a.Config()
+	if err != nil {
+		return nil, err
+	}
+	cfg.UserAgent = "weir-agent/" + version.String()
+	c := &Client{}
+	if c.base, _, err = rest.DefaultServerUrlFor(cfg); err != nil {
+		return nil, fmt.Errorf("address of the API server: %w; give one such as https://192.0.2.1:6443", err)
+	}
+	if c.http, err = rest.HTTPClientFor(cfg); err != nil {
+		return nil, fmt.Errorf("credentials for the API server: %w; check the certificates and the token", err)
+	}
+	return c, nil
+}
+
+// statusError is an answer of the server that is not a success.
+type statusError struct {
+	Code    int    `json:"code"`
+	Message string `json:"message"`
+}
+
+func (e *statusError) Error() string {
+	if e.Message == "" {
+		return fmt.Sprintf("%d %s", e.Code, http.StatusText(e.Code))
+	}
+	return fmt.Sprintf("%s (%d)", e.Message, e.Code)
+}
+
+// statusOf returns the HTTP status of an error; 0 if the server did not answer.
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return e.Code
+	}
+	return 0
+}
+
+// refused reports whether the server does not have a kind, or forbids to read it.
+func refused(err error) bool {
+	return statusOf(err) == http.StatusForbidden || statusOf(err) == http.StatusNotFound
+}
+
+// disconnected reports whether an error concerns all kinds.
+func disconnected(err error) bool {
+	return err != nil && (statusOf(err) == 0 || statusOf(err) == http.StatusUnauthorized)
+}
+
+// get sends a request and gives the body of a success to read.
+func (c *Client) get(ctx context.Context, limit time.Duration, path string, query url.Values, read func(*json.Decoder) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	u := c.base.JoinPath(path)
+	u.RawQuery = query.Encode()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Accept", "application/json")
+	resp, err := c.http.Do(req)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no answer within %s", limit)
+	}
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err // without the long URL
+	}
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		e := &statusError{}
+		_ = json.NewDecoder(io.LimitReader(resp.Body, 4096)).Decode(e) // the message is optional
+		e.Code = resp.StatusCode
+		return e
+	}
+	return read(json.NewDecoder(resp.Body))
+}
+
+// list calls take for all objects at a path, or only for the one with a name. It returns the
+// resource version of the list, which is a consistent read.
+func (c *Client) list(ctx context.Context, path, name string, take func(object []byte) error) (string, error) {
+	query, limit := url.Values{"limit": {"500"}}, pageTimeout
+	if name != "" {
+		query, limit = url.Values{"fieldSelector": {"metadata.name=" + name}}, oneTimeout
+	}
+	for {
+		var page struct {
+			Metadata metav1.ListMeta   `json:"metadata"`
+			Items    []json.RawMessage `json:"items"`
+		}
+		if err := c.get(ctx, limit, path, query, func(d *json.Decoder) error { return d.Decode(&page) }); err != nil {
+			return "", err
+		}
+		if page.Metadata.ResourceVersion == "" {
+			return "", fmt.Errorf("the answer for %s is not a list", path)
+		}
+		for _, item := range page.Items {
+			if err := take(item); err != nil {
+				return "", err
+			}
+		}
+		if page.Metadata.Continue == "" {
+			return page.Metadata.ResourceVersion, nil
+		}
+		query.Set("continue", page.Metadata.Continue)
+	}
+}
+
+// watch calls opened, and then take for each event after a resource version. It returns nil
+// if the server ends the watch in the regular way.
+func (c *Client) watch(ctx context.Context, path, after string, opened func(), take func(event string, object []byte) error) error {
+	length := watchFor + rand.N(watchFor)
+	query := url.Values{"watch": {"true"}, "allowWatchBookmarks": {"true"}, "resourceVersion": {after}, "timeoutSeconds": {fmt.Sprint(int(length.Seconds()))}}
+	return c.get(ctx, length+pageTimeout, path, query, func(d *json.Decoder) error {
+		for opened(); ; {
+			var event struct {
+				Type   string          `json:"type"`
+				Object json.RawMessage `json:"object"`
+			}
+			if err := d.Decode(&event); err == io.EOF {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			if event.Type == "ERROR" {
+				e := &statusError{Code: http.StatusInternalServerError}
+				_ = json.Unmarshal(event.Object, e) // it is an error in any case
+				return e
+			}
+			if err := take(event.Type, event.Object); err != nil {
+				return err
+			}
+		}
+	})
+}
+
+// backoff makes the pauses between attempts: from 200 ms to 3 s, so that the agent is back
+// soon after the server. The zero value is ready to use.
+type backoff struct {
+	pause time.Duration
+	ended time.Time
+}
+
+// wait pauses, and reports false if ctx has ended.
+func (b *backoff) wait(ctx context.Context) bool {
+	if time.Since(b.ended) > 2*oneTimeout { // the last attempt worked for a while
+		b.pause = 0
+	}
+	b.pause = min(max(2*b.pause, 200*time.Millisecond), 3*time.Second)
+	defer func() { b.ended = time.Now() }()
+	return sleep(ctx, b.pause-rand.N(b.pause/3))
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}

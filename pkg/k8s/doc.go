@@ -1,0 +1,37 @@
+// Package k8s reads pods, policies and the other objects of an agent from a Kubernetes API
+// server. It never writes to the server.
+//
+// # What
+//
+// A Mirror lists and watches each kind, and holds the JSON of every object, trimmed to the
+// fields that Weir reads. PodPrefixes finds the pools of this node.
+//
+// Of client-go it uses only credentials and transport. The reflector of that library links the
+// clients of all kinds, and cannot apply the lists of several kinds as one change.
+//
+// # Neighbours
+//
+// pkg/filesource takes the objects, translates them like those of a folder, and is the only
+// writer of tables and policies. Warnings go to pkg/health.
+//
+// # Rules
+//
+//   - A failure deletes nothing. Only a watch event or a complete list does.
+//   - After a lost connection all kinds are listed again, and the lists count together. So a
+//     policy that was replaced by one of another kind does not go before the other comes.
+//   - The mirror is in sync once every kind was listed. A kind of policies also counts if the
+//     server refuses it (403, 404); its known objects are then held.
+//   - The store was replaced if kube-system has another UID, or if a resource version went
+//     back. Policies that the new store lacks are held for 10 minutes.
+//   - If a list lacks all of more than ten policies, they are held for 30 seconds.
+//
+// # After a restart
+//
+// DATA-DIR/api-server has the identity of the store, the deadlines of held policies, and the
+// pod prefixes. The policies themselves are stored by pkg/filesource.
+//
+// # Try it
+//
+//	go test ./pkg/k8s
+//	weir source list
+package k8s

@@ -1,0 +1,38 @@
+package k8s
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	dialects "github.com/weirnet/weir/pkg/policy/k8s"
+)
+
+func trimmed(t *testing.T, name, object string) string {
+	i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name })
+	require.NotEqual(t, -1, i, "the kind %s is not watched", name)
+	_, text, err := kinds[i].read(kinds[i].versions[0], []byte(object))
+	require.NoError(t, err)
+	return text
+}
+
+func TestEveryKindOfPolicyIsReadWithItsUnknownFields(t *testing.T) {
+	for _, name := range dialects.Kinds() {
+		text := trimmed(t, name, `{"Metadata":{"namespace":"other"},"metadata":{"name":"a","managedFields":[{}]},"spec":{"novel":1},"status":{}}`)
+		require.NotRegexp(t, "status|managedFields", text)
+		d, err := dialects.FromJSON([]byte(text), "f")
+		require.NoError(t, err)
+		_, err = d.Policy()
+		require.ErrorContains(t, err, "f: "+name+" a: spec.novel: is an unknown field")
+	}
+}
+
+func TestAPodKeepsOnlyTheFieldsThatWeirReads(t *testing.T) {
+	text := trimmed(t, "Pod", `{"metadata":{"name":"a","uid":"of-mirror","annotations":{"kubernetes.io/config.mirror":"of-kubelet","secret":"","weir.dev/ips":"10.0.0.9"}},
+		"spec":{"novel":1,"containers":[{"env":[{"name":"secret"}],"ports":[{"name":"http","containerPort":80}]}]}}`)
+	require.NotRegexp(t, "secret|novel|of-mirror", text)
+	for _, part := range []string{`"uid":"of-kubelet"`, "10.0.0.9", `"containerPort":80`, `"status":"False"`} {
+		require.Contains(t, text, part)
+	}
+}

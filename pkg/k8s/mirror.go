@@ -1,0 +1,262 @@
+package k8s
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+// How long policies stay in force that are missing in a list.
+const (
+	holdReplaced = 10 * time.Minute // the store was replaced
+	holdVanished = 30 * time.Second // the list is empty, and there were more than manyPolicies
+	manyPolicies = 10
+)
+
+// Config of a Mirror. All fields are required.
+type Config struct {
+	Client   *Client
+	DataDir  string // of the agent
+	Warnings *health.Registry
+	Logger   *slog.Logger
+}
+
+// Mirror holds the objects of an API server. It is safe for concurrent use.
+type Mirror struct {
+	cfg      Config
+	synced   chan struct{}
+	changed  chan struct{}
+	unstored chan struct{} // the record has changed
+
+	mu     sync.Mutex // guards what follows, and the reflections
+	kinds  []*reflection
+	record record
+	away   trouble // of the connection
+	inSync bool
+}
+
+// reflection is the mirror's state of one kind.
+type reflection struct {
+	kind
+	*kindRecord
+	objects map[string]string // as in source.Kind
+	shown   map[string]string // a copy of objects for readers; nil: it must be made anew
+	known   bool              // the kind does not hold back the start any more
+	unread  trouble
+}
+
+// trouble is an error that lasts. The zero value means that there is none.
+type trouble struct {
+	err   error
+	since time.Time
+}
+
+func (t *trouble) set(err error) {
+	if t.err == nil {
+		t.since = time.Now()
+	}
+	t.err = err
+}
+
+// New reads the record of the last agent, and sends no request.
+func New(cfg Config) *Mirror {
+	m := &Mirror{cfg: cfg, synced: make(chan struct{}), changed: make(chan struct{}, 1), unstored: make(chan struct{}, 1)}
+	m.record = load[record](cfg.DataDir, recordFile, cfg.Logger)
+	former := m.record.Kinds
+	m.record.Kinds = map[string]*kindRecord{}
+	for _, k := range kinds {
+		r := &reflection{kind: k, kindRecord: former[k.name], objects: map[string]string{}}
+		if r.kindRecord == nil {
+			r.kindRecord = &kindRecord{}
+		}
+		m.kinds, m.record.Kinds[k.name] = append(m.kinds, r), r.kindRecord
+	}
+	return m
+}
+
+// Restore names an object of which a version is in force. Call it before Run.
+func (m *Mirror) Restore(kind, key string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.kinds {
+		if r.name == kind {
+			r.objects[key], r.shown = source.Held, nil
+		}
+	}
+}
+
+// Synced returns a channel that closes when the mirror is in sync for the first time.
+func (m *Mirror) Synced() <-chan struct{} { return m.synced }
+
+// Changed returns a channel for one reader, which has a value after objects have changed.
+func (m *Mirror) Changed() <-chan struct{} { return m.changed }
+
+// Kinds returns the objects of all kinds at one moment. Namespaces come before pods.
+func (m *Mirror) Kinds() (out []source.Kind) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.kinds {
+		if r.shown == nil {
+			r.shown = maps.Clone(r.objects)
+		}
+		k := source.Kind{Name: r.name, Stored: r.isPolicy(), Objects: r.shown}
+		if w, wrong := m.warning(r); wrong {
+			k.Problem, k.Since = w.Text, w.Since
+		} else if !r.known {
+			k.Problem = "the agent waits for the first lists of the API server"
+		}
+		out = append(out, k)
+	}
+	return out
+}
+
+// Accept gives up all held objects.
+func (m *Mirror) Accept() {
+	m.update(func() {
+		for _, r := range m.kinds {
+			maps.DeleteFunc(r.objects, func(_, text string) bool { return text == source.Held })
+			r.Missing = nil
+			m.touch(r)
+		}
+	})
+}
+
+// update makes a change under the lock, and then renews the warnings.
+func (m *Mirror) update(change func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change()
+	if !m.inSync && !slices.ContainsFunc(m.kinds, func(r *reflection) bool { return !r.known }) {
+		m.inSync = true
+		close(m.synced)
+	}
+	m.warn()
+}
+
+// touch announces a change of the objects of a kind.
+func (m *Mirror) touch(r *reflection) {
+	r.shown = nil
+	signal(m.changed)
+	if r.isPolicy() {
+		signal(m.unstored)
+	}
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// older reports whether the resource version a is before b; false if that is not known.
+func older(a, b string) bool {
+	order, err := resourceversion.CompareResourceVersion(a, b)
+	return err == nil && order < 0
+}
+
+// storeReplaced notes that the next list of each kind comes from another store.
+func (m *Mirror) storeReplaced() {
+	m.cfg.Logger.Warn("The store of the API server was replaced or restored from a backup")
+	m.record.Version = ""
+	for _, r := range m.kinds {
+		r.Replaced, r.Version = true, ""
+	}
+}
+
+// take applies the results of lists as one change, and reports whether they show that the store
+// was replaced.
+func (m *Mirror) take(lists ...listing) (replaced bool) {
+	if replaced = slices.ContainsFunc(lists, func(l listing) bool { return older(l.version, l.of.Version) }); replaced {
+		m.storeReplaced()
+	}
+	for _, l := range lists {
+		if l.err != nil {
+			m.fail(l.of, l.err)
+			continue
+		}
+		l.of.replace(l)
+		m.touch(l.of)
+	}
+	return replaced
+}
+
+// fail notes why a kind cannot be listed.
+func (m *Mirror) fail(r *reflection, err error) {
+	r.unread.set(err)
+	if !r.isPolicy() || !refused(err) {
+		return
+	}
+	r.known = true
+	for key, text := range r.objects {
+		if text != source.Held {
+			r.objects[key] = source.Held
+			m.touch(r)
+		}
+	}
+}
+
+// replace takes a complete list, and holds the policies whose absence is suspicious.
+func (r *reflection) replace(l listing) {
+	var hold time.Duration
+	switch {
+	case !r.isPolicy():
+	case r.Replaced:
+		hold = holdReplaced
+	case len(l.objects) == 0 && len(r.objects) > manyPolicies:
+		hold = holdVanished
+	}
+	missing := map[string]time.Time{}
+	for key := range r.objects {
+		if _, listed := l.objects[key]; listed {
+			continue
+		}
+		if until, held := r.Missing[key]; held {
+			missing[key], l.objects[key] = until, source.Held
+		} else if hold > 0 {
+			missing[key], l.objects[key] = time.Now().Add(hold), source.Held
+		}
+	}
+	r.objects, r.known, *r.kindRecord = l.objects, true, kindRecord{Version: l.version, Missing: missing}
+}
+
+// expire deletes the missing policies whose time is over, if their kind is being watched.
+func (m *Mirror) expire() {
+	for _, r := range m.kinds {
+		for key, until := range r.Missing {
+			if r.unread.err == nil && time.Now().After(until) {
+				delete(r.Missing, key)
+				delete(r.objects, key)
+				m.touch(r)
+			}
+		}
+	}
+}
+
+// apply takes one event of a watch.
+func (m *Mirror) apply(r *reflection, event string, meta metadata, text string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	key := meta.key()
+	r.Version = meta.ResourceVersion
+	switch {
+	case event == "DELETED":
+		delete(r.objects, key)
+	case (event == "ADDED" || event == "MODIFIED") && r.objects[key] != text:
+		r.objects[key] = text
+	default:
+		return
+	}
+	m.touch(r)
+	if _, held := r.Missing[key]; held {
+		delete(r.Missing, key)
+		m.warn()
+	}
+}

@@ -1,0 +1,57 @@
+package k8s
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+)
+
+const prefixesFile = "pod-prefixes.json"
+
+// LastPodPrefixes returns the last result of PodPrefixes for a data directory; nil if there is none.
+func LastPodPrefixes(dataDir string, log *slog.Logger) []netip.Prefix {
+	return load[[]netip.Prefix](dataDir, prefixesFile, log)
+}
+
+// PodPrefixes returns spec.podCIDRs of a Node, and stores them. If they cannot be read, it
+// returns the stored ones. Without those it tries again until ctx ends, and calls waiting with
+// the reason after each attempt.
+func (c *Client) PodPrefixes(ctx context.Context, node, dataDir string, log *slog.Logger, waiting func(error)) ([]netip.Prefix, error) {
+	last := LastPodPrefixes(dataDir, log)
+	for pause := (backoff{}); ctx.Err() == nil; pause.wait(ctx) {
+		prefixes, err := c.podPrefixes(ctx, node)
+		switch {
+		case err == nil && !slices.Equal(prefixes, last):
+			text, _ := json.Marshal(prefixes) // prefixes can always be encoded
+			return prefixes, store(dataDir, prefixesFile, text)
+		case len(last) > 0:
+			return last, nil
+		}
+		waiting(err)
+	}
+	return nil, ctx.Err()
+}
+
+func (c *Client) podPrefixes(ctx context.Context, name string) (out []netip.Prefix, err error) {
+	var node *struct {
+		Spec struct {
+			PodCIDRs []netip.Prefix `json:"podCIDRs"`
+		} `json:"spec"`
+	}
+	_, err = c.list(ctx, "/api/v1/nodes", name, func(object []byte) error { return json.Unmarshal(object, &node) })
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("the API server %s cannot be read: %w; check the server, its address (--k8s-api-server) and the agent's credentials", c.base.Host, err)
+	case node == nil:
+		return nil, fmt.Errorf("the API server has no Node %s; start the kubelet, or correct --node-name", name)
+	case len(node.Spec.PodCIDRs) == 0:
+		return nil, fmt.Errorf("the Node %s has no spec.podCIDRs; run kube-controller-manager with --allocate-node-cidrs and --cluster-cidr", name)
+	}
+	for _, p := range node.Spec.PodCIDRs {
+		out = append(out, p.Masked())
+	}
+	return out, nil
+}

@@ -1,0 +1,65 @@
+package k8s
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"github.com/weirnet/weir/pkg/atomicfile"
+)
+
+// Dir is the folder of this package in the agent's data directory.
+const Dir = "api-server"
+
+const recordFile = "store.json"
+
+// record lets the next agent notice a replaced store, and hold the same policies.
+type record struct {
+	UID     string                 `json:"uid"`             // of the namespace kube-system
+	Version string                 `json:"resourceVersion"` // of the last probe
+	Kinds   map[string]*kindRecord `json:"kinds"`
+}
+
+type kindRecord struct {
+	Version  string               `json:"resourceVersion,omitempty"` // the newest that was seen
+	Replaced bool                 `json:"replaced,omitempty"`        // the next list is from another store
+	Missing  map[string]time.Time `json:"missing,omitempty"`         // held policies that the server lacks, with their deadlines
+}
+
+// storeRecords writes the record after changes of policies, until ctx ends.
+func (m *Mirror) storeRecords(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.unstored:
+		}
+		m.mu.Lock()
+		text, _ := json.Marshal(m.record) // all its values can be encoded
+		m.mu.Unlock()
+		if err := store(m.cfg.DataDir, recordFile, text); err != nil {
+			m.cfg.Logger.Warn("The identity of the API server's store cannot be written; trying again", "error", err)
+			signal(m.unstored)
+			sleep(ctx, probeEvery)
+		}
+	}
+}
+
+func store(dataDir, name string, text []byte) error {
+	if err := atomicfile.DirSync(filepath.Join(dataDir, Dir), 0o700); err != nil {
+		return err
+	}
+	return atomicfile.WriteSync(filepath.Join(dataDir, Dir, name), text, 0o600)
+}
+
+// load reads a JSON file. It returns the zero value if the file is missing or damaged.
+func load[T any](dataDir, name string, log *slog.Logger) T {
+	var v, zero T
+	if damage := atomicfile.Load(filepath.Join(dataDir, Dir, name), func(text []byte) error { return json.Unmarshal(text, &v) }); damage != nil {
+		log.Warn("A state file is damaged", "error", damage)
+		return zero
+	}
+	return v
+}

@@ -1,0 +1,224 @@
+package apisource
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+const patience = 2 * time.Minute
+
+// Paths in the API server. All pods and policies are in the namespace default.
+const (
+	nodes    = "/api/v1/nodes"
+	pods     = "/api/v1/namespaces/default/pods"
+	services = "/api/v1/namespaces/default/services"
+	slices   = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+	policies = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
+	cnps     = "/apis/cilium.io/v2/namespaces/default/ciliumnetworkpolicies"
+	rbac     = "/apis/rbac.authorization.k8s.io/v1"
+)
+
+// rights are those that docs/kubernetes-source.md names.
+const rights = `rules: [{verbs: [list, watch], apiGroups: ["", discovery.k8s.io, networking.k8s.io, cilium.io, policy.networking.k8s.io],
+  resources: [pods, namespaces, nodes, services, endpointslices, networkpolicies, ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies,
+    ciliumcidrgroups, clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}]`
+
+var (
+	tcp80   = []lab.Port{{Proto: types.ProtoTCP, Port: 80}}
+	outside = []lab.Host{{Name: "a", Addresses: addrs("203.0.113.50"), Ports: tcp80}, {Name: "b", Addresses: addrs("203.0.113.51"), Ports: tcp80}}
+)
+
+func addrs(texts ...string) (out []netip.Addr) {
+	for _, text := range texts {
+		out = append(out, netip.MustParseAddr(text))
+	}
+	return out
+}
+
+// size chooses between the short and the long form.
+func size[T any](short, long T) T {
+	if os.Getenv("WEIR_SOAK") != "" {
+		return long
+	}
+	return short
+}
+
+// cluster is two nodes and their API server. All checks and crashes are on n1.
+type cluster struct {
+	t      *testing.T
+	api    *apiserver.Server
+	n1, n2 *box.Box
+	delay  atomic.Int64 // of the server's answers, in nanoseconds
+
+	server, near, target *lab.AttachedPod // on n1; a policy lets only friends, such as near, reach server
+	friend, foe          *lab.AttachedPod // on n2
+	snapshot             string           // of etcd
+}
+
+func startCluster(t *testing.T, env *testutils.Env) *cluster {
+	c := &cluster{t: t, api: apiserver.Start(t, apiserver.Options{Netns: env.Path()})}
+	specs := lab.NodeSpecs(2)
+	folder := map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"} // a lab starts from one
+	boxes := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Hosts: outside, Files: folder}, specs).Boxes
+	c.n1, c.n2 = boxes[0], boxes[1]
+	c.create(rbac+"/clusterroles", "metadata: {name: agent}\n%s", rights)
+	c.create(rbac+"/clusterrolebindings", "{metadata: {name: agent}, roleRef: {kind: ClusterRole, name: agent}, subjects: [{kind: User, name: agent}]}")
+	for _, b := range boxes {
+		c.forward(b.Node())
+		b.Record.AgentArgs = append(b.Record.AgentArgs, "--source-dir=", "--ipv4-pool=", "--ipv6-pool=", "--ipam=kubernetes",
+			"--kubeconfig="+c.api.Kubeconfig("agent"), "--service-cidrs="+apiserver.ServiceCIDRs)
+		c.crash(b)
+	}
+	c.awaitStatus("the API server has no Node n1")
+	for _, spec := range specs {
+		c.createNode(spec)
+	}
+	c.awaitReady(c.n1)
+	c.awaitReady(c.n2)
+	return c
+}
+
+func (c *cluster) do(method, path, body string) string {
+	c.t.Helper()
+	code, answer := c.api.Do(method, path, body)
+	require.Less(c.t, code, 300, "%s %s: %s", method, path, answer)
+	return answer
+}
+
+func (c *cluster) create(path, format string, args ...any) string {
+	c.t.Helper()
+	return c.do(http.MethodPost, path, fmt.Sprintf(format, args...))
+}
+
+func (c *cluster) patch(path, format string, args ...any) {
+	c.t.Helper()
+	c.do(http.MethodPatch, path, fmt.Sprintf(format, args...))
+}
+
+func (c *cluster) delete(path string) { c.do(http.MethodDelete, path+"?gracePeriodSeconds=0", "") }
+
+func (c *cluster) createNode(n lab.NodeSpec) {
+	c.create(nodes, "{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
+		n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1])
+}
+
+// schedule creates the object of a pod.
+func (c *cluster) schedule(node, name, role, annotations string) lab.Pod {
+	var created struct{ Metadata struct{ UID string } }
+	answer := c.create(pods, `{metadata: {name: %s, labels: {role: %s}, annotations: {%s}},
+  spec: {nodeName: %s, containers: [{name: c, image: i, ports: [{name: http, containerPort: 80}]}]}}`, name, role, annotations, node)
+	require.NoError(c.t, json.Unmarshal([]byte(answer), &created))
+	return lab.Pod{Namespace: "default", Name: name, UID: created.Metadata.UID, Ports: tcp80}
+}
+
+// run does the work of a kubelet for a new pod: it repeats the ADD while the agent lacks the
+// object, and reports the addresses.
+func (c *cluster) run(b *box.Box, name, role, annotations string) *lab.AttachedPod {
+	p, err := b.PreparePod(c.schedule(b.Record.NodeName, name, role, annotations))
+	require.NoError(c.t, err)
+	for begun := time.Now(); time.Since(begun) < patience; {
+		if err = b.Attach(c.t.Context(), p); !strings.Contains(fmt.Sprint(err), "has not sent Pod") {
+			break
+		}
+	}
+	require.NoError(c.t, err)
+	b.Serve(p.Netns, p.Ports...)
+	c.report(name, p.Addresses)
+	return p
+}
+
+func (c *cluster) report(pod string, a []netip.Addr) {
+	c.patch(pods+"/"+pod+"/status", "status: {phase: Running, podIP: %q, podIPs: [{ip: %[1]q}, {ip: %q}]}", a[0], a[1])
+}
+
+// allow creates a NetworkPolicy between two roles.
+func (c *cluster) allow(name, from, to string) {
+	c.create(policies, "{metadata: {name: %s}, spec: {podSelector: {matchLabels: {role: %s}}, ingress: [{from: [{podSelector: {matchLabels: {role: %s}}}]}]}}", name, to, from)
+}
+
+// crash kills an agent and starts the next one.
+func (c *cluster) crash(b *box.Box) {
+	require.NoError(c.t, b.KillAgent())
+	require.NoError(c.t, b.StartAgent())
+}
+
+// await waits for a condition, and logs how long that took.
+func (c *cluster) await(what string, ok func() bool) {
+	c.t.Helper()
+	begun := time.Now()
+	for ; !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Since(begun) > patience {
+			c.t.Fatalf("%s: not within %s; the status is:\n%s", what, patience, c.status())
+		}
+	}
+	c.t.Logf("%6d ms  %s", time.Since(begun).Milliseconds(), what)
+}
+
+func (c *cluster) awaitReady(b *box.Box) {
+	c.t.Helper()
+	c.await(b.Record.NodeName+" is ready", func() bool {
+		s, err := b.Agent.Status(c.t.Context())
+		return err == nil && s.Ready
+	})
+}
+
+func (c *cluster) status() (out string) {
+	s, err := c.n1.Agent.Status(c.t.Context())
+	if err != nil {
+		return "start: " + err.Error()
+	}
+	for _, w := range s.Components {
+		out += w.Name + ": " + w.Message + "\n"
+	}
+	return out
+}
+
+func (c *cluster) awaitStatus(part string) {
+	c.t.Helper()
+	c.await("the status says: "+part, func() bool { return strings.Contains(c.status(), part) })
+}
+
+// awaitCurrent waits until n1 is ready and has no warning about its source.
+func (c *cluster) awaitCurrent() {
+	c.t.Helper()
+	c.await("the source is current", func() bool {
+		s := c.status()
+		return !strings.Contains(s, "start: ") && !strings.Contains(s, "kubernetes-") && !strings.Contains(s, "source-")
+	})
+}
+
+// awaitPolicy waits until all endpoints of n1 enforce a policy, or do so no longer.
+func (c *cluster) awaitPolicy(name string, inForce bool) {
+	c.t.Helper()
+	c.await(fmt.Sprintf("policy %s in force: %v", name, inForce), func() bool {
+		list, err := c.n1.Agent.Policies(c.t.Context())
+		text, _ := json.Marshal(list)
+		if err != nil || strings.Contains(string(text), `/default/`+name+`"`) != inForce {
+			return false
+		}
+		rev, err := c.n1.Agent.PolicyRevision(c.t.Context())
+		return err == nil && rev.Realized >= rev.Revision
+	})
+}
+
+// weir runs the CLI for n1 and returns its output, whatever its exit code is.
+func (c *cluster) weir(args ...string) string {
+	out, _ := exec.Command(box.Binary(c.t, "weir"), append(args, "--socket", c.n1.Socket())...).CombinedOutput()
+	return string(out)
+}

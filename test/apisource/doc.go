@@ -1,0 +1,20 @@
+// Package apisource tests agents whose source is a real Kubernetes API server.
+//
+// # What
+//
+// Two nodes read one server with its etcd. The test plays the kubelet, causes faults of the
+// server, and kills an agent during each. Allowed and denied streams run all the time.
+//
+// # Neighbours
+//
+// It uses test/box, test/kube/apiserver and the binaries of "make build".
+//
+// # Rules
+//
+// Times are logged and not asserted. With WEIR_SOAK=1 the outage lasts five minutes, slow
+// answers take two seconds, and the large cluster has 1,000 pods and 500 policies.
+//
+// # Try it
+//
+//	make deps build && go test -v ./test/apisource
+package apisource
