@@ -29,6 +29,7 @@ build: ## compile the binaries into bin/ and the built-in data plane objects
 	@$(GO) run ./pkg/datapath/loader/builtin
 	@mkdir -p $(BIN)
 	@$(GO) build -o $(BIN)/weir-agent ./daemon
+	@$(GO) build -o $(BIN)/weir-proxy ./proxy
 	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
 	@$(GO) build -o $(BIN)/weir ./cli
 	@$(GO) build -o $(BIN)/weir-operator ./operator

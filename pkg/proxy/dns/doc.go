@@ -1,0 +1,23 @@
+// Package dns is the DNS side of weir-proxy, over UDP and TCP.
+//
+// # What
+//
+// A Server matches the name of each query against the client's rules, forwards the query to
+// the server that the client asked, and passes the addresses of the answer to the table of
+// names before the client gets them.
+//
+// # Neighbours
+//
+// proxy/cmd receives the traffic; pkg/proxy/guard has the rules; pkg/proxy/names learns.
+//
+// # Rules
+//
+// Messages are forwarded byte for byte. Anything but a query with one question is dropped
+// and never answered. Only an answer with the id and the question of an open query teaches,
+// only from a trusted server, and only by records on the question's CNAME chain. An answer
+// that is held delays no other.
+//
+// # Try it
+//
+//	go test ./pkg/proxy/dns
+package dns

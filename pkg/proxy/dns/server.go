@@ -1,0 +1,162 @@
+package dns
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/policy/l7"
+	"github.com/weirnet/weir/pkg/proxy/guard"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+const (
+	queryTimeout   = 10 * time.Second
+	maxLoggedAddrs = 64
+	noAnswer       = -1
+)
+
+// Names is the table of names.
+type Names interface {
+	// Learn returns nil if the answer may leave at once, or else a function that waits for that.
+	Learn(wire.Answer) (hold func())
+	// Selects reports whether a toFQDNs rule matches a name.
+	Selects(name string) bool
+}
+
+// Config holds the needs of a Server.
+type Config struct {
+	Guard *guard.Guard
+	Names Names
+	// Dial connects to server in the name of client.
+	Dial func(ctx context.Context, network string, client, server netip.AddrPort) (net.Conn, error)
+	// Reply sends a datagram to client in the name of server.
+	Reply func(client, server netip.AddrPort, data []byte) error
+	// Queries limits the queries in progress.
+	Queries *guard.Quota
+}
+
+// Server proxies queries.
+type Server struct {
+	config Config
+
+	mu  sync.Mutex
+	udp map[guard.Tuple]*session
+}
+
+// NewServer returns a Server; it has nothing to start or stop.
+func NewServer(config Config) *Server {
+	return &Server{config: config, udp: map[guard.Tuple]*session{}}
+}
+
+// query is a query in progress. It holds a place of Config.Queries until finish.
+type query struct {
+	head
+	tuple   guard.Tuple
+	echo    []byte // header and question
+	reply   func([]byte)
+	sides   []guard.Side
+	trusted bool        // the answer may teach names
+	timeout *time.Timer // set by session.add
+}
+
+// begin returns nil for a message that must be dropped.
+func (s *Server) begin(t guard.Tuple, data []byte, reply func([]byte)) *query {
+	h := parseHead(data)
+	switch {
+	case h.response: // also a late answer, whose session has ended
+	case !h.isQuery():
+		s.config.Guard.Count(wire.DNSMalformed)
+	case !s.config.Queries.Take(t):
+		s.config.Guard.Count(wire.Overloaded)
+	default:
+		return &query{head: h, tuple: t, echo: slices.Clone(data[:h.end]), reply: reply}
+	}
+	return nil
+}
+
+// admit reports whether the query is to be forwarded, and finishes it otherwise. Its arguments
+// are the results of Flow.Rules.
+func (s *Server) admit(q *query, sides []guard.Side, err error) bool {
+	if err != nil {
+		s.finish(q, nil, wire.DNS{}, "")
+		return false
+	}
+	settings := s.config.Guard.DNS()
+	for i := range sides {
+		q.sides = sides[:i+1]
+		d := l7.MatchDNS(q.question.Name, sides[i].Sets[:]...)
+		if !sides[i].Decide(d) {
+			rcode := dns.RcodeRefused
+			if settings.NameError {
+				rcode = dns.RcodeNameError
+			}
+			s.finish(q, errorAnswer(q.echo, rcode), wire.DNS{RCode: rcode}, "")
+			return false
+		}
+		q.trusted = d.Allowed && !d.AnyServer || inCluster(identity.NumericIdentity(sides[i].Access.DestinationIdentity)) ||
+			slices.Contains(settings.Servers, q.tuple.Server.Addr())
+	}
+	return true
+}
+
+// inCluster reports whether an identity belongs to a pod or a node.
+func inCluster(id identity.NumericIdentity) bool {
+	return id == identity.ReservedHost || id == identity.ReservedRemoteNode || id == identity.ReservedKubeAPIServer ||
+		id.Scope() == identity.ScopeRemoteNode || id.Scope() == identity.ScopeGlobal && id > identity.ReservedClosed
+}
+
+// answer learns from the server's answer and passes it on. It does not keep data. An answer
+// that must be held is sent by a goroutine of held.
+func (s *Server) answer(q *query, h head, data []byte, held *sync.WaitGroup) {
+	record := wire.DNS{RCode: int(data[3] & 0xf)}
+	a, err := parseAnswer(q.question.Name, data)
+	if err != nil {
+		s.config.Guard.Count(wire.DNSMalformed)
+	}
+	record.CNAMEs, record.TTL = a.Names[1:], a.TTL
+	record.Addrs = slices.Clone(a.Addrs[:min(len(a.Addrs), maxLoggedAddrs)])
+	switch {
+	case len(a.Addrs) == 0 || h.end == 0:
+	case q.trusted:
+		start := time.Now()
+		if hold := s.config.Names.Learn(a); hold != nil {
+			data := slices.Clone(data)
+			held.Go(func() {
+				hold()
+				record.Held = time.Since(start)
+				s.finish(q, data, record, "")
+			})
+			return
+		}
+		record.Held = time.Since(start)
+	case len(q.sides) > 0 && slices.ContainsFunc(a.Names, s.config.Names.Selects):
+		s.config.Guard.Count(wire.NamesUntrusted)
+	}
+	s.finish(q, data, record, "")
+}
+
+// unreachable answers SERVFAIL, so that the client tries its next server at once.
+func (s *Server) unreachable(q *query) {
+	s.finish(q, errorAnswer(q.echo, dns.RcodeServerFailure), wire.DNS{RCode: noAnswer}, "the server cannot be reached")
+}
+
+// finish logs a query and sends its answer, if it has one.
+func (s *Server) finish(q *query, answer []byte, record wire.DNS, reason string) {
+	record.Name, record.Type = q.question.Name, dns.Type(q.question.Qtype).String()
+	for i := range q.sides {
+		a := q.sides[i].Access
+		a.DNS, a.Reason, a.Latency = &record, reason, time.Since(a.Time)
+		s.config.Guard.Log(a)
+	}
+	if answer != nil {
+		q.reply(answer)
+	}
+	s.config.Queries.Release(q.tuple)
+}

@@ -1,0 +1,81 @@
+package dns
+
+import (
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+// session is a socket to a server, with the queries that wait for an answer on it.
+type session struct {
+	server *Server
+	conn   net.Conn
+	held   sync.WaitGroup
+
+	mu      sync.Mutex
+	waiting []*query // oldest first; ids may repeat
+	ended   bool
+}
+
+// add registers a query before it is sent. It returns false if the session has ended.
+func (s *session) add(q *query) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended {
+		return false
+	}
+	s.waiting = append(s.waiting, q)
+	q.timeout = time.AfterFunc(queryTimeout, func() {
+		if s.take(func(other *query) bool { return other == q }) != nil {
+			s.server.finish(q, nil, wire.DNS{RCode: noAnswer}, "the server did not answer")
+		}
+	})
+	return true
+}
+
+// take removes and returns the oldest query that matches, or nil.
+func (s *session) take(matches func(*query) bool) *query {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := slices.IndexFunc(s.waiting, matches)
+	if i < 0 {
+		return nil
+	}
+	q := s.waiting[i]
+	q.timeout.Stop()
+	s.waiting = slices.Delete(s.waiting, i, i+1)
+	return q
+}
+
+// receive handles a message of the server, and reports whether it answers a query. Some
+// error answers have no question.
+func (s *session) receive(data []byte) bool {
+	h := parseHead(data)
+	q := s.take(func(q *query) bool { return h.response && h.id == q.id && (h.end == 0 || h.question == q.question) })
+	if q != nil {
+		s.server.answer(q, h, data, &s.held)
+	}
+	return q != nil
+}
+
+// endIfIdle refuses further queries if none is waiting, and reports whether it did.
+func (s *session) endIfIdle() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ended = len(s.waiting) == 0
+	return s.ended
+}
+
+// end closes the socket and calls fail for each waiting query.
+func (s *session) end(fail func(*query)) {
+	s.conn.Close()
+	for !s.endIfIdle() {
+		if q := s.take(func(*query) bool { return true }); q != nil {
+			fail(q)
+		}
+	}
+	s.held.Wait()
+}

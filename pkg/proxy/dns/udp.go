@@ -1,0 +1,106 @@
+//go:build linux
+
+package dns
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/weirnet/weir/pkg/proxy/guard"
+)
+
+// linger is the time after which a UDP session first checks whether it is idle. Most clients use
+// a port for one lookup.
+const linger = 100 * time.Millisecond
+
+var buffers = sync.Pool{New: func() any { return new([1 << 16]byte) }}
+
+// ServeUDP handles one datagram of a client. It neither blocks nor keeps data.
+func (s *Server) ServeUDP(client, server netip.AddrPort, data []byte) {
+	t := guard.Tuple{Client: client, Server: server, UDP: true}
+	q := s.begin(t, data, func(answer []byte) { _ = s.config.Reply(client, server, answer) }) // the client asks again
+	if q == nil {
+		return
+	}
+	flow := s.config.Guard.Flow(t)
+	sides, err := flow.RulesNow()
+	if errors.Is(err, guard.ErrUnknownSet) {
+		data := slices.Clone(data)
+		go func() {
+			if sides, err := flow.Rules(); s.admit(q, sides, err) {
+				s.forwardUDP(q, data)
+			}
+		}()
+	} else if s.admit(q, sides, err) {
+		s.forwardUDP(q, data)
+	}
+}
+
+func (s *Server) forwardUDP(q *query, data []byte) {
+	u, err := s.joinSession(q)
+	if err != nil {
+		s.unreachable(q)
+	} else if _, err := u.conn.Write(data); err != nil {
+		go u.conn.Close() // its reader answers the waiting queries
+	}
+}
+
+// joinSession adds a query to the session of its flow, which it opens if necessary.
+func (s *Server) joinSession(q *query) (*session, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := q.tuple
+	if u := s.udp[t]; u != nil && u.add(q) {
+		return u, nil
+	}
+	conn, err := s.config.Dial(context.Background(), "udp", t.Client, t.Server)
+	if err != nil {
+		return nil, err
+	}
+	u := &session{server: s, conn: conn}
+	u.add(q)
+	s.udp[t] = u
+	go func() {
+		u.readUDP()
+		u.end(s.unreachable)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.udp[t] == u {
+			delete(s.udp, t)
+		}
+	}()
+	return u, nil
+}
+
+// readUDP receives answers until the session is idle or the socket fails. It holds a buffer
+// only while a datagram is there, because thousands of sessions may wait.
+func (s *session) readUDP() {
+	raw, err := s.conn.(*net.UDPConn).SyscallConn()
+	if err != nil {
+		return
+	}
+	for wait := linger; ; wait = min(2*wait, time.Second) {
+		_ = s.conn.SetReadDeadline(time.Now().Add(wait)) // if this fails, so does Read
+		err := raw.Read(func(fd uintptr) (failed bool) {
+			buffer := buffers.Get().(*[1 << 16]byte)
+			defer buffers.Put(buffer)
+			for {
+				n, err := syscall.Read(int(fd), buffer[:])
+				if err != nil {
+					return err != syscall.EAGAIN
+				}
+				s.receive(buffer[:n])
+			}
+		})
+		if !errors.Is(err, os.ErrDeadlineExceeded) || s.endIfIdle() {
+			return
+		}
+	}
+}

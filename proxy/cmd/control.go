@@ -1,0 +1,124 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/weirnet/weir/pkg/policy/l7"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/version"
+)
+
+// logBatch is the number of access records in one message.
+const logBatch = 256
+
+// serveControl serves the agent or another proxy, until this proxy has retired.
+func (p *proxy) serveControl(conn *net.UnixConn) {
+	c := wire.NewConn(conn)
+	defer c.Close()
+	defer context.AfterFunc(p.active, func() { c.Close() })()
+	defer p.agent.CompareAndSwap(c, nil)
+	reply := wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, PID: os.Getpid(), Version: version.String(), Build: p.build}}
+	for c.Send(reply) == nil {
+		m, err := c.Receive()
+		reply = wire.Message{ID: m.ID}
+		switch {
+		case err != nil:
+			return
+		case m.Policy != nil:
+			p.agent.Store(c)
+			if !p.whileActive(func() { reply.Ack = p.apply(*m.Policy) }) {
+				return
+			}
+		case m.ListNames:
+			reply.Names = p.names.List()
+		case m.HandOver:
+			if err := p.retire(conn); err != nil {
+				p.log.Warn("a hand-over failed; this proxy goes on", "error", err)
+			}
+			return
+		case m.Learn != nil:
+			if hold := p.Learn(*m.Learn); hold != nil {
+				hold()
+			}
+		}
+		for _, a := range m.Log {
+			p.guard.Log(a)
+		}
+	}
+}
+
+func (p *proxy) apply(policy wire.Policy) *wire.Ack {
+	p.applying.Lock()
+	defer p.applying.Unlock()
+	ack := &wire.Ack{Revision: policy.Revision}
+	if err := p.guard.SetPolicy(policy); err != nil {
+		p.log.Warn("refused a policy; the former one stays", "revision", policy.Revision, "error", err)
+		if wrong, ok := errors.AsType[*l7.RuleError](err); ok {
+			ack.Rule = wrong.Rule
+		}
+		ack.Error = err.Error()
+		return ack
+	}
+	p.save(policyFile, policy) // first, so that the next proxy knows every number in weir_names
+	p.names.SetPolicy(policy.NameSets, policy.DNS.MinTTL)
+	return ack
+}
+
+// want implements names.Config.Want.
+func (p *proxy) want(selectors []types.NameMatch) bool {
+	if p.agent.Load() == nil {
+		return false
+	}
+	select {
+	case p.wants <- selectors:
+		return true
+	default:
+		return false
+	}
+}
+
+// report sends requests for numbers, access records and the status to the agent. While the
+// agent is away, records stay in their queue.
+func (p *proxy) report() {
+	var told wire.Status
+	var toldTo *wire.Conn
+	logs, statuses := time.Tick(tick), time.Tick(time.Second)
+	for {
+		select {
+		case <-p.active.Done():
+			return
+		case selectors := <-p.wants:
+			if c := p.agent.Load(); c != nil {
+				_ = c.Send(wire.Message{Want: selectors}) // the next sweep asks again
+			}
+		case <-logs:
+			if c := p.agent.Load(); c != nil {
+				p.sendLog(c.Send)
+			}
+		case <-statuses:
+			status := wire.Status{Connections: p.connections.Used(), Addresses: int(p.addresses.Load()), Problems: p.guard.Problems()}
+			if c := p.agent.Load(); c != nil && (c != toldTo || !reflect.DeepEqual(status, told)) && c.Send(wire.Message{Status: &status}) == nil {
+				told, toldTo = status, c
+			}
+		}
+	}
+}
+
+// sendLog empties the queue of access records. After a failure it puts the rest back.
+func (p *proxy) sendLog(send func(wire.Message) error) {
+	failed := false
+	for batch := range slices.Chunk(p.guard.TakeLog(), logBatch) {
+		if failed = failed || send(wire.Message{Log: batch}) != nil; failed {
+			for _, a := range batch {
+				p.guard.Log(a)
+			}
+		}
+	}
+}

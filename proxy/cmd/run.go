@@ -1,0 +1,151 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirnet/weir/pkg/maps/flowmap"
+	"github.com/weirnet/weir/pkg/maps/namesmap"
+	"github.com/weirnet/weir/pkg/maps/proxymap"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy/dns"
+	"github.com/weirnet/weir/pkg/proxy/guard"
+	"github.com/weirnet/weir/pkg/proxy/http"
+	"github.com/weirnet/weir/pkg/proxy/names"
+	"github.com/weirnet/weir/pkg/proxy/socket"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+const (
+	maxConnections = 65536
+	maxRequests    = 65536
+	maxQueries     = 16384
+	headerTimeout  = time.Minute
+	holdLimit      = 100 * time.Millisecond
+	saveInterval   = 10 * time.Second
+	tick           = 100 * time.Millisecond
+)
+
+type proxy struct {
+	options
+	log   *slog.Logger
+	boot  string
+	guard *guard.Guard
+	names *names.Table
+	http  *http.Server
+	dns   *dns.Server
+
+	connections, queries *guard.Quota
+	addresses            atomic.Int64 // at the last sweep
+
+	control   *net.UnixListener
+	listeners []socket.Socket
+	readers   sync.WaitGroup // of the listeners
+
+	agent atomic.Pointer[wire.Conn] // nil: away
+	wants chan []types.NameMatch
+
+	// owner is read-locked for each write to weir_names or the state directory, and locked to end active.
+	owner      sync.RWMutex
+	active     context.Context
+	deactivate func()
+	applying   sync.Mutex     // one policy at a time
+	saved      []names.Record // as in the file
+}
+
+func run(ctx context.Context, o options, log *slog.Logger) error {
+	p := &proxy{
+		options: o, log: log, wants: make(chan []types.NameMatch, 1024),
+		connections: guard.NewQuota(maxConnections), queries: guard.NewQuota(maxQueries),
+	}
+	p.active, p.deactivate = context.WithCancel(context.Background())
+	if err := p.start(); err != nil {
+		return err
+	}
+	log.Info("serving", "socket", o.socket)
+	go p.report()
+	go p.maintain()
+	select {
+	case <-ctx.Done():
+		_ = p.retire(nil) // only a hand-over can fail
+	case <-p.active.Done():
+	}
+	p.drainConnections()
+	if o.stay {
+		<-ctx.Done()
+	}
+	return nil
+}
+
+// start does the steps that may fail before it disturbs a running proxy, as far as it can.
+func (p *proxy) start() error {
+	rows, rowsErr := flowmap.Open(p.root)
+	named, namesErr := namesmap.Open(p.root)
+	chosen, chosenErr := proxymap.Open(p.root)
+	if err := errors.Join(rowsErr, namesErr, chosenErr); err != nil {
+		return fmt.Errorf("open the agent's maps: %w; use the agent's --bpf-root and the same version", err)
+	}
+	defer chosen.Close()
+	p.guard = guard.New(func(t guard.Tuple) (guard.Row, bool) { return readRow(rows, t) })
+	p.http = http.NewServer(http.Config{
+		Guard: p.guard, Dial: socket.Dial, HeaderTimeout: headerTimeout, Requests: guard.NewQuota(maxRequests), Log: p.log,
+	})
+	p.dns = dns.NewServer(dns.Config{Guard: p.guard, Names: p, Dial: socket.Dial, Reply: new(socket.Datagrams).Reply, Queries: p.queries})
+
+	lock, err := p.openState()
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	p.loadPolicy() // compiles the sets before the traffic has to wait
+	if err := p.openSockets(); err != nil {
+		return err
+	}
+	p.saved, _ = load[[]names.Record](p, namesFile)
+	p.names, err = names.New(names.Config{Kernel: named, Now: namesmap.Now, Want: p.want, Count: p.guard.Count, Hold: holdLimit}, p.saved)
+	if err != nil {
+		return fmt.Errorf("read the learned addresses: %w", err)
+	}
+	if policy, ok := p.loadPolicy(); ok {
+		p.names.SetPolicy(policy.NameSets, policy.DNS.MinTTL)
+	}
+	for _, l := range p.listeners {
+		if err := p.serveListener(l, chosen); err != nil {
+			return err
+		}
+	}
+	go accept(p.control, p.guard, func(c net.Conn) { go p.serveControl(c.(*net.UnixConn)) })
+	return p.tellReady()
+}
+
+// whileActive runs write unless the proxy has retired, and reports whether it did.
+func (p *proxy) whileActive(write func()) bool {
+	p.owner.RLock()
+	defer p.owner.RUnlock()
+	if p.active.Err() != nil {
+		return false
+	}
+	write()
+	return true
+}
+
+// maintain expires and saves the names until the proxy retires.
+func (p *proxy) maintain() {
+	sweep, save := time.Tick(time.Second), time.Tick(saveInterval)
+	for {
+		select {
+		case <-sweep:
+			p.whileActive(func() { p.addresses.Store(int64(p.names.Sweep())) })
+		case <-save:
+			p.whileActive(p.saveNames)
+		case <-p.active.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package cmd
+
+import (
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/maps/flowmap"
+	"github.com/weirnet/weir/pkg/maps/proxymap"
+	"github.com/weirnet/weir/pkg/policy/l7"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy/guard"
+	"github.com/weirnet/weir/pkg/proxy/socket"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+func readRow(rows *flowmap.Map, t guard.Tuple) (guard.Row, bool) {
+	protocol := uint8(syscall.IPPROTO_TCP)
+	if t.UDP {
+		protocol = syscall.IPPROTO_UDP
+	}
+	r, found, err := rows.Get(t.Client, t.Server, protocol)
+	end := func(s flowmap.Side) guard.End {
+		return guard.End{Sets: [2]types.L7SetID{types.L7SetID(s.Sets[0]), types.L7SetID(s.Sets[1])}, Endpoint: s.Endpoint, Audit: s.Audit}
+	}
+	return guard.Row{
+		ClientIdentity: identity.NumericIdentity(r.ClientIdentity), ServerIdentity: identity.NumericIdentity(r.ServerIdentity),
+		Egress: end(r.Egress), Ingress: end(r.Ingress), Denied: r.Denied,
+	}, found && err == nil
+}
+
+// serveListener starts to read a listener and announces it to the programs.
+func (p *proxy) serveListener(s socket.Socket, chosen *proxymap.Map) error {
+	var ip net.IP
+	udp, isUDP := s.(*net.UDPConn)
+	if isUDP {
+		ip = udp.LocalAddr().(*net.UDPAddr).IP
+		p.readers.Go(func() { socket.Serve(udp, p.dns.ServeUDP) })
+	} else {
+		l := s.(net.Listener)
+		ip = l.Addr().(*net.TCPAddr).IP
+		p.readers.Go(func() { accept(l, p.guard, p.admit) })
+	}
+	return socket.WithFD(s, func(fd int) error { return chosen.Put(isUDP, ip.To4() == nil, fd) })
+}
+
+// accept calls handle for each connection until l is closed.
+func accept(l net.Listener, g *guard.Guard, handle func(net.Conn)) {
+	for {
+		switch c, err := l.Accept(); {
+		case err == nil:
+			handle(c)
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // no descriptors or no memory
+			g.Count(wire.Overloaded)
+			time.Sleep(tick)
+		}
+	}
+}
+
+// admit passes a client's connection to its protocol. The local address is the original destination.
+func (p *proxy) admit(conn net.Conn) {
+	c := conn.(*net.TCPConn)
+	t := guard.Tuple{Client: c.RemoteAddr().(*net.TCPAddr).AddrPort(), Server: c.LocalAddr().(*net.TCPAddr).AddrPort()}
+	if !p.connections.Take(t) {
+		p.guard.Count(wire.Overloaded)
+		reset(c)
+		return
+	}
+	done := func() { p.connections.Release(t) }
+	go func() {
+		switch flow := p.guard.Flow(t); p.parserOf(flow) {
+		case types.ParserHTTP:
+			p.http.Serve(c, flow, done)
+		case types.ParserDNS:
+			p.dns.ServeTCP(c, flow)
+			done()
+		default:
+			reset(c)
+			done()
+		}
+	}()
+}
+
+// parserOf returns ParserNone for a connection that must be refused.
+func (p *proxy) parserOf(flow *guard.Flow) types.Parser {
+	sides, err := flow.Rules()
+	switch {
+	case err != nil:
+		return types.ParserNone
+	case len(sides) == 0 && flow.Server.Port() == 53: // the rule became a plain allow during the handshake
+		return types.ParserDNS
+	case len(sides) == 0:
+		return types.ParserHTTP
+	}
+	var sets []*l7.Set
+	for _, s := range sides {
+		sets = append(sets, s.Sets[:]...)
+	}
+	parser := l7.ParserOf(sets...)
+	if parser == types.ParserNone {
+		a := sides[0].Access
+		a.HTTP, a.Reason = &wire.HTTP{}, "both HTTP rules and DNS rules apply to this connection"
+		p.guard.Log(a)
+	}
+	return parser
+}
+
+func reset(c *net.TCPConn) {
+	_ = c.SetLinger(0) // without it the client sees an orderly close
+	c.Close()
+}
