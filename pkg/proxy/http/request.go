@@ -66,6 +66,11 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	}
 
 	answer, err := c.roundTrip(out, r.ProtoMajor == 2)
+	upload, _ := out.Body.(*body)
+	if err != nil && upload != nil && upload.broken.Load() {
+		fail(sides, http.StatusBadRequest, "the body is malformed or incomplete")
+		return
+	}
 	if err != nil {
 		fail(sides, http.StatusServiceUnavailable, whyNoAnswer(r, err))
 		return
@@ -82,8 +87,8 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		tunnel(w, answer.Header, server)
 		return
 	}
-	if b, ok := out.Body.(*body); r.ProtoMajor == 1 && (answer.Close || ok && !b.done.Load()) {
-		// Without this, net/http would discard the rest of the upload before it answers.
+	if answer.Close || upload != nil && !upload.done.Load() {
+		// On a connection that stays open, net/http discards the rest of an upload before it answers.
 		w.Header().Set("Connection", "close")
 	}
 	relay(w, answer)
@@ -134,7 +139,7 @@ func normalise(r *http.Request, server string) (*http.Request, l7.Request, error
 // body is the upload of an HTTP/1 client.
 type body struct {
 	io.Reader
-	done atomic.Bool
+	done, broken atomic.Bool
 }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -143,6 +148,7 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 	n, err := b.Reader.Read(p)
 	b.done.Store(err == io.EOF)
+	b.broken.Store(err != nil && err != io.EOF)
 	return n, err
 }
 
@@ -185,7 +191,7 @@ func whyNoAnswer(r *http.Request, err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return "the server cannot be reached: " + op.Err.Error()
 	}
-	return "the upload was malformed, or the server sent no valid answer"
+	return "the server sent no valid answer"
 }
 
 func (s *Server) log(sides []guard.Side, record wire.HTTP, reason string) {

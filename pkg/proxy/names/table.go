@@ -2,6 +2,7 @@ package names
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -83,6 +84,7 @@ func (t *Table) SetPolicy(all []types.NameSet, minTTL time.Duration) {
 	defer t.mu.Unlock()
 	now, old := t.config.Now(), t.sets
 	t.sets = newSets(all)
+	maps.DeleteFunc(t.asked, func(key string, _ bool) bool { return t.sets.byKey[key].Selectors != nil })
 	t.minTTL = cmp.Or(uint32(max(0, min(minTTL/time.Second, maxTTL))), defaultMinTTL)
 	if added := t.sets.without(old.selectors); len(added.all) > 0 {
 		for r := range t.history.live(now) {
