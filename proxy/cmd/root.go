@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	stdlog "log"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -58,6 +59,7 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP) // the reader of the log may end before the proxy
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
+	stdlog.SetOutput(io.Discard) // net/http would quote the traffic of pods there
 	log := slog.New(slog.NewTextHandler(stderr, nil)).With("pid", os.Getpid())
 	switch err = o.awaitAgent(ctx, log); {
 	case err != nil || ctx.Err() != nil:
