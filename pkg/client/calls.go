@@ -75,15 +75,24 @@ func (c *Client) EndpointHealth(ctx context.Context, id string) (gen.EndpointHea
 	return v, err
 }
 
+// Attached holds the fields of a gen.Endpoint that the CNI plugin checks. Decoding all
+// fields would slow every ADD down.
+type Attached struct {
+	ID         uint16            `json:"id"`
+	State      gen.EndpointState `json:"state"`
+	Interface  gen.Interface     `json:"interface"`
+	Addressing gen.Addressing    `json:"addressing"`
+}
+
 // PutEndpoint asks for the endpoint of an attachment; created is false when it
 // was there. With r.Sync the call may take r.TimeoutSeconds and a little more.
-func (c *Client) PutEndpoint(ctx context.Context, r gen.EndpointRequest) (e gen.Endpoint, created bool, err error) {
+func (c *Client) PutEndpoint(ctx context.Context, r gen.EndpointRequest) (e Attached, created bool, err error) {
 	id := AttachmentID(r.ContainerID, r.Interface.ContainerName)
 	limit := c.timeout
 	if r.Sync {
 		limit = max(limit, time.Duration(r.TimeoutSeconds)*time.Second+10*time.Second)
 	}
-	e, status, err := callWithin[gen.Endpoint](ctx, c, limit, "create endpoint "+id, func(ctx context.Context) (*http.Response, error) { return c.api.PutEndpoint(ctx, id, r) })
+	e, status, err := callWithin[Attached](ctx, c, limit, "create endpoint "+id, func(ctx context.Context) (*http.Response, error) { return c.api.PutEndpoint(ctx, id, r) })
 	return e, status == http.StatusCreated, err
 }
 

@@ -120,10 +120,10 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 
 	r := gen.EndpointRequest{ContainerID: "c1", Sync: true, TimeoutSeconds: 5, Addressing: gen.Addressing{Ipv4: "10.0.0.7"},
 		Interface: gen.Interface{HostName: "lxc1", HostIndex: 3, ContainerName: "eth0", Mac: "02:00:00:00:00:01", HostMac: "02:00:00:00:00:02"}}
-	e, created, err := c.PutEndpoint(ctx, r)
+	made, created, err := c.PutEndpoint(ctx, r)
 	ok(err)
 	require.True(t, created)
-	require.Equal(t, uint16(5), e.ID)
+	require.Equal(t, uint16(5), made.ID)
 	_, created, err = c.PutEndpoint(ctx, r)
 	ok(err)
 	require.False(t, created)
@@ -146,7 +146,7 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	_, err = c.EndpointHealth(ctx, "5")
 	ok(err)
 	on := true
-	e, err = c.ChangeEndpoint(ctx, "5", gen.EndpointSettings{Audit: &on})
+	e, err := c.ChangeEndpoint(ctx, "5", gen.EndpointSettings{Audit: &on})
 	ok(err)
 	require.True(t, e.Policy.Audit)
 	e, err = c.ChangeEndpoint(ctx, "5", gen.EndpointSettings{Enforcement: gen.EnforcementNever})

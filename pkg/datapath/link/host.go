@@ -112,11 +112,8 @@ func List() ([]Host, error) {
 	return out, nil
 }
 
-// SetUp makes a host side silent and lets packets pass. The programs must be attached before.
+// SetUp lets packets pass. The host side must be silent, and its programs must be attached.
 func SetUp(index int) error {
-	if err := setSilent(index); err != nil {
-		return err
-	}
 	if err := netlink.LinkSetUp(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d up: %w", index, found(err))
 	}
@@ -131,8 +128,8 @@ func SetDown(index int) error {
 	return nil
 }
 
-// setSilent switches off neighbour discovery and generated IPv6 addresses on a host side.
-func setSilent(index int) error {
+// SetSilent switches off neighbour discovery and generated IPv6 addresses on a host side.
+func SetSilent(index int) error {
 	if err := netlink.LinkSetARPOff(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d to NOARP: %w", index, found(err))
 	}

@@ -43,7 +43,7 @@ func TestANewPairIsBornDownInThePodAndComesUpSilent(t *testing.T) {
 	if h.Up || h.MTU != 1400 || h.MAC != pair(pod).HostMAC || h.Index == 0 || h.PeerIndex == 0 {
 		t.Errorf("host side: %+v", h)
 	}
-	if err := SetUp(h.Index); err != nil {
+	if err := errors.Join(SetSilent(h.Index), SetUp(h.Index)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := netlink.LinkByName(h.Name)
@@ -62,7 +62,7 @@ func TestANewPairIsBornDownInThePodAndComesUpSilent(t *testing.T) {
 			t.Errorf("pod side: %+v, %v", p, err)
 		}
 	})
-	if err := SetUp(h.Index); err != nil {
+	if err := errors.Join(SetSilent(h.Index), SetUp(h.Index)); err != nil {
 		t.Fatal(err)
 	}
 	if addrs, err := netlink.AddrList(l, netlink.FAMILY_ALL); err != nil || len(addrs) != 0 {
@@ -168,7 +168,7 @@ func TestAPodIsConfiguredOnceAndChecked(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if err := SetUp(h.Index); err != nil {
+	if err := errors.Join(SetSilent(h.Index), SetUp(h.Index)); err != nil {
 		t.Fatal(err)
 	}
 	pod.Do(t, func() {

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/types"
@@ -37,41 +38,49 @@ type Pod struct {
 // ConfigurePod gives the pod's end its addresses, sets it up and adds the
 // default routes. It may be repeated: what is there already is left alone.
 func ConfigurePod(ctx context.Context, p Pod) error {
-	err := inNamespace(ctx, p.NetNS, func() error {
-		l, err := netlink.LinkByName(p.IfName)
-		if err != nil {
-			return fmt.Errorf("look up %s: %w", p.IfName, found(err))
-		}
-		if err := setPodSysctls(p.IfName, p.Addrs); err != nil {
-			return err
-		}
-		for _, a := range p.Addrs {
-			if err := addAddress(l, a); err != nil {
-				return err
-			}
-		}
-		if err := netlink.LinkSetUp(l); err != nil {
-			return fmt.Errorf("set %s up: %w", p.IfName, err)
-		}
-		for _, r := range defaultRoutes(l, p.Addrs) {
-			if err := netlink.RouteAdd(&r); err != nil && !errors.Is(err, unix.EEXIST) {
-				return fmt.Errorf("add the default route via %s: %w", r.Gw, err)
-			}
-		}
-		return nil
-	})
-	if err != nil {
+	if err := configurePod(ctx, p); err != nil {
 		return fmt.Errorf("configure %s in the pod: %w", p.IfName, err)
 	}
 	return nil
 }
 
-func addAddress(l netlink.Link, a netip.Addr) error {
+// configurePod uses one socket and the caller's goroutine, because a new goroutine would
+// have to grow its stack to the 64 KiB that a netlink call needs.
+func configurePod(ctx context.Context, p Pod) error {
+	h, err := netlink.NewHandleAt(netns.NsHandle(p.NetNS), unix.NETLINK_ROUTE)
+	if err != nil {
+		return fmt.Errorf("open netlink: %w", err)
+	}
+	defer h.Close()
+	l, err := h.LinkByName(p.IfName)
+	if err != nil {
+		return fmt.Errorf("look up %s: %w", p.IfName, found(err))
+	}
+	if err := inNamespace(ctx, p.NetNS, func() error { return setPodSysctls(p.IfName, p.Addrs) }); err != nil {
+		return err
+	}
+	for _, a := range p.Addrs {
+		if err := addAddress(h, l, a); err != nil {
+			return err
+		}
+	}
+	if err := h.LinkSetUp(l); err != nil {
+		return fmt.Errorf("set %s up: %w", p.IfName, err)
+	}
+	for _, r := range defaultRoutes(l, p.Addrs) {
+		if err := h.RouteAdd(&r); err != nil && !errors.Is(err, unix.EEXIST) {
+			return fmt.Errorf("add the default route via %s: %w", r.Gw, err)
+		}
+	}
+	return nil
+}
+
+func addAddress(h *netlink.Handle, l netlink.Link, a netip.Addr) error {
 	addr := &netlink.Addr{IPNet: hostNet(a)}
 	if a.Is6() {
 		addr.Flags = unix.IFA_F_NODAD
 	}
-	if err := netlink.AddrAdd(l, addr); err != nil && !errors.Is(err, unix.EEXIST) {
+	if err := h.AddrAdd(l, addr); err != nil && !errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("add the address %s: %w", a, err)
 	}
 	return nil

@@ -147,15 +147,15 @@ func TestOneLoaderHasObjectsOfTwoKindsAndMakesEachOnce(t *testing.T) {
 	if p := load(t, life{Loader: first}, 1); run(t, p.From) != 101 {
 		t.Error("the pod's program does not reach its body")
 	}
-	current := l.counter(first, counted)
-	if again := l.counter(first, counted); again.ID() != current.ID() || l.compiles() != 2 {
-		t.Errorf("asked twice: programs %d and %d; %d compiles for two kinds", current.ID(), again.ID(), l.compiles())
+	current := l.counter(first, counted).ID()
+	if again := l.counter(first, counted); again.ID() != current || l.compiles() != 2 {
+		t.Errorf("asked twice: programs %d and %d; %d compiles for two kinds", current, again.ID(), l.compiles())
 	}
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if again := l.counter(l.begin(0), counted); again.ID() != current.ID() || l.compiles() != 2 {
-		t.Errorf("after a restart: program %d, was %d; %d compiles", again.ID(), current.ID(), l.compiles())
+	if again := l.counter(l.begin(0), counted); again.ID() != current || l.compiles() != 2 {
+		t.Errorf("after a restart: program %d, was %d; %d compiles", again.ID(), current, l.compiles())
 	}
 }
 

@@ -45,14 +45,20 @@ type Loader struct {
 type Program struct {
 	name string
 	prog *ebpf.Program
-	id   uint32
 }
 
 // Handle is the program for those who attach it, valid until Close.
 func (p Program) Handle() *ebpf.Program { return p.prog }
 
-// ID is the kernel's number of the program, unique until reboot.
-func (p Program) ID() uint32 { return p.id }
+// ID is the kernel's number of the program, unique until reboot. It is 0, which no program
+// has, after Close or if the kernel does not tell it.
+func (p Program) ID() uint32 {
+	if p.prog == nil {
+		return 0
+	}
+	id, _ := programID(p.prog)
+	return id
+}
 
 // Name is the name in the object, for example weir_from_container.
 func (p Program) Name() string { return p.name }
@@ -135,7 +141,7 @@ func (l *Loader) Shared(ctx context.Context, shape Shape) (map[string]Program, e
 	programs := map[string]Program{}
 	for slot, hook := range shape.kind().Hooks {
 		if hook.Entry == "" {
-			programs[hook.Name] = Program{name: hook.Body, prog: loaded.bodies[slot], id: loaded.record.Bodies[slot]}
+			programs[hook.Name] = Program{name: hook.Body, prog: loaded.bodies[slot]}
 		}
 	}
 	return programs, nil
@@ -203,8 +209,7 @@ func (l *Loader) loadEntries(kind Kind, entries part, body *loadedShape, e Endpo
 			}
 			defer coll.Close()
 			to.name, to.prog = hook.Entry, coll.DetachProgram(hook.Entry)
-			to.id, err = programID(to.prog)
-			return err
+			return nil
 		})
 	}
 	if err := group.Wait(); err != nil {

@@ -73,7 +73,7 @@ func substitute(spec *ebpf.CollectionSpec, e Endpoint) error {
 }
 
 // newConstants makes a frozen map with the constants of spec. Both entry programs of an
-// endpoint share it.
+// endpoint share it. It keeps its BTF, by which Running finds the constants again.
 func newConstants(spec *ebpf.CollectionSpec) (*ebpf.Map, error) {
 	s := *spec.Maps[constantSection]
 	s.Flags |= unix.BPF_F_MMAPABLE             // the library expects this of a section's map

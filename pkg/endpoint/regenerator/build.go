@@ -33,8 +33,9 @@ type work struct {
 	degraded       string
 	flags          lxcmap.Flags // that the kernel had before
 	programs       Programs
-	refused        error // why the new programs could not be loaded while the former ones keep running
-	exposed        bool  // the endpoint map has the prefix identities of this build
+	refused        error        // why the new programs could not be loaded while the former ones keep running
+	exposed        bool         // the endpoint map has the prefix identities of this build
+	purged         func() error // waits for the purge of old flows; nil if none was started
 
 	undo   []func(context.Context) error // of the steps done so far
 	finish []func() error                // once the build has succeeded
@@ -373,14 +374,14 @@ func (w *work) releaseIf(fresh bool, slot uint32, group string) error {
 	return w.r.release(slot, group)
 }
 
-func (w *work) attach(ctx context.Context) (err error) {
+func (w *work) attach(ctx context.Context) error {
 	if w.fresh() {
 		if err := w.r.cfg.Words.SetMAC(w.row.ID, w.row.MAC); err != nil {
 			return err
 		}
 		// Meanwhile, the flows of an earlier owner of the addresses are removed.
-		wait := w.r.cfg.Conntrack.Purge(w.row.Desired().Addrs())
-		defer func() { err = errors.Join(err, wait()) }()
+		w.purged = w.r.cfg.Conntrack.Purge(w.row.Desired().Addrs())
+		w.onUndo(func(context.Context) error { _ = w.purged(); return nil }) // it must not outlive the build
 	}
 	w.onUndo(w.unattach) // also where one of several hooks was attached before the error
 	return w.programs.Attach(ctx)
@@ -410,6 +411,16 @@ func (w *work) unattach(ctx context.Context) error {
 func (w *work) expose(ctx context.Context) error {
 	l := w.row.Desired()
 	fresh := w.fresh()
+	if w.row.Layout == nil {
+		if err := w.r.cfg.Connector.Configure(w.row); err != nil {
+			return err
+		}
+	}
+	if w.purged != nil {
+		if err := w.purged(); err != nil {
+			return err
+		}
+	}
 	w.onUndo(func(ctx context.Context) error { return w.unexpose(ctx, fresh) })
 	for _, a := range l.Addrs() {
 		if err := w.r.cfg.Endpoints.Put(a, endpoint.KernelInfo(l, w.prefixOf(a))); err != nil {

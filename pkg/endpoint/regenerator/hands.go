@@ -77,11 +77,9 @@ type Links struct {
 	IPv4, IPv6 bool // families of the node
 }
 
-// Connect makes the host side ready and sets it up, then adds a route for each
-// address.
-func (c Links) Connect(_ context.Context, r *endpoint.Row) error {
-	l := r.Desired()
-	host, err := link.ByIndex(l.IfIndex)
+// Configure gives the host side its mark and its settings. It lets no packet pass.
+func (c Links) Configure(r *endpoint.Row) error {
+	host, err := link.ByIndex(r.IfIndex)
 	if err == nil {
 		err = mark(host, r)
 	}
@@ -91,6 +89,12 @@ func (c Links) Connect(_ context.Context, r *endpoint.Row) error {
 	if err := sysctl.SetVeth(host.Name, c.IPv4, c.IPv6); err != nil {
 		return err
 	}
+	return link.SetSilent(r.IfIndex)
+}
+
+// Connect sets the host side up, then adds a route for each address.
+func (c Links) Connect(_ context.Context, r *endpoint.Row) error {
+	l := r.Desired()
 	if err := link.SetUp(l.IfIndex); err != nil {
 		return err
 	}

@@ -395,6 +395,8 @@ func (k *kernel) PrefixIdentity(a netip.Addr) identity.NumericIdentity {
 
 // link and routes
 
+func (k *kernel) Configure(*endpoint.Row) error { return k.do(func() {}, "configure") }
+
 func (k *kernel) Connect(_ context.Context, r *endpoint.Row) error {
 	l := r.Desired()
 	return k.do(func() {

@@ -86,8 +86,9 @@ type addressBook interface {
 // connector connects the pod to the node and disconnects it, with the host side of the
 // link and the routes. All calls may be repeated; Disconnect accepts that the link is
 // gone. Mark writes on the link what is needed to recognize the endpoint without its
-// record; Connect does this too.
+// record. Configure does this too, and gives the link its settings.
 type connector interface {
+	Configure(r *endpoint.Row) error
 	Connect(ctx context.Context, r *endpoint.Row) error
 	Mark(r *endpoint.Row) error
 	Disconnect(ctx context.Context, l plan.Layout) error

@@ -126,7 +126,7 @@ func (a *addition) attach(ctx context.Context) ([]byte, error) {
 // finish configures the pod's end, and returns the encoded result when the agent reports
 // that the endpoint of exactly this link is ready.
 func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease string) ([]byte, error) {
-	var e gen.Endpoint
+	var e client.Attached
 	var res []byte
 	err := atOnce(func() (err error) {
 		if err := a.links.configure(ctx, a.netns, v, addrs); err != nil {
@@ -146,11 +146,11 @@ func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease
 		return nil, at(regeneration.StationCNIReply, v1.Errorf(v1.CodeNotReady, "to see why, run: weir endpoint log "+fmt.Sprint(e.ID),
 			"endpoint %d is %s, not ready", e.ID, e.State))
 	}
-	if have, err := endpointAddrs(e); err != nil || e.Interface.HostIndex != v.hostIndex || !slices.Equal(have, addrs) {
+	if have, err := parseAddrs(e.Addressing.Ipv4, e.Addressing.Ipv6); err != nil || e.Interface.HostIndex != v.hostIndex || !slices.Equal(have, addrs) {
 		return nil, at(regeneration.StationCNIReply, v1.Errorf(v1.CodeConflict, "delete the pod; to see the agent's endpoint, run: weir endpoint get "+fmt.Sprint(e.ID),
 			"endpoint %d has link %d and the addresses %v, but the pod has link %d and %v", e.ID, e.Interface.HostIndex, have, v.hostIndex, addrs))
 	}
-	a.log.Debug("endpoint ready", "endpoint", e.ID, "identity", e.Identity.ID)
+	a.log.Debug("endpoint ready", "endpoint", e.ID)
 	return res, nil
 }
 
@@ -219,7 +219,7 @@ func (a *addition) mark() link.Mark {
 
 // sameWishes returns the addresses of an existing endpoint, if they match this request.
 func (a *addition) sameWishes(v veth, e gen.Endpoint) ([]netip.Addr, error) {
-	addrs, err := endpointAddrs(e)
+	addrs, err := parseAddrs(e.Addressing.Ipv4, e.Addressing.Ipv6)
 	if err != nil {
 		return nil, err
 	}
@@ -284,10 +284,6 @@ func (a *addition) request(ctx context.Context, v veth, addrs []netip.Addr, leas
 		}
 	}
 	return r
-}
-
-func endpointAddrs(e gen.Endpoint) ([]netip.Addr, error) {
-	return parseAddrs(e.Addressing.Ipv4, e.Addressing.Ipv6)
 }
 
 // parseAddrs parses the texts that are not empty. It fails if all are empty.

@@ -89,7 +89,7 @@ func prepare(cancel func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, unix.SIGTERM)
 	// encoding/json analyses a type at its first use, which takes longer than the use itself.
-	_, _ = json.Marshal([]any{gen.IPAMRequest{}, gen.Lease{}, gen.EndpointRequest{}, gen.Endpoint{}})
+	_, _ = json.Marshal([]any{gen.IPAMRequest{}, gen.Lease{}, gen.EndpointRequest{}, client.Attached{}})
 	<-signals
 	cancel()
 }
