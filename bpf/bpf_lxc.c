@@ -24,6 +24,7 @@
 #include "lib/drop.h"
 #include "lib/endpoint.h"
 #include "lib/fastpath.h"
+#include "lib/hairpin.h"
 #include "lib/lb.h"
 #include "lib/neighbour.h"
 #include "lib/refuse.h"
@@ -164,8 +165,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		err = lb_select(skb, p, family);
 		if (unlikely(err))
 			return err;
-		if (unlikely(p->lb & LB_HAIRPIN)) { /* no policy stands between a pod and itself */
-			err = lb_translate(skb, p, true);
+		if (unlikely(p->lb & LB_HAIRPIN)) {
+			err = judge_hairpin(skb, p, &j.initiator) ?: lb_translate(skb, p, true);
 			return err ? err : deliver_local(skb, p, family, config);
 		}
 	}

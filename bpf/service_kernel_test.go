@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
@@ -146,6 +147,8 @@ func TestServices(t *testing.T) {
 		"flows may be older than the Service":      meetsOlderFlows,
 		"a late UDP reply breaks no later query":   survivesLateReplies,
 		"a stale translation passes no policy":     judgesStaleFlows,
+		"B23 only ordered tiers stop a hairpin":    judgesHairpins,
+		"a flood of hairpins evicts no other flow": survivesHairpinFloods,
 	} {
 		t.Run(name, func(t *testing.T) {
 			both(t, func(t *testing.T, f family) {
@@ -213,6 +216,37 @@ func judgesTheBackend(s *balanced) {
 	s.drops(s.p(s.B, s.A).tcp(8080, 1, "A"), drop.Policy)
 	s.drops(s.p(s.A, s.S).tcp(2, 80, "S"), drop.Policy)
 	s.becomes(s.p(s.B, s.S).tcp(1, 80, "S"), s.p(s.seenAs(s.A), s.B).tcp(1, 8080, "S")) // B23
+}
+
+func judgesHairpins(s *balanced) {
+	s.serve(s.S, 0, s.A)
+	request, reply := s.p(s.A, s.S).tcp(1, 80, "A"), s.p(s.A, s.seenAs(s.A)).tcp(8080, 1, "A")
+	s.backendOf(request)
+	const slot = 22
+	for tier, want := range map[policytypes.Tier]drop.Reason{policytypes.TierAdmin: drop.PolicyDeny, policytypes.TierNormal: drop.Forwarded, policytypes.TierBaseline: drop.PolicyDeny} {
+		for _, l := range []line{{direction: egress}, {direction: ingress}} {
+			l.identity, l.proto, l.port, l.bits, l.deny, l.rule = s.a.identity, 6, 8080, 16, true, 9
+			l.order = uint64(policytypes.MakePrecedence(tier, 1000, policytypes.ClassOrdered)) << 32
+			s.fill(slot, append(defaults(true, 201), l)...)
+			s.apply(s.a, slot, 2)
+			require.Equal(s.t, want, s.send(request).dropped(), tier)
+			require.Equal(s.t, want, s.send(reply).dropped(), tier)
+			s.backendOf(s.p(s.A, s.S).udp(1, 80, "no rule names this port"))
+		}
+	}
+}
+
+func survivesHairpinFloods(s *balanced) {
+	s.backendOf(s.p(s.A, s.S).tcp(1, 80, "S"))
+	for port := range uint16(100) {
+		require.Equal(s.t, s.B, s.backendOf(s.p(s.B, s.S).udp(port+1, 80, "flood")))
+	}
+	require.Len(s.t, s.translations(), 2, "only the flow of a takes room")
+	for _, backend := range []netip.Addr{s.B, s.A, s.C, s.A} { // one flow moves between the tables
+		s.serve(s.S, 0, backend)
+		require.Equal(s.t, backend, s.backendOf(s.p(s.A, s.S).udp(1, 80, "q")))
+		s.becomes(s.p(backend, s.seenAs(backend)).udp(8080, 1, "r"), s.p(s.S, s.A).udp(80, 1, "r"))
+	}
 }
 
 func translatesFragments(s *balanced) {

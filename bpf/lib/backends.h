@@ -2,9 +2,9 @@
 /* The table of translations, and the choice of a backend for a new flow. See lb.h. */
 #pragma once
 #include "rewrite.h"
+#include "runs.h"
 
-#define LB_TRIES 4       /* backends that a flow tries if its tuple is in use */
-#define LB_INDEX_BITS 16 /* of the index of a backend */
+#define LB_TRIES 4 /* backends that a flow tries if its tuple is in use */
 
 /* The table of translations; NULL while the node has no Services. */
 static __always_inline void *lb_table(void)
@@ -14,75 +14,44 @@ static __always_inline void *lb_table(void)
 	return bpf_map_lookup_elem(&weir_svcflows, &only);
 }
 
+/* The translations of pods that are their own backends. No NetworkPolicy can stop a flood
+ * of these, so they must not take the room of other flows. */
+static __always_inline void *hairpin_table(void)
+{
+	__u32 only = 0;
+
+	return bpf_map_lookup_elem(&weir_hairpins, &only);
+}
+
+/* The table for a flow of the key's client with a backend. */
+static __always_inline void *table_for(const struct lb_flow_key *key, const struct lb_addr *backend)
+{
+	return addresses_differ(key->client.addr, backend->addr) ? lb_table() : hairpin_table();
+}
+
 static __always_inline struct lb_flow *lb_find(struct lb_flow_key *key, const enum lb_kind kind)
 {
-	void *table = lb_table();
+	void *table = kind == LB_REVERSE ? table_for(key, &key->peer) : lb_table();
+	struct lb_flow *flow;
 
 	key->kind = kind;
+	flow = table ? bpf_map_lookup_elem(table, key) : NULL;
+	if (flow || kind != LB_FORWARD)
+		return flow;
+	table = hairpin_table();
 	return table ? bpf_map_lookup_elem(table, key) : NULL;
 }
 
 static __always_inline int lb_store(struct lb_flow_key *key, const enum lb_kind kind, const struct lb_flow *flow)
 {
-	void *table = lb_table();
+	void *table = kind == LB_REVERSE ? table_for(key, &key->peer) : lb_table();
 
 	key->kind = kind;
-	return !table || bpf_map_update_elem(table, key, flow, BPF_ANY) ? -DROP_CT_CREATE : 0;
-}
-
-/* The search for the backend of a flow. */
-struct lb_choice {
-	struct lb_service service;
-	struct lb_flow_key key; /* client and frontend */
-	struct lb_addr backend;
-};
-
-static __always_inline const struct lb_addr *backend_at(const struct lb_choice *c, __u32 index)
-{
-	struct lb_backend_key key = { c->service.run, index, c->key.peer };
-
-	return bpf_map_lookup_elem(&weir_backends, &key);
-}
-
-/* Sets c->backend. Returns 0 or a negative drop reason. */
-OUT_OF_LINE int load_backend(struct lb_choice *c, __u32 index)
-{
-	const struct lb_addr *b = c ? backend_at(c, index) : NULL;
-
-	if (!b)
-		return -DROP_NO_SERVICE_BACKEND;
-	c->backend = *b;
-	return 0;
-}
-
-/* Returns a negative number if c->backend sorts before the backend at the index, or if there
- * is none; 0 if they are equal; else a positive number. */
-OUT_OF_LINE int compare_backend(const struct lb_choice *c, __u32 index)
-{
-	const struct lb_addr *b = c ? backend_at(c, index) : NULL;
-
-	if (!b)
-		return -1;
-	for (int i = 0; i < 4; i++)
-		if (c->backend.addr[i] != b->addr[i])
-			return bpf_ntohl(c->backend.addr[i]) < bpf_ntohl(b->addr[i]) ? -1 : 1;
-	return bpf_ntohs(c->backend.port) - bpf_ntohs(b->port);
-}
-
-/* The index of c->backend; -1: the frontend does not have it any more. The binary search does
- * not branch on a comparison, because the verifier would follow each combination. */
-OUT_OF_LINE int backend_index(const struct lb_choice *c)
-{
-	__u32 index = 0, left = c ? c->service.count : 0;
-
-#pragma nounroll
-	for (int i = 0; i < LB_INDEX_BITS && left > 1; i++) {
-		__u32 half = left / 2;
-
-		index += half & (opaque((__u32)compare_backend(c, index + half) >> 31) - 1);
-		left -= half;
+	if (kind == LB_FORWARD && table && !addresses_differ(key->client.addr, flow->to.addr)) {
+		bpf_map_delete_elem(table, key); /* a former backend would hide this one */
+		table = hairpin_table();
 	}
-	return compare_backend(c, index) ? -1 : (int)index;
+	return !table || bpf_map_update_elem(table, key, flow, BPF_ANY) ? -DROP_CT_CREATE : 0;
 }
 
 /* The flags of the conntrack entry between two ends; -1: there is none. */

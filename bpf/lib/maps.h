@@ -154,7 +154,7 @@ struct {
 	__uint(key_size, sizeof(__u32));
 	__uint(value_size, sizeof(__u32));
 	__array(values, struct svcflow_map);
-} weir_svcflows SEC(".maps");
+} weir_svcflows SEC(".maps"), weir_hairpins SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);

@@ -216,7 +216,7 @@ struct lb_backend_key {
 	struct lb_addr frontend;
 };
 
-/* inner map of weir_svcflows: LRU_HASH, written only by the programs. */
+/* inner maps of weir_svcflows and weir_hairpins: LRU_HASH, written only by the programs. */
 enum lb_kind {
 	LB_FORWARD = 0,  /* client and frontend to the backend */
 	LB_REVERSE = 1,  /* client and backend to the frontend */
@@ -232,6 +232,19 @@ struct lb_flow_key {
 struct lb_flow {
 	struct lb_addr to;
 	__u32 used; /* of LB_AFFINITY: seconds of CLOCK_MONOTONIC at the last new flow */
+};
+
+/* weir_sockpeers: LRU_HASH, by the cookie of a socket that is connected to a frontend. */
+struct sock_peer {
+	struct lb_addr frontend;
+	struct lb_addr backend;
+};
+
+/* weir_sockflows: LRU_HASH, to struct lb_flow. Like lb_flow_key, with a socket as the client. */
+struct sock_flow_key {
+	__u64 cookie; /* 0 for LB_AFFINITY: the whole node is one client */
+	struct lb_addr peer;
+	__u32 kind; /* enum lb_kind */
 };
 
 /* weir_metrics: PERCPU_ARRAY, index = reason << 1 | direction; reason 0 counts forwarded packets. */

@@ -19,6 +19,7 @@ import (
 	nodecell "github.com/weirnet/weir/pkg/node/cell"
 	policycell "github.com/weirnet/weir/pkg/policy/cell"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/service"
 	servicecell "github.com/weirnet/weir/pkg/service/cell"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -57,7 +58,10 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
 			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX,
 		}.Module(),
-		servicecell.Config{Pools: c.cluster.Pools, Ranges: c.services}.Module(),
+		servicecell.Config{
+			Pools: c.cluster.Pools, Ranges: c.services,
+			Sockets: service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
+		}.Module(),
 	}
 }
 

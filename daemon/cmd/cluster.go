@@ -18,6 +18,8 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
 	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; empty: Weir balances no Services")
+	fs.BoolVar(&c.SocketLB, "socket-lb", false, "balance Services for the node's own processes and hostNetwork pods too, by hooks on their sockets; not needed beside kube-proxy")
+	fs.StringVar(&c.CgroupRoot, "cgroup-root", "/sys/fs/cgroup", "with --socket-lb, the root of the host's cgroup v2 hierarchy, or the folder that has it as unified")
 }
 
 // validateCluster completes c.cluster and c.services. The pools must have been parsed.

@@ -63,6 +63,8 @@ type Config struct {
 	LogLevel, LogFormat string
 	Routing, Masquerade string
 	ServiceCIDRs        []string
+	SocketLB            bool
+	CgroupRoot          string
 	NonMasquerade       []string
 
 	services []netip.Prefix

@@ -3,7 +3,8 @@
 // # What
 //
 // A Balancer plans all Services again when a Service, a pod, a node or an endpoint changes,
-// and writes the frontends that differ. List returns the last plan.
+// and writes the frontends that differ. List returns the last plan. Sockets keeps the hooks
+// through which the node's own processes use the same maps.
 //
 // # Neighbours
 //
@@ -18,7 +19,8 @@
 //
 // # After a restart
 //
-// The kernel goes on with the pinned maps. Nothing is written before the tables are in sync
+// The kernel goes on with the pinned maps and hooks.
+// Nothing is written before the tables are in sync
 // and the endpoints are restored. While objects of the sources are lost, no frontend is
 // removed or emptied.
 //

@@ -75,8 +75,9 @@ func (m member) owner() string { return cmp.Or(m.Network, m.Name) }
 type asker struct {
 	Cluster
 	Result
-	many bool // a name stands for more than one address of each family
-	seen map[string]bool
+	many     bool // a name stands for more than one address of each family
+	balanced bool // the destination is a Service or an Ingress
+	seen     map[string]bool
 }
 
 // Ask judges all connections of a question. World stands for every address outside the
@@ -248,7 +249,7 @@ func (a *asker) backends(q Question) (string, []member, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	a.many, a.Notes = true, r.Notes
+	a.many, a.balanced, a.Notes = true, true, r.Notes
 	var out []member
 	for _, b := range r.Backends {
 		members, err := a.backend(b)
@@ -319,8 +320,17 @@ func (a *asker) judge(from, to member, family string, icmpType *uint16) error {
 		if from.inCIDR || to.inCIDR { // nobody means the pod itself by the CIDR around it
 			return nil
 		}
-		const reason = "no policy applies to a connection to itself"
-		q.From.Policy, q.From.Reason, q.To.Policy, q.To.Reason = nil, reason, nil, reason
+		const reason = "no policy stops this connection to itself"
+		var e explain.Explanation
+		if a.balanced {
+			e = explain.Explain(index, q)
+		}
+		if !stopsHairpin(e.Egress) {
+			q.From.Policy, q.From.Reason = nil, reason
+		}
+		if !stopsHairpin(e.Ingress) {
+			q.To.Policy, q.To.Reason = nil, reason
+		}
 	}
 	answer := Answer{Family: family, From: from.seen(index, q.From), To: to.seen(index, q.To),
 		Connection: fmt.Sprintf("%s -> %s %s", from.label, to.label, explain.PortText(q.Proto, q.Port))}
@@ -335,6 +345,12 @@ func (a *asker) judge(from, to member, family string, icmpType *uint16) error {
 	}
 	a.Answers = append(a.Answers, answer)
 	return nil
+}
+
+// stopsHairpin reports whether a judgement counts for a pod that reaches itself through a
+// Service: only a deny of the tier Admin or Baseline does.
+func stopsHairpin(j *explain.Judgement) bool {
+	return j != nil && j.Verdict == policytypes.Deny && j.Rule.Ref.Kind == policytypes.KindPolicy && j.Rule.Tier != policytypes.TierNormal
 }
 
 // seen returns the end with the identity that the other end sees.

@@ -4,7 +4,8 @@
 //
 // weir_services maps a frontend to a run, which is a sorted list of backends in
 // weir_backends. weir_svcflows holds the table in which the programs keep the backend of each
-// flow. That table exists only while there are frontends.
+// flow, and weir_hairpins that for pods which are their own backends. These tables exist only
+// while there are frontends. Sockets are the further maps of the socket hooks.
 //
 // # Neighbours
 //

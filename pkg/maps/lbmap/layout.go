@@ -16,6 +16,7 @@ const (
 	ServicesName = "weir_services"
 	BackendsName = "weir_backends"
 	FlowsName    = "weir_svcflows"
+	HairpinsName = "weir_hairpins"
 )
 
 const (
@@ -76,5 +77,6 @@ func Specs() []*ebpf.MapSpec {
 		{Name: ServicesName, Type: ebpf.Hash, KeySize: 20, ValueSize: 24, MaxEntries: maxFrontends, Flags: unix.BPF_F_NO_PREALLOC},
 		{Name: BackendsName, Type: ebpf.Hash, KeySize: 32, ValueSize: 20, MaxEntries: maxBackends, Flags: unix.BPF_F_NO_PREALLOC},
 		{Name: FlowsName, Type: ebpf.ArrayOfMaps, KeySize: 4, ValueSize: 4, MaxEntries: 1, InnerMap: tableSpec(1)},
+		{Name: HairpinsName, Type: ebpf.ArrayOfMaps, KeySize: 4, ValueSize: 4, MaxEntries: 1, InnerMap: tableSpec(1)},
 	}
 }

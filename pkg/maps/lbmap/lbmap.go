@@ -15,9 +15,9 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// Maps are the maps of Services. Only Named and MemoryBytes are safe for concurrent use.
+// Maps are the maps of Services. Only Named, MemoryBytes and OpenSockets are safe for concurrent use.
 type Maps struct {
-	services, backends, flows *ebpf.Map
+	services, backends, flows, hairpins *ebpf.Map
 
 	connections uint32
 	hasTable    bool
@@ -47,10 +47,14 @@ func OpenOrCreate(root bpf.Root, connections uint32) (m *Maps, err error) {
 
 // New is OpenOrCreate for open maps, which are given by their names.
 func New(named map[string]*ebpf.Map, connections uint32) (*Maps, error) {
-	m := &Maps{services: named[ServicesName], backends: named[BackendsName], flows: named[FlowsName],
+	m := &Maps{services: named[ServicesName], backends: named[BackendsName], flows: named[FlowsName], hairpins: named[HairpinsName],
 		connections: connections, written: map[addr]service{}, dirty: true}
 	var id uint32
-	m.hasTable = m.flows.Lookup(uint32(0), &id) == nil
+	if m.flows.Lookup(uint32(0), &id) == nil { // an older agent made only this one
+		if err := m.makeTables(); err != nil {
+			return nil, fmt.Errorf("make the table of %s: %w", HairpinsName, err)
+		}
+	}
 	if err := bpf.Each(m.services, func(k addr, v service) { m.written[k] = v }); err != nil {
 		return nil, fmt.Errorf("read %s: %w", ServicesName, err)
 	}
@@ -65,16 +69,18 @@ func New(named map[string]*ebpf.Map, connections uint32) (*Maps, error) {
 
 // Named returns the maps by their names in C.
 func (m *Maps) Named() map[string]*ebpf.Map {
-	return map[string]*ebpf.Map{ServicesName: m.services, BackendsName: m.backends, FlowsName: m.flows}
+	return map[string]*ebpf.Map{ServicesName: m.services, BackendsName: m.backends, FlowsName: m.flows, HairpinsName: m.hairpins}
 }
 
 // MemoryBytes returns the memory that the kernel reports for each map, by name.
 func (m *Maps) MemoryBytes() map[string]uint64 {
 	named, out := m.Named(), map[string]uint64{}
-	var table *ebpf.Map
-	if m.flows.Lookup(uint32(0), &table) == nil {
-		defer table.Close()
-		named[FlowsName] = table
+	for _, name := range []string{FlowsName, HairpinsName} {
+		var table *ebpf.Map
+		if named[name].Lookup(uint32(0), &table) == nil {
+			defer table.Close()
+			named[name] = table
+		}
 	}
 	for name, one := range named {
 		if info, err := one.Info(); err == nil {
@@ -86,7 +92,7 @@ func (m *Maps) MemoryBytes() map[string]uint64 {
 
 // Close closes the descriptors; the pins keep the maps.
 func (m *Maps) Close() error {
-	return errors.Join(m.services.Close(), m.backends.Close(), m.flows.Close())
+	return errors.Join(m.services.Close(), m.backends.Close(), m.flows.Close(), m.hairpins.Close())
 }
 
 // Frontends returns the frontends that the kernel has, in no order.
@@ -115,7 +121,7 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	if len(backends) > maxRun {
 		return fmt.Errorf("%d backends are more than the %d that a frontend can have", len(backends), maxRun)
 	}
-	if err := m.makeTable(); err != nil {
+	if err := m.makeTables(); err != nil {
 		return fmt.Errorf("make the table of translations: %w", err)
 	}
 	var run []addr
@@ -158,18 +164,28 @@ func writeError(name string, m *ebpf.Map, err error) error {
 	return fmt.Errorf("write %s: %w", name, err)
 }
 
-func (m *Maps) makeTable() error {
+func (m *Maps) makeTables() error {
 	if m.hasTable {
 		return nil
 	}
-	table, err := bpf.Create(tableSpec(2 * m.connections)) // an entry for each direction
+	// A flow has an entry for each direction.
+	err := errors.Join(makeTable(m.hairpins, 2*max(m.connections/8, 1024)), makeTable(m.flows, 2*m.connections))
+	m.hasTable = err == nil
+	return err
+}
+
+// makeTable puts a table into its outer map, unless that has one.
+func makeTable(outer *ebpf.Map, entries uint32) error {
+	var id uint32
+	if outer.Lookup(uint32(0), &id) == nil {
+		return nil
+	}
+	table, err := bpf.Create(tableSpec(entries))
 	if err != nil {
 		return err
 	}
 	defer table.Close()
-	err = m.flows.Put(uint32(0), table)
-	m.hasTable = err == nil
-	return err
+	return outer.Put(uint32(0), table)
 }
 
 // Delete removes a frontend, if it is there.
@@ -199,8 +215,8 @@ func (m *Maps) Sweep() error {
 		err = bpf.Delete(m.backends, unused)
 	}
 	if err == nil && m.hasTable && len(m.written) == 0 {
-		err = m.flows.Delete(uint32(0))
-		m.hasTable = err != nil
+		err = errors.Join(m.flows.Delete(uint32(0)), m.hairpins.Delete(uint32(0)))
+		m.hasTable = false
 	}
 	if err != nil {
 		return fmt.Errorf("delete former backends: %w", err)

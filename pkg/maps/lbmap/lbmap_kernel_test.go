@@ -2,10 +2,14 @@ package lbmap
 
 import (
 	"net/netip"
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -14,7 +18,7 @@ import (
 )
 
 func TestTheLayoutIsThatOfC(t *testing.T) {
-	testutils.SameStructs(t, map[string]any{"lb_addr": addr{}, "lb_service": service{}, "lb_backend_key": backendKey{}})
+	testutils.SameStructs(t, map[string]any{"lb_addr": addr{}, "lb_service": service{}, "lb_backend_key": backendKey{}, "sock_peer": peer{}})
 	for _, spec := range Specs() {
 		testutils.SameMap(t, spec)
 	}
@@ -78,4 +82,40 @@ func TestT25RunsAreReplacedWholeAndOutliveTheAgent(t *testing.T) {
 	require.NoError(t, m.Sweep())
 	holds(0)
 	require.False(t, start().hasTable)
+}
+
+func TestTenThousandServicesCanAllChangeAtOnce(t *testing.T) {
+	root := bpf.Root{Path: filepath.Join(testutils.Kernel(t).BPFRoot, "lb")}
+	defer os.RemoveAll(root.Path)
+	m, err := OpenOrCreate(root, 1024)
+	require.NoError(t, err)
+	defer m.Close()
+	cpu := func() time.Duration {
+		var now unix.Timespec
+		require.NoError(t, unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &now))
+		return time.Duration(now.Nano())
+	}
+	for _, port := range []uint16{8080, 8081} {
+		began, f := cpu(), workload.Frontend{Addr: netip.MustParseAddrPort("10.96.0.0:80"), Proto: types.ProtoUDP}
+		var backends []netip.AddrPort
+		for i := range byte(5) {
+			backends = append(backends, netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), port))
+		}
+		for range 10_000 {
+			f.Addr = netip.AddrPortFrom(f.Addr.Addr().Next(), 80)
+			require.NoError(t, m.Set("x/web", f, backends, 0))
+		}
+		require.NoError(t, m.Sweep())
+		memory := m.MemoryBytes()
+		t.Logf("written in %s of CPU time; %d KiB in the kernel", cpu()-began, (memory[ServicesName]+memory[BackendsName])>>10)
+		ports := map[uint16]int{}
+		require.NoError(t, bpf.Each(m.backends, func(_ backendKey, v addr) { ports[v.frontend().Addr.Port()]++ }))
+		require.Equal(t, map[uint16]int{port: 50_000}, ports)
+
+		s := Sockets{services: m.services, backends: m.backends}
+		for _, b := range backends {
+			first := netip.AddrPortFrom(b.Addr(), 8080)
+			require.Equal(t, b != first, s.removed(peer{addrOf(f.Addr, f.Proto), addrOf(first, f.Proto)}))
+		}
+	}
 }

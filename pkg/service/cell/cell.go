@@ -2,7 +2,10 @@ package cell
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
+
+	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpointmanager"
@@ -16,8 +19,9 @@ import (
 
 // Config of the Services.
 type Config struct {
-	Pools  []netip.Prefix // of this node's pods
-	Ranges []netip.Prefix // of cluster IPs; none: no Service is balanced
+	Pools   []netip.Prefix // of this node's pods
+	Ranges  []netip.Prefix // of cluster IPs; none: no Service is balanced
+	Sockets service.Sockets
 }
 
 // Module writes the Services to the kernel.
@@ -27,8 +31,21 @@ func (c Config) Module() startup.Module {
 		Provide: []any{c.newBalancer},
 		Steps: []startup.Step{
 			startup.Loop("writing Services", func(ctx context.Context, b *service.Balancer) error { return b.Run(ctx) }, startup.Waited),
+			startup.Loop("keeping socket hooks", c.keepHooks, startup.Waited),
 		},
 	}
+}
+
+type hooked struct {
+	cell.In
+	Maps     *pinned.Maps
+	Warnings *health.Registry
+	Log      *slog.Logger
+}
+
+func (c Config) keepHooks(ctx context.Context, h hooked) error {
+	c.Sockets.Run(ctx, h.Maps.Services, h.Warnings, h.Log)
+	return nil
 }
 
 func (c Config) newBalancer(rows *tables.Tables, source *filesource.Source, n *node.Node, endpoints *endpointmanager.Manager, maps *pinned.Maps, warnings *health.Registry) *service.Balancer {

@@ -2,7 +2,7 @@
 //
 // # What
 //
-// The module "service": the Balancer of pkg/service and the step that runs it.
+// The module "service": the Balancer and the socket hooks of pkg/service, and their steps.
 //
 // # Neighbours
 //
@@ -10,7 +10,7 @@
 //
 // # Rules
 //
-// Wiring only. The step waits for the restored endpoints, because they are backends, and
+// Wiring only. The steps wait for the restored endpoints, because they are backends, and
 // because programs of an older version cannot translate replies.
 //
 // # Try it

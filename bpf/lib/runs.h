@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* Reads the run of a frontend, which is the sorted list of its backends. */
+#pragma once
+#include "common.h"
+#include "drop_reasons.h"
+#include "maps.h"
+#include <bpf/bpf_endian.h>
+
+#define LB_INDEX_BITS 16 /* of the index of a backend */
+
+/* The search for the backend of a flow. */
+struct lb_choice {
+	struct lb_service service;
+	struct lb_flow_key key; /* client and frontend */
+	struct lb_addr backend;
+};
+
+static __always_inline const struct lb_addr *backend_at(const struct lb_choice *c, __u32 index)
+{
+	struct lb_backend_key key = { c->service.run, index, c->key.peer };
+
+	return bpf_map_lookup_elem(&weir_backends, &key);
+}
+
+/* Sets c->backend. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int load_backend(struct lb_choice *c, __u32 index)
+{
+	const struct lb_addr *b = c ? backend_at(c, index) : NULL;
+
+	if (!b)
+		return -DROP_NO_SERVICE_BACKEND;
+	c->backend = *b;
+	return 0;
+}
+
+/* Returns a negative number if c->backend sorts before the backend at the index, or if there
+ * is none; 0 if they are equal; else a positive number. */
+OUT_OF_LINE int compare_backend(const struct lb_choice *c, __u32 index)
+{
+	const struct lb_addr *b = c ? backend_at(c, index) : NULL;
+
+	if (!b)
+		return -1;
+	for (int i = 0; i < 4; i++)
+		if (c->backend.addr[i] != b->addr[i])
+			return bpf_ntohl(c->backend.addr[i]) < bpf_ntohl(b->addr[i]) ? -1 : 1;
+	return bpf_ntohs(c->backend.port) - bpf_ntohs(b->port);
+}
+
+/* The index of c->backend; -1: the frontend does not have it any more. The binary search does
+ * not branch on a comparison, because the verifier would follow each combination. */
+OUT_OF_LINE int backend_index(const struct lb_choice *c)
+{
+	__u32 index = 0, left = c ? c->service.count : 0;
+
+#pragma nounroll
+	for (int i = 0; i < LB_INDEX_BITS && left > 1; i++) {
+		__u32 half = left / 2;
+
+		index += half & (opaque((__u32)compare_backend(c, index + half) >> 31) - 1);
+		left -= half;
+	}
+	return compare_backend(c, index) ? -1 : (int)index;
+}

@@ -1,0 +1,124 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	bpfsources "github.com/weirnet/weir/bpf"
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/cgroup"
+	"github.com/weirnet/weir/pkg/datapath/loader"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
+)
+
+const (
+	codeSockets = "socket-hooks"
+	socketsDir  = "sockets"   // below the bpffs root and the state directory
+	socketCheck = time.Second // between two checks of hooks and sockets
+)
+
+// Sockets configures the hooks that balance Services for the node's own processes.
+type Sockets struct {
+	Enabled         bool
+	Cgroup          string // see cgroup.Find
+	Root            bpf.Root
+	StateDir, Clang string // as in loader.Config
+}
+
+// Run keeps the hooks attached until the context ends, and disconnects the UDP sockets of
+// removed backends. A failure becomes a warning and is tried again. If the hooks are not
+// enabled, Run removes those of a former agent and returns.
+func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, warnings *health.Registry, log *slog.Logger) {
+	s.Root.Path, s.StateDir = filepath.Join(s.Root.Path, socketsDir), filepath.Join(s.StateDir, socketsDir)
+	tell := func(subject, effect, next string, err error) {
+		if err == nil {
+			warnings.Clear(codeSockets, subject)
+		} else if ctx.Err() == nil {
+			warnings.Set(health.Warning{Code: codeSockets, Subject: subject, Text: effect + ": " + err.Error(), Next: next})
+		}
+	}
+	if !s.Enabled {
+		tell("hooks", "the socket hooks of a former agent are still attached", "rm -r "+s.Root.Path, os.RemoveAll(s.Root.Path))
+		return
+	}
+	const effect = "processes of this node may not reach cluster IPs"
+	for again := true; again; again = sleep(ctx, resync) {
+		err := s.withPrograms(ctx, services, log, func(maps *lbmap.Sockets, programs map[string]loader.Program) {
+			for again := true; again; again = sleep(ctx, socketCheck) {
+				tell("hooks", effect, "set --cgroup-root to the root of the host's cgroup v2 hierarchy", s.attach(programs))
+				stranded, err := maps.Stranded()
+				if len(stranded) > 0 {
+					err = cgroup.AbortUDP(stranded)
+				}
+				tell("sockets", "UDP sockets of this node still send to removed backends", "restart their processes, which ss -unp lists", err)
+			}
+		})
+		tell("hooks", effect, "use Linux 6.1 or later, or set --socket-lb=false", err)
+	}
+}
+
+// withPrograms loads the programs and calls use. They have a loader of their own, so that all
+// their pins are in one directory.
+func (s Sockets) withPrograms(ctx context.Context, services *lbmap.Maps, log *slog.Logger, use func(*lbmap.Sockets, map[string]loader.Program)) error {
+	netns, err := cgroup.NetnsCookie()
+	if err != nil {
+		return err
+	}
+	maps, err := services.OpenSockets(s.Root, netns)
+	if err != nil {
+		return err
+	}
+	defer maps.Close()
+	l, err := loader.New(loader.Config{
+		StateDir: s.StateDir, Root: s.Root, Clang: s.Clang, Sources: bpfsources.Sources, Objects: bpfsources.Objects, Maps: maps.Named(), Logger: log,
+	})
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	programs, err := l.Shared(ctx, loader.Sockets)
+	if err != nil {
+		return err
+	}
+	if _, err := l.ReleaseRetired(ctx); err != nil { // the links hold the former programs until they get the new ones
+		log.Warn("The socket programs of a former agent stay pinned", "error", err)
+	}
+	use(maps, programs)
+	return nil
+}
+
+func (s Sockets) attach(programs map[string]loader.Program) error {
+	group, err := cgroup.Find(s.Cgroup)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(s.Root.Path, "links")
+	if err := s.Root.MkdirAll(dir); err != nil {
+		return err
+	}
+	for _, hook := range loader.Sockets.Kind.Hooks {
+		p := programs[hook.Name]
+		if err := group.Attach(dir, hook.Name, p.Handle(), p.ID()); err != nil {
+			return err
+		}
+	}
+	if !group.IsRoot() {
+		return fmt.Errorf("the cgroup %s holds only some of them", group.Path)
+	}
+	return nil
+}
+
+// sleep returns false if the context ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
