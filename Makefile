@@ -4,7 +4,7 @@ GO ?= go
 BIN := $(CURDIR)/bin
 CROSS ?= darwin-amd64 windows-amd64
 # The only list of the Debian packages that building, testing and the demo need.
-DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
+DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
 # Real servers for the tests of the proxy; neither package starts a service.
 DEBS += apache2-bin dnsmasq-base
 
