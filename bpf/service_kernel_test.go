@@ -147,6 +147,7 @@ func TestServices(t *testing.T) {
 		"flows may be older than the Service":      meetsOlderFlows,
 		"a late UDP reply breaks no later query":   survivesLateReplies,
 		"a stale translation passes no policy":     judgesStaleFlows,
+		"SCTP keeps its ports and its CRC":         translatesSCTP,
 		"B23 only ordered tiers stop a hairpin":    judgesHairpins,
 		"a flood of hairpins evicts no other flow": survivesHairpinFloods,
 	} {
@@ -195,6 +196,20 @@ func translates(s *balanced) {
 	s.becomes(in, out)
 	// UDP without a checksum gets none.
 	s.becomes(s.p(s.A, s.S).raw(17, []byte{0, 1, 0, 80, 0, 8, 0, 0}), s.p(s.A, s.B).raw(17, []byte{0, 1, 8080 >> 8, 8080 & 255, 0, 8, 0, 0}))
+}
+
+func translatesSCTP(s *balanced) {
+	set := func(backends ...netip.AddrPort) error {
+		return s.lb.Set("x/web", workload.Frontend{Addr: netip.AddrPortFrom(s.S, 80), Proto: types.ProtoSCTP}, backends, 0)
+	}
+	require.ErrorContains(s.t, set(netip.AddrPortFrom(s.B, 81)), "another port")
+	s.eachBackend(func(backend, client netip.Addr, port uint16) {
+		require.NoError(s.t, set(netip.AddrPortFrom(backend, 80)))
+		s.becomes(s.p(s.A, s.S).sctp(port, 80), s.p(client, backend).sctp(port, 80))
+		s.becomes(s.p(backend, client).sctp(80, port), s.p(s.S, s.A).sctp(80, port))
+	})
+	require.NoError(s.t, set())
+	s.drops(s.p(s.A, s.S).sctp(1, 80), drop.NoServiceBackend)
 }
 
 func judgesTheBackend(s *balanced) {

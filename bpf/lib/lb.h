@@ -110,7 +110,7 @@ OUT_OF_LINE int select_for_hairpin(struct __sk_buff *skb, struct packet *p)
 	if (!p)
 		return -DROP_INVALID_PACKET;
 	quote = read_ends(skb, p, &src, &dst);
-	if (quote < 0 || (dst.protocol != IPPROTO_TCP && dst.protocol != IPPROTO_UDP))
+	if (quote < 0 || (dst.protocol != IPPROTO_TCP && dst.protocol != IPPROTO_UDP && dst.protocol != IPPROTO_SCTP))
 		return -DROP_SELF;
 	p->lb = LB_REPLY;
 	aim_at(p, p->saddr);

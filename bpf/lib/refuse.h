@@ -85,13 +85,13 @@ static __always_inline int make_unreachable(struct __sk_buff *skb, struct packet
 	return begin_answer(skb, p, v4 ? IPPROTO_ICMP : IPPROTO_ICMPV6, length) || bpf_skb_store_bytes(skb, p->l4, &m, length, 0);
 }
 
-/* Returns the verdict for a TCP or UDP packet. One with IP options or extension headers gets
- * no answer. */
+/* Returns the verdict for the packet. SCTP, and a packet with IP options or extension headers,
+ * gets no answer. */
 OUT_OF_LINE int refuse(struct __sk_buff *skb, struct packet *p)
 {
 	int failed;
 
-	if (!p || p->l4 != plain_l4(p->family))
+	if (!p || p->l4 != plain_l4(p->family) || p->protocol == IPPROTO_SCTP)
 		return TC_ACT_SHOT;
 	if (p->protocol == IPPROTO_TCP)
 		failed = make_reset(skb, p);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* Reads and changes the two ends of a TCP or UDP packet, with its checksums.
+/* Reads and changes the two ends of a TCP, UDP or SCTP packet, with its checksums.
  *
  * An ICMP error counts as a packet of the flow that it is about: its source is the
  * destination of the quoted packet, and its destination is the source of that packet.
@@ -93,7 +93,7 @@ OUT_OF_LINE int set_packet_end(struct __sk_buff *skb, const struct packet *p, __
 	diff = bpf_csum_diff(old, sizeof(old), to->addr, sizeof(old), 0);
 	if (store_address(skb, ETH_HLEN, p->family, end, to->addr, diff))
 		return 1;
-	if (p->fragment == FRAGMENT_LATER)
+	if (p->fragment == FRAGMENT_LATER || p->protocol == IPPROTO_SCTP) /* its CRC covers no address, and its ports stay */
 		return 0;
 	checksum = p->l4 + checksum_field(p->family, p->protocol == IPPROTO_UDP ? IPPROTO_UDP : IPPROTO_TCP);
 	flags = p->protocol == IPPROTO_UDP ? BPF_F_MARK_MANGLED_0 : 0; /* 0 means that it has no checksum */

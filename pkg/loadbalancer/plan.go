@@ -182,13 +182,14 @@ func (p *planner) fill(s *Service) {
 func (p *planner) addFrontends(s *Service, a netip.Addr) {
 	for i, port := range s.Ports {
 		at := workload.Frontend{Addr: netip.AddrPortFrom(a, port.Port), Proto: port.Proto}
+		f := Frontend{at, port.Name, p.backends(s, port, a.Is4())}
 		switch {
-		case port.Proto == types.ProtoSCTP:
-			s.problem("spec.ports[%d].protocol SCTP is not supported, so the port has no effect", i)
+		case port.Proto == types.ProtoSCTP && slices.ContainsFunc(f.Used(), func(b netip.AddrPort) bool { return b.Port() != port.Port }):
+			s.problem("spec.ports[%d] has no effect, because Weir cannot change the port of an SCTP packet; make port and targetPort equal", i)
 		case slices.ContainsFunc(s.Frontends, func(f Frontend) bool { return f.Frontend == at }):
 			s.problem("spec.ports[%d] repeats an earlier port and has no effect", i)
 		default:
-			s.Frontends = append(s.Frontends, Frontend{at, port.Name, p.backends(s, port, a.Is4())})
+			s.Frontends = append(s.Frontends, f)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestFrontendsAndSelectedPods(t *testing.T) {
 		"no selector selects no pod":                  {func(s S) { s.Selector = nil }, "", ""},
 		"headless":                                    {func(s S) { s.Headless = true }, "", "headless"},
 		"no cluster IP":                               {func(s S) { s.ClusterIPs = nil }, "", "no spec.clusterIP"},
-		"SCTP is named":                               {func(s S) { s.Ports[0].Proto = types.ProtoSCTP }, "", "spec.ports[0].protocol SCTP"},
+		"SCTP cannot change its port":                 {func(s S) { s.Ports[0].Proto, s.Ports[0].Target.Name, s.Ports[0].Target.Number = types.ProtoSCTP, "", 9 }, "", "make port and targetPort equal"},
 		"a port counts once":                          {func(s S) { s.LocalOnly, s.Ports = true, append(s.Ports, s.Ports...) }, "10.0.0.1:81", "spec.ports[1] repeats"},
 		"the pool cannot be taken":                    {func(s S) { s.ClusterIPs = ips("10.0.0.99") }, "", "address for pods"},
 		"the prefix of a node cannot be taken":        {func(s S) { s.ClusterIPs = ips("10.0.9.9") }, "", "address for pods"},

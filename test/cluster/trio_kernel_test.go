@@ -57,6 +57,7 @@ func TestServicesOnThreeNodes(t *testing.T) {
 	x.theNodeIsAClient()
 	x.socketsFollowTheirBackends()
 	x.hooksOutliveTheAgentAndFollowTheCgroup()
+	x.fieldsChooseTheBackends()
 	x.policiesJudgeTheBackend()
 	x.nodePortsOfOthersWork()
 	x.checksumsAreRight()

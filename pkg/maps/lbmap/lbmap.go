@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -127,6 +128,9 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	var run []addr
 	var text []byte
 	for _, b := range slices.SortedFunc(slices.Values(backends), netip.AddrPort.Compare) {
+		if f.Proto == types.ProtoSCTP && b.Port() != f.Addr.Port() { // policy would judge a port that the packet lacks
+			return fmt.Errorf("the SCTP backend %s has another port than its frontend", b)
+		}
 		a := addrOf(b, f.Proto)
 		run, text = append(run, a), append(append(text, a.Addr[:]...), a.Port[:]...)
 	}

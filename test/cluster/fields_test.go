@@ -1,0 +1,132 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+const namePort = 7100
+
+// serveName answers with the pod's name over TCP and UDP, and answers SCTP.
+func (x *trio) serveName(pod *lab.AttachedPod) {
+	x.n1.Serve(pod.Netns, lab.Port{Proto: types.ProtoSCTP, Port: namePort})
+	var l net.Listener
+	require.NoError(x.t, pod.Netns.Do(func() (err error) { l, err = net.Listen("tcp", fmt.Sprint(":", namePort)); return err }))
+	x.t.Cleanup(func() { l.Close() })
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			c.Read(make([]byte, 1))
+			c.Write([]byte(pod.Name))
+			c.Close()
+		}
+	}()
+	socket := udp(x.t, pod.Netns, netip.Addr{}, namePort)
+	go func() {
+		for _, from, err := socket.ReadFrom(make([]byte, 1)); err == nil; _, from, err = socket.ReadFrom(make([]byte, 1)) {
+			socket.WriteTo([]byte(pod.Name), from)
+		}
+	}()
+}
+
+// answerers returns the sorted names of the pods that answer new flows, or "refused". It asks
+// until it has the expected number of names, and at least eight times.
+func (x *trio) answerers(from *lab.AttachedPod, network string, to netip.Addr, expected int) string {
+	names, buf := map[string]bool{}, make([]byte, 16)
+	for i := 0; i < 8 || len(names) < expected && i < 200; i++ {
+		x.lastPort++
+		d := net.Dialer{Timeout: time.Minute, LocalAddr: &net.TCPAddr{Port: 10000 + int(x.lastPort)}}
+		if network == "udp" {
+			d.LocalAddr = &net.UDPAddr{Port: 10000 + int(x.lastPort)}
+		}
+		var n int
+		err := from.Netns.Do(func() error {
+			c, err := d.Dial(network, netip.AddrPortFrom(to, 80).String())
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			c.SetDeadline(time.Now().Add(time.Minute))
+			if _, err = c.Write([]byte("?")); err == nil {
+				n, err = c.Read(buf)
+			}
+			return err
+		})
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			n, err = copy(buf, "refused"), nil
+		}
+		require.NoError(x.t, err)
+		names[string(buf[:n])] = true
+	}
+	return strings.Join(slices.Sorted(maps.Keys(names)), ",")
+}
+
+func (x *trio) fieldsChooseTheBackends() {
+	const leaving, down = "conditions: {ready: false, serving: true, terminating: true}", "conditions: {ready: false, serving: false}"
+	cases := []struct {
+		name, spec string
+		endpoints  []string // "pod fields", each in a slice of its own
+		want       string   // for clients on n1, n2 and n3, each a regular expression
+	}{
+		{"spread", "", []string{"near", "far"}, "far,near far,near far,near"},
+		{"affinity", "sessionAffinity: ClientIP", []string{"near", "far"}, "far|near far|near far|near"},
+		{"local", "internalTrafficPolicy: Local", []string{"near " + leaving, "far"}, "near far refused"},
+		{"ready-first", "", []string{"near " + leaving, "far", "third " + down}, "far far far"},
+		{"terminating-last", "", []string{"near " + leaving, "far " + down}, "near near near"},
+		{"t23-twice", "", []string{"near " + down, "near", "far", "far " + leaving}, "far,near far,near far,near"},
+		{"hints", "", []string{"near hints: {forNodes: [{name: n2}]}", "far hints: {forNodes: [{name: n1}]}"}, "far near far,near"},
+		{"missing-hint", "", []string{"near hints: {forNodes: [{name: n1}]}", "far"}, "far,near far,near far,near"},
+		{"g26-node", "", []string{"node", "third"}, "third third third"},
+		{"none-ready", "", []string{"near " + down}, "refused refused refused"},
+	}
+	addresses, nodes := map[string][]netip.Addr{"node": lab.NodeSpecs(1)[0].Uplink}, map[string]string{"node": "n1"}
+	for _, pod := range x.Record.Pods {
+		x.serveName(pod)
+		addresses[pod.Name], nodes[pod.Name] = pod.Addresses, x.NodeOf(pod.Key()).Record.NodeName
+	}
+	ips := func(i int) []netip.Addr {
+		return []netip.Addr{netip.MustParseAddr(fmt.Sprint("10.96.1.", i)), netip.MustParseAddr(fmt.Sprint("fd00:96::", 100+i))}
+	}
+	ports := func(port int) string {
+		return fmt.Sprintf("ports: [{name: t, port: %d}, {name: u, port: %[1]d, protocol: UDP}, {name: s, port: %d, protocol: SCTP}]", port, namePort)
+	}
+	var text strings.Builder
+	for i, c := range cases {
+		fmt.Fprintf(&text, "---\n{apiVersion: v1, kind: Service, metadata: {name: %s, namespace: t}, spec: {clusterIPs: [%q, %q], %s, %s}}\n", c.name, ips(i)[0], ips(i)[1], ports(80), c.spec)
+		for j, e := range c.endpoints {
+			pod, fields, _ := strings.Cut(e, " ")
+			for f, family := range []string{"IPv4", "IPv6"} {
+				fmt.Fprintf(&text, "---\n{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: s-%d-%d-%d, namespace: t, labels: {kubernetes.io/service-name: %s}}, "+
+					"addressType: %s, %s, endpoints: [{addresses: [%q], nodeName: %s, %s}]}\n", i, j, f, c.name, family, ports(namePort), addresses[pod][f], nodes[pod], fields)
+			}
+		}
+	}
+	x.n1.Write("fields.yaml", text.String())
+	for n, from := range []*lab.AttachedPod{x.client, x.far, x.third} {
+		for i, c := range cases {
+			x.until(c.name+" is written", func() bool { _, err := x.Boxes[n].Agent.Service(x.t.Context(), "t", c.name); return err == nil })
+			want := strings.Fields(c.want)[n]
+			for _, ip := range ips(i) {
+				for _, network := range []string{"tcp", "udp"} {
+					require.Regexp(x.t, "^("+want+")$", x.answerers(from, network, ip, 1+strings.Count(want, ",")), "%s from %s to %s %s", c.name, from.Name, ip, network)
+				}
+			}
+		}
+		for f, ip := range ips(0) {
+			x.until("SCTP is answered", func() bool {
+				return x.n1.Try(from.Netns, from.Addresses[f], ip, lab.Port{Proto: types.ProtoSCTP, Port: namePort}) == nil
+			})
+		}
+	}
+}
