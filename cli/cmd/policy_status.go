@@ -53,22 +53,27 @@ func (a *app) policyStatusCommand() *cobra.Command {
 }
 
 func policyProblems(list gen.SourceList) []policyProblem {
+	const outOfDate = "its objects may be out of date"
 	out := []policyProblem{}
 	for _, s := range list.Sources {
 		if s.State != gen.SourceGood && s.Text != "" {
-			out = append(out, policyProblem{or(s.Path), s.State, "its objects may be out of date", s.Text})
+			out = append(out, policyProblem{or(s.Path), s.State, outOfDate, s.Text})
 		}
 		for _, f := range s.Files {
-			effect := "the version of " + moment(f.LastGood) + " is in force"
+			effect := "no version is in force"
 			switch {
-			case f.State == gen.SourceGood || f.State == gen.SourceHeld && s.State == gen.SourceHeld:
+			case f.State == gen.SourceGood || f.State == gen.SourceHeld && s.Text != "":
 				continue
 			case f.State == gen.SourceLost:
 				effect = "its last good version cannot be read"
 			case len(f.Keeps) > 0:
 				effect = "still in force: " + strings.Join(f.Keeps, ", ")
-			case f.LastGood.IsZero():
-				effect = "no version is in force"
+			case !f.LastGood.IsZero():
+				effect = "the version of " + moment(f.LastGood) + " is in force"
+			case f.State == gen.SourceHeld: // a kind of the API server
+				effect = outOfDate
+			case f.State == gen.SourceBroken:
+				effect = "an earlier version is in force"
 			}
 			out = append(out, policyProblem{f.Path, f.State, effect, f.Text})
 		}
