@@ -416,10 +416,26 @@ paths:
         - {name: to, in: query, required: true, description: "The same as from, or a Service as svc:namespace/name, or an Ingress as ing:namespace/name.", schema: {type: string, minLength: 1}}
         - {name: port, in: query, description: "Destination port, as a number or as a port name of the destination pod or Service. A Service without a port means all its ports; an Ingress takes none. For ICMP the type, as a number or name; by default the echo request.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: proto, in: query, description: "Protocol; by default TCP.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: http, in: query, description: "An HTTP request to judge, as in GET /path.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: host, in: query, description: "The host of that request.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: header, in: query, description: "Its headers, each as Name: value.", schema: {type: array, items: {type: string}}}
+        - {name: dns, in: query, description: "The name of a DNS query to judge.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
       responses:
         "200":
           description: The verdict and its reasons.
           content: {application/json: {schema: {$ref: "#/components/schemas/Explanation"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /fqdn:
+    get:
+      tags: [policy]
+      operationId: getFQDN
+      summary: The name selectors of the policies, and the addresses that the DNS proxy has learned.
+      parameters:
+        - {name: match, in: query, description: "Limits the addresses to those of a name or a pattern, or to one address.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+      responses:
+        "200":
+          description: Selectors and addresses, sorted.
+          content: {application/json: {schema: {$ref: "#/components/schemas/FQDNs"}}}
         default: {$ref: "#/components/responses/Error"}
 
   /ipam:
@@ -740,7 +756,7 @@ components:
       required: [id, kind, text]
       properties:
         id: {type: integer, format: uint32, description: 0 where the rule has no number.}
-        kind: {type: string, enum: [policy, default-deny, not-isolated, mode-never, mode-always, endpoint-never, endpoint-always, unknown-pod, local-node, init, unknown], x-enum-varnames: [RulePolicy, RuleDefaultDeny, RuleNotIsolated, RuleModeNever, RuleModeAlways, RuleEndpointNever, RuleEndpointAlways, RuleUnknownPod, RuleLocalNode, RuleInit, RuleUnknown]}
+        kind: {type: string, enum: [policy, default-deny, not-isolated, mode-never, mode-always, endpoint-never, endpoint-always, unknown-pod, parser-conflict, local-node, init, unknown], x-enum-varnames: [RulePolicy, RuleDefaultDeny, RuleNotIsolated, RuleModeNever, RuleModeAlways, RuleEndpointNever, RuleEndpointAlways, RuleUnknownPod, RuleParserConflict, RuleLocalNode, RuleInit, RuleUnknown]}
         text: {type: string, description: One line for people.}
         policy: {$ref: "#/components/schemas/PolicyRef"}
         section: {type: string, description: "ingress, ingressDeny, egress or egressDeny."}
@@ -780,6 +796,7 @@ components:
         verdict: {$ref: "#/components/schemas/Verdict"}
         peers: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: false, description: "Absent: anybody. Empty: nobody."}
         ports: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: false, description: "Absent: every port. Empty: none."}
+        requests: {type: string, description: "The HTTP requests or DNS queries that the rule allows. Absent: all traffic."}
     PolicyList:
       type: object
       required: [revision, policies]
@@ -961,6 +978,37 @@ components:
         egress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         ingress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         text: {type: string, description: "The whole explanation, in sentences."}
+    AllowedRequests:
+      type: object
+      required: [rule, text]
+      properties:
+        rule: {$ref: "#/components/schemas/Rule"}
+        text: {type: string, description: "The requests that the rule allows, for people."}
+    FQDNs:
+      type: object
+      required: [selectors, addresses]
+      properties:
+        selectors: {type: array, items: {$ref: "#/components/schemas/FQDNSelector"}}
+        addresses: {type: array, items: {$ref: "#/components/schemas/FQDNAddress"}}
+    FQDNSelector:
+      type: object
+      required: [selector, policies, addresses]
+      properties:
+        selector: {type: string, description: A name or a pattern of toFQDNs.}
+        policies: {type: array, items: {$ref: "#/components/schemas/PolicyRef"}}
+        identities: {type: array, items: {type: integer, format: uint32}, description: Of all sets of selectors that have this one.}
+        addresses: {type: integer, description: The number of addresses that it selects now.}
+    FQDNAddress:
+      type: object
+      required: [name, address, ttl, seen, expires]
+      properties:
+        name: {type: string}
+        address: {type: string}
+        identity: {type: integer, format: uint32, description: Absent if the kernel does not have the address.}
+        selectors: {type: array, items: {type: string}, description: "That select the address, by this name or another."}
+        ttl: {type: integer, description: "Seconds, as the server gave them."}
+        seen: {type: string, format: date-time, description: Time of the last answer.}
+        expires: {type: string, format: date-time, description: "End of the TTL or of the minimum TTL, whichever is later. Open connections outlive it."}
     DirectionVerdict:
       type: object
       required: [verdict, rule]
@@ -968,6 +1016,9 @@ components:
       properties:
         verdict: {$ref: "#/components/schemas/Verdict"}
         rule: {$ref: "#/components/schemas/Rule"}
+        proxy: {type: string, description: "HTTP or DNS if the connection passes the proxy. The rule is then the one that sends it there."}
+        requests: {type: array, items: {$ref: "#/components/schemas/AllowedRequests"}, description: The rules by which the proxy judges.}
+        refusal: {type: string, description: Why the proxy refuses the request of the question.}
         losers: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: "Rules that also match but did not decide, strongest first."}
         isolating: {type: array, items: {$ref: "#/components/schemas/PolicyRef"}, description: Policies that isolate the pod in this direction.}
         changes: {type: array, items: {$ref: "#/components/schemas/VerdictChange"}, description: "The smallest changes that would reverse the verdict of the direction, at most one of each kind."}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/client"
 )
 
 // explanationHelp describes the output of "weir policy explain".
@@ -16,6 +17,15 @@ const explanationHelp = "Prints sentences; with -o table one line for each rule,
 const manyHelp = "Either end may also be an outside host, a CIDR, or \"world\" (all addresses outside the cluster). The destination may be a\n" +
 	"Service (svc:NAMESPACE/NAME:PORT; without a port, all its ports) or an Ingress (ing:NAMESPACE/NAME). You then get the answer\n" +
 	"for each backend and each part of the address space. If these differ, the verdict is \"mixed\" and the exit code is 1."
+
+// requestFlags adds the flags that ask about one request on a connection.
+func requestFlags(r *client.Request, c *cobra.Command) *cobra.Command {
+	c.Flags().StringVar(&r.HTTP, "http", "", "judge an HTTP request, such as 'GET /path'")
+	c.Flags().StringVar(&r.Host, "host", "", "host of the HTTP request")
+	c.Flags().StringArrayVar(&r.Headers, "header", nil, "header of the HTTP request, as 'Name: value'; may be repeated")
+	c.Flags().StringVar(&r.DNS, "dns", "", "judge a DNS query for this name")
+	return c
+}
 
 // showExplanations prints explanations, of an agent or of a folder, and turns a
 // denial, also of a single part, into the answer no.
@@ -74,7 +84,15 @@ func explanationRows(e gen.Explanation) [][]string {
 			name, where := ruleName(r)
 			lines = append(lines, []string{d.name, role, or(string(r.Says)), name, where, or(why)})
 		}
-		rule("decides", d.v.Rule, "")
+		decider := d.v.Rule
+		if d.v.Refusal != "" {
+			decider.Says = gen.SaysDeny
+		}
+		rule("decides", decider, d.v.Refusal)
+		for _, r := range d.v.Requests {
+			r.Rule.Says = gen.SaysAllow
+			rule("proxy", r.Rule, r.Text)
+		}
 		for _, l := range d.v.Losers {
 			role := "lost"
 			if l.Says == gen.SaysPass {

@@ -135,6 +135,9 @@ func (a *app) policyGet(c *cobra.Command, args []string) error {
 			if r.Ports != nil {
 				ports = "ports " + listOr(*r.Ports, "none")
 			}
+			if r.Requests != "" {
+				ports += ", only " + r.Requests
+			}
 			log := ""
 			if r.Log != "" {
 				log = fmt.Sprintf(", log %q", r.Log)

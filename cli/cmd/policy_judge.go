@@ -35,7 +35,7 @@ func (r *testRun) by(ctx context.Context) func(*simulate.Cluster) (casefile.Ask,
 // the first verdict that differs.
 func (r *testRun) askKernel(c *simulate.Cluster, answers []target.Answer) string {
 	for _, answer := range answers {
-		if !answer.Judged() {
+		if !answer.Judged() || answer.Explanation.To.Names != nil { // only the proxy writes names
 			continue
 		}
 		e := answer.Explanation
@@ -48,7 +48,7 @@ func (r *testRun) askKernel(c *simulate.Cluster, answers []target.Answer) string
 			want *explain.Judgement
 			got  simulate.Side
 		}{{e.Egress, egress}, {e.Ingress, ingress}} {
-			if side.want != nil && (side.got.Verdict != side.want.Verdict || side.got.Rule.Key() != side.want.Rule.Ref.Key()) {
+			if side.want != nil && (side.got.Verdict != side.want.Rule.Entry.Verdict || side.got.Rule.Key() != side.want.Rule.Ref.Key()) {
 				differ = append(differ, fmt.Sprintf("%s: the kernel says %s by %s", side.want.Direction, side.got.Verdict, side.got.Rule))
 			}
 		}

@@ -7,9 +7,11 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/target/wire"
@@ -53,10 +55,13 @@ func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...
 func (a *app) policyExplain() *cobra.Command {
 	o := &offline{}
 	var dir, family string
+	var r client.Request
 	c := o.flags(&cobra.Command{Use: "explain [-f FOLDER] FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), atMostArgs(3)),
 		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), hosts, \"node\", or addresses. PORT is a number\n" +
-			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP. NAME:PORT works too.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
-		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)",
+			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP. NAME:PORT works too.\n" +
+			"If a policy has toFQDNs, TO may be a DNS name. Unless an outside host has that name, it gets addresses that no CIDR rule singles out.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
+		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)\n" +
+			"  weir policy explain -f examples/api web api http --http /admin   # denied by the proxy (exit 1)",
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := o.read(dir)
 			if err != nil {
@@ -72,6 +77,10 @@ func (a *app) policyExplain() *cobra.Command {
 			} else if !target.HasBackends(q.To) && strings.Count(q.To, ":") == 1 { // as in weir why and the columns of a table
 				q.To, q.Port, _ = strings.Cut(q.To, ":")
 			}
+			if q.Request, err = explain.ParseRequest(r.HTTP, r.Host, r.Headers, r.DNS); err != nil {
+				return usageError{err.Error()}
+			}
+			cluster.AssumeName(q.To)
 			result, err := testfile.Ask(cluster, q)
 			if err != nil {
 				return err
@@ -80,7 +89,7 @@ func (a *app) policyExplain() *cobra.Command {
 		}})
 	c.Flags().StringVarP(&dir, "folder", "f", ".", "folder or file to read, or - for the standard input")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
-	return c
+	return requestFlags(&r, c)
 }
 
 // explanations gives a result the form of the API.

@@ -75,7 +75,7 @@ func (a *app) policyTest() *cobra.Command {
 			"docs/testing.md explains all this step by step.\n\n" + offlineHelp,
 		Example: "  weir policy test examples/shop\n  weir policy test examples/shop --junit report.xml",
 		RunE:    func(c *cobra.Command, args []string) error { return a.runTests(c.Context(), r, args) }})
-	c.Flags().BoolVar(&r.kernel, "kernel", false, "also check with the programs in the kernel (root); no interface is touched and no packet leaves")
+	c.Flags().BoolVar(&r.kernel, "kernel", false, "also check with the programs in the kernel (root), except for requests and DNS names; no interface is touched and no packet leaves")
 	c.Flags().StringVar(&r.bpffs, "bpffs", "/sys/fs/bpf", "with --kernel: a mounted bpffs")
 	c.Flags().StringVar(&r.junit, "junit", "", "also write the results as JUnit XML to this file; with - print only that, to the standard output")
 	c.Flags().StringVar(&r.tap, "tap", "", "also write the results as TAP to this file; with - print only that, to the standard output")

@@ -6,28 +6,31 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/target"
 )
 
 func (a *app) why() *cobra.Command {
-	return &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
+	var r client.Request
+	return requestFlags(&r, &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
 		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address or CIDR with a port as\n" +
 			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so you get the answer for the node.\n" +
 			"A node is node:NAME. The agent judges only the ends on its own node; for the other end, ask the agent of that node.\n" +
+			"DST may be a DNS name, which stands for the addresses that the DNS proxy has learned for it.\n" +
 			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; another\n" +
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
 			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +
 			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.\n\n" + manyHelp,
 		Example: "  weir why shop/frontend shop/api:http\n  weir why 203.0.113.7 shop/db:5432/TCP   # denied (exit 1)",
-		Args:    exactArgs(2), RunE: a.runWhy}
+		Args:    exactArgs(2), RunE: func(c *cobra.Command, args []string) error { return a.runWhy(c, args, r) }})
 }
 
-func (a *app) runWhy(c *cobra.Command, args []string) error {
+func (a *app) runWhy(c *cobra.Command, args []string, r client.Request) error {
 	q, err := parseWhy(args[0], args[1])
 	if err != nil {
 		return err
 	}
-	e, err := a.agent().Why(c.Context(), q.from, q.to, q.port, q.proto)
+	e, err := a.agent().WhyRequest(c.Context(), q.from, q.to, q.port, q.proto, r)
 	if err != nil {
 		return err
 	}

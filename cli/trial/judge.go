@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 
 	"github.com/weirnet/weir/pkg/drop"
@@ -125,6 +126,13 @@ func (j *Judge) seat(ctx context.Context, ends []simulate.End) (*seat, error) {
 	state, err := j.sim.MapState(ends[0])
 	if err != nil {
 		return nil, err
+	}
+	if j.sim.Policy(ends[0]).HasL7() { // there is no proxy, so connections are judged up to the redirect
+		state = maps.Clone(state)
+		for k, e := range state {
+			e.L7 = 0
+			state[k] = e
+		}
 	}
 	return s, j.node.SetPolicy(s.Endpoint, &s.policy, s.group, state, true)
 }

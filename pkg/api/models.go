@@ -28,6 +28,9 @@ func policyModel(p *types.Policy) gen.Policy {
 			Direction: gen.Direction(r.Direction.String()), Verdict: verdictModel(r.Verdict)}
 		rule.Peers = texts(r.Peers, peerText)
 		rule.Ports = texts(r.Ports, types.Port.String)
+		if r.L7 != nil {
+			rule.Requests = r.L7.String()
+		}
 		out.Rules = append(out.Rules, rule)
 	}
 	return out

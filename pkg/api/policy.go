@@ -12,6 +12,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/endpoint/id"
+	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/target"
@@ -173,6 +174,9 @@ func question(p gen.GetWhyParams) (q why.Question, err error) {
 	}
 	if q.To, err = side("to", p.To); err != nil {
 		return q, err
+	}
+	if q.Request, err = explain.ParseRequest(value(p.HTTP), value(p.Host), p.Header, value(p.DNS)); err != nil {
+		return q, v1.NewError(v1.CodeInvalid, err, "")
 	}
 	proto := wiretypes.ProtoTCP
 	if text := value(p.Proto); text != "" {

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -28,6 +29,7 @@ type Sources struct {
 	Keeper     sourceKeeper
 	IPs        ipSource
 	Services   func() (list []loadbalancer.Service, ready bool)
+	Names      func(context.Context) (fqdn.View, error)
 	IPAM       leaseKeeper
 	Explainer  explainer
 	Events     eventSource

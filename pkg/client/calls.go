@@ -215,8 +215,30 @@ func (c *Client) IPs(ctx context.Context, p gen.ListIPsParams) ([]gen.IPEntry, e
 
 // Why asks which rules decide a connection; port and proto may be empty.
 func (c *Client) Why(ctx context.Context, from, to, port, proto string) (gen.Explanation, error) {
-	p := &gen.GetWhyParams{From: from, To: to, Port: optional(port), Proto: optional(proto)}
+	return c.WhyRequest(ctx, from, to, port, proto, Request{})
+}
+
+// Request is an HTTP request ("GET /path"; headers as "Name: value") or the name of a DNS
+// query. The zero value is none.
+type Request struct {
+	HTTP, Host string
+	Headers    []string
+	DNS        string
+}
+
+// WhyRequest is like Why, for a request on the connection.
+func (c *Client) WhyRequest(ctx context.Context, from, to, port, proto string, r Request) (gen.Explanation, error) {
+	p := &gen.GetWhyParams{From: from, To: to, Port: optional(port), Proto: optional(proto),
+		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS)}
 	v, _, err := call[gen.Explanation](ctx, c, "explain a connection", func(ctx context.Context) (*http.Response, error) { return c.api.GetWhy(ctx, p) })
+	return v, err
+}
+
+// FQDNs returns all name selectors, and the learned addresses that fit a name, a pattern or
+// an address; all of them if match is empty.
+func (c *Client) FQDNs(ctx context.Context, match string) (gen.FQDNs, error) {
+	p := &gen.GetFQDNParams{Match: optional(match)}
+	v, _, err := call[gen.FQDNs](ctx, c, "list the DNS names", func(ctx context.Context) (*http.Response, error) { return c.api.GetFQDN(ctx, p) })
 	return v, err
 }
 

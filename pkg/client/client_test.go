@@ -213,6 +213,7 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	require.Equal(t, gen.SaysPass, why.Egress.Losers[0].Says)
 	require.Equal(t, "with it", why.Egress.Changes[0].Text)
 	require.True(t, why.Egress.Changes[0].Alone)
+	tryNames(t, c)
 	_, err = c.IPAM(ctx)
 	ok(err)
 	lease, err := c.Lease(ctx, gen.IPAMRequest{Owner: "c1:eth0", Expires: true})

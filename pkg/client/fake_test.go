@@ -38,7 +38,7 @@ type joined struct {
 
 func newHandlers() gen.StrictServerInterface {
 	f := &fake{}
-	src := api.Sources{Services: services,
+	src := api.Sources{Services: services, Names: names,
 		Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Flows: history(), Events: f}
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}

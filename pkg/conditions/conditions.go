@@ -44,6 +44,7 @@ const (
 	codeMissing     = "programs-missing"
 	codeNoLabels    = "no-labels"
 	codeNotReady    = "not-ready"
+	codeParsers     = "parser-conflict"
 	codePolicyMap   = "policy-map"
 	codePortNames   = "port-names"
 )
@@ -76,13 +77,14 @@ type wait struct {
 	reason string
 }
 
-// portNamesSeen holds the unknown port names, and the state of policies and pods for
+// portNamesSeen holds the unknown port names and the conflicts of parsers, and the state of policies and pods for
 // which they were found.
 type portNamesSeen struct {
-	index    *policy.Index
-	revision uint64
-	pods     int
-	names    []string
+	index     *policy.Index
+	revision  uint64
+	pods      int
+	names     []string
+	conflicts []health.Warning
 }
 
 // Run looks again and again until ctx ends.
@@ -115,6 +117,7 @@ func (c *Conditions) Look() {
 	}
 	w.Replace(codeNotReady, notReady(rows, c.waiting, time.Now())...)
 	w.Replace(codePortNames, portWarnings(c.unknownPorts(rows), c.SourceDir)...)
+	w.Replace(codeParsers, c.ports.conflicts...)
 	w.Replace(codeIPCache, ipcacheWarnings(c.Addresses.Problem())...)
 	w.Replace(codeConnections, when(c.Maps.Crowded(), health.Warning{
 		Text: "the conntrack table is full or nearly full: the kernel removes the connections that were unused for longest, and judges their next packet again",
@@ -157,7 +160,7 @@ func (c *Conditions) unknownPorts(rows []*endpoint.Row) []string {
 		}
 	}
 	if s := c.ports; s.index != now.index || s.revision != now.revision || s.pods != now.pods {
-		now.names = c.askPorts(rows)
+		now.names, now.conflicts = c.askPorts(rows)
 		c.ports = now
 	}
 	return c.ports.names

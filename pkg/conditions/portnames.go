@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/policy"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
@@ -14,8 +15,8 @@ type portName struct{ rule, name string }
 
 // askPorts returns the port names that match nothing for any pod of the node to which
 // their rule applies, sorted. Such a name allows nothing, which is correct but hardly
-// what the author meant.
-func (c *Conditions) askPorts(rows []*endpoint.Row) []string {
+// what the author meant. It also returns the conflicts of parsers.
+func (c *Conditions) askPorts(rows []*endpoint.Row) (out []string, conflicts []health.Warning) {
 	asked, missing, text := map[portName]int{}, map[portName]int{}, map[portName]string{}
 	for _, row := range rows {
 		if !row.State.Alive() || row.Identity == 0 {
@@ -25,6 +26,7 @@ func (c *Conditions) askPorts(rows []*endpoint.Row) []string {
 		if err != nil {
 			continue // the endpoint itself reports the error
 		}
+		conflicts = append(conflicts, parserConflicts(answer, c.Policies.Index())...)
 		unresolved := map[policytypes.NamedPort][]string{}
 		for _, u := range answer.Policy.UnresolvedPorts(c.Policies.Index()) {
 			unresolved[u.Port] = append(unresolved[u.Port], u.Rule.Key())
@@ -50,12 +52,11 @@ func (c *Conditions) askPorts(rows []*endpoint.Row) []string {
 			}
 		}
 	}
-	var out []string
 	for k, n := range missing {
 		if n == asked[k] {
 			out = append(out, text[k])
 		}
 	}
 	slices.Sort(out)
-	return out
+	return out, conflicts
 }

@@ -161,3 +161,17 @@ func TestB53_AHangingProxyDelaysOnePolicyAndKeepsItsNumbers(t *testing.T) {
 		require.Equal(t, 2, n.m.ids.Count())
 	})
 }
+
+func TestTheViewCountsASharedAddressOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, "", 0, "*.test", "b.example")
+		id, addr := uint32(n.id("*.test")), netip.MustParseAddr("203.0.113.1")
+		n.with(func() {
+			n.names = []wire.Name{{Name: "y.test", Addr: addr, Identity: id}, {Name: "x.test", Addr: addr, Identity: id}}
+		})
+		v, err := n.m.View(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, [2]int{1, 0}, [2]int{v.Selectors[0].Addresses, v.Selectors[1].Addresses})
+		require.Equal(t, Record{n.names[1], []types.NameMatch{"*.test"}}, v.Records[0])
+	})
+}

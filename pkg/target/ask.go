@@ -51,11 +51,12 @@ type Cluster interface {
 
 // Question is a connection as people write it.
 type Question struct {
-	From     string  // a name for Cluster.Named, a CIDR, or World
-	To       string  // the same, or a name for Catalog.Resolve
-	Port     string  // as ParsePort reads it; may be empty for a Service, must be for an Ingress
-	Family   string  // IPv4, IPv6, or empty: all that both ends have
-	ICMPType *uint16 // for the port ICMP, together with Family; nil: a ping
+	From     string           // a name for Cluster.Named, a CIDR, or World
+	To       string           // the same, or a name for Catalog.Resolve
+	Port     string           // as ParsePort reads it; may be empty for a Service, must be for an Ingress
+	Family   string           // IPv4, IPv6, or empty: all that both ends have
+	ICMPType *uint16          // for the port ICMP, together with Family; nil: a ping
+	Request  *explain.Request // nil: the question is about the connection
 }
 
 // member is one of the ends for which a name stands.
@@ -110,7 +111,7 @@ func Ask(c Cluster, q Question) (Result, error) {
 				if cmp.Or(q.Family, family) != family || !src.has(family) || !dst.has(family) {
 					continue
 				}
-				if err := a.judge(src, dst, family, q.ICMPType); err != nil {
+				if err := a.judge(src, dst, family, q); err != nil {
 					return Result{}, err
 				}
 			}
@@ -300,16 +301,16 @@ func orNames(ports policytypes.NamedPorts) string {
 }
 
 // judge adds the answer for one connection.
-func (a *asker) judge(from, to member, family string, icmpType *uint16) error {
+func (a *asker) judge(from, to member, family string, asked Question) error {
 	index, q := a.Question(from.End, to.End)
-	q.Proto, q.Port = to.port.Proto, to.port.Number
+	q.Proto, q.Port, q.Request = to.port.Proto, to.port.Number, asked.Request
 	switch {
 	case q.Proto.IsICMP():
 		if q.Port = 8; family == IPv6 { // echo request, RFC 792 and RFC 4443
 			q.Proto, q.Port = types.ProtoICMPv6, 128
 		}
-		if icmpType != nil {
-			q.Port = *icmpType
+		if asked.ICMPType != nil {
+			q.Port = *asked.ICMPType
 		}
 	case to.port.Name != "":
 		if q.Port = to.Ports[policytypes.NamedPort{Name: to.port.Name, Proto: q.Proto}]; q.Port == 0 {

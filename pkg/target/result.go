@@ -34,6 +34,9 @@ func (a Answer) deciders() string {
 		if j == nil {
 			return p.Reason
 		}
+		if j.Proxy != nil {
+			return fmt.Sprint(j.Verdict, j.Proxy.Rules, p.Audit)
+		}
 		return fmt.Sprint(j.Verdict, j.Rule.Ref.Key(), p.Audit)
 	}
 	e := a.Explanation

@@ -43,7 +43,7 @@ func (s Side) String() string {
 
 // explainMany judges a question of which a side stands for many ends.
 func (x Explainer) explainMany(q Question) (target.Result, error) {
-	asked := target.Question{From: q.From.String(), To: q.To.String()}
+	asked := target.Question{From: q.From.String(), To: q.To.String(), Request: q.Request}
 	switch {
 	case q.Proto.IsICMP():
 		asked.Port = q.Proto.String()
@@ -97,13 +97,19 @@ func (c cluster) Catalog() target.Catalog {
 
 func (c cluster) Named(name string) ([]target.End, error) {
 	if a, err := netip.ParseAddr(name); err == nil {
-		return c.at(Side{}, a)
+		ends, err := c.at(Side{}, a)
+		if _, asked := c.sides[name]; asked && err == nil { // otherwise it may stand for a region
+			ends[0] = c.withNames(ends[0])
+		}
+		return ends, err
 	}
 	if side := c.sides[name]; side.Many == "" {
 		return c.ends(side)
 	}
 	ends, err := c.Host(name)
-	if err == nil && len(ends) == 0 {
+	if err == nil && len(ends) == 0 && strings.Contains(name, ".") {
+		err = v1.Errorf(v1.CodeNotFound, "weir fqdn cache lists the known names; a name is learned when a pod with a DNS rule looks it up", "no outside host is named %q, and the DNS proxy knows no address of this name", name)
+	} else if err == nil && len(ends) == 0 {
 		err = v1.Errorf(v1.CodeNotFound, "write a pod as NAMESPACE/NAME, or list the host in lab/outside.yaml of a source folder", "no outside host is named %q", name)
 	}
 	return ends, err
@@ -120,11 +126,15 @@ func (c cluster) Pod(key string) ([]target.End, error) {
 
 func (c cluster) Host(name string) ([]target.End, error) {
 	addrs, err := c.Sources.OutsideAddrs(name)
+	if err == nil && len(addrs) == 0 && strings.Contains(name, ".") {
+		addrs, err = c.addrsOf(name)
+	}
 	if err != nil {
 		return nil, err
 	}
 	ends, err := c.at(Side{}, addrs...)
 	for i := range ends {
+		ends[i] = c.withNames(ends[i])
 		ends[i].Name = name
 	}
 	return ends, err

@@ -2,15 +2,18 @@ package why
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
+	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
@@ -27,6 +30,7 @@ type Question struct {
 	Port     uint16 // destination port, host order; 0 if PortName is set or the protocol has no ports
 	PortName string // name of a port of the destination pod; for ICMP the number or name of a type, empty: the echo request
 	Proto    types.Proto
+	Request  *explain.Request // nil: the question is about the connection
 }
 
 // Side is one end of the question: a pod, a node, an endpoint, an address, or many ends.
@@ -35,7 +39,7 @@ type Side struct {
 	Node            string
 	Endpoint        uint16
 	Addr            netip.Addr
-	Many            string // an outside host, or a Service, Ingress, CIDR or the world as package target writes them
+	Many            string // an outside host, a DNS name, or a Service, Ingress, CIDR or the world as package target writes them
 }
 
 // Explainer judges connections with the policies in force. All fields are required.
@@ -43,13 +47,17 @@ type Explainer struct {
 	Policies  *repository.Repository
 	Endpoints *endpointmanager.Manager
 	Addresses *ipcache.IPCache
+	Names     *fqdn.Manager
 	Pods      Pods
 	Sources   Sources
+
+	learned func() (fqdn.View, error) // asks the proxy at most once for a question
 }
 
 // Explain judges a question. The result has a single answer unless it is about many ends.
 // If a side or port is not known, it returns an *v1.Error.
 func (x Explainer) Explain(q Question) (target.Result, error) {
+	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
 	if q.From.Many != "" || q.To.Many != "" {
 		return x.explainMany(q)
 	}
@@ -61,6 +69,7 @@ func (x Explainer) Explain(q Question) (target.Result, error) {
 	if err != nil {
 		return target.Result{}, err
 	}
+	to = x.withNames(to)
 	port := q.Port
 	switch {
 	case q.Proto.IsICMP():
@@ -72,7 +81,7 @@ func (x Explainer) Explain(q Question) (target.Result, error) {
 		return target.Result{}, err
 	}
 	_, policies := x.Policies.Policies()
-	e := explain.Explain(x.Policies.Index(), explain.Question{From: from.Peer, To: to.Peer, Proto: q.Proto, Port: port, Policies: policies})
+	e := explain.Explain(x.Policies.Index(), explain.Question{From: from.Peer, To: to.Peer, Proto: q.Proto, Port: port, Request: q.Request, Policies: policies})
 	return target.Result{Answers: []target.Answer{{Explanation: e, From: from, To: to}}}, nil
 }
 

@@ -225,6 +225,7 @@ const (
 	RuleModeAlways     RuleKind = "mode-always"
 	RuleModeNever      RuleKind = "mode-never"
 	RuleNotIsolated    RuleKind = "not-isolated"
+	RuleParserConflict RuleKind = "parser-conflict"
 	RulePolicy         RuleKind = "policy"
 	RuleUnknown        RuleKind = "unknown"
 	RuleUnknownPod     RuleKind = "unknown-pod"
@@ -248,6 +249,8 @@ func (e RuleKind) Valid() bool {
 	case RuleModeNever:
 		return true
 	case RuleNotIsolated:
+		return true
+	case RuleParserConflict:
 		return true
 	case RulePolicy:
 		return true
@@ -391,6 +394,14 @@ type AgentChange struct {
 	Revision uint64    `json:"revision,omitempty,omitzero"`
 }
 
+// AllowedRequests defines model for AllowedRequests.
+type AllowedRequests struct {
+	Rule Rule `json:"rule"`
+
+	// Text The requests that the rule allows, for people.
+	Text string `json:"text"`
+}
+
 // Bandwidth Limits of bandwidth, with the names and units of the CNI capability bandwidth. Ingress is the traffic to the pod,
 // egress the traffic from it. A rate of 0 means no limit; other rates are from 1000 to 10^15. For a burst of 0, or of
 // 2^31-1 and more, the agent chooses one that fits the rate.
@@ -488,9 +499,18 @@ type DirectionVerdict struct {
 	Isolating []PolicyRef `json:"isolating,omitempty,omitzero"`
 
 	// Losers Rules that also match but did not decide, strongest first.
-	Losers  []Rule  `json:"losers,omitempty,omitzero"`
-	Rule    Rule    `json:"rule"`
-	Verdict Verdict `json:"verdict"`
+	Losers []Rule `json:"losers,omitempty,omitzero"`
+
+	// Proxy HTTP or DNS if the connection passes the proxy. The rule is then the one that sends it there.
+	Proxy string `json:"proxy,omitempty,omitzero"`
+
+	// Refusal Why the proxy refuses the request of the question.
+	Refusal string `json:"refusal,omitempty,omitzero"`
+
+	// Requests The rules by which the proxy judges.
+	Requests []AllowedRequests `json:"requests,omitempty,omitzero"`
+	Rule     Rule              `json:"rule"`
+	Verdict  Verdict           `json:"verdict"`
 }
 
 // Endpoint defines model for Endpoint.
@@ -756,6 +776,46 @@ type Explanation struct {
 
 	// Verdict allow or deny; mixed if the verdicts of the parts differ.
 	Verdict Verdict `json:"verdict"`
+}
+
+// FQDNAddress defines model for FQDNAddress.
+type FQDNAddress struct {
+	Address string `json:"address"`
+
+	// Expires End of the TTL or of the minimum TTL, whichever is later. Open connections outlive it.
+	Expires time.Time `json:"expires"`
+
+	// Identity Absent if the kernel does not have the address.
+	Identity uint32 `json:"identity,omitempty,omitzero"`
+	Name     string `json:"name"`
+
+	// Seen Time of the last answer.
+	Seen time.Time `json:"seen"`
+
+	// Selectors That select the address, by this name or another.
+	Selectors []string `json:"selectors,omitempty,omitzero"`
+
+	// TTL Seconds, as the server gave them.
+	TTL int `json:"ttl"`
+}
+
+// FQDNSelector defines model for FQDNSelector.
+type FQDNSelector struct {
+	// Addresses The number of addresses that it selects now.
+	Addresses int `json:"addresses"`
+
+	// Identities Of all sets of selectors that have this one.
+	Identities []uint32    `json:"identities,omitempty,omitzero"`
+	Policies   []PolicyRef `json:"policies"`
+
+	// Selector A name or a pattern of toFQDNs.
+	Selector string `json:"selector"`
+}
+
+// FQDNs defines model for FQDNs.
+type FQDNs struct {
+	Addresses []FQDNAddress  `json:"addresses"`
+	Selectors []FQDNSelector `json:"selectors"`
 }
 
 // FlowEnd defines model for FlowEnd.
@@ -1075,9 +1135,12 @@ type PolicyRule struct {
 	Peers *[]string `json:"peers,omitempty"`
 
 	// Ports Absent: every port. Empty: none.
-	Ports   *[]string `json:"ports,omitempty"`
-	Section string    `json:"section"`
-	Verdict Verdict   `json:"verdict"`
+	Ports *[]string `json:"ports,omitempty"`
+
+	// Requests The HTTP requests or DNS queries that the rule allows. Absent: all traffic.
+	Requests string  `json:"requests,omitempty,omitzero"`
+	Section  string  `json:"section"`
+	Verdict  Verdict `json:"verdict"`
 }
 
 // Pool defines model for Pool.
@@ -1368,6 +1431,12 @@ type GetFlowStatsParams struct {
 	Since *time.Time `form:"since,omitempty" json:"since,omitempty"`
 }
 
+// GetFQDNParams defines parameters for GetFQDN.
+type GetFQDNParams struct {
+	// Match Limits the addresses to those of a name or a pattern, or to one address.
+	Match *string `form:"match,omitempty" json:"match,omitempty"`
+}
+
 // ListIdentitiesParams defines parameters for ListIdentities.
 type ListIdentitiesParams struct {
 	// Label Only identities that have all of these labels, as source:key=value.
@@ -1443,6 +1512,18 @@ type GetWhyParams struct {
 
 	// Proto Protocol; by default TCP.
 	Proto *string `form:"proto,omitempty" json:"proto,omitempty"`
+
+	// HTTP An HTTP request to judge, as in GET /path.
+	HTTP *string `form:"http,omitempty" json:"http,omitempty"`
+
+	// Host The host of that request.
+	Host *string `form:"host,omitempty" json:"host,omitempty"`
+
+	// Header Its headers, each as Name: value.
+	Header []string `form:"header,omitempty" json:"header,omitempty,omitzero"`
+
+	// DNS The name of a DNS query to judge.
+	DNS *string `form:"dns,omitempty" json:"dns,omitempty"`
 }
 
 // PatchEndpointJSONRequestBody defines body for PatchEndpoint for application/json ContentType.
@@ -1622,6 +1703,11 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
 	GetFlowStats(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetFQDN The name selectors of the policies, and the addresses that the DNS proxy has learned.
+	//
+	// Corresponds with GET /fqdn (the `GetFQDN` operationId).
+	GetFQDN(ctx context.Context, params *GetFQDNParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetHealthz The overall state of the agent and the state of every component. The answer is 200 in every state.
 	//
@@ -1987,6 +2073,21 @@ func (c *Client) GetFlows(ctx context.Context, params *GetFlowsParams, reqEditor
 // Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
 func (c *Client) GetFlowStats(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetFlowStatsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetFQDN The name selectors of the policies, and the addresses that the DNS proxy has learned.
+//
+// Corresponds with GET /fqdn (the `GetFQDN` operationId).
+func (c *Client) GetFQDN(ctx context.Context, params *GetFQDNParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetFQDNRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -3015,6 +3116,60 @@ func NewGetFlowStatsRequest(server string, params *GetFlowStatsParams) (*http.Re
 	return req, nil
 }
 
+// NewGetFQDNRequest constructs an http.Request for the GetFQDN method
+func NewGetFQDNRequest(server string, params *GetFQDNParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/fqdn")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Match != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "match", *params.Match, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewGetHealthzRequest constructs an http.Request for the GetHealthz method
 func NewGetHealthzRequest(server string) (*http.Request, error) {
 	var err error
@@ -3998,6 +4153,54 @@ func NewGetWhyRequest(server string, params *GetWhyParams) (*http.Request, error
 
 		}
 
+		if params.HTTP != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "http", *params.HTTP, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Host != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "host", *params.Host, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Header != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.DNS != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "dns", *params.DNS, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -4174,6 +4377,13 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
 	GetFlowStatsWithResponse(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*GetFlowStatsResponse, error)
+
+	// GetFQDNWithResponse The name selectors of the policies, and the addresses that the DNS proxy has learned.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /fqdn (the `GetFQDN` operationId).
+	GetFQDNWithResponse(ctx context.Context, params *GetFQDNParams, reqEditors ...RequestEditorFn) (*GetFQDNResponse, error)
 
 	// GetHealthzWithResponse The overall state of the agent and the state of every component. The answer is 200 in every state.
 	//
@@ -4996,6 +5206,54 @@ func (r GetFlowStatsResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetFlowStatsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetFQDNResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *FQDNs
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetFQDNResponse) GetJSON200() *FQDNs {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r GetFQDNResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r GetFQDNResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetFQDNResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetFQDNResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetFQDNResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -6211,6 +6469,19 @@ func (c *ClientWithResponses) GetFlowStatsWithResponse(ctx context.Context, para
 	return ParseGetFlowStatsResponse(rsp)
 }
 
+// GetFQDNWithResponse The name selectors of the policies, and the addresses that the DNS proxy has learned.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /fqdn (the `GetFQDN` operationId).
+func (c *ClientWithResponses) GetFQDNWithResponse(ctx context.Context, params *GetFQDNParams, reqEditors ...RequestEditorFn) (*GetFQDNResponse, error) {
+	rsp, err := c.GetFQDN(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetFQDNResponse(rsp)
+}
+
 // GetHealthzWithResponse The overall state of the agent and the state of every component. The answer is 200 in every state.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -6959,6 +7230,39 @@ func ParseGetFlowStatsResponse(rsp *http.Response) (*GetFlowStatsResponse, error
 	return response, nil
 }
 
+// ParseGetFQDNResponse parses an HTTP response from a GetFQDNWithResponse call
+func ParseGetFQDNResponse(rsp *http.Response) (*GetFQDNResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetFQDNResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest FQDNs
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseGetHealthzResponse parses an HTTP response from a GetHealthzWithResponse call
 func ParseGetHealthzResponse(rsp *http.Response) (*GetHealthzResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -7689,6 +7993,9 @@ type ServerInterface interface {
 	// GetFlowStats A summary of the flows in the history.
 	// (GET /flow/stats)
 	GetFlowStats(w http.ResponseWriter, r *http.Request, params GetFlowStatsParams)
+	// GetFQDN The name selectors of the policies, and the addresses that the DNS proxy has learned.
+	// (GET /fqdn)
+	GetFQDN(w http.ResponseWriter, r *http.Request, params GetFQDNParams)
 	// GetHealthz The overall state of the agent and the state of every component. The answer is 200 in every state.
 	// (GET /healthz)
 	GetHealthz(w http.ResponseWriter, r *http.Request)
@@ -8265,6 +8572,39 @@ func (siw *ServerInterfaceWrapper) GetFlowStats(w http.ResponseWriter, r *http.R
 
 	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		siw.Handler.GetFlowStats(w, r, params)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// GetFQDN operation middleware
+func (siw *ServerInterfaceWrapper) GetFQDN(w http.ResponseWriter, r *http.Request) {
+
+	var err error
+	_ = err
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params GetFQDNParams
+
+	// ------------- Optional query parameter "match" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "match", r.URL.Query(), &params.Match, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "match"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "match", Err: err})
+		}
+		return
+	}
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.GetFQDN(w, r, params)
 	}))
 
 	for _, middleware := range siw.HandlerMiddlewares {
@@ -8966,6 +9306,58 @@ func (siw *ServerInterfaceWrapper) GetWhy(w http.ResponseWriter, r *http.Request
 		return
 	}
 
+	// ------------- Optional query parameter "http" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "http", r.URL.Query(), &params.HTTP, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "http"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "http", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "host" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "host", r.URL.Query(), &params.Host, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "host"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "host", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "header" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "header", r.URL.Query(), &params.Header, runtime.BindQueryParameterOptions{Type: "array", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "header"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "header", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "dns" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "dns", r.URL.Query(), &params.DNS, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "dns"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "dns", Err: err})
+		}
+		return
+	}
+
 	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		siw.Handler.GetWhy(w, r, params)
 	}))
@@ -9129,6 +9521,7 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ip", wrapper.ListIPs)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/cluster/nodes", wrapper.ListNodes)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/why", wrapper.GetWhy)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/fqdn", wrapper.GetFQDN)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ipam", wrapper.GetIPAM)
 	m.HandleFunc(http.MethodPost+" "+options.BaseURL+"/ipam", wrapper.PostIPAM)
 	m.HandleFunc(http.MethodDelete+" "+options.BaseURL+"/ipam/{ip}", wrapper.DeleteIPAM)
@@ -9716,6 +10109,45 @@ type GetFlowStatsdefaultJSONResponse struct {
 }
 
 func (response GetFlowStatsdefaultJSONResponse) VisitGetFlowStatsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetFQDNRequestObject struct {
+	Params GetFQDNParams
+}
+
+type GetFQDNResponseObject interface {
+	VisitGetFQDNResponse(w http.ResponseWriter) error
+}
+
+type GetFQDN200JSONResponse FQDNs
+
+func (response GetFQDN200JSONResponse) VisitGetFQDNResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetFQDNdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response GetFQDNdefaultJSONResponse) VisitGetFQDNResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
@@ -10618,6 +11050,9 @@ type StrictServerInterface interface {
 	// GetFlowStats A summary of the flows in the history.
 	// (GET /flow/stats)
 	GetFlowStats(ctx context.Context, request GetFlowStatsRequestObject) (GetFlowStatsResponseObject, error)
+	// GetFQDN The name selectors of the policies, and the addresses that the DNS proxy has learned.
+	// (GET /fqdn)
+	GetFQDN(ctx context.Context, request GetFQDNRequestObject) (GetFQDNResponseObject, error)
 	// GetHealthz The overall state of the agent and the state of every component. The answer is 200 in every state.
 	// (GET /healthz)
 	GetHealthz(ctx context.Context, request GetHealthzRequestObject) (GetHealthzResponseObject, error)
@@ -11089,6 +11524,32 @@ func (sh *strictHandler) GetFlowStats(w http.ResponseWriter, r *http.Request, pa
 		sh.options.ResponseErrorHandlerFunc(w, r, err)
 	} else if validResponse, ok := response.(GetFlowStatsResponseObject); ok {
 		if err := validResponse.VisitGetFlowStatsResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// GetFQDN operation middleware
+func (sh *strictHandler) GetFQDN(w http.ResponseWriter, r *http.Request, params GetFQDNParams) {
+	var request GetFQDNRequestObject
+
+	request.Params = params
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.GetFQDN(ctx, request.(GetFQDNRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetFQDN")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(GetFQDNResponseObject); ok {
+		if err := validResponse.VisitGetFQDNResponse(w); err != nil {
 			sh.options.ResponseErrorHandlerFunc(w, r, err)
 		}
 	} else if response != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity/cache"
@@ -50,6 +51,7 @@ type asked struct {
 	Policies    *repository.Repository
 	Identities  *cache.Cache
 	Addresses   *ipcache.IPCache
+	Names       *fqdn.Manager
 	Leases      *ipam.PodLeases
 	Source      *filesource.Source
 	Endpoints   *endpointmanager.Manager
@@ -76,7 +78,8 @@ func (c Config) newHandlers(m asked) handlers {
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			Services:   m.Balancer.List,
 			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: m.awaitPod},
-			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Pods: pods, Sources: m.Source},
+			Names:      m.Names.View,
+			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source},
 			Events:     events{m.Flows, m.Endpoints},
 			Flows:      m.Flows,
 			Nodes:      m.Cluster.Nodes,

@@ -106,9 +106,9 @@ var order = func() map[string]int {
 		name namespace labels annotations
 		description action tier priority subject endpointSelector nodeSelector namespaceSelector podSelector policyTypes enableDefaultDeny
 		ingress ingressDeny egress egressDeny
-		from to fromEndpoints fromEntities fromNodes fromCIDR fromCIDRSet toEndpoints toEntities toNodes toServices toCIDR toCIDRSet
+		from to fromEndpoints fromEntities fromNodes fromCIDR fromCIDRSet toEndpoints toEntities toNodes toServices toFQDNs toCIDR toCIDRSet
 		ipBlock cidr cidrGroupRef cidrGroupSelector except ports toPorts icmps port endPort protocol
-		matchLabels matchExpressions key operator values`) {
+		matchLabels matchExpressions key operator values method path host headers headerMatches`) {
 		out[key] = i
 	}
 	return out

@@ -56,7 +56,10 @@ func (s style) list(names []string, more int) string {
 
 // sections returns the sections that have items, the most dangerous first.
 func (s style) sections(d simulate.Difference) []section {
-	var incomplete, routes []item
+	var incomplete, routes, edits []item
+	for _, e := range d.Edits {
+		edits = append(edits, item{text: fmt.Sprintf("%s: %s removed, %s added", s.quote(e.Policy), s.list(e.Removed, 0), s.list(e.Added, 0))})
+	}
 	if d.NotAsked > 0 {
 		incomplete = []item{{text: spell.Count(d.NotAsked, "pair") + " inside the cluster not compared, because too many differ; ask for less with --pod or --to"}}
 	}
@@ -82,6 +85,7 @@ func (s style) sections(d simulate.Difference) []section {
 		{"Not compared", incomplete},
 		{"Newly allowed inside the cluster", s.changes(d, simulate.OpenedInside)},
 		{"Newly denied", s.changes(d, simulate.Closed)},
+		{"Changed requests or names", edits},
 		{"Changed backends", routes},
 		{"Newly isolated", s.isolations(d, true)},
 		{"Added or removed", append(s.named("new", d.Came), s.named("gone, not compared", d.Gone)...)},

@@ -40,9 +40,13 @@ func arrows(b *bufio.Writer, t simulate.Table, r simulate.Row) {
 	var ports []string
 	for i, to := range t.Destinations {
 		port := strings.TrimPrefix(t.Columns[i][len(to):], ":")
-		switch at := strings.IndexByte(r.Cells[i], simulate.Allowed); {
+		if strings.IndexByte(r.Cells[i], simulate.Limited) >= 0 {
+			port += " " + string(simulate.Limited)
+		}
+		const open = string(simulate.Allowed) + string(simulate.Limited)
+		switch at := strings.IndexAny(r.Cells[i], open); {
 		case at < 0:
-		case len(r.Cells[i]) == 1:
+		case len(r.Cells[i]) == 1, at != strings.LastIndexAny(r.Cells[i], open):
 			ports = append(ports, port)
 		case at == 0:
 			ports = append(ports, port+" (IPv4)")

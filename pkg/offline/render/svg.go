@@ -124,6 +124,9 @@ func (p *picture) patterns() string {
 }
 
 func colour(char string) string {
+	if char == string(simulate.Limited) { // a note explains it, in the tables that have it
+		return "#bfe6a8"
+	}
 	for _, l := range letters {
 		if string(l.char) == char {
 			return l.colour

@@ -41,7 +41,7 @@ type Change struct {
 
 // Outcome is a verdict, with the rules that decide at the ends whose verdict changes.
 type Outcome struct {
-	Verdict   string   `json:"verdict"` // allow, deny or "no pod"; of a Service or an Ingress also "partly allow" and "no backends"
+	Verdict   string   `json:"verdict"` // allow, deny, "no pod", or one with "limited" (see shifts); of a Service or an Ingress also "partly allow" and "no backends"
 	Rules     []string `json:"rules"`
 	MoreRules int      `json:"moreRules,omitempty"` // the number of rules that are not listed
 }
@@ -70,8 +70,8 @@ func (f *finding) reset() { *f = finding{rules: [2][]int{f.rules[0][:0], f.rules
 func (f *finding) blame(old, now *profile) {
 	for a, b := old.steps, now.steps; len(a) > 0; {
 		both := portRange{max(a[0].first, b[0].first), min(a[0].end, b[0].end)}
-		if a[0].verdict != b[0].verdict && f.turn.ports.overlaps(both) {
-			f.rules[0], f.rules[1] = append(f.rules[0], int(a[0].rule)), append(f.rules[1], int(b[0].rule))
+		if a[0].outcome() != b[0].outcome() && f.turn.ports.overlaps(both) {
+			f.rules[0], f.rules[1] = a[0].appendRules(f.rules[0]), b[0].appendRules(f.rules[1])
 		}
 		a, b = a[bit(a[0].end == both.end):], b[bit(b[0].end == both.end):]
 	}

@@ -83,6 +83,7 @@ type classifier struct {
 	governing map[identity.NumericIdentity]int // the number of the list of policies
 	ruleSets  map[[2]int][2]*ruleSet           // by governing and named ports
 	classes   map[string]*class
+	hasL7     bool                 // a rule has an L7 part
 	last      [families]classified // the next pod is often a replica
 }
 
@@ -110,6 +111,7 @@ func newClassifiers(clusters ...*Cluster) []*classifier {
 			c.place[p] = i
 			for j := range p.Rules {
 				c.selectorsOf(p.Rules[j].Peers)
+				c.hasL7 = c.hasL7 || p.Rules[j].L7 != nil
 				for _, name := range namesOf(p.Rules[j].Ports) {
 					portNames[name] = cmp.Or(portNames[name], len(portNames)+1)
 				}

@@ -34,6 +34,7 @@ type Cluster struct {
 	rules    map[string]types.RuleID    // by RuleRef.Key
 	refs     []*types.RuleRef           // by number, less one
 	sets     dictionary                 // by L7Set.Key
+	dns
 }
 
 // New gives everything in the world its numbers. Clusters that share Numbers
@@ -45,6 +46,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		policies: map[string]*policy.SelectorPolicy{}, states: map[string]policy.MapState{}, shared: map[string]policy.MapState{},
 		subjects: newSubjects(w.Policies), rules: map[string]types.RuleID{},
 	}
+	c.nameSelectors = types.NameSelectors(w.Policies)
 	ids := identity.ReservedIdentities()
 	pods := make(map[netip.Addr]policy.Pod, 2*len(w.Pods))
 	who := make([]identity.NumericIdentity, len(w.Pods))

@@ -27,6 +27,21 @@ type column struct {
 	cells    []cell
 }
 
+func (c column) limited() bool {
+	return slices.ContainsFunc(c.cells, func(c cell) bool { return c[ipv4] == Limited || c[ipv6] == Limited })
+}
+
+// connections replaces Limited by Allowed: a lab probes only whether a connection opens.
+func (c column) connections() {
+	for i := range c.cells {
+		for f, letter := range c.cells[i] {
+			if letter == Limited {
+				c.cells[i][f] = Allowed
+			}
+		}
+	}
+}
+
 // otherName is the port of the column for all ports that have none of their own.
 const otherName = "other"
 
@@ -78,6 +93,9 @@ func (t *tabulator) columnsOf(to *group) (out []column) {
 	}
 	links, have := t.links(classes, to.names), map[string]bool{}
 	add := func(c column) {
+		if t.plain {
+			c.connections()
+		}
 		if c.to = to.name(); !have[c.port] && slices.ContainsFunc(c.cells, func(c cell) bool { return c != blank }) {
 			have[c.port], out = true, append(out, c)
 		}
@@ -135,7 +153,7 @@ func singledOut(links [][families]link, counts func(row int) bool) (out []portRa
 			}
 			seen[key], cuts = true, append(cuts, l.cuts()...)
 			for r := range cutAt(l.cuts()) {
-				if counts(row) && l.allows(f, r.first) != l.allows(f, otherPorts) {
+				if counts(row) && l.access(f, r.first) != l.access(f, otherPorts) {
 					special.ranges = append(special.ranges, r)
 				}
 			}

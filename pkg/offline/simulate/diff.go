@@ -8,10 +8,11 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// Difference holds everything that two clusters judge differently. No list is nil.
+// Difference holds everything that two clusters judge differently. Only Edits may be nil.
 type Difference struct {
 	Changes    []Change          `json:"verdicts"`  // the most dangerous first
 	Isolations []IsolationChange `json:"isolation"` // pods that policies isolate now, or no longer
+	Edits      []RuleEdit        `json:"edits,omitempty"`
 	Routes     []RouteChange     `json:"backends"`
 	Gone       []string          `json:"gone"` // pods and hosts, or address families of them, that only the old cluster has
 	Came       []string          `json:"came"` // the same for the new cluster
@@ -22,7 +23,7 @@ type Difference struct {
 
 // Empty reports that there is no difference.
 func (d Difference) Empty() bool {
-	return len(d.Changes)+len(d.Isolations)+len(d.Routes)+len(d.Gone)+len(d.Came)+len(d.Moved)+len(d.Unmatched)+d.NotAsked == 0
+	return len(d.Changes)+len(d.Edits)+len(d.Isolations)+len(d.Routes)+len(d.Gone)+len(d.Came)+len(d.Moved)+len(d.Unmatched)+d.NotAsked == 0
 }
 
 // Opens reports whether a connection becomes allowed, a pod loses its isolation, or a change
@@ -30,6 +31,7 @@ func (d Difference) Empty() bool {
 func (d Difference) Opens() bool {
 	return d.NotAsked > 0 ||
 		slices.ContainsFunc(d.Unmatched, func(u UnmatchedChange) bool { return u.MayOpen }) ||
+		slices.ContainsFunc(d.Edits, func(e RuleEdit) bool { return e.MayOpen }) ||
 		slices.ContainsFunc(d.Changes, func(c Change) bool { return c.Risk != Closed }) ||
 		slices.ContainsFunc(d.Isolations, func(i IsolationChange) bool { return !i.Isolated }) ||
 		slices.ContainsFunc(d.Moved, func(p MovedPod) bool { return p.HostNetwork })
@@ -65,19 +67,24 @@ type differ struct {
 	*grouping
 	Difference
 	collector
-	flips    map[flipKey][2]*turn
-	found    [2][families]finding // of the current pair: closed, opened
-	most     int                  // listed sources
-	compared int                  // pairs of groups
+	flips    map[flipKey]*flips
+	found    [][families]finding // of the current pair, by shift
+	most     int                 // listed sources
+	compared int                 // pairs of groups
 }
 
 func newDiffer(old, now *Cluster, q Query) *differ {
-	return &differ{grouping: newGrouping(q, false, old, now), collector: newCollector(), flips: map[flipKey][2]*turn{}, most: maxListed,
+	return &differ{grouping: newGrouping(q, false, old, now), collector: newCollector(), flips: map[flipKey]*flips{}, most: maxListed,
 		Difference: Difference{Isolations: []IsolationChange{}, Routes: []RouteChange{},
 			Gone: []string{}, Came: []string{}, Unmatched: []UnmatchedChange{}, Moved: []MovedPod{}}}
 }
 
 func (d *differ) run() (Difference, error) {
+	d.found = make([][families]finding, plainShifts)
+	if d.clusters[0].hasL7 || d.clusters[1].hasL7 {
+		d.found = make([][families]finding, len(shifts))
+	}
+	d.edits()
 	d.members()
 	d.pairs()
 	if d.Pod == "" {

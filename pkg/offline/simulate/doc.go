@@ -12,6 +12,9 @@
 // profile holds the verdicts of one class about another on all ports. So the work grows
 // with the number of classes, not with that of pods, addresses or ports.
 //
+// A connection on which the proxy refuses some requests is limited. Each name or pattern of
+// toFQDNs is a destination of its own.
+//
 // # Neighbours
 //
 // policy resolves, policy/explain explains. offline/casefile and "weir policy"

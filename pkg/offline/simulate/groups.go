@@ -97,6 +97,7 @@ func newGrouping(q Query, plain bool, clusters ...*Cluster) *grouping {
 		return g
 	}
 	g.addEntities()
+	g.addNames(clusters)
 	g.addRegions(Regions(Everywhere(), clusters...), true, q.To == "" || q.To == WorldName)
 	g.addRegions(Regions([]netip.Prefix{g.within}, clusters...), false, true)
 	return g
@@ -165,6 +166,9 @@ func (g *grouping) addNamed(names [2]string, plain bool) {
 					key.classes[0][f] = absent
 				}
 				key.classes[i][f], key.outside = c.classOf(*e), !e.Pod && e.Labels.HasWorld()
+				if key.outside && !plain { // a lab makes no lookups
+					key.classes[i][f] = c.namedClass(*e, name)
+				}
 				key.destination[f] = key.destination[f] || g.To == "" || g.To == name || g.To == WorldName && key.outside || g.within.Contains(e.Addr)
 			}
 		}

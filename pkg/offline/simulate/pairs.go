@@ -118,12 +118,13 @@ func (d *differ) samePeer(old, now *class) bool {
 
 func (d *differ) pair(from, to *group) {
 	d.compared++
-	found := &d.found
+	found := d.found
 	var was, is link
 	var last [4]*class
 	for f := range families {
-		found[0][f].reset()
-		found[1][f].reset()
+		for i := range found {
+			found[i][f].reset()
+		}
 		if ends := [4]*class{from.classes[0][f], to.classes[0][f], from.classes[1][f], to.classes[1][f]}; ends != last {
 			was, is, last = linkOf(ends[0], ends[1]), linkOf(ends[2], ends[3]), ends
 		}
@@ -133,19 +134,22 @@ func (d *differ) pair(from, to *group) {
 		if to.classes[0][f] == absent && Seen(from.classes[1][f].End, to.classes[1][f].Node).Identity == identity.ReservedHost {
 			continue // every pod admits its own node
 		}
-		found[0][f].asked, found[1][f].asked = true, true
+		for i := range found {
+			found[i][f].asked = true
+		}
 		if was.shape() == is.shape() {
 			continue
 		}
-		for i, t := range d.flip(was, is, f) {
+		for i, t := range d.flip(was, is, f)[:len(found)] {
 			if found[i][f].turn = t; t != nil {
 				found[i][f].blame(was.egress, is.egress)
 				found[i][f].blame(was.ingress, is.ingress)
 			}
 		}
 	}
-	d.record(from, to, &found[0])
-	d.record(from, to, &found[1])
+	for i := range found {
+		d.record(from, to, &found[i])
+	}
 }
 
 type flipKey struct {
@@ -153,8 +157,11 @@ type flipKey struct {
 	family  family
 }
 
-// flip returns the ports that a link closes and those that it opens; nil means none.
-func (d *differ) flip(was, is link, f family) [2]*turn {
+// flips holds the ports of each shift; nil means none.
+type flips [len(shifts)]*turn
+
+// flip compares two links on all ports.
+func (d *differ) flip(was, is link, f family) *flips {
 	key := flipKey{was.shape(), is.shape(), f}
 	out, ok := d.flips[key]
 	if ok {
@@ -164,19 +171,20 @@ func (d *differ) flip(was, is link, f family) [2]*turn {
 	for _, p := range d.Ports {
 		cuts, asked[f.key(p)] = append(cuts, f.key(p), f.key(p)+1), true
 	}
-	var ports [2]PortSet
+	var ports [len(shifts)]PortSet
 	for r := range cutAt(cuts) {
-		if allowed := is.allows(f, r.first); allowed != was.allows(f, r.first) && (d.Ports == nil || asked[r.first]) {
-			ports[bit(allowed)].add(r)
+		if i := shiftOf(was, is, f, r.first); i >= 0 && (d.Ports == nil || asked[r.first]) {
+			ports[i].add(r)
 		}
 	}
-	verdicts := [2]string{types.Deny.String(), types.Allow.String()}
-	if was.egress == unconnected {
-		verdicts[0] = "no pod"
-	}
+	out = new(flips)
 	for i, set := range ports {
+		s := shifts[i]
+		if was.egress == unconnected {
+			s.old = "no pod"
+		}
 		if set.ranges != nil {
-			out[i] = d.turn(verdicts[1-i], verdicts[i], i == 1, set)
+			out[i] = d.turn(s.old, s.now, s.opens, set)
 		}
 	}
 	d.flips[key] = out

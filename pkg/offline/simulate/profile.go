@@ -46,6 +46,9 @@ func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 			s.selectors = append(s.selectors, use)
 		}
 		meaning = appendInts(appendInts(meaning, int(r.Precedence), int(r.Verdict), bit(r.Ports == nil), len(r.Ports)), selectors...)
+		if r.L7 != nil { // the class of the precedence announces this part
+			meaning = appendInts(meaning, c.words.of(r.L7.String()), bit(namesHost(&r.Rule)))
+		}
 		for _, p := range r.Ports {
 			meaning = appendInts(meaning, int(p.Proto), int(p.Port), int(p.End), bit(p.ICMPType), c.words.of(p.Name))
 		}
@@ -65,6 +68,15 @@ type step struct {
 	portRange
 	verdict types.Verdict
 	rule    types.RuleID
+	limit   *limit // of an allow; nil: every request passes
+}
+
+// outcome is equal for steps that let the same traffic pass.
+func (s step) outcome() int {
+	if s.limit != nil {
+		return int(types.Pass) + s.limit.number
+	}
+	return int(s.verdict)
 }
 
 // unjudged is the profile of an end that is no pod.
@@ -128,11 +140,12 @@ func (s *ruleSet) judge(peer *class) *profile {
 	p := &profile{steps: make([]step, 0, len(cuts)+1)}
 	var shape []int
 	for r := range cutAt(cuts) {
-		e := s.policy.Matching(s.c.Index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))[0].Entry
-		if n := len(p.steps); n == 0 || p.steps[n-1].verdict != e.Verdict {
-			shape = append(shape, int(r.first), int(e.Verdict))
+		matches := s.policy.Matching(s.c.Index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
+		next := step{r, matches[0].Entry.Verdict, matches[0].Entry.Rule, s.limit(matches)}
+		if n := len(p.steps); n == 0 || p.steps[n-1].outcome() != next.outcome() {
+			shape = append(shape, int(r.first), next.outcome())
 		}
-		p.steps = append(p.steps, step{r, e.Verdict, e.Rule})
+		p.steps = append(p.steps, next)
 	}
 	p.shape = s.c.words.of(string(appendInts(nil, shape...)))
 	return p
@@ -160,22 +173,42 @@ func (l link) letter(k portKey) byte {
 	if !l.judged() {
 		return Nothing
 	}
-	return Letter(l.egress.at(k).verdict, l.ingress.at(k).verdict)
+	egress, ingress := l.egress.at(k), l.ingress.at(k)
+	letter := Letter(egress.verdict, ingress.verdict)
+	if letter == Allowed && (egress.limit != nil || ingress.limit != nil) {
+		return Limited
+	}
+	return letter
 }
 
-// allows treats the ICMP of the other family like a port that no rule names.
-func (l link) allows(f family, k portKey) bool {
+// access says how much traffic passes.
+type access int
+
+const (
+	none access = iota
+	some
+	full
+)
+
+// access treats the ICMP of the other family like a port that no rule names.
+func (l link) access(f family, k portKey) access {
 	if !f.has(k) {
 		k = otherPorts
 	}
-	return l.letter(k) == Allowed
+	switch l.letter(k) {
+	case Allowed:
+		return full
+	case Limited:
+		return some
+	}
+	return none
 }
 
 // cuts returns the ports at which a verdict changes.
 func (l link) cuts() (out []portKey) {
 	for _, p := range []*profile{l.egress, l.ingress} {
 		for i, s := range p.steps[1:] {
-			if s.verdict != p.steps[i].verdict {
+			if s.outcome() != p.steps[i].outcome() {
 				out = append(out, s.first)
 			}
 		}

@@ -94,13 +94,19 @@ func (g *grouping) backendsOf(cluster int, r route) (out []backends) {
 		}
 		if b.Host != "" && len(ends) == 0 {
 			for _, region := range g.those(func(x *group) bool { return x.regions != nil }) {
-				add(region.name(), region.classes[cluster])
+				classes := region.classes[cluster]
+				for f, class := range classes {
+					if class != nil {
+						classes[f] = c.namedClass(class.End, b.Host)
+					}
+				}
+				add(region.name(), classes)
 			}
 			continue
 		}
 		var classes [families]*class
 		for _, e := range slices.Backward(ends) {
-			classes[e.family()] = c.classOf(e)
+			classes[e.family()] = c.namedClass(e, b.Host)
 		}
 		add(name, classes)
 	}
@@ -216,7 +222,7 @@ func routeVerdict(from *group, cluster int, f family, all []backends, rules *[]i
 				*rules = append(*rules, int(s.rule))
 			}
 		}
-		allowed, denied = allowed || l.allows(f, k), denied || !l.allows(f, k)
+		allowed, denied = allowed || l.access(f, k) != none, denied || l.access(f, k) != full
 	}
 	if allowed {
 		return 3 - bit(denied), true

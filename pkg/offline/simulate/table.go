@@ -12,6 +12,7 @@ import (
 // Letters of a cell.
 const (
 	Allowed = '.' // both ends allow
+	Limited = 'R' // both ends allow, but only some HTTP requests or DNS queries
 	Ingress = 'I' // the destination denies
 	Egress  = 'E' // the source denies
 	Both    = 'B' // both deny
@@ -149,6 +150,9 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 		}
 		out.Rows, shown = append(out.Rows, row), append(shown, from)
 	}
+	if t.clusters[0].hasL7 && slices.ContainsFunc(t.columns, column.limited) {
+		t.note(string(Limited) + " means that only some requests are allowed; weir policy explain lists them")
+	}
 	out.Groups = t.legend(shown)
 	out.Notes = append([]string{}, t.notes...)
 	return out, nil
@@ -187,6 +191,9 @@ func (t *tabulator) legend(shown []*group) []Group {
 		if g.isWorld() {
 			t.note(WorldName + " is every outside address that has no row (as a source) or column (as a destination) of its own")
 			continue
+		}
+		if g.kin == namePrefix {
+			t.note(namePrefix + "NAME is an address of NAME after a lookup through the DNS proxy, if no CIDR rule singles it out")
 		}
 		if g.kin == entityPrefix {
 			t.note(entityPrefix + "NAME is an entity that a rule selects and of which the folder has no member")

@@ -23,6 +23,7 @@ type clause struct {
 	verdict       types.Verdict
 	port          types.Port // zero: all
 	rank          [3]int     // tier, priority, and the rule's position where it matters
+	request       string     // one element of an L7 part; empty: all traffic
 }
 
 // eachClause visits the clauses of a policy.
@@ -40,10 +41,16 @@ func eachClause(p *types.Policy, visit func(clause, types.Peer)) {
 			r.Ports = []types.Port{{}}
 		}
 		rank := [3]int{int(r.Tier), int(r.Priority), r.Ref.Index * bit(r.Tier != types.TierNormal)}
+		requests := []string{""}
+		if r.L7 != nil {
+			requests = requestsOf(r.L7)
+		}
 		for _, peer := range r.Peers {
 			key := policy.PeerKey(peer)
 			for _, port := range r.Ports {
-				visit(clause{p.Subject.Key(), key, r.Direction, r.Verdict, port, rank}, peer)
+				for _, request := range requests {
+					visit(clause{p.Subject.Key(), key, r.Direction, r.Verdict, port, rank, request}, peer)
+				}
 			}
 		}
 	}
@@ -88,10 +95,10 @@ func (c *classifier) hasPod(s labels.Selector) bool {
 	return has
 }
 
-// hasPeer reports whether verdicts can show a peer of a policy in a namespace. Addresses and
+// hasPeer reports whether verdicts can show a peer of a policy in a namespace. Addresses, names and
 // entities always have an end. A selector that names no namespace needs a pod in another one.
 func (c *classifier) hasPeer(peer types.Peer, namespace string) bool {
-	if peer.Labels == nil || policy.IsWildcard(peer) {
+	if peer.Labels == nil || peer.Name != "" || policy.IsWildcard(peer) {
 		return true
 	}
 	for _, r := range peer.Labels.Requirements() {

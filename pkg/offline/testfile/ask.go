@@ -18,10 +18,14 @@ func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
 type cluster struct{ *simulate.Cluster }
 
 func (c cluster) Named(name string) ([]target.End, error) {
-	found, err := ends(c.Cluster, name)
+	var err error
+	found := c.Resolve(name)
+	if found == nil {
+		found, err = ends(c.Cluster, name)
+	}
 	out := make([]target.End, len(found))
 	for i, e := range found {
-		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr}, Ports: e.NamedPorts, Replicas: e.Replicas}
+		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr, Names: c.NamesOf(e, name)}, Ports: e.NamedPorts, Replicas: e.Replicas}
 		if e.HostPod != "" {
 			out[i].Name, out[i].Network = e.HostPod, e.Name
 		}
@@ -32,7 +36,7 @@ func (c cluster) Named(name string) ([]target.End, error) {
 func (c cluster) Pod(name string) ([]target.End, error) { return c.Named(name) }
 
 func (c cluster) Host(name string) ([]target.End, error) {
-	if _, known := c.Ends(name); !known {
+	if _, known := c.Ends(name); !known && c.Resolve(name) == nil {
 		return nil, nil
 	}
 	return c.Named(name)
@@ -51,5 +55,8 @@ func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question)
 		return out
 	}
 	q := c.Cluster.Question(end(from), end(to))
+	if to.Names != nil {
+		q.To.Name, q.To.Names, q.To.Identity = to.Name, to.Names, c.WithNames(end(to), to.Names...).Identity
+	}
 	return c.Index, q
 }

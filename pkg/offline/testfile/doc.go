@@ -31,6 +31,9 @@
 // or an Ingress (ing:NAMESPACE/NAME), which need no port. The expectation must then hold for
 // every connection that package target finds, so a mixed answer always fails.
 //
+// An expectation with http: {method, path, host, headers} or dns: NAME is about that request.
+// names: [{name, addresses}] lists the answers of DNS servers; to may be such a name.
+//
 // Read reads, Run asks a simulate.Cluster, Report is printed as a table, JUnit
 // and TAP.
 //

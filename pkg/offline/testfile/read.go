@@ -1,6 +1,7 @@
 package testfile
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
@@ -29,6 +31,7 @@ type File struct {
 	Namespaces   map[string]map[string]string
 	Pods         []simulate.SketchedPod
 	Hosts        []simulate.SketchedHost
+	Names        map[string][]netip.Addr // the answers of DNS servers, by canonical name
 	Expectations []Expectation
 }
 
@@ -39,7 +42,8 @@ type Expectation struct {
 	From, To, Port string
 	Family         string // IPv4, IPv6, or empty: those that both ends have
 	Verdict        types.Verdict
-	Rule           string // empty: any
+	Rule           string           // empty: any
+	Request        *explain.Request // nil: the expectation is about the connection
 }
 
 // The form of the document.
@@ -65,6 +69,10 @@ type document struct {
 		Name      string   `json:"name"`
 		Addresses []string `json:"addresses"`
 	} `json:"outside"`
+	Names []struct {
+		Name      string   `json:"name"`
+		Addresses []string `json:"addresses"`
+	} `json:"names"`
 	Expect []expect `json:"expect"`
 }
 
@@ -75,6 +83,13 @@ type expect struct {
 	Family  string `json:"family"`
 	Verdict string `json:"verdict"`
 	Rule    string `json:"rule"`
+	HTTP    *struct {
+		Method  string   `json:"method"`
+		Path    string   `json:"path"`
+		Host    string   `json:"host"`
+		Headers []string `json:"headers"`
+	} `json:"http"`
+	DNS string `json:"dns"`
 }
 
 type port struct {
@@ -154,6 +169,15 @@ func Read(d k8s.Document) (*File, error) {
 		}
 		f.Hosts = append(f.Hosts, simulate.SketchedHost{Host: simulate.Host{Name: h.Name, Addrs: r.addrs(h.Addresses, at)}})
 	}
+	f.Names = map[string][]netip.Addr{}
+	for i, n := range doc.Names {
+		at := fmt.Sprintf("names[%d]", i)
+		name, ok := simulate.DNSName(n.Name)
+		if !ok || len(n.Addresses) == 0 {
+			r.fail(at, "needs a name such as api.example.com, and addresses")
+		}
+		f.Names[name] = append(f.Names[name], r.addrs(n.Addresses, at)...)
+	}
 	if len(doc.Expect) == 0 {
 		r.fail("expect", "is empty; add at least one expectation")
 	}
@@ -183,7 +207,7 @@ func Read(d k8s.Document) (*File, error) {
 
 // expectation reads a member of expect, whose lists are taken apart later.
 func (r *reader) expectation(e expect, at string) Expectation {
-	one := Expectation{Line: r.lineOf(at), Family: e.Family, Rule: e.Rule}
+	one := Expectation{Line: r.lineOf(at), Family: e.Family, Rule: e.Rule, Request: r.request(e, at)}
 	switch e.Verdict {
 	case "allow":
 		one.Verdict = types.Allow
@@ -209,6 +233,21 @@ func (r *reader) expectation(e expect, at string) Expectation {
 		}
 	}
 	return one
+}
+
+// request reads the fields http and dns; nil if there is neither.
+func (r *reader) request(e expect, at string) *explain.Request {
+	var line, host string
+	var headers []string
+	field := ".dns"
+	if h := e.HTTP; h != nil {
+		field, line, host, headers = ".http", cmp.Or(h.Method, "GET")+" "+cmp.Or(h.Path, "/"), h.Host, h.Headers
+	}
+	request, err := explain.ParseRequest(line, host, headers, e.DNS)
+	if err != nil {
+		r.fail(at+field, "%s", err)
+	}
+	return request
 }
 
 // words reports whether every word is one.

@@ -30,6 +30,9 @@ func (a Asked) Name() string {
 	if a.Port != "" {
 		to += ":" + a.Port
 	}
+	if a.Request != nil {
+		to += " " + a.Request.String()
+	}
 	name := fmt.Sprintf("%s -> %s must be %s", a.From, to, explain.Outcome(a.Verdict))
 	if a.Family != "" {
 		name += " (" + a.Family + ")"
@@ -67,6 +70,9 @@ func (f *File) Run(s simulate.Sketch) ([]Asked, *simulate.Cluster, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	for name, addrs := range f.Names {
+		c.AddName(name, addrs)
+	}
 	out := make([]Asked, len(f.Expectations))
 	for i, e := range f.Expectations {
 		out[i] = e.ask(c)
@@ -76,7 +82,7 @@ func (f *File) Run(s simulate.Sketch) ([]Asked, *simulate.Cluster, error) {
 
 func (e Expectation) ask(c *simulate.Cluster) Asked {
 	a := Asked{Expectation: e}
-	r, err := Ask(c, target.Question{From: e.From, To: e.To, Port: e.Port, Family: e.Family})
+	r, err := Ask(c, target.Question{From: e.From, To: e.To, Port: e.Port, Family: e.Family, Request: e.Request})
 	if err != nil {
 		a.Problem = err.Error()
 		return a
@@ -111,10 +117,10 @@ func (e Expectation) differs(x explain.Explanation) string {
 		if j == nil || j.Verdict != x.Verdict {
 			continue
 		}
-		if fits(e.Rule, j.Rule.Ref) {
+		if fits(e.Rule, j.Decider()) {
 			return ""
 		}
-		decided = append(decided, j.Rule.Ref.String())
+		decided = append(decided, j.Decider().String())
 	}
 	return fmt.Sprintf("expected a decision by %q, got %s", e.Rule, cmp.Or(strings.Join(decided, " and "), "none"))
 }
@@ -124,7 +130,7 @@ func fits(want string, r types.RuleRef) bool {
 	switch r.Kind {
 	case types.KindPolicy:
 		policy := r.Resource.String()
-		return want == policy || want == fmt.Sprintf("%s %s[%d]", policy, r.Section, r.Index)
+		return want == policy || strings.TrimSuffix(want, r.PartPath()) == fmt.Sprintf("%s %s[%d]", policy, r.Section, r.Index)
 	case types.KindDefaultDeny:
 		for _, p := range r.Isolated {
 			if want == p.String() {
@@ -172,6 +178,9 @@ func ends(c *simulate.Cluster, name string) ([]simulate.End, error) {
 		}
 		if near := spell.Near(name, names); near != "" {
 			return nil, fmt.Errorf("there is no pod, host or address %q; did you mean %s?", name, near)
+		}
+		if _, ok := simulate.DNSName(name); ok && c.SelectsNames() {
+			return nil, fmt.Errorf("there is no pod, host or address %q; a test lists DNS names with their addresses in names", name)
 		}
 		return nil, fmt.Errorf("there is no pod, host or address %q; choose one of %s", name, target.Some(names))
 	case 1:

@@ -11,12 +11,12 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/fqdn"
 )
 
 // Config of the policy.

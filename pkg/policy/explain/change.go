@@ -52,7 +52,7 @@ type candidate struct {
 
 // changes finds the smallest change of each kind that reverses a verdict.
 func changes(x *policy.Index, q Question, whole types.Verdict, j *Judgement) []Change {
-	if q.Policies == nil || q.policyOf(j).Mode == types.ModeNever {
+	if q.Policies == nil || q.policyOf(j).Mode == types.ModeNever || j.Proxy != nil { // the list of allowed requests says more
 		return nil
 	}
 	s := search{x, q, j}
@@ -263,7 +263,9 @@ func (s search) ruleChanges() []candidate {
 			case r.Verdict == types.Allow && s.j.Verdict == types.Deny:
 				anyPort, anybody := r, r
 				anyPort.Ports, anybody.Peers = nil, nil
-				out = append(out, s.rewrite(1, n, i, &anyPort, fmt.Sprintf("with port %s in %s", port, r.Ref), &r.Ref))
+				if r.L7 == nil {
+					out = append(out, s.rewrite(1, n, i, &anyPort, fmt.Sprintf("with port %s in %s", port, r.Ref), &r.Ref))
+				}
 				out = append(out, s.rewrite(2, n, i, &anybody, fmt.Sprintf("with %s among the peers of %s", peer.Name, r.Ref), &r.Ref))
 			}
 		}

@@ -6,6 +6,8 @@
 // verdict, the rule that decided, the weaker rules that matched too, and the policies
 // that isolate the pod.
 //
+// If the question has a Request, policy/l7 judges it wherever the connection passes the proxy.
+//
 // # Neighbours
 //
 // pkg/why gives it the policies of two endpoints, offline/simulate those of two

@@ -24,6 +24,8 @@ type Peer struct {
 	Audit bool
 	// Addr is the end's address; not valid: not known. Only changes need it.
 	Addr netip.Addr
+	// Names are the DNS names from which an outside address has its Identity.
+	Names []string
 }
 
 // closed reports whether the data plane denies the end without asking a policy.
@@ -45,7 +47,8 @@ func HostNetwork(id identity.NumericIdentity) string {
 type Question struct {
 	From, To Peer
 	Proto    wtypes.Proto
-	Port     uint16 // destination port, host order; of ICMP the type
+	Port     uint16   // destination port, host order; of ICMP the type
+	Request  *Request // nil: the question is about the connection
 	// Policies are the policies in force. They are needed to find Changes; nil: no
 	// changes are searched.
 	Policies []*types.Policy
@@ -55,10 +58,19 @@ type Question struct {
 type Judgement struct {
 	Direction types.Direction
 	Verdict   types.Verdict
-	Rule      policy.Match     // that decided
+	Rule      policy.Match     // that decided about the connection
+	Proxy     *Proxied         // nil: the connection is direct, or denied
 	Losers    []Loser          // other rules that match, strongest first, without the default of the direction
 	Isolating []types.Resource // policies that isolate the pod here
 	Changes   []Change         // the smallest changes that would reverse the verdict, at most one of each kind
+}
+
+// Decider returns the rule that allowed the request, or else the one that decided about the connection.
+func (j *Judgement) Decider() types.RuleRef {
+	if j.Proxy != nil && j.Proxy.AllowedBy != nil {
+		return *j.Proxy.AllowedBy
+	}
+	return j.Rule.Ref
 }
 
 // Loser is a rule that matches but did not decide.
@@ -95,6 +107,9 @@ func explain(x *policy.Index, q Question) Explanation {
 	e := Explanation{Question: q, Verdict: types.Allow}
 	if q.From.Policy != nil {
 		e.Egress = judge(x, types.Egress, q)
+		if p := e.Egress.Proxy; p != nil {
+			q.Request = q.Request.after(p.Mismatches)
+		}
 	}
 	if q.To.Policy != nil {
 		e.Ingress = judge(x, types.Ingress, q)
@@ -128,8 +143,14 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 	}
 	matches := subject.Policy.Matching(x, dir, peer.Identity, peer.PrefixIdentity, q.Proto, q.Port)
 	j := &Judgement{Direction: dir, Verdict: matches[0].Entry.Verdict, Rule: matches[0], Isolating: subject.Policy.Direction(dir).Isolating}
+	d := subject.Policy.Direction(dir)
+	if rules := d.Proxied(matches); rules != nil {
+		if j.Proxy = proxied(d, rules, q.Request); j.Proxy.Refusal != "" {
+			j.Verdict = types.Deny
+		}
+	}
 	for _, m := range matches[1:] {
-		if m.Entry.Precedence != types.DefaultPrecedence {
+		if m.Entry.Precedence != types.DefaultPrecedence && (j.Proxy == nil || !m.Entry.Precedence.SameLevel(j.Rule.Entry.Precedence)) {
 			j.Losers = append(j.Losers, Loser{m, lost(j.Rule.Entry, m)})
 		}
 	}
@@ -143,6 +164,8 @@ func lost(won types.Entry, m policy.Match) string {
 		return "skipped, because a stronger rule of the same tier passed to the next tier"
 	case m.Entry.Verdict == types.Pass && m.Entry.Beats(won):
 		return "passed to the next tier"
+	case won.Precedence == m.Entry.Precedence && won.Rank == 0:
+		return "because the local node bypasses HTTP rules for anybody"
 	case won.Precedence == m.Entry.Precedence:
 		return "because it comes later in the order of policies and rules"
 	case won.Verdict == types.Deny && m.Entry.Verdict == types.Allow:

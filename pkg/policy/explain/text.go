@@ -23,7 +23,14 @@ func PortText(proto wtypes.Proto, port uint16) string {
 // String prints the explanation for people.
 func (e Explanation) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s -> %s %s: %s\n", e.From.Name, e.To.Name, PortText(e.Proto, e.Port), e.Verdict)
+	fmt.Fprintf(&b, "%s -> %s %s", e.From.Name, e.To.Name, PortText(e.Proto, e.Port))
+	if e.Request != nil {
+		fmt.Fprintf(&b, ", %s", e.Request)
+	}
+	fmt.Fprintf(&b, ": %s\n", e.Verdict)
+	if e.To.Names != nil {
+		fmt.Fprintf(&b, "  the address counts as %s after a lookup through the DNS proxy\n", strings.Join(e.To.Names, " and "))
+	}
 	e.Egress.write(&b, "egress of "+e.From.Name, e.From)
 	e.Ingress.write(&b, "ingress of "+e.To.Name, e.To)
 	return b.String()
@@ -38,7 +45,11 @@ func (j *Judgement) write(b *strings.Builder, where string, end Peer) {
 		fmt.Fprintf(b, "  %s: not judged, %s\n", where, reason)
 		return
 	}
-	fmt.Fprintf(b, "  %s: %s by %s\n", where, j.Verdict, j.Rule.Ref)
+	if j.Proxy != nil {
+		j.Proxy.write(b, where)
+	} else {
+		fmt.Fprintf(b, "  %s: %s by %s\n", where, j.Verdict, j.Rule.Ref)
+	}
 	if end.Audit && j.Verdict == types.Deny && !j.closed() {
 		fmt.Fprintf(b, "    but let through, because %s is in audit mode\n", end.Name)
 	}

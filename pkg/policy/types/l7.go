@@ -37,15 +37,17 @@ type L7 struct {
 }
 
 // String prints "HTTP GET /a, POST /b" or "DNS *.example.com". Different values print differently.
-func (l L7) String() string {
-	var parts []string
+func (l L7) String() string { return l.Parser.String() + " " + strings.Join(l.Requests(), ", ") }
+
+// Requests prints each element.
+func (l L7) Requests() (parts []string) {
 	for _, m := range l.HTTP {
 		parts = append(parts, m.String())
 	}
 	for _, m := range l.DNS {
 		parts = append(parts, string(m))
 	}
-	return l.Parser.String() + " " + strings.Join(parts, ", ")
+	return parts
 }
 
 // HTTPMatch matches the requests that meet all its conditions. Method, Path and Host are RE2

@@ -58,6 +58,12 @@ func judgementModel(j *explain.Judgement) *gen.DirectionVerdict {
 		return nil
 	}
 	out := &gen.DirectionVerdict{Verdict: gen.Verdict(j.Verdict.String()), Rule: matchModel(j.Rule, ""), Isolating: v1.RefModels(j.Isolating)}
+	if p := j.Proxy; p != nil {
+		out.Proxy, out.Refusal = p.Parser.String(), p.Refusal
+		for _, r := range p.Rules {
+			out.Requests = append(out.Requests, gen.AllowedRequests{Rule: v1.RuleModel(0, r.Ref), Text: r.Requests})
+		}
+	}
 	for _, l := range j.Losers {
 		out.Losers = append(out.Losers, matchModel(l.Match, l.Why))
 	}

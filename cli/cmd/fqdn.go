@@ -1,0 +1,57 @@
+package cmd
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/api/v1/gen"
+)
+
+func (a *app) fqdn() *cobra.Command {
+	const columns = "TTL is the server's. An address stays for at least the minimum TTL, so EXPIRES may be later; open connections outlive it.\n" +
+		"SELECTORS match this or another name of the address."
+	list := &cobra.Command{Use: "list", Short: "list the names and patterns of toFQDNs, with the number of their addresses", Args: exactArgs(0),
+		RunE: func(c *cobra.Command, _ []string) error {
+			names, err := a.agent().FQDNs(c.Context(), "")
+			if err != nil {
+				return err
+			}
+			return a.show(names.Selectors, func() error { return a.printNameSelectors(names.Selectors) })
+		}}
+	get := &cobra.Command{Use: "get NAME|PATTERN|ADDRESS", Short: "show the addresses of a name, or the names of an address", Args: exactArgs(1),
+		Long: columns + " Exit code 1 if nothing is known.", RunE: a.showNames}
+	cache := &cobra.Command{Use: "cache", Short: "list all addresses that the DNS proxy has learned", Args: exactArgs(0), Long: columns, RunE: a.showNames}
+	return group("fqdn", "show the DNS names of policies and their addresses", list, get, cache)
+}
+
+func (a *app) printNameSelectors(selectors []gen.FQDNSelector) error {
+	var lines [][]string
+	for _, s := range selectors {
+		var policies []string
+		for _, p := range s.Policies {
+			policies = append(policies, policyName(p))
+		}
+		lines = append(lines, []string{s.Selector, fmt.Sprint(s.Addresses), fmt.Sprint(len(s.Identities)), strings.Join(policies, ", ")})
+	}
+	return a.rows("SELECTOR ADDRESSES IDENTITIES POLICIES", lines)
+}
+
+func (a *app) showNames(c *cobra.Command, args []string) error {
+	names, err := a.agent().FQDNs(c.Context(), strings.Join(args, ""))
+	if err != nil {
+		return err
+	}
+	var lines [][]string
+	for _, n := range names.Addresses {
+		lines = append(lines, []string{n.Name, n.Address, fmt.Sprintf("%ds", n.TTL), time.Since(n.Seen).Round(time.Second).String(),
+			max(0, time.Until(n.Expires)).Round(time.Second).String(), or(strings.Join(n.Selectors, ","))})
+	}
+	err = a.show(names.Addresses, func() error { return a.rows("NAME ADDRESS TTL AGE EXPIRES SELECTORS", lines) })
+	if err == nil && len(args) > 0 && len(lines) == 0 {
+		return errNo
+	}
+	return err
+}

@@ -1,0 +1,169 @@
+package explain
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/textproto"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/l7"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Request is an HTTP request or a DNS query on a connection. ParseRequest makes it.
+type Request struct {
+	parser               types.Parser
+	name                 string // of a query
+	method, target, host string
+	headers              textproto.MIMEHeader
+}
+
+// ParseRequest reads an HTTP request ("GET /path" or "/path", with an optional host and
+// headers as "Name: value"), or the name of a DNS query. It returns nil if all are empty.
+func ParseRequest(http, host string, headers []string, dns string) (*Request, error) {
+	switch {
+	case http == "" && (host != "" || len(headers) > 0):
+		return nil, errors.New(`a host or a header needs an HTTP request; give one such as "GET /"`)
+	case http != "" && dns != "":
+		return nil, errors.New("a question is about an HTTP request or a DNS query; leave out one of them")
+	case dns != "":
+		if m, err := types.ParseNameMatch(dns); err != nil || m.IsPattern() {
+			return nil, fmt.Errorf("%q is not a DNS name; give one such as api.example.com", dns)
+		}
+		return &Request{parser: types.ParserDNS, name: types.CanonicalName(dns)}, nil
+	case http == "":
+		return nil, nil
+	}
+	words := strings.Fields(http)
+	if len(words) == 1 {
+		words = []string{"GET", words[0]}
+	}
+	if len(words) != 2 || !l7.IsToken(words[0]) || !strings.HasPrefix(words[1], "/") {
+		return nil, fmt.Errorf(`%q is not an HTTP request; give a method and a path, as in "GET /index.html"`, http)
+	}
+	r := &Request{parser: types.ParserHTTP, method: words[0], target: words[1], host: host, headers: textproto.MIMEHeader{}}
+	for _, line := range headers {
+		name, value, ok := strings.Cut(line, ":")
+		if !ok || !l7.IsToken(name) {
+			return nil, fmt.Errorf(`%q is not a header; write "Name: value"`, line)
+		}
+		r.headers.Add(name, strings.TrimSpace(value))
+	}
+	if r.host == "" {
+		r.host = r.headers.Get("Host")
+	}
+	return r, nil
+}
+
+// String prints "GET /path", "GET example.com/path with X-Team" or "query for example.com".
+// It leaves out the values of headers.
+func (r *Request) String() string {
+	if r.parser == types.ParserDNS {
+		return "query for " + r.name
+	}
+	s := r.method + " " + r.host + r.target
+	if len(r.headers) > 0 {
+		s += " with " + strings.Join(slices.Sorted(maps.Keys(r.headers)), ", ")
+	}
+	return s
+}
+
+// after returns the request as the proxy forwards it.
+func (r *Request) after(mismatches []types.HeaderMatch) *Request {
+	if len(mismatches) == 0 {
+		return r
+	}
+	out := *r
+	out.headers = maps.Clone(r.headers)
+	for _, h := range mismatches {
+		switch key := textproto.CanonicalMIMEHeaderKey(h.Name); h.Mismatch {
+		case types.MismatchAdd:
+			out.headers[key] = append(slices.Clip(out.headers[key]), h.Value)
+		case types.MismatchDelete:
+			delete(out.headers, key)
+		case types.MismatchReplace:
+			out.headers[key] = []string{h.Value}
+		}
+	}
+	return &out
+}
+
+// Proxied describes the proxy's part in one direction.
+type Proxied struct {
+	Parser     types.Parser
+	Rules      []ProxyRule
+	AllowedBy  *types.RuleRef      // nil: the request is refused, or the question has none
+	Refusal    string              // why the request is refused; otherwise empty
+	Mismatches []types.HeaderMatch // the headers on which the proxy acts
+}
+
+// ProxyRule is a rule by which the proxy judges.
+type ProxyRule struct {
+	Ref      types.RuleRef
+	Requests string // that it allows, for people
+}
+
+// proxied judges a request, which may be nil, by a result of DirectionPolicy.Proxied.
+func proxied(d *policy.DirectionPolicy, rules []*policy.ResolvedRule, r *Request) *Proxied {
+	set := d.L7Set(rules)
+	p := &Proxied{Parser: set.Parser}
+	for i := range set.Rules {
+		set.Rules[i].ID = types.RuleID(i + 1) // the rules of a tried change have no numbers
+		rule := ProxyRule{d.Default.Ref, "every request"}
+		if i < len(rules) {
+			if rule.Ref = rules[i].Ref; rules[i].L7 != nil {
+				rule.Requests = strings.Join(rules[i].L7.Requests(), ", ")
+			}
+		}
+		p.Rules = append(p.Rules, rule)
+	}
+	if r == nil {
+		return p
+	}
+	switch decision, err := r.match(set); {
+	case err != nil:
+		p.Refusal = err.Error()
+	case !decision.Allowed:
+		p.Refusal = fmt.Sprintf("no %s rule matches", p.Parser)
+	default:
+		p.AllowedBy, p.Mismatches = &p.Rules[decision.Rule-1].Ref, decision.Mismatches
+	}
+	return p
+}
+
+func (r *Request) match(s types.L7Set) (l7.Decision, error) {
+	set, err := l7.Compile(s)
+	switch {
+	case err != nil:
+		return l7.Decision{}, err
+	case r.parser != s.Parser:
+		return l7.Decision{}, fmt.Errorf("the proxy accepts only %s on this port", s.Parser)
+	case r.parser == types.ParserDNS:
+		return l7.MatchDNS(r.name, set), nil
+	}
+	normal, err := l7.NewRequest(r.method, r.target, r.host, r.headers)
+	if err != nil {
+		return l7.Decision{}, err
+	}
+	return l7.MatchHTTP(normal, set), nil
+}
+
+func (p *Proxied) write(b *strings.Builder, where string) {
+	switch {
+	case p.Refusal != "":
+		fmt.Fprintf(b, "  %s: deny in the %s proxy, because %s\n", where, p.Parser, p.Refusal)
+	case p.AllowedBy != nil:
+		fmt.Fprintf(b, "  %s: allow in the %s proxy by %s\n", where, p.Parser, p.AllowedBy)
+	default:
+		fmt.Fprintf(b, "  %s: allow as far as the %s rules say\n", where, p.Parser)
+	}
+	for _, r := range p.Rules {
+		fmt.Fprintf(b, "    allowed: %s by %s\n", r.Requests, r.Ref)
+	}
+	for _, h := range p.Mismatches {
+		fmt.Fprintf(b, "    header %s does not match: %s\n", h.Name, h.Mismatch)
+	}
+}
