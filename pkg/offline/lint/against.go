@@ -40,6 +40,7 @@ func (l *linter) against() {
 		w.over = w.over || crowded
 		w.cluster(c)
 	}
+	l.proxies(c)
 	if l.asked = w.asked; w.over {
 		l.leftOut = append(l.leftOut, "there are too many kinds of pods and packets to say which rules are shadowed (WL301, WL302); lint fewer namespaces at a time")
 	}
@@ -63,10 +64,10 @@ func (l *linter) against() {
 func (l *linter) shadowed(p part, r *types.Rule, f *fate) {
 	l.idle[r] = true
 	if r.Verdict == types.Allow && !f.byAllow {
-		l.report(p, Overridden, p.rulePath(r), "remove the rule, or narrow the deny", "everything that this rule would allow is denied by %s", f.by)
+		l.report(p, Overridden, p.rulePath(r)+r.Ref.PartPath(), "remove the rule, or narrow the deny", "everything that this rule would allow is denied by %s", f.by)
 		return
 	}
-	l.report(p, Shadowed, p.rulePath(r), "remove the rule", "everything that this rule covers is already decided by %s", f.by)
+	l.report(p, Shadowed, p.rulePath(r)+r.Ref.PartPath(), "remove the rule", "everything that this rule covers is already decided by %s", f.by)
 }
 
 // subjectKey is equal for subjects that the same rules govern in the same way.
@@ -218,6 +219,9 @@ func (w *watch) note(ms []policy.Match) {
 		f.matched = true
 		if m.Entry.Verdict == types.Pass {
 			f.decided = true // it passes on, which decides in its way
+		}
+		if won := ms[0].Entry.Precedence; won.SameLevel(m.Entry.Precedence) && (won.Class() == types.ClassRedirect || won.Class() == types.ClassConflict) {
+			f.decided = true // the proxy asks all rules of the level
 		}
 		f.byAllow = f.byAllow || ms[0].Entry.Verdict == types.Allow
 		if f.last == ms[0].Entry.Rule || strings.Count(f.by, " and ") >= 2 {

@@ -108,6 +108,11 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, s := range types.NameSelectors(w.Policies) {
+		for _, all := range simulate.Everywhere() {
+			c.WithNames(c.End(all.Addr()), s.Example())
+		}
+	}
 	var peers []types.Peer // asked about for one subject after another
 	for _, p := range l.parts {
 		for _, r := range p.rules {
@@ -245,7 +250,7 @@ func (l *linter) eachSelector(do func(p part, r *types.Rule, s labels.Selector))
 		do(p, nil, p.policy.Subject)
 		for _, r := range p.rules {
 			for _, peer := range r.Peers {
-				if peer.Labels != nil {
+				if peer.Labels != nil && peer.Name == "" {
 					do(p, r, *peer.Labels)
 				}
 			}

@@ -46,6 +46,13 @@ var (
 	OpenToOutside = Code{"WL402", "open-to-outside", "A rule allows connections from or to a range of public addresses."}
 	ReleaseLabel  = Code{"WL403", "release-label", "A selector depends on the value of a label that changes with a release, a run or a replica."}
 	IdentityCost  = Code{"WL404", "identity-cost", "A selector names a label that identities leave out, so the label counts and makes more identities."}
+
+	ParserConflict  = Code{"WL501", "parser-conflict", "An HTTP rule and a DNS rule match the same peer and port, so the connection is denied."}
+	L7Opened        = Code{"WL502", "l7-opened", "HTTP or DNS rules refuse nothing, because another rule or the default allows all traffic on the port."}
+	NameWithoutDNS  = Code{"WL503", "name-without-dns", "No DNS rule lets the pods look up a name of toFQDNs, so its addresses are not learned."}
+	DNSBypass       = Code{"WL504", "dns-bypass", "Pods with DNS rules can reach a resolver without the proxy: plain DNS, DNS over TLS (853) or over HTTPS."}
+	NeverMatches    = Code{"WL505", "never-matches", "The expression for a method, path or host matches no usual request, or is written like a shell pattern."}
+	HostWithoutPort = Code{"WL506", "host-without-port", "A host rule has no port, although clients send one; Weir ignores the port, other implementations may not."}
 )
 
 // Severity says how serious a finding is. The values are the levels of SARIF.
@@ -63,7 +70,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case Refused, ExceptOutside:
 		return Error
-	case OpenToOutside, IdentityCost:
+	case OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort:
 		return Note
 	}
 	return Warning
@@ -78,5 +85,6 @@ func Codes() []Code {
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer,
 		Overridden, Shadowed, RedundantPeer,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
+		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort,
 	}
 }

@@ -97,6 +97,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 		l.labelKeys(p)
 	}
 	slices.SortStableFunc(l.found, Compare)
+	l.found = slices.Compact(l.found) // the parts of a rule share their peers
 	return l
 }
 
@@ -289,7 +290,7 @@ func (p part) peerPath(r *types.Rule, i int) string {
 	switch spec := p.spec.(type) {
 	case *api.Rule:
 		if lists = []string{"CIDR", "CIDRSet"}; r.Peers[i].Labels != nil {
-			lists = []string{"Endpoints"}
+			lists = []string{"Endpoints", "FQDNs"}
 		} else if groupBefore(p.path, spec, path, i) {
 			return path
 		}

@@ -38,7 +38,7 @@ func (l *linter) selects(p part) {
 		for i, peer := range r.Peers {
 			if peer.Labels != nil && p.misses(p.peerPath(r, i)) {
 				l.dead[r.Ref.Key()] = true
-			} else if peer.Labels != nil && !namesReserved(*peer.Labels) && contradiction(*peer.Labels) == "" {
+			} else if peer.Labels != nil && peer.Name == "" && !namesReserved(*peer.Labels) && contradiction(*peer.Labels) == "" {
 				l.peer(p, r, i, *peer.Labels)
 			}
 		}

@@ -1,0 +1,151 @@
+package lint
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/types"
+	wtypes "github.com/weirnet/weir/pkg/types"
+)
+
+// effect holds the findings about a rule with an L7 part or names, over all subjects and peers.
+type effect struct {
+	limits    bool                     // the proxy refuses some request of some peer
+	openedBy  string                   // a rule beside it that allows every request
+	conflict  string                   // a DNS rule that meets this HTTP rule
+	bypass    string                   // a way around this DNS rule
+	unlearned map[types.NameMatch]bool // names that some subject cannot look up
+}
+
+// effects are by RuleRef.Key.
+type effects map[string]*effect
+
+func (all effects) of(r types.RuleRef) *effect {
+	key := r.Key()
+	if all[key] == nil {
+		all[key] = &effect{unlearned: map[types.NameMatch]bool{}}
+	}
+	return all[key]
+}
+
+// proxies checks HTTP, DNS and name rules against the other rules of the same pods.
+func (l *linter) proxies(c *cluster) {
+	if !c.SelectsNames() && !slices.ContainsFunc(c.subjects, (*policy.SelectorPolicy).HasL7) {
+		return
+	}
+	all := effects{}
+	for _, sp := range c.subjects {
+		all.direction(c, sp, types.Ingress)
+		all.names(c, sp, all.direction(c, sp, types.Egress))
+	}
+	for _, p := range l.parts {
+		for _, r := range p.rules {
+			l.reportEffect(p, r, all.of(r.Ref))
+		}
+	}
+}
+
+func (l *linter) reportEffect(p part, r *types.Rule, e *effect) {
+	for i, peer := range r.Peers {
+		if e.unlearned[peer.Name] {
+			l.report(p, NameWithoutDNS, p.peerPath(r, i), "allow port 53 of the resolver with rules.dns that match the name",
+				"no DNS rule lets the pods look up %s, so the proxy does not learn its addresses from them", peer.Name)
+		}
+	}
+	switch {
+	case e.conflict != "":
+		l.report(p, ParserConflict, p.l7Path(r), "give the two rules different ports or peers", "%s has DNS rules for the same peer and port, so such connections are denied", e.conflict)
+	case r.L7 == nil || !restricts(r.L7):
+	case !e.limits && e.openedBy != "":
+		l.report(p, L7Opened, p.l7Path(r), "isolate the pods, and allow the port for these peers only with such rules",
+			"the %s rules refuse nothing: all traffic on the port is allowed by %s", r.L7.Parser, e.openedBy)
+	case e.bypass != "":
+		l.report(p, DNSBypass, p.l7Path(r), "narrow that rule, or confirm it with the annotation "+IgnoreAnnotation+": "+DNSBypass.ID, "the pods can look up other names %s", e.bypass)
+	}
+}
+
+// restricts reports whether the author means to refuse some request.
+func restricts(l *types.L7) bool {
+	return !slices.Contains(l.DNS, types.AnyName) && !slices.ContainsFunc(l.HTTP, func(m types.HTTPMatch) bool {
+		return m.Method+m.Path+m.Host == "" && !slices.ContainsFunc(m.Headers, func(h types.HeaderMatch) bool { return h.Mismatch == types.MismatchDeny })
+	})
+}
+
+// direction asks about every kind of peer and port. It reports whether a set of DNS rules is
+// open for every name.
+func (all effects) direction(c *cluster, sp *policy.SelectorPolicy, dir types.Direction) (openDNS bool) {
+	d := sp.Direction(dir)
+	if d.Unproxied == nil {
+		return false
+	}
+	packets := packetsOf(d, dir, sp.Subject.NamedPorts, c)
+	for _, peer := range peersOf(c, d, dir) {
+		for _, q := range packets {
+			matches := sp.Matching(c.Index, dir, peer.id, peer.where, q.proto, q.port)
+			if matches[0].Ref.Kind == types.KindParserConflict {
+				all.conflict(d.Proxied(matches[1:]))
+			}
+			rules, opener := d.Proxied(matches), ""
+			if i := slices.IndexFunc(rules, func(r *policy.ResolvedRule) bool { return r.L7 == nil }); i >= 0 {
+				opener = rules[i].Ref.String()
+			} else if d.Default.Verdict == types.Allow {
+				opener = "default"
+			}
+			for _, r := range rules {
+				e := all.of(r.Ref)
+				e.limits, e.openedBy = e.limits || opener == "", opener
+				openDNS = openDNS || opener != "" && isDNS(r)
+			}
+		}
+	}
+	return openDNS
+}
+
+func isDNS(r *policy.ResolvedRule) bool { return r.L7 != nil && r.L7.Parser == types.ParserDNS }
+
+func (all effects) conflict(rules []*policy.ResolvedRule) {
+	for _, r := range rules {
+		if r.L7 != nil && !isDNS(r) {
+			all.of(r.Ref).conflict = rules[slices.IndexFunc(rules, isDNS)].Ref.String()
+		}
+	}
+}
+
+// names compares the names that a subject may connect to with those that it may look up.
+func (all effects) names(c *cluster, sp *policy.SelectorPolicy, openDNS bool) {
+	var lookups []types.NameMatch
+	for i := range sp.Egress.Rules {
+		if r := &sp.Egress.Rules[i]; isDNS(r) {
+			e := all.of(r.Ref)
+			lookups, e.bypass = append(lookups, r.L7.DNS...), cmp.Or(e.bypass, bypass(c, sp))
+		}
+	}
+	for i := range sp.Egress.Rules {
+		for _, peer := range sp.Egress.Rules[i].Peers {
+			overlaps := func(m types.NameMatch) bool { return m.Matches(peer.Name.Example()) || peer.Name.Matches(m.Example()) }
+			if peer.Name != "" && !openDNS && !slices.ContainsFunc(lookups, overlaps) {
+				all.of(sp.Egress.Rules[i].Ref).unlearned[peer.Name] = true
+			}
+		}
+	}
+}
+
+// publicResolvers answer on the ports 53, 853 and 443.
+var publicResolvers = [][2]string{{"dns.google", "8.8.8.8"}, {"cloudflare-dns.com", "1.1.1.1"}, {"dns.quad9.net", "9.9.9.9"}, {"dns.google", "2001:4860:4860::8888"}}
+
+// bypass describes a direct connection of the subject to a public resolver; "" if there is none.
+func bypass(c *cluster, sp *policy.SelectorPolicy) string {
+	for _, resolver := range publicResolvers {
+		e := c.WithNames(c.End(netip.MustParseAddr(resolver[1])), resolver[0])
+		for _, q := range []packet{{wtypes.ProtoUDP, 53}, {wtypes.ProtoTCP, 53}, {wtypes.ProtoTCP, 853}, {wtypes.ProtoUDP, 853}, {wtypes.ProtoTCP, 443}} {
+			matches := sp.Matching(c.Index, types.Egress, e.Identity, e.Prefix, q.proto, q.port)
+			if matches[0].Entry.Verdict == types.Allow && sp.Egress.Proxied(matches) == nil {
+				return fmt.Sprintf("at %s on %d/%s, which is allowed by %s", resolver[0], q.port, q.proto, matches[0].Ref)
+			}
+		}
+	}
+	return ""
+}
