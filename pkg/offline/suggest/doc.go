@@ -5,7 +5,8 @@
 // From takes events in the form of the monitor and returns policy objects. It makes one
 // policy for each workload: the pods whose labels are equal but for those that change with
 // a release. The policy isolates the pods in the directions in which events have a verdict,
-// and allows exactly the flows that passed, and DNS if asked.
+// and allows exactly the flows that passed, and DNS if asked. Events of the proxy become
+// HTTP and DNS rules, and an address that the pods looked up becomes toFQDNs.
 //
 // # Neighbours
 //

@@ -21,6 +21,7 @@ type end struct {
 	labels    map[string]string // of a pod, those that its author gave
 	entity    string            // of what is neither a pod nor outside
 	addr      netip.Addr        // of what is no pod
+	name      string            // by which an outside address was looked up
 	wide      bool              // it also stands for pods that have more labels
 }
 
@@ -51,12 +52,13 @@ func (e end) key() string {
 }
 
 // outside reports whether the end is an address of nobody in the cluster.
-func (e end) outside() bool { return !e.isPod() && e.entity == "" }
+func (e end) outside() bool { return !e.isPod() && e.entity == "" && e.name == "" }
 
 // flow is what a rule would have to allow.
 type flow struct {
 	from, to end
 	port     port
+	requests requests // in one direction; see proxied
 }
 
 // port is a destination port of a protocol, of ICMP a type; of other protocols
@@ -80,17 +82,20 @@ func (f flow) key() string {
 
 // recorded is what events say.
 type recorded struct {
-	flows   []flow                              // that passed, each once
-	judged  map[string]map[types.Direction]bool // by group, where an event judged it
-	groups  map[string]group                    // all that were seen, as subject or peer
-	cluster string                              // of the pods judged
-	skipped int                                 // events that are no verdicts, or of port 0
-	audited int                                 // events of what passed because its endpoint only audits
+	flows    []flow                              // that passed, each once
+	judged   map[string]map[types.Direction]bool // by group, where an event judged it
+	groups   map[string]group                    // all that were seen, as subject or peer
+	cluster  string                              // of the pods judged
+	requests map[leg]requests
+	answers  map[string]map[netip.Addr]map[string]bool // by group, the names that it got an address for
+	skipped  int                                       // events that are no verdicts, or of port 0
+	audited  int                                       // events of what passed because its endpoint only audits
 }
 
 // read takes the events apart, without the labels that have an ignored key.
 func read(events []gen.Event, ignored []string) (*recorded, error) {
-	r := &recorded{judged: map[string]map[types.Direction]bool{}, groups: map[string]group{}}
+	r := &recorded{judged: map[string]map[types.Direction]bool{}, groups: map[string]group{},
+		requests: map[leg]requests{}, answers: map[string]map[netip.Addr]map[string]bool{}}
 	passed, denied := map[tuple]flow{}, map[tuple]bool{}
 	for i, e := range events {
 		if !tells(e) {
@@ -111,7 +116,12 @@ func read(events []gen.Event, ignored []string) (*recorded, error) {
 		if e.Direction == gen.DirectionIngress {
 			subject, dir = f.to, types.Ingress
 		}
-		if byPolicy(e) {
+		if e.Type == gen.EventL7 && subject.isPod() {
+			r.judge(subject, dir)
+			if r.request(e, f, dir) { // a refused request does not deny its connection
+				passed[t] = f
+			}
+		} else if byPolicy(e) {
 			if subject.isPod() {
 				r.judge(subject, dir)
 			}
@@ -144,7 +154,7 @@ func read(events []gen.Event, ignored []string) (*recorded, error) {
 
 // tells reports whether an event says what became of a packet, and where.
 func tells(e gen.Event) bool {
-	return slices.Contains([]gen.EventType{gen.EventVerdict, gen.EventDrop, gen.EventAudit}, e.Type) && e.Proto != "" &&
+	return slices.Contains([]gen.EventType{gen.EventVerdict, gen.EventDrop, gen.EventAudit, gen.EventL7}, e.Type) && e.Proto != "" &&
 		slices.Contains([]gen.Direction{gen.DirectionIngress, gen.DirectionEgress}, e.Direction) &&
 		slices.Contains([]gen.Verdict{gen.VerdictAllow, gen.VerdictDeny}, e.Verdict)
 }

@@ -96,6 +96,7 @@ type rule struct {
 	everyPod bool     // all pods of the cluster are peers
 	world    []string // families of addresses outside that are allowed as a whole
 	ports    []port
+	requests map[port]requests // of those ports that the proxy saw
 }
 
 // policy makes the policy of one group of pods.
@@ -110,6 +111,7 @@ func (m *maker) policy(g group) error {
 			s.ingress = append(s.ingress, f)
 		}
 	}
+	s.ingress, s.egress = m.proxied(s.ingress, types.Ingress), m.proxied(s.egress, types.Egress)
 	if len(s.ingress)+len(s.egress) == 0 {
 		m.result.Warnings = append(m.result.Warnings, fmt.Sprintf("the policy %s/%s allows nothing that was recorded, because the connections of its pods "+
 			"were denied or came from their node; if they need more, record again in audit mode (weir endpoint audit ID on)", s.namespace, s.name))
@@ -179,7 +181,7 @@ func (m *maker) rules(s subject, dir types.Direction) []rule {
 	if dir == types.Ingress {
 		flows = s.ingress
 	}
-	peers, ports := map[string]end{}, map[string]map[port]bool{}
+	peers, ports := map[string]end{}, map[string]map[port]requests{}
 	for _, f := range flows {
 		peer := f.to
 		if dir == types.Ingress {
@@ -188,12 +190,12 @@ func (m *maker) rules(s subject, dir types.Direction) []rule {
 		key := m.peerKey(peer)
 		peers[key] = peer
 		if ports[key] == nil {
-			ports[key] = map[port]bool{}
+			ports[key] = map[port]requests{}
 		}
 		if m.unsayable(f.port) {
 			m.note("%s of %s/%s with %s: %s has no ports, so every port is allowed", dir, s.namespace, s.name, describe(peer), f.port.proto)
 		}
-		ports[key][f.port] = true
+		ports[key][f.port] = union(ports[key][f.port], f.requests)
 	}
 	byPorts := map[string]*rule{}
 	for _, key := range slices.Sorted(maps.Keys(peers)) {
@@ -203,9 +205,10 @@ func (m *maker) rules(s subject, dir types.Direction) []rule {
 		if slices.ContainsFunc(list, func(p port) bool { return m.unsayable(p) }) {
 			list = nil
 		}
-		id := fmt.Sprint(list)
+		maps.DeleteFunc(ports[key], func(_ port, seen requests) bool { return seen == nil })
+		id := fmt.Sprint(list, ports[key])
 		if byPorts[id] == nil {
-			byPorts[id] = &rule{ports: list}
+			byPorts[id] = &rule{ports: list, requests: ports[key]}
 		}
 		byPorts[id].peers = append(byPorts[id].peers, peers[key])
 	}
@@ -245,6 +248,8 @@ func (m *maker) peerKey(e end) string {
 	switch {
 	case e.isPod():
 		return "pod " + e.group().key() + " " + e.cluster
+	case e.name != "":
+		return "name " + e.name
 	case e.entity != "" && m.opts.Kind != k8s.KindNetworkPolicy:
 		return "entity " + e.entity
 	}
@@ -259,11 +264,11 @@ func (m *maker) unsayable(p port) bool {
 // needsCilium reports whether a NetworkPolicy could only say a rule more widely.
 func (m *maker) needsCilium(rules []rule) bool {
 	for _, r := range rules {
-		if len(r.world) > 0 || slices.ContainsFunc(r.ports, func(p port) bool { return p.proto.IsICMP() }) {
+		if len(r.world)+len(r.requests) > 0 || slices.ContainsFunc(r.ports, func(p port) bool { return p.proto.IsICMP() }) {
 			return true
 		}
 		for _, p := range r.peers {
-			if p.entity != "" || p.isPod() && p.cluster != m.cluster {
+			if p.entity != "" || p.name != "" || p.isPod() && p.cluster != m.cluster {
 				return true
 			}
 		}

@@ -58,7 +58,12 @@ func (m *maker) withDNS(s subject, in, out []rule) ([]rule, []rule) {
 	}
 	if s.judged[types.Egress] {
 		servers := end{namespace: dnsNamespace, cluster: m.cluster, labels: map[string]string{dnsKey: dnsValue}, wide: true}
-		out = append(out, rule{peers: []end{servers}, ports: dnsPorts})
+		r := rule{peers: []end{servers}, ports: dnsPorts}
+		if slices.ContainsFunc(s.egress, func(f flow) bool { return f.to.name != "" }) { // the proxy must see the answers
+			all := requests{string(types.AnyName): true}
+			r.requests = map[port]requests{dnsPorts[0]: all, dnsPorts[1]: all}
+		}
+		out = append(out, r)
 		m.note(note)
 	}
 	return in, out

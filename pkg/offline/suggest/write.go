@@ -111,7 +111,7 @@ func (m *maker) ciliumPolicy(s subject, in, out []rule) *api.CiliumNetworkPolicy
 	sel := m.selector(s.group)
 	spec := &api.Rule{EndpointSelector: &sel}
 	for _, r := range in {
-		for _, to := range ciliumParts(r.ports) {
+		for _, to := range m.ciliumParts(s, r) {
 			for _, p := range m.ciliumPeers(s, r) {
 				spec.Ingress = append(spec.Ingress, api.IngressRule{ToPorts: to.ports, ICMPs: to.icmps,
 					IngressPeers: api.IngressPeers{FromEndpoints: p.endpoints, FromCIDR: p.cidrs, FromEntities: p.entities}})
@@ -119,10 +119,10 @@ func (m *maker) ciliumPolicy(s subject, in, out []rule) *api.CiliumNetworkPolicy
 		}
 	}
 	for _, r := range out {
-		for _, to := range ciliumParts(r.ports) {
+		for _, to := range m.ciliumParts(s, r) {
 			for _, p := range m.ciliumPeers(s, r) {
 				spec.Egress = append(spec.Egress, api.EgressRule{ToPorts: to.ports, ICMPs: to.icmps,
-					EgressPeers: api.EgressPeers{ToEndpoints: p.endpoints, ToCIDR: p.cidrs, ToEntities: p.entities}})
+					EgressPeers: api.EgressPeers{ToEndpoints: p.endpoints, ToCIDR: p.cidrs, ToEntities: p.entities, ToFQDNs: p.names}})
 			}
 		}
 	}
@@ -143,10 +143,11 @@ func (m *maker) ciliumPolicy(s subject, in, out []rule) *api.CiliumNetworkPolicy
 type peerLists struct {
 	endpoints       []metav1.LabelSelector
 	cidrs, entities []string
+	names           []api.FQDNSelector
 }
 
 func (m *maker) ciliumPeers(s subject, r rule) []peerLists {
-	var pods, blocks, others peerLists
+	var pods, blocks, others, named peerLists
 	if r.everyPod {
 		pods.endpoints = []metav1.LabelSelector{{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: "k8s:" + labels.KeyPodNamespace, Operator: metav1.LabelSelectorOpExists}}}}
 	}
@@ -155,6 +156,8 @@ func (m *maker) ciliumPeers(s subject, r rule) []peerLists {
 		switch {
 		case e.isPod():
 			pods.endpoints = append(pods.endpoints, m.endpoints(s, e))
+		case e.name != "":
+			named.names = append(named.names, api.FQDNSelector{MatchName: e.name})
 		case e.entity != "":
 			others.entities = append(others.entities, e.entity)
 		default:
@@ -164,6 +167,9 @@ func (m *maker) ciliumPeers(s subject, r rule) []peerLists {
 	var out []peerLists
 	if len(pods.endpoints) > 0 {
 		out = append(out, pods)
+	}
+	if len(named.names) > 0 {
+		out = append(out, named)
 	}
 	if len(blocks.cidrs) > 0 {
 		out = append(out, blocks)
@@ -201,14 +207,16 @@ type portLists struct {
 }
 
 // ciliumParts writes up to as many ports and types a member as the API takes.
-func ciliumParts(all []port) []portLists {
-	if len(all) == 0 {
+func (m *maker) ciliumParts(s subject, r rule) []portLists {
+	if len(r.ports) == 0 {
 		return []portLists{{}}
 	}
 	var to, icmp portLists
-	for _, p := range all {
+	for _, p := range r.ports {
 		if !p.proto.IsICMP() {
-			if n := len(to.ports); n == 0 || len(to.ports[n-1].Ports) == api.MaxPorts {
+			if seen := r.requests[p]; seen != nil {
+				to.ports = append(to.ports, api.PortRule{Rules: m.l7Rules(s, p, seen)})
+			} else if n := len(to.ports); n == 0 || to.ports[n-1].Rules != nil || len(to.ports[n-1].Ports) == api.MaxPorts {
 				to.ports = append(to.ports, api.PortRule{})
 			}
 			last := &to.ports[len(to.ports)-1]

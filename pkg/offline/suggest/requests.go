@@ -1,0 +1,117 @@
+package suggest
+
+import (
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/l7"
+	"github.com/weirnet/weir/pkg/policy/types"
+	wtypes "github.com/weirnet/weir/pkg/types"
+)
+
+// requests holds what passed the proxy: "METHOD PATH" for HTTP, a name for DNS. nil means
+// that the proxy saw nothing; empty means that it refused everything.
+type requests map[string]bool
+
+// leg is a flow at one of its ends.
+type leg struct {
+	flow string // its key
+	dir  types.Direction
+}
+
+// Limits of the requests that rules list one by one.
+const maxRequests, maxRequestBytes = 64, 1000
+
+// request records an event of the proxy, and reports whether its request passed.
+func (r *recorded) request(e gen.Event, f flow, dir types.Direction) bool {
+	key := leg{f.key(), dir}
+	if r.requests[key] == nil {
+		r.requests[key] = requests{}
+	}
+	if e.Verdict != gen.VerdictAllow {
+		return false
+	}
+	name, err := types.ParseNameMatch(e.L7.Query)
+	switch {
+	case l7.IsToken(e.L7.Method) && f.port.proto == wtypes.ProtoTCP:
+		r.requests[key][e.L7.Method+" "+strings.ToValidUTF8(e.L7.Path, "")] = true
+	case err == nil && !name.IsPattern() && dir == types.Egress && (f.port.proto == wtypes.ProtoTCP || f.port.proto == wtypes.ProtoUDP):
+		r.requests[key][string(name)] = true
+		asker := f.from.group().key()
+		if r.answers[asker] == nil {
+			r.answers[asker] = map[netip.Addr]map[string]bool{}
+		}
+		for _, text := range e.L7.Addresses {
+			if a, err := netip.ParseAddr(text); err == nil {
+				r.answers[asker][a] = union(r.answers[asker][a], requests{string(name): true})
+			}
+		}
+	default:
+		r.skipped++
+	}
+	return true
+}
+
+func union(into, more requests) requests {
+	if into == nil {
+		return maps.Clone(more)
+	}
+	maps.Copy(into, more)
+	return into
+}
+
+// proxied returns the flows of a direction with their requests, and without those of which
+// the proxy refused everything. An outside address that the pods looked up becomes its names.
+func (m *maker) proxied(flows []flow, dir types.Direction) (out []flow) {
+	for _, f := range flows {
+		seen := m.requests[leg{f.key(), dir}]
+		names := m.answers[f.from.group().key()][f.to.addr]
+		switch {
+		case seen != nil && len(seen) == 0:
+		case m.opts.Kind == k8s.KindNetworkPolicy:
+			if out = append(out, f); seen != nil {
+				m.note("a NetworkPolicy cannot name requests or DNS names, so whole ports and single addresses are allowed")
+			}
+		case f.to.outside() && names != nil && f.port.number != 53: // a resolver is needed before any lookup
+			f.requests = seen
+			for name := range names {
+				f.to.name = name
+				out = append(out, f)
+			}
+		default:
+			f.requests = seen
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+// l7Rules writes requests as rules. Events have no query, so every query is allowed.
+func (m *maker) l7Rules(s subject, p port, seen requests) *api.L7Rules {
+	out := &api.L7Rules{}
+	tooMuch := len(seen) > maxRequests
+	for _, r := range slices.Sorted(maps.Keys(seen)) {
+		tooMuch = tooMuch || len(r) > maxRequestBytes
+		if method, path, isHTTP := strings.Cut(r, " "); isHTTP {
+			out.HTTP = append(out.HTTP, api.HTTPRule{Method: regexp.QuoteMeta(method), Path: regexp.QuoteMeta(path) + `(\?.*)?`})
+		} else if r == string(types.AnyName) {
+			out.DNS = append(out.DNS, api.FQDNSelector{MatchPattern: r})
+		} else {
+			out.DNS = append(out.DNS, api.FQDNSelector{MatchName: r})
+		}
+	}
+	if !tooMuch && (out.HTTP == nil || out.DNS == nil) {
+		return out
+	}
+	m.note("%s/%s: the requests on %d/%s are too many or too long to list, so all are allowed", s.namespace, s.name, p.number, p.proto)
+	if out.DNS != nil {
+		return &api.L7Rules{DNS: []api.FQDNSelector{{MatchPattern: string(types.AnyName)}}}
+	}
+	return &api.L7Rules{HTTP: []api.HTTPRule{{}}}
+}
