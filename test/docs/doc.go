@@ -20,6 +20,7 @@
 // after it lists the expected results, one per line:
 //
 //	shop/web -> shop/db 5432: allow      a connection, PORT or PORT/PROTO
+//	a/b -> a/c 80 GET /x: deny           a request, or "query NAME"; weir policy explain judges it
 //	lint: WL101 WL301                    what weir policy lint finds, in order of lines
 //	refused: has no rule                 a part of the reason why it is refused
 //

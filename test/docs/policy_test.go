@@ -124,6 +124,12 @@ func check(dir, cast string, e example) []string {
 			modes[who] = mode
 			continue
 		}
+		if m := requestLine.FindStringSubmatch(v); m != nil && (m[4] != "" || strings.HasSuffix(m[2], ".com")) {
+			if got := explained(dir, m[1:4], m[4], m[5]); !strings.HasSuffix(strings.SplitN(got, "\n", 2)[0], ": "+m[6]) {
+				wrong("%s: %s", v, got)
+			}
+			continue
+		}
 		if text := connection(f, modes, v); text != "" {
 			wrong("%s: %s", v, text)
 		}
@@ -137,6 +143,22 @@ func check(dir, cast string, e example) []string {
 }
 
 var line = regexp.MustCompile(`^(\S+) -> (\S+) (\S+): (allow|deny)$`)
+
+// requestLine also fits a line with a request, or with a DNS name as its destination.
+var requestLine = regexp.MustCompile(`^(\S+) -> (\S+) (\S+)(?: (\S+) (\S+))?: (allow|deny)$`)
+
+// explained returns the output of "weir policy explain". verb is an HTTP method, "query" or empty.
+func explained(dir string, connection []string, verb, object string) string {
+	args := append([]string{"policy", "explain", "--node", simulate.NodeName, "-f", dir}, connection...)
+	if verb == "query" {
+		args = append(args, "--dns", object)
+	} else if verb != "" {
+		args = append(args, "--http", verb+" "+object)
+	}
+	var out bytes.Buffer
+	cmd.Execute(args, &out, &out)
+	return out.String()
+}
 
 // connection judges a line with the resolver and with the oracle, each end in
 // its mode. The resolver is asked once for each end, on a node in that mode.
