@@ -30,7 +30,7 @@ type rule struct {
 
 type httpMatch struct {
 	method, path, host *regexp.Regexp // nil: any
-	query              bool           // the path expression spells out a question mark
+	query              *regexp.Regexp // see queryExpression; nil if path is
 	port               bool           // the host expression has a colon, so it may name a port
 	headers            []types.HeaderMatch
 	acts               bool // a header has a mismatch action
@@ -65,12 +65,15 @@ func Compile(s types.L7Set) (*Set, error) {
 }
 
 func compileHTTP(m types.HTTPMatch) (httpMatch, error) {
-	c := httpMatch{headers: m.Headers, query: strings.Contains(m.Path, `\?`) || strings.Contains(m.Path, "[?]")}
+	c := httpMatch{headers: m.Headers}
 	c.port = strings.Contains(m.Host, ":")
-	errs := make([]error, 3)
+	errs := make([]error, 4)
 	c.method, errs[0] = anchored(m.Method, 0)
 	c.path, errs[1] = anchored(m.Path, 0)
 	c.host, errs[2] = anchored(m.Host, syntax.FoldCase)
+	if c.path != nil {
+		c.query, errs[3] = queryExpression(c.path)
+	}
 	for _, h := range m.Headers {
 		c.acts = c.acts || h.Mismatch != types.MismatchDeny
 		errs = append(errs, CheckHeader(h))
@@ -80,7 +83,10 @@ func compileHTTP(m types.HTTPMatch) (httpMatch, error) {
 
 // CheckExpression returns an error for an expression that RE2 refuses or that exceeds MaxInstructions.
 func CheckExpression(expr string) error {
-	_, err := anchored(expr, 0)
+	re, err := anchored(expr, 0)
+	if re != nil {
+		_, err = queryExpression(re)
+	}
 	return err
 }
 

@@ -75,6 +75,8 @@ func TestHTTPMatches(t *testing.T) {
 		{m{}, "/x", true}, {m{Method: "GET|PUT"}, "/", true}, {m{Method: "GE|PUT"}, "/", false}, {m{Method: "get"}, "/", false},
 		{m{Path: "/a"}, "/a/b", false}, {m{Path: "/a"}, "/a?q", false}, {m{Path: `/a(\?.*)?`}, "/a?q", true}, {m{Path: `/a\?q`}, "/a?q", true},
 		{m{Path: "/a/.*"}, "/a/b?q", true}, {m{Path: "/a/.*"}, "/a/../b", false}, {m{Path: `/.*\.png`}, "/admin?.png", false}, {m{Path: `\Q/a`}, "/a", true},
+		{m{Path: `/.*\.png(\?.*)?`}, "/admin?.png", false}, {m{Path: `/.*\.png(\?.*)?`}, "/a.png?q", true}, {m{Path: `/[^/]+/x\?q`}, "/admin?/x?q", false},
+		{m{Path: `(?s)/.+x\?q`}, "/admin?x?q", false}, {m{Path: `/a(/|\?).+`}, "/a?q?", true}, {m{Path: `(?i)/A\?(qq)+[\x01\x03]?`}, "/a?QQqq", true},
 		{m{Host: "api.test"}, "/", true}, {m{Host: "api.test:80"}, "/", true}, {m{Host: "api.test:81"}, "/", false}, {m{Host: ".*80"}, "/", false},
 		{m{Host: "api.test"}, "http://other.test/", false},
 		{header("x-one", "a"), "/", true}, {header("X-One", "A"), "/", false}, {header("X-One", ""), "/", true},

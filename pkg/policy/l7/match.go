@@ -102,13 +102,6 @@ func (m *httpMatch) matches(r Request) bool {
 	return !slices.ContainsFunc(m.headers, func(h types.HeaderMatch) bool { return h.Mismatch == types.MismatchDeny && !r.has(h) })
 }
 
-// matchesPath matches path and query. An expression that does not mention the query must
-// also match the path alone: otherwise `/.*\.png` would allow /admin?.png.
-func (m *httpMatch) matchesPath(r Request) bool {
-	p := r.Path()
-	return m.path.MatchString(r.Target) && (m.query || len(p) == len(r.Target) || m.path.MatchString(p))
-}
-
 // has reports whether the request has the header. Several lines count as one list, so a
 // wrong value cannot hide beside the right one.
 func (r Request) has(h types.HeaderMatch) bool {
