@@ -35,6 +35,9 @@ func (r *testRun) by(ctx context.Context) func(*simulate.Cluster) (casefile.Ask,
 // the first verdict that differs.
 func (r *testRun) askKernel(c *simulate.Cluster, answers []target.Answer) string {
 	for _, answer := range answers {
+		if answer.Explanation.Request != nil || answer.Explanation.To.Names != nil {
+			r.unjudged = ", except for requests and DNS names, which need the proxy"
+		}
 		if !answer.Judged() || answer.Explanation.To.Names != nil { // only the proxy writes names
 			continue
 		}

@@ -87,10 +87,13 @@ func TestSuggestAllowsTheRecordedRequestsAndNames(t *testing.T) {
 	}
 	web, admin := shopFlow(gen.DirectionIngress, "shop/web", "shop/api", "TCP", 8080), shopFlow(gen.DirectionIngress, "shop/admin", "shop/api", "TCP", 8080)
 	admin.Source.Port++
+	audited := web
+	audited.Outcome = "audit"
 	flows := filepath.Join(t.TempDir(), "flows.jsonl")
 	write(t, flows, string(suggestInput(t, web, admin, shopFlow(gen.DirectionEgress, "shop/api", "", "TCP", 443),
 		request(web, gen.VerdictAllow, gen.FlowRequest{Method: "GET", Path: "/a.txt"}),
 		request(web, gen.VerdictDeny, gen.FlowRequest{Method: "GET", Path: "/secret"}),
+		request(audited, gen.VerdictDeny, gen.FlowRequest{Method: "GET", Path: "/audited"}),
 		request(admin, gen.VerdictDeny, gen.FlowRequest{Method: "GET", Path: "/secret"}),
 		request(shopFlow(gen.DirectionEgress, "shop/api", "shop/dns", "UDP", 53), gen.VerdictAllow, gen.FlowRequest{Query: "a.test.", Addresses: []string{"203.0.113.7"}}))))
 	code, policies, errOut := runWeir(t, "policy", "suggest", flows)
@@ -99,9 +102,21 @@ func TestSuggestAllowsTheRecordedRequestsAndNames(t *testing.T) {
 	write(t, filepath.Join(dir, "policies.yaml"), policies)
 	for question, want := range map[string]int{
 		"web api 8080 --http /a.txt?q": exitOK, "web api 8080 --http /a-txt": exitNo, "web api 8080 --http /secret": exitNo, "admin api 8080": exitNo,
-		"api dns 53/UDP --dns a.test": exitOK, "api dns 53/UDP --dns b.test": exitNo, "api a.test 443": exitOK, "api 203.0.113.7 443": exitNo,
+		"web api 8080 --http /audited": exitOK,
+		"api dns 53/UDP --dns a.test":  exitOK, "api dns 53/UDP --dns b.test": exitNo, "api a.test 443": exitOK, "api 203.0.113.7 443": exitNo,
 	} {
 		code, out, errOut := runWeir(t, append([]string{"policy", "explain", "-f", dir}, strings.Fields(question)...)...)
 		assert.Equal(t, want, code, "%s: %s%s%s", question, out, errOut, policies)
 	}
+}
+
+func TestAnExternalNameServiceIsJudgedByItsDNSName(t *testing.T) {
+	dir := editedAPI(t, "---\n", `---
+{apiVersion: v1, kind: Service, metadata: {name: pay, namespace: shop}, spec: {type: ExternalName, externalName: pay.example.com, ports: [{port: 443}]}}
+---
+`)
+	code, out, errOut := runWeir(t, "policy", "explain", "-f", dir, "api", "svc:pay")
+	require.Equal(t, exitOK, code, out+errOut)
+	_, out, _ = runWeir(t, "policy", "table", dir, "--to", "svc:pay")
+	require.Regexp(t, `shop/api +\.\n`, out)
 }

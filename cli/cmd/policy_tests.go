@@ -28,10 +28,11 @@ type testRun struct {
 	kernel     bool
 	bpffs      string
 
-	judge   kernelJudge // with --kernel
-	report  testfile.Report
-	results testResults
-	cases   bool // a file of policy cases was among the paths
+	judge    kernelJudge // with --kernel
+	unjudged string      // ends the last line if the kernel could not check a part of an expectation
+	report   testfile.Report
+	results  testResults
+	cases    bool // a file of policy cases was among the paths
 }
 
 // testResults is the answer as JSON.
@@ -289,7 +290,7 @@ func (a *app) writeResults(r *testRun) error {
 	}
 	_, err := fmt.Fprintf(a.out, "%d %s passed, %d failed\n", r.results.Passed, what, r.results.Failed)
 	if r.kernel && !r.cases && err == nil {
-		_, err = fmt.Fprintln(a.out, "the expectations were also checked with the programs in the kernel")
+		_, err = fmt.Fprintln(a.out, "the expectations were also checked with the programs in the kernel"+r.unjudged)
 	}
 	return err
 }

@@ -30,6 +30,7 @@ type End struct {
 	Labels   labels.LabelArray      // of the identity
 	Ports    policytypes.NamedPorts // nil: the end is not a known pod
 	Network  string                 // the node whose network a hostNetwork pod uses; empty for other ends
+	LookedUp string                 // the name by which the end was asked for, which may be a DNS name
 	Replicas bool                   // it stands for all pods of a workload, so a connection to itself is judged
 }
 
@@ -279,7 +280,11 @@ func (a *asker) backend(b Backend) ([]member, error) {
 	case b.Host != "":
 		if ends, err = a.Host(b.Host); err == nil && len(ends) == 0 {
 			a.Notes.add("the addresses of %s are not known, so the answer is that for the world; to narrow it, declare an outside host with this name", b.Host)
-			return a.block(Everywhere(), false)
+			regions, err := a.block(Everywhere(), false)
+			for i := range regions {
+				regions[i].LookedUp = b.Host
+			}
+			return regions, err
 		}
 	default:
 		ends, err = a.Named(b.Addr.String())

@@ -34,7 +34,9 @@ func (r *recorded) request(e gen.Event, f flow, dir types.Direction) bool {
 	if r.requests[key] == nil {
 		r.requests[key] = requests{}
 	}
-	if e.Verdict != gen.VerdictAllow {
+	if e.Outcome == string(gen.EventAudit) {
+		r.audited++
+	} else if e.Verdict != gen.VerdictAllow {
 		return false
 	}
 	name, err := types.ParseNameMatch(e.L7.Query)

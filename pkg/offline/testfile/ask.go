@@ -25,7 +25,7 @@ func (c cluster) Named(name string) ([]target.End, error) {
 	}
 	out := make([]target.End, len(found))
 	for i, e := range found {
-		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr, Names: c.NamesOf(e, name)}, Ports: e.NamedPorts, Replicas: e.Replicas}
+		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr}, LookedUp: name, Ports: e.NamedPorts, Replicas: e.Replicas}
 		if e.HostPod != "" {
 			out[i].Name, out[i].Network = e.HostPod, e.Name
 		}
@@ -55,8 +55,8 @@ func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question)
 		return out
 	}
 	q := c.Cluster.Question(end(from), end(to))
-	if to.Names != nil {
-		q.To.Name, q.To.Names, q.To.Identity = to.Name, to.Names, c.WithNames(end(to), to.Names...).Identity
+	if names := c.NamesOf(end(to), to.LookedUp); names != nil {
+		q.To.Name, q.To.Names, q.To.Identity = to.Name, names, c.WithNames(end(to), names...).Identity
 	}
 	return c.Index, q
 }

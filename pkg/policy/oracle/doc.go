@@ -6,6 +6,8 @@
 // and returns the verdict of each end with the rule that made it. It works directly on
 // labels and addresses, without identities, map keys or caches.
 //
+// A connection that is redirected gets a Proxy, which judges plain requests and queries.
+//
 // # Neighbours
 //
 // Tests of policy, of the data plane and of the policy cases compare with it. It
