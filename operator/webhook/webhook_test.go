@@ -9,13 +9,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOddRequestsAreRefused(t *testing.T) {
+func TestOddRequestsAreAnswered(t *testing.T) {
 	for body, want := range map[string]string{
 		``:   "not an AdmissionReview",
 		`{}`: "not an AdmissionReview",
 		strings.Repeat(" ", maxReview) + `{"request":{}}`:                     "not an AdmissionReview",
 		`{"request":{"operation":"UPDATE"}}`:                                  `"allowed":false`,
 		`{"request":{"object":{"apiVersion":"v1","kind":"List","items":[]}}}`: `"allowed":false`,
+		`{"request":{"object":{"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy",
+		  "metadata":{"name":"a","ofANewerServer":1},"spec":{"podSelector":{}}}}}`: `"allowed":true`,
 	} {
 		answer := httptest.NewRecorder()
 		Validate(answer, httptest.NewRequest(http.MethodPost, "/validate", strings.NewReader(body)))

@@ -1,6 +1,10 @@
 package k8s
 
-import "github.com/weirnet/weir/pkg/policy/api"
+import (
+	"go.yaml.in/yaml/v3"
+
+	"github.com/weirnet/weir/pkg/policy/api"
+)
 
 // Check returns nil if an agent accepts a policy or CIDR group, given as the JSON of an API
 // server. Otherwise the error has one line for each problem.
@@ -9,6 +13,9 @@ func Check(object []byte) error {
 	if err != nil {
 		return err
 	}
+	// The API server checks the other metadata, and a newer one may add fields to it.
+	names := withField(&yaml.Node{Kind: yaml.MappingNode}, "name", textNode(d.Name, 0))
+	d.node = withField(d.node, "metadata", withField(names, "namespace", textNode(d.Namespace, 0)))
 	if d.Kind == api.KindCIDRGroup {
 		_, err = d.CIDRGroup()
 		return err
