@@ -141,6 +141,7 @@ func (x *trio) transfer(from lab.Netns, to []netip.Addr, port uint16) {
 		require.NoError(x.t, err)
 		go c.Write(sent)
 		_, err = io.ReadFull(c, got)
+		c.Close() // an open connection could collide with a later one through a Service
 		require.NoError(x.t, err)
 		require.True(x.t, bytes.Equal(sent, got), "the echo of %s differs", a)
 	}
