@@ -124,6 +124,19 @@ static __always_inline void open_packet(struct __sk_buff *skb, struct packet *p,
 	p->direction = hook;
 }
 
+/* Ends a body. The sender gets an answer if the packet is dropped for the reason refused
+ * (0: none), or because the proxy cannot take it. */
+static __always_inline int finish_or_refuse(struct __sk_buff *skb, struct packet *p, int ret, const int refused)
+{
+	int verdict = finish(skb, p, ret);
+
+#ifdef ENABLE_L7
+	if (unlikely(ret == -DROP_PROXY_DOWN || ret == -DROP_PROXY_LATE))
+		return refuse_for_proxy(skb, p);
+#endif
+	return refused && unlikely(ret == -refused) && !make_refusal(skb, p) ? send_back(skb) : verdict;
+}
+
 static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, const __u8 family, __u32 flags)
 {
 	struct endpoint_config *config, *to = NULL;
@@ -188,6 +201,10 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (unlikely(err))
 		return err;
 	err = within_bandwidth(skb, p, owner, DIR_EGRESS);
+#ifdef ENABLE_L7
+	if (p->leg != LEG_DIRECT && !err)
+		return lb_translate(skb, p, false) ?: deliver_proxy(skb, p);
+#endif
 	if (p->lb && !err)
 		err = lb_translate(skb, p, to && !p->stack);
 	if (unlikely(err))
@@ -206,7 +223,7 @@ int weir_from_body(struct __sk_buff *skb)
 	__be16 protocol = skb->protocol;
 	__u32 flags = skb->cb[CB_FLAGS];
 	struct packet p = {};
-	int ret = -DROP_UNKNOWN_L3, verdict;
+	int ret = -DROP_UNKNOWN_L3;
 
 	open_packet(skb, &p, DIR_EGRESS);
 	p.src_identity = p.owner_identity; /* for drops before the addresses are read */
@@ -226,8 +243,7 @@ int weir_from_body(struct __sk_buff *skb)
 	else if (protocol == bpf_htons(ETH_P_IPV6))
 		ret = from_ip(skb, &p, FAMILY_V6, flags);
 #endif
-	verdict = finish(skb, &p, ret);
-	return unlikely(ret == -DROP_NO_SERVICE_BACKEND) ? refuse(skb, &p) : verdict;
+	return finish_or_refuse(skb, &p, ret, DROP_NO_SERVICE_BACKEND);
 }
 
 /* Tries the fast path, and leaves all other packets to weir_from_body. */
@@ -275,6 +291,16 @@ static __always_inline bool made_here(struct __sk_buff *skb, const struct packet
 	return !skb->ingress_ifindex && (likely(!p->fragment) || skb->sk);
 }
 
+/* Whether a packet with a pod's address may enter the node's stack by that device. */
+static __always_inline bool may_speak_for(__u32 device, const struct endpoint_info *pod)
+{
+#ifdef ENABLE_L7
+	if (device && device == proxy_device())
+		return true;
+#endif
+	return device == pod->ifindex;
+}
+
 static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const __u8 family, __u32 flags)
 {
 	struct judgement j = {};
@@ -301,7 +327,7 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	/* A pod of this node whose packet came through the node's stack. */
 	from = lookup_endpoint(p->saddr, family);
 	if (from) {
-		if (unlikely(from->ifindex != skb->ingress_ifindex)) {
+		if (unlikely(!may_speak_for(skb->ingress_ifindex, from))) {
 			p->origin = ORIGIN_FORGED;
 			return -DROP_FORGED_POD;
 		}
@@ -319,6 +345,10 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 		return -DROP_FORBIDDEN_ICMP4;
 	e = find_packet(p, family, &key, &j);
 	err = admit(skb, p, family, &key, e, &j);
+#ifdef ENABLE_L7
+	if (p->leg != LEG_DIRECT && !err)
+		return deliver_proxy(skb, p);
+#endif
 	if ((p->lb & LB_REPLY) && !err)
 		err = lb_turn_back(skb, p);
 	if (unlikely(err))
@@ -361,7 +391,7 @@ int weir_to_body(struct __sk_buff *skb)
 	else if (protocol == bpf_htons(ETH_P_IPV6))
 		ret = to_ip(skb, &p, FAMILY_V6, flags);
 #endif
-	return finish(skb, &p, ret);
+	return finish_or_refuse(skb, &p, ret, 0);
 }
 
 char _license[] SEC("license") = "Dual BSD/GPL";

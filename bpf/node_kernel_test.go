@@ -36,6 +36,7 @@ var shapes = map[string]string{
 	"IPv4":  "#define ENABLE_IPV4 1\n",
 	"IPv6":  "#define ENABLE_IPV6 1\n",
 	"both":  "#define ENABLE_IPV4 1\n#define ENABLE_IPV6 1\n",
+	"proxy": "#define ENABLE_IPV4 1\n#define ENABLE_IPV6 1\n",
 	"debug": "#define ENABLE_IPV4 1\n#define ENABLE_IPV6 1\n#define DEBUG 1\n",
 }
 
@@ -48,14 +49,18 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	for name, header := range shapes {
-		objects[name] = sync.OnceValues(func() ([]byte, error) { return compile(filepath.Join(dir, name), header) })
+		source := "bpf_lxc.c"
+		if name == "proxy" {
+			source = "bpf_proxy.c"
+		}
+		objects[name] = sync.OnceValues(func() ([]byte, error) { return compile(filepath.Join(dir, name), source, header) })
 	}
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
 }
 
-func compile(dir, header string) ([]byte, error) {
+func compile(dir, source, header string) ([]byte, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -64,7 +69,7 @@ func compile(dir, header string) ([]byte, error) {
 	}
 	object := filepath.Join(dir, "bpf_lxc.o")
 	args := strings.Fields("-O2 -g -target bpf -mcpu=v3 -Wall -Wextra -Werror -I.")
-	args = append(args, "-I"+dir, "-I/usr/include/x86_64-linux-gnu", "-I/usr/include/aarch64-linux-gnu", "-c", "bpf_lxc.c", "-o", object)
+	args = append(args, "-I"+dir, "-I/usr/include/x86_64-linux-gnu", "-I/usr/include/aarch64-linux-gnu", "-c", source, "-o", object)
 	if out, err := exec.Command("clang-19", args...).CombinedOutput(); err != nil {
 		return nil, errors.New(string(out))
 	}
@@ -155,9 +160,7 @@ func (n *node) put(name string, key, value any) {
 func (n *node) entries(e *endpoint) {
 	n.t.Helper()
 	spec := n.spec.Copy()
-	for _, name := range bodies {
-		delete(spec.Programs, name)
-	}
+	maps.DeleteFunc(spec.Programs, func(name string, _ *ebpf.ProgramSpec) bool { return !strings.HasSuffix(name, "_container") })
 	maps.DeleteFunc(spec.Variables, func(_ string, v *ebpf.VariableSpec) bool { return v.SectionName != ".rodata.config" })
 	shared := map[string]*ebpf.Map{}
 	for name := range spec.Maps {
@@ -266,6 +269,7 @@ type line struct {
 	order     uint64
 	rule      uint32
 	deny      bool
+	l7        uint16
 }
 
 // Orders of the classes of a precedence at the ordinary level.
@@ -296,6 +300,7 @@ func (n *node) fill(slot uint32, lines ...line) {
 		var v [24]byte
 		binary.NativeEndian.PutUint64(v[0:], l.order)
 		binary.NativeEndian.PutUint32(v[8:], l.rule)
+		binary.BigEndian.PutUint16(v[12:], l.l7)
 		if l.deny {
 			v[14] = 1
 		}
@@ -490,7 +495,7 @@ type flow struct {
 	EgressRevision, IngressRevision uint32
 	EgressRule, IngressRule         uint32
 	Endpoint                        [2]uint16 // initiator, responder
-	Room, Opened                    uint32
+	Named, Opened                   uint32
 	Service, Kinds                  uint16
 }
 

@@ -49,11 +49,11 @@ func TestAReopenedFlowKeepsItsEntryAndBeginsAnew(t *testing.T) {
 		var e flow
 		table := r.coll.Maps[pick(outside(r.f), "weir_ct4", "weir_ct6")]
 		require.True(t, table.Iterate().Next(&key, &e))
-		e.Room, e.Opened = 77, 1 // a new entry would not have this mark
+		e.Named, e.Opened = 77, 1 // a new entry would not have this mark
 		check(t, table.Put(key, e))
 
 		expect(t, r.send("S"), actRedirect, told{eventVerdict, egress, 0, r.a.id, 102}, told{eventVerdict, ingress, 0, r.b.id, 101})
-		if e = r.flows(r.f)[0]; e.Room != 77 || e.Packets != 1 || e.Flags != 0 || e.Expires != e.Opened+60 {
+		if e = r.flows(r.f)[0]; e.Named != 77 || e.Packets != 1 || e.Flags != 0 || e.Expires != e.Opened+60 {
 			t.Errorf("the reopened entry: %+v", e)
 		}
 	})

@@ -16,6 +16,12 @@ static __always_inline bool same_address(const __be32 *a, const __be32 *b, const
 	return a[0] == b[0] && a[1] == b[1] && a[2] == b[2] && a[3] == b[3];
 }
 
+static __always_inline void copy_address(__be32 *to, const __be32 *from)
+{
+	for (int i = 0; i < 4; i++)
+		to[i] = from[i];
+}
+
 static __always_inline bool is_multicast(const __be32 *addr, const __u8 family)
 {
 	__u8 first = addr[0] & 0xff;

@@ -5,6 +5,9 @@
 #pragma once
 #include "conntrack.h"
 #include "related.h"
+#ifdef ENABLE_L7
+#include "proxy.h"
+#endif
 
 /* The ends of the packet that an ICMP error quotes: its receiver sent it. Who sent
  * the error need not be the other one. */
@@ -28,6 +31,10 @@ static __always_inline int admit(struct __sk_buff *skb, struct packet *p, const 
 
 	if (unlikely(is_error(p, family))) {
 		err = family == FAMILY_V4 ? check_error4(skb, p) : check_error6(skb, p);
+#ifdef ENABLE_L7
+		if (err == -DROP_ICMP_UNRELATED)
+			return find_error_leg(skb, p, key);
+#endif
 		if (err != ERROR_JUDGE)
 			return err;
 		err = turn_sides(p, family, j);

@@ -69,6 +69,12 @@ OUT_OF_LINE int flow_flags(const struct lb_addr *a, const struct lb_addr *b)
 		make_key(&key, FAMILY_V6, a->addr, b->addr, a->port, b->port, a->protocol);
 		e = find_flow(&key, FAMILY_V6);
 	}
+#ifdef ENABLE_L7
+	if (!e || now_seconds() >= e->expires) {
+		set_key_leg(&key, a->family, LEG_CLIENT);
+		e = find_flow(&key, a->family);
+	}
+#endif
 	return e && now_seconds() < e->expires ? (int)e->flags : -1;
 }
 

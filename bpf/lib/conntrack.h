@@ -4,11 +4,11 @@
  */
 #pragma once
 #include "clock.h"
-#include "endpoint.h"
 #include "flows.h"
-#include "identity.h"
-#include "notify.h"
-#include "policy.h"
+#include "judgement.h"
+#ifdef ENABLE_L7
+#include "legs.h"
+#endif
 
 /* Seconds that an idle flow is remembered. */
 #define TIMEOUT_SYN 60            /* TCP, only SYNs seen */
@@ -16,7 +16,6 @@
 #define TIMEOUT_CLOSING 10        /* TCP, closed by both ends or reset */
 #define TIMEOUT_OTHER 60          /* everything else */
 
-#define CT_CLOSING (CT_CLOSING_INIT | CT_CLOSING_RESP)
 _Static_assert(CT_CLOSING_RESP == CT_CLOSING_INIT << 1 && CT_ESTABLISHED >= TCP_SYN, "account computes with these bits");
 
 /* The revision that an up-to-date entry holds for this end. A local endpoint
@@ -131,80 +130,6 @@ static __always_inline bool note_way(struct ct_entry *e, struct packet *p, bool 
 	return true;
 }
 
-/* What a judgement is about, and what it decided. known: rules of the entry, if there
- * is one. */
-struct judgement {
-	struct side initiator;
-	struct side responder;
-	__u32 now;
-	bool side; /* of the key: the initiator of a new flow */
-	bool known;
-	bool egress_stale;
-	bool ingress_stale;
-	__u32 egress_rule;
-	__u32 ingress_rule;
-};
-
-/* Judges one direction. A packet that may pass is told of, unless the flow is
- * known and its rule the same as before, or the endpoint is quiet and allows it.
- * Returns 0 or the drop reason. */
-static __always_inline int judge_side(struct __sk_buff *skb, struct packet *p, const struct side *side, __u32 direction,
-				      bool known, __u32 known_rule)
-{
-	int reason = judge_direction(p, side->word, side->endpoint, direction);
-	__u32 type = EVENT_VERDICT, told = 0;
-
-	if (reason) {
-		/* Audit never lets a packet through for which no rule was found. */
-		if (!p->rule || !(side->settings & CONFIG_AUDIT))
-			return reason;
-		type = EVENT_AUDIT;
-		told = reason;
-	}
-	if ((!known || p->rule != known_rule) && (reason || !(side->settings & CONFIG_QUIET)))
-		notify(skb, p, type, told);
-	return 0;
-}
-
-/* Judges the flow of packet p: egress by the initiator's policy, ingress by the
- * responder's, as far as they are local and stale. Every direction of a new
- * flow gives an event of its own; the first one that is denied gives a drop
- * event, for which p is left as that judgement found it. A known flow is told
- * of only if its rule changed. Returns 0 or a negative drop reason. */
-OUT_OF_LINE int judge(struct __sk_buff *skb, struct packet *p, struct judgement *j)
-{
-	__u32 rule = 0, revision = 0;
-	int denied = 0, reason;
-
-	if (!p || !j)
-		return -DROP_POLICY;
-	/* Revisions were read by the caller; addresses are looked up after that. */
-	identify(p);
-	if (j->initiator.endpoint && j->egress_stale) {
-		denied = judge_side(skb, p, &j->initiator, DIR_EGRESS, j->known, j->egress_rule);
-		rule = p->rule;
-		revision = p->revision;
-		j->egress_rule = rule;
-		if (denied && j->known)
-			return -denied;
-	}
-	if (j->responder.endpoint && j->ingress_stale) {
-		reason = judge_side(skb, p, &j->responder, DIR_INGRESS, !denied && j->known, j->ingress_rule);
-		if (reason && !denied)
-			return -reason;
-		if (reason)
-			notify(skb, p, EVENT_VERDICT, reason);
-		j->ingress_rule = p->rule;
-	}
-	if (denied) {
-		p->direction = DIR_EGRESS;
-		p->endpoint = j->initiator.endpoint;
-		p->rule = rule;
-		p->revision = revision;
-	}
-	return -denied;
-}
-
 /* Ids of the flow's ends, as far as they are endpoints of this node. */
 static __always_inline void note_ends(struct ct_entry *e, const struct judgement *j)
 {
@@ -242,6 +167,10 @@ static __always_inline long record_flow(const union ct_key *key, const __u8 fami
 	    ended->endpoint[0] != e->endpoint[0] || ended->endpoint[1] != e->endpoint[1] ||
 	    ((ended->flags ^ e->flags) & (CT_INITIATOR_1 | CT_OUTSIDE)))
 		return store_flow(key, family, e);
+#ifdef ENABLE_L7
+	if (ended->named != e->named)
+		return store_flow(key, family, e);
+#endif
 	ended->packets = e->packets;
 	ended->bytes = e->bytes;
 	ended->opened = e->opened;
@@ -254,7 +183,7 @@ static __always_inline long record_flow(const union ct_key *key, const __u8 fami
 
 /* Judges a new flow, and records it if it is allowed. Out of line, as is judge_again: the
  * stack of the programs has no room for an entry. */
-OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, const union ct_key *key, struct ct_entry *ended,
+OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, union ct_key *key, struct ct_entry *ended,
 			  struct judgement *j)
 {
 	int err;
@@ -267,6 +196,13 @@ OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, const union c
 		return err;
 	struct ct_entry e = new_entry(p, j);
 
+#ifdef ENABLE_L7
+	err = place_flow(p, key, &e, j);
+	if (err)
+		return err;
+	if (ended) /* it may be of another leg */
+		ended = find_flow(key, p->family);
+#endif
 	share_flow(key, p->family, &e);
 	return record_flow(key, p->family, &e, ended) ? -DROP_CT_CREATE : 0;
 }
@@ -275,7 +211,7 @@ OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, const union c
  * pointer: the kernel may give an entry's memory to another flow at any time,
  * and that one must not get this one's stamp. Only a packet of the flow's own
  * keeps it alive. */
-OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, const union ct_key *key,
+OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_key *key,
 			    const struct ct_entry *known, struct judgement *j)
 {
 	__u32 egress, ingress;
@@ -292,6 +228,9 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, const union
 	j->ingress_stale = e.ingress_revision != ingress;
 	j->egress_rule = e.egress_rule;
 	j->ingress_rule = e.ingress_rule;
+#ifdef ENABLE_L7
+	p->named = e.named;
+#endif
 	err = judge(skb, p, j);
 	if (err) {
 		bool renew = !p->quoted && !p->reply && e.expires < j->now + TIMEOUT_OTHER / 2;
@@ -301,6 +240,10 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, const union
 				e.expires = j->now + TIMEOUT_OTHER;
 			e.egress_revision = e.ingress_revision = 0;
 			store_flow(key, p->family, &e); /* without room the old revisions stay, which are as stale */
+#ifdef ENABLE_L7
+			if (p->leg == LEG_CLIENT)
+				write_row(p, &e, j);
+#endif
 		}
 		return err;
 	}
@@ -313,6 +256,14 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, const union
 		note_way(&e, p, p->reply);
 		account(&e, p, p->reply, j->now);
 	}
+#ifdef ENABLE_L7
+	/* Answers to earlier datagrams stay direct; the client's next one moves the flow. */
+	if (p->leg == LEG_DIRECT && has_sets(p) && (p->quoted || (p->reply && p->protocol != IPPROTO_TCP)))
+		return 0;
+	err = place_flow(p, key, &e, j);
+	if (err)
+		return err;
+#endif
 	return store_flow(key, p->family, &e) ? -DROP_CT_CREATE : 0;
 }
 
@@ -359,12 +310,26 @@ static __always_inline struct endpoint_config *known_peer(const struct ct_entry 
 /* Judges the packet by its flow's entry e, or opens the flow if that is NULL. j has the
  * packet's source as initiator and its destination as responder. Returns 0 if the packet
  * may pass, else a negative drop reason. */
-static __always_inline int track(struct __sk_buff *skb, struct packet *p, const __u8 family, const union ct_key *key,
+static __always_inline int track(struct __sk_buff *skb, struct packet *p, const __u8 family, union ct_key *key,
 				 struct ct_entry *e, struct judgement *j)
 {
 	__u32 src_revision = current_revision(&j->initiator), dst_revision = current_revision(&j->responder);
 	bool reply;
 
+#ifdef ENABLE_L7
+	if (!e && !p->quoted) {
+		int err = choose_leg(p, key, j->side);
+
+		if (err)
+			return err;
+		if (p->leg != LEG_DIRECT)
+			e = find_live(key, family, j->now);
+		if (p->l7 & L7_STALE)
+			src_revision = ~0u;
+		if (e && (p->l7 & L7_FROM_PROXY) && (e->flags & CT_OUTSIDE))
+			p->origin = ORIGIN_OUTSIDE;
+	}
+#endif
 	if (likely(e)) {
 		reply = is_reply(e, j);
 		if (likely(rides(e, p, family, reply) && (reply || is_outside(p) == !!(e->flags & CT_OUTSIDE)))) {

@@ -4,7 +4,7 @@
  *
  * The fast path drops nothing. Either it does exactly the same as the full path, or it
  * gives up before it has changed anything. TestTheFastPathChangesNoResult
- * compares the two. Flows with a Service take the full path.
+ * compares the two. Flows with a Service or a proxy take the full path.
  *
  * Between two packets the kernel runs so much other code that ours is cold. Each
  * instruction counts then, and each jump that is taken counts several times. clang does not
@@ -95,6 +95,10 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 	if (!peer) {
 		if (is_for_service(frame, family, IPPROTO_TCP))
 			return false;
+#ifdef ENABLE_L7
+		if (find_names(&p))
+			return false;
+#endif
 		identify_remote(p.daddr, family, ORIGIN_HERE, &p.dst_identity, &p.dst_prefix_identity);
 		syn.stack = CT_STACK;
 	} else {

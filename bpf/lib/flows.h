@@ -43,6 +43,14 @@ static __always_inline __u64 make_key(union ct_key *key, const __u8 family, cons
 	return swap & 1;
 }
 
+static __always_inline void set_key_leg(union ct_key *key, __u8 family, __u8 leg)
+{
+	if (family == FAMILY_V4)
+		key->v4.leg = leg;
+	else
+		key->v6.leg = leg;
+}
+
 static __always_inline struct ct_entry *find_flow(const union ct_key *key, const __u8 family)
 {
 	if (family == FAMILY_V4)

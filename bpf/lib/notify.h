@@ -51,6 +51,10 @@ static __always_inline void fill_event(struct event *e, struct __sk_buff *skb, c
 	e->version = 0;
 	e->flags = 0;
 	e->l7 = 0;
+#ifdef ENABLE_L7
+	if (!reason)
+		e->l7 = p->sets[p->direction & 1][0];
+#endif
 	for (int i = 0; i < 4; i++) {
 		e->saddr[i] = saddr[i];
 		e->daddr[i] = daddr[i];

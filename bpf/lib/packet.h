@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* What a program knows of the packet at hand. */
 #pragma once
-#include <linux/types.h>
+#include "types.h"
 
 enum fragment { WHOLE = 0, FRAGMENT_FIRST = 1, FRAGMENT_LATER = 2 };
 
@@ -42,9 +42,27 @@ struct packet {
 	__u8 untold;    /* its drop is only counted */
 	__u8 direction; /* of the decision */
 	__u16 endpoint; /* that decided */
+#ifdef ENABLE_L7
+	__u8 leg;         /* enum leg */
+	__u8 l7;          /* L7_* */
+	__u16 sets[2][2]; /* by direction; 0: no redirect */
+	__u32 named;      /* as in the conntrack entry */
+#endif
 	__u32 rule;
 	__u32 revision;
 };
+
+#define L7_FROM_PROXY (1u << 0) /* the proxy sent it */
+#define L7_STALE      (1u << 1) /* its flow must be judged again, whatever its revisions are */
+#define L7_LATE       (1u << 2) /* its connection began direct and now needs the proxy */
+#define L7_TRIAL      (1u << 3) /* the judgement is only a question */
+
+/* Whether another judgement of the same flow is the one that is counted and reported. */
+#ifdef ENABLE_L7
+#define is_repeated(p) ((p)->leg == LEG_SERVER || ((p)->l7 & L7_TRIAL))
+#else
+#define is_repeated(p) false
+#endif
 
 /* The part of a packet in a flow with a Service; see lb.h. */
 #define LB_REQUEST (1u << 0) /* it was sent to a frontend; daddr and dport are the backend's */

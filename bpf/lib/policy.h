@@ -7,6 +7,7 @@
 
 #define POLICY_FULL_PREFIX 64 /* identity 32, direction 8, protocol 8, port 16 */
 #define POLICY_CLASS_DEFAULT 0 /* low byte of a precedence: no rule of a user */
+#define POLICY_LEVEL_SHIFT 40  /* the bits of an order from here up are tier and priority */
 #define POLICY_STAGES 3        /* all tiers; those below Admin; those below Baseline */
 
 /* The port that rules are matched against, in initiator orientation. */
@@ -63,7 +64,20 @@ static __always_inline struct policy_entry *allowing_entry(__u32 slot, const __u
 	if (!map || !slot || is_closed(identity, prefix_identity))
 		return NULL;
 	entry = strongest_entry(map, &key, identity, prefix_identity);
-	return entry && !entry->deny ? entry : NULL; /* a line that passes has deny set too */
+	return entry && !entry->deny ? entry : NULL; /* a line that passes or redirects has deny set too */
+}
+
+/* The L7 set that another line adds to a redirect, or 0. Sets are made for each identity, so
+ * the rules for a peer's identity and those for its prefix meet only here. */
+static __always_inline __u16 added_set(void *map, struct policy_key *key, __u32 identity, const struct policy_entry *redirect)
+{
+	const struct policy_entry *other;
+
+	key->identity = identity;
+	other = identity ? bpf_map_lookup_elem(map, key) : NULL;
+	if (!other || other->l7 == redirect->l7 || (other->order ^ redirect->order) >> POLICY_LEVEL_SHIFT)
+		return 0;
+	return other->deny ? bpf_ntohs(other->l7) : L7_EVERYTHING;
 }
 
 /* Judges one direction. A line that passes (a Pass of an ordered tier) sends the
@@ -104,7 +118,8 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 		entry = strongest_entry(map, &key, identity, prefix_identity);
 		if (!entry)
 			return DROP_POLICY;
-		count_judged(entry);
+		if (!is_repeated(p))
+			count_judged(entry);
 		if (entry->pass) {
 			stage = entry->pass;
 			continue;
@@ -112,6 +127,13 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 		p->rule = entry->rule;
 		if (!entry->deny)
 			return 0;
+#ifdef ENABLE_L7
+		if (entry->l7) {
+			p->sets[direction & 1][0] = bpf_ntohs(entry->l7);
+			p->sets[direction & 1][1] = added_set(map, &key, identity, entry) ?: added_set(map, &key, prefix_identity, entry);
+			return 0;
+		}
+#endif
 		if (identity == IDENTITY_UNKNOWN_POD)
 			return DROP_IDENTITY_UNKNOWN;
 		return ((entry->order >> 32) & 0xff) == POLICY_CLASS_DEFAULT ? DROP_POLICY : DROP_POLICY_DENY;

@@ -45,11 +45,21 @@ struct tcp_header {
 	__be16 window, checksum, urgent;
 };
 
-/* RFC 9293, 3.10.7.1. The helpers write the checksum, because it may be a partial one. */
+/* Makes the frame a bare segment to the sender of p. The helpers write the checksum, because
+ * it may be a partial one. */
+static __always_inline int write_segment(struct __sk_buff *skb, struct packet *p, struct tcp_header *out)
+{
+	__u32 checksum = p->l4 + offsetof(struct tcp_header, checksum);
+
+	return begin_answer(skb, p, IPPROTO_TCP, sizeof(*out)) || bpf_skb_store_bytes(skb, p->l4, out, sizeof(*out), 0) ||
+	       bpf_l4_csum_replace(skb, checksum, 0, pseudo_header_sum(p, IPPROTO_TCP, sizeof(*out)), BPF_F_PSEUDO_HDR) ||
+	       bpf_l4_csum_replace(skb, checksum, 0, bpf_csum_diff(NULL, 0, (__be32 *)out, sizeof(*out), 0), 0);
+}
+
+/* RFC 9293, 3.10.7.1. */
 static __always_inline int make_reset(struct __sk_buff *skb, struct packet *p)
 {
 	struct tcp_header in, out = { .sport = p->dport, .dport = p->sport, .offset = TCP_HEADER << 2, .flags = TCP_RST };
-	__u32 checksum = p->l4 + offsetof(struct tcp_header, checksum);
 
 	if (p->fragment || (p->tcp_flags & TCP_RST) || bpf_skb_load_bytes(skb, p->l4, &in, sizeof(in)))
 		return 1;
@@ -61,9 +71,7 @@ static __always_inline int make_reset(struct __sk_buff *skb, struct packet *p)
 		out.ack = bpf_htonl(bpf_ntohl(in.seq) + data + !!(in.flags & TCP_SYN) + !!(in.flags & TCP_FIN));
 		out.flags |= TCP_ACK;
 	}
-	return begin_answer(skb, p, IPPROTO_TCP, sizeof(out)) || bpf_skb_store_bytes(skb, p->l4, &out, sizeof(out), 0) ||
-	       bpf_l4_csum_replace(skb, checksum, 0, pseudo_header_sum(p, IPPROTO_TCP, sizeof(out)), BPF_F_PSEUDO_HDR) ||
-	       bpf_l4_csum_replace(skb, checksum, 0, bpf_csum_diff(NULL, 0, (__be32 *)&out, sizeof(out), 0), 0);
+	return write_segment(skb, p, &out);
 }
 
 static __always_inline int make_unreachable(struct __sk_buff *skb, struct packet *p, const __u8 family)
@@ -85,17 +93,15 @@ static __always_inline int make_unreachable(struct __sk_buff *skb, struct packet
 	return begin_answer(skb, p, v4 ? IPPROTO_ICMP : IPPROTO_ICMPV6, length) || bpf_skb_store_bytes(skb, p->l4, &m, length, 0);
 }
 
-/* Returns the verdict for the packet. SCTP, and a packet with IP options or extension headers,
- * gets no answer. */
-OUT_OF_LINE int refuse(struct __sk_buff *skb, struct packet *p)
+/* Turns a TCP or UDP packet into its answer, and returns 0. One with IP options or extension
+ * headers gets no answer. */
+OUT_OF_LINE int make_refusal(struct __sk_buff *skb, struct packet *p)
 {
-	int failed;
-
-	if (!p || p->l4 != plain_l4(p->family) || p->protocol == IPPROTO_SCTP)
-		return TC_ACT_SHOT;
+	if (!p || p->l4 != plain_l4(p->family))
+		return 1;
 	if (p->protocol == IPPROTO_TCP)
-		failed = make_reset(skb, p);
-	else
-		failed = p->family == FAMILY_V4 ? make_unreachable(skb, p, FAMILY_V4) : make_unreachable(skb, p, FAMILY_V6);
-	return failed ? TC_ACT_SHOT : send_back(skb);
+		return make_reset(skb, p);
+	if (p->protocol != IPPROTO_UDP)
+		return 1;
+	return p->family == FAMILY_V4 ? make_unreachable(skb, p, FAMILY_V4) : make_unreachable(skb, p, FAMILY_V6);
 }

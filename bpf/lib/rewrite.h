@@ -10,12 +10,6 @@
 
 enum end { END_SOURCE = 0, END_DESTINATION = 1 };
 
-static __always_inline void copy_address(__be32 *to, const __be32 *from)
-{
-	for (int i = 0; i < 4; i++)
-		to[i] = from[i];
-}
-
 /* For both families, and without jumps: the unused words of IPv4 are 0. */
 static __always_inline __u32 addresses_differ(const __be32 *a, const __be32 *b)
 {

@@ -68,8 +68,8 @@ struct policy_key {
 struct policy_entry {
 	__u64 order;       /* precedence << 32 | ~rank: the bigger one decides */
 	__u32 rule;
-	__be16 proxy_port;
-	__u8 deny;       /* also of a line that passes */
+	__be16 l7;       /* not 0: the line redirects to the proxy, with this L7 set */
+	__u8 deny;       /* also of a line that passes or redirects, for programs that cannot do that */
 	__u8 pass;       /* not 0: the stage that decides instead */
 	__u64 judged;    /* packets that this line decided or passed on; written by the program */
 };
@@ -98,7 +98,7 @@ struct ct4_key {
 	__be32 addr[2];
 	__be16 port[2];
 	__u8 protocol;
-	__u8 leg; /* 0 */
+	__u8 leg; /* enum leg */
 	__u8 pad[2];
 };
 
@@ -106,9 +106,12 @@ struct ct6_key {
 	__be32 addr[2][4];
 	__be16 port[2];
 	__u8 protocol;
-	__u8 leg; /* 0 */
+	__u8 leg; /* enum leg */
 	__u8 pad[2];
 };
+
+/* A proxied flow is two connections; see legs.h. */
+enum leg { LEG_DIRECT = 0, LEG_CLIENT = 1, LEG_SERVER = 2 };
 
 struct ct_entry {
 	__u64 packets;     /* both directions */
@@ -120,7 +123,7 @@ struct ct_entry {
 	__u32 egress_rule;
 	__u32 ingress_rule;
 	__u16 endpoint[2]; /* ids of initiator and responder, as a hint: compare the address; 0: not known, or no local endpoint */
-	__u32 room;        /* 0 */
+	__u32 named;       /* the responder's identity if it came from weir_names, else 0 */
 	__u32 opened;      /* seconds of CLOCK_MONOTONIC; 0: not known */
 	__u16 service;     /* 0 */
 	__u16 kinds;       /* 0 */
@@ -129,11 +132,12 @@ struct ct_entry {
 #define CT_SEEN_REPLY    (1u << 1)
 #define CT_CLOSING_INIT  (1u << 2) /* FIN or RST seen from the initiator */
 #define CT_CLOSING_RESP  (1u << 3)
+#define CT_CLOSING       (CT_CLOSING_INIT | CT_CLOSING_RESP)
 #define CT_ESTABLISHED   (1u << 4) /* a TCP segment other than SYN was seen */
 #define CT_STACK         (1u << 7) /* the initiator's last packet passed the node's stack, which may have translated it: so do the answers */
 #define CT_SERVICE       (1u << 8) /* the initiator's last packet went to a frontend: the answers are translated back */
 #define CT_OUTSIDE       (1u << 11) /* the initiator is no local pod, and its packets came here by a device */
-/* Bits 5, 6, 9 and 10 are kept for flows of proxies and for audit. */
+/* Bits 9 and 10 are kept for audit. */
 
 /* struct ct_entry of layout 1; programs of agents of then go by a table of these. */
 struct ct_entry_1 {
@@ -294,7 +298,7 @@ struct event {
 	__u32 ifindex;
 	__u8 version;      /* 0; a later one may have more behind what is here */
 	__u8 flags;        /* 0 */
-	__u16 l7;          /* 0 */
+	__u16 l7;          /* the L7 set of a verdict that redirects, else 0 */
 	__be32 saddr[4];   /* IPv4 in the first word */
 	__be32 daddr[4];
 };

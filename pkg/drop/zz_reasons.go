@@ -13,6 +13,10 @@ const (
 	InvalidExthdr    Reason = 156 // invalid-ipv6-extension
 	NoServiceBackend Reason = 158 // no-service-backend
 	ServiceCollision Reason = 232 // service-collision
+	ProxyDown        Reason = 233 // proxy-down
+	ProxyLate        Reason = 234 // proxy-late
+	ProxyLegLost     Reason = 235 // proxy-leg-lost
+	ProxyPortBusy    Reason = 236 // proxy-port-busy
 	NoConfig         Reason = 165 // no-endpoint-config
 	FragNotFound     Reason = 175 // fragment-without-first
 	ForbiddenICMP6   Reason = 176 // forbidden-icmpv6
@@ -43,6 +47,10 @@ var texts = map[Reason]text{
 	InvalidExthdr:    {"invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod."},
 	NoServiceBackend: {"no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason."},
 	ServiceCollision: {"service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port."},
+	ProxyDown:        {"proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason."},
+	ProxyLate:        {"proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy."},
+	ProxyLegLost:     {"proxy-leg-lost", "The proxy sent a packet of a connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries."},
+	ProxyPortBusy:    {"proxy-port-busy", "The proxy chose a source port that the client already uses for the same server. Repeat the request."},
 	NoConfig:         {"no-endpoint-config", "The endpoint has no configuration entry yet. Run `weir endpoint get` and look at its state."},
 	FragNotFound:     {"fragment-without-first", "A later fragment of a packet arrived before the first one, or too long after it. The sender usually retransmits; lower the packet size below the MTU to avoid fragments."},
 	ForbiddenICMP6:   {"forbidden-icmpv6", "Router advertisements, redirects and similar ICMPv6 messages may not pass. A pod has no reason to send them; find the sender with tcpdump."},

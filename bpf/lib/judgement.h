@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* Judges a flow by the policies of both its ends, and reports the verdicts. */
+#pragma once
+#include "endpoint.h"
+#include "notify.h"
+#include "policy.h"
+#ifdef ENABLE_L7
+#include "names.h"
+#endif
+
+/* What a judgement is about, and what it decided. known: rules of the entry, if there
+ * is one. */
+struct judgement {
+	struct side initiator;
+	struct side responder;
+	__u32 now;
+	bool side; /* of the key: the initiator of a new flow */
+	bool known;
+	bool egress_stale;
+	bool ingress_stale;
+	__u32 egress_rule;
+	__u32 ingress_rule;
+};
+
+/* Judges one direction. A packet that may pass is told of, unless the flow is
+ * known and its rule the same as before, or the endpoint is quiet and allows it.
+ * Returns 0 or the drop reason. */
+static __always_inline int judge_side(struct __sk_buff *skb, struct packet *p, const struct side *side, __u32 direction,
+				      bool known, __u32 known_rule)
+{
+	int reason = judge_direction(p, side->word, side->endpoint, direction);
+	__u32 type = EVENT_VERDICT, told = 0;
+
+	if (reason) {
+		/* Audit never lets a packet through for which no rule was found. */
+		if (!p->rule || !(side->settings & CONFIG_AUDIT))
+			return reason;
+		type = EVENT_AUDIT;
+		told = reason;
+	}
+	if (is_repeated(p))
+		return 0;
+	if ((!known || p->rule != known_rule) && (reason || !(side->settings & CONFIG_QUIET)))
+		notify(skb, p, type, told);
+	return 0;
+}
+
+/* Judges the flow of packet p: egress by the initiator's policy, ingress by the
+ * responder's, as far as they are local and stale. Every direction of a new
+ * flow gives an event of its own; the first one that is denied gives a drop
+ * event, for which p is left as that judgement found it. A known flow is told
+ * of only if its rule changed. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int judge(struct __sk_buff *skb, struct packet *p, struct judgement *j)
+{
+	__u32 rule = 0, revision = 0;
+	int denied = 0, reason;
+
+	if (!p || !j)
+		return -DROP_POLICY;
+	/* Revisions were read by the caller; addresses are looked up after that. */
+	identify(p);
+#ifdef ENABLE_L7
+	if (j->initiator.endpoint)
+		name_responder(p, j->initiator.word);
+	if (p->leg == LEG_CLIENT) /* its row needs the sets of both ends */
+		j->egress_stale = j->ingress_stale = true;
+#endif
+	if (j->initiator.endpoint && j->egress_stale) {
+		denied = judge_side(skb, p, &j->initiator, DIR_EGRESS, j->known, j->egress_rule);
+		rule = p->rule;
+		revision = p->revision;
+		j->egress_rule = rule;
+		if (denied && j->known)
+			return -denied;
+	}
+	if (j->responder.endpoint && j->ingress_stale) {
+		reason = judge_side(skb, p, &j->responder, DIR_INGRESS, !denied && j->known, j->ingress_rule);
+		if (reason && !denied)
+			return -reason;
+		if (reason)
+			notify(skb, p, EVENT_VERDICT, reason);
+		j->ingress_rule = p->rule;
+	}
+	if (denied) {
+		p->direction = DIR_EGRESS;
+		p->endpoint = j->initiator.endpoint;
+		p->rule = rule;
+		p->revision = revision;
+	}
+	return -denied;
+}
