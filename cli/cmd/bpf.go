@@ -201,6 +201,7 @@ func ctCells(f ctmap.Flow) []string {
 	case f.SeenReply:
 		state = "replied"
 	}
+	state += map[ctmap.Leg]string{ctmap.Client: ",to-proxy", ctmap.Server: ",from-proxy"}[f.Leg]
 	left := time.Duration(f.Expires)*time.Second - bpf.FlowTime()
 	return []string{
 		types.Proto(f.Protocol).String(), f.Initiator.String(), f.Responder.String(), fmt.Sprint(f.Packets), fmt.Sprint(f.Bytes),

@@ -19,6 +19,7 @@ import (
 	nodecell "github.com/weirnet/weir/pkg/node/cell"
 	policycell "github.com/weirnet/weir/pkg/policy/cell"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	proxycell "github.com/weirnet/weir/pkg/proxy/cell"
 	"github.com/weirnet/weir/pkg/service"
 	servicecell "github.com/weirnet/weir/pkg/service/cell"
 	"github.com/weirnet/weir/pkg/startup"
@@ -54,6 +55,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		c.node(boot).Module(),
 		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.Native}.Module(),
 		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6, Check: c.PolicyCheck}.Module(),
+		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
 			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX,

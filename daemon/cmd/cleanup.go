@@ -19,7 +19,7 @@ import (
 )
 
 // cleanUp undoes what agents with this configuration left on the node: the CNI
-// configuration, links of pods, routes, pins, kernel settings, state. It refuses
+// configuration, links of pods, the proxy, routes, pins, kernel settings, state. It refuses
 // while an agent runs. A dry run only says what it would remove.
 func cleanUp(c *Config, dry bool, out io.Writer) error {
 	if os.Geteuid() != 0 {
@@ -43,7 +43,7 @@ func cleanUp(c *Config, dry bool, out io.Writer) error {
 		}
 		defer pins.Close()
 	}
-	errs := []error{upkeep.RemovePodLinks(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
+	errs := []error{upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
 	if c.CNIConfDir != "" {
 		errs = append(errs, api.Conflist{Dir: c.CNIConfDir}.Remove())
 	}
@@ -89,7 +89,7 @@ func listCleanUp(c *Config, out io.Writer) error {
 		fmt.Fprintf(out, "route to %s\n", r.Addr)
 	}
 	kept, failed := upkeep.New(nil, nil, c.node("").Upkeep()...).List(context.Background())
-	for _, what := range kept {
+	for _, what := range append(kept, c.proxyProcess().List()...) {
 		fmt.Fprintln(out, what)
 	}
 	err = errors.Join(err, failed)

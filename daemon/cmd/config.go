@@ -70,6 +70,7 @@ type Config struct {
 	services []netip.Prefix
 	cluster  cluster.Settings
 	pool     pools
+	proxy    proxySettings
 	identity *labels.Filter
 	metrics  netip.AddrPort // invalid: off
 
@@ -107,6 +108,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing=native the least MTU of the node's uplinks, otherwise 1500)")
 	c.clusterFlags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
+	c.proxy.flags(fs)
 	fs.StringSliceVar(&c.LabelFilter, "labels", nil, "prefixes of the labels that make identities; \"!\" before a prefix excludes its labels (default: the built-in list)")
 	fs.IntVar(&c.Parallel, "regenerations-in-parallel", max(2, runtime.NumCPU()), "endpoints that may be built at the same time")
 	fs.StringVar(&c.Clang, "clang", "clang-19", "compiler for program variants (shapes) that are not built in")
@@ -306,7 +308,7 @@ func (c *Config) validate() error {
 	if c.RouteTable < 1 {
 		return fmt.Errorf("route-table: %d is not a table; 254 is main", c.RouteTable)
 	}
-	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.validateKubernetes())
+	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.proxy.validate(), c.validateKubernetes())
 }
 
 func (c *Config) validateLog() error {

@@ -30,8 +30,7 @@ func KernelKey(k policytypes.Key) policymap.Key {
 func kernelEntry(e policytypes.Entry) policymap.Entry {
 	return policymap.Entry{
 		Order: uint64(e.Precedence)<<32 | uint64(^e.Rank), Rule: uint32(e.Rule),
-		// The programs have no redirect, and would take a line with an L7 set for a plain allow.
-		Deny: e.Verdict != policytypes.Allow || e.L7 != 0, Pass: uint8(e.Next),
+		L7: uint16(e.L7), Deny: e.Verdict != policytypes.Allow, Pass: uint8(e.Next),
 	}
 }
 

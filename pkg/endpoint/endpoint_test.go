@@ -559,7 +559,7 @@ func TestKernelOrderSaysWhatBeatsSays(t *testing.T) {
 		require.False(t, ke.Deny)
 		require.EqualValues(t, 3, ke.Rule)
 	}
-	require.True(t, kernelEntry(policytypes.Entry{Verdict: policytypes.Allow, L7: 1}).Deny)
+	require.EqualValues(t, 7, kernelEntry(policytypes.Entry{Verdict: policytypes.Allow, L7: 7}).L7)
 	require.True(t, kernelEntry(policytypes.Entry{}).Deny, "what was never judged is denied")
 	info := KernelInfo(plan.Layout{ID: 7, Identity: 9, IfIndex: 3}, 11)
 	require.EqualValues(t, 11, info.PrefixIdentity)

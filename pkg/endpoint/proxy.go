@@ -2,35 +2,25 @@ package endpoint
 
 import (
 	"context"
+	"slices"
 
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
 
-// Redirector makes and removes the proxy listeners of an endpoint.
-// Listeners exist before an entry points at them and go after it is gone.
+// Redirector does the work of the station redirect.
 type Redirector interface {
-	// Prepare makes the listeners that the entries ask for. On an error it has
-	// left none behind. Undo takes away what Prepare made; finish takes away the
-	// listeners that are no longer used, after the entries are in the kernel.
-	Prepare(ctx context.Context, id uint16, entries map[policytypes.Key]policytypes.Entry) (undo, finish func(), err error)
+	// Prepare tells the proxy of L7 sets before the kernel redirects flows with them. It needs
+	// no undoing: a set that no policy uses is released later.
+	Prepare(ctx context.Context, sets []policytypes.L7SetID) error
 }
 
-// CountRedirects returns how many entries send their traffic through a proxy.
-func CountRedirects(entries map[policytypes.Key]policytypes.Entry) int {
-	n := 0
+// L7Sets returns the sets of the entries that redirect, sorted.
+func L7Sets(entries map[policytypes.Key]policytypes.Entry) (sets []policytypes.L7SetID) {
 	for _, e := range entries {
 		if e.L7 != 0 {
-			n++
+			sets = append(sets, e.L7)
 		}
 	}
-	return n
-}
-
-// PrepareRedirects is the station redirect. Without a redirector an entry that
-// asks for a proxy reaches the kernel as a deny, so that it never falls open.
-func (e *Endpoint) PrepareRedirects(ctx context.Context, r Redirector, entries map[policytypes.Key]policytypes.Entry) (undo, finish func(), err error) {
-	if r == nil {
-		return func() {}, func() {}, nil
-	}
-	return r.Prepare(ctx, e.ID, entries)
+	slices.Sort(sets)
+	return slices.Compact(sets)
 }

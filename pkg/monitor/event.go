@@ -37,6 +37,7 @@ type Event struct {
 	ICMPType    uint8 // of ICMP and ICMPv6
 	ICMPCode    uint8
 	Rule        ptypes.RuleID // 0: none
+	Proxied     bool          // the rule allows the connection through the proxy
 	Revision    uint32        // policy revision that decided
 	Length      uint32        // bytes from the network header on
 	IfIndex     uint32        // device that the program ran on
@@ -90,7 +91,7 @@ func Decode(b []byte, booted time.Time) (Event, error) {
 	}
 	e.Source.Addr, e.Destination.Addr = address(family, b[56:72]), address(family, b[72:88])
 	if e.Type == flow.Verdict && e.Reason == drop.Forwarded {
-		e.Verdict = ptypes.Allow
+		e.Verdict, e.Proxied = ptypes.Allow, binary.NativeEndian.Uint16(b[54:]) != 0
 	}
 	if family == familyV4 && e.Protocol == types.ProtoICMP || family == familyV6 && e.Protocol == types.ProtoICMPv6 {
 		e.ICMPType, e.ICMPCode = b[18], b[19]

@@ -76,6 +76,9 @@ func (c Config) newOrchestrator(lc cell.Lifecycle, maps *pinned.Maps, keeper *up
 	for _, held := range leases.Leases() { // pods keep their addresses even if their family has no pool any more
 		shape.IPv4, shape.IPv6 = shape.IPv4 || held.IPv4.IsValid(), shape.IPv6 || held.IPv6.IsValid()
 	}
+	if maps.Redirects() { // other programs would deny the proxied flows
+		shape = loader.Proxy
+	}
 	return orchestrator.New(orchestrator.Config{Loader: l, Logger: log, Shape: shape, SetUpNode: keeper.SetUp}), nil
 }
 

@@ -38,6 +38,11 @@ type loadedShape struct {
 	record shapeRecord
 }
 
+// hasSlot reports whether the body of a hook belongs into the program array.
+func (s *loadedShape) hasSlot(slot int) bool {
+	return s.calls != nil && slot < int(s.calls.MaxEntries())
+}
+
 func (s *loadedShape) close() error {
 	errs := []error{s.calls.Close()}
 	for _, b := range s.bodies {
@@ -135,7 +140,7 @@ func (l *Loader) reopenShape(hash string, kind Kind) (*loadedShape, error) {
 		return nil, errors.New("the record is of another version, hash or boot")
 	}
 	for name, id := range r.Maps {
-		if l.ids[name] != id {
+		if l.shared(name).id != id {
 			return nil, fmt.Errorf("map %s is another one now", name)
 		}
 	}
@@ -159,7 +164,7 @@ func (s *loadedShape) open(dir string, kind Kind) (err error) {
 	}
 	for slot, hook := range kind.Hooks {
 		want, held := s.record.Bodies[slot], uint32(0)
-		if s.calls != nil && (s.calls.Lookup(uint32(slot), &held) != nil || held != want) {
+		if s.hasSlot(slot) && (s.calls.Lookup(uint32(slot), &held) != nil || held != want) {
 			return fmt.Errorf("slot %d of the pinned array does not hold the recorded program", slot)
 		}
 		p, err := ebpf.LoadPinnedProgram(filepath.Join(dir, hook.Name), nil)
@@ -216,7 +221,7 @@ func (s *loadedShape) fill(coll *ebpf.Collection, kind Kind) (err error) {
 			return err
 		}
 		s.record.Bodies = append(s.record.Bodies, id)
-		if s.calls == nil {
+		if !s.hasSlot(slot) {
 			continue
 		}
 		if err := s.calls.Put(uint32(slot), body); err != nil {
@@ -234,12 +239,12 @@ func (l *Loader) sharedMaps(p part) (map[string]*ebpf.Map, map[string]uint32, er
 		if name == callsMap || !strings.HasPrefix(name, mapPrefix) {
 			continue
 		}
-		shared := l.cfg.Maps[name]
-		if shared == nil {
+		shared := l.shared(name)
+		if shared.Map == nil {
 			return nil, nil, fmt.Errorf("the object needs map %s, which was not opened: agent and BPF sources are of different versions", name)
 		}
 		p.plain.Maps[name].MaxEntries = shared.MaxEntries()
-		maps[name], ids[name] = shared, l.ids[name]
+		maps[name], ids[name] = shared.Map, shared.id
 	}
 	return maps, ids, nil
 }

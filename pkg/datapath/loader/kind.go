@@ -9,7 +9,7 @@ const callsMap = "weir_calls"
 // compiled from, and its programs.
 type Kind struct {
 	Source string // file in the folder of the sources, for example bpf_lxc.c
-	Hooks  []Hook // index = slot of the program array
+	Hooks  []Hook // index = slot of the program array, as far as it has slots
 }
 
 // Hook is a place in the kernel to which an object attaches one program: on a device, or

@@ -33,9 +33,9 @@ type Config struct {
 type Loader struct {
 	cfg   Config
 	cache *objectCache
-	ids   map[string]uint32 // of cfg.Maps
 
-	mu     sync.Mutex            // guards shapes
+	mu     sync.Mutex            // guards maps and shapes
+	maps   map[string]sharedMap  // by name
 	shapes map[string]*shapeSlot // by hash
 	pins   sync.Mutex            // one change of the pins under <root>/shapes at a time
 }
@@ -80,20 +80,42 @@ func New(cfg Config) (*Loader, error) {
 	if cfg.Sources == nil || cfg.Logger == nil || cfg.StateDir == "" || cfg.Root.Path == "" {
 		return nil, errors.New("make a loader: sources, logger, state directory and bpffs root must be given")
 	}
-	ids := make(map[string]uint32, len(cfg.Maps))
-	for name, m := range cfg.Maps {
-		id, err := mapID(m)
-		if err != nil {
-			return nil, fmt.Errorf("make a loader: map %s: %w", name, err)
-		}
-		ids[name] = id
-	}
 	c := &compiler{path: cfg.Clang, sources: cfg.Sources, logger: cfg.Logger}
 	cache, err := newObjectCache(filepath.Join(cfg.StateDir, "templates"), cfg.Objects, c, cfg.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("make a loader: %w", err)
 	}
-	return &Loader{cfg: cfg, cache: cache, ids: ids, shapes: make(map[string]*shapeSlot)}, nil
+	l := &Loader{cfg: cfg, cache: cache, maps: map[string]sharedMap{}, shapes: make(map[string]*shapeSlot)}
+	if err := l.AddMaps(cfg.Maps); err != nil {
+		return nil, fmt.Errorf("make a loader: %w", err)
+	}
+	return l, nil
+}
+
+// sharedMap is a map of the agent with its id in the kernel.
+type sharedMap struct {
+	*ebpf.Map
+	id uint32
+}
+
+func (l *Loader) shared(name string) sharedMap {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.maps[name]
+}
+
+// AddMaps offers further maps to the objects that are loaded from now on; see Config.Maps.
+func (l *Loader) AddMaps(named map[string]*ebpf.Map) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for name, m := range named {
+		id, err := mapID(m)
+		if err != nil {
+			return fmt.Errorf("map %s: %w", name, err)
+		}
+		l.maps[name] = sharedMap{m, id}
+	}
+	return nil
 }
 
 // Close stops running compiles and gives up the references to loaded bodies.

@@ -46,12 +46,15 @@ func (l *Loader) ReleaseRetired(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	idle := candidates[:0]
+	var reached []uint32 // bodies; after Supersede, those of one array are reached through another
 	for _, c := range candidates {
-		if !used[c.calls].except(c.bodies) {
-			idle = append(idle, c)
+		if used[c.calls].except(c.bodies) {
+			reached = append(reached, c.bodies...)
 		}
 	}
+	idle := slices.DeleteFunc(candidates, func(c retired) bool {
+		return used[c.calls].except(c.bodies) || slices.ContainsFunc(c.bodies, func(id uint32) bool { return slices.Contains(reached, id) })
+	})
 	if len(idle) == 0 {
 		return 0, nil
 	}
@@ -216,6 +219,14 @@ func pinnedArray(dir string) (id uint32, bodies []uint32, err error) {
 		var body uint32
 		if m.Lookup(slot, &body) == nil {
 			bodies = append(bodies, body)
+		}
+	}
+	for _, hook := range pod.Hooks { // a superseded body has left the array, but still refers to it
+		if p, err := ebpf.LoadPinnedProgram(filepath.Join(dir, hook.Name), nil); err == nil {
+			if body, err := programID(p); err == nil && !slices.Contains(bodies, body) {
+				bodies = append(bodies, body)
+			}
+			p.Close()
 		}
 	}
 	id, err = mapID(m)

@@ -4,7 +4,8 @@
 //
 // Initialize sets the node up and loads the bodies of the configured shapes;
 // DatapathInitialized is closed when this has succeeded once. ReloadDatapath loads an
-// endpoint's programs, which the caller attaches; Unload removes them.
+// endpoint's programs, which the caller attaches; Unload removes them. Switch changes the
+// shape of all endpoints at once, when the node gets its first L7 rule.
 //
 // # Neighbours
 //

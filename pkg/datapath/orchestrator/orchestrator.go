@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/cilium/ebpf"
+
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 )
@@ -15,6 +17,9 @@ import (
 type datapathLoader interface {
 	Prepare(ctx context.Context, shape loader.Shape) error
 	Load(ctx context.Context, shape loader.Shape, e loader.Endpoint) (loader.Programs, error)
+	AddMaps(named map[string]*ebpf.Map) error
+	Shared(ctx context.Context, shape loader.Shape) (map[string]loader.Program, error)
+	Supersede(ctx context.Context, old, next loader.Shape) error
 	ReleaseRetired(ctx context.Context) (int, error)
 	Forget(id uint16) error
 }
@@ -41,7 +46,7 @@ type Endpoint = loader.Endpoint
 type Config struct {
 	Loader datapathLoader
 	Logger *slog.Logger
-	Shape  loader.Shape // of all endpoints
+	Shape  loader.Shape // of all endpoints, until Switch
 	// SetUpNode prepares the node: its kernel settings. It is called at every
 	// initialisation and must be repeatable. Nil: nothing to do.
 	SetUpNode func(ctx context.Context) error
@@ -54,6 +59,7 @@ type Orchestrator struct {
 	order []gate // what a build passes first
 
 	lock        compilationLock
+	shape       loader.Shape  // guarded by lock
 	initialized chan struct{} // closed by the first successful Initialize
 
 	mu      sync.Mutex    // guards what follows and the closing of initialized
@@ -66,7 +72,7 @@ type gate func(ctx context.Context) (leave func(), err error)
 
 // New makes an Orchestrator that has not initialised anything yet.
 func New(cfg Config) *Orchestrator {
-	o := &Orchestrator{cfg: cfg, hooks: kernelHooks(), initialized: make(chan struct{}), changed: make(chan struct{})}
+	o := &Orchestrator{cfg: cfg, shape: cfg.Shape, hooks: kernelHooks(), initialized: make(chan struct{}), changed: make(chan struct{})}
 	// This order is firm, see the package documentation.
 	o.order = []gate{o.waitInitialized, o.shareLock}
 	return o
@@ -101,7 +107,7 @@ func (o *Orchestrator) initialize(ctx context.Context) error {
 			return fmt.Errorf("initialise the data plane: set up the node: %w", err)
 		}
 	}
-	if err := o.cfg.Loader.Prepare(ctx, o.cfg.Shape); err != nil {
+	if err := o.cfg.Loader.Prepare(ctx, o.shape); err != nil {
 		return fmt.Errorf("initialise the data plane: %w", err)
 	}
 	return nil
@@ -182,11 +188,35 @@ func (o *Orchestrator) ReloadDatapath(ctx context.Context, e Endpoint) (*Loaded,
 		return nil, fmt.Errorf("load the programs of endpoint %d: %w", e.ID, err)
 	}
 	defer leave()
-	programs, err := o.cfg.Loader.Load(ctx, o.cfg.Shape, e)
+	programs, err := o.cfg.Loader.Load(ctx, o.shape, e)
 	if err != nil {
 		return nil, err
 	}
 	return &Loaded{ifindex: int(e.IfIndex), programs: programs, hooks: o.hooks}, nil
+}
+
+// Switch gives all endpoints, present and future, the bodies of another shape, which may use
+// further maps. It returns the shape's shared programs, and may be repeated.
+func (o *Orchestrator) Switch(ctx context.Context, shape loader.Shape, maps map[string]*ebpf.Map) (map[string]loader.Program, error) {
+	if _, err := o.waitInitialized(ctx); err != nil {
+		return nil, err
+	}
+	if err := o.cfg.Loader.AddMaps(maps); err != nil {
+		return nil, err
+	}
+	programs, err := o.cfg.Loader.Shared(ctx, shape) // builds go on while the kernel verifies
+	if err != nil {
+		return nil, err
+	}
+	if err := o.lock.Lock(ctx); err != nil {
+		return nil, fmt.Errorf("switch to shape %s: wait for running builds: %w", shape, err)
+	}
+	defer o.lock.Unlock()
+	if err := o.cfg.Loader.Supersede(ctx, o.shape, shape); err != nil {
+		return nil, err
+	}
+	o.shape = shape
+	return programs, nil
 }
 
 // Attached tells which of our programs run on a link.

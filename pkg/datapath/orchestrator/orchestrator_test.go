@@ -17,6 +17,8 @@ import (
 // fakeLoader notes what is asked of it and fails if a build runs during an
 // initialisation.
 type fakeLoader struct {
+	datapathLoader // the tests call no other method
+
 	mu       sync.Mutex
 	calls    []string
 	building int

@@ -3,7 +3,8 @@
 // # What
 //
 // Recover puts back pins that are gone while programs use their maps. Open opens each map below an agent's root or creates it; Named gives them to the
-// loader by their names in C. TakeOver ends the change of a map's size.
+// loader by their names in C. TakeOver ends the change of a map's size. The maps of the
+// proxy exist only after OpenL7 was called once (l7.go).
 //
 // # Neighbours
 //

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
+	"github.com/weirnet/weir/pkg/maps/policymap"
 )
 
 // Identities are the numbers that the kernel holds in any map. What cannot be read
@@ -28,7 +29,14 @@ func (m *Maps) Identities(log *slog.Logger) []identity.NumericIdentity {
 	for _, i := range endpoints {
 		seen[i.Identity], seen[i.PrefixIdentity] = true, true
 	}
-	m.eachLine(log, func(identity, _ uint32) { seen[identity] = true })
+	m.eachLine(log, func(k policymap.Key, _ policymap.Entry) { seen[k.Identity] = true })
+	named, err := m.NamesInUse()
+	if err != nil {
+		log.Warn("Identities of DNS names in the kernel are not all known", "error", err)
+	}
+	for id := range named {
+		seen[uint32(id)] = true
+	}
 	var out []identity.NumericIdentity
 	for id := range seen {
 		if id != 0 {
@@ -41,7 +49,7 @@ func (m *Maps) Identities(log *slog.Logger) []identity.NumericIdentity {
 // GreatestRule is the greatest rule number in any map.
 func (m *Maps) GreatestRule(log *slog.Logger) policytypes.RuleID {
 	greatest := uint32(0)
-	m.eachLine(log, func(_, rule uint32) { greatest = max(greatest, rule) })
+	m.eachLine(log, func(_ policymap.Key, e policymap.Entry) { greatest = max(greatest, e.Rule) })
 	for _, ct := range []*ctmap.Map{m.CT4, m.CT6} {
 		_, rule, err := ct.Newest()
 		greatest = max(greatest, rule)
@@ -53,7 +61,7 @@ func (m *Maps) GreatestRule(log *slog.Logger) policytypes.RuleID {
 }
 
 // eachLine reads the policies in force.
-func (m *Maps) eachLine(log *slog.Logger, fn func(identity, rule uint32)) {
+func (m *Maps) eachLine(log *slog.Logger, fn func(policymap.Key, policymap.Entry)) {
 	seen := map[uint32]bool{0: true}
 	for id := range uint16(lxcmap.MaxEndpoints) {
 		slot, _, err := m.Config.Policy(id)
@@ -66,7 +74,7 @@ func (m *Maps) eachLine(log *slog.Logger, fn func(identity, rule uint32)) {
 			log.Warn("A policy in force cannot be read", "endpoint", id, "slot", slot, "error", err)
 		}
 		for k, e := range lines {
-			fn(k.Identity, e.Rule)
+			fn(k, e)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"os"
 	"sync/atomic"
 
 	"github.com/cilium/ebpf"
@@ -18,6 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
+	"github.com/weirnet/weir/pkg/maps/proxymap"
 )
 
 // Sizes are the rooms of the maps. 0 is what the map's package takes then.
@@ -46,6 +48,7 @@ type Maps struct {
 	Replaced []bpf.Replaced
 
 	closers []io.Closer
+	l7      atomic.Pointer[L7Maps]
 	flows   atomic.Pointer[[2]int] // that the last sweep left; nil: there was none yet
 }
 
@@ -127,6 +130,11 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Services)
+	if _, err := os.Lstat(root.Map(proxymap.DeviceName)); err == nil {
+		if _, err := m.OpenL7(root); err != nil {
+			return err
+		}
+	}
 	return m.Bandwidth.Mirror(m.Config.SetLimited)
 }
 
@@ -141,6 +149,7 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 	maps.Copy(all, m.CT4.Shown())
 	maps.Copy(all, m.CT6.Shown())
 	maps.Copy(all, m.Services.Named())
+	maps.Copy(all, m.L7().Named())
 	return all
 }
 

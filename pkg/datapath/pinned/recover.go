@@ -36,7 +36,7 @@ func pins() []string {
 // returns the names that it put back. What cannot be read is passed over.
 func Recover(root bpf.Root, attached func() []ebpf.ProgramID) (put []string, err error) {
 	missing := map[string]bool{}
-	for _, name := range pins() {
+	for _, name := range append(pins(), l7Pins()...) {
 		path := root.Map(name)
 		if info, err := os.Lstat(path); err == nil && info.IsDir() {
 			if err := os.Remove(path); err != nil {
@@ -47,7 +47,9 @@ func Recover(root bpf.Root, attached func() []ebpf.ProgramID) (put []string, err
 			missing[name] = true
 		}
 	}
-	if len(missing) == 0 {
+	// A node without L7 rules lacks all of their maps.
+	neverL7 := !slices.ContainsFunc(l7Pins(), func(name string) bool { return !missing[name] })
+	if len(missing) == 0 || neverL7 && len(missing) == len(l7Pins()) {
 		return nil, nil
 	}
 	todo := attached()

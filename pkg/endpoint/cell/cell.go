@@ -121,12 +121,13 @@ type builder struct {
 	Source   *filesource.Source
 	Maps     *pinned.Maps
 	Datapath *orchestrator.Orchestrator
+	Proxy    endpoint.Redirector
 	IPCache  *ipcache.IPCache
 }
 
 func (c Config) newBuilder(m builder) *regenerator.Regenerator {
 	return regenerator.New(regenerator.Config{
-		Logger: m.Log, Queue: m.Queue,
+		Logger: m.Log, Queue: m.Queue, Redirects: m.Proxy,
 		Policy: resolver{m.Policies, m.Source}, Slots: m.Maps.Slots, Words: m.Maps.Config, Endpoints: m.Maps.LXC,
 		Datapath: regenerator.Datapath{Orchestrator: m.Datapath}, Addresses: m.IPCache, Connector: c.links(),
 		Conntrack: regenerator.Conntrack{IPv4: m.Maps.CT4, IPv6: m.Maps.CT6},

@@ -65,7 +65,7 @@ func (c *Counters) add(to map[key]volume, f ctmap.Flow) {
 		addr      netip.Addr
 		rule      uint32
 	}{{policytypes.Egress, f.Initiator.Addr(), f.EgressRule}, {policytypes.Ingress, f.Responder.Addr(), f.IngressRule}} {
-		if side.rule == 0 {
+		if side.rule == 0 || f.Leg == ctmap.Server { // the client leg has counted the same data
 			continue
 		}
 		if id, ok := c.at(side.addr); ok {

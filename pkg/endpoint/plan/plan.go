@@ -42,7 +42,7 @@ type Input struct {
 	PolicyDiffers bool
 	// PrefixIdentityDiffers says that an address is covered by other prefixes than before.
 	PrefixIdentityDiffers bool
-	// Redirects counts the proxy redirects that have to be made or taken away.
+	// Redirects counts the L7 sets of the wanted policy.
 	Redirects int
 }
 
@@ -67,7 +67,7 @@ func Build(in Input) []Step {
 	}
 	load := loadReason(in)
 	if in.Redirects > 0 {
-		add(regeneration.StationRedirect, fmt.Sprintf("%d proxy redirects changed", in.Redirects))
+		add(regeneration.StationRedirect, fmt.Sprintf("L7 sets: %d", in.Redirects))
 	}
 	add(regeneration.StationLoad, load)
 	add(regeneration.StationPolicySwap, policyReason(in))

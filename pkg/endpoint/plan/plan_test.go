@@ -50,7 +50,7 @@ func TestBuild(t *testing.T) {
 			[]string{"expose (prefix identity changed)"}},
 		{"redirects come first",
 			Input{Level: regeneration.LevelPolicy, Realized: &base, Desired: base, PolicyDiffers: true, Redirects: 2},
-			[]string{"redirect (2 proxy redirects changed)", "policy.swap (policy changed)"}},
+			[]string{"redirect (L7 sets: 2)", "policy.swap (policy changed)"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var got []string

@@ -109,7 +109,7 @@ func (w *work) prepare(ctx context.Context) ([]plan.Step, error) {
 		Level: w.level, Realized: w.row.Layout, Desired: w.row.Desired(),
 		PolicyDiffers:         w.policyDiffers(),
 		PrefixIdentityDiffers: w.row.PrefixIdentities != w.prefixes,
-		Redirects:             w.r.derive(w.resolved.Entries).redirects() + w.r.derive(w.row.RealizedPolicy).redirects(),
+		Redirects:             len(w.r.derive(w.resolved.Entries).sets()),
 	})
 	leave(nil)
 	return steps, nil
@@ -201,7 +201,7 @@ func (w *work) pass(ctx context.Context, s plan.Step) error {
 	var err error
 	switch s.Station {
 	case regeneration.StationRedirect:
-		err = w.redirect(ctx)
+		err = w.r.cfg.Redirects.Prepare(ctx, w.r.derive(w.resolved.Entries).sets())
 	case regeneration.StationLoad:
 		err = w.load(ctx)
 	case regeneration.StationPolicySwap:
@@ -233,16 +233,6 @@ func (w *work) revert(cause error) error {
 }
 
 func (w *work) onUndo(f func(context.Context) error) { w.undo = append(w.undo, f) }
-
-func (w *work) redirect(ctx context.Context) error {
-	undo, finish, err := w.e.PrepareRedirects(ctx, w.r.cfg.Redirects, w.resolved.Entries)
-	if err != nil {
-		return err
-	}
-	w.onUndo(func(context.Context) error { undo(); return nil })
-	w.finish = append(w.finish, func() error { finish(); return nil })
-	return nil
-}
 
 func (w *work) load(ctx context.Context) error {
 	p, err := w.r.cfg.Datapath.Load(ctx, w.row.Desired())

@@ -24,8 +24,8 @@ func TestOnlyBuildsOfTheSameStateShareItsLinesAndOnlyForAMoment(t *testing.T) {
 		other[types.Key{}] = types.Entry{L7: 1}
 		first := r.derive(state).lines()
 		require.Same(t, &first[0], &r.derive(state).lines()[0])
-		require.Zero(t, r.derive(state).redirects())
-		require.Equal(t, 1, r.derive(other).redirects())
+		require.Zero(t, r.derive(state).sets())
+		require.Equal(t, []types.L7SetID{1}, r.derive(other).sets())
 		require.ElementsMatch(t, endpoint.KernelLines(other), r.derive(other).lines())
 		time.Sleep(2 * derivedFor)
 		for range r.recent.Range {

@@ -100,8 +100,7 @@ type conntrack interface {
 	Purge(addrs []netip.Addr) (wait func() error)
 }
 
-// Config is what a Regenerator needs. All fields are required but Redirects
-// and the retry waits.
+// Config is what a Regenerator needs. All fields are required but the retry waits.
 type Config struct {
 	Logger    *slog.Logger
 	Queue     *endpoint.BuildQueue
@@ -113,7 +112,7 @@ type Config struct {
 	Addresses addressBook
 	Connector connector
 	Conntrack conntrack
-	Redirects endpoint.Redirector // nil: no proxy
+	Redirects endpoint.Redirector
 
 	RetryMin time.Duration // before the first retry of a failed build; default 1 s
 	RetryMax time.Duration // longest wait; default 60 s

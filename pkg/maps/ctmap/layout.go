@@ -46,7 +46,20 @@ type Flow struct {
 	InitiatorID uint16 // endpoint id; 0: not a local endpoint
 	ResponderID uint16
 	Opened      uint32 // seconds of bpf.FlowTime; 0: not known
+
+	Leg   Leg
+	Named uint32 // the responder's identity if it came from a DNS answer, else 0
 }
+
+// Leg tells the two connections of a proxied flow apart, which may have the same ends.
+type Leg uint8
+
+// The legs, numbered as in bpf/lib/types.h.
+const (
+	Direct Leg = iota // the flow is not proxied
+	Client            // from the client to the proxy
+	Server            // from the proxy to the server
+)
 
 // key4 is struct ct4_key. Side 0 has the smaller address, then port.
 type key4 struct {
@@ -73,7 +86,7 @@ type entry struct {
 	EgressRevision, IngressRevision uint32
 	EgressRule, IngressRule         uint32
 	Endpoint                        [2]uint16 // initiator, responder
-	Room, Opened                    uint32
+	Named, Opened                   uint32
 	Service, Kinds                  uint16
 }
 
@@ -98,6 +111,7 @@ type rawKey interface {
 	// side returns an end of the flow, 0 or 1.
 	side(int) netip.AddrPort
 	protocol() uint8
+	leg() Leg
 }
 
 func (k key4) side(i int) netip.AddrPort {
@@ -111,6 +125,9 @@ func (k key6) side(i int) netip.AddrPort {
 func (k key4) protocol() uint8 { return k.Protocol }
 func (k key6) protocol() uint8 { return k.Protocol }
 
+func (k key4) leg() Leg { return Leg(k.Leg) }
+func (k key6) leg() Leg { return Leg(k.Leg) }
+
 func decode[K rawKey](k K, e entry) Flow {
 	initiator := int(e.Flags & initiatorIs1)
 	return Flow{
@@ -120,7 +137,7 @@ func decode[K rawKey](k K, e entry) Flow {
 		InitiatorClosing: e.Flags&closingInit != 0, ResponderClosing: e.Flags&closingResp != 0,
 		EgressRevision: e.EgressRevision, IngressRevision: e.IngressRevision,
 		EgressRule: e.EgressRule, IngressRule: e.IngressRule,
-		InitiatorID: e.Endpoint[0], ResponderID: e.Endpoint[1], Opened: e.Opened,
+		InitiatorID: e.Endpoint[0], ResponderID: e.Endpoint[1], Opened: e.Opened, Leg: k.leg(), Named: e.Named,
 	}
 }
 

@@ -29,6 +29,9 @@
 // never denies a packet that both policies allow. Every other change is written as a
 // complete policy into another slot.
 //
+// A line that redirects is never added or removed in place. The kernel has it as a deny
+// with an L7 set, so programs of older versions and those without L7 deny its flows.
+//
 // The caller has switched its endpoint to another slot before it calls Release.
 // A released slot's map is replaced by a fresh one, but only after a grace
 // period, so that no program still looks it up under the old number. The slot is

@@ -38,7 +38,7 @@ func varied(seed uint32, n int) map[Key]Entry {
 	}
 	for i := range uint32(n) {
 		id := seed + i
-		want[Key{Identity: id, Protocol: 6, Port: 80, PortBits: 16}] = Entry{Order: 1 << 40, Rule: i, ProxyPort: 15001}
+		want[Key{Identity: id, Protocol: 6, Port: 80, PortBits: 16}] = Entry{Order: 1 << 40, Rule: i, L7: 15001}
 		want[Key{Identity: id, Protocol: 17, Port: 0x8000, PortBits: 1}] = Entry{Order: 1 << 40, Rule: i, Deny: true}
 		want[Key{Identity: id, Protocol: 132}] = Entry{Order: 1 << 33, Rule: i}
 	}

@@ -28,12 +28,12 @@ type Key struct {
 
 // Entry is what a line says.
 type Entry struct {
-	Order     uint64 // the bigger one decides between planes
-	Rule      uint32
-	ProxyPort uint16 // host byte order; 0: no redirect
-	Deny      bool
-	Pass      uint8  // not 0: the stage that decides instead; Deny is set too, for programs that know no stages
-	Judged    uint64 // packets that the line decided or passed on; read only
+	Order  uint64 // the bigger one decides between planes
+	Rule   uint32
+	L7     uint16 // the L7 set of a line that allows through the proxy; 0: direct
+	Deny   bool
+	Pass   uint8  // not 0: the stage that decides instead; Deny is set too, for programs that know no stages
+	Judged uint64 // packets that the line decided or passed on; read only
 }
 
 // Line is a line of a policy map.
@@ -54,7 +54,7 @@ type key struct {
 type entry struct {
 	Order      uint64
 	Rule       uint32
-	ProxyPort  [2]byte // big endian
+	L7         [2]byte // big endian
 	Deny, Pass uint8
 	Judged     uint64 // no part of the contents
 }
@@ -79,19 +79,23 @@ type plane struct {
 
 func (r record) plane() plane { return plane{r.key.Identity, r.key.Direction} }
 
+func (r record) redirects() bool { return r.entry.L7 != [2]byte{} }
+
 // set makes a record of a line.
 func (r *record) set(k *Key, e *Entry) error {
 	*r = record{} // a literal with the fields would be made elsewhere and then copied
 	r.key.Identity, r.key.Direction, r.key.Protocol = k.Identity, k.Direction|k.Stage<<1, k.Protocol
 	r.entry.Order, r.entry.Rule, r.entry.Pass = e.Order, e.Rule, e.Pass
 	binary.BigEndian.PutUint16(r.key.Port[:], k.Port)
-	binary.BigEndian.PutUint16(r.entry.ProxyPort[:], e.ProxyPort)
-	if e.Deny {
+	binary.BigEndian.PutUint16(r.entry.L7[:], e.L7)
+	if e.Deny || e.L7 != 0 { // programs that cannot redirect must not take it for a plain allow
 		r.entry.Deny = 1
 	}
 	switch {
 	case k.Stage > 127, e.Pass != 0 && (e.Pass <= k.Stage || !e.Deny):
 		return fmt.Errorf("policy line %+v: %+v is malformed; a line that passes must also have Deny set and name a later stage, 127 at most", *k, *e)
+	case e.Deny && e.L7 != 0:
+		return fmt.Errorf("policy line %+v: %+v is malformed; a line that denies has no L7 set", *k, *e)
 	case k.PortBits > 16, k.Direction > 1, bits.TrailingZeros16(k.Port) < 16-int(k.PortBits):
 		return fmt.Errorf("policy key %+v is malformed; a port has at most 16 significant bits, followed by zeros", *k)
 	case k.Protocol == 0 && k.PortBits > 0:
@@ -124,7 +128,7 @@ func (r record) decode() (Key, Entry) {
 	}
 	return k, Entry{
 		Order: r.entry.Order, Rule: r.entry.Rule,
-		ProxyPort: binary.BigEndian.Uint16(r.entry.ProxyPort[:]), Deny: r.entry.Deny != 0, Pass: r.entry.Pass, Judged: r.entry.Judged,
+		L7: binary.BigEndian.Uint16(r.entry.L7[:]), Deny: r.entry.Deny != 0 && !r.redirects(), Pass: r.entry.Pass, Judged: r.entry.Judged,
 	}
 }
 
@@ -250,7 +254,7 @@ func hashOf(records []record) (sum uint64) {
 		binary.NativeEndian.PutUint64(b[:], k.packed())
 		binary.NativeEndian.PutUint64(b[8:], e.Order)
 		binary.NativeEndian.PutUint64(b[16:], uint64(k.PrefixLen)<<32|uint64(e.Rule))
-		binary.NativeEndian.PutUint64(b[24:], uint64(binary.BigEndian.Uint16(e.ProxyPort[:]))<<16|uint64(e.Deny)<<8|uint64(e.Pass))
+		binary.NativeEndian.PutUint64(b[24:], uint64(binary.BigEndian.Uint16(e.L7[:]))<<16|uint64(e.Deny)<<8|uint64(e.Pass))
 		sum += maphash.Bytes(hashSeed, b[:])
 	}
 	return sum
@@ -300,6 +304,9 @@ func (d delta) fitsInPlace(have int) bool {
 	lines, left := len(d.adds)+len(d.deletes), have+len(d.adds)-len(d.deletes)
 	if d.changes > 0 || have+len(d.adds) > MaxEntries || lines > maxDelta && (lines > left || !d.oneWay()) {
 		return false
+	}
+	if slices.ContainsFunc(d.adds, record.redirects) || slices.ContainsFunc(d.deletes, record.redirects) {
+		return false // a redirect both allows and restricts, so no order is safe
 	}
 	if len(d.deletes) == 0 {
 		return true

@@ -168,11 +168,17 @@ func TestLinesAndRecordsAreOneToOne(t *testing.T) {
 		}
 		e := Entry{
 			Order: rapid.Uint64().Draw(t, "order"), Rule: rapid.Uint32().Draw(t, "rule"),
-			ProxyPort: rapid.Uint16().Draw(t, "proxy"), Deny: rapid.Bool().Draw(t, "deny"),
+			Deny: rapid.Bool().Draw(t, "deny"),
+		}
+		if !e.Deny {
+			e.L7 = rapid.Uint16().Draw(t, "set")
 		}
 		var r record
 		if err := r.set(&k, &e); err != nil {
 			t.Fatal(err)
+		}
+		if e.L7 != 0 && (r.entry.Deny == 0 || (delta{adds: []record{r}}).fitsInPlace(100)) {
+			t.Fatal("a redirect is treated like a plain allow")
 		}
 		if gotKey, gotEntry := r.decode(); gotKey != k || gotEntry != e {
 			t.Fatalf("%+v %+v became %+v %+v", k, e, gotKey, gotEntry)

@@ -56,7 +56,7 @@ func (k *Key) is(o *Key) bool {
 
 // says reports whether two entries mean the same.
 func (e *Entry) says(o *Entry) bool {
-	return e.Order == o.Order && e.Rule == o.Rule && e.ProxyPort == o.ProxyPort && e.Deny == o.Deny && e.Pass == o.Pass
+	return e.Order == o.Order && e.Rule == o.Rule && e.L7 == o.L7 && e.Deny == o.Deny && e.Pass == o.Pass
 }
 
 // equal reports whether the table has exactly these records, whose keys differ.

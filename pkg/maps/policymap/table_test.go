@@ -14,7 +14,7 @@ func TestATableAgreesWithSortedLists(t *testing.T) {
 	spoil := []func(*Line){
 		func(l *Line) { l.Entry.Order++ },
 		func(l *Line) { l.Entry.Rule++ },
-		func(l *Line) { l.Entry.ProxyPort++ },
+		func(l *Line) { l.Entry.L7++ },
 		func(l *Line) { l.Entry.Pass += 2 },
 		func(l *Line) { l.Entry.Deny = false },
 		func(l *Line) { l.Entry.Judged++ },

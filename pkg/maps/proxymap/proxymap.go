@@ -55,6 +55,13 @@ func (m *Map) Named() map[string]*ebpf.Map {
 // Close closes the descriptors; the pins keep the maps.
 func (m *Map) Close() error { return errors.Join(m.device.Close(), m.listeners.Close()) }
 
+// Device returns the value of SetDevice; 0 if there is none.
+func (m *Map) Device() int {
+	var ifindex uint32
+	_ = m.device.Lookup(uint32(0), &ifindex) // an array has all its elements
+	return int(ifindex)
+}
+
 // SetDevice stores the index of the node's side of the proxy's veth.
 func (m *Map) SetDevice(ifindex int) error {
 	if err := m.device.Put(uint32(0), uint32(ifindex)); err != nil {

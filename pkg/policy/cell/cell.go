@@ -55,7 +55,11 @@ func (c Config) newIdentities(lc cell.Lifecycle, maps *pinned.Maps, found *surve
 }
 
 func (c Config) newRepository(maps *pinned.Maps, log *slog.Logger) (*repository.Repository, error) {
-	return repository.New(repository.Config{Logger: log, StateDir: c.StateDir, Mode: c.Mode, UnknownPods: c.UnknownPods, Greatest: func() policytypes.RuleID { return maps.GreatestRule(log) }})
+	return repository.New(repository.Config{
+		Logger: log, StateDir: c.StateDir, Mode: c.Mode, UnknownPods: c.UnknownPods,
+		Greatest: func() policytypes.RuleID { return maps.GreatestRule(log) },
+		BusySets: func() map[policytypes.L7SetID]bool { return maps.L7Sets(log) },
+	})
 }
 
 func (c Config) newIPCache(lc cell.Lifecycle, maps *pinned.Maps, ids *cache.Cache, log *slog.Logger) *ipcache.IPCache {

@@ -1,0 +1,72 @@
+package cell
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/datapath/orchestrator"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/fqdn"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/proxy"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/startup"
+)
+
+// Config of the proxy.
+type Config struct {
+	Process *proxy.Process
+	DNS     wire.DNSConfig
+}
+
+// Module runs the proxy while the node needs it.
+func (c Config) Module() startup.Module {
+	return startup.Module{
+		ID: "proxy", Does: "the proxy for HTTP and DNS rules",
+		Provide: []any{c.newManager, func(m *proxy.Manager) endpoint.Redirector { return m }},
+		Invoke: []any{func(n *fqdn.Manager, m *proxy.Manager, maps *pinned.Maps) {
+			n.Connect(names{m, proxy.Host{Maps: maps}})
+		}},
+		Steps: []startup.Step{
+			startup.Loop("running the proxy", func(ctx context.Context, m *proxy.Manager) error { m.Run(ctx); return nil }, startup.Datapath, startup.Names),
+			startup.Repeat("releasing unused L7 sets", time.Minute, prune, startup.Waited),
+		},
+	}
+}
+
+// names has the DNS names of the proxy and those of the kernel.
+type names struct {
+	*proxy.Manager
+	proxy.Host
+}
+
+type needs struct {
+	cell.In
+	Log      *slog.Logger
+	Warnings *health.Registry
+	Maps     *pinned.Maps
+	Datapath *orchestrator.Orchestrator
+	Cluster  *cluster.Cluster
+	Policies *repository.Repository
+	Names    *fqdn.Manager
+}
+
+func (c Config) newManager(m needs) *proxy.Manager {
+	return proxy.New(proxy.Config{
+		Logger: m.Log, Warnings: m.Warnings, Sets: m.Policies.L7Sets, Names: m.Names, DNS: c.DNS,
+		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: m.Cluster.MTU},
+	})
+}
+
+func prune(_ context.Context, m needs) error {
+	if len(m.Policies.L7Sets()) > 0 {
+		m.Policies.PruneL7Sets(m.Maps.L7Sets(m.Log))
+	}
+	return nil
+}

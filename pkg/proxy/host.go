@@ -1,0 +1,56 @@
+package proxy
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/weirnet/weir/pkg/datapath/loader"
+	"github.com/weirnet/weir/pkg/datapath/orchestrator"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/identity"
+)
+
+// Host is the proxy's place on this node: its process, its network and its programs.
+type Host struct {
+	*Process
+	Maps     *pinned.Maps
+	Datapath *orchestrator.Orchestrator
+	MTU      func() int // of the pods, bytes
+}
+
+// Used reports whether a proxy may be running already.
+func (h Host) Used() bool { return h.Maps.Redirects() }
+
+// SetUp makes the data plane ready to redirect. It may be repeated.
+func (h Host) SetUp(ctx context.Context) error {
+	maps, err := h.Maps.OpenL7(h.Root)
+	if err != nil {
+		return err
+	}
+	programs, err := h.Datapath.Switch(ctx, loader.Proxy, maps.Named())
+	if err != nil {
+		return err
+	}
+	if !h.net().Exists() { // a proxy in a lost namespace would hand useless listeners over
+		if err := h.Stop(); err != nil {
+			return err
+		}
+	}
+	device, err := h.net().Ensure(programs[loader.HookFromProxy], programs[loader.HookListener], h.MTU())
+	if err != nil {
+		return err
+	}
+	return maps.Proxy.SetDevice(device)
+}
+
+// Lookup returns the identity that the kernel has for the DNS names of an address.
+func (h Host) Lookup(a netip.Addr) (identity.NumericIdentity, bool) {
+	if h.Maps.L7() == nil {
+		return 0, false
+	}
+	e, found := h.Maps.L7().Names.Get(a)
+	return identity.NumericIdentity(e.Identity), found
+}
+
+// NamesInUse returns the identities of DNS names that an address or a flow has in the kernel.
+func (h Host) NamesInUse() (map[identity.NumericIdentity]bool, error) { return h.Maps.NamesInUse() }

@@ -1,0 +1,254 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+const (
+	patience   = 5 * time.Second  // for an answer of the proxy
+	maxBackoff = 30 * time.Second // between two starts; a longer connection ends the back-off
+	checkEvery = time.Minute
+	idleFor    = 10 * time.Minute // until an unused proxy is stopped
+)
+
+// host is Host.
+type host interface {
+	Used() bool
+	SetUp(ctx context.Context) error
+	Connect(ctx context.Context, start bool) (net.Conn, error)
+	Upgrade(running string) error
+	Stop() error
+}
+
+// names is fqdn.Manager.
+type names interface {
+	Sets() []types.NameSet
+	Want(ctx context.Context, selectors []types.NameMatch) (types.NameSet, error)
+}
+
+// Config of a Manager. All fields are required.
+type Config struct {
+	Logger   *slog.Logger
+	Warnings *health.Registry
+	Host     host
+	Sets     func() map[types.L7SetID]types.L7Set
+	Names    names
+	DNS      wire.DNSConfig
+}
+
+// Manager keeps a proxy running and up to date. It is safe for concurrent use.
+type Manager struct {
+	cfg      Config
+	onAccess func([]wire.Access)
+	wake     chan struct{}
+
+	mu      sync.Mutex
+	changed chan struct{} // closed and replaced when one of the fields below changes
+	session *session      // nil: not connected
+	known   map[types.L7SetID]types.L7Set
+	asked   uint64 // counts the requests to send the policy
+	settled uint64 // the last request that the proxy has accepted or rejected
+	failure error  // nil while the proxy works
+}
+
+// ErrRejected says that the proxy refused the policy and keeps its former one.
+var ErrRejected = errors.New("the proxy rejects the policy")
+
+var errSilent = fmt.Errorf("the proxy has not answered for %s", patience)
+
+// New returns a Manager that does nothing before Run.
+func New(cfg Config) *Manager {
+	return &Manager{cfg: cfg, onAccess: func([]wire.Access) {}, wake: make(chan struct{}, 1), changed: make(chan struct{})}
+}
+
+// OnAccess sets the receiver of access records, which must not block. Call it before Run.
+func (m *Manager) OnAccess(receive func([]wire.Access)) { m.onAccess = receive }
+
+// Prepare waits until the proxy knows the sets, for 5 seconds at most. It fails only if ctx
+// ends or with ErrRejected; any other trouble becomes a warning.
+func (m *Manager) Prepare(ctx context.Context, sets []types.L7SetID) error {
+	m.mu.Lock()
+	missing := slices.ContainsFunc(sets, func(id types.L7SetID) bool { _, ok := m.known[id]; return !ok })
+	m.mu.Unlock()
+	if !missing {
+		return nil
+	}
+	if err := m.push(ctx); errors.Is(err, ErrRejected) {
+		return err
+	}
+	return ctx.Err()
+}
+
+// PushNames returns when the proxy has the current sets of names, or at once if none runs.
+func (m *Manager) PushNames(ctx context.Context) error {
+	if m.current() == nil && (!m.cfg.Host.Used() || len(m.cfg.Sets()) == 0) {
+		return nil
+	}
+	return m.push(ctx)
+}
+
+// Names returns the proxy's table of names. It is empty if no proxy is needed.
+func (m *Manager) Names(ctx context.Context) ([]wire.Name, error) {
+	m.mu.Lock()
+	s, failure := m.session, m.failure
+	m.mu.Unlock()
+	if s == nil {
+		return nil, failure
+	}
+	reply, err := s.call(ctx, wire.Message{ListNames: true})
+	return reply.Names, err
+}
+
+func (m *Manager) current() *session {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.session
+}
+
+// push has the policy sent and waits for the result. It does not wait for a proxy that is
+// known to be away, because waiting builds keep other endpoints from being built.
+func (m *Manager) push(ctx context.Context) error {
+	var request uint64
+	m.update(func() { m.asked++; request = m.asked })
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+	for timeout := time.After(patience); ; {
+		m.mu.Lock()
+		settled, failure, changed := m.settled >= request, m.failure, m.changed
+		m.mu.Unlock()
+		if settled || failure != nil && !errors.Is(failure, ErrRejected) {
+			return failure
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-timeout:
+			m.update(func() {
+				if m.settled < request {
+					m.failure = errSilent
+				}
+			})
+			return errSilent
+		}
+	}
+}
+
+// update changes the state, and tells those who wait and the status.
+func (m *Manager) update(change func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change()
+	close(m.changed)
+	m.changed = make(chan struct{})
+	m.warn(m.failure)
+}
+
+// Run works until ctx ends, and leaves the proxy running then.
+func (m *Manager) Run(ctx context.Context) {
+	var backoff time.Duration
+	for adopt := m.cfg.Host.Used(); ctx.Err() == nil; adopt = false {
+		needed := len(m.cfg.Sets()) > 0
+		if !needed && !adopt {
+			m.update(func() { m.failure, m.known = nil, nil })
+			select {
+			case <-m.wake:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		began := time.Now()
+		err := m.serve(ctx, needed)
+		if err == nil || ctx.Err() != nil || len(m.cfg.Sets()) == 0 {
+			continue
+		}
+		m.cfg.Logger.Warn("No connection to the proxy; the agent tries again", "error", err)
+		if time.Since(began) > maxBackoff {
+			backoff = 0
+		}
+		if backoff > 0 || !errors.Is(err, errEnded) { // a hand-over ends the connection too
+			m.update(func() { m.failure = err })
+		}
+		select {
+		case <-time.After(backoff):
+		case <-ctx.Done():
+		}
+		backoff = min(max(2*backoff, 100*time.Millisecond), maxBackoff)
+	}
+}
+
+// serve connects to the proxy and keeps it up to date. It returns nil if it stopped the proxy.
+func (m *Manager) serve(ctx context.Context, start bool) error {
+	if err := m.cfg.Host.SetUp(ctx); err != nil {
+		return err
+	}
+	conn, err := m.cfg.Host.Connect(ctx, start)
+	if err != nil {
+		return err
+	}
+	s, err := m.open(ctx, conn)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	m.update(func() { m.session = s })
+	defer m.update(func() { m.session = nil })
+	check := time.NewTicker(checkEvery)
+	defer check.Stop()
+	for used := time.Now(); ; {
+		if err := m.send(s); err != nil {
+			return err
+		}
+		select {
+		case <-s.ctx.Done():
+			return context.Cause(s.ctx)
+		case <-m.wake:
+		case <-check.C: // the next send drops released sets, and notices a stuck proxy
+			if len(m.cfg.Sets()) > 0 || s.connections.Load() > 0 {
+				used = time.Now()
+			} else if time.Since(used) >= idleFor {
+				return m.cfg.Host.Stop()
+			}
+			if err := m.cfg.Host.SetUp(ctx); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// send sends the whole policy and records the answer. A rejection is no error of the session.
+func (m *Manager) send(s *session) error {
+	m.mu.Lock()
+	request := m.asked
+	m.mu.Unlock()
+	policy := wire.Policy{Revision: request, Sets: m.cfg.Sets(), NameSets: m.cfg.Names.Sets(), DNS: m.cfg.DNS}
+	reply, err := s.call(s.ctx, wire.Message{Policy: &policy})
+	if err != nil {
+		return err
+	}
+	if reply.Ack == nil {
+		return errors.New("the proxy's answer to the policy is no acknowledgement")
+	}
+	m.update(func() {
+		m.settled, m.failure = request, nil
+		if reply.Ack.Error != "" {
+			m.failure = fmt.Errorf("%w: rule %d: %s", ErrRejected, reply.Ack.Rule, reply.Ack.Error)
+		} else {
+			m.known = policy.Sets
+		}
+	})
+	return nil
+}

@@ -1,0 +1,188 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+// fake is the host, the proxy and the names of a Manager. The tests run on a virtual clock.
+type fake struct {
+	m  *Manager
+	mu sync.Mutex
+	fakeState
+}
+
+type fakeState struct {
+	sets                  map[types.L7SetID]types.L7Set
+	names                 []types.NameSet
+	broken                error // of Connect
+	stuck                 bool
+	rejects               string
+	conn                  *wire.Conn
+	policy                wire.Policy // the last one that was accepted
+	setUps, starts, stops int
+}
+
+func (f *fake) with(change func()) { f.mu.Lock(); defer f.mu.Unlock(); change() }
+
+func (f *fake) state() (s fakeState) { f.with(func() { s = f.fakeState }); return s }
+
+func (f *fake) Used() bool                  { return f.state().setUps > 0 }
+func (f *fake) SetUp(context.Context) error { f.with(func() { f.setUps++ }); return nil }
+func (f *fake) Upgrade(string) error        { return nil }
+func (f *fake) Stop() error                 { f.with(func() { f.stops++ }); return nil }
+func (f *fake) Sets() []types.NameSet       { return f.state().names }
+
+func (f *fake) Want(_ context.Context, selectors []types.NameMatch) (types.NameSet, error) {
+	set := types.NameSet{Selectors: selectors}
+	f.with(func() { f.names = []types.NameSet{set} })
+	return set, nil
+}
+
+func (f *fake) Connect(context.Context, bool) (net.Conn, error) {
+	f.with(func() { f.starts++ })
+	if err := f.state().broken; err != nil {
+		return nil, err
+	}
+	ours, theirs := net.Pipe()
+	conn := wire.NewConn(ours)
+	f.with(func() { f.conn, f.policy = conn, wire.Policy{} })
+	go func() {
+		conn.Send(wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol}})
+		for m, err := conn.Receive(); err == nil; m, err = conn.Receive() {
+			if s := f.state(); !s.stuck {
+				if s.rejects == "" {
+					f.with(func() { f.policy = *m.Policy })
+				}
+				conn.Send(wire.Message{ID: m.ID, Ack: &wire.Ack{Error: s.rejects, Rule: 7}})
+			}
+		}
+	}()
+	return theirs, nil
+}
+
+// prepare makes id the only set, and passes the station with it.
+func (f *fake) prepare(t *testing.T, id types.L7SetID) error {
+	f.with(func() { f.sets = map[types.L7SetID]types.L7Set{id: {Parser: types.ParserHTTP}} })
+	return f.m.Prepare(t.Context(), []types.L7SetID{id})
+}
+
+func (f *fake) requireSet(t *testing.T, id types.L7SetID) {
+	t.Helper()
+	require.Equal(t, []types.L7SetID{id}, slices.Collect(maps.Keys(f.state().policy.Sets)))
+}
+
+func (f *fake) warnings() (texts string) {
+	synctest.Wait()
+	for _, w := range f.m.cfg.Warnings.List() {
+		texts += w.Text
+	}
+	return texts
+}
+
+func withFake(t *testing.T, test func(*testing.T, *fake)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{}
+		f.m = New(Config{Logger: slog.New(slog.DiscardHandler), Warnings: health.New(), Host: f, Names: f,
+			Sets: func() map[types.L7SetID]types.L7Set { return f.state().sets }})
+		go f.m.Run(t.Context())
+		synctest.Wait()
+		test(t, f)
+	})
+}
+
+func TestTheProxyRunsOnlyWhileItIsNeeded(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		require.NoError(t, f.m.PushNames(t.Context()))
+		time.Sleep(time.Hour)
+		require.False(t, f.Used())
+		require.NoError(t, f.prepare(t, 1))
+		f.requireSet(t, 1)
+
+		f.with(func() { f.sets = nil })
+		for _, open := range []int{1, 0} {
+			require.NoError(t, f.state().conn.Send(wire.Message{Status: &wire.Status{Connections: open}}))
+			time.Sleep(time.Hour)
+			require.Equal(t, 1-open, f.state().stops)
+		}
+		require.NoError(t, f.prepare(t, 1))
+		f.requireSet(t, 1)
+		require.Equal(t, 2, f.state().starts)
+	})
+}
+
+func TestB53AStuckProxyDelaysOnlyOneBuild(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		require.NoError(t, f.prepare(t, 1))
+		synctest.Wait()
+		f.with(func() { f.stuck = true })
+		began := time.Now()
+		for id := range types.L7SetID(9) {
+			require.NoError(t, f.prepare(t, id+1))
+		}
+		require.Equal(t, patience, time.Since(began))
+		require.Contains(t, f.warnings(), "has not answered")
+		f.with(func() { f.stuck = false })
+		time.Sleep(time.Minute)
+		require.Empty(t, f.warnings())
+		f.requireSet(t, 9)
+	})
+}
+
+func TestARejectedPolicyFailsOnlyBuildsWithNewSets(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		require.NoError(t, f.prepare(t, 1))
+		synctest.Wait()
+		f.with(func() { f.rejects = "too long" })
+		require.ErrorIs(t, f.prepare(t, 2), ErrRejected)
+		require.Contains(t, f.warnings(), "rule 7: too long")
+		require.NoError(t, f.prepare(t, 1))
+		f.with(func() { f.rejects = "" })
+		require.NoError(t, f.prepare(t, 2))
+		require.Empty(t, f.warnings())
+	})
+}
+
+func TestADeadProxyIsStartedAtOnceAndThenLessOften(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		require.NoError(t, f.prepare(t, 1))
+		f.state().conn.Close()
+		time.Sleep(time.Millisecond)
+		require.Empty(t, f.warnings())
+		require.Equal(t, 2, f.state().starts)
+		f.requireSet(t, 1)
+
+		f.with(func() { f.broken = errors.New("no binary") })
+		f.state().conn.Close()
+		time.Sleep(10 * time.Minute)
+		require.Contains(t, f.warnings(), "no binary")
+		require.InDelta(t, 30, f.state().starts, 3)
+	})
+}
+
+func TestWantedNamesAreSentAndProblemsAreToldForAWhile(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		require.NoError(t, f.prepare(t, 1))
+		both := []types.NameMatch{"a.test", "b.test"}
+		require.NoError(t, f.state().conn.Send(wire.Message{Want: both}))
+		require.NoError(t, f.state().conn.Send(wire.Message{Status: &wire.Status{Problems: map[wire.Problem]uint64{wire.NamesFull: 3}}}))
+		require.Contains(t, f.warnings(), "because of a limit (3")
+		require.Equal(t, []types.NameSet{{Selectors: both}}, f.state().policy.NameSets)
+		time.Sleep(problemStands)
+		require.Empty(t, f.warnings())
+	})
+}

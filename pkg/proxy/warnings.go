@@ -1,0 +1,76 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+// The codes of the warnings.
+const (
+	CodeProxy   = "proxy"
+	CodeProblem = "proxy-problem"
+)
+
+// problemStands is the time for which a warning outlasts the last event of its kind.
+const problemStands = 5 * time.Minute
+
+func (m *Manager) warn(failure error) {
+	switch {
+	case failure == nil:
+		m.cfg.Warnings.Clear(CodeProxy, "")
+	case errors.Is(failure, ErrRejected):
+		m.cfg.Warnings.Set(health.Warning{Code: CodeProxy, Breaks: health.BreaksEnforcement,
+			Text: fmt.Sprintf("endpoints with new HTTP or DNS rules keep their former policies: %v", failure),
+			Next: "run weir-proxy and weir-agent from the same release, or remove the rule"})
+	default:
+		m.cfg.Warnings.Set(health.Warning{Code: CodeProxy, Breaks: health.BreaksPods,
+			Text: fmt.Sprintf("connections under HTTP and DNS rules may be refused: %v", failure),
+			Next: "read the proxy's log; the agent tries again by itself"})
+	}
+}
+
+// problemTexts has no entry for the problems that any client can cause and that harm nobody else.
+var problemTexts = map[wire.Problem]struct{ text, next string }{
+	wire.LogLost:        {"access records were lost", "give the agent more CPU"},
+	wire.Overloaded:     {"connections or queries were over a limit", "find the busiest client with: weir observe"},
+	wire.UnknownFlow:    {"flows were closed because their rules were not known", "if this goes on, raise conntrack-entries and reboot the node"},
+	wire.NamesLate:      {"DNS answers were released before their addresses were allowed", "give the agent more CPU"},
+	wire.NamesFull:      {"addresses of DNS names were not allowed because of a limit", "use narrower patterns in toFQDNs"},
+	wire.NamesUntrusted: {"DNS answers allowed nothing because their server is not trusted", "name the server in the DNS rule, or add it to dns-servers"},
+}
+
+// problemWarnings turns the growing counters of one proxy into warnings.
+type problemWarnings struct {
+	warnings *health.Registry
+	counts   map[wire.Problem]uint64
+	timers   map[wire.Problem]*time.Timer
+}
+
+func (p *problemWarnings) note(counts map[wire.Problem]uint64) {
+	if p.timers == nil {
+		p.timers = map[wire.Problem]*time.Timer{}
+	}
+	for problem, says := range problemTexts {
+		if counts[problem] <= p.counts[problem] {
+			continue
+		}
+		if t := p.timers[problem]; t != nil {
+			t.Stop()
+		}
+		p.warnings.Set(health.Warning{Code: CodeProblem, Subject: string(problem), Next: says.next,
+			Text: fmt.Sprintf("%s (%d since the proxy started)", says.text, counts[problem])})
+		p.timers[problem] = time.AfterFunc(problemStands, func() { p.warnings.Clear(CodeProblem, string(problem)) })
+	}
+	p.counts = counts
+}
+
+func (p *problemWarnings) clear() {
+	for _, t := range p.timers {
+		t.Stop()
+	}
+	p.warnings.Replace(CodeProblem)
+}
