@@ -11,6 +11,8 @@
 // the ordinary packets (lib/fastpath.h).
 // lib/admit.h decides whether a packet may pass, for programs of any kind.
 // lib/lb.h translates the addresses of Services.
+// bpf_proxy.c compiles the same programs with ENABLE_L7, for nodes with HTTP or DNS rules
+// (lib/legs.h, lib/proxy.h, lib/names.h).
 //
 // # Neighbours
 //

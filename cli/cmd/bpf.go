@@ -140,6 +140,8 @@ func policyLines(entries map[policymap.Key]policymap.Entry, counters []gen.RuleC
 		switch {
 		case v.Pass != 0:
 			verdict = fmt.Sprintf("pass to stage %d", v.Pass)
+		case v.L7 != 0:
+			verdict = fmt.Sprintf("proxy with set %d", v.L7)
 		case v.Deny:
 			verdict = "deny"
 		}

@@ -37,7 +37,8 @@ func (m *Manager) warn(failure error) {
 var problemTexts = map[wire.Problem]struct{ text, next string }{
 	wire.LogLost:        {"access records were lost", "give the agent more CPU"},
 	wire.Overloaded:     {"connections or queries were over a limit", "find the busiest client with: weir observe"},
-	wire.UnknownFlow:    {"flows were closed because their rules were not known", "if this goes on, raise conntrack-entries and reboot the node"},
+	wire.UnknownFlow:    {"flows were closed because the kernel had evicted their rows", "if this goes on, raise conntrack-entries and reboot the node"},
+	wire.UnknownSet:     {"requests were refused because their rules had not reached the proxy", "if this goes on, restart the agent"},
 	wire.NamesLate:      {"DNS answers were released before their addresses were allowed", "give the agent more CPU"},
 	wire.NamesFull:      {"addresses of DNS names were not allowed because of a limit", "use narrower patterns in toFQDNs"},
 	wire.NamesUntrusted: {"DNS answers allowed nothing because their server is not trusted", "name the server in the DNS rule, or add it to dns-servers"},

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,8 +42,12 @@ var (
 )
 
 func dial(from lab.Netns, network string, to netip.AddrPort) (c net.Conn, err error) {
+	d := net.Dialer{Timeout: patience}
+	if network == "tcp" && slices.Contains(slices.Concat(nearService, farService, translated), to.Addr()) {
+		d.LocalAddr = &net.TCPAddr{} // a port of its own, or it could collide with a direct connection to the backend
+	}
 	err = from.Do(func() (err error) {
-		if c, err = net.DialTimeout(network, to.String(), patience); err != nil {
+		if c, err = d.Dial(network, to.String()); err != nil {
 			return err
 		}
 		return c.SetDeadline(time.Now().Add(patience))

@@ -106,7 +106,8 @@ func startWorld(t *testing.T, env *testutils.Env) *world {
 	w.n1, w.client, w.near, w.far, w.outside = w.Boxes[0], w.Record.Pods[0], w.Record.Pods[1], w.Record.Pods[2], w.Record.Hosts[0]
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("log of the proxy:\n%s", w.proxyLog())
+			drops, _ := exec.Command(box.Binary(t, "weir"), "--socket", w.n1.Socket(), "bpf", "metrics").CombinedOutput()
+			t.Logf("log of the proxy:\n%s\n%s", w.proxyLog(), drops)
 		}
 	})
 	w.n1.Write("services.yaml", service("near", nearService)+service("far", farService))
