@@ -125,6 +125,7 @@ func TestRedirects(t *testing.T) {
 	for name, run := range map[string]func(*proxied){
 		"both legs pass the proxy":                passesBothLegs,
 		"the sets of identity and prefix meet":    joinsPlanes,
+		"random rules get the sets of Decide":     findsTheResolversSets,
 		"the proxy passes nothing that is denied": judgesTheServerLeg,
 		"an eviction opens no direct way":         survivesEvictions,
 		"flows change between direct and proxied": switchesFlows,
