@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/weirnet/weir/pkg/maps/flowmap"
@@ -60,15 +61,21 @@ type proxy struct {
 }
 
 func run(ctx context.Context, o options, log *slog.Logger) error {
+	// A connection takes two descriptors and a query one. Connections must never use up those of DNS.
+	var files syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
+		return fmt.Errorf("read the limit of open files: %w", err)
+	}
+	connections, queries := int(min(maxConnections, files.Cur/3)), int(min(maxQueries, files.Cur/6))
 	p := &proxy{
 		options: o, log: log, wants: make(chan []types.NameMatch, 1024),
-		connections: guard.NewQuota(maxConnections), queries: guard.NewQuota(maxQueries),
+		connections: guard.NewQuota(connections), queries: guard.NewQuota(queries),
 	}
 	p.active, p.deactivate = context.WithCancel(context.Background())
 	if err := p.start(); err != nil {
 		return err
 	}
-	log.Info("serving", "socket", o.socket)
+	log.Info("serving", "socket", o.socket, "max-connections", connections, "max-queries", queries)
 	go p.report()
 	go p.maintain()
 	select {

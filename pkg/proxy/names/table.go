@@ -85,7 +85,7 @@ func (t *Table) SetPolicy(all []types.NameSet, minTTL time.Duration) {
 	now, old := t.config.Now(), t.sets
 	t.sets = newSets(all)
 	maps.DeleteFunc(t.asked, func(key string, _ bool) bool { return t.sets.byKey[key].Selectors != nil })
-	t.minTTL = cmp.Or(uint32(max(0, min(minTTL/time.Second, maxTTL))), defaultMinTTL)
+	t.minTTL = cmp.Or(uint32(max(0, minTTL/time.Second)), defaultMinTTL)
 	if added := t.sets.without(old.selectors); len(added.all) > 0 {
 		for r := range t.history.live(now) {
 			t.extend(r.Addr, added.matching(r.Name), r.Expires)
