@@ -5,8 +5,8 @@ BIN := $(CURDIR)/bin
 CROSS ?= darwin-amd64 windows-amd64
 # The only list of the Debian packages that building, testing and the demo need.
 DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
-# Real servers for the tests of the proxy; neither package starts a service.
-DEBS += apache2-bin dnsmasq-base
+# Real servers and dig for the tests of the proxy; no package starts a service.
+DEBS += apache2-bin dnsmasq-base bind9-dnsutils
 
 .PHONY: help deps debs build cross demo lab test soak bench lint generate
 .DEFAULT_GOAL := help
@@ -53,6 +53,7 @@ soak: deps build ## the long forms of the tests that repeat something: hundreds 
 
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
+	@$(GO) test -run "^$$" -bench Proxy -benchtime 1x ./test/l7
 
 lint: ## gofmt, go vet, architecture
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }

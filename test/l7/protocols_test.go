@@ -205,7 +205,7 @@ func answerMessages(r io.Reader, w io.Writer, client string) {
 }
 
 // server answers all protocols. No request for the word "secret" may reach it.
-type server struct{ t *testing.T }
+type server struct{ t testing.TB }
 
 func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
@@ -247,7 +247,7 @@ func nameOf(a netip.Addr, word string) string {
 }
 
 // serve opens DNS and the HTTP ports in a namespace until the test ends.
-func serve(t *testing.T, ns lab.Netns, ports ...uint16) {
+func serve(t testing.TB, ns lab.Netns, ports ...uint16) {
 	web := &http.Server{Handler: server{t}, Protocols: new(http.Protocols)}
 	web.Protocols.SetHTTP1(true)
 	web.Protocols.SetUnencryptedHTTP2(true)

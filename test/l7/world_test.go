@@ -177,7 +177,7 @@ func (w *world) restartAgent(t *testing.T, flags ...string) {
 }
 
 // connect opens a connection until the test ends.
-func connect(t *testing.T, from lab.Netns, network string, to netip.AddrPort) net.Conn {
+func connect(t testing.TB, from lab.Netns, network string, to netip.AddrPort) net.Conn {
 	t.Helper()
 	c, err := dial(from, network, to)
 	require.NoError(t, err)
@@ -185,18 +185,18 @@ func connect(t *testing.T, from lab.Netns, network string, to netip.AddrPort) ne
 	return c
 }
 
-func eventually(t *testing.T, try func() error) {
+func eventually(t testing.TB, try func() error) {
 	t.Helper()
 	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, try()) }, patience, 10*time.Millisecond)
 }
 
-func until(t *testing.T, what string, holds func() bool) {
+func until(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	require.Eventually(t, holds, patience, 20*time.Millisecond, what)
 }
 
 // sh runs a script in a namespace and returns its output. The script must succeed.
-func sh(t *testing.T, ns lab.Netns, format string, args ...any) string {
+func sh(t testing.TB, ns lab.Netns, format string, args ...any) string {
 	t.Helper()
 	var out []byte
 	err := ns.Do(func() (err error) {

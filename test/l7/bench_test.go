@@ -1,0 +1,142 @@
+package l7
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/testutils"
+)
+
+// BenchmarkProxy compares round trips of a pod with L7 rules and of one without. It has fixed
+// counts; run it with -benchtime=1x.
+func BenchmarkProxy(b *testing.B) {
+	l := startNamesLab(b, testutils.Kernel(b, testutils.Tool("ip"), testutils.Tool("dnsmasq")))
+	web, outside := netip.AddrPortFrom(l.lookUp(b, siteName(1))[0], 80), l.Record.Hosts[0].Addresses[0]
+	query := func(c net.Conn) func() error {
+		return func() error { _, err := resolveOn(c, siteName(1), 0); return err }
+	}
+	for _, row := range []struct {
+		name, network string
+		to            netip.AddrPort
+		client        func(net.Conn) func() error
+	}{
+		{"HTTP", "tcp", web, func(c net.Conn) func() error {
+			return func() error { _, err := askHTTP1(c, "ok"); return err }
+		}},
+		{"gRPC", "tcp", web, func(c net.Conn) func() error {
+			client := h2c(c)
+			return func() error {
+				_, err := bodyOf(client.Post("http://server/ok/x", "application/grpc", bytes.NewReader(make([]byte, 5))))
+				return err
+			}
+		}},
+		{"DNS-UDP", "udp", at(l.dns, 0, 53), query},
+		{"DNS-TCP", "tcp", at(l.dns, 0, 53), query},
+	} {
+		b.Run(row.name, func(b *testing.B) {
+			var times [2][]time.Duration
+			for round := range 100 { // alternating, so that both meet the same load
+				from := l.neighbour
+				if round%2 == 1 {
+					from = l.client
+				}
+				c := connect(b, from.Netns, row.network, row.to)
+				ask := row.client(c)
+				require.NoError(b, ask())
+				for range 90 { // dnsmasq closes a connection after 100
+					start := time.Now()
+					require.NoError(b, ask())
+					times[round%2] = append(times[round%2], time.Since(start))
+				}
+				c.Close()
+			}
+			b.ReportMetric(reportTimes(b, "proxy", times[1])/reportTimes(b, "direct", times[0]), "x-direct")
+		})
+	}
+	l.apply(strings.Replace(nameRules, "toEndpoints: [{matchLabels: {pod: dns}}]", fmt.Sprintf("toCIDR: [%s/32]", outside), 1))
+	b.Run("10000-names", func(b *testing.B) {
+		c := connect(b, l.client.Netns, "udp", netip.AddrPortFrom(outside, 53))
+		log := l.takeAccessLog(b)
+		for n := range 10_000 {
+			_, err := resolveOn(c, nameOf(site(sitesEnd+n, 0), "ok"), 0)
+			require.NoError(b, err)
+		}
+		var held []time.Duration
+		for a := range log {
+			if a.DNS != nil && a.Destination.Addr() == outside {
+				if held = append(held, a.DNS.Held); len(held) == 10_000 {
+					break
+				}
+			}
+		}
+		reportTimes(b, "hold", held)
+		l.reportMemory(b)
+	})
+	b.Run("and-connections", func(b *testing.B) {
+		var files syscall.Rlimit
+		require.NoError(b, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
+		count := min(10_000, files.Cur/13) // within the share of one client
+		for range count {
+			_, err := askHTTP1(connect(b, l.client.Netns, "tcp", web), "ok")
+			require.NoError(b, err)
+		}
+		b.ReportMetric(float64(count), "connections")
+		l.reportMemory(b)
+	})
+}
+
+// takeAccessLog takes the agent's place, by sending the stored policy to the proxy again.
+func (l *namesLab) takeAccessLog(b *testing.B) <-chan wire.Access {
+	require.NoError(b, l.KillAgent())
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", l.proxyPID(b)))
+	require.NoError(b, err)
+	args := strings.FieldsFunc(string(line), func(r rune) bool { return r == 0 || r == '=' })
+	stored, err := os.ReadFile(filepath.Join(args[slices.Index(args, "--state-dir")+1], "policy.json"))
+	require.NoError(b, err)
+	conn, err := net.Dial("unix", args[slices.Index(args, "--socket")+1])
+	require.NoError(b, err)
+	b.Cleanup(func() { conn.Close() })
+	renew(conn).Write(bytes.Replace(stored, []byte(`"content"`), []byte(`"policy"`), 1))
+	log := make(chan wire.Access, 1<<15)
+	go func() {
+		defer close(log)
+		c := wire.NewConn(conn)
+		for m, err := c.Receive(); err == nil; m, err = c.Receive() {
+			for _, a := range m.Log {
+				log <- a
+			}
+		}
+	}()
+	return log
+}
+
+// reportTimes reports two percentiles in microseconds, and returns the median.
+func reportTimes(b *testing.B, name string, times []time.Duration) float64 {
+	slices.Sort(times)
+	percentile := func(p int) float64 { return times[len(times)*p/100].Seconds() * 1e6 }
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(percentile(50), name+"-p50-us")
+	b.ReportMetric(percentile(99), name+"-p99-us")
+	return percentile(50)
+}
+
+func (l *namesLab) reportMemory(b *testing.B) {
+	pages, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", l.proxyPID(b)))
+	var size, resident int
+	_, err := fmt.Sscan(string(pages), &size, &resident)
+	require.NoError(b, err)
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(float64(resident*os.Getpagesize()>>20), "MiB")
+}

@@ -1,0 +1,272 @@
+package l7
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/maps/namesmap"
+	"github.com/weirnet/weir/pkg/proxy/socket"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+)
+
+func TestNames(t *testing.T) {
+	l := startNamesLab(t, testutils.Kernel(t, testutils.Tool("ip"), testutils.Tool("dnsmasq"), testutils.Tool("dig")))
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T)
+	}{
+		{"B46 nothing is open before a lookup", l.firstLookup},
+		{"a rule may name the alias or the target", l.aliases},
+		{"B48 an address has an allowed and a forbidden name", l.sharedAddress},
+		{"an address has two selectors", l.twoSelectors},
+		{"trap 11 a lookup changes no CIDR or entity rule", l.otherRules},
+		{"B21 a pod keeps its identity", l.podBehindAName},
+		{"dig gets a truncated answer from real servers", l.realServers},
+		{"no first SYN is lost", l.freshNames},
+		{"B45 rotating addresses expire and their flows live", l.rotation},
+		{"a new selector finds known names and a deleted one cuts", l.selectorComesAndGoes},
+		{"B47 names outlive agent and proxy", l.restarts},
+	} {
+		if !t.Run(step.name, step.run) {
+			return // the later steps would wait in vain
+		}
+	}
+}
+
+// lookUpAndConnect requires that the first SYN after the answer passes. n also chooses the
+// families and the transport.
+func (l *namesLab) lookUpAndConnect(t *testing.T, n int) {
+	t.Helper()
+	network := "udp"
+	if n%25 == 0 {
+		network = "tcp"
+	}
+	found, err := resolve(l.client, network, at(l.dns, n/2%2, 53), siteName(n), n%2)
+	require.NoError(t, err)
+	l.requireFirstSYN(t, found[0])
+}
+
+func (l *namesLab) requireFirstSYN(t *testing.T, addr netip.Addr) {
+	t.Helper()
+	c, err := dial(l.client.Netns, "tcp", netip.AddrPortFrom(addr, 81))
+	require.NoError(t, err)
+	defer c.Close()
+	var info *unix.TCPInfo
+	require.NoError(t, socket.WithFD(c.(*net.TCPConn), func(fd int) (err error) {
+		info, err = unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		return err
+	}))
+	require.Zero(t, info.Total_retrans, "the first SYN to %s was lost", addr)
+}
+
+func (l *namesLab) firstLookup(t *testing.T) {
+	l.lookUp(t, "n1.other.test.")
+	for f := range 2 { // A and AAAA count separately
+		requireOnly(t, l.client, site(1, f))
+		_, err := resolve(l.client, "udp", at(l.dns, f, 53), "N1.oK.TeSt.", f)
+		require.NoError(t, err)
+		requireOnly(t, l.client, site(1, f), 80, 81)
+	}
+}
+
+func (l *namesLab) aliases(t *testing.T) {
+	l.requireFirstSYN(t, l.lookUp(t, "alias.ok.test.")[0])
+	l.requireFirstSYN(t, l.lookUp(t, "alias.other.test.")[0])
+}
+
+func (l *namesLab) sharedAddress(t *testing.T) {
+	_, err := resolve(l.client, "udp", at(l.dns, 0, 53), "n4.secret.test.", 0)
+	require.ErrorContains(t, err, "REFUSED")
+	c := connect(t, l.client.Netns, "tcp", netip.AddrPortFrom(l.lookUp(t, siteName(4))[0], 80))
+	requireAlive(t, c)
+	fmt.Fprint(c, "GET /ok/x HTTP/1.1\r\nHost: n4.secret.test\r\n\r\n")
+	var version, status string
+	fmt.Fscan(c, &version, &status)
+	require.Equal(t, "403", status)
+}
+
+func (l *namesLab) twoSelectors(t *testing.T) {
+	requireOnly(t, l.client, l.lookUp(t, "n5.other.test.")[0], 82)
+	start := time.Now()
+	l.lookUp(t, siteName(5))
+	t.Logf("the answer that needed a new identity took %s", time.Since(start))
+	requireOnly(t, l.client, site(5, 0), 80, 81, 82)
+}
+
+func (l *namesLab) otherRules(t *testing.T) {
+	for n, open := range map[int][]uint16{6: {80, 82}, 7: nil, 8: {80}} {
+		requireOnly(t, l.neighbour, site(n, 0), open...)
+		requireOnly(t, l.neighbour, l.lookUp(t, siteName(n))[0], open...)
+	}
+	requireOnly(t, l.client, site(6, 0), 80, 81)
+	requireOnly(t, l.client, site(7, 0))
+}
+
+func (l *namesLab) podBehindAName(t *testing.T) {
+	serve(t, l.neighbour.Netns, 81)
+	requireOnly(t, l.client, l.lookUp(t, "pod.ok.test.")[0])
+	connect(t, l.dns.Netns, "tcp", at(l.neighbour, 0, 81))
+}
+
+// realServers uses EDNS, DO and a cookie. The long form adds the other servers, if installed.
+func (l *namesLab) realServers(t *testing.T) {
+	for i, s := range dnsServers[:rounds(1, len(dnsServers))] {
+		if _, err := exec.LookPath(s.name); err != nil {
+			continue
+		}
+		if t.Log(s.name); i > 0 {
+			l.startServer(t, i)
+		}
+		for _, server := range l.dns.Addresses {
+			out := sh(t, l.client.Netns, "dig -r @%s -p %d +tries=1 +timeout=60 +dnssec +cookie %s.OK.test secret.test", server, s.port, s.name)
+			require.Regexp(t, `(?s)Truncated, retrying in TCP.*ANSWER: 100,.*flags: do.*status: REFUSED`, out)
+		}
+		for n := range 100 {
+			l.requireFirstSYN(t, site(sitesOfServers+100*i+n, 0))
+		}
+	}
+}
+
+func (l *namesLab) freshNames(t *testing.T) {
+	for n := range 1000 {
+		l.lookUpAndConnect(t, sitesFresh+n)
+	}
+}
+
+func requireAlive(t *testing.T, flows ...net.Conn) {
+	t.Helper()
+	for _, c := range flows {
+		_, err := askHTTP1(renew(c), "ok")
+		require.NoError(t, err, "the flow to %s", c.RemoteAddr())
+	}
+}
+
+// serveRotating answers the queries that dnsmasq forwards, with 8 of 200 addresses and TTL 1.
+func (l *namesLab) serveRotating(t *testing.T) {
+	var next atomic.Int64
+	s := &dns.Server{Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		answer := new(dns.Msg).SetReply(query)
+		for range 8 {
+			r, _ := dns.NewRR(fmt.Sprint(query.Question[0].Name, " 1 A ", site(sitesRotating+int(next.Add(1)%200), 0)))
+			answer.Answer = append(answer.Answer, r)
+		}
+		w.WriteMsg(answer)
+	})}
+	require.NoError(t, l.dns.Netns.Do(func() (err error) { s.PacketConn, err = net.ListenPacket("udp", "127.0.0.1:5300"); return err }))
+	go s.ActivateAndServe()
+	t.Cleanup(func() { s.Shutdown() })
+}
+
+func (l *namesLab) rotation(t *testing.T) {
+	l.serveRotating(t)
+	var flows []net.Conn // half of them pass the HTTP proxy
+	for try := 0; len(flows) < 60; try++ {
+		require.Less(t, try, 300) // on a busy machine an address may expire before its use
+		if c := tryBriefly(l.client, netip.AddrPortFrom(l.lookUp(t, "rotating.ok.test.")[0], uint16(80+try%2))); c != nil {
+			defer c.Close()
+			flows = append(flows, c)
+		}
+	}
+	for end := time.Now().Add(time.Duration(rounds(0, 600)) * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
+		l.lookUp(t, "rotating.ok.test.")
+		requireAlive(t, flows...)
+	}
+	requireAlive(t, flows[1:]...) // for the first, the proxy will connect only after the expiry
+
+	names, err := namesmap.Open(bpf.Root{Path: l.Record.BPFRoot})
+	require.NoError(t, err)
+	defer names.Close()
+	until(t, "the addresses have left the map", func() bool {
+		all, err := names.Dump()
+		for n := range 200 {
+			if _, found := all[site(sitesRotating+n, 0)]; found {
+				return false
+			}
+		}
+		return err == nil
+	})
+	requireOnly(t, l.client, netip.MustParseAddrPort(flows[0].RemoteAddr().String()).Addr())
+	l.apply(strings.Replace(nameRules, "5303", "5304", 1)) // the flows are judged again
+	requireAlive(t, flows...)
+	require.NoError(t, l.KillAgent())
+	require.NoError(t, l.StartReady(box.WaitReady))
+	l.apply(nameRules)
+	requireAlive(t, flows...)
+}
+
+func (l *namesLab) apply(text string) {
+	l.Write("rules.yaml", text)
+	l.InForce(2)
+}
+
+func (l *namesLab) selectorComesAndGoes(t *testing.T) {
+	to := netip.AddrPortFrom(l.lookUp(t, "n9.other.test.")[0], 82)
+	l.apply(strings.Replace(nameRules, "{matchName:", "{matchName: n9.other.test}, {matchName:", 1))
+	c := connect(t, l.client.Netns, "tcp", to)
+	requireAlive(t, c)
+	l.apply(nameRules)
+	c.SetDeadline(time.Now().Add(200 * time.Millisecond))
+	_, err := askHTTP1(c, "secret")
+	require.Error(t, err)
+	requireOnly(t, l.client, to.Addr())
+}
+
+func (l *namesLab) restarts(t *testing.T) {
+	next := sitesRestarts
+	learn := func() {
+		l.lookUpAndConnect(t, next)
+		next = min(next+1, sitesEnd-1)
+	}
+	learn()
+	require.NoError(t, l.KillAgent())
+	learn()
+
+	// Hand-overs without an agent. The first proxy keeps one connection, and still teaches by it.
+	first := l.proxyPID(t)
+	old := connect(t, l.client.Netns, "tcp", at(l.dns, 0, 53))
+	_, err := resolveOn(old, siteName(10), 0)
+	require.NoError(t, err)
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", first))
+	require.NoError(t, err)
+	args := append(strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00"), fmt.Sprintf("--netns=/proc/%d/ns/net", first))
+	for range 5 {
+		ready := t.TempDir() + "/ready"
+		p := exec.Command(args[0], append(args[1:], "--ready-file", ready)...)
+		p.Dir = l.Dir() + "/run"
+		require.NoError(t, p.Start())
+		defer p.Wait()
+		defer p.Process.Kill()
+		for end, err := time.Now().Add(patience), os.ErrNotExist; err != nil; _, err = os.Stat(ready) {
+			require.True(t, time.Now().Before(end), "the new proxy does not start")
+			learn()
+		}
+	}
+	found, err := resolveOn(old, siteName(11), 0)
+	require.NoError(t, err)
+	l.requireFirstSYN(t, found[0])
+	old.Close()
+
+	require.NoError(t, unix.Kill(l.proxyPID(t), unix.SIGKILL))
+	l.requireFirstSYN(t, found[0]) // neither process runs
+	require.NoError(t, l.StartReady(box.WaitReady))
+	l.InForce(2)
+	l.awaitProxy(t)
+	l.requireFirstSYN(t, found[0])
+	for n := sitesRestarts; n < next; n++ {
+		l.requireFirstSYN(t, site(n, n%2))
+	}
+	l.lookUpAndConnect(t, 12)
+}
