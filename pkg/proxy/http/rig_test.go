@@ -41,7 +41,7 @@ func listen(t testing.TB) net.Listener {
 
 // origin starts a server for HTTP/1.1 and h2c, and returns its address.
 func origin(t testing.TB, handle http.HandlerFunc) string {
-	l, s := listen(t), &http.Server{Handler: handle, Protocols: new(http.Protocols)}
+	l, s := listen(t), &http.Server{Handler: handle, Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4}}
 	s.Protocols.SetHTTP1(true)
 	s.Protocols.SetUnencryptedHTTP2(true)
 	go s.Serve(l)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/netip"
 	"strconv"
 	"sync"
@@ -102,7 +103,8 @@ type conn struct {
 
 	first     sync.Once
 	transport *http.Transport
-	handled   atomic.Bool // a request has reached serveRequest
+	turn      chan struct{} // holds a value while an HTTP/2 request waits for its stream
+	handled   atomic.Bool   // a request has reached serveRequest
 }
 
 func (c *conn) Close() error {
@@ -132,11 +134,25 @@ func (c *conn) roundTrip(r *http.Request, http2 bool) (*http.Response, error) {
 			MaxResponseHeaderBytes: maxAnswerHead,
 			MaxConnsPerHost:        1,
 			Protocols:              new(http.Protocols),
-			HTTP2:                  &http.HTTP2Config{MaxReceiveBufferPerStream: streamWindow},
+			// Streams beyond the limit of the server wait, as they would without the proxy.
+			HTTP2: &http.HTTP2Config{StrictMaxConcurrentRequests: true, MaxReceiveBufferPerStream: streamWindow},
 		}
 		c.transport.Protocols.SetHTTP1(!http2)
 		c.transport.Protocols.SetUnencryptedHTTP2(http2)
+		c.turn = make(chan struct{}, 1)
 	})
+	if http2 {
+		// net/http counts waiting requests as open streams, and deadlocks if they fill the
+		// server's limit. So only one request at a time may wait there.
+		select {
+		case c.turn <- struct{}{}:
+		case <-r.Context().Done():
+			return nil, r.Context().Err()
+		}
+		next := sync.OnceFunc(func() { <-c.turn })
+		defer next()
+		r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{WroteHeaders: next}))
+	}
 	return c.transport.RoundTrip(r)
 }
 

@@ -287,3 +287,19 @@ func TestAnOpenStreamDoesNotBlockRequestsAfterTheServersGoAway(t *testing.T) {
 		require.Equal(t, 200, c.do("GET", "/public/a", nil, nil).StatusCode)
 	}
 }
+
+func TestStreamsBeyondTheServersLimitWait(t *testing.T) {
+	r := newRig(t, origin(t, func(w http.ResponseWriter, r *http.Request) {
+		io.ReadAll(r.Body)
+		io.WriteString(w, r.RemoteAddr)
+	}))
+	c := connect(t, r.addr, true)
+	post := func() string { return c.text(c.do("POST", "/public/a", nil, strings.NewReader("x"))) }
+	first, others := post(), make(chan string, 100)
+	for range cap(others) {
+		go func() { others <- post() }()
+	}
+	for range cap(others) {
+		require.Equal(t, first, <-others)
+	}
+}
