@@ -15,7 +15,7 @@ import (
 
 const (
 	handOverTimeout = 20 * time.Second
-	forwardTimeout  = 2 * time.Second
+	forwardTimeout  = 5 * time.Second
 )
 
 // openSockets takes the sockets of a running proxy, or opens new ones.
