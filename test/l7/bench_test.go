@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 )
 
 // BenchmarkProxy compares round trips of a pod with L7 rules and of one without. It has fixed
@@ -95,6 +96,7 @@ func BenchmarkProxy(b *testing.B) {
 		b.ReportMetric(float64(count), "connections")
 		l.reportMemory(b)
 	})
+	require.NoError(b, l.StartReady(box.WaitReady)) // for the deletion of the pods
 }
 
 // takeAccessLog takes the agent's place, by sending the stored policy to the proxy again.
