@@ -29,7 +29,7 @@ func CheckDocs(pkgs []Package, f *Floors) []Problem {
 	var out []Problem
 	for _, p := range pkgs {
 		rel := p.rel()
-		if len(p.GoFiles) == 0 || generated(rel) {
+		if !slices.ContainsFunc(p.GoFiles, byHand) || generated(rel) {
 			continue
 		}
 		text, err := os.ReadFile(filepath.Join(p.Dir, "doc.go"))
@@ -112,7 +112,7 @@ func eachSource(dir string, fn func(rel string, lines int)) error {
 			}
 			return nil
 		}
-		if ext := filepath.Ext(name); ext != ".go" && ext != ".c" && ext != ".h" || strings.HasPrefix(name, "zz_") {
+		if ext := filepath.Ext(name); ext != ".go" && ext != ".c" && ext != ".h" || !byHand(name) {
 			return nil
 		}
 		text, err := os.ReadFile(path)
@@ -127,3 +127,8 @@ func eachSource(dir string, fn func(rel string, lines int)) error {
 
 // generated reports whether a package is written by a generator alone.
 func generated(rel string) bool { return strings.HasSuffix(rel, "/gen") }
+
+// byHand reports whether the name of a file is none of those that generators use.
+func byHand(name string) bool {
+	return !strings.HasPrefix(name, "zz_") && !strings.HasSuffix(name, ".pb.go") && !strings.HasSuffix(name, ".connect.go")
+}
