@@ -14,6 +14,7 @@ import (
 	sourcecell "github.com/weirnet/weir/pkg/filesource/cell"
 	"github.com/weirnet/weir/pkg/health"
 	hubblecell "github.com/weirnet/weir/pkg/hubble/cell"
+	observercell "github.com/weirnet/weir/pkg/hubble/server/cell"
 	"github.com/weirnet/weir/pkg/ipam"
 	metricscell "github.com/weirnet/weir/pkg/metrics/cell"
 	nodecell "github.com/weirnet/weir/pkg/node/cell"
@@ -53,6 +54,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot, Kubernetes: c.kubernetes.client, PodPrefixes: c.kubernetes.prefixes,
 		}.Module(),
 		c.node(boot).Module(),
+		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
 		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.Native}.Module(),
 		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6, Check: c.PolicyCheck}.Module(),
 		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns}.Module(),

@@ -66,6 +66,7 @@ type Config struct {
 	SocketLB            bool
 	CgroupRoot          string
 	NonMasquerade       []string
+	Observer            Observer
 
 	services []netip.Prefix
 	cluster  cluster.Settings
@@ -129,6 +130,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.MetricsAddr, "prometheus-serve-addr", "", "listen address for Prometheus metrics: IP:PORT, or a port (usually 9962) on 127.0.0.1; empty: no metrics")
 	fs.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error; info logs a line for every change (msg=Change)")
 	fs.StringVar(&c.LogFormat, "log-format", "text", "text or json")
+	c.Observer.flags(fs)
 	return fs
 }
 
@@ -308,7 +310,7 @@ func (c *Config) validate() error {
 	if c.RouteTable < 1 {
 		return fmt.Errorf("route-table: %d is not a table; 254 is main", c.RouteTable)
 	}
-	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.proxy.validate(), c.validateKubernetes())
+	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.proxy.validate(), c.validateKubernetes(), c.Observer.validate(c.SocketPath))
 }
 
 func (c *Config) validateLog() error {

@@ -33,6 +33,15 @@ type socket struct {
 	inode uint64
 }
 
+// Listen makes a further socket of the agent, protected like that of the API.
+func Listen(path, group string) (net.Listener, error) {
+	s, err := listen(path, group)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
 // listen makes the socket: its directory has mode 0750, the socket 0600, or
 // 0660 with the group where one is given (name or number). It is bound inside a
 // private directory and renamed into place with its final mode, so that others cannot

@@ -30,7 +30,7 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "api", Does: "REST API and CNI configuration",
-		Provide: []any{c.newConditions, c.newHandlers, c.newServer},
+		Provide: []any{c.newConditions, c.newExplainer, c.newHandlers, c.newServer},
 		Steps: []startup.Step{
 			startup.Do(startup.API, serve),
 			startup.Do(startup.Requests, c.replay, startup.Builds),

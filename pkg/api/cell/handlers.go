@@ -63,8 +63,13 @@ type asked struct {
 	Cluster     *cluster.Cluster
 }
 
-func (c Config) newHandlers(m asked) handlers {
+func (c Config) newExplainer(m asked) why.Explainer {
 	pods := why.Pods{Tables: m.Tables, Node: c.NodeName}
+	return why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source}
+}
+
+func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
+	pods := explainer.Pods
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	endpoints := endpointapi.NewHandlers(shown, shown, shown)
 	endpoints.Absent = pods.Absent
@@ -79,7 +84,7 @@ func (c Config) newHandlers(m asked) handlers {
 			Services:   m.Balancer.List,
 			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: m.awaitPod},
 			Names:      m.Names.View,
-			Explainer:  why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source},
+			Explainer:  explainer,
 			Events:     events{m.Flows, m.Endpoints},
 			Flows:      m.Flows,
 			Nodes:      m.Cluster.Nodes,

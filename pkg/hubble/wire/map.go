@@ -1,0 +1,81 @@
+package wire
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/pkg/flow"
+)
+
+// maxEdges bounds a response, which a port scan would otherwise make as long as the history.
+const maxEdges = 500
+
+// Map holds edges by the namespaces and names of their ends and by their port.
+type Map map[[5]string]*flowv1.Edge
+
+// AddFlow counts a verdict, a drop by policy or a request, and ignores other flows.
+func (m Map) AddFlow(f *flow.Flow) {
+	if !f.OfConnection() || f.Type == flow.Ended {
+		return
+	}
+	e := &flowv1.Edge{Source: group(f.Source.End), Destination: group(f.Destination.End), Port: f.Protocol.String(), Flow: f.UUID(), Time: timestamppb.New(f.Time)}
+	if f.Protocol.HasPorts() {
+		e.Port = strconv.Itoa(int(f.Destination.Port)) + "/" + e.Port
+	}
+	switch f.Outcome() {
+	case "dropped":
+		e.Denied = 1
+	case "audit":
+		e.Audited = 1
+	default:
+		e.Allowed = 1
+	}
+	m.Add(e)
+}
+
+func group(e *flow.End) *flowv1.Workload {
+	namespace := Printable(e.Namespace())
+	return &flowv1.Workload{Namespace: namespace, Name: strings.Replace(Printable(e.Group()), namespace+"/", "", 1)}
+}
+
+// Add adds the counts of an edge. The map may keep and change it.
+func (m Map) Add(e *flowv1.Edge) {
+	key := [5]string{e.Source.GetNamespace(), e.Source.GetName(), e.Destination.GetNamespace(), e.Destination.GetName(), e.Port}
+	sum := m[key]
+	if sum == nil {
+		m[key] = e
+		return
+	}
+	if cmp.Or(severity(e)-severity(sum), e.Time.AsTime().Compare(sum.Time.AsTime())) >= 0 {
+		sum.Flow, sum.Time = e.Flow, e.Time
+	}
+	sum.Allowed, sum.Denied, sum.Audited = sum.Allowed+e.Allowed, sum.Denied+e.Denied, sum.Audited+e.Audited
+}
+
+func severity(e *flowv1.Edge) int {
+	switch {
+	case e.Denied > 0:
+		return 2
+	case e.Audited > 0:
+		return 1
+	}
+	return 0
+}
+
+// Fill sets the edges of a response, and adds the flows of those without room to OmittedFlows.
+func (m Map) Fill(r *flowv1.GetMapResponse) {
+	flows := func(e *flowv1.Edge) uint64 { return e.Allowed + e.Denied + e.Audited }
+	edges := slices.SortedFunc(maps.Values(m), func(a, b *flowv1.Edge) int {
+		return cmp.Or(severity(b)-severity(a), cmp.Compare(flows(b), flows(a)), cmp.Compare(a.Flow, b.Flow))
+	})
+	r.Edges = edges[:min(len(edges), maxEdges)]
+	for _, e := range edges[len(r.Edges):] {
+		r.OmittedFlows += flows(e)
+	}
+}
