@@ -1,0 +1,22 @@
+// Package relay answers the Observer API for all nodes of a cluster.
+//
+// # What
+//
+// A Relay knows the nodes, from Set or from the Peer service of an agent. It passes each
+// request to all of them, adds their answers up, and merges their streams by time.
+//
+// # Neighbours
+//
+// relay/cmd runs it; pkg/hubble/server answers on the nodes.
+//
+// # Rules
+//
+// The relay keeps no history. No request waits for a node longer than the timeout. A stream
+// names each node that fails, comes back or leaves. A stream that follows waits 100 ms for a
+// quiet node; a flow that comes later is sent out of order, not dropped. A slow client slows
+// only its own streams down, and the agents then tell it of lost flows.
+//
+// # Try it
+//
+//	go test ./pkg/hubble/relay
+package relay

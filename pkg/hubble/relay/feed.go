@@ -1,0 +1,118 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	relaypb "github.com/weirnet/weir/api/hubble/relay"
+	"github.com/weirnet/weir/pkg/hubble/wire"
+)
+
+// feed reads the flows of one node for one request.
+type feed struct {
+	*node
+	timeout time.Duration
+	queue   chan item     // closed at the end
+	tried   chan struct{} // closed when the first call was accepted or has failed
+	wake    chan<- struct{}
+
+	// Only the merger uses these.
+	head  item      // taken from the queue, but not sent yet
+	taken time.Time // when the last head was sent
+}
+
+// peek fills the head if it can. It returns false if the feed has ended.
+func (f *feed) peek() bool {
+	open := true
+	if f.head.response == nil {
+		select {
+		case f.head, open = <-f.queue:
+		default:
+		}
+	}
+	return open
+}
+
+// run fills the queue. If the request follows, it calls a failed node again and asks for the
+// flows after the last one that it got.
+func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool) {
+	defer f.signal()
+	defer close(f.queue)
+	tried := sync.OnceFunc(func() { close(f.tried) })
+	q = proto.CloneOf(q)
+	var last time.Time // of the newest flow
+	begun, failed := time.Now(), false
+	subscribed := func() {
+		if tried(); failed || late {
+			f.tell(ctx, relaypb.NodeState_NODE_CONNECTED, "earlier flows that its history does not hold are missing")
+		}
+		failed = false
+	}
+	for ; ; pause(ctx) {
+		err := f.read(ctx, q, subscribed, func(r *response) {
+			last = later(last, r.Time.AsTime())
+			f.put(ctx, item{r, r.Time.AsTime(), time.Now()})
+		})
+		switch {
+		case err == nil:
+		case f.life.Err() != nil:
+			f.tell(ctx, relaypb.NodeState_NODE_GONE, "it has left the cluster or has a new address")
+		case !failed:
+			f.tell(ctx, relaypb.NodeState_NODE_UNAVAILABLE, err.Error())
+		}
+		if tried(); err == nil || ctx.Err() != nil || f.life.Err() != nil || !follows(q) {
+			return
+		}
+		failed, q.Number = true, 0
+		if q.Since = cmp.Or(q.Since, timestamppb.New(begun)); !last.IsZero() {
+			q.Since = timestamppb.New(last.Add(time.Nanosecond))
+		}
+	}
+}
+
+// read makes one call. The timeout applies to its start, and to each response of a history.
+func (f *feed) read(ctx context.Context, q *observerpb.GetFlowsRequest, subscribed func(), emit func(*response)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(f.life, func() { cancel(nil) })()
+	silence := time.AfterFunc(f.timeout, func() { cancel(fmt.Errorf("%s did not answer within %s", f.Address, f.timeout)) })
+	defer silence.Stop()
+	heard := func(handle func()) {
+		silence.Stop() // a slow client is not the node's fault
+		if handle(); !q.Follow {
+			silence.Reset(f.timeout)
+		}
+	}
+	err := f.EachFlow(ctx, q, func() { heard(subscribed) }, func(r *response) error { heard(func() { emit(r) }); return nil })
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+func (f *feed) tell(ctx context.Context, state relaypb.NodeState, text string) {
+	status := &relaypb.NodeStatusEvent{StateChange: state, NodeNames: []string{f.name}, Message: wire.Printable(text)}
+	f.put(ctx, item{response: &response{NodeName: f.name, Time: timestamppb.Now(), ResponseTypes: &observerpb.GetFlowsResponse_NodeStatus{NodeStatus: status}}})
+}
+
+func (f *feed) put(ctx context.Context, i item) {
+	select {
+	case f.queue <- i:
+		f.signal()
+	case <-ctx.Done():
+	}
+}
+
+func (f *feed) signal() {
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}

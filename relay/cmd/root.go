@@ -1,0 +1,126 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/pkg/hubble/relay"
+	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/version"
+)
+
+type options struct {
+	listen  transport.Target
+	agents  transport.Target // Address is that of the Peer service
+	peers   map[string]string
+	timeout time.Duration
+}
+
+// Execute runs the command line and returns the exit code: 0, or 2 after an error.
+func Execute(args []string, out, errOut io.Writer) int {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	var o options
+	c := &cobra.Command{Use: "weir-relay", Short: "Serve the flows of all nodes at one address", Version: version.String(),
+		Args: cobra.NoArgs, SilenceErrors: true, SilenceUsage: true,
+		RunE: func(*cobra.Command, []string) error { return o.run(ctx, slog.New(slog.NewTextHandler(errOut, nil))) }}
+	f := c.Flags()
+	f.StringVar(&o.listen.Address, "listen-address", "127.0.0.1:4245", "IP:PORT or unix://PATH; an address other than loopback needs --listen-tls-dir")
+	f.StringVar((*string)(&o.listen.Certificates), "listen-tls-dir", "", "folder with ca.crt, tls.crt and tls.key for mutual TLS with clients")
+	f.StringVar(&o.agents.Address, "peer-service", "", "HOST:PORT or unix://PATH of an agent that lists the nodes")
+	f.StringToStringVar(&o.peers, "peer", nil, "a node as NAME=ADDRESS, instead of --peer-service; may be repeated")
+	f.StringVar((*string)(&o.agents.Certificates), "tls-dir", "", "folder with ca.crt, tls.crt and tls.key for mutual TLS with the agents")
+	f.StringVar(&o.agents.ServerName, "tls-server-name", transport.AgentName, "DNS name in the certificates of the agents")
+	f.DurationVar(&o.timeout, "node-timeout", 2*time.Second, "how long a request waits for a node")
+	c.SetArgs(args)
+	c.SetOut(out)
+	if err := c.Execute(); err != nil {
+		fmt.Fprintln(errOut, "weir-relay:", err)
+		return 2
+	}
+	return 0
+}
+
+func (o *options) validate() error {
+	if (o.agents.Address == "") == (len(o.peers) == 0) {
+		return errors.New("give either --peer-service or --peer")
+	}
+	if o.timeout <= 0 {
+		return errors.New("--node-timeout must be positive, such as 2s")
+	}
+	addresses := slices.Collect(maps.Values(o.peers))
+	if o.agents.Address != "" {
+		addresses = append(addresses, o.agents.Address)
+	}
+	for _, a := range addresses {
+		if network, _, err := (transport.Target{Address: a}).Split(); err != nil {
+			return err
+		} else if network == "tcp" && o.agents.Certificates == "" {
+			return fmt.Errorf("the agent at %s requires mutual TLS; give --tls-dir", a)
+		}
+	}
+	for _, certs := range []transport.Certificates{o.agents.Certificates, o.listen.Certificates} {
+		if certs == "" {
+			continue
+		}
+		if _, err := certs.Leaf(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *options) open() (net.Listener, error) {
+	network, address, err := o.listen.Split()
+	if err != nil {
+		return nil, err
+	}
+	if network == "unix" {
+		if o.listen.Certificates != "" {
+			return nil, errors.New("a unix socket has no TLS; leave out --listen-tls-dir")
+		}
+		if _, err := net.DialTimeout(network, address, time.Second); errors.Is(err, syscall.ECONNREFUSED) {
+			if info, err := os.Lstat(address); err == nil && info.Mode().Type() == fs.ModeSocket {
+				os.Remove(address) // left by a relay that was killed
+			}
+		}
+	} else if a, _ := netip.ParseAddrPort(address); !a.Addr().IsLoopback() && !o.listen.TLS() {
+		return nil, fmt.Errorf("anybody who reaches %s could read all flows; give --listen-tls-dir, or listen on 127.0.0.1", address)
+	}
+	return net.Listen(network, address)
+}
+
+func (o *options) run(ctx context.Context, log *slog.Logger) error {
+	if err := o.validate(); err != nil {
+		return err
+	}
+	l, err := o.open()
+	if err != nil {
+		return fmt.Errorf("--listen-address: %w", err)
+	}
+	r := relay.New(o.timeout)
+	targets := map[string]transport.Target{}
+	for name, address := range o.peers {
+		targets[name] = transport.Target{Address: address, Certificates: o.agents.Certificates, ServerName: o.agents.ServerName}
+	}
+	r.Set(targets)
+	if o.agents.Address != "" {
+		go r.Discover(ctx, o.agents, log)
+	}
+	log.Info("Serving flows", "address", l.Addr().String(), "tls", o.listen.TLS())
+	return transport.Serve(ctx, l, o.listen.Certificates, transport.Handler(r), log)
+}
