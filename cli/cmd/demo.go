@@ -19,6 +19,7 @@ import (
 
 func (a *app) labDemo(o *labOptions) *cobra.Command {
 	var expected, denied, allowed string
+	var page bool
 	c := &cobra.Command{Use: "demo FOLDER", Args: exactArgs(1),
 		Short: "compare the folder's truth table, from real packets, with the expected one",
 		Long: "Starts a lab of the folder, sends packets for the whole matrix, prints the table and the one in FOLDER/lab/expected.txt,\n" +
@@ -29,12 +30,16 @@ func (a *app) labDemo(o *labOptions) *cobra.Command {
 				expected = filepath.Join(args[0], "lab", "expected.txt")
 			}
 			o.dir = fmt.Sprintf("%s-demo-%d", o.dir, os.Getpid())
+			if page {
+				return a.demoPage(c.Context(), o, args[0])
+			}
 			return a.runDemo(c.Context(), o, args[0], expected, [][2]string{{"denied", denied}, {"allowed", allowed}})
 		}}
 	c.Flags().StringVar(&expected, "expected", "", "file with the expected table (default FOLDER/lab/expected.txt)")
 	c.Flags().StringVar(&denied, "denied", "ops/scanner shop/api:http", "a denied connection to explain, \"SRC DST:PORT\"")
 	c.Flags().StringVar(&allowed, "allowed", "shop/frontend shop/api:http", "an allowed connection to explain")
 	c.Flags().StringVar(&o.bpffs, "bpffs", "/sys/fs/bpf", "a mounted bpffs")
+	c.Flags().BoolVar(&page, "ui", false, "show the packets in a browser instead, and keep the lab until interrupted")
 	return c
 }
 
@@ -74,6 +79,21 @@ func (a *app) runDemo(ctx context.Context, o *labOptions, folder, expected strin
 		return errNo
 	}
 	return nil
+}
+
+// demoPage sends the packets of the matrix once, and serves the page until ctx ends.
+func (a *app) demoPage(ctx context.Context, o *labOptions, folder string) (err error) {
+	l, _, err := a.labUp(ctx, o, folder)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
+	if _, err := probe.Matrix(ctx, l, o.timeout); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.out, "send more packets with: weir lab --dir %s probe\n", l.Dir())
+	a.socket = l.Socket()
+	return a.serveUI(ctx, uiOptions{})
 }
 
 // demoEnforced probes with the folder's policies in force and explains the pairs.

@@ -29,15 +29,17 @@ func (a *app) observe() *cobra.Command {
 	var (
 		q                 flowQuery
 		conditions        flowConditions
+		server            flowServer
 		all, printFilters bool
 	)
 	c := &cobra.Command{Use: "observe", Short: "print recent flows, and follow new ones", Args: exactArgs(0),
 		Long: "Prints the last 20 flows of the agent's history that match: verdicts, drops, ends of connections, HTTP requests and DNS\n" +
 			"queries. Different flags must all match; a repeated flag matches any of its values; --not excludes the flows that match\n" +
 			"the next flag. Changes of the agent are printed only with --type agent. Lost events are a line of the output.\n" +
-			"-o is compact (the default), table or json. The exit code is 0 even if nothing matches. docs/flows.md has the details.",
+			"-o is compact (the default), table, json or jsonpb (the JSON of Hubble). The exit code is 0 even if nothing matches.\n" +
+			"docs/flows.md has the details.",
 		Example:     "  weir observe --last 5 --verdict deny\n  weir observe --since 1m --namespace shop --not --port 53 -o json",
-		Annotations: map[string]string{moreFormats: "compact"}}
+		Annotations: map[string]string{moreFormats: "compact jsonpb"}}
 	fl := c.Flags()
 	fl.BoolVarP(&q.follow, "follow", "f", false, "print new flows until interrupted")
 	fl.IntVar(&q.last, "last", 0, "print the newest `N` flows that match")
@@ -47,6 +49,7 @@ func (a *app) observe() *cobra.Command {
 	fl.Func("until", "only flows until `TIME`", setTime(&q.until))
 	fl.BoolVar(&printFilters, "print-filters", false, "print the filters as JSON, for the API or an export, instead of flows")
 	conditions.addFlags(fl)
+	server.addFlags(fl)
 	c.MarkFlagsMutuallyExclusive("last", "first", "all")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if q.allow, q.deny, err = conditions.filters(); err != nil {
@@ -67,6 +70,9 @@ func (a *app) observe() *cobra.Command {
 		}
 		if !fl.Changed("output") {
 			a.format = "compact"
+		}
+		if server.Address != "" || a.format == "jsonpb" {
+			return a.observeServer(c.Context(), server, q)
 		}
 		return a.readFlows(c.Context(), q, a.flowPrinter())
 	}

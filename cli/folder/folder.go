@@ -23,6 +23,8 @@ type Folder struct {
 	Tests  []*testfile.File
 	Broken []Broken         // tests that cannot be read
 	Unread []source.Problem // objects, files and subfolders that were left out
+
+	references *k8s.References // with which its policies were translated
 }
 
 // Broken is a test that cannot be read.
@@ -52,7 +54,7 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 	if err != nil {
 		return nil, err
 	}
-	f := &Folder{Path: paths[0], Unread: snap.Unread}
+	f := &Folder{Path: paths[0], Unread: snap.Unread, references: snap.References}
 	if f.Path == filesource.Stdin {
 		f.Path = "the standard input"
 	}

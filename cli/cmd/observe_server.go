@@ -1,0 +1,95 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/hubble/wire"
+)
+
+// flowServer is the agent or relay that a command asks by gRPC.
+type flowServer struct{ transport.Target }
+
+func (s *flowServer) addFlags(fl *pflag.FlagSet) {
+	fl.StringVar(&s.Address, "server", "", "ask the relay or agent at this `ADDRESS` by gRPC: HOST:PORT or unix://PATH")
+	fl.StringVar((*string)(&s.Certificates), "tls-dir", "", "`FOLDER` with ca.crt, tls.crt and tls.key for mutual TLS with --server")
+	fl.StringVar(&s.ServerName, "tls-server-name", "", "DNS `NAME` in the certificate of --server (default: its host)")
+}
+
+// client returns a client of --server, or else of the agent with this REST socket.
+func (s flowServer) client(socket string) (*transport.Client, error) {
+	s.Address = cmp.Or(s.Address, "unix://"+filepath.Join(filepath.Dir(socket), "hubble.sock"))
+	if _, _, err := s.Split(); err != nil {
+		return nil, usageError{"--server: " + err.Error()}
+	}
+	return transport.NewClient(s.Target), nil
+}
+
+// serverError adds the next thing to try to the error of a call.
+func serverError(c *transport.Client, err error) error {
+	if connect.IsWireError(err) {
+		return fmt.Errorf("%s: %w", c.Address, err)
+	}
+	return fmt.Errorf("cannot read flows from %s: %w; check that the agent or relay runs, and the flags --server and --tls-dir", c.Address, err)
+}
+
+// observeServer prints the flows of a query by gRPC. Notices about nodes go to the standard
+// error, except with -o jsonpb.
+func (a *app) observeServer(ctx context.Context, s flowServer, q flowQuery) error {
+	c, err := s.client(a.socket)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	r := &observerpb.GetFlowsRequest{
+		Number: uint64(q.last + q.first), First: q.first > 0, Follow: q.follow,
+		Weir: &flowv1.StreamOptions{Filters: wire.Filters(q.allow, q.deny), Events: a.format != "jsonpb"},
+	}
+	if !q.since.IsZero() {
+		r.Since = timestamppb.New(q.since)
+	}
+	if !q.until.IsZero() {
+		r.Until = timestamppb.New(q.until)
+	}
+	emit := a.flowPrinter()
+	var unprinted error
+	err = c.EachFlow(ctx, r, nil, func(m *observerpb.GetFlowsResponse) error {
+		unprinted = a.printResponse(m, emit)
+		return unprinted
+	})
+	if err == nil || unprinted != nil || q.follow && ctx.Err() != nil {
+		return unprinted
+	}
+	return serverError(c, err)
+}
+
+func (a *app) printResponse(m *observerpb.GetFlowsResponse, emit func(gen.Event) error) error {
+	if a.format == "jsonpb" {
+		text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
+		if err != nil {
+			return err
+		}
+		return json.NewEncoder(a.out).Encode(json.RawMessage(text)) // protojson varies its spaces
+	}
+	if status := m.GetNodeStatus(); status != nil {
+		fmt.Fprintln(a.errOut, "weir:", wire.NodeNotice(status))
+		return nil
+	}
+	var e gen.Event
+	if err := json.Unmarshal([]byte(m.GetEvent()), &e); err != nil {
+		return fmt.Errorf("reading a flow of the node %q: %w", m.NodeName, err)
+	}
+	return emit(e)
+}

@@ -1,0 +1,128 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/google/shlex"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/offline/render"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/ui"
+)
+
+// uiOptions are the flags of weir ui.
+type uiOptions struct {
+	flowServer
+	port                       uint16
+	folder                     string
+	node, cluster, enforcement string // with which the folder is read
+}
+
+func (a *app) ui() *cobra.Command {
+	o := uiOptions{cluster: clusterName, enforcement: "default"}
+	c := &cobra.Command{Use: "ui", Short: "show flows, policies and endpoints in a browser", Args: exactArgs(0),
+		Long: "Serves a page on 127.0.0.1 and prints its address, which contains a secret. The page shows the flows of the node's agent,\n" +
+			"or with --server those of a relay. It changes nothing. docs/hubble.md has the details.",
+		RunE: func(c *cobra.Command, _ []string) error { return a.serveUI(c.Context(), o) }}
+	o.addFlags(c.Flags())
+	c.Flags().Uint16Var(&o.port, "port", 0, "port of the page; 0: any free one")
+	c.Flags().StringVarP(&o.folder, "folder", "f", "", "policies and pods on which the page tries changes (default: the agent's source-dir)")
+	return c
+}
+
+// serveUI serves the page until ctx ends.
+func (a *app) serveUI(ctx context.Context, o uiOptions) error {
+	if o.Address == "" {
+		agent := a.agent()
+		defer agent.Close()
+		config, err := agent.Config(ctx)
+		if err != nil {
+			return err
+		}
+		o.folder, o.node, o.cluster, o.enforcement = cmp.Or(o.folder, config.PolicyDir), config.NodeName, config.ClusterName, string(config.PolicyMode)
+	}
+	source, err := o.client(a.socket)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if _, err := source.GetStatus(ctx, &flowv1.GetStatusRequest{}); err != nil {
+		return serverError(source, err)
+	}
+	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", o.port))
+	if err != nil {
+		return fmt.Errorf("%w; give another --port", err)
+	}
+	page := &ui.Page{Secret: rand.Text(), Source: source, Filters: parseFilters, Diff: o.diff}
+	s := &http.Server{Handler: page.Handler(), ReadHeaderTimeout: time.Minute}
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	fmt.Fprintf(a.out, "open http://%s/%s/ in a browser; end with Ctrl-C\n", l.Addr(), page.Secret)
+	if err := s.Serve(l); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// parseFilters reads the filter flags of weir observe from a line of text.
+func parseFilters(text string) (*flowv1.Filters, error) {
+	var conditions flowConditions
+	fl := pflag.NewFlagSet("filter", pflag.ContinueOnError)
+	fl.SetOutput(io.Discard)
+	conditions.addFlags(fl)
+	words, err := shlex.Split(text)
+	if err == nil {
+		err = fl.Parse(words)
+	}
+	if err == nil && fl.NArg() > 0 {
+		err = fmt.Errorf("%q needs a flag before it", fl.Arg(0))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w\n\n%s", err, fl.FlagUsages())
+	}
+	allow, deny, err := conditions.filters()
+	return wire.Filters(allow, deny), err
+}
+
+// diff compares the folder with a copy in which a draft replaces a policy.
+func (o uiOptions) diff(id string, draft []byte) (string, error) {
+	if o.folder == "" {
+		return "", errors.New("trying a change needs a folder with the policies and pods: start weir ui with --folder, or run: weir policy diff OLD NEW")
+	}
+	mode, err := policytypes.ParseMode(o.enforcement)
+	if err != nil {
+		return "", err
+	}
+	old, err := folder.Read(o.folder, filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}, mode)
+	if err != nil {
+		return "", err
+	}
+	now, err := old.Replace(id, draft)
+	if err != nil {
+		return "", err
+	}
+	d, err := diffFolders(old, now, scope{})
+	if err != nil {
+		return "", err
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "Compared with the pods and policies in %s.\n\n", o.folder)
+	err = render.DiffText(&text, d)
+	changes, _, _ := strings.Cut(text.String(), "\n### ") // the summary in Markdown repeats them
+	return strings.ReplaceAll(changes, o.folder+"/", ""), err
+}

@@ -1,0 +1,163 @@
+// Drives the page in Chromium; test/hubble starts it. Arguments: the browser, the page of a lab
+// of examples/shop, and a page that gets 10,000 flows a second.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+const [executablePath, shop, flood] = process.argv.slice(2);
+const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server", "--disable-gpu"] });
+const page = await browser.newPage({ viewport: { width: 1440, height: 860 } });
+page.setDefaultTimeout(120_000);
+await page.addInitScript(axe.source);
+const faults = [];
+page.on("pageerror", (e) => faults.push(e.stack));
+page.on("console", (m) => m.text().includes("Content Security Policy") && faults.push(m.text()));
+page.on("request", (r) => r.url().startsWith(shop) || r.url().startsWith(flood) || faults.push(`loaded ${r.url()}`));
+
+const find = (selector, hasText) => page.locator(selector, { hasText }).first();
+const see = (selector, text) => find(selector, text).waitFor();
+const click = (selector, text) => find(selector, text).click();
+const filter = async (text) => {
+  await find("form input").fill(text);
+  await page.keyboard.press("Enter");
+};
+
+// audit checks the accessibility of the present view; in the second theme, only its colours.
+async function audit(name) {
+  for (const [colorScheme, runOnly] of [["dark", ["color-contrast"]], ["light", undefined]]) {
+    await page.emulateMedia({ colorScheme });
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${colorScheme}.png` });
+    const found = await page.evaluate(async (options) => (await axe.run(options)).violations, { runOnly, preload: false, resultTypes: ["violations"] });
+    faults.push(...found.map((v) => `${name}, ${colorScheme}: ${v.id}: ${v.nodes[0].html}`));
+  }
+}
+
+const policies = readFileSync(new URL("../../examples/shop/policies.yaml", import.meta.url), "utf8").split("\n");
+const lineOf = (text) => policies.indexOf(text) + 1;
+
+const steps = {
+  async "the map has namespaces, and allowed and denied edges"() {
+    await page.goto(shop);
+    await see(".status", "default/lab");
+    await see(".namespace", "ops");
+    await see('[aria-label="shop/frontend → shop/api 9000/TCP allowed"]');
+    await see('[aria-label="ops/scanner → shop/api 9000/TCP denied"]');
+    await audit("map");
+  },
+
+  async "one click leads from a blocked connection to policy, file and line"() {
+    await click(".denials a", "shop/db → ops/console");
+    await see("aside", "shop/db is isolated at egress");
+    await see(".card", new RegExp(`NetworkPolicy shop/default-deny.*policies.yaml:${lineOf("  name: default-deny") - 3}YAML`));
+    await click(".denials a", "world → shop/db");
+    await see("aside .badge", "denied");
+    await see(".card", new RegExp(`NetworkPolicy shop/db.*policies.yaml:${lineOf("  name: db") - 3}YAML`));
+    await click('[aria-label="ops/scanner → shop/api 9000/TCP denied"]');
+    await see("aside h3", "Denied by the rule ingressDeny[0]");
+    await see(".card", "CiliumNetworkPolicy shop/operators");
+    await see(".place", `policies.yaml:${lineOf("  ingressDeny:") + 1}`);
+    await see("mark", "app: scanner");
+    await see("aside h3", "It would be allowed");
+  },
+
+  async "the address holds the state"() {
+    await filter("--from ops/ --to shop/");
+    await page.waitForURL(/filter=/);
+    await page.reload();
+    await see("mark", "app: scanner");
+    await see(".workload", "scanner");
+    assert.equal(await page.locator(".workload").count(), 5);
+    await audit("verdict");
+  },
+
+  async "the policy page shows the selected pods and the effect of a change"() {
+    await click(".card a");
+    await see("aside h3", "Selects 3 pods");
+    const yaml = await find("textarea").inputValue();
+    await click("button", "my edit");
+    await see(".diff", "nothing differs");
+    await find("textarea").fill(yaml.replace("ingressDeny", "ingresDeny"));
+    await click("button", "my edit");
+    await see(".problem", "ingresDeny");
+    await click("button", "deleted");
+    await see(".diff", "ops/console ->");
+    await find("textarea").fill(yaml.replace("app: scanner", "app: other"));
+    await click("button", "my edit");
+    await see(".diff", "ops/scanner ->");
+    await audit("policies");
+  },
+
+  async "an endpoint has a timeline"() {
+    await click(".chips a", "shop/api");
+    await see(".timeline", /policy\.swap.*ready/);
+    await audit("endpoints");
+  },
+
+  async "the table is filtered and used by keyboard"() {
+    await find("nav a", "Flows").press("Enter");
+    await filter("--verdit deny");
+    await see(".problem", "unknown flag: --verdit");
+    await filter("--label 'app in (api)' --not --type end --proto tcp");
+    await see("[role=row]", "default deny by shop/");
+    for (const row of await page.locator("[role=rowgroup] > :not(.gap)").allTextContents()) assert.match(row, /shop\/api/);
+    for (let i = 0; i < 5; i++) await page.keyboard.press("Tab");
+    for (const row of [0, 1]) {
+      await page.keyboard.press("ArrowDown");
+      await see(`#row-${row}.selected`);
+    }
+    await see("aside .badge");
+    await see(".tally", "paused");
+    await audit("flows");
+    await page.keyboard.press("Escape");
+    await find("aside").waitFor({ state: "detached" });
+  },
+
+  async "the theme can be switched"() {
+    const paper = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+    const light = await paper();
+    await click("button", "Theme");
+    assert.notEqual(await paper(), light);
+  },
+
+  async "the map shows loops, many ports and missing nodes"() {
+    await page.goto(flood);
+    await see('[aria-label="x/p → x/p 1/TCP audit"]');
+    await see(".map text", "+2");
+    await see(".notice", "no answer from far");
+  },
+
+  // Only make soak limits the CPU time: on a busy machine the stream lasts longer, so the page draws more often.
+  async "10,000 flows a second leave the page idle most of the time"() {
+    await see(".status", "very busy");
+    const devtools = await page.context().newCDPSession(page);
+    await devtools.send("Performance.enable", { timeDomain: "threadTicks" });
+    await page.evaluate(() => {
+      window.longTasks = [];
+      new PerformanceObserver((list) => longTasks.push(...list.getEntries().map((e) => e.duration))).observe({ type: "longtask" });
+      location.hash = "view=flows";
+    });
+    await see(".gap", "7 events lost");
+    const cpu = Object.fromEntries((await devtools.send("Performance.getMetrics")).metrics.map((m) => [m.name, m.value]));
+    console.log(`flows of 2 s: main thread ${cpu.TaskDuration} s; long tasks in ms: [${await page.evaluate(() => longTasks)}]`);
+    if (process.env.WEIR_SOAK) assert.ok(cpu.TaskDuration < 1);
+    await see(".tally", "20,001 events; the newest 5,000 are kept");
+    await see("[role=row]", "GET /<img src=x> 403");
+    await find("[role=grid]").evaluate((grid) => (grid.scrollTop = grid.scrollHeight));
+    await see("#row-4999");
+    assert.ok((await page.locator("[role=row]").count()) < 50);
+  },
+};
+
+try {
+  for (const [name, step] of Object.entries(steps)) {
+    console.log(name);
+    await step();
+  }
+  assert.deepEqual(faults, []);
+} catch (e) {
+  console.log(faults, await page.locator("body").innerText());
+  throw e;
+} finally {
+  await browser.close();
+}

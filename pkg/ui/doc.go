@@ -1,0 +1,24 @@
+// Package ui serves the page of weir ui.
+//
+// # What
+//
+// The folder page holds the page as it is served: JavaScript modules without a build step.
+// Page passes its questions to an agent or a relay.
+//
+// # Neighbours
+//
+// cli/cmd gives it the parser of filters and the comparison of policies. test/hubble runs
+// browser.test.js in Chromium.
+//
+// # Rules
+//
+// Every path begins with a secret, because other users and other web pages can reach a
+// loopback port. The page changes nothing and loads nothing from elsewhere. vendor.sh copies
+// the libraries of package-lock.json to page/lib, so a Go build needs no Node.js.
+//
+// # Try it
+//
+//	bin/weir lab demo examples/shop --ui
+package ui
+
+//go:generate sh vendor.sh

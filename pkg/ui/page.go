@@ -1,0 +1,142 @@
+package ui
+
+import (
+	"context"
+	"crypto/subtle"
+	"embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/hubble/wire"
+)
+
+//go:embed page
+var files embed.FS
+
+const (
+	callTimeout = 30 * time.Second
+	maxDraft    = 1 << 20 // bytes
+	history     = 1000    // flows with which the table starts
+)
+
+// Page is the server of the page. All fields are required.
+type Page struct {
+	Secret string // the first segment of all paths
+	Source *transport.Client
+	// Filters parses the filter flags of weir observe.
+	Filters func(text string) (*flowv1.Filters, error)
+	// Diff describes the effect of replacing the policy kind/namespace/name by a draft in
+	// YAML. An empty draft deletes the policy.
+	Diff func(id string, draft []byte) (string, error)
+}
+
+// Handler serves the page at /SECRET/.
+func (p *Page) Handler() http.Handler {
+	static, _ := fs.Sub(files, "page") // the name is valid
+	mux := http.NewServeMux()
+	mux.Handle("GET /", http.FileServerFS(static))
+	mux.HandleFunc("GET /api/{question}", p.answer)
+	mux.HandleFunc("GET /api/stream", p.stream)
+	mux.HandleFunc("POST /api/diff", p.diff)
+	inner := http.StripPrefix("/"+p.Secret, mux)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Cache-Control", "no-store")
+		secret, _, below := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+		if !below || subtle.ConstantTimeCompare([]byte(secret), []byte(p.Secret)) != 1 {
+			http.Error(w, "Open the whole address that weir ui printed; it changes with each start.", http.StatusForbidden)
+			return
+		}
+		inner.ServeHTTP(w, r)
+	})
+}
+
+func (p *Page) answer(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+	defer cancel()
+	m, err := p.ask(ctx, r.PathValue("question"), r.FormValue("q"))
+	var text []byte
+	if err == nil {
+		text, err = protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
+	}
+	reply(w, "application/json", text, err)
+}
+
+func (p *Page) ask(ctx context.Context, question, argument string) (proto.Message, error) {
+	switch question {
+	case "status":
+		return p.Source.GetStatus(ctx, &flowv1.GetStatusRequest{})
+	case "flow":
+		return p.Source.Explain(ctx, &flowv1.ExplainRequest{Uuid: argument})
+	case "policies":
+		return p.Source.ListPolicies(ctx, &flowv1.ListPoliciesRequest{Detail: argument})
+	case "endpoints":
+		return p.Source.ListEndpoints(ctx, &flowv1.ListEndpointsRequest{Detail: argument})
+	case "map":
+		filters, err := p.Filters(argument)
+		if err != nil {
+			return nil, err
+		}
+		return p.Source.GetMap(ctx, &flowv1.GetMapRequest{Filters: filters})
+	}
+	return nil, fmt.Errorf("%q is not a question of the page", question)
+}
+
+// reply writes an answer, or an error as a sentence for the page.
+func reply(w http.ResponseWriter, contentType string, body []byte, err error) {
+	if failed, ok := errors.AsType[*connect.Error](err); ok {
+		http.Error(w, failed.Message(), http.StatusBadGateway)
+	} else if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	} else {
+		w.Header().Set("Content-Type", contentType)
+		w.Write(body)
+	}
+}
+
+// stream follows flows as lines of JSON: events of GET /flow, and notices of the type "node".
+func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
+	filters, err := p.Filters(r.FormValue("q"))
+	begun := false
+	if err == nil {
+		out := http.NewResponseController(w)
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		q := &observerpb.GetFlowsRequest{Number: history, Follow: true, Weir: &flowv1.StreamOptions{Filters: filters, Events: true}}
+		err = p.Source.EachFlow(r.Context(), q, func() { begun = true; out.Flush() }, func(m *observerpb.GetFlowsResponse) error {
+			if status := m.GetNodeStatus(); status != nil {
+				json.NewEncoder(w).Encode(map[string]any{"type": "node", "time": m.Time.AsTime(), "text": wire.NodeNotice(status)})
+			} else {
+				fmt.Fprintln(w, m.GetEvent())
+			}
+			return out.Flush()
+		})
+	}
+	if !begun {
+		reply(w, "text/plain", nil, err)
+	}
+}
+
+func (p *Page) diff(w http.ResponseWriter, r *http.Request) {
+	draft, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxDraft))
+	var text string
+	if err == nil {
+		text, err = p.Diff(r.URL.Query().Get("q"), draft)
+	}
+	reply(w, "text/plain; charset=utf-8", []byte(text), err)
+}

@@ -1,0 +1,90 @@
+// Links, calls and small parts that all views use.
+import { h } from "./lib/preact.js";
+import { useEffect, useState } from "./lib/hooks.js";
+import htm from "./lib/htm.js";
+
+export const html = htm.bind(h);
+
+// The state of the page is the fragment of its address: view, filter, flow, policy, endpoint.
+export const state = () => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
+
+// link returns the address of the present state with changes. An empty value removes its key.
+export const link = (changes) => "#" + new URLSearchParams(Object.entries({ ...state(), ...changes }).filter(([, v]) => v));
+
+// viewLink returns the address of a view in which only the given things are selected.
+export const viewLink = (view, selected) => link({ view, flow: "", policy: "", endpoint: "", ...selected });
+
+export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
+
+// call returns the response of the server, or throws its message.
+export async function call(question, argument, options) {
+  const response = await fetch(`api/${question}?q=${encodeURIComponent(argument ?? "")}`, options).catch(() => {
+    throw new Error("weir ui does not answer; start it again and open the address that it prints");
+  });
+  if (!response.ok) throw new Error((await response.text()).trim());
+  return response;
+}
+
+// useAnswer returns {data} or {error}, and {} at first. With every (ms) it asks again while the page is visible.
+export function useAnswer(question, argument, every) {
+  const [answer, set] = useState({});
+  useEffect(() => {
+    const end = new AbortController();
+    (async () => {
+      do {
+        const next = await call(question, argument, { signal: end.signal })
+          .then((r) => r.json())
+          .then((data) => ({ data }), (e) => ({ error: e.message }));
+        if (!end.signal.aborted) set(next);
+        do await sleep(every ?? 1000);
+        while (document.hidden);
+      } while (every && !end.signal.aborted);
+    })();
+    return () => end.abort();
+  }, [question, argument]);
+  return answer;
+}
+
+export const count = (n, noun) => `${Number(n).toLocaleString("en")} ${noun}${n == 1 ? "" : "s"}`;
+export const fullName = (o) => (o.namespace ? `${o.namespace}/${o.name}` : o.name);
+export const place = (file, line) => (line ? `${file}:${line}` : file);
+export const baseName = (file) => (!file || file.startsWith("kubernetes/") ? "Kubernetes" : file.split("/").pop());
+
+export const Problem = ({ text }) => text && html`<pre class="problem" role="alert">${text}</pre>`;
+export const Pending = ({ error }) => (error ? html`<${Problem} text=${error} />` : html`<p class="empty">Loading…</p>`);
+export const Missing = ({ nodes }) => nodes.length > 0 && html`<p class="notice">Incomplete: no answer from ${nodes.join(", ")}.</p>`;
+export const Chips = ({ items }) => html`<ul class="chips">${items.map((item) => html`<li>${item}</li>`)}</ul>`;
+
+// Panel shows the details of the thing that is selected under a key of the state.
+export function Panel({ of, title, children }) {
+  useEffect(() => {
+    const opener = document.activeElement;
+    const close = (e) => e.key == "Escape" && e.target.tagName != "TEXTAREA" && (location.hash = link({ [of]: "" }));
+    if (opener.role != "grid") document.querySelector("aside")?.focus(); // the arrow keys stay with the table
+    addEventListener("keydown", close);
+    return () => {
+      removeEventListener("keydown", close);
+      if (document.activeElement.matches("body, aside, aside *")) opener.focus({ preventScroll: true });
+    };
+  }, []);
+  return html`<aside aria-label="Details" tabindex="-1">
+    <div class="bar"><h2>${title}</h2><a class="button" href=${link({ [of]: "" })}>Close</a></div>
+    ${children}
+  </aside>`;
+}
+
+// Listing is a table with a search box. cells returns the cells of an item, text its searched text.
+export function Listing({ noun, head, items, text, cells, selected }) {
+  const most = 300;
+  const [search, setSearch] = useState("");
+  const found = items.filter((item) => text(item).toLowerCase().includes(search.toLowerCase()));
+  return html`
+    <div class="bar">
+      <input type="search" aria-label="Search ${noun}" placeholder="Search ${noun}" onInput=${(e) => setSearch(e.target.value)} />
+      <span class="muted">${Math.min(found.length, most)} of ${items.length}</span>
+    </div>
+    <div class="scroll"><table>
+      <thead><tr>${head.map((name) => html`<th>${name}</th>`)}</tr></thead>
+      <tbody>${found.slice(0, most).map((item) => html`<tr class=${selected(item) ? "selected" : ""}>${cells(item).map((c) => html`<td>${c}</td>`)}</tr>`)}</tbody>
+    </table></div>`;
+}

@@ -1,0 +1,48 @@
+// The policies in force, the pods that they select, and the effect of a change.
+import { useState } from "./lib/hooks.js";
+import { baseName, call, Chips, count, fullName, html, link, Listing, Missing, Panel, Pending, place, Problem, useAnswer, viewLink } from "./common.js";
+
+function Draft({ policy }) {
+  const [draft, setDraft] = useState(policy.yaml);
+  const [result, setResult] = useState({});
+  const compare = async (body) => {
+    setResult({ busy: true, text: "Comparing…" });
+    setResult(await call("diff", policy.id, { method: "POST", body }).then(async (r) => ({ text: await r.text() }), (e) => ({ error: e.message })));
+  };
+  return html`
+    <h3><label for="draft">Try a change</label> <span class="muted">Nothing is applied or saved.</span></h3>
+    <textarea id="draft" rows="14" wrap="off" spellcheck=${false} value=${draft} onInput=${(e) => setDraft(e.target.value)} />
+    <p class="bar">
+      <button onClick=${() => result.busy || compare(draft)}>What would my edit change?</button>
+      <button onClick=${() => result.busy || compare("")}>What if it is deleted?</button>
+    </p>
+    <${Problem} text=${result.error} />
+    <div class="diff" aria-live="polite">${result.text?.split("\n").map((line) => line && html`<p class=${line.startsWith(" ") ? "muted" : ""}>${line}</p>`)}</div>`;
+}
+
+function Policy({ policy: p }) {
+  const most = 50;
+  const pods = p.pods.slice(0, most).map((name) => html`<a href=${viewLink("endpoints", { endpoint: name })}>${name}</a>`);
+  return html`
+    <p class="place">${place(p.file, p.line)}</p>
+    <p><a href=${viewLink("flows", { filter: `--policy ${p.id}` })}>Show the flows that it decided</a></p>
+    <h3>Selects ${count(p.pods.length, "pod")}</h3>
+    <${Chips} items=${p.pods.length > most ? [...pods, "…"] : pods} />
+    ${p.yaml && html`<${Draft} key=${p.yaml} policy=${p} />`}`;
+}
+
+export function Policies({ id }) {
+  const { data, error } = useAnswer("policies", id, 5000);
+  if (!data) return html`<main><${Pending} error=${error} /></main>`;
+  const chosen = data.policies.find((p) => p.id == id);
+  const cells = (p) => [html`<a href=${link({ policy: p.id })}>${fullName(p)}</a>`, p.kind, p.pods.length, p.isolates.join(", ") || "nothing", place(baseName(p.file), p.line)];
+  return html`
+    <main>
+      <${Missing} nodes=${data.unavailableNodes} />
+      <${Listing} noun="policies" head=${["Policy", "Kind", "Pods", "Isolates", "Source"]} items=${data.policies} cells=${cells}
+        text=${(p) => `${p.id} ${p.pods}`} selected=${(p) => p == chosen} />
+    </main>
+    ${id && html`<${Panel} key=${id} of="policy" title=${chosen ? `${chosen.kind} ${fullName(chosen)}` : id}>
+      ${chosen ? html`<${Policy} policy=${chosen} />` : html`<p>This policy is not in force.</p>`}
+    <//>`}`;
+}

@@ -1,0 +1,63 @@
+// The panel that explains one flow.
+import { Chips, fullName, html, Panel, Pending, place, useAnswer, viewLink } from "./common.js";
+import { Outcome, peer, port, time, traffic } from "./event.js";
+
+// Yaml shows a policy. If a rule begins at line, it shows the part around the rule and marks the rule.
+function Yaml({ policy: { yaml, yamlLine }, line }) {
+  if (!yaml) return html`<p class="muted">Its text is not available here; it may have been deleted.</p>`;
+  const lines = yaml.trimEnd().split("\n");
+  const indent = (text) => text.search(/[^\s]/);
+  const start = yamlLine && lines[line - yamlLine] ? line - yamlLine : -1;
+  let end = start + 1;
+  while (start >= 0 && end < lines.length && (indent(lines[end]) > indent(lines[start]) || /^\s*(#|$)/.test(lines[end]))) end++;
+  const near = (i) => start < 0 || (i >= start - 6 && i < end + 4);
+  return html`<pre class="yaml">${lines.map((text, i) => near(i) && html`
+    <${i >= start && i < end ? "mark" : "span"} data-line=${yamlLine ? yamlLine + i : ""}>${text + "\n"}<//>`)}</pre>`;
+}
+
+const PolicyLink = ({ policy: p }) => html`<a href=${viewLink("policies", { policy: p.id })}>${p.kind} ${fullName(p)}</a>`;
+
+function Place({ file, line }) {
+  const name = file.split("/").pop();
+  return html`<p class="place"><span class="muted">${file.slice(0, file.length - name.length)}</span><b>${place(name, line)}</b></p>`;
+}
+
+function Rule({ rule, event: e }) {
+  const [p] = rule.policies;
+  const verb = e.closed ? "Decided" : e.outcome == "dropped" || e.outcome == "audit" ? "Denied" : "Allowed";
+  if (rule.kind == "policy") return html`
+    <h3>${verb} by the rule ${rule.section}[${rule.index}]</h3>
+    <div class="card"><${PolicyLink} policy=${p} /><${Place} file=${p.file} line=${rule.line || p.line} /><${Yaml} policy=${p} line=${rule.line} /></div>`;
+  if (rule.kind != "default-deny" || e.closed) return html`<h3>${verb} without a rule</h3><p>${rule.text}</p>`;
+  return html`
+    <h3>Denied by default</h3>
+    <p>No rule allows this. <b>${peer(e.direction == "egress" ? e.source : e.destination)}</b> is isolated at ${e.direction}, because it is selected by:</p>
+    ${rule.policies.map((p) => html`<div class="card">
+      <${PolicyLink} policy=${p} /><${Place} file=${p.file} line=${p.line} />
+      <details><summary>YAML</summary><${Yaml} policy=${p} /></details>
+    </div>`)}`;
+}
+
+const End = ({ title, end }) => html`
+  <h3>${title}</h3>
+  <p>${end.pod && html`<a href=${viewLink("endpoints", { endpoint: end.pod })}>${end.pod}</a>${" · "}`}
+    ${[end.ip, end.port && `port ${end.port}`, end.service && `Service ${end.service}`, ...(end.names ?? [])].filter(Boolean).join(" · ")}</p>
+  <${Chips} items=${end.labels ?? []} />`;
+
+export function Verdict({ uuid }) {
+  const { data, error } = useAnswer("flow", uuid);
+  if (!data) return html`<${Panel} of="flow" title="Flow"><${Pending} error=${error} /><//>`;
+  const e = JSON.parse(data.event);
+  const denies = data.verdictNow == "deny";
+  return html`<${Panel} of="flow" title="${peer(e.source)} → ${peer(e.destination)}">
+    <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${time(e.time)} · ${e.node}</span></p>
+    ${traffic(e) && html`<p>${traffic(e)}</p>`}
+    ${e.outcome == "audit" && html`<p class="notice">The endpoint is in audit mode, so the traffic was let through.</p>`}
+    ${data.verdictNow && data.verdictNow != e.verdict && html`<p class="notice">The present policies ${data.verdictNow} this connection at ${e.direction}.</p>`}
+    ${data.advice && html`<h3>Dropped: ${e.reason}</h3><p>${data.advice}</p>`}
+    ${data.rules.map((rule) => html`<${Rule} rule=${rule} event=${e} />`)}
+    ${data.changes.length > 0 && html`<h3>It would be ${denies ? "allowed" : "denied"}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
+    ${data.now && html`<details><summary>All matching rules, with the present policies</summary><pre>${data.now}</pre></details>`}
+    <${End} title="Source" end=${e.source} /><${End} title="Destination" end=${e.destination} />
+  <//>`;
+}
