@@ -7,6 +7,8 @@ CROSS ?= darwin-amd64 windows-amd64
 DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
 # Real servers and dig for the tests of the proxy; no package starts a service.
 DEBS += apache2-bin dnsmasq-base bind9-dnsutils
+# The generator of api/hubble, and the browser for the test of the page.
+DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-core
 
 .PHONY: help deps debs build cross demo lab test soak bench lint generate
 .DEFAULT_GOAL := help
@@ -16,6 +18,7 @@ help: ## list the targets
 
 deps: debs ## install the missing Debian packages and the Kubernetes programs for tests, mount bpffs
 	@test/kube/programs.sh || echo "going on without the Kubernetes programs" >&2
+	@[ pkg/ui/node_modules/.package-lock.json -nt pkg/ui/package-lock.json ] || (cd pkg/ui && npm ci) || echo "the test of the page needs Node.js 20 with npm" >&2
 
 debs:
 	@missing=; for p in $(DEBS); do dpkg-query -W -f='$${db:Status-Status}' $$p 2>/dev/null | grep -qx installed || missing="$$missing $$p"; done; \
@@ -35,12 +38,14 @@ build: ## compile the binaries into bin/ and the built-in data plane objects
 	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
 	@$(GO) build -o $(BIN)/weir ./cli
 	@$(GO) build -o $(BIN)/weir-operator ./operator
+	@$(GO) build -o $(BIN)/weir-relay ./relay
 
 cross: ## compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
 	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cli || exit 1; done
 
 demo: debs build ## bring examples/shop up, print its truth table from real packets, explain two verdicts (root)
 	@$(BIN)/weir lab demo examples/shop
+	@echo; echo "to see these packets in a browser, run as root: bin/weir lab demo examples/shop --ui"
 
 lab: build ## bring examples/shop up and leave it running (root); take it down with bin/weir lab down
 	@$(BIN)/weir lab up examples/shop
@@ -49,7 +54,7 @@ test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
 
 soak: deps build ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/cluster ./test/l7 ./pkg/...
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/cluster ./test/l7 ./test/hubble ./pkg/...
 
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench

@@ -1,0 +1,99 @@
+package hubble
+
+import (
+	"encoding/json"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+)
+
+const closeC = `apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: closed, namespace: t}
+spec: {podSelector: {matchLabels: {pod: c}}}
+`
+
+func TestTheRelayOverThreeNodes(t *testing.T) {
+	env := testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("curl"))
+	certs := testutils.Certificates(t, t.TempDir(), transport.AgentName)
+	files := map[string]string{"policy.yaml": closeC}
+	var pods []lab.Pod
+	for _, name := range []string{"a", "b", "c"} {
+		files[name+".yaml"], pods = box.PodYAML("t", name, "", ""), append(pods, lab.Pod{Namespace: "t", Name: name})
+	}
+	c := box.StartCluster(t, box.Options{
+		BPFRoot: env.BPFRoot, Files: files, AgentFlags: []string{"--hubble-listen-address=[::]:4244", "--hubble-tls-dir=" + certs},
+	}, lab.NodeSpecs(3), pods...)
+	n1, n2, weir := c.Boxes[0], c.Boxes[1], box.Binary(t, "weir")
+	send := func(from, to int, port uint16) func() {
+		return func() {
+			require.NoError(t, c.Record.Pods[from].Netns.Do(func() error {
+				conn, err := net.Dial("udp", netip.AddrPortFrom(c.Record.Pods[to].Addresses[0], port).String())
+				if err == nil {
+					defer conn.Close()
+					_, err = conn.Write([]byte("x"))
+				}
+				return err
+			}))
+		}
+	}
+
+	// The agent that lists the nodes is the one that is killed later.
+	background(t, n1.Node(), "weir-relay", "--peer-service=198.19.0.2:4244", "--tls-dir="+certs, "--node-timeout=1m").await("nodes=3")
+	const viaRelay = "--server=127.0.0.1:4245"
+	followed := background(t, n1.Node(), "weir", "observe", viaRelay, "-f")
+	followed.await(`t/b:1001 .*ingress allowed`, send(0, 1, 1001))
+	followed.await(`t/c:1002 .*ingress denied.*t/closed`, send(1, 2, 1002))
+	followed.await(`t/a:1003 .*ingress allowed`, send(2, 0, 1003))
+
+	// The history is in order across nodes. Within one, two CPUs may swap events.
+	var last, denied gen.Event
+	nodes := map[string]bool{}
+	for line := range strings.Lines(run(t, n1.Node(), weir, "observe", viaRelay, "--all", "--proto=udp", "--not", "--type=end", "-ojson")) {
+		var e gen.Event
+		require.NoError(t, json.Unmarshal([]byte(line), &e), line)
+		require.True(t, e.Node == last.Node || !e.Time.Before(last.Time), line)
+		if last, nodes[e.Node] = e, true; e.Rule.Kind == gen.RuleDefaultDeny {
+			denied = e
+		}
+	}
+	require.Len(t, nodes, 3)
+
+	// An agent gives the same answer by REST, on its gRPC socket and on TCP.
+	first := func(flags ...string) string {
+		return run(t, n1.Node(), weir, append([]string{"observe", "--socket", n1.Socket(), "--first=1", "--port=1001", "-ojson"}, flags...)...)
+	}
+	require.Contains(t, first(), `"t/a"`)
+	require.Equal(t, first(), first("--server=unix://"+n1.Dir()+"/run/hubble.sock"))
+	require.Equal(t, first(), first("--server=198.19.0.1:4244", "--tls-dir="+certs, "--tls-server-name=weir-agent"))
+	require.Contains(t, first("-ojsonpb"), `"pod_name":"a"`)
+
+	page := background(t, n1.Node(), "weir", "ui", viaRelay).url()
+	ask := func(question string, flags ...string) string {
+		return run(t, n1.Node(), "curl", append(flags, "-sS", "--noproxy", "*", page+"api/"+question)...)
+	}
+	require.Regexp(t, `policy.yaml.*matchLabels`, ask("flow?q="+denied.UUID))
+	require.Regexp(t, `"pods": *\["t/c"\]`, ask("policies"))
+	require.Regexp(t, `t/a.*t/b.*policy.swap.*t/c`, ask("endpoints?q=t/b"))
+	require.Contains(t, ask("diff", "-d", "x"), "weir policy diff OLD NEW")
+
+	require.NoError(t, n2.KillAgent())
+	followed.await("node default/n2 is unavailable")
+	followed.await(`t/a:1004 .*ingress allowed`, send(2, 0, 1004))
+	require.Contains(t, run(t, n1.Node(), weir, "observe", viaRelay), "node default/n2 is unavailable")
+	require.Regexp(t, `1002/UDP.*"unavailableNodes": *\["default/n2"\]`, ask("map"))
+	require.Regexp(t, `default/n2", *"state": *"unavailable`, ask("status"))
+	require.NoError(t, n2.StartReady(box.WaitReady))
+	followed.await("node default/n2 is connected")
+	followed.await(`t/b:1005 .*ingress allowed`, send(0, 1, 1005))
+	require.NoError(t, followed.stop())
+}
