@@ -66,6 +66,6 @@ func playAgainst(t *testing.T, name string, args []string) {
 	}
 	await("/public/last")
 	for line := range strings.Lines(string(seen)) {
-		require.Regexp(t, `^(GET|POST) ok /public/`, line)
+		require.Regexp(t, `^((GET|POST) ok /public/|<BADREQ>)`, line) // HAProxy refuses the WebSocket without a key
 	}
 }
