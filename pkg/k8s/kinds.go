@@ -98,6 +98,8 @@ func (k kind) read(version string, object []byte) (metadata, string, error) {
 	kept.ResourceVersion = ""
 	// The kubelet gives CNI the UID of a static pod, not that of its mirror in the API server.
 	kept.UID = cmp.Or(m.Annotations[corev1.MirrorPodAnnotationKey], m.UID)
+	// Only the controller is read. Very many other owners would make the object too large.
+	kept.Owners = slices.DeleteFunc(kept.Owners, func(o metav1.OwnerReference) bool { return o.Controller == nil || !*o.Controller })
 	maps.DeleteFunc(kept.Annotations, func(key, _ string) bool { return !readsAnnotation(key) })
 	out["apiVersion"], out["kind"], out["metadata"] = path.Join(k.group, version), k.name, kept
 	text, err := json.Marshal(out)
@@ -109,7 +111,8 @@ func readsAnnotation(key string) bool {
 		key == "kubernetes.io/ingress-bandwidth" || key == "kubernetes.io/egress-bandwidth"
 }
 
-// typed decodes an object before it is trimmed, which drops the fields of a newer Kubernetes.
+// typed decodes an object into a struct that has only the fields that Weir reads. The full type
+// would fail on values that the server accepts from any user, such as a time in the year 10000.
 func typed[T any](trim func(*T) fields) func([]byte) (fields, error) {
 	return func(object []byte) (fields, error) {
 		var v T
@@ -120,13 +123,44 @@ func typed[T any](trim func(*T) fields) func([]byte) (fields, error) {
 	}
 }
 
-func trimNode(n *corev1.Node) fields {
+type node struct {
+	Spec struct {
+		PodCIDR  string
+		PodCIDRs []string
+	}
+	Status struct{ Addresses []corev1.NodeAddress }
+}
+
+func trimNode(n *node) fields {
 	return fields{"spec": corev1.NodeSpec{PodCIDR: n.Spec.PodCIDR, PodCIDRs: n.Spec.PodCIDRs}, "status": fields{"addresses": n.Status.Addresses}}
 }
 
-func trimPod(p *corev1.Pod) fields {
+type pod struct {
+	Spec struct {
+		NodeName, ServiceAccountName string
+		HostNetwork                  bool
+		InitContainers, Containers   []container
+	}
+	Status struct {
+		Phase      string
+		PodIPs     []corev1.PodIP
+		Conditions []condition
+	}
+}
+
+type container struct {
+	Ports         []corev1.ContainerPort
+	RestartPolicy *corev1.ContainerRestartPolicy
+}
+
+type condition struct {
+	Type   corev1.PodConditionType
+	Status corev1.ConditionStatus
+}
+
+func trimPod(p *pod) fields {
 	ready := corev1.ConditionFalse
-	if i := slices.IndexFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady }); i >= 0 {
+	if i := slices.IndexFunc(p.Status.Conditions, func(c condition) bool { return c.Type == corev1.PodReady }); i >= 0 {
 		ready = p.Status.Conditions[i].Status
 	}
 	return fields{
@@ -138,7 +172,7 @@ func trimPod(p *corev1.Pod) fields {
 	}
 }
 
-func onlyPorts(containers []corev1.Container) (out []corev1.Container) {
+func onlyPorts(containers []container) (out []corev1.Container) {
 	for _, c := range containers {
 		if len(c.Ports) > 0 {
 			out = append(out, corev1.Container{Ports: c.Ports, RestartPolicy: c.RestartPolicy})
@@ -147,10 +181,21 @@ func onlyPorts(containers []corev1.Container) (out []corev1.Container) {
 	return out
 }
 
-func trimService(s *corev1.Service) fields {
+type service struct {
+	Spec   corev1.ServiceSpec
+	Status struct{ LoadBalancer corev1.LoadBalancerStatus }
+}
+
+func trimService(s *service) fields {
 	return fields{"spec": s.Spec, "status": corev1.ServiceStatus{LoadBalancer: s.Status.LoadBalancer}}
 }
 
-func trimSlice(s *discoveryv1.EndpointSlice) fields {
+type endpointSlice struct {
+	AddressType string
+	Endpoints   []discoveryv1.Endpoint
+	Ports       []discoveryv1.EndpointPort
+}
+
+func trimSlice(s *endpointSlice) fields {
 	return fields{"addressType": s.AddressType, "endpoints": s.Endpoints, "ports": s.Ports}
 }

@@ -2,6 +2,7 @@ package k8s
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -35,4 +36,20 @@ func TestAPodKeepsOnlyTheFieldsThatWeirReads(t *testing.T) {
 	for _, part := range []string{`"uid":"of-kubelet"`, "10.0.0.9", `"containerPort":80`, `"status":"False"`} {
 		require.Contains(t, text, part)
 	}
+}
+
+func TestUnreadFieldsCannotMakeAnObjectUnreadable(t *testing.T) {
+	const late = `"10000-01-01T22:59:59Z"` // the server prints 9999-12-31T23:59:59-23:00 in this way
+	for _, k := range kinds {
+		text := trimmed(t, k.name, `{"metadata":{"name":"a","managedFields":[{"time":`+late+`}],"ownerReferences":[{"name":"other"},{"name":"boss","controller":true}]},
+			"spec":{"taints":[{"timeAdded":`+late+`}]},"status":{"conditions":[{"lastTransitionTime":`+late+`}]}}`)
+		require.Contains(t, text, "boss")
+		require.NotContains(t, text, "other")
+	}
+}
+
+func TestAHugeUnknownFieldIsRefusedBeforeItBecomesATree(t *testing.T) {
+	text := trimmed(t, "CiliumNetworkPolicy", `{"metadata":{"name":"a"},"novel":[`+strings.Repeat("0,", 200_000)+`0]}`)
+	_, err := dialects.FromJSON([]byte(text), "f")
+	require.ErrorContains(t, err, "has more than 200000 values")
 }

@@ -27,6 +27,7 @@ func TestTrafficGoesOnThroughTheFaultsOfAnAPIServer(t *testing.T) {
 		name string
 		run  func()
 	}{
+		{"a pod has a time that Go cannot parse", c.lateTime},
 		{"labels change", c.labelsChange},
 		{"the server is slow", c.slowServer},
 		{"a right is taken away", c.rightTakenAway},
@@ -70,6 +71,12 @@ func (c *cluster) startTraffic() (stop func()) {
 		stream{from: c.foe, to: c.server, port: 7002},
 		stream{from: c.near, to: c.server, port: 7003, via: frontends, allowed: true},
 	)
+}
+
+// The pod stays, so all later steps have it in their watches and lists.
+func (c *cluster) lateTime() {
+	require.Contains(c.t, c.create(pods, `{metadata: {name: late, managedFields: [{manager: m, operation: Update, apiVersion: v1,
+  time: "9999-12-31T23:59:59-23:00", fieldsType: FieldsV1, fieldsV1: {"f:x": {}}}]}, spec: {containers: [{name: c, image: i}]}}`), "10000-01-01")
 }
 
 func (c *cluster) labelsChange() {

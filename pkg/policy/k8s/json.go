@@ -19,6 +19,9 @@ func FromJSON(data []byte, file string) (Document, error) {
 	if err := dec.Decode(&object); err != nil {
 		return Document{}, &FieldError{File: file, Problem: "is not a JSON object: " + err.Error()}
 	}
+	if countValues(object) > maxValues { // a node is 80 times as large as the shortest value
+		return Document{}, &FieldError{File: file, Problem: fmt.Sprintf("has more than %d values; split it", maxValues)}
+	}
 	docs, err := newDocuments(jsonNode(object), file, "", "")
 	if err != nil {
 		return Document{}, err
@@ -27,6 +30,21 @@ func FromJSON(data []byte, file string) (Document, error) {
 		return Document{}, &FieldError{File: file, Problem: "is a list; give one object"}
 	}
 	return docs[0], nil
+}
+
+func countValues(value any) int {
+	n := 1
+	switch v := value.(type) {
+	case map[string]any:
+		for _, item := range v {
+			n += countValues(item)
+		}
+	case []any:
+		for _, item := range v {
+			n += countValues(item)
+		}
+	}
+	return n
 }
 
 func jsonNode(value any) *yaml.Node {
