@@ -1,7 +1,6 @@
 package filesource
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -86,27 +85,33 @@ func parseObject(text []byte, path string, o Options) (*contents, error) {
 	return c, nil
 }
 
-// readUnstored brings s.unstored up to date. A pod waits for its Namespace, which another
-// watch brings: without the labels of the namespace, it could escape a policy.
-func (s *Source) readUnstored(kinds []source.Kind) {
-	next := make(map[string]*unstored, len(s.unstored))
+// unstored returns the new state of the unstored objects. A pod waits for its Namespace, which
+// another watch brings: without the labels of the namespace, it could escape a policy. A Service
+// waits for the label keys of its selector.
+func (l *look) unstored(old map[string]*unstored, kinds []source.Kind) map[string]*unstored {
+	next := make(map[string]*unstored, len(old))
 	for _, k := range filter(kinds, func(k source.Kind) bool { return !k.Stored }) {
 		for key, text := range k.Objects {
 			if namespace, _, _ := strings.Cut(key, "/"); k.Name == "Pod" && next[objectPath("Namespace", namespace)] == nil {
 				continue
 			}
 			path := objectPath(k.Name, key)
-			u := s.unstored[path]
+			u := old[path]
 			if u == nil || u.text != text {
-				c, err := parseObject([]byte(text), path, s.cfg.Options)
-				if u = (&unstored{text: text, contents: cmp.Or(c, orZero(u).contents)}); err != nil {
-					u.problems = ProblemsOf(err, path)
+				switch c, err := parseObject([]byte(text), path, l.options); {
+				case err != nil:
+					u = &unstored{text: text, contents: orZero(u).contents, problems: ProblemsOf(err, path)}
+				case l.missing != nil && l.missing.concerns(c):
+					u = &unstored{contents: orZero(u).contents} // without its text, it is read again
+					l.again(whileIn)
+				default:
+					u = &unstored{text: text, contents: c}
 				}
 			}
 			next[path] = u
 		}
 	}
-	s.unstored = next
+	return next
 }
 
 // mirror returns the new state of the stored objects of the API server. Each is one file.

@@ -1,6 +1,7 @@
 package filesource
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,15 +16,16 @@ import (
 )
 
 type fakeMirror struct {
-	namespaces, pods, policies map[string]string
-	restored                   []string
+	namespaces, pods, services, policies map[string]string
+	restored                             []string
 }
 
 func (m *fakeMirror) Restore(kind, key string) { m.restored = append(m.restored, kind+" "+key) }
 func (m *fakeMirror) Changed() <-chan struct{} { return nil }
 func (m *fakeMirror) Accept()                  { clear(m.policies) }
 func (m *fakeMirror) Kinds() []source.Kind {
-	return []source.Kind{{Name: "Namespace", Objects: m.namespaces}, {Name: "Pod", Objects: m.pods}, {Name: "NetworkPolicy", Stored: true, Objects: m.policies}}
+	return []source.Kind{{Name: "Namespace", Objects: m.namespaces}, {Name: "Pod", Objects: m.pods},
+		{Name: "Service", Objects: m.services}, {Name: "NetworkPolicy", Stored: true, Objects: m.policies}}
 }
 
 func startMirrored(t *testing.T, m *fakeMirror, dataDir string) (*Source, *fakeRepository, *tables.Tables) {
@@ -99,4 +101,24 @@ func TestAPodOfTheAPIServerWaitsForItsNamespace(t *testing.T) {
 	require.Len(t, list, 1)
 	require.Equal(t, "[10.0.0.9]", fmt.Sprint(list[0].IPs))
 	require.Equal(t, source.StateBroken, s.Sources()[0].State)
+}
+
+func TestAServiceThatWaitsForKeysHoldsBackNoOtherObject(t *testing.T) {
+	const service = `{"apiVersion":"v1","kind":"Service","metadata":{"namespace":"x","name":"s"},"spec":{"selector":{%q:"a"}}}`
+	m := &fakeMirror{services: map[string]string{"x/s": fmt.Sprintf(service, "app")}}
+	s, repo, _ := startMirrored(t, m, t.TempDir())
+	ids := &fakeIdentities{repo: repo, err: errors.New("no number is free")}
+	s.ids, s.merger.options.Labels = ids, labels.DefaultFilter()
+	_, _, _, err := s.Put([]byte(`{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: c, namespace: x},
+ spec: {endpointSelector: {}, egress: [{toServices: [{k8sService: {serviceName: s, namespace: x}}]}]}}`), "c")
+	require.NoError(t, err)
+
+	m.services["x/s"], m.policies = fmt.Sprintf(service, "controller-uid"), policyJSON(`{"podSelector":{}}`)
+	for _, key := range []string{"app", "controller-uid"} {
+		require.NoError(t, s.Scan())
+		require.Contains(t, repo.policies, "NetworkPolicy/x/deny")
+		services, _ := s.Services()
+		require.Contains(t, services["x/s"].Selector, key)
+		ids.err = nil
+	}
 }

@@ -139,8 +139,11 @@ func (s *Source) scan(accept string) error {
 // label keys do not hold back the others, unless a folder is accepted, which is all or nothing.
 func (s *Source) scanWith(accept string, api map[string]*file) error {
 	s.waiting = nil
-	now := s.now()
+	now, inForce := s.now(), s.unstored
 	err := s.put(s.lookAll(now, accept), api)
+	if s.waiting != nil && s.synced {
+		s.unstored = inForce
+	}
 	if s.waiting != nil && s.synced && accept == "" {
 		return s.put(s.lookAll(now, ""), api)
 	}
@@ -158,7 +161,7 @@ func (s *Source) lookAll(now time.Time, accept string) []*folder {
 			continue
 		}
 		kinds := s.cfg.Mirror.Kinds()
-		s.readUnstored(kinds)
+		s.unstored = l.unstored(s.unstored, kinds)
 		next[i] = l.mirror(f, kinds)
 	}
 	if s.wake = l.wake; s.wake == 0 {
