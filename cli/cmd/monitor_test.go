@@ -98,15 +98,16 @@ func TestN62PeersHaveNames(t *testing.T) {
 type fakeEvents struct{ n int }
 
 func (f *fakeEvents) HasEndpoint(ref id.Ref) bool { return ref.ID == 7 }
-func (f *fakeEvents) Follow(ctx context.Context, _ func(*flow.Flow) bool, subscribed func() error, emit func(flow.Flow) error) error {
-	if err := subscribed(); err != nil {
+func (f *fakeEvents) Follow(ctx context.Context, _ func(*flow.Flow) bool, flush func() error, emit func(flow.Flow) error) error {
+	if err := flush(); err != nil {
 		return err
 	}
 	if err := emit(flow.Flow{Type: flow.Lost, Lost: uint64(f.n)}); err != nil {
 		return err
 	}
+	err := flush()
 	<-ctx.Done()
-	return nil
+	return err
 }
 
 // lockedBuffer is read while a command writes.

@@ -15,15 +15,19 @@ import (
 
 func (a *app) policyDiff() *cobra.Command {
 	o, s := &offline{}, &scope{}
-	return s.flags(o.flags(&cobra.Command{Use: "diff OLD NEW", Short: "compare the verdicts of two folders of policies, without an agent", Args: exactArgs(2),
+	var recorded string
+	c := s.flags(o.flags(&cobra.Command{Use: "diff OLD NEW", Short: "compare the verdicts of two folders of policies, without an agent", Args: exactArgs(2),
 		Long: "Compares all ports between the pods and hosts that are in both folders, the new pods, and all outside addresses. It\n" +
 			"prints the connections whose verdict changes, with the rules; the pods that become isolated or stop being isolated; and\n" +
 			"the Services and Ingresses whose backends change. The most dangerous changes come first, and a summary in Markdown comes\n" +
 			"last. -o markdown prints a comment for a pull request; -o json has the lists of pods in full.\n" +
-			"Exit code 1 if there is a difference.\n\n" + offlineHelp,
+			replayHelp + "Exit code 1 if there is a difference.\n\n" + offlineHelp,
 		Example:     "  weir policy diff examples/shop examples/shop\n  weir policy diff examples/shop examples/shop --to world -o markdown",
 		Annotations: map[string]string{moreFormats: "markdown"},
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(c *cobra.Command, args []string) error {
+			if recorded != "" && a.format == "markdown" {
+				return usageError{"--replay has no Markdown; give -o table or -o json"}
+			}
 			defer collectLess()()
 			var folders [2]*folder.Folder
 			for i, path := range args {
@@ -35,6 +39,9 @@ func (a *app) policyDiff() *cobra.Command {
 				if wrong := source.Errors(folders[i].Unread); len(wrong) > 0 {
 					return fmt.Errorf("correct %s first, because it may hold a policy", wrong[0].File)
 				}
+			}
+			if recorded != "" {
+				return a.replay(recorded, c.InOrStdin(), folders[0], folders[1])
 			}
 			a.progress.step("comparing")
 			d, err := diffFolders(folders[0], folders[1], *s)
@@ -50,6 +57,11 @@ func (a *app) policyDiff() *cobra.Command {
 			}
 			return errNo
 		}}))
+	c.Flags().StringVar(&recorded, "replay", "", "compare only the flows in this `FILE` of JSON lines, which may end in .gz; - is the standard input")
+	for _, narrowing := range []string{"pod", "to", "port"} {
+		c.MarkFlagsMutuallyExclusive("replay", narrowing)
+	}
+	return c
 }
 
 func diffFolders(old, now *folder.Folder, s scope) (simulate.Difference, error) {

@@ -1,17 +1,15 @@
 package cmd
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/json"
 	"fmt"
-	"io"
-	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/flow/filter"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/spell"
@@ -20,7 +18,8 @@ import (
 func (a *app) policySuggest() *cobra.Command {
 	var o suggest.Options
 	c := &cobra.Command{Use: "suggest [FILE]", Short: "suggest the narrowest policies that allow recorded flows",
-		Long: "FILE holds events as weir monitor -o json prints them, one on each line; - or no FILE is the standard input. The command\n" +
+		Long: "FILE holds events of weir observe -o json, weir monitor -o json or an export; - or no FILE is the standard input.\n" +
+			"With --history or --since the events come from the agent instead, which keeps only its newest flows. The command\n" +
 			"prints policies as YAML. They apply to the pods and directions for which there are events, and allow only the recorded\n" +
 			"connections that passed, so record until everything that has to work has happened. If a rule had to be wider than the\n" +
 			"recorded connections, a comment at the top says so.\n" +
@@ -41,50 +40,28 @@ func (a *app) policySuggest() *cobra.Command {
 	c.Flags().StringSliceVar(&o.IgnoreLabels, "ignore-label", nil, "also leave these label keys out of selectors")
 	c.Flags().StringSliceVar(&o.KeepLabels, "keep-label", nil, "select by these label keys, although they change with a release")
 	c.Flags().BoolVar(&o.DNS, "dns", true, "allow DNS with the name servers in kube-system, even if it was not recorded")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		in, name := c.InOrStdin(), "stdin"
-		if len(args) == 1 && args[0] != "-" {
-			f, err := os.Open(args[0])
-			if err != nil {
-				return fmt.Errorf("reading flows: %w", err)
+	var since time.Time
+	history := c.Flags().Bool("history", false, "read the flows in the agent's history instead of a file")
+	c.Flags().Func("since", "read the agent's history since `TIME`: an age such as 5m, or a time in RFC 3339", setTime(&since))
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		var events []gen.Event
+		switch {
+		case !*history && since.IsZero():
+			err = a.readRecorded(append(args, "-")[0], c.InOrStdin(), func(e *gen.Event, _ int) { events = append(events, *e) })
+		case len(args) > 0:
+			return usageError{"--history and --since read from the agent; leave out FILE"}
+		default:
+			events, err = a.collectFlows(c.Context(), flowQuery{since: since, deny: []filter.Filter{{"type": {"end", "agent"}}}})
+			if len(events) > 0 {
+				fmt.Fprintf(a.errOut, "weir: the oldest flow is from %s; connections that began earlier are missing\n", events[0].Time.Local().Format(time.DateTime))
 			}
-			defer f.Close()
-			in, name = f, args[0]
 		}
-		events, err := readEvents(in, name)
 		if err != nil {
 			return err
 		}
 		return a.runSuggest(events, o)
 	}
 	return c
-}
-
-// maxEvent is the longest line of an event.
-const maxEvent = 1 << 20
-
-// readEvents reads one event a line; empty lines are skipped.
-func readEvents(in io.Reader, name string) ([]gen.Event, error) {
-	var out []gen.Event
-	s := bufio.NewScanner(in)
-	s.Buffer(nil, maxEvent)
-	line := 0
-	for s.Scan() {
-		line++
-		text := bytes.TrimSpace(s.Bytes())
-		if len(text) == 0 {
-			continue
-		}
-		var e gen.Event
-		if err := json.Unmarshal(text, &e); err != nil {
-			return nil, fmt.Errorf("%s:%d: the line is not a JSON event of weir monitor; record the flows with: weir monitor -o json > FILE", name, line)
-		}
-		out = append(out, e)
-	}
-	if err := s.Err(); err != nil {
-		return nil, fmt.Errorf("%s:%d: %w", name, line+1, err)
-	}
-	return out, nil
 }
 
 func (a *app) runSuggest(events []gen.Event, o suggest.Options) error {

@@ -110,7 +110,7 @@ func (a *app) root() *cobra.Command {
 		}
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
-	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.why(), a.ui(), a.lab(), a.version())
+	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.withLast(a.why()), a.ui(), a.lab(), a.version())
 	root.CompletionOptions.DisableDefaultCmd = true
 	return root
 }

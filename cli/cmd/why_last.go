@@ -1,0 +1,69 @@
+package cmd
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/filter"
+)
+
+// withLast adds --last to weir why.
+func (a *app) withLast(c *cobra.Command) *cobra.Command {
+	last := c.Flags().String("last", "", "instead of SRC and DST, explain the newest flow of the history with this `VERDICT`: DENIED or ALLOWED")
+	check, run := c.Args, c.RunE
+	c.Args = func(c *cobra.Command, args []string) error {
+		switch {
+		case *last == "":
+			return check(c, args)
+		case len(args) > 0:
+			return usageError{"--last takes no SRC and DST; weir observe finds the flows of a pod"}
+		}
+		return nil
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *last == "" {
+			return run(c, args)
+		}
+		e, err := a.lastFlow(c, strings.ToLower(*last))
+		if err != nil {
+			return err
+		}
+		if a.format != "json" {
+			fmt.Fprintf(a.out, "%s\n\nWith the policies that are in force now:\n", flowLine(e, false))
+		}
+		port := e.Destination.Port
+		if isICMP(e.Proto) {
+			port = uint16(e.IcmpType)
+		}
+		for flag, value := range map[string]string{"http": strings.TrimSpace(e.L7.Method + " " + e.L7.Path), "host": e.L7.Host, "dns": e.L7.Query} {
+			if err := c.Flags().Set(flag, printable(value)); err != nil {
+				return err
+			}
+		}
+		// Pods go by name, because another one may have the address by now.
+		return run(c, []string{cmp.Or(e.Source.Pod, e.Source.IP), fmt.Sprintf("[%s]:%d/%s", cmp.Or(e.Destination.Pod, e.Destination.IP), port, e.Proto)})
+	}
+	return c
+}
+
+// lastFlow returns the newest flow that a policy has "denied" or "allowed".
+func (a *app) lastFlow(c *cobra.Command, verdict string) (gen.Event, error) {
+	f, known := map[string]filter.Filter{
+		"allowed": {"type": {"verdict", "l7"}, "verdict": {"allow"}},
+		"denied": {"type": {"drop", "audit", "l7"}, "drop_reason_desc": {
+			drop.Policy.String(), drop.PolicyDeny.String(), drop.IdentityUnknown.String(), drop.PrefixClosed.String()}},
+	}[verdict]
+	if !known {
+		return gen.Event{}, usageError{fmt.Sprintf("--last %q is not known; give DENIED or ALLOWED", verdict)}
+	}
+	events, err := a.collectFlows(c.Context(), flowQuery{allow: []filter.Filter{f}, last: 1})
+	if len(events) == 0 {
+		return gen.Event{}, cmp.Or(err, fmt.Errorf("the history has no flow that a policy has %s; weir observe --type drop shows drops for other reasons", verdict))
+	}
+	return events[0], err
+}

@@ -1,0 +1,153 @@
+package replay
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// judge has the policies of a folder and the ends of a recording.
+type judge struct {
+	sketch  simulate.Sketch
+	ports   map[string]types.NamedPorts // of the folder's pods, by name and by workloadKey
+	cluster *simulate.Cluster
+}
+
+func newJudge(s simulate.Sketch) *judge {
+	s.Filter = s.IdentityFilter()
+	j := &judge{sketch: s, ports: map[string]types.NamedPorts{}}
+	for _, sketched := range s.Pods {
+		p := s.Pod(sketched)
+		j.ports[p.Name], j.ports[workloadKey(p.Labels)] = p.NamedPorts, p.NamedPorts
+	}
+	return j
+}
+
+// workloadKey is equal for the replicas and releases of a workload.
+func workloadKey(a labels.LabelArray) string {
+	changing := labels.ReleaseKeys()
+	return slices.DeleteFunc(slices.Clone(a), func(l labels.Label) bool {
+		return strings.HasPrefix(l.Key, "io.cilium.k8s") || slices.Contains(changing, l.Key)
+	}).Key()
+}
+
+// place replaces the pods and hosts by recorded ones.
+func (j *judge) place(ends map[netip.Addr]*end) (err error) {
+	w := simulate.World{Policies: j.sketch.Policies, Mode: j.sketch.Mode}
+	for a, e := range ends {
+		name, addrs := a.String(), []netip.Addr{a}
+		switch {
+		case e.Labels.HasWorld(): // the folder's own prefixes give it its labels
+		case e.Namespace() == "":
+			w.Hosts = append(w.Hosts, simulate.Host{Name: name, Addrs: addrs, Labels: e.Labels})
+		default:
+			p := simulate.Pod{Name: name, Addrs: addrs, Labels: e.Labels, NamedPorts: j.ports[e.Pod]}
+			if p.NamedPorts == nil {
+				p.NamedPorts = j.ports[workloadKey(e.Labels)]
+			}
+			if cluster, has := e.Labels.Get(labels.SourceK8s, labels.KeyCluster); has && cluster != j.sketch.Cluster {
+				p.Labels = p.Labels.With(labels.New(labels.SourceK8s, labels.KeyCluster, j.sketch.Cluster))
+			}
+			w.Pods = append(w.Pods, p)
+		}
+	}
+	j.cluster, err = simulate.New(w, nil)
+	return err
+}
+
+// The reasons for which a folder cannot judge a connection.
+var (
+	errPorts   = errors.New("a rule names a port, but the destination's workload is not in both folders")
+	errName    = errors.New("the destination's DNS name was not recorded")
+	errRequest = errors.New("the request has no valid path or name")
+	errHeaders = errors.New("the verdict depends on headers, which are not recorded")
+)
+
+// judge judges a connection between placed ends. The error says why that is not possible.
+func (j *judge) judge(c connection) (e explain.Explanation, err error) {
+	from, to := j.cluster.End(c.from.addr), j.cluster.WithNames(j.cluster.End(c.to.addr), c.to.Names...)
+	if to.Pod && to.NamedPorts == nil && c.proto.HasPorts() && slices.ContainsFunc(j.rules(from, to), namesPort) {
+		return e, errPorts
+	}
+	if len(c.to.Names) == 0 && slices.ContainsFunc(c.to.Labels, func(l labels.Label) bool { return l.Source == labels.SourceFQDN }) {
+		return e, errName
+	}
+	q := j.cluster.Question(from, to)
+	q.Proto, q.Port, q.Policies = c.proto, c.port, nil
+	if q.Request, err = c.request.with(nil); err != nil {
+		return e, errRequest
+	}
+	if e = explain.Explain(j.cluster.Index, q); e.Verdict == types.Deny && c.request.method != "" && j.headersMatter(q, c.request, j.rules(from, to)) {
+		return e, errHeaders
+	}
+	return e, nil
+}
+
+// rules returns the rules of both directions.
+func (j *judge) rules(from, to simulate.End) (all []policy.ResolvedRule) {
+	if from.Pod {
+		all = append(all, j.cluster.Policy(from).Egress.Rules...)
+	}
+	if to.Pod {
+		all = append(all, j.cluster.Policy(to).Ingress.Rules...)
+	}
+	return all
+}
+
+func namesPort(r policy.ResolvedRule) bool {
+	return slices.ContainsFunc(r.Ports, func(p types.Port) bool { return p.Name != "" })
+}
+
+// headersMatter reports whether a denied request would pass with the headers that some rule asks for.
+func (j *judge) headersMatter(q explain.Question, r request, rules []policy.ResolvedRule) bool {
+	passes := func(m types.HTTPMatch) bool {
+		var err error
+		q.Request, err = r.with(m.Headers)
+		return err == nil && len(m.Headers) > 0 && explain.Explain(j.cluster.Index, q).Verdict == types.Allow
+	}
+	return slices.ContainsFunc(rules, func(r policy.ResolvedRule) bool { return r.L7 != nil && slices.ContainsFunc(r.L7.HTTP, passes) })
+}
+
+// with returns the request with headers that match; nil for a plain connection.
+func (q request) with(headers []types.HeaderMatch) (*explain.Request, error) {
+	var lines []string
+	for _, h := range headers {
+		lines = append(lines, h.Name+": "+cmp.Or(h.Value, "any"))
+	}
+	return explain.ParseRequest(strings.TrimSpace(q.method+" "+q.path), q.host, lines, q.query)
+}
+
+func verdictOf(e explain.Explanation) string {
+	if e.Verdict == types.Allow && (isOpen(e.Egress) || isOpen(e.Ingress)) {
+		return "proxy"
+	}
+	return e.Verdict.String()
+}
+
+// isOpen reports whether the verdict depends on a request that the question does not have.
+func isOpen(j *explain.Judgement) bool {
+	return j != nil && j.Proxy != nil && j.Proxy.AllowedBy == nil && j.Proxy.Refusal == ""
+}
+
+func answerOf(e explain.Explanation) Answer {
+	side := func(j *explain.Judgement) string {
+		switch {
+		case j == nil:
+			return ""
+		case isOpen(j):
+			return "proxy: " + j.Decider().String()
+		case j.Proxy != nil && j.Proxy.Refusal != "":
+			return "deny: " + j.Proxy.Refusal + ": " + j.Decider().String()
+		}
+		return j.Verdict.String() + ": " + j.Decider().String()
+	}
+	return Answer{Verdict: verdictOf(e), Egress: side(e.Egress), Ingress: side(e.Ingress)}
+}
