@@ -49,7 +49,7 @@ static __always_inline void fill_event(struct event *e, struct __sk_buff *skb, c
 	e->revision = p->revision;
 	e->ifindex = skb->ifindex;
 	e->version = 0;
-	e->flags = 0;
+	e->flags = (p->lb & LB_REQUEST) * (EVENT_SERVICE / LB_REQUEST);
 	e->l7 = 0;
 #ifdef ENABLE_L7
 	if (!reason)

@@ -276,6 +276,7 @@ struct bandwidth {
 
 /* weir_events: RINGBUF. One fixed record. */
 enum event_type { EVENT_DROP = 1, EVENT_VERDICT = 2, EVENT_AUDIT = 3 };
+#define EVENT_SERVICE 0x80 /* the packet was sent to a frontend */
 
 struct event {
 	__u64 timestamp;   /* CLOCK_BOOTTIME, ns */
@@ -297,7 +298,7 @@ struct event {
 	__u32 revision;    /* policy revision that decided */
 	__u32 ifindex;
 	__u8 version;      /* 0; a later one may have more behind what is here */
-	__u8 flags;        /* 0 */
+	__u8 flags;        /* EVENT_SERVICE */
 	__u16 l7;          /* the L7 set of a verdict that redirects, else 0 */
 	__be32 saddr[4];   /* IPv4 in the first word */
 	__be32 daddr[4];

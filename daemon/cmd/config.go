@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/policymap"
+	"github.com/weirnet/weir/pkg/metrics"
 )
 
 // Config is everything that a person can set. It is read-only after Load and connect.
@@ -58,6 +59,10 @@ type Config struct {
 	PolicyEntries,
 	IPCacheEntries,
 	EventBytes uint32
+	FlowExport          string
+	FlowMetrics         bool
+	FlowMetricsContext  []string
+	MetricsCompat       string
 	FlowBuffer          int
 	MetricsAddr         string
 	LogLevel, LogFormat string
@@ -126,7 +131,11 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.BoolVar(&c.TCX, "tcx", true, "attach the programs of pods by TCX, which is faster, when no pods are being added or deleted (needs Linux 6.6); false: attach them by cls_bpf again, which is needed before a return to a version without this setting")
 	fs.Uint32Var(&c.IPCacheEntries, "ipcache-entries", 512000, "prefixes in the ipcache map; may be changed at any restart")
 	fs.Uint32Var(&c.EventBytes, "event-buffer", 2<<20, "bytes of the event ring, a power of two; may be changed at any restart")
-	fs.IntVar(&c.FlowBuffer, "flow-buffer", 16384, "number of latest events that are kept for slow or late readers")
+	fs.StringVar(&c.FlowExport, "flow-export", "", "YAML file with a list of exports of flows to files; it is read again when it changes")
+	fs.BoolVar(&c.FlowMetrics, "flow-metrics", false, "serve metrics of flows too, at prometheus-serve-addr")
+	fs.StringSliceVar(&c.FlowMetricsContext, "flow-metrics-context", []string{"source_namespace", "destination_namespace"}, "labels of the metrics of flows: source_ or destination_ with namespace, workload or pod; traffic_direction")
+	fs.StringVar(&c.MetricsCompat, "metrics-compat", "", "cilium: also serve metrics under the names that Cilium and Hubble use")
+	fs.IntVar(&c.FlowBuffer, "flow-buffer", 16384, "number of flows in the history, for weir observe and for slow readers")
 	fs.StringVar(&c.MetricsAddr, "prometheus-serve-addr", "", "listen address for Prometheus metrics: IP:PORT, or a port (usually 9962) on 127.0.0.1; empty: no metrics")
 	fs.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error; info logs a line for every change (msg=Change)")
 	fs.StringVar(&c.LogFormat, "log-format", "text", "text or json")
@@ -324,7 +333,14 @@ func (c *Config) validateLog() error {
 }
 
 func (c *Config) validateMetrics() error {
-	if c.MetricsAddr == "" {
+	switch err := metrics.CheckContext(c.FlowMetricsContext); {
+	case err != nil:
+		return fmt.Errorf("flow-metrics-context: %w", err)
+	case c.MetricsCompat != "" && c.MetricsCompat != "cilium":
+		return fmt.Errorf("metrics-compat: %q is not known; give cilium or nothing", c.MetricsCompat)
+	case c.MetricsAddr == "" && (c.FlowMetrics || c.MetricsCompat != ""):
+		return errors.New("flow-metrics and metrics-compat need an address; set prometheus-serve-addr")
+	case c.MetricsAddr == "":
 		return nil
 	}
 	if port, err := strconv.ParseUint(c.MetricsAddr, 10, 16); err == nil {

@@ -60,11 +60,11 @@ type flowStream struct {
 func (s flowStream) VisitGetFlowsResponse(w http.ResponseWriter) error {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.WriteHeader(http.StatusOK)
-	conn, enc := http.NewResponseController(w), json.NewEncoder(w)
-	if err := s.cursor.Each(s.ctx, func(f *flow.Flow) error { return enc.Encode(s.mask.Apply(wire.Event(f))) }, conn.Flush); err != nil {
+	lines, flush := jsonLines(w)
+	if err := s.cursor.Each(s.ctx, func(f *flow.Flow) error { return lines.Encode(s.mask.Apply(wire.Event(f))) }, flush); err != nil {
 		// Cut the connection, so that the client does not take the answer as complete.
-		_ = conn.Flush()
-		_ = conn.SetWriteDeadline(time.Unix(1, 0))
+		_ = flush()
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0))
 	}
 	return nil
 }

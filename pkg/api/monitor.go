@@ -1,8 +1,10 @@
 package api
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,7 +18,7 @@ import (
 	wiretypes "github.com/weirnet/weir/pkg/types"
 )
 
-// GetMonitor streams events as lines of JSON, each flushed at once.
+// GetMonitor streams events as lines of JSON.
 func (h *Handlers) GetMonitor(ctx context.Context, r gen.GetMonitorRequestObject) (gen.GetMonitorResponseObject, error) {
 	if h.src.Events == nil {
 		return nil, notReady("events")
@@ -48,22 +50,21 @@ type stream struct {
 // VisitGetMonitorResponse is called by the generated server. It sends the header once the
 // reader is subscribed: a client that has received the header misses no later event.
 func (s stream) VisitGetMonitorResponse(w http.ResponseWriter) error {
-	conn := http.NewResponseController(w)
-	enc := json.NewEncoder(w)
-	subscribed := func() error {
-		w.Header().Set("Content-Type", "application/x-ndjson")
-		w.WriteHeader(http.StatusOK)
-		return conn.Flush()
-	}
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	w.WriteHeader(http.StatusOK)
+	lines, flush := jsonLines(w)
+	var e gen.Event
 	// The status is already sent, or the client has left. So a failure can only end the
 	// stream.
-	_ = s.source.Follow(s.ctx, s.wanted, subscribed, func(f flow.Flow) error {
-		if err := enc.Encode(wire.Packet(&f)); err != nil {
-			return err
-		}
-		return conn.Flush()
-	})
+	_ = s.source.Follow(s.ctx, s.wanted, flush, func(f flow.Flow) error { e = wire.Packet(&f); return lines.Encode(&e) })
+	_ = flush()
 	return nil
+}
+
+// jsonLines returns an encoder that sends many lines with one system call.
+func jsonLines(w http.ResponseWriter) (lines *json.Encoder, flush func() error) {
+	buffer := bufio.NewWriterSize(w, 32<<10)
+	return json.NewEncoder(buffer), func() error { return errors.Join(buffer.Flush(), http.NewResponseController(w).Flush()) }
 }
 
 // monitorTypes are the types of events that the data plane sends.

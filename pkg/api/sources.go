@@ -136,11 +136,12 @@ type explainer interface {
 
 // eventSource gives the data plane's events with their names; hubble/ring implements it.
 type eventSource interface {
-	// Follow calls subscribed as soon as no later event can be missed, then emit for
-	// every wanted event. It ends when ctx ends or one of the two functions fails, and
+	// Follow calls flush as soon as no later event can be missed, then emit for
+	// every wanted event, and flush again when it has caught up.
+	// It ends when ctx ends or one of the two functions fails, and
 	// returns that error. A slow caller must not block others; the events that it misses
 	// become one event of type lost.
-	Follow(ctx context.Context, wanted func(*flow.Flow) bool, subscribed func() error, emit func(flow.Flow) error) error
+	Follow(ctx context.Context, wanted func(*flow.Flow) bool, flush func() error, emit func(flow.Flow) error) error
 	// HasEndpoint reports whether a reference names an endpoint of this node.
 	HasEndpoint(ref id.Ref) bool
 }

@@ -110,8 +110,8 @@ func (f *fake) Explain(q why.Question) (target.Result, error) {
 
 func (f *fake) HasEndpoint(id.Ref) bool { return true }
 
-func (f *fake) Follow(ctx context.Context, wanted func(*flow.Flow) bool, subscribed func() error, emit func(flow.Flow) error) error {
-	if err := subscribed(); err != nil {
+func (f *fake) Follow(ctx context.Context, wanted func(*flow.Flow) bool, flush func() error, emit func(flow.Flow) error) error {
+	if err := flush(); err != nil {
 		return err
 	}
 	for _, port := range []uint16{443, 80} {
@@ -123,8 +123,9 @@ func (f *fake) Follow(ctx context.Context, wanted func(*flow.Flow) bool, subscri
 			return err
 		}
 	}
+	err := flush()
 	<-ctx.Done()
-	return nil
+	return err
 }
 
 type fakeIPAM struct{}

@@ -164,6 +164,7 @@ func (t *Turn) failed(cause error, level regeneration.Level) (retry bool) {
 		return false
 	}
 	t.Row.Reason = cause.Error()
+	t.Row.Failures++
 	t.e.status.add(StatusEntry{Time: time.Now(), Topic: TopicBPF, Severity: SeverityFailure, State: t.state, Message: cause.Error()})
 	return t.SetState(regeneration.StateWaitingToRegenerate, cause.Error())
 }

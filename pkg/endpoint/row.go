@@ -115,6 +115,7 @@ type Row struct {
 	Seq      uint64 // grows with every published change
 	State    regeneration.State
 	Reason   string    // why the endpoint is not ready, or the last error; empty if there is none
+	Failures uint32    // builds that failed under this agent
 	Restored bool      // came from a record of an earlier agent and has not been built since
 	building *Settings // settings of the running build; nil: no build runs
 

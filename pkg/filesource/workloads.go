@@ -146,3 +146,16 @@ func (c *contents) noteOwner(of ref, owners []metav1.OwnerReference) {
 	o := owners[max(0, slices.IndexFunc(owners, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller }))]
 	c.parents[of] = ref{o.Kind, of.namespace, o.Name}
 }
+
+// workloadOf names a pod's controller as Kind/name; empty: it has none. The name of a
+// Deployment follows from that of its ReplicaSet.
+func workloadOf(pod *metav1.ObjectMeta) string {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	if owner == nil {
+		return ""
+	}
+	if name, ok := strings.CutSuffix(owner.Name, "-"+pod.Labels["pod-template-hash"]); ok && owner.Kind == "ReplicaSet" {
+		return "Deployment/" + name
+	}
+	return owner.Kind + "/" + owner.Name
+}

@@ -87,7 +87,7 @@ func (h *HTTP) URL() string { return "http://" + h.Host + h.Path }
 type DNS struct {
 	Query string // without the final dot
 	Type  string // such as AAAA
-	RCode int
+	RCode int    // -1: there was no answer
 	Addrs []netip.Addr
 	TTL   uint32 // seconds
 }
@@ -101,7 +101,7 @@ const (
 	PolicyUpdated   AgentKind = "policy-updated"
 	PolicyDeleted   AgentKind = "policy-deleted"
 	EndpointCreated AgentKind = "endpoint-created" // or restored
-	EndpointBuilt   AgentKind = "endpoint-built"   // for the first time, with a new identity, or after a failure
+	EndpointBuilt   AgentKind = "endpoint-built"   // for the first time, or with new labels
 	EndpointFailed  AgentKind = "endpoint-failed"
 	EndpointDeleted AgentKind = "endpoint-deleted"
 )

@@ -7,6 +7,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/version"
@@ -53,6 +54,10 @@ type Sources struct {
 	Identities  identities
 	Prefixes    prefixes
 	Warnings    *health.Registry
+	Pools       func() []ipam.PoolStatus
+	Exported    func() (written, lost uint64)
+	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
+	ConntrackSize, IPCacheSize uint32
 }
 
 var (
@@ -68,6 +73,11 @@ var (
 	identityCount  = desc("identities", "Identities in use, without the reserved ones.")
 	prefixCount    = desc("ipcache_prefixes", "Prefixes whose identity the kernel knows.")
 	warningCount   = desc("warnings", "Warnings of `weir status`, by code and by what they break.", "breaks", "code")
+	enforcement    = desc("endpoint_enforcement", "Endpoints by the directions in which they deny by default: none, ingress, egress or both.", "enforcement")
+	mapFill        = desc("map_fill_ratio", "How full a map is, from 0 to 1.", "map")
+	poolSize       = desc("pool_addresses", "Addresses in the pools for pods.", "family")
+	poolUsed       = desc("pool_used_addresses", "Addresses of the pools that are leased.", "family")
+	exported       = desc("exported_flows_total", "Flows that the exports have written or lost.", "outcome")
 	buildInfo      = desc("build_info", "Always 1, with the version of the agent.", "version")
 )
 
@@ -83,6 +93,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates,
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
+		enforcement, mapFill, poolSize, poolUsed, exported,
 	} {
 		to <- d
 	}
@@ -94,10 +105,22 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	if left, known := c.from.Connections.Flows(); known {
 		gauge(to, conntrack, left[0], "ipv4")
 		gauge(to, conntrack, left[1], "ipv6")
+		gauge(to, mapFill, float64(left[0])/float64(c.from.ConntrackSize), "ct4")
+		gauge(to, mapFill, float64(left[1])/float64(c.from.ConntrackSize), "ct6")
 	}
+	gauge(to, mapFill, float64(c.from.Prefixes.Placed())/float64(c.from.IPCacheSize), "ipcache")
+	c.pools(to)
+	written, lost := c.from.Exported()
+	counter(to, exported, written, "written")
+	counter(to, exported, lost, "lost")
+	var denying [4]int // bit 0 of the index is ingress, bit 1 egress
 	states := map[regeneration.State]int{}
 	for _, r := range c.from.Endpoints.Rows() {
 		states[r.State]++
+		denying[denies(r, policytypes.Ingress)|denies(r, policytypes.Egress)<<1]++
+	}
+	for i, name := range []string{"none", "ingress", "egress", "both"} {
+		gauge(to, enforcement, denying[i], name)
 	}
 	for _, s := range regeneration.States() {
 		gauge(to, endpointStates, states[s], string(s))
@@ -116,6 +139,29 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		gauge(to, warningCount, n, k.breaks, k.code)
 	}
 	gauge(to, buildInfo, 1, version.String())
+}
+
+// denies returns 1 if an endpoint denies the traffic that no narrower rule matches, or else 0.
+func denies(r *endpoint.Row, d policytypes.Direction) int {
+	key := policytypes.Key{Direction: d}
+	for r.RealizedPolicy[key].Verdict == policytypes.Pass {
+		key.Stage = r.RealizedPolicy[key].Next
+	}
+	if r.RealizedPolicy[key].Verdict == policytypes.Deny {
+		return 1
+	}
+	return 0
+}
+
+func (c collector) pools(to chan<- prometheus.Metric) {
+	var size4, size6, used4, used6 float64
+	for _, p := range c.from.Pools() {
+		size4, size6, used4, used6 = size4+float64(p.Size4), size6+float64(p.Size6), used4+float64(p.Used4), used6+float64(p.Used6)
+	}
+	gauge(to, poolSize, size4, "ipv4")
+	gauge(to, poolSize, size6, "ipv6")
+	gauge(to, poolUsed, used4, "ipv4")
+	gauge(to, poolUsed, used6, "ipv6")
 }
 
 // packets sends the counters of the data plane, which go on over restarts of the agent.
@@ -144,7 +190,7 @@ func (c collector) packets(to chan<- prometheus.Metric) {
 	}
 }
 
-func gauge[N int | uint64](to chan<- prometheus.Metric, d *prometheus.Desc, n N, labels ...string) {
+func gauge[N int | uint64 | float64](to chan<- prometheus.Metric, d *prometheus.Desc, n N, labels ...string) {
 	to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n), labels...)
 }
 

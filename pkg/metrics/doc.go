@@ -3,7 +3,8 @@
 // # What
 //
 // A collector, which reads the values at each scrape, and an HTTP server with one path,
-// /metrics. docs/metrics.md lists the metrics.
+// /metrics. Timings and Flows count events as they happen. Aliases repeat metrics under the
+// names of Cilium. docs/metrics.md lists the metrics.
 //
 // # Neighbours
 //
@@ -13,11 +14,9 @@
 // # Rules
 //
 // A scrape reads only existing values: it walks no table of connections and waits
-// for nobody. The values of a label come from a fixed list, never from a pod or an address.
+// for nobody. Only the metrics of flows take label values from traffic, and their number
+// of series is bounded.
 // A metric keeps its name, its labels and their meaning.
-//
-// There are no metrics yet of flows, of single policies, or of build times. There are no
-// dashboards, and no aliases for the metric names that dashboards of other agents use.
 //
 // # Try it
 //

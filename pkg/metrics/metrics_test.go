@@ -25,6 +25,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/version"
@@ -42,7 +43,10 @@ func (f fake) Dump() ([]metricsmap.Count, error) {
 }
 func (fake) Flows() ([2]int, bool) { return [2]int{40, 6}, true }
 func (fake) Rows() []*endpoint.Row {
-	return []*endpoint.Row{{State: regeneration.StateReady}, {State: regeneration.StateReady}, {State: regeneration.StateRegenerating}}
+	passesToAnAllow := endpoint.Realized{RealizedPolicy: map[policytypes.Key]policytypes.Entry{
+		{}: {Verdict: policytypes.Pass, Next: 1}, {Stage: 1}: {Verdict: policytypes.Allow},
+	}}
+	return []*endpoint.Row{{State: regeneration.StateReady, Realized: passesToAnAllow}, {State: regeneration.StateReady}, {State: regeneration.StateRegenerating}}
 }
 func (fake) Policies() (uint64, []*policytypes.Policy) { return 9, make([]*policytypes.Policy, 2) }
 func (fake) Count() int                                { return 4 }
@@ -53,7 +57,9 @@ func (f fake) sources() Sources {
 	for _, n := range []string{"1", "2"} {
 		w.Set(health.Warning{Code: "audit", Subject: "endpoint " + n, Breaks: health.BreaksEnforcement})
 	}
-	return Sources{Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w}
+	return Sources{Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
+		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 },
+		Pools: func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
 }
 
 func TestAScrapeHasWhatTheAgentKnows(t *testing.T) {
@@ -69,9 +75,7 @@ func TestAScrapeHasWhatTheAgentKnows(t *testing.T) {
 
 // docs/metrics.md lists every metric with its labels, as Prometheus gets them.
 func TestMetricsAreDocumented(t *testing.T) {
-	r := prometheus.NewRegistry()
-	r.MustRegister(collector{fake{}.sources()})
-	families, err := r.Gather()
+	families, err := busy().registry().Gather()
 	require.NoError(t, err)
 	text, err := os.ReadFile("../../docs/metrics.md")
 	require.NoError(t, err)
@@ -80,7 +84,10 @@ func TestMetricsAreDocumented(t *testing.T) {
 		for _, l := range f.GetMetric()[0].GetLabel() {
 			labels = append(labels, "`"+l.GetName()+"`")
 		}
-		require.Contains(t, string(text), fmt.Sprintf("| `%s` | %s | %s |\n", f.GetName(), strings.Join(labels, ", "), f.GetHelp()))
+		row := fmt.Sprintf("| `%s` | %s | %s |\n", f.GetName(), strings.Join(labels, ", "), f.GetHelp())
+		if !strings.Contains(string(text), row) {
+			t.Errorf("the page lacks %s", row)
+		}
 	}
 	require.Equal(t, len(families), strings.Count(string(text), "\n| `weir_"))
 }

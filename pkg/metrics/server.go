@@ -32,6 +32,10 @@ type Server struct {
 	Addr netip.AddrPort // the setting prometheus-serve-addr; invalid: metrics are off
 	From Sources
 	Log  *slog.Logger
+
+	Timings *Timings // may be nil
+	Flows   *Flows   // may be nil
+	Aliases bool     // serve the names of Cilium too
 }
 
 // Run serves until ctx ends. While it cannot, a warning says so and it is tried again:
@@ -86,11 +90,30 @@ func unserved(addr netip.AddrPort, err error) health.Warning {
 	}
 }
 
+// registry holds Weir's own metrics.
+func (s *Server) registry() *prometheus.Registry {
+	r := prometheus.NewRegistry()
+	r.MustRegister(collector{s.From})
+	if t := s.Timings; t != nil {
+		r.MustRegister(t.builds, t.duration, t.delay, t.changes, t.late, t.restart)
+	}
+	if s.Flows != nil {
+		for _, b := range s.Flows.all {
+			r.MustRegister(b)
+		}
+	}
+	return r
+}
+
 // handler answers with all metrics that can be read.
 func (s *Server) handler(errorLog promhttp.Logger) http.Handler {
-	r := prometheus.NewRegistry()
-	r.MustRegister(collector{s.From}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{
+	r := s.registry()
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	all := prometheus.Gatherer(r)
+	if s.Aliases {
+		all = withAliases(r)
+	}
+	return promhttp.HandlerFor(all, promhttp.HandlerOpts{
 		Registry: r, ErrorLog: errorLog, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxScrapes, Timeout: scrapeTimeout,
 	})
 }

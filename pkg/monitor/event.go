@@ -30,6 +30,7 @@ type Event struct {
 	Reason      drop.Reason // drop.Forwarded for an allow
 	Direction   ptypes.Direction
 	Endpoint    uint16 // id of the endpoint whose policy or program decided; for type Lost: the endpoint that sent more events than its share
+	Service     bool   // the packet was sent to a frontend
 	Source      Peer
 	Destination Peer
 	Protocol    types.Proto // ProtoAny if the packet was not IP
@@ -62,6 +63,7 @@ type record struct {
 
 const (
 	recordSize         = 88
+	eventService       = 0x80
 	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
 )
 
@@ -90,6 +92,7 @@ func Decode(b []byte, booted time.Time) (Event, error) {
 		return Event{}, fmt.Errorf("decode event: direction %d or family %d is not known", b[10], family)
 	}
 	e.Source.Addr, e.Destination.Addr = address(family, b[56:72]), address(family, b[72:88])
+	e.Service = b[53]&eventService != 0
 	if e.Type == flow.Verdict && e.Reason == drop.Forwarded {
 		e.Verdict, e.Proxied = ptypes.Allow, binary.NativeEndian.Uint16(b[54:]) != 0
 	}

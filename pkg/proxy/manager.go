@@ -49,9 +49,10 @@ type Config struct {
 
 // Manager keeps a proxy running and up to date. It is safe for concurrent use.
 type Manager struct {
-	cfg      Config
-	onAccess func([]wire.Access)
-	wake     chan struct{}
+	cfg       Config
+	onAccess  func([]wire.Access)
+	onProblem []func(wire.Problem, uint64)
+	wake      chan struct{}
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced when one of the fields below changes
@@ -74,6 +75,12 @@ func New(cfg Config) *Manager {
 
 // OnAccess sets the receiver of access records, which must not block. Call it before Run.
 func (m *Manager) OnAccess(receive func([]wire.Access)) { m.onAccess = receive }
+
+// OnProblem adds a receiver of the increases of the proxy's problem counters, which must not
+// block. After each new connection to a proxy they count from its start. Call it before Run.
+func (m *Manager) OnProblem(receive func(p wire.Problem, more uint64)) {
+	m.onProblem = append(m.onProblem, receive)
+}
 
 // Prepare waits until the proxy knows the sets, for 5 seconds at most. It fails only if ctx
 // ends or with ErrRejected; any other trouble becomes a warning.

@@ -95,6 +95,11 @@ func (m *Manager) receive(s *session) {
 			m.onAccess(message.Log)
 		case message.Status != nil:
 			s.connections.Store(int64(message.Status.Connections))
+			for problem, n := range message.Status.Problems {
+				for _, receive := range m.onProblem {
+					receive(problem, n-min(n, problems.counts[problem]))
+				}
+			}
 			problems.note(message.Status.Problems)
 		case message.Want != nil: // it waits for builds, which may wait for a reply
 			s.workers.TryGo(func() error { m.want(s.ctx, message.Want); return nil })

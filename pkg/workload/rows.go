@@ -24,6 +24,7 @@ type Pod struct {
 	IPs            []netip.Addr
 	ServiceAccount string // empty: none
 	Bandwidth      Bandwidth
+	Workload       string // its controller as Kind/name; empty: none
 }
 
 // Labels are the labels of a pod, sorted by key. They are a list because the smallest map

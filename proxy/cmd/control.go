@@ -90,7 +90,12 @@ func (p *proxy) report() {
 	var told wire.Status
 	var toldTo *wire.Conn
 	logs, statuses := time.Tick(tick), time.Tick(time.Second)
-	for {
+	const maxEarly = 8 // sends between two ticks, so that a busy proxy still sends batches
+	for early := 0; ; {
+		answered := p.guard.Answered()
+		if early >= maxEarly {
+			answered = nil
+		}
 		select {
 		case <-p.active.Done():
 			return
@@ -98,7 +103,13 @@ func (p *proxy) report() {
 			if c := p.agent.Load(); c != nil {
 				_ = c.Send(wire.Message{Want: selectors}) // the next sweep asks again
 			}
+		case <-answered:
+			early++
+			if c := p.agent.Load(); c != nil {
+				p.sendLog(c.Send)
+			}
 		case <-logs:
+			early = 0
 			if c := p.agent.Load(); c != nil {
 				p.sendLog(c.Send)
 			}

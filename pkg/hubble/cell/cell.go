@@ -4,31 +4,48 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"time"
 
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/hubble/export"
 	"github.com/weirnet/weir/pkg/hubble/parser"
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/monitor"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // Config of the history of flows.
 type Config struct {
 	Cluster, Node string
-	Flows         int // number of flows in the history
+	Flows         int    // number of flows in the history
+	Exports       string // path of the settings of exports; empty: none
 }
 
-// Module reads events from the kernel's ring and adds them to the history of flows.
+// Module adds events to the history of flows, and exports it.
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "hubble", Does: "flows with their names",
-		Provide: []any{c.newRing, newEvents},
+		Provide: []any{c.newRing, newParser, c.newEvents, c.newExporter},
 		Steps: []startup.Step{
 			startup.Loop("reading events", func(ctx context.Context, s *monitor.Source) error { return s.Run(ctx) }),
+			startup.Loop("naming pods of other nodes", c.followPods),
+			startup.Loop("exporting flows", func(ctx context.Context, e *export.Exporter) error { e.Run(ctx); return nil }),
 		},
 	}
 }
@@ -37,8 +54,61 @@ func (c Config) newRing() *ring.Ring {
 	return ring.NewOf(&flow.Origin{Cluster: c.Cluster, Node: c.Node, Run: rand.Uint64()}, c.Flows)
 }
 
-func newEvents(flows *ring.Ring, maps *pinned.Maps, endpoints *endpointmanager.Manager, ids *cache.Cache, repo *repository.Repository, log *slog.Logger) *monitor.Source {
-	names := parser.New(ids, repo)
-	endpoints.Observe(names.Observe)
-	return monitor.NewSource(maps.Events, maps.Metrics, maps.Shares, func(e monitor.Event) { flows.Put(names.Flow(e)) }, log)
+func (c Config) newExporter(flows *ring.Ring, warnings *health.Registry) *export.Exporter {
+	return &export.Exporter{Settings: c.Exports, Flows: flows, Warnings: warnings}
+}
+
+func newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Tables, addresses *ipcache.IPCache, balancer *service.Balancer) *parser.Parser {
+	return parser.New(ids, repo, cluster{rows, addresses, balancer})
+}
+
+type sources struct {
+	cell.In
+	Log       *slog.Logger
+	Maps      *pinned.Maps
+	Proxy     *proxy.Manager
+	Found     *survey.Survey
+	Endpoints *endpointmanager.Manager
+	Policies  *repository.Repository
+}
+
+// newEvents connects all sources of flows to the history, and returns the one that must be run.
+func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *monitor.Source {
+	changed := func(a *flow.Agent) {
+		if a != nil {
+			flows.Put(flow.Flow{Time: time.Now(), Type: flow.Change, Agent: a})
+		}
+	}
+	lost := func(at flow.Loss, n uint64) {
+		if n > 0 {
+			flows.Put(flow.Flow{Time: time.Now(), Type: flow.Lost, Loss: at, Lost: n})
+		}
+	}
+	changed(&flow.Agent{Kind: flow.AgentStarted})
+	names.Expect(m.Found.Records)
+	m.Endpoints.Observe(func(e endpointmanager.Event) { names.Observe(e); changed(parser.EndpointChange(e)) })
+	m.Policies.ObserveObjects(func(old, now []*policytypes.Policy, revision uint64) {
+		changed(parser.PolicyChange(old, now, revision))
+	})
+	m.Proxy.OnAccess(func(records []wire.Access) {
+		for _, a := range records {
+			flows.Put(names.Access(a))
+		}
+	})
+	m.Proxy.OnProblem(func(p wire.Problem, more uint64) {
+		if p == wire.LogLost {
+			lost(flow.LossProxy, more)
+		}
+	})
+	// The limit keeps a sweep of both tables from overwriting the history.
+	ends := ctmap.Observer{Wanted: names.ReportsEnd, Limit: c.Flows / 4, Removed: func(r ctmap.Removed) {
+		now, clock := time.Now(), bpf.FlowTime()
+		for _, f := range r.Flows {
+			flows.Put(names.Ended(f, now, clock))
+		}
+		lost(flow.LossEnds, r.More)
+	}}
+	m.Maps.CT4.Observe(ends)
+	m.Maps.CT6.Observe(ends)
+	return monitor.NewSource(m.Maps.Events, m.Maps.Metrics, m.Maps.Shares, func(e monitor.Event) { flows.Put(names.Flow(e)) }, m.Log)
 }

@@ -2,11 +2,12 @@
 //
 // # What
 //
-// The module "hubble": events of the kernel's ring get their names and go to the history.
+// The module "hubble": events of the kernel's ring get their names and go to the history,
+// with ended connections, requests of the proxy and changes of the agent. It also runs the exports.
 //
 // # Neighbours
 //
-// The api cell reads the history.
+// The api and metrics cells read the history.
 //
 // # Rules
 //

@@ -4,12 +4,13 @@
 //
 // A Parser makes a flow.Flow of an event: who was at both ends, and which rule
 // decided. It does so once, when the event is read. Later the pod may be deleted, its
-// address may belong to another pod, and the rule's number may be forgotten.
+// address may belong to another pod, and the rule's number may be forgotten. It also
+// makes the flows for ended connections, for requests of the proxy, and for changes of the agent.
 //
 // # Neighbours
 //
 // Takes events from package monitor; its flows go to hubble/ring. It gets changes of
-// endpoints from endpointmanager, and asks identity/cache and policy/repository through
+// endpoints from endpointmanager, and asks for identities, rules, pods and Services through
 // interfaces.
 //
 // # Rules
@@ -20,10 +21,13 @@
 // rule may wait for a disk, so rules have their own lock, and changes of endpoints never
 // wait for it.
 //
+// Nothing is stored for each connection: an ended one is named by its addresses. A name is left
+// out if it is in doubt, such as the Service of a backend that two Services share.
+//
 // # After a restart
 //
-// Nothing is kept. An event that waited in the kernel gets the name of the restored
-// endpoint with its address.
+// Nothing is kept. An event that waited in the kernel gets the names of local pods from
+// their records; it may lack workloads, Services and the pods of other nodes.
 //
 // # Try it
 //

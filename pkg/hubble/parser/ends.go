@@ -29,6 +29,7 @@ const (
 // ends knows which pod or identity is at an address.
 type ends struct {
 	identities identities
+	cluster    cluster
 
 	mu      sync.Mutex
 	tenants map[netip.Addr]*tenant
@@ -37,11 +38,14 @@ type ends struct {
 
 // tenant is an endpoint that has or had an address.
 type tenant struct {
-	pod     string
-	created time.Time   // also distinguishes the tenants of one address
-	left    time.Time   // when it lost the address; zero: it still has it
-	ends    []*flow.End // one for each identity that it was seen with
-	former  *tenant     // the tenant that had the address before
+	pod      string
+	workload string
+	endpoint uint16
+	identity identity.NumericIdentity // the newest one
+	created  time.Time                // also distinguishes the tenants of one address
+	left     time.Time                // when it lost the address; zero: it still has it
+	ends     []*flow.End              // one for each identity that it was seen with
+	former   *tenant                  // the tenant that had the address before
 }
 
 // known is a cached identity with its labels.
@@ -50,8 +54,8 @@ type known struct {
 	asked time.Time
 }
 
-func newEnds(ids identities) ends {
-	return ends{identities: ids, tenants: map[netip.Addr]*tenant{}, others: map[identity.NumericIdentity]known{}}
+func newEnds(ids identities, c cluster) ends {
+	return ends{identities: ids, cluster: c, tenants: map[netip.Addr]*tenant{}, others: map[identity.NumericIdentity]known{}}
 }
 
 // both returns who was at the ends of an event.
@@ -59,6 +63,25 @@ func (e *ends) both(ev *monitor.Event) (source, destination *flow.End) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.who(&ev.Source, ev.Time), e.who(&ev.Destination, ev.Time)
+}
+
+// ofEndpoint returns the end of an endpoint that has or had an address, or nil.
+func (e *ends) ofEndpoint(a netip.Addr, id uint16) *flow.End {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for t := e.tenants[a]; t != nil; t = t.former {
+		if t.endpoint == id {
+			return e.podEnd(t, t.identity)
+		}
+	}
+	return nil
+}
+
+// ofIdentity returns the end of an identity without a pod.
+func (e *ends) ofIdentity(id identity.NumericIdentity) *flow.End {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.other(id, time.Now())
 }
 
 // who returns who was at one end. e.mu is held.
@@ -95,13 +118,13 @@ func (e *ends) podEnd(t *tenant, id identity.NumericIdentity) *flow.End {
 		}
 		if end.Labels == nil { // the labels were not known at the last look-up
 			if ls := e.identities.Held(id); ls != nil {
-				end = &flow.End{Identity: id, Labels: ls, Pod: t.pod}
+				end = &flow.End{Identity: id, Labels: ls, Pod: t.pod, Workload: t.workload, Endpoint: t.endpoint}
 				t.ends[i] = end
 			}
 		}
 		return end
 	}
-	end := &flow.End{Identity: id, Labels: e.identities.Held(id), Pod: t.pod}
+	end := &flow.End{Identity: id, Labels: e.identities.Held(id), Pod: t.pod, Workload: t.workload, Endpoint: t.endpoint}
 	t.ends = append(t.ends[max(0, len(t.ends)-maxPodEnds+1):], end)
 	return end
 }
@@ -113,7 +136,7 @@ func (e *ends) other(id identity.NumericIdentity, at time.Time) *flow.End {
 		return k.end
 	}
 	if ls := e.identities.Held(id); !found || !k.end.Labels.Equal(ls) {
-		k.end = &flow.End{Identity: id, Labels: ls}
+		k.end = &flow.End{Identity: id, Labels: ls, Names: exactNames(ls)}
 	}
 	if len(e.others) >= maxIdentities {
 		clear(e.others)
@@ -129,7 +152,7 @@ func (e *ends) arrive(row *endpoint.Row, now time.Time) {
 	defer e.mu.Unlock()
 	e.forget(now)
 	for _, a := range row.Addrs() {
-		t := &tenant{pod: row.Pod.String(), created: row.Created, former: e.tenants[a]}
+		t := &tenant{pod: row.Pod.String(), endpoint: row.ID, created: row.Created, former: e.tenants[a]}
 		e.tenants[a] = t
 		e.learn(t, row)
 	}
@@ -154,6 +177,10 @@ func (e *ends) rename(row *endpoint.Row) {
 func (e *ends) learn(t *tenant, row *endpoint.Row) {
 	if row.Identity == 0 {
 		return // not allocated yet
+	}
+	t.identity = row.Identity
+	if pod := e.cluster.Pod(row.Pod.Namespace, row.Pod.Name); pod != nil {
+		t.workload = pod.Workload
 	}
 	// The number may have had other labels when the pod last had it.
 	t.ends = slices.DeleteFunc(slices.Clone(t.ends), func(end *flow.End) bool { return end.Identity == row.Identity })

@@ -1,15 +1,19 @@
 package parser
 
 import (
-	"sync"
+	"net/netip"
+	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/monitor"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // identities knows the labels of identity numbers; identity/cache is one.
@@ -22,21 +26,57 @@ type identities interface {
 // is one.
 type rules interface {
 	Rule(policytypes.RuleID) (policytypes.RuleRef, bool)
+	Policies() (revision uint64, inForce []*policytypes.Policy)
+}
+
+// cluster knows the pods and Services of this moment.
+type cluster interface {
+	// Pod returns a Pod object, or nil.
+	Pod(namespace, name string) *workload.Pod
+	// At returns the identity of an address, and the pod of another node that has it, or nil.
+	At(netip.Addr) (identity.NumericIdentity, *workload.Pod)
+	// Services returns the same slice until the Services change.
+	Services() []loadbalancer.Service
 }
 
 // Parser makes flows. Its methods may be called from any goroutine.
 type Parser struct {
-	ends  ends
-	rules ruleBook
+	ends     ends
+	rules    ruleBook
+	cluster  cluster
+	remotes  remotes
+	services services
+	names    dnsNames
+	quiet    [1 << 16 / 64]atomic.Uint64 // a bit for each endpoint id
 }
 
 // New returns a parser that knows no endpoint yet.
-func New(ids identities, r rules) *Parser {
-	return &Parser{ends: newEnds(ids), rules: ruleBook{source: r, refs: map[policytypes.RuleID]*policytypes.RuleRef{}}}
+func New(ids identities, r rules, c cluster) *Parser {
+	return &Parser{
+		cluster: c, ends: newEnds(ids, c), rules: ruleBook{source: r, refs: map[policytypes.RuleID]rule{}},
+		remotes: remotes{cluster: c, pods: map[netip.Addr]*remote{}}, services: services{cluster: c},
+	}
+}
+
+// Expect names the endpoints of the last agent until they are restored, for the events that
+// have waited in the kernel. Call it before Observe.
+func (p *Parser) Expect(records []endpoint.Record) {
+	p.ends.mu.Lock()
+	defer p.ends.mu.Unlock()
+	for _, r := range records {
+		for _, a := range r.Addrs() {
+			p.ends.tenants[a] = &tenant{pod: r.Pod.String(), endpoint: r.ID, identity: r.Identity, created: r.Created, left: time.Now()}
+		}
+	}
 }
 
 // Observe takes note of a change of an endpoint.
 func (p *Parser) Observe(ev endpointmanager.Event) {
+	if id := ev.New.ID; ev.New.Quiet {
+		p.quiet[id/64].Or(1 << (id % 64))
+	} else {
+		p.quiet[id/64].And(^(1 << (id % 64)))
+	}
 	switch {
 	case ev.Kind == endpointmanager.EventCreated:
 		p.ends.arrive(ev.New, time.Now())
@@ -51,7 +91,7 @@ func (p *Parser) Observe(ev endpointmanager.Event) {
 func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 	f = flow.Flow{
 		Time: e.Time, Type: e.Type, Verdict: e.Verdict, Reason: e.Reason, Direction: e.Direction, Endpoint: e.Endpoint,
-		Protocol: e.Protocol, TCPFlags: e.TCPFlags, ICMPType: e.ICMPType, ICMPCode: e.ICMPCode, Length: e.Length, Rule: e.Rule, Lost: e.Lost,
+		Protocol: e.Protocol, TCPFlags: e.TCPFlags, ICMPType: e.ICMPType, ICMPCode: e.ICMPCode, Length: e.Length, Rule: e.Rule, Lost: e.Lost, Proxied: e.Proxied,
 		Source:      flow.Peer{Addr: e.Source.Addr, Port: e.Source.Port, PrefixIdentity: e.Source.PrefixIdentity},
 		Destination: flow.Peer{Addr: e.Destination.Addr, Port: e.Destination.Port, PrefixIdentity: e.Destination.PrefixIdentity},
 	}
@@ -59,36 +99,18 @@ func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 		return f
 	}
 	f.Source.End, f.Destination.End = p.ends.both(&e)
-	if e.Rule != 0 {
-		f.Ref = p.rules.ref(e.Rule)
+	if from := &f.Source; from.Endpoint == 0 && isPod(from.Identity) {
+		from.End = p.remotes.named(from.End, from.Addr, e.Time)
 	}
+	if to := &f.Destination; to.Endpoint == 0 && isPod(to.Identity) {
+		to.End = p.remotes.named(to.End, to.Addr, e.Time)
+	} else if to.Endpoint == 0 {
+		p.names.name(&f, e.Time)
+	}
+	if e.Service {
+		p.services.name(&f)
+	}
+	r := p.rules.get(e.Rule)
+	f.Ref, f.Match = r.Ref, r.match
 	return f
-}
-
-// maxRules is how many rules a ruleBook remembers.
-const maxRules = 4096
-
-// ruleBook caches the rules of events, so that the repository is asked only once for
-// each.
-type ruleBook struct {
-	source rules
-	mu     sync.Mutex // held while the repository is asked, which may be writing its file
-	refs   map[policytypes.RuleID]*policytypes.RuleRef
-}
-
-// ref returns the rule with a number, or nil.
-func (b *ruleBook) ref(id policytypes.RuleID) *policytypes.RuleRef {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if ref, asked := b.refs[id]; asked {
-		return ref
-	}
-	if len(b.refs) >= maxRules {
-		clear(b.refs)
-	}
-	b.refs[id] = nil
-	if ref, known := b.source.Rule(id); known {
-		b.refs[id] = &ref
-	}
-	return b.refs[id]
 }

@@ -34,9 +34,12 @@ func (f fakeIdentities) Held(id identity.NumericIdentity) labels.LabelArray { re
 
 // fakeRules holds rules by number and counts the questions.
 type fakeRules struct {
-	refs  map[policytypes.RuleID]policytypes.RuleRef
-	asked int
+	refs    map[policytypes.RuleID]policytypes.RuleRef
+	asked   int
+	inForce []*policytypes.Policy
 }
+
+func (f *fakeRules) Policies() (uint64, []*policytypes.Policy) { return 1, f.inForce }
 
 func (f *fakeRules) Rule(id policytypes.RuleID) (policytypes.RuleRef, bool) {
 	f.asked++
@@ -47,7 +50,7 @@ func (f *fakeRules) Rule(id policytypes.RuleID) (policytypes.RuleRef, bool) {
 // attached returns an endpoint that was made just now.
 func attached(pod string, id identity.NumericIdentity) *endpoint.Row {
 	return &endpoint.Row{
-		Spec: endpoint.Spec{Created: time.Now(), Link: endpoint.Link{IPv4: podAddr}, Pod: endpoint.Pod{Namespace: "shop", Name: pod}},
+		Spec: endpoint.Spec{ID: 7, Created: time.Now(), Link: endpoint.Link{IPv4: podAddr}, Pod: endpoint.Pod{Namespace: "shop", Name: pod}},
 		Wish: endpoint.Wish{Identity: id},
 	}
 }
@@ -68,10 +71,10 @@ func from(at time.Time, id identity.NumericIdentity) monitor.Event {
 func TestAFlowSaysWhoAndWhereBothEndsAre(t *testing.T) {
 	rule := policytypes.RuleRef{Resource: policytypes.Resource{Kind: "NetworkPolicy", Name: "p"}, Line: 3}
 	rules := &fakeRules{refs: map[policytypes.RuleID]policytypes.RuleRef{17: rule}}
-	p := New(fakeIdentities{1000: app("web"), 9: app("world")}, rules)
+	p := New(fakeIdentities{1000: app("web"), 9: app("world")}, rules, &fakeCluster{})
 	p.Observe(created(attached("web", 1000)))
 	f := p.Flow(from(time.Now(), 1000))
-	require.Equal(t, flow.Peer{Addr: podAddr, Port: 4000, End: &flow.End{Identity: 1000, Labels: app("web"), Pod: "shop/web"}}, f.Source)
+	require.Equal(t, flow.Peer{Addr: podAddr, Port: 4000, End: &flow.End{Identity: 1000, Labels: app("web"), Pod: "shop/web", Endpoint: 7}}, f.Source)
 	require.Equal(t, flow.Peer{Addr: worldAddr, Port: 80, PrefixIdentity: 1 << 24, End: &flow.End{Identity: 9, Labels: app("world")}}, f.Destination)
 	require.Equal(t, &rule, f.Ref)
 
@@ -93,13 +96,13 @@ func TestAFlowSaysWhoAndWhereBothEndsAre(t *testing.T) {
 func TestAPodKeepsItsNameForAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := fakeIdentities{1000: app("web")}
-		p := New(ids, &fakeRules{})
+		p := New(ids, &fakeRules{}, &fakeCluster{})
 		web := attached("web", 1000)
 		p.Observe(created(web))
 		p.Observe(deleted(web))
 		delete(ids, 1000)
 		time.Sleep(59 * time.Second)
-		require.Equal(t, &flow.End{Identity: 1000, Labels: app("web"), Pod: "shop/web"}, p.Flow(from(time.Now(), 1000)).Source.End)
+		require.Equal(t, &flow.End{Identity: 1000, Labels: app("web"), Pod: "shop/web", Endpoint: 7}, p.Flow(from(time.Now(), 1000)).Source.End)
 		time.Sleep(2 * time.Second)
 		require.Equal(t, &flow.End{Identity: 1000}, p.Flow(from(time.Now(), 1000)).Source.End)
 		p.Observe(created(&endpoint.Row{}))
@@ -112,7 +115,7 @@ func TestAnEventIsOfThePodThatHadTheAddress(t *testing.T) {
 	for name, late := range map[string]bool{"the deletion is told first": false, "the deletion is told late": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := New(fakeIdentities{1000: app("web"), 1001: app("db")}, &fakeRules{})
+				p := New(fakeIdentities{1000: app("web"), 1001: app("db")}, &fakeRules{}, &fakeCluster{})
 				web := attached("web", 1000)
 				p.Observe(created(web))
 				time.Sleep(time.Second)
@@ -140,7 +143,7 @@ func TestAnEventIsOfThePodThatHadTheAddress(t *testing.T) {
 func TestLabelsFollowTheIdentity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := fakeIdentities{9: app("world")}
-		p := New(ids, &fakeRules{})
+		p := New(ids, &fakeRules{}, &fakeCluster{})
 		row := attached("web", 0)
 		p.Observe(created(row))
 		require.Nil(t, p.Flow(from(time.Now(), 1000)).Source.Labels)
@@ -175,7 +178,7 @@ func TestLabelsFollowTheIdentity(t *testing.T) {
 }
 
 func TestWhatIsRememberedIsBounded(t *testing.T) {
-	p := New(fakeIdentities{}, &fakeRules{})
+	p := New(fakeIdentities{}, &fakeRules{}, &fakeCluster{})
 	p.Observe(created(attached("web", 1000)))
 	for i := range 2 * maxIdentities {
 		e := from(time.Now(), identity.NumericIdentity(i))
@@ -188,7 +191,7 @@ func TestWhatIsRememberedIsBounded(t *testing.T) {
 }
 
 func TestEndpointsChangeWhileEventsAreRead(t *testing.T) {
-	p := New(fakeIdentities{1000: app("web")}, &fakeRules{})
+	p := New(fakeIdentities{1000: app("web")}, &fakeRules{}, &fakeCluster{})
 	var wg sync.WaitGroup
 	for range 2 {
 		wg.Go(func() {
@@ -209,7 +212,7 @@ func TestEndpointsChangeWhileEventsAreRead(t *testing.T) {
 
 func busy() (*Parser, monitor.Event) {
 	rules := &fakeRules{refs: map[policytypes.RuleID]policytypes.RuleRef{17: {Line: 3}}}
-	p := New(fakeIdentities{1000: app("web"), 9: app("world")}, rules)
+	p := New(fakeIdentities{1000: app("web"), 9: app("world")}, rules, &fakeCluster{})
 	p.Observe(created(attached("web", 1000)))
 	return p, from(time.Now(), 1000)
 }

@@ -23,6 +23,7 @@ type Query struct {
 	Wanted       func(*flow.Flow) bool // nil: all; it must not keep the flow
 	Last         int                   // begin with this many of the newest flows that match
 	First        int                   // begin with the oldest flow, and end after this many
+	From         uint64                // with Follow: begin with the flow that has this Seq, or else the oldest one
 	Since, Until time.Time             // both inclusive; zero: no limit
 	Follow       bool                  // go on with new flows
 }
@@ -46,10 +47,20 @@ func (r *Ring) Open(q Query) *Cursor {
 		last = whole
 	}
 	c.reader = r.reader(last, q.match(time.Now()), q.Follow)
+	for more := q.From > 0; more && c.reader.next >= q.From; {
+		more = c.reader.back(&c.reader.copies[0])
+	}
 	if q.Follow && !q.Until.IsZero() {
 		c.ends = q.Until.Add(lateness)
 	}
 	return c
+}
+
+// Stop makes a cursor that follows end with the flows that the ring has now. It returns the
+// Seq of the next flow.
+func (c *Cursor) Stop() uint64 {
+	c.ends, c.reader.stop = time.Time{}, c.reader.ring.Status().Seen
+	return c.reader.stop + 1
 }
 
 // match joins the conditions of a query.
@@ -131,7 +142,7 @@ func (c *Cursor) next(ctx context.Context, flush func() error) (flow.Flow, error
 // look is Reader.look, but counts the flows and collects the reader's own losses.
 func (c *Cursor) look() (f *flow.Flow, more bool) {
 	if !c.ends.IsZero() && !time.Now().Before(c.ends) {
-		c.ends, c.reader.stop = time.Time{}, c.reader.ring.Status().Seen
+		c.Stop()
 	}
 	switch f, more = c.reader.look(); {
 	case f == nil:

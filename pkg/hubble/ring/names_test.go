@@ -1,6 +1,7 @@
 package ring_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"runtime"
@@ -18,8 +19,10 @@ import (
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/monitor"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // nodeOfEvents knows one identity and one rule until it forgets them.
@@ -38,10 +41,15 @@ func (n *nodeOfEvents) Rule(policytypes.RuleID) (policytypes.RuleRef, bool) {
 	return policytypes.RuleRef{Line: 3}, !n.forgot
 }
 
+func (n *nodeOfEvents) Policies() (uint64, []*policytypes.Policy)               { return 1, nil }
+func (n *nodeOfEvents) Pod(_, _ string) *workload.Pod                           { return nil }
+func (n *nodeOfEvents) Services() []loadbalancer.Service                        { return nil }
+func (n *nodeOfEvents) At(netip.Addr) (identity.NumericIdentity, *workload.Pod) { return 9, nil }
+
 // packetOf attaches a pod and returns an event of it.
 func packetOf(names *parser.Parser) (*endpoint.Row, monitor.Event) {
 	pod := &endpoint.Row{
-		Spec: endpoint.Spec{Created: time.Now(), Link: endpoint.Link{IPv4: netip.MustParseAddr("10.0.0.1")}, Pod: endpoint.Pod{Namespace: "shop", Name: "web"}},
+		Spec: endpoint.Spec{ID: 7, Created: time.Now(), Link: endpoint.Link{IPv4: netip.MustParseAddr("10.0.0.1")}, Pod: endpoint.Pod{Namespace: "shop", Name: "web"}},
 		Wish: endpoint.Wish{Identity: 1000},
 	}
 	names.Observe(endpointmanager.Event{Kind: endpointmanager.EventCreated, New: pod})
@@ -54,7 +62,7 @@ func packetOf(names *parser.Parser) (*endpoint.Row, monitor.Event) {
 
 func TestALateReaderGetsTheNamesOfThen(t *testing.T) {
 	node := &nodeOfEvents{}
-	names, flows := parser.New(node, node), ring.New(1024)
+	names, flows := parser.New(node, node, node), ring.New(1024)
 	pod, event := packetOf(names)
 	flows.Put(names.Flow(event))
 	node.forgot = true
@@ -65,13 +73,13 @@ func TestALateReaderGetsTheNamesOfThen(t *testing.T) {
 
 	f, err := flows.Open(ring.Query{Last: 1}).Next(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, &flow.End{Identity: 1000, Labels: eventLabels, Pod: "shop/web"}, f.Source.End)
+	require.Equal(t, &flow.End{Identity: 1000, Labels: eventLabels, Pod: "shop/web", Endpoint: 7}, f.Source.End)
 	require.Equal(t, &policytypes.RuleRef{Line: 3}, f.Ref)
 }
 
 func TestReadingAnEventAllocatesNothing(t *testing.T) {
 	node := &nodeOfEvents{}
-	names, flows := parser.New(node, node), ring.New(128) // memory is taken for 128 at a time
+	names, flows := parser.New(node, node, node), ring.New(128) // memory is taken for 128 at a time
 	_, event := packetOf(names)
 	flows.Put(names.Flow(event))
 	if n := testing.AllocsPerRun(1000, func() { flows.Put(names.Flow(event)) }); n != 0 {
@@ -86,7 +94,7 @@ func BenchmarkReadingAnEvent(b *testing.B) {
 	for _, readers := range []int{0, 1, 100} {
 		b.Run(fmt.Sprintf("readers=%d", readers), func(b *testing.B) {
 			node := &nodeOfEvents{}
-			names, flows := parser.New(node, node), ring.New(16384)
+			names, flows := parser.New(node, node, node), ring.New(16384)
 			_, event := packetOf(names)
 			for range 16384 {
 				flows.Put(names.Flow(event))
@@ -116,6 +124,30 @@ func BenchmarkReadingAnEvent(b *testing.B) {
 			b.ReportMetric(float64(cpu)/float64(b.N), "cpu-ns/op")
 		})
 	}
+}
+
+// BenchmarkDecodeAndFilter takes records of the kernel to a reader that wants none of them.
+func BenchmarkDecodeAndFilter(b *testing.B) {
+	node := &nodeOfEvents{}
+	names, flows, booted := parser.New(node, node, node), ring.New(16384), time.Now()
+	pod, _ := packetOf(names)
+	record := make([]byte, 88)
+	record[8], record[11] = byte(flow.Drop), 1 // IPv4
+	binary.NativeEndian.PutUint32(record[24:], uint32(pod.Identity))
+	binary.NativeEndian.PutUint32(record[40:], 17) // the rule
+	copy(record[56:], pod.IPv4.AsSlice())
+	none, _ := filter.Compile([]filter.Filter{{"label": {"app=web"}, "pod": {"shop/"}, "port": {"81"}}}, nil)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	before := threadTime()
+	for b.Loop() {
+		for range 16384 {
+			e, _ := monitor.Decode(record, booted)
+			flows.Put(names.Flow(e))
+		}
+		require.NoError(b, flows.Open(ring.Query{Wanted: none}).Each(b.Context(), nil, nil))
+	}
+	b.ReportMetric(float64(flows.Status().Seen)/(threadTime()-before).Seconds(), "events/cpu-s")
 }
 
 // threadTime is the time that the calling thread has had a processor.

@@ -74,22 +74,26 @@ func (rd *Reader) back(to *flow.Flow) bool {
 // done reports whether a reader that does not follow has read its last flow.
 func (rd *Reader) done() bool { return len(rd.unread) == 0 && rd.next >= rd.stop }
 
-// Follow calls subscribed once no later flow can be missed, then emit for every flow
-// that is wanted, until ctx ends or one of the two fails; that failure is returned.
-func (r *Ring) Follow(ctx context.Context, wanted func(*flow.Flow) bool, subscribed func() error, emit func(flow.Flow) error) error {
+// Follow calls flush once no later flow can be missed, then emit for every flow that is
+// wanted, and flush again whenever it has caught up. It ends with ctx, or with the failure of
+// one of the two functions, which it returns.
+func (r *Ring) Follow(ctx context.Context, wanted func(*flow.Flow) bool, flush func() error, emit func(flow.Flow) error) error {
 	rd := r.Reader(0, wanted)
-	if err := subscribed(); err != nil {
-		return err
-	}
-	for {
-		f, err := rd.Next(ctx)
-		if err != nil {
-			return nil // ctx ended
+	err := flush()
+	for unflushed := false; err == nil; {
+		switch f, more := rd.look(); {
+		case f != nil:
+			unflushed, err = true, emit(*f)
+		case ctx.Err() != nil:
+			return nil
+		case more:
+		case unflushed:
+			unflushed, err = false, flush()
+		default:
+			rd.wait(ctx)
 		}
-		if err := emit(f); err != nil {
-			return err
-		}
 	}
+	return err
 }
 
 // Next returns the next wanted flow. It returns an error if ctx ends and there is none.

@@ -182,7 +182,7 @@ func TestAReaderWaitsForTheNextFlow(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ready, done := make(chan struct{}), make(chan error)
 		go func() {
-			done <- r.Follow(ctx, all, func() error { close(ready); return nil }, func(f flow.Flow) error { got <- f.Length; return nil })
+			done <- r.Follow(ctx, all, sync.OnceValue(func() error { close(ready); return nil }), func(f flow.Flow) error { got <- f.Length; return nil })
 		}()
 		<-ready
 		for i := range 5 {

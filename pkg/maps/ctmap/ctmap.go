@@ -38,6 +38,8 @@ type Map struct {
 	path   string
 	shown  shown // nil maps of one from Open
 
+	observer *Observer // may be nil
+
 	takeOver sync.Mutex // guards former, and keeps purges and the take-over apart
 	former   *ebpf.Map  // of another size or layout; nil: no program knows another map than m
 }
@@ -109,7 +111,7 @@ func (c *Map) Dump() ([]Flow, error) {
 // gone with each of them. It returns the numbers of deleted and of remaining
 // flows; they are right also with an error.
 func (c *Map) GC(now uint32, gone func(Flow)) (deleted, left int, err error) {
-	return c.sweep(c.m, func(f Flow) bool { return f.Expires <= now }, gone)
+	return c.remove(func(f Flow) bool { return f.Expires <= now }, gone)
 }
 
 // Purge deletes the flows of an address, whichever end it is.
@@ -125,7 +127,7 @@ func (c *Map) Purge(addr netip.Addr) (deleted int, err error) {
 		_, _, err = c.sweep(c.former, of, func(Flow) {})
 	}
 	if err == nil {
-		deleted, _, err = c.sweep(c.m, of, func(Flow) {})
+		deleted, _, err = c.remove(of, func(Flow) {})
 	}
 	if err != nil {
 		err = fmt.Errorf("forget the connections of %s: %w", addr, err)

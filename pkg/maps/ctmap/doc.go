@@ -5,7 +5,8 @@
 //
 // A Map is one family's LRU hash with one entry per flow. Dump turns entries
 // into flows seen from their initiator, GC deletes what has expired, Purge what
-// belongs to an address, TakeOver ends a change of the map's size.
+// belongs to an address, TakeOver ends a change of the map's size. An observer gets the
+// flows that GC and Purge delete.
 //
 // # Neighbours
 //

@@ -16,6 +16,7 @@ const (
 	closingInit  = 1 << 2
 	closingResp  = 1 << 3
 	established  = 1 << 4
+	viaService   = 1 << 8
 	outside      = 1 << 11
 )
 
@@ -35,6 +36,7 @@ type Flow struct {
 	InitiatorClosing bool // FIN or RST seen from it
 	ResponderClosing bool
 	Established      bool // a TCP segment other than SYN was seen
+	Service          bool // the initiator sent to a frontend, and Responder is the backend
 
 	// Revisions under which the flow was allowed; 0: that end is not a local endpoint.
 	EgressRevision  uint32
@@ -133,7 +135,7 @@ func decode[K rawKey](k K, e entry) Flow {
 	return Flow{
 		Initiator: k.side(initiator), Responder: k.side(1 - initiator), Protocol: k.protocol(),
 		Packets: e.Packets, Bytes: e.Bytes, Expires: e.Expires,
-		SeenReply: e.Flags&seenReply != 0, Established: e.Flags&established != 0,
+		SeenReply: e.Flags&seenReply != 0, Established: e.Flags&established != 0, Service: e.Flags&viaService != 0,
 		InitiatorClosing: e.Flags&closingInit != 0, ResponderClosing: e.Flags&closingResp != 0,
 		EgressRevision: e.EgressRevision, IngressRevision: e.IngressRevision,
 		EgressRule: e.EgressRule, IngressRule: e.IngressRule,

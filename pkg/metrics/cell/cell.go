@@ -2,24 +2,37 @@ package cell
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
+	"strings"
+	"time"
 
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/hubble/export"
+	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/metrics"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // Config of the metrics.
 type Config struct {
-	Addr netip.AddrPort // invalid: none are served
+	Addr    netip.AddrPort // invalid: none are served
+	Flows   bool           // count flows too
+	Context []string       // labels of the metrics of flows
+	Aliases bool           // serve the names of Cilium too
 }
 
 // Module serves metrics to Prometheus.
@@ -29,6 +42,8 @@ func (c Config) Module() startup.Module {
 		Provide: []any{c.newServer},
 		Steps: []startup.Step{
 			startup.Loop("serving metrics", func(ctx context.Context, s *metrics.Server) error { s.Run(ctx); return nil }),
+			startup.Loop("counting flows", countFlows),
+			startup.Do("timing the start", timeStart, startup.Waited),
 		},
 	}
 }
@@ -37,16 +52,64 @@ type counted struct {
 	cell.In
 	Log        *slog.Logger
 	Maps       *pinned.Maps
+	Proxy      *proxy.Manager
 	Endpoints  *endpointmanager.Manager
 	Policies   *repository.Repository
 	Identities *cache.Cache
 	Addresses  *ipcache.IPCache
 	Warnings   *health.Registry
+	Leases     *ipam.PodLeases
+	Exporter   *export.Exporter
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
-	return &metrics.Server{Addr: c.Addr, Log: m.Log, From: metrics.Sources{
+	s := &metrics.Server{Addr: c.Addr, Aliases: c.Aliases, Log: m.Log, From: metrics.Sources{
 		Packets: m.Maps.Metrics, Connections: m.Maps, Endpoints: m.Endpoints, Policies: m.Policies,
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
+		Pools: m.Leases.Pools, Exported: m.Exporter.Counts,
+		ConntrackSize: m.Maps.CT4.Map().MaxEntries(), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
 	}}
+	if c.Addr.IsValid() {
+		s.Timings = metrics.NewTimings()
+		m.Endpoints.Observe(func(e endpointmanager.Event) { s.Timings.EndpointChanged(e.Old, e.New) })
+		m.Proxy.OnProblem(s.Timings.ProxyProblem)
+		m.Policies.ObserveObjects(func(_, _ []*policytypes.Policy, _ uint64) { s.Timings.PolicyChanged() })
+	}
+	if c.Flows {
+		s.Flows = metrics.NewFlows(c.Context)
+	}
+	return s
+}
+
+type served struct {
+	cell.In
+	Server    *metrics.Server
+	Start     *startup.Start
+	History   *ring.Ring
+	Rows      *tables.Tables
+	Endpoints *endpointmanager.Manager
+}
+
+func timeStart(_ context.Context, m served) error {
+	if m.Server.Timings != nil {
+		m.Server.Timings.Started(time.Since(m.Start.Begun()))
+	}
+	return nil
+}
+
+func countFlows(ctx context.Context, m served) error {
+	if m.Server.Flows != nil {
+		m.Server.Flows.Run(ctx, m.History, m.gone)
+	}
+	return nil
+}
+
+// gone reports whether a pod has neither a running Pod object nor an endpoint.
+func (m served) gone(pod string) bool {
+	namespace, name, _ := strings.Cut(pod, "/")
+	if row, _, known := m.Rows.Pod(m.Rows.DB.ReadTxn(), namespace, name); known && !row.Ended() {
+		return false
+	}
+	_, err := m.Endpoints.Lookup(id.Ref{Kind: id.KindPod, Text: pod})
+	return errors.Is(err, endpointmanager.ErrNotFound)
 }

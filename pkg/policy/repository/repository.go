@@ -57,6 +57,7 @@ type Repository struct {
 	told      map[netip.Prefix]bool
 	observer  func(put map[netip.Prefix]bool, gone []netip.Prefix)
 	updater   updater
+	objects   []func(old, now []*types.Policy, revision uint64)
 	unsettled []*announcement
 	moves     map[netip.Addr]Move
 
@@ -100,6 +101,14 @@ func (r *Repository) Observe(u updater) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.updater = u
+}
+
+// ObserveObjects adds a function that gets the former and the new policies of each changed
+// object. It must not block, nor call r.
+func (r *Repository) ObserveObjects(f func(old, now []*types.Policy, revision uint64)) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.objects = append(r.objects, f)
 }
 
 // ObservePrefixes sets a function that gets all prefixes in policies, now and after every
@@ -154,6 +163,9 @@ func (r *Repository) ReplaceByResource(resource string, ps []*types.Policy) (rev
 	old, changed, revision := r.replace(resource, ps)
 	if !changed {
 		return revision, nil
+	}
+	for _, f := range r.objects {
+		f(old, ps, revision)
 	}
 	r.log.Debug("Policies replaced", "resource", resource, "policies", len(ps), "revision", revision)
 	var touched []netip.Prefix

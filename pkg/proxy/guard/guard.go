@@ -16,8 +16,9 @@ const maxRecords = 16384
 
 // Guard is safe for concurrent use, but calls of SetPolicy must not overlap.
 type Guard struct {
-	lookup func(Tuple) (Row, bool)
-	policy atomic.Pointer[policy]
+	lookup   func(Tuple) (Row, bool)
+	policy   atomic.Pointer[policy]
+	answered chan struct{}
 
 	mu       sync.Mutex
 	records  []wire.Access
@@ -32,7 +33,7 @@ type policy struct {
 
 // New returns a Guard without sets. lookup reads a flow from the kernel, if it is there.
 func New(lookup func(Tuple) (Row, bool)) *Guard {
-	g := &Guard{lookup: lookup, problems: map[wire.Problem]uint64{}}
+	g := &Guard{lookup: lookup, answered: make(chan struct{}, 1), problems: map[wire.Problem]uint64{}}
 	g.policy.Store(&policy{replaced: make(chan struct{})})
 	return g
 }
@@ -68,7 +69,17 @@ func (g *Guard) Log(a wire.Access) {
 		return
 	}
 	g.records = append(g.records, a)
+	if a.DNS != nil && len(a.DNS.Addrs) > 0 {
+		select {
+		case g.answered <- struct{}{}:
+		default:
+		}
+	}
 }
+
+// Answered receives when the record of a DNS answer with addresses was queued. The agent needs
+// it soon, to name the connection that follows.
+func (g *Guard) Answered() <-chan struct{} { return g.answered }
 
 // TakeLog empties the queue and returns its records, oldest first.
 func (g *Guard) TakeLog() []wire.Access {

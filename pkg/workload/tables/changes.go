@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"context"
 	"fmt"
 	"iter"
 
@@ -70,4 +71,27 @@ func (c *Changes) Close() {
 	c.pods.Close()
 	c.namespaces.Close()
 	c.nodes.Close()
+}
+
+// FollowPods calls changed with the existing pods and then with each changed or deleted one,
+// until ctx ends.
+func (t *Tables) FollowPods(ctx context.Context, changed func(pod *workload.Pod, deleted bool)) error {
+	txn := t.DB.WriteTxn(t.pods)
+	pods, err := t.pods.Changes(txn)
+	txn.Commit()
+	if err != nil {
+		return fmt.Errorf("follow the table of pods: %w", err)
+	}
+	defer pods.Close()
+	for {
+		batch, more := next(pods, t.DB.ReadTxn())
+		for pod, deleted := range batch {
+			changed(pod, deleted)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-more:
+		}
+	}
 }

@@ -1,0 +1,56 @@
+package cell
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/pkg/hubble/parser"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/service"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// cluster answers the parser's questions.
+type cluster struct {
+	rows      *tables.Tables
+	addresses *ipcache.IPCache
+	balancer  *service.Balancer
+}
+
+// Pod returns a Pod object, or nil.
+func (c cluster) Pod(namespace, name string) *workload.Pod {
+	pod, _, _ := c.rows.Pod(c.rows.DB.ReadTxn(), namespace, name)
+	return pod
+}
+
+// At returns the identity of an address, and the pod of another node that has it.
+func (c cluster) At(a netip.Addr) (identity.NumericIdentity, *workload.Pod) {
+	e := c.addresses.Lookup(a)
+	return e.Identity, node.PodOf(c.rows, e)
+}
+
+// Services returns the Services in the kernel.
+func (c cluster) Services() []loadbalancer.Service {
+	plan, _ := c.balancer.List()
+	return plan
+}
+
+type followed struct {
+	cell.In
+	Rows  *tables.Tables
+	Names *parser.Parser
+}
+
+func (c Config) followPods(ctx context.Context, m followed) error {
+	return m.Rows.FollowPods(ctx, func(pod *workload.Pod, deleted bool) {
+		if pod.Node != c.Node {
+			m.Names.PodChanged(pod, deleted)
+		}
+	})
+}

@@ -1,0 +1,43 @@
+package parser
+
+import (
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/monitor"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// Access returns the flow for a record of the proxy, and remembers the names in a DNS answer.
+func (p *Parser) Access(a wire.Access) flow.Flow {
+	e := monitor.Event{
+		Time: a.Time, Type: flow.Request, Direction: policytypes.Egress, Endpoint: a.Endpoint, Protocol: types.ProtoTCP, Rule: a.Rule,
+		Source:      monitor.Peer{Addr: a.Source.Addr(), Port: a.Source.Port(), Identity: identity.NumericIdentity(a.SourceIdentity)},
+		Destination: monitor.Peer{Addr: a.Destination.Addr(), Port: a.Destination.Port(), Identity: identity.NumericIdentity(a.DestinationIdentity)},
+	}
+	if a.Ingress {
+		e.Direction = policytypes.Ingress
+	}
+	if a.UDP {
+		e.Protocol = types.ProtoUDP
+	}
+	switch a.Verdict {
+	case wire.Forwarded:
+		e.Verdict = policytypes.Allow
+	case wire.Denied, wire.Audit:
+		e.Reason = drop.Policy
+	default:
+		e.Reason, e.Rule = drop.InvalidPacket, 0
+	}
+	f := p.Flow(e)
+	f.L7 = &flow.L7{Latency: a.Latency, Audit: a.Verdict == wire.Audit}
+	if d := a.DNS; d != nil {
+		f.L7.DNS = &flow.DNS{Query: d.Name, Type: d.Type, RCode: d.RCode, Addrs: d.Addrs, TTL: d.TTL}
+		p.names.learn(f.Source.End, f.L7.DNS, a.Time)
+	} else if h := a.HTTP; h != nil {
+		f.L7.HTTP = &flow.HTTP{Method: h.Method, Host: h.Host, Path: h.Path, Protocol: h.Protocol, Status: h.Status}
+	}
+	return f
+}

@@ -1,0 +1,85 @@
+package parser
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/labels"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
+)
+
+const (
+	// maxNames is how many DNS names an address keeps for one pod.
+	maxNames = 4
+	// afterTTL is how long a name outlives its TTL, because clients cache answers for longer.
+	afterTTL = 10 * time.Minute
+)
+
+// dnsNames remembers the DNS answers that each pod got through the proxy. So a pod cannot
+// give names to the flows of another one.
+type dnsNames struct {
+	used    atomic.Bool
+	mu      sync.Mutex
+	answers map[question]*answer
+}
+
+type question struct {
+	pod      string
+	endpoint uint16
+	addr     netip.Addr
+}
+
+type answer struct {
+	names      []string // the newest first
+	expires    time.Time
+	plain, end *flow.End // the last destination, without and with the names
+}
+
+// learn takes note of the answer to a client's query.
+func (n *dnsNames) learn(client *flow.End, d *flow.DNS, at time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.used.Swap(true) || len(n.answers) >= maxCached {
+		n.answers = map[question]*answer{}
+	}
+	for _, a := range d.Addrs {
+		q, names := question{client.Pod, client.Endpoint, a}, []string{d.Query}
+		if old := n.answers[q]; old != nil && at.Before(old.expires) {
+			names = append(names, slices.DeleteFunc(slices.Clone(old.names), func(name string) bool { return name == d.Query })...)
+		}
+		n.answers[q] = &answer{names: names[:min(len(names), maxNames)], expires: at.Add(time.Duration(d.TTL)*time.Second + afterTTL)}
+	}
+}
+
+// name adds the names to the destination of a connection that began at a time.
+func (n *dnsNames) name(f *flow.Flow, at time.Time) {
+	to := &f.Destination
+	if !n.used.Load() || to.Pod != "" {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	a := n.answers[question{f.Source.Pod, f.Source.Endpoint, to.Addr}]
+	if a == nil || at.After(a.expires) {
+		return
+	}
+	if a.plain != to.End {
+		a.plain, a.end = to.End, new(*to.End)
+		a.end.Names = a.names
+	}
+	to.End = a.end
+}
+
+// exactNames returns the names of the toFQDNs rules that made an identity, without patterns.
+func exactNames(ls labels.LabelArray) (names []string) {
+	for _, l := range ls {
+		if l.Source == labels.SourceFQDN && !policytypes.NameMatch(l.Key).IsPattern() {
+			names = append(names, l.Key)
+		}
+	}
+	return names
+}

@@ -1,0 +1,65 @@
+package parser
+
+import (
+	"net/netip"
+	"sync"
+
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// services finds the Service of a connection. An event says only that there was one, and has
+// the backend as its destination, or the frontend if there was no backend.
+type services struct {
+	cluster cluster
+
+	mu    sync.Mutex
+	plan  []loadbalancer.Service       // from which names was made
+	names map[workload.Frontend]string // by frontend and backend; empty for a backend of several Services
+	ends  map[served]*flow.End
+}
+
+type served struct {
+	end     *flow.End
+	service string
+}
+
+// name adds the Service to the destination of a flow.
+func (s *services) name(f *flow.Flow) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if plan := s.cluster.Services(); len(plan) > 0 && (len(s.plan) == 0 || &plan[0] != &s.plan[0]) {
+		s.index(plan)
+	}
+	to := &f.Destination
+	key := served{to.End, s.names[workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, to.Port), Proto: f.Protocol}]}
+	if key.service == "" {
+		return
+	}
+	if to.End = s.ends[key]; to.End == nil {
+		if len(s.ends) >= maxCached {
+			clear(s.ends)
+		}
+		to.End = new(*key.end)
+		to.Service, s.ends[key] = key.service, to.End
+	}
+}
+
+func (s *services) index(plan []loadbalancer.Service) {
+	s.plan, s.names, s.ends = plan, make(map[workload.Frontend]string, len(s.names)), map[served]*flow.End{}
+	for _, service := range plan {
+		name := service.Key()
+		for _, f := range service.Frontends {
+			s.names[f.Frontend] = name
+			for _, b := range f.Backends {
+				at := workload.Frontend{Addr: b.Addr, Proto: f.Proto}
+				if other, taken := s.names[at]; taken && other != name {
+					s.names[at] = ""
+				} else {
+					s.names[at] = name
+				}
+			}
+		}
+	}
+}

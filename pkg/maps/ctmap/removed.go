@@ -1,0 +1,70 @@
+package ctmap
+
+import "golang.org/x/sys/unix"
+
+// Seconds for which an idle flow is kept (TIMEOUT_* of bpf/lib/conntrack.h).
+const (
+	timeoutSYN         = 60
+	timeoutEstablished = 21600
+	timeoutClosing     = 10
+	timeoutOther       = 60
+)
+
+// Removed holds the flows that one GC or Purge has deleted.
+type Removed struct {
+	Flows []Flow
+	More  uint64 // flows beyond the observer's limit
+}
+
+// Observer hears of deleted flows.
+type Observer struct {
+	Wanted  func(Flow) bool
+	Limit   int           // of the flows in one call of Removed
+	Removed func(Removed) // called after each GC or Purge that has deleted wanted flows
+}
+
+// Observe sets the observer. Call it before the first GC or Purge.
+func (c *Map) Observe(o Observer) { c.observer = &o }
+
+// remove deletes flows of the present map, and tells the observer.
+func (c *Map) remove(drop func(Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+	var r Removed
+	deleted, left, err = c.sweep(c.m, drop, func(f Flow) {
+		gone(f)
+		switch {
+		case c.observer == nil || !c.observer.Wanted(f):
+		case len(r.Flows) < c.observer.Limit:
+			r.Flows = append(r.Flows, f)
+		default:
+			r.More++
+		}
+	})
+	if len(r.Flows) > 0 {
+		c.observer.Removed(r)
+	}
+	return deleted, left, err
+}
+
+// Ending says how a flow that was deleted at now has ended: "closed", "reset", "expired" or
+// "purged", and when its last packet passed. Times are seconds of bpf.FlowTime.
+//
+// An entry has one flag for FIN and RST, so a reset is inferred. A half-closed connection that
+// expires looks like one that was reset after six hours, and counts as reset.
+func (f Flow) Ending(now uint32) (how string, last uint32) {
+	const leastToClose = 4 // packets: a SYN and a FIN of each end
+	how, timeout := "expired", uint32(timeoutSYN)
+	if f.Expires > now {
+		how = "purged"
+	}
+	switch {
+	case f.Protocol != unix.IPPROTO_TCP:
+		timeout = timeoutOther
+	case f.InitiatorClosing && f.ResponderClosing && f.Packets >= leastToClose:
+		how, timeout = "closed", timeoutClosing
+	case (f.InitiatorClosing || f.ResponderClosing) && f.Expires <= now+timeoutClosing+1:
+		how, timeout = "reset", timeoutClosing
+	case f.Established:
+		timeout = timeoutEstablished
+	}
+	return how, max(f.Opened, f.Expires-min(timeout, f.Expires))
+}

@@ -1,0 +1,34 @@
+package ctmap
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAnEntryTellsHowAndWhenItsFlowEnded(t *testing.T) {
+	const last = 100
+	for _, c := range []struct {
+		how string
+		now uint32
+		f   Flow
+	}{
+		{"closed", 130, Flow{Protocol: 6, Expires: 110, Packets: 8, Established: true, InitiatorClosing: true, ResponderClosing: true}},
+		{"reset", 130, Flow{Protocol: 6, Expires: 110, Packets: 2, Established: true, InitiatorClosing: true, ResponderClosing: true}},
+		{"reset", 100, Flow{Protocol: 6, Expires: 110, Packets: 8, Established: true, InitiatorClosing: true}},
+		{"purged", 130, Flow{Protocol: 6, Expires: 21700, Packets: 8, Established: true, InitiatorClosing: true}},
+		{"expired", 21710, Flow{Protocol: 6, Expires: 21700, Established: true}},
+		{"expired", 160, Flow{Protocol: 6, Expires: 160}},
+		{"purged", 130, Flow{Protocol: 17, Expires: 160}},
+	} {
+		how, at := c.f.Ending(c.now)
+		require.Equal(t, []any{c.how, uint32(last)}, []any{how, at}, "%+v", c.f)
+	}
+	source, err := os.ReadFile("../../../bpf/lib/conntrack.h")
+	require.NoError(t, err)
+	for name, n := range map[string]int{"SYN": timeoutSYN, "ESTABLISHED": timeoutEstablished, "CLOSING": timeoutClosing, "OTHER": timeoutOther} {
+		require.Regexp(t, fmt.Sprintf(`#define TIMEOUT_%s %d\s`, name, n), string(source))
+	}
+}
