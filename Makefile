@@ -54,7 +54,7 @@ test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
 
 soak: deps build ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/cluster ./test/l7 ./test/hubble ./pkg/...
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/flows ./test/cluster ./test/l7 ./test/hubble ./pkg/...
 
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench

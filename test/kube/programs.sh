@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # programs.sh [node] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
-# folder bin: Kubernetes, etcd and Helm; with "node" also containerd, runc and the upstream specs.
+# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd, runc and the upstream specs.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -42,12 +42,24 @@ runtime() (
 	rm -r ./*.deb usr
 )
 
+# Debian 12 has promtool only in the package of the server, which would start a service too.
+promtool() (
+	echo "unpacking into $cache: promtool"
+	mkdir -p "$1/bin"
+	cd "$1"
+	download() { apt-get download -qq promtool 2>/dev/null || apt-get download -qq prometheus; }
+	download 2>/dev/null || { apt-get update -qq && download; }
+	dpkg-deb --fsys-tarfile ./*.deb | tar -x -C bin --strip-components=3 ./usr/bin/promtool
+	rm ./*.deb
+)
+
 upstream() {
 	echo "building the upstream NetworkPolicy specs; the first time takes some minutes"
 	"$go" test -C upstream -c -vet=off -ldflags "-s -w" -o "$1/bin/netpol.test"
 	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./agnhost github.com/onsi/ginkgo/v2/ginkgo
 }
 
+type -P promtool >/dev/null || cached promtool "$(cat /etc/os-release)"
 if command -v micromamba >/dev/null; then
 	cached kubernetes "${packages[*]}"
 fi

@@ -1,0 +1,197 @@
+package flows
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+// Each step uses the flows of those before it.
+func TestFlowsOfALab(t *testing.T) {
+	s := startSite(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("curl"), testutils.Tool(apiserver.Program("promtool"))))
+	began := time.Now()
+	open := dial(t, s.web, "tcp", s.api.Addresses[1], 80)
+	require.NoError(t, s.KillAgent())
+	meanwhile := send(t, s.web, outside, 7)
+	require.NoError(t, s.StartReady(box.WaitReady))
+	require.Equal(t, "t/web", s.newest(t, of(meanwhile)).Source.Pod)
+	_ = t.Run("names", s.names) &&
+		t.Run("denials name their policies", s.denials) &&
+		t.Run("stats, suggest and replay", s.summaries) &&
+		t.Run("requests, names and secrets", s.requests) &&
+		t.Run("ends", func(t *testing.T) { s.ends(t, open, began) }) &&
+		t.Run("metrics, dashboards and rules", s.metrics) &&
+		(os.Getenv("WEIR_SOAK") == "" || t.Run("churn", s.churn))
+}
+
+func dial(t *testing.T, from *lab.AttachedPod, network string, to netip.Addr, port uint16) (c net.Conn) {
+	t.Helper()
+	require.NoError(t, from.Netns.Do(func() (err error) {
+		c, err = net.DialTimeout(network, netip.AddrPortFrom(to, port).String(), time.Minute)
+		return err
+	}))
+	t.Cleanup(func() { c.Close() })
+	c.SetDeadline(time.Now().Add(5 * time.Minute))
+	return c
+}
+
+// of returns the flags that select the flows of a connection.
+func of(c net.Conn) string {
+	from, to := netip.MustParseAddrPort(c.LocalAddr().String()), netip.MustParseAddrPort(c.RemoteAddr().String())
+	return fmt.Sprintf(" --from %s --port %d --filter destination_port=%d", from.Addr(), from.Port(), to.Port())
+}
+
+// send sends one datagram.
+func send(t *testing.T, from *lab.AttachedPod, to netip.Addr, port uint16) net.Conn {
+	c := dial(t, from, "udp", to, port)
+	_, err := c.Write([]byte("hello"))
+	require.NoError(t, err)
+	return c
+}
+
+func (s *site) names(t *testing.T) {
+	e := s.newest(t, "--to svc:t/cache --pod t/far --verdict allow", func() {
+		_ = s.Try(s.web.Netns, s.web.Addresses[0], netip.MustParseAddr("10.96.0.1"), lab.Port{Proto: tcp80.Proto, Port: 8000})
+	})
+	require.Equal(t, []any{"t/web", "Deployment/cache", uint16(80)}, []any{e.Source.Pod, e.Destination.Workload, e.Destination.Port})
+	require.Equal(t, e, s.newest(t, "--filter uuid="+e.UUID+" --filter node_name="+s.Record.NodeName))
+	direct := s.newest(t, of(dial(t, s.api, "tcp", s.far.Addresses[0], 80)))
+	require.Equal(t, []string{"t/far", ""}, []string{direct.Destination.Pod, direct.Destination.Service})
+	require.Equal(t, outside.String(), s.newest(t, "--to world"+of(send(t, s.web, outside, 9))).Destination.IP)
+	require.Regexp(t, `(?s)^[^\n]*agent-started\n.*policy-updated CiliumNetworkPolicy t/api.*endpoint-created \d+ t/web`, s.weir(t, 0, "observe --all --type agent"))
+	require.Empty(t, s.weir(t, 0, "observe --namespace none"))
+}
+
+// A default deny and an audit name their policy too (cilium/cilium#45373).
+func (s *site) denials(t *testing.T) {
+	id := s.newest(t, "--from t/api").Source.Endpoint
+	for _, mode := range [][2]string{{"on", "audit"}, {"off", "dropped"}} {
+		s.weir(t, 0, fmt.Sprintf("endpoint audit %d %s", id, mode[0]))
+		for direction, pods := range map[gen.Direction][2]*lab.AttachedPod{"ingress": {s.web, s.api}, "egress": {s.api, s.web}} {
+			for port, why := range map[uint16]string{66: string(direction) + `Deny\[0\] \(\S+policies.yaml:\d+\)`, 67: "default deny"} {
+				flags := fmt.Sprintf("--since 10m --policy CiliumNetworkPolicy/t/api --verdict %s --from %s --port %d", mode[1], pods[0].Key(), port)
+				require.Equal(t, direction, s.newest(t, flags, func() { send(t, pods[0], pods[1].Addresses[0], port) }).Direction)
+				require.Regexp(t, string(direction)+" denied.*"+why, s.weir(t, 0, "observe --last 1 "+flags))
+			}
+		}
+	}
+	s.newest(t, "--verdict deny"+of(send(t, s.web, s.api.Addresses[0], 68)))
+	require.Regexp(t, `(?s)-> t/api:68 UDP ingress denied.*in force now.*default deny`, s.weir(t, 1, "why --last DENIED"))
+}
+
+func (s *site) summaries(t *testing.T) {
+	s.newest(t, "--policy api"+of(dial(t, s.web, "tcp", s.api.Addresses[0], 80)))
+	talkers, denied, _ := strings.Cut(s.weir(t, 0, "flows stats --top 99"), "DENIED")
+	require.Regexp(t, `\n1 +t/api +t/cache +80/TCP`, talkers)
+	require.NotContains(t, talkers, " 68/UDP")
+	require.Regexp(t, `\n1 +t/web +t/api +68/UDP .*default deny`, denied)
+	require.Contains(t, s.weir(t, 0, "policy suggest --history"), outside.String()+"/32")
+
+	require.Regexp(t, `^t/web -> t/api 80/TCP: allow becomes deny .*\n  old ingress allow: .*p.yaml:7\)\n  new ingress deny`,
+		s.replay(t, policies, strings.Replace(policies, `"80"`, `"81"`, 1)))
+}
+
+// replay judges the exported flows with two versions of policies, which must differ for them.
+func (s *site) replay(t *testing.T, versions ...string) string {
+	args := "policy diff --replay " + s.exported
+	for _, text := range versions {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(dir+"/p.yaml", []byte(text), 0o600))
+		args += " " + dir
+	}
+	s.awaitExport(t)
+	return s.weir(t, 1, args)
+}
+
+// awaitExport returns the exported lines, once they have the newest line of weir observe.
+func (s *site) awaitExport(t *testing.T) (lines string) {
+	want := s.weir(t, 0, "observe --last 1 -o json")
+	await(t, "the export", func() bool {
+		text, _ := os.ReadFile(s.exported)
+		lines = string(text)
+		return strings.Contains(lines, want)
+	})
+	return lines
+}
+
+// ends deletes the pod web. open is a connection from before the agent's restart.
+func (s *site) ends(t *testing.T, open net.Conn, began time.Time) {
+	closed := dial(t, s.web, "tcp", s.api.Addresses[0], 80)
+	require.NoError(t, closed.(*net.TCPConn).CloseWrite())
+	_, err := io.ReadAll(closed)
+	require.NoError(t, err)
+	if os.Getenv("WEIR_SOAK") != "" {
+		s.newest(t, "--type end"+of(closed)) // by the regular sweep
+	}
+	last := send(t, s.web, s.far.Addresses[0], 9)
+	require.NoError(t, s.Detach(t.Context(), s.web))
+	require.Equal(t, "t/web", s.newest(t, "--type verdict"+of(last)).Source.Pod)
+
+	e := s.newest(t, "--type end"+of(last))
+	require.Equal(t, []any{"t/web", "t/far", uint64(1), uint64(20 + 8 + 5)}, []any{e.Source.Pod, e.Destination.Pod, e.Closed.Packets, e.Closed.Bytes})
+	require.Equal(t, "closed", s.newest(t, "--type end"+of(closed)).Closed.How)
+	s.newest(t, "--type end --to svc:t/cache")
+	e = s.newest(t, "--type end"+of(open))
+	require.Equal(t, []any{"t/api", "purged", gen.RuleNotIsolated, "api"}, []any{e.Destination.Pod, e.Closed.How, e.Closed.Egress.Kind, e.Closed.Ingress.Policy.Name})
+	require.WithinRange(t, e.Closed.Opened, began.Add(-3*time.Second), e.Closed.Ended)
+	require.WithinRange(t, e.Closed.Ended, e.Closed.Opened, e.Time.Add(time.Second))
+}
+
+// churn gives one address to 200 pods in turn. Each sends 500 flows from a port that tells its name.
+func (s *site) churn(t *testing.T) {
+	const pods, each, firstPort = 200, 500, 2000
+	var objects strings.Builder
+	for i := range pods {
+		objects.WriteString(box.PodYAML("churn", fmt.Sprint("p", firstPort+i), "", ""))
+	}
+	s.Write("churn.yaml", objects.String())
+	s.Settle()
+	started, done := make(chan struct{}), make(chan error, 1)
+	var got, lost uint64
+	go func() {
+		p := gen.GetFlowsParams{Follow: true, Mask: []string{"source.pod", "source.port"}, Until: new(time.Now().Add(30 * time.Minute)),
+			Allow: new(fmt.Sprintf(`[{"protocol":["udp"],"source_ip":["%s"]}]`, s.web.Addresses[0]))}
+		done <- s.Agent.Flows(t.Context(), p, func() { close(started) }, func(e gen.Event) error {
+			if lost += e.Lost; e.Lost == 0 {
+				if got++; e.Source.Pod != fmt.Sprint("churn/p", e.Source.Port) {
+					return fmt.Errorf("wrong name in %+v", e)
+				}
+			}
+			if got+lost >= 2*pods*each { // a verdict and an end
+				return io.EOF
+			}
+			return nil
+		})
+	}()
+	<-started
+	for i := range pods {
+		pod := s.Add(lab.Pod{Namespace: "churn", Name: fmt.Sprint("p", firstPort+i), IPs: s.web.Addresses})
+		require.NoError(t, pod.Netns.Do(func() error {
+			c, err := net.ListenUDP("udp4", &net.UDPAddr{Port: firstPort + i})
+			if err == nil {
+				defer c.Close()
+			}
+			for port := uint16(1); port <= each && err == nil; port++ {
+				_, err = c.WriteToUDPAddrPort(nil, netip.AddrPortFrom(s.far.Addresses[0], port))
+			}
+			return err
+		}))
+		require.NoError(t, s.DelPod(t.Context(), pod.Key()))
+	}
+	require.ErrorIs(t, <-done, io.EOF)
+	t.Logf("%d flows with the right name, %d lost", got, lost)
+	require.GreaterOrEqual(t, got, uint64(pods*each))
+}

@@ -1,0 +1,83 @@
+package flows
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+const monitoring = "../../install/monitoring/"
+
+func promtool(t *testing.T, input string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), apiserver.Program("promtool"), args...)
+	cmd.Stdin = strings.NewReader(input)
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+// queries returns those of the dashboards, and those of the alerts without their thresholds.
+func queries(t *testing.T) (all []string) {
+	variables := strings.NewReplacer("$instance", ".*", "$__rate_interval", "5m")
+	for _, name := range []string{"agent.json", "flows.json"} {
+		text, err := os.ReadFile(monitoring + name)
+		require.NoError(t, err)
+		var dashboard struct {
+			Panels []struct{ Targets []struct{ Expr string } }
+		}
+		require.NoError(t, json.Unmarshal(text, &dashboard))
+		require.NotEmpty(t, dashboard.Panels)
+		for _, p := range dashboard.Panels {
+			for _, target := range p.Targets {
+				all = append(all, variables.Replace(target.Expr))
+			}
+		}
+	}
+	text, err := os.ReadFile(monitoring + "rules.yaml")
+	require.NoError(t, err)
+	alerts := regexp.MustCompile(`expr: (.*) > [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
+	require.Len(t, alerts, strings.Count(string(text), "- alert:"))
+	for _, m := range alerts {
+		all = append(all, m[1])
+	}
+	return all
+}
+
+func (s *site) metrics(t *testing.T) {
+	s.weir(t, 0, fmt.Sprintf("endpoint audit %d on", s.newest(t, "--from t/api --port 80").Source.Endpoint)) // for a warning
+	var scrape string
+	await(t, "the metrics have the last flows and the warning", func() bool {
+		_, _ = s.Agent.Status(t.Context()) // renews the warnings
+		scrape = string(curl(t, s.Node(), "http://127.0.0.1:9962/metrics"))
+		return strings.Contains(scrape, "\nweir_flow_bytes_total") && strings.Contains(scrape, `weir_warnings{breaks="enforcement"`)
+	})
+	for _, want := range []string{`cilium_drop_count_total{direction="INGRESS",reason="Policy denied by denylist"}`, `weir_endpoint_enforcement{enforcement="both"} 1`} {
+		require.True(t, strings.Contains(scrape, want), "%s is missing", want)
+	}
+	promtool(t, scrape, "check", "metrics")
+	promtool(t, "", "check", "rules", monitoring+"rules.yaml")
+
+	// Each series of the scrape grows from 0 to its value, and each query must return something.
+	type object = map[string]any
+	var series, checks []object
+	for _, m := range regexp.MustCompile(`(?m)^(\w.*) (\S+)$`).FindAllStringSubmatch(scrape, -1) {
+		value, err := strconv.ParseFloat(m[2], 64)
+		require.NoError(t, err)
+		series = append(series, object{"series": m[1], "values": fmt.Sprintf("0 %f", value)})
+	}
+	for _, q := range queries(t) {
+		checks = append(checks, object{"expr": "group(" + q + ")", "eval_time": "1m", "exp_samples": []object{{"labels": "{}", "value": 1}}})
+	}
+	text, err := json.Marshal(object{"tests": []object{{"interval": "1m", "input_series": series, "promql_expr_test": checks}}})
+	require.NoError(t, err)
+	promtool(t, string(text), "test", "rules", "/dev/stdin")
+}
