@@ -3,7 +3,6 @@ package cmd
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -68,7 +67,7 @@ func (a *app) sourceList(c *cobra.Command, _ []string) error {
 					rel = filepath.Base(f.Path)
 				}
 				lines = append(lines, []string{name, rel, string(f.State), moment(f.Since), moment(f.LastGood), joined(f.Keeps)})
-				if f.Text != "" && !slices.Contains(wrong, f.Text) {
+				if f.Text != "" {
 					wrong = append(wrong, f.Text)
 				}
 			}

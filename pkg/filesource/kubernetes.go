@@ -184,13 +184,15 @@ func (s *Source) mirrorStatus(out *source.Folder) {
 			out.State, out.Files = source.StateBroken, append(out.Files, f)
 		}
 	}
+	var problems []string
 	for _, k := range s.cfg.Mirror.Kinds() {
 		f := source.File{Path: source.Kubernetes + "/" + k.Name, State: source.StateGood}
 		if k.Problem != "" {
-			f.State, f.Since, f.Text = source.StateHeld, k.Since, k.Problem
-			out.State, out.Since = source.StateHeld, k.Since
+			f.State, f.Since = source.StateHeld, k.Since
+			out.State, out.Since, problems = source.StateHeld, k.Since, append(problems, k.Problem)
 		}
 		out.Files = append(out.Files, f)
 	}
+	out.Text = strings.Join(slices.Compact(problems), "\n")
 	slices.SortFunc(out.Files, func(a, b source.File) int { return strings.Compare(a.Path, b.Path) })
 }

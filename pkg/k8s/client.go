@@ -146,25 +146,17 @@ func (c *Client) list(ctx context.Context, path, name string, take func(object [
 		query, limit = url.Values{"fieldSelector": {"metadata.name=" + name}}, oneTimeout
 	}
 	for {
-		var page struct {
-			Metadata metav1.ListMeta   `json:"metadata"`
-			Items    []json.RawMessage `json:"items"`
-		}
-		if err := c.get(ctx, limit, path, query, func(d *json.Decoder) error { return d.Decode(&page) }); err != nil {
+		var page metav1.ListMeta
+		err := c.get(ctx, limit, path, query, func(d *json.Decoder) error { return decodeEnvelope(d, fields{"metadata": &page}, take) })
+		switch {
+		case err != nil:
 			return "", err
-		}
-		if page.Metadata.ResourceVersion == "" {
+		case page.ResourceVersion == "":
 			return "", fmt.Errorf("the answer for %s is not a list", path)
+		case page.Continue == "":
+			return page.ResourceVersion, nil
 		}
-		for _, item := range page.Items {
-			if err := take(item); err != nil {
-				return "", err
-			}
-		}
-		if page.Metadata.Continue == "" {
-			return page.Metadata.ResourceVersion, nil
-		}
-		query.Set("continue", page.Metadata.Continue)
+		query.Set("continue", page.Continue)
 	}
 }
 
@@ -175,48 +167,21 @@ func (c *Client) watch(ctx context.Context, path, after string, opened func(), t
 	query := url.Values{"watch": {"true"}, "allowWatchBookmarks": {"true"}, "resourceVersion": {after}, "timeoutSeconds": {fmt.Sprint(int(length.Seconds()))}}
 	return c.get(ctx, length+pageTimeout, path, query, func(d *json.Decoder) error {
 		for opened(); ; {
-			var event struct {
-				Type   string          `json:"type"`
-				Object json.RawMessage `json:"object"`
-			}
-			if err := d.Decode(&event); err == io.EOF {
+			var event string
+			var object json.RawMessage
+			if err := decodeEnvelope(d, fields{"type": &event, "object": &object}, nil); err == io.EOF {
 				return nil
 			} else if err != nil {
 				return err
 			}
-			if event.Type == "ERROR" {
+			if event == "ERROR" {
 				e := &statusError{Code: http.StatusInternalServerError}
-				_ = json.Unmarshal(event.Object, e) // it is an error in any case
+				_ = json.Unmarshal(object, e) // it is an error in any case
 				return e
 			}
-			if err := take(event.Type, event.Object); err != nil {
+			if err := take(event, object); err != nil {
 				return err
 			}
 		}
 	})
-}
-
-// backoff makes the pauses between attempts: from 200 ms to 3 s, so that the agent is back
-// soon after the server. The zero value is ready to use.
-type backoff struct {
-	pause time.Duration
-	ended time.Time
-}
-
-// wait pauses, and reports false if ctx has ended.
-func (b *backoff) wait(ctx context.Context) bool {
-	if time.Since(b.ended) > 2*oneTimeout { // the last attempt worked for a while
-		b.pause = 0
-	}
-	b.pause = min(max(2*b.pause, 200*time.Millisecond), 3*time.Second)
-	defer func() { b.ended = time.Now() }()
-	return sleep(ctx, b.pause-rand.N(b.pause/3))
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

@@ -83,6 +83,15 @@ func TestAnAnswerThatIsNoListDeletesNothing(t *testing.T) {
 	}
 }
 
+func TestADeeplyNestedObjectDoesNotStopTheOthers(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fixture) {
+		deep := `{"metadata":{"name":"deep"},"spec":` + strings.Repeat("[", 9999) + strings.Repeat("]", 9999) + "}"
+		f.bodies[cnps] = `{"items":[` + deep + `],"metadata":{"resourceVersion":"100"}}`
+		f.start()
+		require.Equal(t, "a deep", f.objects())
+	})
+}
+
 func TestAfterAnOutageAllKindsChangeTogether(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fixture) {
 		f.start()

@@ -121,6 +121,7 @@ func (c *cluster) rightTakenAway() {
 		if resource.group != "" {
 			c.awaitReady(c.n1)
 			require.Regexp(c.t, `kubernetes +NetworkPolicy/default/friends +held`, c.weir("source", "list"))
+			require.Contains(c.t, c.weir("policy", "status"), resource.says)
 			require.False(c.t, reaches(c.target, c.run(c.n1, "held", "server", "").Addresses[0]), "a held policy applies to a new pod")
 		}
 		c.patch(rbac+"/clusterroles/agent", "%s", rights)
