@@ -58,7 +58,9 @@ type Result struct {
 	To     Target
 	Flow   Flow
 	Passed bool
-	Err    error // why it did not pass, or why it could not be sent
+	// Proxied says that it passed as far as a proxy, which forwards only HTTP or DNS.
+	Proxied bool
+	Err     error // why it did not pass, or why it could not be sent
 }
 
 // DefaultProbeTimeout is the time that a probe waits for its answer by default.

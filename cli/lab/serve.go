@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -108,16 +109,21 @@ func serveTCP(ctx context.Context, wg *sync.WaitGroup, ns Netns, port uint16) (i
 	return ln, nil
 }
 
-// echo sends back what comes, for as long as the peer keeps the connection.
+// echo sends back what comes, for as long as the peer keeps the connection. A connection
+// that begins with an HTTP request gets an HTTP answer instead, for trying HTTP rules.
 func echo(ctx context.Context, conn net.Conn) {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	defer conn.Close()
 	buf := make([]byte, 4096)
-	for {
+	for first := true; ; first = false {
 		conn.SetDeadline(time.Now().Add(10 * time.Minute))
 		n, err := conn.Read(buf)
 		if err != nil {
+			return
+		}
+		if first && requestLine.Match(buf[:n]) {
+			answerHTTP(conn, io.MultiReader(bytes.NewReader(buf[:n]), conn))
 			return
 		}
 		if _, err := conn.Write(buf[:n]); err != nil {

@@ -30,19 +30,20 @@ func Matrix(ctx context.Context, l *lab.Lab, timeout time.Duration) (_ *Outcome,
 	if p.Denials, err = SendAcross(ctx, slices.Collect(maps.Values(agents)), p.Results, lab.ProbeOptions{Timeout: timeout}); err != nil {
 		return nil, err
 	}
-	for _, r := range p.Results {
-		if to := l.NodeOf(r.To.Name); agents[to] != nil && to != l.NodeOf(r.From.Name) && lab.Letter(r, p.Denials[r.Flow]) == lab.CellEgress {
+	for i, r := range p.Results {
+		if to := l.NodeOf(r.To.Name); agents[to] != nil && to != l.NodeOf(r.From.Name) && (r.Proxied || lab.Letter(r, p.Denials[r.Flow]) == lab.CellEgress) {
 			if err := p.askIngress(ctx, agents[to], r.Flow); err != nil {
 				return nil, err
 			}
+			p.Results[i].Passed = r.Passed && p.Denials[r.Flow] == nil
 		}
 	}
 	p.Tables = lab.Tables(p.Results, targets, p.Denials)
 	return p, nil
 }
 
-// askIngress asks the destination's agent about a flow that another node has denied at
-// egress. So the table does not depend on where the pods run.
+// askIngress asks the destination's agent about a flow that another node has denied or
+// redirected at egress. So the table does not depend on where the pods run.
 func (p *Outcome) askIngress(ctx context.Context, agent *client.Client, f lab.Flow) error {
 	e, err := agent.Why(ctx, f.Src.Addr().String(), f.Dst.Addr().String(), fmt.Sprint(f.Dst.Port()), f.Proto.String())
 	if err == nil && e.Ingress != nil && e.Ingress.Verdict == gen.VerdictDeny {

@@ -171,7 +171,18 @@ func sendOnce(ctx context.Context, agents []*client.Client, results []lab.Result
 	}
 	opt.Denied = rec.Denied
 	sent := lab.SendProbes(ctx, results, opt)
-	denials, _, err := rec.Stop()
+	denials, events, err := rec.Stop()
+	redirected := map[lab.Flow]bool{}
+	for _, e := range events {
+		if flow, ok := FlowOf(e); ok && e.Outcome == "redirected" {
+			redirected[flow] = true
+		}
+	}
+	for i := range results {
+		if r := &results[i]; redirected[r.Flow] && denials[r.Flow] == nil {
+			r.Passed, r.Proxied, r.Err = true, true, nil
+		}
+	}
 	return denials, errors.Join(sent, err)
 }
 
@@ -187,6 +198,9 @@ func (p *Outcome) Write(w io.Writer) error {
 		fmt.Fprintf(w, "# the agent of node %s is stopped, so its denials show as %s; start it with: weir lab start %[1]s\n", name, lab.CellSilent)
 	}
 	for _, r := range p.Results {
+		if r.Passed && r.Proxied {
+			fmt.Fprintf(w, "%s -> %s (%s): through the proxy, which judges each request\n", r.From.Name, r.To.Column(), r.To.Addr)
+		}
 		for _, d := range p.Denials[r.Flow] {
 			fmt.Fprintf(w, "%s -> %s (%s): denied at %s: %s\n", r.From.Name, r.To.Column(), r.To.Addr, d.Direction, d.Rule)
 		}

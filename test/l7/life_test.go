@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -180,4 +182,23 @@ func (w *world) proxyIsStuck(t *testing.T) {
 	require.NoError(t, unix.Kill(pid, unix.SIGCONT))
 	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "new") })
 	w.apply(t, rules)
+}
+
+// externalProxy runs the proxy as a DaemonSet does: it enters the namespace by itself.
+func (w *world) externalProxy(t *testing.T) {
+	former, run := w.onlyProxy(t), filepath.Join(w.n1.Dir(), "run")
+	w.restartAgent(t, "--proxy=external")
+	require.NoError(t, unix.Kill(former, unix.SIGKILL))
+	until(t, "the former proxy is gone", func() bool {
+		return errors.Is(http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok"), unix.ECONNREFUSED)
+	})
+	cmd := exec.Command(w.binary, "--socket", run+"/proxy.sock", "--state-dir", t.TempDir(), "--bpf-root", w.n1.Record.BPFRoot, "--netns", run+"/proxy.netns")
+	require.NoError(t, w.n1.Node().Do(cmd.Start))
+	stop := sync.OnceFunc(func() { cmd.Process.Kill(); cmd.Wait() })
+	defer stop()
+	w.awaitProxies(t) // its state is empty, so the agent has sent the rules
+	require.Empty(t, w.proxies())
+	stop()
+	w.restartAgent(t, "--proxy="+w.binary)
+	w.awaitProxies(t)
 }

@@ -15,10 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/types"
 )
 
 func TestRedirect(t *testing.T) {
@@ -31,6 +33,7 @@ func TestRedirect(t *testing.T) {
 		{"matrix", func(t *testing.T) { w.matrix(t, false) }},
 		{"the host bypasses rules that do not name it", w.hostBypass},
 		{"fragments and a small path MTU", w.largePackets},
+		{"probes of the lab pass as far as the proxy", w.probes},
 		{"ports are reused", w.reusedPorts},
 		{"names open addresses", w.names},
 		{"G07 rules change under open connections", w.changingRules},
@@ -38,6 +41,7 @@ func TestRedirect(t *testing.T) {
 		{"the proxy dies", w.proxyDies},
 		{"the proxy is upgraded", w.proxyIsUpgraded},
 		{"B53 the proxy is stuck", w.proxyIsStuck},
+		{"somebody else runs the proxy", w.externalProxy},
 		{"matrix on hostile nodes", w.hostileNodes},
 	} {
 		if !t.Run(step.name, step.run) {
@@ -153,6 +157,20 @@ table inet hostile {
 END`, translated[0], w.near.Addresses[0], translated[1], w.near.Addresses[1], w.outside.Addresses[0], w.outside.Addresses[1])
 	}
 	w.matrix(t, true, path{"to a translated address", w.client.Netns, translated, []uint16{portEgress, portIngress, portBoth, 53}})
+}
+
+func (w *world) probes(t *testing.T) {
+	eventually(t, func() error { // on a busy machine events come too late for a probe
+		var r []lab.Result
+		for _, to := range []netip.AddrPort{at(w.near, 0, portBoth), at(w.far, 0, portIngress), at(w.near, 0, portHost)} {
+			r = append(r, lab.Result{From: lab.Source{Netns: w.client.Netns}, Flow: lab.Flow{Proto: types.ProtoTCP, Src: at(w.client, 0, 0), Dst: to}})
+		}
+		_, err := probe.SendAcross(t.Context(), w.Agents(), r, lab.ProbeOptions{})
+		if err == nil && (!r[0].Passed || !r[1].Proxied || r[2].Passed) {
+			return fmt.Errorf("results: %+v", r)
+		}
+		return err
+	})
 }
 
 func (w *world) hostBypass(t *testing.T) {

@@ -19,6 +19,9 @@ func Packet(f *flow.Flow) gen.Event {
 	out.Proto, out.IcmpType, out.IcmpCode, out.TCPFlags = f.Protocol.String(), f.ICMPType, f.ICMPCode, f.TCPFlags.String()
 	out.Length, out.Source, out.Destination = f.Length, peer(f.Source), peer(f.Destination)
 	out.Rule = rule(flow.Rule{ID: f.Rule, Ref: f.Ref})
+	if f.Proxied {
+		out.Outcome = f.Outcome()
+	}
 	if f.Reason != drop.Forwarded {
 		out.Reason = f.Reason.String()
 	}
