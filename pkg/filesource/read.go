@@ -175,7 +175,7 @@ func (c *contents) addPod(d k8s.Document, o Options) error {
 	row := &workload.Pod{
 		Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Labels: workload.LabelsOf(p.Labels), Annotations: p.Annotations,
 		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Phase: string(p.Status.Phase), ServiceAccount: p.Spec.ServiceAccountName,
-		Bandwidth: bandwidthOf(p.Annotations), Condition: conditionOf(&p), Workload: workloadOf(&p.ObjectMeta),
+		Bandwidth: bandwidthOf(p.Annotations), Condition: conditionOf(&p), Workload: controllerName(&p.ObjectMeta),
 	}
 	ports, err := podPorts(d, "spec", containersOf(p.Spec.InitContainers), containersOf(p.Spec.Containers))
 	if err != nil {

@@ -147,9 +147,9 @@ func (c *contents) noteOwner(of ref, owners []metav1.OwnerReference) {
 	c.parents[of] = ref{o.Kind, of.namespace, o.Name}
 }
 
-// workloadOf names a pod's controller as Kind/name; empty: it has none. The name of a
+// controllerName names a pod's controller as Kind/name; empty: it has none. The name of a
 // Deployment follows from that of its ReplicaSet.
-func workloadOf(pod *metav1.ObjectMeta) string {
+func controllerName(pod *metav1.ObjectMeta) string {
 	owner := metav1.GetControllerOfNoCopy(pod)
 	if owner == nil {
 		return ""
