@@ -38,6 +38,8 @@ func TestNames(t *testing.T) {
 		{"no first SYN is lost", l.freshNames},
 		{"B45 rotating addresses expire and their flows live", l.rotation},
 		{"a new selector finds known names and a deleted one cuts", l.selectorComesAndGoes},
+		{"a rewritten selector cuts no flow", l.rewrittenSelector},
+		{"weir why and weir fqdn know the names", l.commands},
 		{"B47 names outlive agent and proxy", l.restarts},
 	} {
 		if !t.Run(step.name, step.run) {
