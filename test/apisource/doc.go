@@ -12,7 +12,8 @@
 // # Rules
 //
 // Times are logged and not asserted. With WEIR_SOAK=1 the outage lasts five minutes, slow
-// answers take two seconds, and the large cluster has 1,000 pods and 500 policies.
+// answers take two seconds, each flow sends 1,000 datagrams a second instead of 100, and the
+// large cluster has 1,000 pods and 500 policies.
 //
 // # Try it
 //

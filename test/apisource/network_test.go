@@ -82,14 +82,14 @@ func (c *cluster) udp(p *lab.AttachedPod, family int, port uint16) (conn *net.UD
 	return conn
 }
 
-// send sends 1,000 datagrams a second in each stream and family until stop is called. The test
+// send sends datagrams at a fixed rate in each stream and family until stop is called. The test
 // fails if an allowed one is lost or a denied one arrives. Each allowed datagram is awaited, so
 // that no buffer can overflow.
 func (c *cluster) send(streams ...stream) (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var senders sync.WaitGroup
 	var sent atomic.Int64
-	begun := time.Now()
+	begun, gap := time.Now(), size(10*time.Millisecond, time.Millisecond)
 	for _, s := range streams {
 		if s.via == nil {
 			s.via = s.to.Addresses
@@ -97,9 +97,9 @@ func (c *cluster) send(streams ...stream) (stop func()) {
 		for family, dst := range s.via {
 			out, in, buf := c.udp(s.from, family, 0), c.udp(s.to, family, s.port), make([]byte, 1)
 			senders.Go(func() {
-				for due := time.Now(); ctx.Err() == nil; due = due.Add(time.Millisecond) {
+				for due := time.Now(); ctx.Err() == nil; due = due.Add(gap) {
 					if time.Until(due) > 0 {
-						time.Sleep(5 * time.Millisecond) // small bursts need much less CPU
+						time.Sleep(5 * gap) // small bursts need much less CPU
 					}
 					_, err := out.WriteToUDPAddrPort(buf, netip.AddrPortFrom(dst, s.port))
 					if sent.Add(1); s.allowed && err == nil {
