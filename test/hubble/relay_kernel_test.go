@@ -51,7 +51,7 @@ func TestTheRelayOverThreeNodes(t *testing.T) {
 	background(t, n1.Node(), "weir-relay", "--peer-service=198.19.0.2:4244", "--tls-dir="+certs, "--node-timeout=1m").await("nodes=3")
 	const viaRelay = "--server=127.0.0.1:4245"
 	followed := background(t, n1.Node(), "weir", "observe", viaRelay, "-f")
-	followed.await(`t/b:1001 .*ingress allowed`, send(0, 1, 1001))
+	followed.await(`t/a:\d+ -> t/b:1001 .*ingress allowed`, send(0, 1, 1001))
 	followed.await(`t/c:1002 .*ingress denied.*t/closed`, send(1, 2, 1002))
 	followed.await(`t/a:1003 .*ingress allowed`, send(2, 0, 1003))
 

@@ -39,6 +39,12 @@ func TestUnknownFilterFieldsAreRefused(t *testing.T) {
 	}
 }
 
+func TestAHugeMaskIsRefused(t *testing.T) {
+	c, _ := start(t)
+	_, err := getFlows(t, c, request(t, `field_mask:{paths:"`+strings.Repeat(".", 20_000)+`"}`))
+	require.Equal(t, connect.CodeInvalidArgument, connect.CodeOf(err))
+}
+
 func TestFollowSendsItsHeaderAtOnceAndMissesNothing(t *testing.T) {
 	for text, want := range map[string]string{"follow:true": "3", "follow:true number:1": "2d 3", "follow:true number:10000": "1 2 2d 3"} {
 		c, flows := start(t, history()[:2]...)

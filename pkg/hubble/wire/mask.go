@@ -11,6 +11,9 @@ import (
 const printed = "traffic_direction policy_match_type source_names destination_names auth_type " +
 	"egress_allowed_by ingress_allowed_by egress_denied_by ingress_denied_by"
 
+// maxMask bounds a mask in bytes, because each part of a path costs a map.
+const maxMask = 16 << 10
+
 // mask holds the fields to keep, each with the mask of its own fields. nil keeps all.
 type mask map[string]mask
 

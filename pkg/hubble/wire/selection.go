@@ -2,10 +2,12 @@ package wire
 
 import (
 	"encoding/json"
+	"fmt"
 	"hash/fnv"
 	"io"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
@@ -26,6 +28,9 @@ type Selection struct {
 
 // Select compiles a request. An error means that the request is invalid.
 func Select(r *observerpb.GetFlowsRequest) (*Selection, error) {
+	if proto.Size(r.FieldMask) > maxMask {
+		return nil, fmt.Errorf("the field mask is longer than %d bytes; name fewer fields", maxMask)
+	}
 	s := &Selection{mask: newMask(r.FieldMask.GetPaths()), options: r.Weir}
 	allow, err := stockFilters(r.Whitelist)
 	if err != nil {
