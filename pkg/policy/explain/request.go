@@ -78,16 +78,7 @@ func (r *Request) after(mismatches []types.HeaderMatch) *Request {
 	}
 	out := *r
 	out.headers = maps.Clone(r.headers)
-	for _, h := range mismatches {
-		switch key := textproto.CanonicalMIMEHeaderKey(h.Name); h.Mismatch {
-		case types.MismatchAdd:
-			out.headers[key] = append(slices.Clip(out.headers[key]), h.Value)
-		case types.MismatchDelete:
-			delete(out.headers, key)
-		case types.MismatchReplace:
-			out.headers[key] = []string{h.Value}
-		}
-	}
+	l7.Act(out.headers, mismatches)
 	return &out
 }
 

@@ -68,9 +68,9 @@ func compileHTTP(m types.HTTPMatch) (httpMatch, error) {
 	c := httpMatch{headers: m.Headers}
 	c.port = strings.Contains(m.Host, ":")
 	errs := make([]error, 4)
-	c.method, errs[0] = anchored(m.Method, 0)
-	c.path, errs[1] = anchored(m.Path, 0)
-	c.host, errs[2] = anchored(m.Host, syntax.FoldCase)
+	c.method, errs[0] = anchored(m.Method, "")
+	c.path, errs[1] = anchored(m.Path, "")
+	c.host, errs[2] = anchored(m.Host, "(?i)")
 	if c.path != nil {
 		c.query, errs[3] = queryExpression(c.path)
 	}
@@ -82,21 +82,22 @@ func compileHTTP(m types.HTTPMatch) (httpMatch, error) {
 }
 
 // CheckExpression returns an error for an expression that RE2 refuses or that exceeds MaxInstructions.
+// Compile accepts every other one, as method, path or host.
 func CheckExpression(expr string) error {
-	re, err := anchored(expr, 0)
-	if re != nil {
-		_, err = queryExpression(re)
+	_, err := compileHTTP(types.HTTPMatch{Path: expr})
+	if err == nil {
+		_, err = compileHTTP(types.HTTPMatch{Host: expr})
 	}
 	return err
 }
 
 // anchored compiles an expression for whole values; nil for the empty one. It parses the
 // expression alone first, because "a)|(b" would escape from the anchors.
-func anchored(expr string, flags syntax.Flags) (*regexp.Regexp, error) {
+func anchored(expr, flags string) (*regexp.Regexp, error) {
 	if expr == "" {
 		return nil, nil
 	}
-	tree, err := syntax.Parse(expr, syntax.Perl|flags)
+	tree, err := syntax.Parse(flags+expr, syntax.Perl)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,10 @@ func anchored(expr string, flags syntax.Flags) (*regexp.Regexp, error) {
 	if n := len(program.Inst); n > MaxInstructions {
 		return nil, fmt.Errorf("the expression compiles to %d instructions, but the limit is %d", n, MaxInstructions)
 	}
-	return regexp.Compile("^(?:" + tree.String() + ")$")
+	if re, err := regexp.Compile(flags + "^(?:" + expr + ")$"); err == nil {
+		return re, nil
+	}
+	return regexp.Compile(flags + "^(?:" + expr + `\E)$`) // the expression ends inside \Q
 }
 
 // framing are the headers that say where a request goes and where it ends.

@@ -77,6 +77,9 @@ func TestHTTPMatches(t *testing.T) {
 		{m{Path: "/a/.*"}, "/a/b?q", true}, {m{Path: "/a/.*"}, "/a/../b", false}, {m{Path: `/.*\.png`}, "/admin?.png", false}, {m{Path: `\Q/a`}, "/a", true},
 		{m{Path: `/.*\.png(\?.*)?`}, "/admin?.png", false}, {m{Path: `/.*\.png(\?.*)?`}, "/a.png?q", true}, {m{Path: `/[^/]+/x\?q`}, "/admin?/x?q", false},
 		{m{Path: `(?s)/.+x\?q`}, "/admin?x?q", false}, {m{Path: `/a(/|\?).+`}, "/a?q?", true}, {m{Path: `(?i)/A\?(qq)+[\x01\x03]?`}, "/a?QQqq", true},
+		{m{Path: `/a\?ä=[^&]+`}, "/a?ä=ö\xff", true}, {m{Path: `/a\?\pL`}, "/a?ö", true}, {m{Path: `/a\?ä`}, "/a?ö", false},
+		{m{Path: `/.*\.png`}, "/admin;.png", false}, {m{Path: `/a/[^/]+/b`}, "/a/;/b", false}, {m{Path: `/a/.*`}, "/a/b;v=1?q;r", true},
+		{m{Path: `/a;v=1`}, "/a;v=1", true}, {m{Path: `/a`}, "/a;v=1", false},
 		{m{Host: "api.test"}, "/", true}, {m{Host: "api.test:80"}, "/", true}, {m{Host: "api.test:81"}, "/", false}, {m{Host: ".*80"}, "/", false},
 		{m{Host: "api.test"}, "http://other.test/", false},
 		{header("x-one", "a"), "/", true}, {header("X-One", "A"), "/", false}, {header("X-One", ""), "/", true},
@@ -98,7 +101,7 @@ func TestActionsComeOnceFromEveryRuleThatAllows(t *testing.T) {
 func TestSetsAreJoinedUnlessTheirParsersDiffer(t *testing.T) {
 	dns := compile(t, types.ParserDNS, types.L7Rule{ID: 1, DNS: []types.NameMatch{"a.test"}}, types.L7Rule{ID: 2, DNS: []types.NameMatch{"*.b.test"}, AnyServer: true})
 	http := compile(t, types.ParserHTTP, types.L7Rule{ID: 3, Everything: true})
-	require.Equal(t, Decision{Allowed: true, Rule: 1, Exact: true}, MatchDNS("A.test.", dns, nil))
+	require.Equal(t, Decision{Allowed: true, Rule: 1}, MatchDNS("A.test.", dns, nil))
 	require.Equal(t, Decision{Allowed: true, Rule: 2, AnyServer: true}, MatchDNS("x.b.test", dns))
 	require.True(t, MatchDNS("c.test", dns, Everything).Allowed)
 	require.Zero(t, MatchDNS("c.test", dns))
@@ -116,5 +119,20 @@ func TestCompileNamesTheWrongRule(t *testing.T) {
 		var wrong *RuleError
 		require.ErrorAs(t, err, &wrong, m)
 		require.EqualValues(t, 7, wrong.Rule)
+	}
+}
+
+// The proxy refuses a whole update for one wrong rule, so the check must not accept one.
+func TestCheckRefusesAnExpressionThatIsTooLongOnlyAsAHost(t *testing.T) {
+	prefix := strings.Repeat("a", MaxInstructions*2/3) // shared by both branches unless case is ignored
+	expr := "(?-i:" + prefix + "x)|" + prefix + "y"
+	_, err := compileHTTP(types.HTTPMatch{Host: expr})
+	require.ErrorContains(t, err, "limit")
+	require.ErrorContains(t, CheckExpression(expr), "limit")
+}
+
+func BenchmarkCheckExpression(b *testing.B) {
+	for b.Loop() {
+		require.NoError(b, CheckExpression("/users/[^/]+/orders/[^/]+"))
 	}
 }

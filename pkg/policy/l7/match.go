@@ -2,7 +2,6 @@ package l7
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -14,7 +13,6 @@ type Decision struct {
 	// Mismatches are the headers whose action the proxy must take, from all rules that allow.
 	Mismatches []types.HeaderMatch
 	AnyServer  bool // DNS: a rule that allows the query does not name the server
-	Exact      bool // DNS: a rule has the name itself, not only a pattern
 }
 
 func (d *Decision) allow(r *rule) {
@@ -54,13 +52,7 @@ func eachRule(sets []*Set, p types.Parser, visit func(*rule)) {
 // have any case and a final dot.
 func MatchDNS(name string, sets ...*Set) (d Decision) {
 	eachRule(sets, types.ParserDNS, func(r *rule) {
-		allows := r.Everything
-		for _, m := range r.DNS {
-			if m.Matches(name) {
-				allows, d.Exact = true, d.Exact || !m.IsPattern()
-			}
-		}
-		if allows {
+		if r.Everything || slices.ContainsFunc(r.DNS, func(m types.NameMatch) bool { return m.Matches(name) }) {
 			d.allow(r)
 			d.AnyServer = d.AnyServer || r.AnyServer
 		}
@@ -100,17 +92,4 @@ func (m *httpMatch) matches(r Request) bool {
 		}
 	}
 	return !slices.ContainsFunc(m.headers, func(h types.HeaderMatch) bool { return h.Mismatch == types.MismatchDeny && !r.has(h) })
-}
-
-// has reports whether the request has the header. Several lines count as one list, so a
-// wrong value cannot hide beside the right one.
-func (r Request) has(h types.HeaderMatch) bool {
-	var values []string
-	switch {
-	case strings.EqualFold(h.Name, "Host"):
-		return r.Host != "" && (h.Value == "" || h.Value == r.Host)
-	case r.Headers != nil:
-		values = r.Headers.Values(h.Name)
-	}
-	return len(values) > 0 && (h.Value == "" || h.Value == strings.Join(values, ","))
 }

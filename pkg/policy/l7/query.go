@@ -3,18 +3,39 @@ package l7
 import (
 	"regexp"
 	"regexp/syntax"
+	"strings"
 )
 
 // separator replaces the question mark between path and query. No target contains it.
 const separator = '\n'
 
-// matchesPath matches path and query. The query must not stand in for a part of the path, or
-// `/.*\.png` would allow /admin?.png. So either the path alone matches too, or a question mark
-// in the expression matches the one that begins the query.
+// nonASCII replaces all characters beyond ASCII, which only a query can contain. Classes stay
+// small that way; printing one such as [^/] takes milliseconds.
+const nonASCII = 0x80
+
+func narrow(c rune) rune { return min(c, nonASCII) }
+
+var parameters = regexp.MustCompile(`;[^/]*`)
+
+// matchesPath matches path and query. Java servers remove the parameters of each segment, and
+// would serve /admin for /admin;.png. So the path must also match without them, unless the
+// expression has a semicolon itself.
 func (m *httpMatch) matchesPath(r Request) bool {
 	p := r.Path()
-	return m.path.MatchString(r.Target) &&
-		(len(p) == len(r.Target) || m.path.MatchString(p) || m.query.MatchString(p+string(separator)+r.Target[len(p)+1:]))
+	if strings.Contains(p, ";") && !strings.Contains(m.path.String(), ";") &&
+		!m.matchesTarget(parameters.ReplaceAllString(p, "")+r.Target[len(p):]) {
+		return false
+	}
+	return m.matchesTarget(r.Target)
+}
+
+// matchesTarget does not let the query stand in for a part of the path, or `/.*\.png` would
+// allow /admin?.png. So either the path alone matches too, or a question mark in the
+// expression matches the one that begins the query.
+func (m *httpMatch) matchesTarget(target string) bool {
+	p, query, hasQuery := strings.Cut(target, "?")
+	return m.path.MatchString(target) &&
+		(!hasQuery || m.path.MatchString(p) || m.query.MatchString(p+string(separator)+strings.Map(narrow, query)))
 }
 
 // queryExpression returns a copy in which question marks match the separator, and wildcards do not.
@@ -39,7 +60,7 @@ func separate(re *syntax.Regexp) {
 	case syntax.OpLiteral:
 		all := syntax.Regexp{Op: syntax.OpConcat}
 		for _, c := range re.Rune {
-			one := &syntax.Regexp{Op: syntax.OpLiteral, Flags: re.Flags, Rune: []rune{c}}
+			one := &syntax.Regexp{Op: syntax.OpLiteral, Flags: re.Flags, Rune: []rune{narrow(c)}}
 			if c == '?' {
 				one = &syntax.Regexp{Op: syntax.OpCharClass, Rune: separateClass([]rune{c, c})}
 			}
@@ -57,7 +78,10 @@ func separateClass(ranges []rune) (out []rune) {
 		first, last := ranges[i], ranges[i+1]
 		question, letters = question || first <= '?' && '?' <= last, letters || first <= 'z' && 'a' <= last
 		if last > separator {
-			out = append(out, max(first, separator+1), last)
+			out = append(out, narrow(max(first, separator+1)), narrow(last))
+		}
+		if last >= nonASCII {
+			break
 		}
 	}
 	if question && !letters {

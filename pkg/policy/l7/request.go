@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Headers gives the values of a header, whatever the case of its name. http.Header and
-// textproto.MIMEHeader implement it.
-type Headers interface{ Values(name string) []string }
+// Headers holds the values of each header by its canonical name, as http.Header and
+// textproto.MIMEHeader do.
+type Headers = map[string][]string
 
 // Request is a normalised HTTP request. NewRequest makes it.
 type Request struct {

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/weirnet/weir/pkg/policy/l7"
-	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
@@ -58,8 +57,8 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		}
 		for _, m := range d.Mismatches {
 			record.Mismatches = append(record.Mismatches, m.Name)
-			act(out.Header, m)
 		}
+		l7.Act(out.Header, d.Mismatches)
 	}
 	if _, ok := out.Header["User-Agent"]; !ok {
 		out.Header["User-Agent"] = nil // otherwise net/http adds its own
@@ -170,17 +169,6 @@ func dropHopHeaders(h http.Header) {
 
 func isWebSocket(h http.Header) bool {
 	return httpguts.HeaderValuesContainsToken(h["Connection"], "upgrade") && strings.EqualFold(h.Get("Upgrade"), "websocket")
-}
-
-func act(h http.Header, m types.HeaderMatch) {
-	switch m.Mismatch {
-	case types.MismatchAdd:
-		h.Add(m.Name, m.Value)
-	case types.MismatchDelete:
-		h.Del(m.Name)
-	case types.MismatchReplace:
-		h.Set(m.Name, m.Value)
-	}
 }
 
 // whyNoAnswer describes err. Errors of parsers quote traffic, so their text is left out.

@@ -92,6 +92,19 @@ func TestHeaderRules(t *testing.T) {
 	require.Equal(t, 403, c.status("/", http.Header{"Key": {"k"}, "Connection": {"key"}}), "the server would not get the header")
 }
 
+func TestAnotherSpellingOfAHeaderCannotCarryAForbiddenValue(t *testing.T) {
+	r := newRig(t, origin(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header) }))
+	c := connect(t, r.addr, false)
+	for action, want := range map[types.MismatchAction]string{
+		types.MismatchDeny: "Access denied\n", types.MismatchDelete: "map[]", types.MismatchReplace: "map[X-User:[guest]]",
+	} {
+		r.rules(types.HTTPMatch{Headers: []types.HeaderMatch{{Name: "x-user", Value: "guest", Mismatch: action}}})
+		for _, name := range []string{"X_User", "X.User"} {
+			require.Equal(t, want, c.text(c.do("GET", "/", http.Header{"X-User": {"guest"}, name: {"admin"}, "User-Agent": nil}, nil)))
+		}
+	}
+}
+
 func TestG07NoForbiddenRequestPassesWhileThePolicyChanges(t *testing.T) {
 	var served, forbidden atomic.Int32
 	r := newRig(t, origin(t, func(_ http.ResponseWriter, r *http.Request) {
