@@ -1,6 +1,7 @@
 package http
 
 import (
+	"bufio"
 	"context"
 	"io"
 	"log/slog"
@@ -108,18 +109,47 @@ func (r *rig) send(text string) *net.TCPConn {
 
 // client is a single connection, which never redials.
 type client struct {
-	*http.ClientConn
+	http.RoundTripper
+	io.Closer
 	t testing.TB
 }
 
+// http1 replaces the client of net/http, which closes its connection if the machine delays one
+// of its goroutines by 50 ms.
+type http1 struct {
+	out io.Writer
+	in  *bufio.Reader
+}
+
+func (c http1) RoundTrip(r *http.Request) (*http.Response, error) {
+	body := r.Body
+	held, release := io.Pipe()
+	if r.Header.Get("Expect") != "" {
+		r.Body = held
+	}
+	go r.Write(c.out)
+	answer, err := http.ReadResponse(c.in, r)
+	if err != nil || answer.StatusCode != http.StatusContinue {
+		return answer, err
+	}
+	io.Copy(release, body)
+	release.Close()
+	return http.ReadResponse(c.in, r)
+}
+
 func connect(t testing.TB, addr string, http2 bool) client {
+	if !http2 {
+		c, err := net.Dial("tcp", addr)
+		require.NoError(t, err)
+		t.Cleanup(func() { c.Close() })
+		return client{http1{c, bufio.NewReader(c)}, c, t}
+	}
 	transport := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true, ExpectContinueTimeout: patience}
-	transport.Protocols.SetHTTP1(!http2)
-	transport.Protocols.SetUnencryptedHTTP2(http2)
+	transport.Protocols.SetUnencryptedHTTP2(true)
 	c, err := transport.NewClientConn(context.Background(), "http", addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
-	return client{c, t}
+	return client{c, c, t}
 }
 
 func (c client) do(method, path string, h http.Header, body io.Reader) *http.Response {
