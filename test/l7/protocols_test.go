@@ -42,7 +42,7 @@ var (
 )
 
 func dial(from lab.Netns, network string, to netip.AddrPort) (c net.Conn, err error) {
-	d := net.Dialer{Timeout: patience}
+	d := net.Dialer{Timeout: patience, KeepAlive: -1} // an idle connection must stay silent, however slow the test is
 	if network == "tcp" && slices.Contains(slices.Concat(nearService, farService, translated), to.Addr()) {
 		d.LocalAddr = &net.TCPAddr{} // a port of its own, or it could collide with a direct connection to the backend
 	}
@@ -254,7 +254,7 @@ func serve(t testing.TB, ns lab.Netns, ports ...uint16) {
 	t.Cleanup(func() { web.Close() })
 	require.NoError(t, ns.Do(func() error {
 		for _, port := range ports {
-			l, err := net.Listen("tcp", fmt.Sprintf("[::]:%d", port))
+			l, err := (&net.ListenConfig{KeepAlive: -1}).Listen(t.Context(), "tcp", fmt.Sprintf("[::]:%d", port))
 			if err != nil {
 				return err
 			}

@@ -66,11 +66,11 @@ func (w *world) firstRule(t *testing.T) {
 	}
 	w.apply(t, rules)
 	for _, c := range plain {
-		_, err := askHTTP1(c, "ok")
+		_, err := askHTTP1(renew(c), "ok")
 		require.NoError(t, err)
 	}
 	for _, c := range late {
-		_, err := askHTTP1(c, "secret")
+		_, err := askHTTP1(renew(c), "secret")
 		require.ErrorIs(t, err, syscall.ECONNRESET)
 	}
 	until(t, "the server's ends are reset too", func() bool { return sh(t, w.near.Netns, "ss -Htn sport = %d", portIngress) == "" })
