@@ -128,6 +128,7 @@ func TestRedirects(t *testing.T) {
 		"random rules get the sets of Decide":     findsTheResolversSets,
 		"the proxy passes nothing that is denied": judgesTheServerLeg,
 		"an eviction opens no direct way":         survivesEvictions,
+		"a stray answer opens no direct way":      dropsStrayAnswers,
 		"flows change between direct and proxied": switchesFlows,
 		"a missing proxy refuses":                 refusesWithoutProxy,
 		"ICMP errors reach the proxy":             redirectsErrors,
@@ -218,6 +219,34 @@ func survivesEvictions(s *proxied) {
 		s.through(ask)
 		require.EqualValues(s.t, 300, s.row(s.A, s.B).Egress.Sets[0])
 	}
+}
+
+// A client can flood the table until both legs are evicted. If the server's next packet opened
+// a flow, the client's requests would pass as its replies.
+func dropsStrayAnswers(s *proxied) {
+	check := func(client, server netip.Addr) {
+		s.t.Helper()
+		s.forget()
+		there, back := s.p(client, server), s.p(server, client)
+		s.drops(back.tcp(8080, 1000, "SA"), drop.ProxyLegLost)
+		for _, pair := range [][2]packet{{there.tcp(1000, 8080, "A"), back.tcp(8080, 1000, "A")}, {there.udp(1000, 53, "q"), back.udp(53, 1000, "r")}} {
+			s.drops(pair[1], drop.ProxyLegLost)
+			s.through(pair[0])
+			s.through(pair[1])
+		}
+		s.direct(back.tcp(8080, 1001, "S"))
+	}
+	check(s.A, s.B)
+	check(s.A, s.far)
+
+	require.NoError(s.t, namesmap.New(s.coll.Maps[namesmap.Name]).Put(map[netip.Addr]namesmap.Entry{s.far: {Identity: 500, Expires: namesmap.Now() + 3600}}))
+	s.policy(s.a, false, redirect(egress, 500, 300))
+	check(s.A, s.far)
+	s.direct(s.answer("A")) // no L7 rule applies to this one
+
+	s.policy(s.b, false, redirect(ingress, 0, 301))
+	check(s.A, s.B)
+	check(s.far, s.B)
 }
 
 func switchesFlows(s *proxied) {

@@ -197,6 +197,8 @@ OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, union ct_key 
 	struct ct_entry e = new_entry(p, j);
 
 #ifdef ENABLE_L7
+	if (is_stray_answer(p, j))
+		return -DROP_PROXY_LEG_LOST;
 	err = place_flow(p, key, &e, j);
 	if (err)
 		return err;

@@ -93,6 +93,37 @@ OUT_OF_LINE int forget_flow(const union ct_key *key, __u32 family)
 	return family == FAMILY_V4 ? bpf_map_delete_elem(&weir_ct4, &key->v4) : bpf_map_delete_elem(&weir_ct6, &key->v6);
 }
 
+/* Whether the first packet of a direct flow may be a server's answer to the proxy, after both
+ * legs were evicted or expired. It must not open a flow, because the client's requests would
+ * pass the proxy by as replies. */
+OUT_OF_LINE int is_stray_answer(struct packet *p, const struct judgement *j)
+{
+	__u32 named;
+
+	if (!p || !j || p->leg != LEG_DIRECT || has_sets(p) ||
+	    (p->protocol == IPPROTO_TCP ? is_syn(p->tcp_flags) : p->protocol != IPPROTO_UDP))
+		return false;
+	named = p->named;
+	if (named) /* a client has no names */
+		identify(p);
+	p->named = 0;
+	p->reply = true;
+	p->l7 |= L7_TRIAL;
+	if (j->initiator.endpoint)
+		judge_direction(p, j->initiator.word, j->initiator.endpoint, DIR_INGRESS);
+	if (j->responder.endpoint && !has_sets(p)) {
+		name_responder(p, j->responder.word);
+		judge_direction(p, j->responder.word, j->responder.endpoint, DIR_EGRESS);
+	}
+	p->l7 &= ~L7_TRIAL;
+	p->reply = false;
+	p->named = named;
+	p->rule = 0; /* a drop from here on is no verdict of a rule */
+	p->endpoint = p->owner;
+	p->direction = p->hook;
+	return has_sets(p);
+}
+
 /* Chooses the leg under which a flow is stored that was just allowed, in p and key. Returns
  * 0 or a negative drop reason. */
 OUT_OF_LINE int place_flow(struct packet *p, union ct_key *key, struct ct_entry *e, const struct judgement *j)

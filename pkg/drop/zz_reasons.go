@@ -49,7 +49,7 @@ var texts = map[Reason]text{
 	ServiceCollision: {"service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port."},
 	ProxyDown:        {"proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason."},
 	ProxyLate:        {"proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy."},
-	ProxyLegLost:     {"proxy-leg-lost", "The proxy sent a packet of a connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries."},
+	ProxyLegLost:     {"proxy-leg-lost", "The packet belongs to a proxied connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries."},
 	ProxyPortBusy:    {"proxy-port-busy", "The proxy chose a source port that the client already uses for the same server. Repeat the request."},
 	NoConfig:         {"no-endpoint-config", "The endpoint has no configuration entry yet. Run `weir endpoint get` and look at its state."},
 	FragNotFound:     {"fragment-without-first", "A later fragment of a packet arrived before the first one, or too long after it. The sender usually retransmits; lower the packet size below the MTU to avoid fragments."},
