@@ -43,10 +43,12 @@ func cleanUp(c *Config, dry bool, out io.Writer) error {
 		}
 		defer pins.Close()
 	}
-	errs := []error{upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
-	if c.CNIConfDir != "" {
-		errs = append(errs, api.Conflist{Dir: c.CNIConfDir}.Remove())
+	if c.CNIConfDir != "" { // first, so that the runtime starts no more pods with Weir
+		if err := (api.Conflist{Dir: c.CNIConfDir}).Remove(); err != nil {
+			return fmt.Errorf("cleaning up: %w", err)
+		}
 	}
+	errs := []error{upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err) // the pins stay, because programs may still need them
 	}
@@ -58,7 +60,16 @@ func cleanUp(c *Config, dry bool, out io.Writer) error {
 		errs = append(errs, os.RemoveAll(path))
 	}
 	os.Remove(c.DataDir) // fails while something else is in it
-	return errors.Join(append(errs, os.RemoveAll(c.StateDir), os.RemoveAll(c.RunDir))...)
+	return errors.Join(append(errs, removeDir(c.StateDir), removeDir(c.RunDir))...)
+}
+
+// removeDir removes a directory. A mount point, as in a container, is only emptied.
+func removeDir(dir string) error {
+	err := os.RemoveAll(dir)
+	if left, unread := os.ReadDir(dir); unread == nil && len(left) == 0 {
+		return nil
+	}
+	return err
 }
 
 // durable lists the files that agents keep in the data directory. Other files there are
@@ -96,6 +107,11 @@ func listCleanUp(c *Config, out io.Writer) error {
 	paths := append([]string{c.BPFRoot, c.StateDir, c.RunDir}, c.durable()...)
 	if c.CNIConfDir != "" {
 		paths = append(paths, api.Conflist{Dir: c.CNIConfDir}.Path())
+		disabled, failed := api.Conflist{Dir: c.CNIConfDir}.Disabled()
+		for _, path := range disabled {
+			fmt.Fprintln(out, "restored:", path)
+		}
+		err = errors.Join(err, failed)
 	}
 	for _, p := range paths {
 		if _, err := os.Lstat(p); err == nil {

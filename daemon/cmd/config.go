@@ -39,6 +39,8 @@ type Config struct {
 	BPFRoot,
 	SourceDir,
 	CNIConfDir string
+
+	CNIExclusive, CNIPortmap bool
 	IPv4Pool, IPv4Gateway,
 	IPv6Pool, IPv6Gateway string
 	MTU          int
@@ -107,6 +109,8 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.SourceDir, "source-dir", "", "folder of Kubernetes YAML to watch, with the folders below it; empty: none")
 	c.kubernetes.flags(fs)
 	fs.StringVar(&c.CNIConfDir, "cni-conf-dir", "", "folder for the CNI configuration, which is written once the agent is ready; empty: it is not written")
+	fs.BoolVar(&c.CNIExclusive, "cni-exclusive", false, "rename the other configurations in --cni-conf-dir to *.weir-off; cleanup restores them")
+	fs.BoolVar(&c.CNIPortmap, "cni-portmap", false, "add the plugin portmap to the CNI configuration, for hostPorts; the runtime then speaks CNI 1.0, without GC and STATUS")
 	fs.StringVar(&c.IPv4Pool, "ipv4-pool", "10.244.0.0/24", "IPv4 prefix of this node's pods; empty: no IPv4")
 	fs.StringVar(&c.IPv4Gateway, "ipv4-gateway", "", "address of the node in the IPv4 pool (default: the first one)")
 	fs.StringVar(&c.IPv6Pool, "ipv6-pool", "", "IPv6 prefix of this node's pods; empty: no IPv6")

@@ -26,6 +26,7 @@ type Conflist struct {
 	Pool    string        // address pool; empty: the agent's default
 	MTU     int           // bytes; 0: the agent's
 	Wait    time.Duration // for an agent that is starting; 0: the plugin's default
+	Portmap bool          // chain the plugin portmap, which serves hostPorts
 }
 
 // Path is the file's path.
@@ -36,8 +37,8 @@ func (c Conflist) Path() string { return filepath.Join(c.Dir, ConflistName) }
 func (c Conflist) Write() (was string, err error) {
 	type plugin struct {
 		Type         string          `json:"type"`
-		Socket       string          `json:"socket"`
-		RunDir       string          `json:"runDir"`
+		Socket       string          `json:"socket,omitempty"`
+		RunDir       string          `json:"runDir,omitempty"`
 		LogFile      string          `json:"logFile,omitempty"`
 		Pool         string          `json:"pool,omitempty"`
 		MTU          int             `json:"mtu,omitempty"`
@@ -51,10 +52,15 @@ func (c Conflist) Write() (was string, err error) {
 		CNIVersions []string `json:"cniVersions"`
 		Name        string   `json:"name"`
 		Plugins     []plugin `json:"plugins"`
-	}{"1.0.0", []string{"0.3.1", "0.4.0", "1.0.0", "1.1.0"}, "weir", []plugin{{
+	}{"1.0.0", []string{"0.3.1", "0.4.0", "1.0.0"}, "weir", []plugin{{
 		Type: "weir-cni", Socket: c.Socket, RunDir: c.RunDir, LogFile: c.LogFile, Pool: c.Pool, MTU: c.MTU, Wait: int(c.Wait / time.Second),
 		Capabilities: map[string]bool{"bandwidth": true, "ips": true, "mac": true},
 	}}}
+	if c.Portmap {
+		list.Plugins = append(list.Plugins, plugin{Type: "portmap", Capabilities: map[string]bool{"portMappings": true}})
+	} else { // the portmap of many distributions refuses this version
+		list.CNIVersions = append(list.CNIVersions, "1.1.0")
+	}
 	text, err := json.MarshalIndent(list, "", "  ")
 	if err != nil {
 		return "", fmt.Errorf("encode the CNI configuration: %w", err)
@@ -80,10 +86,10 @@ func (c Conflist) Write() (was string, err error) {
 	return was, nil
 }
 
-// Remove deletes the file. It is no error if there is none.
+// Remove deletes the file, if there is one, and restores the configurations of other plugins.
 func (c Conflist) Remove() error {
 	if err := os.Remove(c.Path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the CNI configuration: %w", err)
 	}
-	return nil
+	return c.restoreOthers()
 }

@@ -5,7 +5,7 @@
 // The server with its socket, its limits and its form of errors; the handlers of
 // everything but endpoints; the trail, which is a log line for every change with who
 // asked for it; the queue of deletions that the CNI plugin left while the agent was down;
-// the CNI configuration file.
+// the CNI configuration file, and can disable the files of other plugins.
 //
 // # Neighbours
 //

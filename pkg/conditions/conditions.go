@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"path/filepath"
@@ -24,6 +25,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // conditionsCheck is the time between two looks. It is short, so that the Since of a
@@ -47,11 +49,12 @@ const (
 	codeParsers     = "parser-conflict"
 	codePolicyMap   = "policy-map"
 	codePortNames   = "port-names"
+	codeUnmanaged   = "pod-unmanaged"
 )
 
 // Conditions looks at the state of the modules and makes warnings of it. A module that
 // knows when a problem begins and ends sets its warning itself. All fields but SourceDir
-// are required.
+// and KubeletPods are required.
 type Conditions struct {
 	Log       *slog.Logger
 	Warnings  *health.Registry
@@ -63,12 +66,16 @@ type Conditions struct {
 	SourceDir string   // of objects; empty: none
 	StateDirs []string // in which damaged state is set aside
 
+	KubeletPods iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
+
 	mu       sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first    map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
 	missed   uint64           // packets that found a program missing
 	missedAt time.Time        // when that number last grew
 	ports    portNamesSeen
 	waiting  map[uint16]wait // endpoints that are not ready
+
+	unmanaged map[endpoint.Pod]time.Time
 }
 
 // wait says since when an endpoint has not been ready, and the last reason for it.
@@ -116,6 +123,11 @@ func (c *Conditions) Look() {
 		w.Replace(code, ws...)
 	}
 	w.Replace(codeNotReady, notReady(rows, c.waiting, time.Now())...)
+	if c.KubeletPods != nil {
+		var warnings []health.Warning
+		warnings, c.unmanaged = unmanaged(c.KubeletPods, rows, c.unmanaged, time.Now())
+		w.Replace(codeUnmanaged, warnings...)
+	}
 	w.Replace(codePortNames, portWarnings(c.unknownPorts(rows), c.SourceDir)...)
 	w.Replace(codeParsers, c.ports.conflicts...)
 	w.Replace(codeIPCache, ipcacheWarnings(c.Addresses.Problem())...)

@@ -3,7 +3,8 @@
 // # What
 //
 // It warns of endpoints that are not ready, allow more than the node's mode or have no
-// labels; of port names that no pod has; of tables that are nearly full; and of state
+// labels; of a kubelet's pods that have no endpoint;
+// of port names that no pod has; of tables that are nearly full; and of state
 // that was set aside. A warning is cleared when its cause is gone.
 //
 // # Neighbours

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
+	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/version"
@@ -24,6 +25,8 @@ type Config struct {
 	SocketGroup string // group that may use the socket as well as root; empty: root only
 	DataDir     string
 	Conflist    api.Conflist // without a Dir, no file is written
+	Exclusive   bool         // disable the other CNI configurations
+	Kubernetes  bool         // a kubelet starts the pods
 }
 
 // Module serves the API to people and to the CNI plugin.
@@ -92,13 +95,39 @@ func (c Config) letIn(ctx context.Context, m kept) error {
 	if c.Conflist.Dir == "" {
 		return nil
 	}
-	return m.Keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Ensure: func(context.Context) (r upkeep.Result, err error) {
+	return m.Keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Codes: []string{codeShadowed}, Ensure: func(context.Context) (r upkeep.Result, err error) {
 		former := c.Conflist.MTU
 		c.Conflist.MTU = m.Cluster.MTU()
 		was, err := c.Conflist.Write()
 		if was != "" && c.Conflist.MTU == former {
 			r.Changed = []string{"the CNI configuration " + c.Conflist.Path() + " was " + was}
 		}
+		if err == nil {
+			err = c.checkOthers(&r)
+		}
 		return r, err
 	}})
+}
+
+const codeShadowed = "cni-shadowed"
+
+// checkOthers disables the configurations of other plugins, or warns if one of them wins.
+func (c Config) checkOthers(r *upkeep.Result) error {
+	if c.Exclusive {
+		paths, err := c.Conflist.DisableOthers()
+		for _, path := range paths {
+			r.Changed = append(r.Changed, "the CNI configuration "+path+" appeared in spite of cni-exclusive")
+		}
+		return err
+	}
+	if !c.Kubernetes { // podman and nerdctl choose a network by its name
+		return nil
+	}
+	path, err := c.Conflist.ShadowedBy()
+	if path != "" {
+		r.Warnings = []health.Warning{{Code: codeShadowed,
+			Text: "the runtime uses " + path + " for new pods, because it sorts before " + api.ConflistName,
+			Next: "remove that file or set cni-exclusive, unless its plugin calls Weir, as Multus does"}}
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 
 	"github.com/cilium/hive/cell"
@@ -31,6 +32,7 @@ import (
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/version"
 	"github.com/weirnet/weir/pkg/why"
+	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -108,12 +110,23 @@ type looked struct {
 	Addresses *ipcache.IPCache
 	Endpoints *endpointmanager.Manager
 	Maps      *pinned.Maps
+	Tables    *tables.Tables
 }
 
 func (c Config) newConditions(m looked) *conditions.Conditions {
+	var pods iter.Seq[*workload.Pod]
+	if c.Kubernetes {
+		pods = func(yield func(*workload.Pod) bool) {
+			for p := range m.Tables.Pods.All(m.Tables.DB.ReadTxn()) {
+				if p.Node == c.NodeName && !yield(p) {
+					return
+				}
+			}
+		}
+	}
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
-		SourceDir: c.SourceDir, StateDirs: []string{c.RunDir, c.StateDir, c.DataDir},
+		SourceDir: c.SourceDir, StateDirs: []string{c.RunDir, c.StateDir, c.DataDir}, KubeletPods: pods,
 	}
 }
 

@@ -1,0 +1,41 @@
+package conditions
+
+import (
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// kubeletPatience is how long a kubelet may take to report that a pod has ended.
+const kubeletPatience = 15 * time.Second
+
+// unmanaged warns of running pods that have had no endpoint for kubeletPatience. It takes and returns the times since
+// which pods have had none.
+func unmanaged(pods iter.Seq[*workload.Pod], rows []*endpoint.Row, before map[endpoint.Pod]time.Time, now time.Time) (out []health.Warning, after map[endpoint.Pod]time.Time) {
+	managed := make(map[endpoint.Pod]bool, len(rows))
+	for _, r := range rows {
+		managed[endpoint.Pod{Namespace: r.Pod.Namespace, Name: r.Pod.Name}] = true // a static pod and its mirror differ in UID
+	}
+	after = map[endpoint.Pod]time.Time{}
+	for p := range pods {
+		name := endpoint.Pod{Namespace: p.Namespace, Name: p.Name}
+		if p.HostNetwork || p.Phase != "Running" || len(p.IPs) == 0 || managed[name] {
+			continue
+		}
+		since, known := before[name]
+		if !known {
+			since = now
+		}
+		after[name] = since
+		if now.Sub(since) >= kubeletPatience {
+			out = append(out, health.Warning{Subject: name.String(), Breaks: health.BreaksEnforcement, Since: since,
+				Text: fmt.Sprintf("pod %s runs on this node, but Weir did not connect it, so its policies are not enforced", name),
+				Next: fmt.Sprintf("start the pod again: kubectl -n %s delete pod %s", p.Namespace, p.Name)})
+		}
+	}
+	return out, after
+}
