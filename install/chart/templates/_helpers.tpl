@@ -1,0 +1,95 @@
+{{/* Names are fixed, because a cluster has room for one release only. */}}
+
+{{- define "weir.pod" -}}
+hostNetwork: true
+enableServiceLinks: false
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+{{- range . }}
+- name: {{ quote . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "weir.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- define "weir.unprivileged" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "weir.apiServer" -}}
+- {name: KUBERNETES_SERVICE_HOST, value: {{ quote .Values.apiServer.host }}}
+- {name: KUBERNETES_SERVICE_PORT, value: {{ quote .Values.apiServer.port }}}
+{{- end }}
+
+{{/* The kinds of policy, by API group. */}}
+{{- define "weir.policies" -}}
+networking.k8s.io: [networkpolicies]
+cilium.io: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]
+policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+{{- end }}
+
+{{- define "weir.settings" -}}
+{{- if not (or .Values.kubeProxy .Values.apiServer.host) }}
+{{- fail "without kube-proxy, the agent cannot reach the API server by its cluster IP; set apiServer.host" }}
+{{- end }}
+{{- $settings := dict
+  "in-cluster" true
+  "ipam" "kubernetes"
+  "routing" "native"
+  "masquerade" (ternary "nftables" "off" .Values.masquerade)
+  "service-cidrs" .Values.serviceCIDRs
+  "cni-conf-dir" .Values.cni.confDir
+  "cni-exclusive" .Values.cni.exclusive
+  "cni-portmap" .Values.cni.portmap
+}}
+{{- range $key, $value := .Values.agent.settings }}{{ $_ := set $settings $key $value }}{{ end }}
+{{- toYaml $settings }}
+{{- end }}
+
+{{/* The common part of the containers that run weir-agent. Paths are the same as on the node. */}}
+{{- define "weir.agent" -}}
+{{ include "weir.container" . }}
+securityContext: {privileged: true}
+env:
+- {name: WEIR_CONFIG, value: /etc/weir/weir.yaml}
+- {name: WEIR_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+{{- if .Values.apiServer.host }}
+{{ include "weir.apiServer" . }}
+{{- end }}
+volumeMounts:
+- {name: settings, mountPath: /etc/weir, readOnly: true}
+- {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
+- {name: data, mountPath: /var/lib/weir}
+- {name: bpf, mountPath: /sys/fs/bpf}
+- {name: cni-conf, mountPath: {{ quote .Values.cni.confDir }}}
+{{- end }}
+
+{{/* The common part of the containers that add and remove the plugin. */}}
+{{- define "weir.installer" -}}
+{{ include "weir.container" . }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL], add: [DAC_OVERRIDE]} # root does not own the folder on all nodes
+  seLinuxOptions: {type: spc_t}
+workingDir: /plugins
+volumeMounts: [{name: cni-bin, mountPath: /plugins}]
+{{- end }}
+
+{{- define "weir.volumes" -}}
+volumes:
+- {name: settings, configMap: {name: weir}}
+- {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
+- {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}
+- {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+- {name: cni-conf, hostPath: {path: {{ quote .Values.cni.confDir }}, type: DirectoryOrCreate}}
+- {name: cni-bin, hostPath: {path: {{ quote .Values.cni.binDir }}, type: DirectoryOrCreate}}
+{{- end }}

@@ -1,0 +1,60 @@
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: weir, namespace: {{ .Release.Namespace }}}
+data:
+  weir.yaml: |
+    {{- include "weir.settings" . | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: weir, namespace: {{ .Release.Namespace }}}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: weir}}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: {{ .Values.agent.maxUnavailable }}}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir}
+      annotations:
+        kubectl.kubernetes.io/default-container: agent
+        weir.dev/settings: {{ include "weir.settings" . | sha256sum | quote }} # new settings restart the agents
+    spec:
+      {{- include "weir.pod" . | nindent 6 }}
+      serviceAccountName: weir
+      priorityClassName: system-node-critical
+      tolerations: {{ toJson .Values.agent.tolerations }}
+      nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.agent.nodeSelector | toJson }}
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+      initContainers:
+      - name: install-cni
+        {{- include "weir.installer" . | nindent 8 }}
+        command:
+        - sh
+        - -ec
+        - |
+          {{- if .Values.cni.portmap }}
+          [ -e portmap ] || [ -L portmap ] || { echo "the node lacks the CNI plugin portmap; install it, or set cni.portmap=false"; exit 1; }
+          {{- end }}
+          # The runtime may start the plugin at any moment, so the file is replaced in one step.
+          cp /bin/weir-cni .weir-cni.new
+          sync .weir-cni.new
+          mv -f .weir-cni.new weir-cni
+      containers:
+      - name: agent
+        command: [weir-agent]
+        {{- include "weir.agent" . | nindent 8 }}
+        resources: {{ toJson .Values.agent.resources }}
+        readinessProbe:
+          # Exit code 1 means warnings. One user's wrong policy must not stop the update of all nodes.
+          exec: {command: [sh, -c, "weir status || [ $? = 1 ]"]}
+          timeoutSeconds: 10
+        livenessProbe:
+          # Any answer is enough: an agent that waits for the API server is alive.
+          exec: {command: [sh, -c, "weir version -o json | grep -q agentApi"]}
+          timeoutSeconds: 10
+          periodSeconds: 30
+          failureThreshold: 10
+      {{- include "weir.volumes" . | nindent 6 }}

@@ -1,0 +1,65 @@
+{{- $operator := .Values.operator }}
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: weir-operator, namespace: {{ .Release.Namespace }}}
+spec:
+  replicas: {{ $operator.replicas }}
+  selector: {matchLabels: {app.kubernetes.io/name: weir-operator}}
+  strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}} # the new pod may need the old one's ports
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir-operator}
+    spec:
+      {{- include "weir.pod" . | nindent 6 }}
+      serviceAccountName: weir-operator
+      priorityClassName: system-cluster-critical
+      nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") $operator.nodeSelector | toJson }}
+      tolerations:
+      - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
+      containers:
+      - name: operator
+        command:
+        - weir-operator
+        - --namespace={{ .Release.Namespace }}
+        - --webhook-addr=:{{ $operator.webhookPort }}
+        - --health-addr=127.0.0.1:{{ $operator.healthPort }}
+        {{- include "weir.container" . | nindent 8 }}
+        {{- if .Values.apiServer.host }}
+        env:
+        {{- include "weir.apiServer" . | nindent 8 }}
+        {{- end }}
+        securityContext:
+          {{- include "weir.unprivileged" . | nindent 10 }}
+        resources: {{ toJson $operator.resources }}
+        ports: [{name: webhook, containerPort: {{ $operator.webhookPort }}}]
+        readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /readyz}, timeoutSeconds: 5}
+        livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: weir-operator, namespace: {{ .Release.Namespace }}}
+spec:
+  selector: {app.kubernetes.io/name: weir-operator}
+  ports: [{port: 443, targetPort: webhook}]
+---
+# The operator fills in this Secret and the webhook's caBundle.
+apiVersion: v1
+kind: Secret
+metadata: {name: weir-operator-webhook, namespace: {{ .Release.Namespace }}}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: weir}
+webhooks:
+- name: policies.weir.dev
+  clientConfig: {service: {name: weir-operator, namespace: {{ .Release.Namespace }}, path: /validate}}
+  admissionReviewVersions: [v1]
+  failurePolicy: Ignore # the agents check every policy again
+  timeoutSeconds: 2
+  sideEffects: None
+  rules:
+  {{- range $group, $kinds := include "weir.policies" . | fromYaml }}
+  - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [{{ $group }}], resources: [{{ join ", " $kinds }}]}
+  {{- end }}

@@ -1,0 +1,38 @@
+image:
+  repository: localhost/weir # as "make image" names it
+  tag: ""                    # empty: the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: []            # names of Secrets
+
+# The API server's --service-cluster-ip-range, of both families. Needed with kube-proxy too: egress policies see the pod
+# behind a Service only if its cluster IP is in these prefixes.
+serviceCIDRs: [10.96.0.0/12]
+
+# false: the cluster has no kube-proxy. Then apiServer.host is required.
+kubeProxy: true
+apiServer:
+  host: "" # empty: the cluster IP of default/kubernetes
+  port: 6443
+
+# Packets from pods to the outside of the cluster get the node's address.
+masquerade: true
+
+cni:
+  binDir: /opt/cni/bin
+  confDir: /etc/cni/net.d
+  exclusive: true # rename other configurations to *.weir-off until the uninstall; set it to false with Multus
+  portmap: true   # serve hostPorts by the plugin portmap, which must be in binDir
+
+agent:
+  settings: {} # any of docs/settings.md except the paths, such as {mtu: 1400}; they win over the values above
+  nodeSelector: {}
+  tolerations: [{operator: Exists}]
+  maxUnavailable: 1 # nodes that are updated at the same time
+  resources: {requests: {cpu: 100m, memory: 128Mi}}
+
+operator:
+  replicas: 1
+  webhookPort: 9443 # on the node's addresses
+  healthPort: 9234  # on the node's loopback address
+  nodeSelector: {}
+  resources: {requests: {cpu: 10m, memory: 64Mi}}

@@ -1,0 +1,105 @@
+package install
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"sigs.k8s.io/yaml"
+
+	agent "github.com/weirnet/weir/daemon/cmd"
+	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/version"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+var update = flag.Bool("update", false, "write weir.yaml")
+
+// otherValues takes each branch of the templates that the defaults do not take.
+const otherValues = `
+image: {repository: example.com/weir, tag: "1", pullSecrets: [login]}
+serviceCIDRs: ["fd00:96::/112", 10.96.0.0/16]
+kubeProxy: false
+apiServer: {host: "2001:db8::1"}
+masquerade: false
+cni: {portmap: false}
+agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive: false, conntrack-entries: 2000000}}
+`
+
+func render(t *testing.T, values string) (string, error) {
+	helm := apiserver.Program("helm")
+	testutils.Needs(t, testutils.Tool(helm))
+	cmd := exec.CommandContext(t.Context(), helm, "template", "weir", "chart", "--namespace=kube-system", "--kube-version=1.34.0", "--values=-")
+	cmd.Stdin = strings.NewReader(values)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func mustRender(t *testing.T, values string) string {
+	out, err := render(t, values)
+	require.NoError(t, err, out)
+	return strings.ReplaceAll(out, "\n\n", "\n") // versions of Helm differ in empty lines
+}
+
+func TestTheManifestIsCurrent(t *testing.T) {
+	want := "# Written by go generate ./install from the chart. See docs/kubernetes.md.\n" + mustRender(t, "")
+	if *update {
+		require.NoError(t, atomicfile.Write("weir.yaml", []byte(want), 0o644))
+	}
+	have, err := os.ReadFile("weir.yaml")
+	require.NoError(t, err)
+	assert.Equal(t, want, string(have), "run go generate ./install")
+	assert.Contains(t, want, `"localhost/weir:`+version.Release+`"`, "set the version in Chart.yaml")
+}
+
+func TestWrongValuesAreRefusedByName(t *testing.T) {
+	for values, want := range map[string]string{
+		"cni: {exclusiv: false}":             "exclusiv",
+		"serviceCIDRs: [10.96.0.1]":          "serviceCIDRs",
+		"kubeProxy: false":                   "set apiServer.host",
+		"apiServer: {host: 'master:6443'}":   "host",
+		"agent: {settings: {run-dir: /tmp}}": "run-dir",
+	} {
+		out, err := render(t, values)
+		assert.Error(t, err, values)
+		assert.Contains(t, out, want, values)
+	}
+}
+
+type schema struct{ Properties map[string]schema }
+
+func (s schema) values() (n int) {
+	for _, p := range s.Properties {
+		n += p.values()
+	}
+	return max(n, 1)
+}
+
+func TestTheChartHasAtMostFortyValues(t *testing.T) {
+	text, err := os.ReadFile("chart/values.schema.json")
+	require.NoError(t, err)
+	var s schema
+	require.NoError(t, json.Unmarshal(text, &s))
+	assert.LessOrEqual(t, s.values(), 40)
+}
+
+func TestTheAgentAcceptsTheSettingsOfTheChart(t *testing.T) {
+	for values, defaults := range map[string]bool{"": true, otherValues: false} {
+		_, configMap, _ := strings.Cut(mustRender(t, values), "kind: ConfigMap\n")
+		var object struct{ Data map[string]string }
+		require.NoError(t, yaml.Unmarshal([]byte(configMap), &object))
+		file := filepath.Join(t.TempDir(), "weir.yaml")
+		require.NoError(t, os.WriteFile(file, []byte(object.Data["weir.yaml"]), 0o600))
+		c, err := agent.Load(nil, []string{"WEIR_CONFIG=" + file, "WEIR_NODE_NAME=n1"})
+		require.NoError(t, err)
+		assert.Equal(t, defaults, c.CNIExclusive)
+		assert.Equal(t, defaults, c.CNIPortmap)
+	}
+}

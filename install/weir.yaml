@@ -1,0 +1,304 @@
+# Written by go generate ./install from the chart. See docs/kubernetes.md.
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: weir, namespace: kube-system}
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: weir-operator, namespace: kube-system}
+---
+# Source: weir/templates/operator.yaml
+# The operator fills in this Secret and the webhook's caBundle.
+apiVersion: v1
+kind: Secret
+metadata: {name: weir-operator-webhook, namespace: kube-system}
+---
+# Source: weir/templates/agent.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: weir, namespace: kube-system}
+data:
+  weir.yaml: |
+    cni-conf-dir: /etc/cni/net.d
+    cni-exclusive: true
+    cni-portmap: true
+    in-cluster: true
+    ipam: kubernetes
+    masquerade: nftables
+    routing: native
+    service-cidrs:
+    - 10.96.0.0/12
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: weir}
+rules:
+- {verbs: [list, watch], apiGroups: [""], resources: [pods, namespaces, nodes, services]}
+- {verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices]}
+- {verbs: [list, watch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
+- {verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
+- {verbs: [list, watch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: weir-operator}
+rules:
+- {verbs: [list, watch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
+- {verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
+- {verbs: [list, watch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
+- {verbs: [update], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status, ciliumcidrgroups/status]}
+- {verbs: [update], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}
+- {verbs: [create], apiGroups: [""], resources: [events]}
+- {verbs: [get, update], apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], resourceNames: [weir]}
+- verbs: [get, create, patch]
+  apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [ciliumnetworkpolicies.cilium.io, ciliumclusterwidenetworkpolicies.cilium.io, ciliumcidrgroups.cilium.io]
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: weir}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weir}
+subjects: [{kind: ServiceAccount, name: weir, namespace: kube-system}]
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: weir-operator}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weir-operator}
+subjects: [{kind: ServiceAccount, name: weir-operator, namespace: kube-system}]
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: weir-operator, namespace: kube-system}
+rules:
+- {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
+---
+# Source: weir/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: weir-operator, namespace: kube-system}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weir-operator}
+subjects: [{kind: ServiceAccount, name: weir-operator, namespace: kube-system}]
+---
+# Source: weir/templates/operator.yaml
+apiVersion: v1
+kind: Service
+metadata: {name: weir-operator, namespace: kube-system}
+spec:
+  selector: {app.kubernetes.io/name: weir-operator}
+  ports: [{port: 443, targetPort: webhook}]
+---
+# Source: weir/templates/agent.yaml
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: weir, namespace: kube-system}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: weir}}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 1}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir}
+      annotations:
+        kubectl.kubernetes.io/default-container: agent
+        weir.dev/settings: "908ee00c20d07a41e42ca0e19d091169e60ebff01dcf6160722560e206017875" # new settings restart the agents
+    spec:
+      hostNetwork: true
+      enableServiceLinks: false
+      serviceAccountName: weir
+      priorityClassName: system-node-critical
+      tolerations: [{"operator":"Exists"}]
+      nodeSelector: {"kubernetes.io/os":"linux"}
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+      initContainers:
+      - name: install-cni
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL], add: [DAC_OVERRIDE]} # root does not own the folder on all nodes
+          seLinuxOptions: {type: spc_t}
+        workingDir: /plugins
+        volumeMounts: [{name: cni-bin, mountPath: /plugins}]
+        command:
+        - sh
+        - -ec
+        - |
+          [ -e portmap ] || [ -L portmap ] || { echo "the node lacks the CNI plugin portmap; install it, or set cni.portmap=false"; exit 1; }
+          # The runtime may start the plugin at any moment, so the file is replaced in one step.
+          cp /bin/weir-cni .weir-cni.new
+          sync .weir-cni.new
+          mv -f .weir-cni.new weir-cni
+      containers:
+      - name: agent
+        command: [weir-agent]
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext: {privileged: true}
+        env:
+        - {name: WEIR_CONFIG, value: /etc/weir/weir.yaml}
+        - {name: WEIR_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        volumeMounts:
+        - {name: settings, mountPath: /etc/weir, readOnly: true}
+        - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
+        - {name: data, mountPath: /var/lib/weir}
+        - {name: bpf, mountPath: /sys/fs/bpf}
+        - {name: cni-conf, mountPath: "/etc/cni/net.d"}
+        resources: {"requests":{"cpu":"100m","memory":"128Mi"}}
+        readinessProbe:
+          # Exit code 1 means warnings. One user's wrong policy must not stop the update of all nodes.
+          exec: {command: [sh, -c, "weir status || [ $? = 1 ]"]}
+          timeoutSeconds: 10
+        livenessProbe:
+          # Any answer is enough: an agent that waits for the API server is alive.
+          exec: {command: [sh, -c, "weir version -o json | grep -q agentApi"]}
+          timeoutSeconds: 10
+          periodSeconds: 30
+          failureThreshold: 10
+      volumes:
+      - {name: settings, configMap: {name: weir}}
+      - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
+      - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}
+      - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+      - {name: cni-conf, hostPath: {path: "/etc/cni/net.d", type: DirectoryOrCreate}}
+      - {name: cni-bin, hostPath: {path: "/opt/cni/bin", type: DirectoryOrCreate}}
+---
+# Source: weir/templates/uninstall.yaml
+# Removes Weir from each node that gets the label weir.dev/uninstall=true. Its pod is ready when the node is clean.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: weir-uninstall, namespace: kube-system}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: weir-uninstall}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir-uninstall}
+    spec:
+      hostNetwork: true
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      priorityClassName: system-node-critical
+      terminationGracePeriodSeconds: 1
+      tolerations: [{operator: Exists}]
+      nodeSelector: {kubernetes.io/os: linux, weir.dev/uninstall: "true"}
+      affinity:
+        podAntiAffinity: # wait until the agent's pod has gone
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}}
+      initContainers:
+      - name: cleanup
+        command: [weir-agent, cleanup]
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext: {privileged: true}
+        env:
+        - {name: WEIR_CONFIG, value: /etc/weir/weir.yaml}
+        - {name: WEIR_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        volumeMounts:
+        - {name: settings, mountPath: /etc/weir, readOnly: true}
+        - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
+        - {name: data, mountPath: /var/lib/weir}
+        - {name: bpf, mountPath: /sys/fs/bpf}
+        - {name: cni-conf, mountPath: "/etc/cni/net.d"}
+      - name: remove-cni
+        command: [rm, -f, weir-cni]
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL], add: [DAC_OVERRIDE]} # root does not own the folder on all nodes
+          seLinuxOptions: {type: spc_t}
+        workingDir: /plugins
+        volumeMounts: [{name: cni-bin, mountPath: /plugins}]
+      containers:
+      - name: done
+        command: [sleep, "2147483647"]
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+          seccompProfile: {type: RuntimeDefault}
+      volumes:
+      - {name: settings, configMap: {name: weir}}
+      - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
+      - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}
+      - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+      - {name: cni-conf, hostPath: {path: "/etc/cni/net.d", type: DirectoryOrCreate}}
+      - {name: cni-bin, hostPath: {path: "/opt/cni/bin", type: DirectoryOrCreate}}
+---
+# Source: weir/templates/operator.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: weir-operator, namespace: kube-system}
+spec:
+  replicas: 1
+  selector: {matchLabels: {app.kubernetes.io/name: weir-operator}}
+  strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}} # the new pod may need the old one's ports
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir-operator}
+    spec:
+      hostNetwork: true
+      enableServiceLinks: false
+      serviceAccountName: weir-operator
+      priorityClassName: system-cluster-critical
+      nodeSelector: {"kubernetes.io/os":"linux"}
+      tolerations:
+      - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
+      containers:
+      - name: operator
+        command:
+        - weir-operator
+        - --namespace=kube-system
+        - --webhook-addr=:9443
+        - --health-addr=127.0.0.1:9234
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+          seccompProfile: {type: RuntimeDefault}
+        resources: {"requests":{"cpu":"10m","memory":"64Mi"}}
+        ports: [{name: webhook, containerPort: 9443}]
+        readinessProbe: {httpGet: {host: 127.0.0.1, port: 9234, path: /readyz}, timeoutSeconds: 5}
+        livenessProbe: {httpGet: {host: 127.0.0.1, port: 9234, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
+---
+# Source: weir/templates/operator.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: weir}
+webhooks:
+- name: policies.weir.dev
+  clientConfig: {service: {name: weir-operator, namespace: kube-system, path: /validate}}
+  admissionReviewVersions: [v1]
+  failurePolicy: Ignore # the agents check every policy again
+  timeoutSeconds: 2
+  sideEffects: None
+  rules:
+  - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
+  - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
+  - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
