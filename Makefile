@@ -3,6 +3,7 @@ SHELL := /bin/bash
 GO ?= go
 BIN := $(CURDIR)/bin
 CROSS ?= darwin-amd64 windows-amd64
+IMAGE ?= localhost/weir:$(shell sed -n 's/^appVersion: //p' install/chart/Chart.yaml)
 # The only list of the Debian packages that building, testing and the demo need.
 DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
 # Real servers and dig for the tests of the proxy; no package starts a service.
@@ -10,11 +11,11 @@ DEBS += apache2-bin dnsmasq-base bind9-dnsutils
 # The generator of api/hubble, and the browser for the test of the page.
 DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-core
 
-.PHONY: help deps debs build cross demo lab test soak bench lint generate
+.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate
 .DEFAULT_GOAL := help
 
 help: ## list the targets
-	@grep -hE '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## /\1\t/' | expand -t 12
+	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 12
 
 deps: debs ## install the missing Debian packages and the Kubernetes programs for tests, mount bpffs
 	@test/kube/programs.sh || echo "going on without the Kubernetes programs" >&2
@@ -60,9 +61,18 @@ bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
 	@$(GO) test -run "^$$" -bench Proxy -benchtime 1x ./test/l7
 
+image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it
+	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir* nft
+
+kube: debs ## install Kubernetes and containerd and build the upstream NetworkPolicy specs, all outside the tree
+	@test/kube/programs.sh node
+
+test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 4h ./test/kube
+
 lint: ## gofmt, go vet, architecture
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	@$(GO) vet ./...
+	@$(GO) vet -tags kube ./...
 	@$(GO) test ./pkg/arch
 
 generate: ## write generated code again

@@ -1,0 +1,26 @@
+// Package kube tests Weir on a real kubelet.
+//
+// # What
+//
+// Each of the two tests starts a cluster of one node, installs Weir by the commands of docs/kubernetes.md, runs Kubernetes'
+// own NetworkPolicy specs, and uninstalls Weir. One cluster has kube-proxy and a former network plugin; the other has neither.
+// These variables of make or of the environment change a run:
+//
+//	FOCUS     regular expression for the names of the specs; default: all but the three that need SCTP in the kernel
+//	PROCS     number of specs that run at the same time; default 4
+//	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
+//
+// # Neighbours
+//
+// apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs. programs.sh installs
+// the programs into a cache outside the tree.
+//
+// # Rules
+//
+// The tests have the build tag kube, so "make test" leaves them out. The node has its own namespaces and cgroups, and ends
+// with the test's process, even if that is killed. Logs and reports stay in build/kube. Only hosts with cgroup v1 were tried.
+//
+// # Try it
+//
+//	make test-kube FOCUS=default-deny
+package kube

@@ -1,0 +1,129 @@
+//go:build kube
+
+package kube
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+const (
+	page = "docs/kubernetes.md"
+	weir = "kubectl -n kube-system exec daemonset/weir -- weir "
+)
+
+func TestTheManifestBesideKubeProxy(t *testing.T) {
+	c := startCluster(t, "ipv4", true)
+	c.must(`echo '{"cniVersion": "1.0.0", "name": "former", "plugins": [{"type": "bridge", "isDefaultGateway": true,
+		"ipam": {"type": "host-local", "subnet": "10.88.0.0/24"}}]}' >"$NODE/root/etc/cni/net.d/05-former.conflist"`)
+	t.Cleanup(func() { _, _ = c.try("ip link del cni0") }) // the leak check reports a failure
+	c.startPod("former", 8079)
+
+	c.follow("With kube-proxy")
+	c.checkPods()
+
+	// The pod of the former plugin still works, and the agent names it.
+	c.eventually(connect("client", "$(kubectl get pod former -o jsonpath={.status.podIP}):80"))
+	c.eventually(weir + `status | grep 'pod default/former runs on this node'`)
+	c.must("kubectl delete pod former")
+
+	// No translation by others gets around a policy: web allows only the pod client.
+	c.Apply(`{apiVersion: v1, kind: Service, metadata: {name: ports}, spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, nodePort: 30080}]}}`)
+	const outside = "nsenter --net=$OUTSIDE agnhost connect --timeout=3s "
+	ways := []string{outside + "192.0.2.2:30080", outside + "192.0.2.2:8080", connect("stranger", "192.0.2.2:30080"), connect("stranger", "192.0.2.2:8080")}
+	c.eventually("agnhost connect --timeout=3s 192.0.2.2:30080") // the node may
+	for _, way := range ways {
+		c.must(way + timesOut)
+	}
+	c.must("kubectl delete ciliumnetworkpolicy web")
+	for _, way := range ways {
+		c.eventually(way)
+	}
+
+	c.runSpecs()
+	c.uninstall()
+	c.must("kubectl delete -f install/weir.yaml")
+	assert.Equal(t, "05-former.conflist\n", c.must(`ls "$NODE/root/etc/cni/net.d"`))
+	c.startPod("back", 8079)
+	assert.Contains(t, c.must("kubectl get pod back -o jsonpath={.status.podIP}; kubectl delete pod back"), "10.88.0.")
+}
+
+func TestTheChartWithoutKubeProxy(t *testing.T) {
+	c := startCluster(t, cmp.Or(os.Getenv("FAMILIES"), "ipv4,ipv6"), false)
+	c.follow("Without kube-proxy")
+	c.checkPods()
+
+	// Policies and Services go on while the node has no agent, and with the next one.
+	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set agent.nodeSelector.weir=on
+		kubectl -n kube-system wait --for=delete pod -l app.kubernetes.io/name=weir --timeout=5m`)
+	c.checkPolicy()
+	c.must("kubectl label node node1 weir=on")
+	c.eventually(weir + "status")
+	c.checkPolicy()
+
+	c.runSpecs()
+	c.uninstall()
+	c.must("helm uninstall weir -n kube-system")
+}
+
+// timesOut follows a command of connect, and succeeds only if its packets were dropped.
+const timesOut = " 2>&1 | grep TIMEOUT"
+
+func connect(pod, to string) string {
+	return fmt.Sprintf("kubectl exec %s -- /agnhost connect --timeout=3s %s", pod, to)
+}
+
+// service is shell text for the cluster IP of a Service, with a port.
+func service(name string, port int) string {
+	return fmt.Sprintf(`"[$(kubectl get service %s -o jsonpath={.spec.clusterIP})]:%d"`, name, port)
+}
+
+// startPod starts a pod that serves port 80, and waits until the kubelet has reached it.
+func (c *cluster) startPod(name string, hostPort int) {
+	c.t.Helper()
+	c.Apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %[1]s, labels: {app: %[1]s}}, spec: {terminationGracePeriodSeconds: 1,
+  containers: [{name: c, image: %q, command: [/agnhost, porter], env: [{name: SERVE_PORT_80, value: hello}],
+    ports: [{containerPort: 80, hostPort: %d}], readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 1, timeoutSeconds: 10}}]}}`, name, agnhost, hostPort))
+	c.must("kubectl wait --for=condition=Ready --timeout=4m pod " + name)
+}
+
+const policy = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: web},
+  spec: {endpointSelector: {matchLabels: {app: web}}, ingress: [{fromEndpoints: [{matchLabels: {app: client}}]%s}]}}`
+
+// checkPods starts three pods, and checks the parts of an installation that the upstream specs do not use.
+func (c *cluster) checkPods() {
+	c.eventually("kubectl apply --dry-run=server --validate=false -f - <<<'" + fmt.Sprintf(policy, ", toPort: []") + "' 2>&1 | grep 'policies.weir.dev.*denied'")
+	c.Apply(fmt.Sprintf(policy, ""))
+	c.eventually(weir + "policy list | grep web")
+	c.startPod("web", 8080)
+	c.startPod("client", 0)
+	c.startPod("stranger", 0)
+	c.must("kubectl expose pod web --port=80")
+	c.checkPolicy()
+	c.eventually(connect("client", service("kubernetes", 443)))
+	// The router has no route to the pods, so it answers only masqueraded packets.
+	c.eventually(`for ip in ${NODE_IPS/,/ }; do kubectl exec client -- ping -c1 ${ip%2}1; done`)
+	c.eventually("kubectl get ciliumnetworkpolicy web -o yaml | grep 'type: Valid'")
+}
+
+func (c *cluster) checkPolicy() {
+	c.t.Helper()
+	c.eventually(connect("client", service("web", 80)))
+	c.must(connect("stranger", service("web", 80)) + timesOut)
+}
+
+// uninstall checks that the agent is well and never crashed, removes it, and checks that nothing is left on the node.
+func (c *cluster) uninstall() {
+	c.eventually(weir + "status")
+	c.follow("Check the installation")
+	assert.Regexp(c.t, `^[0 ]+$`, c.must(`kubectl -n kube-system get pods -o 'jsonpath={..restartCount}'; cp -r "$REPORTS"/pods/kube-system_* "$REPORTS"`))
+	c.follow("Uninstall")
+	assert.Empty(c.t, c.must(`cd "$NODE/root"; find var/lib/weir etc/cni opt/cni -mindepth 1 -path '*weir*'
+		ip -4 route show table all proto 87; ip -6 route show table all proto 87; ip -o addr show dev lo scope global
+		nft list tables | sed -n /weir/p`))
+	c.must("kubectl uncordon node1")
+}
