@@ -29,6 +29,7 @@ serviceCIDRs: ["fd00:96::/112", 10.96.0.0/16]
 kubeProxy: false
 apiServer: {host: "2001:db8::1"}
 masquerade: false
+proxy: {ownPod: false}
 cni: {portmap: false}
 agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive: false, conntrack-entries: 2000000}}
 `

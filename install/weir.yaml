@@ -22,15 +22,18 @@ kind: ConfigMap
 metadata: {name: weir, namespace: kube-system}
 data:
   weir.yaml: |
+    cgroup-root: /host/cgroup
     cni-conf-dir: /etc/cni/net.d
     cni-exclusive: true
     cni-portmap: true
     in-cluster: true
     ipam: kubernetes
     masquerade: nftables
+    proxy: external
     routing: native
     service-cidrs:
     - 10.96.0.0/12
+    socket-lb: false
 ---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -108,7 +111,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "908ee00c20d07a41e42ca0e19d091169e60ebff01dcf6160722560e206017875" # new settings restart the agents
+        weir.dev/settings: "d3034eeb58d194a835ed98a6c6dc8f9ae20479a9953b95c1f0e713af186195ba" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false
@@ -157,6 +160,7 @@ spec:
         - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
         - {name: data, mountPath: /var/lib/weir}
         - {name: bpf, mountPath: /sys/fs/bpf}
+        - {name: cgroup, mountPath: /host/cgroup}
         - {name: cni-conf, mountPath: "/etc/cni/net.d"}
         resources: {"requests":{"cpu":"100m","memory":"128Mi"}}
         readinessProbe:
@@ -174,8 +178,61 @@ spec:
       - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
       - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}
       - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+      - {name: cgroup, hostPath: {path: /sys/fs/cgroup, type: Directory}}
       - {name: cni-conf, hostPath: {path: "/etc/cni/net.d", type: DirectoryOrCreate}}
       - {name: cni-bin, hostPath: {path: "/opt/cni/bin", type: DirectoryOrCreate}}
+---
+# Source: weir/templates/proxy.yaml
+# The proxy for HTTP and DNS rules. It has a pod of its own, so that its connections outlive the agent.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: weir-proxy, namespace: kube-system}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: weir-proxy}}
+  # The new pod takes over the sockets of the old one.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir-proxy}
+    spec:
+      hostNetwork: true
+      enableServiceLinks: false
+      priorityClassName: system-node-critical
+      tolerations: [{"operator":"Exists"}]
+      nodeSelector: {"kubernetes.io/os":"linux"}
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 610 # open connections get ten minutes
+      containers:
+      - name: proxy
+        command:
+        - weir-proxy
+        - --socket=/run/weir/proxy.sock
+        - --state-dir=/run/weir/state/proxy
+        - --netns=/run/weir/proxy.netns
+        - --bpf-root=/sys/fs/bpf/weir
+        - --ready-file=/tmp/ready
+        - --stay
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          # It drops the last two when it has entered its network namespace.
+          capabilities: {drop: [ALL], add: [NET_ADMIN, NET_BIND_SERVICE, BPF, DAC_OVERRIDE, SYS_ADMIN, SETPCAP]}
+          seccompProfile: {type: RuntimeDefault}
+          seLinuxOptions: {type: spc_t}
+        resources: {"requests":{"cpu":"50m","memory":"32Mi"}}
+        startupProbe: {exec: {command: [test, -e, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150}
+        volumeMounts:
+        - {name: run, mountPath: /run/weir, mountPropagation: HostToContainer}
+        - {name: bpf, mountPath: /sys/fs/bpf}
+      volumes:
+      - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
+      - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
 ---
 # Source: weir/templates/uninstall.yaml
 # Removes Weir from each node that gets the label weir.dev/uninstall=true. Its pod is ready when the node is clean.
@@ -196,9 +253,10 @@ spec:
       tolerations: [{operator: Exists}]
       nodeSelector: {kubernetes.io/os: linux, weir.dev/uninstall: "true"}
       affinity:
-        podAntiAffinity: # wait until the agent's pod has gone
+        podAntiAffinity: # wait until the pods of agent and proxy have gone
           requiredDuringSchedulingIgnoredDuringExecution:
-          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}}
+          - topologyKey: kubernetes.io/hostname
+            labelSelector: {matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [weir, weir-proxy]}]}
       initContainers:
       - name: cleanup
         command: [weir-agent, cleanup]
@@ -214,6 +272,7 @@ spec:
         - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
         - {name: data, mountPath: /var/lib/weir}
         - {name: bpf, mountPath: /sys/fs/bpf}
+        - {name: cgroup, mountPath: /host/cgroup}
         - {name: cni-conf, mountPath: "/etc/cni/net.d"}
       - name: remove-cni
         command: [rm, -f, weir-cni]
@@ -243,6 +302,7 @@ spec:
       - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
       - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}
       - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+      - {name: cgroup, hostPath: {path: /sys/fs/cgroup, type: Directory}}
       - {name: cni-conf, hostPath: {path: "/etc/cni/net.d", type: DirectoryOrCreate}}
       - {name: cni-bin, hostPath: {path: "/opt/cni/bin", type: DirectoryOrCreate}}
 ---

@@ -30,6 +30,11 @@ agent:
   maxUnavailable: 1 # nodes that are updated at the same time
   resources: {requests: {cpu: 100m, memory: 128Mi}}
 
+# The proxy for HTTP and DNS rules, on the nodes of the agent.
+proxy:
+  ownPod: true # false: the agent starts it for the first such rule, and its connections end with the agent's container
+  resources: {requests: {cpu: 50m, memory: 32Mi}}
+
 operator:
   replicas: 1
   webhookPort: 9443 # on the node's addresses

@@ -57,13 +57,16 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.follow("Without kube-proxy")
 	c.checkPods()
 
-	// Policies and Services go on while the node has no agent, and with the next one.
-	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set agent.nodeSelector.weir=on
+	// Policies and Services go on while the node has no agent.
+	c.must(`kubectl -n kube-system delete daemonset weir
 		kubectl -n kube-system wait --for=delete pod -l app.kubernetes.io/name=weir --timeout=5m`)
 	c.checkPolicy()
-	c.must("kubectl label node node1 weir=on")
-	c.eventually(weir + "status")
+
+	// An upgrade brings the agent back, and replaces the proxy.
+	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set image.pullPolicy=Never
+		kubectl -n kube-system rollout status daemonset/weir daemonset/weir-proxy`)
 	c.checkPolicy()
+	c.eventually("kubectl -n kube-system exec daemonset/weir -- timeout 60 wget -O- http://" + service("web", 80)) // by the socket hooks
 
 	c.runSpecs()
 	c.uninstall()
@@ -79,7 +82,7 @@ func connect(pod, to string) string {
 
 // service is shell text for the cluster IP of a Service, with a port.
 func service(name string, port int) string {
-	return fmt.Sprintf(`"[$(kubectl get service %s -o jsonpath={.spec.clusterIP})]:%d"`, name, port)
+	return fmt.Sprintf(`"$(kubectl get service %s -o jsonpath={.spec.clusterIP} | sed '/:/s/.*/[&]/'):%d"`, name, port)
 }
 
 // startPod starts a pod that serves port 80, and waits until the kubelet has reached it.
@@ -94,15 +97,21 @@ func (c *cluster) startPod(name string, hostPort int) {
 const policy = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: web},
   spec: {endpointSelector: {matchLabels: {app: web}}, ingress: [{fromEndpoints: [{matchLabels: {app: client}}]%s}]}}`
 
-// checkPods starts three pods, and checks the parts of an installation that the upstream specs do not use.
+const httpPolicy = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: api},
+  spec: {endpointSelector: {matchLabels: {app: api}}, ingress: [{fromEndpoints: [{}],
+    toPorts: [{ports: [{port: "80", protocol: TCP}], rules: {http: [{path: /public}]}}]}]}}`
+
+// checkPods starts some pods, and checks the parts of an installation that the upstream specs do not use.
 func (c *cluster) checkPods() {
 	c.eventually("kubectl apply --dry-run=server --validate=false -f - <<<'" + fmt.Sprintf(policy, ", toPort: []") + "' 2>&1 | grep 'policies.weir.dev.*denied'")
+	c.Apply(httpPolicy)
 	c.Apply(fmt.Sprintf(policy, ""))
 	c.eventually(weir + "policy list | grep web")
 	c.startPod("web", 8080)
 	c.startPod("client", 0)
 	c.startPod("stranger", 0)
-	c.must("kubectl expose pod web --port=80")
+	c.startPod("api", 0)
+	c.must("kubectl expose pod web --port=80; kubectl expose pod api --port=80")
 	c.checkPolicy()
 	c.eventually(connect("client", service("kubernetes", 443)))
 	// The router has no route to the pods, so it answers only masqueraded packets.
@@ -114,10 +123,14 @@ func (c *cluster) checkPolicy() {
 	c.t.Helper()
 	c.eventually(connect("client", service("web", 80)))
 	c.must(connect("stranger", service("web", 80)) + timesOut)
+	get := "kubectl exec client -- timeout 60 wget -O- http://" + service("api", 80)
+	c.eventually(get + "/public | grep hello")
+	c.must(get + "/secret 2>&1 | grep '403 Forbidden'")
 }
 
 // uninstall checks that the agent is well and never crashed, removes it, and checks that nothing is left on the node.
 func (c *cluster) uninstall() {
+	c.eventually(`[ -z "$(kubectl get pods -A --field-selector metadata.namespace!=default,metadata.namespace!=kube-system -o name)" ]`)
 	c.eventually(weir + "status")
 	c.follow("Check the installation")
 	assert.Regexp(c.t, `^[0 ]+$`, c.must(`kubectl -n kube-system get pods -o 'jsonpath={..restartCount}'; cp -r "$REPORTS"/pods/kube-system_* "$REPORTS"`))

@@ -11,6 +11,18 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* The nodes of agent and proxy. */}}
+{{- define "weir.nodes" -}}
+priorityClassName: system-node-critical
+tolerations: {{ toJson .Values.agent.tolerations }}
+nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.agent.nodeSelector | toJson }}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms:
+      - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+{{- end }}
+
 {{- define "weir.container" -}}
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -46,6 +58,9 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "routing" "native"
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
+  "socket-lb" (not .Values.kubeProxy)
+  "cgroup-root" "/host/cgroup"
+  "proxy" (ternary "external" "/bin/weir-proxy" .Values.proxy.ownPod)
   "cni-conf-dir" .Values.cni.confDir
   "cni-exclusive" .Values.cni.exclusive
   "cni-portmap" .Values.cni.portmap
@@ -69,6 +84,7 @@ volumeMounts:
 - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
 - {name: data, mountPath: /var/lib/weir}
 - {name: bpf, mountPath: /sys/fs/bpf}
+- {name: cgroup, mountPath: /host/cgroup}
 - {name: cni-conf, mountPath: {{ quote .Values.cni.confDir }}}
 {{- end }}
 
@@ -90,6 +106,7 @@ volumes:
 - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
 - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}
 - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+- {name: cgroup, hostPath: {path: /sys/fs/cgroup, type: Directory}}
 - {name: cni-conf, hostPath: {path: {{ quote .Values.cni.confDir }}, type: DirectoryOrCreate}}
 - {name: cni-bin, hostPath: {path: {{ quote .Values.cni.binDir }}, type: DirectoryOrCreate}}
 {{- end }}

@@ -20,14 +20,7 @@ spec:
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       serviceAccountName: weir
-      priorityClassName: system-node-critical
-      tolerations: {{ toJson .Values.agent.tolerations }}
-      nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.agent.nodeSelector | toJson }}
-      affinity:
-        nodeAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            nodeSelectorTerms:
-            - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+      {{- include "weir.nodes" . | nindent 6 }}
       initContainers:
       - name: install-cni
         {{- include "weir.installer" . | nindent 8 }}

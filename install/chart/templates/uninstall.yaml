@@ -15,9 +15,10 @@ spec:
       tolerations: [{operator: Exists}]
       nodeSelector: {kubernetes.io/os: linux, weir.dev/uninstall: "true"}
       affinity:
-        podAntiAffinity: # wait until the agent's pod has gone
+        podAntiAffinity: # wait until the pods of agent and proxy have gone
           requiredDuringSchedulingIgnoredDuringExecution:
-          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}}
+          - topologyKey: kubernetes.io/hostname
+            labelSelector: {matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [weir, weir-proxy]}]}
       initContainers:
       - name: cleanup
         command: [weir-agent, cleanup]

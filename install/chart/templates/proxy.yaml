@@ -1,0 +1,42 @@
+{{- if .Values.proxy.ownPod }}
+# The proxy for HTTP and DNS rules. It has a pod of its own, so that its connections outlive the agent.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: weir-proxy, namespace: {{ .Release.Namespace }}}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: weir-proxy}}
+  # The new pod takes over the sockets of the old one.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: {{ .Values.agent.maxUnavailable }}}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir-proxy}
+    spec:
+      {{- include "weir.pod" . | nindent 6 }}
+      {{- include "weir.nodes" . | nindent 6 }}
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 610 # open connections get ten minutes
+      containers:
+      - name: proxy
+        command:
+        - weir-proxy
+        - --socket=/run/weir/proxy.sock
+        - --state-dir=/run/weir/state/proxy
+        - --netns=/run/weir/proxy.netns
+        - --bpf-root=/sys/fs/bpf/weir
+        - --ready-file=/tmp/ready
+        - --stay
+        {{- include "weir.container" . | nindent 8 }}
+        securityContext:
+          # It drops the last two when it has entered its network namespace.
+          capabilities: {drop: [ALL], add: [NET_ADMIN, NET_BIND_SERVICE, BPF, DAC_OVERRIDE, SYS_ADMIN, SETPCAP]}
+          seccompProfile: {type: RuntimeDefault}
+          seLinuxOptions: {type: spc_t}
+        resources: {{ toJson .Values.proxy.resources }}
+        startupProbe: {exec: {command: [test, -e, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150}
+        volumeMounts:
+        - {name: run, mountPath: /run/weir, mountPropagation: HostToContainer}
+        - {name: bpf, mountPath: /sys/fs/bpf}
+      volumes:
+      - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
+      - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+{{- end }}
