@@ -73,12 +73,13 @@ var (
 
 // judge judges a connection between placed ends. The error says why that is not possible.
 func (j *judge) judge(c connection) (e explain.Explanation, err error) {
-	from, to := j.cluster.End(c.from.addr), j.cluster.WithNames(j.cluster.End(c.to.addr), c.to.Names...)
+	names, err := c.to.allNames()
+	if err != nil {
+		return e, err
+	}
+	from, to := j.cluster.End(c.from.addr), j.cluster.WithNames(j.cluster.End(c.to.addr), names...)
 	if to.Pod && to.NamedPorts == nil && c.proto.HasPorts() && slices.ContainsFunc(j.rules(from, to), namesPort) {
 		return e, errPorts
-	}
-	if len(c.to.Names) == 0 && slices.ContainsFunc(c.to.Labels, func(l labels.Label) bool { return l.Source == labels.SourceFQDN }) {
-		return e, errName
 	}
 	q := j.cluster.Question(from, to)
 	q.Proto, q.Port, q.Policies = c.proto, c.port, nil
@@ -89,6 +90,27 @@ func (j *judge) judge(c connection) (e explain.Explanation, err error) {
 		return e, errHeaders
 	}
 	return e, nil
+}
+
+// allNames returns the names by which toFQDNs rules know the end. The recorded ones are only
+// those that the client asked for; a rule may have matched a CNAME or another pod's lookup.
+// The labels hold such a name, unless the rule has a pattern.
+func (e *end) allNames() ([]string, error) {
+	names := slices.Clone(e.Names)
+	var patterns []types.NameMatch
+	for _, l := range e.Labels {
+		switch m := types.NameMatch(l.Key); {
+		case l.Source != labels.SourceFQDN:
+		case m.IsPattern():
+			patterns = append(patterns, m)
+		default:
+			names = append(names, l.Key)
+		}
+	}
+	if len(types.Selecting(patterns, names...)) < len(patterns) {
+		return nil, errName
+	}
+	return names, nil
 }
 
 // rules returns the rules of both directions.
