@@ -58,6 +58,17 @@ func TestQueries(t *testing.T) {
 	})
 }
 
+func TestAReaderOfAFullHistoryLosesOnlyOverwrittenFlows(t *testing.T) {
+	r := New(8)
+	for range 8 {
+		putAt(r, time.Now())
+	}
+	c := r.Open(Query{})
+	putAt(r, time.Now())
+	const notice = 0
+	require.Equal(t, []uint64{notice, 2, 3, 4, 5, 6, 7, 8}, seqs(t, c))
+}
+
 // overload sends events at a rate for some seconds to a quick reader, which must lose none, and
 // to one that calls pause after each flow. It returns the number of the latter's notices.
 func overload(t *testing.T, rate, seconds int, pause func()) (notices int) {

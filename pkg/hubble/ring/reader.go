@@ -142,13 +142,14 @@ func (rd *Reader) fetch() {
 	}
 }
 
-// catchUp moves an overtaken reader to a flow after the oldest one, and returns a flow of
-// type Lost for the missed ones. It skips some more flows, because otherwise a slow
-// reader would be overtaken again at once. The ring's lock is held.
+// catchUp moves an overtaken reader to the oldest flow, and returns a flow of
+// type Lost for the missed ones. A reader that follows skips some more flows, because it
+// would otherwise be overtaken again at once. A reader of the history does not: it starts at
+// the oldest flow, so that a single Put overtakes it. The ring's lock is held.
 func (rd *Reader) catchUp() flow.Flow {
 	r, before := rd.ring, rd.passed
 	rd.next, rd.passed = r.oldest(), r.gone
-	for range min(r.size/4, maxSkip) {
+	for skip := min(r.size/4, maxSkip); skip > 0 && rd.stop == math.MaxUint64; skip-- {
 		rd.passed += events(r.at(rd.next))
 		rd.next++
 	}
