@@ -71,7 +71,9 @@ func (s *site) requests(t *testing.T) {
 		send(t, s.api, outside, 443)
 	})
 	require.Equal(t, []string{"pay.test"}, e.Destination.Names)
-	require.Contains(t, s.weir(t, 0, "observe --proto dns --dns pay.test"), "DNS A pay.test "+outside.String())
+	await(t, "the lookup, which the proxy may report after the connection", func() bool {
+		return strings.Contains(s.weir(t, 0, "observe --proto dns --dns pay.test"), "DNS A pay.test "+outside.String())
+	})
 
 	// cilium/cilium#23887: no password, token or cookie, also not in the base64 of "u:SECRET".
 	log, err := os.ReadFile(s.LogFile())
