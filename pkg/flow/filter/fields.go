@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,9 +71,24 @@ func word(words string, match func(f *flow.Flow, word string) bool) field {
 // search is a field that takes a regular expression, which must occur in a text.
 func search(has test, text func(*flow.Flow) string) field {
 	return func(v string) (test, error) {
+		if tree, err := syntax.Parse(v, syntax.Perl); err == nil && programSize(tree) > maxProgram {
+			return nil, errors.New("the regular expression is too large; use * or + instead of counted repetitions")
+		}
 		re, err := regexp.Compile(v)
 		return func(f *flow.Flow) bool { return has(f) && re.MatchString(text(f)) }, err
 	}
+}
+
+// programSize estimates the size of a compiled expression: x{1000} holds x a thousand times.
+func programSize(re *syntax.Regexp) int {
+	size := 1 + len(re.Rune)
+	for _, sub := range re.Sub {
+		size += programSize(sub)
+	}
+	if re.Op == syntax.OpRepeat {
+		size *= max(1, re.Min, re.Max)
+	}
+	return size
 }
 
 // Glob returns the regular expression for a pattern in which * stands for any text.

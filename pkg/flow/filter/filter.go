@@ -9,8 +9,12 @@ import (
 	"github.com/weirnet/weir/pkg/flow"
 )
 
-// maxValues bounds the values in a list of filters, because each is tried on every flow.
-const maxValues = 1000
+// These limits bound the memory of a compiled list of filters, and its time for each flow.
+const (
+	maxValues  = 1000 // in a list; also of its filters
+	maxLength  = 1024 // bytes of a value
+	maxProgram = 2000 // instructions and bounds of character ranges in a regular expression
+)
 
 // Filter holds conditions: the accepted values by the name of their field. A flow matches
 // if it has one of the values in every field. A field without values is no condition.
@@ -44,6 +48,9 @@ func Fields() []string { return slices.Sorted(maps.Keys(fields())) }
 // compileList compiles alternatives. ofLoss is the result of a condition that a notice of
 // lost events cannot answer.
 func compileList(list []Filter, ofLoss bool) (test, error) {
+	if len(list) > maxValues {
+		return nil, fmt.Errorf("there are more than %d filters; use prefixes or patterns", maxValues)
+	}
 	var alternatives []test
 	values := 0
 	for _, f := range list {
@@ -74,6 +81,9 @@ func compileField(name string, values []string, ofLoss bool) (test, error) {
 	}
 	tests := make([]test, len(values))
 	for i, value := range values {
+		if len(value) > maxLength {
+			return nil, fmt.Errorf("filter field %s: a value has more than %d bytes; use a prefix or a pattern", name, maxLength)
+		}
 		var err error
 		if tests[i], err = parse(value); err != nil {
 			return nil, fmt.Errorf("filter field %s, value %q: %w", name, value, err)

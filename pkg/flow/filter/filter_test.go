@@ -117,6 +117,20 @@ func TestFiltersCombine(t *testing.T) {
 	require.ErrorContains(t, err, "more than")
 }
 
+// Without the limits, a request of one megabyte compiles to several gigabytes.
+func TestHugeFiltersAreRefused(t *testing.T) {
+	for want, list := range map[string][]Filter{
+		"is too large": {{"http_path": {strings.Repeat("x{1000}", 100)}}},
+		"too large":    {{"dns_query": {strings.Repeat(`\pL`, 300)}}},
+		"1024 bytes":   {{"fqdn": {strings.Repeat("*", maxLength+1)}}},
+		"1000 filters": make([]Filter, maxValues+1),
+	} {
+		_, err := Compile(list, nil)
+		require.ErrorContains(t, err, want)
+	}
+	compiled(t, []Filter{{"http_path": {`^/users/[0-9a-f-]{36}/\w{1,63}$`}}})
+}
+
 func TestMatchAllocatesNothing(t *testing.T) {
 	match, f := compiled(t, []Filter{{"type": {"drop"}, "label": {"app"}, "pod": {"shop/"}, "policy": {"db"}, "verdict": {"allow"}}}), dropped()
 	require.Zero(t, testing.AllocsPerRun(100, func() { match(f) }))

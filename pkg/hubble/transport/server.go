@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -28,6 +29,7 @@ const (
 	subscribedHeader = "Weir-Subscribed"
 	maxRequest       = 1 << 20 // bytes
 	maxConnections   = 256     // of a listener; each needs an open file
+	maxCalls         = 100     // at a time; a stream may hold a copy of the history
 	connectTimeout   = 10 * time.Second
 )
 
@@ -58,7 +60,22 @@ func Handler(s Services) http.Handler {
 	if p, ok := s.(peerpb.PeerHandler); ok {
 		mux.Handle(peerpb.NewPeerHandler(p, options))
 	}
-	return mux
+	return limitCalls(mux, maxCalls)
+}
+
+// limitCalls refuses a call while n others are running.
+func limitCalls(h http.Handler, n int) http.Handler {
+	running := make(chan struct{}, n)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+			h.ServeHTTP(w, r)
+		default:
+			err := fmt.Errorf("%d calls are running already; end some readers of flows", n)
+			_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeResourceExhausted, err)) // the client may have left
+		}
+	})
 }
 
 // strictJSON refuses unknown fields. The default codec drops them, which would widen a filter.
