@@ -16,7 +16,7 @@ function Status() {
   const unwell = nodes.filter((n) => n.state != "ok");
   let text = error ?? "";
   if (unwell.length) text = unwell.map((n) => `${n.name}: ${n.state}: ${n.summary}`).join("; ");
-  else if (data) text = `${nodes.length == 1 ? nodes[0].name : count(nodes.length, "node")}: all is well`;
+  else if (data) text = nodes.length == 1 ? `Node ${nodes[0].name} is healthy` : `${count(nodes.length, "node")} are healthy`;
   return html`<p role="status" class="status ${error || unwell.length ? "denied" : "allowed"}" title=${text}>${text}</p>`;
 }
 
@@ -31,7 +31,7 @@ function Filter({ filter }) {
   const only = filter.includes(deny);
   return html`<form class="bar" role="search" onSubmit=${(e) => (e.preventDefault(), apply(text))}>
     <input aria-label="Filter" value=${text} onInput=${(e) => type({ over: filter, text: e.target.value })} spellcheck=${false}
-      placeholder="Flags of weir observe, such as --namespace shop --not --port 53" />
+      placeholder="Filter, such as --namespace shop --not --port 53 (the flags of weir observe)" />
     <button>Filter</button>
     <button type="button" aria-pressed=${only} onClick=${() => apply(only ? filter.replace(deny, "") : `${filter} ${deny}`)}>Only denied</button>
     ${filter && html`<button type="button" onClick=${() => apply("")}>Clear</button>`}

@@ -1,5 +1,5 @@
 // The map: namespaces as boxes, workloads as nodes, and an arrow with its ports for each pair.
-import { useEffect, useState } from "./lib/hooks.js";
+import { useEffect, useLayoutEffect, useState } from "./lib/hooks.js";
 import { count, fullName, html, link, Missing, Pending, useAnswer } from "./common.js";
 
 const maxPairs = 100;
@@ -79,6 +79,8 @@ const Denials = ({ edges, flow }) => html`<section class="denials" aria-label="D
 export function MapView({ filter, flow }) {
   const { data, error } = useAnswer("map", filter, 3000);
   const [zoom, setZoom] = useState(1);
+  // The panel narrows the list, which moves its rows.
+  useLayoutEffect(() => void document.querySelector(".denials .selected")?.scrollIntoView({ block: "nearest" }), [flow, !data]);
   if (!data) return html`<${Pending} error=${error} />`;
   const pairs = Map.groupBy(data.edges, pairName);
   const denied = data.edges.filter((e) => outcome(e) != "allowed");

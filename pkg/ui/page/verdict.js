@@ -50,13 +50,13 @@ export function Verdict({ uuid }) {
   const e = JSON.parse(data.event);
   const denies = data.verdictNow == "deny";
   return html`<${Panel} of="flow" title="${peer(e.source)} → ${peer(e.destination)}">
-    <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${time(e.time)} · ${e.node}</span></p>
+    <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${time(e.time)} · node ${e.node}</span></p>
     ${traffic(e) && html`<p>${traffic(e)}</p>`}
     ${e.outcome == "audit" && html`<p class="notice">The endpoint is in audit mode, so the traffic was let through.</p>`}
     ${data.verdictNow && data.verdictNow != e.verdict && html`<p class="notice">The present policies ${data.verdictNow} this connection at ${e.direction}.</p>`}
     ${data.advice && html`<h3>Dropped: ${e.reason}</h3><p>${data.advice}</p>`}
     ${data.rules.map((rule) => html`<${Rule} rule=${rule} event=${e} />`)}
-    ${data.changes.length > 0 && html`<h3>It would be ${denies ? "allowed" : "denied"}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
+    ${data.changes.length > 0 && html`<h3>It would be ${denies ? "allowed" : "denied"} at ${e.direction}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
     ${data.now && html`<details><summary>All matching rules, with the present policies</summary><pre>${data.now}</pre></details>`}
     <${End} title="Source" end=${e.source} /><${End} title="Destination" end=${e.destination} />
   <//>`;
