@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -86,9 +87,13 @@ func TestTheRelayOverThreeNodes(t *testing.T) {
 	require.Regexp(t, `t/a.*t/b.*policy.swap.*t/c`, ask("endpoints?q=t/b"))
 	require.Contains(t, ask("diff", "-d", "x"), "weir policy diff OLD NEW")
 
+	began := time.Now()
+	followed.await(`t/a:1006 .*ingress allowed`, send(2, 0, 1006))
+	usual, killed := time.Since(began), time.Now()
 	require.NoError(t, n2.KillAgent())
-	followed.await("node default/n2 is unavailable")
 	followed.await(`t/a:1004 .*ingress allowed`, send(2, 0, 1004))
+	t.Logf("a flow of the other nodes arrived %s after the kill; before it, one took %s (polled every 100 ms)", time.Since(killed), usual)
+	followed.await("node default/n2 is unavailable")
 	require.Contains(t, run(t, n1.Node(), weir, "observe", viaRelay), "node default/n2 is unavailable")
 	require.Regexp(t, `1002/UDP.*"unavailableNodes": *\["default/n2"\]`, ask("map"))
 	require.Regexp(t, `default/n2", *"state": *"unavailable`, ask("status"))
