@@ -27,6 +27,8 @@ const (
 
 type operator struct {
 	kubeconfig, webhookAddr, healthAddr string
+	metricsAddr                         string
+	metrics                             metrics
 	crds                                bool
 	certificates                        webhook.Certificates
 	log                                 *slog.Logger
@@ -51,6 +53,7 @@ func New() *cobra.Command {
 	f.StringVar(&o.certificates.Secret, "webhook-secret", "weir-operator-webhook", "existing Secret in which the webhook's certificate is kept")
 	f.StringVar(&o.certificates.Namespace, "namespace", "kube-system", "namespace of the Secret")
 	f.StringVar(&o.healthAddr, "health-addr", "127.0.0.1:9234", "address of /healthz and /readyz; empty: none")
+	f.StringVar(&o.metricsAddr, "metrics-addr", "", "address of /metrics for Prometheus, usually :9963; empty: none")
 	return c
 }
 
@@ -63,10 +66,12 @@ func (o *operator) connect() (dynamic.Interface, error) {
 		return nil, fmt.Errorf("find the API server: %w; check --kubeconfig", err)
 	}
 	config.UserAgent, config.QPS, config.Burst = "weir-operator/"+version.Release, 50, 100
+	config.Wrap(o.metrics.countRequests)
 	return dynamic.NewForConfig(config)
 }
 
 func (o *operator) run(ctx context.Context) error {
+	o.metrics = newMetrics(&o.certificates)
 	client, err := o.connect()
 	if err != nil {
 		return err
@@ -80,7 +85,7 @@ func (o *operator) run(ctx context.Context) error {
 	if o.webhookAddr != "" {
 		o.certificates.Client = client
 		mux := http.NewServeMux()
-		mux.HandleFunc("POST /validate", webhook.Validate)
+		mux.HandleFunc("POST /validate", webhook.Validator(o.metrics.countReview))
 		g.Go(o.keep(ctx, "certificate", o.certificates.Sync))
 		g.Go(o.serve(ctx, "--webhook-addr", &http.Server{Addr: o.webhookAddr, Handler: mux, TLSConfig: &tls.Config{GetCertificate: o.certificates.Get}}))
 	}
@@ -93,6 +98,9 @@ func (o *operator) run(ctx context.Context) error {
 			}
 		})
 		g.Go(o.serve(ctx, "--health-addr", &http.Server{Addr: o.healthAddr, Handler: mux}))
+	}
+	if o.metricsAddr != "" {
+		g.Go(o.serve(ctx, "--metrics-addr", &http.Server{Addr: o.metricsAddr, Handler: o.metrics}))
 	}
 	return g.Wait()
 }
@@ -113,6 +121,7 @@ func (o *operator) keep(ctx context.Context, part string, sync func(context.Cont
 				failures = 0
 				o.log.Info("up to date", "part", part)
 			}
+			o.metrics.failures.WithLabelValues(part).Set(float64(failures))
 			select {
 			case <-ctx.Done():
 				return nil

@@ -2,7 +2,8 @@
 //
 // # What
 //
-// It reads the flags, connects to the API server, runs the parts and answers health probes.
+// It reads the flags, connects to the API server, runs the parts, and answers health probes
+// and scrapes.
 //
 // # Neighbours
 //

@@ -2,7 +2,7 @@
 //
 // # What
 //
-// Validate answers admission reviews with the messages of the agent. Certificates makes and
+// Validator answers admission reviews with the messages of the agent. Certificates makes and
 // renews the server's certificate.
 //
 // # Neighbours

@@ -15,16 +15,20 @@ import (
 // maxReview is the most bytes of a review, which holds two versions of an object.
 const maxReview = 2 * k8s.MaxBytes
 
-// Validate answers an AdmissionReview of admission.k8s.io/v1. Any other body gets the status 400.
-func Validate(w http.ResponseWriter, r *http.Request) {
-	var review admissionv1.AdmissionReview
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxReview)).Decode(&review); err != nil || review.Request == nil {
-		http.Error(w, "the body is not an AdmissionReview with a request", http.StatusBadRequest)
-		return
+// Validator answers an AdmissionReview of admission.k8s.io/v1. Any other body gets the status 400.
+// It calls judged with each verdict.
+func Validator(judged func(allowed bool)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var review admissionv1.AdmissionReview
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxReview)).Decode(&review); err != nil || review.Request == nil {
+			http.Error(w, "the body is not an AdmissionReview with a request", http.StatusBadRequest)
+			return
+		}
+		review.Request, review.Response = nil, judge(review.Request)
+		judged(review.Response.Allowed)
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(review) // fails only if the caller has gone
 	}
-	review.Request, review.Response = nil, judge(review.Request)
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(review) // fails only if the caller has gone
 }
 
 func judge(r *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {

@@ -20,7 +20,7 @@ func TestOddRequestsAreAnswered(t *testing.T) {
 		  "metadata":{"name":"a","ofANewerServer":1},"spec":{"podSelector":{}}}}}`: `"allowed":true`,
 	} {
 		answer := httptest.NewRecorder()
-		Validate(answer, httptest.NewRequest(http.MethodPost, "/validate", strings.NewReader(body)))
+		Validator(func(bool) {})(answer, httptest.NewRequest(http.MethodPost, "/validate", strings.NewReader(body)))
 		require.Contains(t, answer.Body.String(), want)
 	}
 }

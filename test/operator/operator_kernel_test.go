@@ -3,6 +3,7 @@ package operator
 import (
 	"encoding/base64"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -118,7 +119,7 @@ func (c *cluster) restart() {
 	c.stop()
 	for i := range 2 {
 		cmd := exec.Command("nsenter", "--net="+c.netns, box.Binary(c.t, "weir-operator"), "--kubeconfig="+c.Kubeconfig("operator"),
-			fmt.Sprint("--webhook-addr=:", 9443+i), fmt.Sprint("--health-addr=:", 9234+i))
+			fmt.Sprint("--webhook-addr=:", 9443+i), fmt.Sprint("--health-addr=:", 9234+i), fmt.Sprint("--metrics-addr=:", 9963+i))
 		c.replicas = append(c.replicas, apiserver.Run(c.t, cmd, filepath.Join(c.t.TempDir(), "operator.log")))
 	}
 }
@@ -195,6 +196,19 @@ func (c *cluster) bothReplicasAnswer() {
 	for i, name := range []string{"first", "second"} {
 		c.must("PATCH", hooks+"/weir", fmt.Sprintf(webhook, name, 9443+i, c.bundle()))
 		c.await("POST", policies+dryRun, policy("p", typo), name+".weir.net", typoText)
+		c.metricsShowARefusal(9963 + i)
+	}
+}
+
+func (c *cluster) metricsShowARefusal(port int) {
+	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: c.Dial, DisableKeepAlives: true}}
+	answer, err := client.Get(fmt.Sprintf("http://127.0.0.1:%d/metrics", port))
+	require.NoError(c.t, err)
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	require.NoError(c.t, err)
+	for _, want := range []string{`reviews_total{allowed="false"}`, `kubernetes_requests_total{code="200",method="get"}`, "certificate_expiry_timestamp_seconds"} {
+		require.Regexp(c.t, "weir_operator_"+regexp.QuoteMeta(want)+" [1-9]", string(text))
 	}
 }
 
