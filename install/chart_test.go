@@ -29,6 +29,8 @@ serviceCIDRs: ["fd00:96::/112", 10.96.0.0/16]
 kubeProxy: false
 apiServer: {host: "2001:db8::1"}
 masquerade: false
+metrics: {enabled: true}
+relay: {enabled: true, serverSecret: clients}
 proxy: {ownPod: false}
 cni: {portmap: false}
 agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive: false, conntrack-entries: 2000000}}
@@ -102,5 +104,6 @@ func TestTheAgentAcceptsTheSettingsOfTheChart(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, defaults, c.CNIExclusive)
 		assert.Equal(t, defaults, c.CNIPortmap)
+		assert.Equal(t, defaults, c.MetricsAddr == "")
 	}
 }

@@ -343,7 +343,8 @@ spec:
           capabilities: {drop: [ALL]}
           seccompProfile: {type: RuntimeDefault}
         resources: {"requests":{"cpu":"10m","memory":"64Mi"}}
-        ports: [{name: webhook, containerPort: 9443}]
+        ports:
+        - {name: webhook, containerPort: 9443}
         readinessProbe: {httpGet: {host: 127.0.0.1, port: 9234, path: /readyz}, timeoutSeconds: 5}
         livenessProbe: {httpGet: {host: 127.0.0.1, port: 9234, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
 ---

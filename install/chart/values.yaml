@@ -41,3 +41,15 @@ operator:
   healthPort: 9234  # on the node's loopback address
   nodeSelector: {}
   resources: {requests: {cpu: 10m, memory: 64Mi}}
+
+# The flows of all nodes at one address. Both Secrets hold ca.crt, tls.crt and tls.key.
+relay:
+  enabled: false   # the agents then listen on port 4244 of their nodes
+  agentSecret: ""  # for agents and relay, with the DNS name weir-agent; empty: Helm makes one that lasts three years
+  serverSecret: "" # for clients of the Service weir-relay; empty: no Service, so only kubectl port-forward reaches the relay
+
+# Metrics for Prometheus, on all addresses of the nodes and without authentication.
+metrics:
+  enabled: false
+  agentPort: 9962
+  operatorPort: 9963

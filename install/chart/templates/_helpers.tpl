@@ -65,6 +65,13 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "cni-exclusive" .Values.cni.exclusive
   "cni-portmap" .Values.cni.portmap
 }}
+{{- if .Values.metrics.enabled }}
+{{- $_ := set $settings "prometheus-serve-addr" (printf "[::]:%v" .Values.metrics.agentPort) }}
+{{- end }}
+{{- if .Values.relay.enabled }}
+{{- $_ := set $settings "hubble-listen-address" "[::]:4244" }}
+{{- $_ := set $settings "hubble-tls-dir" "/etc/weir-flows" }}
+{{- end }}
 {{- range $key, $value := .Values.agent.settings }}{{ $_ := set $settings $key $value }}{{ end }}
 {{- toYaml $settings }}
 {{- end }}
@@ -81,6 +88,9 @@ env:
 {{- end }}
 volumeMounts:
 - {name: settings, mountPath: /etc/weir, readOnly: true}
+{{- if .Values.relay.enabled }}
+- {name: flows, mountPath: /etc/weir-flows, readOnly: true}
+{{- end }}
 - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
 - {name: data, mountPath: /var/lib/weir}
 - {name: bpf, mountPath: /sys/fs/bpf}
@@ -103,6 +113,10 @@ volumeMounts: [{name: cni-bin, mountPath: /plugins}]
 {{- define "weir.volumes" -}}
 volumes:
 - {name: settings, configMap: {name: weir}}
+{{- if .Values.relay.enabled }}
+# Optional, because the issuer of the certificate may need the network of pods.
+- {name: flows, secret: {secretName: {{ .Values.relay.agentSecret | default "weir-flows" | quote }}, optional: true}}
+{{- end }}
 - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
 - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}
 - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}

@@ -17,6 +17,10 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: agent
         weir.dev/settings: {{ include "weir.settings" . | sha256sum | quote }} # new settings restart the agents
+        {{- if .Values.metrics.enabled }}
+        prometheus.io/scrape: "true"
+        prometheus.io/port: {{ quote .Values.metrics.agentPort }}
+        {{- end }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       serviceAccountName: weir
@@ -40,6 +44,9 @@ spec:
         command: [weir-agent]
         {{- include "weir.agent" . | nindent 8 }}
         resources: {{ toJson .Values.agent.resources }}
+        {{- if .Values.metrics.enabled }}
+        ports: [{name: metrics, containerPort: {{ .Values.metrics.agentPort }}}]
+        {{- end }}
         readinessProbe:
           # Exit code 1 means warnings. One user's wrong policy must not stop the update of all nodes.
           exec: {command: [sh, -c, "weir status || [ $? = 1 ]"]}

@@ -9,6 +9,9 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: weir-operator}
+      {{- if .Values.metrics.enabled }}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: {{ quote .Values.metrics.operatorPort }}}
+      {{- end }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       serviceAccountName: weir-operator
@@ -25,6 +28,9 @@ spec:
         - --namespace={{ .Release.Namespace }}
         - --webhook-addr=:{{ $operator.webhookPort }}
         - --health-addr=127.0.0.1:{{ $operator.healthPort }}
+        {{- if .Values.metrics.enabled }}
+        - --metrics-addr=:{{ .Values.metrics.operatorPort }}
+        {{- end }}
         {{- include "weir.container" . | nindent 8 }}
         {{- if .Values.apiServer.host }}
         env:
@@ -33,7 +39,11 @@ spec:
         securityContext:
           {{- include "weir.unprivileged" . | nindent 10 }}
         resources: {{ toJson $operator.resources }}
-        ports: [{name: webhook, containerPort: {{ $operator.webhookPort }}}]
+        ports:
+        - {name: webhook, containerPort: {{ $operator.webhookPort }}}
+        {{- if .Values.metrics.enabled }}
+        - {name: metrics, containerPort: {{ .Values.metrics.operatorPort }}}
+        {{- end }}
         readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /readyz}, timeoutSeconds: 5}
         livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
 ---

@@ -1,0 +1,62 @@
+{{- $relay := .Values.relay }}
+{{- if $relay.enabled }}
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: weir-relay, namespace: {{ .Release.Namespace }}}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: weir-relay}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: weir-relay}
+    spec:
+      # Not in the node's network, where other processes could reach its loopback address.
+      {{- omit (include "weir.pod" . | fromYaml) "hostNetwork" | toYaml | nindent 6 }}
+      automountServiceAccountToken: false
+      nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.agent.nodeSelector | toJson }}
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
+      containers:
+      - name: relay
+        command:
+        - weir-relay
+        - "--peer-service=[$(NODE_IP)]:4244"
+        - --tls-dir=/etc/weir-flows
+        {{- if $relay.serverSecret }}
+        - --listen-address=:4245
+        - --listen-tls-dir=/etc/weir-relay
+        {{- end }}
+        {{- include "weir.container" . | nindent 8 }}
+        env: [{name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]
+        securityContext:
+          {{- include "weir.unprivileged" . | nindent 10 }}
+        resources: {requests: {cpu: 10m, memory: 64Mi}}
+        volumeMounts:
+        - {name: flows, mountPath: /etc/weir-flows, readOnly: true}
+        {{- if $relay.serverSecret }}
+        - {name: server, mountPath: /etc/weir-relay, readOnly: true}
+        {{- end }}
+      volumes:
+      - {name: flows, secret: {secretName: {{ $relay.agentSecret | default "weir-flows" | quote }}}}
+{{- if $relay.serverSecret }}
+      - {name: server, secret: {secretName: {{ quote $relay.serverSecret }}}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: weir-relay, namespace: {{ .Release.Namespace }}}
+spec:
+  selector: {app.kubernetes.io/name: weir-relay}
+  ports: [{port: 4245}]
+{{- end }}
+{{- if not $relay.agentSecret }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: weir-flows, namespace: {{ .Release.Namespace }}}
+type: kubernetes.io/tls
+{{- with lookup "v1" "Secret" .Release.Namespace "weir-flows" }}
+data: {{ toJson .data }}
+{{- else }}
+{{- $own := genSelfSignedCert "weir-agent" nil (list "weir-agent") 1095 }}
+data: {ca.crt: {{ b64enc $own.Cert }}, tls.crt: {{ b64enc $own.Cert }}, tls.key: {{ b64enc $own.Key }}}
+{{- end }}
+{{- end }}
+{{- end }}
