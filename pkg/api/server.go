@@ -26,6 +26,8 @@ type Config struct {
 	Starting bool
 	// OnlyStatus refuses all requests in that way, except those for the status.
 	OnlyStatus bool
+	// OnHandled, if set, gets the route ("METHOD PATTERN") and the duration of each call of a handler.
+	OnHandled func(pattern string, took time.Duration)
 
 	// RequestTimeout bounds a request, streams excepted. Zero means 10 minutes,
 	// the longest wait that a request may ask for.
@@ -56,7 +58,7 @@ func NewServer(cfg Config) *Server {
 	s := &Server{cfg: cfg, stop: stop}
 	s.open.Store(!cfg.Starting)
 	fail := failer{cfg.Logger}
-	strict := gen.NewStrictHandlerWithOptions(cfg.Handlers, []gen.StrictMiddlewareFunc{NewTrail(cfg.Logger).follow}, gen.StrictHTTPServerOptions{
+	strict := gen.NewStrictHandlerWithOptions(cfg.Handlers, []gen.StrictMiddlewareFunc{NewTrail(cfg.Logger).follow, cfg.timed}, gen.StrictHTTPServerOptions{
 		RequestErrorHandlerFunc:  fail.request,
 		ResponseErrorHandlerFunc: fail.response,
 	})
@@ -77,6 +79,17 @@ func NewServer(cfg Config) *Server {
 		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelWarn),
 	}
 	return s
+}
+
+// timed reports the calls of a handler to OnHandled.
+func (c Config) timed(next gen.StrictHandlerFunc, _ string) gen.StrictHandlerFunc {
+	if c.OnHandled == nil {
+		return next
+	}
+	return func(ctx context.Context, w http.ResponseWriter, r *http.Request, request any) (any, error) {
+		defer func(began time.Time) { c.OnHandled(r.Pattern, time.Since(began)) }(time.Now())
+		return next(ctx, w, r, request)
+	}
 }
 
 // Listen makes the socket; connections wait until Serve is called. It fails with ErrInUse

@@ -28,7 +28,7 @@ func Update[K, V any](m *ebpf.Map, keys []K, values []V) error {
 			}
 		}
 	}
-	if err != nil {
+	if Counted(m, OpUpdate, err) != nil {
 		return fmt.Errorf("write %d entries of %s: %w", len(keys), m, err)
 	}
 	return nil
@@ -37,6 +37,13 @@ func Update[K, V any](m *ebpf.Map, keys []K, values []V) error {
 // Delete removes keys, by batches where the kernel can. Keys that are not in
 // the map are passed over. On failure an unknown part has been removed.
 func Delete[K any](m *ebpf.Map, keys []K) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	return Counted(m, OpDelete, deleteBatches(m, keys))
+}
+
+func deleteBatches[K any](m *ebpf.Map, keys []K) error {
 	for left := keys; len(left) > 0; {
 		n, err := m.BatchDelete(left, nil)
 		switch {

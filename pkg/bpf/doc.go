@@ -8,7 +8,8 @@
 // creates and pins it, and refuses one whose layout differs; OpenResized replaces a pinned map if
 // its size is not the wanted one; ConvertLayout does the same for the layout. Update, Delete and
 // Each move many entries with one system call where the kernel can, one by one
-// where it cannot. UpdateLock serialises the writers of one map.
+// where it cannot. UpdateLock serialises the writers of one map. ObserveWrites lets
+// the metrics count the writes.
 //
 // # Neighbours
 //

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/identity"
@@ -59,6 +60,7 @@ type IPCache struct {
 
 	onAddress Observer
 	onChange  func()
+	repairs   atomic.Uint64
 
 	wake   chan struct{} // holds one token while there may be work
 	stop   context.CancelFunc

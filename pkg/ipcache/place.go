@@ -305,6 +305,7 @@ func (c *IPCache) reread() (unsure bool, err error) {
 		}
 	}
 	if changed > 0 && !unsure {
+		c.repairs.Add(uint64(changed))
 		c.cfg.Logger.Warn("Another program changed the ipcache map; the changes are reverted", "entries", changed)
 	}
 	c.unsure, c.doubted = c.unsure || changed > 0, false
@@ -393,3 +394,6 @@ func (c *IPCache) crowded() error {
 	}
 	return fmt.Errorf("%d of %d prefixes have no room, because the map has only %d places; traffic with their addresses is denied (prefix-closed): %w", c.left, c.wanted, c.room, ipcachemap.ErrFull)
 }
+
+// Repairs counts the entries that checks have found changed by other programs so far.
+func (c *IPCache) Repairs() uint64 { return c.repairs.Load() }

@@ -57,6 +57,10 @@ func (a Access) Config() (cfg *rest.Config, err error) {
 type Client struct {
 	http *http.Client
 	base *url.URL
+
+	// The observers may be nil. Set them while no request runs.
+	OnRequest func(status int)         // HTTP status; 0: no answer
+	OnEvent   func(kind, event string) // of a Mirror's watch, such as ADDED
 }
 
 // NewClient reads the credentials, and sends no request.
@@ -119,6 +123,13 @@ func (c *Client) get(ctx context.Context, limit time.Duration, path string, quer
 	}
 	req.Header.Set("Accept", "application/json")
 	resp, err := c.http.Do(req)
+	if c.OnRequest != nil {
+		status := 0
+		if err == nil {
+			status = resp.StatusCode
+		}
+		c.OnRequest(status)
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("no answer within %s", limit)
 	}

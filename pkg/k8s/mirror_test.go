@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -184,5 +185,21 @@ func TestPodPrefixesAreAwaitedAndRemembered(t *testing.T) {
 			require.Equal(t, "[fd00::/64 10.1.0.0/24]", fmt.Sprint(got))
 		}
 		require.Regexp(t, "has no Node n1.*has no spec.podCIDRs", reasons)
+	})
+}
+
+func TestRequestsAndEventsAreObserved(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fixture) {
+		var seen sync.Map
+		f.cfg.Client.OnRequest = func(status int) { seen.Store(status, true) }
+		f.cfg.Client.OnEvent = func(kind, event string) { seen.Store(kind+" "+event, true) }
+		f.status[cnps] = http.StatusForbidden
+		f.start()
+		f.event(pods, "ADDED", f.object("p"))
+		f.change(func() { f.down = true; f.cut() })
+		for _, want := range []any{http.StatusOK, http.StatusForbidden, 0, "Pod ADDED"} {
+			_, found := seen.Load(want)
+			require.True(t, found, "%v", want)
+		}
 	})
 }

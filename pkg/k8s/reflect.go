@@ -190,6 +190,9 @@ func (m *Mirror) watch(ctx context.Context, l listing) error {
 	opened := func() { m.update(func() { r.unread = trouble{} }) }
 	for pause := (backoff{}); ; pause.wait(ctx) {
 		err := m.cfg.Client.watch(ctx, r.path(l.served), after, opened, func(event string, object []byte) error {
+			if observe := m.cfg.Client.OnEvent; observe != nil {
+				observe(r.name, event)
+			}
 			meta, text, err := r.read(l.served, object)
 			if err == nil {
 				after = meta.ResourceVersion

@@ -104,7 +104,7 @@ func simulate(t *testing.T, test func(*testing.T, *fixture)) {
 			}
 		}
 		f := &fixture{server: s, t: t, stop: func() {}, cfg: Config{
-			Client: &Client{&http.Client{Transport: s}, &url.URL{Scheme: "https", Host: "api"}}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
+			Client: &Client{http: &http.Client{Transport: s}, base: &url.URL{Scheme: "https", Host: "api"}}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
 		}}
 		defer func() { f.stop() }()
 		test(t, f)

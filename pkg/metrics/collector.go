@@ -56,6 +56,7 @@ type Sources struct {
 	Warnings    *health.Registry
 	Pools       func() []ipam.PoolStatus
 	Exported    func() (written, lost uint64)
+	Repairs     map[string]func() uint64 // by the kind of object
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -70,6 +71,8 @@ var (
 	endpointStates = desc("endpoints", "Endpoints of the node.", "state")
 	policyCount    = desc("policies", "Policies in force.")
 	policyRevision = desc("policy_revision", "Number of the newest change of policy.")
+	nameSelectors  = desc("fqdn_selectors", "Different names and patterns in the toFQDNs rules in force.")
+	repairs        = desc("drift_repairs_total", "Changes by other programs that the agent reverted: settings of the node, and entries of the policy and ipcache maps.", "object")
 	identityCount  = desc("identities", "Identities in use, without the reserved ones.")
 	prefixCount    = desc("ipcache_prefixes", "Prefixes whose identity the kernel knows.")
 	warningCount   = desc("warnings", "Warnings of `weir status`, by code and by what they break.", "breaks", "code")
@@ -91,7 +94,7 @@ type collector struct{ from Sources }
 // Describe sends the metrics of the agent.
 func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates,
+		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates, nameSelectors, repairs,
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
 		enforcement, mapFill, poolSize, poolUsed, exported,
 	} {
@@ -128,6 +131,10 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	revision, all := c.from.Policies.Policies()
 	gauge(to, policyCount, len(all))
 	gauge(to, policyRevision, revision)
+	gauge(to, nameSelectors, len(policytypes.NameSelectors(all)))
+	for object, count := range c.from.Repairs {
+		counter(to, repairs, count(), object)
+	}
 	gauge(to, identityCount, c.from.Identities.Count())
 	gauge(to, prefixCount, c.from.Prefixes.Placed())
 	type kind struct{ breaks, code string }

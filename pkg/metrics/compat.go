@@ -29,6 +29,7 @@ func aliases() []alias {
 		drop.InvalidSource.String(), "Invalid source ip", drop.UnknownL3.String(), "Unsupported L3 protocol", drop.MissedTailCall.String(), "Missed tail call",
 		drop.CTCreate.String(), "CT: Map insertion failed", drop.NoServiceBackend.String(), "Service backend not found"))
 	protocol := move("protocol", "protocol", words("ICMP", "ICMPv4"))
+	mapName := move("map", "map_name", words("ct4", "ct4_global", "ct6", "ct6_global"))
 	return []alias{
 		as("cilium_endpoint", "endpoints", set("state", "")),
 		as("cilium_endpoint_state", "endpoints", func(l prometheus.Labels) { l["endpoint_state"] = l["state"] }),
@@ -45,12 +46,21 @@ func aliases() []alias {
 		as("cilium_drop_bytes_total", "drop_bytes_total", direction, reason),
 		as("cilium_forward_count_total", "forward_packets_total", direction),
 		as("cilium_forward_bytes_total", "forward_bytes_total", direction),
-		as("cilium_bpf_map_pressure", "map_fill_ratio", move("map", "map_name", words("ct4", "ct4_global", "ct6", "ct6_global"))),
+		as("cilium_bpf_map_pressure", "map_fill_ratio", mapName),
 		as("cilium_datapath_conntrack_gc_entries", "conntrack_entries", set("status", "alive")),
 		as("cilium_identity", "identities", set("type", "node_local")),
 		as("cilium_ip_addresses", "pool_used_addresses"),
 		as("cilium_ipam_capacity", "pool_addresses"),
 		as("cilium_agent_bootstrap_seconds", "restart_seconds", set("scope", "overall"), set("outcome", "success")),
+		as("cilium_bpf_map_ops_total", "map_writes_total", mapName),
+		as("cilium_datapath_conntrack_gc_runs_total", "conntrack_sweeps_total", move("outcome", "status", words("success", "completed", "fail", "uncompleted"))),
+		as("cilium_datapath_conntrack_gc_duration_seconds", "conntrack_sweep_seconds"),
+		as("cilium_api_process_time_seconds", "api_request_seconds"),
+		as("cilium_agent_api_process_time_seconds", "api_request_seconds"),
+		as("cilium_fqdn_selectors", "fqdn_selectors"),
+		as("cilium_kubernetes_events_received_total", "kubernetes_events_total", move("kind", "scope", words())),
+		as("cilium_k8s_client_api_calls_total", "kubernetes_requests_total", set("method", "GET"), move("status", "return_code", words())),
+		as("cilium_event_ts", "last_event_timestamp_seconds"),
 		as("hubble_flows_processed_total", "flows_total", verdict, protocol, func(l prometheus.Labels) { l["subtype"] = l["type"] },
 			move("type", "type", words("verdict", "PolicyVerdict", "audit", "PolicyVerdict", "drop", "Drop", "end", "Trace", "l7", "L7"))),
 		as("hubble_drop_total", "flow_drops_total", protocol, move("reason", "reason", words(drop.Policy.String(), "POLICY_DENIED", drop.PolicyDeny.String(), "POLICY_DENY"))),

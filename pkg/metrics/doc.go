@@ -3,7 +3,7 @@
 // # What
 //
 // A collector, which reads the values at each scrape, and an HTTP server with one path,
-// /metrics. Timings and Flows count events as they happen. Aliases repeat metrics under the
+// /metrics. Timings, Calls and Flows count events as they happen. Aliases repeat metrics under the
 // names of Cilium. docs/metrics.md lists the metrics.
 //
 // # Neighbours

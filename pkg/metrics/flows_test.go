@@ -26,7 +26,7 @@ var world = flow.Peer{Port: 80, End: &flow.End{Labels: labels.NewLabelArray(labe
 
 // busy returns a server in which every metric has a series.
 func busy() *Server {
-	s := &Server{From: fake{}.sources(), Timings: NewTimings(), Flows: NewFlows(nil), Aliases: true}
+	s := &Server{From: fake{}.sources(), Timings: NewTimings(), Calls: NewCalls(), Flows: NewFlows(nil), Aliases: true}
 	web := policytypes.Resource{Kind: "NetworkPolicy", Namespace: "shop", Name: "web"}
 	for _, f := range []flow.Flow{
 		{Type: flow.Verdict, Verdict: policytypes.Allow, Protocol: types.ProtoTCP, TCPFlags: 2, Ref: &policytypes.RuleRef{Resource: web}},
@@ -39,6 +39,11 @@ func busy() *Server {
 		s.Flows.count(&f)
 	}
 	s.Flows.count(&flow.Flow{Type: flow.Lost, Loss: flow.LossReader, Lost: 7})
+	s.Calls.MapWritten("weir_ct4", "delete", os.ErrClosed)
+	s.Calls.Swept("ipv6", time.Second, nil)
+	s.Calls.Handled("GET /v1/endpoint/{id}", 2*time.Second)
+	s.Calls.KubernetesRequest(403)
+	s.Calls.KubernetesEvent("Pod", "ADDED")
 	var old *endpoint.Row
 	for i, state := range []regeneration.State{"restoring", "regenerating", "waiting-to-regenerate", "regenerating", "ready"} {
 		row := &endpoint.Row{State: state, Failures: uint32(min(i/2, 1))}
@@ -61,6 +66,11 @@ weir_flow_bytes_total{protocol="TCP"} 900
 weir_endpoint_builds_total{outcome="fail"} 1
 weir_endpoint_builds_total{outcome="success"} 1
 cilium_endpoint 3
+cilium_bpf_map_ops_total{map_name="ct4_global",operation="delete",outcome="fail"} 1
+cilium_datapath_conntrack_gc_runs_total{family="ipv6",status="completed"} 1
+cilium_api_process_time_seconds_sum{method="GET",path="/v1/endpoint/{id}"} 2
+cilium_k8s_client_api_calls_total{method="GET",return_code="403"} 1
+cilium_kubernetes_events_received_total{action="create",scope="Pod"} 1
 cilium_endpoint_regeneration_time_stats_seconds_count{scope="total"} 2
 cilium_drop_count_total{direction="INGRESS",reason="Policy denied"} 2
 cilium_policy_l7_total{proxy_type="fqdn",rule="denied"} 1

@@ -48,9 +48,12 @@ func (fake) Rows() []*endpoint.Row {
 	}}
 	return []*endpoint.Row{{State: regeneration.StateReady, Realized: passesToAnAllow}, {State: regeneration.StateReady}, {State: regeneration.StateRegenerating}}
 }
-func (fake) Policies() (uint64, []*policytypes.Policy) { return 9, make([]*policytypes.Policy, 2) }
-func (fake) Count() int                                { return 4 }
-func (fake) Placed() int                               { return 11 }
+func (fake) Policies() (uint64, []*policytypes.Policy) {
+	p := &policytypes.Policy{Rules: []policytypes.Rule{{Peers: []policytypes.Peer{{Name: "example.com"}}}}}
+	return 9, []*policytypes.Policy{p, p}
+}
+func (fake) Count() int  { return 4 }
+func (fake) Placed() int { return 11 }
 
 func (f fake) sources() Sources {
 	w := health.New()
@@ -59,7 +62,8 @@ func (f fake) sources() Sources {
 	}
 	return Sources{Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
 		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 },
-		Pools: func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
+		Repairs: map[string]func() uint64{"node": func() uint64 { return 3 }},
+		Pools:   func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
 }
 
 func TestAScrapeHasWhatTheAgentKnows(t *testing.T) {

@@ -34,6 +34,7 @@ type Server struct {
 	Log  *slog.Logger
 
 	Timings *Timings // may be nil
+	Calls   *Calls   // may be nil
 	Flows   *Flows   // may be nil
 	Aliases bool     // serve the names of Cilium too
 }
@@ -96,6 +97,9 @@ func (s *Server) registry() *prometheus.Registry {
 	r.MustRegister(collector{s.From})
 	if t := s.Timings; t != nil {
 		r.MustRegister(t.builds, t.duration, t.delay, t.changes, t.late, t.restart)
+	}
+	if c := s.Calls; c != nil {
+		r.MustRegister(c.writes, c.sweeps, c.requests, c.events, c.sweepTime, c.apiTime, c.lastEvent)
 	}
 	if s.Flows != nil {
 		for _, b := range s.Flows.all {

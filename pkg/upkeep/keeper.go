@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/health"
@@ -46,6 +47,7 @@ type Keeper struct {
 	log      *slog.Logger
 	warnings *health.Registry
 	wake     chan struct{}
+	repairs  atomic.Uint64
 
 	mu      sync.Mutex // one run at a time
 	steps   []Step
@@ -150,6 +152,7 @@ func (k *Keeper) tell(s Step, r Result) {
 	}
 	for _, what := range r.Changed {
 		k.putBack[what]++
+		k.repairs.Add(1)
 		k.log.Warn("Another program changed the node; the change was reverted", "step", s.Name, "what", what, "times", k.putBack[what])
 		text := what + "; the agent has corrected this"
 		if n := k.putBack[what]; n > 1 {
@@ -158,6 +161,9 @@ func (k *Keeper) tell(s Step, r Result) {
 		k.warnings.Set(health.Warning{Code: codePutBack, Subject: what, Text: text, Next: "find the program that does this; the warning ends when the agent restarts"})
 	}
 }
+
+// Repairs counts the changes of other programs that were reverted so far.
+func (k *Keeper) Repairs() uint64 { return k.repairs.Load() }
 
 // List returns the changes that Undo would undo. It changes nothing.
 func (k *Keeper) List(ctx context.Context) ([]string, error) {

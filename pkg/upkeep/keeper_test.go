@@ -44,6 +44,7 @@ func TestN31WhatOthersTookAwayIsPutBackAndTold(t *testing.T) {
 	broken = nil
 	k.check(t.Context())
 	require.Equal(t, []string{codePutBack}, codes())
+	require.EqualValues(t, 1, k.Repairs())
 	require.ErrorContains(t, k.Undo(t.Context()), "undo first: no")
 	require.Equal(t, []string{"second", "first"}, order)
 	broken = errors.New("not now")

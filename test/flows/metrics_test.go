@@ -55,12 +55,14 @@ func queries(t *testing.T) (all []string) {
 func (s *site) metrics(t *testing.T) {
 	s.weir(t, 0, fmt.Sprintf("endpoint audit %d on", s.newest(t, "--from t/api --port 80").Source.Endpoint)) // for a warning
 	var scrape string
-	await(t, "the metrics have the last flows and the warning", func() bool {
+	await(t, "the metrics have the last flows, the warning and the deletion of a pod", func() bool {
 		_, _ = s.Agent.Status(t.Context()) // renews the warnings
 		scrape = string(curl(t, s.Node(), "http://127.0.0.1:9962/metrics"))
-		return strings.Contains(scrape, "\nweir_flow_bytes_total") && strings.Contains(scrape, `weir_warnings{breaks="enforcement"`)
+		return strings.Contains(scrape, "\nweir_flow_bytes_total") && strings.Contains(scrape, `weir_warnings{breaks="enforcement"`) &&
+			strings.Contains(scrape, `weir_map_writes_total{map="lxc",operation="delete",outcome="success"}`)
 	})
-	for _, want := range []string{`cilium_drop_count_total{direction="INGRESS",reason="Policy denied by denylist"}`, `weir_endpoint_enforcement{enforcement="both"} 1`} {
+	for _, want := range []string{`cilium_drop_count_total{direction="INGRESS",reason="Policy denied by denylist"}`, `weir_endpoint_enforcement{enforcement="both"} 1`,
+		`weir_api_request_seconds_count{method="GET",path="/v1/`} {
 		require.True(t, strings.Contains(scrape, want), "%s is missing", want)
 	}
 	promtool(t, scrape, "check", "metrics")

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/metrics"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/version"
@@ -43,8 +44,12 @@ func (c Config) Module() startup.Module {
 	}
 }
 
-func (c Config) newServer(h handlers, log *slog.Logger) *api.Server {
-	return api.NewServer(api.Config{Path: c.Socket, Group: c.SocketGroup, Logger: log, Software: version.String(), Handlers: h, Starting: true})
+func (c Config) newServer(h handlers, calls *metrics.Calls, log *slog.Logger) *api.Server {
+	cfg := api.Config{Path: c.Socket, Group: c.SocketGroup, Logger: log, Software: version.String(), Handlers: h, Starting: true}
+	if calls != nil {
+		cfg.OnHandled = calls.Handled
+	}
+	return api.NewServer(cfg)
 }
 
 type served struct {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/cilium/ebpf"
 
@@ -46,6 +47,8 @@ type Maps struct {
 
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
+	// OnSweep, if set before the first SweepFlows, gets the result for "ipv4" and for "ipv6".
+	OnSweep func(family string, took time.Duration, err error)
 
 	closers []io.Closer
 	l7      atomic.Pointer[L7Maps]

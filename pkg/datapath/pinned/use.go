@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"time"
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
@@ -63,8 +64,16 @@ func (m *Maps) Uses(root bpf.Root) ([]Use, error) {
 // that are left.
 func (m *Maps) SweepFlows(gone func(ctmap.Flow)) error {
 	now := uint32(bpf.FlowTime().Seconds())
-	_, left4, err4 := m.CT4.GC(now, gone)
-	_, left6, err6 := m.CT6.GC(now, gone)
+	sweep := func(family string, table *ctmap.Map) (int, error) {
+		began := time.Now()
+		_, left, err := table.GC(now, gone)
+		if m.OnSweep != nil {
+			m.OnSweep(family, time.Since(began), err)
+		}
+		return left, err
+	}
+	left4, err4 := sweep("ipv4", m.CT4)
+	left6, err6 := sweep("ipv6", m.CT6)
 	m.flows.Store(&[2]int{left4, left6})
 	return errors.Join(err4, err6)
 }

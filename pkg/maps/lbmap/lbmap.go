@@ -148,13 +148,13 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	for i := range run {
 		// An entry that exists is right, and packets may be reading it.
 		at := backendKey{want.Run, uint32(i), key}
-		if err := m.backends.Update(&at, &run[i], ebpf.UpdateNoExist); err == nil {
+		if err := bpf.Counted(m.backends, bpf.OpUpdate, m.backends.Update(&at, &run[i], ebpf.UpdateNoExist)); err == nil {
 			added = append(added, at)
 		} else if !errors.Is(err, ebpf.ErrKeyExist) {
 			return writeError(BackendsName, m.backends, err)
 		}
 	}
-	if err := m.services.Put(&key, &want); err != nil {
+	if err := bpf.Counted(m.services, bpf.OpUpdate, m.services.Put(&key, &want)); err != nil {
 		return writeError(ServicesName, m.services, err)
 	}
 	m.written[key] = want
@@ -195,7 +195,7 @@ func makeTable(outer *ebpf.Map, entries uint32) error {
 // Delete removes a frontend, if it is there.
 func (m *Maps) Delete(f workload.Frontend) error {
 	key := addrOf(f.Addr, f.Proto)
-	if err := m.services.Delete(&key); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
+	if err := bpf.Counted(m.services, bpf.OpDelete, m.services.Delete(&key)); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return fmt.Errorf("delete %s from %s: %w", f, ServicesName, err)
 	}
 	delete(m.written, key)

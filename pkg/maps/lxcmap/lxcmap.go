@@ -96,9 +96,9 @@ func (l *Map) Put(addr netip.Addr, i Info) error {
 	}
 	err = l.lock.Do(func() error {
 		if l.config == nil {
-			return l.m.Put(&k, &v)
+			return bpf.Counted(l.m, bpf.OpUpdate, l.m.Put(&k, &v))
 		}
-		return l.mirrored(k.addr(), i, func() error { return l.m.Put(&k, &v) })
+		return l.mirrored(k.addr(), i, func() error { return bpf.Counted(l.m, bpf.OpUpdate, l.m.Put(&k, &v)) })
 	})
 	if err != nil {
 		return fmt.Errorf("write endpoint address %s (endpoint %d): %w", addr, i.ID, err)
@@ -116,7 +116,7 @@ func (l *Map) Delete(addr netip.Addr) error {
 	if err != nil || !found {
 		return err
 	}
-	err = l.lock.Do(func() error { return l.m.Delete(&k) })
+	err = l.lock.Do(func() error { return bpf.Counted(l.m, bpf.OpDelete, l.m.Delete(&k)) })
 	if err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return fmt.Errorf("delete endpoint address %s: %w", addr, err)
 	}

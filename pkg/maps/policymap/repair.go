@@ -22,6 +22,9 @@ func (s *Slots) Repair() (mended int, err error) {
 	var errs []error
 	for _, n := range numbers { // one at a time, so that no endpoint waits for all
 		lines, err := s.repair(n)
+		if err == nil {
+			s.repairs.Add(uint64(lines))
+		}
 		if err != nil {
 			err = fmt.Errorf("mend policy slot %d: %w", n, err)
 		}
@@ -77,3 +80,6 @@ func changed(have, want []record) (out []record) {
 	}
 	return out
 }
+
+// Repairs counts the lines that Repair has reverted so far.
+func (s *Slots) Repairs() uint64 { return s.repairs.Load() }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpointmanager"
@@ -19,11 +20,13 @@ import (
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/metrics"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -33,19 +36,34 @@ type Config struct {
 	Flows   bool           // count flows too
 	Context []string       // labels of the metrics of flows
 	Aliases bool           // serve the names of Cilium too
+
+	Kubernetes *k8s.Client // may be nil
 }
 
 // Module serves metrics to Prometheus.
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "metrics", Does: "metrics for Prometheus",
-		Provide: []any{c.newServer},
+		Provide: []any{c.newCalls, c.newServer},
 		Steps: []startup.Step{
 			startup.Loop("serving metrics", func(ctx context.Context, s *metrics.Server) error { s.Run(ctx); return nil }),
 			startup.Loop("counting flows", countFlows),
 			startup.Do("timing the start", timeStart, startup.Waited),
 		},
 	}
+}
+
+// newCalls returns nil if no metrics are served.
+func (c Config) newCalls() *metrics.Calls {
+	if !c.Addr.IsValid() {
+		return nil
+	}
+	calls := metrics.NewCalls()
+	bpf.ObserveWrites(calls.MapWritten)
+	if k := c.Kubernetes; k != nil {
+		k.OnRequest, k.OnEvent = calls.KubernetesRequest, calls.KubernetesEvent
+	}
+	return calls
 }
 
 type counted struct {
@@ -60,6 +78,8 @@ type counted struct {
 	Warnings   *health.Registry
 	Leases     *ipam.PodLeases
 	Exporter   *export.Exporter
+	Keeper     *upkeep.Keeper
+	Calls      *metrics.Calls
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
@@ -68,8 +88,10 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts,
 		ConntrackSize: m.Maps.CT4.Map().MaxEntries(), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
+		Repairs: map[string]func() uint64{"node": m.Keeper.Repairs, "policy": m.Maps.Slots.Repairs, "ipcache": m.Addresses.Repairs},
 	}}
 	if c.Addr.IsValid() {
+		s.Calls, m.Maps.OnSweep = m.Calls, m.Calls.Swept
 		s.Timings = metrics.NewTimings()
 		m.Endpoints.Observe(func(e endpointmanager.Event) { s.Timings.EndpointChanged(e.Old, e.New) })
 		m.Proxy.OnProblem(s.Timings.ProxyProblem)

@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// It takes values of other modules, and gives none.
+// It takes values of other modules, and gives metrics.Calls to the API.
 //
 // # Rules
 //
