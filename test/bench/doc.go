@@ -6,7 +6,7 @@
 // interleaved rounds, the cost of compiling, loading and of a CNI ADD, memory, and
 // how policy grows with identities, lines, endpoints and prefixes. It also measures how
 // much one more pod or policy costs on a node with 20,000 remote pods and 50,000 prefixes,
-// and connections through a cluster IP against direct ones.
+// connections through a cluster IP against direct ones, and two readers of flows against none.
 // The result is one table of ratios, and the same as JSON in build/bench.json. -only
 // measures one part. -before compares with the binaries of another version instead.
 //
