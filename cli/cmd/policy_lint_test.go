@@ -18,7 +18,7 @@ import (
 )
 
 // runWeir runs a command line and returns its exit code and output.
-func runWeir(t *testing.T, args ...string) (code int, out, errOut string) {
+func runWeir(t testing.TB, args ...string) (code int, out, errOut string) {
 	t.Helper()
 	var o, e bytes.Buffer
 	code = Execute(args, &o, &e)

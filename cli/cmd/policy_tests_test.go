@@ -20,7 +20,7 @@ import (
 const shop = "../../examples/shop"
 
 // copyShop returns a copy of the example in which one text of a file is another.
-func copyShop(t *testing.T, file, old, now string) string {
+func copyShop(t testing.TB, file, old, now string) string {
 	t.Helper()
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS(shop)))

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/weirnet/weir/api/v1/gen"
 )
@@ -18,6 +20,7 @@ const maxEvent = 1 << 20
 
 // readRecorded calls each with the events of a file, one a line; "-" is stdin. It unpacks a
 // file whose name ends in .gz, and skips a last line that a killed writer has left unfinished.
+// each must copy an event to keep it.
 func (a *app) readRecorded(name string, in io.Reader, each func(e *gen.Event, line int)) error {
 	if name == "-" {
 		name = "stdin"
@@ -33,16 +36,18 @@ func (a *app) readRecorded(name string, in io.Reader, each func(e *gen.Event, li
 			}
 		}
 	}
+	lenient := json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	lines := bufio.NewReaderSize(in, maxEvent)
+	var e gen.Event
 	for line := 1; ; line++ {
 		text, err := lines.ReadSlice('\n')
 		if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
 			return fmt.Errorf("%s:%d: %w", name, line, err)
 		}
-		var e gen.Event
+		e = gen.Event{}
 		switch text = bytes.TrimSpace(text); {
 		case len(text) == 0:
-		case json.Unmarshal(text, &e) == nil:
+		case json.Unmarshal(text, &e, lenient) == nil:
 			each(&e, line)
 		case err == io.EOF && line > 1 && text[0] == '{':
 			fmt.Fprintf(a.errOut, "warning: %s:%d: the last line is unfinished, and was left out\n", name, line)

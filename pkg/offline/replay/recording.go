@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
-	"strings"
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -18,7 +17,8 @@ import (
 // Recording holds the distinct connections of recorded events.
 type Recording struct {
 	events, lost uint64
-	ends         map[endKey]*end
+	ends         map[string]*end // by keyOf
+	key          []byte          // the buffer of keyOf
 	seen         map[connection]*sighting
 	order        []*sighting
 	last         map[socket]verdict
@@ -30,8 +30,6 @@ type end struct {
 	flow.End
 	addr netip.Addr
 }
-
-type endKey struct{ ip, pod, labels, names string }
 
 // connection is all that a policy can see of a connection or a request.
 type connection struct {
@@ -64,7 +62,7 @@ type verdict struct {
 
 // NewRecording returns an empty recording.
 func NewRecording() *Recording {
-	return &Recording{ends: map[endKey]*end{}, seen: map[connection]*sighting{}, last: map[socket]verdict{}, unjudged: map[string]Unjudged{}}
+	return &Recording{ends: map[string]*end{}, seen: map[connection]*sighting{}, last: map[socket]verdict{}, unjudged: map[string]Unjudged{}}
 }
 
 // Add takes an event with its line in the file.
@@ -125,9 +123,21 @@ func (r *Recording) connection(e *gen.Event) (c connection, err error) {
 	return c, err
 }
 
+// keyOf returns bytes that identify an end. The next call overwrites them.
+func (r *Recording) keyOf(p *gen.EventPeer) []byte {
+	r.key = r.key[:0]
+	for _, list := range [][]string{{p.IP, p.Pod}, p.Labels, p.Names} {
+		for _, s := range list {
+			r.key = append(append(r.key, s...), 0)
+		}
+		r.key = append(r.key, '\n')
+	}
+	return r.key
+}
+
 func (r *Recording) end(p *gen.EventPeer) (*end, error) {
-	key := endKey{p.IP, p.Pod, strings.Join(p.Labels, ";"), strings.Join(p.Names, ";")}
-	if e := r.ends[key]; e != nil {
+	key := r.keyOf(p)
+	if e := r.ends[string(key)]; e != nil {
 		return e, nil
 	}
 	addr, err := netip.ParseAddr(p.IP)
@@ -138,7 +148,7 @@ func (r *Recording) end(p *gen.EventPeer) (*end, error) {
 	if e.Labels, err = labels.ParseArray(p.Labels...); err != nil || len(e.Labels) == 0 {
 		return nil, errors.New("the labels of an end are not known")
 	}
-	r.ends[key] = e
+	r.ends[string(key)] = e
 	return e, nil
 }
 
