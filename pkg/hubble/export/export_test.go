@@ -58,23 +58,28 @@ func (r *rig) put(n int) *rig {
 	return r
 }
 
+// unpacked returns the text of an exported file.
+func unpacked(t *testing.T, name string) string {
+	f, err := os.Open(name)
+	require.NoError(t, err)
+	defer f.Close()
+	in := io.Reader(f)
+	if strings.HasSuffix(name, ".gz") {
+		in, err = gzip.NewReader(f)
+		require.NoError(t, err)
+	}
+	text, err := io.ReadAll(in)
+	require.NoError(t, err)
+	require.LessOrEqual(t, len(text), 1<<20)
+	return string(text)
+}
+
 // read checks that the files of an export have only whole lines and no gap without a notice. It
 // returns the first and the last flow, and the number of files.
 func read(t *testing.T, path string) (first, last uint32, files int) {
 	names, _ := filepath.Glob(path + ".2*")
 	for _, name := range append(names, path) {
-		f, err := os.Open(name)
-		require.NoError(t, err)
-		defer f.Close()
-		in := io.Reader(f)
-		if strings.HasSuffix(name, ".gz") {
-			in, err = gzip.NewReader(f)
-			require.NoError(t, err)
-		}
-		text, err := io.ReadAll(in)
-		require.NoError(t, err)
-		require.LessOrEqual(t, len(text), 1<<20)
-		for line := range strings.Lines(string(text)) {
+		for line := range strings.Lines(unpacked(t, name)) {
 			var e gen.Event
 			require.NoError(t, json.Unmarshal([]byte(line), &e))
 			if first == 0 {
