@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"time"
@@ -67,6 +68,9 @@ const (
 	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
 )
 
+// errUnknownType marks a record that only a later agent can read.
+var errUnknownType = errors.New("agent and programs are of different versions")
+
 // Decode reads a record of the ring. booted is the wall-clock time of the boot,
 // to which the record's time is added. A record of a later version may be longer; the
 // additional bytes are ignored. Bytes that are not a record give an error.
@@ -87,7 +91,7 @@ func Decode(b []byte, booted time.Time) (Event, error) {
 	}
 	switch {
 	case e.Type < flow.Drop || e.Type > flow.Audit:
-		return Event{}, fmt.Errorf("decode event: %s is not known; agent and programs are of different versions", e.Type)
+		return Event{}, fmt.Errorf("decode event: type %d is not known: %w", b[8], errUnknownType)
 	case e.Direction > ptypes.Egress, family > familyV6:
 		return Event{}, fmt.Errorf("decode event: direction %d or family %d is not known", b[10], family)
 	}

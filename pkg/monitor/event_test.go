@@ -100,8 +100,23 @@ func TestWhatIsNoRecordIsRefused(t *testing.T) {
 	}
 }
 
+// ofAllVersions returns the sample in the versions 0 to 2, each with the types 0 to 255. Later
+// versions have unknown flags, and version 2 is longer.
+func ofAllVersions(t testing.TB) (records [][]byte) {
+	for version, more := range []int{0, 0, 16} {
+		for kind := range 256 {
+			r := sample()
+			r.Version, r.Flags, r.Type = uint8(version), uint8(version), uint8(kind)
+			records = append(records, append(encodeRecord(t, r), bytes.Repeat([]byte{0xff}, more)...))
+		}
+	}
+	return records
+}
+
 func FuzzDecode(f *testing.F) {
-	f.Add(encodeRecord(f, sample()))
+	for _, b := range ofAllVersions(f) {
+		f.Add(b)
+	}
 	f.Add([]byte{})
 	f.Add(bytes.Repeat([]byte{0xff}, recordSize))
 	f.Fuzz(func(t *testing.T, b []byte) {

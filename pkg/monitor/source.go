@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -39,6 +40,7 @@ type Source struct {
 	publish   func(Event)
 	logger    *slog.Logger
 	malformed atomic.Uint64
+	unknown   atomic.Uint64
 	taken     atomic.Bool // an event was read since the last tick
 	booted    atomic.Pointer[time.Time]
 }
@@ -50,6 +52,9 @@ func NewSource(r ring, l losses, s shares, publish func(Event), logger *slog.Log
 
 // Malformed is the number of records that could not be decoded.
 func (s *Source) Malformed() uint64 { return s.malformed.Load() }
+
+// Unknown is the number of records of an unknown type. They do not count as malformed.
+func (s *Source) Unknown() uint64 { return s.unknown.Load() }
 
 // Run reads until ctx ends and returns nil then, or the failure of the ring.
 func (s *Source) Run(ctx context.Context) error {
@@ -76,7 +81,11 @@ func (s *Source) take(record []byte) {
 	}
 	e, err := Decode(record, *s.booted.Load())
 	if err != nil {
-		if s.malformed.Add(1) == 1 { // log only the first one
+		count := &s.malformed
+		if errors.Is(err, errUnknownType) {
+			count = &s.unknown
+		}
+		if count.Add(1) == 1 { // log only the first one
 			s.logger.Warn("an event could not be decoded", "error", err)
 		}
 		return

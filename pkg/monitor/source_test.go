@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/flow"
 )
@@ -52,6 +56,22 @@ func TestTheSourceDecodesAndPassesOverRubbish(t *testing.T) {
 	if s.Malformed() != 1 {
 		t.Errorf("%d malformed records, want 1", s.Malformed())
 	}
+}
+
+func TestTrap4NoRecordOfAnotherVersionIsMalformed(t *testing.T) {
+	var got []Event
+	var log strings.Builder
+	s := NewSource(nil, nil, nil, func(e Event) { got = append(got, e) }, slog.New(slog.NewTextHandler(&log, nil)))
+	s.setClock()
+	for _, b := range ofAllVersions(t) {
+		s.take(b)
+	}
+	const versions, knownTypes = 3, 3
+	require.Len(t, got, versions*knownTypes)
+	require.Equal(t, slices.Repeat(got[:knownTypes], versions), got)
+	require.Zero(t, s.Malformed())
+	require.EqualValues(t, versions*(256-knownTypes), s.Unknown())
+	require.Equal(t, 1, strings.Count(log.String(), "different versions"))
 }
 
 type fakeShares struct {

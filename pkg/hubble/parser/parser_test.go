@@ -111,7 +111,7 @@ func TestAPodKeepsItsNameForAMinute(t *testing.T) {
 }
 
 // The events of a pod may wait in the kernel while another pod gets its address.
-func TestAnEventIsOfThePodThatHadTheAddress(t *testing.T) {
+func TestTrap2AnEventIsOfThePodThatHadTheAddress(t *testing.T) {
 	for name, late := range map[string]bool{"the deletion is told first": false, "the deletion is told late": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -100,12 +100,12 @@ func overload(t *testing.T, rate, seconds int, pause func()) (notices int) {
 	return notices
 }
 
-func TestAReaderThatStopsForAMinuteGetsOneExactNotice(t *testing.T) {
+func TestTrap1AReaderThatStopsForAMinuteGetsOneExactNotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { require.Equal(t, 1, overload(t, 10_000, 60, func() { time.Sleep(time.Minute) })) })
 }
 
 // cilium/cilium#34981: notices of loss must not crowd out the flows.
-func TestOverloadGivesOneNoticeASecond(t *testing.T) {
+func TestTrap6OverloadGivesOneNoticeASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		require.InDelta(t, 10, overload(t, 100_000, 10, func() { time.Sleep(time.Millisecond) }), 1)
 	})
@@ -125,7 +125,7 @@ func stepped(t time.Time, step time.Duration) time.Time {
 	return t
 }
 
-func TestSinceSurvivesAStepOfTheWallClock(t *testing.T) {
+func TestTrap3SinceSurvivesAStepOfTheWallClock(t *testing.T) {
 	r, now := New(16), time.Now()
 	require.True(t, stepped(now, time.Hour).Equal(now))
 	for _, age := range []time.Duration{30 * time.Minute, time.Minute} {

@@ -139,7 +139,7 @@ func TestAFullRingLosesTheNewestAndIsReadWhole(t *testing.T) {
 
 // Programs that were loaded before write to the former ring until they are gone;
 // all is read, once, also if an agent dies in between.
-func TestARingOfAnotherSizeIsReadBesideTheFormerOne(t *testing.T) {
+func TestTrap4ARingOfAnotherSizeIsReadBesideTheFormerOne(t *testing.T) {
 	root := openRoot(t)
 	defer os.RemoveAll(root.Map(""))
 	open := func(size uint32) *Map {
