@@ -17,9 +17,10 @@ import (
 
 // proxySettings are the settings for HTTP and DNS rules.
 type proxySettings struct {
-	binary  string
-	servers []string
-	dns     wire.DNSConfig
+	binary   string
+	servers  []string
+	dns      wire.DNSConfig
+	logQuery bool
 }
 
 func (p *proxySettings) flags(fs *pflag.FlagSet) {
@@ -27,6 +28,7 @@ func (p *proxySettings) flags(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&p.servers, "dns-servers", nil, "addresses of outside DNS servers whose answers count for toFQDNs even if the DNS rule allows any server (default: those of /etc/resolv.conf)")
 	fs.DurationVar(&p.dns.MinTTL, "dns-min-ttl", 5*time.Minute, "least time for which toFQDNs allows new connections to an address of a DNS answer")
 	fs.BoolVar(&p.dns.NameError, "dns-name-error", false, "answer a forbidden DNS query with NXDOMAIN instead of REFUSED")
+	fs.BoolVar(&p.logQuery, "l7-query", false, "keep the query strings of HTTP requests in flows; they may hold passwords and tokens")
 }
 
 func (p *proxySettings) validate() error {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -11,6 +12,8 @@ import (
 type Origin struct {
 	Cluster, Node string
 	Run           uint64 // random, and new with each start
+	// Labels returns the present labels of the node. It may be nil.
+	Labels func() labels.LabelArray
 }
 
 // String prints cluster/node, or only the node if the cluster has no name.
@@ -75,7 +78,7 @@ type L7 struct {
 
 // HTTP is an HTTP request. It holds no user name, password or header.
 type HTTP struct {
-	Method, Host, Path string
+	Method, Host, Path string // Path has the query string only with the setting l7-query
 	Protocol           string // such as HTTP/1.1
 	Status             int    // 0: there was no response
 }

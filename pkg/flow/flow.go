@@ -54,9 +54,16 @@ type End struct {
 	Labels   labels.LabelArray // of the identity; nil: not known
 	Pod      string            // namespace/name; empty: no known pod
 	Endpoint uint16            // 0: no endpoint of this node
+	Device   Device            // the node's side of the endpoint's link
 	Workload string            // the pod's controller as Kind/name, such as Deployment/web; empty: none
 	Service  string            // namespace/name of the Service through which the client reached this end
 	Names    []string          // DNS names that the client resolved to this address, without the final dot
+}
+
+// Device is a network device of the node; zero: none.
+type Device struct {
+	Index int
+	Name  string
 }
 
 // Namespace returns the namespace of the pod, from its name or its labels, or else that of

@@ -45,6 +45,7 @@ type Config struct {
 	Sets     func() map[types.L7SetID]types.L7Set
 	Names    names
 	DNS      wire.DNSConfig
+	LogQuery bool // see wire.Policy
 }
 
 // Manager keeps a proxy running and up to date. It is safe for concurrent use.
@@ -241,7 +242,7 @@ func (m *Manager) send(s *session) error {
 	m.mu.Lock()
 	request := m.asked
 	m.mu.Unlock()
-	policy := wire.Policy{Revision: request, Sets: m.cfg.Sets(), NameSets: m.cfg.Names.Sets(), DNS: m.cfg.DNS}
+	policy := wire.Policy{Revision: request, Sets: m.cfg.Sets(), NameSets: m.cfg.Names.Sets(), DNS: m.cfg.DNS, LogQuery: m.cfg.LogQuery}
 	reply, err := s.call(s.ctx, wire.Message{Policy: &policy})
 	if err != nil {
 		return err

@@ -29,9 +29,9 @@ func TestFlowsOfALab(t *testing.T) {
 	require.NoError(t, s.StartReady(box.WaitReady))
 	require.Equal(t, "t/web", s.newest(t, of(meanwhile)).Source.Pod)
 	_ = t.Run("names", s.names) &&
-		t.Run("denials name their policies", s.denials) &&
+		t.Run("trap 8 denials name their policies", s.denials) &&
 		t.Run("stats, suggest and replay", s.summaries) &&
-		t.Run("requests, names and secrets", s.requests) &&
+		t.Run("trap 7 requests, names and secrets", s.requests) &&
 		t.Run("ends", func(t *testing.T) { s.ends(t, open, began) }) &&
 		t.Run("metrics, dashboards and rules", s.metrics) &&
 		(os.Getenv("WEIR_SOAK") == "" || t.Run("churn", s.churn))
@@ -68,6 +68,7 @@ func (s *site) names(t *testing.T) {
 	})
 	require.Equal(t, []any{"t/web", "Deployment/cache", uint16(80)}, []any{e.Source.Pod, e.Destination.Workload, e.Destination.Port})
 	require.Equal(t, e, s.newest(t, "--filter uuid="+e.UUID+" --filter node_name="+s.Record.NodeName))
+	require.Equal(t, e, s.newest(t, "--filter uuid="+e.UUID+" --filter node_labels=!zone --filter interface=0"))
 	direct := s.newest(t, of(dial(t, s.api, "tcp", s.far.Addresses[0], 80)))
 	require.Equal(t, []string{"t/far", ""}, []string{direct.Destination.Pod, direct.Destination.Service})
 	require.Equal(t, outside.String(), s.newest(t, "--to world"+of(send(t, s.web, outside, 9))).Destination.IP)

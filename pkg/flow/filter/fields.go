@@ -22,6 +22,7 @@ type field func(value string) (test, error)
 
 // fields returns all fields by their names.
 var fields = sync.OnceValue(func() map[string]field {
+	never := word("true false", func(_ *flow.Flow, w string) bool { return w == "false" })
 	all := map[string]field{
 		"type": word("drop verdict audit end l7 agent lost", func(f *flow.Flow, w string) bool { return f.Type.String() == w }),
 		"verdict": word("allow deny forwarded redirected dropped audit error traced translated verdict_unknown",
@@ -31,7 +32,10 @@ var fields = sync.OnceValue(func() map[string]field {
 			return f.Source.Addr.Is4() == (w == "ipv4") && f.Source.Addr.Is6() == (w == "ipv6")
 		}),
 		// No flow is known to be a reply, and a dropped packet counts as a request.
-		"reply":            word("true false", func(_ *flow.Flow, w string) bool { return w == "false" }),
+		"reply":            never,
+		"encrypted":        never,
+		"interface":        device,
+		"node_labels":      nodeLabels,
 		"event_type":       eventType,
 		"drop_reason_desc": reason,
 		"protocol":         protocol,
@@ -46,7 +50,7 @@ var fields = sync.OnceValue(func() map[string]field {
 		"http_method": func(v string) (test, error) {
 			return func(f *flow.Flow) bool { return isHTTP(f) && strings.EqualFold(f.L7.HTTP.Method, v) }, nil
 		},
-		"http_path": search(isHTTP, func(f *flow.Flow) string { return f.L7.HTTP.Path }),
+		"http_path": search(isHTTP, func(f *flow.Flow) string { path, _, _ := strings.Cut(f.L7.HTTP.Path, "?"); return path }),
 		"http_url":  search(isHTTP, func(f *flow.Flow) string { return f.L7.HTTP.URL() }),
 		"dns_query": search(isDNS, func(f *flow.Flow) string { return f.L7.DNS.Query + "." }),
 	}
@@ -176,6 +180,26 @@ func nodeName(v string) (test, error) {
 		o := f.Origin
 		return o != nil && (cluster == "" || inCluster.MatchString(o.Cluster)) && (node == "" || onNode.MatchString(o.Node))
 	}, errors.Join(err1, err2)
+}
+
+func nodeLabels(v string) (test, error) {
+	s, err := selector(v)
+	return func(f *flow.Flow) bool {
+		return f.Origin != nil && f.Origin.Labels != nil && s.Matches(f.Origin.Labels())
+	}, err
+}
+
+// device takes NAME, INDEX or INDEX/NAME. The index 0 and an empty name match any device.
+func device(v string) (test, error) {
+	first, name, both := strings.Cut(v, "/")
+	index, err := number(first, math.MaxUint32)
+	if err != nil && !both {
+		name, err = v, nil
+	}
+	is := func(d flow.Device) bool {
+		return d.Index != 0 && (index == 0 || uint64(d.Index) == index) && (name == "" || d.Name == name)
+	}
+	return func(f *flow.Flow) bool { return is(f.Source.Device) || is(f.Destination.Device) }, err
 }
 
 func uuid(v string) (test, error) {

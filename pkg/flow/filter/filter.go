@@ -93,7 +93,7 @@ func compileField(name string, values []string, ofLoss bool) (test, error) {
 	if name == "type" {
 		return match, nil
 	}
-	ofAgent := name == "node_name" || name == "uuid"
+	ofAgent := name == "node_name" || name == "node_labels" || name == "uuid"
 	return func(f *flow.Flow) bool {
 		if f.Type == flow.Lost {
 			return ofLoss

@@ -17,16 +17,18 @@ import (
 
 // dropped returns a flow with every field set. Only its source has names.
 func dropped() *flow.Flow {
+	node := labels.NewLabelArray(labels.New(labels.SourceK8s, "zone", "a"))
 	return &flow.Flow{
-		Seq: 26, Origin: &flow.Origin{Cluster: "eu", Node: "node-1", Run: 0x0123456789abcdef},
+		Seq: 26, Origin: &flow.Origin{Cluster: "eu", Node: "node-1", Run: 0x0123456789abcdef, Labels: func() labels.LabelArray { return node }},
 		Type: flow.Drop, Reason: drop.Policy, Endpoint: 7, Protocol: types.ProtoTCP, TCPFlags: 0x12, Rule: 17,
 		Ref: &policytypes.RuleRef{Kind: policytypes.KindDefaultDeny, Isolated: []policytypes.Resource{{Kind: "NetworkPolicy", Namespace: "shop", Name: "db"}}},
 		Source: flow.Peer{Addr: netip.MustParseAddr("10.0.0.1"), Port: 4000, End: &flow.End{
+			Device:   flow.Device{Index: 9, Name: "weir1"},
 			Identity: 1001, Pod: "shop/web-1", Workload: "Deployment/web", Service: "shop/front", Names: []string{"a.example.com"},
 			Labels: labels.PodLabels(labels.Pod{Namespace: "shop", Cluster: "eu", Labels: map[string]string{"app": "web"}}),
 		}},
 		Destination: flow.Peer{End: &flow.End{Identity: 2}},
-		L7:          &flow.L7{HTTP: &flow.HTTP{Method: "GET", Host: "db", Path: "/private/x", Status: 403}, DNS: &flow.DNS{Query: "a.example.com"}},
+		L7:          &flow.L7{HTTP: &flow.HTTP{Method: "GET", Host: "db", Path: "/private/x?q", Status: 403}, DNS: &flow.DNS{Query: "a.example.com"}},
 	}
 }
 
@@ -37,6 +39,9 @@ var cases = map[string][3]string{
 	"traffic_direction": {"INGRESS", "egress", "up"},
 	"ip_version":        {"IPv4", "IPv6|IP_NOT_USED", "5"},
 	"reply":             {"false", "true", "no"},
+	"encrypted":         {"false", "true", "no"},
+	"interface":         {"weir1|9|9/weir1|0/weir1|9/", "eth0|8|8/weir1|9/eth0", "x/weir1"},
+	"node_labels":       {"zone=a|!app", "zone=b|app", "zone in a"},
 	"event_type":        {"1|1:133|0", "5|1:181", "x|1:"},
 	"drop_reason_desc":  {"133|POLICY_DENIED|policy-default-deny", "POLICY_DENY|0", "256|bad"},
 	"protocol":          {"tcp|6|http|dns", "udp|icmp|icmpv4|any", "quic"},

@@ -19,7 +19,7 @@ type peerTest = func(*flow.Peer) bool
 // destination, and for either of them.
 func addPeerFields(all map[string]field) {
 	for name, parse := range map[string]func(string) (peerTest, error){
-		"ip": address, "port": port, "identity": identityNumber, "label": selector, "fqdn": dnsName, "workload": workload,
+		"ip": address, "port": port, "identity": identityNumber, "label": peerLabels, "fqdn": dnsName, "workload": workload,
 		"pod":       namePrefix(func(p *flow.Peer) string { return p.Pod }),
 		"service":   namePrefix(func(p *flow.Peer) string { return p.Service }),
 		"namespace": equal(func(p *flow.Peer) string { return p.Namespace() }),
@@ -99,19 +99,24 @@ func workload(v string) (peerTest, error) {
 	}, nil
 }
 
+func peerLabels(v string) (peerTest, error) {
+	s, err := selector(v)
+	return func(p *flow.Peer) bool { return s.Matches(p.Labels) }, err
+}
+
 // requirement matches the first requirement of a selector. Its groups are: "!", source,
 // key, operator and value of a comparison, operator and values of a set.
 const requirement = `^\s*(!?)\s*(?:([\w-]+):)?([\w./-]+)(?:\s*(==?|!=)\s*([^\s,()=!]*)|\s+(in|notin)\s*\(([^()]*)\))?\s*(?:,|$)`
 
 // selector takes a label selector of Kubernetes. The parser of Kubernetes cannot be used,
 // because a key may have a source here, as in reserved:world.
-func selector(v string) (peerTest, error) {
+func selector(v string) (labels.Selector, error) {
 	syntax := regexp.MustCompile(requirement)
 	var all []labels.Requirement
 	for v != "" {
 		m := syntax.FindStringSubmatch(v)
 		if m == nil || m[1] != "" && m[4]+m[6] != "" {
-			return nil, errors.New("give a label selector, such as app=web,tier in (a,b),!canary")
+			return labels.Selector{}, errors.New("give a label selector, such as app=web,tier in (a,b),!canary")
 		}
 		r := labels.Requirement{Source: m[2], Key: m[3], Values: strings.Split(strings.ReplaceAll(m[5]+m[7], " ", ""), ",")}
 		switch m[1] + m[4] + m[6] {
@@ -124,6 +129,5 @@ func selector(v string) (peerTest, error) {
 		}
 		all, v = append(all, r), v[len(m[0]):]
 	}
-	s := labels.NewSelector(all...)
-	return func(p *flow.Peer) bool { return s.Matches(p.Labels) }, nil
+	return labels.NewSelector(all...), nil
 }

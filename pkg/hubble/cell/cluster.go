@@ -3,12 +3,14 @@ package cell
 import (
 	"context"
 	"net/netip"
+	"sync"
 
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/hubble/parser"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/service"
@@ -39,6 +41,38 @@ func (c cluster) At(a netip.Addr) (identity.NumericIdentity, *workload.Pod) {
 func (c cluster) Services() []loadbalancer.Service {
 	plan, _ := c.balancer.List()
 	return plan
+}
+
+// nodeLabels returns a function for the labels of this node. A filter calls it for each flow, so
+// it reads the nodes only after a change.
+func (c Config) nodeLabels(rows *tables.Tables) func() labels.LabelArray {
+	var (
+		mu      sync.Mutex
+		known   labels.LabelArray
+		changed <-chan struct{}
+	)
+	return func() labels.LabelArray {
+		mu.Lock()
+		defer mu.Unlock()
+		select {
+		case <-changed:
+		default:
+			if changed != nil {
+				return known
+			}
+		}
+		var found []labels.Label
+		nodes, next := rows.Nodes.AllWatch(rows.DB.ReadTxn())
+		for n := range nodes {
+			if n.Name == c.Node {
+				for key, value := range n.Labels {
+					found = append(found, labels.New(labels.SourceK8s, key, value))
+				}
+			}
+		}
+		known, changed = labels.NewLabelArray(found...), next
+		return known
+	}
 }
 
 type followed struct {

@@ -41,6 +41,7 @@ type tenant struct {
 	pod      string
 	workload string
 	endpoint uint16
+	device   flow.Device
 	identity identity.NumericIdentity // the newest one
 	created  time.Time                // also distinguishes the tenants of one address
 	left     time.Time                // when it lost the address; zero: it still has it
@@ -118,13 +119,13 @@ func (e *ends) podEnd(t *tenant, id identity.NumericIdentity) *flow.End {
 		}
 		if end.Labels == nil { // the labels were not known at the last look-up
 			if ls := e.identities.Held(id); ls != nil {
-				end = &flow.End{Identity: id, Labels: ls, Pod: t.pod, Workload: t.workload, Endpoint: t.endpoint}
+				end = &flow.End{Identity: id, Labels: ls, Pod: t.pod, Workload: t.workload, Endpoint: t.endpoint, Device: t.device}
 				t.ends[i] = end
 			}
 		}
 		return end
 	}
-	end := &flow.End{Identity: id, Labels: e.identities.Held(id), Pod: t.pod, Workload: t.workload, Endpoint: t.endpoint}
+	end := &flow.End{Identity: id, Labels: e.identities.Held(id), Pod: t.pod, Workload: t.workload, Endpoint: t.endpoint, Device: t.device}
 	t.ends = append(t.ends[max(0, len(t.ends)-maxPodEnds+1):], end)
 	return end
 }
@@ -152,10 +153,14 @@ func (e *ends) arrive(row *endpoint.Row, now time.Time) {
 	defer e.mu.Unlock()
 	e.forget(now)
 	for _, a := range row.Addrs() {
-		t := &tenant{pod: row.Pod.String(), endpoint: row.ID, created: row.Created, former: e.tenants[a]}
+		t := &tenant{pod: row.Pod.String(), endpoint: row.ID, device: deviceOf(row.Link), created: row.Created, former: e.tenants[a]}
 		e.tenants[a] = t
 		e.learn(t, row)
 	}
+}
+
+func deviceOf(l endpoint.Link) flow.Device {
+	return flow.Device{Index: l.IfIndex, Name: l.HostInterface}
 }
 
 // rename follows a change of an endpoint's identity or pod. It looks up the labels at

@@ -65,7 +65,7 @@ func (p *Parser) Expect(records []endpoint.Record) {
 	defer p.ends.mu.Unlock()
 	for _, r := range records {
 		for _, a := range r.Addrs() {
-			p.ends.tenants[a] = &tenant{pod: r.Pod.String(), endpoint: r.ID, identity: r.Identity, created: r.Created, left: time.Now()}
+			p.ends.tenants[a] = &tenant{pod: r.Pod.String(), endpoint: r.ID, device: deviceOf(r.Link), identity: r.Identity, created: r.Created, left: time.Now()}
 		}
 	}
 }

@@ -46,6 +46,7 @@ func pod(name string, n, port uint16) flow.Peer {
 // history has one flow of each sort. Flow n, from 1, has the time dawn + n seconds.
 func history() []flow.Flow {
 	web, backend, scanner := pod("shop/web", 1, 40000), pod("shop/api", 2, 80), pod("ops/scanner", 3, 50000)
+	scanner.Device = flow.Device{Index: 9, Name: "weir3"}
 	backend.Service = "shop/backend"
 	world := flow.Peer{Addr: netip.MustParseAddr("2001:db8::1"), Port: 53,
 		End: &flow.End{Identity: 2, Labels: labels.NewLabelArray(labels.Reserved("world")), Names: []string{"ns.example.com"}}}
@@ -103,6 +104,7 @@ func start(t *testing.T, flows ...flow.Flow) (*transport.Client, *ring.Ring) {
 	agent.lists <- []*workload.Node{node("n1", "192.0.2.1"), node("n2", "192.0.2.2"), node("n3", "192.0.2.3"), node("api", "192.0.2.9")}
 	agent.lists <- []*workload.Node{node("n1", "192.0.2.1"), node("n2", "2001:db8::2")}
 	s := &Server{Flows: ring.NewOf(&flow.Origin{Cluster: "c", Node: "n1"}, 1024), Agent: agent, Socket: "@" + rand.Text(), Addr: netip.MustParseAddrPort("[::]:4244")}
+	s.Flows.Status().Origin.Labels = func() labels.LabelArray { return labels.NewLabelArray(labels.New(labels.SourceK8s, "zone", "a")) }
 	for _, f := range flows {
 		s.Flows.Put(f)
 	}

@@ -95,6 +95,8 @@ func valueText(field protoreflect.FieldDescriptor, v protoreflect.Value) string 
 	switch m := v.Message().Interface().(type) {
 	case *flowpb.Workload:
 		return m.Kind + "/" + m.Name
+	case *flowpb.NetworkInterface:
+		return fmt.Sprintf("%d/%s", m.Index, m.Name)
 	case *flowpb.EventTypeFilter:
 		if m.MatchSubType {
 			return fmt.Sprintf("%d:%d", m.Type, m.SubType)

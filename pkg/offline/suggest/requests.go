@@ -42,7 +42,8 @@ func (r *recorded) request(e gen.Event, f flow, dir types.Direction) bool {
 	name, err := types.ParseNameMatch(e.L7.Query)
 	switch {
 	case l7.IsToken(e.L7.Method) && f.port.proto == wtypes.ProtoTCP:
-		r.requests[key][e.L7.Method+" "+strings.ToValidUTF8(e.L7.Path, "")] = true
+		path, _, _ := strings.Cut(e.L7.Path, "?")
+		r.requests[key][e.L7.Method+" "+strings.ToValidUTF8(path, "")] = true
 	case err == nil && !name.IsPattern() && dir == types.Egress && (f.port.proto == wtypes.ProtoTCP || f.port.proto == wtypes.ProtoUDP):
 		r.requests[key][string(name)] = true
 		asker := f.from.group().key()

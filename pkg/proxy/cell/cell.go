@@ -21,8 +21,9 @@ import (
 
 // Config of the proxy.
 type Config struct {
-	Process *proxy.Process
-	DNS     wire.DNSConfig
+	Process  *proxy.Process
+	DNS      wire.DNSConfig
+	LogQuery bool // see wire.Policy
 }
 
 // Module runs the proxy while the node needs it.
@@ -59,7 +60,7 @@ type needs struct {
 
 func (c Config) newManager(m needs) *proxy.Manager {
 	return proxy.New(proxy.Config{
-		Logger: m.Log, Warnings: m.Warnings, Sets: m.Policies.L7Sets, Names: m.Names, DNS: c.DNS,
+		Logger: m.Log, Warnings: m.Warnings, Sets: m.Policies.L7Sets, Names: m.Names, DNS: c.DNS, LogQuery: c.LogQuery,
 		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: m.Cluster.MTU},
 	})
 }

@@ -60,6 +60,9 @@ func (g *Guard) SetPolicy(p wire.Policy) error {
 // DNS returns the settings of the policy in force.
 func (g *Guard) DNS() wire.DNSConfig { return g.policy.Load().DNS }
 
+// LogsQuery reports whether records keep the query strings of HTTP requests.
+func (g *Guard) LogsQuery() bool { return g.policy.Load().LogQuery }
+
 // Log queues a record. If 16,384 are waiting, it counts the record as lost.
 func (g *Guard) Log(a wire.Access) {
 	g.mu.Lock()

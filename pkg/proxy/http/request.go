@@ -48,7 +48,11 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		fail(first, http.StatusBadRequest, err.Error())
 		return
 	}
-	record.Host, record.Path = clip(request.Host, 260), clip(request.Path(), 1024)
+	path := request.Path()
+	if s.config.Guard.LogsQuery() {
+		path = request.Target
+	}
+	record.Host, record.Path = clip(request.Host, 260), clip(path, 1024)
 	for i := range sides {
 		d := l7.MatchHTTP(request, sides[i].Sets[:]...)
 		if !sides[i].Decide(d) {

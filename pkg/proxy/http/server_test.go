@@ -48,6 +48,27 @@ func TestBothEndsSeeTheSameAsWithoutTheProxyAndTheLogHasNoSecret(t *testing.T) {
 	})
 }
 
+// cilium/cilium#23887
+func TestTrap7FlowsHaveNoPasswordAndTheQueryOnlyOnRequest(t *testing.T) {
+	r := newRig(t, origin(t, hello))
+	sets := map[types.L7SetID]types.L7Set{1: {Parser: types.ParserHTTP, Rules: []types.L7Rule{{ID: 11, HTTP: []types.HTTPMatch{public}}}}}
+	for logQuery, want := range map[bool]string{false: `"path":"/x"`, true: `"path":"/x?token=t"`} {
+		require.NoError(t, r.guard.SetPolicy(wire.Policy{Sets: sets, LogQuery: logQuery}))
+		for _, prefix := range []string{"", "http://u:secret@ok"} {
+			c := r.send(expand("GET " + prefix + "/x?token=t HTTP/1.1~Host: ok~Authorization: secret~Cookie: a=secret~~"))
+			_, err := c.Read(make([]byte, 1)) // the record is made before the answer
+			c.Close()
+			require.NoError(t, err)
+		}
+		records := r.guard.TakeLog()
+		require.Len(t, records, 2)
+		log, _ := json.Marshal(records)
+		require.Contains(t, string(log), want)
+		require.Equal(t, logQuery, strings.Contains(string(log), "token"))
+		require.NotContains(t, string(log), "secret")
+	}
+}
+
 func TestEachRequestMeetsTheCurrentRulesOfBothEnds(t *testing.T) {
 	bothVersions(t, func(t *testing.T, http2 bool) {
 		r := newRig(t, origin(t, hello))

@@ -14,8 +14,8 @@
 // # Rules
 //
 // Agent and proxy are upgraded separately, so both ignore unknown fields and messages. A
-// field whose absence would allow more needs a new Protocol. An Access has no query string,
-// no header value and no body.
+// field whose absence would allow more needs a new Protocol. An Access has no header value,
+// no body, and by default no query string.
 //
 // # Try it
 //

@@ -47,6 +47,8 @@ type Policy struct {
 	Sets     map[types.L7SetID]types.L7Set `json:"sets,omitempty"`
 	NameSets []types.NameSet               `json:"nameSets,omitempty"`
 	DNS      DNSConfig                     `json:"dns"`
+	// LogQuery keeps the query string in the path of an Access.
+	LogQuery bool `json:"logQuery,omitempty"`
 }
 
 // DNSConfig holds the agent's settings for DNS.
