@@ -67,7 +67,7 @@ func build(t *testing.T, root string, m mutation) string {
 		}
 	}
 	binary := filepath.Join(dir, "differential.test")
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", binary, ".")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", binary, ".")
 	cmd.Env = append(os.Environ(), "GOPROXY=off") // a test's namespace has no network
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the mutation does not compile: %v\n%s", err, out)
