@@ -26,7 +26,7 @@ type options struct {
 	before  string  // binaries of another version to compare them with; empty: none
 	out     string  // JSON
 	only    string  // part to measure; empty: all
-	chrt    string  // path of chrt; empty: not there
+	chrt    string  // path of chrt; empty: not there, or not permitted
 
 	binaries string // copies of the binaries that nodes run
 }
@@ -62,7 +62,9 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.state)) }()
-	o.chrt, _ = exec.LookPath("chrt") // figures are less steady without
+	if probe := exec.CommandContext(ctx, "chrt", "-f", "1", "true"); probe.Run() == nil {
+		o.chrt = probe.Path // figures are less steady without
+	}
 	if err := errors.Join(buildPrograms(ctx, o.dir), install(o.bin, o.dir)); err != nil {
 		return err
 	}
