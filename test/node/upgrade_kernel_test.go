@@ -21,7 +21,7 @@ import (
 // nothing by the clean-up.
 func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 	env := testutils.Kernel(t)
-	b, web, client, stranger := twentyOf(t, env.BPFRoot, formerBinaries(t, firstVersion))
+	b, web, client, stranger := twentyOf(t, env.BPFRoot, box.FormerBinaries(t, box.FirstVersion))
 	tr := startTraffic(t, b, web, client, stranger)
 	expect(t, b, "under the former version", web, client, stranger)
 	// Identities get other numbers, because every namespace's name is a label now (N05).
@@ -71,15 +71,15 @@ func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 // with both versions' real binaries. New connections are opened all the time, and their
 // answers pass only where the other pod's programs know them, of whichever version.
 func TestGoingToTheFormerLayoutAndBackLosesAndOpensNothing(t *testing.T) {
-	goBackAndForth(t, testutils.Kernel(t), lastLayout1, "1")
+	goBackAndForth(t, testutils.Kernel(t), box.LastLayout1, "1")
 }
 
 func TestGoingToLayout2AndBackLosesAndOpensNothing(t *testing.T) {
-	goBackAndForth(t, testutils.Kernel(t), lastLayout2, "2")
+	goBackAndForth(t, testutils.Kernel(t), box.LastLayout2, "2")
 }
 
 func goBackAndForth(t *testing.T, env *testutils.Env, commit, layout string) {
-	before := formerBinaries(t, commit)
+	before := box.FormerBinaries(t, commit)
 	b, web, client, stranger := twentyOf(t, env.BPFRoot, before)
 	b.Write("answers.yaml", onlyAnswers)
 	b.InForce(3)
@@ -143,7 +143,7 @@ func goBackAndForth(t *testing.T, env *testutils.Env, commit, layout string) {
 // programs of up to three kinds, which the next agent's have to share flows with.
 func TestAnUpgradeAfterAKillDuringAChangeOfSizesLosesNothing(t *testing.T) {
 	env := testutils.Kernel(t)
-	before := formerBinaries(t, lastLayout1)
+	before := box.FormerBinaries(t, box.LastLayout1)
 	b, web, client, stranger := twentyOf(t, env.BPFRoot, before)
 	b.Write("answers.yaml", onlyAnswers)
 	b.InForce(3)
