@@ -9,10 +9,12 @@ import (
 )
 
 // Cache lets several calls of Load parse a text only once, whatever the name of its file.
-// The two sides of a diff share most of their files. The zero value is empty. All calls must
-// have the same Namespace, Replicas, SkipKinds and NodeName.
+// The two sides of a diff share most of their files, and most Pods and workloads of the
+// other files. The zero value is empty. All calls must have the same
+// Namespace, Replicas, SkipKinds and NodeName.
 type Cache struct {
 	texts sync.Map // *contents by the SHA-256 of the text
+	parts sync.Map // *podSource by the text of a part
 }
 
 // read returns the valid objects of a text, and the errors of the others. The cache may be
@@ -26,7 +28,12 @@ func (cache *Cache) read(text []byte, file string, o Options) (*contents, error)
 	if known, ok := cache.texts.Load(sum); ok {
 		return known.(*contents).movedTo(file, o)
 	}
-	err := c.read(text, file, o)
+	var err error
+	if valid := cache.readParts(string(text), file, o); valid != nil {
+		c = valid
+	} else {
+		err = c.read(text, file, o)
+	}
 	if err == nil && len(c.tolerated) == 0 { // the texts of problems name the file
 		cache.texts.Store(sum, c)
 	}

@@ -86,13 +86,6 @@ func parse(text []byte, file string, o Options) (*contents, error) {
 func (c *contents) read(text []byte, file string, o Options) error {
 	var errs []error
 	err := k8s.EachDocument(text, file, func(d k8s.Document) {
-		d.DefaultNamespace = o.Namespace
-		// kustomize gives its namespace to all kinds that it does not know. In a file,
-		// which an agent may read, the namespace is refused.
-		if clean, stray := d.WithoutStrayNamespace(); stray && o.Offline && file == StdinName {
-			c.tolerate(d, d.Kind+"/"+d.Name, problem(d, "metadata.namespace", "is ignored, because this kind applies to the whole cluster; remove it before an agent reads the object"))
-			d = clean
-		}
 		if err := c.add(d, o); err != nil {
 			errs = append(errs, err)
 		}
@@ -101,6 +94,13 @@ func (c *contents) read(text []byte, file string, o Options) error {
 }
 
 func (c *contents) add(d k8s.Document, o Options) error {
+	d.DefaultNamespace = o.Namespace
+	// kustomize gives its namespace to all kinds that it does not know. In a file,
+	// which an agent may read, the namespace is refused.
+	if clean, stray := d.WithoutStrayNamespace(); stray && o.Offline && d.File == StdinName {
+		c.tolerate(d, d.Kind+"/"+d.Name, problem(d, "metadata.namespace", "is ignored, because this kind applies to the whole cluster; remove it before an agent reads the object"))
+		d = clean
+	}
 	switch {
 	case d.IsTest():
 		if o.Offline {

@@ -140,11 +140,15 @@ func (c *contents) noteOwner(of ref, owners []metav1.OwnerReference) {
 	if len(owners) == 0 {
 		return
 	}
+	o := owners[max(0, slices.IndexFunc(owners, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller }))]
+	c.setParent(of, ref{o.Kind, of.namespace, o.Name})
+}
+
+func (c *contents) setParent(of, parent ref) {
 	if c.parents == nil {
 		c.parents = map[ref]ref{}
 	}
-	o := owners[max(0, slices.IndexFunc(owners, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller }))]
-	c.parents[of] = ref{o.Kind, of.namespace, o.Name}
+	c.parents[of] = parent
 }
 
 // controllerName names a pod's controller as Kind/name; empty: it has none. The name of a
