@@ -93,7 +93,9 @@ type entryKey struct {
 func (e *entry) addRules(rules [2][]int) {
 	for i, list := range rules {
 		for _, n := range list {
-			if at, found := slices.BinarySearch(e.rules[i], n); !found && n != 0 {
+			if k := len(e.rules[i]); k > 0 && e.rules[i][k-1] < n { // sources mostly come in the order of their rules
+				e.rules[i] = append(e.rules[i], n)
+			} else if at, found := slices.BinarySearch(e.rules[i], n); !found && n != 0 {
 				e.rules[i] = slices.Insert(e.rules[i], at, n)
 			}
 		}

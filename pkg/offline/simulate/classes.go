@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -79,8 +80,7 @@ type classifier struct {
 	used      map[int]bool    // all selectors
 	inhabited map[string]bool // see hasPod
 	matching  map[identity.NumericIdentity][]int
-	place     map[*types.Policy]int
-	governing map[identity.NumericIdentity]int // the number of the list of policies
+	governing map[identity.NumericIdentity]int // equal for pods that the same policies select
 	ruleSets  map[[2]int][2]*ruleSet           // by governing and named ports
 	classes   map[string]*class
 	hasL7     bool                 // a rule has an L7 part
@@ -97,18 +97,20 @@ type classified struct {
 func newClassifiers(clusters ...*Cluster) []*classifier {
 	words, portNames := dictionary{}, map[types.NamedPort]int{}
 	var out []*classifier
+	var beside sync.WaitGroup
+	defer beside.Wait()
 	for _, cluster := range clusters {
 		c := &classifier{Cluster: cluster, words: words, portNames: portNames, nodes: map[string]bool{},
 			selectors: map[peerList][]int{}, used: map[int]bool{}, matching: map[identity.NumericIdentity][]int{},
-			place: map[*types.Policy]int{}, governing: map[identity.NumericIdentity]int{},
-			ruleSets: map[[2]int][2]*ruleSet{}, classes: map[string]*class{}, inhabited: map[string]bool{}}
+			governing: map[identity.NumericIdentity]int{},
+			ruleSets:  map[[2]int][2]*ruleSet{}, classes: map[string]*class{}, inhabited: map[string]bool{}}
+		beside.Go(c.govern)
 		for _, h := range c.world.Hosts {
 			if h.Node != "" {
 				c.nodes[h.Node] = true
 			}
 		}
-		for i, p := range c.world.Policies {
-			c.place[p] = i
+		for _, p := range c.world.Policies {
 			for j := range p.Rules {
 				c.selectorsOf(p.Rules[j].Peers)
 				c.hasL7 = c.hasL7 || p.Rules[j].L7 != nil
@@ -192,7 +194,7 @@ func (c *classifier) classOf(e End) *class {
 func (c *classifier) classify(e End) *class {
 	node, subject := e.Node, [2]int{}
 	if e.Pod {
-		subject = [2]int{c.policiesOf(e), c.portsOf(e)}
+		subject = [2]int{c.governing[e.Identity], c.portsOf(e)}
 		if len(c.nodes) == 0 {
 			node = ""
 		} else if node != "" && !c.nodes[node] {
@@ -226,20 +228,29 @@ func (c *classifier) classify(e End) *class {
 	return out
 }
 
-// policiesOf returns a number that is equal for pods that the same policies select.
-func (c *classifier) policiesOf(e End) int {
-	n, ok := c.governing[e.Identity]
-	if !ok {
+// govern fills governing, and resolves each list of policies for its first pod. It uses neither
+// words nor selectors, so it can run while they are numbered.
+func (c *classifier) govern() {
+	place, lists := make(map[*types.Policy]int, len(c.world.Policies)), dictionary{}
+	for i, p := range c.world.Policies {
+		place[p] = i
+	}
+	for _, pod := range c.world.Pods {
+		ends := c.byName[pod.Name]
+		if len(ends) == 0 || c.governing[ends[0].Identity] != 0 {
+			continue
+		}
+		e, known := ends[0], len(lists)
 		list := []int{bit(e.Labels.HasReserved(labels.NameInit))} // isolated without a policy
 		for _, p := range c.subjects.of(e.Labels) {
 			if p.Subject.Matches(e.Labels) {
-				list = append(list, c.place[p])
+				list = append(list, place[p])
 			}
 		}
-		n = c.words.of(string(appendInts(nil, list...)))
-		c.governing[e.Identity] = n
+		if c.governing[e.Identity] = lists.of(string(appendInts(nil, list...))); len(lists) > known {
+			c.Policy(e)
+		}
 	}
-	return n
 }
 
 // portsOf returns a number that is equal for pods that agree on the port names of rules.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -86,10 +87,12 @@ func (d *differ) run() (Difference, error) {
 	}
 	d.edits()
 	d.members()
-	d.pairs()
+	var beside sync.WaitGroup
 	if d.Pod == "" {
-		d.unmatched()
+		beside.Go(d.unmatched) // it writes only Unmatched and inhabited
 	}
+	d.pairs()
+	beside.Wait()
 	err := d.routes()
 	d.Changes = d.changes(d.clusters)
 	return d.Difference, err

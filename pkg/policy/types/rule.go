@@ -192,7 +192,7 @@ func (r RuleRef) Compare(o RuleRef) int {
 // Key identifies a rule. It stays the same when the rule moves to another line of its
 // file, and differs between any two rules. It does not change between releases.
 func (r RuleRef) Key() string {
-	key := fmt.Sprintf("%d|%s|%s|%d", r.Kind, r.Resource.ID(), r.Section, r.Index) + r.PartPath()
+	key := strconv.Itoa(int(r.Kind)) + "|" + r.Resource.ID() + "|" + r.Section + "|" + strconv.Itoa(r.Index) + r.PartPath()
 	for _, p := range r.Isolated {
 		key += "|" + p.ID()
 	}
