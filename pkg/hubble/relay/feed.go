@@ -18,6 +18,7 @@ import (
 // feed reads the flows of one node for one request.
 type feed struct {
 	*node
+	reader  reader
 	timeout time.Duration
 	queue   chan item     // closed at the end
 	tried   chan struct{} // closed when the first call was accepted or has failed
@@ -56,9 +57,10 @@ func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool
 		failed = false
 	}
 	for ; ; pause(ctx) {
-		err := f.read(ctx, q, subscribed, func(r *response) {
-			last = later(last, r.Time.AsTime())
-			f.put(ctx, item{r, r.Time.AsTime(), time.Now()})
+		err := f.read(ctx, q, subscribed, func(i item) {
+			i.order, i.arrived = i.Time.AsTime(), time.Now()
+			last = later(last, i.order)
+			f.put(ctx, i)
 		})
 		switch {
 		case err == nil:
@@ -78,7 +80,7 @@ func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool
 }
 
 // read makes one call. The timeout applies to its start, and to each response of a history.
-func (f *feed) read(ctx context.Context, q *observerpb.GetFlowsRequest, subscribed func(), emit func(*response)) error {
+func (f *feed) read(ctx context.Context, q *observerpb.GetFlowsRequest, subscribed func(), emit func(item)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(f.life, func() { cancel(nil) })()
@@ -90,7 +92,7 @@ func (f *feed) read(ctx context.Context, q *observerpb.GetFlowsRequest, subscrib
 			silence.Reset(f.timeout)
 		}
 	}
-	err := f.EachFlow(ctx, q, func() { heard(subscribed) }, func(r *response) error { heard(func() { emit(r) }); return nil })
+	err := f.reader(ctx, f.node, q, func() { heard(subscribed) }, func(i item) { heard(func() { emit(i) }) })
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}

@@ -25,38 +25,47 @@ func (r *Relay) GetFlows(ctx context.Context, q *observerpb.GetFlowsRequest, out
 	if _, err := wire.Select(q); err != nil {
 		return connect.NewError(connect.CodeInvalidArgument, err)
 	}
+	return r.merge(ctx, q, readFlows, func() error { return transport.Subscribed(out) }, func(i item) error { return out.Send(i.response) })
+}
+
+func readFlows(ctx context.Context, n *node, q *observerpb.GetFlowsRequest, subscribed func(), emit func(item)) error {
+	return n.EachFlow(ctx, q, subscribed, func(r *response) error { emit(item{response: r}); return nil })
+}
+
+// merge reads all nodes, calls subscribed once each has accepted or failed, and sends their items by time.
+func (r *Relay) merge(ctx context.Context, q *observerpb.GetFlowsRequest, read reader, subscribed func() error, send func(item) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	m := &merger{relay: r, request: q, wake: make(chan struct{}, 1)}
+	m := &merger{relay: r, request: q, reader: read, wake: make(chan struct{}, 1)}
 	if m.join(ctx, false); len(m.feeds) == 0 {
 		return noNodes()
 	}
 	for _, f := range m.feeds {
 		<-f.tried
 	}
-	if err := transport.Subscribed(out); err != nil {
+	if err := subscribed(); err != nil {
 		return err
 	}
 	var err error
 	switch {
 	case q.First && q.Number > 0:
-		err = sendFirst(ctx, m, q.Number, out.Send)
+		err = sendFirst(ctx, m, q.Number, send)
 	case !q.Follow && q.Number > 0 && q.Number <= maxLast:
-		err = sendLast(ctx, m, q.Number, out.Send)
+		err = sendLast(ctx, m, q.Number, send)
 	default:
-		err = sendFirst(ctx, m, math.MaxUint64, out.Send)
+		err = sendFirst(ctx, m, math.MaxUint64, send)
 	}
 	return cmp.Or(err, ctx.Err())
 }
 
 // sendFirst sends responses until n of them were flows.
-func sendFirst(ctx context.Context, m *merger, n uint64, send func(*response) error) error {
+func sendFirst(ctx context.Context, m *merger, n uint64, send func(item) error) error {
 	for n > 0 {
 		r := m.next(ctx)
-		if r == nil {
+		if r.response == nil {
 			break
 		}
-		if wire.Counts(r) {
+		if r.counts() {
 			n--
 		}
 		if err := send(r); err != nil {
@@ -67,19 +76,19 @@ func sendFirst(ctx context.Context, m *merger, n uint64, send func(*response) er
 }
 
 // sendLast sends the last n flows with the losses among them, and all notices about nodes.
-func sendLast(ctx context.Context, m *merger, n uint64, send func(*response) error) error {
-	var notices, held []*response
+func sendLast(ctx context.Context, m *merger, n uint64, send func(item) error) error {
+	var notices, held []item
 	var flows uint64
-	for r := m.next(ctx); r != nil; r = m.next(ctx) {
+	for r := m.next(ctx); r.response != nil; r = m.next(ctx) {
 		if r.GetNodeStatus() != nil {
 			notices = append(notices, r)
 			continue
 		}
-		if held = append(held, r); wire.Counts(r) {
+		if held = append(held, r); r.counts() {
 			flows++
 		}
 		if flows > n {
-			held, flows = held[slices.IndexFunc(held, wire.Counts)+1:], n
+			held, flows = held[slices.IndexFunc(held, item.counts)+1:], n
 		}
 	}
 	for _, r := range append(notices, held...) {

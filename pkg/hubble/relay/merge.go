@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	flowpb "github.com/weirnet/weir/api/hubble/flow"
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/pkg/hubble/wire"
 )
 
 const (
@@ -20,14 +22,24 @@ type response = observerpb.GetFlowsResponse
 // item is a response in the queue of a feed.
 type item struct {
 	*response
-	order   time.Time // zero for a notice about the node, which waits for no other node
+	agent   *flowpb.AgentEvent // if it is set, the response has only node and time
+	order   time.Time          // zero for a notice about the node, which waits for no other node
 	arrived time.Time
 }
+
+// counts reports whether the item counts for the number of a request.
+func (i item) counts() bool {
+	return wire.Counts(i.response) || i.agent != nil && i.agent.GetUnknown() == nil
+}
+
+// reader makes one streaming call to a node.
+type reader func(ctx context.Context, n *node, q *observerpb.GetFlowsRequest, subscribed func(), emit func(item)) error
 
 // merger merges the feeds of one request by time. It keeps the order within each feed.
 type merger struct {
 	relay   *Relay
 	request *observerpb.GetFlowsRequest
+	reader  reader
 	feeds   []*feed
 	wake    chan struct{}   // some queue has changed
 	added   <-chan struct{} // the relay has a new node; nil: new nodes do not join
@@ -43,7 +55,7 @@ func (m *merger) join(ctx context.Context, late bool) {
 	}
 	for _, n := range nodes {
 		if !slices.ContainsFunc(m.feeds, func(f *feed) bool { return f.node == n }) {
-			f := &feed{node: n, timeout: m.relay.patience(ctx), queue: make(chan item, depth), tried: make(chan struct{}), wake: m.wake, taken: time.Now()}
+			f := &feed{node: n, reader: m.reader, timeout: m.relay.patience(ctx), queue: make(chan item, depth), tried: make(chan struct{}), wake: m.wake, taken: time.Now()}
 			m.feeds = append(m.feeds, f)
 			go f.run(ctx, m.request, late)
 		}
@@ -55,8 +67,8 @@ func follows(q *observerpb.GetFlowsRequest) bool {
 	return q.Follow && (q.Until == nil || time.Now().Before(q.Until.AsTime()))
 }
 
-// next returns the next response, or nil if all feeds or ctx have ended.
-func (m *merger) next(ctx context.Context) *response {
+// next returns the next item, or an empty one if all feeds or ctx have ended.
+func (m *merger) next(ctx context.Context) item {
 	for ctx.Err() == nil {
 		select {
 		case <-m.added:
@@ -69,7 +81,7 @@ func (m *merger) next(ctx context.Context) *response {
 		}
 		f, wait := m.choose(time.Now())
 		if wait <= 0 {
-			r := f.head.response
+			r := f.head
 			f.head, f.taken = item{}, time.Now()
 			return r
 		}
@@ -80,7 +92,7 @@ func (m *merger) next(ctx context.Context) *response {
 		case <-time.After(wait):
 		}
 	}
-	return nil
+	return item{}
 }
 
 // choose returns the feed with the earliest response, and how long that response must still

@@ -142,6 +142,28 @@ func TestAFollowedStreamTellsOfEveryGap(t *testing.T) {
 	expect("4")
 }
 
+func TestAgentEventsAreMergedAndNameMissingNodes(t *testing.T) {
+	c := start(t, time.Minute)
+	put := func(node string, n int64) {
+		c.agents[node].Flows.Put(flow.Flow{Time: time.Unix(1<<33, n), Type: flow.Change, Agent: &flow.Agent{Kind: flow.PolicyUpdated, Revision: uint64(n)}})
+	}
+	words := func(q *observerpb.GetAgentEventsRequest, subscribed func()) (out []string) {
+		require.NoError(t, c.EachAgentEvent(t.Context(), q, subscribed, func(r *observerpb.GetAgentEventsResponse) error {
+			out = append(out, r.NodeName+cmp.Or(r.AgentEvent.GetUnknown().GetType(), fmt.Sprint(r.AgentEvent.GetPolicyUpdate().GetRevision())))
+			return nil
+		}))
+		return out
+	}
+	c.put("a", 0)
+	require.Equal(t, []string{"b1"}, words(&observerpb.GetAgentEventsRequest{Follow: true, First: true, Number: 1}, func() { put("b", 1) }))
+	put("a", 2)
+	put("c", 3)
+	put("b", 4)
+	require.Equal(t, []string{"b1", "a2", "c3", "b4"}, words(&observerpb.GetAgentEventsRequest{}, nil))
+	c.stop["c"]()
+	require.Equal(t, []string{"cnode", "a2", "b4"}, words(&observerpb.GetAgentEventsRequest{Number: 2}, nil))
+}
+
 func TestASilentNodeIsGivenUp(t *testing.T) {
 	c := start(t, 50*time.Millisecond)
 	_, silent := listen(t, "")
@@ -161,7 +183,7 @@ func TestASilentNodeIsGivenUp(t *testing.T) {
 
 func TestAFollowedFlowWaitsOneWindowForQuietNodes(t *testing.T) {
 	now := time.Now()
-	busy := &feed{head: item{&response{}, now, now}, queue: make(chan item, depth)}
+	busy := &feed{head: item{&response{}, nil, now, now}, queue: make(chan item, depth)}
 	other := &feed{taken: now.Add(-time.Second)}
 	m := merger{request: &observerpb.GetFlowsRequest{Follow: true}, feeds: []*feed{busy, other}}
 	check := func(after time.Duration, want *feed, ready bool) {
@@ -176,7 +198,7 @@ func TestAFollowedFlowWaitsOneWindowForQuietNodes(t *testing.T) {
 		busy.queue <- item{}
 	}
 	check(0, busy, true)
-	other.head = item{&response{}, now.Add(-1), now}
+	other.head = item{&response{}, nil, now.Add(-1), now}
 	check(0, other, true)
 }
 

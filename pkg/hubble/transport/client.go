@@ -84,9 +84,18 @@ func (c *Client) Close() { c.HTTP.CloseIdleConnections() }
 // EachFlow calls subscribed, which may be nil, once the server has accepted the request, and
 // then emit with each response. It returns the error of the stream or of emit.
 func (c *Client) EachFlow(ctx context.Context, r *observerpb.GetFlowsRequest, subscribed func(), emit func(*observerpb.GetFlowsResponse) error) error {
+	return each(ctx, c.GetFlows, r, subscribed, emit)
+}
+
+// EachAgentEvent is like EachFlow, for the events of agents.
+func (c *Client) EachAgentEvent(ctx context.Context, r *observerpb.GetAgentEventsRequest, subscribed func(), emit func(*observerpb.GetAgentEventsResponse) error) error {
+	return each(ctx, c.GetAgentEvents, r, subscribed, emit)
+}
+
+func each[R, T any](ctx context.Context, open func(context.Context, *R) (*connect.ServerStreamForClient[T], error), r *R, subscribed func(), emit func(*T) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := c.GetFlows(ctx, r)
+	stream, err := open(ctx, r)
 	if err != nil {
 		return err
 	}
