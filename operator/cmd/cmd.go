@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/weirnet/weir/operator/certs"
 	"github.com/weirnet/weir/operator/crds"
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/operator/webhook"
@@ -27,7 +28,7 @@ const (
 
 type operator struct {
 	kubeconfig, webhookAddr, healthAddr string
-	metricsAddr                         string
+	metricsAddr, flowsSecret            string
 	metrics                             metrics
 	crds                                bool
 	certificates                        webhook.Certificates
@@ -51,9 +52,12 @@ func New() *cobra.Command {
 	f.StringVar(&o.webhookAddr, "webhook-addr", ":9443", "address of the webhook, whose path is /validate; empty: no webhook")
 	f.StringVar(&o.certificates.Configuration, "webhook-configuration", "weir", "ValidatingWebhookConfiguration whose caBundle is kept up to date")
 	f.StringVar(&o.certificates.Secret, "webhook-secret", "weir-operator-webhook", "existing Secret in which the webhook's certificate is kept")
-	f.StringVar(&o.certificates.Namespace, "namespace", "kube-system", "namespace of the Secret")
+	f.StringVar(&o.certificates.Namespace, "namespace", "kube-system", "namespace of the Secrets")
 	f.StringVar(&o.healthAddr, "health-addr", "127.0.0.1:9234", "address of /healthz and /readyz; empty: none")
 	f.StringVar(&o.metricsAddr, "metrics-addr", "", "address of /metrics for Prometheus, usually :9963; empty: none")
+	f.StringVar(&o.flowsSecret, "flows-secret", "", "existing Secret in which the certificate of agents and relay is kept; empty: none")
+	c.CompletionOptions.DisableDefaultCmd = true
+	c.AddCommand(newCerts())
 	return c
 }
 
@@ -81,6 +85,11 @@ func (o *operator) run(ctx context.Context) error {
 	g.Go(func() error { status.Run(ctx, client, o.log); return nil })
 	if o.crds {
 		g.Go(o.keep(ctx, "CRDs", func(ctx context.Context) error { return crds.Ensure(ctx, client) }))
+	}
+	if o.flowsSecret != "" {
+		g.Go(o.keep(ctx, "flows-certificate", func(ctx context.Context) error {
+			return certs.SyncSecret(ctx, client, o.certificates.Namespace, o.flowsSecret)
+		}))
 	}
 	if o.webhookAddr != "" {
 		o.certificates.Client = client

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// The parts are operator/crds, operator/webhook and operator/status.
+// The parts are operator/certs, operator/crds, operator/webhook and operator/status.
 //
 // # Rules
 //

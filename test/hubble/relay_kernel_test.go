@@ -25,7 +25,11 @@ spec: {podSelector: {matchLabels: {pod: c}}}
 
 func TestTheRelayOverThreeNodes(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("curl"))
-	certs := testutils.Certificates(t, t.TempDir(), transport.AgentName)
+	authority, certs := t.TempDir(), t.TempDir()
+	issue := func(flags ...string) {
+		require.Contains(t, run(t, lab.Netns(env.Path()), box.Binary(t, "weir-operator"), append([]string{"certs", "--authority", authority, certs}, flags...)...), "tls.crt")
+	}
+	issue()
 	files := map[string]string{"policy.yaml": closeC}
 	var pods []lab.Pod
 	for _, name := range []string{"a", "b", "c"} {
@@ -76,6 +80,8 @@ func TestTheRelayOverThreeNodes(t *testing.T) {
 	require.Contains(t, first(), `"t/a"`)
 	require.Equal(t, first(), first("--server=unix://"+n1.Dir()+"/run/hubble.sock"))
 	require.Equal(t, first(), first("--server=198.19.0.1:4244", "--tls-dir="+certs, "--tls-server-name=weir-agent"))
+	issue("--name=" + transport.AgentName + ",198.19.0.1") // a new certificate needs no restart
+	require.Equal(t, first(), first("--server=198.19.0.1:4244", "--tls-dir="+certs))
 	require.Contains(t, first("-ojsonpb"), `"pod_name":"a"`)
 
 	page := background(t, n1.Node(), "weir", "ui", viaRelay).url()
