@@ -59,6 +59,7 @@ soak: deps build ## the long forms of the tests that repeat something: hundreds 
 
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
+	@$(GO) test -p 1 -run "^$$" -bench "DecodeAndFilter|Replay" ./pkg/hubble/ring ./cli/cmd
 	@$(GO) test -run "^$$" -bench Proxy -benchtime 1x ./test/l7
 
 image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it

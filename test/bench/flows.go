@@ -9,11 +9,16 @@ import (
 	"sync/atomic"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/maps/eventsmap"
 )
 
 // measureFlows compares CRR with two readers of all flows and with none. Whole bursts take
 // turns on one node. Two nodes in one burst would hide the cost: readers work some time after
 // the packets, and would slow both nodes alike.
+//
+// The client's share of events is refilled before each burst. Otherwise most bursts would have no
+// events, and the readers nothing to do.
 func measureFlows(ctx context.Context, o options, r *report) (err error) {
 	n, err := newNode(ctx, o, "flows", "--ipv4-pool=10.99.0.0/16")
 	if err != nil {
@@ -28,27 +33,36 @@ func measureFlows(ctx context.Context, o options, r *report) (err error) {
 	if err != nil {
 		return err
 	}
+	shares, err := eventsmap.OpenOrCreateShares(bpf.Root{Path: n.Record.BPFRoot})
+	if err != nil {
+		return err
+	}
+	defer shares.Close()
+	client, err := n.agent.Endpoint(ctx, "pod-name:bench/client")
+	if err != nil {
+		return err
+	}
 	var read atomic.Uint64
 	all := [2]timings{{}, {}} // without and with readers
-	o.rounds *= 2             // separate bursts vary more than the turns of one
+	o.rounds *= 4             // separate bursts vary more than the turns of one
 	err = o.eachRound(func(int) (err error) {
 		for _, i := range rand.Perm(2) {
 			stop := n.follow(ctx, 2*i, &read)
-			err = errors.Join(err, all[i].addRound(ctx, o, beds[:1], freshPorts), stop())
+			err = errors.Join(err, shares.Reset(client.ID), all[i].addRound(ctx, o, beds[:1], freshPorts), stop())
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	each := read.Load() / uint64(2*o.rounds)
+	if each == 0 {
+		return errors.New("the readers got no flows; give more -seconds")
+	}
 	none, two := all[0][freshPorts]["weir"], all[1][freshPorts]["weir"]
 	r.add(line{What: "no reader " + freshPorts.what, Unit: "ns"}.medianOf(none))
-	l := line{What: "two readers " + freshPorts.what, Unit: "x", Baseline: "no reader", Aim: 1.02}
-	r.add(l.medianOf(ratios(two, none)))
-	// A pod's rate limit leaves most bursts without events, and a median ignores the others.
-	l.What, l.Value = "two readers, mean of all bursts", total(two)/total(none)
-	l.Note = interval(o.rounds, func(drawn []int) float64 { return total(pick(two, drawn)) / total(pick(none, drawn)) })
-	l.Note += fmt.Sprintf("; %d flows read", read.Load())
+	l := line{What: "two readers " + freshPorts.what, Unit: "x", Baseline: "no reader", Aim: 1.02}.medianOf(ratios(two, none))
+	l.Note += fmt.Sprintf("; a reader got %d flows in a burst", each)
 	r.add(l)
 	return nil
 }
@@ -73,11 +87,4 @@ func (n *node) follow(ctx context.Context, readers int, read *atomic.Uint64) (st
 		running.Wait()
 		return errors.Join(failures...)
 	}
-}
-
-func total(values []float64) (sum float64) {
-	for _, v := range values {
-		sum += v
-	}
-	return sum
 }
