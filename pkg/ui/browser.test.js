@@ -84,7 +84,7 @@ const steps = {
     await see(".diff", "ops/console ->");
     await find("textarea").fill(yaml.replace("app: scanner", "app: other"));
     await click("button", "my edit");
-    await see(".diff", "ops/scanner ->");
+    await see(".diff .notice", "ops/scanner ->");
     await audit("policies");
   },
 

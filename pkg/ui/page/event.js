@@ -4,7 +4,7 @@ import { count, fullName, html } from "./common.js";
 const clock = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 });
 
 export const time = (text) => clock.format(new Date(text));
-export const peer = (p) => p.pod ?? p.service ?? p.names?.[0] ?? p.ip ?? "unknown";
+export const peer = (p) => p.pod ?? p.service ?? p.names?.[0] ?? (p.labels?.includes("reserved:host") ? `host ${p.ip}` : p.ip) ?? "unknown";
 export const port = (e) => (e.destination.port && !e.proto.startsWith("ICMP") ? `${e.destination.port}/${e.proto}` : e.proto);
 
 export function Outcome({ event: e }) {
@@ -14,6 +14,7 @@ export function Outcome({ event: e }) {
 
 // traffic describes a request or the end of a connection; "" for other events.
 export function traffic({ l7, closed }) {
+  if (closed?.how == "pushed-out") return "pushed out of the full conntrack table";
   if (closed) return `${closed.how}, ${count(closed.packets, "packet")}, ${count(closed.bytes, "byte")}`;
   if (!l7) return "";
   return l7.protocol == "DNS" ? `DNS ${l7.queryType ?? ""} ${l7.query ?? "."}` : `${l7.method ?? ""} ${l7.host ?? ""}${l7.path ?? ""} ${l7.status ?? ""}`;

@@ -32,12 +32,12 @@ function useLayout(pairs) {
 
 const Box = ({ x, y, width, height }) => html`<rect x=${x - width / 2} y=${y - height / 2} width=${width} height=${height} rx="8" />`;
 
-function Ports({ edges, route: { x, y } }) {
+function Ports({ edges, flow, route: { x, y } }) {
   let right = x - labelWidth(edges) / 2;
   const ports = edges.slice(0, maxPorts).sort(byName).map((e) => {
     const width = portWidth(e);
     right += width;
-    return html`<a class="port ${outcome(e)}" href=${link({ flow: e.flow })} aria-label="${pairName(e)} ${e.port} ${outcome(e)}">
+    return html`<a class="port ${outcome(e)} ${e.flow == flow ? "chosen" : ""}" href=${link({ flow: e.flow })} aria-label="${pairName(e)} ${e.port} ${outcome(e)}">
       <${Box} x=${right - width / 2} y=${y} width=${width - 2} height=${19} /><text x=${right - width / 2} y=${y}>${portText(e)}</text>
     </a>`;
   });
@@ -60,7 +60,7 @@ function Drawing({ pairs, flow, zoom }) {
     ${nodes.filter((n) => !n.name).map((n) => html`
       <g class="namespace"><${Box} ...${n} /><text x=${n.x - n.width / 2 + 4} y=${n.y - n.height / 2 - 10}>${n.namespace}</text></g>`)}
     ${arrows.map((a) => [...new Set(a.edges.map(outcome))].reverse().map((o) => html`<path class="arrow ${o} ${tone(a)}" d=${a.route.path} marker-end="url(#${o})" />`))}
-    ${arrows.map((a) => html`<g key=${a.name} ...${hover(a.name)}><${Ports} ...${a} /></g>`)}
+    ${arrows.map((a) => html`<g key=${a.name} ...${hover(a.name)}><${Ports} ...${a} flow=${flow} /></g>`)}
     ${nodes.filter((n) => n.name).map((n) => html`
       <a class="workload" href=${filterOf(n) ? link({ filter: filterOf(n), flow: "" }) : null} ...${hover(fullName(n))}>
         <${Box} ...${n} /><text x=${n.x} y=${n.y}>${n.name}</text>

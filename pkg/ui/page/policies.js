@@ -11,13 +11,13 @@ function Draft({ policy }) {
   };
   return html`
     <h3><label for="draft">Try a change</label> <span class="muted">Nothing is applied or saved.</span></h3>
-    <textarea id="draft" rows="14" wrap="off" spellcheck=${false} value=${draft} onInput=${(e) => setDraft(e.target.value)} />
+    <textarea id="draft" rows=${Math.min(18, policy.yaml.split("\n").length)} wrap="off" spellcheck=${false} value=${draft} onInput=${(e) => setDraft(e.target.value)} />
     <p class="bar">
       <button onClick=${() => result.busy || compare(draft)}>What would my edit change?</button>
       <button onClick=${() => result.busy || compare("")}>What if it is deleted?</button>
     </p>
     <${Problem} text=${result.error} />
-    <div class="diff" aria-live="polite">${result.text?.split("\n").map((line) => line && html`<p class=${line.startsWith(" ") ? "muted" : ""}>${line}</p>`)}</div>`;
+    <div class="diff" aria-live="polite">${result.text?.split("\n").map((line) => line && html`<p class=${line.startsWith(" ") ? "muted" : line.includes(" becomes ") ? "notice" : ""}>${line}</p>`)}</div>`;
 }
 
 function Policy({ policy: p }) {
@@ -39,7 +39,7 @@ export function Policies({ id }) {
   return html`
     <main>
       <${Missing} nodes=${data.unavailableNodes} />
-      <${Listing} noun="policies" head=${["Policy", "Kind", "Pods", "Isolates", "Source"]} items=${data.policies} cells=${cells}
+      <${Listing} noun="policies" head=${["Policy", "Kind", "Pods", "Isolates", "Source"]} items=${data.policies.sort((a, b) => fullName(a).localeCompare(fullName(b)))} cells=${cells}
         text=${(p) => `${p.id} ${p.pods}`} selected=${(p) => p == chosen} />
     </main>
     ${id && html`<${Panel} key=${id} of="policy" title=${chosen ? `${chosen.kind} ${fullName(chosen)}` : id}>

@@ -93,7 +93,7 @@ export function FlowTable({ filter, flow }) {
       <button onClick=${toggle}>${paused ? "Follow" : "Pause"}</button>
       <span class="muted tally">
         ${count(seen, "event")}${seen > lines.length && `; the newest ${maxLines.toLocaleString("en")} are kept`}
-        ${paused && `; paused, ${count(Math.max(0, live.seen - seen), "newer one")}`}
+        ${paused && "; paused"}${live.seen > seen && `, ${count(live.seen - seen, "newer one")}`}
       </span>
     </div>
     <div class="scroll" role="grid" aria-label="Flows; choose one with the arrow keys" aria-rowcount=${lines.length + 1} tabindex="0"

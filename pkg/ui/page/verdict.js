@@ -52,6 +52,7 @@ export function Verdict({ uuid }) {
   return html`<${Panel} of="flow" title="${peer(e.source)} → ${peer(e.destination)}">
     <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${time(e.time)} · node ${e.node}</span></p>
     ${traffic(e) && html`<p>${traffic(e)}</p>`}
+    ${e.reply && html`<p>The dropped packet was a reply in a connection that was already open.</p>`}
     ${e.outcome == "audit" && html`<p class="notice">The endpoint is in audit mode, so the traffic was let through.</p>`}
     ${data.verdictNow && data.verdictNow != e.verdict && html`<p class="notice">The present policies ${data.verdictNow} this connection at ${e.direction}.</p>`}
     ${data.advice && html`<h3>Dropped: ${e.reason}</h3><p>${data.advice}</p>`}
