@@ -381,7 +381,9 @@ type event struct {
 	Length                          uint32
 	SrcIdentity, DstIdentity        uint32
 	SrcPrefix, DstPrefix            uint32
-	Rule, Revision, IfIndex, Pad    uint32
+	Rule, Revision, IfIndex         uint32
+	Version, Flags                  uint8
+	L7                              uint16
 	SAddr, DAddr                    [16]byte
 }
 

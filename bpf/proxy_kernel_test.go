@@ -155,7 +155,8 @@ func passesBothLegs(s *proxied) {
 	s.policy(s.b, false, redirect(ingress, 0, 301))
 	r := s.toProxy(s.ask("S"))
 	require.Len(s.t, r.events, 2)
-	require.EqualValues(s.t, 301, r.events[1].Pad>>16)
+	require.EqualValues(s.t, 301, r.events[1].L7)
+	require.NotZero(s.t, r.events[1].Flags&eventProxied)
 	require.Empty(s.t, s.fromProxy(s.ask("S")).events, "the server leg is no second flow")
 	require.Equal(s.t, flowmap.Row{ClientIdentity: 1001, ServerIdentity: 2002,
 		Egress: flowmap.Side{Endpoint: 10, Sets: [2]uint16{300}}, Ingress: flowmap.Side{Endpoint: 20, Sets: [2]uint16{301}}}, s.row(s.A, s.B))
@@ -200,6 +201,7 @@ func judgesTheServerLeg(s *proxied) {
 		s.drops(p, drop.Policy)
 	}
 	require.True(s.t, s.row(s.A, s.B).Denied)
+	require.EqualValues(s.t, eventProxied|eventUpstream, s.fromProxy(s.p(s.A, s.far).tcp(1000, 8080, "S")).events[0].Flags)
 }
 
 func survivesEvictions(s *proxied) {

@@ -1065,7 +1065,7 @@ components:
       type: object
       required: [how, ended, packets, bytes]
       properties:
-        how: {type: string, description: "closed, reset, expired or purged."}
+        how: {type: string, description: "closed, reset, expired, purged, or pushed-out (of a full table; packets and bytes are then 0, and ended is the time at which this was noticed)."}
         opened: {type: string, format: date-time, description: Exact to a second.}
         ended: {type: string, format: date-time, description: "Time of the last packet, exact to a second."}
         packets: {type: integer, format: uint64, description: Of both directions.}
@@ -1135,6 +1135,11 @@ components:
         icmpType: {type: integer, format: uint8, description: Absent if 0.}
         icmpCode: {type: integer, format: uint8, description: Absent if 0.}
         tcpFlags: {type: string}
+        version: {type: integer, format: uint8, description: "Version of the data plane's record. Without it, reply, upstream and midstream are not known."}
+        reply: {type: boolean, description: "The dropped packet went to the initiator. In a drop by policy, the source is still the initiator."}
+        proxied: {type: boolean, description: The connection goes through the proxy.}
+        upstream: {type: boolean, description: The dropped packet was between the proxy and the server.}
+        midstream: {type: boolean, description: The packet was a TCP segment without SYN.}
         length: {type: integer, format: uint32, description: Bytes of the packet.}
         reason: {type: string, description: Why it was dropped.}
         rule: {$ref: "#/components/schemas/Rule"}

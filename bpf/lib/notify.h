@@ -17,6 +17,12 @@ static __always_inline void count(__u32 reason, __u32 direction, __u32 bytes)
 	}
 }
 
+/* Returns 1 or 0 without a branch, which would double the verifier's paths. */
+static __always_inline __u8 is_equal(__u32 a, __u32 b)
+{
+	return opaque((__u64)(a ^ b) - 1) >> 63;
+}
+
 /* A decision is told in the orientation of the flow that it is about, so that
  * the endpoint of an egress decision is always the source. All other events
  * tell the packet as it is. */
@@ -48,12 +54,16 @@ static __always_inline void fill_event(struct event *e, struct __sk_buff *skb, c
 	e->rule = p->rule;
 	e->revision = p->revision;
 	e->ifindex = skb->ifindex;
-	e->version = 0;
+	e->version = EVENT_VERSION;
 	e->flags = (p->lb & LB_REQUEST) * (EVENT_SERVICE / LB_REQUEST);
+	e->flags |= (p->reply & is_equal(type, EVENT_DROP)) * EVENT_REPLY;
+	e->flags |= is_equal(p->protocol | (p->tcp_flags & TCP_SYN) << 8, IPPROTO_TCP) * EVENT_MIDSTREAM;
 	e->l7 = 0;
 #ifdef ENABLE_L7
 	if (!reason)
 		e->l7 = p->sets[p->direction & 1][0];
+	e->flags |= (1 - is_equal(reason ? p->leg : e->l7, 0)) * EVENT_PROXIED;
+	e->flags |= is_equal(p->leg, LEG_SERVER) * EVENT_UPSTREAM;
 #endif
 	for (int i = 0; i < 4; i++) {
 		e->saddr[i] = saddr[i];

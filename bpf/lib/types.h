@@ -276,7 +276,12 @@ struct bandwidth {
 
 /* weir_events: RINGBUF. One fixed record. */
 enum event_type { EVENT_DROP = 1, EVENT_VERDICT = 2, EVENT_AUDIT = 3 };
-#define EVENT_SERVICE 0x80 /* the packet was sent to a frontend */
+#define EVENT_VERSION 1
+#define EVENT_REPLY     0x01 /* a dropped packet went to the initiator */
+#define EVENT_PROXIED   0x02 /* the verdict redirects, or the dropped packet is of a proxied flow */
+#define EVENT_UPSTREAM  0x04 /* the dropped packet was between the proxy and the server */
+#define EVENT_MIDSTREAM 0x08 /* TCP without a SYN */
+#define EVENT_SERVICE   0x80 /* the packet was sent to a frontend */
 
 struct event {
 	__u64 timestamp;   /* CLOCK_BOOTTIME, ns */
@@ -297,8 +302,8 @@ struct event {
 	__u32 rule;        /* number of the deciding rule; 0: none */
 	__u32 revision;    /* policy revision that decided */
 	__u32 ifindex;
-	__u8 version;      /* 0; a later one may have more behind what is here */
-	__u8 flags;        /* EVENT_SERVICE */
+	__u8 version;      /* 0 had only the flag EVENT_SERVICE; a later version may be longer */
+	__u8 flags;        /* EVENT_REPLY and the others above */
 	__u16 l7;          /* the L7 set of a verdict that redirects, else 0 */
 	__be32 saddr[4];   /* IPv4 in the first word */
 	__be32 daddr[4];

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -98,6 +99,14 @@ func flowDetails(e gen.Event) string {
 	case isICMP(what):
 		what += fmt.Sprintf(" type %d code %d", e.IcmpType, e.IcmpCode)
 	}
+	if e.Reply {
+		what += " reply"
+	} else if e.Midstream {
+		what += " midstream"
+	}
+	if e.Upstream {
+		what += " behind the proxy"
+	}
 	says := map[string]string{"forwarded": "allowed", "redirected": "sent to the proxy", "audit": "denied (audit mode)"}[e.Outcome]
 	what = fmt.Sprintf("%s %s %s", what, e.Direction, cmp.Or(says, "denied"))
 	if why := cmp.Or(e.Rule.Text, e.Reason); why != "" {
@@ -111,7 +120,9 @@ func flowDetails(e gen.Event) string {
 
 func endDetails(c gen.FlowEnd) string {
 	text := fmt.Sprintf("%s, %s, %d bytes", c.How, spell.Count(int(c.Packets), "packet"), c.Bytes)
-	if !c.Opened.IsZero() {
+	if c.How == flow.PushedOut {
+		text = "pushed out of the full conntrack table"
+	} else if !c.Opened.IsZero() {
 		text += ", " + c.Ended.Sub(c.Opened).Round(time.Second).String()
 	}
 	if c.Egress.Text != "" {

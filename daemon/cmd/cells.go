@@ -39,7 +39,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 	return []startup.Module{
 		{ID: "health", Does: "the warnings of this node", Provide: []any{health.New}},
 		hubblecell.Config{Cluster: c.ClusterName, Node: c.NodeName, Flows: c.FlowBuffer, Exports: c.FlowExport}.Module(),
-		metricscell.Config{Addr: c.metrics, Flows: c.FlowMetrics, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
+		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{
 			Settings: api.Settings{
 				NodeName: c.NodeName, ClusterName: c.ClusterName, Socket: c.SocketPath, ConfigFile: c.ConfigFile,

@@ -62,7 +62,7 @@ type Config struct {
 	IPCacheEntries,
 	EventBytes uint32
 	FlowExport          string
-	FlowMetrics         bool
+	FlowMetricsAddr     string
 	FlowMetricsContext  []string
 	MetricsCompat       string
 	FlowBuffer          int
@@ -81,6 +81,7 @@ type Config struct {
 	proxy    proxySettings
 	identity *labels.Filter
 	metrics  netip.AddrPort // invalid: off
+	flowsAt  netip.AddrPort // of the metrics of flows; invalid: off
 
 	kubernetes kubernetes
 }
@@ -136,7 +137,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.Uint32Var(&c.IPCacheEntries, "ipcache-entries", 512000, "prefixes in the ipcache map; may be changed at any restart")
 	fs.Uint32Var(&c.EventBytes, "event-buffer", 2<<20, "bytes of the event ring, a power of two; may be changed at any restart")
 	fs.StringVar(&c.FlowExport, "flow-export", "", "YAML file with a list of exports of flows to files; it is read again when it changes")
-	fs.BoolVar(&c.FlowMetrics, "flow-metrics", false, "serve metrics of flows too, at prometheus-serve-addr")
+	fs.StringVar(&c.FlowMetricsAddr, "flow-metrics-addr", "", "listen address for the metrics of flows: IP:PORT, or a port (usually 9965) on 127.0.0.1; it may equal prometheus-serve-addr; empty: flows are not counted")
 	fs.StringSliceVar(&c.FlowMetricsContext, "flow-metrics-context", []string{"source_namespace", "destination_namespace"}, "labels of the metrics of flows: source_ or destination_ with namespace, workload or pod; traffic_direction")
 	fs.StringVar(&c.MetricsCompat, "metrics-compat", "", "cilium: also serve metrics under the names that Cilium and Hubble use")
 	fs.IntVar(&c.FlowBuffer, "flow-buffer", 16384, "number of flows in the history, for weir observe and for slow readers")
@@ -342,18 +343,21 @@ func (c *Config) validateMetrics() error {
 		return fmt.Errorf("flow-metrics-context: %w", err)
 	case c.MetricsCompat != "" && c.MetricsCompat != "cilium":
 		return fmt.Errorf("metrics-compat: %q is not known; give cilium or nothing", c.MetricsCompat)
-	case c.MetricsAddr == "" && (c.FlowMetrics || c.MetricsCompat != ""):
-		return errors.New("flow-metrics and metrics-compat need an address; set prometheus-serve-addr")
-	case c.MetricsAddr == "":
-		return nil
+	case c.MetricsCompat != "" && c.MetricsAddr == "" && c.FlowMetricsAddr == "":
+		return errors.New("metrics-compat needs an address; set prometheus-serve-addr or flow-metrics-addr")
 	}
-	if port, err := strconv.ParseUint(c.MetricsAddr, 10, 16); err == nil {
-		c.metrics = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(port))
+	return errors.Join(parseListen(&c.metrics, "prometheus-serve-addr", c.MetricsAddr, 9962), parseListen(&c.flowsAt, "flow-metrics-addr", c.FlowMetricsAddr, 9965))
+}
+
+// parseListen reads IP:PORT, a port on 127.0.0.1, or nothing.
+func parseListen(to *netip.AddrPort, setting, text string, usual int) error {
+	if port, err := strconv.ParseUint(text, 10, 16); err == nil {
+		*to = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(port))
 	} else {
-		c.metrics, _ = netip.ParseAddrPort(c.MetricsAddr)
+		*to, _ = netip.ParseAddrPort(text)
 	}
-	if c.metrics.Port() == 0 {
-		return fmt.Errorf("prometheus-serve-addr: %q is neither a port, such as 9962, nor IP:PORT, such as 192.0.2.1:9962 or, for all addresses, [::]:9962", c.MetricsAddr)
+	if text != "" && to.Port() == 0 {
+		return fmt.Errorf("%s: %q is neither a port, such as %d, nor IP:PORT, such as 192.0.2.1:%[3]d or, for all addresses, [::]:%[3]d", setting, text, usual)
 	}
 	return nil
 }

@@ -54,9 +54,13 @@ func (l Loss) String() string {
 	return [...]string{"kernel", "reader", "ends", "proxy", "unknown"}[min(l, LossProxy+1)]
 }
 
+// PushedOut is the end of a connection that the kernel removed from a full table. It has no
+// packets and bytes, and Ended is the time at which the agent noticed it.
+const PushedOut = "pushed-out"
+
 // Closed describes a connection that has ended.
 type Closed struct {
-	How             string    // "closed", "reset", "expired" (idle for too long) or "purged" (its pod was deleted)
+	How             string    // "closed", "reset", "expired" (idle for too long), "purged" (its pod was deleted) or PushedOut
 	Opened, Ended   time.Time // of the first and the last packet, exact to a second; Opened may be zero
 	Packets, Bytes  uint64    // of both directions
 	Egress, Ingress Rule      // that allowed it; zero for an end that is not on this node

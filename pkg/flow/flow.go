@@ -133,7 +133,8 @@ type Flow struct {
 	ICMPType    uint8 // of ICMP and ICMPv6
 	ICMPCode    uint8
 	Match       Match // of Ref
-	Proxied     bool  // the connection goes to the proxy
+	Flags       Flags
+	Version     uint8 // of the data plane's record; 0 has no flag but Proxied
 	Loss        Loss  // of type Lost
 }
 
@@ -151,7 +152,7 @@ func (f *Flow) Outcome() string {
 		return "audit"
 	case f.Verdict != policytypes.Allow:
 		return "dropped"
-	case f.Proxied && f.Type == Verdict:
+	case f.Flags.Has(Proxied) && f.Type == Verdict:
 		return "redirected"
 	}
 	return "forwarded"
@@ -166,6 +167,20 @@ func (f *Flow) UUID() string {
 	run := f.Origin.Run
 	return fmt.Sprintf("%08x-%04x-8%03x-8%03x-%012x", run>>32, run>>16&0xffff, run>>4&0xfff, run&0xf, f.Seq&(1<<48-1)) // RFC 9562, version 8
 }
+
+// Flags describe the packet of an event. They are numbered as in bpf/lib/types.h.
+type Flags uint8
+
+// The flags.
+const (
+	Reply     Flags = 1 << iota // the dropped packet is known to have gone to the initiator
+	Proxied                     // the connection goes through the proxy
+	Upstream                    // the dropped packet was between the proxy and the server
+	Midstream                   // a TCP segment without SYN
+)
+
+// Has reports whether a flag is set.
+func (f Flags) Has(flag Flags) bool { return f&flag != 0 }
 
 // TCPFlags are the flags of a TCP header (RFC 9293, section 3.1).
 type TCPFlags uint8

@@ -55,6 +55,7 @@ type Sources struct {
 	Prefixes    prefixes
 	Warnings    *health.Registry
 	Pools       func() []ipam.PoolStatus
+	UnknownEnds func() (pushedOut, unwatched uint64)
 	Exported    func() (written, lost uint64)
 	Repairs     map[string]func() uint64 // by the kind of object
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
@@ -81,6 +82,8 @@ var (
 	poolSize       = desc("pool_addresses", "Addresses in the pools for pods.", "family")
 	poolUsed       = desc("pool_used_addresses", "Addresses of the pools that are leased.", "family")
 	exported       = desc("exported_flows_total", "Flows that the exports have written or lost.", "outcome")
+	endsUnknown    = desc("flow_ends_unknown_total", "Connections that the kernel pushed out of a full conntrack table, so that their packets and bytes are not known.")
+	endsUnwatched  = desc("flow_ends_unwatched_total", "Connections of a crowded conntrack table that the agent had no room to watch; they may be pushed out uncounted.")
 	buildInfo      = desc("build_info", "Always 1, with the version of the agent.", "version")
 )
 
@@ -96,7 +99,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates, nameSelectors, repairs,
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
-		enforcement, mapFill, poolSize, poolUsed, exported,
+		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched,
 	} {
 		to <- d
 	}
@@ -116,6 +119,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	written, lost := c.from.Exported()
 	counter(to, exported, written, "written")
 	counter(to, exported, lost, "lost")
+	pushedOut, unwatched := c.from.UnknownEnds()
+	counter(to, endsUnknown, pushedOut)
+	counter(to, endsUnwatched, unwatched)
 	var denying [4]int // bit 0 of the index is ingress, bit 1 egress
 	states := map[regeneration.State]int{}
 	for _, r := range c.from.Endpoints.Rows() {

@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// The cell gives the sources and the address. The interfaces in collector.go list
+// The cell gives the sources and the addresses. The interfaces in collector.go list
 // the methods called on each source, and name the types that implement them.
 //
 // # Rules

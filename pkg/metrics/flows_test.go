@@ -54,11 +54,11 @@ func busy() *Server {
 }
 
 func TestFlowsAndAliasesAreServed(t *testing.T) {
-	problems, err := testutil.GatherAndLint(busy().registry())
+	problems, err := testutil.GatherAndLint(busy().registry(netip.AddrPort{}))
 	require.NoError(t, err)
 	require.Empty(t, problems)
 	answer := httptest.NewRecorder()
-	busy().handler(log.Default()).ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
+	busy().handler(netip.AddrPort{}, log.Default()).ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
 	has := func(text, part string) { require.True(t, strings.Contains(text, part), "%s is missing", part) }
 	for line := range strings.Lines(`weir_policy_verdicts_total{direction="ingress",policy="NetworkPolicy/shop/web",verdict="allow"} 1
 weir_policy_verdicts_total{direction="ingress",policy="NetworkPolicy/shop/web",verdict="deny"} 1

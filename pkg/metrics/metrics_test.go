@@ -61,7 +61,7 @@ func (f fake) sources() Sources {
 		w.Set(health.Warning{Code: "audit", Subject: "endpoint " + n, Breaks: health.BreaksEnforcement})
 	}
 	return Sources{Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
-		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 },
+		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 }, UnknownEnds: func() (uint64, uint64) { return 6, 2 },
 		Repairs: map[string]func() uint64{"node": func() uint64 { return 3 }},
 		Pools:   func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
 }
@@ -79,7 +79,7 @@ func TestAScrapeHasWhatTheAgentKnows(t *testing.T) {
 
 // docs/metrics.md lists every metric with its labels, as Prometheus gets them.
 func TestMetricsAreDocumented(t *testing.T) {
-	families, err := busy().registry().Gather()
+	families, err := busy().registry(netip.AddrPort{}).Gather()
 	require.NoError(t, err)
 	text, err := os.ReadFile("../../docs/metrics.md")
 	require.NoError(t, err)
@@ -99,7 +99,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 func TestWhatCannotBeReadLeavesTheRest(t *testing.T) {
 	var log bytes.Buffer
 	s := Server{From: fake{broken: errors.New("no such map")}.sources()}
-	h := s.handler(slog.NewLogLogger(slog.NewTextHandler(&log, nil), slog.LevelWarn))
+	h := s.handler(s.Addr, slog.NewLogLogger(slog.NewTextHandler(&log, nil), slog.LevelWarn))
 	answer := httptest.NewRecorder()
 	h.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	require.Equal(t, http.StatusOK, answer.Code)

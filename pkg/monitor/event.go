@@ -39,11 +39,12 @@ type Event struct {
 	ICMPType    uint8 // of ICMP and ICMPv6
 	ICMPCode    uint8
 	Rule        ptypes.RuleID // 0: none
-	Proxied     bool          // the rule allows the connection through the proxy
-	Revision    uint32        // policy revision that decided
-	Length      uint32        // bytes from the network header on
-	IfIndex     uint32        // device that the program ran on
-	Lost        uint64        // number of lost events, if the type is Lost
+	Flags       flow.Flags
+	Version     uint8  // of the record
+	Revision    uint32 // policy revision that decided
+	Length      uint32 // bytes from the network header on
+	IfIndex     uint32 // device that the program ran on
+	Lost        uint64 // number of lost events, if the type is Lost
 }
 
 // record is struct event.
@@ -64,6 +65,7 @@ type record struct {
 
 const (
 	recordSize         = 88
+	knownFlags         = flow.Reply | flow.Proxied | flow.Upstream | flow.Midstream
 	eventService       = 0x80
 	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
 )
@@ -98,7 +100,12 @@ func Decode(b []byte, booted time.Time) (Event, error) {
 	e.Source.Addr, e.Destination.Addr = address(family, b[56:72]), address(family, b[72:88])
 	e.Service = b[53]&eventService != 0
 	if e.Type == flow.Verdict && e.Reason == drop.Forwarded {
-		e.Verdict, e.Proxied = ptypes.Allow, binary.NativeEndian.Uint16(b[54:]) != 0
+		e.Verdict = ptypes.Allow
+	}
+	if e.Version = b[52]; e.Version > 0 {
+		e.Flags = flow.Flags(b[53]) & knownFlags
+	} else if e.Verdict == ptypes.Allow && binary.NativeEndian.Uint16(b[54:]) != 0 {
+		e.Flags = flow.Proxied
 	}
 	if family == familyV4 && e.Protocol == types.ProtoICMP || family == familyV6 && e.Protocol == types.ProtoICMPv6 {
 		e.ICMPType, e.ICMPCode = b[18], b[19]

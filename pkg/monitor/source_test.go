@@ -68,6 +68,10 @@ func TestTrap4NoRecordOfAnotherVersionIsMalformed(t *testing.T) {
 	}
 	const versions, knownTypes = 3, 3
 	require.Len(t, got, versions*knownTypes)
+	for i := range got {
+		require.EqualValues(t, i/knownTypes, got[i].Version)
+		got[i].Version = 0
+	}
 	require.Equal(t, slices.Repeat(got[:knownTypes], versions), got)
 	require.Zero(t, s.Malformed())
 	require.EqualValues(t, versions*(256-knownTypes), s.Unknown())

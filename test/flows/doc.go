@@ -10,7 +10,7 @@
 //
 // # Rules
 //
-// WEIR_SOAK=1 also waits for the sweep of connections, and checks the names of 200 pods
+// WEIR_SOAK=1 also waits for the sweep of a closed connection, and checks the names of 200 pods
 // that get one address in turn.
 //
 // # Try it

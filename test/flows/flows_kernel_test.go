@@ -1,12 +1,16 @@
 package flows
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,6 +26,7 @@ import (
 // Each step uses the flows of those before it.
 func TestFlowsOfALab(t *testing.T) {
 	s := startSite(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("curl"), testutils.Tool(apiserver.Program("promtool"))))
+	spray(t, s.far, 1999, outside, overfill) // now, so that the next sweep comes during the other steps
 	began := time.Now()
 	open := dial(t, s.web, "tcp", s.api.Addresses[1], 80)
 	require.NoError(t, s.KillAgent())
@@ -32,8 +37,10 @@ func TestFlowsOfALab(t *testing.T) {
 		t.Run("trap 8 denials name their policies", s.denials) &&
 		t.Run("stats, suggest and replay", s.summaries) &&
 		t.Run("trap 7 requests, names and secrets", s.requests) &&
+		t.Run("every filter", s.filters) &&
 		t.Run("ends", func(t *testing.T) { s.ends(t, open, began) }) &&
 		t.Run("metrics, dashboards and rules", s.metrics) &&
+		t.Run("pushed out", s.other.pushedOut) &&
 		(os.Getenv("WEIR_SOAK") == "" || t.Run("churn", s.churn))
 }
 
@@ -62,11 +69,43 @@ func send(t *testing.T, from *lab.AttachedPod, to netip.Addr, port uint16) net.C
 	return c
 }
 
+// spray sends a datagram to each of the first ports of an address.
+func spray(t *testing.T, from *lab.AttachedPod, fromPort int, to netip.Addr, ports uint16) {
+	require.NoError(t, from.Netns.Do(func() error {
+		c, err := net.ListenUDP("udp4", &net.UDPAddr{Port: fromPort})
+		if err == nil {
+			defer c.Close()
+		}
+		for port := uint16(1); port <= ports && err == nil; port++ {
+			_, err = c.WriteToUDPAddrPort(nil, netip.AddrPortFrom(to, port))
+		}
+		return err
+	}))
+}
+
+// overfill is a number of connections that exceeds the table, but not a pod's share of events.
+const overfill = tableSize + 500
+
+func (s *site) pushedOut(t *testing.T) {
+	var count int
+	await(t, "a sweep that finds the table too small", func() bool {
+		time.Sleep(time.Second)
+		_, value, _ := strings.Cut(s.scrape(t, 9962), "\nweir_flow_ends_unknown_total ")
+		fmt.Sscan(value, &count)
+		status, _ := s.Agent.Status(t.Context())
+		return count >= overfill-tableSize && strings.Contains(fmt.Sprint(status), "IPv4 conntrack table is too small")
+	})
+	t.Logf("%d of %d connections were pushed out", count, overfill)
+	require.Less(t, count, overfill-tableSize/3, "the others are in the table")
+	require.Regexp(t, `t/far:1999 -> .* UDP pushed out of the full conntrack table; egress: `, s.weir(t, 0, "observe --all --type end"))
+}
+
 func (s *site) names(t *testing.T) {
 	e := s.newest(t, "--to svc:t/cache --pod t/far --verdict allow", func() {
 		_ = s.Try(s.web.Netns, s.web.Addresses[0], netip.MustParseAddr("10.96.0.1"), lab.Port{Proto: tcp80.Proto, Port: 8000})
 	})
 	require.Equal(t, []any{"t/web", "Deployment/cache", uint16(80)}, []any{e.Source.Pod, e.Destination.Workload, e.Destination.Port})
+	require.EqualValues(t, 1, e.Version)
 	require.Equal(t, e, s.newest(t, "--filter uuid="+e.UUID+" --filter node_name="+s.Record.NodeName))
 	require.Equal(t, e, s.newest(t, "--filter uuid="+e.UUID+" --filter node_labels=!zone --filter interface=0"))
 	direct := s.newest(t, of(dial(t, s.api, "tcp", s.far.Addresses[0], 80)))
@@ -128,6 +167,35 @@ func (s *site) awaitExport(t *testing.T) (lines string) {
 	return lines
 }
 
+// pauseMonitor starts weir monitor and stops it by SIGSTOP. resume continues it, and returns its
+// first event to a port.
+func (s *site) pauseMonitor(t *testing.T) (resume func(port uint16) gen.Event) {
+	out, err := os.Create(t.TempDir() + "/events")
+	require.NoError(t, err)
+	defer out.Close()
+	cmd := exec.CommandContext(t.Context(), box.Binary(t, "weir"), "monitor", "-o", "json", "--socket", s.Socket())
+	cmd.Stdout = out
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() { cmd.Wait() })
+	var e gen.Event
+	printed := func(port uint16) bool {
+		text, _ := os.ReadFile(out.Name())
+		for line := range bytes.Lines(text) {
+			if e = (gen.Event{}); json.Unmarshal(line, &e) == nil && e.Destination.Port == port {
+				return true
+			}
+		}
+		return false
+	}
+	await(t, "the monitor's start", func() bool { send(t, s.api, outside, 8); return printed(8) })
+	require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
+	return func(port uint16) gen.Event {
+		require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
+		await(t, "the monitor's event", func() bool { return printed(port) })
+		return e
+	}
+}
+
 // ends deletes the pod web. open is a connection from before the agent's restart.
 func (s *site) ends(t *testing.T, open net.Conn, began time.Time) {
 	closed := dial(t, s.web, "tcp", s.api.Addresses[0], 80)
@@ -137,11 +205,15 @@ func (s *site) ends(t *testing.T, open net.Conn, began time.Time) {
 	if os.Getenv("WEIR_SOAK") != "" {
 		s.newest(t, "--type end"+of(closed)) // by the regular sweep
 	}
+	resume := s.pauseMonitor(t)
 	last := send(t, s.web, s.far.Addresses[0], 9)
 	require.NoError(t, s.Detach(t.Context(), s.web))
 	require.Equal(t, "t/web", s.newest(t, "--type verdict"+of(last)).Source.Pod)
 
-	e := s.newest(t, "--type end"+of(last))
+	e := resume(9)
+	require.Equal(t, []any{"t/web", gen.RuleNotIsolated}, []any{e.Source.Pod, e.Rule.Kind})
+
+	e = s.newest(t, "--type end"+of(last))
 	require.Equal(t, []any{"t/web", "t/far", uint64(1), uint64(20 + 8 + 5)}, []any{e.Source.Pod, e.Destination.Pod, e.Closed.Packets, e.Closed.Bytes})
 	require.Equal(t, "closed", s.newest(t, "--type end"+of(closed)).Closed.How)
 	s.newest(t, "--type end --to svc:t/cache")
@@ -180,16 +252,7 @@ func (s *site) churn(t *testing.T) {
 	<-started
 	for i := range pods {
 		pod := s.Add(lab.Pod{Namespace: "churn", Name: fmt.Sprint("p", firstPort+i), IPs: s.web.Addresses})
-		require.NoError(t, pod.Netns.Do(func() error {
-			c, err := net.ListenUDP("udp4", &net.UDPAddr{Port: firstPort + i})
-			if err == nil {
-				defer c.Close()
-			}
-			for port := uint16(1); port <= each && err == nil; port++ {
-				_, err = c.WriteToUDPAddrPort(nil, netip.AddrPortFrom(s.far.Addresses[0], port))
-			}
-			return err
-		}))
+		spray(t, pod, firstPort+i, s.far.Addresses[0], each)
 		require.NoError(t, s.DelPod(t.Context(), pod.Key()))
 	}
 	require.ErrorIs(t, <-done, io.EOF)

@@ -2,6 +2,7 @@ package flows
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -22,6 +23,9 @@ var (
 	tcp80   = lab.Port{Proto: types.ProtoTCP, Port: 80}
 	outside = netip.MustParseAddr("203.0.113.10")
 )
+
+// tableSize is the room of each conntrack table.
+const tableSize = 2048
 
 const objects = `apiVersion: v1
 kind: Pod
@@ -56,6 +60,7 @@ spec:
 // site is the first of two nodes. It has the pods web and api; the other one has far.
 type site struct {
 	*box.Box
+	other         *site // the second node
 	web, api, far *lab.AttachedPod
 	exported      string // path of the export
 }
@@ -68,16 +73,16 @@ func startSite(t *testing.T, env *testutils.Env) *site {
 	c := box.StartCluster(t, box.Options{
 		BPFRoot: env.BPFRoot, Hosts: []lab.Host{{Name: "outside", Addresses: []netip.Addr{outside}, Ports: ports}},
 		Files:      map[string]string{"pods.yaml": box.PodYAML("t", "web", "", "") + box.PodYAML("t", "api", "", "") + objects, "policies.yaml": policies},
-		AgentFlags: []string{"--service-cidrs=10.96.0.0/16", "--masquerade=nftables"},
+		AgentFlags: []string{"--service-cidrs=10.96.0.0/16", "--masquerade=nftables", "--prometheus-serve-addr=9962", fmt.Sprint("--conntrack-entries=", tableSize)},
 	}, nodes, pod("web", 0), pod("api", 0), pod("far", 1))
-	s := &site{Box: c.Boxes[0], exported: dir + "/flows.jsonl"}
+	s := &site{Box: c.Boxes[0], other: &site{Box: c.Boxes[1]}, exported: dir + "/flows.jsonl"}
 	c.InForce(1)
 	s.web, _ = c.Pod("t/web")
 	s.api, _ = c.Pod("t/api")
 	s.far, _ = c.Pod("t/far")
 	require.NoError(t, os.WriteFile(dir+"/export.yaml", []byte("exports: [{path: "+s.exported+"}]"), 0o600))
 	// The flags count from the next restart, and only for this node.
-	s.Record.AgentArgs = append(s.Record.AgentArgs, "--flow-export="+dir+"/export.yaml", "--prometheus-serve-addr=9962", "--flow-metrics", "--metrics-compat=cilium")
+	s.Record.AgentArgs = append(s.Record.AgentArgs, "--flow-export="+dir+"/export.yaml", "--flow-metrics-addr=9965", "--metrics-compat=cilium")
 	return s
 }
 

@@ -52,26 +52,34 @@ func queries(t *testing.T) (all []string) {
 	return all
 }
 
+func (s *site) scrape(t *testing.T, port int) string {
+	return string(curl(t, s.Node(), fmt.Sprintf("http://127.0.0.1:%d/metrics", port)))
+}
+
 func (s *site) metrics(t *testing.T) {
 	s.weir(t, 0, fmt.Sprintf("endpoint audit %d on", s.newest(t, "--from t/api --port 80").Source.Endpoint)) // for a warning
-	var scrape string
+	var agent, flows string
 	await(t, "the metrics have the last flows, the warning and the deletion of a pod", func() bool {
 		_, _ = s.Agent.Status(t.Context()) // renews the warnings
-		scrape = string(curl(t, s.Node(), "http://127.0.0.1:9962/metrics"))
-		return strings.Contains(scrape, "\nweir_flow_bytes_total") && strings.Contains(scrape, `weir_warnings{breaks="enforcement"`) &&
-			strings.Contains(scrape, `weir_map_writes_total{map="lxc",operation="delete",outcome="success"}`)
+		agent, flows = s.scrape(t, 9962), s.scrape(t, 9965)
+		return strings.Contains(flows, "\nweir_flow_bytes_total") && strings.Contains(agent, `weir_warnings{breaks="enforcement"`) &&
+			strings.Contains(agent, `weir_map_writes_total{map="lxc",operation="delete",outcome="success"}`)
 	})
 	for _, want := range []string{`cilium_drop_count_total{direction="INGRESS",reason="Policy denied by denylist"}`, `weir_endpoint_enforcement{enforcement="both"} 1`,
 		`weir_api_request_seconds_count{method="GET",path="/v1/`} {
-		require.True(t, strings.Contains(scrape, want), "%s is missing", want)
+		require.True(t, strings.Contains(agent, want), "%s is missing", want)
 	}
-	promtool(t, scrape, "check", "metrics")
+	require.Contains(t, flows, "\nhubble_drop_total")
+	require.NotContains(t, agent, "\nweir_flows_total")
+	require.NotContains(t, flows, "\nweir_endpoints")
+	promtool(t, agent, "check", "metrics")
+	promtool(t, flows, "check", "metrics")
 	promtool(t, "", "check", "rules", monitoring+"rules.yaml")
 
 	// Each series of the scrape grows from 0 to its value, and each query must return something.
 	type object = map[string]any
 	var series, checks []object
-	for _, m := range regexp.MustCompile(`(?m)^(\w.*) (\S+)$`).FindAllStringSubmatch(scrape, -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(\w.*) (\S+)$`).FindAllStringSubmatch(agent+strings.ReplaceAll(flows, "\npromhttp_", "\n#"), -1) {
 		value, err := strconv.ParseFloat(m[2], 64)
 		require.NoError(t, err)
 		series = append(series, object{"series": m[1], "values": fmt.Sprintf("0 %f", value)})

@@ -704,6 +704,9 @@ type Event struct {
 	// LostAt kernel, reader, ends, proxy or disk.
 	LostAt string `json:"lostAt,omitempty,omitzero"`
 
+	// Midstream The packet was a TCP segment without SYN.
+	Midstream bool `json:"midstream,omitempty,omitzero"`
+
 	// Node cluster/node of the agent.
 	Node string `json:"node,omitempty,omitzero"`
 
@@ -711,8 +714,14 @@ type Event struct {
 	Outcome string `json:"outcome,omitempty,omitzero"`
 	Proto   string `json:"proto,omitempty,omitzero"`
 
+	// Proxied The connection goes through the proxy.
+	Proxied bool `json:"proxied,omitempty,omitzero"`
+
 	// Reason Why it was dropped.
-	Reason   string    `json:"reason,omitempty,omitzero"`
+	Reason string `json:"reason,omitempty,omitzero"`
+
+	// Reply The dropped packet went to the initiator. In a drop by policy, the source is still the initiator.
+	Reply    bool      `json:"reply,omitempty,omitzero"`
 	Rule     Rule      `json:"rule,omitempty,omitzero"`
 	Source   EventPeer `json:"source,omitempty,omitzero"`
 	TCPFlags string    `json:"tcpFlags,omitempty,omitzero"`
@@ -721,9 +730,15 @@ type Event struct {
 	// Type GET /monitor has only the first four.
 	Type EventType `json:"type"`
 
+	// Upstream The dropped packet was between the proxy and the server.
+	Upstream bool `json:"upstream,omitempty,omitzero"`
+
 	// UUID Only in GET /flow, like the following fields.
 	UUID    string  `json:"uuid,omitempty,omitzero"`
 	Verdict Verdict `json:"verdict,omitempty,omitzero"`
+
+	// Version Version of the data plane's record. Without it, reply, upstream and midstream are not known.
+	Version uint8 `json:"version,omitempty,omitzero"`
 }
 
 // EventPeer defines model for EventPeer.
@@ -827,7 +842,7 @@ type FlowEnd struct {
 	// Ended Time of the last packet, exact to a second.
 	Ended time.Time `json:"ended"`
 
-	// How closed, reset, expired or purged.
+	// How closed, reset, expired, purged, or pushed-out (of a full table; packets and bytes are then 0, and ended is the time at which this was noticed).
 	How     string `json:"how"`
 	Ingress Rule   `json:"ingress,omitempty,omitzero"`
 

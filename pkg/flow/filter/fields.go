@@ -22,7 +22,6 @@ type field func(value string) (test, error)
 
 // fields returns all fields by their names.
 var fields = sync.OnceValue(func() map[string]field {
-	never := word("true false", func(_ *flow.Flow, w string) bool { return w == "false" })
 	all := map[string]field{
 		"type": word("drop verdict audit end l7 agent lost", func(f *flow.Flow, w string) bool { return f.Type.String() == w }),
 		"verdict": word("allow deny forwarded redirected dropped audit error traced translated verdict_unknown",
@@ -31,9 +30,8 @@ var fields = sync.OnceValue(func() map[string]field {
 		"ip_version": word("ipv4 ipv6 ip_not_used", func(f *flow.Flow, w string) bool {
 			return f.Source.Addr.Is4() == (w == "ipv4") && f.Source.Addr.Is6() == (w == "ipv6")
 		}),
-		// No flow is known to be a reply, and a dropped packet counts as a request.
-		"reply":            never,
-		"encrypted":        never,
+		"reply":            word("true false", func(f *flow.Flow, w string) bool { return f.Flags.Has(flow.Reply) == (w == "true") }),
+		"encrypted":        word("true false", func(_ *flow.Flow, w string) bool { return w == "false" }),
 		"interface":        device,
 		"node_labels":      nodeLabels,
 		"event_type":       eventType,

@@ -19,7 +19,9 @@ func Packet(f *flow.Flow) gen.Event {
 	out.Proto, out.IcmpType, out.IcmpCode, out.TCPFlags = f.Protocol.String(), f.ICMPType, f.ICMPCode, f.TCPFlags.String()
 	out.Length, out.Source, out.Destination = f.Length, peer(f.Source), peer(f.Destination)
 	out.Rule = rule(flow.Rule{ID: f.Rule, Ref: f.Ref})
-	if f.Proxied {
+	out.Reply, out.Proxied, out.Upstream, out.Midstream = f.Flags.Has(flow.Reply), f.Flags.Has(flow.Proxied), f.Flags.Has(flow.Upstream), f.Flags.Has(flow.Midstream)
+	out.Version = f.Version
+	if out.Proxied {
 		out.Outcome = f.Outcome()
 	}
 	if f.Reason != drop.Forwarded {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
@@ -19,7 +18,6 @@ import (
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/monitor"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -65,6 +63,7 @@ func newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Table
 type sources struct {
 	cell.In
 	Log       *slog.Logger
+	Warnings  *health.Registry
 	Maps      *pinned.Maps
 	Proxy     *proxy.Manager
 	Found     *survey.Survey
@@ -77,11 +76,6 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 	changed := func(a *flow.Agent) {
 		if a != nil {
 			flows.Put(flow.Flow{Time: time.Now(), Type: flow.Change, Agent: a})
-		}
-	}
-	lost := func(at flow.Loss, n uint64) {
-		if n > 0 {
-			flows.Put(flow.Flow{Time: time.Now(), Type: flow.Lost, Loss: at, Lost: n})
 		}
 	}
 	changed(&flow.Agent{Kind: flow.AgentStarted})
@@ -97,18 +91,18 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 	})
 	m.Proxy.OnProblem(func(p wire.Problem, more uint64) {
 		if p == wire.LogLost {
-			lost(flow.LossProxy, more)
+			putLost(flows, flow.LossProxy, more)
 		}
 	})
-	// The limit keeps a sweep of both tables from overwriting the history.
-	ends := ctmap.Observer{Wanted: names.ReportsEnd, Limit: c.Flows / 4, Removed: func(r ctmap.Removed) {
-		now, clock := time.Now(), bpf.FlowTime()
-		for _, f := range r.Flows {
-			flows.Put(names.Ended(f, now, clock))
+	ends := endings{flows: flows, names: names, warnings: m.Warnings, limit: c.Flows / 4}
+	open4, open6 := ends.observe("IPv4", m.Maps.CT4), ends.observe("IPv6", m.Maps.CT6)
+	return monitor.NewSource(m.Maps.Events, m.Maps.Metrics, m.Maps.Shares, func(e monitor.Event) {
+		f := names.Flow(e)
+		if f.Source.Addr.Is4() {
+			open4.Judged(&f)
+		} else {
+			open6.Judged(&f)
 		}
-		lost(flow.LossEnds, r.More)
-	}}
-	m.Maps.CT4.Observe(ends)
-	m.Maps.CT6.Observe(ends)
-	return monitor.NewSource(m.Maps.Events, m.Maps.Metrics, m.Maps.Shares, func(e monitor.Event) { flows.Put(names.Flow(e)) }, m.Log)
+		flows.Put(f)
+	}, m.Log)
 }

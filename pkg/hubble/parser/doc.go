@@ -21,7 +21,8 @@
 // rule may wait for a disk, so rules have their own lock, and changes of endpoints never
 // wait for it.
 //
-// Nothing is stored for each connection: an ended one is named by its addresses. A name is left
+// An ended connection is named by its addresses. Connections keeps a bounded number of verdicts
+// for those that the kernel pushes out of a full table. A name is left
 // out if it is in doubt, such as the Service of a backend that two Services share.
 //
 // # After a restart

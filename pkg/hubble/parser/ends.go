@@ -78,6 +78,14 @@ func (e *ends) ofEndpoint(a netip.Addr, id uint16) *flow.End {
 	return nil
 }
 
+// has reports whether an endpoint still has an address.
+func (e *ends) has(a netip.Addr, id uint16) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t := e.tenants[a]
+	return t != nil && t.endpoint == id && t.left.IsZero()
+}
+
 // ofIdentity returns the end of an identity without a pod.
 func (e *ends) ofIdentity(id identity.NumericIdentity) *flow.End {
 	e.mu.Lock()

@@ -48,13 +48,16 @@ type Parser struct {
 	services services
 	names    dnsNames
 	quiet    [1 << 16 / 64]atomic.Uint64 // a bit for each endpoint id
+
+	started              time.Time
+	pushedOut, unwatched atomic.Uint64
 }
 
 // New returns a parser that knows no endpoint yet.
 func New(ids identities, r rules, c cluster) *Parser {
 	return &Parser{
 		cluster: c, ends: newEnds(ids, c), rules: ruleBook{source: r, refs: map[policytypes.RuleID]rule{}},
-		remotes: remotes{cluster: c, pods: map[netip.Addr]*remote{}}, services: services{cluster: c},
+		remotes: remotes{cluster: c, pods: map[netip.Addr]*remote{}}, services: services{cluster: c}, started: time.Now(),
 	}
 }
 
@@ -91,7 +94,7 @@ func (p *Parser) Observe(ev endpointmanager.Event) {
 func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 	f = flow.Flow{
 		Time: e.Time, Type: e.Type, Verdict: e.Verdict, Reason: e.Reason, Direction: e.Direction, Endpoint: e.Endpoint,
-		Protocol: e.Protocol, TCPFlags: e.TCPFlags, ICMPType: e.ICMPType, ICMPCode: e.ICMPCode, Length: e.Length, Rule: e.Rule, Lost: e.Lost, Proxied: e.Proxied,
+		Protocol: e.Protocol, TCPFlags: e.TCPFlags, ICMPType: e.ICMPType, ICMPCode: e.ICMPCode, Length: e.Length, Rule: e.Rule, Lost: e.Lost, Flags: e.Flags, Version: e.Version,
 		Source:      flow.Peer{Addr: e.Source.Addr, Port: e.Source.Port, PrefixIdentity: e.Source.PrefixIdentity},
 		Destination: flow.Peer{Addr: e.Destination.Addr, Port: e.Destination.Port, PrefixIdentity: e.Destination.PrefixIdentity},
 	}

@@ -131,8 +131,10 @@ func BenchmarkDecodeAndFilter(b *testing.B) {
 	node := &nodeOfEvents{}
 	names, flows, booted := parser.New(node, node, node), ring.New(16384), time.Now()
 	pod, _ := packetOf(names)
+	open := names.Connections(65536)
 	record := make([]byte, 88)
-	record[8], record[11] = byte(flow.Drop), 1 // IPv4
+	record[8], record[11] = byte(flow.Verdict), 1 // IPv4
+	record[14] = unix.IPPROTO_TCP
 	binary.NativeEndian.PutUint32(record[24:], uint32(pod.Identity))
 	binary.NativeEndian.PutUint32(record[40:], 17) // the rule
 	copy(record[56:], pod.IPv4.AsSlice())
@@ -141,9 +143,12 @@ func BenchmarkDecodeAndFilter(b *testing.B) {
 	defer runtime.UnlockOSThread()
 	before := threadTime()
 	for b.Loop() {
-		for range 16384 {
+		for port := range uint16(16384) {
+			binary.BigEndian.PutUint16(record[16:], 1000+port)
 			e, _ := monitor.Decode(record, booted)
-			flows.Put(names.Flow(e))
+			f := names.Flow(e)
+			open.Judged(&f)
+			flows.Put(f)
 		}
 		require.NoError(b, flows.Open(ring.Query{Wanted: none}).Each(b.Context(), nil, nil))
 	}

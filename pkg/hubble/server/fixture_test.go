@@ -53,7 +53,7 @@ func history() []flow.Flow {
 	web6 := flow.Peer{End: web.End, Addr: netip.MustParseAddr("fd00::1"), Port: 40001}
 	const allow, deny, in, out, tcp, udp = policytypes.Allow, policytypes.Deny, policytypes.Ingress, policytypes.Egress, types.ProtoTCP, types.ProtoUDP
 	all := []flow.Flow{
-		1: {Type: flow.Verdict, Verdict: allow, Direction: in, Source: web, Destination: backend, Protocol: tcp, TCPFlags: 2, Ref: allowRule, Match: flow.MatchL3L4, Proxied: true},
+		1: {Type: flow.Verdict, Verdict: allow, Direction: in, Source: web, Destination: backend, Protocol: tcp, TCPFlags: 2, Ref: allowRule, Match: flow.MatchL3L4, Flags: flow.Proxied},
 		2: {Type: flow.Drop, Verdict: deny, Reason: drop.PolicyDeny, Direction: in, Source: scanner, Destination: backend, Protocol: tcp, TCPFlags: 2, Ref: denyRule, Match: flow.MatchL3},
 		3: {Type: flow.Audit, Verdict: deny, Reason: drop.Policy, Direction: out, Source: web6, Destination: world, Protocol: udp, Ref: defaultDeny},
 		4: {Type: flow.Drop, Verdict: deny, Reason: drop.InvalidPacket, Direction: in, Source: world, Destination: web6, Protocol: types.ProtoICMPv6, ICMPType: 128},

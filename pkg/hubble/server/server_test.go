@@ -84,6 +84,19 @@ func TestASlowClientIsToldExactlyHowManyFlowsItLost(t *testing.T) {
 	require.EqualValues(t, sent, got+lost)
 }
 
+func TestADroppedReplyHasItsSenderAsTheSource(t *testing.T) {
+	dropped := history()[1]
+	dropped.Flags = flow.Reply
+	c, _ := start(t, dropped)
+	for reply, source := range map[bool]flow.Peer{false: dropped.Source, true: dropped.Destination} {
+		flows, err := getFlows(t, c, &observerpb.GetFlowsRequest{Whitelist: []*flowpb.FlowFilter{{Reply: []bool{reply}}}})
+		require.NoError(t, err)
+		require.Len(t, flows, 1)
+		f := flows[0]
+		require.Equal(t, []any{reply, reply, source.Addr.String()}, []any{f.IsReply.Value, f.EventType.Type == int32(flow.Drop), f.IP.Source})
+	}
+}
+
 // cilium/cilium#45373: default denies and audits named no policy, so that a UI showed a
 // dropped flow as allowed.
 func TestTrap8ADenialNamesItsPoliciesInOneList(t *testing.T) {

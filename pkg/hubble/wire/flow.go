@@ -52,8 +52,8 @@ func message(f *flow.Flow) *flowpb.Flow {
 	if f.Direction == policytypes.Egress {
 		m.TrafficDirection = flowpb.TrafficDirection_EGRESS
 	}
-	if f.OfConnection() {
-		m.IsReply = wrapperspb.Bool(false)
+	if reply := f.Flags.Has(flow.Reply); reply || f.OfConnection() {
+		m.IsReply = wrapperspb.Bool(reply)
 	}
 	if m.Verdict == flowpb.Verdict_DROPPED {
 		m.DropReason = uint32(cmp.Or(f.Reason, drop.Policy))
@@ -187,6 +187,8 @@ func ruleLog(ref *policytypes.RuleRef) []string {
 // summary is the last column of the stock client.
 func summary(f *flow.Flow) string {
 	switch {
+	case f.Closed != nil && f.Closed.How == flow.PushedOut:
+		return f.Closed.How
 	case f.Closed != nil:
 		s := fmt.Sprintf("%s, %d packets, %.1f kB", f.Closed.How, f.Closed.Packets, float64(f.Closed.Bytes)/1000)
 		if !f.Closed.Opened.IsZero() {

@@ -23,6 +23,7 @@ type Selection struct {
 	mask       mask
 	options    *flowv1.StreamOptions
 	twin       flow.Flow // the verdict of the last drop by policy
+	reply      flow.Flow // the last dropped reply, with its sender as the source, as the API has it
 	parts      [2]*flow.Flow
 }
 
@@ -56,8 +57,13 @@ func (s *Selection) Parts(f *flow.Flow) []*flow.Flow {
 	}
 	if !events && f.Type == flow.Drop && f.Reason.IsPolicy() {
 		s.twin = *f
-		if s.twin.Type = flow.Verdict; s.stock(&s.twin) {
+		if s.twin.Type, s.twin.Flags = flow.Verdict, f.Flags&^flow.Reply; s.stock(&s.twin) {
 			parts = append(parts, &s.twin)
+		}
+		if f.Flags.Has(flow.Reply) {
+			s.reply = *f
+			s.reply.Source, s.reply.Destination = f.Destination, f.Source
+			f = &s.reply
 		}
 	}
 	if s.stock(f) {

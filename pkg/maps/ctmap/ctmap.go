@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cilium/ebpf"
 
@@ -38,7 +39,8 @@ type Map struct {
 	path   string
 	shown  shown // nil maps of one from Open
 
-	observer *Observer // may be nil
+	observer *Observer   // may be nil
+	crowded  atomic.Bool // see Sweep
 
 	takeOver sync.Mutex // guards former, and keeps purges and the take-over apart
 	former   *ebpf.Map  // of another size or layout; nil: no program knows another map than m
@@ -111,7 +113,7 @@ func (c *Map) Dump() ([]Flow, error) {
 // gone with each of them. It returns the numbers of deleted and of remaining
 // flows; they are right also with an error.
 func (c *Map) GC(now uint32, gone func(Flow)) (deleted, left int, err error) {
-	return c.remove(func(f Flow) bool { return f.Expires <= now }, gone)
+	return c.collect(func(f Flow) bool { return f.Expires <= now }, gone)
 }
 
 // Purge deletes the flows of an address, whichever end it is.

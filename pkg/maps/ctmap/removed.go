@@ -1,6 +1,10 @@
 package ctmap
 
-import "golang.org/x/sys/unix"
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
 
 // Seconds for which an idle flow is kept (TIMEOUT_* of bpf/lib/conntrack.h).
 const (
@@ -16,15 +20,42 @@ type Removed struct {
 	More  uint64 // flows beyond the observer's limit
 }
 
-// Observer hears of deleted flows.
+// Observer hears of deleted flows. All functions are required.
 type Observer struct {
 	Wanted  func(Flow) bool
-	Limit   int           // of the flows in one call of Removed
-	Removed func(Removed) // called after each GC or Purge that has deleted wanted flows
+	Limit   int                        // of the flows in one call of Removed
+	Removed func(Removed)              // called after each GC or Purge that has deleted wanted flows
+	Found   func(f Flow, deleted bool) // gets every flow that a GC reads
+	Swept   func(Sweep)                // called after each GC that has read the whole map
+}
+
+// Sweep describes a GC.
+type Sweep struct {
+	Began time.Time
+	// Crowded says that the kernel may have pushed flows out since the last GC: this one or a
+	// Purge found the map at least half full. Each CPU keeps some of the room for itself.
+	Crowded bool
 }
 
 // Observe sets the observer. Call it before the first GC or Purge.
 func (c *Map) Observe(o Observer) { c.observer = &o }
+
+// collect is remove for a GC, which also tells the observer of the flows that stay.
+func (c *Map) collect(expired func(Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+	if c.observer == nil {
+		return c.remove(expired, gone)
+	}
+	began := time.Now()
+	deleted, left, err = c.remove(func(f Flow) bool {
+		drop := expired(f)
+		c.observer.Found(f, drop)
+		return drop
+	}, gone)
+	if err == nil {
+		c.observer.Swept(Sweep{Began: began, Crowded: c.crowded.Swap(false)})
+	}
+	return deleted, left, err
+}
 
 // remove deletes flows of the present map, and tells the observer.
 func (c *Map) remove(drop func(Flow) bool, gone func(Flow)) (deleted, left int, err error) {
@@ -39,6 +70,9 @@ func (c *Map) remove(drop func(Flow) bool, gone func(Flow)) (deleted, left int, 
 			r.More++
 		}
 	})
+	if deleted+left >= int(c.m.MaxEntries()/2) {
+		c.crowded.Store(true)
+	}
 	if len(r.Flows) > 0 {
 		c.observer.Removed(r)
 	}

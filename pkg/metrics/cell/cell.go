@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hubble/export"
+	"github.com/weirnet/weir/pkg/hubble/parser"
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -32,8 +33,8 @@ import (
 
 // Config of the metrics.
 type Config struct {
-	Addr    netip.AddrPort // invalid: none are served
-	Flows   bool           // count flows too
+	Addr    netip.AddrPort // for the metrics of the agent; invalid: off
+	Flows   netip.AddrPort // for the metrics of flows; invalid: off
 	Context []string       // labels of the metrics of flows
 	Aliases bool           // serve the names of Cilium too
 
@@ -76,6 +77,7 @@ type counted struct {
 	Identities *cache.Cache
 	Addresses  *ipcache.IPCache
 	Warnings   *health.Registry
+	Parser     *parser.Parser
 	Leases     *ipam.PodLeases
 	Exporter   *export.Exporter
 	Keeper     *upkeep.Keeper
@@ -83,10 +85,10 @@ type counted struct {
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
-	s := &metrics.Server{Addr: c.Addr, Aliases: c.Aliases, Log: m.Log, From: metrics.Sources{
+	s := &metrics.Server{Addr: c.Addr, FlowAddr: c.Flows, Aliases: c.Aliases, Log: m.Log, From: metrics.Sources{
 		Packets: m.Maps.Metrics, Connections: m.Maps, Endpoints: m.Endpoints, Policies: m.Policies,
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
-		Pools: m.Leases.Pools, Exported: m.Exporter.Counts,
+		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
 		ConntrackSize: m.Maps.CT4.Map().MaxEntries(), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
 		Repairs: map[string]func() uint64{"node": m.Keeper.Repairs, "policy": m.Maps.Slots.Repairs, "ipcache": m.Addresses.Repairs},
 	}}
@@ -97,7 +99,7 @@ func (c Config) newServer(m counted) *metrics.Server {
 		m.Proxy.OnProblem(s.Timings.ProxyProblem)
 		m.Policies.ObserveObjects(func(_, _ []*policytypes.Policy, _ uint64) { s.Timings.PolicyChanged() })
 	}
-	if c.Flows {
+	if c.Flows.IsValid() {
 		s.Flows = metrics.NewFlows(c.Context)
 	}
 	return s
