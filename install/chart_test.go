@@ -29,7 +29,7 @@ serviceCIDRs: ["fd00:96::/112", 10.96.0.0/16]
 kubeProxy: false
 apiServer: {host: "2001:db8::1"}
 masquerade: false
-metrics: {enabled: true}
+metrics: {enabled: true, flows: true}
 relay: {enabled: true, serverSecret: clients}
 proxy: {ownPod: false}
 cni: {portmap: false}
@@ -105,5 +105,6 @@ func TestTheAgentAcceptsTheSettingsOfTheChart(t *testing.T) {
 		assert.Equal(t, defaults, c.CNIExclusive)
 		assert.Equal(t, defaults, c.CNIPortmap)
 		assert.Equal(t, defaults, c.MetricsAddr == "")
+		assert.Equal(t, defaults, c.FlowMetricsAddr == "")
 	}
 }

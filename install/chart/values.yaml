@@ -45,7 +45,7 @@ operator:
 # The flows of all nodes at one address. Both Secrets hold ca.crt, tls.crt and tls.key.
 relay:
   enabled: false   # the agents then listen on port 4244 of their nodes
-  agentSecret: ""  # for agents and relay, with the DNS name weir-agent; empty: Helm makes one that lasts three years
+  agentSecret: ""  # for agents and relay, with the DNS name weir-agent; empty: the operator makes and renews one
   serverSecret: "" # for clients of the Service weir-relay; empty: no Service, so only kubectl port-forward reaches the relay
 
 # Metrics for Prometheus, on all addresses of the nodes and without authentication.
@@ -53,3 +53,5 @@ metrics:
   enabled: false
   agentPort: 9962
   operatorPort: 9963
+  flows: false # metrics of flows; independent of enabled
+  flowsPort: 9965

@@ -68,6 +68,9 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if .Values.metrics.enabled }}
 {{- $_ := set $settings "prometheus-serve-addr" (printf "[::]:%v" .Values.metrics.agentPort) }}
 {{- end }}
+{{- if .Values.metrics.flows }}
+{{- $_ := set $settings "flow-metrics-addr" (printf "[::]:%v" .Values.metrics.flowsPort) }}
+{{- end }}
 {{- if .Values.relay.enabled }}
 {{- $_ := set $settings "hubble-listen-address" "[::]:4244" }}
 {{- $_ := set $settings "hubble-tls-dir" "/etc/weir-flows" }}
@@ -110,12 +113,17 @@ workingDir: /plugins
 volumeMounts: [{name: cni-bin, mountPath: /plugins}]
 {{- end }}
 
+{{/* The items leave the authority's key out. */}}
+{{- define "weir.flowsSecret" -}}
+secretName: {{ .Values.relay.agentSecret | default "weir-flows" | quote }}, items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+{{- end }}
+
 {{- define "weir.volumes" -}}
 volumes:
 - {name: settings, configMap: {name: weir}}
 {{- if .Values.relay.enabled }}
 # Optional, because the issuer of the certificate may need the network of pods.
-- {name: flows, secret: {secretName: {{ .Values.relay.agentSecret | default "weir-flows" | quote }}, optional: true}}
+- {name: flows, secret: { {{- include "weir.flowsSecret" . }}, optional: true}}
 {{- end }}
 - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
 - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}

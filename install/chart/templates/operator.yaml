@@ -31,6 +31,9 @@ spec:
         {{- if .Values.metrics.enabled }}
         - --metrics-addr=:{{ .Values.metrics.operatorPort }}
         {{- end }}
+        {{- if and .Values.relay.enabled (not .Values.relay.agentSecret) }}
+        - --flows-secret=weir-flows
+        {{- end }}
         {{- include "weir.container" . | nindent 8 }}
         {{- if .Values.apiServer.host }}
         env:

@@ -31,6 +31,9 @@ kind: Role
 metadata: {name: weir-operator, namespace: {{ .Release.Namespace }}}
 rules:
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
+{{- if and .Values.relay.enabled (not .Values.relay.agentSecret) }}
+- {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-flows]}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -35,7 +35,7 @@ spec:
         - {name: server, mountPath: /etc/weir-relay, readOnly: true}
         {{- end }}
       volumes:
-      - {name: flows, secret: {secretName: {{ $relay.agentSecret | default "weir-flows" | quote }}}}
+      - {name: flows, secret: { {{- include "weir.flowsSecret" . }}}}
 {{- if $relay.serverSecret }}
       - {name: server, secret: {secretName: {{ quote $relay.serverSecret }}}}
 ---
@@ -48,15 +48,9 @@ spec:
 {{- end }}
 {{- if not $relay.agentSecret }}
 ---
+# The operator fills in this Secret and renews its certificates.
 apiVersion: v1
 kind: Secret
 metadata: {name: weir-flows, namespace: {{ .Release.Namespace }}}
-type: kubernetes.io/tls
-{{- with lookup "v1" "Secret" .Release.Namespace "weir-flows" }}
-data: {{ toJson .data }}
-{{- else }}
-{{- $own := genSelfSignedCert "weir-agent" nil (list "weir-agent") 1095 }}
-data: {ca.crt: {{ b64enc $own.Cert }}, tls.crt: {{ b64enc $own.Cert }}, tls.key: {{ b64enc $own.Key }}}
-{{- end }}
 {{- end }}
 {{- end }}
