@@ -59,9 +59,10 @@ type Manager struct {
 	changed chan struct{} // closed and replaced when one of the fields below changes
 	session *session      // nil: not connected
 	known   map[types.L7SetID]types.L7Set
-	asked   uint64 // counts the requests to send the policy
-	settled uint64 // the last request that the proxy has accepted or rejected
-	failure error  // nil while the proxy works
+	named   map[types.NameMatch]bool // the selectors that the proxy has accepted
+	asked   uint64                   // counts the requests to send the policy
+	settled uint64                   // the last request that the proxy has accepted or rejected
+	failure error                    // nil while the proxy works
 }
 
 // ErrRejected says that the proxy refused the policy and keeps its former one.
@@ -96,6 +97,17 @@ func (m *Manager) Prepare(ctx context.Context, sets []types.L7SetID) error {
 		return err
 	}
 	return ctx.Err()
+}
+
+// RefreshNames is PushNames, unless the proxy has accepted all the selectors already.
+func (m *Manager) RefreshNames(ctx context.Context, selectors []types.NameMatch) error {
+	m.mu.Lock()
+	missing := slices.ContainsFunc(selectors, func(s types.NameMatch) bool { return !m.named[s] })
+	m.mu.Unlock()
+	if !missing {
+		return nil
+	}
+	return m.PushNames(ctx)
 }
 
 // PushNames returns when the proxy has the current sets of names, or at once if none runs.
@@ -171,7 +183,7 @@ func (m *Manager) Run(ctx context.Context) {
 	for adopt := m.cfg.Host.Used(); ctx.Err() == nil; adopt = false {
 		needed := len(m.cfg.Sets()) > 0
 		if !needed && !adopt {
-			m.update(func() { m.failure, m.known = nil, nil })
+			m.update(func() { m.failure, m.known, m.named = nil, nil, nil })
 			select {
 			case <-m.wake:
 			case <-ctx.Done():
@@ -255,7 +267,12 @@ func (m *Manager) send(s *session) error {
 		if reply.Ack.Error != "" {
 			m.failure = fmt.Errorf("%w: rule %d: %s", ErrRejected, reply.Ack.Rule, reply.Ack.Error)
 		} else {
-			m.known = policy.Sets
+			m.known, m.named = policy.Sets, map[types.NameMatch]bool{}
+			for _, set := range policy.NameSets {
+				for _, selector := range set.Selectors {
+					m.named[selector] = true
+				}
+			}
 		}
 	})
 	return nil

@@ -122,12 +122,13 @@ type builder struct {
 	Maps     *pinned.Maps
 	Datapath *orchestrator.Orchestrator
 	Proxy    endpoint.Redirector
+	Names    endpoint.NameRefresher
 	IPCache  *ipcache.IPCache
 }
 
 func (c Config) newBuilder(m builder) *regenerator.Regenerator {
 	return regenerator.New(regenerator.Config{
-		Logger: m.Log, Queue: m.Queue, Redirects: m.Proxy,
+		Logger: m.Log, Queue: m.Queue, Redirects: m.Proxy, Names: m.Names,
 		Policy: resolver{m.Policies, m.Source}, Slots: m.Maps.Slots, Words: m.Maps.Config, Endpoints: m.Maps.LXC,
 		Datapath: regenerator.Datapath{Orchestrator: m.Datapath}, Addresses: m.IPCache, Connector: c.links(),
 		Conntrack: regenerator.Conntrack{IPv4: m.Maps.CT4, IPv6: m.Maps.CT6},

@@ -147,5 +147,5 @@ func (r resolver) Resolve(_ context.Context, row *endpoint.Row) (regenerator.Res
 	if err != nil {
 		return regenerator.Resolved{}, err
 	}
-	return regenerator.Resolved{Entries: answer.State, Revision: answer.Revision, Version: answer.Revision}, nil
+	return regenerator.Resolved{Entries: answer.State, Revision: answer.Revision, Version: answer.Revision, Names: endpoint.NameSelectors(answer.Policy)}, nil
 }

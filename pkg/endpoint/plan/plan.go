@@ -44,6 +44,8 @@ type Input struct {
 	PrefixIdentityDiffers bool
 	// Redirects counts the L7 sets of the wanted policy.
 	Redirects int
+	// Names counts its toFQDNs selectors.
+	Names int
 }
 
 // Step is one station that the build has to pass.
@@ -68,6 +70,9 @@ func Build(in Input) []Step {
 	load := loadReason(in)
 	if in.Redirects > 0 {
 		add(regeneration.StationRedirect, fmt.Sprintf("L7 sets: %d", in.Redirects))
+	}
+	if in.Names > 0 {
+		add(regeneration.StationFQDN, fmt.Sprintf("selectors: %d", in.Names))
 	}
 	add(regeneration.StationLoad, load)
 	add(regeneration.StationPolicySwap, policyReason(in))

@@ -78,7 +78,7 @@ func TestStationsAreDistinct(t *testing.T) {
 		}
 		seen[s] = true
 	}
-	if len(seen) != 18 {
+	if len(seen) != 19 {
 		t.Errorf("%d stations", len(seen))
 	}
 	if StationPlan.Next() != StationRedirect || Station("").Next() != StationCNIAdd || StationEvent.Next() != "" {

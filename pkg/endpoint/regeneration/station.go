@@ -17,6 +17,7 @@ const (
 	StationPolicyResolve Station = "policy.resolve"
 	StationPlan          Station = "plan"
 	StationRedirect      Station = "redirect"
+	StationFQDN          Station = "fqdn"
 	StationLoad          Station = "load"
 	StationPolicySwap    Station = "policy.swap"
 	StationAttach        Station = "attach"
@@ -42,7 +43,7 @@ func Stations() []Station {
 	return []Station{
 		StationCNIAdd, StationIPAMLease, StationLinkBuild, StationAPIAccept, StationCreated,
 		StationMetadata, StationIdentity, StationPolicyResolve, StationPlan, StationRedirect,
-		StationLoad, StationPolicySwap, StationAttach, StationExpose, StationReady,
+		StationFQDN, StationLoad, StationPolicySwap, StationAttach, StationExpose, StationReady,
 		StationCNIReply, StationPacket, StationEvent,
 	}
 }

@@ -110,6 +110,7 @@ func (w *work) prepare(ctx context.Context) ([]plan.Step, error) {
 		PolicyDiffers:         w.policyDiffers(),
 		PrefixIdentityDiffers: w.row.PrefixIdentities != w.prefixes,
 		Redirects:             len(w.r.derive(w.resolved.Entries).sets()),
+		Names:                 len(w.resolved.Names),
 	})
 	leave(nil)
 	return steps, nil
@@ -202,6 +203,8 @@ func (w *work) pass(ctx context.Context, s plan.Step) error {
 	switch s.Station {
 	case regeneration.StationRedirect:
 		err = w.r.cfg.Redirects.Prepare(ctx, w.r.derive(w.resolved.Entries).sets())
+	case regeneration.StationFQDN:
+		w.e.RefreshNames(ctx, w.r.cfg.Names, w.resolved.Names)
 	case regeneration.StationLoad:
 		err = w.load(ctx)
 	case regeneration.StationPolicySwap:

@@ -19,6 +19,7 @@ import (
 type Resolved struct {
 	Entries  map[policytypes.Key]policytypes.Entry // never changed
 	Revision uint64                                // of the repository
+	Names    []policytypes.NameMatch               // selectors of toFQDNs
 	// Version grows when the policies or the set of identities change, from which the
 	// entries are computed.
 	Version uint64
@@ -113,6 +114,7 @@ type Config struct {
 	Connector connector
 	Conntrack conntrack
 	Redirects endpoint.Redirector
+	Names     endpoint.NameRefresher
 
 	RetryMin time.Duration // before the first retry of a failed build; default 1 s
 	RetryMax time.Duration // longest wait; default 60 s

@@ -30,7 +30,7 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "proxy", Does: "the proxy for HTTP and DNS rules",
-		Provide: []any{c.newManager, func(m *proxy.Manager) endpoint.Redirector { return m }},
+		Provide: []any{c.newManager, func(m *proxy.Manager) (endpoint.Redirector, endpoint.NameRefresher) { return m, m }},
 		Invoke: []any{func(n *fqdn.Manager, m *proxy.Manager, maps *pinned.Maps) {
 			n.Connect(names{m, proxy.Host{Maps: maps}})
 		}},
