@@ -58,6 +58,7 @@ func aliases() []alias {
 		as("cilium_api_process_time_seconds", "api_request_seconds"),
 		as("cilium_agent_api_process_time_seconds", "api_request_seconds"),
 		as("cilium_fqdn_selectors", "fqdn_selectors"),
+		as("cilium_fqdn_gc_deletions_total", "fqdn_gc_deletions_total"),
 		as("cilium_kubernetes_events_received_total", "kubernetes_events_total", move("kind", "scope", words())),
 		as("cilium_k8s_client_api_calls_total", "kubernetes_requests_total", set("method", "GET"), move("status", "return_code", words())),
 		as("cilium_event_ts", "last_event_timestamp_seconds"),

@@ -115,7 +115,7 @@ func (s *Server) registry(at netip.AddrPort) *prometheus.Registry {
 	}
 	r.MustRegister(collector{s.From})
 	if t := s.Timings; t != nil {
-		r.MustRegister(t.builds, t.duration, t.delay, t.changes, t.late, t.restart)
+		r.MustRegister(t.builds, t.duration, t.delay, t.changes, t.late, t.expired, t.restart)
 	}
 	if c := s.Calls; c != nil {
 		r.MustRegister(c.writes, c.sweeps, c.requests, c.events, c.sweepTime, c.apiTime, c.lastEvent)

@@ -16,6 +16,7 @@ type Timings struct {
 	builds          *prometheus.CounterVec
 	duration, delay prometheus.Histogram
 	changes, late   prometheus.Counter
+	expired         prometheus.Counter
 	restart         prometheus.Gauge
 
 	building, behind sync.Map // time.Time by endpoint id: since when it is built, and lacks a policy
@@ -32,6 +33,7 @@ func NewTimings() *Timings {
 		delay:    histogram("weir_policy_delay_seconds", "Time from a change of an endpoint's policy until it is in force."),
 		changes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "weir_policy_changes_total", Help: "Policy objects that were added, changed or deleted."}),
 		late:     prometheus.NewCounter(prometheus.CounterOpts{Name: "weir_dns_hold_timeouts_total", Help: "DNS answers that the proxy released before their addresses were allowed."}),
+		expired:  prometheus.NewCounter(prometheus.CounterOpts{Name: "weir_fqdn_gc_deletions_total", Help: "Learned addresses that were removed because they expired or lost their last selector."}),
 		restart:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "weir_restart_seconds", Help: "Time from the agent's start until it had restored its endpoints; 0 before that."}),
 	}
 	t.builds.WithLabelValues("success")
@@ -47,8 +49,11 @@ func (t *Timings) PolicyChanged() { t.changes.Inc() }
 
 // ProxyProblem counts further occurrences of a problem of the proxy.
 func (t *Timings) ProxyProblem(p wire.Problem, more uint64) {
-	if p == wire.NamesLate {
+	switch p {
+	case wire.NamesLate:
 		t.late.Add(float64(more))
+	case wire.NamesExpired:
+		t.expired.Add(float64(more))
 	}
 }
 

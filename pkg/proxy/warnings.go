@@ -37,6 +37,7 @@ func (m *Manager) warn(failure error) {
 var problemTexts = map[wire.Problem]struct{ text, next string }{
 	wire.LogLost:        {"access records were lost", "give the agent more CPU"},
 	wire.Overloaded:     {"connections or queries were over a limit", "find the busiest client with: weir observe"},
+	wire.OutOfMemory:    {"HTTP connections were closed at the proxy's memory limit", "find the busiest client with: weir observe; or raise the proxy's GOMEMLIMIT"},
 	wire.UnknownFlow:    {"flows were closed because the kernel had evicted their rows", "if this goes on, raise conntrack-entries and reboot the node"},
 	wire.UnknownSet:     {"requests were refused because their rules had not reached the proxy", "if this goes on, restart the agent"},
 	wire.NamesLate:      {"DNS answers were released before their addresses were allowed", "give the agent more CPU"},

@@ -78,6 +78,9 @@ func run(ctx context.Context, o options, log *slog.Logger) error {
 	log.Info("serving", "socket", o.socket, "max-connections", connections, "max-queries", queries)
 	go p.report()
 	go p.maintain()
+	go p.limitMemory()
+	go adaptThreads()
+	go deepStack(8)
 	select {
 	case <-ctx.Done():
 		_ = p.retire(nil) // only a hand-over can fail

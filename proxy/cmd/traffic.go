@@ -67,7 +67,7 @@ func (p *proxy) admit(conn net.Conn) {
 	t := guard.Tuple{Client: c.RemoteAddr().(*net.TCPAddr).AddrPort(), Server: c.LocalAddr().(*net.TCPAddr).AddrPort()}
 	if !p.connections.Take(t) {
 		p.guard.Count(wire.Overloaded)
-		reset(c)
+		socket.Quick(c).Reset()
 		return
 	}
 	done := func() { p.connections.Release(t) }
@@ -76,10 +76,10 @@ func (p *proxy) admit(conn net.Conn) {
 		case types.ParserHTTP:
 			p.http.Serve(c, flow, done)
 		case types.ParserDNS:
-			p.dns.ServeTCP(c, flow)
+			p.dns.ServeTCP(socket.Quick(c), flow)
 			done()
 		default:
-			reset(c)
+			socket.Quick(c).Reset()
 			done()
 		}
 	}()
@@ -107,9 +107,4 @@ func (p *proxy) parserOf(flow *guard.Flow) types.Parser {
 		p.guard.Log(a)
 	}
 	return parser
-}
-
-func reset(c *net.TCPConn) {
-	_ = c.SetLinger(0) // without it the client sees an orderly close
-	c.Close()
 }

@@ -24,48 +24,14 @@ import (
 // counts; run it with -benchtime=1x.
 func BenchmarkProxy(b *testing.B) {
 	l := startNamesLab(b, testutils.Kernel(b, testutils.Tool("ip"), testutils.Tool("dnsmasq")))
+	l.apply(strings.Replace(nameRules, "  egress:\n", speedRules, 1))
+	l.startSpeedServers(b)
+	l.compareSpeed(b)
+	b.Run("memory", l.measureMemory)
+}
+
+func (l *namesLab) measureMemory(b *testing.B) {
 	web, outside := netip.AddrPortFrom(l.lookUp(b, siteName(1))[0], 80), l.Record.Hosts[0].Addresses[0]
-	query := func(c net.Conn) func() error {
-		return func() error { _, err := resolveOn(c, siteName(1), 0); return err }
-	}
-	for _, row := range []struct {
-		name, network string
-		to            netip.AddrPort
-		client        func(net.Conn) func() error
-	}{
-		{"HTTP", "tcp", web, func(c net.Conn) func() error {
-			return func() error { _, err := askHTTP1(c, "ok"); return err }
-		}},
-		{"gRPC", "tcp", web, func(c net.Conn) func() error {
-			client := h2c(c)
-			return func() error {
-				_, err := bodyOf(client.Post("http://server/ok/x", "application/grpc", bytes.NewReader(make([]byte, 5))))
-				return err
-			}
-		}},
-		{"DNS-UDP", "udp", at(l.dns, 0, 53), query},
-		{"DNS-TCP", "tcp", at(l.dns, 0, 53), query},
-	} {
-		b.Run(row.name, func(b *testing.B) {
-			var times [2][]time.Duration
-			for round := range 100 { // alternating, so that both meet the same load
-				from := l.neighbour
-				if round%2 == 1 {
-					from = l.client
-				}
-				c := connect(b, from.Netns, row.network, row.to)
-				ask := row.client(c)
-				require.NoError(b, ask())
-				for range 90 { // dnsmasq closes a connection after 100
-					start := time.Now()
-					require.NoError(b, ask())
-					times[round%2] = append(times[round%2], time.Since(start))
-				}
-				c.Close()
-			}
-			b.ReportMetric(reportTimes(b, "proxy", times[1])/reportTimes(b, "direct", times[0]), "x-direct")
-		})
-	}
 	l.apply(strings.Replace(nameRules, "toEndpoints: [{matchLabels: {pod: dns}}]", fmt.Sprintf("toCIDR: [%s/32]", outside), 1))
 	b.Run("10000-names", func(b *testing.B) {
 		c := connect(b, l.client.Netns, "udp", netip.AddrPortFrom(outside, 53))

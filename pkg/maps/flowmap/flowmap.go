@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"unsafe"
 
 	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/bpf"
 )
@@ -92,10 +94,25 @@ func (m *Map) Get(client, server netip.AddrPort, protocol uint8) (_ Row, found b
 		binary.BigEndian.PutUint16(k.Port[i][:], end.Port())
 	}
 	var r row
-	if err := m.m.Lookup(&k, &r); errors.Is(err, ebpf.ErrKeyNotExist) {
+	if err := m.lookup(&k, &r); err == unix.ENOENT {
 		return Row{}, false, nil
-	} else if err != nil {
+	} else if err != 0 {
 		return Row{}, false, fmt.Errorf("read the row of %s to %s: %w", client, server, err)
 	}
 	return Row{r.Identity[0], r.Identity[1], r.side(0), r.side(1), r.Revision == [2]uint32{}}, true, nil
+}
+
+// lookup is ebpf.Map.Lookup by a raw system call, which does not wake the runtime's monitor
+// thread: the proxy reads a row for each request. It needs pointers of 64 bits.
+func (m *Map) lookup(k *key, r *row) unix.Errno {
+	if uintptr(m.m.KeySize()) != unsafe.Sizeof(*k) || uintptr(m.m.ValueSize()) != unsafe.Sizeof(*r) {
+		return unix.EINVAL
+	}
+	attr := struct {
+		fd, _ uint32
+		key   *key
+		value *row
+	}{fd: uint32(m.m.FD()), key: k, value: r}
+	_, _, errno := unix.RawSyscall(unix.SYS_BPF, unix.BPF_MAP_LOOKUP_ELEM, uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr))
+	return errno
 }

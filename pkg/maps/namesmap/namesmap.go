@@ -2,6 +2,8 @@ package namesmap
 
 import (
 	"net/netip"
+	"sync"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
@@ -23,7 +25,10 @@ type Entry struct {
 }
 
 // Now returns the seconds of CLOCK_MONOTONIC.
-func Now() uint32 { return uint32(bpf.FlowTime().Seconds()) }
+func Now() uint32 { return uint32(time.Since(clockStart()).Seconds()) }
+
+// clockStart is the zero of CLOCK_MONOTONIC. Package time reads that clock without a system call.
+var clockStart = sync.OnceValue(func() time.Time { return time.Now().Add(-bpf.FlowTime()) })
 
 // key is struct endpoint_key.
 type key struct {

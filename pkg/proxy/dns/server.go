@@ -62,8 +62,8 @@ type query struct {
 	echo    []byte // header and question
 	reply   func([]byte)
 	sides   []guard.Side
-	trusted bool        // the answer may teach names
-	timeout *time.Timer // set by session.add
+	trusted bool      // the answer may teach names
+	sent    time.Time // set by session.add
 }
 
 // begin returns nil for a message that must be dropped.

@@ -1,22 +1,23 @@
 package dns
 
 import (
-	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
 // session is a socket to a server, with the queries that wait for an answer on it.
 type session struct {
 	server *Server
-	conn   net.Conn
+	conn   *socket.Conn
 	held   sync.WaitGroup
 
 	mu      sync.Mutex
-	waiting []*query // oldest first; ids may repeat
+	waiting []*query    // oldest first; ids may repeat
+	timer   *time.Timer // runs expire; not nil while a query waits
 	ended   bool
 }
 
@@ -28,12 +29,23 @@ func (s *session) add(q *query) bool {
 		return false
 	}
 	s.waiting = append(s.waiting, q)
-	q.timeout = time.AfterFunc(queryTimeout, func() {
-		if s.take(func(other *query) bool { return other == q }) != nil {
-			s.server.finish(q, nil, wire.DNS{RCode: noAnswer}, "the server did not answer")
-		}
-	})
+	if q.sent = time.Now(); s.timer == nil {
+		s.timer = time.AfterFunc(queryTimeout, s.expire)
+	}
 	return true
+}
+
+// expire ends the queries that have waited too long.
+func (s *session) expire() {
+	late := func(q *query) bool { return time.Since(q.sent) >= queryTimeout }
+	for q := s.take(late); q != nil; q = s.take(late) {
+		s.server.finish(q, nil, wire.DNS{RCode: noAnswer}, "the server did not answer")
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.timer = nil; len(s.waiting) > 0 {
+		s.timer = time.AfterFunc(queryTimeout-time.Since(s.waiting[0].sent), s.expire)
+	}
 }
 
 // take removes and returns the oldest query that matches, or nil.
@@ -45,7 +57,6 @@ func (s *session) take(matches func(*query) bool) *query {
 		return nil
 	}
 	q := s.waiting[i]
-	q.timeout.Stop()
 	s.waiting = slices.Delete(s.waiting, i, i+1)
 	return q
 }
@@ -65,7 +76,9 @@ func (s *session) receive(data []byte) bool {
 func (s *session) endIfIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ended = len(s.waiting) == 0
+	if s.ended = len(s.waiting) == 0; s.ended && s.timer != nil {
+		s.timer.Stop()
+	}
 	return s.ended
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/proxy/guard"
+	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
@@ -43,7 +44,7 @@ func (s *Server) ServeTCP(client net.Conn, flow *guard.Flow) {
 				s.unreachable(q)
 				return
 			}
-			u = &session{server: s, conn: conn}
+			u = &session{server: s, conn: socket.Quick(conn)}
 			reader.Go(func() { u.readTCP(client) })
 		}
 		if !u.add(q) {
@@ -53,7 +54,7 @@ func (s *Server) ServeTCP(client net.Conn, flow *guard.Flow) {
 		writeMessage(u.conn, data)
 	}
 	if u != nil { // a client that has closed only its own half still gets its answers
-		_ = u.conn.(*net.TCPConn).CloseWrite()
+		_ = u.conn.CloseWrite()
 		defer time.AfterFunc(queryTimeout, func() { u.conn.Close() }).Stop()
 		reader.Wait()
 	}
@@ -92,8 +93,8 @@ func readMessage(c net.Conn) ([]byte, error) {
 // writeMessage closes c if the write fails, which ends its reader.
 func writeMessage(c net.Conn, data []byte) {
 	_ = c.SetWriteDeadline(time.Now().Add(queryTimeout))
-	_ = c.SetReadDeadline(time.Now().Add(idleTimeout))
 	if _, err := c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(data))), data...)); err != nil {
 		c.Close()
 	}
+	_ = c.SetReadDeadline(time.Now().Add(idleTimeout))
 }

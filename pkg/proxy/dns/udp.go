@@ -5,22 +5,18 @@ package dns
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/weirnet/weir/pkg/proxy/guard"
+	"github.com/weirnet/weir/pkg/proxy/socket"
 )
 
 // linger is the time after which a UDP session first checks whether it is idle. Most clients use
 // a port for one lookup.
 const linger = 100 * time.Millisecond
-
-var buffers = sync.Pool{New: func() any { return new([1 << 16]byte) }}
 
 // ServeUDP handles one datagram of a client. It neither blocks nor keeps data.
 func (s *Server) ServeUDP(client, server netip.AddrPort, data []byte) {
@@ -64,7 +60,7 @@ func (s *Server) joinSession(q *query) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &session{server: s, conn: conn}
+	u := &session{server: s, conn: socket.Quick(conn)}
 	u.add(q)
 	s.udp[t] = u
 	go func() {
@@ -79,26 +75,11 @@ func (s *Server) joinSession(q *query) (*session, error) {
 	return u, nil
 }
 
-// readUDP receives answers until the session is idle or the socket fails. It holds a buffer
-// only while a datagram is there, because thousands of sessions may wait.
+// readUDP receives answers until the session is idle or the socket fails.
 func (s *session) readUDP() {
-	raw, err := s.conn.(*net.UDPConn).SyscallConn()
-	if err != nil {
-		return
-	}
 	for wait := linger; ; wait = min(2*wait, time.Second) {
-		_ = s.conn.SetReadDeadline(time.Now().Add(wait)) // if this fails, so does Read
-		err := raw.Read(func(fd uintptr) (failed bool) {
-			buffer := buffers.Get().(*[1 << 16]byte)
-			defer buffers.Put(buffer)
-			for {
-				n, err := syscall.Read(int(fd), buffer[:])
-				if err != nil {
-					return err != syscall.EAGAIN
-				}
-				s.receive(buffer[:n])
-			}
-		})
+		_ = s.conn.SetReadDeadline(time.Now().Add(wait)) // if this fails, so does the read
+		err := s.conn.ReadEach(func(data []byte) { s.receive(data) })
 		if !errors.Is(err, os.ErrDeadlineExceeded) || s.endIfIdle() {
 			return
 		}

@@ -59,6 +59,9 @@ func relay(w http.ResponseWriter, answer *http.Response) {
 			panic(http.ErrAbortHandler) // the client must see that the answer is incomplete
 		}
 	}
+	if answer.ProtoMajor == 1 && answer.ContentLength > 0 {
+		flusher.Flush() // the client need not wait for the clean-up
+	}
 	buffers.Put(buffer)
 	for name, values := range answer.Trailer {
 		h[http.TrailerPrefix+name] = values

@@ -42,8 +42,10 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.config.Requests.Release(c.flow.Tuple)
+	c.requests.Add(1)
+	defer c.requests.Add(-1)
 
-	out, request, err := normalise(r, c.flow.Server.String())
+	out, request, err := normalise(r, c.address)
 	if err != nil {
 		fail(first, http.StatusBadRequest, err.Error())
 		return
@@ -68,7 +70,11 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		out.Header["User-Agent"] = nil // otherwise net/http adds its own
 	}
 
-	answer, err := c.roundTrip(out, r.ProtoMajor == 2)
+	roundTrip := c.roundTrip1
+	if r.ProtoMajor == 2 {
+		roundTrip = c.roundTrip2
+	}
+	answer, err := roundTrip(out)
 	upload, _ := out.Body.(*body)
 	if err != nil && upload != nil && upload.broken.Load() {
 		fail(sides, http.StatusBadRequest, "the body is malformed or incomplete")
@@ -80,7 +86,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	}
 	defer answer.Body.Close()
 	server, isTunnel := answer.Body.(io.ReadWriteCloser)
-	if answer.StatusCode < http.StatusOK && !(isTunnel && isWebSocket(out.Header) && isWebSocket(answer.Header)) {
+	if answer.StatusCode < http.StatusOK && !(answer.StatusCode == http.StatusSwitchingProtocols && isTunnel && isWebSocket(out.Header) && isWebSocket(answer.Header)) {
 		fail(sides, http.StatusBadGateway, "the server switched to a protocol that was not requested")
 		return
 	}
@@ -143,11 +149,33 @@ func normalise(r *http.Request, server string) (*http.Request, l7.Request, error
 type body struct {
 	io.Reader
 	done, broken atomic.Bool
+	wanted       chan bool // by the server; nil unless the client expects status 100
+	begun        bool
+}
+
+// decide ends the wait for status 100. b may be nil.
+func (b *body) decide(wanted bool) {
+	if b != nil {
+		select {
+		case b.wanted <- wanted:
+		default:
+		}
+	}
 }
 
 func (b *body) Read(p []byte) (int, error) {
 	if b.done.Load() {
 		return 0, io.EOF
+	}
+	if b.wanted != nil && !b.begun { // the first read sends status 100 to the client
+		select {
+		case wanted := <-b.wanted:
+			if !wanted {
+				return 0, errors.New("the server does not want the body")
+			}
+		case <-time.After(continueWait):
+		}
+		b.begun = true
 	}
 	n, err := b.Reader.Read(p)
 	b.done.Store(err == io.EOF)

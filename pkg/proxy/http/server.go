@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/netip"
 	"strconv"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/proxy/guard"
+	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
@@ -41,6 +41,7 @@ type Server struct {
 	config   Config
 	server   *http.Server
 	draining atomic.Bool
+	conns    sync.Map // its keys are the open *conn
 }
 
 type connKey struct{}
@@ -70,10 +71,11 @@ const streamWindow = 256 << 10
 
 // Serve serves a connection in the background, and calls done when it has closed it.
 func (s *Server) Serve(client *net.TCPConn, flow *guard.Flow, done func()) {
-	c := &conn{TCPConn: client, server: s, flow: flow}
+	c := &conn{batcher: batcher{Conn: socket.Quick(client)}, server: s, flow: flow, address: flow.Server.String()}
 	var cancel func()
 	c.ctx, cancel = context.WithCancel(context.Background())
-	c.closed = sync.OnceFunc(func() { cancel(); done() })
+	c.closed = sync.OnceFunc(func() { s.conns.Delete(c); cancel(); done() })
+	s.conns.Store(c, nil)
 	_ = s.server.Serve(&oneConn{c}) // it returns at the second Accept
 }
 
@@ -95,21 +97,30 @@ func (l *oneConn) Addr() net.Addr { return &net.TCPAddr{} }
 
 // conn is the connection of a client.
 type conn struct {
-	*net.TCPConn
+	batcher
 	server *Server
 	flow   *guard.Flow
 	ctx    context.Context // ends with the connection
 	closed func()
 
+	address   string // of the server
+	idle      idle   // only HTTP/1 uses it
 	first     sync.Once
-	transport *http.Transport
-	turn      chan struct{} // holds a value while an HTTP/2 request waits for its stream
-	handled   atomic.Bool   // a request has reached serveRequest
+	transport *http.Transport // only HTTP/2 uses it
+	turn      chan struct{}   // holds a value while an HTTP/2 request waits for its stream
+	handled   atomic.Bool     // a request has reached serveRequest
+	requests  atomic.Int32    // in progress
 }
 
 func (c *conn) Close() error {
 	defer c.closed()
-	return c.TCPConn.Close()
+	return c.batcher.Close()
+}
+
+// abort resets the connection, so that the client cannot take a part of an answer for the whole.
+func (c *conn) abort() {
+	c.Reset()
+	c.closed()
 }
 
 // Write logs the answer of net/http to a first request that it cannot read, such as a TLS
@@ -121,56 +132,27 @@ func (c *conn) Write(p []byte) (int, error) {
 			c.server.log(sides[:1], wire.HTTP{Status: status}, "the client sent no valid HTTP request; HTTP rules cannot read TLS")
 		}
 	}
-	return c.TCPConn.Write(p)
-}
-
-// roundTrip sends a request to the connection's original destination.
-func (c *conn) roundTrip(r *http.Request, http2 bool) (*http.Response, error) {
-	c.first.Do(func() {
-		c.transport = &http.Transport{
-			DialContext:            c.dial,
-			DisableCompression:     true,
-			ExpectContinueTimeout:  time.Second,
-			MaxResponseHeaderBytes: maxAnswerHead,
-			MaxConnsPerHost:        1,
-			Protocols:              new(http.Protocols),
-			// Streams beyond the limit of the server wait, as they would without the proxy.
-			HTTP2: &http.HTTP2Config{StrictMaxConcurrentRequests: true, MaxReceiveBufferPerStream: streamWindow},
-		}
-		c.transport.Protocols.SetHTTP1(!http2)
-		c.transport.Protocols.SetUnencryptedHTTP2(http2)
-		c.turn = make(chan struct{}, 1)
-	})
-	if http2 {
-		// net/http counts waiting requests as open streams, and deadlocks if they fill the
-		// server's limit. So only one request at a time may wait there.
-		select {
-		case c.turn <- struct{}{}:
-		case <-r.Context().Done():
-			return nil, r.Context().Err()
-		}
-		next := sync.OnceFunc(func() { <-c.turn })
-		defer next()
-		r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{WroteHeaders: next}))
-	}
-	return c.transport.RoundTrip(r)
+	return c.batcher.Write(p)
 }
 
 // upstream is a connection to the server. It ends with the client's at the latest.
 type upstream struct {
-	*net.TCPConn
+	batcher
 	forget func() bool
 }
 
-func (u upstream) Close() error {
+func (u *upstream) Close() error {
 	u.forget()
-	return u.TCPConn.Close()
+	return u.batcher.Close()
 }
 
-func (c *conn) dial(context.Context, string, string) (net.Conn, error) {
-	u, err := c.server.config.Dial(c.ctx, "tcp", c.flow.Client, c.flow.Server)
+func (c *conn) dial(ctx context.Context) (*upstream, error) {
+	u, err := c.server.config.Dial(ctx, "tcp", c.flow.Client, c.flow.Server)
 	if err != nil {
 		return nil, err
 	}
-	return &upstream{u.(*net.TCPConn), context.AfterFunc(c.ctx, func() { u.Close() })}, nil
+	server := &upstream{batcher: batcher{Conn: socket.Quick(u)}}
+	server.http2.Store(c.http2.Load())
+	server.forget = context.AfterFunc(c.ctx, func() { server.batcher.Close() })
+	return server, nil
 }

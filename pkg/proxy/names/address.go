@@ -85,6 +85,7 @@ func (t *Table) sync(addrs []netip.Addr, now uint32) (asked bool) {
 	if len(gone) > 0 && t.config.Kernel.Delete(gone...) == nil {
 		for _, addr := range gone {
 			delete(t.addresses, addr)
+			t.config.Count(wire.NamesExpired)
 		}
 	}
 	if len(puts) > 0 {

@@ -133,7 +133,7 @@ func (t *Table) Learn(answer wire.Answer) (hold func()) {
 	for _, name := range answer.Names {
 		selectors = append(selectors, t.sets.matching(name)...)
 	}
-	if len(selectors) == 0 {
+	if len(selectors) == 0 || t.covers(answer.Addrs, selectors, expires) {
 		return nil
 	}
 	for _, addr := range answer.Addrs {
@@ -149,6 +149,18 @@ func (t *Table) Learn(answer wire.Answer) (hold func()) {
 	}
 	t.held++
 	return func() { t.wait(answer.Addrs, selectors) }
+}
+
+// covers reports whether an earlier answer has done all the work of this one.
+func (t *Table) covers(addrs []netip.Addr, selectors []types.NameMatch, expires uint32) bool {
+	for _, addr := range addrs {
+		for _, s := range selectors {
+			if a := t.addresses[addr]; a == nil || a.expires[s] < expires || a.entry.Expires < expires || !slices.Contains(a.written, s) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // usable reports whether the kernel has the selectors for the addresses, except for those

@@ -1,27 +1,33 @@
 package wire
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
 const sendTimeout = 5 * time.Second
 
+// format is that of encoding/json, without its second pass over the input.
+var format = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
+
 // Conn sends and receives messages. Any goroutine may Send; only one may Receive.
 type Conn struct {
 	net.Conn
-	decoder *json.Decoder
+	decoder *jsontext.Decoder
 }
 
 // NewConn takes over c.
-func NewConn(c net.Conn) *Conn { return &Conn{c, json.NewDecoder(c)} }
+func NewConn(c net.Conn) *Conn { return &Conn{c, jsontext.NewDecoder(c, format)} }
 
 // Send writes m. If that fails or takes more than 5 seconds, it closes the connection,
 // because a part of the message may have been written.
 func (c *Conn) Send(m Message) error {
-	line, err := json.Marshal(m)
+	line, err := json.Marshal(m, format)
 	if err != nil {
 		return fmt.Errorf("encode a message: %w", err)
 	}
@@ -36,6 +42,6 @@ func (c *Conn) Send(m Message) error {
 
 // Receive waits for the next message. After an error the connection is unusable.
 func (c *Conn) Receive() (m Message, err error) {
-	err = c.decoder.Decode(&m)
+	err = json.UnmarshalDecode(c.decoder, &m)
 	return m, err
 }

@@ -83,11 +83,13 @@ type Problem string
 const (
 	LogLost        Problem = "log-lost"        // an access record found the queue full
 	Overloaded     Problem = "overloaded"      // a connection or a query was over a limit
+	OutOfMemory    Problem = "out-of-memory"   // an HTTP connection was closed at the memory limit
 	UnknownFlow    Problem = "unknown-flow"    // the kernel had evicted the row of a flow
 	UnknownSet     Problem = "unknown-set"     // a flow named a set that the Policy lacks
 	DNSMalformed   Problem = "dns-malformed"   // a message could not be parsed
 	NamesLate      Problem = "names-late"      // an answer left before the kernel knew its addresses
 	NamesFull      Problem = "names-full"      // an address was not learned because of a limit
+	NamesExpired   Problem = "names-expired"   // an address left weir_names; this is normal
 	NamesUntrusted Problem = "names-untrusted" // a selected name came from a server that may not teach
 )
 
