@@ -186,3 +186,16 @@ func TestWantedNamesAreSentAndProblemsAreToldForAWhile(t *testing.T) {
 		require.Empty(t, f.warnings())
 	})
 }
+
+func TestTheStationFQDNWaitsOnlyForSelectorsThatTheProxyLacks(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		require.NoError(t, f.prepare(t, 1))
+		synctest.Wait()
+		set, _ := f.Want(t.Context(), []types.NameMatch{"a.test"})
+		require.NoError(t, f.m.RefreshNames(t.Context(), set.Selectors))
+		require.Equal(t, []types.NameSet{set}, f.state().policy.NameSets)
+		f.with(func() { f.stuck = true })
+		require.NoError(t, f.m.RefreshNames(t.Context(), set.Selectors))
+		require.ErrorIs(t, f.m.RefreshNames(t.Context(), []types.NameMatch{"b.test"}), errSilent)
+	})
+}

@@ -7,6 +7,7 @@
 // how policy grows with identities, lines, endpoints and prefixes. It also measures how
 // much one more pod or policy costs on a node with 20,000 remote pods and 50,000 prefixes,
 // connections through a cluster IP against direct ones, and two readers of flows against none.
+// Plain flows on a node with L7 rules are compared with those on a node without.
 // The result is one table of ratios, and the same as JSON in build/bench.json. -only
 // measures one part. -before compares with the binaries of another version instead.
 //

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -27,12 +30,14 @@ func BenchmarkProxy(b *testing.B) {
 	l.apply(strings.Replace(nameRules, "  egress:\n", speedRules, 1))
 	l.startSpeedServers(b)
 	l.compareSpeed(b)
+	b.Run("query-rate", l.measureQueryRate)
 	b.Run("memory", l.measureMemory)
 }
 
 func (l *namesLab) measureMemory(b *testing.B) {
-	web, outside := netip.AddrPortFrom(l.lookUp(b, siteName(1))[0], 80), l.Record.Hosts[0].Addresses[0]
-	l.apply(strings.Replace(nameRules, "toEndpoints: [{matchLabels: {pod: dns}}]", fmt.Sprintf("toCIDR: [%s/32]", outside), 1))
+	outside := l.Record.Hosts[0].Addresses[0]
+	rules := strings.NewReplacer("toEndpoints: [{matchLabels: {pod: dns}}]", fmt.Sprintf("toCIDR: [%s/32]", outside), "{matchLabels: {pod: client}}", "{}").Replace(nameRules)
+	l.apply(strings.Replace(rules, "  egress:\n", speedRules, 1))
 	b.Run("10000-names", func(b *testing.B) {
 		c := connect(b, l.client.Netns, "udp", netip.AddrPortFrom(outside, 53))
 		log := l.takeAccessLog(b)
@@ -51,15 +56,18 @@ func (l *namesLab) measureMemory(b *testing.B) {
 		reportTimes(b, "hold", held)
 		l.reportMemory(b)
 	})
-	b.Run("and-connections", func(b *testing.B) {
+	b.Run("and-10000-connections", func(b *testing.B) {
 		var files syscall.Rlimit
 		require.NoError(b, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
-		count := min(10_000, files.Cur/13) // within the share of one client
-		for range count {
-			_, err := askHTTP1(connect(b, l.client.Netns, "tcp", web), "ok")
+		room := int(files.Cur/12-10) * 4 // of one proxy, for four client addresses
+		for n := range 10_000 {
+			if n > 0 && n%room == 0 {
+				l.addProxy(b)
+			}
+			from := []*lab.AttachedPod{l.client, l.neighbour}[n%2]
+			_, err := askHTTP1(connect(b, from.Netns, "tcp", at(l.dns, n/2%2, speedHTTP)), "ok")
 			require.NoError(b, err)
 		}
-		b.ReportMetric(float64(count), "connections")
 		l.reportMemory(b)
 	})
 	require.NoError(b, l.StartReady(box.WaitReady)) // for the deletion of the pods
@@ -100,11 +108,33 @@ func reportTimes(b *testing.B, name string, times []time.Duration) float64 {
 	return percentile(50)
 }
 
-func (l *namesLab) reportMemory(b *testing.B) {
-	pages, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", l.proxyPID(b)))
-	var size, resident int
-	_, err := fmt.Sscan(string(pages), &size, &resident)
+func (l *namesLab) allProxies() []int {
+	return (&proxy.Process{RunDir: filepath.Join(l.Dir(), "run")}).PIDs()
+}
+
+// addProxy starts a successor, while the former proxy keeps its connections. So the benchmark
+// also runs where the limit of open files is too low for one process; the sum is an upper bound.
+func (l *namesLab) addProxy(b *testing.B) {
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", l.allProxies()[0]))
 	require.NoError(b, err)
+	args := slices.DeleteFunc(strings.Split(string(line), "\x00"), func(arg string) bool { return arg == "" || arg == "--netns=" })
+	ready := filepath.Join(b.TempDir(), "ready")
+	next := &exec.Cmd{Path: box.Binary(b, "weir-proxy"), Args: append(args, "--ready-file", ready), Dir: filepath.Join(l.Dir(), "run")}
+	require.NoError(b, next.Start())
+	b.Cleanup(func() { next.Process.Kill(); next.Wait() })
+	eventually(b, func() error { _, err := os.Stat(ready); return err })
+}
+
+func (l *namesLab) reportMemory(b *testing.B) {
+	total, pids := 0, l.allProxies()
+	for _, pid := range pids {
+		pages, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+		var size, resident int
+		_, err := fmt.Sscan(string(pages), &size, &resident)
+		require.NoError(b, err)
+		total += resident
+	}
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(float64(resident*os.Getpagesize()>>20), "MiB")
+	b.ReportMetric(float64(total*os.Getpagesize()>>20), "MiB")
+	b.ReportMetric(float64(len(pids)), "processes")
 }

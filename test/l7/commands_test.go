@@ -13,6 +13,12 @@ import (
 
 func (l *namesLab) commands(t *testing.T) {
 	addr := l.lookUp(t, siteName(40))[0].String()
+	stations, err := l.Agent.EndpointTimeline(t.Context(), "pod-name:t/client")
+	assert.NoError(t, err)
+	assert.Regexp(t, `redirect.*fqdn.*policy\.swap`, stations)
+	stations, err = l.Agent.EndpointTimeline(t.Context(), "pod-name:t/neighbour")
+	assert.NoError(t, err)
+	assert.NotRegexp(t, "fqdn", stations)
 	for _, c := range []struct {
 		args, want string
 		code       int

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/proxy/socket"
 )
 
 const (
@@ -124,14 +125,17 @@ func (l *namesLab) compareSpeed(b *testing.B) {
 			return row.client(b, connect(b, pods[pod].Netns, row.network, at(l.dns, 0, row.port)))
 		}
 		b.Run("latency/"+row.name, func(b *testing.B) {
-			ask := []func() error{open(b, 0), open(b, 1)}
-			var times [2][]time.Duration
-			for n := range 4000 {
-				pod, start := n/100%2, time.Now() // alternating, so that both meet the same load
-				require.NoError(b, ask[pod]())
-				times[pod] = append(times[pod], time.Since(start))
+			relayed := throughRelay(b, l.neighbour.Netns, connect(b, l.neighbour.Netns, row.network, at(l.dns, 0, row.port)))
+			ask := []func() error{open(b, 0), open(b, 1), row.client(b, relayed)}
+			var times [3][]time.Duration
+			for n := range 9000 {
+				way, start := n/100%3, time.Now() // in turn, so that all meet the same load
+				require.NoError(b, ask[way]())
+				times[way] = append(times[way], time.Since(start))
 			}
-			b.ReportMetric(reportTimes(b, "proxy", times[1])/reportTimes(b, "direct", times[0]), "x-direct")
+			direct := reportTimes(b, "direct", times[0])
+			b.ReportMetric(reportTimes(b, "proxy", times[1])/direct, "x-direct")
+			b.ReportMetric(reportTimes(b, "relay", times[2])/direct, "x-direct-of-relay")
 			b.ReportMetric(row.aim, "x-direct-aim")
 		})
 		b.Run("40-clients/"+row.name, func(b *testing.B) {
@@ -159,4 +163,31 @@ func (l *namesLab) compareSpeed(b *testing.B) {
 			b.ReportMetric(float64(failed.Load()), "lost")
 		})
 	}
+}
+
+// measureQueryRate keeps 40 queries for 100 names outstanding on one socket, as dnsperf does.
+// It fails if one is lost.
+func (l *namesLab) measureQueryRate(b *testing.B) {
+	const total, outstanding = 50_000, 40
+	var queries [100][]byte
+	for n := range queries {
+		queries[n], _ = new(dns.Msg).SetQuestion(siteName(n), dns.TypeA).Pack()
+	}
+	for name, pod := range map[string]*lab.AttachedPod{"direct": l.neighbour, "proxy": l.client} {
+		c := socket.Quick(connect(b, pod.Netns, "udp", at(l.dns, 0, 53)))
+		answer, start := make([]byte, 512), time.Now()
+		for n := range total + outstanding {
+			if n >= outstanding {
+				if size, err := c.Read(answer); err != nil || answer[7] != 1 { // the number of records
+					b.Fatalf("answer %d is %x: %v", n-outstanding, answer[:size], err)
+				}
+			}
+			if n < total {
+				c.Write(queries[n%len(queries)])
+			}
+		}
+		b.ReportMetric(total/time.Since(start).Seconds(), name+"/s")
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(20_000, "proxy/s-aim")
 }

@@ -32,6 +32,9 @@ spec:
           seccompProfile: {type: RuntimeDefault}
           seLinuxOptions: {type: spc_t}
         resources: {{ toJson .Values.proxy.resources }}
+        {{- if dig "limits" "memory" "" (.Values.proxy.resources | default dict) }}
+        env: [{name: GOMEMLIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory}}}]
+        {{- end }}
         startupProbe: {exec: {command: [test, -e, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150}
         volumeMounts:
         - {name: run, mountPath: /run/weir, mountPropagation: HostToContainer}

@@ -81,6 +81,7 @@ func (e *exchange) run(r *http.Request) (*http.Response, error) {
 		switch status := answer.StatusCode; {
 		case status == http.StatusSwitchingProtocols:
 			e.body = e.in
+			e.keep() // the client of a tunnel may close its half
 		case status == http.StatusContinue:
 			upload.decide(true)
 			continue

@@ -188,6 +188,7 @@ func TestTrap12EverNewNamesStayWithinLimitsAndSpareOtherSelectors(t *testing.T) 
 	require.Equal(t, 100_000-maxPerSelector, r.problems[wire.NamesFull])
 	r.pass(301)
 	require.Zero(t, len(r.addresses)+len(r.counts)+len(r.kernel))
+	require.Equal(t, maxPerSelector+2, r.problems[wire.NamesExpired])
 }
 
 func TestTheKernelHasExactlyTheSelectorsOfTheLiveNames(t *testing.T) {
