@@ -16,7 +16,8 @@
 //   - All policy maps know a number before the proxy gets it.
 //   - Names are refreshed before a policy with a new selector is in force: the addresses that
 //     the proxy knows get their new identities first. So a rule that is rewritten cuts no flow.
-//     A policy waits for this for at most two seconds.
+//     A policy waits for this for at most two seconds. The station fqdn of a build (pkg/endpoint)
+//     sends the sets again if the proxy still lacks a selector, as after a restart.
 //   - A number is released only after the proxy has dropped its set, and no address or flow has it.
 //
 // # After a restart

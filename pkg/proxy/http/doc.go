@@ -17,7 +17,8 @@
 // has no time limit. Only an accepted WebSocket handshake turns a connection into a tunnel.
 //
 // httputil.ReverseProxy is not used: it changes headers and queries, and may split gRPC's
-// answer of headers alone into two frames, which clients refuse.
+// answer of headers alone into two frames, which clients refuse. net/http parses and writes all
+// messages, but HTTP/1 requests bypass its Transport, for speed and memory.
 //
 // # Try it
 //

@@ -24,12 +24,18 @@ type Conn struct {
 	net.Conn
 	raw   syscall.RawConn
 	ahead *bufio.Reader // made at the first read of a frame's header
+	in    reader
 }
 
 // Quick takes over a *net.TCPConn or a *net.UDPConn.
 func Quick(c net.Conn) *Conn {
 	raw, _ := c.(syscall.Conn).SyscallConn() // it fails only for nil
-	return &Conn{Conn: c, raw: raw}
+	q := &Conn{Conn: c, raw: raw, in: reader{raw: raw}}
+	q.in.try = func(fd uintptr) bool {
+		q.in.n, q.in.errno = transfer(unix.SYS_RECVFROM, fd, q.in.p)
+		return q.in.errno != unix.EAGAIN
+	}
+	return q
 }
 
 // transfer calls recvfrom or sendto without an address.
@@ -46,9 +52,9 @@ func transfer(call, fd uintptr, p []byte) (int, syscall.Errno) {
 func (c *Conn) Read(p []byte) (int, error) {
 	if c.ahead == nil {
 		if len(p) <= 1 || len(p) > 16 { // net/http reads one byte to notice a close
-			return reader{c}.Read(p)
+			return c.in.Read(p)
 		}
-		c.ahead = bufio.NewReaderSize(reader{c}, 1024)
+		c.ahead = bufio.NewReaderSize(&c.in, 1024)
 	}
 	return c.ahead.Read(p)
 }
@@ -61,17 +67,23 @@ func (c *Conn) Silent() bool {
 	return errno == unix.EAGAIN && (c.ahead == nil || c.ahead.Buffered() == 0)
 }
 
-type reader struct{ *Conn }
+// reader keeps the state of a read, which a closure would allocate each time.
+type reader struct {
+	raw   syscall.RawConn
+	try   func(fd uintptr) (done bool)
+	p     []byte
+	n     int
+	errno syscall.Errno
+}
 
-func (c reader) Read(p []byte) (n int, err error) {
+func (r *reader) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	var errno syscall.Errno
-	err = c.raw.Read(func(fd uintptr) bool {
-		n, errno = transfer(unix.SYS_RECVFROM, fd, p)
-		return errno != unix.EAGAIN
-	})
+	r.p = p
+	err := r.raw.Read(r.try)
+	r.p = nil
+	n, errno := r.n, r.errno
 	if op, ok := err.(*net.OpError); ok {
 		op.Op = "read" // net/http recognises a broken connection by this word
 		return 0, op

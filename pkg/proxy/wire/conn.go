@@ -1,33 +1,40 @@
 package wire
 
 import (
+	"encoding/json"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
 const sendTimeout = 5 * time.Second
 
-// format is that of encoding/json, without its second pass over the input.
-var format = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
-
 // Conn sends and receives messages. Any goroutine may Send; only one may Receive.
 type Conn struct {
 	net.Conn
-	decoder *jsontext.Decoder
+	decoder *json.Decoder
+	packs   atomic.Bool // the peer has the same packing
+}
+
+// envelope is a Message on the socket.
+type envelope struct {
+	Message
+	Packing int    `json:"packing"`          // of the sender
+	Packed  []byte `json:"packed,omitempty"` // instead of Log
 }
 
 // NewConn takes over c.
-func NewConn(c net.Conn) *Conn { return &Conn{c, jsontext.NewDecoder(c, format)} }
+func NewConn(c net.Conn) *Conn { return &Conn{Conn: c, decoder: json.NewDecoder(c)} }
 
 // Send writes m. If that fails or takes more than 5 seconds, it closes the connection,
 // because a part of the message may have been written.
 func (c *Conn) Send(m Message) error {
-	line, err := json.Marshal(m, format)
+	e := envelope{Message: m, Packing: packing}
+	if len(m.Log) > 0 && c.packs.Load() {
+		e.Log, e.Packed = nil, pack(m.Log)
+	}
+	line, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("encode a message: %w", err)
 	}
@@ -41,7 +48,12 @@ func (c *Conn) Send(m Message) error {
 }
 
 // Receive waits for the next message. After an error the connection is unusable.
-func (c *Conn) Receive() (m Message, err error) {
-	err = json.UnmarshalDecode(c.decoder, &m)
-	return m, err
+func (c *Conn) Receive() (Message, error) {
+	var e envelope
+	err := c.decoder.Decode(&e)
+	c.packs.Store(e.Packing == packing)
+	if err == nil && e.Packed != nil {
+		e.Log, err = unpack(e.Packed)
+	}
+	return e.Message, err
 }

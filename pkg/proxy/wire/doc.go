@@ -16,6 +16,7 @@
 // Agent and proxy are upgraded separately, so both ignore unknown fields and messages. A
 // field whose absence would allow more needs a new Protocol. An Access has no header value,
 // no body, and by default no query string.
+// Access records travel in a binary form if both sides have the same one, and otherwise as JSON.
 //
 // # Try it
 //
