@@ -40,7 +40,7 @@ func New() *cobra.Command {
 	o := &operator{}
 	c := &cobra.Command{
 		Use: "weir-operator", Short: "install Weir's CRDs, refuse wrong policies, and report those that are stored",
-		Version: version.String(), Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
+		Version: version.Long(), Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 			return o.run(c.Context())

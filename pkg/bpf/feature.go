@@ -6,6 +6,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/features"
+
+	"github.com/weirnet/weir/pkg/version"
 )
 
 // MissingFeatureError says that a call failed because the kernel lacks something.
@@ -16,7 +18,7 @@ type MissingFeatureError struct {
 
 // Error names the feature and what to do.
 func (e *MissingFeatureError) Error() string {
-	return fmt.Sprintf("the kernel has no %s (%v); run Linux 6.6 or newer", e.Feature, e.Err)
+	return fmt.Sprintf("the kernel has no %s (%v); run Linux %s or newer", e.Feature, e.Err, version.MinKernel)
 }
 
 // Unwrap returns the failure of the call.

@@ -22,17 +22,35 @@ import "runtime/debug"
 // Release is the semantic version of this tree.
 const Release = "0.1.0-dev"
 
+// MinKernel is the oldest Linux on which the agent runs.
+const MinKernel = "6.6"
+
 // String returns the release with the source revision behind a plus sign,
 // where the toolchain recorded one.
 func String() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return Release
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return Release + "+" + s.Value[:12]
-		}
+	if commit := recorded("vcs.revision"); len(commit) >= 12 {
+		return Release + "+" + commit[:12]
 	}
 	return Release
+}
+
+// Long returns the text of --version: the release, the commit with its date, and MinKernel.
+func Long() string {
+	commit := recorded("vcs.revision")
+	if recorded("vcs.modified") == "true" {
+		commit += " with changes"
+	}
+	return Release + "\ncommit " + commit + "\ndate   " + recorded("vcs.time") + "\nkernel " + MinKernel + " or later on nodes"
+}
+
+// recorded returns a fact about the build, or "unknown".
+func recorded(key string) string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == key {
+				return s.Value
+			}
+		}
+	}
+	return "unknown"
 }

@@ -35,7 +35,7 @@ func Execute(args []string, out, errOut io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	var o options
-	c := &cobra.Command{Use: "weir-relay", Short: "Serve the flows of all nodes at one address", Version: version.String(),
+	c := &cobra.Command{Use: "weir-relay", Short: "Serve the flows of all nodes at one address", Version: version.Long(),
 		Args: cobra.NoArgs, SilenceErrors: true, SilenceUsage: true,
 		RunE: func(*cobra.Command, []string) error { return o.run(ctx, slog.New(slog.NewTextHandler(errOut, nil))) }}
 	f := c.Flags()

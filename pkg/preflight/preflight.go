@@ -1,0 +1,86 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/upkeep"
+)
+
+// Node holds the settings of the agent that the checks need.
+type Node struct {
+	BPFRoot, RunDir, StateDir, DataDir, Socket string
+
+	CgroupRoot string                    // empty: no socket hooks
+	Pools      []upkeep.Pool             // empty: not known yet
+	Services   []netip.Prefix            // of cluster IPs
+	MTU        int                       // of pods, in bytes; 0: that of the uplinks
+	Listen     map[string]netip.AddrPort // TCP addresses by setting; invalid: off
+	OtherCNI   func() (string, error)    // returns the CNI configuration that wins over Weir's, or ""
+
+	Nftables, Kubernetes, AllowOverlap, AcceptForward bool
+}
+
+// Result is the outcome of one check.
+type Result struct {
+	Name     string
+	Seen     string // a short description of the host, shown if there are no problems
+	Problems []health.Warning
+}
+
+func (r *Result) fail(text, next string) { r.add(health.BreaksPods, text, next) }
+func (r *Result) warn(text, next string) { r.add(health.BreaksNothing, text, next) }
+
+func (r *Result) add(breaks health.Breaks, text, next string) {
+	r.Problems = append(r.Problems, health.Warning{Subject: text, Breaks: breaks, Text: text, Next: next})
+}
+
+type check struct {
+	name string
+	run  func(context.Context, *Result) error
+}
+
+func run(ctx context.Context, checks []check) (results []Result) {
+	for _, c := range checks {
+		r := Result{Name: c.name}
+		if err := c.run(ctx, &r); err != nil {
+			r.warn(fmt.Sprintf("the check of %s did not finish: %v", c.name, err), "remove the cause, then run weir-agent preflight as root")
+		}
+		results = append(results, r)
+	}
+	return results
+}
+
+// Check runs all checks in the network namespace of the calling thread. It needs root.
+func (n Node) Check(ctx context.Context) []Result {
+	return run(ctx, append([]check{
+		{"kernel", kernel}, {"mounts", n.mounts}, {"MTU", n.mtu}, {"forwarding", n.forwarding}, {"packet filter", n.packetFilter},
+		{"other CNI", n.otherCNI}, {"prefixes", n.prefixes}, {"ports", n.ports}, {"processes", processes},
+	}, n.host("/").checks()...))
+}
+
+const codeHost = "host-software"
+
+// Watch keeps the warnings about the host's other software current, until ctx ends. It
+// checks every five minutes, and every half minute while there is a warning.
+func (n Node) Watch(ctx context.Context, warnings *health.Registry) error {
+	for {
+		var problems []health.Warning
+		for _, r := range run(ctx, n.host("/").checks()) {
+			problems = append(problems, r.Problems...)
+		}
+		warnings.Replace(codeHost, problems...)
+		pause := 5 * time.Minute
+		if len(problems) > 0 {
+			pause = 30 * time.Second
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+	}
+}
