@@ -43,6 +43,35 @@ paths:
           description: The configuration.
           content: {application/json: {schema: {$ref: "#/components/schemas/Config"}}}
         default: {$ref: "#/components/responses/Error"}
+  /settings:
+    get:
+      tags: [daemon]
+      operationId: getSettings
+      summary: All settings with which the agent started.
+      responses:
+        "200":
+          description: The values as text, by the names of the flags.
+          content: {application/json: {schema: {type: object, additionalProperties: {type: string}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /log:
+    get:
+      tags: [daemon]
+      operationId: getLog
+      summary: The levels and the newest lines of the agent's log.
+      responses:
+        "200":
+          description: The log.
+          content: {application/json: {schema: {$ref: "#/components/schemas/AgentLog"}}}
+        default: {$ref: "#/components/responses/Error"}
+    patch:
+      tags: [daemon]
+      operationId: patchLog
+      summary: Change log levels until the agent restarts.
+      parameters:
+        - {name: levels, in: query, required: true, description: "A list such as info,policy=debug.", schema: {type: string, maxLength: 4096}}
+      responses:
+        "204": {description: The levels apply.}
+        default: {$ref: "#/components/responses/Error"}
   /map:
     get:
       tags: [daemon]
@@ -566,6 +595,12 @@ components:
         pools: {type: array, items: {$ref: "#/components/schemas/Pool"}}
         gateway: {$ref: "#/components/schemas/Addressing"}
         options: {type: object, additionalProperties: {type: string}, description: Other settings as text.}
+    AgentLog:
+      type: object
+      required: [levels, lines]
+      properties:
+        levels: {type: object, additionalProperties: {type: string}, description: The level of each module.}
+        lines: {type: array, items: {type: string}, description: The oldest line comes first.}
     Pool:
       type: object
       required: [name]

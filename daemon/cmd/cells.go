@@ -37,7 +37,8 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 	}
 	mode, _ := policytypes.ParseMode(c.Enforcement) // validated
 	return []startup.Module{
-		{ID: "health", Does: "the warnings of this node", Provide: []any{health.New}},
+		{ID: "health", Does: "the warnings of this node", Provide: []any{health.New},
+			Steps: []startup.Step{startup.Loop("checking the other software of the host", c.preflight().Watch, startup.Runtime)}},
 		hubblecell.Config{Cluster: c.ClusterName, Node: c.NodeName, Flows: c.FlowBuffer, Exports: c.FlowExport}.Module(),
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{
@@ -46,7 +47,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 				RunDir: c.RunDir, StateDir: c.StateDir, CNIConfDir: c.CNIConfDir, BPF: c.BPFRoot, SourceDir: c.SourceDir, Mode: mode,
 				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
 			},
-			Root: root, SocketGroup: c.SocketGroup, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(),
+			Root: root, SocketGroup: c.SocketGroup, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log, Flags: c.values,
 			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
 		}.Module(),
 		sourcecell.Config{

@@ -21,15 +21,19 @@ import (
 // cleanUp undoes what agents with this configuration left on the node: the CNI
 // configuration, links of pods, the proxy, routes, pins, kernel settings, state. It refuses
 // while an agent runs. A dry run only says what it would remove.
-func cleanUp(c *Config, dry bool, out io.Writer) error {
+func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("cleanup reads the node's network settings, so it must run as root, also with --dry-run")
 	}
 	if err := c.usePrefixes(k8s.LastPodPrefixes(c.DataDir, newLogger(c, out))); err != nil {
 		return err
 	}
+	var data []string
+	if !keepData {
+		data = c.durable()
+	}
 	if dry {
-		return listCleanUp(c, out)
+		return listCleanUp(c, data, out)
 	}
 	lock, err := c.lockState()
 	if err != nil {
@@ -56,7 +60,7 @@ func cleanUp(c *Config, dry bool, out io.Writer) error {
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err)
 	}
-	for _, path := range c.durable() {
+	for _, path := range data {
 		errs = append(errs, os.RemoveAll(path))
 	}
 	os.Remove(c.DataDir) // fails while something else is in it
@@ -84,7 +88,7 @@ func (c *Config) durable() []string {
 }
 
 // listCleanUp says what cleanUp would remove.
-func listCleanUp(c *Config, out io.Writer) error {
+func listCleanUp(c *Config, data []string, out io.Writer) error {
 	ours, others, err := upkeep.PodLinks()
 	if err != nil {
 		return err
@@ -104,7 +108,7 @@ func listCleanUp(c *Config, out io.Writer) error {
 		fmt.Fprintln(out, what)
 	}
 	err = errors.Join(err, failed)
-	paths := append([]string{c.BPFRoot, c.StateDir, c.RunDir}, c.durable()...)
+	paths := append([]string{c.BPFRoot, c.StateDir, c.RunDir}, data...)
 	if c.CNIConfDir != "" {
 		paths = append(paths, api.Conflist{Dir: c.CNIConfDir}.Path())
 		disabled, failed := api.Conflist{Dir: c.CNIConfDir}.Disabled()

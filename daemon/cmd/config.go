@@ -17,9 +17,11 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/metrics"
 )
@@ -84,6 +86,8 @@ type Config struct {
 	flowsAt  netip.AddrPort // of the metrics of flows; invalid: off
 
 	kubernetes kubernetes
+	log        *logging.Log
+	values     map[string]string // all settings, as text by name
 }
 
 // pools holds the parsed addresses; they are invalid if a family is off.
@@ -142,7 +146,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.MetricsCompat, "metrics-compat", "", "cilium: also serve metrics under the names that Cilium and Hubble use")
 	fs.IntVar(&c.FlowBuffer, "flow-buffer", 16384, "number of flows in the history, for weir observe and for slow readers")
 	fs.StringVar(&c.MetricsAddr, "prometheus-serve-addr", "", "listen address for Prometheus metrics: IP:PORT, or a port (usually 9962) on 127.0.0.1; empty: no metrics")
-	fs.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error; info logs a line for every change (msg=Change)")
+	fs.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error, also by module: info,policy=debug; weir log level lists the modules and changes their levels at run time")
 	fs.StringVar(&c.LogFormat, "log-format", "text", "text or json")
 	c.Observer.flags(fs)
 	return fs
@@ -195,7 +199,10 @@ func Load(args []string, environ []string) (*Config, error) {
 			return nil, err
 		}
 	}
-	return c, c.validate()
+	err := errors.Join(c.validate(), c.openLog())
+	c.values = map[string]string{}
+	fs.VisitAll(func(f *pflag.Flag) { c.values[f.Name] = f.Value.String() })
+	return c, err
 }
 
 // notSettings are variables with the prefix that belong to tests and tools.
@@ -324,12 +331,17 @@ func (c *Config) validate() error {
 	if c.RouteTable < 1 {
 		return fmt.Errorf("route-table: %d is not a table; 254 is main", c.RouteTable)
 	}
-	return errors.Join(c.validateLog(), c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.proxy.validate(), c.validateKubernetes(), c.Observer.validate(c.SocketPath))
+	return errors.Join(c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.proxy.validate(), c.validateKubernetes(), c.Observer.validate(c.SocketPath))
 }
 
-func (c *Config) validateLog() error {
-	if !slices.Contains([]string{"debug", "info", "warn", "error"}, c.LogLevel) {
-		return fmt.Errorf("log-level: %q is not known; give debug, info, warn or error", c.LogLevel)
+func (c *Config) openLog() error {
+	var modules []string
+	for _, m := range (&Config{}).modules(bpf.Root{}, "") {
+		modules = append(modules, m.ID)
+	}
+	c.log = logging.New(modules...)
+	if err := c.log.SetLevels(c.LogLevel); err != nil {
+		return fmt.Errorf("log-level: %w", err)
 	}
 	if c.LogFormat != "text" && c.LogFormat != "json" {
 		return fmt.Errorf("log-format: %q is not known; give text or json", c.LogFormat)

@@ -2,8 +2,8 @@
 //
 // # What
 //
-// It reads the settings, passes them to the agent's modules, and has the command
-// cleanup, which undoes what agents changed on the node. An agent at rest returns its
+// It reads the settings, passes them to the agent's modules, and has the commands
+// preflight and cleanup, which undoes what agents changed on the node. An agent at rest returns its
 // unused memory to the node (memory.go).
 //
 // # Neighbours

@@ -43,6 +43,35 @@ func Execute(args []string, out, errOut io.Writer) int {
 		fmt.Fprintf(errOut, "weir-agent: %s\n", err)
 		exit = code
 	}
+	if slices.Contains(args, "--version") {
+		args = []string{"version"}
+	}
+	root := commands(out, errOut, fail)
+	root.SetArgs(args)
+	if err := root.Execute(); err != nil {
+		fail(2, err)
+	}
+	return exit
+}
+
+// machineDefaults describes the defaults that differ between machines.
+var machineDefaults = map[string]string{
+	"node-name":                 "the host name",
+	"regenerations-in-parallel": "the number of CPUs, at least 2",
+}
+
+// Root returns the commands with the settings as flags, for the manual pages. They cannot be run.
+func Root() *cobra.Command {
+	root := commands(nil, nil, nil)
+	root.Long += "\n\n" + settingsHelp
+	root.Flags().AddFlagSet((&Config{}).flags())
+	for name, text := range machineDefaults {
+		root.Flag(name).DefValue = text
+	}
+	return root
+}
+
+func commands(out, errOut io.Writer, fail func(code int, err error)) *cobra.Command {
 	withConfig := func(run func(*Config) error) func(*cobra.Command, []string) {
 		return func(c *cobra.Command, args []string) {
 			cfg, err := Load(args, os.Environ())
@@ -59,25 +88,26 @@ func Execute(args []string, out, errOut io.Writer) int {
 		}
 	}
 	root := &cobra.Command{
-		Use: "weir-agent", DisableFlagParsing: true, SilenceErrors: true, Args: cobra.ArbitraryArgs,
+		Use: "weir-agent", Short: "connect the pods of a node and enforce their network policies", DisableFlagParsing: true, SilenceErrors: true, Args: cobra.ArbitraryArgs,
 		Long: "weir-agent manages the pods of one node: identities, policy, data plane. It needs root and runs until SIGTERM or SIGINT;\n" +
 			"traffic goes on without it. To see how it is: weir status\n\n" +
 			"weir-agent cleanup   undoes what agents with the same flags changed on the node\n" +
 			"weir-agent convert   prepares the node for an older version, which you start next\n" +
 			"weir-agent hive      prints the modules and the steps of the start, with their dependencies\n" +
+			"weir-agent preflight checks whether the host is fit for an agent with the same flags\n" +
 			"weir-agent version   prints the version\n\n" +
 			"Exit codes: 0 stopped by a signal, 1 failed, 2 wrong usage.",
 		Run: withConfig(func(c *Config) error { return runAgent(c, errOut) }),
 	}
 	root.AddCommand(
-		&cobra.Command{Use: "cleanup", DisableFlagParsing: true,
+		&cobra.Command{Use: "cleanup", Short: "undo the changes to the node", DisableFlagParsing: true,
 			Run: func(cmd *cobra.Command, args []string) {
-				given := len(args)
-				args = slices.DeleteFunc(args, func(a string) bool { return a == "--dry-run" })
-				withConfig(func(c *Config) error { return cleanUp(c, len(args) < given, out) })(cmd, args)
+				dry, args := takeSwitch(args, "--dry-run")
+				keepData, args := takeSwitch(args, "--keep-data")
+				withConfig(func(c *Config) error { return cleanUp(c, dry, keepData, out) })(cmd, args)
 			},
-			Long: "cleanup removes links of pods, routes, pins, kernel settings and state that agents with these flags left on the node.\nWith --dry-run it lists them and removes nothing."},
-		&cobra.Command{Use: "convert", DisableFlagParsing: true,
+			Long: "cleanup removes links of pods, routes, pins, kernel settings and state that agents with these flags left on the node.\nWith --dry-run it lists them and removes nothing. With --keep-data it leaves data-dir, which has the stored policies."},
+		&cobra.Command{Use: "convert", Short: "prepare the node for an older version", DisableFlagParsing: true,
 			Run: func(cmd *cobra.Command, args []string) {
 				to, args := takeFlag(args, "--to")
 				layout, err := layoutOf(to)
@@ -90,19 +120,25 @@ func Execute(args []string, out, errOut io.Writer) int {
 			Long: "convert --to LAYOUT prepares the node for an older version of weir-agent: it gives the kernel's maps the layout that the older\n" +
 				"version knows, and writes the identity numbers so that it can read them. Stop the agent first, run this with the agent's flags,\n" +
 				"and start the older version. Traffic goes on meanwhile. If convert is interrupted, run it again before that start. " + layoutsHelp()},
-		&cobra.Command{Use: "hive", Run: func(*cobra.Command, []string) {
+		&cobra.Command{Use: "hive", Short: "print the modules and the steps of the start", Run: func(*cobra.Command, []string) {
 			if err := startup.Print(out, (&Config{}).modules(bpf.Root{}, "")); err != nil {
 				fail(1, err)
 			}
 		}},
-		&cobra.Command{Use: "version", Run: func(*cobra.Command, []string) { fmt.Fprintln(out, version.String()) }},
+		&cobra.Command{Use: "preflight", Short: "check whether the host is fit for the agent", DisableFlagParsing: true,
+			Run: withConfig(func(c *Config) error { return runPreflight(c, out) }),
+			Long: "preflight checks the kernel, mounts, network and other software of the host against these flags, and prints the next step for\n" +
+				"each problem. It changes nothing. Exit codes: 0 no problems or only warnings, 1 a check failed, 2 wrong usage."},
+		&cobra.Command{Use: "version", Short: "print the version", Run: func(*cobra.Command, []string) { fmt.Fprintln(out, "weir-agent version", version.Long()) }},
 	)
-	root.SetArgs(args)
 	root.CompletionOptions.DisableDefaultCmd = true
-	if err := root.Execute(); err != nil {
-		fail(2, err)
-	}
-	return exit
+	return root
+}
+
+// takeSwitch takes a flag without a value out of args.
+func takeSwitch(args []string, name string) (given bool, rest []string) {
+	rest = slices.DeleteFunc(args, func(a string) bool { return a == name })
+	return len(rest) < len(args), rest
 }
 
 // runAgent starts the modules and stops them at a signal or the first failure.
@@ -152,10 +188,5 @@ func runAgent(cfg *Config, logTo io.Writer) error {
 }
 
 func newLogger(cfg *Config, to io.Writer) *slog.Logger {
-	levels := map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
-	options := &slog.HandlerOptions{Level: levels[cfg.LogLevel]}
-	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(to, options))
-	}
-	return slog.New(slog.NewTextHandler(to, options))
+	return cfg.log.Logger(to, cfg.LogFormat == "json")
 }

@@ -13,12 +13,6 @@ import (
 
 var update = flag.Bool("update", false, "write docs/settings.md again")
 
-// machineDefaults describes the defaults that differ between machines.
-var machineDefaults = map[string]string{
-	"node-name":                 "the host name",
-	"regenerations-in-parallel": "the number of CPUs, at least 2",
-}
-
 func settingsPage() string {
 	var b strings.Builder
 	b.WriteString("<!-- Written by go generate ./daemon/cmd from the flags. Do not edit. -->\n\n# Settings of the agent\n\n" + settingsHelp + "\n\n" +

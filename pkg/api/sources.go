@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/target"
@@ -35,6 +36,8 @@ type Sources struct {
 	Events     eventSource
 	Flows      *ring.Ring
 	Nodes      func() []cluster.Node
+	Log        *logging.Log
+	Settings   map[string]string // by the names of the flags
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if
 	// the reason is not known.
 	Absent func(ref id.Ref) string

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -55,7 +56,7 @@ type Trail struct{ log *slog.Logger }
 // NewTrail writes to a log.
 func NewTrail(log *slog.Logger) Trail { return Trail{log} }
 
-// Tell writes one line about a change.
+// Tell writes one line about a change, whatever the level of the log is.
 func (t Trail) Tell(c Change) {
 	attrs := []any{"who", c.Who.String()}
 	if c.Who.PID != 0 {
@@ -68,7 +69,9 @@ func (t Trail) Tell(c Change) {
 	if c.Err != nil {
 		attrs = append(attrs, "error", c.Err)
 	}
-	t.log.Info("Change", attrs...)
+	line := slog.NewRecord(time.Now(), slog.LevelInfo, "Change", 0)
+	line.Add(attrs...)
+	t.log.Handler().Handle(context.Background(), line) // a failure could only be logged
 }
 
 // Names joins the names of objects for one line.
@@ -159,6 +162,8 @@ func asked(c *Change, request any) {
 		c.Action, c.What = "endpoint delete", strings.TrimSpace("container "+q.Params.ContainerID+" "+value(q.Params.Interface))
 	case gen.AcceptSourceRequestObject:
 		c.Action, c.What = "source accept", q.Params.Path
+	case gen.PatchLogRequestObject:
+		c.Action, c.What = "log level", q.Params.Levels
 	case gen.PostIPAMRequestObject:
 		c.Action, c.What = "address lease", "for "+q.Body.Owner
 	case gen.DeleteIPAMRequestObject:

@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -38,7 +39,7 @@ type joined struct {
 
 func newHandlers() gen.StrictServerInterface {
 	f := &fake{}
-	src := api.Sources{Services: services, Names: names,
+	src := api.Sources{Services: services, Names: names, Log: logging.New(), Settings: map[string]string{"mtu": "1400"},
 		Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Flows: history(), Events: f}
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}

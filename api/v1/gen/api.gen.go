@@ -394,6 +394,15 @@ type AgentChange struct {
 	Revision uint64    `json:"revision,omitempty,omitzero"`
 }
 
+// AgentLog defines model for AgentLog.
+type AgentLog struct {
+	// Levels The level of each module.
+	Levels map[string]string `json:"levels"`
+
+	// Lines The oldest line comes first.
+	Lines []string `json:"lines"`
+}
+
 // AllowedRequests defines model for AllowedRequests.
 type AllowedRequests struct {
 	Rule Rule `json:"rule"`
@@ -1473,6 +1482,12 @@ type DeleteIPAMParams struct {
 	Lease *string `form:"lease,omitempty" json:"lease,omitempty"`
 }
 
+// PatchLogParams defines parameters for PatchLog.
+type PatchLogParams struct {
+	// Levels A list such as info,policy=debug.
+	Levels string `form:"levels" json:"levels"`
+}
+
 // GetMonitorParams defines parameters for GetMonitor.
 type GetMonitorParams struct {
 	// Type Only these types.
@@ -1768,6 +1783,16 @@ type ClientInterface interface {
 	// Corresponds with DELETE /ipam/{ip} (the `DeleteIPAM` operationId).
 	DeleteIPAM(ctx context.Context, ip string, params *DeleteIPAMParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// GetLog The levels and the newest lines of the agent's log.
+	//
+	// Corresponds with GET /log (the `GetLog` operationId).
+	GetLog(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PatchLog Change log levels until the agent restarts.
+	//
+	// Corresponds with PATCH /log (the `PatchLog` operationId).
+	PatchLog(ctx context.Context, params *PatchLogParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// ListMaps Kernel maps with their memory and entry counts.
 	//
 	// Corresponds with GET /map (the `ListMaps` operationId).
@@ -1826,6 +1851,11 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /service/{namespace}/{name} (the `GetService` operationId).
 	GetService(ctx context.Context, namespace string, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetSettings All settings with which the agent started.
+	//
+	// Corresponds with GET /settings (the `GetSettings` operationId).
+	GetSettings(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListSources The folders that objects are read from, with the state of their files and the versions in force.
 	//
@@ -2237,6 +2267,36 @@ func (c *Client) DeleteIPAM(ctx context.Context, ip string, params *DeleteIPAMPa
 	return c.Client.Do(req)
 }
 
+// GetLog The levels and the newest lines of the agent's log.
+//
+// Corresponds with GET /log (the `GetLog` operationId).
+func (c *Client) GetLog(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetLogRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PatchLog Change log levels until the agent restarts.
+//
+// Corresponds with PATCH /log (the `PatchLog` operationId).
+func (c *Client) PatchLog(ctx context.Context, params *PatchLogParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPatchLogRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // ListMaps Kernel maps with their memory and entry counts.
 //
 // Corresponds with GET /map (the `ListMaps` operationId).
@@ -2396,6 +2456,21 @@ func (c *Client) ListServices(ctx context.Context, reqEditors ...RequestEditorFn
 // Corresponds with GET /service/{namespace}/{name} (the `GetService` operationId).
 func (c *Client) GetService(ctx context.Context, namespace string, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetServiceRequest(c.Server, namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetSettings All settings with which the agent started.
+//
+// Corresponds with GET /settings (the `GetSettings` operationId).
+func (c *Client) GetSettings(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetSettingsRequest(c.Server)
 	if err != nil {
 		return nil, err
 	}
@@ -3494,6 +3569,83 @@ func NewDeleteIPAMRequest(server string, ip string, params *DeleteIPAMParams) (*
 	return req, nil
 }
 
+// NewGetLogRequest constructs an http.Request for the GetLog method
+func NewGetLogRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/log")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPatchLogRequest constructs an http.Request for the PatchLog method
+func NewPatchLogRequest(server string, params *PatchLogParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/log")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "levels", params.Levels, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodPatch, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewListMapsRequest constructs an http.Request for the ListMaps method
 func NewListMapsRequest(server string) (*http.Request, error) {
 	var err error
@@ -4023,6 +4175,33 @@ func NewGetServiceRequest(server string, namespace string, name string) (*http.R
 	return req, nil
 }
 
+// NewGetSettingsRequest constructs an http.Request for the GetSettings method
+func NewGetSettingsRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/settings")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewListSourcesRequest constructs an http.Request for the ListSources method
 func NewListSourcesRequest(server string) (*http.Request, error) {
 	var err error
@@ -4456,6 +4635,20 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with DELETE /ipam/{ip} (the `DeleteIPAM` operationId).
 	DeleteIPAMWithResponse(ctx context.Context, ip string, params *DeleteIPAMParams, reqEditors ...RequestEditorFn) (*DeleteIPAMResponse, error)
 
+	// GetLogWithResponse The levels and the newest lines of the agent's log.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /log (the `GetLog` operationId).
+	GetLogWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetLogResponse, error)
+
+	// PatchLogWithResponse Change log levels until the agent restarts.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /log (the `PatchLog` operationId).
+	PatchLogWithResponse(ctx context.Context, params *PatchLogParams, reqEditors ...RequestEditorFn) (*PatchLogResponse, error)
+
 	// ListMapsWithResponse Kernel maps with their memory and entry counts.
 	//
 	// Returns a wrapper object for the known response body format(s).
@@ -4532,6 +4725,13 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /service/{namespace}/{name} (the `GetService` operationId).
 	GetServiceWithResponse(ctx context.Context, namespace string, name string, reqEditors ...RequestEditorFn) (*GetServiceResponse, error)
+
+	// GetSettingsWithResponse All settings with which the agent started.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /settings (the `GetSettings` operationId).
+	GetSettingsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetSettingsResponse, error)
 
 	// ListSourcesWithResponse The folders that objects are read from, with the state of their files and the versions in force.
 	//
@@ -5604,6 +5804,95 @@ func (r DeleteIPAMResponse) ContentType() string {
 	return ""
 }
 
+type GetLogResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *AgentLog
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetLogResponse) GetJSON200() *AgentLog {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r GetLogResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r GetLogResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetLogResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetLogResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetLogResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PatchLogResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r PatchLogResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r PatchLogResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PatchLogResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PatchLogResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PatchLogResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type ListMapsResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -6125,6 +6414,54 @@ func (r GetServiceResponse) ContentType() string {
 	return ""
 }
 
+type GetSettingsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *map[string]string
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetSettingsResponse) GetJSON200() *map[string]string {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r GetSettingsResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r GetSettingsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetSettingsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetSettingsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetSettingsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type ListSourcesResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -6601,6 +6938,32 @@ func (c *ClientWithResponses) DeleteIPAMWithResponse(ctx context.Context, ip str
 	return ParseDeleteIPAMResponse(rsp)
 }
 
+// GetLogWithResponse The levels and the newest lines of the agent's log.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /log (the `GetLog` operationId).
+func (c *ClientWithResponses) GetLogWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetLogResponse, error) {
+	rsp, err := c.GetLog(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetLogResponse(rsp)
+}
+
+// PatchLogWithResponse Change log levels until the agent restarts.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /log (the `PatchLog` operationId).
+func (c *ClientWithResponses) PatchLogWithResponse(ctx context.Context, params *PatchLogParams, reqEditors ...RequestEditorFn) (*PatchLogResponse, error) {
+	rsp, err := c.PatchLog(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePatchLogResponse(rsp)
+}
+
 // ListMapsWithResponse Kernel maps with their memory and entry counts.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -6742,6 +7105,19 @@ func (c *ClientWithResponses) GetServiceWithResponse(ctx context.Context, namesp
 		return nil, err
 	}
 	return ParseGetServiceResponse(rsp)
+}
+
+// GetSettingsWithResponse All settings with which the agent started.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /settings (the `GetSettings` operationId).
+func (c *ClientWithResponses) GetSettingsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetSettingsResponse, error) {
+	rsp, err := c.GetSettings(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetSettingsResponse(rsp)
 }
 
 // ListSourcesWithResponse The folders that objects are read from, with the state of their files and the versions in force.
@@ -7505,6 +7881,68 @@ func ParseDeleteIPAMResponse(rsp *http.Response) (*DeleteIPAMResponse, error) {
 	return response, nil
 }
 
+// ParseGetLogResponse parses an HTTP response from a GetLogWithResponse call
+func ParseGetLogResponse(rsp *http.Response) (*GetLogResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetLogResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest AgentLog
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePatchLogResponse parses an HTTP response from a PatchLogWithResponse call
+func ParsePatchLogResponse(rsp *http.Response) (*PatchLogResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PatchLogResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseListMapsResponse parses an HTTP response from a ListMapsWithResponse call
 func ParseListMapsResponse(rsp *http.Response) (*ListMapsResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -7861,6 +8299,39 @@ func ParseGetServiceResponse(rsp *http.Response) (*GetServiceResponse, error) {
 	return response, nil
 }
 
+// ParseGetSettingsResponse parses an HTTP response from a GetSettingsWithResponse call
+func ParseGetSettingsResponse(rsp *http.Response) (*GetSettingsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetSettingsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest map[string]string
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseListSourcesResponse parses an HTTP response from a ListSourcesWithResponse call
 func ParseListSourcesResponse(rsp *http.Response) (*ListSourcesResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -8032,6 +8503,12 @@ type ServerInterface interface {
 	// DeleteIPAM Release the lease that holds this address, with its addresses of both families. Refused (conflict) while an endpoint uses one of them.
 	// (DELETE /ipam/{ip})
 	DeleteIPAM(w http.ResponseWriter, r *http.Request, ip string, params DeleteIPAMParams)
+	// GetLog The levels and the newest lines of the agent's log.
+	// (GET /log)
+	GetLog(w http.ResponseWriter, r *http.Request)
+	// PatchLog Change log levels until the agent restarts.
+	// (PATCH /log)
+	PatchLog(w http.ResponseWriter, r *http.Request, params PatchLogParams)
 	// ListMaps Kernel maps with their memory and entry counts.
 	// (GET /map)
 	ListMaps(w http.ResponseWriter, r *http.Request)
@@ -8065,6 +8542,9 @@ type ServerInterface interface {
 	// GetService One Service.
 	// (GET /service/{namespace}/{name})
 	GetService(w http.ResponseWriter, r *http.Request, namespace string, name string)
+	// GetSettings All settings with which the agent started.
+	// (GET /settings)
+	GetSettings(w http.ResponseWriter, r *http.Request)
 	// ListSources The folders that objects are read from, with the state of their files and the versions in force.
 	// (GET /source)
 	ListSources(w http.ResponseWriter, r *http.Request)
@@ -8818,6 +9298,53 @@ func (siw *ServerInterfaceWrapper) DeleteIPAM(w http.ResponseWriter, r *http.Req
 	handler.ServeHTTP(w, r)
 }
 
+// GetLog operation middleware
+func (siw *ServerInterfaceWrapper) GetLog(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.GetLog(w, r)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// PatchLog operation middleware
+func (siw *ServerInterfaceWrapper) PatchLog(w http.ResponseWriter, r *http.Request) {
+
+	var err error
+	_ = err
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params PatchLogParams
+
+	// ------------- Required query parameter "levels" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "levels", r.URL.Query(), &params.Levels, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "levels"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "levels", Err: err})
+		}
+		return
+	}
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.PatchLog(w, r, params)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
 // ListMaps operation middleware
 func (siw *ServerInterfaceWrapper) ListMaps(w http.ResponseWriter, r *http.Request) {
 
@@ -9213,6 +9740,20 @@ func (siw *ServerInterfaceWrapper) GetService(w http.ResponseWriter, r *http.Req
 	handler.ServeHTTP(w, r)
 }
 
+// GetSettings operation middleware
+func (siw *ServerInterfaceWrapper) GetSettings(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.GetSettings(w, r)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
 // ListSources operation middleware
 func (siw *ServerInterfaceWrapper) ListSources(w http.ResponseWriter, r *http.Request) {
 
@@ -9506,6 +10047,9 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/healthz", wrapper.GetHealthz)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/config", wrapper.GetConfig)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/settings", wrapper.GetSettings)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/log", wrapper.GetLog)
+	m.HandleFunc(http.MethodPatch+" "+options.BaseURL+"/log", wrapper.PatchLog)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/map", wrapper.ListMaps)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/monitor", wrapper.GetMonitor)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/flow", wrapper.GetFlows)
@@ -10440,6 +10984,77 @@ func (response DeleteIPAMdefaultJSONResponse) VisitDeleteIPAMResponse(w http.Res
 	return err
 }
 
+type GetLogRequestObject struct {
+}
+
+type GetLogResponseObject interface {
+	VisitGetLogResponse(w http.ResponseWriter) error
+}
+
+type GetLog200JSONResponse AgentLog
+
+func (response GetLog200JSONResponse) VisitGetLogResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetLogdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response GetLogdefaultJSONResponse) VisitGetLogResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PatchLogRequestObject struct {
+	Params PatchLogParams
+}
+
+type PatchLogResponseObject interface {
+	VisitPatchLogResponse(w http.ResponseWriter) error
+}
+
+type PatchLog204Response struct {
+}
+
+func (response PatchLog204Response) VisitPatchLogResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type PatchLogdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response PatchLogdefaultJSONResponse) VisitPatchLogResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListMapsRequestObject struct {
 }
 
@@ -10901,6 +11516,44 @@ func (response GetServicedefaultJSONResponse) VisitGetServiceResponse(w http.Res
 	return err
 }
 
+type GetSettingsRequestObject struct {
+}
+
+type GetSettingsResponseObject interface {
+	VisitGetSettingsResponse(w http.ResponseWriter) error
+}
+
+type GetSettings200JSONResponse map[string]string
+
+func (response GetSettings200JSONResponse) VisitGetSettingsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetSettingsdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response GetSettingsdefaultJSONResponse) VisitGetSettingsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListSourcesRequestObject struct {
 }
 
@@ -11089,6 +11742,12 @@ type StrictServerInterface interface {
 	// DeleteIPAM Release the lease that holds this address, with its addresses of both families. Refused (conflict) while an endpoint uses one of them.
 	// (DELETE /ipam/{ip})
 	DeleteIPAM(ctx context.Context, request DeleteIPAMRequestObject) (DeleteIPAMResponseObject, error)
+	// GetLog The levels and the newest lines of the agent's log.
+	// (GET /log)
+	GetLog(ctx context.Context, request GetLogRequestObject) (GetLogResponseObject, error)
+	// PatchLog Change log levels until the agent restarts.
+	// (PATCH /log)
+	PatchLog(ctx context.Context, request PatchLogRequestObject) (PatchLogResponseObject, error)
 	// ListMaps Kernel maps with their memory and entry counts.
 	// (GET /map)
 	ListMaps(ctx context.Context, request ListMapsRequestObject) (ListMapsResponseObject, error)
@@ -11122,6 +11781,9 @@ type StrictServerInterface interface {
 	// GetService One Service.
 	// (GET /service/{namespace}/{name})
 	GetService(ctx context.Context, request GetServiceRequestObject) (GetServiceResponseObject, error)
+	// GetSettings All settings with which the agent started.
+	// (GET /settings)
+	GetSettings(ctx context.Context, request GetSettingsRequestObject) (GetSettingsResponseObject, error)
 	// ListSources The folders that objects are read from, with the state of their files and the versions in force.
 	// (GET /source)
 	ListSources(ctx context.Context, request ListSourcesRequestObject) (ListSourcesResponseObject, error)
@@ -11756,6 +12418,56 @@ func (sh *strictHandler) DeleteIPAM(w http.ResponseWriter, r *http.Request, ip s
 	}
 }
 
+// GetLog operation middleware
+func (sh *strictHandler) GetLog(w http.ResponseWriter, r *http.Request) {
+	var request GetLogRequestObject
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.GetLog(ctx, request.(GetLogRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetLog")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(GetLogResponseObject); ok {
+		if err := validResponse.VisitGetLogResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// PatchLog operation middleware
+func (sh *strictHandler) PatchLog(w http.ResponseWriter, r *http.Request, params PatchLogParams) {
+	var request PatchLogRequestObject
+
+	request.Params = params
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.PatchLog(ctx, request.(PatchLogRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PatchLog")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(PatchLogResponseObject); ok {
+		if err := validResponse.VisitPatchLogResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
 // ListMaps operation middleware
 func (sh *strictHandler) ListMaps(w http.ResponseWriter, r *http.Request) {
 	var request ListMapsRequestObject
@@ -12036,6 +12748,30 @@ func (sh *strictHandler) GetService(w http.ResponseWriter, r *http.Request, name
 		sh.options.ResponseErrorHandlerFunc(w, r, err)
 	} else if validResponse, ok := response.(GetServiceResponseObject); ok {
 		if err := validResponse.VisitGetServiceResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// GetSettings operation middleware
+func (sh *strictHandler) GetSettings(w http.ResponseWriter, r *http.Request) {
+	var request GetSettingsRequestObject
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.GetSettings(ctx, request.(GetSettingsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetSettings")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(GetSettingsResponseObject); ok {
+		if err := validResponse.VisitGetSettingsResponse(w); err != nil {
 			sh.options.ResponseErrorHandlerFunc(w, r, err)
 		}
 	} else if response != nil {

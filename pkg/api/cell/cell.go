@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/metrics"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -28,6 +29,9 @@ type Config struct {
 	Conflist    api.Conflist // without a Dir, no file is written
 	Exclusive   bool         // disable the other CNI configurations
 	Kubernetes  bool         // a kubelet starts the pods
+
+	Log   *logging.Log
+	Flags map[string]string // all settings, as text by name
 }
 
 // Module serves the API to people and to the CNI plugin.

@@ -90,6 +90,8 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Events:     events{m.Flows, m.Endpoints},
 			Flows:      m.Flows,
 			Nodes:      m.Cluster.Nodes,
+			Log:        c.Log,
+			Settings:   c.Flags,
 			Absent:     pods.Absent,
 		}, version.String()),
 		endpoints,

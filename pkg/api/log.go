@@ -1,0 +1,35 @@
+package api
+
+import (
+	"context"
+
+	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1/gen"
+)
+
+// GetSettings returns all settings with which the agent started.
+func (h *Handlers) GetSettings(context.Context, gen.GetSettingsRequestObject) (gen.GetSettingsResponseObject, error) {
+	if h.src.Settings == nil {
+		return nil, notReady("settings")
+	}
+	return gen.GetSettings200JSONResponse(h.src.Settings), nil
+}
+
+// GetLog returns the levels and the newest lines of the log.
+func (h *Handlers) GetLog(context.Context, gen.GetLogRequestObject) (gen.GetLogResponseObject, error) {
+	if h.src.Log == nil {
+		return nil, notReady("log")
+	}
+	return gen.GetLog200JSONResponse{Levels: h.src.Log.Levels(), Lines: orEmpty(h.src.Log.Lines())}, nil
+}
+
+// PatchLog changes levels of the log.
+func (h *Handlers) PatchLog(_ context.Context, q gen.PatchLogRequestObject) (gen.PatchLogResponseObject, error) {
+	if h.src.Log == nil {
+		return nil, notReady("log")
+	}
+	if err := h.src.Log.SetLevels(q.Params.Levels); err != nil {
+		return nil, v1.NewError(v1.CodeInvalid, err, "write a list such as info,policy=debug")
+	}
+	return gen.PatchLog204Response{}, nil
+}
