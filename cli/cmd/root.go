@@ -84,6 +84,7 @@ func (a *app) root() *cobra.Command {
 		Use:           "weir",
 		Short:         "Inspect and test the network policy of pods",
 		Long:          "weir queries the node's agent, reads its maps, tests policies without an agent, and runs labs.\n\nExit codes: 0 success, 1 the answer is \"no\", 2 no answer: wrong usage, no agent, or another failure.",
+		Version:       version.Long(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          noCommand,
@@ -110,8 +111,7 @@ func (a *app) root() *cobra.Command {
 		}
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
-	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.withLast(a.why()), a.ui(), a.lab(), a.version())
-	root.CompletionOptions.DisableDefaultCmd = true
+	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.withLast(a.why()), a.ui(), a.lab(), a.log(), a.sysdump(), a.version())
 	return root
 }
 
