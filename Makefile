@@ -10,34 +10,39 @@ DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute
 DEBS += apache2-bin dnsmasq-base bind9-dnsutils
 # The generator of api/hubble, and the browser for the test of the page.
 DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-core
+# The tests of the Debian package and of the image start them; mmdebstrap makes a bare Debian.
+DEBS += systemd runc mmdebstrap
 
+.PHONY: package go fresh
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate
 .DEFAULT_GOAL := help
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 12
 
-deps: debs ## install the missing Debian packages and the Kubernetes programs for tests, mount bpffs
+deps: debs ## install Go, the missing Debian packages and the Kubernetes programs for tests, mount bpffs
 	@test/kube/programs.sh || echo "going on without the Kubernetes programs" >&2
 	@[ pkg/ui/node_modules/.package-lock.json -nt pkg/ui/package-lock.json ] || (cd pkg/ui && npm ci) || echo "the test of the page needs Node.js 20 with npm" >&2
 
-debs:
+go:
+	@GO=$(GO) install/go.sh
+
+debs: go
 	@missing=; for p in $(DEBS); do dpkg-query -W -f='$${db:Status-Status}' $$p 2>/dev/null | grep -qx installed || missing="$$missing $$p"; done; \
 	if [ -n "$$missing" ]; then \
 		if [ $$(id -u) != 0 ]; then echo "missing packages:$$missing; run 'make deps' as root" >&2; exit 1; fi; \
 		echo "installing:$$missing"; \
 		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing >/dev/null; \
 	fi
-	@command -v $(GO) >/dev/null || { echo "Go is missing; install the version that go.mod names" >&2; exit 1; }
 	@if [ $$(id -u) = 0 ] && [ "$$(stat -f -c %T /sys/fs/bpf 2>/dev/null)" != bpf_fs ]; then mount -t bpf bpf /sys/fs/bpf; fi
 
 build: ## compile the binaries into bin/ and the built-in data plane objects
 	@$(GO) run ./pkg/datapath/loader/builtin
 	@mkdir -p $(BIN)
-	@$(GO) build -o $(BIN)/weir-agent ./daemon
+	@$(GO) build -buildvcs=auto -o $(BIN)/weir-agent ./daemon
 	@$(GO) build -o $(BIN)/weir-proxy ./proxy
 	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
-	@$(GO) build -o $(BIN)/weir ./cli
+	@$(GO) build -buildvcs=auto -o $(BIN)/weir ./cli
 	@$(GO) build -o $(BIN)/weir-operator ./operator
 	@$(GO) build -o $(BIN)/weir-relay ./relay
 
@@ -56,6 +61,7 @@ test: deps build ## all tests: unit, kernel and lab (root)
 
 soak: deps build ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/flows ./test/cluster ./test/l7 ./test/hubble ./pkg/...
+	@$(MAKE) fresh
 
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
@@ -64,6 +70,14 @@ bench: debs build ## measure Weir against the bare redirect in one run (root)
 
 image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it
 	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir* nft
+
+package: build ## pack the Debian package into build/weir.deb
+	@$(GO) run ./install/manual build/manual
+	@install/deb.sh build/weir.deb $(BIN) build/manual
+
+fresh: debs ## run make demo in bare Debian 12 and 13, as a new user does (root); part of the soak
+	@test/ops/fresh.sh bookworm demo
+	@test/ops/fresh.sh trixie demo
 
 kube: debs ## install Kubernetes and containerd and build the upstream NetworkPolicy specs, all outside the tree
 	@test/kube/programs.sh node

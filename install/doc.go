@@ -1,12 +1,14 @@
-// Package install has the files that install Weir on Kubernetes, and their tests.
+// Package install has the files that install Weir, and their tests.
 //
 // # What
 //
 // chart/ is the Helm chart. weir.yaml is the chart with its default values, for kubectl. image.sh packs the image ("make image").
+// deb.sh packs the Debian package from debian/ ("make package"). go.sh installs Go ("make deps").
 //
 // # Neighbours
 //
 // docs/kubernetes.md explains them. test/kube installs both on a real kubelet.
+// docs/operations.md explains the package. test/ops starts it by systemd, and the image by runc.
 //
 // # Rules
 //

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# image.sh NAME:TAG ARCHIVE PROGRAM[=PATH]... packs a container image without a daemon, a registry or root.
+# image.sh NAME:TAG ARCHIVE PROGRAM[=PATH]... packs an OCI image without a daemon, a registry or root.
 # The image has the programs (in /bin, or at PATH), their shared libraries from this machine, and busybox.
 # ENTRYPOINT is a JSON list. "ctr images import", "podman load" and "docker load" read the archive.
 set -euo pipefail
@@ -26,11 +26,28 @@ echo root:x:0: >"$root/etc/group"
 printf '%s\n' 'icmp 1' 'tcp 6' 'udp 17' 'ipv6-icmp 58' 'sctp 132' >"$root/etc/protocols" # for nft
 
 pack() { tar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -c "$@"; }
-pack -f "$work/layer.tar" -C "$root" .
-cat >"$work/config.json" <<EOF
+# store FILE TYPE moves a file to the blobs. It sets $sum, and $blob to the fields of the file's descriptor.
+store() {
+	sum=$(sha256sum <"$work/$1" | cut -d' ' -f1)
+	blob=$(printf '"mediaType": "application/vnd.oci.image.%s", "digest": "sha256:%s", "size": %d' "$2" "$sum" "$(wc -c <"$work/$1")")
+	mv "$work/$1" "$work/blobs/sha256/$sum"
+}
+mkdir -p "$work/blobs/sha256" "$(dirname "$archive")"
+pack -f "$work/layer" -C "$root" .
+store layer layer.v1.tar
+layer=$blob layer_sum=$sum
+cat >"$work/config" <<EOF
 {"os": "linux", "architecture": "$("${GO:-go}" env GOHOSTARCH)", "config": {"Env": ["PATH=/bin"], "Entrypoint": ${ENTRYPOINT:-null}},
- "rootfs": {"type": "layers", "diff_ids": ["sha256:$(sha256sum <"$work/layer.tar" | cut -d' ' -f1)"]}}
+ "rootfs": {"type": "layers", "diff_ids": ["sha256:$layer_sum"]}}
 EOF
-printf '[{"Config": "config.json", "RepoTags": ["%s"], "Layers": ["layer.tar"]}]\n' "$name" >"$work/manifest.json"
-mkdir -p "$(dirname "$archive")"
-pack -f "$archive" -C "$work" manifest.json config.json layer.tar
+store config config.v1+json
+# Docker reads manifest.json instead of the OCI index.
+printf '[{"Config": "blobs/sha256/%s", "RepoTags": ["%s"], "Layers": ["blobs/sha256/%s"]}]\n' "$sum" "$name" "$layer_sum" >"$work/manifest.json"
+printf '{"schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json", "config": {%s}, "layers": [{%s}]}\n' "$blob" "$layer" >"$work/manifest"
+store manifest manifest.v1+json
+cat >"$work/index.json" <<EOF
+{"schemaVersion": 2, "manifests": [{$blob,
+ "annotations": {"io.containerd.image.name": "$name", "org.opencontainers.image.ref.name": "$name"}}]}
+EOF
+echo '{"imageLayoutVersion": "1.0.0"}' >"$work/oci-layout"
+pack -f "$archive" -C "$work" oci-layout index.json manifest.json blobs
