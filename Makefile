@@ -72,7 +72,7 @@ image: build ## pack the container image into build/weir-image.tar, without a da
 	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir* nft
 
 package: build ## pack the Debian package into build/weir.deb
-	@$(GO) run ./install/manual build/manual
+	@$(GO) run ./test/docs/manual build/manual
 	@install/deb.sh build/weir.deb $(BIN) build/manual
 
 fresh: debs ## run make demo in bare Debian 12 and 13, as a new user does (root); part of the soak

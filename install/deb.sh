@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # deb.sh ARCHIVE BIN MANUAL packs the Debian package, without root.
-# BIN has the programs, and MANUAL the output of install/manual. VERSION replaces the package's version.
+# BIN has the programs, and MANUAL the output of test/docs/manual. VERSION replaces the package's version.
 set -euo pipefail
 umask 022
 archive=$1 bin=$2 manual=$3 here=$(dirname "$0")

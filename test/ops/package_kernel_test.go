@@ -21,7 +21,7 @@ import (
 func TestThePackage(t *testing.T) {
 	former := box.FormerBinaries(t, box.LastLayout2) // before the network is gone: Go may need to fetch modules
 	manual := t.TempDir()
-	inTree(t, `go run ./install/manual "$0"`, manual)
+	inTree(t, `go run ./test/docs/manual "$0"`, manual)
 	testutils.Kernel(t, testutils.Tool("dpkg-deb"), testutils.Tool("systemctl"))
 	m := boot(t)
 	inTree(t, `export DPKG_DEB_COMPRESSOR_TYPE=none

@@ -14,5 +14,5 @@
 //
 // # Try it
 //
-//	go run ./install/manual build/manual && man -M build/manual/man weir-agent
+//	go run ./test/docs/manual build/manual && man -M build/manual/man weir-agent
 package main
