@@ -115,16 +115,16 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	filters, err := p.Filters(r.FormValue("q"))
 	begun := false
 	if err == nil {
-		out := http.NewResponseController(w)
+		out, lines := http.NewResponseController(w), newBatches(w)
+		defer lines.flush()
 		w.Header().Set("Content-Type", "application/x-ndjson")
 		q := &observerpb.GetFlowsRequest{Number: history, Follow: true, Weir: &flowv1.StreamOptions{Filters: filters, Events: true}}
 		err = p.Source.EachFlow(r.Context(), q, func() { begun = true; out.Flush() }, func(m *observerpb.GetFlowsResponse) error {
 			if status := m.GetNodeStatus(); status != nil {
-				json.NewEncoder(w).Encode(map[string]any{"type": "node", "time": m.Time.AsTime(), "text": wire.NodeNotice(status)})
-			} else {
-				fmt.Fprintln(w, m.GetEvent())
+				return json.NewEncoder(lines).Encode(map[string]any{"type": "node", "time": m.Time.AsTime(), "text": wire.NodeNotice(status)})
 			}
-			return out.Flush()
+			_, err := fmt.Fprintln(lines, m.GetEvent())
+			return err
 		})
 	}
 	if !begun {
