@@ -14,7 +14,7 @@ import (
 
 const (
 	codePushedOut = "connections-pushed-out"
-	warningStays  = 2 * time.Minute
+	warningStays  = 10 * time.Minute
 	// maxWatched bounds the memory for the open connections of a table, to about 12 MB.
 	maxWatched = ctmap.DefaultEntries
 )
