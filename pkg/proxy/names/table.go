@@ -2,6 +2,8 @@ package names
 
 import (
 	"cmp"
+	"container/list"
+	"context"
 	"maps"
 	"net/netip"
 	"slices"
@@ -56,8 +58,8 @@ type Table struct {
 	history   history
 	inherited map[netip.Addr]namesmap.Entry // of the former proxy, until the first SetPolicy
 	asked     map[string]bool               // results of Want since the last Sweep, by key
-	held      int
-	changed   chan struct{} // closed and replaced by SetPolicy
+	held      list.List                     // of context.CancelFunc, which ends the hold of an answer; oldest first
+	changed   chan struct{}                 // closed and replaced by SetPolicy
 }
 
 // New returns a table that takes over the entries of the kernel at the first SetPolicy.
@@ -123,6 +125,7 @@ func (t *Table) Selects(name string) bool {
 
 // Learn writes the addresses of an answer to the kernel. If one of them waits for a number
 // from the agent, Learn returns a function that must be called and waits up to Config.Hold.
+// If more than 4,096 answers wait, the oldest is released.
 func (t *Table) Learn(answer wire.Answer) (hold func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -143,12 +146,19 @@ func (t *Table) Learn(answer wire.Answer) (hold func()) {
 	if t.usable(answer.Addrs, selectors) {
 		return nil
 	}
-	if !asked || t.held >= maxHeld {
+	if !asked {
 		t.config.Count(wire.NamesLate)
 		return nil
 	}
-	t.held++
-	return func() { t.wait(answer.Addrs, selectors) }
+	if t.held.Len() >= maxHeld {
+		t.held.Remove(t.held.Front()).(context.CancelFunc)()
+	}
+	ctx, release := context.WithTimeout(context.Background(), t.config.Hold)
+	place := t.held.PushBack(release)
+	return func() {
+		defer release()
+		t.wait(ctx, place, answer.Addrs, selectors)
+	}
 }
 
 // covers reports whether an earlier answer has done all the work of this one.
@@ -176,8 +186,7 @@ func (t *Table) usable(addrs []netip.Addr, selectors []types.NameMatch) bool {
 	return true
 }
 
-func (t *Table) wait(addrs []netip.Addr, selectors []types.NameMatch) {
-	timeout := time.After(t.config.Hold)
+func (t *Table) wait(ctx context.Context, place *list.Element, addrs []netip.Addr, selectors []types.NameMatch) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for late := false; !late && !t.usable(addrs, selectors); {
@@ -185,13 +194,13 @@ func (t *Table) wait(addrs []netip.Addr, selectors []types.NameMatch) {
 		t.mu.Unlock()
 		select {
 		case <-changed:
-		case <-timeout:
+		case <-ctx.Done():
 			late = true
 			t.config.Count(wire.NamesLate)
 		}
 		t.mu.Lock()
 	}
-	t.held--
+	t.held.Remove(place)
 }
 
 // Sweep removes expired selectors and addresses, and repeats failed writes and unanswered

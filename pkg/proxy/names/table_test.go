@@ -1,6 +1,7 @@
 package names
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -133,6 +134,44 @@ func TestAnAnswerIsHeldUntilItsSetHasANumber(t *testing.T) {
 		r.pass(2 * grace)
 		require.Equal(t, "[a b c]", r.at(1))
 		require.Equal(t, 2, r.problems[wire.NamesLate])
+	})
+}
+
+func TestTheOldestOfTooManyHeldAnswersIsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, released := newRig("a", "b"), make(chan int, maxHeld+1)
+		r.learn("a", 1, 0)
+		for i := range maxHeld + 1 {
+			hold := r.learn("b", 1, 0)
+			go func() { hold(); released <- i }()
+		}
+		synctest.Wait()
+		require.Len(t, released, 1)
+		require.Zero(t, <-released)
+		r.grant()
+		synctest.Wait()
+		require.Len(t, released, maxHeld)
+		require.Equal(t, 1, r.problems[wire.NamesLate])
+		require.Zero(t, r.held.Len())
+	})
+}
+
+// A file of names opens only its own addresses, and only for a selected name.
+func FuzzSavedNames(f *testing.F) {
+	f.Add(`[{"name":"a.x","addr":"1.2.3.4","ttl":9,"seen":1,"expires":99},{"name":"b","addr":"::1","expires":99},{}]`)
+	f.Fuzz(func(t *testing.T, file string) {
+		var saved []Record
+		if json.Unmarshal([]byte(file), &saved) != nil {
+			return
+		}
+		const selector types.NameMatch = "*.x"
+		r := newRig(selector)
+		r.restart(saved)
+		r.Sweep()
+		require.LessOrEqual(t, len(r.List()), len(saved))
+		for addr := range r.kernel {
+			require.True(t, slices.ContainsFunc(saved, func(s Record) bool { return s.Addr == addr && selector.Matches(s.Name) }))
+		}
 	})
 }
 
