@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -85,6 +86,9 @@ func (d *DirectionPolicy) L7Set(rules []*ResolvedRule) types.L7Set {
 		if r.L7 != nil {
 			rule.HTTP, rule.DNS = r.L7.HTTP, r.L7.DNS
 		}
+		if dns {
+			rule.ServerNamespace = onlyNamespace(peersOf(&r.Rule))
+		}
 		s.Rules = append(s.Rules, rule)
 	}
 	if d.Default.Verdict == types.Allow {
@@ -101,6 +105,24 @@ func anyServer(p types.Peer) bool {
 	world4, _ := identity.LabelsOfReserved(identity.ReservedWorldIPv4)
 	world6, _ := identity.LabelsOfReserved(identity.ReservedWorldIPv6)
 	return IsWildcard(p) || p.Name != "" || p.Labels.Matches(world4) || p.Labels.Matches(world6)
+}
+
+// onlyNamespace returns the namespace that all peers require by name, or "".
+func onlyNamespace(peers []types.Peer) (namespace string) {
+	for _, p := range peers {
+		if p.Labels == nil {
+			return ""
+		}
+		all := p.Labels.Requirements()
+		i := slices.IndexFunc(all, func(r labels.Requirement) bool {
+			return r.Key == labels.KeyPodNamespace && r.Operator == labels.In && len(r.Values) == 1
+		})
+		if i < 0 || namespace != "" && namespace != all[i].Values[0] {
+			return ""
+		}
+		namespace = all[i].Values[0]
+	}
+	return namespace
 }
 
 // grant is a port that a rule allows in one plane.

@@ -42,7 +42,7 @@ var problemTexts = map[wire.Problem]struct{ text, next string }{
 	wire.UnknownSet:     {"requests were refused because their rules had not reached the proxy", "if this goes on, restart the agent"},
 	wire.NamesLate:      {"DNS answers were released before their addresses were allowed", "give the agent more CPU"},
 	wire.NamesFull:      {"addresses of DNS names were not allowed because of a limit", "use narrower patterns in toFQDNs"},
-	wire.NamesUntrusted: {"DNS answers allowed nothing because their server is not trusted", "name the server in the DNS rule, or add it to dns-servers"},
+	wire.NamesUntrusted: {"DNS answers allowed nothing because their server is not trusted", "name the server in the DNS rule, and check the settings dns-servers and dns-namespaces"},
 }
 
 // problemWarnings turns the growing counters of one proxy into warnings.

@@ -1,6 +1,7 @@
 package l7
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -13,6 +14,8 @@ type Decision struct {
 	// Mismatches are the headers whose action the proxy must take, from all rules that allow.
 	Mismatches []types.HeaderMatch
 	AnyServer  bool // DNS: a rule that allows the query does not name the server
+	// ServerNamespace is the namespace of the DNS server, if a rule that allows the query names it.
+	ServerNamespace string
 }
 
 func (d *Decision) allow(r *rule) {
@@ -55,6 +58,7 @@ func MatchDNS(name string, sets ...*Set) (d Decision) {
 		if r.Everything || slices.ContainsFunc(r.DNS, func(m types.NameMatch) bool { return m.Matches(name) }) {
 			d.allow(r)
 			d.AnyServer = d.AnyServer || r.AnyServer
+			d.ServerNamespace = cmp.Or(d.ServerNamespace, r.ServerNamespace)
 		}
 	})
 	return d

@@ -137,6 +137,8 @@ type L7Rule struct {
 	// AnyServer says that the rule lets the pod choose the DNS server freely, so that the
 	// answers cannot be trusted.
 	AnyServer bool `json:"anyServer,omitempty"`
+	// ServerNamespace is set if the rule selects only DNS servers in this namespace.
+	ServerNamespace string `json:"serverNamespace,omitempty"`
 }
 
 // Key is equal for sets with equal content, and for no others.

@@ -100,16 +100,22 @@ func (s *Server) admit(q *query, sides []guard.Side, err error) bool {
 			s.finish(q, errorAnswer(q.echo, rcode), wire.DNS{RCode: rcode}, "")
 			return false
 		}
-		q.trusted = d.Allowed && !d.AnyServer || inCluster(identity.NumericIdentity(sides[i].Access.DestinationIdentity)) ||
-			slices.Contains(settings.Servers, q.tuple.Server.Addr())
+		q.trusted = mayTeach(q.tuple.Server.Addr(), identity.NumericIdentity(sides[i].Access.DestinationIdentity), d, settings)
 	}
 	return true
 }
 
-// inCluster reports whether an identity belongs to a pod or a node.
-func inCluster(id identity.NumericIdentity) bool {
-	return id == identity.ReservedHost || id == identity.ReservedRemoteNode || id == identity.ReservedKubeAPIServer ||
-		id.Scope() == identity.ScopeRemoteNode || id.Scope() == identity.ScopeGlobal && id > identity.ReservedClosed
+// mayTeach reports whether the answers of a server count for toFQDNs. They count for all pods of the node.
+func mayTeach(server netip.Addr, id identity.NumericIdentity, d l7.Decision, settings wire.DNSConfig) bool {
+	node := id == identity.ReservedHost || id == identity.ReservedRemoteNode || id == identity.ReservedKubeAPIServer || id.Scope() == identity.ScopeRemoteNode
+	pod := id.Scope() == identity.ScopeGlobal && id > identity.ReservedClosed
+	switch {
+	case node || slices.Contains(settings.Servers, server):
+		return true
+	case len(settings.Namespaces) > 0:
+		return pod && d.ServerNamespace != "" && slices.Contains(settings.Namespaces, d.ServerNamespace)
+	}
+	return pod || d.Allowed && !d.AnyServer
 }
 
 // answer learns from the server's answer and passes it on. It does not keep data. An answer

@@ -55,6 +55,8 @@ type Policy struct {
 type DNSConfig struct {
 	// Servers may teach names even if the rule lets the pod choose any server.
 	Servers []netip.Addr `json:"servers,omitempty"`
+	// Namespaces, if there are any, limit the other servers that may teach to nodes and to pods of these namespaces.
+	Namespaces []string `json:"namespaces,omitempty"`
 	// MinTTL is the least time for which a learned address is usable. 0 means 5 minutes.
 	MinTTL time.Duration `json:"minTTL,omitempty"`
 	// NameError answers a forbidden query with NXDOMAIN instead of REFUSED.
