@@ -2,6 +2,10 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := $(CURDIR)/bin
+FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7
+FUZZTIME ?= 2m
+# A command for xargs -P that prints its output in one piece.
+WHOLE = bash -c 'out=$$($(1) "$$@" 2>&1); code=$$?; printf "== %s\n%s\n" "$$*" "$$out"; exit $$code' -
 CROSS ?= darwin-amd64 windows-amd64
 IMAGE ?= localhost/weir:$(shell sed -n 's/^appVersion: //p' install/chart/Chart.yaml)
 # The only list of the Debian packages that building, testing and the demo need.
@@ -15,10 +19,11 @@ DEBS += systemd runc mmdebstrap
 
 .PHONY: package go fresh
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate
+.PHONY: soak-l7 fuzz
 .DEFAULT_GOAL := help
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 12
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
 
 deps: debs ## install Go, the missing Debian packages and the Kubernetes programs for tests, mount bpffs
 	@test/kube/programs.sh || echo "going on without the Kubernetes programs" >&2
@@ -49,7 +54,7 @@ build: ## compile the binaries into bin/ and the built-in data plane objects
 cross: ## compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
 	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cli || exit 1; done
 
-demo: debs build ## bring examples/shop up, print its truth table from real packets, explain two verdicts (root)
+demo: debs build ## bring examples/shop up, print its truth table from real packets, try its HTTP and DNS rules, explain two verdicts (root)
 	@$(BIN)/weir lab demo examples/shop
 	@echo; echo "to see these packets in a browser, run as root: bin/weir lab demo examples/shop --ui"
 
@@ -59,9 +64,20 @@ lab: build ## bring examples/shop up and leave it running (root); take it down w
 test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
 
-soak: deps build ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/flows ./test/cluster ./test/l7 ./test/hubble ./pkg/...
+soak: deps build soak-l7 ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@$(MAKE) fresh
+
+# Each test gets a process of its own, because the leak check of a kernel test covers its whole process.
+soak-l7: debs build ## only the long tests of HTTP and DNS rules, side by side, with all real servers; 12 minutes (root)
+	@set -eo pipefail; PATH=$$PATH:$$(test/l7/servers.sh); export WEIR_SOAK=1 WEIR_KERNEL_TESTS=1; \
+	{ $(GO) test -list ^Test ./test/l7 | sed -n 's|^Test.*|-run ^&$$ ./test/l7|p'; echo ./pkg/proxy/... ./proxy/...; } | \
+		xargs -P 0 -L 1 $(call WHOLE,$(GO) test -count=1 -v -timeout 1h)
+
+fuzz: ## run each fuzz target of the packages FUZZ (default: HTTP and DNS) for FUZZTIME (2m), one on each core
+	@set -eo pipefail; for dir in $$($(GO) list -f '{{.Dir}}' $(FUZZ)); do \
+		find $$dir -maxdepth 1 -name '*_test.go' -exec sed -nE "s|^func (Fuzz\w*).*|-fuzz ^\1$$ $$dir|p" {} +; done | \
+		xargs -r -P $$(nproc) -L 1 $(call WHOLE,$(GO) test -run - -parallel 1 -fuzztime $(FUZZTIME))
 
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench

@@ -127,7 +127,7 @@ func TestRedirects(t *testing.T) {
 		"the sets of identity and prefix meet":    joinsPlanes,
 		"random rules get the sets of Decide":     findsTheResolversSets,
 		"the proxy passes nothing that is denied": judgesTheServerLeg,
-		"an eviction opens no direct way":         survivesEvictions,
+		"trap 5 an eviction opens no direct way":  survivesEvictions,
 		"a stray answer opens no direct way":      dropsStrayAnswers,
 		"flows change between direct and proxied": switchesFlows,
 		"a missing proxy refuses":                 refusesWithoutProxy,

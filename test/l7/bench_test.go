@@ -74,7 +74,7 @@ func (l *namesLab) measureMemory(b *testing.B) {
 }
 
 // takeAccessLog takes the agent's place, by sending the stored policy to the proxy again.
-func (l *namesLab) takeAccessLog(b *testing.B) <-chan wire.Access {
+func (l *namesLab) takeAccessLog(b testing.TB) <-chan wire.Access {
 	require.NoError(b, l.KillAgent())
 	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", l.proxyPID(b)))
 	require.NoError(b, err)

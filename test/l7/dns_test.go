@@ -62,6 +62,7 @@ spec:
 const (
 	sitesOfServers = 100 // 100 for each DNS server, behind one name
 	sitesRotating  = 500
+	sitesOfRecords = 800 // 10 for each DNS server
 	sitesFresh     = 1000
 	sitesRestarts  = 2000
 	sitesEnd       = 3000
@@ -73,7 +74,7 @@ func site(n, family int) netip.Addr {
 
 func siteName(n int) string { return fmt.Sprintf("n%d.ok.test.", n) }
 
-// dnsServers have their configurations in testdata. Only the first is always installed.
+// dnsServers have their configurations in testdata. servers.sh provides all but the first.
 var dnsServers = []struct {
 	name, args string
 	port       uint16
@@ -111,6 +112,12 @@ func startNamesLab(t testing.TB, env *testutils.Env) *namesLab {
 			hosts, zone = fmt.Appendf(hosts, "%s %s.ok.test\n", site(n, 0), name), fmt.Appendf(zone, "%s.ok A %s\n", name, site(n, 0))
 		}
 	}
+	for i := range dnsServers {
+		records, _ := recordsOf(i)
+		zone = append(zone, records...)
+	}
+	_, options := recordsOf(0)
+	require.NoError(t, os.WriteFile(filepath.Join(l.files, "options"), []byte(options), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(l.files, "hosts"), hosts, 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(l.files, "zone"), zone, 0o600))
 	l.startServer(t, 0)
@@ -127,7 +134,7 @@ func (l *namesLab) startServer(t testing.TB, i int) {
 	require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(string(config), "@DIR@", l.files)), 0o600))
 	server := exec.Command(s.name, append(strings.Fields(s.args), path)...)
 	server.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // dnsmasq forks for each TCP client
-	require.NoError(t, l.dns.Netns.Do(server.Start))
+	require.NoError(t, l.dns.Netns.Do(server.Start), "make soak-l7 provides the servers")
 	t.Cleanup(func() { syscall.Kill(-server.Process.Pid, syscall.SIGKILL); server.Wait() })
 	eventually(t, func() error {
 		_, err := resolve(l.neighbour, "tcp", at(l.dns, 0, s.port), s.name+".ok.test.", 0)

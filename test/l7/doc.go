@@ -12,7 +12,7 @@
 // # Rules
 //
 // The servers fail the test if a forbidden request reaches them. With WEIR_SOAK=1 the loops
-// are longer.
+// and waits are longer, and the programs of servers.sh must be in PATH; "make soak-l7" does both.
 //
 // # Try it
 //

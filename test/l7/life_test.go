@@ -92,7 +92,7 @@ func (w *world) changingRules(t *testing.T) {
 		require.NoError(t, ask(0, fmt.Sprint(round)))
 		require.ErrorIs(t, ask(0, fmt.Sprint(round-1)), errForbidden)
 	}, w.keptAlive(t))
-	w.apply(t, strings.ReplaceAll(rules, "rules: {http:", "# "))
+	w.apply(t, plainRules)
 	require.NoError(t, ask(0, "any"), "the connection survives the end of its rules")
 	w.apply(t, rules)
 	require.ErrorIs(t, ask(0, "secret"), errForbidden)

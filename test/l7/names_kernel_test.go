@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/proxy/socket"
@@ -32,15 +33,19 @@ func TestNames(t *testing.T) {
 		{"a rule may name the alias or the target", l.aliases},
 		{"B48 an address has an allowed and a forbidden name", l.sharedAddress},
 		{"an address has two selectors", l.twoSelectors},
-		{"trap 11 a lookup changes no CIDR or entity rule", l.otherRules},
+		{"trap 11 and B10 a lookup changes no CIDR or entity rule", l.otherRules},
 		{"B21 a pod keeps its identity", l.podBehindAName},
-		{"dig gets a truncated answer from real servers", l.realServers},
+		{"B13 a plain rule for the resolver leaves the redirect", l.plainRuleForDNS},
+		{"a pod cannot plant an address for another", l.plantedAddress},
+		{"real servers", l.realServers},
 		{"no first SYN is lost", l.freshNames},
+		{"every answer is held", l.holdTimes},
 		{"B45 rotating addresses expire and their flows live", l.rotation},
 		{"a new selector finds known names and a deleted one cuts", l.selectorComesAndGoes},
 		{"a rewritten selector cuts no flow", l.rewrittenSelector},
 		{"weir why and weir fqdn know the names", l.commands},
 		{"B47 names outlive agent and proxy", l.restarts},
+		{"with dns-namespaces a tenant cannot plant an address", l.plantedByTenant},
 	} {
 		if !t.Run(step.name, step.run) {
 			return // the later steps would wait in vain
@@ -66,12 +71,16 @@ func (l *namesLab) requireFirstSYN(t *testing.T, addr netip.Addr) {
 	c, err := dial(l.client.Netns, "tcp", netip.AddrPortFrom(addr, 81))
 	require.NoError(t, err)
 	defer c.Close()
+	require.Zero(t, retransmissions(t, c), "the first SYN to %s was lost", addr)
+}
+
+func retransmissions(t *testing.T, c net.Conn) uint32 {
 	var info *unix.TCPInfo
 	require.NoError(t, socket.WithFD(c.(*net.TCPConn), func(fd int) (err error) {
 		info, err = unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 		return err
 	}))
-	require.Zero(t, info.Total_retrans, "the first SYN to %s was lost", addr)
+	return info.Total_retrans
 }
 
 func (l *namesLab) firstLookup(t *testing.T) {
@@ -123,23 +132,77 @@ func (l *namesLab) podBehindAName(t *testing.T) {
 	connect(t, l.dns.Netns, "tcp", at(l.neighbour, 0, 81))
 }
 
-// realServers uses EDNS, DO and a cookie. The long form adds the other servers, if installed.
-func (l *namesLab) realServers(t *testing.T) {
-	for i, s := range dnsServers[:rounds(1, len(dnsServers))] {
-		if _, err := exec.LookPath(s.name); err != nil {
-			continue
-		}
-		if t.Log(s.name); i > 0 {
-			l.startServer(t, i)
-		}
-		for _, server := range l.dns.Addresses {
-			out := sh(t, l.client.Netns, "dig -r @%s -p %d +tries=1 +timeout=60 +dnssec +cookie %s.OK.test secret.test", server, s.port, s.name)
-			require.Regexp(t, `(?s)Truncated, retrying in TCP.*ANSWER: 100,.*flags: do.*status: REFUSED`, out)
-		}
-		for n := range 100 {
-			l.requireFirstSYN(t, site(sitesOfServers+100*i+n, 0))
+func (l *namesLab) plainRuleForDNS(t *testing.T) {
+	l.apply(nameRules + `---
+apiVersion: cilium.io/v2
+kind: CiliumClusterwideNetworkPolicy
+metadata: {name: dns}
+spec:
+  endpointSelector: {}
+  enableDefaultDeny: {egress: false}
+  egress: [{toCIDR: [203.0.113.10/32], toPorts: [{ports: [{port: "53"}]}]}]
+` + policyOf("dns", `egress: [{toCIDR: [203.0.113.10/32], `+onlyOKNames+`}, {toFQDNs: [{matchPattern: "*.ok.test"}]}]`))
+	l.askOutside(t, l.dns, site(13, 0))
+	requireOnly(t, l.dns, site(13, 0), 80, 81, 82)
+	requireOnly(t, l.dns, site(14, 0))
+	l.apply(nameRules)
+}
+
+// askOutside lets a pod get addr from the outside host, for a name below ok.test.
+func (l *namesLab) askOutside(t *testing.T, from *lab.AttachedPod, addr netip.Addr) {
+	t.Helper()
+	found, err := resolve(from, "udp", netip.AddrPortFrom(l.Record.Hosts[0].Addresses[0], 53), nameOf(addr, "ok"), 0)
+	require.NoError(t, err)
+	require.Equal(t, []netip.Addr{addr}, found)
+}
+
+func (l *namesLab) plantedAddress(t *testing.T) {
+	l.apply(strings.Replace(nameRules, "toEndpoints: [{}]", "{toEntities: [all], "+onlyOKNames+"}", 1))
+	l.askOutside(t, l.neighbour, site(15, 0))
+	requireOnly(t, l.client, site(15, 0))
+	until(t, "the status tells it", func() bool { return strings.Contains((&world{n1: l.Box}).warnings(t), "not trusted") })
+	l.apply(nameRules)
+}
+
+// plantedByTenant lets the author of a policy name servers of their own.
+func (l *namesLab) plantedByTenant(t *testing.T) {
+	(&world{n1: l.Box}).restartAgent(t, "--dns-namespaces=t")
+	l.Write("tenant.yaml", box.PodYAML("tenant", "dns", "", ""))
+	own := l.Add(lab.Pod{Namespace: "tenant", Name: "dns"})
+	serve(t, own.Netns)
+	const tenant, trusted = "{matchLabels: {io.kubernetes.pod.namespace: tenant}}", "{matchLabels: {io.kubernetes.pod.namespace: t}}"
+	for _, peers := range []string{tenant, tenant + "," + trusted, trusted + "," + tenant,
+		"{matchExpressions: [{key: io.kubernetes.pod.namespace, operator: In, values: [t, tenant]}]}",
+		"{matchExpressions: [{key: io.kubernetes.pod.namespace, operator: NotIn, values: [t]}]}",
+		tenant + "], " + onlyOKNames + "}\n  - {toEndpoints: [" + trusted,
+	} {
+		l.apply(strings.Replace(nameRules, "toEndpoints: [{}]", fmt.Sprintf("{toEndpoints: [%s], %s}\n  - {toCIDR: [203.0.113.10/32], %[2]s}", peers, onlyOKNames), 1))
+		_, err := resolve(l.neighbour, "udp", at(own, 0, 53), nameOf(site(16, 0), "ok"), 0)
+		require.NoError(t, err)
+	}
+	l.askOutside(t, l.neighbour, site(16, 0))
+	requireOnly(t, l.client, site(16, 0))
+	l.requireFirstSYN(t, l.lookUp(t, siteName(16))[0])
+}
+
+// holdTimes reads the proxy's own records. It asks for the family that freshNames has left out.
+func (l *namesLab) holdTimes(t *testing.T) {
+	log, start := l.takeAccessLog(t), time.Now()
+	var held []time.Duration
+	for n := sitesFresh; n < sitesFresh+1000; n++ {
+		_, err := resolve(l.client, "udp", at(l.dns, 0, 53), siteName(n), 1-n%2)
+		require.NoError(t, err)
+	}
+	for len(held) < 1000 {
+		a, open := <-log
+		require.True(t, open, "only %d answers were held", len(held))
+		if a.DNS != nil && a.DNS.Held > 0 && a.Time.After(start) {
+			held = append(held, a.DNS.Held)
 		}
 	}
+	t.Logf("hold p99 of 1,000 answers with fresh addresses: %s", p99(held))
+	require.NoError(t, l.StartReady(box.WaitReady))
+	l.InForce(2)
 }
 
 func (l *namesLab) freshNames(t *testing.T) {
@@ -182,9 +245,13 @@ func (l *namesLab) rotation(t *testing.T) {
 			flows = append(flows, c)
 		}
 	}
-	for end := time.Now().Add(time.Duration(rounds(0, 600)) * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
-		l.lookUp(t, "rotating.ok.test.")
+	for start, round := time.Now(), 0; time.Since(start).Seconds() < float64(rounds(0, 600)); round++ {
+		l.requireFirstSYN(t, l.lookUp(t, "rotating.ok.test.")[round%8])
+		if round%30 == 0 { // the flows are judged again
+			l.apply(strings.Replace(nameRules, "5303", fmt.Sprint(6000+round), 1))
+		}
 		requireAlive(t, flows...)
+		time.Sleep(time.Second)
 	}
 	requireAlive(t, flows[1:]...) // for the first, the proxy will connect only after the expiry
 
@@ -211,7 +278,7 @@ func (l *namesLab) rotation(t *testing.T) {
 
 func (l *namesLab) apply(text string) {
 	l.Write("rules.yaml", text)
-	l.InForce(2)
+	l.InForce(strings.Count(text, "kind:"))
 }
 
 func (l *namesLab) selectorComesAndGoes(t *testing.T) {

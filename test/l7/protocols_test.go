@@ -36,9 +36,10 @@ type protocol struct {
 
 var (
 	http1         = protocol{"HTTP1", "tcp", askHTTP1}
+	webSockets    = protocol{"WebSocket", "tcp", askWebSocket}
 	dnsUDP        = protocol{"DNS-UDP", "udp", askDNS}
 	dnsProtocols  = []protocol{dnsUDP, {"DNS-TCP", "tcp", askDNS}}
-	httpProtocols = []protocol{http1, {"h2c", "tcp", askH2C}, {"gRPC-unary", "tcp", askGRPC(1)}, {"gRPC-stream", "tcp", askGRPC(3)}, {"WebSocket", "tcp", askWebSocket}}
+	httpProtocols = []protocol{http1, {"h2c", "tcp", askH2C}, {"gRPC-unary", "tcp", askGRPC(grpcUnary)}, {"gRPC-stream", "tcp", askGRPC(grpcStream)}, webSockets}
 )
 
 func dial(from lab.Netns, network string, to netip.AddrPort) (c net.Conn, err error) {
@@ -91,43 +92,11 @@ func askHTTP1(c net.Conn, word string) (string, error) {
 func h2c(c net.Conn) *http.Client {
 	t := &http.Transport{Protocols: new(http.Protocols), DialContext: func(context.Context, string, string) (net.Conn, error) { return c, nil }}
 	t.Protocols.SetUnencryptedHTTP2(true)
-	return &http.Client{Transport: t, Timeout: patience}
+	return &http.Client{Transport: t} // c has a deadline
 }
 
 func askH2C(c net.Conn, word string) (string, error) {
 	return bodyOf(h2c(c).Get("http://server/" + word + "/x"))
-}
-
-// askGRPC speaks the wire format of gRPC. It sends each message only after the answer to the
-// one before, so a proxy that buffers a stream fails.
-func askGRPC(messages int) func(net.Conn, string) (string, error) {
-	return func(c net.Conn, word string) (seen string, err error) {
-		body, send := io.Pipe()
-		defer send.Close()
-		request, _ := http.NewRequest(http.MethodPost, "http://server/"+word+"/x", body)
-		request.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
-		go writeMessage(send, "first")
-		r, err := h2c(c).Do(request)
-		if err != nil {
-			return "", err
-		}
-		if r.StatusCode == http.StatusForbidden || r.Header.Get("Grpc-Status") == "7" {
-			return "", errForbidden
-		}
-		for i := range messages {
-			if i > 0 {
-				writeMessage(send, "next")
-			}
-			if seen, err = readMessage(r.Body); err != nil {
-				return "", err
-			}
-		}
-		send.Close()
-		if _, err := bodyOf(r, nil); err != nil || r.Trailer.Get("Grpc-Status") != "0" {
-			return "", fmt.Errorf("the stream ends with %v and the trailer %v", err, r.Trailer)
-		}
-		return seen, nil
-	}
 }
 
 func writeMessage(w io.Writer, text string) {
@@ -220,8 +189,28 @@ func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPost:
 		body, _ := io.ReadAll(r.Body)
 		w.Write(body)
+	case r.Method == http.MethodPut:
+		io.Copy(io.Discard, r.Body)
+	case r.URL.RawQuery != "":
+		answerOddly(w, r)
 	default:
 		io.WriteString(w, r.RemoteAddr)
+	}
+}
+
+// answerOddly obeys the query: head and body are delays, and close ends the connection without notice.
+func answerOddly(w http.ResponseWriter, r *http.Request) {
+	control := http.NewResponseController(w)
+	w.Header().Set("Content-Length", fmt.Sprint(len(r.RemoteAddr)))
+	for _, part := range [][2]string{{"head", ""}, {"body", r.RemoteAddr}} {
+		delay, _ := time.ParseDuration(r.FormValue(part[0]))
+		time.Sleep(delay)
+		io.WriteString(w, part[1])
+		control.Flush()
+	}
+	if r.Form.Has("close") {
+		c, _, _ := control.Hijack()
+		c.Close()
 	}
 }
 

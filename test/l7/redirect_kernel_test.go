@@ -24,20 +24,35 @@ import (
 )
 
 func TestRedirect(t *testing.T) {
-	w := startWorld(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("ss"), testutils.Tool("sysctl")))
+	w := startWorld(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("ss"), testutils.Tool("sysctl"),
+		testutils.Tool("dig"), testutils.Tool("curl"), testutils.Tool("ping")))
 	w.firstRule(t)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
 	}{
-		{"matrix", func(t *testing.T) { w.matrix(t, false) }},
-		{"the host bypasses rules that do not name it", w.hostBypass},
-		{"fragments and a small path MTU", w.largePackets},
+		{"matrix with traps 2 and 4", func(t *testing.T) { w.matrix(t, false) }},
+		{"trap 4 the host bypasses rules that do not name it", w.hostBypass},
+		{"trap 6 fragments and a small path MTU", w.largePackets},
 		{"probes of the lab pass as far as the proxy", w.probes},
-		{"ports are reused", w.reusedPorts},
+		{"trap 1 early demux catches no query", func(t *testing.T) { w.queriesFromOnePort(t, 1) }},
+		{"trap 1 tuples in TIME_WAIT are reused", w.timeWait},
+		{"trap 3 ports are reused just after a reset", w.reusedPorts},
+		{"trap 3 parallel connections from ephemeral ports", w.ephemeralPorts},
+		{"trap 3 parallel queries from one port", func(t *testing.T) { w.queriesFromOnePort(t, 20) }},
+		{"long waits", w.longWaits},
+		{"trap 9 an overlong path leaves all rules in force", w.overlongPath},
+		{"the proxy cannot dial a denied address", w.rogueProxy},
+		{"B23 a pod reaches itself without the proxy", w.hairpin},
+		{"B27 HTTP rules allow no ping", w.noPing},
+		{"rules", w.ruleForms},
+		{"direct connections follow proxied ones", w.relaxedRule},
+		{"B12 a late HTTP rule resets direct connections", w.lateRule},
 		{"names open addresses", w.names},
 		{"G07 rules change under open connections", w.changingRules},
+		{"G07 pipelined requests meet changes and restarts", w.pipelined},
 		{"the agent dies", w.agentDies},
+		{"B47 the agent dies under dig and curl", w.agentDiesUnderTools},
 		{"the proxy dies", w.proxyDies},
 		{"the proxy is upgraded", w.proxyIsUpgraded},
 		{"B53 the proxy is stuck", w.proxyIsStuck},
@@ -101,11 +116,15 @@ func (w *world) matrix(t *testing.T, masquerade bool, more ...path) {
 	}...) {
 		for f, addr := range path.to {
 			for _, port := range path.ports {
-				protocols, to := httpProtocols, netip.AddrPortFrom(addr, port)
+				protocols := httpProtocols
 				if port == 53 {
 					protocols = dnsProtocols
 				}
 				for _, p := range protocols {
+					to := netip.AddrPortFrom(addr, port)
+					if strings.HasPrefix(p.name, "gRPC") {
+						to = netip.AddrPortFrom(addr, port+grpcOffset)
+					}
 					what := fmt.Sprint(p.name, " ", path.name, " ", to)
 					c := connect(t, path.from, p.network, to)
 					seen, err := p.ask(c, "ok")
@@ -176,6 +195,7 @@ func (w *world) probes(t *testing.T) {
 func (w *world) hostBypass(t *testing.T) {
 	for f := range 2 {
 		require.NoError(t, http1.once(w.n1.Node(), at(w.near, f, portIngress), "health"))
+		require.NoError(t, dnsUDP.once(w.n1.Node(), at(w.near, f, 53), "agent"))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,11 +39,11 @@ spec:
   egress:
   - toEntities: [all]
     toPorts:
-    - ports: [{port: "8001", protocol: TCP}, {port: "8003", protocol: TCP}]
+    - ports: [{port: "8001", protocol: TCP}, {port: "8101", protocol: TCP}, {port: "8003", protocol: TCP}, {port: "8103", protocol: TCP}]
       rules: {http: [{path: "/(ok|egress)/.*"}]}
     - ports: [{port: "53", protocol: ANY}]
       rules: {dns: [{matchPattern: "*.ok.test"}, {matchPattern: "*.other.test"}]}
-    - ports: [{port: "8002", protocol: TCP}, {port: "8005", protocol: TCP}]
+    - ports: [{port: "8002", protocol: TCP}, {port: "8102", protocol: TCP}, {port: "8005", protocol: TCP}]
   - toFQDNs: [{matchPattern: "*.ok.test"}]
     toPorts: [{ports: [{port: "8006", protocol: TCP}]}]
 ---
@@ -53,14 +54,17 @@ spec:
   endpointSelector: {matchLabels: {role: server}}
   ingress:
   - toPorts:
-    - ports: [{port: "8002", protocol: TCP}, {port: "8003", protocol: TCP}]
+    - ports: [{port: "8002", protocol: TCP}, {port: "8102", protocol: TCP}, {port: "8003", protocol: TCP}, {port: "8103", protocol: TCP}]
       rules: {http: [{path: "/(ok|ingress)/.*"}]}
-    - ports: [{port: "8001", protocol: TCP}, {port: "8005", protocol: TCP}, {port: "53", protocol: ANY}]
+    - ports: [{port: "8001", protocol: TCP}, {port: "8101", protocol: TCP}, {port: "8005", protocol: TCP}, {port: "53", protocol: ANY}]
   - fromEntities: [host]
     toPorts:
-    - ports: [{port: "8004", protocol: TCP}]
+    - ports: [{port: "8004", protocol: TCP}, {port: "8104", protocol: TCP}]
       rules: {http: [{path: "/(ok|ingress)/.*"}]}
 `
+
+// plainRules allow the same ports without HTTP rules.
+var plainRules = strings.ReplaceAll(rules, "rules: {http:", "# ")
 
 func service(pod string, ips []netip.Addr) string {
 	return fmt.Sprintf(`---
@@ -70,7 +74,8 @@ metadata: {name: %s, namespace: t}
 spec:
   selector: {pod: %[1]s}
   clusterIPs: [%q, %q]
-  ports: [{name: a, port: 8001}, {name: b, port: 8002}, {name: c, port: 8003}, {name: d, port: 53}, {name: e, port: 53, protocol: UDP}]
+  ports: [{name: a, port: 8001}, {name: b, port: 8002}, {name: c, port: 8003}, {name: d, port: 53}, {name: e, port: 53, protocol: UDP},
+    {name: f, port: 8101}, {name: g, port: 8102}, {name: h, port: 8103}]
 `, pod, ips[0], ips[1])
 }
 
@@ -101,7 +106,7 @@ func startWorld(t *testing.T, env *testutils.Env) *world {
 	w.Cluster = box.StartCluster(t, box.Options{
 		BPFRoot: env.BPFRoot, Hosts: []lab.Host{{Name: "outside", Addresses: addrs("203.0.113.10", "2001:db8::10")}},
 		AgentFlags: []string{"--service-cidrs=10.96.0.0/16,fd00:96::/112", "--conntrack-entries=65536", "--proxy=" + w.binary},
-		Files:      map[string]string{"pods.yaml": box.PodYAML("t", "client", "", "") + box.PodYAML("t", "near", "role=server", "") + box.PodYAML("t", "far", "role=server", "")},
+		Files:      map[string]string{"pods.yaml": box.PodYAML("t", "client", "", "") + box.PodYAML("t", "near", "role=server", "web=8001") + box.PodYAML("t", "far", "role=server", "")},
 	}, lab.NodeSpecs(2), lab.Pod{Namespace: "t", Name: "client", Node: "n1"}, lab.Pod{Namespace: "t", Name: "near", Node: "n1"}, lab.Pod{Namespace: "t", Name: "far", Node: "n2"})
 	w.n1, w.client, w.near, w.far, w.outside = w.Boxes[0], w.Record.Pods[0], w.Record.Pods[1], w.Record.Pods[2], w.Record.Hosts[0]
 	t.Cleanup(func() {
@@ -114,6 +119,7 @@ func startWorld(t *testing.T, env *testutils.Env) *world {
 	sh(t, w.n1.Node(), "ip addr add %s dev lo; ip addr add %s dev lo nodad", nodeCache[0], nodeCache[1])
 	for _, ns := range []lab.Netns{w.near.Netns, w.far.Netns, w.outside.Netns, w.n1.Node()} {
 		serve(t, ns, portEgress, portIngress, portBoth, portHost, portPlain, portNamed)
+		serveGRPC(t, ns, portEgress, portIngress, portBoth, portHost)
 	}
 	for _, a := range append(nearService[:2:2], farService...) {
 		eventually(t, func() error { return http1.once(w.client.Netns, netip.AddrPortFrom(a, portBoth), "ok") })

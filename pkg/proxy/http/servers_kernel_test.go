@@ -17,13 +17,13 @@ import (
 )
 
 // Each server logs the method, host and path of a request as it understood them. Apache always
-// runs; the long form adds the others that are installed.
+// runs; the long form adds the others.
 func TestNoTrickReachesARealServer(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("apache2"))
 	for name, args := range map[string]string{
 		"apache2": "-X -d . -f config", "nginx": "-p . -e stderr -c config", "haproxy": "-db -f config", "node": "config", "python3": "config",
 	} {
-		if _, err := exec.LookPath(name); name != "apache2" && (err != nil || os.Getenv("WEIR_SOAK") == "") {
+		if name != "apache2" && os.Getenv("WEIR_SOAK") == "" {
 			continue
 		}
 		t.Run(name, func(t *testing.T) { playAgainst(t, name, strings.Fields(args)) })
@@ -42,7 +42,7 @@ func playAgainst(t *testing.T, name string, args []string) {
 	server := exec.Command(name, args...)
 	server.Dir, server.Stdout = dir, log
 	ns.Do(t, func() { err = server.Start() })
-	require.NoError(t, err)
+	require.NoError(t, err, "make soak-l7 provides the servers")
 	defer server.Wait()
 	defer server.Process.Kill()
 

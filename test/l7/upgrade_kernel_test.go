@@ -1,0 +1,84 @@
+package l7
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+)
+
+func TestUpgrade(t *testing.T) {
+	env := testutils.Kernel(t)
+	t.Run("from a version without a proxy", func(t *testing.T) { upgradeToFirstProxy(t, env) })
+	if rounds(0, 1) == 1 { // no other test builds that version
+		t.Run("from a version with a proxy", func(t *testing.T) { upgradeBothProcesses(t, env) })
+	}
+}
+
+func (w *world) upgrade(t *testing.T) {
+	require.NoError(t, w.n1.KillAgent())
+	w.n1.Write("rules.yaml", rules)
+	w.n1.Record.Agent, w.n1.Record.Plugin = box.Binary(t, "weir-agent"), box.Binary(t, "weir-cni")
+	require.NoError(t, w.n1.StartReady(box.WaitReady))
+	w.n1.InForce(2)
+}
+
+// The new agent finds HTTP rules while the former programs are attached. Those must never take
+// a redirect for a plain allow.
+func upgradeToFirstProxy(t *testing.T, env *testutils.Env) {
+	w := startNode(t, env.BPFRoot, box.FormerBinaries(t, box.LastLayout2), policyOf("client", `egress: [{toPorts: [{ports: [{port: "8005"}]}]}]`))
+	plain := connect(t, w.client.Netns, "tcp", at(w.near, 0, portPlain))
+	defer repeat(func(context.Context) {
+		_, err := askHTTP1(renew(plain), "any")
+		assert.NoError(t, err)
+		if c, err := dial(w.client.Netns, "tcp", at(w.near, 0, portPlain)); assert.NoError(t, err) {
+			assert.Zero(t, retransmissions(t, c), "a SYN under a plain rule was lost")
+			c.Close()
+		}
+	})()
+	for i := range 10 {
+		defer repeat(func(context.Context) {
+			if c := tryBriefly(w.client, at(w.near, i%2, portBoth)); c != nil {
+				_, err := askHTTP1(renew(c), "secret")
+				assert.Error(t, err)
+				c.Close()
+			}
+		})()
+	}
+	w.upgrade(t)
+	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })
+}
+
+func upgradeBothProcesses(t *testing.T, env *testutils.Env) {
+	w := startNode(t, env.BPFRoot, box.FormerBinaries(t, box.FirstWithProxy), rules)
+	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })
+	w.lookUp(t, w.near.Addresses[0], w.outside.Addresses[0], "ok")
+	long := w.webSocket(t)
+	underLoad(t, 200, func() {
+		w.upgrade(t)
+		until(t, "the new proxy takes over", func() bool { return strings.Contains(w.proxyLog(), "took over") })
+	}, append(w.newConnections(), long)...)
+	require.NoError(t, long(0, "ok"))
+	require.NoError(t, http1.once(w.client.Netns, netip.AddrPortFrom(w.outside.Addresses[0], portNamed), "any"))
+}
+
+// webSocket is a loop for underLoad on one long connection. A forbidden word tries to open another.
+func (w *world) webSocket(t *testing.T) func(int, string) error {
+	c := connect(t, w.client.Netns, "tcp", at(w.near, 0, portBoth))
+	ws, err := openWebSocket(c, "ok")
+	require.NoError(t, err)
+	return func(_ int, word string) error {
+		if word != "ok" {
+			return webSockets.once(w.client.Netns, at(w.near, 0, portBoth), word)
+		}
+		renew(c)
+		_, err := ping(ws)
+		return err
+	}
+}
