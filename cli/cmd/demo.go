@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -23,8 +25,9 @@ func (a *app) labDemo(o *labOptions) *cobra.Command {
 	c := &cobra.Command{Use: "demo FOLDER", Args: exactArgs(1),
 		Short: "compare the folder's truth table, from real packets, with the expected one",
 		Long: "Starts a lab of the folder, sends packets for the whole matrix, prints the table and the one in FOLDER/lab/expected.txt,\n" +
+			"sends the HTTP requests and DNS queries of FOLDER/lab/requests.txt if that file exists,\n" +
 			"and explains a denied and an allowed connection. Then it sends the packets again in a second lab without enforcement,\n" +
-			"where everything must pass. Both labs are removed at the end. Exit code 1 if a cell differs or something is left over.",
+			"where everything must pass. Both labs are removed at the end. Exit code 1 if a result differs or something is left over.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if expected == "" {
 				expected = filepath.Join(args[0], "lab", "expected.txt")
@@ -123,7 +126,44 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 		fmt.Fprintln(a.out, "DIFFERS:", d)
 	}
 	fmt.Fprintf(a.out, "== %d cells differ\n", len(diff))
-	return len(diff) > 0, a.explainPairs(ctx, l, pairs)
+	if differ, err = a.demoRequests(ctx, l, filepath.Join(folder, "lab", "requests.txt")); err != nil {
+		return false, err
+	}
+	return differ || len(diff) > 0, a.explainPairs(ctx, l, pairs)
+}
+
+// demoRequests sends the requests of a file, if it exists, and compares the answers.
+func (a *app) demoRequests(ctx context.Context, l *lab.Lab, path string) (differ bool, err error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, fmt.Errorf("reading the requests: %w", err)
+	}
+	fmt.Fprintln(a.out, "\n== real HTTP requests and DNS queries")
+	for i, line := range strings.Split(string(text), "\n") {
+		line, comment, _ := strings.Cut(line, "#")
+		words := strings.Fields(line)
+		if len(words) == 0 {
+			continue
+		}
+		if len(words) != 5 {
+			return false, fmt.Errorf("%s:%d: write FROM TO:PORT METHOD PATH ANSWER, or FROM TO:PORT query NAME ANSWER", path, i+1)
+		}
+		r, want, wait := lab.Request{From: words[0], To: words[1], Method: words[2], Target: words[3]}, words[4], 30*time.Second
+		if want == lab.NoAnswer {
+			wait = lab.DefaultProbeTimeout
+		}
+		got, err := l.Ask(ctx, r, wait)
+		if err != nil {
+			return false, fmt.Errorf("%s:%d: %w", path, i+1, err)
+		}
+		if got != want {
+			differ, comment = true, " DIFFERS: expected "+want
+		}
+		fmt.Fprintln(a.out, strings.TrimSpace(fmt.Sprintf("%-50s %-14s%s", r, got, comment)))
+	}
+	return differ, nil
 }
 
 // explainPairs prints the answer of "weir why" for each pair.

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
@@ -152,8 +153,26 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 	if cfg.Hosts, err = labHosts(filepath.Join(dir, "lab", "outside.yaml")); err != nil {
 		return nil, nil, err
 	}
-	l, err = lab.Up(ctx, cfg)
+	if l, err = lab.Up(ctx, cfg); err == nil {
+		awaitProxies(ctx, l)
+	}
 	return l, skipped, err
+}
+
+// awaitProxies waits up to 30 seconds while an agent warns of its proxy. A pod does not wait
+// that long for a proxy that starts slowly, so the first probes would be refused.
+func awaitProxies(ctx context.Context, l *lab.Lab) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for _, n := range l.Nodes() {
+		agent := client.New(n.Socket(), version.String())
+		defer agent.Close()
+		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+			if s, err := agent.Status(ctx); err == nil && !slices.ContainsFunc(s.Components, func(c gen.Component) bool { return c.Name == "proxy" }) {
+				break
+			}
+		}
+	}
 }
 
 // labBinaries finds the agent and the plugin beside this binary.

@@ -17,7 +17,7 @@ func crlf(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") }
 func TestTextFilesOfWindowsGiveTheSameAnswers(t *testing.T) {
 	answers := func(encode func(string) string) (all string) {
 		dir := t.TempDir()
-		for _, name := range []string{"namespaces.yaml", "pods.yaml", "policies.yaml", "shop_test.yaml", "lab/outside.yaml"} {
+		for _, name := range []string{"namespaces.yaml", "pods.yaml", "policies.yaml", "rates.yaml", "shop_test.yaml", "lab/outside.yaml"} {
 			text, err := os.ReadFile(filepath.Join("../../examples/shop", name))
 			require.NoError(t, err)
 			write(t, filepath.Join(dir, name), encode(string(text)))

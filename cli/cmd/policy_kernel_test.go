@@ -13,7 +13,7 @@ import (
 func TestTheShopKeepsItsPromisesInTheKernel(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("clang-19"))
 	code, out, errOut := runWeir(t, "policy", "test", "--kernel", "--bpffs", env.BPFRoot, shop)
-	if code != exitOK || !strings.Contains(out, "38 expectations passed, 0 failed\n") {
+	if code != exitOK || !strings.Contains(out, "42 expectations passed, 0 failed\n") {
 		t.Fatalf("exit code %d\n%s%s", code, out, errOut)
 	}
 	left, err := os.ReadDir(env.BPFRoot)

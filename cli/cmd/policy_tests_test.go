@@ -35,7 +35,7 @@ func copyShop(t testing.TB, file, old, now string) string {
 func TestTheShopKeepsItsPromises(t *testing.T) {
 	code, out, errOut := runWeir(t, "policy", "test", shop)
 	require.Zero(t, code, "%s%s", out, errOut)
-	require.Contains(t, out, "38 expectations passed, 0 failed\n")
+	require.Contains(t, out, "42 expectations passed, 0 failed\n")
 	require.Contains(t, out, "passed  shop  customer -> shop/frontend:http must be allowed by NetworkPolicy shop/frontend ingress[0]")
 	code, out, _ = runWeir(t, "policy", "test", filepath.Join(shop, "shop_test.yaml"), shop)
 	require.Zero(t, code)
@@ -47,7 +47,7 @@ func TestAWrongExpectationFailsWithItsExplanation(t *testing.T) {
 	code, out, errOut := runWeir(t, "policy", "test", dir)
 	require.Equal(t, exitNo, code, errOut)
 	require.Empty(t, errOut)
-	require.Contains(t, out, "37 expectations passed, 1 failed\n")
+	require.Contains(t, out, "41 expectations passed, 1 failed\n")
 	require.Contains(t, out, `
   IPv4: expected allow, got deny
   ops/scanner -> shop/db 5432/TCP: deny
@@ -62,7 +62,7 @@ func TestAWrongExpectationFailsWithItsExplanation(t *testing.T) {
 	require.Equal(t, exitNo, code)
 	var got testResults
 	require.NoError(t, json.Unmarshal([]byte(out), &got))
-	require.Equal(t, []int{37, 1}, []int{got.Passed, got.Failed})
+	require.Equal(t, []int{41, 1}, []int{got.Passed, got.Failed})
 	for _, r := range got.Results {
 		require.Equal(t, r.Passed, r.Explanations == nil, r.Name)
 		if !r.Passed {
@@ -108,7 +108,7 @@ func TestReportsAsJUnitAndTAP(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "junit.xml")
 	code, out, errOut := runWeir(t, "policy", "test", dir, "--junit", file, "--tap", "-")
 	require.Equal(t, exitNo, code, errOut)
-	require.True(t, strings.HasPrefix(out, "TAP version 13\n1..38\nok 1 - shop: "), out)
+	require.True(t, strings.HasPrefix(out, "TAP version 13\n1..42\nok 1 - shop: "), out)
 	require.Equal(t, 1, strings.Count(out, "\nnot ok "))
 	require.NotContains(t, out, "expectations passed", "- is the standard output alone")
 	text, err := os.ReadFile(file)
@@ -123,7 +123,7 @@ func TestReportsAsJUnitAndTAP(t *testing.T) {
 		} `xml:"testsuite"`
 	}
 	require.NoError(t, xml.Unmarshal(text, &junit))
-	require.Equal(t, []int{38, 1, 38}, []int{junit.Suite.Tests, junit.Suite.Failures, len(junit.Suite.Cases)})
+	require.Equal(t, []int{42, 1, 42}, []int{junit.Suite.Tests, junit.Suite.Failures, len(junit.Suite.Cases)})
 	require.Contains(t, string(text), "shop/api -&gt; shop/db 5432/TCP: allow")
 	code, _, errOut = runWeir(t, "policy", "test", shop, "--junit", filepath.Join(t.TempDir(), "none", "junit.xml"))
 	require.Equal(t, exitFailed, code, "a report that cannot be written is no success")

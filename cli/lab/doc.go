@@ -6,7 +6,7 @@
 //
 // Up builds a lab in a directory, Matrix and SendProbes send packets for every pair,
 // Down removes everything. Each lab has its own directory, so several can run side by
-// side.
+// side. Ask sends one HTTP request or DNS query.
 //
 // A lab of several nodes has a fabric (a bridge and router), and below nodes/ a lab of one
 // node for each. It plays scheduler and kubelet: the agents watch a copy of the folder in

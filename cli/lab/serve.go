@@ -17,24 +17,25 @@ import (
 
 // Serve opens every port that the lab's pods and hosts declare; the ports of pods in
 // the node's network are opened on every node. Then it writes server.ready and answers
-// until ctx ends: by an echo on TCP and UDP, by an INIT ACK to each INIT on SCTP.
+// until ctx ends: by an echo on TCP and UDP, by an INIT ACK to each INIT on SCTP. HTTP requests,
+// and DNS queries on 53/UDP, get answers of their protocol.
 func (l *Lab) Serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, p := range l.Record.Pods {
-		if err := ServePorts(ctx, &wg, p.Netns, p.Ports); err != nil {
+		if err := servePorts(ctx, &wg, p.Netns, p.Ports, l.Record.Hosts); err != nil {
 			return fmt.Errorf("serving pod %s: %w", p.Key(), err)
 		}
 	}
 	for _, h := range l.Record.Hosts {
-		if err := ServePorts(ctx, &wg, h.Netns, h.Ports); err != nil {
+		if err := servePorts(ctx, &wg, h.Netns, h.Ports, l.Record.Hosts); err != nil {
 			return fmt.Errorf("serving host %s: %w", h.Name, err)
 		}
 	}
 	for _, n := range l.Nodes() {
-		if err := ServePorts(ctx, &wg, n.Node(), l.nodePorts()); err != nil {
+		if err := servePorts(ctx, &wg, n.Node(), l.nodePorts(), l.Record.Hosts); err != nil {
 			return fmt.Errorf("serving the pods in the node's network: %w", err)
 		}
 	}
@@ -62,6 +63,10 @@ func (l *Lab) nodePorts() []Port {
 // ServePorts opens the ports inside a namespace on all its addresses; the
 // answering goroutines end with ctx.
 func ServePorts(ctx context.Context, wg *sync.WaitGroup, ns Netns, ports []Port) error {
+	return servePorts(ctx, wg, ns, ports, nil)
+}
+
+func servePorts(ctx context.Context, wg *sync.WaitGroup, ns Netns, ports []Port, hosts []*AttachedHost) error {
 	sctp := false
 	for _, p := range ports {
 		var c io.Closer
@@ -70,7 +75,7 @@ func ServePorts(ctx context.Context, wg *sync.WaitGroup, ns Netns, ports []Port)
 		case types.ProtoTCP:
 			c, err = serveTCP(ctx, wg, ns, p.Port)
 		case types.ProtoUDP:
-			c, err = serveUDP(ctx, wg, ns, p.Port)
+			c, err = serveUDP(wg, ns, p.Port, hosts)
 		case types.ProtoSCTP:
 			sctp = true
 			continue
@@ -132,7 +137,7 @@ func echo(ctx context.Context, conn net.Conn) {
 	}
 }
 
-func serveUDP(_ context.Context, wg *sync.WaitGroup, ns Netns, port uint16) (io.Closer, error) {
+func serveUDP(wg *sync.WaitGroup, ns Netns, port uint16, hosts []*AttachedHost) (io.Closer, error) {
 	var conns []*net.UDPConn
 	// One socket for each family: with a dual-stack socket this code would have to choose
 	// the source address of each answer.
@@ -157,7 +162,11 @@ func serveUDP(_ context.Context, wg *sync.WaitGroup, ns Netns, port uint16) (io.
 				if err != nil {
 					return
 				}
-				c.WriteToUDPAddrPort(buf[:n], from) // a lost answer is a lost datagram
+				answer := buf[:n]
+				if port == 53 {
+					answer = answerDNS(answer, hosts)
+				}
+				c.WriteToUDPAddrPort(answer, from) // a lost answer is a lost datagram
 			}
 		})
 	}

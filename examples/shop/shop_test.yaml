@@ -84,3 +84,10 @@ expect:
     to: [shop/frontend, db]
     port: 1
     verdict: allow
+  # The API may look up one name, and only read from its addresses.
+  - {from: api, to: resolver, port: 53/UDP, dns: rates.example.com, verdict: allow}
+  - {from: api, to: resolver, port: 53/UDP, dns: ads.example.com, verdict: deny}
+  - {from: api, to: rates.example.com, port: 80, http: {method: GET, path: /rates/eur}, verdict: allow}
+  - {from: api, to: rates.example.com, port: 80, http: {method: POST, path: /rates/eur}, verdict: deny}
+names:
+  - {name: rates.example.com, addresses: [192.0.2.80]}

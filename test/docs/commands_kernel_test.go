@@ -24,7 +24,7 @@ exec "$@"`
 
 func rootShell(t *testing.T) shell {
 	t.Helper()
-	testutils.Kernel(t, testutils.Tool("unshare"), testutils.Tool("curl"), testutils.Tool("ping"))
+	testutils.Kernel(t, testutils.Tool("unshare"), testutils.Tool("curl"), testutils.Tool("ping"), testutils.Tool("dig"))
 	// The namespaces end with the script, and with them all its processes, links and pins.
 	return shell{
 		bin:     filepath.Dir(box.Binary(t, "weir")),
