@@ -167,9 +167,6 @@ func askDNS(c net.Conn, word string) (string, error) {
 func answerMessages(r io.Reader, w io.Writer, client string) {
 	for _, err := readMessage(r); err == nil; _, err = readMessage(r) {
 		writeMessage(w, client)
-		if f, ok := w.(http.Flusher); ok {
-			f.Flush()
-		}
 	}
 }
 
@@ -182,10 +179,6 @@ func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.t.Errorf("a forbidden request of %s reached the server", r.RemoteAddr)
 	case r.Header.Get("Upgrade") != "":
 		websocket.Handler(func(ws *websocket.Conn) { answerMessages(ws, ws, r.RemoteAddr) }).ServeHTTP(w, r)
-	case r.Header.Get("Content-Type") == "application/grpc":
-		w.Header().Set("Content-Type", "application/grpc")
-		answerMessages(r.Body, w, r.RemoteAddr)
-		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
 	case r.Method == http.MethodPost:
 		body, _ := io.ReadAll(r.Body)
 		w.Write(body)

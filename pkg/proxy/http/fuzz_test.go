@@ -91,7 +91,7 @@ func FuzzHTTP2Fields(f *testing.F) {
 // No answer turns a connection into a tunnel for the forbidden request that follows.
 func FuzzServerBytes(f *testing.F) {
 	for _, rest := range []string{"200 OK~Content-Length: 1~~ab", "200 OK~Transfer-Encoding: chunked~~1~a~0~A: b~~", "100 Continue~~HTTP/1.0 204 OK~~",
-		"101 OK~Connection: Upgrade~Upgrade: websocket~~"} {
+		"099 Odd~Content-Length: 0~~", "101 OK~Connection: Upgrade~Upgrade: websocket~~"} {
 		f.Add(expand("HTTP/1.1 " + rest))
 	}
 	var answer atomic.Value
