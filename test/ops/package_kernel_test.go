@@ -56,7 +56,8 @@ func TestThePackage(t *testing.T) {
 			dpkg -i former.deb; systemctl start weir-agent; weir status --wait 2m`)
 		m.sh(upgrade)
 		for _, dir := range []string{"/run/weir/state", "/var/lib/weir"} {
-			m.sh("systemctl stop weir-agent; rm -r " + dir + "; systemctl start weir-agent")
+			// The former value of ip_forward is lost with the state, so the agent must see it again.
+			m.sh("systemctl stop weir-agent; rm -r " + dir + "; sysctl -w net.ipv4.ip_forward=0; systemctl start weir-agent")
 			m.until("weir status | grep 'endpoints: 3, ready 3'")
 		}
 		m.sh("grep fortknox /etc/weir/weir.yaml; weir policy apply http.yaml")
