@@ -108,3 +108,7 @@ func TestTheAgentAcceptsTheSettingsOfTheChart(t *testing.T) {
 		assert.Equal(t, defaults, c.FlowMetricsAddr == "")
 	}
 }
+
+func TestTheProxyKnowsTheMemoryLimitOfItsPod(t *testing.T) {
+	require.Contains(t, mustRender(t, "proxy: {ownPod: true, resources: {limits: {memory: 1Gi}}}"), "GOMEMLIMIT")
+}
