@@ -19,7 +19,8 @@
 // without a sync: it survives kill -9, and a power cut ends the pods together with their
 // leases. The next Allocate or Expire removes expired leases. An address that belongs to
 // a node at the moment (Config.Foreign) is not leased; if a pod has leased it already,
-// the pod keeps it, and Conflicts reports it.
+// the pod keeps it, and Conflicts reports it. With an API server as a source, a pod chooses
+// its address only if its namespace allows that.
 //
 // # After a restart
 //

@@ -10,11 +10,15 @@ import (
 	"sync/atomic"
 
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // addressAnnotation of a Pod asks for addresses: one or two, separated by commas.
 const addressAnnotation = "weir.dev/ips"
+
+// addressLabel of a Namespace, with the value "true", lets its pods use addressAnnotation.
+const addressLabel = "weir.dev/allow-ips"
 
 // PodLeases holds the leases of this node's pods. Errors that the caller can correct are
 // *v1.Error.
@@ -24,6 +28,8 @@ type PodLeases struct {
 	// addresses of this node. Both are set before anybody asks for a lease.
 	User func(netip.Addr) uint16
 	Own  func() []netip.Addr
+	// Tenants says that the authors of Pod objects are not trusted with any address.
+	Tenants bool
 
 	tables  *tables.Tables
 	routers atomic.Pointer[[]netip.Addr]
@@ -94,7 +100,29 @@ func (l *PodLeases) annotated(key string) ([]netip.Addr, error) {
 		}
 		out = append(out, a.Unmap())
 	}
+	if l.Tenants {
+		return out, l.mayChoose(pod, out)
+	}
 	return out, nil
+}
+
+// mayChoose keeps a pod from taking the rights of an address: those that an ipBlock gives it, or those of a former pod,
+// whose labels the address has on other nodes until they see that the pod has ended.
+func (l *PodLeases) mayChoose(pod *workload.Pod, addrs []netip.Addr) error {
+	txn := l.tables.DB.ReadTxn()
+	if ns, _, ok := l.tables.Namespace(txn, pod.Namespace); !ok || ns.Labels[addressLabel] != "true" {
+		return v1.Errorf(v1.CodeInvalid, fmt.Sprintf("remove the annotation, or run: kubectl label namespace %s %s=true", pod.Namespace, addressLabel),
+			"annotation %s of pod %s: pods of this namespace may not choose their addresses", addressAnnotation, pod.Key())
+	}
+	for other := range l.tables.Pods.All(txn) {
+		for _, a := range addrs {
+			if slices.Contains(other.IPs, a) && other.OwnsAddresses() && other.Key() != pod.Key() {
+				return v1.Errorf(v1.CodeConflict, "wait until that pod has ended, or choose another address",
+					"annotation %s of pod %s: another Pod object still has %s", addressAnnotation, pod.Key(), a)
+			}
+		}
+	}
+	return nil
 }
 
 // mendable adds the next step to errors that the caller can correct.

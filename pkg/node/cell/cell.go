@@ -80,11 +80,15 @@ func newPorts(rows *tables.Tables, ips *ipcache.IPCache, repo *repository.Reposi
 	return node.NewPorts(rows, ips, repo)
 }
 
-func (c Config) newLeases(rows *tables.Tables, log *slog.Logger) (*ipam.PodLeases, error) {
-	return ipam.NewPodLeases(ipam.Config{
+func (c Config) newLeases(rows *tables.Tables, source *filesource.Source, log *slog.Logger) (*ipam.PodLeases, error) {
+	l, err := ipam.NewPodLeases(ipam.Config{
 		Logger: log, StateDir: c.StateDir, BootID: c.Boot, Expiration: c.LeaseExpiry,
 		Pools: map[string]ipam.PoolConfig{ipam.DefaultPool: {V4: c.IPv4.Prefix, V6: c.IPv6.Prefix, Gateway4: c.IPv4.Gateway, Gateway6: c.IPv6.Gateway}},
 	}, rows)
+	if err == nil {
+		l.Tenants = source.HasMirror()
+	}
+	return l, err
 }
 
 func (c Config) newKeeper(l *ipam.PodLeases, nodes *cluster.Cluster, warnings *health.Registry, log *slog.Logger) *upkeep.Keeper {
