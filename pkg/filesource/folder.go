@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -32,6 +33,8 @@ type file struct {
 	problems  []source.Problem
 	since     time.Time // of the state, unless it is good
 	needsKeys bool      // its new text waits for label keys
+
+	subjects []labels.Selector // of a refused policy of the API server
 }
 
 // reading is the result of reading a file.

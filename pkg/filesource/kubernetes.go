@@ -149,6 +149,13 @@ func (l *look) object(path, text string, was *file) *file {
 	if len(f.versions) > 1 { // the object cannot have moved to another file
 		f.versions = slices.Clone(f.versions[:1])
 	}
+	switch {
+	case !f.refused():
+	case was != nil && was.refused() && was.read.sum == r.sum:
+		f.subjects = was.subjects
+	default:
+		f.subjects = intendedSubjects(path, text, l.options)
+	}
 	return f
 }
 
@@ -161,6 +168,8 @@ func (s *Source) wrongObjects(f *folder) (out []health.Warning) {
 		result := "; this node has no good version of the object, so it is not in force"
 		if inForce {
 			result = "; the last good version of the object stays in force"
+		} else if len(orZero(f.files[path]).subjects) > 0 {
+			result += ", and new pods that it may select are refused"
 		}
 		out = append(out, health.Warning{Subject: path, Breaks: health.BreaksEnforcement, Text: andMore(problems) + result, Next: kubectl("edit", path)})
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 type fakeMirror struct {
-	namespaces, pods, services, policies map[string]string
-	restored                             []string
+	namespaces, pods, services, policies, groups map[string]string
+	restored                                     []string
 }
 
 func (m *fakeMirror) Restore(kind, key string) { m.restored = append(m.restored, kind+" "+key) }
@@ -25,7 +25,8 @@ func (m *fakeMirror) Changed() <-chan struct{} { return nil }
 func (m *fakeMirror) Accept()                  { clear(m.policies) }
 func (m *fakeMirror) Kinds() []source.Kind {
 	return []source.Kind{{Name: "Namespace", Objects: m.namespaces}, {Name: "Pod", Objects: m.pods},
-		{Name: "Service", Objects: m.services}, {Name: "NetworkPolicy", Stored: true, Objects: m.policies}}
+		{Name: "Service", Objects: m.services}, {Name: "NetworkPolicy", Stored: true, Objects: m.policies},
+		{Name: "CiliumCIDRGroup", Stored: true, Objects: m.groups}}
 }
 
 func startMirrored(t *testing.T, m *fakeMirror, dataDir string) (*Source, *fakeRepository, *tables.Tables) {

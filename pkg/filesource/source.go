@@ -53,12 +53,13 @@ type Endpoints interface {
 
 // Source applies the folders to the tables and the repository.
 type Source struct {
-	cfg  Config
-	pods Endpoints  // nil: there are none
-	ids  Identities // nil: there are none
-	lost atomic.Pointer[[]Lost]
-	kick chan struct{} // asks Run for a look
-	now  func() time.Time
+	cfg     Config
+	pods    Endpoints  // nil: there are none
+	ids     Identities // nil: there are none
+	lost    atomic.Pointer[[]Lost]
+	refused atomic.Pointer[[]refusedObject]
+	kick    chan struct{} // asks Run for a look
+	now     func() time.Time
 
 	mu       sync.Mutex // one scan at a time; guards what follows
 	started  time.Time

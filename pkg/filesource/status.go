@@ -104,6 +104,7 @@ func (s *Source) tell() {
 	var held, below, recipes, lost, twice, names, foreign, refused, kinds, unkept []health.Warning
 	for _, f := range s.folders {
 		if f.mirrored {
+			s.noteRefused(f)
 			held = append(held, s.wrongObjects(f)...)
 			continue
 		}

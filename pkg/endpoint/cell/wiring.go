@@ -111,11 +111,16 @@ func limitBandwidth(m limits, log *slog.Logger) func(endpointmanager.Event) {
 }
 
 // admission refuses a new pod if a lost object may select it: one that was in force and
-// can be read nowhere. It also refuses a pod of a kubelet whose labels are not known.
+// can be read nowhere or was never good. It also refuses a pod of a kubelet whose
+// labels are not known.
 func admission(s *filesource.Source) func(endpoint.Pod, labels.LabelArray) error {
 	return func(pod endpoint.Pod, ls labels.LabelArray) error {
 		if s.HasMirror() && pod.UID != "" && ls.Equal(labels.NewLabelArray(labels.Reserved(labels.NameInit))) {
 			return v1.Errorf(v1.CodeNotReady, "weir status shows whether the API server can be read", "pod %s is refused at %s: its labels are not known", pod, regeneration.StationMetadata)
+		}
+		if object, is := s.Refused(ls); is {
+			return v1.Errorf(v1.CodeNotReady, "correct or delete the object; weir policy status shows the mistake",
+				"pod %s is refused at %s: %s may restrict the pod, but has a mistake", pod, regeneration.StationAPIAccept, object)
 		}
 		lost, is := s.Lost(ls)
 		if !is {

@@ -1,0 +1,73 @@
+package filesource
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"sigs.k8s.io/yaml"
+
+	"github.com/weirnet/weir/pkg/labels"
+)
+
+// refusedPods returns those of three pods, as namespace/app, that may not start.
+func refusedPods(s *Source) (out string) {
+	for _, pod := range []string{"x/a", "x/b", "y/a"} {
+		if _, is := s.Refused(labels.PodLabels(labels.Pod{Namespace: pod[:1], Cluster: "default", Labels: map[string]string{"app": pod[2:]}})); is {
+			out += " " + pod
+		}
+	}
+	return strings.TrimSpace(out)
+}
+
+func TestAPolicyWithoutAGoodVersionKeepsItsSubjectsFromStarting(t *testing.T) {
+	wrong := policyJSON(`{"podSelector":{"matchLabels":{"app":"a"}},"ingress":[{"form":[]}]}`)
+	m := &fakeMirror{policies: wrong}
+	s, _, _ := startMirrored(t, m, t.TempDir())
+	require.Contains(t, s.cfg.Warnings.List()[0].Text, "new pods that it may select are refused")
+	for i, step := range []struct {
+		policies map[string]string
+		want     string
+	}{{wrong, "x/a"}, {nil, ""}, {wrong, "x/a"}, {policyJSON(`{"podSelector":{}}`), ""}, {wrong, ""}} {
+		m.policies = step.policies
+		scan(t, s)
+		require.Equal(t, step.want, refusedPods(s), "step %d", i)
+	}
+
+	_, _, _, err := s.Put([]byte(`{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: c, namespace: x},
+ spec: {endpointSelector: {matchLabels: {app: b}}, egressDeny: [{toCIDRSet: [{cidrGroupRef: bad}]}]}}`), "c")
+	require.NoError(t, err)
+	for name, want := range map[string]string{"bad": "x/b", "unused": ""} {
+		m.groups = map[string]string{name: `{"apiVersion":"cilium.io/v2","kind":"CiliumCIDRGroup","metadata":{"name":"` + name + `"},"spec":{"externalCIDRs":["?"]}}`}
+		scan(t, s)
+		require.Equal(t, want, refusedPods(s))
+	}
+}
+
+func TestTheSubjectsOfAWrongPolicy(t *testing.T) {
+	const cnp, ccnp, a = "CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy", "{matchLabels: {app: a}}"
+	for _, c := range []struct{ kind, fields, want string }{
+		{cnp, "spec: {endpointSelector: " + a + ", ingres: []}", "x/a"},
+		{cnp, "spec: {endpointSelector: " + a + "}, specs: [{endpointSelector: {matchLabels: {app: b}}}]", "x/a x/b"},
+		{cnp, "spec: {endpointSelector: {matchLabels: {app: a, controller-uid: u}}}", "x/a"},
+		{cnp, "spec: {endpointSelector: {matchLabel: {app: a}}}", "x/a x/b"},
+		{cnp, "spec: {endpointSelector: {matchLabels: {io.kubernetes.pod.namespace: 'y'}}}", "x/a x/b"},
+		{cnp, "specs: 1", "x/a x/b"},
+		{ccnp, "specs: [{endpointSelector: " + a + "}]", "x/a y/a"},
+		{ccnp, "spec: {nodeSelector: {}}", ""},
+		{ccnp, "spec: {}", "x/a x/b y/a"},
+		{"AdminNetworkPolicy", "spec: {subject: {pods: {namespaceSelector: {}, podSelector: " + a + "}}}", "x/a y/a"},
+	} {
+		key, metadata := "p", "{name: p}"
+		if c.kind == cnp {
+			key, metadata = "x/p", "{name: p, namespace: x}"
+		}
+		text, err := yaml.YAMLToJSON(fmt.Appendf(nil, "{apiVersion: cilium.io/v2, metadata: %s, %s}", metadata, c.fields))
+		require.NoError(t, err)
+		var s Source
+		s.refused.Store(&[]refusedObject{{subjects: intendedSubjects(objectPath(c.kind, key), string(text), Options{Labels: labels.DefaultFilter()})}})
+		assert.Equal(t, c.want, refusedPods(&s), "%s %s", c.kind, c.fields)
+	}
+}
