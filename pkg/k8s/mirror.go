@@ -40,6 +40,8 @@ type Mirror struct {
 	record record
 	away   trouble // of the connection
 	inSync bool
+
+	answerTime time.Duration // of the last probe
 }
 
 // reflection is the mirror's state of one kind.

@@ -203,3 +203,15 @@ func TestRequestsAndEventsAreObserved(t *testing.T) {
 		}
 	})
 }
+
+func TestTheStatusNamesASlowServerAndMissingCRDs(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fixture) {
+		f.delay["/api/v1/namespaces"] = 2 * time.Second
+		f.start()
+		require.Contains(t, f.notes(), "needs more than 1s to answer")
+		require.Contains(t, f.notes(), "does not have ciliumnetworkpolicies.cilium.io, ")
+		f.change(func() { clear(f.delay); f.names[cnps] = nil })
+		pass(2 * probeEvery)
+		require.Equal(t, "kubernetes-crds: the API server does not have ciliumclusterwidenetworkpolicies.cilium.io, ciliumcidrgroups.cilium.io; all other kinds are read\n", f.notes())
+	})
+}

@@ -85,6 +85,7 @@ func (m *Mirror) session(ctx context.Context) error {
 // probe reads the identity of the store. It returns errReplaced if the identity has changed.
 func (m *Mirror) probe(ctx context.Context) error {
 	var system metadata
+	begin := time.Now()
 	version, err := m.cfg.Client.list(ctx, "/api/v1/namespaces", metav1.NamespaceSystem, func(object []byte) (err error) {
 		system, _, err = metadataOf(object)
 		return err
@@ -102,6 +103,7 @@ func (m *Mirror) probe(ctx context.Context) error {
 		err = errReplaced
 	}
 	m.record.UID, m.record.Version = system.UID, version
+	m.answerTime = time.Since(begin)
 	return err
 }
 

@@ -160,9 +160,15 @@ func (f *fixture) objects() string {
 	return strings.Join(out, " ")
 }
 
-func (f *fixture) warnings() (out string) {
+// warnings prints the warnings that break enforcement, notes all others.
+func (f *fixture) warnings() string { return f.told(true) }
+func (f *fixture) notes() string    { return f.told(false) }
+
+func (f *fixture) told(breaks bool) (out string) {
 	for _, w := range f.cfg.Warnings.List() {
-		out += w.Code + ": " + w.Text + "\n"
+		if (w.Breaks == health.BreaksEnforcement) == breaks {
+			out += w.Code + ": " + w.Text + "\n"
+		}
 	}
 	return out
 }

@@ -18,13 +18,15 @@ const (
 	codeAway    = "kubernetes-away"    // no kind can be read
 	codeUnread  = "kubernetes-unread"  // one kind cannot be read
 	codeMissing = "kubernetes-missing" // policies are held although the server lacks them
+	codeSlow    = "kubernetes-slow"
+	codeCRDs    = "kubernetes-crds" // the operator has not installed them
 )
 
 const acceptCommand = "weir source accept " + source.Kubernetes
 
 // warn renews all warnings, and logs the new ones.
 func (m *Mirror) warn() {
-	byCode := map[string][]health.Warning{codeAway: nil, codeUnread: nil, codeMissing: nil}
+	byCode := map[string][]health.Warning{codeAway: nil, codeUnread: nil, codeMissing: nil, codeSlow: m.slow(), codeCRDs: m.missingCRDs()}
 	told := m.cfg.Warnings.List()
 	for _, r := range m.kinds {
 		w, wrong := m.warning(r)
@@ -42,6 +44,37 @@ func (m *Mirror) warn() {
 	}
 }
 
+// slowAnswer is the time for one object from which a server counts as slow.
+const slowAnswer = time.Second
+
+func (m *Mirror) slow() []health.Warning {
+	if m.answerTime < slowAnswer || m.away.err != nil {
+		return nil
+	}
+	return []health.Warning{{Code: codeSlow, Next: "check the load of the server and of this node; try: kubectl get --raw '/readyz?verbose'",
+		Text: fmt.Sprintf("the API server %s needs more than %s to answer, so changes and new pods may be late", m.cfg.Client.base.Host, slowAnswer)}}
+}
+
+// missingCRDs names those of Weir's own CRDs that the server lacks and of which no object is held.
+func (m *Mirror) missingCRDs() []health.Warning {
+	var names []string
+	for _, r := range m.kinds {
+		if r.group == "cilium.io" && r.absent() {
+			names = append(names, r.qualified())
+		}
+	}
+	if len(names) == 0 || m.away.err != nil {
+		return nil
+	}
+	return []health.Warning{{Code: codeCRDs, Next: "start weir-operator, which installs the CRDs, or look at its log",
+		Text: "the API server does not have " + strings.Join(names, ", ") + "; all other kinds are read"}}
+}
+
+// absent reports whether a kind has neither a CRD nor held objects.
+func (r *reflection) absent() bool {
+	return r.isPolicy() && statusOf(r.unread.err) == http.StatusNotFound && len(r.objects) == 0
+}
+
 // warning says why the objects of a kind may differ from those of the server.
 func (m *Mirror) warning(r *reflection) (w health.Warning, wrong bool) {
 	w = health.Warning{Subject: r.name, Breaks: health.BreaksEnforcement}
@@ -50,7 +83,7 @@ func (m *Mirror) warning(r *reflection) (w health.Warning, wrong bool) {
 		w.Code, w.Subject, w.Since = codeAway, "", m.away.since
 		w.Text = fmt.Sprintf("the API server %s cannot be read: %v; running pods keep their policies, and new pods wait", m.cfg.Client.base.Host, m.away.err)
 		w.Next = "check the server, its address (--k8s-api-server) and the agent's credentials; try: kubectl get --raw /readyz"
-	case r.isPolicy() && statusOf(r.unread.err) == http.StatusNotFound && len(r.objects) == 0:
+	case r.absent():
 		return w, false // a cluster needs no CRDs
 	case r.unread.err != nil:
 		w.Code, w.Since = codeUnread, r.unread.since
