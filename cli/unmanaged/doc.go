@@ -1,0 +1,19 @@
+// Package unmanaged finds and restarts the pods of a cluster that Weir did not connect.
+//
+// # What
+//
+// Find compares the running pods with the endpoints of each node's agent. Restart evicts the pods that were found.
+//
+// # Neighbours
+//
+// "weir check unmanaged" calls it. It runs kubectl, so it has the user's rights, and weir links no Kubernetes client.
+//
+// # Rules
+//
+// A pod is evicted only if the ready agent of its node lacks it, a controller creates it again, and it still has the UID
+// that was found. The API server checks the PodDisruptionBudgets.
+//
+// # Try it
+//
+//	weir check unmanaged
+package unmanaged
