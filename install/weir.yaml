@@ -26,6 +26,7 @@ data:
     cni-conf-dir: /etc/cni/net.d
     cni-exclusive: true
     cni-portmap: true
+    health-addr: 127.0.0.1:9880
     in-cluster: true
     ipam: kubernetes
     masquerade: nftables
@@ -111,7 +112,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "d3034eeb58d194a835ed98a6c6dc8f9ae20479a9953b95c1f0e713af186195ba" # new settings restart the agents
+        weir.dev/settings: "00f1afacf174ed989a125f08de6de9e416a4fb2bca9265de51cd5142b0551ef3" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false
@@ -163,16 +164,8 @@ spec:
         - {name: cgroup, mountPath: /host/cgroup}
         - {name: cni-conf, mountPath: "/etc/cni/net.d"}
         resources: {"requests":{"cpu":"100m","memory":"128Mi"}}
-        readinessProbe:
-          # Exit code 1 means warnings. One user's wrong policy must not stop the update of all nodes.
-          exec: {command: [sh, -c, "weir status || [ $? = 1 ]"]}
-          timeoutSeconds: 10
-        livenessProbe:
-          # Any answer is enough: an agent that waits for the API server is alive.
-          exec: {command: [sh, -c, "weir version -o json | grep -q agentApi"]}
-          timeoutSeconds: 10
-          periodSeconds: 30
-          failureThreshold: 10
+        readinessProbe: {httpGet: {host: 127.0.0.1, port: 9880, path: /readyz}, timeoutSeconds: 10, periodSeconds: 5}
+        livenessProbe: {httpGet: {host: 127.0.0.1, port: 9880, path: /healthz}, timeoutSeconds: 10, periodSeconds: 30, failureThreshold: 10}
       volumes:
       - {name: settings, configMap: {name: weir}}
       - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
@@ -333,7 +326,7 @@ spec:
         - weir-operator
         - --namespace=kube-system
         - --webhook-addr=:9443
-        - --health-addr=127.0.0.1:9234
+        - --health-addr=127.0.0.1:9881
         image: "localhost/weir:0.1.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
@@ -345,8 +338,8 @@ spec:
         resources: {"requests":{"cpu":"10m","memory":"64Mi"}}
         ports:
         - {name: webhook, containerPort: 9443}
-        readinessProbe: {httpGet: {host: 127.0.0.1, port: 9234, path: /readyz}, timeoutSeconds: 5}
-        livenessProbe: {httpGet: {host: 127.0.0.1, port: 9234, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
+        readinessProbe: {httpGet: {host: 127.0.0.1, port: 9881, path: /readyz}, timeoutSeconds: 5}
+        livenessProbe: {httpGet: {host: 127.0.0.1, port: 9881, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
 ---
 # Source: weir/templates/operator.yaml
 apiVersion: admissionregistration.k8s.io/v1

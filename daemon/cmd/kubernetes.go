@@ -21,16 +21,18 @@ import (
 
 // kubernetes holds the settings for an API server as a source.
 type kubernetes struct {
-	access   k8s.Access
-	ipam     string
-	client   *k8s.Client    // set by connect
-	prefixes []netip.Prefix // of the Node, if they are the pools
+	access     k8s.Access
+	ipam       string
+	healthAddr string
+	client     *k8s.Client    // set by connect
+	prefixes   []netip.Prefix // of the Node, if they are the pools
 }
 
 func (k *kubernetes) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&k.access.Kubeconfig, "kubeconfig", "", "read pods, policies, nodes and Services from the Kubernetes API server of this file")
 	fs.BoolVar(&k.access.InCluster, "in-cluster", false, "like --kubeconfig, but with the service account of the agent's pod")
 	fs.StringVar(&k.access.Server, "k8s-api-server", "", "URL that replaces the address of the API server, such as https://192.0.2.1:6443; --in-cluster needs it on nodes without kube-proxy")
+	fs.StringVar(&k.healthAddr, "health-addr", "", "address of /healthz and /readyz for the probes of a kubelet, such as 127.0.0.1:9880; empty: none")
 	fs.StringVar(&k.ipam, "ipam", "pool", "source of the prefixes of this node's pods: pool (--ipv4-pool and --ipv6-pool) or kubernetes (spec.podCIDRs of the Node)")
 }
 

@@ -157,6 +157,11 @@ func runAgent(cfg *Config, logTo io.Writer) error {
 	defer held.release()
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer cancel()
+	stopProbes, err := cfg.serveProbes()
+	if err != nil {
+		return err
+	}
+	defer stopProbes()
 	if err := cfg.connect(ctx, log); ctx.Err() != nil {
 		return nil // stopped while waiting
 	} else if err != nil {

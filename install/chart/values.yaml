@@ -28,6 +28,7 @@ agent:
   nodeSelector: {}
   tolerations: [{operator: Exists}]
   maxUnavailable: 1 # nodes that are updated at the same time
+  healthPort: 9880  # on the node's loopback address
   resources: {requests: {cpu: 100m, memory: 128Mi}}
 
 # The proxy for HTTP and DNS rules, on the nodes of the agent.
@@ -38,7 +39,7 @@ proxy:
 operator:
   replicas: 1
   webhookPort: 9443 # on the node's addresses
-  healthPort: 9234  # on the node's loopback address
+  healthPort: 9881  # on the node's loopback address
   nodeSelector: {}
   resources: {requests: {cpu: 10m, memory: 64Mi}}
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -109,7 +110,15 @@ func (o *operator) run(ctx context.Context) error {
 		g.Go(o.serve(ctx, "--health-addr", &http.Server{Addr: o.healthAddr, Handler: mux}))
 	}
 	if o.metricsAddr != "" {
-		g.Go(o.serve(ctx, "--metrics-addr", &http.Server{Addr: o.metricsAddr, Handler: o.metrics}))
+		serve := o.serve(ctx, "--metrics-addr", &http.Server{Addr: o.metricsAddr, Handler: o.metrics})
+		g.Go(func() error { // a taken port must not stop the other parts
+			wait.UntilWithContext(ctx, func(context.Context) {
+				if err := serve(); err != nil {
+					o.log.Warn("no metrics are served", "error", err, "retry", period)
+				}
+			}, period)
+			return nil
+		})
 	}
 	return g.Wait()
 }

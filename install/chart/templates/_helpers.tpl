@@ -56,6 +56,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "in-cluster" true
   "ipam" "kubernetes"
   "routing" "native"
+  "health-addr" (printf "127.0.0.1:%v" .Values.agent.healthPort)
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
   "socket-lb" (not .Values.kubeProxy)

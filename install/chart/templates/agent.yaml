@@ -47,14 +47,6 @@ spec:
         {{- if .Values.metrics.enabled }}
         ports: [{name: metrics, containerPort: {{ .Values.metrics.agentPort }}}]
         {{- end }}
-        readinessProbe:
-          # Exit code 1 means warnings. One user's wrong policy must not stop the update of all nodes.
-          exec: {command: [sh, -c, "weir status || [ $? = 1 ]"]}
-          timeoutSeconds: 10
-        livenessProbe:
-          # Any answer is enough: an agent that waits for the API server is alive.
-          exec: {command: [sh, -c, "weir version -o json | grep -q agentApi"]}
-          timeoutSeconds: 10
-          periodSeconds: 30
-          failureThreshold: 10
+        readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ .Values.agent.healthPort }}, path: /readyz}, timeoutSeconds: 10, periodSeconds: 5}
+        livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ .Values.agent.healthPort }}, path: /healthz}, timeoutSeconds: 10, periodSeconds: 30, failureThreshold: 10}
       {{- include "weir.volumes" . | nindent 6 }}
