@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -41,7 +42,8 @@ const rights = `rules: [{verbs: [list, watch], apiGroups: ["", discovery.k8s.io,
 
 var (
 	tcp80   = []lab.Port{{Proto: types.ProtoTCP, Port: 80}}
-	outside = []lab.Host{{Name: "a", Addresses: addrs("203.0.113.50"), Ports: tcp80}, {Name: "b", Addresses: addrs("203.0.113.51"), Ports: tcp80}}
+	outside = []lab.Host{{Name: "a", Addresses: addrs("203.0.113.50"), Ports: tcp80}, {Name: "b", Addresses: addrs("203.0.113.51"), Ports: tcp80},
+		{Name: "client", Addresses: addrs("203.0.113.52", "2001:db8::52")}}
 )
 
 func addrs(texts ...string) (out []netip.Addr) {
@@ -51,10 +53,12 @@ func addrs(texts ...string) (out []netip.Addr) {
 	return out
 }
 
+func long() bool { return os.Getenv("WEIR_SOAK") != "" }
+
 // size chooses between the short and the long form.
-func size[T any](short, long T) T {
-	if os.Getenv("WEIR_SOAK") != "" {
-		return long
+func size[T any](short, full T) T {
+	if long() {
+		return full
 	}
 	return short
 }
@@ -64,6 +68,7 @@ type cluster struct {
 	t      *testing.T
 	api    *apiserver.Server
 	n1, n2 *box.Box
+	host   lab.Netns    // outside
 	delay  atomic.Int64 // of the server's answers, in nanoseconds
 
 	server, near, target *lab.AttachedPod // on n1; a policy lets only friends, such as near, reach server
@@ -75,23 +80,41 @@ func startCluster(t *testing.T, env *testutils.Env) *cluster {
 	c := &cluster{t: t, api: apiserver.Start(t, apiserver.Options{Netns: env.Path()})}
 	specs := lab.NodeSpecs(2)
 	folder := map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"} // a lab starts from one
-	boxes := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Hosts: outside, Files: folder}, specs).Boxes
-	c.n1, c.n2 = boxes[0], boxes[1]
+	all := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Hosts: outside, Files: folder}, specs)
+	c.n1, c.n2, c.host = all.Boxes[0], all.Boxes[1], all.Record.Hosts[2].Netns
+	if long() {
+		c.useFormerVersion(c.n2)
+	}
+	c.n1.Record.AgentArgs = append(c.n1.Record.AgentArgs, "--health-addr="+healthAddr)
 	c.create(rbac+"/clusterroles", "metadata: {name: agent}\n%s", rights)
 	c.create(rbac+"/clusterrolebindings", "{metadata: {name: agent}, roleRef: {kind: ClusterRole, name: agent}, subjects: [{kind: User, name: agent}]}")
-	for _, b := range boxes {
+	for _, b := range all.Boxes {
 		c.forward(b.Node())
 		b.Record.AgentArgs = append(b.Record.AgentArgs, "--source-dir=", "--ipv4-pool=", "--ipv6-pool=", "--ipam=kubernetes",
 			"--kubeconfig="+c.api.Kubeconfig("agent"), "--service-cidrs="+apiserver.ServiceCIDRs)
 		c.crash(b)
 	}
 	c.awaitStatus("the API server has no Node n1")
-	for _, spec := range specs {
-		c.createNode(spec)
-	}
+	c.create(nodes, "metadata: {name: n1}")
+	c.awaitStatus("the Node n1 has no spec.podCIDRs")
+	require.Equal(t, "200 503 ", c.probes())
+	c.patch(nodes+"/n1/status", "%s", nodeObject(specs[0]))
+	c.patch(nodes+"/n1", "%s", nodeObject(specs[0]))
+	c.createNode(specs[1])
 	c.awaitReady(c.n1)
 	c.awaitReady(c.n2)
+	require.Equal(t, "200 200 ", c.probes())
 	return c
+}
+
+const healthAddr = "127.0.0.1:9880"
+
+// probes returns the HTTP statuses of the liveness and the readiness probe of n1.
+func (c *cluster) probes() string {
+	out, err := exec.Command("nsenter", fmt.Sprint("--net=", c.n1.Node()), "curl", "--noproxy", "*", "-s", "-w", "%{http_code} ",
+		"-o", os.DevNull, healthAddr+"/healthz", "-o", os.DevNull, healthAddr+"/readyz").Output()
+	require.NoError(c.t, err)
+	return string(out)
 }
 
 func (c *cluster) do(method, path, body string) string {
@@ -113,8 +136,10 @@ func (c *cluster) patch(path, format string, args ...any) {
 
 func (c *cluster) delete(path string) { c.do(http.MethodDelete, path+"?gracePeriodSeconds=0", "") }
 
-func (c *cluster) createNode(n lab.NodeSpec) {
-	c.create(nodes, "{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
+func (c *cluster) createNode(n lab.NodeSpec) { c.create(nodes, "%s", nodeObject(n)) }
+
+func nodeObject(n lab.NodeSpec) string {
+	return fmt.Sprintf("{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
 		n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1])
 }
 
@@ -127,20 +152,29 @@ func (c *cluster) schedule(node, name, role, annotations string) lab.Pod {
 	return lab.Pod{Namespace: "default", Name: name, UID: created.Metadata.UID, Ports: tcp80}
 }
 
-// run does the work of a kubelet for a new pod: it repeats the ADD while the agent lacks the
-// object, and reports the addresses.
+// run does the work of a kubelet for a new pod.
 func (c *cluster) run(b *box.Box, name, role, annotations string) *lab.AttachedPod {
+	p := c.prepare(b, name, role, annotations)
+	require.NoError(c.t, c.attach(b, p))
+	b.Serve(p.Netns, p.Ports...)
+	c.report(name, p.Addresses)
+	return p
+}
+
+func (c *cluster) prepare(b *box.Box, name, role, annotations string) *lab.AttachedPod {
 	p, err := b.PreparePod(c.schedule(b.Record.NodeName, name, role, annotations))
 	require.NoError(c.t, err)
+	return p
+}
+
+// attach repeats the ADD while the agent lacks the object.
+func (c *cluster) attach(b *box.Box, p *lab.AttachedPod) (err error) {
 	for begun := time.Now(); time.Since(begun) < patience; {
 		if err = b.Attach(c.t.Context(), p); !strings.Contains(fmt.Sprint(err), "has not sent Pod") {
 			break
 		}
 	}
-	require.NoError(c.t, err)
-	b.Serve(p.Netns, p.Ports...)
-	c.report(name, p.Addresses)
-	return p
+	return err
 }
 
 func (c *cluster) report(pod string, a []netip.Addr) {
@@ -197,11 +231,10 @@ func (c *cluster) awaitStatus(part string) {
 // awaitCurrent waits until n1 is ready and has no warning about its source.
 func (c *cluster) awaitCurrent() {
 	c.t.Helper()
-	c.await("the source is current", func() bool {
-		s := c.status()
-		return !strings.Contains(s, "start: ") && !strings.Contains(s, "kubernetes-") && !strings.Contains(s, "source-")
-	})
+	c.await("the source is current", func() bool { return !stale.MatchString(c.status()) })
 }
+
+var stale = regexp.MustCompile("start: |kubernetes-(away|unread|missing)|source-")
 
 // awaitPolicy waits until all endpoints of n1 enforce a policy, or do so no longer.
 func (c *cluster) awaitPolicy(name string, inForce bool) {

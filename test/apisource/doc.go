@@ -3,7 +3,8 @@
 // # What
 //
 // Two nodes read one server with its etcd. The test plays the kubelet, causes faults of the
-// server, and kills an agent during each. Allowed and denied streams run all the time.
+// server, and kills an agent during each. Allowed and denied streams run all the time. At the
+// end a real kube-proxy serves node ports.
 //
 // # Neighbours
 //
@@ -13,7 +14,8 @@
 //
 // Times are logged and not asserted. With WEIR_SOAK=1 the outage lasts five minutes, slow
 // answers take two seconds, each flow sends 1,000 datagrams a second instead of 100, and the
-// large cluster has 1,000 pods and 500 policies.
+// large cluster has 1,000 pods and 500 policies. The second node then begins with a former
+// version of the agent.
 //
 // # Try it
 //

@@ -21,7 +21,7 @@ import (
 
 // The steps share one cluster, because an API server is slow to start. Each builds on the last.
 func TestTrafficGoesOnThroughTheFaultsOfAnAPIServer(t *testing.T) {
-	c := startCluster(t, testutils.Kernel(t, apiserver.Needs("nft")...))
+	c := startCluster(t, testutils.Kernel(t, apiserver.Needs("nft", "curl", "kube-proxy")...))
 	stop := c.startTraffic()
 	for _, step := range []struct {
 		name string
@@ -29,14 +29,18 @@ func TestTrafficGoesOnThroughTheFaultsOfAnAPIServer(t *testing.T) {
 	}{
 		{"a pod has a time that Go cannot parse", c.lateTime},
 		{"labels change", c.labelsChange},
+		{"pods choose addresses", c.chosenAddresses},
 		{"the server is slow", c.slowServer},
 		{"a right is taken away", c.rightTakenAway},
 		{"a CRD comes late, and a policy turns wrong", c.lateCRD},
+		{"a policy was never good", c.neverGood},
+		{"versions differ", c.versionsDiffer},
 		{"B24: the entity kube-apiserver follows its EndpointSlice", c.serverEntity},
 		{"T1, T14: a pod prefix moves to another node", c.prefixMoves},
 		{"the server stops; B36: a pod goes meanwhile", c.outage},
 		{"etcd is replaced by an older snapshot", c.olderSnapshot},
 		{"the streams end", stop},
+		{"T19: node ports of kube-proxy", c.kubeProxy},
 		{"the Node gets other pod prefixes", c.otherPrefixes},
 		{"the cluster is large", c.largeCluster},
 	} {
@@ -94,11 +98,31 @@ func (c *cluster) labelsChange() {
 	c.awaitOpen("a new policy is in force", p, c.server.Addresses)
 }
 
+func (c *cluster) chosenAddresses() {
+	former := c.run(c.n1, "former", "friend", "")
+	freed := former.Addresses[0]
+	require.NoError(c.t, c.n1.Detach(c.t.Context(), former))
+	p := c.prepare(c.n1, "heir", "foe", "weir.dev/ips: "+freed.String())
+	require.ErrorContains(c.t, c.attach(c.n1, p), "may not choose their addresses")
+	c.patch("/api/v1/namespaces/default", "metadata: {labels: {weir.dev/allow-ips: 'true'}}")
+	c.await("the address is refused while other nodes give it the former labels", func() bool {
+		err := c.attach(c.n1, p)
+		require.Error(c.t, err)
+		return strings.Contains(err.Error(), "another Pod object still has")
+	})
+	c.delete(pods + "/former")
+	c.await("the address is free", func() bool { return c.attach(c.n1, p) == nil })
+	require.Equal(c.t, freed, p.Addresses[0])
+}
+
 func (c *cluster) slowServer() {
 	c.delay.Store(int64(size(300*time.Millisecond, 2*time.Second)))
 	defer c.delay.Store(0)
 	c.crash(c.n1)
 	c.awaitCurrent()
+	if long() {
+		c.awaitStatus("kubernetes-slow: ")
+	}
 	// The ADD comes before the Pod object.
 	p := c.run(c.n1, "early", "server", "weir.dev/ips: 10.77.1.222, kubernetes.io/egress-bandwidth: 7M")
 	require.False(c.t, reaches(c.target, p.Addresses[0]))
@@ -135,6 +159,7 @@ func (c *cluster) createCNP(name, role, rules string) {
 }
 
 func (c *cluster) lateCRD() {
+	c.awaitStatus("the API server does not have ciliumnetworkpolicies.cilium.io")
 	// Without a schema, wrong policies reach the agent.
 	c.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", `{metadata: {name: ciliumnetworkpolicies.cilium.io},
   spec: {group: cilium.io, scope: Namespaced, names: {kind: CiliumNetworkPolicy, plural: ciliumnetworkpolicies},
@@ -155,6 +180,18 @@ func (c *cluster) lateCRD() {
 	stop()
 	c.delete(cnps + "/late")
 	c.awaitOpen("a deleted policy is gone", c.foe, c.target.Addresses)
+}
+
+func (c *cluster) neverGood() {
+	c.create(cnps, "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: wrong}, spec: {endpointSelector: {matchLabels: {role: vault}}, ingres: [{}]}}")
+	c.awaitStatus("new pods that it may select are refused")
+	p := c.prepare(c.n1, "vault", "vault", "")
+	require.ErrorContains(c.t, c.attach(c.n1, p), "CiliumNetworkPolicy default/wrong may restrict the pod")
+	c.run(c.n1, "bystander", "other", "")
+	c.patch(cnps+"/wrong", "spec: {ingres: null, ingress: [{}]}")
+	c.await("the pod starts under the corrected policy", func() bool { return c.attach(c.n1, p) == nil })
+	c.n1.Serve(p.Netns, p.Ports...)
+	require.False(c.t, reaches(c.near, p.Addresses[0]))
 }
 
 func (c *cluster) serverEntity() {
