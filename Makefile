@@ -95,11 +95,11 @@ fresh: debs ## run make demo in bare Debian 12 and 13, as a new user does (root)
 	@test/ops/fresh.sh bookworm demo
 	@test/ops/fresh.sh trixie demo
 
-kube: debs ## install Kubernetes and containerd and build the upstream NetworkPolicy specs, all outside the tree
+kube: debs ## install Kubernetes, and build containerd and the upstream NetworkPolicy specs, all outside the tree
 	@test/kube/programs.sh node
 
 test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 4h ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" ./test/kube
 
 lint: ## gofmt, go vet, architecture
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }

@@ -3,7 +3,6 @@
 package kube
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -45,6 +44,7 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, families string, kubeProxy bool) *cluster {
+	t.Parallel()
 	needs := apiserver.Needs("kubelet", "containerd", "helm", "netpol.test")
 	node := testutils.Kernel(t, append(needs, testutils.File(tree+"/build/weir-image.tar"))...)
 	outside := testutils.NewNetns(t)
@@ -52,7 +52,7 @@ func startCluster(t *testing.T, families string, kubeProxy bool) *cluster {
 	reports, err := filepath.Abs(filepath.Join(tree, "build/kube", t.Name()))
 	require.NoError(t, err)
 	c := &cluster{t: t, netns: node.Path(), dir: t.TempDir(), reports: reports}
-	c.env = append(os.Environ(), "PATH="+filepath.Dir(apiserver.Program("containerd"))+":"+os.Getenv("PATH"), "NO_PROXY=*",
+	c.env = append(os.Environ(), "PATH="+filepath.Dir(apiserver.Program("containerd"))+":"+os.Getenv("PATH"), "NO_PROXY=*", "GOGC=400",
 		"OUTSIDE="+outside.Path(), "NODE="+c.dir, "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, fmt.Sprint("KUBE_PROXY=", kubeProxy))
 
 	var addrs, pods, services []string
@@ -89,7 +89,8 @@ func (c *cluster) startNode() {
 	require.NoError(c.t, node.Start())
 	c.t.Cleanup(func() {
 		if c.t.Failed() {
-			out, _ := c.try(`kubectl get pods -A -o wide; kubectl get events -A --field-selector type=Warning | tail -20; ` + weir + `status`)
+			out, _ := c.try(`set +e; kubectl get pods -A -o wide; kubectl get events -A --field-selector type=Warning | tail -20
+				tail "$REPORTS"/{node,containerd,kubelet}.log; ` + weir + `status`)
 			c.t.Logf("%s\nthe logs are in %s", out, c.reports)
 		}
 		leash.Close()
@@ -141,13 +142,4 @@ func (c *cluster) follow(heading string) {
 	begin := time.Now()
 	out := c.must(string(block[1]))
 	c.t.Logf("%s (%.0f s):\n%s", heading, time.Since(begin).Seconds(), out)
-}
-
-// runSpecs runs the upstream specs, each once. Their report is junit.xml.
-func (c *cluster) runSpecs() {
-	cmd := c.command(c.t.Context(), `exec ginkgo --procs="$PROCS" --focus="$FOCUS" --skip=Feature:SCTPConnectivity --fail-on-empty --timeout=2h --no-color --silence-skips \
-		--output-dir="$REPORTS" --junit-report=junit.xml "$(command -v netpol.test)" -- --kubeconfig="$KUBECONFIG" --provider=skeleton`)
-	cmd.Env = append(cmd.Env, "PROCS="+cmp.Or(os.Getenv("PROCS"), "4"))
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	assert.NoError(c.t, cmd.Run(), "the upstream specs")
 }

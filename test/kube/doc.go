@@ -4,16 +4,18 @@
 //
 // Each of the two tests starts a cluster of one node, installs Weir by the commands of docs/kubernetes.md, runs Kubernetes'
 // own NetworkPolicy specs, and uninstalls Weir. One cluster has kube-proxy and a former network plugin; the other has neither.
+// They run side by side.
 // These variables of make or of the environment change a run:
 //
-//	FOCUS     regular expression for the names of the specs; default: all but the three that need SCTP in the kernel
-//	PROCS     number of specs that run at the same time; default 4
+//	FOCUS     regular expression for the names of the specs, or "three" or "dozen"; default: all 48 that need no SCTP
+//	CLUSTER   BesideKubeProxy or WithoutKubeProxy; default: both
+//	PROCS     number of specs that run at the same time in each cluster; default 4
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
 //
 // # Neighbours
 //
-// apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs. programs.sh installs
-// the programs into a cache outside the tree.
+// apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs, and containerd/
+// that of the runtime. programs.sh installs the programs into a cache outside the tree.
 //
 // # Rules
 //

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,38 +18,18 @@ const (
 )
 
 func TestTheManifestBesideKubeProxy(t *testing.T) {
-	c := startCluster(t, "ipv4", true)
-	c.must(`echo '{"cniVersion": "1.0.0", "name": "former", "plugins": [{"type": "bridge", "isDefaultGateway": true,
-		"ipam": {"type": "host-local", "subnet": "10.88.0.0/24"}}]}' >"$NODE/root/etc/cni/net.d/05-former.conflist"`)
-	t.Cleanup(func() { _, _ = c.try("ip link del cni0") }) // the leak check reports a failure
-	c.startPod("former", 8079)
-
+	c := startCluster(t, "ipv4,ipv6", true)
+	c.startFormerPlugin()
 	c.follow("With kube-proxy")
 	c.checkPods()
-
-	// The pod of the former plugin still works, and the agent names it.
-	c.eventually(connect("client", "$(kubectl get pod former -o jsonpath={.status.podIP}):80"))
-	c.eventually(weir + `status | grep 'pod default/former runs on this node'`)
-	c.must("kubectl delete pod former")
-
-	// No translation by others gets around a policy: web allows only the pod client.
-	c.Apply(`{apiVersion: v1, kind: Service, metadata: {name: ports}, spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, nodePort: 30080}]}}`)
-	const outside = "nsenter --net=$OUTSIDE agnhost connect --timeout=3s "
-	ways := []string{outside + "192.0.2.2:30080", outside + "192.0.2.2:8080", connect("stranger", "192.0.2.2:30080"), connect("stranger", "192.0.2.2:8080")}
-	c.eventually("agnhost connect --timeout=3s 192.0.2.2:30080") // the node may
-	for _, way := range ways {
-		c.must(way + timesOut)
-	}
-	c.must("kubectl delete ciliumnetworkpolicy web")
-	for _, way := range ways {
-		c.eventually(way)
-	}
-
+	c.migrate()
+	c.checkPortsOfTheNode()
 	c.runSpecs()
 	c.uninstall()
 	c.must("kubectl delete -f install/weir.yaml")
 	assert.Equal(t, "05-former.conflist\n", c.must(`ls "$NODE/root/etc/cni/net.d"`))
 	c.startPod("back", 8079)
+	c.must(awaitPods + "back")
 	assert.Contains(t, c.must("kubectl get pod back -o jsonpath={.status.podIP}; kubectl delete pod back"), "10.88.0.")
 }
 
@@ -73,6 +54,25 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.must("helm uninstall weir -n kube-system")
 }
 
+// checkPortsOfTheNode checks a node port of kube-proxy and a hostPort of portmap. T19: neither gets around the policy of
+// web, which allows only the pod client.
+func (c *cluster) checkPortsOfTheNode() {
+	c.Apply(`{apiVersion: v1, kind: Service, metadata: {name: ports},
+  spec: {type: NodePort, ipFamilyPolicy: RequireDualStack, selector: {app: web}, ports: [{port: 80, nodePort: 30080}]}}`)
+	var ways []string
+	for _, to := range []string{"192.0.2.2:30080", "192.0.2.2:8080", "[2001:db8::2]:30080", "[2001:db8::2]:8080"} {
+		fromNode := "agnhost connect --timeout=3s " + to
+		c.eventually(fromNode)
+		ways = append(ways, "nsenter --net=$OUTSIDE "+fromNode, connect("stranger", to))
+	}
+	assert.Equal(c.t, strings.Repeat("TIMEOUT\n", len(ways)), c.must(strings.Join(append(ways, "wait"), timesOut+" & ")))
+	c.must("kubectl delete ciliumnetworkpolicy web")
+	for _, way := range ways {
+		c.eventually(way)
+	}
+	c.must("kubectl delete service ports")
+}
+
 // timesOut follows a command of connect, and succeeds only if its packets were dropped.
 const timesOut = " 2>&1 | grep TIMEOUT"
 
@@ -85,14 +85,15 @@ func service(name string, port int) string {
 	return fmt.Sprintf(`"$(kubectl get service %s -o jsonpath={.spec.clusterIP} | sed '/:/s/.*/[&]/'):%d"`, name, port)
 }
 
-// startPod starts a pod that serves port 80, and waits until the kubelet has reached it.
+// startPod creates a pod that serves port 80. It is ready once the kubelet has reached it.
 func (c *cluster) startPod(name string, hostPort int) {
 	c.t.Helper()
 	c.Apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %[1]s, labels: {app: %[1]s}}, spec: {terminationGracePeriodSeconds: 1,
   containers: [{name: c, image: %q, command: [/agnhost, porter], env: [{name: SERVE_PORT_80, value: hello}],
     ports: [{containerPort: 80, hostPort: %d}], readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 1, timeoutSeconds: 10}}]}}`, name, agnhost, hostPort))
-	c.must("kubectl wait --for=condition=Ready --timeout=4m pod " + name)
 }
+
+const awaitPods = "kubectl wait --for=condition=Ready --timeout=4m pod "
 
 const policy = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: web},
   spec: {endpointSelector: {matchLabels: {app: web}}, ingress: [{fromEndpoints: [{matchLabels: {app: client}}]%s}]}}`
@@ -111,6 +112,7 @@ func (c *cluster) checkPods() {
 	c.startPod("client", 0)
 	c.startPod("stranger", 0)
 	c.startPod("api", 0)
+	c.must(awaitPods + "web client stranger api")
 	c.must("kubectl expose pod web --port=80; kubectl expose pod api --port=80")
 	c.checkPolicy()
 	c.eventually(connect("client", service("kubernetes", 443)))

@@ -31,16 +31,21 @@ kubernetes() {
 	micromamba create -q -y -p "$1" --override-channels -c conda-forge "${packages[@]}"
 }
 
-# The packages are only unpacked: installing them would start a service, and could remove Docker's containerd.
-runtime() (
-	echo "unpacking into $cache: containerd runc"
+# The package is only unpacked: installing it could remove Docker's containerd.
+runc() (
+	echo "unpacking into $cache: runc"
 	mkdir -p "$1/bin"
 	cd "$1"
-	apt-get download -qq containerd runc 2>/dev/null || { apt-get update -qq && apt-get download -qq containerd runc; }
-	for package in *.deb; do dpkg-deb -x "$package" .; done
-	cp usr/bin/{containerd,containerd-shim-runc-v2,ctr} usr/sbin/runc bin/
-	rm -r ./*.deb usr
+	apt-get download -qq runc 2>/dev/null || { apt-get update -qq && apt-get download -qq runc; }
+	dpkg-deb -x ./*.deb package
+	cp "$(find package -type f -path '*bin/runc')" bin/
+	rm -r ./*.deb package
 )
+
+containerd() {
+	echo "building containerd; the first time takes some minutes"
+	"$go" build -C containerd -buildvcs=false -tags no_btrfs,no_devmapper,no_zfs,no_tracing,nri_no_wasm -ldflags "-s -w" -o "$1/bin/" tool
+}
 
 # Debian 12 has promtool only in the package of the server, which would start a service too.
 promtool() (
@@ -76,6 +81,7 @@ if [ -n "$missing" ]; then
 	exit 1
 fi
 if [ "${1:-}" = node ]; then
-	cached runtime "$(cat /etc/os-release)"
+	cached runc "$(cat /etc/os-release)"
+	cached containerd "$("$go" version; cat containerd/go.sum)"
 	cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go upstream/*/*.go)"
 fi

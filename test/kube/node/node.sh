@@ -90,9 +90,11 @@ inside() {
 	start kube-scheduler --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0
 	start kube-controller-manager --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0 \
 		--service-account-private-key-file=key.pem --root-ca-file=ca.crt --allocate-node-cidrs --cluster-cidr="$POD_CIDRS" \
-		--controllers=daemonset,deployment,replicaset,endpointslice,garbagecollector,namespace,nodeipam,nodelifecycle,root-ca-cert-publisher,serviceaccount
-	for image in *.tar; do ctr --connect-timeout=3m -n k8s.io images import "$image"; done
-	start kubelet --config=kubelet.yaml --kubeconfig=kubelet.kubeconfig --node-ip="$NODE_IPS"
+		--node-monitor-grace-period=1h --kube-api-qps=200 \
+		--controllers=daemonset,deployment,disruption,replicaset,endpointslice,garbagecollector,namespace,nodeipam,nodelifecycle,root-ca-cert-publisher,serviceaccount
+	until [ -S /run/containerd/containerd.sock ]; do read -rt 0.2 || [ $? -gt 128 ]; done # ends with the input too
+	for image in *.tar; do ctr --connect-timeout=3m -n k8s.io images import --local "$image"; done
+	start kubelet --config=kubelet.yaml --kubeconfig=kubelet.kubeconfig --node-ip="$NODE_IPS" --housekeeping-interval=1m
 	if $KUBE_PROXY; then # its default size of the conntrack table would hold for the whole machine
 		start kube-proxy --kubeconfig=admin.kubeconfig --proxy-mode=nftables --cluster-cidr="$POD_CIDRS" --conntrack-max-per-core=0
 	fi
