@@ -24,6 +24,7 @@ type kubernetes struct {
 	access     k8s.Access
 	ipam       string
 	healthAddr string
+	healthAt   netip.AddrPort // parsed from healthAddr
 	client     *k8s.Client    // set by connect
 	prefixes   []netip.Prefix // of the Node, if they are the pools
 }
@@ -49,7 +50,7 @@ func (c *Config) validateKubernetes() error {
 	case k.on() && strings.HasPrefix(filepath.Clean(c.SourceDir)+"/", source.Kubernetes+"/"):
 		return fmt.Errorf("source-dir: %q is the name of the API server among the sources; give an absolute path", source.Kubernetes)
 	}
-	return nil
+	return parseListen(&c.kubernetes.healthAt, "health-addr", c.kubernetes.healthAddr, 9880)
 }
 
 // connect reads the credentials. With --ipam=kubernetes it waits for the pod prefixes, which

@@ -19,7 +19,7 @@ import (
 func (c *Config) preflight() preflight.Node {
 	n := preflight.Node{
 		BPFRoot: c.BPFRoot, RunDir: c.RunDir, StateDir: c.StateDir, DataDir: c.DataDir, Socket: c.SocketPath, Services: c.services, MTU: c.MTU,
-		Listen:     map[string]netip.AddrPort{"prometheus-serve-addr": c.metrics, "flow-metrics-addr": c.flowsAt, "hubble-listen-address": c.Observer.addr},
+		Listen:     map[string]netip.AddrPort{"prometheus-serve-addr": c.metrics, "flow-metrics-addr": c.flowsAt, "hubble-listen-address": c.Observer.addr, "health-addr": c.kubernetes.healthAt},
 		Nftables:   c.cluster.Masquerade || c.cluster.Native && c.cluster.StrictSources,
 		Kubernetes: c.kubernetes.on(), AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
 		OtherCNI: func() (string, error) {

@@ -22,7 +22,7 @@ func (c *Config) serveProbes() (stop func(), err error) {
 	if c.kubernetes.healthAddr == "" {
 		return func() {}, nil
 	}
-	l, err := net.Listen("tcp", c.kubernetes.healthAddr)
+	l, err := net.Listen("tcp", c.kubernetes.healthAt.String())
 	if err != nil {
 		return nil, fmt.Errorf("health-addr: %w; give a free address (in the chart: agent.healthPort)", err)
 	}

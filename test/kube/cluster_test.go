@@ -45,7 +45,7 @@ type cluster struct {
 
 func startCluster(t *testing.T, families string, kubeProxy bool) *cluster {
 	t.Parallel()
-	needs := apiserver.Needs("kubelet", "containerd", "helm", "netpol.test")
+	needs := apiserver.Needs("kubelet", "containerd", "runc", "helm", "netpol.test")
 	node := testutils.Kernel(t, append(needs, testutils.File(tree+"/build/weir-image.tar"))...)
 	outside := testutils.NewNetns(t)
 	testutils.VethPair(t, "eth0", outside, "eth0")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # programs.sh [node] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
-# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd, runc and the upstream specs.
+# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the upstream specs.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -31,23 +31,12 @@ kubernetes() {
 	micromamba create -q -y -p "$1" --override-channels -c conda-forge "${packages[@]}"
 }
 
-# The package is only unpacked: installing it could remove Docker's containerd.
-runc() (
-	echo "unpacking into $cache: runc"
-	mkdir -p "$1/bin"
-	cd "$1"
-	apt-get download -qq runc 2>/dev/null || { apt-get update -qq && apt-get download -qq runc; }
-	dpkg-deb -x ./*.deb package
-	cp "$(find package -type f -path '*bin/runc')" bin/
-	rm -r ./*.deb package
-)
-
 containerd() {
 	echo "building containerd; the first time takes some minutes"
 	"$go" build -C containerd -buildvcs=false -tags no_btrfs,no_devmapper,no_zfs,no_tracing,nri_no_wasm -ldflags "-s -w" -o "$1/bin/" tool
 }
 
-# Debian 12 has promtool only in the package of the server, which would start a service too.
+# Debian 12 has promtool only in the package of the server, which would start a service.
 promtool() (
 	echo "unpacking into $cache: promtool"
 	mkdir -p "$1/bin"
@@ -68,8 +57,8 @@ type -P promtool >/dev/null || cached promtool "$(cat /etc/os-release)"
 if command -v micromamba >/dev/null; then
 	cached kubernetes "${packages[*]}"
 fi
-needed=(etcd kube-apiserver kubectl helm)
-[ "${1:-}" != node ] || needed+=(kube-controller-manager kube-scheduler kubelet kube-proxy)
+needed=(etcd kube-apiserver kubectl kube-proxy helm)
+[ "${1:-}" != node ] || needed+=(kube-controller-manager kube-scheduler kubelet)
 missing=
 for program in "${needed[@]}"; do
 	PATH=$cache/bin:$PATH command -v "$program" >/dev/null || missing+=" $program"
@@ -81,7 +70,6 @@ if [ -n "$missing" ]; then
 	exit 1
 fi
 if [ "${1:-}" = node ]; then
-	cached runc "$(cat /etc/os-release)"
 	cached containerd "$("$go" version; cat containerd/go.sum)"
 	cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go upstream/*/*.go)"
 fi
