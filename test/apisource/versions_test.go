@@ -1,6 +1,7 @@
 package apisource
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os/exec"
@@ -34,7 +35,12 @@ func (c *cluster) versionsDiffer() {
 		operator := apiserver.Run(c.t, exec.Command("nsenter", fmt.Sprint("--net=", c.n1.Node()), box.Binary(c.t, "weir-operator"),
 			"--kubeconfig="+c.api.Admin, "--webhook-addr="), filepath.Join(c.t.TempDir(), "operator.log"))
 		defer operator.Kill()
-		c.await("the operator has upgraded the CRD", func() bool { return strings.Contains(c.do(http.MethodGet, crd, ""), "endpointSelector") })
+		operator.Await(c.t, func() error {
+			if !strings.Contains(c.do(http.MethodGet, crd, ""), "endpointSelector") {
+				return errors.New("the operator has not upgraded the CRD")
+			}
+			return nil
+		})
 	}
 	c.allow("mixed", "nobody", "mixed")
 	pods := []*lab.AttachedPod{c.run(c.n1, "mixed-1", "mixed", ""), c.run(c.n2, "mixed-2", "mixed", "")}
