@@ -153,7 +153,7 @@ func TestCIRunsTheMakeCommands(t *testing.T) {
 	require.NotEqual(t, -1, i)
 	for line := range strings.Lines(blocks[i].text) {
 		command, _, _ := strings.Cut(line, "#")
-		assert.Contains(t, ci, strings.TrimSpace(command))
+		assert.Contains(t, ci, "part "+strings.TrimSpace(command))
 	}
 }
 
