@@ -64,6 +64,10 @@ func measureFlows(ctx context.Context, o options, r *report) (err error) {
 	l := line{What: "two readers " + freshPorts.what, Unit: "x", Baseline: "no reader", Aim: 1.02}.medianOf(ratios(two, none))
 	l.Note += fmt.Sprintf("; a reader got %d flows in a burst", each)
 	r.add(l)
+	// A median ignores a cost that only some bursts pay.
+	l.What, l.Value = "two readers, mean of all bursts", total(two)/total(none)
+	l.Note = interval(o.rounds, func(drawn []int) float64 { return total(pick(two, drawn)) / total(pick(none, drawn)) })
+	r.add(l)
 	return nil
 }
 
@@ -87,4 +91,11 @@ func (n *node) follow(ctx context.Context, readers int, read *atomic.Uint64) (st
 		running.Wait()
 		return errors.Join(failures...)
 	}
+}
+
+func total(values []float64) (sum float64) {
+	for _, v := range values {
+		sum += v
+	}
+	return sum
 }
