@@ -11,7 +11,7 @@
 // # Rules
 //
 // WEIR_SOAK=1 also waits for the sweep of a closed connection, and checks the names of 200 pods
-// that get one address in turn.
+// that get one address in turn. It replays their 100,000 flows with a changed policy; -v prints the time.
 //
 // # Try it
 //

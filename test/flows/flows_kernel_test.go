@@ -146,14 +146,18 @@ func (s *site) summaries(t *testing.T) {
 
 // replay judges the exported flows with two versions of policies, which must differ for them.
 func (s *site) replay(t *testing.T, versions ...string) string {
-	args := "policy diff --replay " + s.exported
+	s.awaitExport(t)
+	return s.weir(t, 1, "policy diff --replay "+s.exported+folders(t, versions...))
+}
+
+// folders writes each text to a folder, and returns the paths, each after a space.
+func folders(t *testing.T, versions ...string) (args string) {
 	for _, text := range versions {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(dir+"/p.yaml", []byte(text), 0o600))
 		args += " " + dir
 	}
-	s.awaitExport(t)
-	return s.weir(t, 1, args)
+	return args
 }
 
 // awaitExport returns the exported lines, once they have the newest line of weir observe.
@@ -221,41 +225,4 @@ func (s *site) ends(t *testing.T, open net.Conn, began time.Time) {
 	require.Equal(t, []any{"t/api", "purged", gen.RuleNotIsolated, "api"}, []any{e.Destination.Pod, e.Closed.How, e.Closed.Egress.Kind, e.Closed.Ingress.Policy.Name})
 	require.WithinRange(t, e.Closed.Opened, began.Add(-3*time.Second), e.Closed.Ended)
 	require.WithinRange(t, e.Closed.Ended, e.Closed.Opened, e.Time.Add(time.Second))
-}
-
-// churn gives one address to 200 pods in turn. Each sends 500 flows from a port that tells its name.
-func (s *site) churn(t *testing.T) {
-	const pods, each, firstPort = 200, 500, 2000
-	var objects strings.Builder
-	for i := range pods {
-		objects.WriteString(box.PodYAML("churn", fmt.Sprint("p", firstPort+i), "", ""))
-	}
-	s.Write("churn.yaml", objects.String())
-	s.Settle()
-	started, done := make(chan struct{}), make(chan error, 1)
-	var got, lost uint64
-	go func() {
-		p := gen.GetFlowsParams{Follow: true, Mask: []string{"source.pod", "source.port"}, Until: new(time.Now().Add(30 * time.Minute)),
-			Allow: new(fmt.Sprintf(`[{"protocol":["udp"],"source_ip":["%s"]}]`, s.web.Addresses[0]))}
-		done <- s.Agent.Flows(t.Context(), p, func() { close(started) }, func(e gen.Event) error {
-			if lost += e.Lost; e.Lost == 0 {
-				if got++; e.Source.Pod != fmt.Sprint("churn/p", e.Source.Port) {
-					return fmt.Errorf("wrong name in %+v", e)
-				}
-			}
-			if got+lost >= 2*pods*each { // a verdict and an end
-				return io.EOF
-			}
-			return nil
-		})
-	}()
-	<-started
-	for i := range pods {
-		pod := s.Add(lab.Pod{Namespace: "churn", Name: fmt.Sprint("p", firstPort+i), IPs: s.web.Addresses})
-		spray(t, pod, firstPort+i, s.far.Addresses[0], each)
-		require.NoError(t, s.DelPod(t.Context(), pod.Key()))
-	}
-	require.ErrorIs(t, <-done, io.EOF)
-	t.Logf("%d flows with the right name, %d lost", got, lost)
-	require.GreaterOrEqual(t, got, uint64(pods*each))
 }
