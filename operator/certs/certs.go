@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -44,6 +45,9 @@ func (f files) renew(names []string, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("use ca.crt and ca.key: %w; restore them, or remove both to get a new authority", err)
 	}
+	if !ca.Leaf.IsCA || now.After(ca.Leaf.NotAfter) {
+		return errors.New("ca.crt has expired or is not an authority; replace it, or remove ca.crt and ca.key to get a new authority")
+	}
 	old, err := f.pair("tls")
 	lacks := func(name string) bool { return old.Leaf.VerifyHostname(name) != nil }
 	if err == nil && !due(old.Leaf, now) && old.Leaf.CheckSignatureFrom(ca.Leaf) == nil && !slices.ContainsFunc(names, lacks) {
@@ -69,19 +73,25 @@ func (f files) renew(names []string, now time.Time) error {
 
 // authority makes the authority if there is none, and extends it if it is due and was made here.
 func (f files) authority(now time.Time) (ca tls.Certificate, err error) {
-	if f["ca.crt"] == "" {
+	if f["ca.crt"] == "" && f["ca.key"] == "" {
 		ca.PrivateKey, err = f.newKey("ca")
+	} else if f["ca.crt"] == "" { // the key may have signed certificates that are in use
+		ca.PrivateKey, err = keyutil.ParsePrivateKeyPEM([]byte(f["ca.key"]))
 	} else if ca, err = f.pair("ca"); err == nil && (!due(ca.Leaf, now) || ca.Leaf.Subject.CommonName != authorityName) {
 		return ca, nil
 	}
 	if err != nil {
 		return ca, err
 	}
+	key, signs := ca.PrivateKey.(crypto.Signer)
+	if !signs {
+		return ca, errors.New("the key cannot sign")
+	}
 	ca.Leaf = &x509.Certificate{
 		Subject: pkix.Name{CommonName: authorityName}, NotBefore: now.Add(-clockSkew), NotAfter: now.Add(10 * year),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
 	}
-	if err := f.sign("ca", ca.Leaf, ca.PrivateKey.(crypto.Signer), ca); err != nil { // every key of a TLS pair is a Signer
+	if err := f.sign("ca", ca.Leaf, key, ca); err != nil {
 		return ca, err
 	}
 	return f.pair("ca")

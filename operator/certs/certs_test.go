@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"maps"
 	"os"
@@ -30,6 +31,26 @@ func TestOldAndRenewedFilesTrustEachOtherForTwentyYears(t *testing.T) {
 		}
 	}
 	require.Equal(t, 20*12/8, renewals)
+}
+
+func TestTheKeyOfAnAuthorityIsNeverReplaced(t *testing.T) {
+	f := files{}
+	require.NoError(t, f.renew([]string{AgentName}, time.Now()))
+	old := maps.Clone(f)
+	delete(f, "ca.crt")
+	require.NoError(t, f.renew([]string{AgentName}, time.Now()))
+	require.Equal(t, []string{old["ca.key"], old["tls.crt"]}, []string{f["ca.key"], f["tls.crt"]})
+}
+
+func TestAnUnusableAuthorityIsRefused(t *testing.T) {
+	now := time.Now()
+	for _, c := range []*x509.Certificate{{NotAfter: now.Add(year)}, {NotAfter: now.Add(-year), IsCA: true, BasicConstraintsValid: true}} {
+		f := files{}
+		key, err := f.newKey("ca")
+		require.NoError(t, err)
+		require.NoError(t, f.sign("ca", c, key, tls.Certificate{Leaf: c, PrivateKey: key}))
+		require.ErrorContains(t, f.renew([]string{AgentName}, now), "has expired or is not an authority")
+	}
 }
 
 func TestAFolderChangesOnlyIfItMust(t *testing.T) {

@@ -25,7 +25,7 @@ func SyncFolder(authority, out string, names []string, now time.Time) (written [
 	if len(names) == 0 || slices.Contains(names, "") {
 		return nil, errors.New("a certificate needs a name; give --name")
 	}
-	// Keys are written first: a key without its certificate is made again.
+	// Keys are written first: the next run makes a missing certificate.
 	paths := []string{authority + "/ca.key", authority + "/ca.crt", out + "/tls.key", out + "/tls.crt", out + "/ca.crt"}
 	f, before := files{}, map[string]string{}
 	for _, path := range slices.Backward(paths) { // the authority's ca.crt wins
