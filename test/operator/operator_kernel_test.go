@@ -49,7 +49,7 @@ func TestTheOperator(t *testing.T) {
 	c := &cluster{Server: apiserver.Start(t, apiserver.Options{Netns: env.Path()}), t: t, netns: env.Path()}
 	c.install()
 	c.restart()
-	c.await("GET", secrets+"/weir-flows", "", `"ca.crt"`, `"ca.key"`, `"tls.crt"`, `"tls.key"`)
+	c.await("GET", secrets+"/weir-flows-tls", "", `"ca.crt"`, `"ca.key"`, `"tls.crt"`, `"tls.key"`)
 	c.schemasRefuseUnsupportedFields()
 	c.storedMistakesAreReported()
 	c.theWebhookRefusesMistakes()
@@ -98,7 +98,7 @@ func (c *cluster) install() {
 	c.must("POST", rbac+"clusterroles", "metadata: {name: operator}\nrules:\n"+c.blocks("operator.md")[0])
 	c.must("POST", rbac+"clusterrolebindings", "{metadata: {name: operator}, roleRef: {kind: ClusterRole, name: operator}, subjects: [{kind: User, name: operator}]}")
 	c.must("POST", secrets, "metadata: {name: weir-operator-webhook}")
-	c.must("POST", secrets, "metadata: {name: weir-flows}")
+	c.must("POST", secrets, "metadata: {name: weir-flows-tls}")
 	// This kind lacks the version that the operator asks for first.
 	c.must("POST", crds, `
 metadata: {name: clusternetworkpolicies.policy.networking.k8s.io, annotations: {api-approved.kubernetes.io: unapproved}}
@@ -120,7 +120,7 @@ func (c *cluster) stop() {
 func (c *cluster) restart() {
 	c.stop()
 	for i := range 2 {
-		cmd := exec.Command("nsenter", "--net="+c.netns, box.Binary(c.t, "weir-operator"), "--kubeconfig="+c.Kubeconfig("operator"), "--flows-secret=weir-flows",
+		cmd := exec.Command("nsenter", "--net="+c.netns, box.Binary(c.t, "weir-operator"), "--kubeconfig="+c.Kubeconfig("operator"), "--flows-secret=weir-flows-tls",
 			fmt.Sprint("--webhook-addr=:", 9443+i), fmt.Sprint("--health-addr=:", 9234+i), fmt.Sprint("--metrics-addr=:", 9963+i))
 		c.replicas = append(c.replicas, apiserver.Run(c.t, cmd, filepath.Join(c.t.TempDir(), "operator.log")))
 	}

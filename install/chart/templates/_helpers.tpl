@@ -116,7 +116,7 @@ volumeMounts: [{name: cni-bin, mountPath: /plugins}]
 
 {{/* The items leave the authority's key out. */}}
 {{- define "weir.flowsSecret" -}}
-secretName: {{ .Values.relay.agentSecret | default "weir-flows" | quote }}, items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+secretName: {{ .Values.relay.agentSecret | default "weir-flows-tls" | quote }}, items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
 {{- end }}
 
 {{- define "weir.volumes" -}}

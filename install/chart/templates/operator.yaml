@@ -32,7 +32,7 @@ spec:
         - --metrics-addr=:{{ .Values.metrics.operatorPort }}
         {{- end }}
         {{- if and .Values.relay.enabled (not .Values.relay.agentSecret) }}
-        - --flows-secret=weir-flows
+        - --flows-secret=weir-flows-tls
         {{- end }}
         {{- include "weir.container" . | nindent 8 }}
         {{- if .Values.apiServer.host }}

@@ -32,7 +32,7 @@ metadata: {name: weir-operator, namespace: {{ .Release.Namespace }}}
 rules:
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
 {{- if and .Values.relay.enabled (not .Values.relay.agentSecret) }}
-- {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-flows]}
+- {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-flows-tls]}
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

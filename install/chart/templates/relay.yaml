@@ -49,8 +49,9 @@ spec:
 {{- if not $relay.agentSecret }}
 ---
 # The operator fills in this Secret and renews its certificates.
+# Former charts made weir-flows with another type, which an upgrade cannot change.
 apiVersion: v1
 kind: Secret
-metadata: {name: weir-flows, namespace: {{ .Release.Namespace }}}
+metadata: {name: weir-flows-tls, namespace: {{ .Release.Namespace }}}
 {{- end }}
 {{- end }}
