@@ -60,7 +60,8 @@ const maxListed = 5_000_000
 
 // Diff compares two clusters on all ports: the connections among the ends that both have,
 // the new pods, and all outside addresses. It fails only if the destination of the query
-// is a Service or an Ingress that has backends in neither cluster.
+// is a Service or an Ingress that has backends in neither cluster. It works on both clusters
+// at once, so old and now must be different pointers.
 func Diff(old, now *Cluster, q Query) (Difference, error) { return newDiffer(old, now, q).run() }
 
 // differ makes a Difference. Cluster 0 is the old one.
