@@ -57,7 +57,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		c.node(boot).Module(),
 		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
 		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.Native}.Module(),
-		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6, Check: c.PolicyCheck}.Module(),
+		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6}.Module(),
 		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
@@ -75,7 +75,7 @@ func (c *Config) node(boot string) nodecell.Config {
 	return nodecell.Config{
 		Name: c.NodeName, Cluster: c.ClusterName, Labels: c.identity, StateDir: c.StateDir, Boot: boot,
 		IPv4: upkeep.Pool{Setting: "ipv4-pool", Prefix: c.pool.v4, Gateway: c.pool.gw4}, IPv6: upkeep.Pool{Setting: "ipv6-pool", Prefix: c.pool.v6, Gateway: c.pool.gw6},
-		RouteTable: c.RouteTable, LeaseExpiry: c.LeaseExpiry, Check: c.NodeCheck, AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
+		RouteTable: c.RouteTable, LeaseExpiry: c.LeaseExpiry, Check: c.NodeCheck, DatapathCheck: c.PolicyCheck, AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
 		Routing: c.cluster,
 	}
 }

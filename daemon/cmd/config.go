@@ -133,7 +133,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.PodNamespace, "default-pod-namespace", "default", "namespace of containers whose runtime gives no namespace (podman, nerdctl)")
 	fs.Uint32Var(&c.CTEntries, "conntrack-entries", 65536, "connections per address family; may be changed at any restart")
 	fs.Uint32Var(&c.PolicyEntries, "policy-entries", 1<<18, "entries of one policy map; may be changed at any restart")
-	fs.DurationVar(&c.PolicyCheck, "policy-check", time.Minute, "how often the policy maps and the ipcache map are checked and corrected")
+	fs.DurationVar(&c.PolicyCheck, "policy-check", 10*time.Second, "how often programs, maps, pins and the links of pods are checked and repaired; a map waits one more interval for each 5,000 entries, five at most")
 	fs.DurationVar(&c.NodeCheck, "node-check", 3*time.Second, "how often the agent's changes to the node (settings, addresses, routes, CNI configuration) are checked and restored; addresses and routes only if the kernel announced a change, and at every 20th check")
 	fs.BoolVar(&c.AllowPoolOverlap, "allow-pool-overlap", false, "start even if a pool contains the network of the default gateway's link; addresses of the node, its router and known nodes are not leased")
 	fs.BoolVar(&c.AcceptForward, "accept-forward", false, "if a forward chain of the packet filter drops by default, keep rules in it that accept packets from and to the pools; cleanup removes them")

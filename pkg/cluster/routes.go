@@ -45,7 +45,7 @@ func (c *Cluster) ensureRoutes(context.Context) (r upkeep.Result, err error) {
 				continue
 			}
 			if c.routes[p.Prefix] == p.hop {
-				r.Changed = []string{"a route to the pods of another node was removed or changed"}
+				r.Note(upkeep.Route, "a route to the pods of another node was removed or changed: %s", p.Prefix)
 			}
 		}
 		now[p.Prefix] = p.hop

@@ -60,12 +60,13 @@ func (c *Cluster) ensureTable(ctx context.Context) (r upkeep.Result, err error) 
 		return r, nil
 	case err != nil || same && listing == c.table.listing:
 		return r, err
-	case same:
-		r.Changed = []string{"the nftables table " + ruleset.Table + " was removed or changed"}
 	}
 	c.table = nil
 	if err := ruleset.Write(ctx, text); err != nil {
 		return r, err
+	}
+	if same {
+		r.Note(upkeep.FilterRules, "the nftables table %s was removed or changed", ruleset.Table)
 	}
 	if listing, err = ruleset.Read(ctx); listing != "" { // otherwise the next check looks again
 		c.table = &writtenTable{text, listing}

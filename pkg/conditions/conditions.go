@@ -145,7 +145,7 @@ func (c *Conditions) Look() {
 	}
 	w.Replace(codeMissing, when(time.Since(c.missedAt) < time.Minute, health.Warning{Breaks: health.BreaksPods,
 		Text: "packets were dropped within the last minute, because a program was missing from Weir's program array",
-		Next: "restart the agent, which loads the missing programs",
+		Next: "the agent restores the programs within policy-check; restart it if this warning stays",
 	})...)
 }
 

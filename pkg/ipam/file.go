@@ -76,7 +76,8 @@ func (m *IPAM) save() error {
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", m.file.path, err)
 	}
-	if err := m.file.write(m.file.path, data); err != nil {
+	err = m.file.write(m.file.path, data)
+	if m.unsaved = err != nil; err != nil {
 		return fmt.Errorf("write %s: %w; free space or repair the state directory", m.file.path, err)
 	}
 	return nil

@@ -113,6 +113,7 @@ type IPAM struct {
 	byOwner map[string]*Lease
 	byAddr  map[netip.Addr]*Lease
 	asked   time.Time // of the last call of Allocate
+	unsaved bool      // the last write of the file failed
 }
 
 // pair holds the pools of both families; nil: none of that family.
@@ -439,6 +440,9 @@ func (m *IPAM) Restore(owner, pod string, addrs ...netip.Addr) (Lease, error) {
 		}
 	}
 	if l := m.byOwner[owner]; l != nil && sameAddrs(l.Addrs(), addrs) {
+		if l.Expires.IsZero() && !m.unsaved {
+			return *l, nil
+		}
 		l.Expires = time.Time{}
 		return *l, m.save()
 	} else if l != nil {

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/identity"
@@ -60,7 +59,7 @@ type IPCache struct {
 
 	onAddress Observer
 	onChange  func()
-	repairs   atomic.Uint64
+	onDrift   func(entries int)
 
 	wake   chan struct{} // holds one token while there may be work
 	stop   context.CancelFunc
@@ -117,7 +116,7 @@ func New(cfg Config) *IPCache {
 		cfg.RetryMax = 10 * time.Second
 	}
 	return &IPCache{
-		onAddress: func(netip.Addr, identity.NumericIdentity, identity.NumericIdentity) {}, onChange: func() {},
+		onAddress: func(netip.Addr, identity.NumericIdentity, identity.NumericIdentity) {}, onChange: func() {}, onDrift: func(int) {},
 		cfg: cfg, wake: make(chan struct{}, 1), advanced: make(chan struct{}),
 		losers: map[netip.Prefix][]*owner{}, dirty: map[netip.Prefix]struct{}{},
 		late: map[netip.Prefix]error{}, leftover: map[netip.Prefix]struct{}{}, sealed: map[netip.Prefix]struct{}{},

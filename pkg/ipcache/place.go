@@ -286,6 +286,11 @@ func (c *IPCache) reread() (unsure bool, err error) {
 		return unsure, fmt.Errorf("read the ipcache map: %w", err)
 	}
 	changed := c.expel(entries)
+	defer func() { // without the lock
+		if changed > 0 && !unsure {
+			c.onDrift(changed)
+		}
+	}()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var missing []netip.Prefix
@@ -303,10 +308,6 @@ func (c *IPCache) reread() (unsure bool, err error) {
 			c.inKernel(p, &e)
 			changed++
 		}
-	}
-	if changed > 0 && !unsure {
-		c.repairs.Add(uint64(changed))
-		c.cfg.Logger.Warn("Another program changed the ipcache map; the changes are reverted", "entries", changed)
 	}
 	c.unsure, c.doubted = c.unsure || changed > 0, false
 	return unsure, nil
@@ -395,5 +396,6 @@ func (c *IPCache) crowded() error {
 	return fmt.Errorf("%d of %d prefixes have no room, because the map has only %d places; traffic with their addresses is denied (prefix-closed): %w", c.left, c.wanted, c.room, ipcachemap.ErrFull)
 }
 
-// Repairs counts the entries that checks have found changed by other programs so far.
-func (c *IPCache) Repairs() uint64 { return c.repairs.Load() }
+// ObserveDrift sets a function that gets the number of entries that a Check has found changed by
+// other programs, just before they are reverted. Call it before Start.
+func (c *IPCache) ObserveDrift(found func(entries int)) { c.onDrift = found }

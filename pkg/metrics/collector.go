@@ -57,7 +57,7 @@ type Sources struct {
 	Pools       func() []ipam.PoolStatus
 	UnknownEnds func() (pushedOut, unwatched uint64)
 	Exported    func() (written, lost uint64)
-	Repairs     map[string]func() uint64 // by the kind of object
+	Repairs     func() map[string]uint64 // by the kind of object
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -73,7 +73,7 @@ var (
 	policyCount    = desc("policies", "Policies in force.")
 	policyRevision = desc("policy_revision", "Number of the newest change of policy.")
 	nameSelectors  = desc("fqdn_selectors", "Different names and patterns in the toFQDNs rules in force.")
-	repairs        = desc("drift_repairs_total", "Changes by other programs that the agent reverted: settings of the node, and entries of the policy and ipcache maps.", "object")
+	repairs        = desc("drift_repairs_total", "Changes by other programs that the agent reverted, by the kind of object.", "object")
 	identityCount  = desc("identities", "Identities in use, without the reserved ones.")
 	prefixCount    = desc("ipcache_prefixes", "Prefixes whose identity the kernel knows.")
 	warningCount   = desc("warnings", "Warnings of `weir status`, by code and by what they break.", "breaks", "code")
@@ -138,8 +138,8 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	gauge(to, policyCount, len(all))
 	gauge(to, policyRevision, revision)
 	gauge(to, nameSelectors, len(policytypes.NameSelectors(all)))
-	for object, count := range c.from.Repairs {
-		counter(to, repairs, count(), object)
+	for object, count := range c.from.Repairs() {
+		counter(to, repairs, count, object)
 	}
 	gauge(to, identityCount, c.from.Identities.Count())
 	gauge(to, prefixCount, c.from.Prefixes.Placed())

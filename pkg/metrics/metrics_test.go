@@ -62,7 +62,7 @@ func (f fake) sources() Sources {
 	}
 	return Sources{Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
 		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 }, UnknownEnds: func() (uint64, uint64) { return 6, 2 },
-		Repairs: map[string]func() uint64{"node": func() uint64 { return 3 }},
+		Repairs: func() map[string]uint64 { return map[string]uint64{"route": 3} },
 		Pools:   func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
 }
 

@@ -54,6 +54,7 @@ type Manager struct {
 	onAccess  func([]wire.Access)
 	onProblem []func(wire.Problem, uint64)
 	wake      chan struct{}
+	settingUp sync.Mutex // one Host.SetUp at a time
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced when one of the fields below changes
@@ -212,7 +213,7 @@ func (m *Manager) Run(ctx context.Context) {
 
 // serve connects to the proxy and keeps it up to date. It returns nil if it stopped the proxy.
 func (m *Manager) serve(ctx context.Context, start bool) error {
-	if err := m.cfg.Host.SetUp(ctx); err != nil {
+	if err := m.setUp(ctx); err != nil {
 		return err
 	}
 	conn, err := m.cfg.Host.Connect(ctx, start)
@@ -242,7 +243,7 @@ func (m *Manager) serve(ctx context.Context, start bool) error {
 			} else if time.Since(used) >= idleFor {
 				return m.cfg.Host.Stop()
 			}
-			if err := m.cfg.Host.SetUp(ctx); err != nil {
+			if err := m.setUp(ctx); err != nil {
 				return err
 			}
 		}

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -33,6 +35,7 @@ type kernel interface {
 	Set(owner string, f workload.Frontend, backends []netip.AddrPort, affinity uint32) error
 	Delete(workload.Frontend) error
 	Sweep() error
+	Repair() (read, damaged int, err error)
 }
 
 // Config of a Balancer. All fields but Pools and Ranges are required.
@@ -50,13 +53,17 @@ type Config struct {
 
 // Balancer writes the Services to the kernel. It is safe for concurrent use.
 type Balancer struct {
-	cfg  Config
-	kick chan struct{}
-	plan atomic.Pointer[[]loadbalancer.Service]
+	cfg     Config
+	kick    chan struct{}
+	damaged chan struct{}
+	mu      sync.Mutex // guards cfg.Kernel
+	plan    atomic.Pointer[[]loadbalancer.Service]
 }
 
 // New returns a Balancer that does nothing before Run.
-func New(cfg Config) *Balancer { return &Balancer{cfg: cfg, kick: make(chan struct{}, 1)} }
+func New(cfg Config) *Balancer {
+	return &Balancer{cfg: cfg, kick: make(chan struct{}, 1), damaged: make(chan struct{}, 1)}
+}
 
 // EndpointsChanged asks for a round. It does not block.
 func (b *Balancer) EndpointsChanged() {
@@ -86,9 +93,11 @@ func (b *Balancer) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		began := time.Now()
 		complete := b.cfg.Complete() // before the tables, which get found objects first
+		b.mu.Lock()
 		cluster, changed := b.gather()
 		plan := loadbalancer.Plan(cluster)
 		err := b.write(plan, complete)
+		b.mu.Unlock()
 		b.warn(plan)
 		b.plan.Store(&plan)
 		select {
@@ -103,6 +112,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-time.After(wait):
+		case <-b.damaged:
 		case <-changed.services:
 		case <-changed.pods:
 		case <-changed.nodes:
@@ -110,6 +120,24 @@ func (b *Balancer) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Repair reverts the changes of other programs; it is a step of pkg/upkeep.
+func (b *Balancer) Repair(_ context.Context, _ upkeep.Scope, r *upkeep.Result) (err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var damaged int
+	if r.Entries, damaged, err = b.cfg.Kernel.Repair(); damaged == 0 {
+		return err
+	}
+	if err == nil {
+		r.Note(upkeep.Service, "the maps of Services were changed")
+	}
+	select {
+	case b.damaged <- struct{}{}: // the next round writes missing backends
+	default:
+	}
+	return err
 }
 
 // write brings the kernel to the plan, and adds each failure to the problems of its Service.
@@ -143,6 +171,8 @@ func (b *Balancer) write(plan []loadbalancer.Service, complete bool) (last error
 
 // sweep ends a round whose writes gave err, and reports whether the round succeeded.
 func (b *Balancer) sweep(err error) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	if failed := b.cfg.Kernel.Sweep(); failed != nil {
 		err = failed
 	}

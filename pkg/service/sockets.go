@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
+	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 const (
@@ -33,7 +34,7 @@ type Sockets struct {
 // Run keeps the hooks attached until the context ends, and disconnects the UDP sockets of
 // removed backends. A failure becomes a warning and is tried again. If the hooks are not
 // enabled, Run removes those of a former agent and returns.
-func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, warnings *health.Registry, log *slog.Logger) {
+func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.Keeper, warnings *health.Registry, log *slog.Logger) {
 	s.Root.Path, s.StateDir = filepath.Join(s.Root.Path, socketsDir), filepath.Join(s.StateDir, socketsDir)
 	tell := func(subject, effect, next string, err error) {
 		if err == nil {
@@ -49,8 +50,9 @@ func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, warnings *health
 	const effect = "processes of this node may not reach cluster IPs"
 	for again := true; again; again = sleep(ctx, resync) {
 		err := s.withPrograms(ctx, services, log, func(maps *lbmap.Sockets, programs map[string]loader.Program) {
+			attached := map[string]bool{}
 			for again := true; again; again = sleep(ctx, socketCheck) {
-				tell("hooks", effect, "set --cgroup-root to the root of the host's cgroup v2 hierarchy", s.attach(programs))
+				tell("hooks", effect, "set --cgroup-root to the root of the host's cgroup v2 hierarchy", s.attach(programs, attached, keeper))
 				stranded, err := maps.Stranded()
 				if len(stranded) > 0 {
 					err = cgroup.AbortUDP(stranded)
@@ -92,7 +94,8 @@ func (s Sockets) withPrograms(ctx context.Context, services *lbmap.Maps, log *sl
 	return nil
 }
 
-func (s Sockets) attach(programs map[string]loader.Program) error {
+// attach adds each hook to attached. If one of these needs a change later, the keeper is told.
+func (s Sockets) attach(programs map[string]loader.Program, attached map[string]bool, keeper *upkeep.Keeper) error {
 	group, err := cgroup.Find(s.Cgroup)
 	if err != nil {
 		return err
@@ -103,9 +106,14 @@ func (s Sockets) attach(programs map[string]loader.Program) error {
 	}
 	for _, hook := range loader.Sockets.Kind.Hooks {
 		p := programs[hook.Name]
-		if err := group.Attach(dir, hook.Name, p.Handle(), p.ID()); err != nil {
+		changed, err := group.Attach(dir, hook.Name, p.Handle(), p.ID())
+		if err != nil {
 			return err
 		}
+		if changed && attached[hook.Name] {
+			keeper.Report(upkeep.Change{Object: upkeep.SocketHook, Text: "the program on the socket hook " + hook.Name + " was removed or replaced"})
+		}
+		attached[hook.Name] = true
 	}
 	if !group.IsRoot() {
 		return fmt.Errorf("the cgroup %s holds only some of them", group.Path)

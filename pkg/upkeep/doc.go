@@ -7,6 +7,8 @@
 // own addresses in the pools, unreachable routes for pool addresses that no pod has,
 // rules of the packet filter, and steps that the agent adds, such as the CNI
 // configuration. SetUp does all steps, Run repeats them regularly, Undo undoes them.
+// Other modules add steps that repair their parts of the data plane (AddRepairs). An event of
+// netlink or inotify is an alarm, which makes Run do the steps that it concerns at once.
 //
 // # Neighbours
 //
@@ -23,7 +25,7 @@
 //     files and tables of iptables-legacy are read by every check.
 //   - SetUp fails if a step fails. Later a failed step is only a warning, and the other
 //     steps continue.
-//   - If another program removed or changed something, it is restored and logged. A
+//   - If another program removed or changed something, it is restored, counted and logged. A
 //     warning that breaks nothing then stands until the agent ends, because nobody knows
 //     which program did it and whether it will happen again.
 //   - A pool that contains the network of the default gateway is refused at the start,

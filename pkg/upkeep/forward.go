@@ -32,7 +32,7 @@ func Forward(pools []Pool, accept bool) Step {
 			if accept {
 				made, err := filter.Keep(ctx, s)
 				for _, m := range made {
-					r.Changed = append(r.Changed, fmt.Sprintf("%s had no rule that accepts forwarded packets of %s", m.Chain, m.Prefix))
+					r.Note(FilterRules, "%s had no rule that accepts forwarded packets of %s", m.Chain, m.Prefix)
 				}
 				if err == nil {
 					return r, nil

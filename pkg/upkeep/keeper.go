@@ -9,8 +9,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/fsnotify/fsnotify"
+
+	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/health"
 )
 
@@ -20,7 +22,7 @@ const (
 	codeFailing = "node-setup" // a step failed
 )
 
-// Step is one setting on the node.
+// Step is one setting on the node, with Ensure, or a part of the data plane, with Repair.
 type Step struct {
 	Name string
 	// Ensure sets it if it is missing. It may be called at any time.
@@ -32,14 +34,23 @@ type Step struct {
 	// Due reports whether the wanted state has changed, so that a check must do the step
 	// although its Topic is unchanged. It may be nil.
 	Due func() bool
+	// Dirs returns the directories in which a change is an alarm. It may be nil.
+	Dirs func() []string
+
+	// Repair reverts the changes of other programs to objects that a module has made. It adds to
+	// the result, which counts also after an error.
+	Repair func(context.Context, Scope, *Result) error
+	On     notice.Damage // the alarms that make Repair run at once
 
 	skips int // number of checks that may still leave the step out
 }
 
 // Result of a step.
 type Result struct {
-	Changed  []string // what was wrong and is now corrected: one sentence each, without a full stop
+	Changed  []Change
 	Warnings []health.Warning
+	Later    []int // links that were busy; the step runs again for them soon, as after an alarm
+	Entries  int   // the number of map entries that the step reads
 }
 
 // Keeper maintains the settings that pods need on the node.
@@ -47,30 +58,37 @@ type Keeper struct {
 	log      *slog.Logger
 	warnings *health.Registry
 	wake     chan struct{}
-	repairs  atomic.Uint64
+	alarmed  chan struct{}
+	files    atomic.Pointer[fsnotify.Watcher]
 
-	mu      sync.Mutex // one run at a time
-	steps   []Step
-	setUp   bool           // SetUp has finished, so later differences come from other programs
-	putBack map[string]int // how often each change was restored
+	mu    sync.Mutex // one run at a time
+	steps []Step
+	setUp bool // SetUp has finished, so later differences come from other programs
+
+	notes   sync.Mutex // taken after mu
+	next    round
+	repairs map[Object]uint64
 }
 
 // New makes a Keeper with steps in their order. Without a log and warnings it can only
 // Undo and List.
 func New(log *slog.Logger, warnings *health.Registry, steps ...Step) *Keeper {
-	return &Keeper{log: log, warnings: warnings, wake: make(chan struct{}, 1), steps: slices.Clone(steps), putBack: map[string]int{}}
+	return &Keeper{log: log, warnings: warnings, wake: make(chan struct{}, 1), steps: slices.Clone(steps), alarmed: make(chan struct{}, 1), repairs: map[Object]uint64{}}
 }
 
-// SetUp does all steps and stops at the first failure.
+// SetUp does all steps with Ensure and stops at the first failure.
 func (k *Keeper) SetUp(ctx context.Context) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, s := range k.steps {
+		if s.Ensure == nil {
+			continue
+		}
 		r, err := s.Ensure(ctx)
 		if err != nil {
 			return err
 		}
-		k.tell(s, r)
+		k.warn(&s, r)
 	}
 	k.setUp = true
 	return nil
@@ -84,86 +102,16 @@ func (k *Keeper) Add(ctx context.Context, s Step) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.steps = append(k.steps, s)
+	k.watch(&s)
 	return nil
 }
 
-// Run repeats the steps until ctx ends.
-func (k *Keeper) Run(ctx context.Context, every time.Duration) error {
-	t := time.NewTicker(every)
-	defer t.Stop()
-	news := k.subscribe()
-	defer news.close()
-	for {
-		k.check(ctx, news.unchanged()...)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-		case <-k.wake:
-		}
-	}
-}
-
-// Wake makes Run do its next check now. It does not wait.
-func (k *Keeper) Wake() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
-}
-
-// check does the steps once. It leaves out a step of an unchanged topic, if the last check
-// found nothing wrong there.
-func (k *Keeper) check(ctx context.Context, unchanged ...Topic) {
+// AddRepairs adds steps with Repair. They first run after one interval, or after an alarm.
+func (k *Keeper) AddRepairs(steps ...Step) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	var failing []health.Warning
-	for i := range k.steps {
-		s := &k.steps[i]
-		if s.skips > 0 && slices.Contains(unchanged, s.Topic) && (s.Due == nil || !s.Due()) {
-			s.skips--
-			continue
-		}
-		s.skips = 0
-		r, err := s.Ensure(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		if err != nil { // keep its former warnings
-			failing = append(failing, health.Warning{Subject: s.Name, Breaks: health.BreaksPods, Text: fmt.Sprintf("%s: %v", s.Name, err), Next: "see the agent's log; the agent tries again by itself"})
-			k.log.Warn("Cannot maintain a setting that pods need on the node; trying again", "step", s.Name, "error", err)
-			continue
-		}
-		if len(r.Changed)+len(r.Warnings) == 0 {
-			s.skips = maxSkips
-		}
-		k.tell(*s, r)
-	}
-	k.warnings.Replace(codeFailing, failing...)
+	k.steps = append(k.steps, steps...)
 }
-
-// tell sets the warnings of a step, and logs what was restored.
-func (k *Keeper) tell(s Step, r Result) {
-	for _, code := range s.Codes {
-		k.warnings.Replace(code, slices.DeleteFunc(slices.Clone(r.Warnings), func(w health.Warning) bool { return w.Code != code })...)
-	}
-	if !k.setUp {
-		return
-	}
-	for _, what := range r.Changed {
-		k.putBack[what]++
-		k.repairs.Add(1)
-		k.log.Warn("Another program changed the node; the change was reverted", "step", s.Name, "what", what, "times", k.putBack[what])
-		text := what + "; the agent has corrected this"
-		if n := k.putBack[what]; n > 1 {
-			text += fmt.Sprintf(" (%d times)", n)
-		}
-		k.warnings.Set(health.Warning{Code: codePutBack, Subject: what, Text: text, Next: "find the program that does this; the warning ends when the agent restarts"})
-	}
-}
-
-// Repairs counts the changes of other programs that were reverted so far.
-func (k *Keeper) Repairs() uint64 { return k.repairs.Load() }
 
 // List returns the changes that Undo would undo. It changes nothing.
 func (k *Keeper) List(ctx context.Context) ([]string, error) {

@@ -20,7 +20,7 @@ func TestN31WhatOthersTookAwayIsPutBackAndTold(t *testing.T) {
 			Undo: func(context.Context) error { order = append(order, "first"); return errors.New("no") }},
 		{Name: "Second", Codes: []string{"lost"}, Ensure: func(context.Context) (r Result, err error) {
 			if !there {
-				r.Changed, r.Warnings = []string{"it was removed"}, []health.Warning{lost}
+				r.Changed, r.Warnings = []Change{{Route, "it was removed"}}, []health.Warning{lost}
 			}
 			there = true
 			return r, nil
@@ -44,7 +44,7 @@ func TestN31WhatOthersTookAwayIsPutBackAndTold(t *testing.T) {
 	broken = nil
 	k.check(t.Context())
 	require.Equal(t, []string{codePutBack}, codes())
-	require.EqualValues(t, 1, k.Repairs())
+	require.EqualValues(t, 1, k.Repairs()["route"])
 	require.ErrorContains(t, k.Undo(t.Context()), "undo first: no")
 	require.Equal(t, []string{"second", "first"}, order)
 	broken = errors.New("not now")
@@ -64,7 +64,7 @@ func TestAStepIsLeftOutOnlyWhileNothingChangesAndNothingIsWrong(t *testing.T) {
 		"it has no topic":        {want: checks},
 		"it fails":               {topic: TopicNetwork, err: errors.New("not now"), want: checks},
 		"it warns":               {topic: TopicNetwork, result: Result{Warnings: []health.Warning{{}}}, want: checks},
-		"it corrects something":  {topic: TopicNetwork, result: Result{Changed: []string{"it was removed"}}, want: checks},
+		"it corrects something":  {topic: TopicNetwork, result: Result{Changed: []Change{{Route, "it was removed"}}}, want: checks},
 	} {
 		runs := 0
 		k := New(slog.New(slog.DiscardHandler), health.New(), Step{Topic: c.topic, Ensure: func(context.Context) (Result, error) {
@@ -75,5 +75,19 @@ func TestAStepIsLeftOutOnlyWhileNothingChangesAndNothingIsWrong(t *testing.T) {
 			k.check(t.Context(), TopicNetwork)
 		}
 		require.Equal(t, c.want, runs, name)
+	}
+}
+
+func TestALargeMapIsReadLessOften(t *testing.T) {
+	for entries, want := range map[int]int{entriesPerCheck - 1: 12, entriesPerCheck: 6, 1 << 20: 2} {
+		runs := 0
+		k := New(slog.New(slog.DiscardHandler), health.New(), Step{Repair: func(_ context.Context, _ Scope, r *Result) error {
+			runs, r.Entries = runs+1, entries
+			return nil
+		}})
+		for range 12 {
+			k.pass(t.Context(), round{scope: Scope{All: true}}, nil, repairDue)
+		}
+		require.Equal(t, want, runs, entries)
 	}
 }

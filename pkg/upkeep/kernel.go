@@ -21,9 +21,7 @@ func Settings(file string, ipv4, ipv6 bool) Step {
 	return Step{Name: "Kernel settings",
 		Ensure: func(context.Context) (r Result, err error) {
 			made, err := changes().ApplyNode(ipv4, ipv6, link.IsHostName)
-			for _, c := range made {
-				r.Changed = append(r.Changed, fmt.Sprintf("the kernel setting %s was %s instead of %s", c.Name, c.Old, c.New))
-			}
+			r.NoteSettings(made)
 			return r, err
 		},
 		Undo: func(context.Context) error {
@@ -36,6 +34,13 @@ func Settings(file string, ipv4, ipv6 bool) Step {
 			}
 			return out, nil
 		}}
+}
+
+// NoteSettings adds a Change for each restored kernel setting.
+func (r *Result) NoteSettings(restored []sysctl.Change) {
+	for _, c := range restored {
+		r.Note(Sysctl, "the kernel setting %s was %s instead of %s", c.Name, c.Old, c.New)
+	}
 }
 
 // lostKey identifies a lost default route: by its family, and by its link if a router

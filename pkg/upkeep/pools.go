@@ -103,7 +103,7 @@ func Addresses(pools []Pool) Step {
 					return r, err
 				}
 				if changed {
-					r.Changed = append(r.Changed, "the node's address "+p.Gateway.String()+" was removed")
+					r.Note(Address, "the node's address %s was removed", p.Gateway)
 				}
 			}
 			return r, nil
@@ -154,7 +154,7 @@ func Routes(table route.Table, pools []Pool) Step {
 					return r, err
 				}
 				if changed {
-					r.Changed = append(r.Changed, "the unreachable route of pool "+p.String()+" was missing")
+					r.Note(Route, "the unreachable route of pool %s was missing", p)
 				}
 			}
 			return r, nil

@@ -530,10 +530,10 @@ func TestB54_ThePolicyMapIsMended(t *testing.T) {
 	if changed < 3*len(whole) {
 		t.Errorf("%d lines were there to be touched", changed)
 	}
-	log, err := os.ReadFile(b.LogFile())
-	if n := strings.Count(string(log), "Another program changed the policy maps"); err != nil || n < 3 {
-		t.Errorf("the log tells of %d changes, %v", n, err)
-	}
+	b.Eventually("the log tells of each change", func() bool {
+		log, _ := os.ReadFile(b.LogFile())
+		return strings.Count(string(log), "the policy maps were changed") >= 3
+	})
 }
 
 // Entries of the ipcache that somebody takes away do not stay away.
@@ -574,7 +574,7 @@ func TestB54_TheIPCacheIsMended(t *testing.T) {
 	}
 	b.Eventually("the entries are back", func() bool { return maps.Equal(entries(), whole) })
 	log, err := os.ReadFile(b.LogFile())
-	if err != nil || !strings.Contains(string(log), "Another program changed the ipcache map") {
+	if err != nil || !strings.Contains(string(log), "the ipcache map was changed") {
 		t.Errorf("the log does not tell, %v", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 func TestMissingProgramsCauseAWarningAndARestartLoadsThem(t *testing.T) {
 	env := testutils.Kernel(t)
-	b, web, client, stranger := trio(t, env)
+	b, web, client, stranger := trio(t, env, "--policy-check=1h")
 	notWarned(t, b, "programs-missing")
 	require.NoError(t, filepath.WalkDir(env.BPFRoot, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.Name() != "calls" {

@@ -49,7 +49,7 @@ func TestProgramsMoveUnderTraffic(t *testing.T) {
 			if err := end(); err != nil {
 				t.Fatal(err)
 			}
-			restart(t, b) // builds all endpoints anew, wherever their programs are
+			restart(t, b)
 			b.Eventually(when+": some are moved", func() bool { some, _ := movedLinks(t, b, tcx); return some })
 		}
 		b.Eventually(when+": all are moved", func() bool { _, all := movedLinks(t, b, tcx); return all })

@@ -88,7 +88,7 @@ func TestN06APolicyIsInForceAfterAStartWhoseProgramsTheKernelRefuses(t *testing.
 	b, web, client, stranger := trio(t, env)
 	expect(t, b, "before", web, client, stranger)
 	for _, c := range []struct{ name, spoil string }{
-		{"the bodies of the last agent are used again", ""},
+		{"the programs of the last agent are used again", ""},
 		{"not even the bodies are loaded", "shapes/*/record.json"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -113,8 +113,8 @@ func TestN06APolicyIsInForceAfterAStartWhoseProgramsTheKernelRefuses(t *testing.
 			restart(t, b)
 			b.Settle()
 			expect(t, b, "with the former programs", web, stranger, client)
-			if got := subjects(t, b, "programs-refused"); len(got) < 3 {
-				t.Errorf("the status names %v, want the three endpoints", got)
+			if got := subjects(t, b, "programs-refused"); c.spoil != "" && len(got) < 3 || c.spoil == "" && len(got) > 0 {
+				t.Errorf("the status names %v, want the three endpoints if they need new programs", got)
 			}
 			b.Write("web.yaml", webOnly) // and while it runs
 			b.Settle()

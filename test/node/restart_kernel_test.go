@@ -175,7 +175,7 @@ func TestB36APodThatWentWhileNoAgentRanIsForgotten(t *testing.T) {
 		_, out := run(t, b, nodeCommand(t, "ip", "-o", "link"))
 		return strings.Count(out, "\n") <= 2 // lo and the web pod's
 	})
-	for range 2 {
+	for range 4 {
 		restart(t, b)
 		b.Eventually("only the web pod is left", func() bool {
 			s, err := take(t, b)

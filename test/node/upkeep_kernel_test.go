@@ -196,7 +196,7 @@ func TestN31TheConflistComesBack(t *testing.T) {
 	}{
 		{func() error { return os.Remove(path) }, "10-weir.conflist was removed"},
 		{func() error { return os.WriteFile(path, []byte("{}"), 0o600) }, "10-weir.conflist was changed"},
-		{func() error { return os.RemoveAll(filepath.Dir(path)) }, "(2 times)"},
+		{func() error { return os.Rename(filepath.Dir(path), b.Source+".cni") }, "(3 repairs"},
 	} {
 		if err := c.does(); err != nil {
 			t.Fatal(err)

@@ -104,12 +104,13 @@ func (c Config) letIn(ctx context.Context, m kept) error {
 	if c.Conflist.Dir == "" {
 		return nil
 	}
-	return m.Keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Codes: []string{codeShadowed}, Ensure: func(context.Context) (r upkeep.Result, err error) {
+	dirs := func() []string { return []string{c.Conflist.Dir} }
+	return m.Keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Dirs: dirs, Codes: []string{codeShadowed}, Ensure: func(context.Context) (r upkeep.Result, err error) {
 		former := c.Conflist.MTU
 		c.Conflist.MTU = m.Cluster.MTU()
 		was, err := c.Conflist.Write()
 		if was != "" && c.Conflist.MTU == former {
-			r.Changed = []string{"the CNI configuration " + c.Conflist.Path() + " was " + was}
+			r.Note(upkeep.CNIConfig, "the CNI configuration %s was %s", c.Conflist.Path(), was)
 		}
 		if err == nil {
 			err = c.checkOthers(&r)
@@ -125,7 +126,7 @@ func (c Config) checkOthers(r *upkeep.Result) error {
 	if c.Exclusive {
 		paths, err := c.Conflist.DisableOthers()
 		for _, path := range paths {
-			r.Changed = append(r.Changed, "the CNI configuration "+path+" appeared in spite of cni-exclusive")
+			r.Note(upkeep.CNIConfig, "the CNI configuration %s appeared in spite of cni-exclusive", path)
 		}
 		return err
 	}

@@ -163,9 +163,13 @@ func runs(ifindex int, h hook) (ebpf.ProgramID, error) {
 	return ebpf.ProgramID(ours[0].Id), nil
 }
 
+func listFilters(ifindex int, h hook) ([]netlink.Filter, error) {
+	return netlink.FilterList(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}}, h.parent)
+}
+
 // filters lists a hook's filters: ours, and the number of all others.
 func filters(ifindex int, h hook) (ours []*netlink.BpfFilter, others int, err error) {
-	all, err := netlink.FilterList(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}}, h.parent)
+	all, err := listFilters(ifindex, h)
 	if errors.Is(err, unix.EINVAL) {
 		return nil, 0, nil // no clsact
 	}
@@ -173,7 +177,7 @@ func filters(ifindex int, h hook) (ours []*netlink.BpfFilter, others int, err er
 		return nil, 0, fmt.Errorf("list the filters on the %s hook of link %d: %w", h.name, ifindex, err)
 	}
 	for _, f := range all {
-		if b, ok := f.(*netlink.BpfFilter); ok && strings.HasPrefix(b.Name, namePrefix) {
+		if b, ok := f.(*netlink.BpfFilter); ok && strings.HasPrefix(b.Name, namePrefix) && b.DirectAction && b.Protocol == unix.ETH_P_ALL && !unreached(b) {
 			ours = append(ours, b)
 		} else {
 			others++

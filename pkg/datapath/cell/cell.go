@@ -16,7 +16,6 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
-	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
@@ -33,19 +32,17 @@ type Config struct {
 	StateDir   string // of loaded programs
 	Clang      string // compiler for shapes that are not built in
 	Sizes      pinned.Sizes
-	IPv4, IPv6 bool          // families that pods get
-	Check      time.Duration // how often the policy maps are compared with their expected content
+	IPv4, IPv6 bool // families that pods get
 }
 
 // Module holds the kernel's maps and the programs.
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "datapath", Does: "kernel maps and programs",
-		Provide: []any{c.openMaps, c.newOrchestrator},
-		Invoke:  []any{c.tellPostponed},
+		Provide: []any{c.openMaps, c.newLoader, c.newOrchestrator},
+		Invoke:  []any{c.tellPostponed, c.addRepairs},
 		Steps: []startup.Step{
 			startup.Do(startup.Datapath, initialize, startup.Addresses),
-			startup.Repeat("repairing policy maps", c.Check, mendMaps, startup.Requests),
 			startup.Loop("removing programs of former agents", sweep, startup.Runtime),
 		},
 	}
@@ -64,7 +61,7 @@ func (c Config) openMaps(lc cell.Lifecycle, log *slog.Logger) (*pinned.Maps, err
 	return maps, nil
 }
 
-func (c Config) newOrchestrator(lc cell.Lifecycle, maps *pinned.Maps, keeper *upkeep.Keeper, leases *ipam.PodLeases, log *slog.Logger) (*orchestrator.Orchestrator, error) {
+func (c Config) newLoader(lc cell.Lifecycle, maps *pinned.Maps, log *slog.Logger) (*loader.Loader, error) {
 	l, err := loader.New(loader.Config{
 		StateDir: c.StateDir, Root: c.Root, Clang: c.Clang, Sources: bpfsources.Sources, Objects: bpfsources.Objects, Maps: maps.Named(), Logger: log,
 	})
@@ -72,6 +69,10 @@ func (c Config) newOrchestrator(lc cell.Lifecycle, maps *pinned.Maps, keeper *up
 		return nil, err
 	}
 	lc.Append(cell.Hook{OnStop: func(cell.HookContext) error { return l.Close() }})
+	return l, nil
+}
+
+func (c Config) newOrchestrator(l *loader.Loader, maps *pinned.Maps, keeper *upkeep.Keeper, leases *ipam.PodLeases, log *slog.Logger) *orchestrator.Orchestrator {
 	shape := loader.Shape{IPv4: c.IPv4, IPv6: c.IPv6}
 	for _, held := range leases.Leases() { // pods keep their addresses even if their family has no pool any more
 		shape.IPv4, shape.IPv6 = shape.IPv4 || held.IPv4.IsValid(), shape.IPv6 || held.IPv6.IsValid()
@@ -79,7 +80,7 @@ func (c Config) newOrchestrator(lc cell.Lifecycle, maps *pinned.Maps, keeper *up
 	if maps.Redirects() { // other programs would deny the proxied flows
 		shape = loader.Proxy
 	}
-	return orchestrator.New(orchestrator.Config{Loader: l, Logger: log, Shape: shape, SetUpNode: keeper.SetUp}), nil
+	return orchestrator.New(orchestrator.Config{Loader: l, Logger: log, Shape: shape, SetUpNode: keeper.SetUp})
 }
 
 // tellPostponed warns of map sizes that are not in force yet.
@@ -89,23 +90,6 @@ func (c Config) tellPostponed(maps *pinned.Maps, warnings *health.Registry) {
 			Text: "the setting " + name + " is not in force yet, because the last agent ended during an earlier change of it",
 			Next: "restart the agent, which interrupts no connection"})
 	}
-}
-
-type checked struct {
-	cell.In
-	Log       *slog.Logger
-	Maps      *pinned.Maps
-	Addresses *ipcache.IPCache
-}
-
-// mendMaps reverts changes that others made to the policy maps and the ipcache map.
-func mendMaps(_ context.Context, m checked) error {
-	m.Addresses.Check()
-	mended, err := m.Maps.Slots.Repair()
-	if mended > 0 {
-		m.Log.Warn("Another program changed the policy maps; the changes were reverted", "lines", mended)
-	}
-	return err
 }
 
 type swept struct {

@@ -44,34 +44,34 @@ func (c Cgroup) IsRoot() bool { return c.id == 1 }
 
 // Attach makes the link dir/hook run the program with this id on the cgroup. hook is a name
 // such as connect4. A link that is right stays as it is; one to another cgroup is replaced.
-func (c Cgroup) Attach(dir, hook string, program *ebpf.Program, id uint32) error {
-	if err := c.attach(filepath.Join(dir, hook), hooks[hook], program, ebpf.ProgramID(id)); err != nil {
-		return fmt.Errorf("attach to the hook %s of %s: %w", hook, c.Path, err)
+func (c Cgroup) Attach(dir, hook string, program *ebpf.Program, id uint32) (changed bool, err error) {
+	if changed, err = c.attach(filepath.Join(dir, hook), hooks[hook], program, ebpf.ProgramID(id)); err != nil {
+		return false, fmt.Errorf("attach to the hook %s of %s: %w", hook, c.Path, err)
 	}
-	return nil
+	return changed, nil
 }
 
-func (c Cgroup) attach(pin string, hook ebpf.AttachType, program *ebpf.Program, id ebpf.ProgramID) error {
+func (c Cgroup) attach(pin string, hook ebpf.AttachType, program *ebpf.Program, id ebpf.ProgramID) (changed bool, err error) {
 	if old, err := link.LoadPinnedLink(pin, nil); err == nil {
 		defer old.Close()
 		info, err := old.Info()
 		switch {
 		case err != nil:
-			return err
+			return false, err
 		case info.Cgroup() == nil || info.Cgroup().CgroupId != c.id:
 		case info.Program == id:
-			return nil
+			return false, nil
 		default:
-			return old.Update(program)
+			return true, old.Update(program)
 		}
 	}
 	l, err := link.AttachCgroup(link.CgroupOptions{Path: c.Path, Attach: hook, Program: program})
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer l.Close()
 	if err := os.Remove(pin); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return false, err
 	}
-	return l.Pin(pin)
+	return true, l.Pin(pin)
 }

@@ -29,6 +29,8 @@ type Host struct {
 	MAC   types.MAC
 	MTU   int  // bytes
 	Up    bool // administratively
+	NoARP bool
+	XDP   uint32 // id of the program on that hook; 0: none
 	// PeerIndex is the interface index of the other end, in the pod's namespace.
 	PeerIndex int
 	Mark      Mark
@@ -89,6 +91,10 @@ func describe(l netlink.Link) Host {
 	if len(a.HardwareAddr) == len(h.MAC) {
 		h.MAC = types.MAC(a.HardwareAddr)
 	}
+	h.NoARP = a.RawFlags&unix.IFF_NOARP != 0
+	if a.Xdp != nil {
+		h.XDP = a.Xdp.ProgId
+	}
 	h.Mark, h.Marked = ParseMark(a.Alias)
 	return h
 }
@@ -124,6 +130,14 @@ func SetUp(index int) error {
 func SetDown(index int) error {
 	if err := netlink.LinkSetDown(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d down: %w", index, found(err))
+	}
+	return nil
+}
+
+// SetMAC sets the hardware address of a host side.
+func SetMAC(index int, mac types.MAC) error {
+	if err := netlink.LinkSetHardwareAddr(byIndex(index), mac[:]); err != nil {
+		return fmt.Errorf("set the hardware address of link %d: %w", index, found(err))
 	}
 	return nil
 }

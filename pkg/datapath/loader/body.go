@@ -36,6 +36,9 @@ type loadedShape struct {
 	calls  *ebpf.Map       // filled program array; nil if the kind has no entry programs
 	bodies []*ebpf.Program // by slot
 	record shapeRecord
+	kind   Kind
+
+	successor *loadedShape // whose bodies are in calls after Supersede
 }
 
 // hasSlot reports whether the body of a hook belongs into the program array.
@@ -99,17 +102,18 @@ func (l *Loader) loadShape(ctx context.Context, shape Shape, o *object) (*loaded
 	l.pins.Lock()
 	defer l.pins.Unlock()
 	loaded, err := l.reopenShape(hash, shape.kind())
-	if err == nil {
-		slot.loaded, *o.bodies = loaded, part{}
-		return loaded, nil
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		l.cfg.Logger.Info("Pinned bodies cannot be reused, loading new ones", "shape", shape, "hash", hash, "reason", err)
-	}
-	if loaded, err = l.newShape(hash, shape.kind(), o.bodies.copy()); err != nil {
-		return nil, fmt.Errorf("load the bodies of shape %s: %w", shape, err)
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			l.cfg.Logger.Info("Pinned bodies cannot be reused, loading new ones", "shape", shape, "hash", hash, "reason", err)
+		}
+		if loaded, err = l.newShape(hash, shape.kind(), o.bodies.copy()); err != nil {
+			return nil, fmt.Errorf("load the bodies of shape %s: %w", shape, err)
+		}
 	}
 	slot.loaded, *o.bodies = loaded, part{}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.loaded = append(l.loaded, loaded)
 	return loaded, nil
 }
 
@@ -144,7 +148,7 @@ func (l *Loader) reopenShape(hash string, kind Kind) (*loadedShape, error) {
 			return nil, fmt.Errorf("map %s is another one now", name)
 		}
 	}
-	loaded := &loadedShape{record: r}
+	loaded := &loadedShape{kind: kind, record: r}
 	if err := loaded.open(l.cfg.Root.Shape(hash), kind); err != nil {
 		loaded.close()
 		return nil, err
@@ -191,7 +195,7 @@ func (l *Loader) newShape(hash string, kind Kind, bodies part) (*loadedShape, er
 		return nil, err
 	}
 	defer coll.Close()
-	loaded := &loadedShape{record: shapeRecord{Version: recordVersion, Hash: hash, Maps: ids}}
+	loaded := &loadedShape{kind: kind, record: shapeRecord{Version: recordVersion, Hash: hash, Maps: ids}}
 	if err := loaded.fill(coll, kind); err != nil {
 		return nil, errors.Join(err, loaded.close())
 	}

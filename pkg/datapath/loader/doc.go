@@ -22,7 +22,7 @@
 //     and the text of shape.h. Constants of an endpoint never reach it: wrap
 //     replaces them by those of the template first.
 //   - A program array is new per load of a shape, is filled before anybody gets
-//     it, pinned before the first attach, and filled again only by Supersede.
+//     it, pinned before the first attach, and filled again only by Supersede and RepairArrays.
 //   - An array of a former load keeps its pins, because closing its last user reference
 //     empties it at once. ReleaseRetired takes the pins away when no entry program in the
 //     kernel refers to the array any more and a grace period has passed since. The next

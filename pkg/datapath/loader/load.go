@@ -34,9 +34,11 @@ type Loader struct {
 	cfg   Config
 	cache *objectCache
 
-	mu     sync.Mutex            // guards maps and shapes
+	mu     sync.Mutex            // guards maps, shapes and loaded
 	maps   map[string]sharedMap  // by name
 	shapes map[string]*shapeSlot // by hash
+	loaded []*loadedShape        // only grows
+	arrays sync.Mutex            // one change of filled program arrays at a time
 	pins   sync.Mutex            // one change of the pins under <root>/shapes at a time
 }
 

@@ -30,6 +30,9 @@ func (l *Loader) Supersede(ctx context.Context, old, next Shape) error {
 	if err != nil || from == to {
 		return err
 	}
+	l.arrays.Lock()
+	defer l.arrays.Unlock()
+	from.successor = to
 	for slot := range from.calls.MaxEntries() {
 		if err := from.calls.Put(slot, to.bodies[slot]); err != nil {
 			return fmt.Errorf("put a body of shape %s into the program array of shape %s: %w", next, old, err)

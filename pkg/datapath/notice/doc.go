@@ -4,6 +4,7 @@
 //
 // A Box is a netlink socket that gets the kernel's notices of one topic. Box.Take says
 // whether any came. That costs one system call, much less than reading the state again.
+// A Listener waits for the few notices that may show damage, and names link and process.
 //
 // # Neighbours
 //
@@ -12,7 +13,8 @@
 // # Rules
 //
 //   - A Box belongs to the network namespace of the thread that opened it.
-//   - The content of a notice is never read, and a notice wakes nobody up.
+//   - A Box never reads the content of a notice, and wakes nobody up.
+//   - The notices of a CNI ADD do not wake a Listener.
 //   - In doubt, Take reports a change.
 //
 // # After a restart

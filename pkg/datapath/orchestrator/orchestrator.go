@@ -17,6 +17,7 @@ import (
 type datapathLoader interface {
 	Prepare(ctx context.Context, shape loader.Shape) error
 	Load(ctx context.Context, shape loader.Shape, e loader.Endpoint) (loader.Programs, error)
+	Current(e loader.Endpoint, from, to uint32) bool
 	AddMaps(named map[string]*ebpf.Map) error
 	Shared(ctx context.Context, shape loader.Shape) (map[string]loader.Program, error)
 	Supersede(ctx context.Context, old, next loader.Shape) error
@@ -221,6 +222,12 @@ func (o *Orchestrator) Switch(ctx context.Context, shape loader.Shape, maps map[
 
 // Attached tells which of our programs run on a link.
 func (o *Orchestrator) Attached(ifindex int) (attach.Attached, error) { return o.hooks.query(ifindex) }
+
+// Current reports whether the endpoint's link runs the programs that ReloadDatapath would load.
+func (o *Orchestrator) Current(e Endpoint) bool {
+	a, err := o.Attached(int(e.IfIndex))
+	return err == nil && o.cfg.Loader.Current(e, a.From, a.To)
+}
 
 // Unload takes an endpoint's programs off its link and removes what a failed
 // load left. A link that is gone is no error; IfIndex 0 means that there is none.

@@ -29,8 +29,8 @@
 // endpoints go on with their programs until they are built. Such maps are listed in Replaced.
 //
 // A changed size of weir_ipcache, weir_ct4, weir_ct6 and weir_events takes effect at
-// Open: a new map takes the pin, all endpoints' programs are loaded again, as at any
-// start, and once no program uses the former map, TakeOver moves its remaining
+// Open: a new map takes the pin, all endpoints' programs are loaded again,
+// and once no program uses the former map, TakeOver moves its remaining
 // content and removes it. A changed limit on the size of policies needs no new map.
 //
 // # Try it

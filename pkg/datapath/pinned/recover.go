@@ -119,3 +119,11 @@ func look(m *ebpf.Map) (name string, called []ebpf.ProgramID) {
 	}
 	return info.Name, called
 }
+
+// KeepPins restores the pins of the open maps, and the note of their layout.
+func (m *Maps) KeepPins(root bpf.Root, pins *bpf.Pins) (err error) {
+	for name, open := range m.Named() {
+		err = errors.Join(err, pins.KeepMap(root.Map(name), open))
+	}
+	return errors.Join(err, writeLayout(root, Layout))
+}

@@ -11,8 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// protocol marks our routes.
-const protocol netlink.RouteProtocol = 87
+// Protocol marks our routes.
+const Protocol = 87
+
+const protocol netlink.RouteProtocol = Protocol
 
 // MainTable is the routing table that needs no rule.
 const MainTable = unix.RT_TABLE_MAIN
@@ -48,7 +50,7 @@ func (t Table) Ensure(addr netip.Addr, ifindex int) error {
 			return fmt.Errorf("add the route to %s through link %d: link %d has one of protocol %s: %w; remove that route or give the pod another address",
 				addr, ifindex, r.LinkIndex, r.Protocol, unix.EEXIST)
 		}
-		same = same || r.LinkIndex == ifindex
+		same = same || r.LinkIndex == ifindex && r.Gw == nil
 	}
 	if same && len(there) == 1 {
 		return nil
@@ -62,6 +64,21 @@ func (t Table) Ensure(addr netip.Addr, ifindex int) error {
 		return fmt.Errorf("move the route to %s to link %d: %w", addr, ifindex, err)
 	}
 	return nil
+}
+
+// Repair calls Ensure if the route is missing, and reports whether it was. It lists no routes
+// if the kernel chooses ours for the address.
+func (t Table) Repair(addr netip.Addr, ifindex int) (missing bool, err error) {
+	right := func(r netlink.Route) bool {
+		return r.Protocol == protocol && r.LinkIndex == ifindex && r.Table == int(t) && r.Gw == nil
+	}
+	if chosen, _ := netlink.RouteGetWithOptions(addr.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true}); slices.ContainsFunc(chosen, right) {
+		return false, nil
+	}
+	if there, err := t.lookup(addr); err != nil || slices.ContainsFunc(there, right) {
+		return false, err
+	}
+	return true, t.Ensure(addr, ifindex)
 }
 
 // Remove takes our route to addr away; none is no error.

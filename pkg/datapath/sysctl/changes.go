@@ -32,8 +32,9 @@ type Changes struct {
 	root string // /proc/sys, or a directory of a test
 	file string
 
-	mu   sync.Mutex
-	made []Change // in the order in which they were made
+	mu    sync.Mutex
+	made  []Change        // in the order in which they were made
+	right map[string]bool // settings that had their value without a change
 }
 
 type record struct {
@@ -47,7 +48,7 @@ type record struct {
 func Open(file string) (*Changes, *atomicfile.Damage) { return open(procSys, file) }
 
 func open(root, file string) (*Changes, *atomicfile.Damage) {
-	c := &Changes{root: root, file: file}
+	c := &Changes{root: root, file: file, right: map[string]bool{}}
 	damage := atomicfile.Load(file, func(data []byte) error {
 		var r record
 		if err := json.Unmarshal(data, &r); err != nil {
@@ -71,8 +72,8 @@ func (c *Changes) Apply(settings []Setting) error {
 	return err
 }
 
-// apply does the work of Apply. It also returns the earlier changes that others have
-// undone.
+// apply does the work of Apply. It also returns the settings that had their value before,
+// and that others have changed.
 func (c *Changes) apply(settings []Setting) (undone []Change, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,10 +86,11 @@ func (c *Changes) apply(settings []Setting) (undone []Change, err error) {
 			return undone, err
 		}
 		if old == s.Value {
+			c.right[s.Name] = true
 			continue
 		}
 		change := Change{s.Name, old, s.Value}
-		known := slices.ContainsFunc(c.made, func(m Change) bool { return m.Name == s.Name })
+		known := c.right[s.Name] || slices.ContainsFunc(c.made, func(m Change) bool { return m.Name == s.Name })
 		if err := c.remember(change); err != nil {
 			return undone, err
 		}

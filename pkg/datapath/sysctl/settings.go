@@ -55,3 +55,26 @@ func VethSettings(ifname, allRPFilter string, ipv4, ipv6 bool) []Setting {
 	}
 	return out
 }
+
+// RepairVeth reverts the settings of a host side that would cost its pod packets, and returns
+// them. Harmless values stay, because udev sets its own on every new link.
+func RepairVeth(ifname string, ipv4, ipv6 bool) (restored []Change, err error) {
+	var harmful []Change
+	if ipv4 {
+		harmful = append(harmful, Change{conf("ipv4", ifname, "rp_filter"), "1", "2"}, Change{conf("ipv4", ifname, "forwarding"), "0", "1"})
+	}
+	if ipv6 {
+		harmful = append(harmful, Change{conf("ipv6", ifname, "disable_ipv6"), "1", "0"})
+	}
+	c := &Changes{root: procSys}
+	for _, h := range harmful {
+		if now, _ := c.read(h.Name); now != h.Old { // also if the link was just renamed
+			continue
+		}
+		if err := c.write(h.Name, h.New); err != nil {
+			return restored, err
+		}
+		restored = append(restored, h)
+	}
+	return restored, nil
+}

@@ -18,9 +18,11 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/metadata"
 	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpoint/relabel"
+	"github.com/weirnet/weir/pkg/endpoint/repair"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
@@ -28,6 +30,7 @@ import (
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -54,7 +57,7 @@ func (c Config) Module() startup.Module {
 		Provide: []any{
 			c.newSurvey, c.newSettings, c.newMetadata, c.newQueue, c.newBuilder, c.newManager, newCreator, newAttachments, newCounters, newBefore, c.newMover,
 		},
-		Invoke: []any{tellManager, hearManager, func(s *filesource.Source, m *relabel.Mover) { s.SetIdentities(m) }},
+		Invoke: []any{tellManager, hearManager, c.addRepairs, func(s *filesource.Source, m *relabel.Mover) { s.SetIdentities(m) }},
 		Steps: []startup.Step{
 			startup.Do(startup.Endpoints, c.restore, startup.Sources, startup.Names, startup.Ports, startup.Datapath),
 			startup.Do(startup.Builds, func(_ context.Context, r *regenerator.Regenerator) error { r.Start(); return nil }, startup.Endpoints),
@@ -65,6 +68,11 @@ func (c Config) Module() startup.Module {
 			startup.Do(startup.Waited, wait, startup.Requests),
 		},
 	}
+}
+
+func (c Config) addRepairs(k *upkeep.Keeper, w *health.Registry, m *endpointmanager.Manager, b *regenerator.Regenerator, o *orchestrator.Orchestrator, maps *pinned.Maps) {
+	r := &repair.Repairer{Warnings: w, Endpoints: m, Builder: b, Datapath: regenerator.Datapath{Orchestrator: o}, Links: c.links(), Maps: maps}
+	k.AddRepairs(r.Steps()...)
 }
 
 type moved struct {

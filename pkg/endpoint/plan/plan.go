@@ -38,6 +38,8 @@ type Input struct {
 	Level    regeneration.Level
 	Realized *Layout // what the kernel has; nil: nothing yet, or not known after a restart
 	Desired  Layout
+	// Adopted means that the programs of an earlier agent are the desired ones.
+	Adopted bool
 	// PolicyDiffers means that the policy entries in force differ from the wanted ones.
 	PolicyDiffers bool
 	// PrefixIdentityDiffers says that an address is covered by other prefixes than before.
@@ -78,6 +80,9 @@ func Build(in Input) []Step {
 	add(regeneration.StationPolicySwap, policyReason(in))
 	add(regeneration.StationAttach, load)
 	expose := load
+	if in.Adopted {
+		expose = "restored"
+	}
 	if expose == "" && in.PrefixIdentityDiffers {
 		expose = "prefix identity changed"
 	}
@@ -86,6 +91,9 @@ func Build(in Input) []Step {
 }
 
 func loadReason(in Input) string {
+	if in.Adopted {
+		return ""
+	}
 	if in.Realized == nil {
 		return "first build"
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // errStale ends a build whose labels have changed meanwhile; another build follows.
@@ -33,6 +34,7 @@ type work struct {
 	degraded       string
 	flags          lxcmap.Flags // that the kernel had before
 	programs       Programs
+	adopted        bool         // see plan.Input
 	refused        error        // why the new programs could not be loaded while the former ones keep running
 	exposed        bool         // the endpoint map has the prefix identities of this build
 	purged         func() error // waits for the purge of old flows; nil if none was started
@@ -105,8 +107,9 @@ func (w *work) prepare(ctx context.Context) ([]plan.Step, error) {
 		return nil, err
 	}
 	w.slot, w.group, w.revision = w.row.Slot, w.row.SlotGroup, w.row.KernelRevision
+	w.adopted = w.row.Restored && w.r.cfg.Datapath.Current(w.row.Desired())
 	steps := plan.Build(plan.Input{
-		Level: w.level, Realized: w.row.Layout, Desired: w.row.Desired(),
+		Level: w.level, Realized: w.row.Layout, Desired: w.row.Desired(), Adopted: w.adopted,
 		PolicyDiffers:         w.policyDiffers(),
 		PrefixIdentityDiffers: w.row.PrefixIdentities != w.prefixes,
 		Redirects:             len(w.r.derive(w.resolved.Entries).sets()),
@@ -298,7 +301,7 @@ func (w *work) keep() error {
 // after the swap: they could fail, and then the old policy is needed again.
 func (w *work) fill(old uint32) (slot uint32, fresh bool, err error) {
 	want, group := w.r.derive(w.resolved.Entries).lines(), w.row.PolicyGroup()
-	if old != 0 && group == w.row.SlotGroup && w.programs == nil && w.refused == nil && w.row.PrefixIdentities == w.prefixes {
+	if old != 0 && group == w.row.SlotGroup && w.programs == nil && !w.adopted && w.refused == nil && w.row.PrefixIdentities == w.prefixes {
 		slot, err = w.r.cfg.Slots.Update(old, group, w.resolved.Version, want)
 		if err != nil {
 			w.e.DoubtPolicy()
@@ -404,7 +407,7 @@ func (w *work) unattach(ctx context.Context) error {
 func (w *work) expose(ctx context.Context) error {
 	l := w.row.Desired()
 	fresh := w.fresh()
-	if w.row.Layout == nil {
+	if w.row.Layout == nil && !w.adopted {
 		if err := w.r.cfg.Connector.Configure(w.row); err != nil {
 			return err
 		}
@@ -421,13 +424,14 @@ func (w *work) expose(ctx context.Context) error {
 		}
 		w.r.cfg.Addresses.Publish(a, owner(l.ID), l.Identity)
 	}
-	if w.row.Layout == nil {
-		if err := w.r.cfg.Connector.Connect(ctx, w.row); err != nil {
-			return err
-		}
+	var err error
+	if w.adopted {
+		err = w.r.cfg.Connector.Repair(w.row, &upkeep.Result{}) // not reported: the ADD may have been interrupted
+	} else if w.row.Layout == nil {
+		err = w.r.cfg.Connector.Connect(ctx, w.row)
 	}
-	w.exposed = true
-	return nil
+	w.exposed = err == nil
+	return err
 }
 
 func (w *work) unexpose(ctx context.Context, fresh bool) error {

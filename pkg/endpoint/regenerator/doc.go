@@ -22,7 +22,8 @@
 // # After a restart
 //
 // Adopt reads the slot in force from the endpoint's configuration in the kernel, so that
-// the first build can replace it.
+// the first build can keep or replace it. That build loads and attaches nothing if the programs on
+// the link are current, and writes only the entries, settings and routes that differ.
 //
 // # Try it
 //

@@ -38,6 +38,9 @@ func (d Datapath) Runs(l plan.Layout) (bool, error) {
 	return a.From != 0 && a.To != 0, err
 }
 
+// Current reports whether the link runs the programs that Load would return.
+func (d Datapath) Current(l plan.Layout) bool { return d.Orchestrator.Current(loaderEndpoint(l)) }
+
 // Unload detaches the endpoint's programs; a link that is gone is no error.
 func (d Datapath) Unload(_ context.Context, l plan.Layout) error {
 	return d.Orchestrator.Unload(loaderEndpoint(l))
@@ -121,7 +124,7 @@ func mark(host link.Host, r *endpoint.Row) error {
 	if _, own := r.Enforcement.Own(); own {
 		want.Enforcement = r.Enforcement.String()
 	}
-	if want = want.Over(host.Mark); host.Marked && host.Mark == want {
+	if want = want.Over(host.Mark); host.Marked && host.Mark.String() == want.String() {
 		return nil
 	}
 	return link.SetMark(host.Index, want)
@@ -148,20 +151,28 @@ func (c Links) Disconnect(_ context.Context, l plan.Layout) error {
 	return nil
 }
 
-// LinkExists reports whether the host side still exists: a link with the same index and
-// the same peer. Its name may have changed. Records of older versions lack the peer; then
-// the MAC address or the name must be the same.
-func (c Links) LinkExists(l endpoint.Link) (bool, error) {
+// Find returns the host side: a link with the same index and the same peer. Its name may have
+// changed. Records of older versions lack the peer; then the MAC address or the name must be
+// the same. The error wraps link.ErrNotFound if there is none.
+func (c Links) Find(l endpoint.Link) (link.Host, error) {
 	h, err := link.ByIndex(l.IfIndex)
-	switch {
-	case errors.Is(err, link.ErrNotFound):
-		return false, nil
-	case err != nil:
-		return false, err
-	case l.PeerIndex != 0:
-		return h.PeerIndex == l.PeerIndex, nil
+	same := h.PeerIndex == l.PeerIndex
+	if l.PeerIndex == 0 {
+		same = h.PeerIndex != 0 && (h.MAC == l.NodeMAC || h.Name == l.HostInterface)
 	}
-	return h.PeerIndex != 0 && (h.MAC == l.NodeMAC || h.Name == l.HostInterface), nil
+	if err == nil && !same {
+		err = link.ErrNotFound
+	}
+	return h, err
+}
+
+// LinkExists reports whether Find finds the host side.
+func (c Links) LinkExists(l endpoint.Link) (bool, error) {
+	_, err := c.Find(l)
+	if errors.Is(err, link.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // Conntrack deletes flows in the maps of both families.

@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // kernel is a node's kernel as the regenerator sees it. It records the calls,
@@ -354,6 +355,11 @@ func (p *programs) Close() error {
 	}
 	return nil
 }
+
+// Current makes every restart an upgrade; test/drift has the restarts without a change.
+func (k *kernel) Current(plan.Layout) bool { return false }
+
+func (k *kernel) Repair(*endpoint.Row, *upkeep.Result) error { return errors.ErrUnsupported }
 
 func (k *kernel) Runs(l plan.Layout) (bool, error) {
 	k.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // Resolved is the policy of one endpoint with its revision.
@@ -70,8 +71,10 @@ type Programs interface {
 
 // datapath is datapath/orchestrator. Load waits for the base initialisation
 // before it takes the compilation lock. Unload without loaded programs is no error. Runs
-// reports whether programs of Weir are on both hooks of the link.
+// reports whether programs of Weir are on both hooks of the link, and Current whether they
+// are equal to those of Load.
 type datapath interface {
+	Current(l plan.Layout) bool
 	Runs(l plan.Layout) (bool, error)
 	Load(ctx context.Context, l plan.Layout) (Programs, error)
 	Unload(ctx context.Context, l plan.Layout) error
@@ -91,6 +94,7 @@ type addressBook interface {
 type connector interface {
 	Configure(r *endpoint.Row) error
 	Connect(ctx context.Context, r *endpoint.Row) error
+	Repair(r *endpoint.Row, notes *upkeep.Result) error
 	Mark(r *endpoint.Row) error
 	Disconnect(ctx context.Context, l plan.Layout) error
 }

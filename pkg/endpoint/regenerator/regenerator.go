@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/maps/lxcmap"
 )
 
 // undoTimeout bounds the time in which a failed build undoes its steps.
@@ -17,7 +18,8 @@ const undoTimeout = 30 * time.Second
 // Regenerator consumes the build queue.
 type Regenerator struct {
 	cfg    Config
-	recent sync.Map // the results of derive, by the address of their map state
+	recent sync.Map                        // the results of derive, by the address of their map state
+	holds  [lxcmap.MaxEndpoints]sync.Mutex // see hold
 
 	mu      sync.Mutex
 	retries map[*endpoint.Endpoint]*retry
@@ -84,6 +86,8 @@ func (r *Regenerator) dispatch(ctx context.Context) {
 // build runs one build and settles its outcome.
 func (r *Regenerator) build(b *endpoint.Build) {
 	e := b.Endpoint
+	r.hold(e).Lock()
+	defer r.hold(e).Unlock()
 	row, level, ok := e.BeginBuild()
 	if !ok {
 		return

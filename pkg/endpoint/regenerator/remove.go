@@ -19,7 +19,9 @@ func (r *Regenerator) Remove(ctx context.Context, e *endpoint.Endpoint, free fun
 		return fmt.Errorf("waiting for the build of endpoint %d to end: %w", e.ID, err)
 	}
 	r.forget(e)
+	r.hold(e).Lock() // waits for a repair; no other begins for an endpoint that is being deleted
 	row := e.Row()
+	r.hold(e).Unlock()
 	for _, step := range plan.Teardown() {
 		if err := r.undo(ctx, e, row, step, free); err != nil {
 			err = fmt.Errorf("removing the %s of endpoint %d: %w", step, e.ID, err)

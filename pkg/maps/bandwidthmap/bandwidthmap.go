@@ -91,15 +91,26 @@ func (b *Map) Set(id uint16, limits types.Bandwidth) error {
 	}
 	for direction, l := range []types.Limit{limits.Ingress, limits.Egress} {
 		at := buckets[direction]
-		hold := uint64(l.Hold())
-		if atomic.LoadUint64(&at.Rate) == l.Rate && atomic.LoadUint64(&at.Burst) == hold {
+		if at.has(l) {
 			continue
 		}
-		atomic.StoreUint64(&at.Burst, hold)
+		atomic.StoreUint64(&at.Burst, uint64(l.Hold()))
 		atomic.StoreUint64(&at.Rate, l.Rate)
 		atomic.StoreUint64(&at.Next, 0) // a changed limit starts with a full bucket
 	}
 	return b.noteLimited(id)
+}
+
+func (b *bucket) has(l types.Limit) bool {
+	return atomic.LoadUint64(&b.Rate) == l.Rate && atomic.LoadUint64(&b.Burst) == uint64(l.Hold())
+}
+
+// Holds reports whether an endpoint has these limits.
+func (b *Map) Holds(id uint16, limits types.Bandwidth) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	buckets, err := b.buckets(id)
+	return err == nil && buckets[0].has(limits.Ingress) && buckets[1].has(limits.Egress)
 }
 
 // Mirror tells note whether an endpoint has a limit: now for all ids, and then in each Set.

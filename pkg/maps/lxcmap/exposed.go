@@ -14,8 +14,10 @@ func (l *Map) Mirror(c *Config) error {
 	if err != nil {
 		return err
 	}
-	l.config = c
+	l.config, l.ours = c, map[key]bool{}
 	for addr, i := range all {
+		k, _ := makeKey(addr) // the address comes from a key
+		l.ours[k] = true
 		if err := l.mirrored(addr, i, func() error { return nil }); err != nil {
 			return err
 		}

@@ -53,7 +53,8 @@ type info struct {
 type Map struct {
 	m      *ebpf.Map
 	lock   bpf.UpdateLock
-	config *Config // that has the addresses too; nil: none, see Mirror
+	config *Config      // that has the addresses too; nil: none, see Mirror
+	ours   map[key]bool // the keys that Mirror found or Put wrote; guarded by lock
 }
 
 func spec() *ebpf.MapSpec {
@@ -84,7 +85,7 @@ func (l *Map) Map() *ebpf.Map { return l.m }
 // Close closes the descriptor; the pin keeps the map.
 func (l *Map) Close() error { return l.m.Close() }
 
-// Put writes an address. A packet sees either the former or the new entry.
+// Put writes an address, unless it is unchanged. A packet sees either the former or the new entry.
 func (l *Map) Put(addr netip.Addr, i Info) error {
 	k, err := makeKey(addr)
 	if err != nil {
@@ -98,6 +99,12 @@ func (l *Map) Put(addr netip.Addr, i Info) error {
 		if l.config == nil {
 			return bpf.Counted(l.m, bpf.OpUpdate, l.m.Put(&k, &v))
 		}
+		if l.ours[k] {
+			if entry, mirror := l.Holds(addr, i); entry && mirror {
+				return nil
+			}
+		}
+		l.ours[k] = true
 		return l.mirrored(k.addr(), i, func() error { return bpf.Counted(l.m, bpf.OpUpdate, l.m.Put(&k, &v)) })
 	})
 	if err != nil {
@@ -113,14 +120,17 @@ func (l *Map) Delete(addr netip.Addr) error {
 		return err
 	}
 	i, found, err := l.Get(addr)
-	if err != nil || !found {
+	if err != nil {
 		return err
 	}
-	err = l.lock.Do(func() error { return bpf.Counted(l.m, bpf.OpDelete, l.m.Delete(&k)) })
+	err = l.lock.Do(func() error {
+		delete(l.ours, k)
+		return bpf.Counted(l.m, bpf.OpDelete, l.m.Delete(&k))
+	})
 	if err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return fmt.Errorf("delete endpoint address %s: %w", addr, err)
 	}
-	if l.config == nil {
+	if l.config == nil || !found {
 		return nil
 	}
 	return l.config.hide(k.addr(), i.ID)

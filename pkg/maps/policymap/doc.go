@@ -50,8 +50,8 @@
 //
 // The outer array is recognised by its pin path <root>/maps/weir_policy, a slot
 // by its number in the endpoint's configuration. Adopt takes it over as it is;
-// its contents are read when the first policy result is there, and a slot with a line
-// that no agent can have written is then replaced as a whole. A map that several
+// its contents are read, so that an unchanged policy is not written again. A slot with a line
+// that no agent can have written is replaced as a whole. A map that several
 // slots share is no policy, so these are free at once. ReleaseUnadopted
 // frees the slots that no restored endpoint claimed, and refills the spares. Until
 // then only slots without a map of their own are used, and none is filled ahead.

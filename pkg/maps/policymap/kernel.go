@@ -3,6 +3,7 @@ package policymap
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/cilium/ebpf"
 
@@ -49,7 +50,11 @@ func outerSpec(slots uint32) *ebpf.MapSpec {
 type kernelArray struct {
 	m      *ebpf.Map
 	shared *ebpf.Map // that the last slot and all that gave their map back hold; nil of a Reader
+	own    sync.Map  // the ebpf.MapID of each slot with a map of its own; empty in a Reader
 }
+
+// errReplaced says that a slot does not hold the map that the agent put there.
+var errReplaced = errors.New("another program has removed or replaced its map")
 
 func (a *kernelArray) close() error {
 	if a.shared != nil {
@@ -96,6 +101,9 @@ func (a *kernelArray) filled() (own, strays []uint32, err error) {
 			strays = append(strays, uint32(slot))
 		default:
 			own = append(own, uint32(slot))
+			if a.shared != nil {
+				a.own.Store(uint32(slot), id)
+			}
 		}
 	}
 	return own, strays, nil
@@ -119,6 +127,9 @@ func (a *kernelArray) open(slot uint32) (contents, error) {
 	if err != nil {
 		return nil, err
 	}
+	if want, ok := a.own.Load(slot); ok && want != id { // a write might change the policy of another slot
+		return nil, fmt.Errorf("open policy slot %d: %w", slot, errReplaced)
+	}
 	if id == 0 {
 		return nil, fmt.Errorf("open policy slot %d: it holds no map", slot)
 	}
@@ -139,6 +150,10 @@ func (a *kernelArray) refresh(slots []uint32) (done []uint32, err error) {
 	defer func() {
 		for _, m := range fresh {
 			m.Close() // the slot holds it
+		}
+		for _, slot := range done {
+			id, _ := a.id(slot) // with 0, the slot counts as replaced
+			a.own.Store(slot, id)
 		}
 	}()
 	fds := make([]uint32, 0, len(slots))
@@ -171,6 +186,7 @@ func (a *kernelArray) empty(slots []uint32) error {
 	fds := make([]uint32, len(slots))
 	for i := range fds {
 		fds[i] = uint32(a.shared.FD())
+		a.own.Delete(slots[i])
 	}
 	if err := bpf.Update(a.m, slots, fds); err != nil {
 		return fmt.Errorf("take the maps out of %d released policy slots: %w", len(slots), err)

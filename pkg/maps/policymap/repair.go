@@ -8,8 +8,8 @@ import (
 
 // Repair compares every policy in the kernel with the policy that was written, and
 // reverts the differences: lines that somebody else removed, added or changed. It returns
-// the number of such lines. A policy whose contents are not known, because it was adopted
-// or its last delta failed, is left to the next Update.
+// the number of such lines. A slot whose map was removed or replaced gets a new one. A policy
+// whose contents are not known, because its last delta failed, is left to the next Update.
 func (s *Slots) Repair() (mended int, err error) {
 	var numbers []uint32
 	_ = s.lock.Do(func() error {
@@ -22,9 +22,6 @@ func (s *Slots) Repair() (mended int, err error) {
 	var errs []error
 	for _, n := range numbers { // one at a time, so that no endpoint waits for all
 		lines, err := s.repair(n)
-		if err == nil {
-			s.repairs.Add(uint64(lines))
-		}
 		if err != nil {
 			err = fmt.Errorf("mend policy slot %d: %w", n, err)
 		}
@@ -39,33 +36,45 @@ func (s *Slots) repair(number uint32) (mended int, err error) {
 		if s.closed || u == nil || !u.known {
 			return nil
 		}
-		return s.write(number, func(c contents) error {
-			have := make([]record, 0, len(u.lines))
-			if err := c.each(func(k key, e entry) { have = append(have, record{k, e}) }); err != nil {
-				return err
-			}
-			want, err := encodeAll(u.lines)
-			if err != nil {
-				return err
-			}
-			have = sorted(have)
-			if same(have, want) {
-				return nil
-			}
-			d := difference(have, want)
-			d.adds = append(d.adds, changed(have, want)...)
-			sortForAdding(d.adds)
-			sortForDeleting(d.deletes)
-			if err := c.update(split(d.adds)); err != nil {
-				return err
-			}
-			keys, _ := split(d.deletes)
-			if err := c.delete(keys); err != nil {
-				return err
-			}
-			mended = len(d.adds) + len(d.deletes)
+		if mended, err = s.rewrite(u); !errors.Is(err, errReplaced) {
+			return err
+		}
+		if _, err = s.outer.refresh([]uint32{number}); err == nil { // the empty map denies everything
+			mended, err = s.rewrite(u)
+		}
+		return err
+	})
+	return mended, err
+}
+
+// rewrite writes the lines of a slot that differ. Locked.
+func (s *Slots) rewrite(u *slot) (mended int, err error) {
+	err = s.write(u.number, func(c contents) error {
+		have := make([]record, 0, len(u.lines))
+		if err := c.each(func(k key, e entry) { have = append(have, record{k, e}) }); err != nil {
+			return err
+		}
+		want, err := encodeAll(u.lines)
+		if err != nil {
+			return err
+		}
+		have = sorted(have)
+		if same(have, want) {
 			return nil
-		})
+		}
+		d := difference(have, want)
+		d.adds = append(d.adds, changed(have, want)...)
+		sortForAdding(d.adds)
+		sortForDeleting(d.deletes)
+		if err := c.update(split(d.adds)); err != nil {
+			return err
+		}
+		keys, _ := split(d.deletes)
+		if err := c.delete(keys); err != nil {
+			return err
+		}
+		mended = len(d.adds) + len(d.deletes)
+		return nil
 	})
 	return mended, err
 }
@@ -80,6 +89,3 @@ func changed(have, want []record) (out []record) {
 	}
 	return out
 }
-
-// Repairs counts the lines that Repair has reverted so far.
-func (s *Slots) Repairs() uint64 { return s.repairs.Load() }

@@ -25,6 +25,7 @@ func (s *Slots) Adopt(number uint32, group string) error {
 			delete(s.unclaimed, number)
 			u = &slot{number: number, users: map[string]int{}}
 			s.used[number] = u
+			_ = s.learn(u) // lets Acquire find it; an unreadable slot is replaced as a whole
 		}
 		u.users[group]++
 		return nil

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -95,8 +94,6 @@ type slot struct {
 
 // Slots is weir_policy. It is safe for concurrent use.
 type Slots struct {
-	repairs atomic.Uint64
-
 	m      *ebpf.Map // nil in tests with another array
 	outer  array
 	limits Limits

@@ -90,7 +90,7 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
 		ConntrackSize: m.Maps.CT4.Map().MaxEntries(), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
-		Repairs: map[string]func() uint64{"node": m.Keeper.Repairs, "policy": m.Maps.Slots.Repairs, "ipcache": m.Addresses.Repairs},
+		Repairs: m.Keeper.Repairs,
 	}}
 	if c.Addr.IsValid() {
 		s.Calls, m.Maps.OnSweep = m.Calls, m.Calls.Swept

@@ -35,6 +35,7 @@ type Config struct {
 	RouteTable    int
 	LeaseExpiry   time.Duration
 	Check         time.Duration // how often the agent checks its settings on the node
+	DatapathCheck time.Duration // likewise for programs, maps and the links of pods
 	AllowOverlap  bool          // allow that a pool overlaps with the network of the default gateway's link
 	AcceptForward bool          // see upkeep.Forward
 	Routing       cluster.Settings
@@ -52,7 +53,7 @@ func (c Config) Module() startup.Module {
 			startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
 			startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
-			startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check) }, startup.Requests),
+			startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check, c.DatapathCheck) }, startup.Requests),
 		},
 	}
 }

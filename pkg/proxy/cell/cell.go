@@ -8,6 +8,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -17,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // Config of the proxy.
@@ -31,7 +33,7 @@ func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "proxy", Does: "the proxy for HTTP and DNS rules",
 		Provide: []any{c.newManager, func(m *proxy.Manager) (endpoint.Redirector, endpoint.NameRefresher) { return m, m }},
-		Invoke: []any{func(n *fqdn.Manager, m *proxy.Manager, maps *pinned.Maps) {
+		Invoke: []any{c.addRepair, func(n *fqdn.Manager, m *proxy.Manager, maps *pinned.Maps) {
 			n.Connect(names{m, proxy.Host{Maps: maps}})
 		}},
 		Steps: []startup.Step{
@@ -63,6 +65,17 @@ func (c Config) newManager(m needs) *proxy.Manager {
 		Logger: m.Log, Warnings: m.Warnings, Sets: m.Policies.L7Sets, Names: m.Names, DNS: c.DNS, LogQuery: c.LogQuery,
 		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: m.Cluster.MTU},
 	})
+}
+
+func (c Config) addRepair(k *upkeep.Keeper, m *proxy.Manager, maps *pinned.Maps) {
+	host := proxy.Host{Process: c.Process, Maps: maps}
+	k.AddRepairs(upkeep.Step{Name: "Link of the proxy", On: notice.Hooks | notice.Link, Repair: func(ctx context.Context, _ upkeep.Scope, r *upkeep.Result) error {
+		repaired, err := m.Repair(ctx, host.Intact)
+		if repaired {
+			r.Note(upkeep.ProxyLink, "the link of the proxy or one of its programs was removed or changed")
+		}
+		return err
+	}})
 }
 
 func prune(_ context.Context, m needs) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -29,6 +30,9 @@ func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "service", Does: "frontends and backends of Services",
 		Provide: []any{c.newBalancer},
+		Invoke: []any{func(k *upkeep.Keeper, b *service.Balancer) {
+			k.AddRepairs(upkeep.Step{Name: "Maps of Services", Repair: b.Repair})
+		}},
 		Steps: []startup.Step{
 			startup.Loop("writing Services", func(ctx context.Context, b *service.Balancer) error { return b.Run(ctx) }, startup.Waited),
 			startup.Loop("keeping socket hooks", c.keepHooks, startup.Waited),
@@ -41,10 +45,11 @@ type hooked struct {
 	Maps     *pinned.Maps
 	Warnings *health.Registry
 	Log      *slog.Logger
+	Keeper   *upkeep.Keeper
 }
 
 func (c Config) keepHooks(ctx context.Context, h hooked) error {
-	c.Sockets.Run(ctx, h.Maps.Services, h.Warnings, h.Log)
+	c.Sockets.Run(ctx, h.Maps.Services, h.Keeper, h.Warnings, h.Log)
 	return nil
 }
 
