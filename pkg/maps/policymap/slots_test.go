@@ -516,10 +516,10 @@ func TestASlotThatCannotBeReadIsReplaced(t *testing.T) {
 	a := newFake()
 	a.slots[3] = map[key]entry{}
 	s := fakeSlots(t, a, Limits{})
+	a.failRead = errors.New("injected")
 	if err := s.Adopt(3, "g"); err != nil {
 		t.Fatal(err)
 	}
-	a.failRead = errors.New("injected")
 	n, err := s.Update(3, "g", 1, listed(lines(1, 1)))
 	if err != nil || n == 3 {
 		t.Errorf("slot %d, %v", n, err)
