@@ -26,7 +26,7 @@ func (k *Keeper) Run(ctx context.Context, node, datapath time.Duration) error {
 	news := k.subscribe()
 	defer news.close()
 	defer k.listen()()
-	k.check(ctx)
+	k.pass(ctx, round{}, nil, func(s *Step) bool { k.watch(s); return nodeStepDue(s) })
 	for nodeTick, datapathTick := time.Tick(node), time.Tick(datapath); ; {
 		select {
 		case <-ctx.Done():
@@ -89,7 +89,6 @@ func (k *Keeper) pass(ctx context.Context, r round, unchanged []Topic, chosen fu
 		if ctx.Err() == nil && chosen(s) {
 			k.do(ctx, s, r)
 		}
-		k.watch(s)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"path/filepath"
 
 	"github.com/cilium/hive/cell"
 
@@ -126,9 +127,13 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 			}
 		}
 	}
+	dirs := []string{c.RunDir + "/", c.DataDir} // the slash follows a symbolic link
+	if filepath.Dir(c.StateDir) != c.RunDir {   // else it is searched with that one
+		dirs = append(dirs, c.StateDir)
+	}
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
-		SourceDir: c.SourceDir, StateDirs: []string{c.RunDir, c.StateDir, c.DataDir}, KubeletPods: pods,
+		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods,
 	}
 }
 
