@@ -73,7 +73,16 @@ func deleteEach[K any](m *ebpf.Map, keys []K) error {
 // may delete them from the map if it is a hash, and returns false to stop. The slices are valid during the
 // call only. Entries that are written meanwhile may be missing or come twice.
 func Chunks[K, V any](m *ebpf.Map, fn func([]K, []V) bool) error {
-	size := min(dumpChunk, int(m.MaxEntries()))
+	return chunksFrom(dumpChunk, m, fn)
+}
+
+// firstChunk keeps the regular checks of small maps from making garbage.
+const firstChunk = 16
+
+// chunksFrom is Chunks with another size for the first read.
+func chunksFrom[K, V any](size int, m *ebpf.Map, fn func([]K, []V) bool) error {
+	full := min(dumpChunk, int(m.MaxEntries()))
+	size = min(size, full)
 	keys, values := make([]K, size), make([]V, size)
 	var cursor ebpf.MapBatchCursor
 	for seen := 0; seen <= 2*int(m.MaxEntries()); {
@@ -84,6 +93,10 @@ func Chunks[K, V any](m *ebpf.Map, fn func([]K, []V) bool) error {
 				return nil
 			}
 			seen += n
+			if size < full {
+				size = full
+				keys, values = make([]K, size), make([]V, size)
+			}
 		case errors.Is(err, unix.ENOSPC) && size < 2*int(m.MaxEntries()):
 			size *= 2
 			keys, values = make([]K, size), make([]V, size)
@@ -113,7 +126,7 @@ func chunksOfOne[K, V any](m *ebpf.Map, fn func([]K, []V) bool) error {
 
 // Each reads the whole map as Chunks does and calls fn with every entry.
 func Each[K, V any](m *ebpf.Map, fn func(K, V)) error {
-	return Chunks(m, func(keys []K, values []V) bool {
+	return chunksFrom(firstChunk, m, func(keys []K, values []V) bool {
 		for i := range keys {
 			fn(keys[i], values[i])
 		}
