@@ -39,7 +39,7 @@ func TestTheShopKeepsItsPromises(t *testing.T) {
 	require.Contains(t, out, "passed  shop  customer -> shop/frontend:http must be allowed by NetworkPolicy shop/frontend ingress[0]")
 	code, out, _ = runWeir(t, "policy", "test", filepath.Join(shop, "shop_test.yaml"), shop)
 	require.Zero(t, code)
-	require.Contains(t, out, "76 expectations passed, 0 failed\n")
+	require.Contains(t, out, "84 expectations passed, 0 failed\n")
 }
 
 func TestAWrongExpectationFailsWithItsExplanation(t *testing.T) {
