@@ -22,7 +22,7 @@ import (
 
 // dropFastPath empties the slots of the fast path, so that all packets take the full path.
 func (n *node) dropFastPath() {
-	for slot := uint32(2); slot < 4; slot++ {
+	for slot := uint32(2); slot < uint32(len(bodies)); slot++ {
 		require.NoError(n.t, n.coll.Maps["weir_calls"].Delete(slot))
 	}
 }
@@ -51,6 +51,33 @@ func TestOrdinaryConnectionsTakeTheFastPath(t *testing.T) {
 	})
 }
 
+func TestConnectionsWithAServiceTakeTheFastPath(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, b := openPair(t)
+		lb, err := lbmap.New(n.coll.Maps, 4096)
+		require.NoError(t, err)
+		front := mustAddr(pick(a.addr(f), "10.96.0.10", "fd00:96::10"))
+		s := &balanced{node: n, t: t, f: f, lb: lb, a: a, b: b, A: a.addr(f), B: b.addr(f), S: front, S2: front.Next(), far: outside(f)}
+		s.serve(s.S, 0, s.B)
+		s.serve(s.S2, 0, s.far)
+		datagrams := func() {
+			s.becomes(s.p(s.A, s.S).udp(1, 80, "?"), s.p(s.A, s.B).udp(1, 8080, "?"))
+			s.becomes(s.p(s.B, s.A).udp(8080, 1, "!"), s.p(s.S, s.A).udp(80, 1, "!"))
+			s.becomes(s.p(s.A, s.S2).udp(1, 80, "?"), s.p(s.A, s.far).udp(1, 8080, "?"))
+		}
+		datagrams()
+		check(t, n.coll.Maps["weir_calls"].Delete(uint32(0)))
+		datagrams()
+		for _, flags := range []string{"S", "A", "FA", "S", "A", "R"} {
+			s.becomes(s.p(s.A, s.S).tcp(1, 80, flags), s.p(s.A, s.B).tcp(1, 8080, flags))
+			s.becomes(s.p(s.B, s.A).tcp(8080, 1, flags+"A"), s.p(s.S, s.A).tcp(80, 1, flags+"A"))
+			s.becomes(s.p(s.A, s.S2).tcp(1, 80, flags), s.p(s.A, s.far).tcp(1, 8080, flags))
+			s.becomes(s.p(s.far, s.A).tcp(8080, 1, flags+"A"), s.p(s.S2, s.A).tcp(80, 1, flags+"A"))
+		}
+	})
+}
+
 // On a real veth the kernel takes the tag out of the frame before our programs see it.
 func TestATaggedFrameDoesNotRideAnOpenFlow(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
@@ -67,7 +94,7 @@ func TestATaggedFrameDoesNotRideAnOpenFlow(t *testing.T) {
 }
 
 // Two nodes live through the same random history, one of them without the fast path.
-// Verdicts, frames, events, flows and counters must be the same after every packet.
+// Verdicts, frames, events, flows, translations and counters must be the same after every packet.
 func TestTheFastPathChangesNoResult(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
 	both(t, func(t *testing.T, f family) {
@@ -102,6 +129,8 @@ type history struct {
 	f        family
 	pods     []*endpoint
 	revision uint32
+	services *lbmap.Maps
+	table    *ebpf.Map // of translations
 }
 
 func newHistory(t *testing.T, f family, seed uint64) *history {
@@ -115,15 +144,35 @@ func newHistory(t *testing.T, f family, seed uint64) *history {
 			line{identity: 50, direction: d, order: orderDeny, rule: rule + 2, deny: true})
 	}
 	n.fill(slotMixed, lines...)
-	// Port 81 of the outside address is a frontend, with backends of each kind.
 	services, err := lbmap.New(n.coll.Maps, 4096)
 	require.NoError(t, err)
-	at := netip.AddrPortFrom
+	h := &history{node: n, Rand: rand.New(rand.NewPCG(seed, 0)), f: f, pods: []*endpoint{a, b}, revision: 1, services: services}
+	h.serve(81)
+	h.serve(82)
+	require.NoError(t, n.coll.Maps[lbmap.FlowsName].Lookup(uint32(0), &h.table))
+	t.Cleanup(func() { h.table.Close() })
+	return h
+}
+
+// serve makes a port of the outside address a frontend, with some backends of each kind.
+func (h *history) serve(port uint16) {
+	backends := slices.DeleteFunc([]netip.AddrPort{
+		netip.AddrPortFrom(h.pods[0].addr(h.f), 80), netip.AddrPortFrom(h.pods[1].addr(h.f), 80), netip.AddrPortFrom(outside(h.f), 80),
+	}, func(netip.AddrPort) bool { return h.IntN(4) == 0 })
+	affinity := oneOf[uint32](h, 0, 0, 0, 1<<20)
 	for _, proto := range []types.Proto{types.ProtoTCP, types.ProtoUDP} {
-		backends := []netip.AddrPort{at(a.addr(f), 80), at(b.addr(f), 80), at(outside(f), 80)}
-		require.NoError(t, services.Set("x/web", workload.Frontend{Addr: at(outside(f), 81), Proto: proto}, backends, 0))
+		require.NoError(h.t, h.services.Set("x/web", workload.Frontend{Addr: netip.AddrPortFrom(outside(h.f), port), Proto: proto}, backends, affinity))
 	}
-	return &history{n, rand.New(rand.NewPCG(seed, 0)), f, []*endpoint{a, b}, 1}
+}
+
+// translations returns the table of translations without its times.
+func (h *history) translations() map[string]string {
+	all := map[string]string{}
+	var key, value []byte
+	for it := h.table.Iterate(); it.Next(&key, &value); {
+		all[string(key)] = string(value[:len(value)-4])
+	}
+	return all
 }
 
 func oneOf[T any](h *history, all ...T) T { return all[h.IntN(len(all))] }
@@ -133,6 +182,7 @@ type outcome struct {
 	sent []byte
 	result
 	flows     map[string]flow
+	backends  map[string]string
 	forwarded uint64
 	macs      [2][6]byte
 }
@@ -158,7 +208,7 @@ func (h *history) step(number int) (o outcome) {
 		o.result = h.from(pod, o.sent)
 	}
 	o.events = withoutTimes(o.events)
-	o.flows, o.forwarded = h.settleFlows(), h.counted(drop.Forwarded, egress)
+	o.flows, o.backends, o.forwarded = h.settleFlows(), h.translations(), h.counted(drop.Forwarded, egress)
 	o.macs = [2][6]byte{h.learned(pod), h.learned(other)}
 	return o
 }
@@ -180,7 +230,7 @@ func (h *history) begin() {
 
 func (h *history) change(e *endpoint) {
 	const closed, never = 99, 1 << 62
-	switch h.IntN(9) {
+	switch h.IntN(11) {
 	case 0, 1, 2:
 		h.revision++
 		h.apply(e, oneOf[uint32](h, 0, slotAllow, slotAllow, slotDeny, slotMixed), oneOf(h, h.revision, h.revision, h.revision, 0))
@@ -201,12 +251,20 @@ func (h *history) change(e *endpoint) {
 	case 8:
 		a := outside(h.f)
 		h.know(netip.PrefixFrom(a, a.BitLen()).String(), oneOf[uint32](h, 1, 1001, 2002, closed), oneOf[uint32](h, 0, 0, 50))
+	case 9:
+		h.serve(oneOf[uint16](h, 81, 82))
+	case 10: // other flows push translations out
+		for _, key := range slices.Sorted(maps.Keys(h.translations())) {
+			if h.IntN(3) == 0 {
+				require.NoError(h.t, h.table.Delete([]byte(key)))
+			}
+		}
 	}
 }
 
 // frame completes the packet; some frames have a damaged header or are cut short.
 func (h *history) frame(p packet) []byte {
-	sport, dport := oneOf[uint16](h, 80, 80, 80, 81), oneOf[uint16](h, 80, 80, 80, 81)
+	sport, dport := oneOf[uint16](h, 80, 80, 80, 80, 80, 81), oneOf[uint16](h, 80, 80, 80, 80, 80, 81, 81, 82)
 	if h.IntN(4) == 0 {
 		p = p.udp(sport, dport, "?")
 	} else {

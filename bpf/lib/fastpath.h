@@ -4,197 +4,27 @@
  *
  * The fast path drops nothing. Either it does exactly the same as the full path, or it
  * gives up before it has changed anything. TestTheFastPathChangesNoResult
- * compares the two. Flows with a Service or a proxy take the full path.
+ * compares the two. Flows with a proxy take the full path.
  *
  * Between two packets the kernel runs so much other code that ours is cold. Each
  * instruction counts then, and each jump that is taken counts several times. clang does not
  * move rare code out of the way for BPF, so most conditions here just leave the path.
  */
 #pragma once
-#include "checksum.h"
-#include "config.h"
-#include "conntrack.h"
 #include "deliver.h"
-#include "lb.h"
-#include "plain.h"
-
-/* By family: the last reading of the clock at which there was no former table of flows. */
-READING without_former[2];
-
-/* Returns the time, or 0 while there is a former table of flows, which the fast path knows
- * nothing of. It looks for that table once in a tick; ctmap.ToLayout1 waits that long. */
-static __always_inline __u32 fast_seconds(const __u8 family)
-{
-	__u64 reading = without_former[family == FAMILY_V6];
-
-	if (unlikely(!of_this_tick(reading))) {
-		reading = new_reading();
-		if (has_former(family))
-			return 0;
-		without_former[family == FAMILY_V6] = reading;
-	}
-	return reading >> 32;
-}
-
-/* Counts and reports the entry that allowed one direction of a new flow. */
-static __always_inline void note_allowed(struct __sk_buff *skb, struct packet *p, const struct side *s, const __u8 direction,
-					 struct policy_entry *entry, __u32 now)
-{
-	count_judged(entry);
-	p->direction = direction;
-	p->endpoint = s->endpoint;
-	p->revision = s->word >> 32;
-	p->rule = entry->rule;
-	if (!(s->settings & CONFIG_QUIET) && has_share(skb->cb[CB_ENDPOINT], false, direction, now))
-		tell(skb, p, EVENT_VERDICT, 0);
-}
-
-/* Whether the fast path may deliver to the endpoint with that configuration. An id from an
- * entry is a hint only: see known_peer. */
-static __always_inline bool is_fast_peer(const struct endpoint_config *to, const void *frame, const __u8 family)
-{
-	return to && has_address(to, plain_daddr(frame, family), family) && !(to->flags & CONFIG_LIMITED);
-}
-
-/* What fast_flow has found out about a packet. */
-struct found {
-	const struct endpoint_config *own;
-	const struct endpoint_config *to; /* the local pod that it goes to; NULL: it goes to the node */
-	struct ct_entry *entry;           /* NULL: the key has none */
-	__u64 side;                       /* of the source in the key */
-	__u32 now;
-};
-
-/* Opens the connection of a SYN, and sets f->to. Returns false if the full path must do it. */
-static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, const __u8 family, const union ct_key *key,
-				      struct found *f)
-{
-	struct packet syn = { .protocol = IPPROTO_TCP, .tcp_flags = TCP_SYN, .length = plain_length(frame, family) };
-	struct judgement j = { .now = f->now, .side = f->side };
-	struct policy_entry *egress, *ingress = NULL;
-	struct packet p = {}; /* for events. syn stays apart, so that clang can fold its constants. */
-	struct ct_entry e;
-	__u32 peer = 0;
-
-	parse_plain_tcp(&p, frame, family);
-	if (is_multicast(p.daddr, family) || same_address(p.saddr, p.daddr, family) || (p.tcp_flags & (TCP_FIN | TCP_RST)))
-		return false;
-	if (f->entry) {
-		if (!(f->entry->flags & CT_CLOSING))
-			return false;
-		peer = f->entry->endpoint[1];
-	}
-	if (!peer) {
-		const struct endpoint_info *info = lookup_endpoint(p.daddr, family);
-
-		peer = info ? info->id : 0;
-	}
-
-	/* Policy words are read before identities: see read_side. */
-	j.initiator = side_of(f->own, skb->cb[CB_ENDPOINT]);
-	if (!peer) {
-		if (is_for_service(frame, family, IPPROTO_TCP))
-			return false;
-#ifdef ENABLE_L7
-		if (find_names(&p))
-			return false;
-#endif
-		identify_remote(p.daddr, family, ORIGIN_HERE, &p.dst_identity, &p.dst_prefix_identity);
-		syn.stack = CT_STACK;
-	} else {
-		f->to = read_side(&j.responder, peer);
-		if (!is_fast_peer(f->to, frame, family) || !identify_local(f->to, &p.dst_identity, &p.dst_prefix_identity))
-			return false;
-	}
-	if (!has_address(f->own, p.saddr, family) || !identify_local(f->own, &p.src_identity, &p.src_prefix_identity))
-		return false;
-
-	egress = allowing_entry(j.initiator.word, DIR_EGRESS, p.dport, p.dst_identity, p.dst_prefix_identity);
-	if (!egress)
-		return false;
-	j.egress_rule = egress->rule;
-	if (f->to) {
-		ingress = allowing_entry(j.responder.word, DIR_INGRESS, p.dport, p.src_identity, p.src_prefix_identity);
-		if (!ingress)
-			return false;
-		j.ingress_rule = ingress->rule;
-	}
-	e = new_entry(&syn, &j);
-	if (record_flow(key, family, &e, f->entry))
-		return false;
-	note_allowed(skb, &p, &j.initiator, DIR_EGRESS, egress, f->now);
-	if (ingress)
-		note_allowed(skb, &p, &j.responder, DIR_INGRESS, ingress, f->now);
-	return true;
-}
-
-/* The revision that the flow has for one end: 0 is the initiator, 1 the responder. */
-static __always_inline __u32 revision_of(const struct ct_entry *e, __u64 end)
-{
-	_Static_assert(offsetof(struct ct_entry, ingress_revision) == offsetof(struct ct_entry, egress_revision) + 4, "");
-	return *(const __u32 *)((const void *)e + offsetof(struct ct_entry, egress_revision) + end * sizeof(__u32));
-}
-
-/* Whether a verdict of that revision is current for the endpoint. */
-static __always_inline bool is_current(__u32 revision, const struct endpoint_config *config)
-{
-	return revision && revision == (__u32)(*(const volatile __u64 *)&config->policy >> 32);
-}
-
-/* Counts a packet in its flow's entry, and sets f->to. Returns false if the full path must do it. */
-static __always_inline bool fast_ride(const void *frame, const __u8 family, const __u8 protocol, struct found *f)
-{
-	const __be32 *daddr = plain_daddr(frame, family);
-	struct packet p = { .protocol = protocol };
-	struct ct_entry *e = f->entry;
-	__u64 reply;
-	__u32 peer;
-
-	if (!e || f->now >= e->expires)
-		return false;
-	reply = opaque((f->side ^ e->flags) & CT_INITIATOR_1);
-	if (!is_current(revision_of(e, reply), f->own))
-		return false;
-	peer = e->endpoint[reply ^ 1];
-	if (!peer) {
-		if (revision_of(e, reply ^ 1) || (e->flags & (CT_STACK | CT_SERVICE)) != CT_STACK ||
-		    (!reply && (e->flags & CT_OUTSIDE)) || is_multicast(daddr, family) || lookup_endpoint(daddr, family) ||
-		    is_for_service(frame, family, protocol))
-			return false;
-	} else {
-		f->to = lookup_config(peer);
-		if (!is_fast_peer(f->to, frame, family) || !is_current(revision_of(e, reply ^ 1), f->to) ||
-		    (e->flags & (CT_STACK | CT_OUTSIDE | CT_SERVICE)))
-			return false;
-	}
-	p.length = plain_length(frame, family);
-	if (protocol == IPPROTO_TCP)
-		p.tcp_flags = plain_tcp_flags(frame, family);
-	account(e, &p, reply, f->now);
-	return true;
-}
+#include "fastflow.h"
+#include "fastlb.h"
 
 static __always_inline bool fast_flow(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol, struct found *f)
 {
-	const __u32 l4 = plain_l4(family), headers = l4 + (protocol == IPPROTO_TCP ? TCP_HEADER : OTHER_HEADER);
-	__u32 length = ETH_HLEN + plain_length(frame, family);
-	const __be16 *port = frame + l4;
 	union ct_key key;
 
-	if (frame + headers > frame_end(skb) || !is_plain(frame, family) || length < headers || length > skb->len ||
-	    !leaves_checksum_at(skb, l4 + checksum_field(family, protocol)))
+	if (!fast_lookup(skb, frame, family, protocol, &key, f))
 		return false;
-	f->own = lookup_config(skb->cb[CB_ENDPOINT]);
-	if (!f->own || !f->own->first_packet || (f->own->flags & CONFIG_LIMITED) || !same_mac(frame + ETH_ALEN, f->own->mac))
-		return false;
-	f->now = fast_seconds(family);
-	if (!f->now)
-		return false;
-	f->side = make_key(&key, family, plain_saddr(frame, family), plain_daddr(frame, family), port[0], port[1], protocol);
-	f->entry = find_flow(&key, family);
 	if (protocol != IPPROTO_TCP || likely(!is_syn(plain_tcp_flags(frame, family))))
-		return fast_ride(frame, family, protocol, f);
-	return fast_open(skb, frame, family, &key, f);
+		return likely(fast_ride(frame, family, protocol, f, plain_daddr(frame, family), 0)) ||
+		       fast_service(skb, frame, family, protocol, false, &key, f);
+	return fast_open(skb, frame, family, &key, f, NULL) || fast_service(skb, frame, family, protocol, true, &key, f);
 }
 
 /* Takes a packet whose source address is the pod's own, and sets the verdict. Returns false

@@ -168,8 +168,8 @@ var mutations = []mutation{
 		"a packet goes to the pod that has the id of its former peer",
 	},
 	{
-		"reused-id-fast", "bpf/lib/fastpath.h",
-		"has_address(to, plain_daddr(frame, family), family)", "(family || has_address(to, plain_daddr(frame, family), family))",
+		"reused-id-fast", "bpf/lib/fastflow.h",
+		"has_address(to, daddr, family)", "(family || has_address(to, daddr, family))",
 		"the same on the fast path",
 	},
 	{

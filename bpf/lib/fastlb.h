@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* The fast path for flows with a Service; lb.h explains the steps. Hairpin flows, collisions,
+ * new UDP flows and new flows with affinity take the full path.
+ */
+#pragma once
+#include "fastflow.h"
+
+/* One end of a plain frame. to must be zeroed. */
+static __always_inline void plain_end(struct lb_addr *to, const void *frame, const __u8 family, const __u8 protocol, const enum end end)
+{
+	for (int i = 0; i < address_words(family); i++)
+		to->addr[i] = plain_saddr(frame, family)[end * address_words(family) + i];
+	to->port = ((const __be16 *)(frame + plain_l4(family)))[end];
+	to->protocol = protocol;
+	to->family = family;
+}
+
+static __always_inline const struct lb_flow *fast_find(void *table, struct lb_flow_key *key, const enum lb_kind kind)
+{
+	key->kind = kind;
+	return bpf_map_lookup_elem(table, key);
+}
+
+/* Whether a translation exists and leads to that end. */
+static __always_inline bool leads_to(const struct lb_flow *flow, const struct lb_addr *end, const __u8 family)
+{
+	return flow && same_address(flow->to.addr, end->addr, family) && flow->to.port == end->port;
+}
+
+/* The key of a packet's translation, with the client at that end of the frame. key must be zeroed. */
+static __always_inline void plain_ends(struct lb_flow_key *key, const void *frame, const __u8 family, const __u8 protocol,
+				       const enum end client)
+{
+	plain_end(&key->client, frame, family, protocol, client);
+	plain_end(&key->peer, frame, family, protocol, !client);
+}
+
+/* Sets the backend of a packet to a frontend. For a SYN, known says whether an earlier
+ * connection from the same port has left its translation. */
+static __always_inline bool fast_select(const void *frame, const __u8 family, const __u8 protocol, const bool syn, void *table,
+					struct lb_addr *backend, bool *known)
+{
+	const struct lb_service *service;
+	const struct lb_flow *flow;
+	struct lb_choice c = {};
+
+	plain_ends(&c.key, frame, family, protocol, END_SOURCE);
+	service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
+	if (!service)
+		return false;
+	c.service = *service;
+	flow = fast_find(table, &c.key, LB_FORWARD);
+	if (syn) {
+		const struct lb_addr *first = c.service.affinity ? NULL : backend_at(&c, first_choice(&c));
+
+		if (!first)
+			return false;
+		*backend = *first;
+		*known = flow;
+#ifdef ENABLE_L7
+		if (is_open(flow_flags(&c.key.client, backend))) /* through the proxy */
+			return false;
+#endif
+		return !flow || leads_to(flow, backend, family);
+	}
+	if (!flow)
+		return false;
+	*backend = c.backend = flow->to;
+	if (protocol == IPPROTO_UDP && backend_index(&c) < 0)
+		return false;
+	struct lb_addr frontend = c.key.peer;
+
+	c.key.peer = c.backend;
+	return leads_to(fast_find(table, &c.key, LB_REVERSE), &frontend, family);
+}
+
+/* Records both directions of a new connection. If that fails, the full path finds the
+ * connection open, and records it or drops the packet. */
+static __always_inline bool fast_record(const void *frame, const __u8 family, void *table, const struct lb_addr *backend, bool known)
+{
+	struct lb_flow_key key = { .kind = LB_FORWARD };
+	struct lb_flow flow = { .to = *backend };
+
+	plain_ends(&key, frame, family, IPPROTO_TCP, END_SOURCE);
+	if (!known && bpf_map_update_elem(table, &key, &flow, BPF_ANY))
+		return false;
+	flow.to = key.peer;
+	key.peer = *backend;
+	key.kind = LB_REVERSE;
+	return (known && leads_to(bpf_map_lookup_elem(table, &key), &flow.to, family)) || !bpf_map_update_elem(table, &key, &flow, BPF_ANY);
+}
+
+/* Takes a packet to a frontend, and sets its backend. */
+static __always_inline bool fast_request(struct __sk_buff *skb, const void *frame, const __u8 family, const __u8 protocol,
+					 const bool syn, union ct_key *key, struct found *f, void *table, struct lb_addr *backend)
+{
+	const __be16 *sport = frame + plain_l4(family);
+	bool known = false;
+
+	if (!fast_select(frame, family, protocol, syn, table, backend, &known))
+		return false;
+	f->side = make_key(key, family, plain_saddr(frame, family), backend->addr, *sport, backend->port, protocol);
+	f->entry = find_flow(key, family);
+	if (syn)
+		return fast_open(skb, frame, family, key, f, backend) && fast_record(frame, family, table, backend, known);
+	return f->entry && !is_fast_reply(f) && fast_ride(frame, family, protocol, f, backend->addr, CT_SERVICE);
+}
+
+/* Takes a backend's reply to a pod of this node, and sets its frontend. */
+static __always_inline bool fast_reply(const void *frame, const __u8 family, const __u8 protocol, struct found *f, void *table,
+				       struct lb_addr *frontend)
+{
+	struct lb_flow_key key = {};
+	const struct lb_flow *flow;
+
+	plain_ends(&key, frame, family, protocol, END_DESTINATION);
+	struct lb_addr backend = key.peer;
+
+	flow = fast_find(table, &key, LB_REVERSE);
+	if (!flow)
+		return false;
+	*frontend = key.peer = flow->to;
+	return leads_to(fast_find(table, &key, LB_FORWARD), &backend, family) &&
+	       fast_ride(frame, family, protocol, f, plain_daddr(frame, family), CT_SERVICE);
+}
+
+/* A sum of 16-bit words in one's complement, as 16 bits (RFC 1071). */
+static __always_inline __u32 fold_sum(__u32 sum)
+{
+	sum = (sum & 0xffff) + (sum >> 16);
+	return (sum + (sum >> 16)) & 0xffff;
+}
+
+/* Writes one end into a plain frame, and corrects its checksums (RFC 1624). */
+static __always_inline void set_plain_end(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol,
+					  const enum end end, const struct lb_addr *to)
+{
+	__u16 *addr = (__u16 *)(plain_saddr(frame, family) + end * address_words(family));
+	__u16 *port = (__u16 *)(frame + plain_l4(family)) + end;
+	__u16 *check = frame + plain_l4(family) + checksum_field(family, protocol);
+	__u32 diff = 0, port_diff = (*port ^ 0xffff) + to->port;
+
+	for (int i = 0; i < 2 * address_words(family); i++) {
+		diff += (addr[i] ^ 0xffff) + ((const __u16 *)to->addr)[i];
+		addr[i] = ((const __u16 *)to->addr)[i];
+	}
+	*port = to->port;
+	if (family == FAMILY_V4) {
+		struct iphdr *ip = frame + ETH_HLEN;
+
+		ip->check = ~fold_sum((ip->check ^ 0xffff) + diff);
+	}
+	if (protocol == IPPROTO_UDP && !*check) /* it has no checksum */
+		return;
+	if (likely(is_partial(bpf_cast_to_kern_ctx(skb)))) /* the field holds the plain sum of the pseudo-header */
+		*check = fold_sum(*check + diff);
+	else
+		*check = ~fold_sum((*check ^ 0xffff) + diff + port_diff);
+	if (protocol == IPPROTO_UDP && !*check)
+		*check = 0xffff;
+}
+
+/* Takes and translates a packet that is not of a direct flow. key and f come from fast_lookup. */
+static __always_inline bool fast_service(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol, const bool syn,
+					 union ct_key *key, struct found *f)
+{
+	void *table = lb_table();
+	struct lb_addr to;
+
+	if (!table || !bpf_cast_to_kern_ctx)
+		return false;
+	f->to = NULL;
+	if (!syn && f->entry && (f->entry->flags & CT_SERVICE) && is_fast_reply(f)) {
+		if (!fast_reply(frame, family, protocol, f, table, &to))
+			return false;
+		set_plain_end(skb, frame, family, protocol, END_SOURCE, &to);
+	} else {
+		if (!fast_request(skb, frame, family, protocol, syn, key, f, table, &to))
+			return false;
+		set_plain_end(skb, frame, family, protocol, END_DESTINATION, &to);
+	}
+	return true;
+}
