@@ -17,18 +17,31 @@ import (
 
 var clusterIP = netip.MustParseAddr("10.96.0.1")
 
-// measureServices compares connections through a cluster IP with direct ones, and a node with
+// serviceFlags are the settings of a node with Services.
+var serviceFlags = []string{"--ipv4-pool=10.99.0.0/16", "--service-cidrs=10.96.0.0/16"}
+
+func measureServices(ctx context.Context, o options, r *report) error {
+	if err := measureClusterIP(ctx, o, r); err != nil {
+		return err
+	}
+	return measureBesideServices(ctx, o, r)
+}
+
+// measureClusterIP compares connections through a cluster IP with direct ones, and a node with
 // 10,000 Services with one that has 10.
-func measureServices(ctx context.Context, o options, r *report) (err error) {
+func measureClusterIP(ctx context.Context, o options, r *report) (err error) {
 	var end teardown
 	defer func() { err = errors.Join(err, end.run()) }()
 	var beds []bed
 	for name, count := range map[string]int{"few": 10, "many": 10_000} {
-		n, err := startNode(ctx, o, name, serviceFiles(count), nil, "--ipv4-pool=10.99.0.0/16", "--service-cidrs=10.96.0.0/16")
+		n, err := startNode(ctx, o, name, serviceFiles(count), nil, serviceFlags...)
 		if err != nil {
 			return err
 		}
 		end = append(end, n.close)
+		if err := n.measureStart(ctx, r, fmt.Sprintf("%d Services", count)); err != nil {
+			return err
+		}
 		more, err := n.addServiceBeds(ctx, name)
 		if err != nil {
 			return err
@@ -47,6 +60,64 @@ func measureServices(ctx context.Context, o options, r *report) (err error) {
 		r.add(few.medianOf(ratios(all[b]["few"], all[b]["direct few"])))
 		r.add(many.medianOf(ratios(all[b]["many"], all[b]["few"])))
 	}
+	return nil
+}
+
+// measureStart reports the CPU time and the memory of an agent that has just started.
+func (n *node) measureStart(ctx context.Context, r *report, what string) error {
+	cpu, err := n.atRest(ctx)
+	if err != nil {
+		return err
+	}
+	memory, err := n.resident()
+	if err != nil {
+		return err
+	}
+	maps, err := n.agent.Maps(ctx)
+	if err != nil {
+		return err
+	}
+	r.add(line{What: what + " read and written, CPU time", Value: cpu.Seconds(), Unit: "s", Note: "with the agent's start; 5 backends each"})
+	r.add(line{What: what + ", anonymous memory", Value: memory.anonymous, Unit: "MiB", Note: fmt.Sprintf("all maps need %.1f MiB", float64(maps.TotalBytes)/(1<<20))})
+	return nil
+}
+
+// measureBesideServices compares direct flows on a node with 1,000 Services and on one with
+// none. Each round has new nodes, as in measurePackets.
+func measureBesideServices(ctx context.Context, o options, r *report) error {
+	all := timings{}
+	err := o.eachRound(func(round int) (err error) {
+		var end teardown
+		defer func() { err = errors.Join(err, end.run()) }()
+		var nodes []*node
+		var beds []bed
+		for name, files := range map[string]map[string]string{"none": {"pods.yaml": benchPods}, "thousand": serviceFiles(1000)} {
+			n, err := startNode(ctx, o, fmt.Sprint(name, round), files, nil, serviceFlags...)
+			if err != nil {
+				return err
+			}
+			end = append(end, n.close)
+			more, err := n.addBeds(ctx, name)
+			if err != nil {
+				return err
+			}
+			nodes, beds = append(nodes, n), append(beds, more...)
+		}
+		if err := errors.Join(nodes[0].waitMoved(ctx), nodes[1].waitMoved(ctx)); err != nil {
+			return err
+		}
+		return all.addRound(ctx, o, beds, roundTrips)
+	})
+	if err != nil {
+		return err
+	}
+	with, without := all[roundTrips]["thousand"], all[roundTrips]["none"]
+	more := make([]float64, len(with))
+	for round := range more {
+		more[round] = (with[round] - without[round]) / 2 // a round trip has two packets
+	}
+	r.add(line{What: "direct RR p50 beside 1,000 Services", Unit: "x", Baseline: "no Services", Aim: 1.005}.medianOf(ratios(with, without)))
+	r.add(line{What: "the same, more for each packet", Unit: "ns", Aim: 30}.medianOf(more))
 	return nil
 }
 
