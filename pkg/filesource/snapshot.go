@@ -122,7 +122,7 @@ func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
 	}
 	s := &Snapshot{
 		Pods: make(map[string]*workload.Pod, pods), Namespaces: map[string]*workload.Namespace{}, Nodes: map[string]*workload.Node{},
-		Policies: map[string][]*policytypes.Policy{}, Ports: make(map[string][]workload.NamedPort, pods), Places: make(map[string]Place, pods), nodePlaces: map[string]Place{}, spacePlaces: map[string]Place{},
+		Policies: map[string][]*policytypes.Policy{}, Ports: map[string][]workload.NamedPort{}, Places: make(map[string]Place, pods), nodePlaces: map[string]Place{}, spacePlaces: map[string]Place{},
 	}
 	m.owner = j.owner
 	policies, references := map[string]*translated{}, newCollector()

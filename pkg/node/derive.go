@@ -154,6 +154,9 @@ func (n *Node) update(want map[string]said) {
 			ofPods = append(append(ofPods, old.addrs...), now.addrs...)
 		}
 		same, before, after := old.same(now), old.prefixes(), now.prefixes()
+		if same {
+			now.metadata = old.metadata // the ipcache keeps these labels, so a copy would double their memory
+		}
 		for _, p := range after {
 			if !same || !slices.Contains(before, p) {
 				n.cfg.Book.UpsertMetadata(p, now.source, resource, now.metadata)
