@@ -39,7 +39,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 	return []startup.Module{
 		{ID: "health", Does: "the warnings of this node", Provide: []any{health.New},
 			Steps: []startup.Step{startup.Loop("checking the other software of the host", c.preflight().Watch, startup.Runtime)}},
-		hubblecell.Config{Cluster: c.ClusterName, Node: c.NodeName, Flows: c.FlowBuffer, Exports: c.FlowExport}.Module(),
+		hubblecell.Config{Cluster: c.ClusterName, Node: c.NodeName, StateDir: c.StateDir, Flows: c.FlowBuffer, Exports: c.FlowExport}.Module(),
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{
 			Settings: api.Settings{

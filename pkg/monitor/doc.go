@@ -3,13 +3,13 @@
 // # What
 //
 // Decode reads one record of the event ring into an Event: host byte order,
-// addresses, wall-clock time. Source reads the ring and the counters of lost
+// addresses, wall-clock time. Source reads the ring, and by Losses the counters of lost
 // records and of those left out.
 //
 // # Neighbours
 //
 // Reads maps/eventsmap (the ring) and maps/metricsmap (the count of events that found no
-// room), through the interfaces ring and losses. Its events get names from hubble/parser
+// room), through small interfaces. Its events get names from hubble/parser
 // and are kept by hubble/ring.
 //
 // # Rules
@@ -20,8 +20,8 @@
 //
 // # After a restart
 //
-// Nothing is kept; records that waited in the ring are read first. Package eventsmap pins
-// the ring.
+// Losses of the time without an agent are told first, then the records that waited in the
+// ring are read. Package eventsmap pins the ring; a file holds the counts that were told.
 //
 // # Try it
 //

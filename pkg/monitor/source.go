@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/flow"
 )
 
 // tick is how often the counters of lost events are read and the wall clock is compared.
@@ -21,22 +20,10 @@ type ring interface {
 	Run(ctx context.Context, fn func([]byte)) error
 }
 
-// losses counts the records that found no room; maps/metricsmap is one.
-type losses interface {
-	LostEvents() (uint64, error)
-}
-
-// shares counts the events that an endpoint's programs left out, because the endpoint had
-// more than its share; maps/eventsmap is one.
-type shares interface {
-	LeftOut() (map[uint16]uint64, error)
-}
-
 // Source reads the ring for as long as the agent runs.
 type Source struct {
 	ring      ring
-	losses    losses
-	shares    shares
+	losses    *Losses
 	publish   func(Event)
 	logger    *slog.Logger
 	malformed atomic.Uint64
@@ -46,8 +33,8 @@ type Source struct {
 }
 
 // NewSource makes a source that gives every event to publish, which must not block.
-func NewSource(r ring, l losses, s shares, publish func(Event), logger *slog.Logger) *Source {
-	return &Source{ring: r, losses: l, shares: s, publish: publish, logger: logger}
+func NewSource(r ring, l *Losses, publish func(Event), logger *slog.Logger) *Source {
+	return &Source{ring: r, losses: l, publish: publish, logger: logger}
 }
 
 // Malformed is the number of records that could not be decoded.
@@ -63,15 +50,10 @@ func (s *Source) Run(ctx context.Context) error {
 	defer wg.Wait()
 	defer cancel()
 	s.setClock()
-	last, err := s.losses.LostEvents()
-	if err != nil {
+	if err := s.losses.begin(s.publish, s.logger); err != nil {
 		return err
 	}
-	leftOut, err := s.shares.LeftOut()
-	if err != nil {
-		return err
-	}
-	wg.Go(func() { s.watch(ctx, last, leftOut) })
+	wg.Go(func() { s.watch(ctx) })
 	return s.ring.Run(ctx, s.take)
 }
 
@@ -94,7 +76,7 @@ func (s *Source) take(record []byte) {
 }
 
 // watch publishes losses, and follows changes of the wall clock.
-func (s *Source) watch(ctx context.Context, last uint64, leftOut map[uint16]uint64) {
+func (s *Source) watch(ctx context.Context) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for before := true; ; {
@@ -104,43 +86,13 @@ func (s *Source) watch(ctx context.Context, last uint64, leftOut map[uint16]uint
 		case <-ticker.C:
 		}
 		s.setClock()
-		last = s.tellLosses(last)
 		now := s.taken.Swap(false)
-		if now || before { // without events none can be left out, and reading the many counters costs time
-			leftOut = s.tellLeftOut(leftOut)
+		// Without events none can be left out, and reading the many counters costs time.
+		if err := s.losses.tell(s.publish, now || before); err != nil {
+			s.logger.Warn("lost events cannot be counted", "error", err)
 		}
 		before = now
 	}
-}
-
-// tellLeftOut publishes how many events each endpoint has left out since the counters had
-// the values last, and returns their new values.
-func (s *Source) tellLeftOut(last map[uint16]uint64) map[uint16]uint64 {
-	now, err := s.shares.LeftOut()
-	if err != nil {
-		s.logger.Warn("the counters of events that endpoints left out cannot be read", "error", err)
-		return last
-	}
-	for id, n := range now {
-		if n > last[id] {
-			s.publish(Event{Type: flow.Lost, Endpoint: id, Lost: n - last[id], Time: time.Now()})
-		}
-	}
-	return now
-}
-
-// tellLosses publishes how many events were lost since the counter had the value last,
-// and returns its new value.
-func (s *Source) tellLosses(last uint64) uint64 {
-	now, err := s.losses.LostEvents()
-	if err != nil {
-		s.logger.Warn("the counter of lost events cannot be read", "error", err)
-		return last
-	}
-	if now > last {
-		s.publish(Event{Type: flow.Lost, Lost: now - last, Time: time.Now()})
-	}
-	return now
 }
 
 func (s *Source) setClock() {

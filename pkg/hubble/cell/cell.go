@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"path/filepath"
 	"time"
 
 	"github.com/cilium/hive/cell"
@@ -31,6 +32,7 @@ import (
 // Config of the history of flows.
 type Config struct {
 	Cluster, Node string
+	StateDir      string
 	Flows         int    // number of flows in the history
 	Exports       string // path of the settings of exports; empty: none
 }
@@ -96,7 +98,8 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 	})
 	ends := endings{flows: flows, names: names, warnings: m.Warnings, limit: c.Flows / 4}
 	open4, open6 := ends.observe("IPv4", m.Maps.CT4), ends.observe("IPv6", m.Maps.CT6)
-	return monitor.NewSource(m.Maps.Events, m.Maps.Metrics, m.Maps.Shares, func(e monitor.Event) {
+	losses := &monitor.Losses{Ring: m.Maps.Metrics, Shares: m.Maps.Shares, File: filepath.Join(c.StateDir, "lost-events.json")}
+	return monitor.NewSource(m.Maps.Events, losses, func(e monitor.Event) {
 		f := names.Flow(e)
 		if f.Source.Addr.Is4() {
 			open4.Judged(&f)

@@ -17,7 +17,7 @@
 //
 // # After a restart
 //
-// The history begins anew.
+// The history begins anew, with the events and losses of the time without an agent.
 //
 // # Try it
 //

@@ -1,0 +1,93 @@
+package monitor
+
+import (
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/flow"
+)
+
+// Losses turns the kernel's counters of missing events into events of type Lost.
+type Losses struct {
+	// Ring counts the records that found no room; maps/metricsmap is one.
+	Ring interface{ LostEvents() (uint64, error) }
+	// Shares counts by endpoint the events beyond its share; maps/eventsmap is one.
+	Shares interface {
+		LeftOut() (map[uint16]uint64, error)
+	}
+	// File keeps the counts that were told. The kernel goes on counting while no agent runs, so
+	// the next agent tells the difference.
+	File string
+
+	told counts
+}
+
+// counts are values of the counters.
+type counts struct {
+	Lost    uint64            `json:"lost"`
+	LeftOut map[uint16]uint64 `json:"leftOut"`
+}
+
+// begin tells the losses that the last agent has not told. Without its file it tells none.
+func (l *Losses) begin(publish func(Event), log *slog.Logger) error {
+	now, err := l.read(true)
+	if err != nil {
+		return err
+	}
+	l.told = now
+	if damage := atomicfile.Load(l.File, l.restore); damage != nil {
+		log.Warn("events that were lost before this start cannot be counted", "error", damage)
+	}
+	if err := l.advance(now, publish); err != nil {
+		log.Warn("the next agent cannot count lost events exactly", "error", err)
+	}
+	return nil
+}
+
+func (l *Losses) restore(text []byte) error {
+	var told counts
+	err := json.Unmarshal(text, &told)
+	if err == nil {
+		l.told = told
+	}
+	return err
+}
+
+// tell publishes the new losses. It reads the counters of endpoints only withShares.
+func (l *Losses) tell(publish func(Event), withShares bool) error {
+	now, err := l.read(withShares)
+	if err != nil || now.Lost == l.told.Lost && maps.Equal(now.LeftOut, l.told.LeftOut) {
+		return err
+	}
+	return l.advance(now, publish)
+}
+
+func (l *Losses) read(withShares bool) (now counts, err error) {
+	var unread error
+	if now.LeftOut = l.told.LeftOut; withShares {
+		now.LeftOut, unread = l.Shares.LeftOut()
+	}
+	now.Lost, err = l.Ring.LostEvents()
+	return now, errors.Join(err, unread)
+}
+
+// advance publishes the growth of the counters and saves their values. A counter that has
+// shrunk belongs to a new map.
+func (l *Losses) advance(now counts, publish func(Event)) error {
+	grown := func(endpoint uint16, before, now uint64) {
+		if now > before {
+			publish(Event{Type: flow.Lost, Endpoint: endpoint, Lost: now - before, Time: time.Now()})
+		}
+	}
+	grown(0, l.told.Lost, now.Lost)
+	for id, n := range now.LeftOut {
+		grown(id, l.told.LeftOut[id], n)
+	}
+	l.told = now
+	text, _ := json.Marshal(now) // numbers cannot fail
+	return atomicfile.Write(l.File, text, 0o600)
+}

@@ -1,0 +1,79 @@
+package monitor
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/flow"
+)
+
+// counters are those of a kernel.
+type counters struct {
+	lost    uint64
+	leftOut map[uint16]uint64
+	err     error
+}
+
+func (c *counters) LostEvents() (uint64, error)         { return c.lost, c.err }
+func (c *counters) LeftOut() (map[uint16]uint64, error) { return c.leftOut, c.err }
+
+func (c *counters) losses(t *testing.T) *Losses {
+	return &Losses{Ring: c, Shares: c, File: t.TempDir() + "/told"}
+}
+
+// byEndpoint holds the numbers of notices; 0 is the ring.
+type byEndpoint map[uint16]uint64
+
+// told returns the notices of a step, which must succeed.
+func told(t *testing.T, step func(publish func(Event)) error) byEndpoint {
+	t.Helper()
+	out := byEndpoint{}
+	require.NoError(t, step(func(e Event) {
+		require.Equal(t, flow.Lost, e.Type)
+		out[e.Endpoint] += e.Lost
+	}))
+	return out
+}
+
+func (l *Losses) start(publish func(Event)) error {
+	return l.begin(publish, slog.New(slog.DiscardHandler))
+}
+func (l *Losses) tick(publish func(Event)) error { return l.tell(publish, true) }
+
+func TestN54TheSourceTellsWhatAnEndpointLeftOut(t *testing.T) {
+	kernel := &counters{lost: 10, leftOut: byEndpoint{7: 100}}
+	l := kernel.losses(t)
+	require.Empty(t, told(t, l.start), "a former version may have told them")
+	*kernel = counters{14, byEndpoint{7: 150, 9: 3}, errors.New("gone")}
+	require.Error(t, l.tick(nil))
+	kernel.err = nil
+	require.Equal(t, byEndpoint{0: 4, 7: 50, 9: 3}, told(t, l.tick))
+	require.Empty(t, told(t, l.tick))
+}
+
+func TestTheNextAgentTellsTheLossesOfTheTimeWithoutOne(t *testing.T) {
+	kernel := &counters{}
+	l := kernel.losses(t)
+	restart := func() byEndpoint {
+		l = &Losses{Ring: kernel, Shares: kernel, File: l.File}
+		return told(t, l.start)
+	}
+	require.Empty(t, restart())
+	*kernel = counters{lost: 10, leftOut: byEndpoint{7: 100}}
+	require.Equal(t, byEndpoint{0: 10, 7: 100}, told(t, l.tick))
+	*kernel = counters{lost: 14, leftOut: byEndpoint{7: 100, 9: 3}}
+	require.Equal(t, byEndpoint{0: 4, 9: 3}, restart())
+	require.Empty(t, restart())
+
+	*kernel = counters{} // a reboot
+	require.Empty(t, restart())
+	kernel.lost = 2
+	require.Equal(t, byEndpoint{0: 2}, restart())
+
+	require.NoError(t, os.WriteFile(l.File, []byte(`{"lost":1,"leftOut":7}`), 0o600))
+	require.Empty(t, restart(), "a damaged file invents no loss")
+}
