@@ -23,14 +23,14 @@ type Query struct {
 	Wanted       func(*flow.Flow) bool // nil: all; it must not keep the flow
 	Last         int                   // begin with this many of the newest flows that match
 	First        int                   // begin with the oldest flow, and end after this many
-	From         uint64                // with Follow: begin with the flow that has this Seq, or else the oldest one
+	From         uint64                // with Follow: begin with the flow that has this Seq, or else the oldest one; it wins over the other beginnings
 	Since, Until time.Time             // both inclusive; zero: no limit
 	Follow       bool                  // go on with new flows
 }
 
 // Cursor reads the flows of a query in order. It is for one goroutine, and need not be closed.
 type Cursor struct {
-	reader *Reader
+	reader *reader
 	left   int       // flows until Query.First is reached
 	ends   time.Time // of following; zero: never
 	loss   flow.Flow // not told yet, if loss.Lost > 0
@@ -46,7 +46,10 @@ func (r *Ring) Open(q Query) *Cursor {
 	} else if last <= 0 && (!q.Follow || !q.Since.IsZero()) {
 		last = whole
 	}
-	c.reader = r.reader(last, q.match(time.Now()), q.Follow)
+	if q.From > 0 {
+		last = 0
+	}
+	c.reader = r.newReader(last, q.match(time.Now()), q.Follow)
 	for more := q.From > 0; more && c.reader.next >= q.From; {
 		more = c.reader.back(&c.reader.copies[0])
 	}
@@ -54,6 +57,22 @@ func (r *Ring) Open(q Query) *Cursor {
 		c.ends = q.Until.Add(lateness)
 	}
 	return c
+}
+
+// Follow calls flush once no later flow can be missed, then emit for every wanted flow, and
+// flush again whenever it has caught up. When ctx ends, it still emits the flows so far. It
+// returns only the errors of the two functions.
+func (r *Ring) Follow(ctx context.Context, wanted func(*flow.Flow) bool, flush func() error, emit func(flow.Flow) error) error {
+	c := r.Open(Query{Wanted: wanted, Follow: true})
+	if err := flush(); err != nil {
+		return err
+	}
+	each := func(f *flow.Flow) error { return emit(*f) }
+	if err := c.Each(ctx, each, flush); !errors.Is(err, ctx.Err()) {
+		return err
+	}
+	c.Stop()
+	return c.Each(context.Background(), each, flush)
 }
 
 // Stop makes a cursor that follows end with the flows that the ring has now. It returns the
@@ -139,7 +158,7 @@ func (c *Cursor) next(ctx context.Context, flush func() error) (flow.Flow, error
 	}
 }
 
-// look is Reader.look, but counts the flows and collects the reader's own losses.
+// look is reader.look, but counts the flows and collects the reader's own losses.
 func (c *Cursor) look() (f *flow.Flow, more bool) {
 	if !c.ends.IsZero() && !time.Now().Before(c.ends) {
 		c.Stop()

@@ -2,9 +2,8 @@
 //
 // # What
 //
-// A Ring is a history of bounded size. A Reader has a position in it and a condition. It
-// starts with the next flow, or with the last flows that meet the condition. A Cursor
-// is a Reader for a Query, with limits of time and number.
+// A Ring is a history of bounded size. Each reader has a Cursor: a position in the history,
+// and a Query with a condition and with limits of time and number.
 //
 // # Neighbours
 //
@@ -14,8 +13,8 @@
 //
 // Put never waits for a reader, and a reader copies only a few flows: the ring is the
 // only queue. If a reader falls behind by more than the size of the ring, it gets a flow
-// of type Lost with the number of missing flows. The ring allocates memory only as flows
-// arrive.
+// of type Lost with the number of missing flows, at most one a second. The ring allocates
+// memory only as flows arrive.
 //
 // # After a restart
 //

@@ -21,8 +21,8 @@ const (
 	maxSkip = 4096
 )
 
-// Reader is a place in the ring. It is for one goroutine, and need not be closed.
-type Reader struct {
+// reader is the place of a Cursor in the ring.
+type reader struct {
 	ring   *Ring
 	wanted func(*flow.Flow) bool
 	next   uint64 // number of the next flow to read
@@ -33,15 +33,11 @@ type Reader struct {
 	woken  time.Time   // when a flow last ended a wait
 }
 
-// Reader returns a reader of the wanted flows. It starts with the last ones of the
-// history, as many as requested, and continues with new ones. wanted must not keep the flow.
-func (r *Ring) Reader(last int, wanted func(*flow.Flow) bool) *Reader {
-	return r.reader(last, wanted, true)
-}
-
-func (r *Ring) reader(last int, wanted func(*flow.Flow) bool, follow bool) *Reader {
+// newReader returns a reader of the wanted flows. It starts with the last ones of the
+// history, as many as requested. If it follows, it continues with new ones.
+func (r *Ring) newReader(last int, wanted func(*flow.Flow) bool, follow bool) *reader {
 	r.mu.Lock()
-	rd := &Reader{ring: r, wanted: wanted, next: r.end, passed: r.told, stop: r.end}
+	rd := &reader{ring: r, wanted: wanted, next: r.end, passed: r.told, stop: r.end}
 	if last == whole {
 		rd.next, rd.passed = r.oldest(), r.gone
 	}
@@ -58,7 +54,7 @@ func (r *Ring) reader(last int, wanted func(*flow.Flow) bool, follow bool) *Read
 }
 
 // back moves the reader one flow back and copies that flow; false: it is at the oldest one.
-func (rd *Reader) back(to *flow.Flow) bool {
+func (rd *reader) back(to *flow.Flow) bool {
 	r := rd.ring
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -72,48 +68,11 @@ func (rd *Reader) back(to *flow.Flow) bool {
 }
 
 // done reports whether a reader that does not follow has read its last flow.
-func (rd *Reader) done() bool { return len(rd.unread) == 0 && rd.next >= rd.stop }
-
-// Follow calls flush once no later flow can be missed, then emit for every flow that is
-// wanted, and flush again whenever it has caught up. It ends with ctx, or with the failure of
-// one of the two functions, which it returns.
-func (r *Ring) Follow(ctx context.Context, wanted func(*flow.Flow) bool, flush func() error, emit func(flow.Flow) error) error {
-	rd := r.Reader(0, wanted)
-	err := flush()
-	for unflushed := false; err == nil; {
-		switch f, more := rd.look(); {
-		case f != nil:
-			unflushed, err = true, emit(*f)
-		case ctx.Err() != nil:
-			return nil
-		case more:
-		case unflushed:
-			unflushed, err = false, flush()
-		default:
-			rd.wait(ctx)
-		}
-	}
-	return err
-}
-
-// Next returns the next wanted flow. It returns an error if ctx ends and there is none.
-func (rd *Reader) Next(ctx context.Context) (flow.Flow, error) {
-	for {
-		f, more := rd.look()
-		switch {
-		case f != nil:
-			return *f, nil
-		case ctx.Err() != nil:
-			return flow.Flow{}, ctx.Err()
-		case !more:
-			rd.wait(ctx)
-		}
-	}
-}
+func (rd *reader) done() bool { return len(rd.unread) == 0 && rd.next >= rd.stop }
 
 // look searches a few flows for a wanted one, which is valid until the next call. more says
 // that there may be further ones.
-func (rd *Reader) look() (f *flow.Flow, more bool) {
+func (rd *reader) look() (f *flow.Flow, more bool) {
 	if len(rd.unread) == 0 {
 		rd.fetch()
 	}
@@ -127,7 +86,7 @@ func (rd *Reader) look() (f *flow.Flow, more bool) {
 }
 
 // fetch copies the next flows, after a notice if the reader was overtaken.
-func (rd *Reader) fetch() {
+func (rd *reader) fetch() {
 	r := rd.ring
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,7 +105,7 @@ func (rd *Reader) fetch() {
 // type Lost for the missed ones. A reader that follows skips some more flows, because it
 // would otherwise be overtaken again at once. A reader of the history does not: it starts at
 // the oldest flow, so that a single Put overtakes it. The ring's lock is held.
-func (rd *Reader) catchUp() flow.Flow {
+func (rd *reader) catchUp() flow.Flow {
 	r, before := rd.ring, rd.passed
 	rd.next, rd.passed = r.oldest(), r.gone
 	for skip := min(r.size/4, maxSkip); skip > 0 && rd.stop == math.MaxUint64; skip-- {
@@ -157,7 +116,7 @@ func (rd *Reader) catchUp() flow.Flow {
 }
 
 // wait returns when there may be a new flow, or when ctx ends.
-func (rd *Reader) wait(ctx context.Context) {
+func (rd *reader) wait(ctx context.Context) {
 	if pause := batch - time.Since(rd.woken); pause > 0 {
 		t := time.NewTimer(pause)
 		defer t.Stop()

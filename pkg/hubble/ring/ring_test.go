@@ -18,47 +18,52 @@ func numbered(n int) flow.Flow { return flow.Flow{Type: flow.Drop, Length: uint3
 
 func all(*flow.Flow) bool { return true }
 
-func next(t interface {
-	Fatal(...any)
-	Helper()
-}, r *Reader) flow.Flow {
-	t.Helper()
-	f, err := r.Next(context.Background())
-	if err != nil {
-		t.Fatal(err)
+// following returns a reader of the last wanted flows and of all new ones.
+func following(r *Ring, last int, wanted func(*flow.Flow) bool) *reader {
+	return r.newReader(last, wanted, true)
+}
+
+// next waits for a reader's next flow. Unlike a Cursor, it gets each notice of a loss at once.
+func next(rd *reader) flow.Flow {
+	for {
+		if f, more := rd.look(); f != nil {
+			return *f
+		} else if !more {
+			rd.wait(context.Background())
+		}
 	}
-	return f
 }
 
 func TestEveryReaderGetsEveryFlow(t *testing.T) {
 	r := New(10)
 	r.Put(numbered(1)) // nobody reads
-	one, other := r.Reader(0, all), r.Reader(0, all)
+	one, other := following(r, 0, all), following(r, 0, all)
 	r.Put(numbered(2))
 	r.Put(flow.Flow{Type: flow.Verdict, Length: 3})
-	for _, rd := range []*Reader{one, other} {
-		if a, b := next(t, rd), next(t, rd); a.Length != 2 || b.Length != 3 {
+	for _, rd := range []*reader{one, other} {
+		if a, b := next(rd), next(rd); a.Length != 2 || b.Length != 3 {
 			t.Errorf("got %+v, %+v", a, b)
 		}
 	}
-	r.Put(flow.Flow{Type: flow.Verdict})
+}
+
+func TestFollowEmitsTheFlowsFromBeforeItsEnd(t *testing.T) {
+	r, got := New(10), 0
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if f, err := one.Next(ctx); err != nil || f.Type != flow.Verdict { // there before the end
-		t.Errorf("got %+v, %v", f, err)
-	}
-	if _, err := one.Next(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("the context ended, but %v", err)
+	defer cancel()
+	subscribed := sync.OnceValue(func() error { r.Put(numbered(1)); r.Put(numbered(2)); cancel(); return nil })
+	if err := r.Follow(ctx, all, subscribed, func(flow.Flow) error { got++; return nil }); err != nil || got != 2 {
+		t.Errorf("got %d flows, %v", got, err)
 	}
 }
 
 func TestLossIsToldWhereFlowsAreMissing(t *testing.T) {
 	r := New(3)
-	rd := r.Reader(0, all)
+	rd := following(r, 0, all)
 	read := func(want ...flow.Flow) {
 		t.Helper()
 		for _, w := range want {
-			if f := next(t, rd); f.Type != w.Type || f.Lost != w.Lost || f.Length != w.Length {
+			if f := next(rd); f.Type != w.Type || f.Lost != w.Lost || f.Length != w.Length {
 				t.Errorf("got %+v, want %+v", f, w)
 			}
 		}
@@ -83,10 +88,10 @@ func TestLossIsToldWhereFlowsAreMissing(t *testing.T) {
 func TestWhatIsReadAndWhatIsToldAsLostMakeTheWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := New(rapid.IntRange(0, 300).Draw(t, "size"))
-		rd := r.Reader(0, all)
+		rd := following(r, 0, all)
 		position := 0 // the number of the next event, counted by the reader
 		read := func() {
-			f := next(t, rd)
+			f := next(rd)
 			if f.Type == flow.Lost {
 				position += int(f.Lost)
 				return
@@ -126,7 +131,7 @@ func TestWhatIsReadAndWhatIsToldAsLostMakeTheWhole(t *testing.T) {
 
 func TestAStuckReaderDelaysNobody(t *testing.T) {
 	r := New(64)
-	stuck, reader := r.Reader(0, all), r.Reader(0, all)
+	stuck, reader := following(r, 0, all), following(r, 0, all)
 	const n, writers = 2000, 4
 	var wg sync.WaitGroup
 	for range writers {
@@ -138,20 +143,20 @@ func TestAStuckReaderDelaysNobody(t *testing.T) {
 	}
 	wg.Go(func() {
 		for range 200 {
-			r.Reader(4, all)
+			following(r, 4, all)
 		}
 	})
 	for seen := uint64(0); seen < n*writers; {
-		f := next(t, reader)
+		f := next(reader)
 		seen += max(1, f.Lost)
 	}
 	wg.Wait()
 	const left = 64 - 64/4
-	if f := next(t, stuck); f.Type != flow.Lost || f.Lost != n*writers-left {
+	if f := next(stuck); f.Type != flow.Lost || f.Lost != n*writers-left {
 		t.Errorf("the stuck reader is told of %+v", f)
 	}
 	for range left {
-		if f := next(t, stuck); f.Type != flow.Drop {
+		if f := next(stuck); f.Type != flow.Drop {
 			t.Errorf("after the notice comes %+v", f)
 		}
 	}
@@ -163,14 +168,14 @@ func TestALateReaderGetsTheLastFlowsThatItWants(t *testing.T) {
 		r.Put(numbered(i))
 	}
 	even := func(f *flow.Flow) bool { return f.Length%2 == 0 }
-	rd := r.Reader(3, even)
+	rd := following(r, 3, even)
 	r.Put(numbered(1000))
 	for _, want := range []uint32{994, 996, 998, 1000} {
-		if f := next(t, rd); f.Length != want {
+		if f := next(rd); f.Length != want {
 			t.Errorf("got %d, want %d", f.Length, want)
 		}
 	}
-	if f := next(t, r.Reader(500, even)); f.Length != 702 {
+	if f := next(following(r, 500, even)); f.Length != 702 {
 		t.Errorf("the oldest that is there is %d", f.Length)
 	}
 }
@@ -225,9 +230,9 @@ func TestMemoryIsTakenAsFlowsCome(t *testing.T) {
 
 // unwanted is a reader of a ring who wants nothing of what comes, by a condition of
 // each kind.
-func unwanted(r *Ring) *Reader {
+func unwanted(r *Ring) *reader {
 	none, _ := filter.Compile([]filter.Filter{{"port": {"81"}, "endpoint": {"7"}, "type": {"drop"}}}, nil)
-	return r.Reader(0, none)
+	return following(r, 0, none)
 }
 
 func other() flow.Flow {
