@@ -174,7 +174,10 @@ type StreamOptions struct {
 	// Send each flow and agent event once, in the JSON form of GET /flow.
 	Events bool `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
 	// Set by a relay: identity numbers that hold only on one node are replaced.
-	Relayed       bool `protobuf:"varint,3,opt,name=relayed,proto3" json:"relayed,omitempty"`
+	Relayed bool `protobuf:"varint,3,opt,name=relayed,proto3" json:"relayed,omitempty"`
+	// Set by a relay that follows a node again: go on from there. If the agent has restarted
+	// since, the stream begins with its oldest flow.
+	Resume        *Position `protobuf:"bytes,4,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,6 +233,66 @@ func (x *StreamOptions) GetRelayed() bool {
 	return false
 }
 
+func (x *StreamOptions) GetResume() *Position {
+	if x != nil {
+		return x.Resume
+	}
+	return nil
+}
+
+// Position is a place in the history of one start of an agent.
+type Position struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           uint64                 `protobuf:"fixed64,1,opt,name=run,proto3" json:"run,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"` // number of the first flow that was not sent in full
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Position) Reset() {
+	*x = Position{}
+	mi := &file_flow_v1_flows_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Position) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Position) ProtoMessage() {}
+
+func (x *Position) ProtoReflect() protoreflect.Message {
+	mi := &file_flow_v1_flows_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Position.ProtoReflect.Descriptor instead.
+func (*Position) Descriptor() ([]byte, []int) {
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Position) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *Position) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
 type GetStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -238,7 +301,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[4]
+	mi := &file_flow_v1_flows_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +313,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[4]
+	mi := &file_flow_v1_flows_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +326,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{4}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{5}
 }
 
 type GetStatusResponse struct {
@@ -275,7 +338,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[5]
+	mi := &file_flow_v1_flows_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -287,7 +350,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[5]
+	mi := &file_flow_v1_flows_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -300,7 +363,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{5}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetStatusResponse) GetNodes() []*NodeStatus {
@@ -321,7 +384,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_flow_v1_flows_proto_msgTypes[6]
+	mi := &file_flow_v1_flows_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -333,7 +396,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[6]
+	mi := &file_flow_v1_flows_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -346,7 +409,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{6}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -379,7 +442,7 @@ type GetMapRequest struct {
 
 func (x *GetMapRequest) Reset() {
 	*x = GetMapRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[7]
+	mi := &file_flow_v1_flows_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -391,7 +454,7 @@ func (x *GetMapRequest) String() string {
 func (*GetMapRequest) ProtoMessage() {}
 
 func (x *GetMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[7]
+	mi := &file_flow_v1_flows_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -404,7 +467,7 @@ func (x *GetMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMapRequest.ProtoReflect.Descriptor instead.
 func (*GetMapRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{7}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetMapRequest) GetFilters() *Filters {
@@ -425,7 +488,7 @@ type GetMapResponse struct {
 
 func (x *GetMapResponse) Reset() {
 	*x = GetMapResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[8]
+	mi := &file_flow_v1_flows_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -437,7 +500,7 @@ func (x *GetMapResponse) String() string {
 func (*GetMapResponse) ProtoMessage() {}
 
 func (x *GetMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[8]
+	mi := &file_flow_v1_flows_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -450,7 +513,7 @@ func (x *GetMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMapResponse.ProtoReflect.Descriptor instead.
 func (*GetMapResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{8}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetMapResponse) GetEdges() []*Edge {
@@ -485,7 +548,7 @@ type Workload struct {
 
 func (x *Workload) Reset() {
 	*x = Workload{}
-	mi := &file_flow_v1_flows_proto_msgTypes[9]
+	mi := &file_flow_v1_flows_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -497,7 +560,7 @@ func (x *Workload) String() string {
 func (*Workload) ProtoMessage() {}
 
 func (x *Workload) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[9]
+	mi := &file_flow_v1_flows_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -510,7 +573,7 @@ func (x *Workload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workload.ProtoReflect.Descriptor instead.
 func (*Workload) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{9}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Workload) GetNamespace() string {
@@ -544,7 +607,7 @@ type Edge struct {
 
 func (x *Edge) Reset() {
 	*x = Edge{}
-	mi := &file_flow_v1_flows_proto_msgTypes[10]
+	mi := &file_flow_v1_flows_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +619,7 @@ func (x *Edge) String() string {
 func (*Edge) ProtoMessage() {}
 
 func (x *Edge) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[10]
+	mi := &file_flow_v1_flows_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +632,7 @@ func (x *Edge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edge.ProtoReflect.Descriptor instead.
 func (*Edge) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{10}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Edge) GetSource() *Workload {
@@ -637,7 +700,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[11]
+	mi := &file_flow_v1_flows_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +712,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[11]
+	mi := &file_flow_v1_flows_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +725,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{11}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ExplainRequest) GetUuid() string {
@@ -686,7 +749,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[12]
+	mi := &file_flow_v1_flows_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +761,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[12]
+	mi := &file_flow_v1_flows_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +774,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{12}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ExplainResponse) GetEvent() string {
@@ -770,7 +833,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_flow_v1_flows_proto_msgTypes[13]
+	mi := &file_flow_v1_flows_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +845,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[13]
+	mi := &file_flow_v1_flows_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +858,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{13}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Rule) GetKind() string {
@@ -858,7 +921,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_flow_v1_flows_proto_msgTypes[14]
+	mi := &file_flow_v1_flows_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +933,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[14]
+	mi := &file_flow_v1_flows_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +946,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{14}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Policy) GetId() string {
@@ -965,7 +1028,7 @@ type ListPoliciesRequest struct {
 
 func (x *ListPoliciesRequest) Reset() {
 	*x = ListPoliciesRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[15]
+	mi := &file_flow_v1_flows_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1040,7 @@ func (x *ListPoliciesRequest) String() string {
 func (*ListPoliciesRequest) ProtoMessage() {}
 
 func (x *ListPoliciesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[15]
+	mi := &file_flow_v1_flows_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1053,7 @@ func (x *ListPoliciesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoliciesRequest.ProtoReflect.Descriptor instead.
 func (*ListPoliciesRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{15}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListPoliciesRequest) GetDetail() string {
@@ -1010,7 +1073,7 @@ type ListPoliciesResponse struct {
 
 func (x *ListPoliciesResponse) Reset() {
 	*x = ListPoliciesResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[16]
+	mi := &file_flow_v1_flows_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1085,7 @@ func (x *ListPoliciesResponse) String() string {
 func (*ListPoliciesResponse) ProtoMessage() {}
 
 func (x *ListPoliciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[16]
+	mi := &file_flow_v1_flows_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1098,7 @@ func (x *ListPoliciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoliciesResponse.ProtoReflect.Descriptor instead.
 func (*ListPoliciesResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{16}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListPoliciesResponse) GetPolicies() []*Policy {
@@ -1061,7 +1124,7 @@ type ListEndpointsRequest struct {
 
 func (x *ListEndpointsRequest) Reset() {
 	*x = ListEndpointsRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	mi := &file_flow_v1_flows_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1136,7 @@ func (x *ListEndpointsRequest) String() string {
 func (*ListEndpointsRequest) ProtoMessage() {}
 
 func (x *ListEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	mi := &file_flow_v1_flows_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1149,7 @@ func (x *ListEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*ListEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{17}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListEndpointsRequest) GetDetail() string {
@@ -1106,7 +1169,7 @@ type ListEndpointsResponse struct {
 
 func (x *ListEndpointsResponse) Reset() {
 	*x = ListEndpointsResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	mi := &file_flow_v1_flows_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1181,7 @@ func (x *ListEndpointsResponse) String() string {
 func (*ListEndpointsResponse) ProtoMessage() {}
 
 func (x *ListEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	mi := &file_flow_v1_flows_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1194,7 @@ func (x *ListEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*ListEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{18}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListEndpointsResponse) GetEndpoints() []*Endpoint {
@@ -1164,7 +1227,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_flow_v1_flows_proto_msgTypes[19]
+	mi := &file_flow_v1_flows_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1239,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[19]
+	mi := &file_flow_v1_flows_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1252,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{19}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Endpoint) GetName() string {
@@ -1262,7 +1325,7 @@ type Station struct {
 
 func (x *Station) Reset() {
 	*x = Station{}
-	mi := &file_flow_v1_flows_proto_msgTypes[20]
+	mi := &file_flow_v1_flows_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1337,7 @@ func (x *Station) String() string {
 func (*Station) ProtoMessage() {}
 
 func (x *Station) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[20]
+	mi := &file_flow_v1_flows_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1350,7 @@ func (x *Station) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Station.ProtoReflect.Descriptor instead.
 func (*Station) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{20}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Station) GetName() string {
@@ -1339,11 +1402,15 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
 	"\x05value\x18\x02 \x01(\v2\x14.weir.flow.v1.ValuesR\x05value:\x028\x01\" \n" +
 	"\x06Values\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"r\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xa2\x01\n" +
 	"\rStreamOptions\x12/\n" +
 	"\afilters\x18\x01 \x01(\v2\x15.weir.flow.v1.FiltersR\afilters\x12\x16\n" +
 	"\x06events\x18\x02 \x01(\bR\x06events\x12\x18\n" +
-	"\arelayed\x18\x03 \x01(\bR\arelayed\"\x12\n" +
+	"\arelayed\x18\x03 \x01(\bR\arelayed\x12.\n" +
+	"\x06resume\x18\x04 \x01(\v2\x16.weir.flow.v1.PositionR\x06resume\"0\n" +
+	"\bPosition\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\x06R\x03run\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"\x12\n" +
 	"\x10GetStatusRequest\"C\n" +
 	"\x11GetStatusResponse\x12.\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x18.weir.flow.v1.NodeStatusR\x05nodes\"P\n" +
@@ -1443,65 +1510,67 @@ func file_flow_v1_flows_proto_rawDescGZIP() []byte {
 	return file_flow_v1_flows_proto_rawDescData
 }
 
-var file_flow_v1_flows_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_flow_v1_flows_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_flow_v1_flows_proto_goTypes = []any{
 	(*Filters)(nil),               // 0: weir.flow.v1.Filters
 	(*Filter)(nil),                // 1: weir.flow.v1.Filter
 	(*Values)(nil),                // 2: weir.flow.v1.Values
 	(*StreamOptions)(nil),         // 3: weir.flow.v1.StreamOptions
-	(*GetStatusRequest)(nil),      // 4: weir.flow.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),     // 5: weir.flow.v1.GetStatusResponse
-	(*NodeStatus)(nil),            // 6: weir.flow.v1.NodeStatus
-	(*GetMapRequest)(nil),         // 7: weir.flow.v1.GetMapRequest
-	(*GetMapResponse)(nil),        // 8: weir.flow.v1.GetMapResponse
-	(*Workload)(nil),              // 9: weir.flow.v1.Workload
-	(*Edge)(nil),                  // 10: weir.flow.v1.Edge
-	(*ExplainRequest)(nil),        // 11: weir.flow.v1.ExplainRequest
-	(*ExplainResponse)(nil),       // 12: weir.flow.v1.ExplainResponse
-	(*Rule)(nil),                  // 13: weir.flow.v1.Rule
-	(*Policy)(nil),                // 14: weir.flow.v1.Policy
-	(*ListPoliciesRequest)(nil),   // 15: weir.flow.v1.ListPoliciesRequest
-	(*ListPoliciesResponse)(nil),  // 16: weir.flow.v1.ListPoliciesResponse
-	(*ListEndpointsRequest)(nil),  // 17: weir.flow.v1.ListEndpointsRequest
-	(*ListEndpointsResponse)(nil), // 18: weir.flow.v1.ListEndpointsResponse
-	(*Endpoint)(nil),              // 19: weir.flow.v1.Endpoint
-	(*Station)(nil),               // 20: weir.flow.v1.Station
-	nil,                           // 21: weir.flow.v1.Filter.FieldsEntry
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*Position)(nil),              // 4: weir.flow.v1.Position
+	(*GetStatusRequest)(nil),      // 5: weir.flow.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),     // 6: weir.flow.v1.GetStatusResponse
+	(*NodeStatus)(nil),            // 7: weir.flow.v1.NodeStatus
+	(*GetMapRequest)(nil),         // 8: weir.flow.v1.GetMapRequest
+	(*GetMapResponse)(nil),        // 9: weir.flow.v1.GetMapResponse
+	(*Workload)(nil),              // 10: weir.flow.v1.Workload
+	(*Edge)(nil),                  // 11: weir.flow.v1.Edge
+	(*ExplainRequest)(nil),        // 12: weir.flow.v1.ExplainRequest
+	(*ExplainResponse)(nil),       // 13: weir.flow.v1.ExplainResponse
+	(*Rule)(nil),                  // 14: weir.flow.v1.Rule
+	(*Policy)(nil),                // 15: weir.flow.v1.Policy
+	(*ListPoliciesRequest)(nil),   // 16: weir.flow.v1.ListPoliciesRequest
+	(*ListPoliciesResponse)(nil),  // 17: weir.flow.v1.ListPoliciesResponse
+	(*ListEndpointsRequest)(nil),  // 18: weir.flow.v1.ListEndpointsRequest
+	(*ListEndpointsResponse)(nil), // 19: weir.flow.v1.ListEndpointsResponse
+	(*Endpoint)(nil),              // 20: weir.flow.v1.Endpoint
+	(*Station)(nil),               // 21: weir.flow.v1.Station
+	nil,                           // 22: weir.flow.v1.Filter.FieldsEntry
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
 }
 var file_flow_v1_flows_proto_depIdxs = []int32{
 	1,  // 0: weir.flow.v1.Filters.allow:type_name -> weir.flow.v1.Filter
 	1,  // 1: weir.flow.v1.Filters.deny:type_name -> weir.flow.v1.Filter
-	21, // 2: weir.flow.v1.Filter.fields:type_name -> weir.flow.v1.Filter.FieldsEntry
+	22, // 2: weir.flow.v1.Filter.fields:type_name -> weir.flow.v1.Filter.FieldsEntry
 	0,  // 3: weir.flow.v1.StreamOptions.filters:type_name -> weir.flow.v1.Filters
-	6,  // 4: weir.flow.v1.GetStatusResponse.nodes:type_name -> weir.flow.v1.NodeStatus
-	0,  // 5: weir.flow.v1.GetMapRequest.filters:type_name -> weir.flow.v1.Filters
-	10, // 6: weir.flow.v1.GetMapResponse.edges:type_name -> weir.flow.v1.Edge
-	9,  // 7: weir.flow.v1.Edge.source:type_name -> weir.flow.v1.Workload
-	9,  // 8: weir.flow.v1.Edge.destination:type_name -> weir.flow.v1.Workload
-	22, // 9: weir.flow.v1.Edge.time:type_name -> google.protobuf.Timestamp
-	13, // 10: weir.flow.v1.ExplainResponse.rules:type_name -> weir.flow.v1.Rule
-	14, // 11: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
-	14, // 12: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
-	19, // 13: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
-	20, // 14: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
-	22, // 15: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
-	2,  // 16: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
-	4,  // 17: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
-	7,  // 18: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
-	11, // 19: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
-	15, // 20: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
-	17, // 21: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
-	5,  // 22: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
-	8,  // 23: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
-	12, // 24: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
-	16, // 25: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
-	18, // 26: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
-	22, // [22:27] is the sub-list for method output_type
-	17, // [17:22] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	4,  // 4: weir.flow.v1.StreamOptions.resume:type_name -> weir.flow.v1.Position
+	7,  // 5: weir.flow.v1.GetStatusResponse.nodes:type_name -> weir.flow.v1.NodeStatus
+	0,  // 6: weir.flow.v1.GetMapRequest.filters:type_name -> weir.flow.v1.Filters
+	11, // 7: weir.flow.v1.GetMapResponse.edges:type_name -> weir.flow.v1.Edge
+	10, // 8: weir.flow.v1.Edge.source:type_name -> weir.flow.v1.Workload
+	10, // 9: weir.flow.v1.Edge.destination:type_name -> weir.flow.v1.Workload
+	23, // 10: weir.flow.v1.Edge.time:type_name -> google.protobuf.Timestamp
+	14, // 11: weir.flow.v1.ExplainResponse.rules:type_name -> weir.flow.v1.Rule
+	15, // 12: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
+	15, // 13: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
+	20, // 14: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
+	21, // 15: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
+	23, // 16: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
+	2,  // 17: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
+	5,  // 18: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
+	8,  // 19: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
+	12, // 20: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
+	16, // 21: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
+	18, // 22: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
+	6,  // 23: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
+	9,  // 24: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
+	13, // 25: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
+	17, // 26: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
+	19, // 27: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
+	23, // [23:28] is the sub-list for method output_type
+	18, // [18:23] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_flow_v1_flows_proto_init() }
@@ -1515,7 +1584,7 @@ func file_flow_v1_flows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flow_v1_flows_proto_rawDesc), len(file_flow_v1_flows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

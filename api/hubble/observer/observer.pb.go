@@ -291,6 +291,8 @@ type GetFlowsResponse struct {
 	ResponseTypes isGetFlowsResponse_ResponseTypes `protobuf_oneof:"response_types"`
 	NodeName      string                           `protobuf:"bytes,1000,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
 	Time          *timestamppb.Timestamp           `protobuf:"bytes,1001,opt,name=time,proto3" json:"time,omitempty"`
+	// Only from an agent to a relay: the position after this response.
+	Position      *v1.Position `protobuf:"bytes,200001,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +380,13 @@ func (x *GetFlowsResponse) GetNodeName() string {
 func (x *GetFlowsResponse) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Time
+	}
+	return nil
+}
+
+func (x *GetFlowsResponse) GetPosition() *v1.Position {
+	if x != nil {
+		return x.Position
 	}
 	return nil
 }
@@ -1084,7 +1093,7 @@ const file_hubble_observer_observer_proto_rawDesc = "" +
 	"\n" +
 	"field_mask\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.FieldMaskR\tfieldMask\x121\n" +
-	"\x04weir\x18\xc0\x9a\f \x01(\v2\x1b.weir.flow.v1.StreamOptionsR\x04weirJ\x04\b\x02\x10\x03\"\x9e\x02\n" +
+	"\x04weir\x18\xc0\x9a\f \x01(\v2\x1b.weir.flow.v1.StreamOptionsR\x04weirJ\x04\b\x02\x10\x03\"\xd4\x02\n" +
 	"\x10GetFlowsResponse\x12 \n" +
 	"\x04flow\x18\x01 \x01(\v2\n" +
 	".flow.FlowH\x00R\x04flow\x129\n" +
@@ -1094,7 +1103,8 @@ const file_hubble_observer_observer_proto_rawDesc = "" +
 	"lostEvents\x12\x18\n" +
 	"\x05event\x18\xc0\x9a\f \x01(\tH\x00R\x05event\x12\x1c\n" +
 	"\tnode_name\x18\xe8\a \x01(\tR\bnodeName\x12/\n" +
-	"\x04time\x18\xe9\a \x01(\v2\x1a.google.protobuf.TimestampR\x04timeB\x10\n" +
+	"\x04time\x18\xe9\a \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x124\n" +
+	"\bposition\x18\xc1\x9a\f \x01(\v2\x16.weir.flow.v1.PositionR\bpositionB\x10\n" +
 	"\x0eresponse_types\"\xc1\x01\n" +
 	"\x15GetAgentEventsRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
@@ -1189,9 +1199,10 @@ var file_hubble_observer_observer_proto_goTypes = []any{
 	(*flow.Flow)(nil),              // 20: flow.Flow
 	(*relay.NodeStatusEvent)(nil),  // 21: relay.NodeStatusEvent
 	(*flow.LostEvent)(nil),         // 22: flow.LostEvent
-	(*flow.AgentEvent)(nil),        // 23: flow.AgentEvent
-	(*flow.DebugEvent)(nil),        // 24: flow.DebugEvent
-	(relay.NodeState)(0),           // 25: relay.NodeState
+	(*v1.Position)(nil),            // 23: weir.flow.v1.Position
+	(*flow.AgentEvent)(nil),        // 24: flow.AgentEvent
+	(*flow.DebugEvent)(nil),        // 25: flow.DebugEvent
+	(relay.NodeState)(0),           // 26: relay.NodeState
 }
 var file_hubble_observer_observer_proto_depIdxs = []int32{
 	15, // 0: observer.ServerStatusResponse.num_connected_nodes:type_name -> google.protobuf.UInt32Value
@@ -1206,35 +1217,36 @@ var file_hubble_observer_observer_proto_depIdxs = []int32{
 	21, // 9: observer.GetFlowsResponse.node_status:type_name -> relay.NodeStatusEvent
 	22, // 10: observer.GetFlowsResponse.lost_events:type_name -> flow.LostEvent
 	17, // 11: observer.GetFlowsResponse.time:type_name -> google.protobuf.Timestamp
-	17, // 12: observer.GetAgentEventsRequest.since:type_name -> google.protobuf.Timestamp
-	17, // 13: observer.GetAgentEventsRequest.until:type_name -> google.protobuf.Timestamp
-	23, // 14: observer.GetAgentEventsResponse.agent_event:type_name -> flow.AgentEvent
-	17, // 15: observer.GetAgentEventsResponse.time:type_name -> google.protobuf.Timestamp
-	17, // 16: observer.GetDebugEventsRequest.since:type_name -> google.protobuf.Timestamp
-	17, // 17: observer.GetDebugEventsRequest.until:type_name -> google.protobuf.Timestamp
-	24, // 18: observer.GetDebugEventsResponse.debug_event:type_name -> flow.DebugEvent
-	17, // 19: observer.GetDebugEventsResponse.time:type_name -> google.protobuf.Timestamp
-	10, // 20: observer.GetNodesResponse.nodes:type_name -> observer.Node
-	25, // 21: observer.Node.state:type_name -> relay.NodeState
-	11, // 22: observer.Node.tls:type_name -> observer.TLS
-	14, // 23: observer.GetNamespacesResponse.namespaces:type_name -> observer.Namespace
-	2,  // 24: observer.Observer.GetFlows:input_type -> observer.GetFlowsRequest
-	4,  // 25: observer.Observer.GetAgentEvents:input_type -> observer.GetAgentEventsRequest
-	6,  // 26: observer.Observer.GetDebugEvents:input_type -> observer.GetDebugEventsRequest
-	8,  // 27: observer.Observer.GetNodes:input_type -> observer.GetNodesRequest
-	12, // 28: observer.Observer.GetNamespaces:input_type -> observer.GetNamespacesRequest
-	0,  // 29: observer.Observer.ServerStatus:input_type -> observer.ServerStatusRequest
-	3,  // 30: observer.Observer.GetFlows:output_type -> observer.GetFlowsResponse
-	5,  // 31: observer.Observer.GetAgentEvents:output_type -> observer.GetAgentEventsResponse
-	7,  // 32: observer.Observer.GetDebugEvents:output_type -> observer.GetDebugEventsResponse
-	9,  // 33: observer.Observer.GetNodes:output_type -> observer.GetNodesResponse
-	13, // 34: observer.Observer.GetNamespaces:output_type -> observer.GetNamespacesResponse
-	1,  // 35: observer.Observer.ServerStatus:output_type -> observer.ServerStatusResponse
-	30, // [30:36] is the sub-list for method output_type
-	24, // [24:30] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	23, // 12: observer.GetFlowsResponse.position:type_name -> weir.flow.v1.Position
+	17, // 13: observer.GetAgentEventsRequest.since:type_name -> google.protobuf.Timestamp
+	17, // 14: observer.GetAgentEventsRequest.until:type_name -> google.protobuf.Timestamp
+	24, // 15: observer.GetAgentEventsResponse.agent_event:type_name -> flow.AgentEvent
+	17, // 16: observer.GetAgentEventsResponse.time:type_name -> google.protobuf.Timestamp
+	17, // 17: observer.GetDebugEventsRequest.since:type_name -> google.protobuf.Timestamp
+	17, // 18: observer.GetDebugEventsRequest.until:type_name -> google.protobuf.Timestamp
+	25, // 19: observer.GetDebugEventsResponse.debug_event:type_name -> flow.DebugEvent
+	17, // 20: observer.GetDebugEventsResponse.time:type_name -> google.protobuf.Timestamp
+	10, // 21: observer.GetNodesResponse.nodes:type_name -> observer.Node
+	26, // 22: observer.Node.state:type_name -> relay.NodeState
+	11, // 23: observer.Node.tls:type_name -> observer.TLS
+	14, // 24: observer.GetNamespacesResponse.namespaces:type_name -> observer.Namespace
+	2,  // 25: observer.Observer.GetFlows:input_type -> observer.GetFlowsRequest
+	4,  // 26: observer.Observer.GetAgentEvents:input_type -> observer.GetAgentEventsRequest
+	6,  // 27: observer.Observer.GetDebugEvents:input_type -> observer.GetDebugEventsRequest
+	8,  // 28: observer.Observer.GetNodes:input_type -> observer.GetNodesRequest
+	12, // 29: observer.Observer.GetNamespaces:input_type -> observer.GetNamespacesRequest
+	0,  // 30: observer.Observer.ServerStatus:input_type -> observer.ServerStatusRequest
+	3,  // 31: observer.Observer.GetFlows:output_type -> observer.GetFlowsResponse
+	5,  // 32: observer.Observer.GetAgentEvents:output_type -> observer.GetAgentEventsResponse
+	7,  // 33: observer.Observer.GetDebugEvents:output_type -> observer.GetDebugEventsResponse
+	9,  // 34: observer.Observer.GetNodes:output_type -> observer.GetNodesResponse
+	13, // 35: observer.Observer.GetNamespaces:output_type -> observer.GetNamespacesResponse
+	1,  // 36: observer.Observer.ServerStatus:output_type -> observer.ServerStatusResponse
+	31, // [31:37] is the sub-list for method output_type
+	25, // [25:31] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_hubble_observer_observer_proto_init() }

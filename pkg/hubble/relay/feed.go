@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
 	relaypb "github.com/weirnet/weir/api/hubble/relay"
 	"github.com/weirnet/weir/pkg/hubble/wire"
@@ -42,13 +43,15 @@ func (f *feed) peek() bool {
 }
 
 // run fills the queue. If the request follows, it calls a failed node again and asks for the
-// flows after the last one that it got.
+// flows after the last one that it got: by position, because flows are not strictly in the order
+// of their times. Agent events, and the flows of former versions, have only times.
 func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool) {
 	defer f.signal()
 	defer close(f.queue)
 	tried := sync.OnceFunc(func() { close(f.tried) })
 	q = proto.CloneOf(q)
 	var last time.Time // of the newest flow
+	var position *flowv1.Position
 	begun, failed := time.Now(), false
 	subscribed := func() {
 		if tried(); failed || late {
@@ -59,7 +62,7 @@ func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool
 	for ; ; pause(ctx) {
 		err := f.read(ctx, q, subscribed, func(i item) {
 			i.order, i.arrived = i.Time.AsTime(), time.Now()
-			last = later(last, i.order)
+			last, position, i.Position = later(last, i.order), cmp.Or(i.Position, position), nil
 			f.put(ctx, i)
 		})
 		switch {
@@ -72,9 +75,13 @@ func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool
 		if tried(); err == nil || ctx.Err() != nil || f.life.Err() != nil || !follows(q) {
 			return
 		}
-		failed, q.Number = true, 0
-		if q.Since = cmp.Or(q.Since, timestamppb.New(begun)); !last.IsZero() {
+		switch failed, q.Number = true, 0; {
+		case position != nil:
+			q.Weir.Resume = position
+		case !last.IsZero():
 			q.Since = timestamppb.New(last.Add(time.Nanosecond))
+		default:
+			q.Since = cmp.Or(q.Since, timestamppb.New(begun))
 		}
 	}
 }

@@ -24,7 +24,7 @@ const retry = 500 * time.Millisecond
 
 // Relay implements the services Observer and Flows. It is safe for concurrent use.
 type Relay struct {
-	observerpb.UnimplementedObserverHandler // agent events and debug events
+	observerpb.UnimplementedObserverHandler // debug events
 
 	timeout time.Duration
 

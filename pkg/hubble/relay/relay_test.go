@@ -109,29 +109,33 @@ func TestHistoriesAreMergedByTime(t *testing.T) {
 	require.Len(t, c.words(t, &observerpb.GetFlowsRequest{Number: 2, Weir: &flowv1.StreamOptions{Events: true}}), 3, "a loss does not count")
 }
 
-func TestAFollowedStreamTellsOfEveryGap(t *testing.T) {
-	c := start(t, time.Minute)
+// follow opens a stream. expect checks its next responses, and returns the last of them.
+func (c cluster) follow(t *testing.T) (expect func(words ...string) *response) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	t.Cleanup(cancel)
 	s, err := c.GetFlows(ctx, &observerpb.GetFlowsRequest{Follow: true})
 	require.NoError(t, err)
 	s.ResponseHeader()
-	expect := func(words ...string) {
+	return func(words ...string) *response {
 		t.Helper()
 		for _, want := range words {
 			require.True(t, s.Receive(), "%v", s.Err())
 			require.Equal(t, want, word(s.Msg()))
 		}
+		return s.Msg()
 	}
+}
+
+func TestAFollowedStreamTellsOfEveryGap(t *testing.T) {
+	c := start(t, time.Minute)
+	expect := c.follow(t)
 	c.put("b", 1)
-	expect("1")
-	number := s.Msg().GetFlow().Source.Identity
+	number := expect("1").GetFlow().Source.Identity
 	c.stop["b"]()
 	expect("b:NODE_UNAVAILABLE")
 	c.put("b", 2)
 	c.put("a", 3)
-	expect("3")
-	require.Equal(t, number, s.Msg().GetFlow().Source.Identity, "the same labels have the same number on all nodes")
+	require.Equal(t, number, expect("3").GetFlow().Source.Identity, "the same labels have the same number on all nodes")
 	serve(t, c.agents["b"], c.targets["b"].Address)
 	expect("b:NODE_CONNECTED", "2")
 	c.relay.Set(map[string]transport.Target{"a": c.targets["a"], "b": c.targets["b"]})
@@ -140,6 +144,28 @@ func TestAFollowedStreamTellsOfEveryGap(t *testing.T) {
 	expect("c:NODE_CONNECTED")
 	c.put("c", 4)
 	expect("4")
+}
+
+// All ends of one sweep have the same time, and a request has the time of its beginning.
+func TestANodeThatIsBackSendsEachMissedFlowOnceWhateverItsTime(t *testing.T) {
+	c := start(t, time.Minute)
+	expect := c.follow(t)
+	c.put("b", 5)
+	expect("5")
+	c.stop["b"]()
+	expect("b:NODE_UNAVAILABLE")
+	c.put("b", 5)
+	c.put("b", 4)
+	c.put("b", 6)
+	_, stop := serve(t, c.agents["b"], c.targets["b"].Address)
+	require.Nil(t, expect("b:NODE_CONNECTED", "5", "4", "6").Position, "it is of no use to a client")
+
+	stop()
+	expect("b:NODE_UNAVAILABLE")
+	c.agents["b"] = &server.Server{Flows: ring.NewOf(&flow.Origin{Node: "b", Run: 99}, 4096)} // restarted
+	c.put("b", 1)
+	serve(t, c.agents["b"], c.targets["b"].Address)
+	expect("b:NODE_CONNECTED", "1")
 }
 
 func TestAgentEventsAreMergedAndNameMissingNodes(t *testing.T) {

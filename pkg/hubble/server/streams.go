@@ -45,6 +45,11 @@ func (s *Server) GetFlows(ctx context.Context, r *observerpb.GetFlowsRequest, ou
 	}
 	q := query(r, func(f *flow.Flow) bool { return len(selected.Parts(f)) > 0 })
 	h := s.Flows.Status()
+	if at := r.Weir.GetResume(); at != nil && q.Follow {
+		if q.From, q.Last = 1, 0; at.Run == h.Origin.Run {
+			q.From = max(1, at.Next)
+		}
+	}
 	cursor := s.Flows.Open(q)
 	if err := transport.Subscribed(out); err != nil {
 		return err

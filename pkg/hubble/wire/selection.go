@@ -78,6 +78,12 @@ func (s *Selection) Response(f flow.Flow) *observerpb.GetFlowsResponse {
 		f.Source, f.Destination = clusterwide(f.Source), clusterwide(f.Destination)
 	}
 	r := &observerpb.GetFlowsResponse{NodeName: f.Origin.String(), Time: timestamppb.New(f.Time)}
+	if s.options.GetRelayed() && f.Seq > 0 {
+		r.Position = &flowv1.Position{Run: f.Origin.Run, Next: f.Seq + 1}
+		if f.Type == flow.Verdict && f.Reason.IsPolicy() && !s.options.GetEvents() {
+			r.Position.Next-- // the drop of this verdict may follow
+		}
+	}
 	switch {
 	case s.options.GetEvents():
 		r.ResponseTypes = &observerpb.GetFlowsResponse_Event{Event: JSON(&f)}
