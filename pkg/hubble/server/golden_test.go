@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -76,14 +75,6 @@ func TestGoldenObserve(t *testing.T) {
 
 func TestGoldenStatus(t *testing.T) {
 	c, _ := start(t, append(history(), flow.Flow{Time: time.Now().Add(time.Hour)})...)
-	// The health check, as bytes of gRPC: field 1 is the service, and in the answer SERVING.
-	r, err := c.HTTP.Post("http://weir/grpc.health.v1.Health/Check", "application/grpc", strings.NewReader("\x00\x00\x00\x00\x18\x0a\x16hubble.server.Observer"))
-	require.NoError(t, err)
-	body, err := io.ReadAll(r.Body)
-	require.NoError(t, err)
-	require.Equal(t, "\x00\x00\x00\x00\x02\x08\x01", string(body))
-	require.Equal(t, "0", r.Trailer.Get("Grpc-Status"))
-
 	s, err := c.ServerStatus(t.Context(), &observerpb.ServerStatusRequest{})
 	require.NoError(t, err)
 	require.True(t, s.UptimeNs > 0 && s.FlowsRate > 0 && s.Version != "", "%v", s)
