@@ -84,7 +84,7 @@ func (a *app) runDemo(ctx context.Context, o *labOptions, folder, expected strin
 	return nil
 }
 
-// demoPage sends the packets of the matrix once, and serves the page until ctx ends.
+// demoPage sends the packets of the matrix and the requests once, and serves the page until ctx ends.
 func (a *app) demoPage(ctx context.Context, o *labOptions, folder string) (err error) {
 	l, _, err := a.labUp(ctx, o, folder)
 	if err != nil {
@@ -94,7 +94,10 @@ func (a *app) demoPage(ctx context.Context, o *labOptions, folder string) (err e
 	if _, err := probe.Matrix(ctx, l, o.timeout); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "send more packets with: weir lab --dir %s probe\n", l.Dir())
+	if _, err := a.demoRequests(ctx, l, folder); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.out, "\nsend more packets with: weir lab --dir %s probe\n", l.Dir())
 	a.socket = l.Socket()
 	return a.serveUI(ctx, uiOptions{})
 }
@@ -126,14 +129,15 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 		fmt.Fprintln(a.out, "DIFFERS:", d)
 	}
 	fmt.Fprintf(a.out, "== %d cells differ\n", len(diff))
-	if differ, err = a.demoRequests(ctx, l, filepath.Join(folder, "lab", "requests.txt")); err != nil {
+	if differ, err = a.demoRequests(ctx, l, folder); err != nil {
 		return false, err
 	}
 	return differ || len(diff) > 0, a.explainPairs(ctx, l, pairs)
 }
 
-// demoRequests sends the requests of a file, if it exists, and compares the answers.
-func (a *app) demoRequests(ctx context.Context, l *lab.Lab, path string) (differ bool, err error) {
+// demoRequests sends the requests of a folder, if it has any, and compares the answers.
+func (a *app) demoRequests(ctx context.Context, l *lab.Lab, folder string) (differ bool, err error) {
+	path := filepath.Join(folder, "lab", "requests.txt")
 	text, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil

@@ -58,6 +58,8 @@ func (a *app) observe() *cobra.Command {
 		switch {
 		case printFilters:
 			return a.printJSON(map[string]any{"allow": q.allow, "deny": q.deny})
+		case !q.until.IsZero() && q.until.Before(q.since):
+			return usageError{"--until is before --since; ages count back from now, as in --since 10m --until 5m"}
 		case fl.Changed("last") || fl.Changed("first"):
 			if q.last+q.first < 1 {
 				return usageError{"--last and --first need a number from 1; --all prints the whole history"}

@@ -22,7 +22,6 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 	c.wanted, c.deny = map[string]filter.Filter{}, []filter.Filter{}
 	fl.BoolFunc("not", "exclude the flows that match the next flag", func(string) error { c.negate = true; return nil })
 	for _, f := range [][3]string{
-		{"pod", "pod", "a pod whose name begins with `NAMESPACE/NAME` is at either end"},
 		{"namespace", "namespace", "either end is in this `NAMESPACE`"},
 		{"label", "label", "either end matches this label `SELECTOR`"},
 		{"ip", "ip", "either end has this `ADDRESS`, or is in this CIDR"},
@@ -35,10 +34,13 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 	} {
 		fl.Func(f[0], f[2], func(v string) error { return c.add(f[0], filter.Filter{f[1]: {v}}) })
 	}
-	fl.Func("from", "the source is this `END`: NAMESPACE/POD (a prefix), an address, a CIDR or world", func(v string) error {
+	fl.Func("pod", "a pod whose name begins with `[NAMESPACE/]NAME` is at either end", func(v string) error {
+		return c.add("pod", filter.Filter{"pod": {inAnyNamespace(v)}})
+	})
+	fl.Func("from", "the source is this `END`: [NAMESPACE/]POD (a prefix), an address, a CIDR or world", func(v string) error {
 		return c.add("from", endCondition("source_", v))
 	})
-	fl.Func("to", "the destination is this `END`: as for --from, or svc:NAMESPACE/NAME or a DNS name", func(v string) error {
+	fl.Func("to", "the destination is this `END`: as for --from, or svc:[NAMESPACE/]NAME or a DNS name", func(v string) error {
 		return c.add("to", endCondition("destination_", v))
 	})
 	fl.Func("http-path", "the path of an HTTP request matches this `PATTERN`, in which * is any text", func(v string) error {
@@ -61,13 +63,21 @@ func endCondition(side, end string) filter.Filter {
 	case notAddress == nil:
 		return filter.Filter{side + "ip": {end}}
 	case isService:
-		return filter.Filter{side + "service": {service}}
+		return filter.Filter{side + "service": {inAnyNamespace(service)}}
 	case end == "world":
 		return filter.Filter{side + "label": {"reserved:world", "reserved:world-ipv4", "reserved:world-ipv6"}}
 	case !slash && strings.Contains(end, "."):
 		return filter.Filter{side + "fqdn": {end}}
 	}
-	return filter.Filter{side + "pod": {end}}
+	return filter.Filter{side + "pod": {inAnyNamespace(end)}}
+}
+
+// inAnyNamespace widens a name without a namespace, which a filter would look for only in "default".
+func inAnyNamespace(name string) string {
+	if name == "" || strings.Contains(name, "/") {
+		return name
+	}
+	return "/" + name
 }
 
 // add takes one flag, which matches if any of the fields does.

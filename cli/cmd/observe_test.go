@@ -16,6 +16,7 @@ func TestFlagsOfObserveBecomeFilters(t *testing.T) {
 	for args, want := range map[string]string{
 		"--port 1 --not --port 2 --port 3":        `{"allow":[{"port":["1","3"]}],"deny":[{"port":["2"]},{"type":["agent"]}]}`,
 		"--type end --from shop/ --from fd00::/8": `{"allow":[{"source_ip":["fd00::/8"],"type":["end","lost"]},{"source_pod":["shop/"],"type":["end","lost"]}],"deny":[]}`,
+		"--pod api --to svc:db":                   `{"allow":[{"destination_service":["/db"],"pod":["/api"]}],"deny":[{"type":["agent"]}]}`,
 		"--to a.test --http-path /a.b*":           `{"allow":[{"destination_fqdn":["a.test"],"http_path":["^/a\\.b.*$"]}],"deny":[{"type":["agent"]}]}`,
 	} {
 		_, out, errOut := runWeir(t, strings.Fields("observe --print-filters "+args)...)
@@ -23,7 +24,7 @@ func TestFlagsOfObserveBecomeFilters(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"--not": "needs a condition", "--verdict maybe": "give one of", "--filter colour=red": "not supported", "--last 0": "from 1",
-		"--since noon": "give an age", "--proto tcp --filter protocol=udp": "two different flags",
+		"--since noon": "give an age", "--proto tcp --filter protocol=udp": "two different flags", "--since 5m --until 10m": "before --since",
 	} {
 		code, _, errOut := runWeir(t, strings.Fields("observe "+args)...)
 		require.Equal(t, exitFailed, code)
