@@ -37,7 +37,7 @@ func (s *site) churn(t *testing.T) {
 			Allow: new(fmt.Sprintf(`[{"protocol":["udp"],"source_ip":["%s"]}]`, s.web.Addresses[0]))}
 		done <- s.Agent.Flows(t.Context(), p, func() { close(started) }, func(e gen.Event) error {
 			if lost += e.Lost; e.Lost == 0 {
-				if got++; e.Source.Pod != fmt.Sprint("churn/p", e.Source.Port) {
+				if got++; e.Source.Pod != fmt.Sprint("churn/p", e.Source.Port) || e.Destination.Pod != "t/far" {
 					return fmt.Errorf("wrong name in %+v", e)
 				}
 				if err := recorded.add(e); err != nil {

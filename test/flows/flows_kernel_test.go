@@ -33,14 +33,15 @@ func TestFlowsOfALab(t *testing.T) {
 	meanwhile := send(t, s.web, outside, 7)
 	require.NoError(t, s.StartReady(box.WaitReady))
 	require.Equal(t, "t/web", s.newest(t, of(meanwhile)).Source.Pod)
-	_ = t.Run("names", s.names) &&
+	_ = t.Run("step 1 names", s.names) &&
 		t.Run("trap 8 denials name their policies", s.denials) &&
-		t.Run("stats, suggest and replay", s.summaries) &&
-		t.Run("trap 7 requests, names and secrets", s.requests) &&
-		t.Run("every filter", s.filters) &&
-		t.Run("ends", func(t *testing.T) { s.ends(t, open, began) }) &&
-		t.Run("metrics, dashboards and rules", s.metrics) &&
+		t.Run("step 5 export, stats, suggest and replay", s.summaries) &&
+		t.Run("step 9 and trap 7 requests, names and secrets", s.requests) &&
+		t.Run("step 2 every filter", s.filters) &&
+		t.Run("steps 1 and 3 a paused monitor, and ends", func(t *testing.T) { s.ends(t, open, began) }) &&
+		t.Run("step 6 metrics, dashboards and rules", s.metrics) &&
 		t.Run("pushed out", s.other.pushedOut) &&
+		t.Run("sent is got plus lost", s.overload) &&
 		(os.Getenv("WEIR_SOAK") == "" || t.Run("churn", s.churn))
 }
 
@@ -98,6 +99,38 @@ func (s *site) pushedOut(t *testing.T) {
 	t.Logf("%d of %d connections were pushed out", count, overfill)
 	require.Less(t, count, overfill-tableSize/3, "the others are in the table")
 	require.Regexp(t, `t/far:1999 -> .* UDP pushed out of the full conntrack table; egress: `, s.weir(t, 0, "observe --all --type end"))
+}
+
+// overload sends more denied packets than the pod's share of events, first to a running agent,
+// then while none runs.
+func (s *site) overload(t *testing.T) {
+	const sent = 15_000 // fewer than the history holds
+	s.weir(t, 0, "endpoint audit pod-name:t/api off")
+	for port, killed := range []bool{false, true} {
+		port, began := 3000+port, time.Now()
+		if killed {
+			require.NoError(t, s.KillAgent())
+		}
+		spray(t, s.api, port, s.far.Addresses[0], sent)
+		if killed {
+			require.NoError(t, s.StartReady(box.WaitReady))
+		}
+		var got, lost uint64
+		p := gen.GetFlowsParams{Since: &began, Until: new(time.Now().Add(2 * time.Minute)), Follow: true,
+			Mask: []string{"source.port"}, Allow: new(fmt.Sprintf(`[{"source_port":["%d"],"type":["drop","lost"]}]`, port))}
+		err := s.Agent.Flows(t.Context(), p, func() {}, func(e gen.Event) error {
+			if lost += e.Lost; e.Lost == 0 {
+				got++
+			}
+			if got+lost >= sent {
+				return io.EOF
+			}
+			return nil
+		})
+		t.Logf("agent killed: %t; sent %d, got %d, lost %d", killed, sent, got, lost)
+		require.ErrorIs(t, err, io.EOF)
+		require.EqualValues(t, sent, got+lost)
+	}
 }
 
 func (s *site) names(t *testing.T) {
