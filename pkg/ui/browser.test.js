@@ -1,11 +1,11 @@
 // Drives the page in Chromium; test/hubble starts it. Arguments: the browser, the page of a lab
-// of examples/shop, and a page that gets 10,000 flows a second.
+// of examples/shop, that of a relay in front of the lab, and a page that gets 10,000 flows a second.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
 
-const [executablePath, shop, flood] = process.argv.slice(2);
+const [executablePath, shop, relayed, flood] = process.argv.slice(2);
 const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server", "--disable-gpu"] });
 const page = await browser.newPage({ viewport: { width: 1440, height: 860 } });
 page.setDefaultTimeout(120_000);
@@ -13,7 +13,7 @@ await page.addInitScript(axe.source);
 const faults = [];
 page.on("pageerror", (e) => faults.push(e.stack));
 page.on("console", (m) => m.text().includes("Content Security Policy") && faults.push(m.text()));
-page.on("request", (r) => r.url().startsWith(shop) || r.url().startsWith(flood) || faults.push(`loaded ${r.url()}`));
+page.on("request", (r) => [shop, relayed, flood].some((own) => r.url().startsWith(own)) || faults.push(`loaded ${r.url()}`));
 
 const find = (selector, hasText) => page.locator(selector, { hasText }).first();
 const see = (selector, text) => find(selector, text).waitFor();
@@ -31,6 +31,12 @@ async function audit(name) {
     const found = await page.evaluate(async (options) => (await axe.run(options)).violations, { runOnly, preload: false, resultTypes: ["violations"] });
     faults.push(...found.map((v) => `${name}, ${colorScheme}: ${v.id}: ${v.nodes[0].html}`));
   }
+}
+
+// longestTask returns the CPU time, in ms, of the longest task on the main thread of a page.
+function longestTask(trace) {
+  const main = new Set(trace.filter((e) => e.args?.name == "CrRendererMain").map((e) => e.tid));
+  return trace.reduce((most, e) => (main.has(e.tid) ? Math.max(most, e.tdur ?? 0) : most), 0) / 1000;
 }
 
 const policies = readFileSync(new URL("../../examples/shop/policies.yaml", import.meta.url), "utf8").split("\n");
@@ -61,7 +67,22 @@ const steps = {
     await see("aside h3", "It would be allowed");
   },
 
+  async "trap 8: the panel of an audit says denied, and names the policy"() {
+    await click(".denials a", /shop\/db → ops\/scanner ICMP \(audit\)/);
+    await see("aside .notice", "audit mode");
+    await see("aside h3", "Denied by default");
+    await see(".card", "NetworkPolicy shop/default-deny");
+  },
+
+  async "a refused request has its path and status"() {
+    await click(".denials a", "shop/api → rates.example.com");
+    await see("aside .badge", "denied");
+    await see("aside", /GET \S*\/admin 403/);
+    await audit("request");
+  },
+
   async "the address holds the state"() {
+    await click('[aria-label="ops/scanner → shop/api 9000/TCP denied"]');
     await filter("--from ops/ --to shop/");
     await page.waitForURL(/filter=/);
     await page.reload();
@@ -86,6 +107,15 @@ const steps = {
     await click("button", "my edit");
     await see(".diff .notice", "ops/scanner ->");
     await audit("policies");
+  },
+
+  async "an edit outlasts a moment without answers"() {
+    await page.route("**/api/*", (call) => call.abort());
+    await see("main .notice", "Out of date: weir ui does not answer");
+    await see(".status.denied", "does not answer");
+    await page.unrouteAll();
+    await see(".status", "healthy");
+    assert.match(await find("textarea").inputValue(), /app: other/);
   },
 
   async "an endpoint has a timeline"() {
@@ -120,6 +150,15 @@ const steps = {
     assert.notEqual(await paper(), light);
   },
 
+  async "the page works through a relay"() {
+    await page.goto(relayed);
+    await click(".denials a", "ops/scanner → shop/db");
+    await see(".place", `policies.yaml:${lineOf("  ingressDeny:") + 1}`);
+    await find("nav a", "Flows").press("Enter");
+    await filter("--from scanner --verdict deny");
+    await see("[role=row]", "shop/operators ingressDeny[0]");
+  },
+
   async "the map shows loops, many ports and missing nodes"() {
     await page.goto(flood);
     await see('[aria-label="x/p → x/p 1/TCP audit"]');
@@ -132,6 +171,7 @@ const steps = {
     await see(".status", "very busy");
     const devtools = await page.context().newCDPSession(page);
     await devtools.send("Performance.enable", { timeDomain: "threadTicks" });
+    await browser.startTracing(page, { categories: ["toplevel"] });
     await page.evaluate(() => {
       window.longTasks = [];
       new PerformanceObserver((list) => longTasks.push(...list.getEntries().map((e) => e.duration))).observe({ type: "longtask" });
@@ -139,8 +179,11 @@ const steps = {
     });
     await see(".gap", "7 events lost");
     const cpu = Object.fromEntries((await devtools.send("Performance.getMetrics")).metrics.map((m) => [m.name, m.value]));
-    console.log(`flows of 2 s: main thread ${cpu.TaskDuration} s; long tasks in ms: [${await page.evaluate(() => longTasks)}]`);
-    if (process.env.WEIR_SOAK) assert.ok(cpu.TaskDuration < 1);
+    const longest = longestTask(JSON.parse(await browser.stopTracing()).traceEvents);
+    console.log(`flows of 2 s: main thread ${cpu.TaskDuration} s of CPU, its longest task ${longest} ms`);
+    console.log(`long tasks by the wall clock, in ms: [${await page.evaluate(() => longTasks)}]`);
+    assert.ok(longest > 0 && longest < 500, "the page froze");
+    if (process.env.WEIR_SOAK) assert.ok(cpu.TaskDuration < 1 && longest < 100);
     await see(".tally", "20,001 events; the newest 5,000 are kept");
     await see("[role=row]", "GET /<img src=x> 403");
     await find("[role=grid]").evaluate((grid) => (grid.scrollTop = grid.scrollHeight));

@@ -2,6 +2,7 @@ package hubble
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"net"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/hubble/transport"
@@ -23,17 +25,23 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/test/box"
 )
 
-func TestThePageInChromium(t *testing.T) {
+func TestStep7ThePageInChromium(t *testing.T) {
 	const browser = "chromium-headless-shell"
-	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../pkg/ui/node_modules/playwright-core"))
+	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.Tool("ping"), testutils.File("../../pkg/ui/node_modules/playwright-core"))
 	ns := lab.Netns(env.Path())
 	dir, err := os.MkdirTemp("/run", "weir-page-")
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	require.NoError(t, os.CopyFS(dir+"/shop", os.DirFS("../../examples/shop")))
 	demo := background(t, ns, "weir", "lab", "demo", dir+"/shop", "--ui", "--dir", dir+"/lab", "--bpffs", env.BPFRoot)
+	shop := demo.url()
+	labDir := strings.Fields(demo.await(`--dir \S+`))[1]
+	auditOnce(t, ns, labDir)
+	background(t, ns, "weir-relay", "--peer=lab=unix://"+labDir+"/run/hubble.sock", "--node-timeout=1m").await("Serving flows")
+	relayed := background(t, ns, "weir", "ui", "--server=127.0.0.1:4245")
 
 	l, err := net.Listen("unix", dir+"/flood.sock")
 	require.NoError(t, err)
@@ -42,10 +50,22 @@ func TestThePageInChromium(t *testing.T) {
 
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/browser.test.js", path, demo.url(), flooded.url()))
+	t.Log(run(t, ns, "node", "../../pkg/ui/browser.test.js", path, shop, relayed.url(), flooded.url()))
 	require.NoError(t, demo.stop())
 	left, _ := filepath.Glob(dir + "/lab*")
 	require.Empty(t, left)
+}
+
+// auditOnce lets shop/db, which may send nothing, ping ops/scanner in audit mode.
+func auditOnce(t *testing.T, ns lab.Netns, labDir string) {
+	weir := func(args ...string) string {
+		return run(t, ns, box.Binary(t, "weir"), append([]string{"--socket", labDir + "/run/weir.sock"}, args...)...)
+	}
+	var e gen.Event
+	require.NoError(t, json.Unmarshal([]byte(weir("observe", "--last=1", "--from=ops/scanner", "--not", "--type=lost", "--filter=ip_version=ipv4", "-ojson")), &e))
+	weir("endpoint", "audit", "pod-name:shop/db", "on")
+	weir("lab", "--dir", labDir, "exec", "shop/db", "--", "ping", "-c1", "-w60", e.Source.IP)
+	weir("endpoint", "audit", "pod-name:shop/db", "off")
 }
 
 // flood is a node that sends 10,000 flows a second for two seconds, and then a loss.

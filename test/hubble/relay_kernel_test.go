@@ -23,7 +23,7 @@ metadata: {name: closed, namespace: t}
 spec: {podSelector: {matchLabels: {pod: c}}}
 `
 
-func TestTheRelayOverThreeNodes(t *testing.T) {
+func TestStep8TheRelayOverThreeNodes(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("curl"))
 	authority, certs := t.TempDir(), t.TempDir()
 	issue := func(flags ...string) {
@@ -103,8 +103,9 @@ func TestTheRelayOverThreeNodes(t *testing.T) {
 	require.Contains(t, run(t, n1.Node(), weir, "observe", viaRelay), "node default/n2 is unavailable")
 	require.Regexp(t, `1002/UDP.*"unavailableNodes": *\["default/n2"\]`, ask("map"))
 	require.Regexp(t, `default/n2", *"state": *"unavailable`, ask("status"))
+	send(0, 1, 1007)() // its verdict waits in the kernel of n2
 	require.NoError(t, n2.StartReady(box.WaitReady))
-	followed.await("node default/n2 is connected")
+	followed.await(`(?s)node default/n2 is connected.*t/b:1007 UDP ingress allowed`)
 	followed.await(`t/b:1005 .*ingress allowed`, send(0, 1, 1005))
 	require.NoError(t, followed.stop())
 }

@@ -12,11 +12,11 @@ const views = { map: "Map", flows: "Flows", policies: "Policies", endpoints: "En
 
 function Status() {
   const { data, error } = useAnswer("status", "", 3000);
-  const nodes = data?.nodes ?? [];
+  const nodes = error ? [] : data?.nodes ?? [];
   const unwell = nodes.filter((n) => n.state != "ok");
   let text = error ?? "";
   if (unwell.length) text = unwell.map((n) => `${n.name}: ${n.state}: ${n.summary}`).join("; ");
-  else if (data) text = nodes.length == 1 ? `Node ${nodes[0].name} is healthy` : `${count(nodes.length, "node")} are healthy`;
+  else if (nodes.length) text = nodes.length == 1 ? `Node ${nodes[0].name} is healthy` : `${count(nodes.length, "node")} are healthy`;
   return html`<p role="status" class="status ${error || unwell.length ? "denied" : "allowed"}" title=${text}>${text}</p>`;
 }
 

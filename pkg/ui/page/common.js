@@ -25,7 +25,8 @@ export async function call(question, argument, options) {
   return response;
 }
 
-// useAnswer returns {data} or {error}, and {} at first. With every (ms) it asks again while the page is visible.
+// useAnswer returns {data, error}, and {} at first. With every (ms) it asks again while the page is visible.
+// A failure keeps the last data, so that a restart of the agent does not close a panel or discard an edit.
 export function useAnswer(question, argument, every) {
   const [answer, set] = useState({});
   useEffect(() => {
@@ -35,7 +36,7 @@ export function useAnswer(question, argument, every) {
         const next = await call(question, argument, { signal: end.signal })
           .then((r) => r.json())
           .then((data) => ({ data }), (e) => ({ error: e.message }));
-        if (!end.signal.aborted) set(next);
+        if (!end.signal.aborted) set((old) => ({ data: old.data, ...next }));
         do await sleep(every ?? 1000);
         while (document.hidden);
       } while (every && !end.signal.aborted);
@@ -52,7 +53,8 @@ export const baseName = (file) => (!file || file.startsWith("kubernetes/") ? "Ku
 
 export const Problem = ({ text }) => text && html`<pre class="problem" role="alert">${text}</pre>`;
 export const Pending = ({ error }) => (error ? html`<${Problem} text=${error} />` : html`<p class="empty">Loading…</p>`);
-export const Missing = ({ nodes }) => nodes.length > 0 && html`<p class="notice">Incomplete: no answer from ${nodes.join(", ")}.</p>`;
+export const Missing = ({ nodes, error }) =>
+  error ? html`<p class="notice">Out of date: ${error}</p>` : nodes.length > 0 && html`<p class="notice">Incomplete: no answer from ${nodes.join(", ")}.</p>`;
 export const Chips = ({ items }) => html`<ul class="chips">${items.map((item) => html`<li>${item}</li>`)}</ul>`;
 
 // Panel shows the details of the thing that is selected under a key of the state.

@@ -36,7 +36,7 @@ export function Endpoints({ name }) {
   const cells = (e) => [html`<a href=${link({ endpoint: e.name })}>${e.name}</a>`, html`<${State} state=${e.state} />`, e.node, e.addresses.join(", ")];
   return html`
     <main>
-      <${Missing} nodes=${data.unavailableNodes} />
+      <${Missing} nodes=${data.unavailableNodes} error=${error} />
       <${Listing} noun="endpoints" head=${["Pod", "State", "Node", "Addresses"]} items=${all} cells=${cells}
         text=${(e) => `${e.name} ${e.state} ${e.node} ${e.addresses}`} selected=${(e) => e.name == name} />
     </main>

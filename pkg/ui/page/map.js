@@ -85,7 +85,7 @@ export function MapView({ filter, flow }) {
   const pairs = Map.groupBy(data.edges, pairName);
   const denied = data.edges.filter((e) => outcome(e) != "allowed");
   return html`
-    <${Missing} nodes=${data.unavailableNodes} />
+    <${Missing} nodes=${data.unavailableNodes} error=${error} />
     ${(pairs.size > maxPairs || data.omittedFlows > 0) && html`<p class="notice">The map shows only the most denied and busiest pairs. Narrow it with a filter.</p>`}
     ${pairs.size == 0 ? html`<p class="empty">The history holds no connection${filter && " that matches the filter"}. New ones appear here.</p>` : html`
       <div class="bar legend">

@@ -38,7 +38,7 @@ export function Policies({ id }) {
   const cells = (p) => [html`<a href=${link({ policy: p.id })}>${fullName(p)}</a>`, p.kind, p.pods.length, p.isolates.join(", ") || "nothing", place(baseName(p.file), p.line)];
   return html`
     <main>
-      <${Missing} nodes=${data.unavailableNodes} />
+      <${Missing} nodes=${data.unavailableNodes} error=${error} />
       <${Listing} noun="policies" head=${["Policy", "Kind", "Pods", "Isolates", "Source"]} items=${data.policies.sort((a, b) => fullName(a).localeCompare(fullName(b)))} cells=${cells}
         text=${(p) => `${p.id} ${p.pods}`} selected=${(p) => p == chosen} />
     </main>
