@@ -17,7 +17,7 @@ type Losses struct {
 	Ring interface{ LostEvents() (uint64, error) }
 	// Shares counts by endpoint the events beyond its share; maps/eventsmap is one.
 	Shares interface {
-		LeftOut() (map[uint16]uint64, error)
+		LeftOut() (map[uint16]uint64, error) // not nil
 	}
 	// File keeps the counts that were told. The kernel goes on counting while no agent runs, so
 	// the next agent tells the difference.
@@ -50,11 +50,14 @@ func (l *Losses) begin(publish func(Event), log *slog.Logger) error {
 
 func (l *Losses) restore(text []byte) error {
 	var told counts
-	err := json.Unmarshal(text, &told)
-	if err == nil {
-		l.told = told
+	if err := json.Unmarshal(text, &told); err != nil {
+		return err
 	}
-	return err
+	if told.LeftOut == nil {
+		return errors.New("it has no field leftOut")
+	}
+	l.told = told
+	return nil
 }
 
 // tell publishes the new losses. It reads the counters of endpoints only withShares.

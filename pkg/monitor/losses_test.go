@@ -3,6 +3,7 @@ package monitor
 import (
 	"errors"
 	"log/slog"
+	"maps"
 	"os"
 	"testing"
 
@@ -18,8 +19,10 @@ type counters struct {
 	err     error
 }
 
-func (c *counters) LostEvents() (uint64, error)         { return c.lost, c.err }
-func (c *counters) LeftOut() (map[uint16]uint64, error) { return c.leftOut, c.err }
+func (c *counters) LostEvents() (uint64, error) { return c.lost, c.err }
+func (c *counters) LeftOut() (map[uint16]uint64, error) {
+	return maps.Collect(maps.All(c.leftOut)), c.err
+}
 
 func (c *counters) losses(t *testing.T) *Losses {
 	return &Losses{Ring: c, Shares: c, File: t.TempDir() + "/told"}
@@ -74,6 +77,8 @@ func TestTheNextAgentTellsTheLossesOfTheTimeWithoutOne(t *testing.T) {
 	kernel.lost = 2
 	require.Equal(t, byEndpoint{0: 2}, restart())
 
-	require.NoError(t, os.WriteFile(l.File, []byte(`{"lost":1,"leftOut":7}`), 0o600))
-	require.Empty(t, restart(), "a damaged file invents no loss")
+	for _, damaged := range []string{`{"lost":1,"leftOut":7}`, "{}", "null"} {
+		require.NoError(t, os.WriteFile(l.File, []byte(damaged), 0o600))
+		require.Empty(t, restart(), "%s invents a loss", damaged)
+	}
 }
