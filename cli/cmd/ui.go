@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -123,6 +124,7 @@ func (o uiOptions) diff(id string, draft []byte) (string, error) {
 	var text strings.Builder
 	fmt.Fprintf(&text, "Compared with the pods and policies in %s.\n\n", o.folder)
 	err = render.DiffText(&text, d)
-	changes, _, _ := strings.Cut(text.String(), "\n### ") // the summary in Markdown repeats them
+	changes, _, _ := strings.Cut(text.String(), "\n### ")                              // the summary in Markdown repeats them
+	changes = regexp.MustCompile(`(?m)^ .* --context\n`).ReplaceAllString(changes, "") // advice for the command line
 	return strings.ReplaceAll(changes, o.folder+"/", ""), err
 }

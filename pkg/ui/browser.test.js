@@ -78,6 +78,7 @@ const steps = {
     await click(".denials a", "shop/api → rates.example.com");
     await see("aside .badge", "denied");
     await see("aside", /GET \S*\/admin 403/);
+    await see("aside h3", "no HTTP rule of egress[1] matches");
     await audit("request");
   },
 
@@ -106,6 +107,7 @@ const steps = {
     await find("textarea").fill(yaml.replace("app: scanner", "app: other"));
     await click("button", "my edit");
     await see(".diff .notice", "ops/scanner ->");
+    assert.doesNotMatch(await find(".diff").innerText(), /--context/);
     await audit("policies");
   },
 
@@ -157,6 +159,15 @@ const steps = {
     await find("nav a", "Flows").press("Enter");
     await filter("--from scanner --verdict deny");
     await see("[role=row]", "shop/operators ingressDeny[0]");
+  },
+
+  async "the table puts a late flow in its place, but not after a step of the clock"() {
+    const times = ["10:00:00.1", "10:00:00.3", "10:00:00.2", "09:00:00"];
+    const lines = times.map((t, i) => JSON.stringify({ type: "node", time: `2020-01-01T${t}Z`, text: `line ${i}` }) + "\n");
+    await page.route("**/api/stream*", (call) => call.fulfill({ body: lines.join("") }));
+    await filter("--port 1");
+    await see("[role=rowgroup]", /line 3.*line 1.*line 2.*line 0/);
+    await page.unrouteAll();
   },
 
   async "the map shows loops, many ports and missing nodes"() {

@@ -6,6 +6,15 @@ import { cause, notice, Outcome, peer, port, time, traffic } from "./event.js";
 const maxLines = 5000;
 const rowHeight = 28; // as in style.css
 
+// insert adds a line by its time, because the proxy and the kernel report with different delays. It looks back
+// only a little, so that new flows stay on top after a step of the clock.
+function insert(lines, text) {
+  const at = Date.parse(/"time":"([^"]+)"/.exec(text)?.[1]);
+  let i = lines.length;
+  while (i > Math.max(0, lines.length - 100) && lines[i - 1].at > at && lines[i - 1].at < at + 1000) i--;
+  lines.splice(i, 0, { at, text });
+}
+
 // follow keeps stream.lines and stream.error current. After a break it starts again from the history.
 async function follow(stream, filter, signal) {
   while (!signal.aborted) {
@@ -16,7 +25,7 @@ async function follow(stream, filter, signal) {
         const lines = (rest + chunk.value).split("\n");
         rest = lines.pop();
         stream.seen += lines.length;
-        stream.lines.push(...lines.slice(-maxLines));
+        for (const line of lines.slice(-maxLines)) insert(stream.lines, line);
         if (stream.lines.length > 1.5 * maxLines) stream.lines = stream.lines.slice(-maxLines);
       }
       stream.error = "The stream of flows has ended; connecting again.";
@@ -35,7 +44,7 @@ function useStream(filter) {
     const end = new AbortController();
     follow(stream, filter, end.signal);
     const changed = (old) => old.seen != stream.seen || old.error != stream.error;
-    const timer = setInterval(() => show((old) => (changed(old) ? { ...stream, lines: stream.lines.slice(-maxLines).reverse() } : old)), 250);
+    const timer = setInterval(() => show((old) => (changed(old) ? { ...stream, lines: stream.lines.slice(-maxLines).map((l) => l.text).reverse() } : old)), 250);
     return () => {
       end.abort();
       clearInterval(timer);

@@ -25,8 +25,10 @@ function Place({ file, line }) {
 function Rule({ rule, event: e }) {
   const [p] = rule.policies;
   const verb = e.closed ? "Decided" : e.outcome == "dropped" || e.outcome == "audit" ? "Denied" : "Allowed";
+  const name = `${rule.section}[${rule.index}]`;
+  const unmatched = verb == "Denied" && e.l7 && (e.l7.protocol == "DNS" ? "DNS" : "HTTP"); // such rules only allow
   if (rule.kind == "policy") return html`
-    <h3>${verb} by the rule ${rule.section}[${rule.index}]</h3>
+    <h3>${unmatched ? `Denied, because no ${unmatched} rule of ${name} matches` : `${verb} by the rule ${name}`}</h3>
     <div class="card"><${PolicyLink} policy=${p} /><${Place} file=${p.file} line=${rule.line || p.line} /><${Yaml} policy=${p} line=${rule.line} /></div>`;
   if (rule.kind != "default-deny" || e.closed) return html`<h3>${verb} without a rule</h3><p>${rule.text}</p>`;
   return html`
