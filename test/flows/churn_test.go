@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -102,13 +103,22 @@ func (r *recording) add(e gen.Event) error {
 	return json.NewEncoder(&r.lines).Encode(e)
 }
 
+// childrenCPU is the CPU time of the commands that have ended.
+func childrenCPU() time.Duration {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_CHILDREN, &u) // cannot fail with these arguments
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
 // replayChurn judges the recording with and without closing, and logs the time.
 func (s *site) replayChurn(t *testing.T, r *recording) {
 	file := t.TempDir() + "/flows.jsonl"
 	require.NoError(t, os.WriteFile(file, r.lines.Bytes(), 0o600))
 	args, began := "policy diff -o json --replay "+file+folders(t, policies, closing+policies), time.Now()
+	cpu := childrenCPU()
 	out := s.weir(t, 1, args)
-	t.Logf("replayed %d recorded flows (%d MB) in %.2f s; the aim is 5 s", len(r.seen), r.lines.Len()/1e6, time.Since(began).Seconds())
+	t.Logf("replayed %d recorded flows (%d MB) in %.2f s, with %.2f s of CPU; the aim is 5 s",
+		len(r.seen), r.lines.Len()/1e6, time.Since(began).Seconds(), (childrenCPU() - cpu).Seconds())
 
 	var result replay.Result
 	require.NoError(t, json.Unmarshal([]byte(out), &result))
