@@ -312,7 +312,7 @@ func TestN54AFloodHidesNoOtherVerdict(t *testing.T) {
 		defer mu.Unlock()
 		return len(told)
 	}
-	soon(t, fmt.Sprintf("all %d verdicts beside a flood of %d packets", verdicts, sent), func() bool { return all() >= verdicts })
+	b.Eventually(fmt.Sprintf("all %d verdicts beside a flood of %d packets", verdicts, sent), func() bool { return all() >= verdicts })
 	cancel()
 	<-monitored
 	for n := range verdicts {
