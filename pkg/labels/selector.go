@@ -2,6 +2,7 @@ package labels
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,16 +75,17 @@ func NewSelector(rs ...Requirement) Selector {
 	if len(out) == 0 {
 		return Selector{}
 	}
-	var b strings.Builder
+	key := make([]byte, 0, 256)
 	for _, r := range out {
-		b.WriteString(escapeName(r.Source) + ":" + escapeName(r.Key) + "=" + r.Operator.String())
+		key = append(append(key, escapeName(r.Source)...), ':')
+		key = append(append(key, escapeName(r.Key)...), '=')
+		key = append(key, r.Operator.String()...)
 		for _, v := range r.Values {
-			b.WriteByte(':')
-			b.WriteString(escapeName(v))
+			key = append(append(key, ':'), escapeName(v)...)
 		}
-		b.WriteByte(';')
+		key = append(key, ';')
 	}
-	return Selector{requirements: out, key: b.String()}
+	return Selector{requirements: out, key: string(key)}
 }
 
 // Equals returns a selector for one label.
@@ -144,6 +146,9 @@ func (s Selector) Requirements() []Requirement {
 	}
 	return out
 }
+
+// All yields the requirements in canonical order, without a copy; their values are not to be changed.
+func (s Selector) All() iter.Seq[Requirement] { return slices.Values(s.requirements) }
 
 // IsEmpty reports whether the selector matches everything because it demands nothing.
 func (s Selector) IsEmpty() bool { return len(s.requirements) == 0 }

@@ -24,7 +24,7 @@ type Object struct {
 	// *api.CiliumClusterwideNetworkPolicy, *npapi.ClusterNetworkPolicy or *AdminPolicy.
 	Value any
 
-	lines lines
+	lines *lines
 }
 
 // dialects are the kinds that Translate understands.
@@ -115,7 +115,7 @@ func (d Document) Policy() (Object, error) {
 // NewObject wraps a policy object that did not come from a text.
 func NewObject(v any) (Object, error) { return newObject(v, "", "", nil) }
 
-func newObject(v any, file, defaultNamespace string, where lines) (Object, error) {
+func newObject(v any, file, defaultNamespace string, where *lines) (Object, error) {
 	o := Object{Value: v, lines: where, Resource: types.Resource{File: file, Line: where.of("")}}
 	switch p := v.(type) {
 	case *networkingv1.NetworkPolicy:

@@ -200,10 +200,7 @@ func (d Document) problem(line int, path, problem string) *FieldError {
 // and doubled fields and values of the wrong type are errors, all of them
 // reported at once. A status is skipped where the type has none.
 func (d Document) Decode(into any) error {
-	_, err := d.decodeTo(into, false, nil)
-	if err != nil {
-		_, err = d.decode(into, false) // only an error needs the lines
-	}
+	_, err := d.decode(into, false)
 	return err
 }
 
@@ -215,7 +212,7 @@ func DecodeFile(data []byte, file string, into any) (lineOf func(path string) in
 		return nil, &FieldError{File: file, Line: line, Problem: problem}
 	}
 	if len(root.Content) == 0 {
-		return lines(nil).of, nil
+		return (*lines)(nil).of, nil
 	}
 	return Document{File: file, Line: root.Line, node: root.Content[0]}.DecodeLined(into)
 }

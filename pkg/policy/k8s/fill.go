@@ -19,7 +19,22 @@ type jsonField struct {
 	name   string
 	value  any
 	member *member // nil in a map
+	line   int
 }
+
+// jsonList is the JSON form of a typed list. Its fields have no names.
+type jsonList []jsonField
+
+func (l jsonList) values() []any {
+	out := make([]any, len(l))
+	for i, f := range l {
+		out[i] = f.value
+	}
+	return out
+}
+
+// MarshalJSON writes the values as one list.
+func (l jsonList) MarshalJSON() ([]byte, error) { return json.Marshal(l.values()) }
 
 func (o jsonObject) asMap() map[string]any {
 	m := make(map[string]any, len(o))
@@ -46,7 +61,7 @@ func fill(into, tree any) error {
 // and leaves all other values to fill.
 func assign(v reflect.Value, tree any) bool {
 	object, isObject := tree.(jsonObject)
-	list, isList := tree.([]any)
+	list, isList := tree.(jsonList)
 	text, isText := tree.(string)
 	number, isInt := tree.(int64)
 	switch {
@@ -68,7 +83,7 @@ func assign(v reflect.Value, tree any) bool {
 	case isList && v.Kind() == reflect.Slice && v.IsNil():
 		v.Set(reflect.MakeSlice(v.Type(), len(list), len(list)))
 		for i, item := range list {
-			if !assign(v.Index(i), item) {
+			if !assign(v.Index(i), item.value) {
 				return false
 			}
 		}
@@ -110,7 +125,7 @@ var shapes sync.Map
 
 // readsItself reports whether a type decodes its own JSON.
 func readsItself(t reflect.Type) bool {
-	return t != reflect.TypeFor[string]() && shapeOf(t).readsItself // the most common type needs no look-up
+	return (t.Kind() == reflect.Struct || t.PkgPath() != "") && shapeOf(t).readsItself // other types have no methods
 }
 
 // shapeOf returns the shape of a type; not to be changed.

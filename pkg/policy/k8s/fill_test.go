@@ -36,22 +36,22 @@ func drawTree(t *rapid.T, of reflect.Type) any {
 	case kind == reflect.Bool:
 		return n%2 == 0
 	case kind == reflect.Slice:
-		list := []any{}
+		list := jsonList{}
 		for range n % 3 {
-			list = append(list, drawTree(t, of.Elem()))
+			list = append(list, jsonField{value: drawTree(t, of.Elem())})
 		}
 		return list
 	case kind == reflect.Map:
 		object := jsonObject{}
 		for range n % 3 {
-			object = append(object, jsonField{rapid.String().Draw(t, "key"), drawTree(t, of.Elem()), nil})
+			object = append(object, jsonField{rapid.String().Draw(t, "key"), drawTree(t, of.Elem()), nil, 0})
 		}
 		return object
 	case kind == reflect.Struct:
 		object, fields := jsonObject{}, shapeOf(of).fields
 		for _, name := range slices.Sorted(maps.Keys(fields)) {
 			if rapid.Bool().Draw(t, name) {
-				object = append(object, jsonField{name, drawTree(t, fields[name].typ), fields[name]})
+				object = append(object, jsonField{name, drawTree(t, fields[name].typ), fields[name], 0})
 			}
 		}
 		return object

@@ -102,7 +102,7 @@ func fuzzDialect(f *testing.F, frame func(string) string, seeds ...string) {
 			if fieldErrors(t, err, "f", lineCount(text)); err != nil {
 				continue
 			}
-			c := &checker{doc: d, lines: lines{}, left: maxValues, text: maxText}
+			c := &checker{doc: d, left: maxValues, text: maxText}
 			tree := c.value(d.node, reflect.TypeOf(o.Value).Elem(), "", 0)
 			again, err := json.Marshal(tree)
 			if err != nil {

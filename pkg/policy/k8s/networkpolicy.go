@@ -91,9 +91,11 @@ func (t *translator) peers(ps []networkingv1.NetworkPolicyPeer, path string) []t
 // podPeer translates pod and namespace selectors. The result always asks for a namespace,
 // so it never matches a node or a host outside the cluster (B16).
 func (t *translator) podPeer(p networkingv1.NetworkPolicyPeer, path string) types.Peer {
-	rs := []labels.Requirement{inNamespace(t.object.Namespace)}
+	rs := make([]labels.Requirement, 0, 8)
 	if p.NamespaceSelector != nil {
-		rs = append(t.requirements(p.NamespaceSelector, path+".namespaceSelector", namespaceKey), inSomeNamespace())
+		rs = append(append(rs, t.requirements(p.NamespaceSelector, path+".namespaceSelector", namespaceKey)...), inSomeNamespace())
+	} else {
+		rs = append(rs, inNamespace(t.object.Namespace))
 	}
 	if p.PodSelector != nil {
 		rs = append(rs, t.requirements(p.PodSelector, path+".podSelector", podKey)...)

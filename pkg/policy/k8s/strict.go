@@ -27,32 +27,12 @@ const (
 	maxNesting = 64
 )
 
-// lines holds the line of every field of an object, by path.
-type lines map[string]int
-
-func (l lines) note(path string, line int) {
-	if l != nil {
-		l[path] = line
-	}
-}
-
-// of returns the line of the path, or of the nearest field around it.
-func (l lines) of(path string) int {
-	for path != "" {
-		if n, ok := l[path]; ok {
-			return n
-		}
-		path = path[:max(strings.LastIndexAny(path, ".["), 0)]
-	}
-	return l[""]
-}
-
 // checker walks through a document and the Go type that it must fill, and makes the JSON
 // form of the document. It uses the types of the YAML text, so that an unquoted yes never
 // becomes "true".
 type checker struct {
 	doc       Document
-	lines     lines
+	paths     bool // paths are complete; otherwise they end after the first field
 	errs      []error
 	left      int  // values that may still be visited
 	text      int  // bytes that they may still have
@@ -60,35 +40,38 @@ type checker struct {
 }
 
 // decode does the work of Decode, and also returns the line of each field.
-func (d Document) decode(into any, nullError bool) (lines, error) {
-	return d.decodeTo(into, nullError, lines{"": d.Line})
-}
-
-// decodeTo notes the line of each field in where, unless that is nil.
-func (d Document) decodeTo(into any, nullError bool, where lines) (lines, error) {
-	c := &checker{doc: d, lines: where, left: maxValues, text: maxText, nullError: nullError}
+func (d Document) decode(into any, nullError bool) (*lines, error) {
 	t := reflect.TypeOf(into)
 	if t == nil || t.Kind() != reflect.Pointer || t.Elem().Kind() != reflect.Struct {
 		return nil, fmt.Errorf("decode %s: the target is %v, not a pointer to a struct", d.Kind, t)
 	}
-	tree := c.value(d.node, t.Elem(), "", 0)
-	if c.left < 0 || c.text < 0 {
-		c.fail(d.node, "", "has more than %d values, or values with more than %d bytes (counting aliases); split it", maxValues, maxText)
+	tree, err := d.check(t.Elem(), nullError, false)
+	if err != nil { // only an error needs the paths
+		_, err = d.check(t.Elem(), nullError, true)
+		return nil, err
 	}
-	if len(c.errs) > 0 {
-		return nil, errors.Join(c.errs...)
-	}
+	where := &lines{value: tree, line: d.Line}
 	if assign(reflect.ValueOf(into).Elem(), tree) {
-		return c.lines, nil
+		return where, nil
 	}
 	if err := fill(into, tree); err != nil { // package json names the field
 		path := "" // the checker found no problem, but the type cannot read the object
 		if wrong := (*json.UnmarshalTypeError)(nil); errors.As(err, &wrong) {
 			path = wrong.Field
 		}
-		return nil, d.problem(c.lines.of(path), path, "does not have the form of its kind; compare its fields with the API documentation of "+clip(d.Kind))
+		return nil, d.problem(where.of(path), path, "does not have the form of its kind; compare its fields with the API documentation of "+clip(d.Kind))
 	}
-	return c.lines, nil
+	return where, nil
+}
+
+// check returns the JSON form of the document for a type.
+func (d Document) check(t reflect.Type, nullError, paths bool) (any, error) {
+	c := &checker{doc: d, paths: paths, left: maxValues, text: maxText, nullError: nullError}
+	tree := c.value(d.node, t, "", 0)
+	if c.left < 0 || c.text < 0 {
+		c.fail(d.node, "", "has more than %d values, or values with more than %d bytes (counting aliases); split it", maxValues, maxText)
+	}
+	return tree, errors.Join(c.errs...)
 }
 
 func (c *checker) fail(n *yaml.Node, path, format string, args ...any) {
@@ -208,8 +191,8 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 			c.fail(key, path, "has %s as a key; use the name of a field", describe(key))
 			continue
 		}
-		field := key.Value // a walk without lines is repeated if it fails, so it needs no paths
-		if c.lines != nil {
+		field := path
+		if c.paths || path == "" {
 			field = join(path, key.Value)
 		}
 		ft, to := t, known[key.Value]
@@ -233,10 +216,8 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		seen[key.Value] = i
 		if t == nil { // a value of any form: the line of the whole value is enough
 			field = path
-		} else {
-			c.lines.note(field, key.Line)
 		}
-		out = append(out, jsonField{key.Value, c.value(val, ft, field, depth+1), to})
+		out = append(out, jsonField{key.Value, c.value(val, ft, field, depth+1), to, key.Line})
 	}
 	if t == nil { // package json would scan a nested jsonObject once per level
 		return out.asMap()
@@ -319,18 +300,20 @@ func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int)
 	if t != nil {
 		et = t.Elem()
 	}
-	out := make([]any, 0, len(n.Content))
+	out := make(jsonList, 0, len(n.Content))
 	for i, item := range n.Content {
 		p := path
-		if t != nil && c.lines != nil {
+		if t != nil && c.paths {
 			p = element(path, i)
-			c.lines.note(p, item.Line)
 		}
 		if isNull(item) {
 			c.fail(item, p, "is null; remove the element, or give it a value")
 			continue
 		}
-		out = append(out, c.value(item, et, p, depth+1))
+		out = append(out, jsonField{value: c.value(item, et, p, depth+1), line: item.Line})
+	}
+	if t == nil { // as in mapping
+		return out.values()
 	}
 	return out
 }
