@@ -22,8 +22,12 @@ type Match struct {
 // direction. The first one decides; the others follow, strongest first. prefixID
 // is 0 if the peer's address has no prefix identity.
 func (sp *SelectorPolicy) Matching(x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, proto wtypes.Proto, dport uint16) []Match {
-	d := sp.Direction(dir)
-	out := make([]Match, 0, 2) // usually one rule and the default
+	return sp.MatchingIn(make([]Match, 0, 2), x, dir, id, prefixID, proto, dport) // usually one rule and the default
+}
+
+// MatchingIn does the same as Matching, but overwrites the memory of an earlier result.
+func (sp *SelectorPolicy) MatchingIn(earlier []Match, x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, proto wtypes.Proto, dport uint16) []Match {
+	d, out := sp.Direction(dir), earlier[:0]
 	packet := portKey{proto, dport, 16}
 	for i := range d.Rules {
 		r := &d.Rules[i]

@@ -124,8 +124,14 @@ func Resolve(s Subject, policies []*types.Policy, mode types.Mode, numberOf func
 		if mode == types.ModeNever {
 			continue
 		}
+		var more [2]int // a rule is large, so each list grows only once
 		for i := range p.Rules {
-			d := sp.Direction(p.Rules[i].Direction)
+			more[p.Rules[i].Direction]++
+		}
+		for i := range p.Rules {
+			dir := p.Rules[i].Direction
+			d := sp.Direction(dir)
+			d.Rules, more[dir] = slices.Grow(d.Rules, more[dir]), 0
 			d.Rules = append(d.Rules, ResolvedRule{Rule: p.Rules[i]})
 		}
 	}

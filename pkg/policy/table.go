@@ -155,7 +155,7 @@ func anchors(p types.Peer) [][]byte {
 	}
 	const worst = 1 << 30
 	best, cost := [][]byte{[]byte(termNone)}, worst
-	for _, r := range p.Labels.Requirements() {
+	for r := range p.Labels.All() {
 		switch c := commonness(r.Key); {
 		case r.Operator == labels.In && c+len(r.Values) < cost:
 			best, cost = nil, c+len(r.Values)
@@ -216,7 +216,7 @@ func demanded(x *Index, p types.Peer) (out []part.Iterator[run]) {
 	if p.Labels == nil {
 		return nil
 	}
-	for _, r := range p.Labels.Requirements() {
+	for r := range p.Labels.All() {
 		if r.Operator == labels.In && len(r.Values) == 1 {
 			out = append(out, tablesOf(x).terms.Prefix(valueTerm(r.Key, r.Values[0])))
 		}

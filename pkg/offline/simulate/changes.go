@@ -92,6 +92,9 @@ type entryKey struct {
 
 func (e *entry) addRules(rules [2][]int) {
 	for i, list := range rules {
+		if slices.Equal(list, e.rules[i]) { // destinations often have the same rules
+			continue
+		}
 		for _, n := range list {
 			if k := len(e.rules[i]); k > 0 && e.rules[i][k-1] < n { // sources mostly come in the order of their rules
 				e.rules[i] = append(e.rules[i], n)

@@ -84,6 +84,7 @@ type classifier struct {
 	ruleSets  map[[2]int][2]*ruleSet           // by governing and named ports
 	classes   map[string]*class
 	hasL7     bool                 // a rule has an L7 part
+	matches   []policy.Match       // memory for judge
 	last      [families]classified // the next pod is often a replica
 }
 
@@ -228,8 +229,8 @@ func (c *classifier) classify(e End) *class {
 	return out
 }
 
-// govern fills governing, and resolves each list of policies for its first pod. It uses neither
-// words nor selectors, so it can run while they are numbered.
+// govern fills governing and inhabited, and resolves each list of policies for its first pod. It uses
+// neither words nor selectors, so it can run while they are numbered.
 func (c *classifier) govern() {
 	place, lists := make(map[*types.Policy]int, len(c.world.Policies)), dictionary{}
 	for i, p := range c.world.Policies {
@@ -244,7 +245,7 @@ func (c *classifier) govern() {
 		list := []int{bit(e.Labels.HasReserved(labels.NameInit))} // isolated without a policy
 		for _, p := range c.subjects.of(e.Labels) {
 			if p.Subject.Matches(e.Labels) {
-				list = append(list, place[p])
+				list, c.inhabited[p.Subject.Key()] = append(list, place[p]), true
 			}
 		}
 		if c.governing[e.Identity] = lists.of(string(appendInts(nil, list...))); len(lists) > known {

@@ -16,11 +16,12 @@ import (
 
 // Cluster is a World with numbers.
 type Cluster struct {
-	Index    *policy.Index         // knows every identity and every pod's named ports
+	Index    *policy.Index         // knows every identity and its named ports; see indexPods
 	Prefixes map[netip.Prefix]bool // what the policies name; true: a block that matches pods
 
 	world    World
 	numbers  *Numbers
+	who      []identity.NumericIdentity                // of each pod of the world
 	lengths  [129]bool                                 // of Prefixes
 	inside   map[netip.Prefix]identity.NumericIdentity // of the Prefixes that match pods
 	ends     map[netip.Addr]*End
@@ -29,6 +30,7 @@ type Cluster struct {
 	policies map[string]*policy.SelectorPolicy
 	subjects *subjects
 	selected bool // see selectPeers
+	allPods  bool // see indexAllPods
 	states   map[string]policy.MapState
 	shared   map[string]policy.MapState // by stateKey
 	rules    map[string]types.RuleID    // by RuleRef.Key
@@ -44,11 +46,10 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		world: w, numbers: cmp.Or(n, &Numbers{}), inside: map[netip.Prefix]identity.NumericIdentity{},
 		ends: make(map[netip.Addr]*End, 2*len(w.Pods)), byName: make(map[string][]End, len(w.Pods)), hostPods: map[string][]End{},
 		policies: map[string]*policy.SelectorPolicy{}, states: map[string]policy.MapState{}, shared: map[string]policy.MapState{},
-		subjects: newSubjects(w.Policies), rules: map[string]types.RuleID{},
+		subjects: newSubjects(w.Policies), rules: make(map[string]types.RuleID, 4*len(w.Policies)),
 	}
 	c.nameSelectors = types.NameSelectors(w.Policies)
 	ids := identity.ReservedIdentities()
-	pods := make(map[netip.Addr]policy.Pod, 2*len(w.Pods))
 	who := make([]identity.NumericIdentity, len(w.Pods))
 	for i, p := range w.Pods {
 		if i > 0 && p.Labels.Equal(w.Pods[i-1].Labels) {
@@ -57,12 +58,9 @@ func New(w World, n *Numbers) (*Cluster, error) {
 			who[i] = c.numbers.Of(p.Labels)
 			ids[who[i]] = p.Labels
 		}
-		for _, a := range p.Addrs {
-			pods[a.Unmap()] = policy.Pod{Identity: who[i], NamedPorts: p.NamedPorts}
-		}
 	}
-	c.Index, _ = policy.NewIndex(ids).Apply(policy.Events{Pods: pods})
-	c.Prefixes = policy.Prefixes(w.Policies, c.Index)
+	c.Index, c.who = policy.NewIndex(ids), who
+	c.indexPods()
 	where := identity.IdentityMap{}
 	for p, matchesPods := range c.Prefixes {
 		c.lengths[p.Bits()] = true
@@ -244,8 +242,10 @@ func (c *Cluster) Explain(from, to End, proto wtypes.Proto, port uint16) explain
 	return explain.Explain(c.Index, q)
 }
 
-// Question returns the two ends as they see each other, without protocol and port.
+// Question returns the two ends as they see each other, without protocol and port. It may
+// replace Index.
 func (c *Cluster) Question(from, to End) explain.Question {
+	c.indexAllPods() // an explanation tries other labels for single pods
 	return explain.Question{From: c.peer(Seen(from, to.Node)), To: c.peer(Seen(to, from.Node)), Policies: c.world.Policies}
 }
 

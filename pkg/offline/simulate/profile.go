@@ -128,26 +128,32 @@ func (s *ruleSet) judge(peer *class) *profile {
 	if s.dir == types.Ingress {
 		named = s.policy.Subject.NamedPorts
 	}
-	var cuts []portKey
+	cuts, singled := make([]portKey, 0, 16), PortSet{make([]portRange, 0, 8)} // not sorted
 	for _, use := range s.selectors {
 		if slices.Contains(peer.selectors, use.selector) {
 			for _, port := range use.ports {
 				r := rangeOf(port, named)
-				cuts = append(cuts, r.first, r.end)
+				cuts, singled.ranges = append(cuts, r.first, r.end), append(singled.ranges, r)
 			}
 		}
 	}
 	p := &profile{steps: make([]step, 0, len(cuts)+1)}
-	var shape []int
+	shape := make([]int, 0, 16)
 	for r := range cutAt(cuts) {
-		matches := s.policy.Matching(s.c.Index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
-		next := step{r, matches[0].Entry.Verdict, matches[0].Entry.Rule, s.limit(matches)}
+		var next step
+		if r.first == otherPorts || singled.overlaps(r) {
+			matches := s.policy.MatchingIn(s.c.matches, s.c.Index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
+			next, s.c.matches = step{r, matches[0].Entry.Verdict, matches[0].Entry.Rule, s.limit(matches)}, matches
+		} else { // like the other ports that no rule names
+			next = p.steps[0]
+			next.portRange = r
+		}
 		if n := len(p.steps); n == 0 || p.steps[n-1].outcome() != next.outcome() {
 			shape = append(shape, int(r.first), next.outcome())
 		}
 		p.steps = append(p.steps, next)
 	}
-	p.shape = s.c.words.of(string(appendInts(nil, shape...)))
+	p.shape = s.c.words.of(string(appendInts(make([]byte, 0, 64), shape...)))
 	return p
 }
 

@@ -91,6 +91,22 @@ func TestPodsThatAreGovernedAlikeShareOneMapState(t *testing.T) {
 	require.Equal(t, alone, one)
 }
 
+func TestTheIndexHoldsEveryAddressOnlyIfAnAnswerNeedsIt(t *testing.T) {
+	s := town(1)
+	c := build(t, s)
+	require.Equal(t, 10, c.Index.PodCount(), "one address of each identity")
+	c.Question(c.byName["ns-0/0"][0], c.byName["ns-0/1"][0])
+	require.Equal(t, 20, c.Index.PodCount())
+
+	s.Pods[1].Labels, s.Pods[1].Ports = s.Pods[0].Labels, nil
+	require.Equal(t, 20, build(t, s).Index.PodCount(), "two pods of an identity disagree on a port")
+
+	s = town(1)
+	s.Policies[0].Rules = []types.Rule{{Direction: types.Egress, Verdict: types.Allow,
+		Peers: []types.Peer{{CIDR: &types.CIDRPeer{Prefix: pool6, Pods: true}}}, Ports: []types.Port{{Name: "web", Proto: wtypes.ProtoTCP}}}}
+	require.Len(t, build(t, s).Prefixes, 1+10, "each pod in the block has a prefix of its own")
+}
+
 func TestPodsThatAreGovernedAlikeShareARow(t *testing.T) {
 	s := town(2)
 	tables, err := build(t, s).Tables(Query{}, s.Ports())

@@ -25,7 +25,7 @@ func newSubjects(policies []*types.Policy) *subjects {
 	values := map[string]map[string]bool{} // by key
 	demanded := make([][]labels.Requirement, len(policies))
 	for i, p := range policies {
-		for _, r := range p.Subject.Requirements() {
+		for r := range p.Subject.All() {
 			if r.Operator != labels.In {
 				continue
 			}

@@ -59,7 +59,7 @@ func eachClause(p *types.Policy, visit func(clause, types.Peer)) {
 // unmatched lists the policies with a clause that only one cluster has, and whose subject or
 // peer matches no pod there.
 func (d *differ) unmatched() {
-	in := map[clause]uint8{} // a bit per cluster
+	in := make(map[clause]uint8, 8*len(d.clusters[1].world.Policies)) // a bit per cluster
 	for i, c := range d.clusters {
 		for _, p := range c.world.Policies {
 			eachClause(p, func(cl clause, _ types.Peer) { in[cl] |= 1 << i })
@@ -101,7 +101,7 @@ func (c *classifier) hasPeer(peer types.Peer, namespace string) bool {
 	if peer.Labels == nil || peer.Name != "" || policy.IsWildcard(peer) {
 		return true
 	}
-	for _, r := range peer.Labels.Requirements() {
+	for r := range peer.Labels.All() {
 		if r.Source == labels.SourceReserved {
 			return true
 		}
