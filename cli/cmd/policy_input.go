@@ -26,14 +26,14 @@ type input struct {
 	contexts  contexts
 
 	command *cobra.Command
-	cache   filesource.Cache
-	text    []byte          // of the standard input, once it has been read
-	told    map[string]bool // warnings that have been printed
+	cache   *filesource.Cache // nil for a command that reads each text once
+	text    []byte            // of the standard input, once it has been read
+	told    map[string]bool   // warnings that have been printed
 }
 
 // flags adds them to a command.
 func (in *input) flags(c *cobra.Command) *cobra.Command {
-	in.command, in.namespace, in.told = c, "default", map[string]bool{}
+	in.command, in.namespace, in.told, in.cache = c, "default", map[string]bool{}, &filesource.Cache{}
 	c.Flags().VarP(&in.namespace, "namespace", "n", "namespace for objects without metadata.namespace")
 	c.Flags().BoolVar(&in.replicas, "replicas", false, "derive as many pods from a workload as it has replicas, instead of one")
 	c.Flags().StringSliceVar(&in.skipKinds, "skip-kind", nil, "skip the objects of an unsupported `KIND`, such as PodSecurityPolicy, instead of refusing them")
@@ -58,7 +58,7 @@ func (n *namespaceFlag) Set(name string) error {
 // options adds the flags to the options of the reader.
 func (in *input) options(o filesource.Options) filesource.Options {
 	o.Offline, o.Namespace, o.Replicas, o.SkipKinds, o.Stdin = true, string(in.namespace), in.replicas, in.skipKinds, in.stdin
-	o.Cache = &in.cache
+	o.Cache = in.cache
 	return o
 }
 

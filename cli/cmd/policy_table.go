@@ -31,6 +31,7 @@ func (a *app) policyTable() *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			defer collectLess()()
 			a.progress.step("reading")
+			o.cache = nil
 			f, err := o.read(folderArg(args))
 			if err != nil {
 				return err

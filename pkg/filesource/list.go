@@ -1,6 +1,7 @@
 package filesource
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -182,12 +183,14 @@ func readFile(name string, limit int64, before func(*os.File) bool) (text []byte
 		return nil, false, err
 	}
 	defer f.Close()
-	if err := regular(f.Stat()); err != nil {
+	info, err := f.Stat()
+	if err := regular(info, err); err != nil {
 		return nil, false, refuse(name, err)
 	}
 	is = before(f)
-	text, err = io.ReadAll(io.LimitReader(f, limit+1)) // the caller refuses a longer text
-	return text, is, err
+	all := bytes.NewBuffer(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead))
+	_, err = all.ReadFrom(io.LimitReader(f, limit+1)) // the caller refuses a longer text
+	return all.Bytes(), is, err
 }
 
 func regular(info fs.FileInfo, err error) error {
