@@ -9,11 +9,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 var (
-	weir = flag.String("weir", "../../../bin/weir", "the binary to measure")
-	keep = flag.String("keep", "", "write the folders here and keep them")
+	weir   = flag.String("weir", "../../../bin/weir", "the binary to measure")
+	former = flag.String("former", "", "an older binary, with which the runs on 5,000 policies are compared")
+	keep   = flag.String("keep", "", "write the folders here and keep them")
 )
 
 const appsPerNamespace = 20
@@ -114,12 +116,12 @@ func BenchmarkCommands(b *testing.B) {
 		root = b.TempDir()
 	}
 	for _, size := range []struct {
-		name, template string
-		apps           int
-		commands       []string
+		name, template, former string
+		apps                   int
+		commands               []string
 	}{
-		{"500", workload, 500, []string{"table base", "table base -o svg", "table base -o html", "table base -o json", "diff base one", "diff base all", "diff base none"}},
-		{"5000", fmt.Sprintf(strings.Repeat(pod, 4), 0, 1, 2, 3), 5000, []string{"table base --pod app-7-0", "diff base one", "diff base all"}},
+		{"500", workload, "", 500, []string{"table base", "table base -o svg", "table base -o html", "table base -o json", "diff base one", "diff base all", "diff base none"}},
+		{"5000", fmt.Sprintf(strings.Repeat(pod, 4), 0, 1, 2, 3), *former, 5000, []string{"table base --pod app-7-0", "diff base one", "diff base all"}},
 	} {
 		dir := filepath.Join(root, size.name)
 		for _, version := range []string{"base", "one", "all", "none"} {
@@ -128,13 +130,17 @@ func BenchmarkCommands(b *testing.B) {
 			}
 		}
 		for _, command := range size.commands {
-			b.Run(size.name+"/"+command, func(b *testing.B) { measure(b, dir, command) })
+			b.Run(size.name+"/"+command, func(b *testing.B) { measure(b, dir, command, size.former) })
 		}
 	}
 }
 
-func measure(b *testing.B, dir, command string) {
-	binary, err := filepath.Abs(*weir)
+// cost is what runs of a command have used.
+type cost struct{ seconds, cpuSeconds, megabytes float64 }
+
+// run runs the command once, and adds its cost.
+func (sum *cost) run(b *testing.B, binary, dir, command string) {
+	binary, err := filepath.Abs(binary)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -142,16 +148,32 @@ func measure(b *testing.B, dir, command string) {
 	if strings.HasPrefix(command, "diff") {
 		want = 1
 	}
-	var seconds, megabytes float64
-	for b.Loop() {
-		c := exec.CommandContext(b.Context(), binary, strings.Fields("policy "+command)...)
-		c.Dir, c.Stderr = dir, os.Stderr
-		if err := c.Run(); c.ProcessState.ExitCode() != want {
-			b.Fatalf("the exit code is not %d: %v", want, err)
-		}
-		seconds += (c.ProcessState.UserTime() + c.ProcessState.SystemTime()).Seconds()
-		megabytes = max(megabytes, float64(c.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)*1024/1e6)
+	c, start := exec.CommandContext(b.Context(), binary, strings.Fields("policy "+command)...), time.Now()
+	c.Dir, c.Stderr = dir, os.Stderr
+	if err := c.Run(); c.ProcessState.ExitCode() != want {
+		b.Fatalf("the exit code of %s is not %d: %v", binary, want, err)
 	}
-	b.ReportMetric(seconds/float64(b.N), "CPU-s/op")
-	b.ReportMetric(megabytes, "MB")
+	sum.seconds += time.Since(start).Seconds()
+	sum.cpuSeconds += (c.ProcessState.UserTime() + c.ProcessState.SystemTime()).Seconds()
+	sum.megabytes = max(sum.megabytes, float64(c.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)*1024/1e6)
+}
+
+// measure runs the two binaries in turn, so that a change of the machine's speed affects both.
+// former may be empty.
+func measure(b *testing.B, dir, command, former string) {
+	var now, was cost
+	for b.Loop() {
+		now.run(b, *weir, dir, command)
+		if former != "" {
+			was.run(b, former, dir, command)
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(now.seconds/float64(b.N), "s/op")
+	b.ReportMetric(now.cpuSeconds/float64(b.N), "CPU-s/op")
+	b.ReportMetric(now.megabytes, "MB")
+	if former != "" {
+		b.ReportMetric(now.seconds/was.seconds, "time/former")
+		b.ReportMetric(now.cpuSeconds/was.cpuSeconds, "CPU/former")
+	}
 }
