@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +29,7 @@ type input struct {
 
 	command *cobra.Command
 	cache   *filesource.Cache // nil for a command that reads each text once
-	text    []byte            // of the standard input, once it has been read
+	texts   sync.Map          // of the streams that have been read, by path
 	told    map[string]bool   // warnings that have been printed
 }
 
@@ -57,7 +59,7 @@ func (n *namespaceFlag) Set(name string) error {
 
 // options adds the flags to the options of the reader.
 func (in *input) options(o filesource.Options) filesource.Options {
-	o.Offline, o.Namespace, o.Replicas, o.SkipKinds, o.Stdin = true, string(in.namespace), in.replicas, in.skipKinds, in.stdin
+	o.Offline, o.Namespace, o.Replicas, o.SkipKinds, o.Stream = true, string(in.namespace), in.replicas, in.skipKinds, in.stream
 	o.Cache = in.cache
 	return o
 }
@@ -75,22 +77,31 @@ func collectLess() (restore func()) {
 	return func() { debug.SetGCPercent(was) }
 }
 
-// stdin returns the standard input, the same at every call. An empty one is an error,
-// because it usually means that the command before the pipe has failed.
-func (in *input) stdin() ([]byte, error) {
-	if in.text != nil {
-		return in.text, nil
+// stream returns the text of the standard input or of a pipe, the same at every call. An
+// empty one is an error, because it usually means that the command before the pipe has failed.
+func (in *input) stream(path string) ([]byte, error) {
+	if text, ok := in.texts.Load(path); ok {
+		return text.([]byte), nil
 	}
-	text, err := io.ReadAll(io.LimitReader(in.command.InOrStdin(), filesource.MaxOfflineBytes+1))
+	from, name := in.command.InOrStdin(), "the standard input"
+	if path != filesource.Stdin {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		from, name = f, "the pipe "+path
+	}
+	text, err := io.ReadAll(io.LimitReader(from, filesource.MaxOfflineBytes+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("reading the standard input: %w", err)
+		return nil, fmt.Errorf("reading %s: %w", name, err)
 	case len(text) > filesource.MaxOfflineBytes:
-		return nil, fmt.Errorf("the standard input has more than %d bytes; split it into the files of a folder", filesource.MaxOfflineBytes)
+		return nil, fmt.Errorf("%s has more than %d bytes; split it into the files of a folder", name, filesource.MaxOfflineBytes)
 	case len(bytes.TrimSpace(text)) == 0:
-		return nil, errors.New("the standard input is empty; check the command that writes into the pipe")
+		return nil, fmt.Errorf("%s is empty; check the command that writes into the pipe", name)
 	}
-	in.text = text
+	in.texts.Store(path, text)
 	return text, nil
 }
 

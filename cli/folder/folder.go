@@ -41,7 +41,7 @@ func Read(path string, o filesource.Options, mode policytypes.Mode, more ...stri
 // ReadTests does the same as Read. But if path is a file, it reads the folder that holds
 // the file, and only the tests of that file.
 func ReadTests(path string, o filesource.Options, mode policytypes.Mode, more ...string) (*Folder, error) {
-	if path == filesource.Stdin || isFolder(path) {
+	if filesource.IsStream(path) || isFolder(path) {
 		return Read(path, o, mode, more...)
 	}
 	return read(append([]string{filepath.Dir(path), path}, more...), o, mode, func(file string) bool { return filepath.Clean(file) == filepath.Clean(path) })

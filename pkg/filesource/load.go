@@ -25,7 +25,13 @@ const (
 	MaxOfflineBytes = 256 << 20
 )
 
-// Load reads folders, files or Stdin once. Wrong files are left out and reported. The error
+// IsStream reports whether a path is Stdin or a pipe, such as <(helm template chart).
+func IsStream(path string) bool {
+	info, err := os.Stat(path)
+	return path == Stdin || err == nil && info.Mode()&fs.ModeNamedPipe != 0
+}
+
+// Load reads folders, files or streams once. Wrong files are left out and reported. The error
 // says that a path cannot be read at all.
 func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
 	names, problems, err := listAll(paths, o)
@@ -79,7 +85,7 @@ func listAll(paths []string, o Options) (names []string, problems []source.Probl
 	seen := map[string]bool{}
 	for _, p := range paths {
 		listing := Listing{Files: []string{p}}
-		if p != Stdin || o.Stdin == nil {
+		if p != Stdin || o.Stream == nil {
 			info, err := Stat(p)
 			if err != nil {
 				return nil, nil, err
@@ -114,13 +120,16 @@ type loaded struct {
 	problems []source.Problem
 }
 
-// loadFile reads a file. Only a file that was given by name may be longer than an agent allows.
+// loadFile reads a file. Only a file that was given by name may be a stream, or longer than
+// an agent allows.
 func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 	f.entry = entry{path: name, contents: newContents()}
 	var text []byte
-	if name == Stdin && o.Stdin != nil {
-		f.path = StdinName
-		if text, err = o.Stdin(); err != nil {
+	if o.streamed = byName && o.Stream != nil && IsStream(name); o.streamed {
+		if name == Stdin {
+			f.path = StdinName
+		}
+		if text, err = o.Stream(name); err != nil {
 			return f, err
 		}
 	} else if text, err = ReadFile(name); len(text) > k8s.MaxBytes {

@@ -61,11 +61,13 @@ type Options struct {
 	// Offline is for the commands without an agent: pods are derived from workloads, and
 	// tests are kept. An agent sets none of the fields from here on.
 	Offline   bool
-	Replicas  bool                   // derive as many pods as a workload has replicas, instead of one
-	Namespace string                 // of the objects that name none; empty: "default"
-	SkipKinds []string               // unsupported kinds that are skipped instead of refused
-	Stdin     func() ([]byte, error) // returns the text of the path Stdin
-	Cache     *Cache                 // nil: every text is parsed
+	Replicas  bool                              // derive as many pods as a workload has replicas, instead of one
+	Namespace string                            // of the objects that name none; empty: "default"
+	SkipKinds []string                          // unsupported kinds that are skipped instead of refused
+	Stream    func(path string) ([]byte, error) // returns the text of a path for which IsStream holds
+	Cache     *Cache                            // nil: every text is parsed
+
+	streamed bool // the text comes from Stream
 }
 
 // translation returns the options for translating policies that may use these references.
@@ -97,7 +99,7 @@ func (c *contents) add(d k8s.Document, o Options) error {
 	d.DefaultNamespace = o.Namespace
 	// kustomize gives its namespace to all kinds that it does not know. In a file,
 	// which an agent may read, the namespace is refused.
-	if clean, stray := d.WithoutStrayNamespace(); stray && o.Offline && d.File == StdinName {
+	if clean, stray := d.WithoutStrayNamespace(); stray && o.streamed {
 		c.tolerate(d, d.Kind+"/"+d.Name, problem(d, "metadata.namespace", "is ignored, because this kind applies to the whole cluster; remove it before an agent reads the object"))
 		d = clean
 	}

@@ -17,7 +17,7 @@ import (
 // piped reads documents as the commands without an agent read their standard input.
 func piped(t *testing.T, o Options, docs ...string) (*Snapshot, []source.Problem) {
 	t.Helper()
-	o.Offline, o.Stdin = true, func() ([]byte, error) { return []byte(strings.Join(docs, "\n---\n")), nil }
+	o.Offline, o.Stream = true, func(string) ([]byte, error) { return []byte(strings.Join(docs, "\n---\n")), nil }
 	snap, problems, err := Load([]string{Stdin}, o)
 	require.NoError(t, err)
 	return snap, problems
