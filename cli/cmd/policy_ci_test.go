@@ -107,6 +107,22 @@ func TestCIHasOneExitCodeAndThreeValidReports(t *testing.T) {
 	}
 }
 
+func TestCIKnowsTheLocalNodeAsTestDoes(t *testing.T) {
+	inFolderOf(t, map[string]string{"head/all.yaml": `
+{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {addresses: [{type: InternalIP, address: 192.0.2.1}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: web}}
+---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, spec: {podSelector: {}, policyTypes: [Ingress]}}
+---
+{apiVersion: weir.net/v1, kind: PolicyTest, metadata: {name: t}, expect: [{from: 192.0.2.1, to: web, port: 80, verdict: allow}]}
+`})
+	for _, command := range []string{"test head", "ci head head"} {
+		code, out, errOut := runWeir(t, strings.Fields("policy "+command+" --node n1")...)
+		require.Equal(t, exitOK, code, "%s: %s%s", command, out, errOut)
+	}
+}
+
 func TestTheRedExampleNamesItsCauses(t *testing.T) {
 	r := runCI(t, exitNo, ciExamples+"base", ciExamples+"red")
 	var places []string

@@ -11,7 +11,7 @@ import (
 // Cache lets several calls of Load parse a text only once, whatever the name of its file.
 // The two sides of a diff share most of their files, and most Pods and workloads of the
 // other files. The zero value is empty. All calls must have the same
-// Namespace, Replicas, SkipKinds and NodeName.
+// Namespace, Replicas and SkipKinds.
 type Cache struct {
 	texts sync.Map // *contents by the SHA-256 of the text
 	parts sync.Map // *podSource by the text of a part
@@ -40,12 +40,18 @@ func (cache *Cache) read(text []byte, file string, o Options) (*contents, error)
 	return c, err
 }
 
-// movedTo returns the contents as if they had been read from another file.
+// movedTo returns the contents as if they had been read from another file, with other options.
 func (c *contents) movedTo(file string, o Options) (*contents, error) {
 	out := *c
 	out.objects, out.tests, out.policies, out.skipped = slices.Clone(c.objects), slices.Clone(c.tests), map[string]*translated{}, nil
 	for i := range out.tests {
 		out.tests[i].File = file
+	}
+	out.nodes = nil
+	for _, n := range c.nodes {
+		node := *n
+		node.Local = n.Name == o.NodeName
+		out.nodes = append(out.nodes, &node)
 	}
 	for _, s := range c.skipped {
 		s.First.File = file
