@@ -52,7 +52,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 		}
 		out, err := format.Format(text)
 		if err != nil {
-			fmt.Fprintf(a.errOut, "%s: %s\n", name, err)
+			fmt.Fprintln(a.errOut, filesource.ProblemsOf(err, name)[0])
 			no = true
 			continue
 		}

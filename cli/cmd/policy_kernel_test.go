@@ -34,7 +34,7 @@ func TestTheShopKeepsItsPromisesInTheKernel(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, out, errOut = runWeir(t, "policy", "test", "--kernel", "--bpffs", env.BPFRoot, path)
-	if code != exitNo || !strings.HasSuffix(out, "\n1 cases passed, 2 failed\n") || !strings.Contains(out, "step 0 x/a -> x/b TCP/80: want I, got .") {
+	if code != exitNo || !strings.HasSuffix(out, "\n1 case passed, 2 failed\n") || !strings.Contains(out, "step 0 x/a -> x/b TCP/80: want I, got .") {
 		t.Errorf("exit code %d\n%s%s", code, out, errOut)
 	}
 	for _, none := range []string{filepath.Join(env.BPFRoot, "none"), t.TempDir()} {

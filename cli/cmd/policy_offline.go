@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,7 +57,7 @@ func (a *app) policyExplain() *cobra.Command {
 	o := &offline{}
 	var dir, family string
 	var r client.Request
-	c := o.flags(&cobra.Command{Use: "explain [-f FOLDER] FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), atMostArgs(3)),
+	c := o.flags(&cobra.Command{Use: "explain [-f FOLDER] FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), folderNeedsFlag, atMostArgs(3)),
 		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), hosts, \"node\", or addresses. PORT is a number\n" +
 			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP. NAME:PORT works too.\n" +
 			"If a policy has toFQDNs, TO may be a DNS name. Unless an outside host has that name, it gets addresses that no CIDR rule singles out.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
@@ -90,6 +91,14 @@ func (a *app) policyExplain() *cobra.Command {
 	c.Flags().StringVarP(&dir, "folder", "f", ".", "folder or file to read, or - for the standard input")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
 	return requestFlags(&r, c)
+}
+
+// folderNeedsFlag catches a folder that is given as for the other commands, without -f.
+func folderNeedsFlag(c *cobra.Command, args []string) error {
+	if _, err := os.Stat(args[0]); err != nil || len(args) != 4 || c.Flags().Changed("folder") {
+		return nil
+	}
+	return usageError{"explain takes its folder after -f; write: weir policy explain -f " + strings.Join(args, " ")}
 }
 
 // explanations gives a result the form of the API.

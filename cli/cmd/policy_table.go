@@ -80,7 +80,7 @@ func (s scope) query(clusters ...*simulate.Cluster) (q simulate.Query, err error
 		p, err := target.ParsePort(text)
 		switch {
 		case err != nil:
-			return q, usageError{"--port: " + err.Error()}
+			return q, usageError{fmt.Sprintf("--port %q is not a port; give a number from 1 to 65535, as in 80 or 53/UDP, or ICMP", text)}
 		case p.Name != "":
 			return q, usageError{fmt.Sprintf("--port %s: a name may mean another port on each pod; give a number", text)}
 		case target.HasBackends(s.to):

@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/pkg/offline/casefile"
 	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // testRun is one run of "weir policy test".
@@ -284,11 +285,11 @@ func (a *app) writeResults(r *testRun) error {
 			}
 		}
 	}
-	what := "expectations"
+	what := "expectation"
 	if r.cases {
-		what = "cases"
+		what = "case"
 	}
-	_, err := fmt.Fprintf(a.out, "%d %s passed, %d failed\n", r.results.Passed, what, r.results.Failed)
+	_, err := fmt.Fprintf(a.out, "%s passed, %d failed\n", spell.Count(r.results.Passed, what), r.results.Failed)
 	if r.kernel && !r.cases && err == nil {
 		_, err = fmt.Fprintln(a.out, "the expectations were also checked with the programs in the kernel"+r.unjudged)
 	}

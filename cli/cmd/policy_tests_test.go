@@ -247,7 +247,7 @@ func TestAFileOfPolicyCasesIsPlayed(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte(policyCases), 0o600))
 	code, out, errOut := runWeir(t, "policy", "test", path)
 	require.Equal(t, exitNo, code, errOut)
-	require.True(t, strings.HasSuffix(out, "\n1 cases passed, 2 failed\n"), out)
+	require.True(t, strings.HasSuffix(out, "\n1 case passed, 2 failed\n"), out)
 	require.Contains(t, out, "step 0 x/a -> x/b TCP/80: want I, got .; egress allow by")
 	require.Contains(t, out, "FAILED  cases.json  wrong ")
 	require.Contains(t, out, "FAILED  cases.json  refused ")

@@ -87,6 +87,9 @@ func refusal(d k8s.Document, o Options) error {
 	group, leave := d.Group(), "move it to another folder"
 	if o.Offline {
 		leave = "skip it with --skip-kind " + d.Kind
+		if slices.Contains(k8s.Kinds(), d.Kind) {
+			leave += ", which keeps the supported policies of that name"
+		}
 	}
 	builtIn := !strings.Contains(group, ".") // the group of a custom resource has a dot
 	version, read := readKinds[d.Kind]

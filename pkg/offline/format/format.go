@@ -60,7 +60,7 @@ func read(text []byte) ([]*yaml.Node, error) {
 		}
 		if err != nil {
 			line, problem := k8s.Unreadable(text, err)
-			return nil, fmt.Errorf("line %d: %s", line, problem)
+			return nil, &k8s.FieldError{Line: line, Problem: problem}
 		}
 		empty := len(n.Content) == 0 || n.Content[0].Kind == yaml.ScalarNode && n.Content[0].Tag == "!!null"
 		if !empty {
