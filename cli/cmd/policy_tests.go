@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/casefile"
 	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/spell"
@@ -191,9 +192,9 @@ func (r *testRun) failedSuite(name, path string, err error) {
 
 // readCases reads a file of policy cases; nil for any other path.
 func readCases(path string) (*casefile.Set, error) {
-	text, err := os.ReadFile(path)
+	text, err := filesource.ReadFile(path)
 	if err != nil {
-		return nil, nil //nolint:nilerr // a folder, or reported where it is read as one
+		return nil, nil //nolint:nilerr // a folder or a pipe, or reported where it is read as YAML
 	}
 	if z, err := gzip.NewReader(bytes.NewReader(text)); err == nil {
 		if text, err = io.ReadAll(z); err != nil {
