@@ -136,7 +136,10 @@ func BenchmarkCommands(b *testing.B) {
 }
 
 // cost is what runs of a command have used.
-type cost struct{ seconds, cpuSeconds, megabytes float64 }
+type cost struct {
+	seconds, cpuSeconds, megabytes float64
+	former                         bool // of the older binary
+}
 
 // run runs the command once, and adds its cost.
 func (sum *cost) run(b *testing.B, binary, dir, command string) {
@@ -150,7 +153,9 @@ func (sum *cost) run(b *testing.B, binary, dir, command string) {
 	}
 	c, start := exec.CommandContext(b.Context(), binary, strings.Fields("policy "+command)...), time.Now()
 	c.Dir, c.Stderr = dir, os.Stderr
-	if err := c.Run(); c.ProcessState.ExitCode() != want {
+	err = c.Run()
+	missed := err == nil && sum.former // a former diff does not see an opening to the world
+	if c.ProcessState.ExitCode() != want && !missed {
 		b.Fatalf("the exit code of %s is not %d: %v", binary, want, err)
 	}
 	sum.seconds += time.Since(start).Seconds()
@@ -161,7 +166,7 @@ func (sum *cost) run(b *testing.B, binary, dir, command string) {
 // measure runs the two binaries in turn, so that a change of the machine's speed affects both.
 // former may be empty.
 func measure(b *testing.B, dir, command, former string) {
-	var now, was cost
+	now, was := cost{}, cost{former: true}
 	for b.Loop() {
 		now.run(b, *weir, dir, command)
 		if former != "" {
