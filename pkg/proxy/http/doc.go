@@ -13,8 +13,9 @@
 // # Rules
 //
 // A request is parsed and written anew, so the server sees only the request that was matched.
-// Two clients never share a connection to a server. Bodies are streamed. An allowed request
-// has no time limit. Only an accepted WebSocket handshake turns a connection into a tunnel.
+// Two clients never share a connection to a server, and a client learns when its server closes.
+// Bodies are streamed. An allowed request has no time limit. Only an accepted WebSocket
+// handshake turns a connection into a tunnel.
 //
 // httputil.ReverseProxy is not used: it changes headers and queries, and may split gRPC's
 // answer of headers alone into two frames, which clients refuse. net/http parses and writes all

@@ -170,10 +170,11 @@ func (i *idle) put(server *upstream) {
 	}
 }
 
-// watch closes the connection when the server does, or when it sends without a request.
+// watch ends both connections when the server closes, or when it sends without a request.
 func (i *idle) watch() {
 	defer i.watched.Done()
 	if _, err := i.server.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		i.server.client.dismiss()
 		i.server.Close()
 	}
 }

@@ -54,7 +54,7 @@ func (p peer) awaitClose() {
 	require.ErrorIs(p.t, err, io.EOF)
 }
 
-func TestAnIdleConnectionToTheServerIsReusedAndEndsWhenTheServerCloses(t *testing.T) {
+func TestAnIdleConnectionToTheServerIsReusedAndItsEndReachesTheClient(t *testing.T) {
 	client, accept := playBoth(t, "GET /public/a$H~")
 	server := accept()
 	for _, pause := range []time.Duration{0, watchAfter, 2 * watchAfter} {
@@ -64,9 +64,7 @@ func TestAnIdleConnectionToTheServerIsReusedAndEndsWhenTheServerCloses(t *testin
 	}
 	server.awaitRequest().say(emptyAnswer).CloseWrite()
 	server.awaitClose()
-	client.awaitStatus(200).say("POST /public/a$H~")
-	accept().awaitRequest().say(emptyAnswer)
-	client.awaitStatus(200)
+	client.awaitStatus(200).awaitClose()
 }
 
 func TestASurplusAnswerNeverAnswersTheNextRequest(t *testing.T) {

@@ -18,8 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
-func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
-	c := r.Context().Value(connKey{}).(*conn)
+func (s *Server) serveRequest(c *conn, w http.ResponseWriter, r *http.Request) {
 	c.handled.Store(true)
 	sides, err := c.flow.Rules()
 	if err != nil || s.draining.Load() {

@@ -3,6 +3,7 @@ package http
 import (
 	"bytes"
 	"context"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -39,31 +40,14 @@ type Config struct {
 // Server proxies connections.
 type Server struct {
 	config   Config
-	server   *http.Server
+	errorLog *log.Logger
 	draining atomic.Bool
 	conns    sync.Map // its keys are the open *conn
 }
 
-type connKey struct{}
-
 // NewServer returns a Server; it has nothing to start or stop.
 func NewServer(config Config) *Server {
-	s := &Server{config: config}
-	s.server = &http.Server{
-		Handler:           http.HandlerFunc(s.serveRequest),
-		ReadHeaderTimeout: config.HeaderTimeout,
-		IdleTimeout:       idleTimeout,
-		MaxHeaderBytes:    maxHeaderBytes,
-		Protocols:         new(http.Protocols),
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerStream: streamWindow},
-		ErrorLog:          slog.NewLogLogger(config.Log.Handler(), slog.LevelDebug), // clients can cause these
-		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
-
-		DisableGeneralOptionsHandler: true,
-	}
-	s.server.Protocols.SetHTTP1(true)
-	s.server.Protocols.SetUnencryptedHTTP2(true)
-	return s
+	return &Server{config: config, errorLog: slog.NewLogLogger(config.Log.Handler(), slog.LevelDebug)} // clients can cause these
 }
 
 // streamWindow limits the bytes of one HTTP/2 stream that wait in the proxy.
@@ -75,8 +59,21 @@ func (s *Server) Serve(client *net.TCPConn, flow *guard.Flow, done func()) {
 	var cancel func()
 	c.ctx, cancel = context.WithCancel(context.Background())
 	c.closed = sync.OnceFunc(func() { s.conns.Delete(c); cancel(); done() })
+	c.reader = &http.Server{
+		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serveRequest(c, w, r) }),
+		ReadHeaderTimeout: s.config.HeaderTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		Protocols:         new(http.Protocols),
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerStream: streamWindow},
+		ErrorLog:          s.errorLog,
+
+		DisableGeneralOptionsHandler: true,
+	}
+	c.reader.Protocols.SetHTTP1(true)
+	c.reader.Protocols.SetUnencryptedHTTP2(true)
 	s.conns.Store(c, nil)
-	_ = s.server.Serve(&oneConn{c}) // it returns at the second Accept
+	_ = c.reader.Serve(&oneConn{c}) // it returns at the second Accept
 }
 
 // Drain asks each client to reconnect, with the answer to its next request. Idle connections
@@ -99,6 +96,7 @@ func (l *oneConn) Addr() net.Addr { return &net.TCPAddr{} }
 type conn struct {
 	batcher
 	server *Server
+	reader *http.Server // of this connection alone, so that dismiss can shut it down
 	flow   *guard.Flow
 	ctx    context.Context // ends with the connection
 	closed func()
@@ -115,6 +113,15 @@ type conn struct {
 func (c *conn) Close() error {
 	defer c.closed()
 	return c.batcher.Close()
+}
+
+// dismiss tells the client that the server has ended its connection. The client's connection is
+// bound to one address, so it would otherwise stay with a backend that is gone. Requests in
+// progress are answered first; HTTP/2 clients get GOAWAY.
+func (c *conn) dismiss() {
+	noWait, cancel := context.WithCancel(c.ctx)
+	cancel()
+	_ = c.reader.Shutdown(noWait)
 }
 
 // abort resets the connection, so that the client cannot take a part of an answer for the whole.
@@ -138,20 +145,24 @@ func (c *conn) Write(p []byte) (int, error) {
 // upstream is a connection to the server. It ends with the client's at the latest.
 type upstream struct {
 	batcher
-	forget func() bool
+	client *conn
+	forget func() bool // false if the client has left
 }
 
 func (u *upstream) Close() error {
-	u.forget()
+	if u.forget() && u.http2.Load() { // the transport closes only after an error or GOAWAY
+		u.client.dismiss()
+	}
 	return u.batcher.Close()
 }
 
 func (c *conn) dial(ctx context.Context) (*upstream, error) {
 	u, err := c.server.config.Dial(ctx, "tcp", c.flow.Client, c.flow.Server)
 	if err != nil {
+		c.dismiss()
 		return nil, err
 	}
-	server := &upstream{batcher: batcher{Conn: socket.Quick(u)}}
+	server := &upstream{batcher: batcher{Conn: socket.Quick(u)}, client: c}
 	server.http2.Store(c.http2.Load())
 	server.forget = context.AfterFunc(c.ctx, func() { server.batcher.Close() })
 	return server, nil

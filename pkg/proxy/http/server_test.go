@@ -310,6 +310,26 @@ func TestDrainEndsAConnectionAfterItsNextAnswer(t *testing.T) {
 	})
 }
 
+// A client that stayed would never reach another backend of its Service.
+func TestAClientMustReconnectWhenItsServerIsGone(t *testing.T) {
+	bothVersions(t, func(t *testing.T, http2 bool) {
+		servers := make(chan *http.Server, 1)
+		r := newRig(t, origin(t, func(w http.ResponseWriter, r *http.Request) {
+			servers <- r.Context().Value(http.ServerContextKey).(*http.Server)
+			w.Write(make([]byte, 8<<20))
+		}))
+		c := connect(t, r.addr, http2)
+		answer := c.do("GET", "/public/a", nil, nil)
+		go (<-servers).Shutdown(t.Context())
+		require.Equal(t, 8<<20, len(c.text(answer)))
+		r.awaitClosed()
+
+		r = newRig(t, "127.0.0.1:1")
+		require.Equal(t, 503, connect(t, r.addr, http2).status("/public/a", nil))
+		r.awaitClosed()
+	})
+}
+
 func TestAnOpenStreamDoesNotBlockRequestsAfterTheServersGoAway(t *testing.T) {
 	r := newRig(t, origin(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
