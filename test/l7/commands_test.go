@@ -33,11 +33,20 @@ func (l *namesLab) commands(t *testing.T) {
 		{"why t/client n41.ok.test:81", "knows no address of this name", 2},
 		{"why t/client t/dns:53/UDP --dns secret.test", "no DNS rule matches", 1},
 	} {
-		weir := exec.CommandContext(t.Context(), box.Binary(t, "weir"), append([]string{"--socket", l.Socket()}, strings.Fields(c.args)...)...)
-		out, _ := weir.CombinedOutput()
-		assert.Regexp(t, c.want, string(out), c.args)
-		assert.Equal(t, c.code, weir.ProcessState.ExitCode(), c.args)
+		assert.Regexp(t, c.want, l.weir(t, c.args, c.code), c.args)
 	}
+}
+
+const anyCode = -1
+
+// weir runs the command, checks its exit code, and returns all of its output.
+func (l *namesLab) weir(t *testing.T, args string, code int) string {
+	weir := exec.CommandContext(t.Context(), box.Binary(t, "weir"), append([]string{"--socket", l.Socket()}, strings.Fields(args)...)...)
+	out, _ := weir.CombinedOutput()
+	if code != anyCode {
+		assert.Equal(t, code, weir.ProcessState.ExitCode(), "%s: %s", args, out)
+	}
+	return string(out)
 }
 
 func (l *namesLab) rewrittenSelector(t *testing.T) {

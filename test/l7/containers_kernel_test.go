@@ -15,7 +15,7 @@ import (
 
 // The test plays a rolling update of the DaemonSet weir-proxy: a new container starts, and when
 // its probe succeeds, the old one gets SIGTERM.
-func TestHandOverBetweenContainers(t *testing.T) {
+func TestCorrection4HandOverBetweenContainers(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("runc"), testutils.Tool("nsenter"))
 	w := startNode(t, env.BPFRoot, "", "", "--proxy=external")
 	run := filepath.Join(w.n1.Dir(), "run")

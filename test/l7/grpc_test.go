@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -67,7 +68,7 @@ func askGRPC(call grpcCall) func(net.Conn, string) (string, error) {
 }
 
 // serveGRPC answers each message with the client's address, until the test ends.
-func serveGRPC(t testing.TB, ns lab.Netns, ports ...uint16) {
+func serveGRPC(t testing.TB, ns lab.Netns, ports ...uint16) *grpc.Server {
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
 		client, _ := peer.FromContext(s.Context())
 		if method, _ := grpc.MethodFromServerStream(s); strings.Contains(method, "secret") {
@@ -88,4 +89,31 @@ func serveGRPC(t testing.TB, ns lab.Netns, ports ...uint16) {
 			return err
 		}))
 	}
+	return server
+}
+
+// nextBackend replaces the backend of a Service under a client that keeps its connection.
+func (w *world) nextBackend(t *testing.T) {
+	const port = 8107
+	frontends := addrs("10.96.0.3", "fd00:96::3")
+	backend := func(pod string) {
+		w.n1.Write("moving.yaml", strings.NewReplacer("name: "+pod, "name: moving", "8101", fmt.Sprint(port)).Replace(service(pod, frontends)))
+	}
+	backend("near")
+	w.apply(t, strings.ReplaceAll(rules, "8101", fmt.Sprint(port)))
+	first := serveGRPC(t, w.near.Netns, port-grpcOffset)
+	serveGRPC(t, w.far.Netns, port-grpcOffset)
+	client, err := grpc.NewClient("passthrough:///server", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
+			return dial(w.client.Netns, "tcp", netip.AddrPortFrom(frontends[0], port))
+		}))
+	require.NoError(t, err)
+	defer client.Close()
+	call := func() error { return grpcUnary(t.Context(), client, "/ok/x", new(wrapperspb.StringValue)) }
+	eventually(t, call)
+	backend("far")
+	first.GracefulStop()
+	eventually(t, call)
+	w.n1.Remove("moving.yaml")
+	w.apply(t, rules)
 }

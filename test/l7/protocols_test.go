@@ -191,19 +191,22 @@ func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// answerOddly obeys the query: head and body are delays, and close ends the connection without notice.
+// answerOddly obeys the query: head and body are delays, and close ends the connection. A
+// surplus byte makes the proxy drop that connection, but keep the client's.
 func answerOddly(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
+	if r.URL.Query().Has("close") {
+		c, _, _ := control.Hijack()
+		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s!", len(r.RemoteAddr), r.RemoteAddr)
+		c.Close()
+		return
+	}
 	w.Header().Set("Content-Length", fmt.Sprint(len(r.RemoteAddr)))
 	for _, part := range [][2]string{{"head", ""}, {"body", r.RemoteAddr}} {
 		delay, _ := time.ParseDuration(r.FormValue(part[0]))
 		time.Sleep(delay)
 		io.WriteString(w, part[1])
 		control.Flush()
-	}
-	if r.Form.Has("close") {
-		c, _, _ := control.Hijack()
-		c.Close()
 	}
 }
 

@@ -78,6 +78,7 @@ func (l *namesLab) askRealServer(t *testing.T, i int) {
 		ask(t, "dual%d.ok.test AAAA", "ANSWER: 1,")
 		l.requireFirstSYN(t, site(n+2, 1))
 	})
+	t.Run("TCP pipelining", func(t *testing.T) { l.pipelinedQueries(t, at(l.dns, 1, s.port), fmt.Sprintf("dual%d.ok.test.", i)) })
 	t.Run("HTTPS hints", func(t *testing.T) {
 		ask(t, "hint%d.ok.test HTTPS", "ipv4hint=")
 		l.requireFirstSYN(t, site(n+1, 0))

@@ -150,7 +150,7 @@ func TestAForbiddenQueryNeverReachesTheServer(t *testing.T) {
 }
 
 // Both queries use one port and one id (trap 3).
-func TestAHeldAnswerDelaysNoOther(t *testing.T) {
+func TestCorrection3AHeldAnswerDelaysNoOther(t *testing.T) {
 	bothNetworks(t, func(t *testing.T, r *rig) {
 		held := response(t, 1, "held.test.", "held.test. A 2.2.2.2")
 		r.ask(question(1, "held.test."))

@@ -18,7 +18,7 @@ import (
 
 // Each server logs the method, host and path of a request as it understood them. Apache always
 // runs; the long form adds the others.
-func TestNoTrickReachesARealServer(t *testing.T) {
+func TestCorrection5NoTrickReachesARealServer(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("apache2"))
 	for name, args := range map[string]string{
 		"apache2": "-X -d . -f config", "nginx": "-p . -e stderr -c config", "haproxy": "-db -f config", "node": "config", "python3": "config",

@@ -112,7 +112,7 @@ func TestAnAddressLivesForItsTTLWithinTheBounds(t *testing.T) {
 	}
 }
 
-func TestAnAnswerIsHeldUntilItsSetHasANumber(t *testing.T) {
+func TestCorrection3AnAnswerIsHeldUntilItsSetHasANumber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig("a", "b", "c", "d")
 		r.learn("a", 1, 0)
@@ -137,7 +137,7 @@ func TestAnAnswerIsHeldUntilItsSetHasANumber(t *testing.T) {
 	})
 }
 
-func TestTheOldestOfTooManyHeldAnswersIsReleased(t *testing.T) {
+func TestCorrection3TheOldestOfTooManyHeldAnswersIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, released := newRig("a", "b"), make(chan int, maxHeld+1)
 		r.learn("a", 1, 0)
