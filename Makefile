@@ -77,7 +77,7 @@ soak-l7: debs build ## only the long tests of HTTP and DNS rules, side by side, 
 fuzz: ## run each fuzz target of the packages FUZZ (default: HTTP and DNS) for FUZZTIME (2m), one on each core
 	@set -eo pipefail; for dir in $$($(GO) list -f '{{.Dir}}' $(FUZZ)); do \
 		find $$dir -maxdepth 1 -name '*_test.go' -exec sed -nE "s|^func (Fuzz\w*).*|-fuzz ^\1$$ $$dir|p" {} +; done | \
-		xargs -r -P $$(nproc) -L 1 $(call WHOLE,$(GO) test -run - -parallel 1 -fuzztime $(FUZZTIME))
+		xargs -r -P $$(nproc) -L 1 $(call WHOLE,$(GO) test -run - -parallel 1 -fuzztime $(FUZZTIME) -fuzzminimizetime 100x)
 
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
