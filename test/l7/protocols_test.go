@@ -221,7 +221,7 @@ func (s server) ServeDNS(w dns.ResponseWriter, query *dns.Msg) {
 		data = strings.NewReplacer("-", ".", "x", ":").Replace(label)
 	}
 	answer := new(dns.Msg).SetReply(query)
-	if record, err := dns.NewRR(fmt.Sprintf("%s 60 %s %s", q.Name, dns.Type(q.Qtype), data)); err == nil {
+	if record, err := dns.NewRR(fmt.Sprintf("%s 3600 %s %s", q.Name, dns.Type(q.Qtype), data)); err == nil {
 		answer.Answer, answer.Extra = []dns.RR{record}, query.Extra
 	}
 	w.WriteMsg(answer)
