@@ -13,10 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// startLookups lets a pod with DNS rules ask 20 times a second until stop is called (B47). Each
-// query must get its answer. checkNames requires that a learned address is still open, and that
-// a new one opens.
-func (c *cluster) startLookups() (checkNames, stop func()) {
+// lookups lets a pod with DNS rules ask 20 times a second. Each query must get its answer. It is
+// the last step, because the node keeps the programs for the proxy.
+func (c *cluster) lookups() {
 	site, pod := outside[2].Addresses, c.run(c.n1, "curious", "curious", "")
 	c.n1.Serve(c.host, tcp80...)
 	go dns.ActivateAndServe(nil, c.udp(c.target, 0, 53), dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
@@ -48,10 +47,14 @@ func (c *cluster) startLookups() (checkNames, stop func()) {
 			assert.Equal(c.t, []int{dns.RcodeSuccess, dns.RcodeRefused}, []int{ask("site.test.", dns.TypeA), ask("other.test.", dns.TypeA)})
 		}
 	})
-	checkNames = func() {
-		require.False(c.t, reaches(pod, site[1]))
-		ask("site.test.", dns.TypeAAAA)
-		c.awaitOpen("the old and the new address of a name are open", pod, site)
-	}
-	return checkNames, func() { cancel(); loop.Wait() }
+	defer loop.Wait()
+	defer cancel()
+	c.api.Stop()
+	c.crash(c.n1)
+	c.awaitStatus("start: waiting for the Kubernetes API server")
+	require.False(c.t, reaches(pod, site[1]))
+	ask("site.test.", dns.TypeAAAA)
+	c.awaitOpen("the old and the new address of a name are open", pod, site)
+	c.api.Resume()
+	c.awaitCurrent()
 }

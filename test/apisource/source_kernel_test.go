@@ -37,12 +37,13 @@ func TestTrafficGoesOnThroughTheFaultsOfAnAPIServer(t *testing.T) {
 		{"versions differ", c.versionsDiffer},
 		{"B24: the entity kube-apiserver follows its EndpointSlice", c.serverEntity},
 		{"T1, T14: a pod prefix moves to another node", c.prefixMoves},
-		{"the server stops; B36: a pod goes meanwhile; B47: lookups go on", c.outage},
+		{"the server stops; B36: a pod goes meanwhile", c.outage},
 		{"etcd is replaced by an older snapshot", c.olderSnapshot},
 		{"the streams end", stop},
 		{"T19: node ports of kube-proxy", c.kubeProxy},
 		{"the Node gets other pod prefixes", c.otherPrefixes},
 		{"the cluster is large", c.largeCluster},
+		{"B47: lookups go on while the agent waits for the server", c.lookups},
 	} {
 		t.Logf("%s  == %s", time.Now().Format(time.TimeOnly), step.name)
 		step.run()
@@ -241,8 +242,6 @@ func (c *cluster) outage() {
 	p := c.run(c.n1, "restless", "friend", "")
 	unknown, err := c.n2.PreparePod(lab.Pod{Namespace: "default", Name: "unknown", UID: "1"})
 	require.NoError(c.t, err)
-	checkNames, stop := c.startLookups()
-	defer stop()
 	c.api.Stop()
 	c.snapshot = c.api.Snapshot()
 	refused := make(chan error, 1)
@@ -259,7 +258,6 @@ func (c *cluster) outage() {
 	}
 	c.crash(c.n1)
 	c.awaitStatus("start: waiting for the Kubernetes API server\n" + says)
-	checkNames()
 	require.NoError(c.t, c.n1.DelPod(ctx, p.Key()))
 	time.Sleep(half)
 	c.api.Resume()
