@@ -149,21 +149,18 @@ func (w *world) proxyDies(t *testing.T) {
 
 func (w *world) proxyIsUpgraded(t *testing.T) {
 	first := w.onlyProxy(t)
-	c := connect(t, w.client.Netns, "tcp", at(w.near, 0, portBoth))
-	long, err := openWebSocket(c, "ok")
-	require.NoError(t, err)
 	handOvers := func() int { return strings.Count(w.proxyLog(), "took over") }
-	underLoad(t, rounds(200, 5000), func() {
-		before := handOvers()
-		require.NoError(t, os.Chtimes(w.binary, time.Time{}, time.Now()))
-		w.restartAgent(t)
-		until(t, "a new proxy takes over", func() bool { return handOvers() > before })
-		w.awaitProxies(t)
-		renew(c)
-		_, err := ping(long)
-		require.NoError(t, err)
-	}, w.newConnections()...)
-	c.Close()
+	t.Run("no request fails and a WebSocket lives", func(t *testing.T) {
+		long := w.webSocket(t)
+		underLoad(t, rounds(200, 5000), func() {
+			before := handOvers()
+			require.NoError(t, os.Chtimes(w.binary, time.Time{}, time.Now()))
+			w.restartAgent(t)
+			until(t, "a new proxy takes over", func() bool { return handOvers() > before })
+			w.awaitProxies(t)
+			require.NoError(t, long(0, "ok"))
+		}, w.newConnections()...)
+	})
 	until(t, "the first proxy ends with its last connection", func() bool { return !slices.Contains(w.proxies(), first) })
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -68,17 +69,23 @@ func upgradeBothProcesses(t *testing.T, env *testutils.Env) {
 	require.NoError(t, http1.once(w.client.Netns, netip.AddrPortFrom(w.outside.Addresses[0], portNamed), "any"))
 }
 
-// webSocket is a loop for underLoad on one long connection. A forbidden word tries to open another.
+// webSocket is a loop for underLoad on one long connection. A forbidden word tries to open
+// another. A slow run replaces the connection before the old proxy's drain time is over.
 func (w *world) webSocket(t *testing.T) func(int, string) error {
-	c := connect(t, w.client.Netns, "tcp", at(w.near, 0, portBoth))
+	to := at(w.near, 0, portBoth)
+	c, opened := connect(t, w.client.Netns, "tcp", to), time.Now()
 	ws, err := openWebSocket(c, "ok")
 	require.NoError(t, err)
-	return func(_ int, word string) error {
+	return func(_ int, word string) (err error) {
 		if word != "ok" {
-			return webSockets.once(w.client.Netns, at(w.near, 0, portBoth), word)
+			return webSockets.once(w.client.Netns, to, word)
 		}
 		renew(c)
-		_, err := ping(ws)
+		if _, err = ping(ws); err == nil && time.Since(opened) > 5*time.Minute {
+			c.Close()
+			c, opened = connect(t, w.client.Netns, "tcp", to), time.Now()
+			ws, err = openWebSocket(c, "ok")
+		}
 		return err
 	}
 }
