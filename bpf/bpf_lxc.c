@@ -243,7 +243,7 @@ int weir_from_body(struct __sk_buff *skb)
 	else if (protocol == bpf_htons(ETH_P_IPV6))
 		ret = from_ip(skb, &p, FAMILY_V6, flags);
 #endif
-	return finish_or_refuse(skb, &p, ret, DROP_NO_SERVICE_BACKEND);
+	return reject_denied(skb, &p, ret, finish_or_refuse(skb, &p, ret, DROP_NO_SERVICE_BACKEND));
 }
 
 /* Tries the fast path, and leaves all other packets to weir_from_body. */

@@ -139,6 +139,7 @@ func TestServices(t *testing.T) {
 		"fragments follow the first one":           translatesFragments,
 		"ICMP errors are translated both ways":     translatesErrors,
 		"a port without backends is refused":       refuses,
+		"deny-response answers as the frontend":    rejects,
 		"T11 UDP leaves a backend and TCP stays":   leavesRemovedBackends,
 		"flows spread and keep their backends":     spreads,
 		"affinity keeps a client with its backend": keepsAffinity,

@@ -3,6 +3,7 @@
  * TCP with a reset, UDP with "port unreachable". The packet itself becomes the answer.
  */
 #pragma once
+#include "endpoint.h"
 #include "neighbour.h"
 #include "rewrite.h"
 
@@ -104,4 +105,25 @@ OUT_OF_LINE int make_refusal(struct __sk_buff *skb, struct packet *p)
 	if (p->protocol != IPPROTO_UDP)
 		return 1;
 	return p->family == FAMILY_V4 ? make_unreachable(skb, p, FAMILY_V4) : make_unreachable(skb, p, FAMILY_V6);
+}
+
+/* Whether the sender of a denied packet gets an answer. If so, p gets the frame's destination
+ * back, because the client of a Service knows the frontend and not the backend. */
+OUT_OF_LINE int prepare_rejection(struct __sk_buff *skb, struct packet *p)
+{
+	const struct endpoint_config *node = lookup_config(NODE_CONFIG);
+
+	if (!p || !node || !(node->flags & CONFIG_REJECT) || p->quoted || p->fragment == FRAGMENT_LATER)
+		return false;
+	return !load_address(skb, ETH_HLEN, p->family, END_DESTINATION, p->daddr) && !bpf_skb_load_bytes(skb, p->l4 + 2, &p->dport, 2);
+}
+
+/* Answers a pod's packet that a policy denied, if the setting deny-response asks for it. ret
+ * is the drop reason, and verdict the result without an answer. An unknown pod gets none,
+ * because the retransmission may pass. */
+static __always_inline int reject_denied(struct __sk_buff *skb, struct packet *p, int ret, int verdict)
+{
+	if (likely(ret != -DROP_POLICY && ret != -DROP_POLICY_DENY))
+		return verdict;
+	return prepare_rejection(skb, p) && !make_refusal(skb, p) ? send_back(skb) : verdict;
 }

@@ -18,6 +18,7 @@ const (
 
 	flagsEnd // SetFlags never changes higher bits
 
+	flagReject  Flags = 1 << 14 // of the node; see SetReject
 	flagLimited Flags = 1 << 15 // not a setting; see SetLimited
 )
 
@@ -38,11 +39,19 @@ func (c *Config) Flags(id uint16) (flags Flags, err error) {
 // SetLimited notes whether the endpoint has a limit of bandwidth. Packets of such an
 // endpoint do not take the fast path, which knows no limits.
 func (c *Config) SetLimited(id uint16, limited bool) error {
+	return c.setFlag(id, flagLimited, limited)
+}
+
+// SetReject chooses for all endpoints whether their denied packets are answered. The flag is
+// in element 0, which no endpoint has.
+func (c *Config) SetReject(reject bool) error { return c.setFlag(0, flagReject, reject) }
+
+func (c *Config) setFlag(id uint16, flag Flags, on bool) error {
 	return c.changeLink(id, func(flags Flags, mac types.MAC) (Flags, types.MAC) {
-		if limited {
-			return flags | flagLimited, mac
+		if on {
+			return flags | flag, mac
 		}
-		return flags &^ flagLimited, mac
+		return flags &^ flag, mac
 	})
 }
 
