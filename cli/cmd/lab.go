@@ -37,14 +37,17 @@ type labOptions struct {
 	timeout                         time.Duration
 }
 
-const labNode = "lab"
+const (
+	labNode     = "lab"
+	labServices = "10.96.0.0/12,fd00:96::/112"
+)
 
 func (a *app) lab() *cobra.Command {
 	o := &labOptions{}
 	up := &cobra.Command{Use: "up FOLDER", Short: "start an agent in a namespace and attach every pod of the folder", Args: exactArgs(1),
 		Long: "FOLDER holds Kubernetes YAML: pods, namespaces, policies. FOLDER/lab/outside.yaml may list outside hosts, which Weir does\n" +
 			"not manage. Pods in the network of the node (hostNetwork) are not attached; the node serves their ports instead. The\n" +
-			"command prints the pods that it left out.\n" +
+			"command prints the pods that it left out. Services work if their cluster IPs are in " + labServices + ".\n" +
 			"With --nodes, the nodes n1, n2 ... share one link. A pod goes to the node in its spec.nodeName, or else to the next one in\n" +
 			"turn. Their agents watch a copy of FOLDER, in DIR/source.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -68,7 +71,8 @@ func (a *app) lab() *cobra.Command {
 	probe := &cobra.Command{Use: "probe", Short: "send real packets for the whole matrix and print the truth table", Args: exactArgs(0),
 		Long: "Sends real packets from every pod and host to every port that a pod or host declares. In the table, \".\" means allowed,\n" +
 			"I denied at ingress, E denied at egress, B denied at both, \"-\" not probed, and \"?\" no answer and no reason known. The\n" +
-			"rules of the denied cells are listed below the table.\n" +
+			"rules of the denied cells are listed below the table. Pods also probe each port of a Service (svc:), and the cell\n" +
+			"shows the verdict for the backend that was chosen.\n" +
 			"With several nodes, \"node\" is the node of the pod at the other end. A packet that is denied at egress does not reach\n" +
 			"another node, so that node's agent is asked whether the cell is E or B.",
 		RunE: func(c *cobra.Command, _ []string) error { return a.labProbe(c.Context(), o) }}
@@ -143,7 +147,7 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 		cfg.AgentFlags = []string{"--ipv4-pool=10.77.0.0/24", "--ipv6-pool=fd00:77::/112"}
 		cfg.NodeAddrs = []netip.Addr{netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("fd00:77::1")}
 	}
-	cfg.AgentFlags = slices.Concat(cfg.AgentFlags, []string{"--policy-enforcement=" + o.enforcement}, o.agentFlags)
+	cfg.AgentFlags = slices.Concat(cfg.AgentFlags, []string{"--policy-enforcement=" + o.enforcement, "--service-cidrs=" + labServices}, o.agentFlags)
 	if err := labBinaries(&cfg, o.binDir); err != nil {
 		return nil, nil, err
 	}
@@ -154,25 +158,38 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 		return nil, nil, err
 	}
 	if l, err = lab.Up(ctx, cfg); err == nil {
-		awaitProxies(ctx, l)
+		awaitAgents(ctx, l, 30*time.Second, hasProxy)
+		awaitAgents(ctx, l, 10*time.Second, hasBackends)
 	}
 	return l, skipped, err
 }
 
-// awaitProxies waits up to 30 seconds while an agent warns of its proxy. A pod does not wait
-// that long for a proxy that starts slowly, so the first probes would be refused.
-func awaitProxies(ctx context.Context, l *lab.Lab) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+// awaitAgents waits, for a limited time, until a condition holds on all nodes.
+func awaitAgents(ctx context.Context, l *lab.Lab, limit time.Duration, ok func(context.Context, *client.Client) bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for _, n := range l.Nodes() {
 		agent := client.New(n.Socket(), version.String())
 		defer agent.Close()
-		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
-			if s, err := agent.Status(ctx); err == nil && !slices.ContainsFunc(s.Components, func(c gen.Component) bool { return c.Name == "proxy" }) {
-				break
-			}
+		for ctx.Err() == nil && !ok(ctx, agent) {
+			time.Sleep(50 * time.Millisecond)
 		}
 	}
+}
+
+// hasProxy reports that an agent does not warn of its proxy. A pod does not wait long for a
+// proxy that starts slowly, so the first probes would be refused.
+func hasProxy(ctx context.Context, agent *client.Client) bool {
+	s, err := agent.Status(ctx)
+	return err == nil && !slices.ContainsFunc(s.Components, func(c gen.Component) bool { return c.Name == "proxy" })
+}
+
+// hasBackends reports whether all frontends have a backend. A new pod becomes one after a moment.
+func hasBackends(ctx context.Context, agent *client.Client) bool {
+	services, err := agent.Services(ctx)
+	return err == nil && !slices.ContainsFunc(services, func(s gen.Service) bool {
+		return slices.ContainsFunc(s.Frontends, func(f gen.ServiceFrontend) bool { return len(f.Backends) == 0 })
+	})
 }
 
 // labBinaries finds the agent and the plugin beside this binary.

@@ -38,10 +38,13 @@ func (s Source) addr(is4 bool) (netip.Addr, bool) {
 
 // Target is one port at one address.
 type Target struct {
-	Name string // of the pod or host
+	Name string // of the pod or host, or ServicePrefix and that of a Service
 	Addr netip.Addr
 	Port Port
 }
+
+// ServicePrefix begins the name of a target that is a Service.
+const ServicePrefix = "svc:"
 
 // Column is the target's name in a table: "shop/api:8080/TCP".
 func (t Target) Column() string { return t.Name + ":" + t.Port.String() }
@@ -54,10 +57,12 @@ type Flow struct {
 
 // Result is the result of one probe.
 type Result struct {
-	From   Source
-	To     Target
-	Flow   Flow
-	Passed bool
+	From Source
+	To   Target
+	Flow Flow
+	// Backend is the pod's port to which a Service led the probe, if an event has told it.
+	Backend netip.AddrPort
+	Passed  bool
 	// Proxied says that it passed as far as a proxy, which forwards only HTTP or DNS.
 	Proxied bool
 	Err     error // why it did not pass, or why it could not be sent

@@ -13,6 +13,7 @@
 // # Rules
 //
 // A probe without an answer and without an event is shown as "?", never as denied.
+// Pods also probe the frontends of Services; the cell shows the verdict for the chosen backend.
 // A probe that is redirected to the proxy counts as passed.
 // A packet that one node denies at egress gives no event on another. Matrix then asks the
 // destination's agent for its verdict, and says so beside the rule.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -173,13 +174,22 @@ func sendOnce(ctx context.Context, agents []*client.Client, results []lab.Result
 	sent := lab.SendProbes(ctx, results, opt)
 	denials, events, err := rec.Stop()
 	redirected := map[lab.Flow]bool{}
+	destinations := map[lab.Flow]netip.AddrPort{} // by protocol and source
 	for _, e := range events {
-		if flow, ok := FlowOf(e); ok && e.Outcome == "redirected" {
-			redirected[flow] = true
+		if flow, ok := FlowOf(e); ok {
+			redirected[flow] = redirected[flow] || e.Outcome == "redirected"
+			destinations[lab.Flow{Proto: flow.Proto, Src: flow.Src}] = flow.Dst
 		}
 	}
 	for i := range results {
-		if r := &results[i]; redirected[r.Flow] && denials[r.Flow] == nil {
+		r, judged := &results[i], results[i].Flow
+		if strings.HasPrefix(r.To.Name, lab.ServicePrefix) { // its events name the backend
+			judged.Dst = destinations[lab.Flow{Proto: judged.Proto, Src: judged.Src}]
+			if r.Backend = judged.Dst; denials[judged] != nil {
+				denials[r.Flow] = denials[judged]
+			}
+		}
+		if redirected[judged] && denials[r.Flow] == nil {
 			r.Passed, r.Proxied, r.Err = true, true, nil
 		}
 	}

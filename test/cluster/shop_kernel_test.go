@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -83,5 +84,27 @@ func TestTheShopOnThreeNodes(t *testing.T) {
 	for _, n := range append(l.Nodes(), l) {
 		_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", max(n.Record.AgentPID, n.Record.ServerPID)))
 		require.Error(t, err, "a process of %s still runs", n.Dir())
+	}
+}
+
+// The commands of docs/services.md give the same table on one node and on three.
+func TestTheLabProbesServices(t *testing.T) {
+	env := testutils.Kernel(t, tools...)
+	text, err := os.ReadFile("../../examples/services/lab/expected.txt")
+	require.NoError(t, err)
+	want, err := lab.ReadTables(bytes.NewReader(text))
+	require.NoError(t, err)
+	for _, nodes := range []string{"1", "3"} {
+		dir, err := os.MkdirTemp("/run", "weir-services-")
+		require.NoError(t, err)
+		run := func(args ...string) string { return weir(t, append([]string{"lab", "--dir", dir}, args...)...) }
+		down := sync.OnceValue(func() string { return run("down") })
+		t.Cleanup(func() { down() })
+		run("up", "../../examples/services", "--nodes", nodes, "--bpffs", env.BPFRoot)
+		var got []lab.Table
+		out := run("probe", "-o", "json")
+		require.NoError(t, json.Unmarshal([]byte(out), &got), out)
+		require.Empty(t, lab.Compare(want, got), "%s nodes", nodes)
+		require.Empty(t, down())
 	}
 }
