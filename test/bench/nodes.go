@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
+)
+
+const routed = "plain routing"
+
+// measureNodes compares pods on two nodes with pods on two nodes without Weir. Masquerading
+// has rows of its own, because it makes the nodes' kernels track all connections.
+func measureNodes(ctx context.Context, o options, r *report) (err error) {
+	var end teardown
+	defer func() { err = errors.Join(err, end.run()) }()
+	plain, err := routedBed(ctx, filepath.Join(o.state, "routed"), &end)
+	if err != nil {
+		return fmt.Errorf("building the nodes of %s: %w", routed, err)
+	}
+	beds := []bed{plain}
+	for _, masquerade := range []string{"off", "nftables"} {
+		b, err := twoNodes(ctx, o, masquerade, &end)
+		if err != nil {
+			return err
+		}
+		beds = append(beds, b)
+	}
+	all, err := timeBeds(ctx, o, beds, roundTrips, reusedPorts)
+	if err != nil {
+		return err
+	}
+	for _, row := range []struct {
+		burst
+		name, bed string
+		aim       float64
+	}{{roundTrips, "two nodes ", "off", 1.06}, {reusedPorts, "two nodes ", "off", 0}, {roundTrips, "two masquerading nodes ", "nftables", 0}} {
+		r.add(line{What: row.name + row.what, Unit: "x", Baseline: routed, Aim: row.aim}.medianOf(ratios(all[row.burst][row.bed], all[row.burst][routed])))
+	}
+	return nil
+}
+
+// twoNodes starts a lab with the client on one node and the server on the other. The bed is
+// named like the setting masquerade.
+func twoNodes(ctx context.Context, o options, masquerade string, end *teardown) (bed, error) {
+	dir := filepath.Join(o.state, "nodes-"+masquerade)
+	source := filepath.Join(dir, "source")
+	if err := errors.Join(os.MkdirAll(source, 0o755), os.WriteFile(filepath.Join(source, "pods.yaml"), []byte(benchPods), 0o644)); err != nil {
+		return bed{}, err
+	}
+	l, err := lab.Up(ctx, lab.Config{
+		Dir: filepath.Join(dir, "lab"), SourceDir: source, BPFRoot: "/sys/fs/bpf/" + filepath.Base(o.state) + "-" + filepath.Base(dir),
+		Agent: filepath.Join(o.binaries, "weir-agent"), Plugin: filepath.Join(o.binaries, "weir-cni"),
+		Nodes: lab.NodeSpecs(2), Pods: []lab.Pod{{Namespace: "bench", Name: "client"}, {Namespace: "bench", Name: "server"}},
+		AgentFlags: []string{"--routing=native", "--masquerade=" + masquerade},
+		Ready:      func(socket string) error { return client.WaitReady(ctx, socket, "bench") },
+	})
+	if err != nil {
+		return bed{}, err
+	}
+	*end = append(*end, func() error { return l.Down(context.Background()) })
+	for _, n := range l.Nodes() {
+		if err := (&node{Lab: n}).waitMoved(ctx); err != nil {
+			return bed{}, err
+		}
+	}
+	pods := l.Record.Pods
+	return bed{masquerade, pods[0].Netns, pods[1].Netns, pods[1].Addresses[0], func() error { return nil }}, nil
+}
+
+// routedBed builds the same links as a lab of two nodes, without any program or filter.
+func routedBed(ctx context.Context, dir string, end *teardown) (_ bed, err error) {
+	var fabric lab.Netns
+	var nodes, pods [2]lab.Netns
+	for i, ns := range []*lab.Netns{&fabric, &nodes[0], &nodes[1], &pods[0], &pods[1]} {
+		if *ns, err = lab.NewNetns(filepath.Join(dir, fmt.Sprint(i))); err != nil {
+			return bed{}, err
+		}
+		*end = append(*end, ns.Remove)
+	}
+	sh := func(ns lab.Netns, format string, args ...any) error {
+		return ns.Do(func() error {
+			if out, err := exec.CommandContext(ctx, "sh", "-ec", fmt.Sprintf(format, args...)).CombinedOutput(); err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+			return nil
+		})
+	}
+	err = sh(fabric, "ip link add fabric up type bridge")
+	addrs := [2]netip.Addr{floorA, floorB}
+	for i, ns := range nodes {
+		err = errors.Join(err,
+			(&floor{node: ns}).wire(pods[i], "pod", podMACs[i], addrs[i]),
+			sh(fabric, "ip link add n%d up master fabric type veth peer name eth0 netns %s", i, ns),
+			sh(ns, `sysctl -w net.ipv4.ip_forward=1; ip link set eth0 up; ip addr add 198.19.0.%d/24 dev eth0
+				ip route add %s dev pod; ip route add %s via 198.19.0.%d`, i+1, addrs[i], addrs[1-i], 2-i))
+	}
+	return bed{routed, pods[0], pods[1], floorB, func() error { return nil }}, err
+}
