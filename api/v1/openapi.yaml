@@ -43,11 +43,24 @@ paths:
           description: The configuration.
           content: {application/json: {schema: {$ref: "#/components/schemas/Config"}}}
         default: {$ref: "#/components/responses/Error"}
+    patch:
+      tags: [daemon]
+      operationId: patchConfig
+      summary: |
+        Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+        outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+      requestBody:
+        required: true
+        description: The values as text, by the names of the flags.
+        content: {application/json: {schema: {type: object, maxProperties: 16, additionalProperties: {type: string, maxLength: 4096}}}}
+      responses:
+        "204": {description: The settings are stored.}
+        default: {$ref: "#/components/responses/Error"}
   /settings:
     get:
       tags: [daemon]
       operationId: getSettings
-      summary: All settings with which the agent started.
+      summary: All settings in force.
       responses:
         "200":
           description: The values as text, by the names of the flags.

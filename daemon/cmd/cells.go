@@ -23,6 +23,7 @@ import (
 	proxycell "github.com/weirnet/weir/pkg/proxy/cell"
 	"github.com/weirnet/weir/pkg/service"
 	servicecell "github.com/weirnet/weir/pkg/service/cell"
+	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
@@ -40,6 +41,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		{ID: "health", Does: "the warnings of this node", Provide: []any{health.New},
 			Steps: []startup.Step{startup.Loop("checking the other software of the host", c.preflight().Watch, startup.Runtime)}},
 		hubblecell.Config{Cluster: c.ClusterName, Node: c.NodeName, StateDir: c.StateDir, Flows: c.FlowBuffer, Exports: c.FlowExport}.Module(),
+		{ID: "settings", Does: "the settings in force", Provide: []any{c.openSettings}},
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{
 			Settings: api.Settings{
@@ -47,7 +49,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 				RunDir: c.RunDir, StateDir: c.StateDir, CNIConfDir: c.CNIConfDir, BPF: c.BPFRoot, SourceDir: c.SourceDir, Mode: mode,
 				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
 			},
-			Root: root, SocketGroup: c.SocketGroup, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log, Flags: c.values,
+			Root: root, SocketGroup: c.SocketGroup, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log,
 			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
 		}.Module(),
 		sourcecell.Config{
@@ -64,10 +66,14 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX,
 		}.Module(),
 		servicecell.Config{
-			Pools: c.cluster.Pools, Ranges: c.services,
+			Pools:   c.cluster.Pools,
 			Sockets: service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 		}.Module(),
 	}
+}
+
+func (c *Config) openSettings(log *slog.Logger) *settings.Settings {
+	return settings.Open(c.DataDir, c.values, log)
 }
 
 // node is the configuration of the module that looks after the node itself.

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
@@ -81,6 +82,8 @@ func removeDir(dir string) error {
 func (c *Config) durable() []string {
 	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir)
 	found, _ := filepath.Glob(filepath.Join(c.DataDir, cache.FileName+"*")) // also damaged ones that were set aside
+	changed, _ := filepath.Glob(filepath.Join(c.DataDir, settings.FileName+"*"))
+	found = append(found, changed...)
 	for _, name := range names {
 		found = append(found, filepath.Join(c.DataDir, name))
 	}

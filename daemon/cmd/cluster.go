@@ -3,10 +3,12 @@ package cmd
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/settings"
 )
 
 // clusterFlags declares the settings for traffic that leaves the node or goes to a Service.
@@ -17,7 +19,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address; needs nft) or off")
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
-	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; empty: Weir balances no Services")
+	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; empty: Weir balances no Services; weir config set changes it at run time")
 	fs.BoolVar(&c.SocketLB, "socket-lb", false, "balance Services for the node's own processes and hostNetwork pods too, by hooks on their sockets; not needed beside kube-proxy")
 	fs.StringVar(&c.CgroupRoot, "cgroup-root", "/sys/fs/cgroup", "with --socket-lb, the root of the host's cgroup v2 hierarchy, or the folder that has it as unified")
 }
@@ -45,13 +47,10 @@ func (c *Config) validateCluster() (err error) {
 	return err
 }
 
-func parsePrefixes(setting string, texts []string) (out []netip.Prefix, _ error) {
-	for _, text := range texts {
-		p, err := netip.ParsePrefix(text)
-		if err != nil || p.Addr().Is4In6() {
-			return nil, fmt.Errorf("%s: %q is not a prefix; give one such as 10.0.0.0/8", setting, text)
-		}
-		out = append(out, p.Masked())
+func parsePrefixes(setting string, texts []string) ([]netip.Prefix, error) {
+	out, err := settings.ParsePrefixes(strings.Join(texts, ","))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", setting, err)
 	}
 	return out, nil
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/metrics"
+	"github.com/weirnet/weir/pkg/settings"
 )
 
 // Config is everything that a person can set. It is read-only after Load and connect.
@@ -47,6 +48,7 @@ type Config struct {
 	IPv6Pool, IPv6Gateway string
 	MTU          int
 	Enforcement  string
+	DenyResponse string
 	LabelFilter  []string
 	Parallel     int
 	Clang        string
@@ -123,6 +125,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing=native the least MTU of the node's uplinks, otherwise 1500)")
 	c.clusterFlags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
+	fs.StringVar(&c.DenyResponse, "deny-response", "none", "the answer to a pod whose packet this node denies: none, or reject (a TCP reset, for UDP \"port unreachable\"); weir config set changes it at run time")
 	c.proxy.flags(fs)
 	fs.StringSliceVar(&c.LabelFilter, "labels", nil, "prefixes of the labels that make identities; \"!\" before a prefix excludes its labels (default: the built-in list)")
 	fs.IntVar(&c.Parallel, "regenerations-in-parallel", max(2, runtime.NumCPU()), "endpoints that may be built at the same time")
@@ -201,7 +204,12 @@ func Load(args []string, environ []string) (*Config, error) {
 	}
 	err := errors.Join(c.validate(), c.openLog())
 	c.values = map[string]string{}
-	fs.VisitAll(func(f *pflag.Flag) { c.values[f.Name] = f.Value.String() })
+	fs.VisitAll(func(f *pflag.Flag) {
+		c.values[f.Name] = f.Value.String()
+		if list, ok := f.Value.(pflag.SliceValue); ok { // without brackets, as a flag takes it
+			c.values[f.Name] = strings.Join(list.GetSlice(), ",")
+		}
+	})
 	return c, err
 }
 
@@ -295,6 +303,9 @@ func (c *Config) validate() error {
 	}
 	if !slices.Contains([]string{"default", "always", "never"}, c.Enforcement) {
 		return fmt.Errorf("policy-enforcement: %q is not known; give default, always or never", c.Enforcement)
+	}
+	if _, err := settings.ParseDenyResponse(c.DenyResponse); err != nil {
+		return fmt.Errorf("deny-response: %w", err)
 	}
 	if c.MTU != 0 && (c.MTU < 576 || c.MTU > 65535 || c.IPv6Pool != "" && c.MTU < 1280) {
 		return fmt.Errorf("mtu: %d is outside 576 to 65535 (IPv6 needs at least 1280, RFC 8200 section 5)", c.MTU)

@@ -35,7 +35,7 @@ func FuzzLoad(f *testing.F) {
 		c, err := load()
 		if err != nil {
 			known := strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "environment: ")
-			for _, name := range settings() {
+			for _, name := range flagNames() {
 				known = known || strings.Contains(err.Error(), name)
 			}
 			if !known {
@@ -57,8 +57,8 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// settings are the names of all flags.
-func settings() (names []string) {
+// flagNames returns the names of all flags.
+func flagNames() (names []string) {
 	(&Config{}).flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	return names
 }

@@ -16,7 +16,8 @@ var update = flag.Bool("update", false, "write docs/settings.md again")
 func settingsPage() string {
 	var b strings.Builder
 	b.WriteString("<!-- Written by go generate ./daemon/cmd from the flags. Do not edit. -->\n\n# Settings of the agent\n\n" + settingsHelp + "\n\n" +
-		"The agent reads its settings when it starts, and refuses unknown ones. [Running a node](node.md) has an example.\n\n" +
+		"The agent reads its settings when it starts, and refuses unknown ones. [Running a node](node.md) has an example.\n" +
+		"Some settings can be [changed while it runs](operations.md#changing-settings).\n\n" +
 		"| setting | default | meaning |\n| --- | --- | --- |\n")
 	(&Config{}).flags().VisitAll(func(f *pflag.Flag) {
 		value := machineDefaults[f.Name]

@@ -18,6 +18,7 @@ const (
 	putEndpoint   = "PUT /v1/endpoint/{id}"
 	patchEndpoint = "PATCH /v1/endpoint/{id}"
 	postIPAM      = "POST /v1/ipam"
+	patchConfig   = "PATCH /v1/config" // it takes any field, because pkg/settings has the better message for an unknown one
 )
 
 // fitting is a body that each operation takes.
@@ -31,7 +32,11 @@ var fitting = map[string]string{
 func TestEveryJSONBodyIsHeldAgainstTheSpec(t *testing.T) {
 	all, err := bodies()
 	require.NoError(t, err)
-	require.ElementsMatch(t, slices.Collect(maps.Keys(fitting)), slices.Collect(maps.Keys(all)), "give a fitting body of the new operation")
+	require.ElementsMatch(t, append(slices.Collect(maps.Keys(fitting)), patchConfig), slices.Collect(maps.Keys(all)), "give a fitting body of the new operation")
+	require.NoError(t, checkBody(patchConfig, []byte(`{"deny-response":"reject"}`)))
+	for _, bad := range []string{"", "null", `{"a":1}`, `{"a":"b","a":"c"}`, `{"a":"b"} x`} {
+		require.Error(t, checkBody(patchConfig, []byte(bad)), bad)
+	}
 	s := startServer(t, Sources{}, nil)
 	for operation, body := range fitting {
 		require.NoError(t, checkBody(operation, []byte(body)), operation)

@@ -7,14 +7,6 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 )
 
-// GetSettings returns all settings with which the agent started.
-func (h *Handlers) GetSettings(context.Context, gen.GetSettingsRequestObject) (gen.GetSettingsResponseObject, error) {
-	if h.src.Settings == nil {
-		return nil, notReady("settings")
-	}
-	return gen.GetSettings200JSONResponse(h.src.Settings), nil
-}
-
 // GetLog returns the levels and the newest lines of the log.
 func (h *Handlers) GetLog(context.Context, gen.GetLogRequestObject) (gen.GetLogResponseObject, error) {
 	if h.src.Log == nil {

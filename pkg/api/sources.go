@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/why"
@@ -37,7 +38,7 @@ type Sources struct {
 	Flows      *ring.Ring
 	Nodes      func() []cluster.Node
 	Log        *logging.Log
-	Settings   map[string]string // by the names of the flags
+	Settings   *settings.Settings
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if
 	// the reason is not known.
 	Absent func(ref id.Ref) string

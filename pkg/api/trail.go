@@ -162,6 +162,8 @@ func asked(c *Change, request any) {
 		c.Action, c.What = "endpoint delete", strings.TrimSpace("container "+q.Params.ContainerID+" "+value(q.Params.Interface))
 	case gen.AcceptSourceRequestObject:
 		c.Action, c.What = "source accept", q.Params.Path
+	case gen.PatchConfigRequestObject:
+		c.Action, c.What = "config set", settingsText(q.Body)
 	case gen.PatchLogRequestObject:
 		c.Action, c.What = "log level", q.Params.Levels
 	case gen.PostIPAMRequestObject:
@@ -223,7 +225,7 @@ func endpointName(e gen.Endpoint) string {
 
 // settingsText lists the requested settings under their names in the API: "audit on,
 // enforcement never".
-func settingsText(s *gen.EndpointSettings) string {
+func settingsText(s any) string {
 	asked := map[string]any{}
 	if text, err := json.Marshal(s); err != nil || json.Unmarshal(text, &asked) != nil {
 		return ""

@@ -92,7 +92,7 @@ func agent(t *testing.T) (*Client, *validator, string) {
 }
 
 func serve(t *testing.T, path string) (stop func()) {
-	s := api.NewServer(api.Config{Path: path, Handlers: newHandlers(), Logger: slog.New(slog.DiscardHandler), Software: "9.9"})
+	s := api.NewServer(api.Config{Path: path, Handlers: newHandlers(t), Logger: slog.New(slog.DiscardHandler), Software: "9.9"})
 	require.NoError(t, s.Listen())
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -219,9 +219,11 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	agentLog, err := c.Log(ctx)
 	ok(err)
 	require.Equal(t, "debug", agentLog.Levels["agent"])
+	ok(c.ChangeSettings(ctx, map[string]string{"deny-response": "reject"}))
+	require.Equal(t, v1.CodeInvalid, v1.CodeOf(c.ChangeSettings(ctx, map[string]string{"mtu": "1500"})))
 	flags, err := c.Settings(ctx)
 	ok(err)
-	require.Equal(t, "1400", flags["mtu"])
+	require.Equal(t, map[string]string{"mtu": "1400", "deny-response": "reject"}, flags)
 	_, err = c.IPAM(ctx)
 	ok(err)
 	lease, err := c.Lease(ctx, gen.IPAMRequest{Owner: "c1:eth0", Expires: true})

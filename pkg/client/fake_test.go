@@ -3,8 +3,12 @@ package client
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net/netip"
+	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/api"
@@ -20,6 +24,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/target"
 	wiretypes "github.com/weirnet/weir/pkg/types"
@@ -37,9 +42,11 @@ type joined struct {
 	*endpointHandlers
 }
 
-func newHandlers() gen.StrictServerInterface {
+func newHandlers(t *testing.T) gen.StrictServerInterface {
 	f := &fake{}
-	src := api.Sources{Services: services, Names: names, Log: logging.New(), Settings: map[string]string{"mtu": "1400"},
+	flags := settings.Open(t.TempDir(), map[string]string{"mtu": "1400", "deny-response": "none"}, slog.New(slog.DiscardHandler))
+	require.NoError(t, settings.Follow(flags, "deny-response", settings.ParseDenyResponse, func(bool) error { return nil }))
+	src := api.Sources{Services: services, Names: names, Log: logging.New(), Settings: flags,
 		Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Flows: history(), Events: f}
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}

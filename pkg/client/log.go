@@ -7,10 +7,16 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 )
 
-// Settings returns all settings with which the agent started, as text by name.
+// Settings returns all settings in force, as text by name.
 func (c *Client) Settings(ctx context.Context) (map[string]string, error) {
 	v, _, err := call[map[string]string](ctx, c, "get the settings", func(ctx context.Context) (*http.Response, error) { return c.api.GetSettings(ctx) })
 	return v, err
+}
+
+// ChangeSettings changes settings of the running agent; they outlive its restarts.
+func (c *Client) ChangeSettings(ctx context.Context, values map[string]string) error {
+	_, _, err := call[struct{}](ctx, c, "change the settings", func(ctx context.Context) (*http.Response, error) { return c.api.PatchConfig(ctx, values) })
+	return err
 }
 
 // Log returns the levels and the newest lines of the agent's log.

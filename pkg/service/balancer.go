@@ -38,11 +38,10 @@ type kernel interface {
 	Repair() (read, damaged int, err error)
 }
 
-// Config of a Balancer. All fields but Pools and Ranges are required.
+// Config of a Balancer. All fields but Pools are required.
 type Config struct {
 	Node      string // name of this node
 	Pools     []netip.Prefix
-	Ranges    []netip.Prefix // of cluster IPs; none: no Service is balanced
 	Tables    *tables.Tables
 	Kernel    kernel
 	Warnings  *health.Registry
@@ -53,22 +52,34 @@ type Config struct {
 
 // Balancer writes the Services to the kernel. It is safe for concurrent use.
 type Balancer struct {
-	cfg     Config
-	kick    chan struct{}
-	damaged chan struct{}
-	mu      sync.Mutex // guards cfg.Kernel
-	plan    atomic.Pointer[[]loadbalancer.Service]
+	cfg    Config
+	kick   chan struct{} // an endpoint has changed
+	again  chan struct{} // the ranges or the kernel's maps have changed
+	mu     sync.Mutex    // guards cfg.Kernel and ranges
+	ranges []netip.Prefix
+	plan   atomic.Pointer[[]loadbalancer.Service]
 }
 
 // New returns a Balancer that does nothing before Run.
 func New(cfg Config) *Balancer {
-	return &Balancer{cfg: cfg, kick: make(chan struct{}, 1), damaged: make(chan struct{}, 1)}
+	return &Balancer{cfg: cfg, kick: make(chan struct{}, 1), again: make(chan struct{}, 1)}
 }
 
 // EndpointsChanged asks for a round. It does not block.
-func (b *Balancer) EndpointsChanged() {
+func (b *Balancer) EndpointsChanged() { signal(b.kick) }
+
+// SetRanges gives the prefixes of the cluster IPs for the next round. Without any, no Service
+// is balanced.
+func (b *Balancer) SetRanges(ranges []netip.Prefix) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.ranges = ranges
+	signal(b.again)
+}
+
+func signal(c chan<- struct{}) {
 	select {
-	case b.kick <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -94,6 +105,10 @@ func (b *Balancer) Run(ctx context.Context) error {
 		began := time.Now()
 		complete := b.cfg.Complete() // before the tables, which get found objects first
 		b.mu.Lock()
+		select {
+		case <-b.again: // this round does it
+		default:
+		}
 		cluster, changed := b.gather()
 		plan := loadbalancer.Plan(cluster)
 		err := b.write(plan, complete)
@@ -112,7 +127,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-time.After(wait):
-		case <-b.damaged:
+		case <-b.again:
 		case <-changed.services:
 		case <-changed.pods:
 		case <-changed.nodes:
@@ -133,10 +148,7 @@ func (b *Balancer) Repair(_ context.Context, _ upkeep.Scope, r *upkeep.Result) (
 	if err == nil {
 		r.Note(upkeep.Service, "the maps of Services were changed")
 	}
-	select {
-	case b.damaged <- struct{}{}: // the next round writes missing backends
-	default:
-	}
+	signal(b.again) // the next round writes missing backends
 	return err
 }
 

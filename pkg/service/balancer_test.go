@@ -62,9 +62,11 @@ func TestT10NothingGoesBeforeAllIsKnownAndFailuresAreRetried(t *testing.T) {
 		n, warnings := &fakeNode{has: counts{web: 3, old: 3}, complete: true}, health.New()
 		rows, err := tables.New(statedb.New())
 		require.NoError(t, err)
-		b := New(Config{Node: "n1", Ranges: []netip.Prefix{netip.MustParsePrefix("10.96.0.0/12")}, Tables: rows, Kernel: n, Warnings: warnings, Addresses: func() []netip.Addr { return nil },
+		b := New(Config{Node: "n1", Tables: rows, Kernel: n, Warnings: warnings, Addresses: func() []netip.Addr { return nil },
 			Endpoints: func() (out []*endpoint.Row) { n.do(func() { out = n.rows }); return out },
 			Complete:  func() (ok bool) { n.do(func() { ok = n.complete }); return ok }})
+		ranges := []netip.Prefix{netip.MustParsePrefix("10.96.0.0/12")}
+		b.SetRanges(ranges)
 		go b.Run(t.Context())
 		after := func(what string, change func(*tables.Txn), want counts, warned bool) {
 			t.Helper()
@@ -91,6 +93,10 @@ func TestT10NothingGoesBeforeAllIsKnownAndFailuresAreRetried(t *testing.T) {
 		after("a full map", func(w *tables.Txn) { w.PutPod(pod("n2", "10.0.2.1")); n.err = errors.New("full") }, counts{web: 0}, true)
 		after("room again", func(*tables.Txn) { n.err = nil }, counts{web: 1}, false)
 		after("a container without a Pod object", func(*tables.Txn) { n.rows = append(n.rows, container); b.EndpointsChanged() }, counts{web: 2}, false)
+		b.SetRanges(nil)
+		after("switched off", func(*tables.Txn) {}, counts{}, false)
+		b.SetRanges(ranges)
+		after("switched on", func(*tables.Txn) {}, counts{web: 2}, false)
 		after("deleted", func(w *tables.Txn) { w.DeleteService("x", "web") }, counts{}, false)
 	})
 }

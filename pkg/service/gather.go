@@ -23,7 +23,7 @@ func (b *Balancer) gather() (loadbalancer.Cluster, changes) {
 	t := b.cfg.Tables
 	txn := t.DB.ReadTxn()
 	services, servicesChanged := t.Services.AllWatch(txn)
-	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Ranges: b.cfg.Ranges, Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns}
+	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Ranges: b.ranges, Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns}
 	if len(c.Ranges) == 0 || !slices.ContainsFunc(c.Services, hasClusterIP) {
 		return c, changes{services: servicesChanged}
 	}

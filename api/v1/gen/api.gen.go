@@ -1405,6 +1405,9 @@ type VerdictChangeKind string
 // EndpointID defines model for EndpointID.
 type EndpointID = string
 
+// PatchConfigJSONBody defines parameters for PatchConfig.
+type PatchConfigJSONBody map[string]string
+
 // DeleteEndpointsParams defines parameters for DeleteEndpoints.
 type DeleteEndpointsParams struct {
 	ContainerID string `form:"container-id" json:"container-id"`
@@ -1556,6 +1559,9 @@ type GetWhyParams struct {
 	DNS *string `form:"dns,omitempty" json:"dns,omitempty"`
 }
 
+// PatchConfigJSONRequestBody defines body for PatchConfig for application/json ContentType.
+type PatchConfigJSONRequestBody PatchConfigJSONBody
+
 // PatchEndpointJSONRequestBody defines body for PatchEndpoint for application/json ContentType.
 type PatchEndpointJSONRequestBody = EndpointSettings
 
@@ -1648,6 +1654,22 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /config (the `GetConfig` operationId).
 	GetConfig(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PatchConfigWithBody Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PATCH /config (the `PatchConfig` operationId).
+	PatchConfigWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PatchConfig Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PATCH /config (the `PatchConfig` operationId).
+	PatchConfig(ctx context.Context, body PatchConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	//
@@ -1852,7 +1874,7 @@ type ClientInterface interface {
 	// Corresponds with GET /service/{namespace}/{name} (the `GetService` operationId).
 	GetService(ctx context.Context, namespace string, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetSettings All settings with which the agent started.
+	// GetSettings All settings in force.
 	//
 	// Corresponds with GET /settings (the `GetSettings` operationId).
 	GetSettings(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -1893,6 +1915,42 @@ func (c *Client) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (
 // Corresponds with GET /config (the `GetConfig` operationId).
 func (c *Client) GetConfig(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetConfigRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PatchConfigWithBody Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PATCH /config (the `PatchConfig` operationId).
+func (c *Client) PatchConfigWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPatchConfigRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PatchConfig Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PATCH /config (the `PatchConfig` operationId).
+func (c *Client) PatchConfig(ctx context.Context, body PatchConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPatchConfigRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -2466,7 +2524,7 @@ func (c *Client) GetService(ctx context.Context, namespace string, name string, 
 	return c.Client.Do(req)
 }
 
-// GetSettings All settings with which the agent started.
+// GetSettings All settings in force.
 //
 // Corresponds with GET /settings (the `GetSettings` operationId).
 func (c *Client) GetSettings(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2576,6 +2634,46 @@ func NewGetConfigRequest(server string) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	return req, nil
+}
+
+// NewPatchConfigRequest calls the generic PatchConfig builder with application/json body
+func NewPatchConfigRequest(server string, body PatchConfigJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPatchConfigRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPatchConfigRequestWithBody constructs an http.Request for the PatchConfig method, with any body, and a specified content type
+func NewPatchConfigRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/config")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPatch, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
 
 	return req, nil
 }
@@ -4467,6 +4565,22 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /config (the `GetConfig` operationId).
 	GetConfigWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetConfigResponse, error)
 
+	// PatchConfigWithBodyWithResponse Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /config (the `PatchConfig` operationId).
+	PatchConfigWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PatchConfigResponse, error)
+
+	// PatchConfigWithResponse Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /config (the `PatchConfig` operationId).
+	PatchConfigWithResponse(ctx context.Context, body PatchConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*PatchConfigResponse, error)
+
 	// DeleteEndpointsWithResponse Remove every endpoint of a container. Succeeds when there is none.
 	//
 	// Returns a wrapper object for the known response body format(s).
@@ -4726,7 +4840,7 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /service/{namespace}/{name} (the `GetService` operationId).
 	GetServiceWithResponse(ctx context.Context, namespace string, name string, reqEditors ...RequestEditorFn) (*GetServiceResponse, error)
 
-	// GetSettingsWithResponse All settings with which the agent started.
+	// GetSettingsWithResponse All settings in force.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -4845,6 +4959,47 @@ func (r GetConfigResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetConfigResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PatchConfigResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r PatchConfigResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r PatchConfigResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PatchConfigResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PatchConfigResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PatchConfigResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -6632,6 +6787,34 @@ func (c *ClientWithResponses) GetConfigWithResponse(ctx context.Context, reqEdit
 	return ParseGetConfigResponse(rsp)
 }
 
+// PatchConfigWithBodyWithResponse Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /config (the `PatchConfig` operationId).
+func (c *ClientWithResponses) PatchConfigWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PatchConfigResponse, error) {
+	rsp, err := c.PatchConfigWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePatchConfigResponse(rsp)
+}
+
+// PatchConfigWithResponse Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /config (the `PatchConfig` operationId).
+func (c *ClientWithResponses) PatchConfigWithResponse(ctx context.Context, body PatchConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*PatchConfigResponse, error) {
+	rsp, err := c.PatchConfig(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePatchConfigResponse(rsp)
+}
+
 // DeleteEndpointsWithResponse Remove every endpoint of a container. Succeeds when there is none.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -7107,7 +7290,7 @@ func (c *ClientWithResponses) GetServiceWithResponse(ctx context.Context, namesp
 	return ParseGetServiceResponse(rsp)
 }
 
-// GetSettingsWithResponse All settings with which the agent started.
+// GetSettingsWithResponse All settings in force.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -7212,6 +7395,35 @@ func ParseGetConfigResponse(rsp *http.Response) (*GetConfigResponse, error) {
 			return nil, err
 		}
 		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePatchConfigResponse parses an HTTP response from a PatchConfigWithResponse call
+func ParsePatchConfigResponse(rsp *http.Response) (*PatchConfigResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PatchConfigResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
 		var dest Error
@@ -8439,6 +8651,10 @@ type ServerInterface interface {
 	// GetConfig The configuration in force, and what the CNI plugin needs to build a link.
 	// (GET /config)
 	GetConfig(w http.ResponseWriter, r *http.Request)
+	// PatchConfig Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+	// (PATCH /config)
+	PatchConfig(w http.ResponseWriter, r *http.Request)
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	// (DELETE /endpoint)
 	DeleteEndpoints(w http.ResponseWriter, r *http.Request, params DeleteEndpointsParams)
@@ -8542,7 +8758,7 @@ type ServerInterface interface {
 	// GetService One Service.
 	// (GET /service/{namespace}/{name})
 	GetService(w http.ResponseWriter, r *http.Request, namespace string, name string)
-	// GetSettings All settings with which the agent started.
+	// GetSettings All settings in force.
 	// (GET /settings)
 	GetSettings(w http.ResponseWriter, r *http.Request)
 	// ListSources The folders that objects are read from, with the state of their files and the versions in force.
@@ -8584,6 +8800,20 @@ func (siw *ServerInterfaceWrapper) GetConfig(w http.ResponseWriter, r *http.Requ
 
 	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		siw.Handler.GetConfig(w, r)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// PatchConfig operation middleware
+func (siw *ServerInterfaceWrapper) PatchConfig(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.PatchConfig(w, r)
 	}))
 
 	for _, middleware := range siw.HandlerMiddlewares {
@@ -10047,6 +10277,7 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/healthz", wrapper.GetHealthz)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/config", wrapper.GetConfig)
+	m.HandleFunc(http.MethodPatch+" "+options.BaseURL+"/config", wrapper.PatchConfig)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/settings", wrapper.GetSettings)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/log", wrapper.GetLog)
 	m.HandleFunc(http.MethodPatch+" "+options.BaseURL+"/log", wrapper.PatchLog)
@@ -10155,6 +10386,39 @@ type GetConfigdefaultJSONResponse struct {
 }
 
 func (response GetConfigdefaultJSONResponse) VisitGetConfigResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PatchConfigRequestObject struct {
+	Body *PatchConfigJSONRequestBody
+}
+
+type PatchConfigResponseObject interface {
+	VisitPatchConfigResponse(w http.ResponseWriter) error
+}
+
+type PatchConfig204Response struct {
+}
+
+func (response PatchConfig204Response) VisitPatchConfigResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type PatchConfigdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response PatchConfigdefaultJSONResponse) VisitPatchConfigResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
@@ -11678,6 +11942,10 @@ type StrictServerInterface interface {
 	// GetConfig The configuration in force, and what the CNI plugin needs to build a link.
 	// (GET /config)
 	GetConfig(ctx context.Context, request GetConfigRequestObject) (GetConfigResponseObject, error)
+	// PatchConfig Change settings of the running agent: deny-response and service-cidrs. They apply within a moment. A changed setting
+	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
+	// (PATCH /config)
+	PatchConfig(ctx context.Context, request PatchConfigRequestObject) (PatchConfigResponseObject, error)
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	// (DELETE /endpoint)
 	DeleteEndpoints(ctx context.Context, request DeleteEndpointsRequestObject) (DeleteEndpointsResponseObject, error)
@@ -11781,7 +12049,7 @@ type StrictServerInterface interface {
 	// GetService One Service.
 	// (GET /service/{namespace}/{name})
 	GetService(ctx context.Context, request GetServiceRequestObject) (GetServiceResponseObject, error)
-	// GetSettings All settings with which the agent started.
+	// GetSettings All settings in force.
 	// (GET /settings)
 	GetSettings(ctx context.Context, request GetSettingsRequestObject) (GetSettingsResponseObject, error)
 	// ListSources The folders that objects are read from, with the state of their files and the versions in force.
@@ -11875,6 +12143,37 @@ func (sh *strictHandler) GetConfig(w http.ResponseWriter, r *http.Request) {
 		sh.options.ResponseErrorHandlerFunc(w, r, err)
 	} else if validResponse, ok := response.(GetConfigResponseObject); ok {
 		if err := validResponse.VisitGetConfigResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// PatchConfig operation middleware
+func (sh *strictHandler) PatchConfig(w http.ResponseWriter, r *http.Request) {
+	var request PatchConfigRequestObject
+
+	var body PatchConfigJSONRequestBody
+	if err := runtime.BindJSONBody(r, &body); err != nil {
+		sh.options.RequestErrorHandlerFunc(w, r, fmt.Errorf("can't decode JSON body: %w", err))
+		return
+	}
+	request.Body = &body
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.PatchConfig(ctx, request.(PatchConfigRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PatchConfig")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(PatchConfigResponseObject); ok {
+		if err := validResponse.VisitPatchConfigResponse(w); err != nil {
 			sh.options.ResponseErrorHandlerFunc(w, r, err)
 		}
 	} else if response != nil {

@@ -30,8 +30,7 @@ type Config struct {
 	Exclusive   bool         // disable the other CNI configurations
 	Kubernetes  bool         // a kubelet starts the pods
 
-	Log   *logging.Log
-	Flags map[string]string // all settings, as text by name
+	Log *logging.Log
 }
 
 // Module serves the API to people and to the CNI plugin.

@@ -29,6 +29,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/service"
+	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/version"
@@ -64,6 +65,7 @@ type asked struct {
 	Maps        *pinned.Maps
 	Flows       *ring.Ring
 	Cluster     *cluster.Cluster
+	Settings    *settings.Settings
 }
 
 func (c Config) newExplainer(m asked) why.Explainer {
@@ -92,7 +94,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Flows:      m.Flows,
 			Nodes:      m.Cluster.Nodes,
 			Log:        c.Log,
-			Settings:   c.Flags,
+			Settings:   m.Settings,
 			Absent:     pods.Absent,
 		}, version.String()),
 		endpoints,

@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
+	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
@@ -40,7 +41,7 @@ func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "datapath", Does: "kernel maps and programs",
 		Provide: []any{c.openMaps, c.newLoader, c.newOrchestrator},
-		Invoke:  []any{c.tellPostponed, c.addRepairs},
+		Invoke:  []any{c.tellPostponed, c.addRepairs, followSettings},
 		Steps: []startup.Step{
 			startup.Do(startup.Datapath, initialize, startup.Addresses),
 			startup.Loop("removing programs of former agents", sweep, startup.Runtime),
@@ -81,6 +82,10 @@ func (c Config) newOrchestrator(l *loader.Loader, maps *pinned.Maps, keeper *upk
 		shape = loader.Proxy
 	}
 	return orchestrator.New(orchestrator.Config{Loader: l, Logger: log, Shape: shape, SetUpNode: keeper.SetUp})
+}
+
+func followSettings(s *settings.Settings, maps *pinned.Maps) error {
+	return settings.Follow(s, "deny-response", settings.ParseDenyResponse, maps.Config.SetReject)
 }
 
 // tellPostponed warns of map sizes that are not in force yet.

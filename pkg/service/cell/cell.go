@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/service"
+	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -21,7 +22,6 @@ import (
 // Config of the Services.
 type Config struct {
 	Pools   []netip.Prefix // of this node's pods
-	Ranges  []netip.Prefix // of cluster IPs; none: no Service is balanced
 	Sockets service.Sockets
 }
 
@@ -30,7 +30,7 @@ func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "service", Does: "frontends and backends of Services",
 		Provide: []any{c.newBalancer},
-		Invoke: []any{func(k *upkeep.Keeper, b *service.Balancer) {
+		Invoke: []any{followSettings, func(k *upkeep.Keeper, b *service.Balancer) {
 			k.AddRepairs(upkeep.Step{Name: "Maps of Services", Repair: b.Repair})
 		}},
 		Steps: []startup.Step{
@@ -38,6 +38,13 @@ func (c Config) Module() startup.Module {
 			startup.Loop("keeping socket hooks", c.keepHooks, startup.Waited),
 		},
 	}
+}
+
+func followSettings(s *settings.Settings, b *service.Balancer) error {
+	return settings.Follow(s, "service-cidrs", settings.ParsePrefixes, func(ranges []netip.Prefix) error {
+		b.SetRanges(ranges)
+		return nil
+	})
 }
 
 type hooked struct {
@@ -55,7 +62,7 @@ func (c Config) keepHooks(ctx context.Context, h hooked) error {
 
 func (c Config) newBalancer(rows *tables.Tables, source *filesource.Source, n *node.Node, endpoints *endpointmanager.Manager, maps *pinned.Maps, warnings *health.Registry) *service.Balancer {
 	b := service.New(service.Config{
-		Node: n.Name(), Pools: c.Pools, Ranges: c.Ranges, Tables: rows, Kernel: maps.Services, Warnings: warnings,
+		Node: n.Name(), Pools: c.Pools, Tables: rows, Kernel: maps.Services, Warnings: warnings,
 		Addresses: n.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
 	})
 	endpoints.Observe(func(endpointmanager.Event) { b.EndpointsChanged() })

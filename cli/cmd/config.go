@@ -1,0 +1,32 @@
+package cmd
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+func (a *app) config() *cobra.Command {
+	return group("config", "read and change the settings of the running agent",
+		&cobra.Command{Use: "list", Short: "print all settings in force", Args: exactArgs(0), RunE: a.configList},
+		&cobra.Command{Use: "set NAME VALUE", Short: "change deny-response or service-cidrs without a restart", Args: exactArgs(2), RunE: a.configSet,
+			Long: "The change applies within a moment. It outlives restarts and reboots, until the agent is started with another value\n" +
+				"for this setting. Separate the items of a list by commas."})
+}
+
+func (a *app) configList(c *cobra.Command, _ []string) error {
+	values, err := a.agent().Settings(c.Context())
+	if err != nil {
+		return err
+	}
+	var lines [][]string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		lines = append(lines, []string{name, values[name]})
+	}
+	return a.show(values, func() error { return a.rows("NAME VALUE", lines) })
+}
+
+func (a *app) configSet(c *cobra.Command, args []string) error {
+	return a.agent().ChangeSettings(c.Context(), map[string]string{args[0]: args[1]})
+}
