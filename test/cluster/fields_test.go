@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -86,11 +87,18 @@ func (x *trio) fieldsChooseTheBackends() {
 		{"terminating-last", "", []string{"near " + leaving, "far " + down}, "near near near"},
 		{"t23-twice", "", []string{"near " + down, "near", "far", "far " + leaving}, "far,near far,near far,near"},
 		{"hints", "", []string{"near hints: {forNodes: [{name: n2}]}", "far hints: {forNodes: [{name: n1}]}"}, "far near far,near"},
+		{"zone-hints", "", []string{"near hints: {forZones: [{name: east}]}", "far hints: {forZones: [{name: west}]}"}, "far near far"},
+		{"same-zone", "selector: {all: pods}, trafficDistribution: PreferSameZone", nil, "client,near,third far client,near,third"},
+		{"same-node", "selector: {all: pods}, trafficDistribution: PreferSameNode", nil, "client,near far third"},
 		{"missing-hint", "", []string{"near hints: {forNodes: [{name: n1}]}", "far"}, "far,near far,near far,near"},
 		{"g26-node", "", []string{"node", "third"}, "third third third"},
+		{"g26-special", "", []string{"loopback", "link-local", "third"}, "third third third"},
 		{"none-ready", "", []string{"near " + down}, "refused refused refused"},
 	}
 	addresses, nodes := map[string][]netip.Addr{"node": lab.NodeSpecs(1)[0].Uplink}, map[string]string{"node": "n1"}
+	addresses["loopback"] = []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()}
+	addresses["link-local"] = []netip.Addr{netip.MustParseAddr("169.254.169.254"), netip.MustParseAddr("fe80::a9fe:a9fe")}
+	nodes["loopback"], nodes["link-local"] = "n1", "n1"
 	for _, pod := range x.Record.Pods {
 		x.serveName(pod)
 		addresses[pod.Name], nodes[pod.Name] = pod.Addresses, x.NodeOf(pod.Key()).Record.NodeName
@@ -98,17 +106,17 @@ func (x *trio) fieldsChooseTheBackends() {
 	ips := func(i int) []netip.Addr {
 		return []netip.Addr{netip.MustParseAddr(fmt.Sprint("10.96.1.", i)), netip.MustParseAddr(fmt.Sprint("fd00:96::", 100+i))}
 	}
-	ports := func(port int) string {
-		return fmt.Sprintf("ports: [{name: t, port: %d}, {name: u, port: %[1]d, protocol: UDP}, {name: s, port: %d, protocol: SCTP}]", port, namePort)
-	}
+	listed := fmt.Sprintf("ports: [{name: t, port: %d}, {name: u, port: %[1]d, protocol: UDP}, {name: s, port: %[1]d, protocol: SCTP}]", namePort)
+	served := fmt.Sprintf("ports: [{name: t, port: 80, targetPort: %d}, {name: u, port: 80, targetPort: %[1]d, protocol: UDP}, {name: s, port: %[1]d, protocol: SCTP}]", namePort)
 	var text strings.Builder
+	text.WriteString("{apiVersion: v1, kind: Service, metadata: {name: headless, namespace: t}, spec: {clusterIP: None, selector: {all: pods}, " + served + "}}\n")
 	for i, c := range cases {
-		fmt.Fprintf(&text, "---\n{apiVersion: v1, kind: Service, metadata: {name: %s, namespace: t}, spec: {clusterIPs: [%q, %q], %s, %s}}\n", c.name, ips(i)[0], ips(i)[1], ports(80), c.spec)
+		fmt.Fprintf(&text, "---\n{apiVersion: v1, kind: Service, metadata: {name: %s, namespace: t}, spec: {clusterIPs: [%q, %q], %s, %s}}\n", c.name, ips(i)[0], ips(i)[1], served, c.spec)
 		for j, e := range c.endpoints {
 			pod, fields, _ := strings.Cut(e, " ")
 			for f, family := range []string{"IPv4", "IPv6"} {
 				fmt.Fprintf(&text, "---\n{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: s-%d-%d-%d, namespace: t, labels: {kubernetes.io/service-name: %s}}, "+
-					"addressType: %s, %s, endpoints: [{addresses: [%q], nodeName: %s, %s}]}\n", i, j, f, c.name, family, ports(namePort), addresses[pod][f], nodes[pod], fields)
+					"addressType: %s, %s, endpoints: [{addresses: [%q], nodeName: %s, %s}]}\n", i, j, f, c.name, family, listed, addresses[pod][f], nodes[pod], fields)
 			}
 		}
 	}
@@ -123,10 +131,54 @@ func (x *trio) fieldsChooseTheBackends() {
 				}
 			}
 		}
+		headless, err := x.Boxes[n].Agent.Service(x.t.Context(), "t", "headless")
+		require.NoError(x.t, err)
+		require.True(x.t, len(headless.Frontends)+len(headless.Problems) == 0 && strings.Contains(headless.Note, "headless"), "%+v", headless)
 		for f, ip := range ips(0) {
 			x.until("SCTP is answered", func() bool {
 				return x.n1.Try(from.Netns, from.Addresses[f], ip, lab.Port{Proto: types.ProtoSCTP, Port: namePort}) == nil
 			})
 		}
 	}
+}
+
+// T11: sockets that never get an answer keep sending while their Service shrinks, grows and goes.
+func (x *trio) udpLeavesRemovedBackends() {
+	ips := x.service("selector: {pod: near}", 1)
+	servers := map[string]*net.UDPConn{}
+	for _, pod := range []*lab.AttachedPod{x.near, x.far} {
+		servers[pod.Name] = udp(x.t, pod.Netns, netip.Addr{}, 7000)
+	}
+	client := udp(x.t, x.client.Netns, netip.Addr{}, 0)
+	reaches := func(backend string) {
+		x.t.Helper()
+		for range 10 {
+			for _, ip := range ips {
+				_, err := client.WriteToUDPAddrPort([]byte("?"), netip.AddrPortFrom(ip, 70))
+				require.NoError(x.t, err)
+				if backend != "" {
+					receive(x.t, servers[backend])
+				}
+			}
+		}
+		for _, server := range servers {
+			requireSilence(x.t, server)
+		}
+	}
+	reaches("near")
+	x.changeService("selector: {all: pods}", 4)
+	reaches("near")
+	x.changeService("selector: {pod: far}", 1)
+	reaches("far")
+	x.changeService("selector: {pod: nobody}", 0)
+	reaches("")
+	x.changeService("selector: {pod: near}", 1)
+	reaches("near")
+	name := fmt.Sprint("s", x.services)
+	x.n1.Remove(name + ".yaml")
+	x.until(name+" is gone", func() bool {
+		_, err := x.n1.Agent.Service(x.t.Context(), "t", name)
+		return v1.CodeOf(err) == v1.CodeNotFound
+	})
+	reaches("")
 }

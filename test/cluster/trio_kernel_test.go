@@ -40,6 +40,9 @@ func TestServicesOnThreeNodes(t *testing.T) {
 		pods = append(pods, lab.Pod{Namespace: "t", Name: p[0], Node: p[1], Ports: []lab.Port{tcp80, udp53}})
 		objects += box.PodYAML("t", p[0], "all=pods", "http=80")
 	}
+	for node, zone := range map[string]string{"n1": "west", "n2": "east", "n3": "west"} {
+		objects += fmt.Sprintf("{apiVersion: v1, kind: Node, metadata: {name: %s, labels: {topology.kubernetes.io/zone: %s}}}\n---\n", node, zone)
+	}
 	c := box.StartCluster(t, box.Options{
 		BPFRoot: env.BPFRoot, Hosts: []lab.Host{outside}, Files: map[string]string{"pods.yaml": objects},
 		AgentFlags: []string{"--node-check=200ms", "--masquerade=nftables", "--service-cidrs=10.96.0.0/16,fd00:96::/112"},
@@ -54,14 +57,24 @@ func TestServicesOnThreeNodes(t *testing.T) {
 	for _, ends := range [][2]*lab.AttachedPod{{x.client, x.far}, {x.client, x.third}, {x.far, x.third}} {
 		pair{n1: x.n1}.awaitTraffic(ends[0], ends[1])
 	}
-	x.theNodeIsAClient()
-	x.socketsFollowTheirBackends()
-	x.hooksOutliveTheAgentAndFollowTheCgroup()
-	x.fieldsChooseTheBackends()
-	x.policiesJudgeTheBackend()
-	x.nodePortsOfOthersWork()
-	x.checksumsAreRight()
-	x.thePathMTUIsFound()
+	for _, step := range []struct {
+		name string
+		run  func()
+	}{
+		{"the node is a client", x.theNodeIsAClient},
+		{"T11 sockets of the node follow their backends", x.socketsFollowTheirBackends},
+		{"T13 hooks outlive the agent and follow the cgroup", x.hooksOutliveTheAgentAndFollowTheCgroup},
+		{"T23 G26 fields choose the backends", x.fieldsChooseTheBackends},
+		{"T11 one-way UDP leaves removed backends", x.udpLeavesRemovedBackends},
+		{"B07 B08 B09 B23 policies judge the backend", x.policiesJudgeTheBackend},
+		{"T19 node ports of others work", x.nodePortsOfOthersWork},
+		{"B31 checksums are right", x.checksumsAreRight},
+		{"B28 the path MTU is found", x.thePathMTUIsFound},
+	} {
+		if !t.Run(step.name, func(t *testing.T) { x.t = t; step.run() }) {
+			return // each step builds on the last
+		}
+	}
 }
 
 // until waits for a condition, long enough for an overloaded machine.
@@ -119,16 +132,12 @@ func (x *trio) expect(passes bool, from lab.Netns, to []netip.Addr, port uint16)
 	}
 }
 
-func (x *trio) dial(from lab.Netns, network string, to netip.Addr, port uint16) (c net.Conn, err error) {
-	err = from.Do(func() (err error) {
-		c, err = net.DialTimeout(network, netip.AddrPortFrom(to, port).String(), time.Minute)
-		return err
-	})
-	if err != nil {
-		return nil, err
+func (x *trio) dial(from lab.Netns, network string, to netip.Addr, port uint16) (net.Conn, error) {
+	c, err := connect(from, network, netip.AddrPortFrom(to, port), time.Minute)
+	if err == nil {
+		x.t.Cleanup(func() { c.Close() })
 	}
-	x.t.Cleanup(func() { c.Close() })
-	return c, c.SetDeadline(time.Now().Add(time.Minute))
+	return c, err
 }
 
 // transfer sends 200 kB to each address by TCP and compares the echo.
@@ -162,6 +171,7 @@ func (x *trio) policiesJudgeTheBackend() {
 	x.expect(false, x.client.Netns, all, 8000) // B07: the frontend's port and address allow nothing
 	x.expect(true, x.far.Netns, all, 8000)     // B08: those of the backend do
 	x.expect(false, x.near.Netns, far, 8000)   // B09: a deny holds through a Service
+	require.Regexp(x.t, `(?s): deny.*egressDeny\[0\]`, weir(x.t, "--socket", x.n1.Socket(), "why", "t/near", fmt.Sprintf("svc:t/s%d:8000", x.services-1)))
 	x.expect(true, x.near.Netns, third, 8000)
 	x.expect(true, x.near.Netns, near, 8000) // B23: only a ClusterNetworkPolicy stops a hairpin
 	x.expect(false, x.third.Netns, third, 8000)
