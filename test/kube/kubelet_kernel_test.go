@@ -49,6 +49,9 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.checkPolicy()
 	c.eventually("kubectl -n kube-system exec daemonset/weir -- timeout 60 wget -O- http://" + service("web", 80)) // by the socket hooks
 
+	// The specs wait for each silent denial. The other cluster runs them with the default.
+	c.must(weir + "config set deny-response reject")
+	c.must(connect("stranger", service("web", 80)) + " 2>&1 | grep REFUSED")
 	c.runSpecs()
 	c.uninstall()
 	c.must("helm uninstall weir -n kube-system")
