@@ -3,8 +3,11 @@ package ruleset
 import (
 	"context"
 	"fmt"
+	"maps"
+	"net"
 	"net/netip"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,7 +56,6 @@ func (r Rules) Text() string {
 		return ""
 	}
 	var b strings.Builder
-	prefixSets(&b, "pools", r.Pools)
 	if len(r.Guarded) > 0 {
 		r.sources(&b)
 	}
@@ -64,24 +66,33 @@ func (r Rules) Text() string {
 }
 
 // sources writes the check of source addresses. Its priority is before the kernel's
-// reassembly (-400), so that it sees every fragment.
+// reassembly (-400), so that it sees every fragment. Every packet between nodes passes it
+// twice, so the owners are in one hash set for each mask: a set of intervals is much slower.
 func (r Rules) sources(b *strings.Builder) {
 	prefixSets(b, "guarded", r.Guarded)
+	var accepts strings.Builder
 	for _, f := range families {
-		var elements []string
-		for _, o := range r.Owners {
-			if o.Prefix.Addr().BitLen() == f.bits {
-				elements = append(elements, fmt.Sprintf("%s . %s . %d", o.Prefix, o.MAC, o.IfIndex))
+		for _, p := range r.Pools {
+			if p.Addr().BitLen() == f.bits {
+				fmt.Fprintf(&accepts, "%s saddr %s iifname \"%s*\" accept\n", f.match, p, r.PodLinks)
 			}
 		}
-		set(b, "owners_"+f.match, "type "+f.addrType+" . ether_addr . iface_index; flags interval", elements)
+		byLength := map[int][]string{}
+		for _, o := range r.Owners {
+			if p := o.Prefix.Masked(); p.Addr().BitLen() == f.bits {
+				byLength[p.Bits()] = append(byLength[p.Bits()], fmt.Sprintf("%s . %s . %d", p.Addr(), o.MAC, o.IfIndex))
+			}
+		}
+		for _, length := range slices.Sorted(maps.Keys(byLength)) {
+			name := fmt.Sprintf("owners_%s_%d", f.match, length)
+			mask, _ := netip.AddrFromSlice(net.CIDRMask(length, f.bits))
+			set(b, name, "type "+f.addrType+" . ether_addr . iface_index", byLength[length])
+			fmt.Fprintf(&accepts, "%s saddr & %s . ether saddr . iif @%s accept\n", f.match, mask, name)
+		}
 	}
-	b.WriteString("chain sources { type filter hook prerouting priority -450\niif lo accept\n")
+	fmt.Fprintf(b, "chain sources { type filter hook prerouting priority -450\n%siif lo accept\n", &accepts)
 	for _, f := range families {
-		fmt.Fprintf(b, `iifname "%[2]s*" %[1]s saddr @pools_%[1]s accept
-%[1]s saddr . ether saddr . iif @owners_%[1]s accept
-%[1]s saddr @guarded_%[1]s counter drop comment "forged pod address"
-`, f.match, r.PodLinks)
+		fmt.Fprintf(b, "%[1]s saddr @guarded_%[1]s counter drop comment \"forged pod address\"\n", f.match)
 	}
 	b.WriteString("}\n")
 }
@@ -91,6 +102,7 @@ func (r Rules) sources(b *strings.Builder) {
 // Random ports keep parallel flows from racing for one port. The ports from 61000 stay free
 // for node ports.
 func (r Rules) masquerade(b *strings.Builder) {
+	prefixSets(b, "pools", r.Pools)
 	prefixSets(b, "inside", r.Inside)
 	random, plain := "fully-random", ""
 	if r.Persistent {
