@@ -19,8 +19,8 @@
 //
 // # After a restart
 //
-// A killed process may leave its temporary file. The next write of the same file removes
-// it. Code that lists a folder must skip names that end in TempSuffix.
+// A killed process may leave its temporary file. The next Load or write of the same file
+// removes it. Code that lists a folder must skip names that end in TempSuffix.
 //
 // # Rules
 //

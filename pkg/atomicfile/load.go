@@ -30,9 +30,17 @@ func (d *Damage) Unwrap() error { return d.Err }
 // Load reads a state file and gives its content to take. It sets the file aside and
 // returns a Damage if it is not a regular file, belongs to another user, cannot be read,
 // or if take returns an error; the caller then continues without it. A missing file is no
-// damage. If something has the name of the temporary file for the next Write, it is set
-// aside too, without a Damage.
+// damage. Load is for the file's only writer: it removes the temporary file of a killed
+// Write, and sets a directory with that name aside, without a Damage.
 func Load(path string, take func([]byte) error) *Damage {
+	if i, err := os.Lstat(path + TempSuffix); err == nil && !i.IsDir() {
+		_ = os.Remove(path + TempSuffix) // the next Write tries again
+	}
+	return LoadShared(path, take)
+}
+
+// LoadShared is Load for a file that another process may be writing. It leaves the temporary file.
+func LoadShared(path string, take func([]byte) error) *Damage {
 	if i, err := os.Lstat(path + TempSuffix); err == nil && i.IsDir() {
 		_, _ = SetAside(path + TempSuffix) // if this fails, the next Write returns an error
 	}

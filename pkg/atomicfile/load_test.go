@@ -83,3 +83,12 @@ func TestN11ADirectoryIsTightenedOrRefused(t *testing.T) {
 	require.NoError(t, Private(file, 0o750), "what is no directory is set aside")
 	require.DirExists(t, file)
 }
+
+func TestOnlyTheWriterRemovesTheTemporaryFileOfAKilledWrite(t *testing.T) {
+	path, take := filepath.Join(t.TempDir(), "f"), func([]byte) error { return nil }
+	require.NoError(t, os.WriteFile(path+TempSuffix, []byte("half"), 0o600))
+	require.Nil(t, LoadShared(path, take))
+	require.FileExists(t, path+TempSuffix)
+	require.Nil(t, Load(path, take))
+	require.NoFileExists(t, path+TempSuffix)
+}

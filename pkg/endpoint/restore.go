@@ -208,7 +208,6 @@ func ReadAll(stateDir, bootID string) (recs []Record, bad []*BadRecord, err erro
 		if err := atomicfile.Dir(dir, 0o750); err != nil { // a file in its place
 			return nil, nil, fmt.Errorf("reading the record of endpoint %d: %w", number, err)
 		}
-		os.Remove(filepath.Join(dir, recordTemp))
 		var rec Record
 		damage := atomicfile.Load(filepath.Join(dir, recordName), func(b []byte) (err error) {
 			rec, err = parseRecord(b, number)

@@ -61,7 +61,7 @@ func (p *proxy) save(name string, content any) {
 // load reads a state file of this boot. It sets a damaged one aside.
 func load[T any](p *proxy, name string) (content T, ok bool) {
 	var file stateFile[T]
-	if damage := atomicfile.Load(filepath.Join(p.stateDir, name), func(data []byte) error { return json.Unmarshal(data, &file) }); damage != nil {
+	if damage := atomicfile.LoadShared(filepath.Join(p.stateDir, name), func(data []byte) error { return json.Unmarshal(data, &file) }); damage != nil {
 		p.log.Warn("going on without a state file", "error", damage)
 	} else if file.Boot == p.boot {
 		return file.Content, true
