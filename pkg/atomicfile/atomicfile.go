@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/weirnet/weir/pkg/fault"
 )
 
 // TempSuffix follows the name of a file while its new content is written.
@@ -36,7 +38,7 @@ func AppendSync(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	err = fault.Around(fault.Append, path, func() error { _, err := f.Write(data); return err })
 	if err == nil {
 		err = f.Sync()
 	}
@@ -68,7 +70,7 @@ func write(path string, data []byte, perm fs.FileMode, sync func(*os.File) error
 	}
 	err = errors.Join(err, f.Close())
 	if err == nil {
-		err = os.Rename(temp, path)
+		err = fault.Around(fault.Rename, path, func() error { return os.Rename(temp, path) })
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(temp))

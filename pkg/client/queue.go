@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/fault"
 )
 
 // ErrQueueFull says that the delete queue has reached its limit.
@@ -105,5 +106,5 @@ func enqueue(dir string, r v1.QueuedDelete) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), path)
+	return fault.Around(fault.Rename, path, func() error { return os.Rename(f.Name(), path) })
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/fault"
 )
 
 // statusSize is how many entries the status log keeps; the oldest is dropped first.
@@ -115,6 +116,14 @@ func (e *Endpoint) Enter(station regeneration.Station, reason string) (leave fun
 		}
 		e.status.set(p)
 	}
+}
+
+// Pass runs the work of a station, between its fault points, and records it as Enter does.
+func (e *Endpoint) Pass(station regeneration.Station, reason string, work func() error) error {
+	leave := e.Enter(station, reason)
+	err := fault.Around(fault.Station, string(station), work)
+	leave(err)
+	return err
 }
 
 // Timeline returns the last pass of every station that was reached, in the

@@ -76,9 +76,11 @@ func (e *Endpoint) resolveIdentity() {
 	defer e.workers.Done()
 	for wait := identityRetryMin; ; wait = min(2*wait, identityRetryMax) {
 		row := e.Row()
-		leave := e.Enter(regeneration.StationIdentity, "")
-		id, err := e.cfg.Identities.Acquire(e.alive, row.Labels)
-		leave(err)
+		var id *identity.Identity
+		err := e.Pass(regeneration.StationIdentity, "", func() (err error) {
+			id, err = e.cfg.Identities.Acquire(e.alive, row.Labels)
+			return err
+		})
 		if err == nil {
 			done, err := e.takeIdentity(row.LabelRevision, id.ID, row.Labels)
 			if done || err != nil {

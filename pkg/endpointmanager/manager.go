@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 )
@@ -146,7 +147,11 @@ func (m *Manager) Create(ctx context.Context, spec endpoint.Spec) (e *endpoint.E
 // begin makes the endpoint of a new entry.
 func (m *Manager) begin(en *entry, spec endpoint.Spec) (*endpoint.Endpoint, error) {
 	spec.ID = en.id
-	e, err := endpoint.New(m.cfg.Endpoint, spec)
+	var e *endpoint.Endpoint
+	err := fault.Around(fault.Station, string(regeneration.StationCreated), func() (err error) {
+		e, err = endpoint.New(m.cfg.Endpoint, spec)
+		return err
+	})
 	if err != nil {
 		m.unregister(en)
 	}

@@ -205,7 +205,7 @@ func (c *IPCache) steps(l layout) []step {
 		}
 	}
 	if len(l.gone) == 0 || count <= c.room-reservedPlaces {
-		return []step{{puts: l.puts}, {gone: l.gone}}
+		return []step{{name: "write", puts: l.puts}, {name: "delete", gone: l.gone}}
 	}
 	// Deletions must make room first. Addresses that would wrongly fall to a wider prefix
 	// meanwhile are closed until the end.
@@ -255,7 +255,10 @@ func (c *IPCache) steps(l layout) []step {
 	}
 	slices.SortFunc(again, func(a, b put) int { return narrowFirst(a.prefix, b.prefix) })
 	first := slices.DeleteFunc(slices.Clone(l.gone), func(p netip.Prefix) bool { return p.Bits() == 0 })
-	return []step{{puts: shutting}, {gone: first}, {puts: l.puts}, {puts: again, shutFor: first}, {gone: guards, shutFor: first}, {gone: late}}
+	return []step{
+		{name: "close", puts: shutting}, {name: "evict", gone: first}, {name: "fill", puts: l.puts},
+		{name: "reopen", puts: again, shutFor: first}, {name: "unguard", gone: guards, shutFor: first}, {name: "delete", gone: late},
+	}
 }
 
 // Check makes the worker compare the kernel's map with its own state soon, and revert
@@ -340,7 +343,7 @@ func (c *IPCache) confirm() (same bool, err error) {
 // expel deletes entries that only other programs can have written. It runs before all
 // writes, because such entries may take the room that is needed to close prefixes.
 func (c *IPCache) expel(entries map[netip.Prefix]ipcachemap.Entry) (gone int) {
-	strange := step{anyway: true}
+	strange := step{name: "expel", anyway: true}
 	c.mu.Lock()
 	for p := range entries {
 		if r, ok := c.realized.get(p); p.Bits() > 0 && (!ok || !r.in && !r.wanted) {

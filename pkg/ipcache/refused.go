@@ -6,11 +6,13 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 )
 
 // step is one call to the kernel: entries to write, or else prefixes to delete.
 type step struct {
+	name   string // of its fault points
 	puts   []put
 	gone   []netip.Prefix
 	anyway bool // the step never waits, because it deletes entries of other programs
@@ -69,10 +71,10 @@ func (c *IPCache) do(s step) error {
 		for i, x := range s.puts {
 			prefixes[i], entries[i] = x.prefix, x.entry
 		}
-		if err := c.cfg.Kernel.Write(prefixes, entries); err != nil {
+		if err := fault.Around(fault.IPCache, s.name, func() error { return c.cfg.Kernel.Write(prefixes, entries) }); err != nil {
 			return fmt.Errorf("write it to the ipcache map: %w", err)
 		}
-	} else if err := c.cfg.Kernel.Delete(s.gone...); err != nil {
+	} else if err := fault.Around(fault.IPCache, s.name, func() error { return c.cfg.Kernel.Delete(s.gone...) }); err != nil {
 		if s.anyway {
 			return fmt.Errorf("delete an entry of another program from the ipcache map: %w", err)
 		}
@@ -122,7 +124,7 @@ func (c *IPCache) free(s step) step {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := step{puts: make([]put, 0, len(s.puts))}
+	out := step{name: s.name, puts: make([]put, 0, len(s.puts))}
 	placed := c.placed
 	for _, x := range s.puts {
 		r, ok := c.realized.get(x.prefix)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/labels"
@@ -336,7 +337,7 @@ func (c *IPCache) write(tasks []task) (released []identity.NumericIdentity) {
 		c.onAddress(x.addr, x.Identity, x.PrefixIdentity)
 	}
 	if touched {
-		c.onChange()
+		_ = fault.Around(fault.IPCache, "rejudge", func() error { c.onChange(); return nil }) // no test makes it fail
 	}
 	return released
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/fault"
 )
 
 const (
@@ -276,7 +277,7 @@ func (l *Loader) pinShape(kind Kind, s *loadedShape) error {
 		err = l.writeRecord(s.record)
 	}
 	if err == nil {
-		err = os.Rename(dir, final)
+		err = fault.Around(fault.Rename, final, func() error { return os.Rename(dir, final) })
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("pin the bodies at %s: %w", final, err), removePins(dir))

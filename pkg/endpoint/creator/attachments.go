@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -64,7 +65,12 @@ func (a *Attachments) Create(ctx context.Context, r Request) (*endpoint.Endpoint
 	turn, end := a.begin(owner)
 	defer end()
 	before := a.endpoints.ByAttachment(r.ContainerID, r.ContainerInterface) != nil
-	lease, made, err := a.leases.Claim(owner, pod, r.LeaseID, r.addrs()...)
+	var lease ipam.Lease
+	var made bool
+	err = fault.Around(fault.Station, string(regeneration.StationAPIAccept), func() (err error) {
+		lease, made, err = a.leases.Claim(owner, pod, r.LeaseID, r.addrs()...)
+		return err
+	})
 	if err != nil {
 		return nil, false, err
 	}
@@ -75,7 +81,7 @@ func (a *Attachments) Create(ctx context.Context, r Request) (*endpoint.Endpoint
 		}
 		return nil, false, err
 	}
-	if err := a.confirm(lease.ID); err != nil {
+	if err := fault.Around(fault.Station, string(regeneration.StationCNIReply), func() error { return a.confirm(lease.ID) }); err != nil {
 		if created {
 			err = errors.Join(err, a.endpoints.Delete(context.WithoutCancel(ctx), e, "its lease could not be confirmed"))
 		}

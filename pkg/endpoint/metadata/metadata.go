@@ -138,9 +138,11 @@ func initLabels() labels.LabelArray { return labels.NewLabelArray(labels.Reserve
 // the endpoint continues as reserved:init and gets its labels when the pod
 // appears. The error is the context's, or says that the endpoint is going away.
 func (r *Resolver) Attach(ctx context.Context, e *endpoint.Endpoint) error {
-	leave := e.Enter(regeneration.StationMetadata, "")
-	f, err := r.await(ctx, e)
-	if err == nil {
+	var f found
+	err := e.Pass(regeneration.StationMetadata, "", func() (err error) {
+		if f, err = r.await(ctx, e); err != nil {
+			return err
+		}
 		if f.source == sourceNone {
 			r.explain(e, f)
 		}
@@ -150,8 +152,8 @@ func (r *Resolver) Attach(ctx context.Context, e *endpoint.Endpoint) error {
 		if err == nil {
 			err = r.set(e, f)
 		}
-	}
-	leave(err)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -82,11 +82,11 @@ func (w *work) run(ctx context.Context) (endpoint.Realized, error) {
 }
 
 // prepare computes, without touching the kernel, what has to be done.
-func (w *work) prepare(ctx context.Context) ([]plan.Step, error) {
-	leave := w.e.Enter(regeneration.StationPolicyResolve, "")
-	var err error
-	w.resolved, err = w.r.cfg.Policy.Resolve(ctx, w.row)
-	leave(err)
+func (w *work) prepare(ctx context.Context) (steps []plan.Step, err error) {
+	err = w.e.Pass(regeneration.StationPolicyResolve, "", func() (err error) {
+		w.resolved, err = w.r.cfg.Policy.Resolve(ctx, w.row)
+		return err
+	})
 	if err == nil {
 		err = w.mayKeep()
 	}
@@ -96,27 +96,29 @@ func (w *work) prepare(ctx context.Context) ([]plan.Step, error) {
 	if w.stale() {
 		return nil, errStale
 	}
-	leave = w.e.Enter(regeneration.StationPlan, "")
+	err = w.e.Pass(regeneration.StationPlan, "", func() (err error) { steps, err = w.plan(); return err })
+	return steps, err
+}
+
+// plan compares the kernel's state of the endpoint with the wanted one.
+func (w *work) plan() (steps []plan.Step, err error) {
 	for i, a := range []netip.Addr{w.row.IPv4, w.row.IPv6} {
 		if a.IsValid() {
 			w.prefixes[i] = w.r.cfg.Addresses.PrefixIdentity(a)
 		}
 	}
 	if w.flags, err = w.r.cfg.Words.Flags(w.row.ID); err != nil {
-		leave(err)
 		return nil, err
 	}
 	w.slot, w.group, w.revision = w.row.Slot, w.row.SlotGroup, w.row.KernelRevision
 	w.adopted = w.row.Restored && w.r.cfg.Datapath.Current(w.row.Desired())
-	steps := plan.Build(plan.Input{
+	return plan.Build(plan.Input{
 		Level: w.level, Realized: w.row.Layout, Desired: w.row.Desired(), Adopted: w.adopted,
 		PolicyDiffers:         w.policyDiffers(),
 		PrefixIdentityDiffers: w.row.PrefixIdentities != w.prefixes,
 		Redirects:             len(w.r.derive(w.resolved.Entries).sets()),
 		Names:                 len(w.resolved.Names),
-	})
-	leave(nil)
-	return steps, nil
+	}), nil
 }
 
 // policyDiffers reports whether the endpoint needs another slot or other contents. A slot
@@ -201,9 +203,15 @@ func (w *work) pass(ctx context.Context, s plan.Step) error {
 	if w.stale() {
 		return errStale
 	}
-	leave := w.e.Enter(s.Station, s.Reason)
-	var err error
-	switch s.Station {
+	if err := w.e.Pass(s.Station, s.Reason, func() error { return w.do(ctx, s.Station) }); err != nil {
+		return fmt.Errorf("station %s of endpoint %d: %w", s.Station, w.row.ID, err)
+	}
+	return nil
+}
+
+// do does the work of a station.
+func (w *work) do(ctx context.Context, station regeneration.Station) (err error) {
+	switch station {
 	case regeneration.StationRedirect:
 		err = w.r.cfg.Redirects.Prepare(ctx, w.r.derive(w.resolved.Entries).sets())
 	case regeneration.StationFQDN:
@@ -217,13 +225,9 @@ func (w *work) pass(ctx context.Context, s plan.Step) error {
 	case regeneration.StationExpose:
 		err = w.expose(ctx)
 	default:
-		err = fmt.Errorf("the plan has the station %q, which is not a step of a build", s.Station)
+		err = fmt.Errorf("the plan has the station %q, which is not a step of a build", station)
 	}
-	leave(err)
-	if err != nil {
-		return fmt.Errorf("station %s of endpoint %d: %w", s.Station, w.row.ID, err)
-	}
-	return nil
+	return err
 }
 
 // revert undoes the steps that were done, the last one first.

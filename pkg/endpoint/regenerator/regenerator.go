@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 )
 
@@ -123,7 +124,9 @@ func (r *Regenerator) build(b *endpoint.Build) {
 		return
 	}
 	leave := e.Enter(regeneration.StationReady, "")
-	if !e.CommitBuild(out) {
+	var ready bool
+	_ = fault.Around(fault.Station, string(regeneration.StationReady), func() error { ready = e.CommitBuild(out); return nil }) // tests only kill here
+	if !ready {
 		return // a newer build is queued and will pass the station
 	}
 	leave(nil)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/fault"
 )
 
 // Remove deletes an endpoint that no longer changes. It runs the steps of plan.Teardown,
@@ -23,7 +24,7 @@ func (r *Regenerator) Remove(ctx context.Context, e *endpoint.Endpoint, free fun
 	row := e.Row()
 	r.hold(e).Unlock()
 	for _, step := range plan.Teardown() {
-		if err := r.undo(ctx, e, row, step, free); err != nil {
+		if err := fault.Around(fault.Undo, string(step), func() error { return r.undo(ctx, e, row, step, free) }); err != nil {
 			err = fmt.Errorf("removing the %s of endpoint %d: %w", step, e.ID, err)
 			e.Note(endpoint.TopicBPF, endpoint.SeverityFailure, "%v", err)
 			return err

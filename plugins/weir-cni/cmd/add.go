@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/fault"
 )
 
 // add attaches a container. It prints the result when the endpoint is ready
@@ -44,7 +45,8 @@ func (p *plugin) add(ctx context.Context, r *run) error {
 	}
 	defer n.Close()
 	a := &addition{run: r, netns: n, pod: args, agent: r.client.Patient(r.conf.RunDir, r.conf.wait())}
-	res, err := a.attach(ctx)
+	var res []byte
+	err = fault.Around(fault.Station, string(regeneration.StationCNIAdd), func() (err error) { res, err = a.attach(ctx); return err })
 	if err != nil {
 		a.undo(context.WithoutCancel(ctx))
 		return err
@@ -102,13 +104,14 @@ func (a *addition) attach(ctx context.Context) ([]byte, error) {
 	v = veth{hostName: a.hostName(), podName: a.args.IfName, podMAC: a.conf.mac, mtu: mtu, mark: a.mark()}
 	var lease gen.Lease
 	made := false
-	err = atOnce(func() (err error) {
-		v, err = a.links.create(ctx, a.netns, v)
-		made = err == nil
-		return at(regeneration.StationLinkBuild, err)
-	}, func() (err error) {
-		lease, addrs, err = a.lease(ctx)
-		return at(regeneration.StationIPAMLease, err)
+	err = atOnce(func() error {
+		return pass(regeneration.StationLinkBuild, func() (err error) {
+			v, err = a.links.create(ctx, a.netns, v)
+			made = err == nil
+			return err
+		})
+	}, func() error {
+		return pass(regeneration.StationIPAMLease, func() (err error) { lease, addrs, err = a.lease(ctx); return err })
 	})
 	if made {
 		a.onFailure("link", func(ctx context.Context) error { return a.links.remove(ctx, v.hostName, v.hostIndex) })
@@ -152,6 +155,11 @@ func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease
 	}
 	a.log.Debug("endpoint ready", "endpoint", e.ID)
 	return res, nil
+}
+
+// pass runs the work of a station between its fault points. The error names the station.
+func pass(station regeneration.Station, work func() error) error {
+	return at(station, fault.Around(fault.Station, string(station), work))
 }
 
 // atOnce runs two independent functions at the same time, one that works on the node
