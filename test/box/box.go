@@ -85,7 +85,7 @@ func Start(t testing.TB, o Options) *Box {
 		b.serve.Wait()
 		b.Agent.Close()
 		if t.Failed() {
-			t.Logf("end of the agent's log:\n%s", tail(b.LogFile(), 40))
+			t.Logf("end of the agent's log:\n%s", b.LogTail(40))
 		}
 		if err := b.Down(context.Background()); err != nil {
 			t.Errorf("taking the box down: %v", err)
@@ -267,6 +267,9 @@ func (b *Box) Eventually(what string, ok func() bool) {
 		time.Sleep(20 * time.Millisecond)
 	}
 }
+
+// LogTail returns the last lines of the agent's log.
+func (b *Box) LogTail(lines int) string { return tail(b.LogFile(), lines) }
 
 func tail(path string, n int) string {
 	text, err := os.ReadFile(path)

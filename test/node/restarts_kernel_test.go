@@ -108,7 +108,7 @@ func stateFiles(b *box.Box) (n int, err error) {
 // ownPolicyMaps counts the slots that hold a map of their own.
 func ownPolicyMaps(t *testing.T, b *box.Box) int {
 	t.Helper()
-	n, err := innerMaps(filepath.Join(b.Record.BPFRoot, "maps", "weir_policy"))
+	n, err := box.InnerMaps(filepath.Join(b.Record.BPFRoot, "maps", "weir_policy"))
 	if err != nil {
 		t.Fatal(err)
 	}
