@@ -65,7 +65,7 @@ test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
 
 soak: deps build soak-l7 ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/drift ./test/faults ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@$(MAKE) fresh
 
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.
@@ -104,6 +104,7 @@ test-kube: kube image ## install Weir on a real kubelet and run the upstream spe
 lint: ## gofmt, go vet, architecture
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	@$(GO) vet -tags kube ./...
+	@$(GO) vet -tags faults ./pkg/fault
 	@$(GO) test ./pkg/arch
 
 generate: ## write generated code again

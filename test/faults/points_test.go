@@ -1,0 +1,195 @@
+package faults
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/fault"
+)
+
+// Steps that only some nodes reach: those with a DNS rule, and those with a full ipcache.
+var (
+	proxySteps = []string{"station redirect", "station fqdn", "rename run/state/l7sets.json", "rename run/proxy.netns"}
+	fullSteps  = []string{"ipcache close", "ipcache evict", "ipcache fill", "ipcache reopen", "ipcache unguard"}
+)
+
+// usualSteps lists all other steps with fault points. The stations packet and event are passed
+// by the kernel, so they have none.
+func usualSteps() []string {
+	var steps []string
+	for _, s := range regeneration.Stations() {
+		if name := "station " + string(s); s != regeneration.StationPacket && s != regeneration.StationEvent && !slices.Contains(proxySteps, name) {
+			steps = append(steps, name)
+		}
+	}
+	for _, u := range plan.Teardown() {
+		steps = append(steps, "undo "+string(u))
+	}
+	return append(steps, "ipcache write", "ipcache delete", "ipcache rejudge", "ipcache expel", "append data/identities.json", "rename data/identities.json",
+		"rename run/state/endpoints/*/endpoint.json", "rename run/state/leases.json", "rename run/state/rules.json", "rename run/state/sysctls.json",
+		"rename data/settings/endpoints.json", "rename data/sources/*", "rename data/policies/*", "rename data/policies.copy/*",
+		"rename data/sources/index.json", "rename data/policies.copy/index.json", "rename run/state/sources.json",
+		"rename cni/*-weir.conflist", "rename run/deleteQueue/*", "rename run/state/shapes/*/record.json", "rename pins/shapes/*",
+	)
+}
+
+func pointsOf(steps []string) (points []string) {
+	for _, s := range steps {
+		points = append(points, "before "+s, "after "+s)
+	}
+	return points
+}
+
+// mayFail reports whether a real error can occur at a point. Most steps have no effect if they
+// fail; only those that are undone or repeated may fail after their work.
+func mayFail(point string) bool {
+	when, step, _ := strings.Cut(point, " ")
+	if step == "station ready" || step == "ipcache rejudge" {
+		return false
+	}
+	return when == "before" || changesVerdicts(step) && !strings.HasPrefix(step, "undo")
+}
+
+var changesVerdicts = regexp.MustCompile(`station (policy.swap|attach|expose)|ipcache |undo (endpoint map|link|programs|policy)`).MatchString
+
+// varying matches the parts of a path that differ from run to run.
+var varying = regexp.MustCompile(`[^/]*([0-9a-f]{12,}|\.yaml)[^/]*|\b[0-9]+\b`)
+
+// trap is an armed point.
+type trap struct {
+	action     string // "kill", or an answer
+	every, due int    // every is 0 for a trap that fires once
+}
+
+// points answers the processes of one node at their fault points.
+type points struct {
+	listener *net.UnixListener
+	paths    *strings.Replacer
+	probe    func(when string) error
+	serving  sync.WaitGroup
+
+	mu      sync.Mutex
+	traps   map[string]*trap
+	hits    map[string]int
+	fired   int          // kills and failures
+	skipped int          // planted faults
+	excused map[int]bool // processes that may end
+	trail   []string     // the last traps that fired, and the last writes to the kernel
+}
+
+func (n *node) listen() error {
+	p := &points{paths: strings.NewReplacer(n.Dir()+"/", "", n.Record.BPFRoot, "pins"), probe: n.mesh.probe,
+		traps: map[string]*trap{}, hits: map[string]int{}, excused: map[int]bool{}}
+	n.points = p
+	if err := n.Node().Do(func() (err error) {
+		p.listener, err = net.ListenUnix("unixpacket", &net.UnixAddr{Name: fault.Socket})
+		return err
+	}); err != nil {
+		return err
+	}
+	p.serving.Go(func() {
+		for {
+			c, err := p.listener.AcceptUnix()
+			if err != nil {
+				return
+			}
+			p.serving.Go(func() { defer c.Close(); p.answer(c) })
+		}
+	})
+	return nil
+}
+
+func (p *points) close() {
+	p.listener.Close()
+	p.serving.Wait()
+}
+
+// answer ignores errors of the connection: its process may be killed at any time.
+func (p *points) answer(c *net.UnixConn) {
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	text := make([]byte, 4096)
+	size, err := c.Read(text)
+	pid := peer(c)
+	if err != nil || pid <= 0 {
+		return
+	}
+	point := varying.ReplaceAllString(p.paths.Replace(string(text[:size])), "*")
+	if strings.HasPrefix(point, "after") && changesVerdicts(point) {
+		_ = p.probe(point) // the quiet point is still to come
+	}
+	if action := p.hit(point, pid); action == "kill" {
+		_ = unix.Kill(pid, unix.SIGKILL)
+	} else {
+		_, _ = c.Write([]byte(action))
+	}
+}
+
+// peer returns the process at the other end; 0: not known.
+func peer(c *net.UnixConn) (pid int) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+				pid = int(who.Pid)
+			}
+		})
+	}
+	return pid
+}
+
+func (p *points) hit(point string, pid int) (action string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hits[point]++
+	action = fault.Pass
+	if t := p.traps[point]; t != nil && p.hits[point] == t.due {
+		if action, t.due = t.action, t.due+t.every; t.every > 0 {
+			p.skipped++
+		} else {
+			p.fired++
+			p.excused[pid] = true // a failure may end a start
+			delete(p.traps, point)
+		}
+	}
+	if action == fault.Pass && (strings.HasPrefix(point, "before") || !changesVerdicts(point)) {
+		return action
+	}
+	p.trail = append(p.trail[max(0, len(p.trail)-30):], fmt.Sprintf("%s process %d, %s: %s", time.Now().UTC().Format("15:04:05.000"), pid, point, action))
+	return action
+}
+
+// locked calls f with the lock.
+func (p *points) locked(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+}
+
+func (p *points) arm(point, action string, nth, every int) {
+	p.locked(func() { p.traps[point] = &trap{action, every, p.hits[point] + nth} })
+}
+
+// disarm reports whether a point was still armed.
+func (p *points) disarm(point string) (armed bool) {
+	p.locked(func() { armed = p.traps[point] != nil; delete(p.traps, point) })
+	return armed
+}
+
+func (p *points) firings() (count int) {
+	p.locked(func() { count = p.fired })
+	return count
+}
+
+func (p *points) counts() (hits map[string]int) {
+	p.locked(func() { hits = maps.Clone(p.hits) })
+	return hits
+}
