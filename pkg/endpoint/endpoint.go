@@ -101,8 +101,9 @@ type owned struct {
 	pending   regeneration.Level // level of the builds requested while none could be queued
 	resolving bool               // a goroutine is allocating the identity
 	building  bool
-	buildID   identity.NumericIdentity // identity that the running build puts into the kernel
-	buildFor  uint64                   // LabelRevision of its labels
+	buildID   identity.NumericIdentity     // identity that the running build puts into the kernel
+	buildFor  uint64                       // LabelRevision of its labels
+	prefixes  [2]*identity.NumericIdentity // by family, as told during the running build
 	held      map[identity.NumericIdentity]labels.LabelArray
 	extra     recordExtra // unknown fields of the record
 	gone      bool        // the record was removed and must not come back

@@ -227,6 +227,30 @@ func TestSetStateFollowsTheTable(t *testing.T) {
 	}
 }
 
+func TestAPrefixIdentityThatChangesDuringABuildIsWrittenByTheNext(t *testing.T) {
+	for told, want := range map[identity.NumericIdentity]int{0: 2, 7: 1, 8: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			current, builds := identity.NumericIdentity(7), 0
+			s := newScene(t, func(b *Build) {
+				row, _, _ := b.Endpoint.BeginBuild()
+				written := current
+				if builds++; builds == 1 {
+					current = told
+					b.Endpoint.SetPrefix(row.IPv4, told)
+				}
+				b.Endpoint.CommitBuild(Realized{Layout: new(row.Desired()), PolicyRevision: 1, PrefixIdentities: [2]identity.NumericIdentity{written}})
+			})
+			e := s.endpoint(1)
+			require.NoError(t, e.SetLabels(app("api"), nil, nil))
+			synctest.Wait()
+			require.Equal(t, told, s.ready(e).PrefixIdentities[0])
+			require.Equal(t, want, builds)
+			e.Close()
+			s.stop()
+		})
+	}
+}
+
 func TestRequestsMergeWhileOneIsQueued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})

@@ -118,15 +118,27 @@ func (e *Endpoint) FinishDelete() {
 }
 
 // SetPrefix tells the endpoint which prefix identity now covers one of its addresses. If
-// the endpoint map has another one, a build corrects it.
+// the endpoint map has another one, a build corrects it. A running build may be writing any
+// value, so the comparison waits for its end.
 func (e *Endpoint) SetPrefix(addr netip.Addr, prefix identity.NumericIdentity) {
 	_ = e.Update(func(t *Turn) { // fails only for an endpoint that is being deleted
 		i := 0
 		if addr == t.Row.IPv6 {
 			i = 1
 		}
-		if t.Row.Enforces() && t.Row.PrefixIdentities[i] != prefix {
-			t.regenerate(regeneration.LevelPolicy, "prefix identity changed")
+		if e.own.prefixes[i] = &prefix; !e.own.building {
+			t.followPrefixes()
 		}
 	})
+}
+
+// followPrefixes asks for a build if the kernel lacks a prefix identity that SetPrefix has
+// told since the last call.
+func (t *Turn) followPrefixes() {
+	for i, told := range t.e.own.prefixes {
+		if told != nil && t.Row.Enforces() && t.Row.PrefixIdentities[i] != *told {
+			t.regenerate(regeneration.LevelPolicy, "prefix identity changed")
+		}
+	}
+	clear(t.e.own.prefixes[:])
 }

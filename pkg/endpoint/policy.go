@@ -111,6 +111,7 @@ func (e *Endpoint) CommitBuild(done Realized) (ready bool) {
 	e.own.building, e.own.buildID = false, 0
 	done.LabelsInForce, t.Row.Restored = e.own.buildFor, false
 	t.Row.realize(done)
+	t.followPrefixes()
 	return t.SetState(regeneration.StateReady, "")
 }
 
@@ -157,6 +158,7 @@ func (t *Turn) failed(cause error, level regeneration.Level) (retry bool) {
 	own.building, own.buildID = false, 0
 	own.pending = regeneration.Max(own.pending, level)
 	t.Row.building = nil
+	clear(own.prefixes[:]) // the next attempt reads them anew
 	if t.state == regeneration.StateWaitingForIdentity {
 		return t.Row.Built()
 	}
