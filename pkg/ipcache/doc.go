@@ -49,9 +49,9 @@
 // # After a restart
 //
 // Start reads the kernel's entries. Until Prune, entries that no source has requested yet
-// stay unchanged, and closed prefixes stay closed. Numbers are the same as before
-// (identity/cache), so nothing is written that is already there. Call Start only after
-// the policies have been read and their prefixes have been set.
+// stay unchanged, the policy knows their prefix identities, and closed prefixes stay closed.
+// Numbers are the same as before (identity/cache), so nothing is written that is already
+// there. Call Start only after the policies have been read and their prefixes have been set.
 //
 // # Try it
 //

@@ -31,6 +31,8 @@ type identities interface {
 	// Release releases references. Unused numbers are removed in the background; wait
 	// returns when that is done.
 	Release(ids ...identity.NumericIdentity) (wait func(context.Context) error)
+	// Held returns the labels of a number, also of one that is only reserved; nil: not known.
+	Held(id identity.NumericIdentity) labels.LabelArray
 	LookupByID(id identity.NumericIdentity) (*identity.Identity, bool)
 }
 

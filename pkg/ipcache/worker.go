@@ -48,13 +48,16 @@ type task struct {
 }
 
 // Start reads the kernel's entries and starts the worker.
-func (c *IPCache) Start(context.Context) error {
+func (c *IPCache) Start(ctx context.Context) error {
 	entries, err := c.cfg.Kernel.Dump()
 	if err != nil {
 		return fmt.Errorf("read the ipcache map: %w", err)
 	}
 	if err := c.restore(entries); err != nil {
 		return err
+	}
+	if err := c.holdFormer(ctx, entries); err != nil {
+		c.cfg.Logger.Warn("Rules for wide prefixes may miss the addresses of removed narrow ones until the start is complete", "error", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c.stop = cancel
@@ -87,6 +90,43 @@ func (c *IPCache) restore(entries map[netip.Prefix]ipcachemap.Entry) error {
 		return fmt.Errorf("the ipcache map has %d prefixes, but two of its %d places must stay free; raise ipcache-entries to at least %d", c.placed, c.room, c.placed+reservedPlaces)
 	}
 	return nil
+}
+
+// holdFormer takes references on the prefix identities in the kernel that the policies may no
+// longer name. Their entries stay for a while, and a policy that did not know their numbers
+// would miss these addresses in its rules for wider prefixes.
+func (c *IPCache) holdFormer(ctx context.Context, entries map[netip.Prefix]ipcachemap.Entry) error {
+	var holders []*realized
+	var numbers []identity.NumericIdentity
+	c.mu.Lock()
+	for p, e := range entries {
+		where := identity.NumericIdentity(e.PrefixIdentity)
+		if _, named := c.prefixes.get(p); where.IsLocal() && (!named || e.Identity != e.PrefixIdentity) {
+			r, _ := c.realized.get(p)
+			holders, numbers = append(holders, r), append(numbers, where)
+		}
+	}
+	c.mu.Unlock()
+	var sets []labels.LabelArray
+	for i, n := range numbers {
+		if set := c.cfg.Identities.Held(n); len(set) > 0 {
+			holders[len(sets)], sets = holders[i], append(sets, set)
+		}
+	}
+	if len(sets) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	defer cancel()
+	results, err := c.cfg.Identities.AcquireAll(ctx, sets)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, r := range results {
+		if err == nil && r.Err == nil {
+			holders[i].holds = append(holders[i].holds, r.Identity.ID)
+		}
+	}
+	return err
 }
 
 // Stop ends the worker and waits for it. The kernel's entries stay.
