@@ -8,7 +8,7 @@
 // kernel equals the tables, real packets get the model's verdicts, and nothing else is left.
 // Packets are also sent during an operation, while the agent is held at a fault point and while
 // it is dead. Those that the states before and after both deny must not arrive, and those that
-// both allow must not be lost.
+// both allow must not be lost. The exception is a rule whose own prefixes are changing.
 //
 // # Neighbours
 //

@@ -84,11 +84,12 @@ func (m *mesh) expect(before, after *world, h harm) {
 		}
 		out, in := before.verdicts(f)
 		nextOut, nextIn := after.verdicts(f)
-		mayClose := h >= closes || h == closesOutside && max(f.from, f.to) >= podCount
+		firmOut, firmIn := !before.unsettled(after, "egress", f.from), !before.unsettled(after, "ingress", f.to)
+		mayClose := !firmOut || !firmIn || h >= closes || h == closesOutside && max(f.from, f.to) >= podCount
 		m.flows = append(m.flows, f)
 		m.wanted[f] = after.connects(f) && nextOut && nextIn
 		m.must[f] = !mayClose && m.wanted[f] && before.connects(f) && out && in
-		m.mustNot[f] = h != opens && (!out && !nextOut || !in && !nextIn)
+		m.mustNot[f] = h != opens && (firmOut && !out && !nextOut || firmIn && !in && !nextIn)
 	}
 }
 

@@ -201,6 +201,22 @@ func TestModelEqualsTablesAndKernel(t *testing.T) {
 	}
 }
 
+// Scripts that once failed.
+var regressions = map[string][]string{
+	"a flow that was opened during an ADD is judged again before the link comes up": {
+		"add 0", "policy api-deny a egress b any", "add 1"},
+	"after a start, a wide deny covers a removed narrow prefix that is still in the kernel": {
+		"add 0", "add 1", "policy api-deny b egress wide any", "policy file-0 c ingress narrow any", "label 0 c", "down policy file-0 c ingress any any"},
+}
+
+func TestScriptsThatOnceFailed(t *testing.T) {
+	env := testutils.Kernel(t)
+	for name, script := range regressions {
+		o := play(t, env.BPFRoot, 0, script)
+		require.NoError(t, o.err, "%s\n%s", name, o.evidence)
+	}
+}
+
 // planted lists faults of the agent: it leaves out a step at every n-th hit, and reports success.
 // The difference that the model must find is given, so that no other failure counts.
 var planted = []struct {
