@@ -24,6 +24,7 @@
 //   - A text whose checksum differs from the one in the index is damaged. A policy of the
 //     API is stored twice, and each copy can restore the other. The second copy is
 //     written after the index; until then it is the version that was in force before.
+//     A mark beside the first copy tells such a difference from damage.
 //   - A damaged file is set aside. It never prevents a start.
 //
 // # After a restart

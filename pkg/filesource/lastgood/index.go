@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/weirnet/weir/pkg/atomicfile"
@@ -168,6 +169,11 @@ func writeIndex(paths []string, x *Index) error {
 	return nil
 }
 
+const markSuffix = ".changing"
+
+// mark makes an empty file. If the mark is lost, a sound copy may be set aside, which does no harm.
+func mark(path string) { _ = os.WriteFile(path, nil, 0o600) }
+
 // sweep removes the texts in a directory that are not in named.
 func sweep(dir string, named map[string]bool) {
 	entries, err := os.ReadDir(dir)
@@ -176,7 +182,7 @@ func sweep(dir string, named map[string]bool) {
 	}
 	for _, e := range entries {
 		ext := filepath.Ext(e.Name())
-		if !e.IsDir() && !named[e.Name()] && (ext == ".yaml" || ext == atomicfile.TempSuffix) {
+		if !e.IsDir() && !named[strings.TrimSuffix(e.Name(), markSuffix)] && (ext == ".yaml" || ext == markSuffix || ext == atomicfile.TempSuffix) {
 			os.Remove(filepath.Join(dir, e.Name()))
 		}
 	}

@@ -52,6 +52,7 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.StateDir != "" {
 		s.indexes = append(s.indexes, filepath.Join(cfg.StateDir, copyName))
 	}
+	s.removeTemporary()
 	index, damaged := openIndex(s.indexes)
 	for _, err := range damaged {
 		cfg.Logger.Error("A copy of the index of sources is damaged and was set aside", "error", err)
@@ -61,6 +62,21 @@ func Open(cfg Config) (*Store, error) {
 		s.index = &Index{}
 	}
 	return s, nil
+}
+
+// removeTemporary removes the files of writes that a kill has interrupted.
+func (s *Store) removeTemporary() {
+	for _, name := range Folders() {
+		entries, _ := os.ReadDir(filepath.Join(s.cfg.Dir, name)) // Commit tries again
+		for _, e := range entries {
+			if !e.IsDir() && filepath.Ext(e.Name()) == atomicfile.TempSuffix {
+				os.Remove(filepath.Join(s.cfg.Dir, name, e.Name()))
+			}
+		}
+	}
+	if s.cfg.StateDir != "" {
+		os.Remove(filepath.Join(s.cfg.StateDir, copyName+atomicfile.TempSuffix))
+	}
 }
 
 // Folders returns the names of the folders that a store has in its durable directory.
@@ -102,15 +118,29 @@ func (s *Store) read(v Version, dirs ...string) (good []byte, err error) {
 		s.setAside(bad)
 		return nil, err
 	}
-	s.setAside(bad)
+	_, unmarked := os.Lstat(s.markPath(v.Name))
+	if unmarked != nil {
+		s.setAside(bad)
+	}
+	equal := true
 	for _, path := range bad {
 		if failed := atomicfile.WriteSync(path, good, 0o600); failed != nil {
+			equal = false
 			s.cfg.Logger.Warn("A copy of a policy is damaged and cannot be restored", "path", path, "error", failed)
-		} else {
+		} else if unmarked != nil {
 			s.cfg.Logger.Warn("A copy of a policy was missing or damaged and was restored from the other copy", "path", path)
 		}
 	}
+	if unmarked == nil && equal {
+		os.Remove(s.markPath(v.Name))
+	}
 	return good, nil
+}
+
+// markPath is a file that exists while the two copies of a policy may differ without damage,
+// because the policy is being replaced.
+func (s *Store) markPath(name string) string {
+	return filepath.Join(s.cfg.Dir, apiDir, name+markSuffix)
 }
 
 func (s *Store) setAside(paths []string) {
@@ -148,6 +178,9 @@ func (s *Store) Put(file string, text []byte) (Version, error) {
 // PutAPI keeps a policy of the API. The second copy follows with Commit.
 func (s *Store) PutAPI(id string, text []byte) (Version, error) {
 	v := Version{Sum: Sum(text), Name: apiName(id)}
+	if _, err := os.Lstat(s.APIPath(id)); err == nil {
+		mark(s.markPath(v.Name))
+	}
 	err := s.write(apiDir, v, text)
 	if err == nil {
 		s.pending[v.Name] = text
@@ -216,6 +249,8 @@ func (s *Store) Commit(x *Index) error {
 	for name, text := range s.pending {
 		if err := atomicfile.WriteSync(filepath.Join(s.cfg.Dir, apiCopyDir, name), text, 0o600); err != nil {
 			s.cfg.Logger.Warn("The second copy of a policy cannot be written", "name", name, "error", err)
+		} else {
+			os.Remove(s.markPath(name))
 		}
 	}
 	clear(s.pending)
