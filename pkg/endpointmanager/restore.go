@@ -32,11 +32,13 @@ func (m *Manager) Restore(ctx context.Context, recs []endpoint.Record) RestoreRe
 		all = append(all, e)
 	}
 	// From here on all are registered; none has been built.
-	var keep []*endpoint.Endpoint
-	for _, e := range all {
+	for _, e := range all { // before any deletion, which would free a slot that others share
 		if err := m.cfg.Remover.Adopt(e); err != nil {
 			e.Note(endpoint.TopicBPF, endpoint.SeverityWarning, "%v", err)
 		}
+	}
+	var keep []*endpoint.Endpoint
+	for _, e := range all {
 		reason := "its deletion was interrupted"
 		if e.Row().State.Alive() {
 			if !m.missing(e) {
