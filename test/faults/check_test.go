@@ -238,6 +238,7 @@ func (l *look) ipTable() error {
 }
 
 // identityTable wants one identity for each label set in use, and those of the named prefixes.
+// Identities of DNS names outlive their policies.
 func (l *look) identityTable() error {
 	all, err := l.Agent.Identities(l.t.Context(), nil)
 	have, want, named := facts{}, facts{}, facts{}
@@ -251,12 +252,11 @@ func (l *look) identityTable() error {
 			}
 		}
 	}
-	dns := l.world.policies[slices.Index(policyNames[:], "dns")] != policy{}
 	l.identities = map[uint32]bool{}
 	for _, id := range all {
 		l.identities[id.ID] = true
 		needed := slices.ContainsFunc(id.Labels, func(s string) bool {
-			return named[s] || dns && strings.HasPrefix(s, "fqdn:")
+			return named[s] || strings.HasPrefix(s, "fqdn:")
 		})
 		if n := identity.NumericIdentity(id.ID); n.IsLocal() && !needed {
 			have.add(id.ID, id.Labels)

@@ -57,13 +57,13 @@ var base = []string{"add 0", "add 1", "add 2", "policy file-0 a ingress b 1001",
 
 // stage is a node on which some steps are tried. Each of its scenes ends in the state in which it began.
 type stage struct {
-	name   string
-	flags  []string
-	harm   harm
-	setup  []string
-	steps  []string
-	scenes [][]string
-	rare   [][]string // costly scenes, for the points that no other scene reaches
+	name       string
+	flags      []string
+	harm       harm
+	setup, end []string
+	steps      []string
+	scenes     [][]string
+	rare       [][]string // costly scenes, for the points that no other scene reaches
 }
 
 var stages = []stage{
@@ -71,6 +71,7 @@ var stages = []stage{
 		{"add 3", "del 3"},
 		{"label 1 c", "label 1 b"},
 		{"policy api-1 a ingress pods 1002", "unpolicy api-1"},
+		{"policy api-0 a ingress wide any", "policy api-0 a ingress wide 1002"},
 		{"policy file-deny b egress holed 1002", "policy file-deny b egress narrow 1002"},
 		{"mode 1 always", "mode 1 node"},
 	}, rare: [][]string{
@@ -83,7 +84,7 @@ var stages = []stage{
 	{name: "full ipcache", steps: fullSteps, flags: []string{"--ipcache-entries=30"}, harm: closesOutside, setup: []string{"policy api-1 a ingress many-1 1001"}, scenes: [][]string{
 		{"policy api-1 a ingress many-2 1001", "policy api-1 a ingress many-1 1001"},
 	}},
-	{name: "proxy", steps: proxySteps, scenes: [][]string{
+	{name: "proxy", steps: proxySteps, end: []string{"reboot"}, scenes: [][]string{
 		{"policy dns b egress a 53", "unpolicy dns"},
 	}, rare: [][]string{
 		{"reboot", "add 1", "policy dns b egress a 53", "unpolicy dns", "add 0", "add 2"},
@@ -177,6 +178,7 @@ func (s stage) play(t *testing.T, root string, points []string) {
 	known := pointsOf(slices.Concat(usualSteps(), proxySteps, fullSteps))
 	assert.Empty(t, slices.DeleteFunc(slices.Sorted(maps.Keys(n.points.counts())), func(p string) bool { return slices.Contains(known, p) }), "these points are in no list")
 	where = "after all rounds"
+	must(n.run(s.end...))
 	must(0, n.finish())
 	t.Logf("%s: %d kills; lost none of %d allowed datagrams, delivered none of %d denied ones", s.name, kills, n.mesh.passed, n.mesh.held)
 }

@@ -203,6 +203,10 @@ func TestModelEqualsTablesAndKernel(t *testing.T) {
 
 // Scripts that once failed.
 var regressions = map[string][]string{
+	"a pod keeps the slot that it shared with a pod that went while no agent ran": {
+		"add 0", "add 1", "add 2", "policy api-0 a ingress b any", "down del 0"},
+	"an interrupted change of a policy is no damage": {
+		"policy api-0 a ingress b any", "arm kill 1 before rename data/sources/index.json", "policy api-0 a ingress c any"},
 	"a flow that was opened during an ADD is judged again before the link comes up": {
 		"add 0", "policy api-deny a egress b any", "add 1"},
 	"after a start, a wide deny covers a removed narrow prefix that is still in the kernel": {
