@@ -143,9 +143,11 @@ type Undo string
 
 // The steps of a deletion. Each may be repeated without harm.
 const (
-	UndoEndpointMap Undo = "endpoint map entry" // nothing is delivered to the pod from here on
+	// The link goes down first: without its map entries, other pods take the pod for the
+	// world, and without its programs, everything passes.
+	UndoLink        Undo = "link and routes"
+	UndoEndpointMap Undo = "endpoint map entry"
 	UndoIPCache     Undo = "ipcache entry"
-	UndoLink        Undo = "link and routes" // the link is down: without programs it would let everything pass
 	UndoAttach      Undo = "programs"
 	UndoPolicy      Undo = "policy slot"
 	UndoConntrack   Undo = "conntrack entries"
@@ -157,7 +159,7 @@ const (
 // Teardown returns the steps of a deletion in the order in which they must run.
 func Teardown() []Undo {
 	return []Undo{
-		UndoEndpointMap, UndoIPCache, UndoLink, UndoAttach, UndoPolicy,
+		UndoLink, UndoEndpointMap, UndoIPCache, UndoAttach, UndoPolicy,
 		UndoConntrack, UndoRecord, UndoNumber, UndoIdentity,
 	}
 }

@@ -97,14 +97,14 @@ func TestStepsKeepTheOrderOfTheStations(t *testing.T) {
 	})
 }
 
-func TestTeardownTakesTheMapEntryFirstAndTheRecordAfterTheKernel(t *testing.T) {
+func TestTeardownTakesTheLinkDownFirstAndTheRecordAfterTheKernel(t *testing.T) {
 	steps := Teardown()
 	at := map[Undo]int{}
 	for i, s := range steps {
 		at[s] = i
 	}
 	require.Len(t, at, len(steps))
-	require.Equal(t, UndoEndpointMap, steps[0])
+	require.Equal(t, []Undo{UndoLink, UndoEndpointMap}, steps[:2])
 	for _, s := range []Undo{UndoIPCache, UndoLink, UndoAttach, UndoPolicy, UndoConntrack} {
 		require.Less(t, at[s], at[UndoRecord], "%s must be gone before the record is", s)
 	}

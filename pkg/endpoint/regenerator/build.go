@@ -465,12 +465,12 @@ func (w *work) unexpose(ctx context.Context, fresh bool) error {
 	if !fresh {
 		return nil // restored: traffic goes on
 	}
-	var err error
+	err := w.r.cfg.Connector.Disconnect(ctx, l) // first, as in a deletion
 	for _, a := range l.Addrs() {
 		err = errors.Join(err, w.r.cfg.Endpoints.Delete(a))
 		w.r.cfg.Addresses.Withdraw(a, owner(l.ID))
 	}
-	return errors.Join(err, w.r.cfg.Connector.Disconnect(ctx, l))
+	return err
 }
 
 func (w *work) prefixOf(a netip.Addr) identity.NumericIdentity {

@@ -140,7 +140,7 @@ func TestOrderOfALife(t *testing.T) {
 
 		require.NoError(t, n.mgr.Delete(t.Context(), e, "test"))
 		require.Equal(t, []string{
-			"lxc delete", "ipcache withdraw", "disconnect", "unload", "word clear", "slot release", "conntrack purge",
+			"disconnect", "lxc delete", "ipcache withdraw", "unload", "word clear", "slot release", "conntrack purge",
 		}, k.take())
 		synctest.Wait()
 		require.Empty(t, k.left())
