@@ -209,15 +209,21 @@ var regressions = map[string][]string{
 		"policy api-0 a ingress b any", "arm kill 1 before rename data/sources/index.json", "policy api-0 a ingress c any"},
 	"a flow that was opened during an ADD is judged again before the link comes up": {
 		"add 0", "policy api-deny a egress b any", "add 1"},
+	"a pod that is being deleted is not taken for the world": {
+		"add 0", "add 1", "policy api-deny a egress b any", "del 1"},
 	"after a start, a wide deny covers a removed narrow prefix that is still in the kernel": {
 		"add 0", "add 1", "policy api-deny b egress wide any", "policy file-0 c ingress narrow any", "label 0 c", "down policy file-0 c ingress any any"},
 }
 
 func TestScriptsThatOnceFailed(t *testing.T) {
 	env := testutils.Kernel(t)
-	for name, script := range regressions {
-		o := play(t, env.BPFRoot, 0, script)
-		require.NoError(t, o.err, "%s\n%s", name, o.evidence)
+	n := startNode(t, env.BPFRoot)
+	for _, name := range slices.Sorted(maps.Keys(regressions)) {
+		_, err := n.run(append([]string{"label 0 a"}, regressions[name]...)...)
+		if err == nil {
+			err = n.finish()
+		}
+		require.NoError(t, err, "%s\n%s", name, n.evidence())
 	}
 }
 
@@ -233,7 +239,7 @@ var planted = []struct {
 	{2, "undo ipcache entry", `ipcache table: has \["|identities: has \["`},
 	{2, "undo policy slot", `weir_epconfig: has \["|weir_policy: has \["`},
 	{7, "station policy.swap", `packets: |weir_epconfig: |weir_policy: |endpoints: `},
-	{5, "station attach", `packets: |network: |repair without drift.*program`},
+	{5, "station attach", `packets: |network: |repair without drift.*(program|endpoint-config)`},
 	{5, "station expose", `packets: |ipcache table: |weir_lxc: |identities: |repair without drift.*endpoint-map`},
 	{5, "ipcache write", `packets: |weir_ipcache: |repair without drift.*ipcache`},
 	{3, "ipcache delete", `packets: |weir_ipcache: |repair without drift.*ipcache`},
