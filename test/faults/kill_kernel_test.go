@@ -87,7 +87,7 @@ var stages = []stage{
 	{name: "proxy", steps: proxySteps, end: []string{"reboot"}, scenes: [][]string{
 		{"policy dns b egress a 53", "unpolicy dns"},
 	}, rare: [][]string{
-		{"reboot", "add 1", "policy dns b egress a 53", "unpolicy dns", "add 0", "add 2"},
+		{"reboot", "add 0", "add 1", "add 2", "policy dns b egress a 53", "unpolicy dns"},
 	}},
 }
 

@@ -14,7 +14,7 @@
 // # Rules
 //
 // The policy is in the kernel before the programs are attached. An address is exposed
-// after them, and is the first thing that a deletion removes. A failed build undoes its
+// after them, and a deletion hides it first, beginning with the link. A failed build undoes its
 // steps in reverse order and is retried with a growing delay. If a policy does not
 // fit, its deny entries are written first; if even those do not fit, everything is
 // denied (slot 0). The endpoint is then shown as degraded.
