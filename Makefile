@@ -65,7 +65,7 @@ test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
 
 soak: deps build soak-l7 ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/drift ./test/faults ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@$(MAKE) fresh
 
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.

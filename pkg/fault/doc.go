@@ -9,7 +9,7 @@
 // # Neighbours
 //
 // The agent and the CNI plugin call Around at stations, at the steps of a deletion, at the
-// writes of the ipcache, and at renames of state files. test/faults answers.
+// writes of the ipcache, and at renames of state files. pkg/fault/nodetest answers.
 //
 // # Rules
 //
@@ -19,5 +19,5 @@
 //
 // # Try it
 //
-//	make build && go test -v -run TestKill ./test/faults
+//	make build && go test -v -run TestKill ./pkg/fault/nodetest
 package fault

@@ -1,4 +1,4 @@
-package faults
+package nodetest
 
 import (
 	"errors"
@@ -29,7 +29,7 @@ var drifts = map[string]struct {
 	repairs []upkeep.Object
 	damage  func(victim) error
 }{
-	"programs": {opens, []upkeep.Object{upkeep.Program}, func(v victim) error { return attach.Detach(v.host.Index) }},
+	"programs": {opens, []upkeep.Object{upkeep.Program, upkeep.Link, upkeep.Route}, func(v victim) error { return attach.Detach(v.host.Index) }}, // a repair between its two hooks sets the link down
 	"link":     {closes, []upkeep.Object{upkeep.Link, upkeep.Route}, func(v victim) error { return link.SetDown(v.host.Index) }},
 	"route":    {closes, []upkeep.Object{upkeep.Route}, func(v victim) error { return route.Table(route.MainTable).Remove(v.v4) }},
 	"entry":    {closes, []upkeep.Object{upkeep.EndpointMap}, func(v victim) error { return v.lxc.Delete(v.v4) }},

@@ -1,4 +1,4 @@
-// Package faults kills a real agent at each fault point, and compares one with a model under
+// Package nodetest kills a real agent at each fault point, and compares one with a model under
 // random operations.
 //
 // # What
@@ -24,8 +24,8 @@
 //
 // # Try it
 //
-//	make build && go test -v ./test/faults
-//	go test -v ./test/faults -run TestModel -seed 7 -operations 500
-//	go test -v ./test/faults -run TestModel -script FILE
-//	go test -v ./test/faults -run TestKill -points 'station attach' -seed 31 -rounds 10
-package faults
+//	make build && go test -v ./pkg/fault/nodetest
+//	go test -v ./pkg/fault/nodetest -run TestModel -seed 7 -operations 500
+//	go test -v ./pkg/fault/nodetest -run TestModel -script FILE
+//	go test -v ./pkg/fault/nodetest -run TestKill -points 'station attach' -seed 31 -rounds 10
+package nodetest

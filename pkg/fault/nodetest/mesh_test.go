@@ -1,4 +1,4 @@
-package faults
+package nodetest
 
 import (
 	"encoding/binary"
