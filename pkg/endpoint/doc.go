@@ -3,7 +3,7 @@
 // # What
 //
 // An Endpoint is one attached pod: its identity, labels, addresses and links, and which
-// policy and programs the kernel has for it. The build queue bounds and merges the
+// policy and programs the kernel has for it. The build queue bounds, merges and orders the
 // expensive work; the record on disk outlives the agent.
 //
 // # Neighbours

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/identity"
 )
 
 // ErrQueueClosed says that no more builds are handed out.
@@ -26,16 +27,42 @@ type Build struct {
 	Queued   time.Time          // when the oldest request came
 	Context  context.Context    // cancelled when the endpoint is taken from the queue
 
-	cancel context.CancelFunc
-	ended  chan struct{}
+	class    class
+	identity identity.NumericIdentity
+	cancel   context.CancelFunc
+	ended    chan struct{}
+}
+
+// class is the urgency of a build; the lowest is the most urgent.
+type class uint8
+
+const (
+	classAdd     class = iota // the first build of a new pod, whose runtime waits
+	classPolicy               // a change of a running pod
+	classRestore              // the first build after a restart; the former policy is in force meanwhile
+	classes
+)
+
+// patience is the number of builds that may overtake a class before it gets a turn.
+var patience = [classes]int{classPolicy: 2, classRestore: 6}
+
+func classOf(r *Row) class {
+	switch {
+	case r.Enforces():
+		return classPolicy
+	case r.Restored:
+		return classRestore
+	}
+	return classAdd
 }
 
 // maxReasons bounds what a queued build remembers of merged requests.
 const maxReasons = 8
 
-// BuildQueue hands out builds in the order of the requests: at most one at a time for
-// each endpoint, and at most a given number in total. A request for an endpoint that is
-// already queued is merged into the queued one.
+// BuildQueue hands out builds by class, and within a class in the order of the requests: at
+// most one at a time for each endpoint, and at most a given number in total. A request for an
+// endpoint that is already queued is merged into the queued one. So the queue is never longer
+// than the list of endpoints, and loses nothing.
 type BuildQueue struct {
 	limit int
 
@@ -44,6 +71,9 @@ type BuildQueue struct {
 	waiting []*Build
 	running map[*Endpoint]*Build
 	closed  bool
+
+	overtaken [classes]int                      // builds of other classes since the class had a turn
+	restored  map[identity.NumericIdentity]bool // identities of the restored endpoints
 }
 
 // NewBuildQueue returns a queue that lets parallel builds run at a time
@@ -52,7 +82,7 @@ func NewBuildQueue(parallel int) *BuildQueue {
 	if parallel <= 0 {
 		parallel = DefaultParallel()
 	}
-	q := &BuildQueue{limit: parallel, running: map[*Endpoint]*Build{}}
+	q := &BuildQueue{limit: parallel, running: map[*Endpoint]*Build{}, restored: map[identity.NumericIdentity]bool{}}
 	q.changed = sync.NewCond(&q.mu)
 	return q
 }
@@ -65,18 +95,19 @@ func (q *BuildQueue) Enqueue(e *Endpoint, level regeneration.Level, reason strin
 	if q.closed {
 		return
 	}
-	for _, b := range q.waiting {
-		if b.Endpoint == e {
-			b.Level = regeneration.Max(b.Level, level)
-			if len(b.Reasons) < maxReasons && !slices.Contains(b.Reasons, reason) {
-				b.Reasons = append(b.Reasons, reason)
-			}
-			return
-		}
+	i := slices.IndexFunc(q.waiting, func(b *Build) bool { return b.Endpoint == e })
+	if i < 0 {
+		i = len(q.waiting)
+		q.waiting = append(q.waiting, &Build{Endpoint: e, Level: level, Queued: time.Now(), ended: make(chan struct{})})
 	}
-	q.waiting = append(q.waiting, &Build{
-		Endpoint: e, Level: level, Reasons: []string{reason}, Queued: time.Now(), ended: make(chan struct{}),
-	})
+	b, row := q.waiting[i], e.Row()
+	b.Level, b.class, b.identity = regeneration.Max(b.Level, level), classOf(row), row.Identity
+	if len(b.Reasons) < maxReasons && !slices.Contains(b.Reasons, reason) {
+		b.Reasons = append(b.Reasons, reason)
+	}
+	if b.class == classRestore {
+		q.restored[b.identity] = true
+	}
 	q.changed.Broadcast()
 }
 
@@ -107,18 +138,39 @@ func (q *BuildQueue) Next(ctx context.Context) (*Build, error) {
 	}
 }
 
-// pick takes the oldest build whose endpoint is not being built.
+// pick takes the next build of the most urgent class, or of a class whose patience has ended.
 func (q *BuildQueue) pick() *Build {
 	if len(q.running) >= q.limit {
 		return nil
 	}
-	for i, b := range q.waiting {
-		if q.running[b.Endpoint] == nil {
-			q.waiting = slices.Delete(q.waiting, i, i+1)
-			return b
+	heads := q.heads()
+	var next *Build
+	for c, b := range heads {
+		if b == nil {
+			continue
+		}
+		if next == nil || q.overtaken[c] >= patience[c] {
+			next = b
+		}
+		q.overtaken[c]++
+	}
+	if next != nil {
+		q.overtaken[next.class] = 0
+		q.waiting = slices.DeleteFunc(q.waiting, func(b *Build) bool { return b == next })
+	}
+	return next
+}
+
+// heads returns the oldest build of each class that may run. A new identity never overtakes a
+// restored endpoint, because the former policy of that endpoint cannot deny it yet.
+func (q *BuildQueue) heads() (heads [classes]*Build) {
+	for _, b := range q.waiting {
+		mustWait := q.running[b.Endpoint] != nil || heads[classRestore] != nil && !q.restored[b.identity]
+		if heads[b.class] == nil && !mustWait {
+			heads[b.class] = b
 		}
 	}
-	return nil
+	return heads
 }
 
 // Done ends a build and lets the next one run.

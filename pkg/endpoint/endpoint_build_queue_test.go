@@ -10,12 +10,62 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/identity"
 )
+
+// queued returns an endpoint whose builds have a class.
+func queued(id uint16, c class, number identity.NumericIdentity) *Endpoint {
+	e, row := &Endpoint{ID: id}, &Row{Restored: c == classRestore, Wish: Wish{Identity: number}}
+	if c == classPolicy {
+		row.Layout = &plan.Layout{}
+	}
+	e.pub.Store(&publication{row: row})
+	return e
+}
+
+// served takes n builds and returns the letters of their classes. If again is set, each
+// endpoint asks for another build at once.
+func served(t *testing.T, q *BuildQueue, n int, again bool) (order string) {
+	for range n {
+		b, err := q.Next(t.Context())
+		require.NoError(t, err)
+		q.Done(b)
+		if again {
+			q.Enqueue(b.Endpoint, regeneration.LevelPolicy, "")
+		}
+		order += string("APR"[b.class])
+	}
+	return order
+}
+
+func TestQueueServesAddsFirstAndStarvesNoClass(t *testing.T) {
+	q := NewBuildQueue(1)
+	fill := func() {
+		for _, c := range []class{classRestore, classPolicy, classAdd} {
+			for range 2 {
+				q.Enqueue(queued(1, c, 256), regeneration.LevelPolicy, "")
+			}
+		}
+	}
+	fill()
+	require.Equal(t, "AAPPRR", served(t, q, 6, false))
+	fill()
+	require.Equal(t, "AAPAAPR"+"APAAPAR"+"PAAPAAR", served(t, q, 21, true))
+}
+
+func TestQueueKeepsANewIdentityBehindRestoredEndpoints(t *testing.T) {
+	q := NewBuildQueue(1)
+	for _, e := range []*Endpoint{queued(1, classRestore, 256), queued(2, classRestore, 257), queued(3, classAdd, 300), queued(4, classAdd, 257), queued(5, classPolicy, 301)} {
+		q.Enqueue(e, regeneration.LevelPolicy, "")
+	}
+	require.Equal(t, "ARRAP", served(t, q, 5, false))
+}
 
 func TestQueueMergesAndKeepsTheOrder(t *testing.T) {
 	q := NewBuildQueue(3)
-	a, b := &Endpoint{ID: 1}, &Endpoint{ID: 2}
+	a, b := queued(1, classAdd, 0), queued(2, classAdd, 0)
 	q.Enqueue(a, regeneration.LevelPolicy, "one")
 	q.Enqueue(b, regeneration.LevelPolicy, "other")
 	q.Enqueue(a, regeneration.LevelLoad, "two")
@@ -37,7 +87,7 @@ func TestQueueMergesAndKeepsTheOrder(t *testing.T) {
 func TestQueueBuildsAnEndpointOnceAtATimeAndDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewBuildQueue(2)
-		a, b := &Endpoint{ID: 1}, &Endpoint{ID: 2}
+		a, b := queued(1, classAdd, 0), queued(2, classAdd, 0)
 		q.Enqueue(a, regeneration.LevelPolicy, "")
 		first, err := q.Next(t.Context())
 		require.NoError(t, err)
@@ -91,7 +141,7 @@ func TestQueueKeepsTheLimit(t *testing.T) {
 		}()
 	}
 	for i := range 200 {
-		q.Enqueue(&Endpoint{ID: uint16(i)}, regeneration.LevelPolicy, "")
+		q.Enqueue(queued(uint16(i), classAdd, 0), regeneration.LevelPolicy, "")
 	}
 	wg.Wait()
 	require.LessOrEqual(t, most.Load(), int32(3))
@@ -102,7 +152,7 @@ func TestQueueKeepsTheLimit(t *testing.T) {
 func TestQueueCancelDropsTheQueuedAndWaitsForTheRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewBuildQueue(2)
-		a := &Endpoint{ID: 1}
+		a := queued(1, classAdd, 0)
 		require.NoError(t, q.Cancel(t.Context(), a), "nothing to cancel")
 		q.Enqueue(a, regeneration.LevelPolicy, "")
 		b, err := q.Next(t.Context())
@@ -127,7 +177,7 @@ func TestQueueCancelDropsTheQueuedAndWaitsForTheRunning(t *testing.T) {
 func TestQueueShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewBuildQueue(1)
-		q.Enqueue(&Endpoint{ID: 1}, regeneration.LevelPolicy, "")
+		q.Enqueue(queued(1, classAdd, 0), regeneration.LevelPolicy, "")
 		b, err := q.Next(t.Context())
 		require.NoError(t, err)
 		got := make(chan error)
@@ -137,7 +187,7 @@ func TestQueueShutdown(t *testing.T) {
 		require.ErrorIs(t, <-got, ErrQueueClosed)
 		require.Error(t, b.Context.Err())
 		q.Done(b)
-		q.Enqueue(&Endpoint{ID: 2}, regeneration.LevelPolicy, "")
+		q.Enqueue(queued(2, classAdd, 0), regeneration.LevelPolicy, "")
 		waiting, _ := q.Load()
 		require.Zero(t, waiting)
 		ctx, cancel := context.WithCancel(t.Context())
