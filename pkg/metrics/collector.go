@@ -68,7 +68,7 @@ var (
 	dropPackets    = desc("drop_packets_total", "Packets that were dropped: the reasons are those of `weir bpf metrics`.", "direction", "reason")
 	dropBytes      = desc("drop_bytes_total", "Bytes of the packets that were dropped.", "direction", "reason")
 	lostEvents     = desc("lost_events_total", "Events that `weir monitor` could not show: the ring was full (event-lost), or an endpoint had used up its share of it (event-left-out).", "reason")
-	conntrack      = desc("conntrack_entries", "Connections that are tracked, counted every 30 seconds.", "family")
+	conntrack      = desc("conntrack_entries", "Connections that are tracked, counted at least every 30 seconds.", "family")
 	endpointStates = desc("endpoints", "Endpoints of the node.", "state")
 	policyCount    = desc("policies", "Policies in force.")
 	policyRevision = desc("policy_revision", "Number of the newest change of policy.")

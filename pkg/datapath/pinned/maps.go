@@ -53,6 +53,10 @@ type Maps struct {
 	closers []io.Closer
 	l7      atomic.Pointer[L7Maps]
 	flows   atomic.Pointer[[2]int] // that the last sweep left; nil: there was none yet
+
+	paces   [2]ctmap.Pace
+	swept   time.Duration // bpf.FlowTime of the last sweep
+	sweepIn time.Duration
 }
 
 // Open opens the pinned maps or creates them.

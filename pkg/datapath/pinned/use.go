@@ -1,6 +1,7 @@
 package pinned
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -61,22 +62,30 @@ func (m *Maps) Uses(root bpf.Root) ([]Use, error) {
 }
 
 // SweepFlows removes expired connections, calls gone with each, and counts those
-// that are left.
-func (m *Maps) SweepFlows(gone func(ctmap.Flow)) error {
-	now := uint32(bpf.FlowTime().Seconds())
-	sweep := func(family string, table *ctmap.Map) (int, error) {
-		began := time.Now()
-		_, left, err := table.GC(now, gone)
-		if m.OnSweep != nil {
-			m.OnSweep(family, time.Since(began), err)
-		}
-		return left, err
+// that are left. It is for one caller at a time.
+func (m *Maps) SweepFlows(gone func(ctmap.Flow)) (failed error) {
+	now := bpf.FlowTime()
+	since := ctmap.LongestInterval
+	if m.swept > 0 {
+		since = now - m.swept
 	}
-	left4, err4 := sweep("ipv4", m.CT4)
-	left6, err6 := sweep("ipv6", m.CT6)
-	m.flows.Store(&[2]int{left4, left6})
-	return errors.Join(err4, err6)
+	var left [2]int
+	m.swept, m.sweepIn = now, ctmap.LongestInterval
+	for i, table := range []*ctmap.Map{m.CT4, m.CT6} {
+		began := time.Now()
+		deleted, n, err := table.GC(uint32(now.Seconds()), gone)
+		s := ctmap.Swept{Deleted: deleted, Left: n, Size: int(table.Map().MaxEntries()), Since: since, Took: time.Since(began)}
+		if m.OnSweep != nil {
+			m.OnSweep([]string{"ipv4", "ipv6"}[i], s.Took, err)
+		}
+		left[i], m.sweepIn, failed = n, min(m.sweepIn, m.paces[i].Next(s)), errors.Join(failed, err)
+	}
+	m.flows.Store(&left)
+	return failed
 }
+
+// NextSweep tells the caller of SweepFlows how long to wait before the next call.
+func (m *Maps) NextSweep() time.Duration { return cmp.Or(m.sweepIn, ctmap.LongestInterval) }
 
 // EachFlow calls fn with the open connections until it returns false.
 func (m *Maps) EachFlow(fn func(ctmap.Flow) bool) error {

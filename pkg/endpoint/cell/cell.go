@@ -34,8 +34,6 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-const flowSweep = 30 * time.Second // expired connections
-
 // Config of the endpoints.
 type Config struct {
 	StateDir, DataDir string
@@ -64,7 +62,7 @@ func (c Config) Module() startup.Module {
 			startup.Loop("removing endpoints without a link", func(ctx context.Context, m *endpointmanager.Manager) error { m.RunSweeps(ctx, 0); return nil }, startup.Requests),
 			startup.Loop("changing the labels that count", func(ctx context.Context, m *relabel.Mover) error { m.Run(ctx); return nil }, startup.Builds),
 			startup.Loop("moving programs to TCX", c.move, startup.Requests),
-			startup.Repeat("counting connections", flowSweep, func(_ context.Context, m *counters.Counters) error { return m.Sweep() }, startup.Requests),
+			startup.Loop("counting connections", sweepFlows, startup.Requests),
 			startup.Do(startup.Waited, wait, startup.Requests),
 		},
 	}
@@ -73,6 +71,27 @@ func (c Config) Module() startup.Module {
 func (c Config) addRepairs(k *upkeep.Keeper, w *health.Registry, m *endpointmanager.Manager, b *regenerator.Regenerator, o *orchestrator.Orchestrator, maps *pinned.Maps) {
 	r := &repair.Repairer{Warnings: w, Endpoints: m, Builder: b, Datapath: regenerator.Datapath{Orchestrator: o}, Links: c.links(), Maps: maps}
 	k.AddRepairs(r.Steps()...)
+}
+
+type swept struct {
+	cell.In
+	Log      *slog.Logger
+	Maps     *pinned.Maps
+	Counters *counters.Counters
+}
+
+// sweepFlows removes expired connections, at the pace that the tables need.
+func sweepFlows(ctx context.Context, m swept) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(m.Maps.NextSweep()):
+		}
+		if err := m.Counters.Sweep(); err != nil {
+			m.Log.Warn("Expired connections were not removed; this is tried again", "error", err)
+		}
+	}
 }
 
 type moved struct {

@@ -6,7 +6,7 @@
 // A Map is one family's LRU hash with one entry per flow. Dump turns entries
 // into flows seen from their initiator, GC deletes what has expired, Purge what
 // belongs to an address, TakeOver ends a change of the map's size. An observer gets the
-// flows that GC and Purge delete.
+// flows that GC and Purge delete. Pace says when the next GC is due.
 //
 // # Neighbours
 //
