@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
 )
@@ -20,6 +21,7 @@ const (
 	CodeNotFound  Code = "not-found"
 	CodeConflict  Code = "conflict"
 	CodeTooLarge  Code = "too-large"
+	CodeBusy      Code = "busy" // too many such requests are running; the same request will be taken
 	CodeExhausted Code = "exhausted"
 	CodeNotReady  Code = "not-ready"
 	CodeStarting  Code = "starting" // only reads are answered yet; the same request will be taken
@@ -36,7 +38,7 @@ var statuses = map[Code]int{
 	CodeInvalid: http.StatusBadRequest, CodeVersion: http.StatusBadRequest, CodeForbidden: http.StatusForbidden,
 	CodeNotFound: http.StatusNotFound, CodeConflict: http.StatusConflict, CodeTooLarge: http.StatusRequestEntityTooLarge,
 	CodeExhausted: http.StatusServiceUnavailable, CodeNotReady: http.StatusServiceUnavailable, CodeStarting: http.StatusServiceUnavailable,
-	CodeInternal: http.StatusInternalServerError, CodeTimeout: http.StatusGatewayTimeout,
+	CodeBusy: http.StatusTooManyRequests, CodeInternal: http.StatusInternalServerError, CodeTimeout: http.StatusGatewayTimeout,
 }
 
 // Status is the HTTP status that carries the code; 500 for an unknown one.
@@ -58,6 +60,9 @@ type Error struct {
 	// pkg/endpoint/regeneration; empty for other failures.
 	LastStation string
 	WaitingFor  string
+
+	// RetryAfter is the header Retry-After of CodeBusy, in whole seconds; 0 for other failures.
+	RetryAfter time.Duration
 
 	// Err is the cause; nil on the client's side of the socket.
 	Err error

@@ -537,6 +537,7 @@ components:
           type: string
           description: |
             Stable word, with its HTTP status: invalid-request 400, version-mismatch 400, forbidden 403, not-found 404, conflict 409, too-large 413,
+            busy 429 (nothing was done; ask again after the seconds of the header Retry-After),
             exhausted 503, not-ready 503, starting 503 (only reads are answered yet; ask again), internal 500, timeout 504.
         text: {type: string, description: "What failed, on what, and why."}
         next: {type: string, description: The next thing to try.}

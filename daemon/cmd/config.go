@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	"sigs.k8s.io/yaml"
 
+	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/cluster"
@@ -51,6 +52,7 @@ type Config struct {
 	DenyResponse string
 	LabelFilter  []string
 	Parallel     int
+	Requests     int
 	Clang        string
 	RouteTable   int
 	LeaseExpiry  time.Duration
@@ -129,6 +131,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	c.proxy.flags(fs)
 	fs.StringSliceVar(&c.LabelFilter, "labels", nil, "prefixes of the labels that make identities; \"!\" before a prefix excludes its labels (default: the built-in list)")
 	fs.IntVar(&c.Parallel, "regenerations-in-parallel", max(2, runtime.NumCPU()), "endpoints that may be built at the same time")
+	fs.IntVar(&c.Requests, "requests-in-parallel", api.DefaultParallel, "API requests of one kind, such as ADD, that may run at the same time; more are told to try again")
 	fs.StringVar(&c.Clang, "clang", "clang-19", "compiler for program variants (shapes) that are not built in")
 	fs.IntVar(&c.RouteTable, "route-table", 254, "routing table for the routes to pods")
 	fs.DurationVar(&c.LeaseExpiry, "lease-expiry", 10*time.Minute, "how long an address stays leased if its CNI ADD does not finish")
@@ -312,6 +315,9 @@ func (c *Config) validate() error {
 	}
 	if c.Parallel < 1 {
 		return fmt.Errorf("regenerations-in-parallel: %d is less than 1", c.Parallel)
+	}
+	if c.Requests < 1 {
+		return fmt.Errorf("requests-in-parallel: %d is less than 1", c.Requests)
 	}
 	if c.LeaseExpiry < time.Second {
 		return fmt.Errorf("lease-expiry: %s is shorter than a second", c.LeaseExpiry)

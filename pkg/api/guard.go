@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -24,11 +25,12 @@ const (
 	bodyTimeout   = 30 * time.Second
 )
 
-// guard wraps every request: it checks the client's version, the size and form of the
-// body, and the time limit, and it catches panics.
+// guard wraps every request: it checks the client's version, the number of running requests,
+// the size and form of the body, and the time limit, and it catches panics.
 type guard struct {
 	next      http.Handler
 	operation func(*http.Request) string // the pattern under which next serves the request
+	admission *admission
 	fail      failer
 	software  string
 	timeout   time.Duration
@@ -57,7 +59,14 @@ func (g guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.fail.response(out, r, v1.Errorf(v1.CodeStarting, "wait; weir status shows how far the start is", "%s %s: the agent is starting", r.Method, r.URL.Path))
 		return
 	}
-	if err := readBody(w, r, g.operation(r)); err != nil {
+	operation := g.operation(r)
+	leave, err := g.admission.enter(operation, bodyLimit(r))
+	if err != nil {
+		g.fail.response(out, r, err)
+		return
+	}
+	defer leave()
+	if err := readBody(w, r, operation); err != nil {
 		g.fail.response(out, r, err)
 		return
 	}
@@ -85,10 +94,7 @@ func (g guard) checkVersion(r *http.Request) error {
 // readBody reads the whole body into memory and checks its form. So a slow or endless
 // sender, and a body that does not fit the spec, are refused before a handler runs.
 func readBody(w http.ResponseWriter, r *http.Request, operation string) error {
-	limit := int64(maxBody)
-	if strings.HasPrefix(r.URL.Path, v1.Base+"/policy") {
-		limit = maxPolicyBody
-	}
+	limit := bodyLimit(r)
 	if r.ContentLength > limit {
 		return tooLarge(limit)
 	}
@@ -109,6 +115,13 @@ func readBody(w http.ResponseWriter, r *http.Request, operation string) error {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	return checkBody(operation, body)
+}
+
+func bodyLimit(r *http.Request) int64 {
+	if r.ContentLength != 0 && strings.HasPrefix(r.URL.Path, v1.Base+"/policy") {
+		return maxPolicyBody
+	}
+	return maxBody
 }
 
 func tooLarge(limit int64) error {
@@ -178,6 +191,9 @@ func (f failer) response(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	if e.Code.Status() >= http.StatusInternalServerError && e.Code != v1.CodeStarting {
 		f.log.Warn("API request failed", "method", r.Method, "path", r.URL.Path, "code", string(e.Code), "error", err)
+	}
+	if e.RetryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(int(e.RetryAfter.Seconds())))
 	}
 	writeJSON(w, e.Code.Status(), e.Wire())
 }

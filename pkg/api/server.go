@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,11 @@ type Config struct {
 	OnlyStatus bool
 	// OnHandled, if set, gets the route ("METHOD PATTERN") and the duration of each call of a handler.
 	OnHandled func(pattern string, took time.Duration)
+	// Parallel is the number of requests of one operation that may run at a time. More are
+	// refused with the code "busy". Zero means DefaultParallel.
+	Parallel int
+	// OnRefused, if set, gets the route of each such request.
+	OnRefused func(pattern string)
 
 	// RequestTimeout bounds a request, streams excepted. Zero means 10 minutes,
 	// the longest wait that a request may ask for.
@@ -70,6 +76,7 @@ func NewServer(cfg Config) *Server {
 		return pattern
 	}
 	guard := guard{next: mux, operation: operation, fail: fail, software: cfg.Software, timeout: cfg.RequestTimeout, streams: streams, open: &s.open, onlyStatus: cfg.OnlyStatus}
+	guard.admission = &admission{limit: cmp.Or(cfg.Parallel, DefaultParallel), log: cfg.Logger, onRefused: cfg.OnRefused, running: map[string]int{}}
 	s.http = &http.Server{
 		Handler:           guard,
 		ConnContext:       withPeer,

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math/rand/v2"
 	"net"
 	"net/http"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -72,16 +74,43 @@ func call[T any](ctx context.Context, c *Client, what string, do func(context.Co
 	return callWithin[T](ctx, c, c.timeout, what, do)
 }
 
-// callWithin sends the request, and repeats it as long as the client is patient.
+// callWithin sends the request. It repeats it while the agent is busy, within the time limit,
+// and as long as the client is patient.
 func callWithin[T any](ctx context.Context, c *Client, limit time.Duration, what string, do func(context.Context) (*http.Response, error)) (T, int, error) {
-	for {
+	for end := time.Now().Add(limit); ; {
 		out, status, err := callOnce[T](ctx, c, limit, what, do)
 		if err == nil {
 			return out, status, nil
 		}
+		if backOff(ctx, err, end) {
+			continue
+		}
 		if err = c.patience.again(ctx, err); err != nil {
 			return out, status, err
 		}
+	}
+}
+
+// backOff waits as long as a busy agent has asked for, and up to half as long again, so that
+// refused clients do not all return together. It reports false for other errors, and if the wait
+// would last beyond end or the deadline of ctx.
+func backOff(ctx context.Context, err error, end time.Time) bool {
+	var busy *v1.Error
+	if !errors.As(err, &busy) || busy.RetryAfter <= 0 {
+		return false
+	}
+	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
+		end = deadline
+	}
+	pause := busy.RetryAfter + rand.N(busy.RetryAfter/2)
+	if time.Until(end) < pause {
+		return false
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(pause):
+		return true
 	}
 }
 
@@ -130,7 +159,12 @@ func (c *Client) check(what string, resp *http.Response) error {
 	if err != nil || wire.Code == "" {
 		return v1.Errorf(v1.CodeInternal, "see the agent's log", "%s: the agent answered %s without a reason", what, resp.Status)
 	}
-	return v1.FromWire(wire)
+	failure := v1.FromWire(wire)
+	if failure.Code == v1.CodeBusy {
+		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // 0 if it is missing
+		failure.RetryAfter = time.Duration(max(seconds, 1)) * time.Second
+	}
+	return failure
 }
 
 // explain describes why the agent could not be asked. For a system error it uses only the

@@ -13,7 +13,8 @@
 //
 // Every failure is an *v1.Error. The client itself adds three codes: unreachable if the
 // agent does not run, permission if this user may not open the socket, and
-// version-mismatch if the agent has another major API version.
+// version-mismatch if the agent has another major API version. A call that gets the code
+// busy is repeated after the agent's Retry-After, within its time limit; a stream is not.
 //
 // # Try it
 //

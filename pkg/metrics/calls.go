@@ -13,6 +13,7 @@ import (
 type Calls struct {
 	writes, sweeps, requests, events *prometheus.CounterVec
 	sweepTime, apiTime               *prometheus.HistogramVec
+	refused                          *prometheus.CounterVec
 	lastEvent                        *prometheus.GaugeVec
 }
 
@@ -29,6 +30,7 @@ func NewCalls() *Calls {
 		sweeps:    counter("weir_conntrack_sweeps_total", "Searches for expired connections.", "family", "outcome"),
 		requests:  counter("weir_kubernetes_requests_total", "Requests to the API server by HTTP status; 0 means no answer.", "status"),
 		events:    counter("weir_kubernetes_events_total", "Changes of objects that the watches received.", "action", "kind"),
+		refused:   counter("weir_api_refused_total", "REST requests that got the status 429, because `requests-in-parallel` others were running.", "method", "path"),
 		sweepTime: histogram("weir_conntrack_sweep_seconds", "Duration of the searches for expired connections.", "family"),
 		apiTime:   histogram("weir_api_request_seconds", "Time that the REST API took for a request, without sending the answer.", "method", "path"),
 		lastEvent: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "weir_last_event_timestamp_seconds", Help: "Unix time of the last REST request (api) or watched change (k8s)."}, []string{"source"}),
@@ -58,6 +60,12 @@ func (c *Calls) Handled(pattern string, took time.Duration) {
 	method, path, _ := strings.Cut(pattern, " ")
 	c.apiTime.WithLabelValues(method, path).Observe(took.Seconds())
 	c.lastEvent.WithLabelValues("api").SetToCurrentTime()
+}
+
+// Refused counts a REST request that the agent was too busy for.
+func (c *Calls) Refused(pattern string) {
+	method, path, _ := strings.Cut(pattern, " ")
+	c.refused.WithLabelValues(method, path).Inc()
 }
 
 // KubernetesRequest counts a request to the API server by its HTTP status.

@@ -118,7 +118,7 @@ func (s *Server) registry(at netip.AddrPort) *prometheus.Registry {
 		r.MustRegister(t.builds, t.duration, t.delay, t.changes, t.late, t.expired, t.restart)
 	}
 	if c := s.Calls; c != nil {
-		r.MustRegister(c.writes, c.sweeps, c.requests, c.events, c.sweepTime, c.apiTime, c.lastEvent)
+		r.MustRegister(c.writes, c.sweeps, c.requests, c.events, c.sweepTime, c.apiTime, c.refused, c.lastEvent)
 	}
 	return r
 }

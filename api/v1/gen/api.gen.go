@@ -671,6 +671,7 @@ type Enforcement string
 // Error defines model for Error.
 type Error struct {
 	// Code Stable word, with its HTTP status: invalid-request 400, version-mismatch 400, forbidden 403, not-found 404, conflict 409, too-large 413,
+	// busy 429 (nothing was done; ask again after the seconds of the header Retry-After),
 	// exhausted 503, not-ready 503, starting 503 (only reads are answered yet; ask again), internal 500, timeout 504.
 	Code string `json:"code"`
 

@@ -25,6 +25,7 @@ type Config struct {
 	api.Settings
 	Root        bpf.Root
 	SocketGroup string // group that may use the socket as well as root; empty: root only
+	Parallel    int    // requests of one operation at a time
 	DataDir     string
 	Conflist    api.Conflist // without a Dir, no file is written
 	Exclusive   bool         // disable the other CNI configurations
@@ -48,9 +49,9 @@ func (c Config) Module() startup.Module {
 }
 
 func (c Config) newServer(h handlers, calls *metrics.Calls, log *slog.Logger) *api.Server {
-	cfg := api.Config{Path: c.Socket, Group: c.SocketGroup, Logger: log, Software: version.String(), Handlers: h, Starting: true}
+	cfg := api.Config{Path: c.Socket, Group: c.SocketGroup, Logger: log, Software: version.String(), Handlers: h, Starting: true, Parallel: c.Parallel}
 	if calls != nil {
-		cfg.OnHandled = calls.Handled
+		cfg.OnHandled, cfg.OnRefused = calls.Handled, calls.Refused
 	}
 	return api.NewServer(cfg)
 }

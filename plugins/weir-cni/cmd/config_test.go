@@ -77,7 +77,7 @@ func FuzzParseConfig(f *testing.F) {
 func TestErrorsTellARuntimeWhetherToTryAgain(t *testing.T) {
 	for code, want := range map[v1.Code]uint{
 		v1.CodeUnreachable: types.ErrTryAgainLater, v1.CodeNotReady: types.ErrTryAgainLater, v1.CodeTimeout: types.ErrTryAgainLater,
-		v1.CodeExhausted: types.ErrTryAgainLater, v1.CodeConflict: types.ErrInternal, v1.CodeVersion: types.ErrInternal, v1.CodePermission: types.ErrInternal,
+		v1.CodeBusy: types.ErrTryAgainLater, v1.CodeExhausted: types.ErrTryAgainLater, v1.CodeConflict: types.ErrInternal, v1.CodeVersion: types.ErrInternal, v1.CodePermission: types.ErrInternal,
 	} {
 		err := cniError(at(regeneration.StationIPAMLease, v1.Errorf(code, "do this", "it failed")))
 		var e *types.Error

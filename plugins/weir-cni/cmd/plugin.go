@@ -178,7 +178,7 @@ func cniError(err error) error {
 			text = "station " + string(s.station) + ": " + text
 		}
 		switch e.Code {
-		case v1.CodeUnreachable, v1.CodeStarting, v1.CodeNotReady, v1.CodeTimeout, v1.CodeExhausted:
+		case v1.CodeUnreachable, v1.CodeStarting, v1.CodeBusy, v1.CodeNotReady, v1.CodeTimeout, v1.CodeExhausted:
 			code = types.ErrTryAgainLater
 		}
 	} else if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
