@@ -14,7 +14,8 @@
 // An address has one owner. The gateway, the network and broadcast addresses of
 // IPv4 (not of a /31 or /32: RFC 3021) and the subnet-router anycast address of
 // IPv6 (RFC 4291 section 2.6.1) are not handed out. A freed address is handed out again
-// after all others. Take never picks an address that was given to Avoid. A Pool is not
+// after all others, or after at least 1,024 others.
+// Take never picks an address that was given to Avoid. A Pool is not
 // safe for concurrent use.
 //
 // # Try it

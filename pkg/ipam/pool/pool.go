@@ -26,11 +26,15 @@ type Pool struct {
 
 	used  map[netip.Addr]string // owner
 	next  netip.Addr            // where the search continues
-	freed map[netip.Addr]uint64 // addresses freed since New, each with its turn
+	freed map[netip.Addr]uint64 // the addresses freed last, each with its turn
 	queue []freed               // the same addresses, oldest first; an entry whose turn differs from freed is void
 	turn  uint64                // counts freed addresses
 	avoid map[netip.Addr]bool   // addresses that Take does not pick; all inside the prefix, without the gateway
 }
+
+// maxFreed bounds the memory of a large pool. An address that was freed before so many others
+// counts as never used, so it waits until the search comes round to it.
+const maxFreed = 1024
 
 // freed is a freed address with its turn.
 type freed struct {
@@ -206,6 +210,12 @@ func (p *Pool) Free(a netip.Addr) bool {
 	p.turn++
 	p.freed[a] = p.turn
 	p.queue = append(p.queue, freed{a, p.turn})
+	for len(p.freed) > maxFreed {
+		if oldest := p.queue[0]; !p.void(oldest) {
+			delete(p.freed, oldest.addr)
+		}
+		p.queue = p.queue[1:]
+	}
 	if len(p.queue) > 64 && len(p.queue) > 2*len(p.freed) {
 		p.queue = slices.DeleteFunc(p.queue, p.void)
 	}

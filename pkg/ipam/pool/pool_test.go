@@ -194,3 +194,20 @@ func TestN30WhatIsAvoidedIsNotPickedHoweverThePoolWasUsed(t *testing.T) {
 		}
 	})
 }
+
+func TestB50ALargePoolRemembersOnlyTheLastFreedAddresses(t *testing.T) {
+	for _, prefix := range []string{"fd00::/64", "10.0.0.0/21"} {
+		p, turns := make1(t, prefix, ""), map[netip.Addr]int{}
+		for turn := range 20000 {
+			a, err := p.Take("o")
+			require.NoError(t, err)
+			if last, used := turns[a]; used {
+				require.Greater(t, turn-last, maxFreed, a)
+			}
+			turns[a] = turn
+			p.Free(a)
+		}
+		require.Len(t, p.freed, maxFreed)
+		require.Len(t, p.queue, maxFreed)
+	}
+}
