@@ -56,23 +56,64 @@ type volume struct{ packets, bytes uint64 }
 func (c *Counters) Sweep() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.flows.SweepFlows(func(f ctmap.Flow) { c.add(c.ended, f) })
+	t := &tally{at: c.at, to: c.ended}
+	defer t.finish()
+	return c.flows.SweepFlows(func(f ctmap.Flow) { t.add(&f) })
 }
 
-func (c *Counters) add(to map[key]volume, f ctmap.Flow) {
-	for _, side := range []struct {
-		direction policytypes.Direction
-		addr      netip.Addr
-		rule      uint32
-	}{{policytypes.Egress, f.Initiator.Addr(), f.EgressRule}, {policytypes.Ingress, f.Responder.Addr(), f.IngressRule}} {
-		if side.rule == 0 || f.Leg == ctmap.Server { // the client leg has counted the same data
-			continue
-		}
-		if id, ok := c.at(side.addr); ok {
-			k := key{id, side.direction, policytypes.RuleID(side.rule)}
-			v := to[k]
-			to[k] = volume{v.packets + f.Packets, v.bytes + f.Bytes}
-		}
+// tally adds flows to counters. Most flows share their address and rule with many others, so
+// it sums them up in a small cache first, and looks for their endpoint once.
+type tally struct {
+	at     func(netip.Addr) (uint16, bool)
+	to     map[key]volume
+	recent [512]sum
+}
+
+type sum struct {
+	side
+	volume
+}
+
+// side is one end of flows; rule 0 means none.
+type side struct {
+	addr      netip.Addr
+	rule      uint32
+	direction policytypes.Direction
+}
+
+func (t *tally) add(f *ctmap.Flow) {
+	if f.Leg != ctmap.Server { // the client leg has counted the same data
+		t.addSide(f, f.InitiatorID, side{f.Initiator.Addr(), f.EgressRule, policytypes.Egress})
+		t.addSide(f, f.ResponderID, side{f.Responder.Addr(), f.IngressRule, policytypes.Ingress})
+	}
+}
+
+func (t *tally) addSide(f *ctmap.Flow, endpoint uint16, of side) {
+	if of.rule == 0 {
+		return
+	}
+	s := &t.recent[(2*(uint(endpoint)+101*uint(of.rule))+uint(of.direction))%uint(len(t.recent))]
+	if s.side != of {
+		t.store(s)
+		*s = sum{side: of}
+	}
+	s.packets, s.bytes = s.packets+f.Packets, s.bytes+f.Bytes
+}
+
+func (t *tally) store(s *sum) {
+	if s.rule == 0 {
+		return
+	}
+	if id, ok := t.at(s.addr); ok {
+		k := key{id, s.direction, policytypes.RuleID(s.rule)}
+		v := t.to[k]
+		t.to[k] = volume{v.packets + s.packets, v.bytes + s.bytes}
+	}
+}
+
+func (t *tally) finish() {
+	for i := range t.recent {
+		t.store(&t.recent[i])
 	}
 }
 
@@ -81,10 +122,12 @@ func (c *Counters) Of(endpoint uint16) ([]Counter, error) {
 	c.mu.Lock() // so that no flow is counted twice, as open and as ended
 	defer c.mu.Unlock()
 	sums := map[key]volume{}
-	each := func(f ctmap.Flow) bool { c.add(sums, f); return true }
+	t := &tally{at: c.at, to: sums}
+	each := func(f ctmap.Flow) bool { t.add(&f); return true }
 	if err := c.flows.EachFlow(each); err != nil {
 		return nil, fmt.Errorf("reading the open flows of endpoint %d: %w", endpoint, err)
 	}
+	t.finish()
 	for k, v := range c.ended {
 		sums[k] = volume{sums[k].packets + v.packets, sums[k].bytes + v.bytes}
 	}

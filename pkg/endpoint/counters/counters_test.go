@@ -17,9 +17,11 @@ func TestCountersGoToTheEndsThatAreEndpoints(t *testing.T) {
 	flow := func(from, to netip.Addr, egress, ingress uint32) ctmap.Flow {
 		return ctmap.Flow{Initiator: netip.AddrPortFrom(from, 1), Responder: netip.AddrPortFrom(to, 2), EgressRule: egress, IngressRule: ingress, Packets: 3, Bytes: 100}
 	}
+	sums := &tally{at: c.at, to: c.ended}
 	for _, f := range []ctmap.Flow{flow(a, b, 5, 6), flow(a, outside, 5, 0), flow(outside, a, 0, 9), flow(a, outside, 5, 4)} {
-		c.add(c.ended, f)
+		sums.add(&f)
 	}
+	sums.finish()
 	want := map[key]volume{
 		{7, policytypes.Egress, 5}: {9, 300}, {8, policytypes.Ingress, 6}: {3, 100}, {7, policytypes.Ingress, 9}: {3, 100},
 	}

@@ -1,6 +1,9 @@
 package parser
 
 import (
+	"hash/maphash"
+	"maps"
+	"math/bits"
 	"net/netip"
 	"sync"
 	"time"
@@ -16,14 +19,17 @@ const untilStored = time.Second
 
 // Connections keeps the verdicts of the open connections of one conntrack table. The kernel
 // pushes entries out of a full table without notice, so a connection has ended in that way if
-// a sweep does not find it. It is safe for concurrent use.
+// a sweep does not find it. Found and Swept are for one goroutine, Judged for any.
 type Connections struct {
 	parser *Parser
 	limit  int
+	seed   maphash.Seed
+	found  []uint64 // a mark for each entry that the present sweep has read
 
 	mu        sync.Mutex
 	open      map[tuple]connection
 	unwatched uint64 // connections beyond the limit since the last sweep
+	most      int    // the greatest size of open at a sweep
 }
 
 // tuple holds the initiator first. It has no pointer and no padding, so it is hashed in one piece.
@@ -37,12 +43,11 @@ type connection struct {
 	from, to        *flow.End
 	judged          time.Duration // first verdict, after Parser.started
 	egress, ingress policytypes.RuleID
-	found           bool // by the present sweep
 }
 
 // Connections returns an empty set with room for limit connections.
 func (p *Parser) Connections(limit int) *Connections {
-	return &Connections{parser: p, limit: limit, open: map[tuple]connection{}}
+	return &Connections{parser: p, limit: limit, seed: maphash.MakeSeed(), open: map[tuple]connection{}}
 }
 
 // Judged keeps a flow if it is a verdict that lets a TCP, UDP or SCTP connection pass.
@@ -73,18 +78,47 @@ func (c *Connections) Judged(f *flow.Flow) {
 }
 
 // Found takes an entry that a sweep has read. deleted says that the entry ends in the usual way.
-func (c *Connections) Found(f ctmap.Flow, deleted bool) {
+// It only notes the entry, because a lookup in open would double the time of a sweep.
+func (c *Connections) Found(f *ctmap.Flow, deleted bool) {
+	if f.Leg == ctmap.Server {
+		return
+	}
 	from, to := f.Initiator, f.Responder
-	key := tuple{[2][16]byte{from.Addr().As16(), to.Addr().As16()}, [2]uint16{from.Port(), to.Port()}, uint16(f.Protocol)}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch k, known := c.open[key]; {
-	case !known || f.Leg == ctmap.Server:
-	case deleted:
-		delete(c.open, key)
-	default:
-		k.found = true
-		c.open[key] = k
+	mark := c.mark(tuple{[2][16]byte{from.Addr().As16(), to.Addr().As16()}, [2]uint16{from.Port(), to.Port()}, uint16(f.Protocol)})
+	if !deleted {
+		mark |= markLive
+	}
+	c.found = append(c.found, mark)
+}
+
+// A mark is the hash of a tuple, with these flags in its lowest bits.
+const (
+	markFound = 1 << iota
+	markLive
+	markBits = iota
+)
+
+func (c *Connections) mark(t tuple) uint64 {
+	return maphash.Comparable(c.seed, t)<<markBits | markFound
+}
+
+// marks is a hash set with linear probing; its length is a power of two.
+type marks []uint64
+
+func newMarks(all []uint64) marks {
+	m := make(marks, 1<<bits.Len(uint(len(all)*3/2)))
+	for _, mark := range all {
+		*m.slot(mark) |= mark
+	}
+	return m
+}
+
+// slot returns the place of a tuple's mark, which holds 0 if there is none.
+func (m marks) slot(mark uint64) *uint64 {
+	for i := mark >> markBits; ; i++ {
+		if s := &m[i&uint64(len(m)-1)]; *s == 0 || *s>>markBits == mark>>markBits {
+			return s
+		}
 	}
 }
 
@@ -134,20 +168,27 @@ func (p *Parser) UnknownEnds() (pushedOut, unwatched uint64) {
 	return p.pushedOut.Load(), p.unwatched.Load()
 }
 
-// takeMissing removes the connections that were judged before a time and not found. The others
-// move to a new map, because a map never shrinks.
+// takeMissing removes the connections that the sweep has deleted. It also removes and returns
+// those that were judged before a time and not found.
 func (c *Connections) takeMissing(before time.Duration) (missing map[tuple]connection, unwatched uint64) {
+	found, missing := newMarks(c.found), map[tuple]connection{}
+	c.found = make([]uint64, 0, len(c.found))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	missing, unwatched = c.open, c.unwatched
-	c.open, c.unwatched = map[tuple]connection{}, 0
-	for key, k := range missing {
-		if k.found || k.judged >= before {
-			k.found = false
-			c.open[key] = k
-			delete(missing, key)
+	c.most = max(c.most, len(c.open))
+	for key, k := range c.open {
+		switch mark := *found.slot(c.mark(key)); {
+		case mark&markLive != 0, mark == 0 && k.judged >= before:
+			continue
+		case mark == 0:
+			missing[key] = k
 		}
+		delete(c.open, key)
 	}
+	if len(c.open) < c.most/4 { // a map never shrinks
+		c.open, c.most = maps.Collect(maps.All(c.open)), 0
+	}
+	unwatched, c.unwatched = c.unwatched, 0
 	return missing, unwatched
 }
 

@@ -24,8 +24,8 @@ func TestOnlyAMissingEntryOfACrowdedTableIsPushedOut(t *testing.T) {
 			c.Judged(new(p.Flow(e)))
 		}
 	}
-	entry := func(port uint16) ctmap.Flow {
-		return ctmap.Flow{Initiator: netip.AddrPortFrom(podAddr, 4000), Responder: netip.AddrPortFrom(worldAddr, port), Protocol: 6}
+	entry := func(port uint16) *ctmap.Flow {
+		return &ctmap.Flow{Initiator: netip.AddrPortFrom(podAddr, 4000), Responder: netip.AddrPortFrom(worldAddr, port), Protocol: 6}
 	}
 	crowded := ctmap.Sweep{Began: at.Add(time.Minute), Crowded: true}
 

@@ -113,7 +113,7 @@ func (c *Map) Dump() ([]Flow, error) {
 // gone with each of them. It returns the numbers of deleted and of remaining
 // flows; they are right also with an error.
 func (c *Map) GC(now uint32, gone func(Flow)) (deleted, left int, err error) {
-	return c.collect(func(f Flow) bool { return f.Expires <= now }, gone)
+	return c.collect(func(f *Flow) bool { return f.Expires <= now }, gone)
 }
 
 // Purge deletes the flows of an address, whichever end it is.
@@ -124,7 +124,7 @@ func (c *Map) Purge(addr netip.Addr) (deleted int, err error) {
 	}
 	c.takeOver.Lock()
 	defer c.takeOver.Unlock()
-	of := func(f Flow) bool { return f.Initiator.Addr() == addr || f.Responder.Addr() == addr }
+	of := func(f *Flow) bool { return f.Initiator.Addr() == addr || f.Responder.Addr() == addr }
 	if c.former != nil { // first, as programs fetch from it what they miss
 		_, _, err = c.sweep(c.former, of, func(Flow) {})
 	}
@@ -137,7 +137,7 @@ func (c *Map) Purge(addr netip.Addr) (deleted int, err error) {
 	return deleted, err
 }
 
-func (c *Map) sweep(m *ebpf.Map, drop func(Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+func (c *Map) sweep(m *ebpf.Map, drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	if c.family == IPv4 {
 		return sweep[key4](m, &c.lock, drop, gone)
 	}
@@ -155,8 +155,9 @@ func lruBytes(m *ebpf.Map) uint64 {
 
 func each[K rawKey](m *ebpf.Map, fn func(Flow) bool) error {
 	return chunks(m, func(keys []K, entries []entry) bool {
+		var f Flow
 		for i := range keys {
-			if !fn(decode(keys[i], entries[i])) {
+			if decode(&f, keys[i], &entries[i]); !fn(f) {
 				return false
 			}
 		}
@@ -167,14 +168,15 @@ func each[K rawKey](m *ebpf.Map, fn func(Flow) bool) error {
 // sweep deletes after each chunk that it reads, so that little time passes
 // between the judgement and the deletion. A hash is read bucket by bucket, so
 // deletions do not disturb it.
-func sweep[K rawKey](m *ebpf.Map, lock *bpf.UpdateLock, drop func(Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+func sweep[K rawKey](m *ebpf.Map, lock *bpf.UpdateLock, drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	var victims []K
 	var flows []Flow // of the victims
+	var f Flow
 	var failed error
 	err = chunks(m, func(keys []K, entries []entry) bool {
 		victims, flows = victims[:0], flows[:0]
 		for i := range keys {
-			if f := decode(keys[i], entries[i]); drop(f) {
+			if decode(&f, keys[i], &entries[i]); drop(&f) {
 				victims, flows = append(victims, keys[i]), append(flows, f)
 			}
 		}

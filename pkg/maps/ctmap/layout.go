@@ -110,37 +110,30 @@ type fragEntry struct {
 // rawKey is a key of either family.
 type rawKey interface {
 	key4 | key6
-	// side returns an end of the flow, 0 or 1.
-	side(int) netip.AddrPort
-	protocol() uint8
-	leg() Leg
+	// decode sets the ends, protocol and leg of a flow whose initiator is on side 0 or 1.
+	decode(f *Flow, initiator uint32)
 }
 
-func (k key4) side(i int) netip.AddrPort {
-	return netip.AddrPortFrom(netip.AddrFrom4(k.Addr[i]), binary.BigEndian.Uint16(k.Port[i][:]))
+func (k key4) decode(f *Flow, i uint32) {
+	f.Initiator = netip.AddrPortFrom(netip.AddrFrom4(k.Addr[i]), binary.BigEndian.Uint16(k.Port[i][:]))
+	f.Responder = netip.AddrPortFrom(netip.AddrFrom4(k.Addr[1-i]), binary.BigEndian.Uint16(k.Port[1-i][:]))
+	f.Protocol, f.Leg = k.Protocol, Leg(k.Leg)
 }
 
-func (k key6) side(i int) netip.AddrPort {
-	return netip.AddrPortFrom(netip.AddrFrom16(k.Addr[i]), binary.BigEndian.Uint16(k.Port[i][:]))
+func (k key6) decode(f *Flow, i uint32) {
+	f.Initiator = netip.AddrPortFrom(netip.AddrFrom16(k.Addr[i]), binary.BigEndian.Uint16(k.Port[i][:]))
+	f.Responder = netip.AddrPortFrom(netip.AddrFrom16(k.Addr[1-i]), binary.BigEndian.Uint16(k.Port[1-i][:]))
+	f.Protocol, f.Leg = k.Protocol, Leg(k.Leg)
 }
 
-func (k key4) protocol() uint8 { return k.Protocol }
-func (k key6) protocol() uint8 { return k.Protocol }
-
-func (k key4) leg() Leg { return Leg(k.Leg) }
-func (k key6) leg() Leg { return Leg(k.Leg) }
-
-func decode[K rawKey](k K, e entry) Flow {
-	initiator := int(e.Flags & initiatorIs1)
-	return Flow{
-		Initiator: k.side(initiator), Responder: k.side(1 - initiator), Protocol: k.protocol(),
-		Packets: e.Packets, Bytes: e.Bytes, Expires: e.Expires,
-		SeenReply: e.Flags&seenReply != 0, Established: e.Flags&established != 0, Service: e.Flags&viaService != 0,
-		InitiatorClosing: e.Flags&closingInit != 0, ResponderClosing: e.Flags&closingResp != 0,
-		EgressRevision: e.EgressRevision, IngressRevision: e.IngressRevision,
-		EgressRule: e.EgressRule, IngressRule: e.IngressRule,
-		InitiatorID: e.Endpoint[0], ResponderID: e.Endpoint[1], Opened: e.Opened, Leg: k.leg(), Named: e.Named,
-	}
+// decode sets all fields of f. It writes in place, because copies are much of the time of a sweep.
+func decode[K rawKey](f *Flow, k K, e *entry) {
+	k.decode(f, e.Flags&initiatorIs1)
+	f.Packets, f.Bytes, f.Expires = e.Packets, e.Bytes, e.Expires
+	f.SeenReply, f.Established, f.Service = e.Flags&seenReply != 0, e.Flags&established != 0, e.Flags&viaService != 0
+	f.InitiatorClosing, f.ResponderClosing = e.Flags&closingInit != 0, e.Flags&closingResp != 0
+	f.EgressRevision, f.IngressRevision, f.EgressRule, f.IngressRule = e.EgressRevision, e.IngressRevision, e.EgressRule, e.IngressRule
+	f.InitiatorID, f.ResponderID, f.Opened, f.Named = e.Endpoint[0], e.Endpoint[1], e.Opened, e.Named
 }
 
 // Specs are the layouts of a family's map that OpenOrCreate takes, of any room; the first

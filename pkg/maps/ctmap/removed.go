@@ -23,10 +23,10 @@ type Removed struct {
 // Observer hears of deleted flows. All functions are required.
 type Observer struct {
 	Wanted  func(Flow) bool
-	Limit   int                        // of the flows in one call of Removed
-	Removed func(Removed)              // called after each GC or Purge that has deleted wanted flows
-	Found   func(f Flow, deleted bool) // gets every flow that a GC reads
-	Swept   func(Sweep)                // called after each GC that has read the whole map
+	Limit   int                         // of the flows in one call of Removed
+	Removed func(Removed)               // called after each GC or Purge that has deleted wanted flows
+	Found   func(f *Flow, deleted bool) // gets every flow that a GC reads, and must not keep it
+	Swept   func(Sweep)                 // called after each GC that has read the whole map
 }
 
 // Sweep describes a GC.
@@ -41,12 +41,12 @@ type Sweep struct {
 func (c *Map) Observe(o Observer) { c.observer = &o }
 
 // collect is remove for a GC, which also tells the observer of the flows that stay.
-func (c *Map) collect(expired func(Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+func (c *Map) collect(expired func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	if c.observer == nil {
 		return c.remove(expired, gone)
 	}
 	began := time.Now()
-	deleted, left, err = c.remove(func(f Flow) bool {
+	deleted, left, err = c.remove(func(f *Flow) bool {
 		drop := expired(f)
 		c.observer.Found(f, drop)
 		return drop
@@ -58,7 +58,7 @@ func (c *Map) collect(expired func(Flow) bool, gone func(Flow)) (deleted, left i
 }
 
 // remove deletes flows of the present map, and tells the observer.
-func (c *Map) remove(drop func(Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+func (c *Map) remove(drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	var r Removed
 	deleted, left, err = c.sweep(c.m, drop, func(f Flow) {
 		gone(f)
