@@ -41,6 +41,7 @@ func busy() *Server {
 	s.Flows.count(&flow.Flow{Type: flow.Lost, Loss: flow.LossReader, Lost: 7})
 	s.Calls.MapWritten("weir_ct4", "delete", os.ErrClosed)
 	s.Calls.Swept("ipv6", time.Second, nil)
+	s.Calls.Refused("PUT /v1/endpoint/{id}")
 	s.Calls.Handled("GET /v1/endpoint/{id}", 2*time.Second)
 	s.Calls.KubernetesRequest(403)
 	s.Calls.KubernetesEvent("Pod", "ADDED")

@@ -25,7 +25,8 @@ func manyPods(t *testing.T, root string, flags ...string) *box.Box {
 	return box.Start(t, box.Options{BPFRoot: root, Files: map[string]string{"pods.yaml": pods.String(), "policies.yaml": closedAndOpen}, AgentFlags: flags})
 }
 
-// Nothing is left of 100 pods that come and go three times, on two nodes at once (B52).
+// Nothing is left of 100 pods that come and go three times, on two nodes at once (B52). The
+// long form makes 1,000 pods; TestB38 kills ADDs.
 func TestB52ChurnOfTwoNodesLeavesNothing(t *testing.T) {
 	env := testutils.Kernel(t)
 	boxes := []*box.Box{manyPods(t, filepath.Join(env.BPFRoot, "1")), manyPods(t, filepath.Join(env.BPFRoot, "2"))}
@@ -36,7 +37,7 @@ func TestB52ChurnOfTwoNodesLeavesNothing(t *testing.T) {
 			t.Fatalf("an idle node holds %v", before[i])
 		}
 	}
-	for round := range 3 {
+	for round := range times(3, 5) {
 		var g errgroup.Group
 		for _, b := range boxes {
 			pods := prepareAll(t, b, "churn", churned)

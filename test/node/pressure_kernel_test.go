@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -164,4 +166,38 @@ func TestPodsBeyondTheLimitOfRequestsTryAgain(t *testing.T) {
 	require.Equal(t, 6, quiet(t, j.Box)["endpoints"])
 	j.del()
 	settles(t, j.Box, before, "after the DELs")
+}
+
+func TestAFullTableOfConnectionsForgetsIdleOnesAndOpensNothing(t *testing.T) {
+	const room = 4096 // each CPU keeps up to 128 entries for itself
+	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot, AgentFlags: []string{fmt.Sprint("--conntrack-entries=", room)}, Files: map[string]string{
+		"pods.yaml": box.PodYAML("x", "client", "", "") + box.PodYAML("x", "server", "", ""),
+		"udp.yaml":  isolate("client", "ingress: [{ports: [{port: 7, protocol: UDP}]}]"),
+	}})
+	client, server := b.Add(lab.Pod{Namespace: "x", Name: "client"}), b.Add(lab.Pod{Namespace: "x", Name: "server"})
+	b.InForce(1)
+	at := func(p *lab.AttachedPod, port uint16) netip.AddrPort { return netip.AddrPortFrom(p.Addresses[0], port) }
+	listenUDP(t, server.Netns, 53) // so that it sends no ICMP errors
+	tap := newTap(t, client.Netns, "eth0")
+	ask := func(port uint16) { put(t, client.Netns, udpMessage(at(client, port), at(server, 53), nil).whole()) }
+	answered := func(port uint16) bool {
+		answers := flow(types.ProtoUDP, at(server, 53), at(client, port))
+		before := len(tap.all(t, answers))
+		put(t, server.Netns, udpMessage(at(server, 53), at(client, port), nil).whole())
+		fence(t, b, server.Netns, tap, at(server, 53), at(client, 7))
+		return len(tap.all(t, answers)) > before
+	}
+	const idle, busy, never = 1, 2, 3
+	ask(idle)
+	ask(busy)
+	require.True(t, answered(idle))
+	for i := range uint16(4 * room) {
+		if ask(1000 + i); i%128 == 0 {
+			require.True(t, answered(busy), "a connection in use stays")
+		}
+	}
+	require.False(t, answered(idle), "the reply is judged as a new connection")
+	require.False(t, answered(never))
+	ask(idle)
+	require.True(t, answered(idle), "the next request opens the connection again")
 }

@@ -195,14 +195,18 @@ func TestB38AKilledAddAndADelLeaveNothing(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	killed := 0
-	for i := range 30 {
-		p := prepare(t, b, "churn", i)
+	killed, rounds := 0, times(30, 300)
+	for i := range rounds {
+		name, wait := "churn", time.Duration(random.IntN(50))*time.Millisecond
+		if i%30 == 0 { // the agent waits two seconds for a Pod object, so this ADD is slow
+			name, wait = "unknown", time.Second
+		}
+		p := prepare(t, b, name, i%churned)
 		cmd := pluginCommand(t, b, "ADD", p.ContainerID, string(p.Netns), p.Key())
 		if err := b.Node().Do(cmd.Start); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Duration(random.IntN(50)) * time.Millisecond)
+		time.Sleep(wait)
 		_ = cmd.Process.Kill() // it may have ended
 		if cmd.Wait() != nil {
 			killed++
@@ -212,9 +216,9 @@ func TestB38AKilledAddAndADelLeaveNothing(t *testing.T) {
 		}
 		removeAll(t, b, []*lab.AttachedPod{p})
 	}
-	t.Logf("%d of 30 ADDs were killed", killed)
+	t.Logf("%d of %d ADDs were killed", killed, rounds)
 	if killed == 0 {
 		t.Error("no ADD was killed: the test proves nothing")
 	}
-	settles(t, b, before, "after 30 killed ADDs")
+	settles(t, b, before, "after the killed ADDs")
 }

@@ -41,6 +41,7 @@ func TestTheImageDrivesPodsUnderRunc(t *testing.T) {
 		return agent
 	}
 	agent := start()
+	require.Empty(t, m.sh("find /opt/cni/bin -perm /6000"), "G25: the installed plugin is not setuid")
 	vault, check := m.traffic()
 	require.NoError(t, agent.Signal(syscall.SIGKILL))
 	require.Error(t, agent.Wait())

@@ -35,6 +35,7 @@ func TestAFullTableOfConnectionsIsTold(t *testing.T) {
 	m := smallMaps(t, testutils.Kernel(t))
 	_, known := m.Flows()
 	require.False(t, known, "nobody has counted yet")
+	require.Equal(t, ctmap.LongestInterval, m.NextSweep())
 	sweep := func() bool {
 		require.NoError(t, m.SweepFlows(func(ctmap.Flow) {}))
 		return m.Crowded()
@@ -53,6 +54,7 @@ func TestAFullTableOfConnectionsIsTold(t *testing.T) {
 		require.False(t, sweep())
 		fill(0xff)
 		require.True(t, sweep(), "full of live connections")
+		require.Less(t, m.NextSweep(), ctmap.LongestInterval, "new connections have filled it")
 		require.True(t, sweep())
 		left, known := m.Flows()
 		require.True(t, known)

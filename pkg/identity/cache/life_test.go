@@ -340,3 +340,42 @@ func TestNumbersAreKeptAsLongAsTheyAreUsed(t *testing.T) {
 		}
 	})
 }
+
+// The labels return before, during and after the removal of their first number. The node notes
+// it if a number leaves the policy while it is in use.
+func TestB49LabelsThatReturnKeepAUsableIdentity(t *testing.T) {
+	for pause := time.Duration(0); pause < 6*time.Millisecond; pause += 250 * time.Microsecond {
+		for faults := range 3 { // a failed removal is repeated each second
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t, t.TempDir())
+				defer n.stop()
+				n.label(t, 1, app("a"))
+				n.settled(t)
+				n.label(t, 1, app("b"))
+				time.Sleep(pause)
+				n.mu.Lock()
+				n.faults = faults
+				n.mu.Unlock()
+				n.label(t, 1, app("a"))
+				n.settled(t)
+				require.Equal(t, identity.IdentityMap{n.words[1]: app("a")}, n.known, "after %s", pause)
+			})
+		}
+	}
+}
+
+func TestB50APodWithoutANumberSaysWhyAndGetsTheNextFreeOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, t.TempDir())
+		defer n.stop()
+		const last = 12 // the node has 11 numbers
+		for number := uint16(1); number <= last; number++ {
+			n.label(t, number, app(owner(number)))
+			time.Sleep(time.Minute)
+		}
+		require.Contains(t, n.ends[last].Row().Reason, cache.ErrExhausted.Error())
+		n.remove(t, 1)
+		n.settled(t)
+		require.Equal(t, app(owner(last)), n.known[n.words[last]])
+	})
+}
