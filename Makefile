@@ -17,7 +17,7 @@ DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-c
 # The tests of the Debian package and of the image start them; mmdebstrap makes a bare Debian.
 DEBS += systemd runc mmdebstrap
 
-.PHONY: package go fresh
+.PHONY: package go fresh race
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate
 .PHONY: soak-l7 fuzz
 .DEFAULT_GOAL := help
@@ -44,12 +44,12 @@ debs: go
 build: ## compile the binaries into bin/ and the built-in data plane objects
 	@$(GO) run ./pkg/datapath/loader/builtin
 	@mkdir -p $(BIN)
-	@$(GO) build -buildvcs=auto -o $(BIN)/weir-agent ./daemon
-	@$(GO) build -o $(BIN)/weir-proxy ./proxy
+	@$(GO) build $(RACE) -buildvcs=auto -o $(BIN)/weir-agent ./daemon
+	@$(GO) build $(RACE) -o $(BIN)/weir-proxy ./proxy
 	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
 	@$(GO) build -buildvcs=auto -o $(BIN)/weir ./cli
-	@$(GO) build -o $(BIN)/weir-operator ./operator
-	@$(GO) build -o $(BIN)/weir-relay ./relay
+	@$(GO) build $(RACE) -o $(BIN)/weir-operator ./operator
+	@$(GO) build $(RACE) -o $(BIN)/weir-relay ./relay
 
 cross: ## compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
 	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cli || exit 1; done
@@ -63,6 +63,9 @@ lab: build ## bring examples/shop up and leave it running (root); take it down w
 
 test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
+
+race: deps ## the tests of PACKAGES (default: all) with the race detector, also in agent, proxy, operator and relay (root)
+	@trap '$(MAKE) -s build' EXIT; $(MAKE) -s build RACE=-race && GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
 soak: deps build soak-l7 ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)

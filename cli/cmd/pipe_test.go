@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/testutils/leaks"
 )
 
 // envLine makes the test binary weir itself, with this command line.
@@ -18,7 +20,7 @@ func TestMain(m *testing.M) {
 	if line, ok := os.LookupEnv(envLine); ok {
 		os.Exit(Execute(strings.Split(line, "\n"), os.Stdout, os.Stderr))
 	}
-	os.Exit(m.Run())
+	os.Exit(leaks.Check(m))
 }
 
 // unread runs a command line whose standard output nobody reads.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/leaks"
 )
 
 // envAttack makes the test binary an ordinary user's program: it tries to
@@ -28,7 +29,7 @@ func TestMain(m *testing.M) {
 		attack(path)
 		return
 	}
-	os.Exit(m.Run())
+	os.Exit(leaks.Check(m))
 }
 
 // attack connects once, or with "loop:" until standard input closes, to the

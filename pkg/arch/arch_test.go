@@ -79,7 +79,9 @@ func check(t *testing.T, dir, data string) []Problem {
 	must(err)
 	writes, err := CheckWrites(dir, writers)
 	must(err)
-	return slices.Concat(CheckImports(pkgs, floors), CheckApart(pkgs, apart), CheckDocs(pkgs, floors), sizes, shares, writes)
+	leaks, err := CheckLeaks(pkgs)
+	must(err)
+	return slices.Concat(CheckImports(pkgs, floors), CheckApart(pkgs, apart), CheckDocs(pkgs, floors), sizes, shares, writes, leaks)
 }
 
 func contains(problems []Problem, line string) bool {

@@ -6,7 +6,7 @@
 // floors, that third-party modules stay on the floors they belong to, that every package
 // has its documentation, that separate parts do not use each other, and that no file and
 // no part is too large. From the source it checks that the agent writes durable state
-// with fsync.
+// with fsync, and that the tests of a package with goroutines look for leaked ones.
 //
 // # Neighbours
 //

@@ -5,7 +5,8 @@
 //
 // Kernel checks that the machine can run the test (root, BPF, a bpffs and what
 // the test asks for), moves the test's goroutine into a new network namespace
-// and looks for leaked links, pins and BPF file descriptors at the end. Needs is
+// and looks for leaked links, pins and BPF file descriptors at the end; under
+// "make race" also for data races of the processes that the test has started. Needs is
 // for tests that need a tool and no root.
 // NewNetns and VethPair make further namespaces and links for a test.
 //

@@ -77,6 +77,7 @@ func Kernel(t testing.TB, needs ...Need) *Env {
 		leaveOut(t, err)
 	}
 	Needs(t, needs...)
+	watchRaces(t)
 	if err := bpf.GrowFDTable(); err != nil {
 		t.Fatal(err)
 	}

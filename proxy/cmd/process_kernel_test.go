@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/leaks"
 )
 
 // The test binary is weir-proxy if it gets that command's first flag.
@@ -28,7 +29,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "--socket" {
 		os.Exit(Execute(os.Args[1:], os.Stdout, os.Stderr))
 	}
-	m.Run()
+	os.Exit(leaks.Check(m))
 }
 
 // node plays the agent: it has the maps, and talks to the newest proxy.

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/weirnet/weir/pkg/testutils"
 )
 
 // Tree returns the absolute path of a file in the source tree.
@@ -89,6 +91,7 @@ func (r Runtime) Start(t testing.TB, daemonSet, name string) *Container {
 	t.Cleanup(func() {
 		c.call([]string{"delete", "--force"}) // it may have ended
 		c.Wait()
+		testutils.NoRaces(t, log.Name())
 		if t.Failed() {
 			t.Logf("end of the log of container %s:\n%s", name, tail(log.Name(), 30))
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/datapath/cgroup"
+	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -47,6 +48,7 @@ func boot(t *testing.T) *machine {
 	t.Cleanup(func() {
 		first.Process.Kill()
 		first.Wait()
+		testutils.NoRaces(t, log.Name())
 		if t.Failed() {
 			t.Logf("log of the machine:\n%s", m.read("log"))
 		}

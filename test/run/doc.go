@@ -1,4 +1,4 @@
-// Command run is the test runner behind "make test".
+// Command run is the test runner behind "make test" and, with -race, behind "make race".
 //
 // # What
 //

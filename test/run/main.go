@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,8 +29,11 @@ type results struct {
 	failed  []string // packages and tests, in order of failing
 }
 
+var race = flag.Bool("race", false, "run the tests with the race detector")
+
 func main() {
-	patterns := os.Args[1:]
+	flag.Parse()
+	patterns := flag.Args()
 	if len(patterns) == 0 {
 		patterns = []string{"./..."}
 	}
@@ -68,7 +72,11 @@ func run(patterns []string) error {
 
 // test runs the packages one after the other and prints a line for each.
 func (r *results) test(niceness string, packages []string) error {
-	cmd := exec.Command("nice", append([]string{"-n", niceness, "go", "test", "-json", "-count=1", "-p", "1", "-timeout", "60m"}, packages...)...)
+	timeout := "60m"
+	if *race {
+		timeout = "4h"
+	}
+	cmd := exec.Command("nice", append([]string{"-n", niceness, "go", "test", "-json", "-count=1", "-p", "1", "-timeout", timeout, fmt.Sprint("-race=", *race)}, packages...)...)
 	cmd.Env = append(os.Environ(), "WEIR_KERNEL_TESTS=1")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()

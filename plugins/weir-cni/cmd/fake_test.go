@@ -23,6 +23,7 @@ import (
 	endpointapi "github.com/weirnet/weir/pkg/endpoint/api"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpoint/id"
+	"github.com/weirnet/weir/pkg/testutils/leaks"
 )
 
 // envKill names a step of ADD at which the plugin kills itself with SIGKILL.
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(p.main())
 	}
-	os.Exit(m.Run())
+	os.Exit(leaks.Check(m))
 }
 
 // mortal dies before or after a step on links.
