@@ -64,8 +64,9 @@ lab: build ## bring examples/shop up and leave it running (root); take it down w
 test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
 
-race: deps ## the tests of PACKAGES (default: all) with the race detector, also in agent, proxy, operator and relay (root)
-	@trap '$(MAKE) -s build' EXIT; $(MAKE) -s build RACE=-race && GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
+race: RACE = -race
+race: deps build ## the tests of PACKAGES (default: all) with the race detector; it stays in bin/ until the next build (root)
+	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
 soak: deps build soak-l7 ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
