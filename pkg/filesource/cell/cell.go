@@ -42,7 +42,12 @@ func (c Config) Module() startup.Module {
 	}
 }
 
-func newTables() (*tables.Tables, error) { return tables.New(statedb.New()) }
+// newTables also runs the worker of the database, without which it keeps all deleted rows.
+func newTables(lc cell.Lifecycle) (*tables.Tables, error) {
+	db := statedb.New()
+	lc.Append(cell.Hook{OnStart: func(cell.HookContext) error { return db.Start() }, OnStop: func(cell.HookContext) error { return db.Stop() }})
+	return tables.New(db)
+}
 
 func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirror *k8s.Mirror, warnings *health.Registry, log *slog.Logger) *filesource.Source {
 	cfg := filesource.Config{
