@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -191,8 +192,15 @@ func TestAFullTableOfConnectionsForgetsIdleOnesAndOpensNothing(t *testing.T) {
 	ask(idle)
 	ask(busy)
 	require.True(t, answered(idle))
+	var flood *net.UDPConn
+	require.NoError(t, client.Netns.Do(func() (err error) { flood, err = net.ListenUDP("udp4", nil); return err }))
+	defer flood.Close()
 	for i := range uint16(4 * room) {
-		if ask(1000 + i); i%128 == 0 {
+		for range 2 { // the kernel would sacrifice connections of one packet, and keep the idle one
+			_, err := flood.WriteToUDPAddrPort(nil, at(server, 1000+i))
+			require.NoError(t, err)
+		}
+		if i%128 == 0 {
 			require.True(t, answered(busy), "a connection in use stays")
 		}
 	}
