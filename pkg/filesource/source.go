@@ -25,6 +25,7 @@ import (
 type policies interface {
 	ReplaceByResource(resource string, ps []*policytypes.Policy) (revision uint64, err error)
 	DeleteByResource(resource string) (revision uint64, err error)
+	HoldPrefixes(ps []*policytypes.Policy) (release func())
 	Revision() uint64
 }
 
@@ -338,12 +339,23 @@ func (s *Source) wrong() []source.Problem {
 // apply writes the difference between two snapshots: policies first, so that a
 // pod never appears before the policy of the same change.
 func (s *Source) apply(old, snap *Snapshot) error {
-	var errs []error
+	var put, gone []string
+	var versions []*policytypes.Policy
 	for id, ps := range snap.Policies {
 		if !reflect.DeepEqual(ps, old.Policies[id]) {
-			_, err := s.cfg.Policies.ReplaceByResource(id, ps)
-			errs = append(errs, err)
+			put, versions = append(put, id), append(append(versions, old.Policies[id]...), ps...)
 		}
+	}
+	for id, ps := range old.Policies {
+		if _, still := snap.Policies[id]; !still {
+			gone, versions = append(gone, id), append(versions, ps...)
+		}
+	}
+	defer s.cfg.Policies.HoldPrefixes(versions)()
+	var errs []error
+	for _, id := range put {
+		_, err := s.cfg.Policies.ReplaceByResource(id, snap.Policies[id])
+		errs = append(errs, err)
 	}
 	txn := s.cfg.Tables.Write()
 	defer txn.Abort()
@@ -351,11 +363,9 @@ func (s *Source) apply(old, snap *Snapshot) error {
 	diff(old.nodes(), snap.nodes(), txn.PutNode, func(n *workload.Node) { txn.DeleteNode(n.Name) })
 	diff(old.Pods, snap.Pods, txn.PutPod, func(p *workload.Pod) { txn.DeletePod(p.Namespace, p.Name) })
 	diff(orZero(old.References).Services, orZero(snap.References).Services, txn.PutService, func(s *workload.Service) { txn.DeleteService(s.Namespace, s.Name) })
-	for id := range old.Policies {
-		if _, still := snap.Policies[id]; !still {
-			_, err := s.cfg.Policies.DeleteByResource(id)
-			errs = append(errs, err)
-		}
+	for _, id := range gone {
+		_, err := s.cfg.Policies.DeleteByResource(id)
+		errs = append(errs, err)
 	}
 	if !s.synced {
 		txn.MarkSynced()

@@ -47,6 +47,8 @@ func (f *fakeRepository) DeleteByResource(id string) (uint64, error) {
 	return f.revision, nil
 }
 
+func (f *fakeRepository) HoldPrefixes([]*policytypes.Policy) func() { return func() {} }
+
 func (f *fakeRepository) Revision() uint64 { f.mu.Lock(); defer f.mu.Unlock(); return f.revision }
 
 func newSource(t *testing.T) (*Source, *fakeRepository, *tables.Tables, string) {

@@ -32,6 +32,7 @@ import (
 func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *repository.Repository, ips *ipcache.IPCache, leases *ipam.PodLeases) {
 	source.Observe(m)
 	repo.Observe(m)
+	repo.Follow(repository.Progress{Placed: ips.WaitSynced, Enforced: m.WaitForPolicyRevision})
 	ips.Observe(
 		func(addr netip.Addr, _, prefix identity.NumericIdentity) { m.AddressChanged(addr, prefix) },
 		func() { _ = m.BumpRevisions() }, // it fails only for numbers outside the map, which endpoints do not have

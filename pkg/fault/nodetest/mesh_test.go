@@ -72,7 +72,7 @@ func (m *mesh) close() {
 
 // expect begins an operation. The two ends of a flow change one after the other, so a flow must
 // stay denied only if the same end denies it before and after.
-func (m *mesh) expect(before, after *world, h harm) {
+func (m *mesh) expect(before, after *world, h harm, restarts bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.flows, m.first = nil, m.round+1
@@ -84,7 +84,7 @@ func (m *mesh) expect(before, after *world, h harm) {
 		}
 		out, in := before.verdicts(f)
 		nextOut, nextIn := after.verdicts(f)
-		firmOut, firmIn := !before.unsettled(after, "egress", f.from), !before.unsettled(after, "ingress", f.to)
+		firmOut, firmIn := !before.unsettled(after, "egress", f.from, restarts), !before.unsettled(after, "ingress", f.to, restarts)
 		mayClose := !firmOut || !firmIn || h >= closes || h == closesOutside && max(f.from, f.to) >= podCount
 		m.flows = append(m.flows, f)
 		m.wanted[f] = after.connects(f) && nextOut && nextIn

@@ -203,6 +203,8 @@ func TestModelEqualsTablesAndKernel(t *testing.T) {
 
 // Scripts that once failed.
 var regressions = map[string][]string{
+	"a deny whose prefix becomes narrower or wider never lets the narrow one pass": {
+		"add 1", "policy api-deny b egress wide any", "policy api-deny b egress narrow any", "policy api-deny b egress wide any", "policy api-deny b egress narrow any"},
 	"a pod keeps the slot that it shared with a pod that went while no agent ran": {
 		"add 0", "add 1", "add 2", "policy api-0 a ingress b any", "down del 0"},
 	"an interrupted change of a policy is no damage": {

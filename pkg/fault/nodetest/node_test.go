@@ -149,7 +149,7 @@ func (n *node) step(op []string) error {
 		h = drifts[op[1]].harm
 	}
 	n.world = after
-	n.mesh.expect(&before, &after, h)
+	n.mesh.expect(&before, &after, h, down || n.points.mayKill())
 	if down {
 		if err := n.halt(unix.SIGKILL); err != nil {
 			return err
@@ -257,7 +257,7 @@ func (n *node) add(i int, before *world) error {
 			return pod.Netns.Do(forgetNeighbours)
 		}
 		n.world = *before
-		n.mesh.expect(&after, before, n.harm)
+		n.mesh.expect(&after, before, n.harm, true)
 		if err := n.del(i); err != nil {
 			return err
 		}
@@ -265,7 +265,7 @@ func (n *node) add(i int, before *world) error {
 			return fmt.Errorf("after the DEL of a failed ADD: %w", err)
 		}
 		n.world = after
-		n.mesh.expect(before, &after, n.harm)
+		n.mesh.expect(before, &after, n.harm, true)
 	}
 }
 

@@ -114,6 +114,13 @@ func (p *points) close() {
 	p.serving.Wait()
 }
 
+// mayKill reports whether a trap that kills is armed.
+func (p *points) mayKill() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(p.traps)), func(t *trap) bool { return t.action == "kill" })
+}
+
 // answer ignores errors of the connection: its process may be killed at any time.
 func (p *points) answer(c *net.UnixConn) {
 	_ = c.SetDeadline(time.Now().Add(time.Minute))

@@ -21,6 +21,8 @@
 //   - Only one change at a time is made and announced, so that everybody hears of
 //     revisions in order. An observer must return before it makes a change itself.
 //     Resolve never waits.
+//   - The prefixes of a policy are in the kernel before it, and stay until no endpoint
+//     enforces it any more (HoldPrefixes).
 //   - An identity may be removed (UpdateIdentities) only after the last subject that has
 //     it.
 //   - A rule number is never used for another rule, also not by a later process:

@@ -46,6 +46,7 @@ type Repository struct {
 	unknownPods bool
 	rules       *ruleTable
 	sets        *setTable
+	progress    Progress
 
 	// changing is held from the start of a change until all observers know of it, so that
 	// they hear of revisions in order. The order matters because an endpoint that a
@@ -168,17 +169,7 @@ func (r *Repository) ReplaceByResource(resource string, ps []*types.Policy) (rev
 		f(old, ps, revision)
 	}
 	r.log.Debug("Policies replaced", "resource", resource, "policies", len(ps), "revision", revision)
-	var touched []netip.Prefix
-	apart := false
-	count := func(ps []*types.Policy, by int) {
-		for _, p := range ps {
-			t, a := r.names.Count(p, by)
-			touched, apart = append(touched, t...), apart || a
-		}
-	}
-	count(old, -1)
-	count(ps, 1)
-	r.tellPrefixes(touched, apart)
+	r.countPrefixes(old, ps)
 	concerned := append(slices.Clone(old), ps...)
 	r.tell(func(a labels.LabelArray) bool {
 		return slices.ContainsFunc(concerned, func(p *types.Policy) bool { return p.Subject.Matches(a) })
