@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -67,6 +68,8 @@ type Manager struct {
 	cfg Config
 	log *slog.Logger
 	obs observers
+
+	closed atomic.Bool
 
 	mu   sync.RWMutex
 	pool id.Pool
@@ -311,6 +314,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 
 // Close ends the goroutines of all endpoints. Kernel and records stay.
 func (m *Manager) Close() {
+	m.closed.Store(true)
 	for _, e := range m.List() {
 		e.Close()
 	}
@@ -337,13 +341,29 @@ func (m *Manager) PolicyChanged(affected func(labels.LabelArray) bool, revision 
 }
 
 // WaitForPolicyRevision returns when every endpoint enforces the revision. The error
-// names each endpoint that does not.
+// names each endpoint that does not; it is context.Canceled after Close.
 func (m *Manager) WaitForPolicyRevision(ctx context.Context, revision uint64) error {
 	var errs []error
 	for _, e := range m.List() {
 		errs = append(errs, e.WaitForPolicyRevision(ctx, revision))
 	}
+	if m.closed.Load() { // a closed endpoint ends its wait, but its policy stays in the kernel
+		return context.Canceled
+	}
 	return errors.Join(errs...)
+}
+
+// WaitForPrefixes returns when the endpoint map has the wanted prefix identity of each address.
+func (m *Manager) WaitForPrefixes(ctx context.Context, wanted func(netip.Addr) identity.NumericIdentity) error {
+	for _, e := range m.List() {
+		_, _ = e.Wait(ctx, func(r *endpoint.Row) bool { // fails also for an endpoint that is deleted
+			return !r.State.Alive() || !r.Enforces() || r.PrefixIdentities == [2]identity.NumericIdentity{wanted(r.IPv4), wanted(r.IPv6)}
+		})
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("waiting for the prefix identities of endpoint %d: %w", e.ID, err)
+		}
+	}
+	return nil
 }
 
 // BumpRevisions makes the open flows of every endpoint be judged again at their next

@@ -32,7 +32,12 @@ import (
 func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *repository.Repository, ips *ipcache.IPCache, leases *ipam.PodLeases) {
 	source.Observe(m)
 	repo.Observe(m)
-	repo.Follow(repository.Progress{Placed: ips.WaitSynced, Enforced: m.WaitForPolicyRevision})
+	repo.Follow(repository.Progress{Enforced: m.WaitForPolicyRevision, Placed: func(ctx context.Context) error {
+		if err := ips.WaitSynced(ctx); err != nil {
+			return err
+		}
+		return m.WaitForPrefixes(ctx, ips.PrefixIdentity)
+	}})
 	ips.Observe(
 		func(addr netip.Addr, _, prefix identity.NumericIdentity) { m.AddressChanged(addr, prefix) },
 		func() { _ = m.BumpRevisions() }, // it fails only for numbers outside the map, which endpoints do not have

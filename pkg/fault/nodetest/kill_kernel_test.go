@@ -175,7 +175,7 @@ func (s stage) play(t *testing.T, root string, points []string) {
 		t.Logf("%s: round %d is done at %d points; -seed %d goes on", s.name, round, len(points), round+1)
 		points = slices.DeleteFunc(points, func(p string) bool { return round >= lastRound(p) })
 	}
-	known := pointsOf(slices.Concat(usualSteps(), proxySteps, fullSteps))
+	known := pointsOf(slices.Concat(usualSteps(), proxySteps, fullSteps, raceSteps))
 	assert.Empty(t, slices.DeleteFunc(slices.Sorted(maps.Keys(n.points.counts())), func(p string) bool { return slices.Contains(known, p) }), "these points are in no list")
 	where = "after all rounds"
 	must(n.run(s.end...))

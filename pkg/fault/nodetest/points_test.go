@@ -20,7 +20,10 @@ import (
 // Steps that only some nodes reach: those with a DNS rule, and those with a full ipcache.
 var (
 	proxySteps = []string{"station redirect", "station fqdn", "rename run/state/l7sets.json", "rename run/proxy.netns"}
-	fullSteps  = []string{"ipcache close", "ipcache evict", "ipcache fill", "ipcache reopen", "ipcache unguard"}
+	fullSteps  = []string{"ipcache close", "ipcache evict", "ipcache fill", "ipcache reopen"}
+	// raceSteps need a prefix to come and another to go in one round of a full ipcache. A change of
+	// policy takes two rounds, so no script reaches them for sure; pkg/ipcache tests them.
+	raceSteps = []string{"ipcache unguard"}
 )
 
 // usualSteps lists all other steps with fault points. The stations packet and event are passed
@@ -37,6 +40,7 @@ func usualSteps() []string {
 	}
 	return append(steps, "ipcache write", "ipcache delete", "ipcache rejudge", "ipcache expel", "append data/identities.json", "rename data/identities.json",
 		"rename run/state/endpoints/*/endpoint.json", "rename run/state/leases.json", "rename run/state/rules.json", "rename run/state/sysctls.json",
+		"rename run/state/lost-events.json",
 		"rename data/settings/endpoints.json", "rename data/sources/*", "rename data/policies/*", "rename data/policies.copy/*",
 		"rename data/sources/index.json", "rename data/policies.copy/index.json", "rename run/state/sources.json",
 		"rename cni/*-weir.conflist", "rename run/deleteQueue/*", "rename run/state/shapes/*/record.json", "rename pins/shapes/*",

@@ -2,6 +2,7 @@ package repository
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
@@ -16,9 +17,10 @@ const (
 
 // Progress waits for the kernel.
 type Progress struct {
-	// Placed returns when the ipcache has written the prefixes that it was told of.
+	// Placed returns when all addresses have the identities of the announced prefixes.
 	Placed func(context.Context) error
 	// Enforced returns when all endpoints enforce a revision, or with an error if one cannot.
+	// The error is context.Canceled if the agent is stopping.
 	Enforced func(ctx context.Context, revision uint64) error
 }
 
@@ -27,7 +29,8 @@ func (r *Repository) Follow(p Progress) { r.progress = p }
 
 // HoldPrefixes orders a change of policies with its prefixes; ps are the old and the new
 // versions. It returns when the kernel has the prefixes of both. Call release after the change:
-// the old prefixes then go, once no endpoint enforces an old version.
+// the old prefixes then go, once all endpoints have the change. While the builds of an endpoint
+// keep failing, they stay.
 //
 // A policy gives the right verdicts with too many prefixes, but not with too few: if a deny of
 // a /24 became a deny of a /25 too early, the /25 would have no identity of its own, and pass.
@@ -41,29 +44,42 @@ func (r *Repository) HoldPrefixes(ps []*types.Policy) (release func()) {
 		r.changing.Unlock()
 		return func() {}
 	}
-	r.countPrefixes(nil, ps)
+	added := r.countPrefixes(nil, ps)
 	r.changing.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), placeWithin)
-	defer cancel()
-	if err := r.progress.Placed(ctx); err != nil {
-		r.log.Warn("A policy comes into force before its prefixes are in the kernel", "error", err)
+	if added {
+		ctx, cancel := context.WithTimeout(context.Background(), placeWithin)
+		defer cancel()
+		if err := r.progress.Placed(ctx); err != nil {
+			r.log.Warn("A policy comes into force before its prefixes are in the kernel", "error", err)
+		}
 	}
 	return func() {
-		released := make(chan struct{})
+		done := make(chan struct{})
 		go func(revision uint64) {
-			defer close(released)
-			for r.progress.Enforced(context.Background(), revision) != nil {
-				time.Sleep(time.Second) // the endpoint tries its build again
-			}
-			r.changing.Lock()
-			defer r.changing.Unlock()
-			r.countPrefixes(ps, nil)
+			defer close(done)
+			r.releasePrefixes(ps, revision)
 		}(r.Revision())
 		select {
-		case <-released:
+		case <-done:
 		case <-time.After(releaseWithin):
 		}
 	}
+}
+
+// releasePrefixes ends a hold when all endpoints enforce the revision.
+func (r *Repository) releasePrefixes(ps []*types.Policy, revision uint64) {
+	for {
+		err := r.progress.Enforced(context.Background(), revision)
+		if errors.Is(err, context.Canceled) {
+			return
+		} else if err == nil {
+			break
+		}
+		time.Sleep(time.Second) // the endpoint tries its build again
+	}
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.countPrefixes(ps, nil)
 }
 
 // needsPrefixes reports whether a policy names a prefix, or a port that may need those of pods.
@@ -75,8 +91,8 @@ func needsPrefixes(p *types.Policy) bool {
 }
 
 // countPrefixes counts the prefixes of some policies out and those of others in, and tells the
-// observer. r.changing is held.
-func (r *Repository) countPrefixes(gone, added []*types.Policy) {
+// observer. It reports whether a prefix is new or has a new use. r.changing is held.
+func (r *Repository) countPrefixes(gone, added []*types.Policy) bool {
 	var touched []netip.Prefix
 	apart := false
 	count := func(ps []*types.Policy, by int) {
@@ -87,5 +103,5 @@ func (r *Repository) countPrefixes(gone, added []*types.Policy) {
 	}
 	count(gone, -1)
 	count(added, 1)
-	r.tellPrefixes(touched, apart)
+	return r.tellPrefixes(touched, apart)
 }

@@ -352,10 +352,10 @@ func (r *Repository) tell(affected func(labels.LabelArray) bool, revision uint64
 
 // tellPrefixes tells the observer of changes among the touched prefixes. If apart is
 // true, it also looks for changes among the pod addresses that need a prefix identity of
-// their own.
-func (r *Repository) tellPrefixes(touched []netip.Prefix, apart bool) {
+// their own. It reports whether a prefix is new or has a new use.
+func (r *Repository) tellPrefixes(touched []netip.Prefix, apart bool) bool {
 	if r.observer == nil {
-		return
+		return false
 	}
 	if apart {
 		old := r.apart
@@ -384,4 +384,5 @@ func (r *Repository) tellPrefixes(touched []netip.Prefix, apart bool) {
 	if len(put)+len(gone) > 0 || first {
 		r.observer(put, gone)
 	}
+	return len(put) > 0
 }
