@@ -81,9 +81,11 @@ func removeDir(dir string) error {
 // not removed: the directory may have been given by mistake.
 func (c *Config) durable() []string {
 	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir)
-	found, _ := filepath.Glob(filepath.Join(c.DataDir, cache.FileName+"*")) // also damaged ones that were set aside
-	changed, _ := filepath.Glob(filepath.Join(c.DataDir, settings.FileName+"*"))
-	found = append(found, changed...)
+	var found []string
+	for _, name := range []string{cache.FileName, settings.FileName} {
+		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside
+		found = append(found, files...)
+	}
 	for _, name := range names {
 		found = append(found, filepath.Join(c.DataDir, name))
 	}

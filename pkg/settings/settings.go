@@ -129,7 +129,8 @@ func (s *Settings) Change(values map[string]string) error {
 			return fmt.Errorf("%w: %s: %w", ErrRefused, name, err)
 		}
 		steps = append(steps, apply)
-		if next[name] = (change{values[name], s.configured[name]}); values[name] == s.configured[name] {
+		next[name] = change{values[name], s.configured[name]}
+		if values[name] == s.configured[name] {
 			delete(next, name)
 		}
 	}

@@ -75,7 +75,8 @@ func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool
 		if tried(); err == nil || ctx.Err() != nil || f.life.Err() != nil || !follows(q) {
 			return
 		}
-		switch failed, q.Number = true, 0; {
+		failed, q.Number = true, 0
+		switch {
 		case position != nil:
 			q.Weir.Resume = position
 		case !last.IsZero():
