@@ -38,13 +38,10 @@ func (s Source) addr(is4 bool) (netip.Addr, bool) {
 
 // Target is one port at one address.
 type Target struct {
-	Name string // of the pod or host, or ServicePrefix and that of a Service
+	Name string // of the pod or host, or target.ServicePrefix and that of a Service
 	Addr netip.Addr
 	Port Port
 }
-
-// ServicePrefix begins the name of a target that is a Service.
-const ServicePrefix = "svc:"
 
 // Column is the target's name in a table: "shop/api:8080/TCP".
 func (t Target) Column() string { return t.Name + ":" + t.Port.String() }

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/version"
 )
@@ -68,7 +69,7 @@ func frontends(ctx context.Context, agent *client.Client) (out []lab.Target, _ e
 			if err := errors.Join(badAddr, badProto); err != nil {
 				return nil, fmt.Errorf("frontend of Service %s/%s: %w", s.Namespace, s.Name, err)
 			}
-			out = append(out, lab.Target{Name: lab.ServicePrefix + s.Namespace + "/" + s.Name, Addr: addr.Addr(), Port: lab.Port{Proto: proto, Port: addr.Port()}})
+			out = append(out, lab.Target{Name: target.ServicePrefix + s.Namespace + "/" + s.Name, Addr: addr.Addr(), Port: lab.Port{Proto: proto, Port: addr.Port()}})
 		}
 	}
 	return out, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -183,7 +184,7 @@ func sendOnce(ctx context.Context, agents []*client.Client, results []lab.Result
 	}
 	for i := range results {
 		r, judged := &results[i], results[i].Flow
-		if strings.HasPrefix(r.To.Name, lab.ServicePrefix) { // its events name the backend
+		if strings.HasPrefix(r.To.Name, target.ServicePrefix) { // its events name the backend
 			judged.Dst = destinations[lab.Flow{Proto: judged.Proto, Src: judged.Src}]
 			if r.Backend = judged.Dst; denials[judged] != nil {
 				denials[r.Flow] = denials[judged]
