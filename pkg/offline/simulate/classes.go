@@ -26,6 +26,18 @@ func (d dictionary) of(text string) int {
 	return n
 }
 
+// sharedDictionary is a dictionary for several goroutines.
+type sharedDictionary struct {
+	mu    sync.Mutex
+	texts dictionary
+}
+
+func (d *sharedDictionary) of(text string) int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.texts.of(text)
+}
+
 // appendInts adds a list to a key, so that different lists give different keys.
 func appendInts(key []byte, list ...int) []byte {
 	key = binary.AppendUvarint(key, uint64(len(list)))
@@ -73,7 +85,7 @@ type peerList struct {
 // label selector, or of all blocks of one rule together.
 type classifier struct {
 	*Cluster
-	words     dictionary              // shared by the clusters that are compared
+	words     *sharedDictionary       // shared by the clusters that are compared
 	portNames map[types.NamedPort]int // numbers the names that rules use; also shared
 	nodes     map[string]bool         // that a host stands for
 	selectors map[peerList][]int
@@ -96,7 +108,7 @@ type classified struct {
 
 // newClassifiers returns one classifier per cluster. Their numbers can be compared.
 func newClassifiers(clusters ...*Cluster) []*classifier {
-	words, portNames := dictionary{}, map[types.NamedPort]int{}
+	words, portNames := &sharedDictionary{texts: dictionary{}}, map[types.NamedPort]int{}
 	var out []*classifier
 	var beside sync.WaitGroup
 	defer beside.Wait()

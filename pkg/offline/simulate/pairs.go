@@ -3,6 +3,7 @@ package simulate
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -14,6 +15,7 @@ func (d *differ) pairs() {
 	all, sources := d.those(func(g *group) bool { return g.source }), d.sources()
 	touched := slices.DeleteFunc(slices.Clone(sources), func(g *group) bool { return !d.touched(g, types.Egress) })
 	index := newSourceIndex(sources)
+	var batch []pair
 	for _, to := range d.those((*group).isDestination) {
 		var candidates []*group
 		if to.chosen {
@@ -25,10 +27,46 @@ func (d *differ) pairs() {
 		}
 		for _, from := range candidates {
 			if !from.isOnly(to.names) && !d.skips(from, to) {
-				d.pair(from, to)
+				batch = append(batch, pair{from: from, to: to})
 			}
 		}
-		d.finish(to)
+		if len(batch) >= batchSize {
+			d.compareAll(batch)
+			batch = batch[:0]
+		}
+	}
+	d.compareAll(batch)
+}
+
+const batchSize = 1024 // pairs; enough work for a goroutine
+
+// pair is two groups, with the links between them by cluster and family.
+type pair struct {
+	from, to *group
+	links    [2][families]link
+}
+
+// compareAll compares a batch that holds all pairs of its destinations. It judges the two
+// clusters side by side.
+func (d *differ) compareAll(batch []pair) {
+	var both sync.WaitGroup
+	for cluster := range d.clusters {
+		both.Go(func() {
+			for i := range batch {
+				for f := range families {
+					batch[i].links[cluster][f] = linkOf(batch[i].from.classes[cluster][f], batch[i].to.classes[cluster][f])
+				}
+			}
+		})
+	}
+	both.Wait()
+	for i, p := range batch {
+		if !d.skips(p.from, p.to) { // the list may have become full within the batch
+			d.compare(p)
+		}
+		if i+1 == len(batch) || batch[i+1].to != p.to {
+			d.finish(p.to)
+		}
 	}
 }
 
@@ -116,18 +154,14 @@ func (d *differ) samePeer(old, now *class) bool {
 		(old.seen[0] == nil || d.samePeer(old.seen[0], now.seen[0]) && d.samePeer(old.seen[1], now.seen[1]))
 }
 
-func (d *differ) pair(from, to *group) {
+func (d *differ) compare(p pair) {
 	d.compared++
-	found := d.found
-	var was, is link
-	var last [4]*class
+	from, to, found := p.from, p.to, d.found
 	for f := range families {
 		for i := range found {
 			found[i][f].reset()
 		}
-		if ends := [4]*class{from.classes[0][f], to.classes[0][f], from.classes[1][f], to.classes[1][f]}; ends != last {
-			was, is, last = linkOf(ends[0], ends[1]), linkOf(ends[2], ends[3]), ends
-		}
+		was, is := p.links[0][f], p.links[1][f]
 		if !to.destination[f] || !was.judged() || !is.judged() {
 			continue
 		}
