@@ -55,6 +55,7 @@ type Balancer struct {
 	cfg    Config
 	kick   chan struct{} // an endpoint has changed
 	again  chan struct{} // the ranges or the kernel's maps have changed
+	first  chan struct{} // closed after the first round
 	mu     sync.Mutex    // guards cfg.Kernel and ranges
 	ranges []netip.Prefix
 	plan   atomic.Pointer[[]loadbalancer.Service]
@@ -62,7 +63,7 @@ type Balancer struct {
 
 // New returns a Balancer that does nothing before Run.
 func New(cfg Config) *Balancer {
-	return &Balancer{cfg: cfg, kick: make(chan struct{}, 1), again: make(chan struct{}, 1)}
+	return &Balancer{cfg: cfg, kick: make(chan struct{}, 1), again: make(chan struct{}, 1), first: make(chan struct{})}
 }
 
 // EndpointsChanged asks for a round. It does not block.
@@ -93,6 +94,16 @@ func (b *Balancer) List() ([]loadbalancer.Service, bool) {
 	return nil, false
 }
 
+// AwaitFirstRound returns when Run has written the Services once, or after 5 s. So the first
+// pod of a new node finds its Services, and many Services do not keep the node from starting.
+func (b *Balancer) AwaitFirstRound(ctx context.Context) {
+	select {
+	case <-b.first:
+	case <-ctx.Done():
+	case <-time.After(5 * time.Second):
+	}
+}
+
 // Run waits for the tables to be in sync, and then follows them until the context ends.
 func (b *Balancer) Run(ctx context.Context) error {
 	if synced, done := b.cfg.Tables.Synced(b.cfg.Tables.DB.ReadTxn()); !synced {
@@ -114,7 +125,9 @@ func (b *Balancer) Run(ctx context.Context) error {
 		err := b.write(plan, complete)
 		b.mu.Unlock()
 		b.warn(plan)
-		b.plan.Store(&plan)
+		if b.plan.Swap(&plan) == nil {
+			close(b.first)
+		}
 		select {
 		case <-ctx.Done():
 			return nil

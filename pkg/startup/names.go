@@ -14,5 +14,6 @@ const (
 	Requests  = "carrying out queued deletions"
 	Waited    = "waiting for the endpoints"
 	Pruned    = "releasing unused identities"
+	Services  = "waiting for the Services"
 	Runtime   = "writing the CNI configuration"
 )

@@ -42,7 +42,7 @@ func (c Config) Module() startup.Module {
 		Steps: []startup.Step{
 			startup.Do(startup.API, serve),
 			startup.Do(startup.Requests, c.replay, startup.Builds),
-			startup.Do(startup.Runtime, c.letIn, startup.Pruned),
+			startup.Do(startup.Runtime, c.letIn, startup.Pruned, startup.Services),
 			startup.Loop("looking for problems", lookOut, startup.Requests),
 		},
 	}

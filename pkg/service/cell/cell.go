@@ -35,6 +35,7 @@ func (c Config) Module() startup.Module {
 		}},
 		Steps: []startup.Step{
 			startup.Loop("writing Services", func(ctx context.Context, b *service.Balancer) error { return b.Run(ctx) }, startup.Waited),
+			startup.Do(startup.Services, func(ctx context.Context, b *service.Balancer) error { b.AwaitFirstRound(ctx); return nil }, startup.Waited),
 			startup.Loop("keeping socket hooks", c.keepHooks, startup.Waited),
 		},
 	}
