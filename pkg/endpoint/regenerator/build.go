@@ -437,6 +437,9 @@ func (w *work) expose(ctx context.Context) error {
 		if _, err = w.r.cfg.Words.BumpRevision(allEndpoints...); err == nil {
 			err = w.r.cfg.Connector.Connect(ctx, w.row)
 		}
+	} else if w.row.PrefixIdentities != w.prefixes {
+		// The policies of other pods have judged their flows by the former prefix identity.
+		_, err = w.r.cfg.Words.BumpRevision(allEndpoints...)
 	}
 	w.exposed = err == nil
 	return err

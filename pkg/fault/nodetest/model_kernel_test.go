@@ -203,6 +203,8 @@ func TestModelEqualsTablesAndKernel(t *testing.T) {
 
 // Scripts that once failed.
 var regressions = map[string][]string{
+	"with a new prefix identity of a pod, the flows of its peers are judged again": {
+		"label 3 a", "port 0 1001", "port 3 1002", "add 0", "add 3", "policy file-deny a egress any named", "del 0", "add 0"},
 	"a deny whose prefix becomes narrower or wider never lets the narrow one pass": {
 		"add 1", "policy api-deny b egress wide any", "policy api-deny b egress narrow any", "policy api-deny b egress wide any", "policy api-deny b egress narrow any"},
 	"a pod keeps the slot that it shared with a pod that went while no agent ran": {
