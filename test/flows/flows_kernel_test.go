@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -102,10 +104,11 @@ func (s *site) pushedOut(t *testing.T) {
 }
 
 // overload sends more denied packets than the pod's share of events, first to a running agent,
-// then while none runs.
+// then while none runs. A notice has only a number, which includes the pod's stray drops.
 func (s *site) overload(t *testing.T) {
 	const sent = 15_000 // fewer than the history holds
 	s.weir(t, 0, "endpoint audit pod-name:t/api off")
+	strays := -s.drops(t)
 	for port, killed := range []bool{false, true} {
 		port, began := 3000+port, time.Now()
 		if killed {
@@ -119,8 +122,10 @@ func (s *site) overload(t *testing.T) {
 		p := gen.GetFlowsParams{Since: &began, Until: new(time.Now().Add(2 * time.Minute)), Follow: true,
 			Mask: []string{"source.port"}, Allow: new(fmt.Sprintf(`[{"source_port":["%d"],"type":["drop","lost"]}]`, port))}
 		err := s.Agent.Flows(t.Context(), p, func() {}, func(e gen.Event) error {
-			if lost += e.Lost; e.Lost == 0 {
+			if e.Lost == 0 {
 				got++
+			} else if e.LostAt != "ends" {
+				lost += e.Lost
 			}
 			if got+lost >= sent {
 				return io.EOF
@@ -129,8 +134,18 @@ func (s *site) overload(t *testing.T) {
 		})
 		t.Logf("agent killed: %t; sent %d, got %d, lost %d", killed, sent, got, lost)
 		require.ErrorIs(t, err, io.EOF)
-		require.EqualValues(t, sent, got+lost)
+		strays -= int(got + lost)
 	}
+	require.GreaterOrEqual(t, strays+s.drops(t), 0, "more events were told than the kernel has dropped packets")
+}
+
+// drops returns the number of packets that the node has dropped.
+func (s *site) drops(t *testing.T) (sum int) {
+	for _, m := range regexp.MustCompile(`\nweir_drop_packets_total{.*} (\d+)`).FindAllStringSubmatch(s.scrape(t, 9962), -1) {
+		n, _ := strconv.Atoi(m[1])
+		sum += n
+	}
+	return sum
 }
 
 func (s *site) names(t *testing.T) {
