@@ -216,7 +216,7 @@ OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, union ct_key 
 OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_key *key,
 			    const struct ct_entry *known, struct judgement *j)
 {
-	__u32 egress, ingress;
+	__u32 egress, ingress, moved;
 	struct ct_entry e;
 	int err;
 
@@ -226,8 +226,10 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_ke
 	egress = current_revision(&j->initiator);
 	ingress = current_revision(&j->responder);
 	j->known = true;
-	j->egress_stale = e.egress_revision != egress;
-	j->ingress_stale = e.ingress_revision != ingress;
+	/* An end that has become a pod of this node, or is none any more, has another identity. */
+	moved = (is_equal(e.egress_revision, 0) ^ is_equal(egress, 0)) | (is_equal(e.ingress_revision, 0) ^ is_equal(ingress, 0));
+	j->egress_stale = !is_equal((e.egress_revision ^ egress) | moved, 0);
+	j->ingress_stale = !is_equal((e.ingress_revision ^ ingress) | moved, 0);
 	j->egress_rule = e.egress_rule;
 	j->ingress_rule = e.ingress_rule;
 #ifdef ENABLE_L7

@@ -36,11 +36,6 @@ type linkChecker interface {
 	LinkExists(l endpoint.Link) (bool, error)
 }
 
-// revisionBumper is lxcmap.Config.
-type revisionBumper interface {
-	BumpRevision(ids ...uint16) (revision uint32, err error)
-}
-
 // Config is what a Manager needs. All fields are required.
 type Config struct {
 	Logger   *slog.Logger
@@ -48,7 +43,6 @@ type Config struct {
 	Remover  remover
 	Metadata resumer
 	Links    linkChecker
-	Words    revisionBumper
 }
 
 // DuplicateError says that a request conflicts with an existing endpoint.
@@ -364,22 +358,6 @@ func (m *Manager) WaitForPrefixes(ctx context.Context, wanted func(netip.Addr) i
 		}
 	}
 	return nil
-}
-
-// BumpRevisions makes the open flows of every endpoint be judged again at their next
-// packet. This is needed after a change of the ipcache.
-func (m *Manager) BumpRevisions() error {
-	var ids []uint16
-	for _, e := range m.List() {
-		if e.Row().State.Alive() {
-			ids = append(ids, e.ID)
-		}
-	}
-	if len(ids) == 0 {
-		return nil
-	}
-	_, err := m.cfg.Words.BumpRevision(ids...)
-	return err
 }
 
 // Select returns the names of the endpoints for whose labels the function returns true.

@@ -29,7 +29,7 @@ type hands struct {
 	removed []uint16
 	adopted []uint16
 	resumed []uint16
-	bumped  []uint16
+
 	links   map[int]bool
 	linkErr error
 	known   []int // how many numbers the policy had been told of, at each Resume
@@ -64,11 +64,6 @@ func (h *hands) Resume(e *endpoint.Endpoint, _ <-chan struct{}) {
 
 func (h *hands) LinkExists(l endpoint.Link) (bool, error) { return h.links[l.IfIndex], h.linkErr }
 
-func (h *hands) BumpRevision(ids ...uint16) (uint32, error) {
-	h.bumped = append(h.bumped, ids...)
-	return 1, nil
-}
-
 func (h *hands) Acquire(_ context.Context, ls labels.LabelArray) (*identity.Identity, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -83,7 +78,7 @@ func newScene(t *testing.T, dir string) (*Manager, *hands) {
 	h := &hands{links: map[int]bool{}}
 	log := slog.New(slog.DiscardHandler)
 	m := New(Config{
-		Logger: log, Remover: h, Metadata: h, Links: h, Words: h,
+		Logger: log, Remover: h, Metadata: h, Links: h,
 		Endpoint: endpoint.Config{Logger: log, StateDir: dir, Queue: endpoint.NewBuildQueue(2), Identities: h},
 	})
 	t.Cleanup(m.Close)
@@ -335,14 +330,11 @@ func TestRestoredEndpointsAreAwaitedUntilTheyAreBuilt(t *testing.T) {
 	})
 }
 
-func TestRevisionsOfLivingEndpointsAreBumped(t *testing.T) {
+func TestChangesNeedNoBuiltEndpoint(t *testing.T) {
 	m, h := newScene(t, t.TempDir())
-	require.NoError(t, m.BumpRevisions())
 	a := create(t, m, h, spec(1))
 	b := create(t, m, h, spec(2))
 	b.BeginDelete("test")
-	require.NoError(t, m.BumpRevisions())
-	require.Equal(t, []uint16{a.ID}, h.bumped)
 	m.PolicyChanged(nil, 5)(t.Context()) // nothing is in force: nothing to wait for
 	require.NoError(t, m.WaitForPolicyRevision(t.Context(), 5))
 	m.AddressChanged(a.Row().IPv4, 9)

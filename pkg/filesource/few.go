@@ -187,12 +187,13 @@ func (m *merger) noted(list []changed) {
 func (s *Source) putFew(folders []*folder, api map[string]*file, list []changed) error {
 	before, now := s.merger.take(s.current, list)
 	keys := union(s.current.namedKeys(before), now.namedKeys(nil))
-	if err := s.prepare(folders, api, joined{}, now, keys, false); err != nil { // the files share no object with others
+	release, err := s.prepare(folders, api, joined{}, before, now, keys, false) // the files share no object with others
+	if err != nil {
 		s.merger.files = nil // the next scan merges all files
 		return err
 	}
+	defer release()
 	s.folders, s.api = folders, api
-	var err error
 	if len(list) > 0 {
 		if err = s.apply(before, now); err == nil {
 			s.tellChanges(before, now)

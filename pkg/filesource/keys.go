@@ -61,14 +61,18 @@ var errStarting = errors.New("the endpoints are not restored yet")
 // scan.
 func (s *Source) SetIdentities(ids Identities) { s.ids = ids }
 
-// CatchUp puts the changes in force that the first scan held back until endpoints can be
-// built. If that fails, there is a warning, and Run tries again.
+// HoldsBack reports whether changes wait for CatchUp.
+func (s *Source) HoldsBack() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waiting != nil
+}
+
+// CatchUp puts the changes in force that the first scan held back. Call it once the restored
+// endpoints are built. If it fails, there is a warning, and Run tries again.
 func (s *Source) CatchUp() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.waiting == nil {
-		return
-	}
 	_ = s.retryForKeys(func() error {
 		if err := s.scan(""); s.waiting == nil {
 			return err

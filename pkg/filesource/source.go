@@ -193,23 +193,58 @@ func (s *Source) putAll(folders []*folder, api map[string]*file, j joined) error
 	next := *s.merger // merge replaces the maps, so s.merger stays as it is
 	snap, problems := next.merge(j)
 	lost := findLost(folders, api, snap, s.started)
-	if err := s.prepare(folders, api, j, snap, snap.namedKeys(nil), len(lost) > 0); err != nil {
+	if len(lost) == 0 && s.mustStartAsStored(folders, api, snap) {
+		s.waiting = &keysError{cause: errStarting}
+		return s.waiting
+	}
+	release, err := s.prepare(folders, api, j, s.current, snap, snap.namedKeys(nil), len(lost) > 0)
+	if err != nil {
 		return err
 	}
+	defer release()
 	*s.merger = next
 	return s.enforce(folders, api, snap, problems, lost)
 }
 
-// prepare does what must come before a change is in force: the identities get the keys that
-// its policies name, then it is stored. lost says that objects are lost after the change.
-func (s *Source) prepare(folders []*folder, api map[string]*file, j joined, snap *Snapshot, keys []string, lost bool) error {
+// mustStartAsStored reports whether the first scan has found changes of policies with prefixes.
+// Only an agent that enforces the former versions can order such a change with its prefixes.
+func (s *Source) mustStartAsStored(folders []*folder, api map[string]*file, snap *Snapshot) bool {
+	if s.synced || s.ids == nil || !s.ids.Restored() || !s.allKnown() {
+		return false
+	}
+	entries := s.entries(s.folders, s.api)
+	if maps.Equal(contentsOf(entries), contentsOf(s.entries(folders, api))) {
+		return false
+	}
+	former := *s.merger
+	stored, _ := former.merge(former.join(entries))
+	_, _, versions := changedPolicies(stored, snap)
+	return slices.ContainsFunc(versions, (*policytypes.Policy).NeedsPrefixes) && len(findLost(s.folders, s.api, stored, s.started)) == 0
+}
+
+func contentsOf(entries []entry) map[*contents]bool {
+	set := make(map[*contents]bool, len(entries))
+	for _, e := range entries {
+		set[e.contents] = true
+	}
+	return set
+}
+
+// prepare does what must come before the change from old to snap is in force: the identities
+// get the keys that its policies name, the kernel gets their prefixes, then it is stored. lost
+// says that objects are lost after the change. Call release once the change is in force.
+func (s *Source) prepare(folders []*folder, api map[string]*file, j joined, old, snap *Snapshot, keys []string, lost bool) (release func(), err error) {
 	if lost { // they may name any of the keys
 		keys = union(keys, s.keys)
 	}
-	err := s.gainKeys(snap, keys, lost)
-	if err == nil {
-		if err = s.keep(folders, api, j, keys); err != nil && s.unkept == nil {
-			s.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", err)
+	if err = s.gainKeys(snap, keys, lost); err == nil {
+		_, _, versions := changedPolicies(old, snap)
+		release = s.cfg.Policies.HoldPrefixes(versions)
+		if err = s.keep(folders, api, j, keys); err != nil {
+			release()
+			if s.unkept == nil {
+				s.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", err)
+			}
 		}
 		s.unkept = err
 	}
@@ -217,11 +252,11 @@ func (s *Source) prepare(folders []*folder, api map[string]*file, j joined, snap
 		if s.synced {
 			s.tell()
 		}
-		return err
+		return nil, err
 	}
 	s.upgrade = false
 	s.dropFormer()
-	return nil
+	return release, nil
 }
 
 // nothingLost reports whether every object in force can be read, now and at the last scan.
@@ -336,11 +371,9 @@ func (s *Source) wrong() []source.Problem {
 	return out
 }
 
-// apply writes the difference between two snapshots: policies first, so that a
-// pod never appears before the policy of the same change.
-func (s *Source) apply(old, snap *Snapshot) error {
-	var put, gone []string
-	var versions []*policytypes.Policy
+// changedPolicies returns the ids of the policies that are new or changed and of those that are
+// gone, and the old and new versions of them all.
+func changedPolicies(old, snap *Snapshot) (put, gone []string, versions []*policytypes.Policy) {
 	for id, ps := range snap.Policies {
 		if !reflect.DeepEqual(ps, old.Policies[id]) {
 			put, versions = append(put, id), append(append(versions, old.Policies[id]...), ps...)
@@ -351,7 +384,13 @@ func (s *Source) apply(old, snap *Snapshot) error {
 			gone, versions = append(gone, id), append(versions, ps...)
 		}
 	}
-	defer s.cfg.Policies.HoldPrefixes(versions)()
+	return put, gone, versions
+}
+
+// apply writes the difference between two snapshots: policies first, so that a
+// pod never appears before the policy of the same change.
+func (s *Source) apply(old, snap *Snapshot) error {
+	put, gone, _ := changedPolicies(old, snap)
 	var errs []error
 	for _, id := range put {
 		_, err := s.cfg.Policies.ReplaceByResource(id, snap.Policies[id])

@@ -11,6 +11,7 @@ const (
 	Datapath  = "loading the data plane"
 	Endpoints = "restoring endpoints"
 	Builds    = "building endpoints"
+	CaughtUp  = "applying the changes that came while no agent ran"
 	Requests  = "carrying out queued deletions"
 	Waited    = "waiting for the endpoints"
 	Pruned    = "releasing unused identities"

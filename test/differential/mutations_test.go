@@ -43,7 +43,7 @@ var mutations = []mutation{
 	},
 	{
 		"revision", "bpf/lib/conntrack.h",
-		"j->egress_stale = e.egress_revision != egress;", "j->egress_stale = e.egress_revision > egress;",
+		"(e.egress_revision ^ egress) | moved", "(e.egress_revision > egress) | moved",
 		"an open flow is not judged again by a newer egress policy",
 	},
 	{

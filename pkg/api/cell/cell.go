@@ -41,7 +41,7 @@ func (c Config) Module() startup.Module {
 		Provide: []any{c.newConditions, c.newExplainer, c.newHandlers, c.newServer},
 		Steps: []startup.Step{
 			startup.Do(startup.API, serve),
-			startup.Do(startup.Requests, c.replay, startup.Builds),
+			startup.Do(startup.Requests, c.replay, startup.CaughtUp),
 			startup.Do(startup.Runtime, c.letIn, startup.Pruned, startup.Services),
 			startup.Loop("looking for problems", lookOut, startup.Requests),
 		},

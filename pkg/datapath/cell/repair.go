@@ -12,7 +12,6 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -24,7 +23,6 @@ type repaired struct {
 	Loader    *loader.Loader
 	Maps      *pinned.Maps
 	Addresses *ipcache.IPCache
-	Endpoints *endpointmanager.Manager
 }
 
 // addRepairs gives the keeper the steps for the objects that all endpoints share.
@@ -52,7 +50,7 @@ func (m repaired) policies(_ context.Context, _ upkeep.Scope, r *upkeep.Result) 
 		return err
 	}
 	r.Note(upkeep.Policy, "the policy maps were changed in %s", spell.Count(lines, "line"))
-	return errors.Join(err, m.Endpoints.BumpRevisions()) // ends the flows that a wrong line has allowed
+	return errors.Join(err, m.Maps.Config.BumpRevisions()) // ends the flows that a wrong line has allowed
 }
 
 func (m repaired) arrays(_ context.Context, _ upkeep.Scope, r *upkeep.Result) error {

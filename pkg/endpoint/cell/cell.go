@@ -63,6 +63,7 @@ func (c Config) Module() startup.Module {
 			startup.Loop("changing the labels that count", func(ctx context.Context, m *relabel.Mover) error { m.Run(ctx); return nil }, startup.Builds),
 			startup.Loop("moving programs to TCX", c.move, startup.Requests),
 			startup.Loop("counting connections", sweepFlows, startup.Requests),
+			startup.Do(startup.CaughtUp, catchUp, startup.Builds),
 			startup.Do(startup.Waited, wait, startup.Requests),
 		},
 	}
@@ -176,7 +177,7 @@ type manager struct {
 
 func (c Config) newManager(m manager) *endpointmanager.Manager {
 	out := endpointmanager.New(endpointmanager.Config{
-		Logger: m.Log, Links: c.links(), Words: m.Maps.Config, Remover: m.Builder, Metadata: m.Metadata,
+		Logger: m.Log, Links: c.links(), Remover: m.Builder, Metadata: m.Metadata,
 		Endpoint: endpoint.Config{
 			Logger: m.Log, StateDir: filepath.Join(c.StateDir, "endpoints"), BootID: c.Boot, Settings: m.Settings, Queue: m.Queue, Identities: m.Identities,
 		},

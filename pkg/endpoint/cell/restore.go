@@ -97,9 +97,20 @@ type waited struct {
 	Source    *filesource.Source
 }
 
+// catchUp applies the changes that the first scan held back. They need the order of a running
+// agent, so the restored endpoints are built first.
+func catchUp(ctx context.Context, m waited) error {
+	if m.Source.HoldsBack() {
+		limit, cancel := context.WithTimeout(ctx, restoreWait)
+		defer cancel()
+		_ = m.Endpoints.WaitRestored(limit, m.Before.endpoints) // wait reports it
+		m.Source.CatchUp()
+	}
+	return nil
+}
+
 // wait returns when all restored endpoints have the current policy.
 func wait(ctx context.Context, m waited) error {
-	m.Source.CatchUp()
 	limit, cancel := context.WithTimeout(ctx, restoreWait)
 	defer cancel()
 	err := errors.Join(m.Addresses.WaitSynced(limit), m.Endpoints.WaitRestored(limit, m.Before.endpoints), m.Endpoints.WaitForPolicyRevision(limit, m.Policies.Revision()))

@@ -29,7 +29,7 @@ import (
 )
 
 // tellManager tells the endpoints of changes that concern them.
-func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *repository.Repository, ips *ipcache.IPCache, leases *ipam.PodLeases) {
+func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *repository.Repository, ips *ipcache.IPCache, leases *ipam.PodLeases, maps *pinned.Maps) {
 	source.Observe(m)
 	repo.Observe(m)
 	repo.Follow(repository.Progress{Enforced: m.WaitForPolicyRevision, Placed: func(ctx context.Context) error {
@@ -40,7 +40,7 @@ func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *re
 	}})
 	ips.Observe(
 		func(addr netip.Addr, _, prefix identity.NumericIdentity) { m.AddressChanged(addr, prefix) },
-		func() { _ = m.BumpRevisions() }, // it fails only for numbers outside the map, which endpoints do not have
+		func() { _ = maps.Config.BumpRevisions() }, // it fails only when the agent stops
 	)
 	leases.User = func(addr netip.Addr) uint16 {
 		if e := m.ByAddr(addr); e != nil {

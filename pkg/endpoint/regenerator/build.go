@@ -432,26 +432,14 @@ func (w *work) expose(ctx context.Context) error {
 	if w.adopted {
 		err = w.r.cfg.Connector.Repair(w.row, &upkeep.Result{}) // not reported: the ADD may have been interrupted
 	} else if w.row.Layout == nil {
-		// Since the purge, other pods may have opened flows to these addresses. They were
-		// judged as flows to the world.
-		if _, err = w.r.cfg.Words.BumpRevision(allEndpoints...); err == nil {
-			err = w.r.cfg.Connector.Connect(ctx, w.row)
-		}
+		err = w.r.cfg.Connector.Connect(ctx, w.row)
 	} else if w.row.PrefixIdentities != w.prefixes {
 		// The policies of other pods have judged their flows by the former prefix identity.
-		_, err = w.r.cfg.Words.BumpRevision(allEndpoints...)
+		err = w.r.cfg.Words.BumpRevisions()
 	}
 	w.exposed = err == nil
 	return err
 }
-
-// allEndpoints lists all possible endpoint ids.
-var allEndpoints = func() (ids []uint16) {
-	for id := range uint16(lxcmap.MaxEndpoints) {
-		ids = append(ids, id)
-	}
-	return ids
-}()
 
 func (w *work) unexpose(ctx context.Context, fresh bool) error {
 	l := w.row.Desired()

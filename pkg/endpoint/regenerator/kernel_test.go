@@ -301,7 +301,7 @@ func (k *kernel) Clear(id uint16) error {
 	return k.do(func() { k.revision++; k.words[id] = [2]uint32{0, k.revision}; delete(k.macs, id) }, "word clear")
 }
 
-func (k *kernel) BumpRevision(...uint16) (uint32, error) { return k.NextRevision(), nil }
+func (k *kernel) BumpRevisions() error { return nil }
 
 // endpoint map
 

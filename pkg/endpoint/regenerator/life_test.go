@@ -55,7 +55,7 @@ func newNode(t *testing.T, k *kernel, dir string) *node {
 	n.tables = rows
 	meta := metadata.New(log, rows, labels.DefaultFilter(), "default")
 	n.mgr = endpointmanager.New(endpointmanager.Config{
-		Logger: log, Remover: n.regen, Metadata: meta, Links: k, Words: k,
+		Logger: log, Remover: n.regen, Metadata: meta, Links: k,
 		Endpoint: endpoint.Config{Logger: log, StateDir: dir, Queue: n.queue, Identities: n.ids},
 	})
 	n.creator = creator.New(log, n.mgr, meta)

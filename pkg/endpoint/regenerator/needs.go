@@ -46,7 +46,7 @@ type policySlots interface {
 // policyWords is lxcmap.Config.
 type policyWords interface {
 	NextRevision() uint32
-	BumpRevision(ids ...uint16) (uint32, error)
+	BumpRevisions() error
 	SetPolicy(id uint16, slot, revision uint32) error
 	SetFlags(id uint16, flags lxcmap.Flags) error
 	Flags(id uint16) (lxcmap.Flags, error)

@@ -25,7 +25,7 @@ func (p *Repairer) entries(_ context.Context, _ upkeep.Scope, r *upkeep.Result) 
 		})
 	}
 	if len(r.Changed) > 0 {
-		err = errors.Join(err, p.Endpoints.BumpRevisions())
+		err = errors.Join(err, p.Maps.Config.BumpRevisions())
 	}
 	return err
 }

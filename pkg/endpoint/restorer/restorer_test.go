@@ -139,7 +139,6 @@ func (bare) Remove(_ context.Context, _ *endpoint.Endpoint, free func()) error {
 func (bare) Adopt(*endpoint.Endpoint) error                                    { return nil }
 func (bare) Resume(*endpoint.Endpoint, <-chan struct{})                        {}
 func (bare) LinkExists(endpoint.Link) (bool, error)                            { return true, nil }
-func (bare) BumpRevision(...uint16) (uint32, error)                            { return 0, nil }
 
 // An address that a restored endpoint could not lease is tried again for that endpoint
 // alone: its container, attached anew, keeps the lease of its new address.
@@ -147,7 +146,7 @@ func TestN25AnAttachmentMadeAnewKeepsItsLease(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	ids, err := cache.New(cache.Config{Logger: log, Rest: -1})
 	require.NoError(t, err)
-	manager := endpointmanager.New(endpointmanager.Config{Logger: log, Remover: bare{}, Metadata: bare{}, Links: bare{}, Words: bare{},
+	manager := endpointmanager.New(endpointmanager.Config{Logger: log, Remover: bare{}, Metadata: bare{}, Links: bare{},
 		Endpoint: endpoint.Config{Logger: log, StateDir: t.TempDir(), Queue: endpoint.NewBuildQueue(1), Identities: ids}})
 	t.Cleanup(manager.Close)
 	a := &Restorer{Log: log, Warnings: health.New(), Leases: podLeases(t), Endpoints: manager}

@@ -8,7 +8,7 @@
 // kernel equals the tables, real packets get the model's verdicts, and nothing else is left.
 // Packets are also sent during an operation, while the agent is held at a fault point and while
 // it is dead. Those that the states before and after both deny must not arrive, and those that
-// both allow must not be lost. The exception is a rule whose own prefixes are changing.
+// both allow must not be lost. The exception is an egress rule with a named port whose pods change.
 //
 // # Neighbours
 //
@@ -25,7 +25,7 @@
 // # Try it
 //
 //	make build && go test -v ./pkg/fault/nodetest
-//	go test -v ./pkg/fault/nodetest -run TestModel -seed 7 -operations 500
+//	go test -v ./pkg/fault/nodetest -run TestModel -seed 7 -after 250 -operations 500
 //	go test -v ./pkg/fault/nodetest -run TestModel -script FILE
 //	go test -v ./pkg/fault/nodetest -run TestKill -points 'station attach' -seed 31 -rounds 10
 package nodetest

@@ -84,12 +84,12 @@ func (m *mesh) expect(before, after *world, h harm, restarts bool) {
 		}
 		out, in := before.verdicts(f)
 		nextOut, nextIn := after.verdicts(f)
-		firmOut, firmIn := !before.unsettled(after, "egress", f.from, restarts), !before.unsettled(after, "ingress", f.to, restarts)
-		mayClose := !firmOut || !firmIn || h >= closes || h == closesOutside && max(f.from, f.to) >= podCount
+		firmOut := !before.unsettled(after, f.from, restarts)
+		mayClose := !firmOut || h >= closes || h == closesOutside && max(f.from, f.to) >= podCount
 		m.flows = append(m.flows, f)
 		m.wanted[f] = after.connects(f) && nextOut && nextIn
 		m.must[f] = !mayClose && m.wanted[f] && before.connects(f) && out && in
-		m.mustNot[f] = h != opens && (firmOut && !out && !nextOut || firmIn && !in && !nextIn)
+		m.mustNot[f] = h != opens && (firmOut && !out && !nextOut || !in && !nextIn)
 	}
 }
 

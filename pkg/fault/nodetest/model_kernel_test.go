@@ -19,6 +19,7 @@ import (
 
 var (
 	operationsFlag = flag.Int("operations", 0, "TestModel: operations for each seed, in place of the usual number")
+	afterFlag      = flag.Int("after", 0, "TestModel: operations of each seed to leave out, a multiple of 250")
 	scriptFlag     = flag.String("script", "", "TestModel: a file with a script to replay")
 	shrinkFlag     = flag.Duration("shrink", 2*time.Minute, "TestModel: time for shrinking a script that has failed")
 )
@@ -184,7 +185,7 @@ func TestModelEqualsTablesAndKernel(t *testing.T) {
 	}
 	for _, seed := range seeds() {
 		kinds := map[string]int{}
-		for done := 0; done < operations; done += scriptLength {
+		for done := *afterFlag - *afterFlag%scriptLength; done < operations; done += scriptLength {
 			script := generate(seed, done/scriptLength)[:min(scriptLength, operations-done)]
 			o := play(t, env.BPFRoot, 0, script)
 			if o.err != nil {
@@ -207,6 +208,9 @@ var regressions = map[string][]string{
 		"label 3 a", "port 0 1001", "port 3 1002", "add 0", "add 3", "policy file-deny a egress any named", "del 0", "add 0"},
 	"a deny whose prefix becomes narrower or wider never lets the narrow one pass": {
 		"add 1", "policy api-deny b egress wide any", "policy api-deny b egress narrow any", "policy api-deny b egress wide any", "policy api-deny b egress narrow any"},
+	"a change of a prefix is ordered also if the agent is dead, or dies": {
+		"add 1", "policy file-deny b egress wide any", "down policy file-deny b egress narrow any", "down policy file-deny b egress wide any",
+		"arm kill 1 after rename data/sources/index.json", "policy file-deny b egress narrow any"},
 	"a pod keeps the slot that it shared with a pod that went while no agent ran": {
 		"add 0", "add 1", "add 2", "policy api-0 a ingress b any", "down del 0"},
 	"an interrupted change of a policy is no damage": {

@@ -199,16 +199,14 @@ func (w *world) allows(direction string, subject, peer int, f flow) bool {
 	return allowed || !isolated
 }
 
-// unsettled reports whether the prefixes in a pod's policy for one direction may change on the way
-// to another world, without an order with the swap of the policy. That happens if the agent
-// restarts on the way, or if a named port in an egress rule stands for the prefixes of pods that
-// change; see the limits in DESIGN.md.
-func (w *world) unsettled(next *world, direction string, subject int, restarts bool) bool {
+// unsettled reports whether the prefixes in a pod's egress policy may change on the way to another
+// world, without an order with the swap of the policy. A named port stands for the prefixes of
+// pods, which may change meanwhile or after a restart; see the limits in DESIGN.md.
+func (w *world) unsettled(next *world, subject int, restarts bool) bool {
 	for i := range w.policies {
-		changed := restarts && w.policies[i] != next.policies[i]
+		changed := restarts && w.policies[i] != next.policies[i] || w.pods != next.pods
 		for _, p := range []policy{w.policies[i], next.policies[i]} {
-			selects := subject < podCount && p.direction == direction && (p.app == w.pods[subject].app || p.app == next.pods[subject].app)
-			if selects && (changed && blocks[p.peer] != nil || p.port == "named" && direction == "egress" && (changed || w.pods != next.pods)) {
+			if changed && p.port == "named" && p.direction == "egress" && subject < podCount && (p.app == w.pods[subject].app || p.app == next.pods[subject].app) {
 				return true
 			}
 		}

@@ -143,25 +143,21 @@ func (c *Config) Policy(id uint16) (slot, revision uint32, err error) {
 	return slot, revision, err
 }
 
-// BumpRevision gives the endpoints one new revision and leaves their slots, so
-// that their live flows are judged again at the next packet. Endpoints that
-// have no policy are left alone.
-func (c *Config) BumpRevision(ids ...uint16) (uint32, error) {
+// BumpRevisions gives all endpoints one new revision and leaves their slots, so that their
+// live flows are judged again at the next packet. Endpoints that never had a policy are left
+// alone. It fails only after Close.
+func (c *Config) BumpRevisions() error {
 	revision := c.NextRevision()
-	for _, id := range ids {
-		err := c.with(id, func() {
+	return c.with(0, func() {
+		for id := range uint16(MaxEndpoints) {
 			for p := c.policyWord(id); ; {
 				old := atomic.LoadUint64(p)
 				if old>>32 == 0 || atomic.CompareAndSwapUint64(p, old, word(uint32(old), revision)) {
-					return
+					break
 				}
 			}
-		})
-		if err != nil {
-			return 0, err
 		}
-	}
-	return revision, nil
+	})
 }
 
 // Clear takes an endpoint's policy away (everything is denied), and forgets its settings, its

@@ -214,9 +214,6 @@ func TestIdsAndRevisionsOutsideAreRefused(t *testing.T) {
 	if err := c.SetPolicy(1, 1, 0); err == nil {
 		t.Error("revision 0 was taken")
 	}
-	if _, err := c.BumpRevision(1, 65535); err == nil {
-		t.Error("bump outside was taken")
-	}
 }
 
 func TestABumpKeepsTheSlotWhilePoliciesChange(t *testing.T) {
@@ -236,7 +233,7 @@ func TestABumpKeepsTheSlotWhilePoliciesChange(t *testing.T) {
 	})
 	wg.Go(func() {
 		for range rounds {
-			if _, err := c.BumpRevision(1, 2); err != nil {
+			if err := c.BumpRevisions(); err != nil {
 				t.Error(err)
 			}
 		}

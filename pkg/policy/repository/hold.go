@@ -35,7 +35,7 @@ func (r *Repository) Follow(p Progress) { r.progress = p }
 // A policy gives the right verdicts with too many prefixes, but not with too few: if a deny of
 // a /24 became a deny of a /25 too early, the /25 would have no identity of its own, and pass.
 func (r *Repository) HoldPrefixes(ps []*types.Policy) (release func()) {
-	ps = slices.DeleteFunc(slices.Clone(ps), func(p *types.Policy) bool { return !needsPrefixes(p) })
+	ps = slices.DeleteFunc(slices.Clone(ps), func(p *types.Policy) bool { return !p.NeedsPrefixes() })
 	if len(ps) == 0 || r.progress.Placed == nil {
 		return func() {}
 	}
@@ -80,14 +80,6 @@ func (r *Repository) releasePrefixes(ps []*types.Policy, revision uint64) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.countPrefixes(ps, nil)
-}
-
-// needsPrefixes reports whether a policy names a prefix, or a port that may need those of pods.
-func needsPrefixes(p *types.Policy) bool {
-	return slices.ContainsFunc(p.Rules, func(r types.Rule) bool {
-		return slices.ContainsFunc(r.Peers, func(p types.Peer) bool { return p.CIDR != nil }) ||
-			r.Direction == types.Egress && slices.ContainsFunc(r.Ports, func(p types.Port) bool { return p.Name != "" })
-	})
 }
 
 // countPrefixes counts the prefixes of some policies out and those of others in, and tells the

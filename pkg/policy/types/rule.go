@@ -354,3 +354,12 @@ func HiddenKeys(f *labels.Filter, policies []*Policy) (keys []string) {
 	slices.Sort(keys)
 	return slices.Compact(keys)
 }
+
+// NeedsPrefixes reports whether the policy names a prefix, or a port that may need the prefixes
+// of pods.
+func (p *Policy) NeedsPrefixes() bool {
+	return slices.ContainsFunc(p.Rules, func(r Rule) bool {
+		return slices.ContainsFunc(r.Peers, func(p Peer) bool { return p.CIDR != nil }) ||
+			r.Direction == Egress && slices.ContainsFunc(r.Ports, func(p Port) bool { return p.Name != "" })
+	})
+}
