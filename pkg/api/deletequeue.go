@@ -31,7 +31,7 @@ type DeleteQueue struct {
 // ReplayResult counts what a replay did.
 type ReplayResult struct {
 	Done   int // deleted and taken off the queue
-	Failed int // kept for the next start
+	Failed int // kept for the next call
 	Bad    int // unreadable, set aside
 }
 
@@ -89,7 +89,7 @@ type request struct {
 // Drain calls del for every request, oldest first, and removes the requests that
 // succeeded, until every request was tried. Then it calls open while the queue is locked;
 // from then on plugins ask the agent directly. Plugins may queue while del runs. A
-// request that cannot be read is set aside; a failed one stays for the next start. Drain
+// request that cannot be read is set aside; a failed one stays for the next call. Drain
 // fails only if the queue itself cannot be used.
 func (q *DeleteQueue) Drain(ctx context.Context, del func(context.Context, v1.QueuedDelete) error, open func()) (res ReplayResult, err error) {
 	tried := map[string]bool{}
@@ -105,7 +105,7 @@ func (q *DeleteQueue) Drain(ctx context.Context, del func(context.Context, v1.Qu
 			}
 			if err := del(ctx, r.QueuedDelete); err != nil {
 				res.Failed++
-				q.log.Warn("queued CNI deletion failed; the agent tries again at its next start", "container", r.ContainerID, "interface", r.Interface, "error", err)
+				q.log.Warn("queued CNI deletion failed; the agent tries again", "container", r.ContainerID, "interface", r.Interface, "error", err)
 				continue
 			}
 			if err := os.Remove(r.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -113,6 +113,21 @@ func (q *DeleteQueue) Drain(ctx context.Context, del func(context.Context, v1.Qu
 			}
 			delete(tried, r.path) // if it is queued again, it is a new request
 			res.Done++
+		}
+	}
+}
+
+// Retry repeats the requests that Drain has left, with pauses of a second to a minute, until none
+// is left or ctx ends.
+func (q *DeleteQueue) Retry(ctx context.Context, del func(context.Context, v1.QueuedDelete) error) {
+	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		if res, err := q.Drain(ctx, del, func() {}); err == nil && res.Failed == 0 {
+			return
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"reflect"
 	"sync"
 	"sync/atomic"
@@ -129,6 +130,7 @@ func New(cfg Config, spec Spec) (*Endpoint, error) {
 	}
 	e := newEndpoint(cfg, row, nil)
 	if err := writeRecord(cfg.StateDir, recordOf(&row, nil)); err != nil {
+		_ = os.Remove(recordDir(cfg.StateDir, row.ID)) // fails if it was not made, or is not empty
 		return nil, err
 	}
 	e.start()

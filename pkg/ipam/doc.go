@@ -25,7 +25,8 @@
 // # After a restart
 //
 // New reads leases.json. Restored endpoints call Restore, which makes their leases again
-// if the file is lost. Nobody may call Allocate before all have done so. A damaged or
+// if the file is lost. ReleaseLeftOver releases those of deleted endpoints. Nobody may
+// call Allocate before that. A damaged or
 // newer file is set aside with a warning. A lease whose address is in no pool any more
 // stays with its owner until it is released.
 //

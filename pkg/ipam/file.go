@@ -41,13 +41,14 @@ type leaseText struct {
 func replace(path string, data []byte) error { return atomicfile.Write(path, data, 0o600) }
 
 type leaseRecord struct {
-	ID      string     `json:"id"`
-	Owner   string     `json:"owner"`
-	Pod     string     `json:"pod,omitempty"`
-	Pool    string     `json:"pool"`
-	IPv4    netip.Addr `json:"ipv4"`
-	IPv6    netip.Addr `json:"ipv6"`
-	Expires time.Time  `json:"expires,omitzero"`
+	ID        string     `json:"id"`
+	Owner     string     `json:"owner"`
+	Pod       string     `json:"pod,omitempty"`
+	Pool      string     `json:"pool"`
+	IPv4      netip.Addr `json:"ipv4"`
+	IPv6      netip.Addr `json:"ipv6"`
+	Expires   time.Time  `json:"expires,omitzero"`
+	Confirmed bool       `json:"confirmed,omitzero"`
 }
 
 // nextRecord is the address at which the search for free addresses of a pool continues.
@@ -92,7 +93,7 @@ func (f *file) encode(byOwner map[string]*Lease, next map[string]nextRecord) ([]
 		if found {
 			continue
 		}
-		text, err := json.Marshal(leaseRecord{l.ID, l.Owner, l.Pod, l.Pool, l.IPv4, l.IPv6, l.Expires})
+		text, err := json.Marshal(leaseRecord{l.ID, l.Owner, l.Pod, l.Pool, l.IPv4, l.IPv6, l.Expires, l.Confirmed})
 		if err != nil {
 			return nil, err
 		}
@@ -187,7 +188,7 @@ func (m *IPAM) load() error {
 // adopt takes over a lease from the file. A lease whose address is in no pool any more is
 // kept; a lease that contradicts another is left out.
 func (m *IPAM) adopt(r leaseRecord) {
-	l := &Lease{ID: r.ID, Owner: r.Owner, Pod: r.Pod, Pool: r.Pool, IPv4: r.IPv4, IPv6: r.IPv6, Expires: r.Expires}
+	l := &Lease{ID: r.ID, Owner: r.Owner, Pod: r.Pod, Pool: r.Pool, IPv4: r.IPv4, IPv6: r.IPv6, Expires: r.Expires, Confirmed: r.Confirmed}
 	refuse := func(why string) {
 		m.log.Warn("A lease in the file is ignored", "file", m.file.path, "owner", r.Owner, "addresses", join(l.Addrs()), "reason", why)
 	}

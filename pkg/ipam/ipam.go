@@ -77,6 +77,7 @@ type Lease struct {
 	IPv4, IPv6         netip.Addr
 	Gateway4, Gateway6 netip.Addr
 	Expires            time.Time // zero: never
+	Confirmed          bool      // an endpoint has used it
 }
 
 // Addrs returns the leased addresses.
@@ -380,13 +381,13 @@ func (m *IPAM) Confirm(id string) error {
 	if l == nil {
 		return fmt.Errorf("confirm lease %s: %w; it may have expired, repeat the CNI ADD", id, ErrUnknownLease)
 	}
-	if l.Expires.IsZero() {
+	if l.Confirmed {
 		return nil
 	}
-	before := l.Expires
-	l.Expires = time.Time{}
+	before := *l
+	l.Expires, l.Confirmed = time.Time{}, true
 	if err := m.save(); err != nil {
-		l.Expires = before
+		*l = before
 		return fmt.Errorf("confirm lease %s: %w", id, err)
 	}
 	return nil
@@ -416,8 +417,8 @@ func (m *IPAM) ReleaseOwner(owner string) (bool, error) {
 	return true, m.release(l)
 }
 
-// release removes the lease even if the file cannot be written. The lease would then come
-// back after a restart, and be released once its owner is known to be gone.
+// release removes the lease even if the file cannot be written. The lease may then come
+// back after a restart, until ReleaseLeftOver.
 func (m *IPAM) release(l *Lease) error {
 	m.drop(l)
 	if err := m.save(); err != nil {
@@ -443,7 +444,7 @@ func (m *IPAM) Restore(owner, pod string, addrs ...netip.Addr) (Lease, error) {
 		if l.Expires.IsZero() && !m.unsaved {
 			return *l, nil
 		}
-		l.Expires = time.Time{}
+		l.Expires, l.Confirmed = time.Time{}, true
 		return *l, m.save()
 	} else if l != nil {
 		m.drop(l) // the endpoint's record is newer
@@ -456,7 +457,7 @@ func (m *IPAM) Restore(owner, pod string, addrs ...netip.Addr) (Lease, error) {
 	if name == "" {
 		err = fmt.Errorf("address %s %w %s", addrs[0], ErrNotInPool, m.poolNames())
 	}
-	l := &Lease{ID: rand.Text(), Owner: owner, Pod: pod, Pool: name}
+	l := &Lease{ID: rand.Text(), Owner: owner, Pod: pod, Pool: name, Confirmed: true}
 	if err == nil {
 		err = m.take(l, p)
 	}
@@ -465,6 +466,20 @@ func (m *IPAM) Restore(owner, pod string, addrs ...netip.Addr) (Lease, error) {
 	}
 	m.insert(l)
 	return *l, m.save()
+}
+
+// ReleaseLeftOver releases the confirmed leases that have no address in use. Their endpoints were
+// deleted by an agent that did not write the file any more.
+func (m *IPAM) ReleaseLeftOver(inUse map[netip.Addr]bool) (err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.leases {
+		if l.Confirmed && !inUse[l.IPv4] && !inUse[l.IPv6] {
+			m.log.Info("The lease of a deleted endpoint is released", "owner", l.Owner, "addresses", join(l.Addrs()))
+			err = m.release(l) // each call writes the whole file
+		}
+	}
+	return err
 }
 
 // Expire releases the leases that have expired and returns them.

@@ -74,6 +74,7 @@ func serve(_ context.Context, m served) error {
 
 type replayed struct {
 	cell.In
+	Start       *startup.Start
 	Log         *slog.Logger
 	Server      *api.Server
 	Attachments *creator.Attachments
@@ -82,13 +83,17 @@ type replayed struct {
 // replay carries out the deletions that were queued while no agent ran. After that all
 // requests are answered.
 func (c Config) replay(ctx context.Context, m replayed) error {
-	trail := api.NewTrail(m.Log)
-	_, err := api.NewDeleteQueue(c.RunDir, m.Log).Drain(ctx, func(ctx context.Context, d v1.QueuedDelete) error {
+	trail, queue := api.NewTrail(m.Log), api.NewDeleteQueue(c.RunDir, m.Log)
+	del := func(ctx context.Context, d v1.QueuedDelete) error {
 		_, problems := m.Attachments.DeleteContainer(ctx, d.ContainerID, d.Interface, creator.Only{Before: d.Queued})
 		err := errors.Join(problems...)
 		trail.Tell(api.Change{Who: api.ByDeleteQueue, Action: "endpoint delete", What: "container " + d.ContainerID + " " + d.Interface, Err: err})
 		return err
-	}, m.Server.Open)
+	}
+	result, err := queue.Drain(ctx, del, m.Server.Open)
+	if err == nil && result.Failed > 0 {
+		m.Start.Go("repeating queued deletions", func(ctx context.Context) error { queue.Retry(ctx, del); return nil })
+	}
 	return err
 }
 

@@ -78,9 +78,32 @@ func (r *Restorer) Restore(ctx context.Context) []*endpoint.Endpoint {
 			r.Endpoints.Reserve(n)
 		}
 		r.tellHeld(held)
+	} else if len(r.Found.Bad) == 0 {
+		r.releaseLeftOver()
 	}
 	r.Maps.Slots.ReleaseUnadopted()
 	return report.Restored
+}
+
+// releaseLeftOver releases the leases whose endpoints have neither a record nor a link.
+func (r *Restorer) releaseLeftOver() {
+	inUse := map[netip.Addr]bool{}
+	for _, record := range r.Found.Records {
+		for _, a := range record.Addrs() {
+			inUse[a] = true
+		}
+	}
+	for _, o := range r.Found.Orphans {
+		if len(o.Addrs) == 0 {
+			return // it may have any address
+		}
+		for _, a := range o.Addrs {
+			inUse[a] = true
+		}
+	}
+	if err := r.Leases.ReleaseLeftOver(inUse); err != nil {
+		r.Log.Warn("The leases of deleted endpoints are released, but still in their file", "error", err)
+	}
 }
 
 // codeOrphan is the code of warnings about links whose pods are not known.

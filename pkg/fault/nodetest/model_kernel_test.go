@@ -211,6 +211,12 @@ var regressions = map[string][]string{
 	"a change of a prefix is ordered also if the agent is dead, or dies": {
 		"add 1", "policy file-deny b egress wide any", "down policy file-deny b egress narrow any", "down policy file-deny b egress wide any",
 		"arm kill 1 after rename data/sources/index.json", "policy file-deny b egress narrow any"},
+	"a record that cannot be written leaves no directory": {
+		"arm fail 1 before rename run/state/endpoints/*/endpoint.json", "add 0"},
+	"a lease whose release was not written does not come back": {
+		"add 0", "arm fail 1 before rename run/state/leases.json", "del 0", "kill"},
+	"a queued deletion that fails is repeated": {
+		"add 0", "arm kill 1 after undo identity", "arm fail 1 before rename run/state/leases.json", "down del 0"},
 	"a pod keeps the slot that it shared with a pod that went while no agent ran": {
 		"add 0", "add 1", "add 2", "policy api-0 a ingress b any", "down del 0"},
 	"an interrupted change of a policy is no damage": {
