@@ -87,10 +87,14 @@ func (a *kernelArray) openShared() error {
 func (a *kernelArray) filled() (own, strays []uint32, err error) {
 	last := a.m.MaxEntries() - 1
 	ids := make([]ebpf.MapID, last+1)
+	// Before Linux 6.14 a batch fails at an empty slot.
+	batched := bpf.Each(a.m, func(slot uint32, id ebpf.MapID) { ids[slot] = id }) == nil
 	holders := map[ebpf.MapID]int{}
 	for slot := range ids {
-		if ids[slot], err = a.id(uint32(slot)); err != nil {
-			return nil, nil, err
+		if !batched {
+			if ids[slot], err = a.id(uint32(slot)); err != nil {
+				return nil, nil, err
+			}
 		}
 		holders[ids[slot]]++
 	}
