@@ -19,6 +19,7 @@
 #include "lib/config.h"
 #include "lib/bandwidth.h"
 #include "lib/admit.h"
+#include "lib/bypass.h"
 #include "lib/checksum.h"
 #include "lib/deliver.h"
 #include "lib/drop.h"
@@ -193,7 +194,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 			if (!to)
 				return -DROP_NO_CONFIG;
 		} else {
-			p->stack = CT_STACK;
+			p->stack = way_out(p, e);
 		}
 	}
 	peer = j.responder.endpoint;
@@ -209,8 +210,10 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		err = lb_translate(skb, p, to && !p->stack);
 	if (unlikely(err))
 		return err;
-	if (!to || unlikely(p->stack))
+	if (unlikely(p->stack))
 		return deliver_node(skb); /* a pod's own program sees to its limit */
+	if (!to)
+		return deliver_neighbour(skb, family);
 	err = within_bandwidth(skb, p, peer, DIR_INGRESS);
 	return unlikely(err) ? err : deliver_local(skb, p, family, to);
 }
@@ -301,6 +304,12 @@ static __always_inline bool may_speak_for(__u32 device, const struct endpoint_in
 	return device == pod->ifindex;
 }
 
+/* Read anew each time, so that the verifier need not follow two paths through a body. */
+static __always_inline bool is_from_uplink(const volatile struct __sk_buff *skb)
+{
+	return skb->cb[CB_FLAGS] & HANDOVER_UPLINK;
+}
+
 static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const __u8 family, __u32 flags)
 {
 	struct judgement j = {};
@@ -309,7 +318,8 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	union ct_key key;
 	int err;
 
-	p->stack = CT_STACK;
+	_Static_assert(HANDOVER_UPLINK == CT_STACK, "");
+	p->stack = ~opaque(flags) & CT_STACK;
 	err = parse_ip(skb, p, family);
 	if (unlikely(err))
 		return err;
@@ -346,14 +356,15 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	e = find_packet(p, family, &key, &j);
 	err = admit(skb, p, family, &key, e, &j);
 #ifdef ENABLE_L7
-	if (p->leg != LEG_DIRECT && !err)
-		return deliver_proxy(skb, p);
+	if (p->leg != LEG_DIRECT && !err) /* the proxy answers through the stack, so a SYN goes there first */
+		return is_from_uplink(skb) && is_syn(p->tcp_flags) ? TC_ACT_OK : deliver_proxy(skb, p);
 #endif
 	if ((p->lb & LB_REPLY) && !err)
 		err = lb_turn_back(skb, p);
 	if (unlikely(err))
 		return err;
-	return within_bandwidth(skb, p, p->owner, DIR_INGRESS);
+	err = within_bandwidth(skb, p, p->owner, DIR_INGRESS);
+	return !err && is_from_uplink(skb) ? deliver_from_uplink(skb, p) : err;
 }
 
 /* The device has no neighbour discovery of its own, so a frame to the pod gets its MACs here. */
@@ -362,7 +373,7 @@ static __always_inline void address_frame(struct __sk_buff *skb)
 	const struct endpoint_config *config = lookup_config(skb->cb[CB_ENDPOINT]);
 	struct ethhdr *eth = frame_start(skb);
 
-	if (config && (void *)(eth + 1) <= frame_end(skb)) {
+	if (config && !is_from_uplink(skb) && (void *)(eth + 1) <= frame_end(skb)) {
 		copy_mac(eth->h_dest, config->mac);
 		*(__u32 *)eth->h_source = skb->cb[CB_MAC_HEAD];
 		*(__u16 *)(eth->h_source + 4) = skb->cb[CB_MAC_TAIL];
@@ -392,6 +403,29 @@ int weir_to_body(struct __sk_buff *skb)
 		ret = to_ip(skb, &p, FAMILY_V6, flags);
 #endif
 	return finish_or_refuse(skb, &p, ret, 0);
+}
+
+/* Ingress hook of an uplink. It hands the segments that bypass the stack to the body of their
+ * pod, and drops nothing itself. */
+SEC("tc")
+int weir_from_netdev(struct __sk_buff *skb)
+{
+	const struct endpoint_info *pod = NULL;
+	__be16 protocol = skb->protocol;
+
+	if (skb->pkt_type != PACKET_HOST || skb->vlan_present)
+		return TC_ACT_UNSPEC;
+	if (is_enabled(FAMILY_V4) && protocol == bpf_htons(ETH_P_IP))
+		pod = bypass_to(skb, FAMILY_V4);
+	else if (is_enabled(FAMILY_V6) && protocol == bpf_htons(ETH_P_IPV6))
+		pod = bypass_to(skb, FAMILY_V6);
+	if (pod) {
+		skb->cb[CB_ENDPOINT] = pod->id;
+		skb->cb[CB_IDENTITY] = pod->identity;
+		skb->cb[CB_FLAGS] = HANDOVER_UPLINK;
+		bpf_tail_call_static(skb, &weir_calls, CALL_TO_BODY);
+	}
+	return TC_ACT_UNSPEC;
 }
 
 char _license[] SEC("license") = "Dual BSD/GPL";

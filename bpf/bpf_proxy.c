@@ -7,8 +7,6 @@
 #define ENABLE_L7 1
 #include "bpf_lxc.c"
 
-#define AF_INET 2
-
 /* Reads one end of a packet from the proxy. A local pod becomes the packet's owner. */
 static __always_inline void read_proxied_end(struct packet *p, struct side *s, const __be32 *addr, const __u8 family, __u8 hook)
 {

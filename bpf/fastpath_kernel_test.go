@@ -200,7 +200,10 @@ func (h *history) step(number int) (o outcome) {
 	if h.IntN(10) == 0 {
 		peer = oneOf(h, pod.addr(h.f), mustAddr(pick(peer, "224.0.0.9", "ff05::9")))
 	}
-	if h.IntN(6) == 0 {
+	if way := h.IntN(12); way == 2 {
+		o.sent = h.frame(fromNeighbour(h.f, pod.addr(h.f)))
+		o.result = h.uplink(o.sent)
+	} else if way < 2 {
 		o.sent = h.frame(between(nil, peer, pod.addr(h.f)))
 		o.result = h.via(pod, oneOf(h, 0, 7, other.ifindex), o.sent)
 	} else {
@@ -216,6 +219,7 @@ func (h *history) step(number int) (o outcome) {
 // begin takes back all changes, so that many packets find ordinary pods.
 func (h *history) begin() {
 	h.forget()
+	h.setNeighbour(h.f, oneOf[uint32](h, 0, loopback))
 	for _, e := range h.pods {
 		h.revision++
 		h.apply(e, oneOf[uint32](h, slotAllow, slotAllow, slotMixed), h.revision)
@@ -230,7 +234,7 @@ func (h *history) begin() {
 
 func (h *history) change(e *endpoint) {
 	const closed, never = 99, 1 << 62
-	switch h.IntN(11) {
+	switch h.IntN(12) {
 	case 0, 1, 2:
 		h.revision++
 		h.apply(e, oneOf[uint32](h, 0, slotAllow, slotAllow, slotDeny, slotMixed), oneOf(h, h.revision, h.revision, h.revision, 0))
@@ -253,6 +257,8 @@ func (h *history) change(e *endpoint) {
 		h.know(netip.PrefixFrom(a, a.BitLen()).String(), oneOf[uint32](h, 1, 1001, 2002, closed), oneOf[uint32](h, 0, 0, 50))
 	case 9:
 		h.serve(oneOf[uint16](h, 81, 82))
+	case 11:
+		h.setNeighbour(h.f, oneOf[uint32](h, 0, loopback))
 	case 10: // other flows push translations out
 		for _, key := range slices.Sorted(maps.Keys(h.translations())) {
 			if h.IntN(3) == 0 {

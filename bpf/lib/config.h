@@ -53,3 +53,4 @@ enum handover {
 };
 #define HANDOVER_FOREIGN     (1u << 0) /* from the pod: source address, of ARP the sender's, is not the endpoint's */
 #define HANDOVER_NOT_FOR_POD (1u << 1) /* to the pod: destination address is not the endpoint's */
+#define HANDOVER_UPLINK      (1u << 7) /* to the pod: the hook is that of an uplink; CB_MAC_* are not set */

@@ -6,13 +6,8 @@
 #include "endpoint.h"
 #include "plain.h"
 
-/* A router's hop to a pod of this node: MACs and TTL change. The mark is cleared, or it
- * would leak into the pod. The caller has checked the TTL, and that the frame holds the
- * network header. */
-static __always_inline int hop_to(struct __sk_buff *skb, void *frame, const __u8 family, const struct endpoint_config *to)
+static __always_inline void lower_ttl(void *frame, const __u8 family)
 {
-	struct ethhdr *eth = frame;
-
 	if (family == FAMILY_V4) {
 		struct iphdr *ip = frame + ETH_HLEN;
 		/* RFC 1141: the TTL is the high byte of its word, the sum grows as it falls */
@@ -23,6 +18,16 @@ static __always_inline int hop_to(struct __sk_buff *skb, void *frame, const __u8
 	} else {
 		((struct ipv6hdr *)(frame + ETH_HLEN))->hop_limit--;
 	}
+}
+
+/* A router's hop to a pod of this node: MACs and TTL change. The mark is cleared, or it
+ * would leak into the pod. The caller has checked the TTL, and that the frame holds the
+ * network header. */
+static __always_inline int hop_to(struct __sk_buff *skb, void *frame, const __u8 family, const struct endpoint_config *to)
+{
+	struct ethhdr *eth = frame;
+
+	lower_ttl(frame, family);
 	copy_mac(eth->h_dest, to->mac);
 	copy_mac(eth->h_source, to->node_mac);
 	skb->mark = 0;

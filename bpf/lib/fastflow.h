@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* The steps of the fast path: find a flow, open it, count a packet in it. See fastpath.h. */
 #pragma once
+#include "bypass.h"
 #include "checksum.h"
 #include "config.h"
 #include "conntrack.h"
@@ -48,10 +49,11 @@ static __always_inline bool is_fast_peer(const struct endpoint_config *to, const
 /* What fast_flow has found out about a packet. */
 struct found {
 	const struct endpoint_config *own;
-	const struct endpoint_config *to; /* the local pod that it goes to; NULL: it goes to the node */
+	const struct endpoint_config *to; /* the local pod that it goes to; NULL: none */
 	struct ct_entry *entry;           /* NULL: the key has none */
 	__u64 side;                       /* of the source in the key */
 	__u32 now;
+	__u32 stack; /* without to: CT_STACK if it goes to the node, 0 if straight to a neighbour */
 };
 
 /* Opens the connection of a SYN, and sets f->to. backend is NULL unless the SYN goes to a
@@ -94,7 +96,7 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 			return false;
 #endif
 		identify_remote(p.daddr, family, ORIGIN_HERE, &p.dst_identity, &p.dst_prefix_identity);
-		syn.stack = CT_STACK;
+		syn.stack = f->stack = way_out(&p, NULL);
 	} else {
 		f->to = read_side(&j.responder, peer);
 		if (!is_fast_peer(f->to, p.daddr, family) || !identify_local(f->to, &p.dst_identity, &p.dst_prefix_identity))
@@ -159,7 +161,8 @@ static __always_inline bool fast_ride(const void *frame, const __u8 family, cons
 		return false;
 	peer = e->endpoint[reply ^ 1];
 	if (!peer) {
-		if (revision_of(e, reply ^ 1) || (e->flags & (CT_STACK | CT_SERVICE)) != (CT_STACK | service) ||
+		f->stack = e->flags & CT_STACK;
+		if (revision_of(e, reply ^ 1) || (e->flags & CT_SERVICE) != service || (protocol != IPPROTO_TCP && !f->stack) ||
 		    (!reply && (e->flags & CT_OUTSIDE)) || is_multicast(daddr, family) || lookup_endpoint(daddr, family) ||
 		    (service ? reply : is_for_service(frame, family, protocol)))
 			return false;

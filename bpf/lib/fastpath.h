@@ -45,6 +45,9 @@ static __always_inline bool fast_path(struct __sk_buff *skb, const __u8 family, 
 		return false;
 	}
 	count(0, DIR_EGRESS, plain_length(frame, family));
-	*verdict = f.to ? hop_to(skb, frame, family, f.to) : deliver_node(skb);
+	if (f.to)
+		*verdict = hop_to(skb, frame, family, f.to);
+	else
+		*verdict = f.stack ? deliver_node(skb) : deliver_neighbour(skb, family);
 	return true;
 }

@@ -64,6 +64,14 @@ struct {
 	__type(value, struct ipcache_entry);
 } weir_ipcache SEC(".maps");
 
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, 16384);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct ipcache_key);
+	__type(value, struct node_hop);
+} weir_nodes SEC(".maps");
+
 struct ct4_map {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 65536);

@@ -43,7 +43,8 @@ static __always_inline long store_address(struct __sk_buff *skb, __u32 ip, __u8 
 	if (family == FAMILY_V4)
 		return bpf_skb_store_bytes(skb, ip + offsetof(struct iphdr, saddr) + 4 * end, addr, 4, 0) ||
 		       bpf_l3_csum_replace(skb, ip + offsetof(struct iphdr, check), 0, diff, 0);
-	return bpf_skb_store_bytes(skb, ip + offsetof(struct ipv6hdr, saddr) + 16 * end, addr, 16, 0);
+	/* A device's sum of the packet has no header checksum that would make up for the address. */
+	return bpf_skb_store_bytes(skb, ip + offsetof(struct ipv6hdr, saddr) + 16 * end, addr, 16, BPF_F_RECOMPUTE_CSUM);
 }
 
 OUT_OF_LINE int read_error_ends(struct __sk_buff *skb, const struct packet *p, struct lb_addr *src, struct lb_addr *dst)

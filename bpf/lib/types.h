@@ -92,6 +92,14 @@ struct ipcache_entry {
 	__u32 prefix_identity; /* 0 if none, or the same as identity for an outside address */
 };
 
+/* weir_nodes: LPM_TRIE, by struct ipcache_key. The neighbour that has a pod prefix; see bypass.h. */
+struct node_hop {
+	__u32 ifindex; /* of the uplink */
+	__be32 via[4]; /* its address; IPv4 in the first word */
+	__u8 mac[6];
+	__u8 pad[2];
+};
+
 /* weir_ct4, weir_ct6: LRU_HASH. Both directions of a flow share one entry: the
  * smaller address (then port) is side 0, compared as on the wire. An ICMP echo
  * has its identifier as the requester's port and 0 as the responder's; other

@@ -16,6 +16,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects) or off (a single node)")
 	fs.BoolVar(&c.cluster.DirectRoutes, "auto-direct-node-routes", true, "with --routing=native, keep routes to the pods of the nodes that share a link with this one; false: the network or a routing daemon has the routes")
 	fs.BoolVar(&c.cluster.StrictSources, "strict-sources", true, "with --routing=native, drop packets from the pod prefix of a node on the same link unless they come from that node's MAC (needs nft); set it to false if they pass a router")
+	fs.StringVar(&c.HostRouting, "host-routing", "bpf", "with direct routes and strict sources, the way of TCP between pods of two nodes: bpf (around netfilter, routing rules and IPsec policies, which is faster) or stack (through them)")
 	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address; needs nft) or off")
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
@@ -34,6 +35,9 @@ func (c *Config) validateCluster() (err error) {
 	}
 	if !s.Masquerade && c.Masquerade != "off" && c.Masquerade != "false" {
 		return fmt.Errorf("masquerade: %q is not known; give nftables or off", c.Masquerade)
+	}
+	if s.Bypass = c.HostRouting == "bpf"; !s.Bypass && c.HostRouting != "stack" {
+		return fmt.Errorf("host-routing: %q is not known; give bpf or stack", c.HostRouting)
 	}
 	for _, p := range []netip.Prefix{c.pool.v4, c.pool.v6} {
 		if p.IsValid() {

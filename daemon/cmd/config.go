@@ -75,6 +75,7 @@ type Config struct {
 	MetricsAddr         string
 	LogLevel, LogFormat string
 	Routing, Masquerade string
+	HostRouting         string
 	ServiceCIDRs        []string
 	SocketLB            bool
 	CgroupRoot          string

@@ -31,6 +31,7 @@ type Settings struct {
 	Native        bool // packets between nodes are routed as they are; false: pod prefixes get no paths
 	DirectRoutes  bool // with Native: add routes to the nodes that share a link with this one
 	StrictSources bool // with Native: check that their pods' packets come from their MAC
+	Bypass        bool // with all three: TCP between their pods and local ones does not pass the node's stack
 
 	Masquerade    bool
 	Persistent    bool           // see ruleset.Rules
@@ -43,15 +44,16 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Cluster is this node's view of all nodes. Nodes and MTU may be called from any goroutine.
+// Cluster is this node's view of all nodes. Nodes, MTU and StartBypass may be called from any goroutine.
 type Cluster struct {
 	cfg      Settings
 	tables   *tables.Tables
 	book     addressBook
 	complete func() bool
 
-	shown atomic.Pointer[[]Node]
-	mtu   atomic.Int64 // of the uplinks; 0: not known
+	shown  atomic.Pointer[[]Node]
+	mtu    atomic.Int64           // of the uplinks; 0: not known
+	bypass atomic.Pointer[Bypass] // nil: not started yet
 
 	// Used by Plan and the steps, which run one at a time.
 	planned  bool
@@ -63,6 +65,7 @@ type Cluster struct {
 	routes   map[netip.Prefix]route.Hop     // in the kernel after the last check
 	macs     map[device.Neighbour]types.MAC // the last known ones; zero: it has never answered
 	table    *writtenTable                  // nil: not written yet
+	bypassed *bypassed                      // likewise
 }
 
 // New returns a Cluster that changes nothing yet. complete returns false while the rows may
@@ -81,7 +84,7 @@ func (c *Cluster) MTU() int { return cmp.Or(c.cfg.MTU, int(c.mtu.Load()), Defaul
 
 // Steps returns the steps that carry the plan out. They must run in this order.
 func (c *Cluster) Steps() []upkeep.Step {
-	return []upkeep.Step{c.routeStep(), c.neighbourStep(), c.tableStep()}
+	return []upkeep.Step{c.routeStep(), c.neighbourStep(), c.tableStep(), c.bypassStep()}
 }
 
 // Watch calls changed once the sources are in sync, and after every change of a node, until

@@ -26,7 +26,11 @@ var pod = Kind{Source: "bpf_lxc.c", Hooks: []Hook{
 	{Name: "to", Body: "weir_to_body", Entry: "weir_to_container"},
 	{Name: "fast4", Body: "weir_from_fast4"},
 	{Name: "fast6", Body: "weir_from_fast6"},
+	{Name: HookUplink, Body: "weir_from_netdev"},
 }}
+
+// HookUplink names the program for the node's uplinks in the result of Shared.
+const HookUplink = "uplink"
 
 // hash writes all that makes the object, or its pins, another one.
 func (k Kind) hash(w io.Writer) {

@@ -220,6 +220,17 @@ func (o *Orchestrator) Switch(ctx context.Context, shape loader.Shape, maps map[
 	return programs, nil
 }
 
+// Uplink returns the program for the node's uplinks, which belongs to the loader.
+func (o *Orchestrator) Uplink(ctx context.Context) (attach.Uplink, error) {
+	leave, err := o.pass(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	programs, err := o.cfg.Loader.Shared(ctx, o.shape)
+	return programs[loader.HookUplink], err
+}
+
 // Attached tells which of our programs run on a link.
 func (o *Orchestrator) Attached(ifindex int) (attach.Attached, error) { return o.hooks.query(ifindex) }
 

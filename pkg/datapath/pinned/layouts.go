@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 )
 
@@ -54,7 +55,7 @@ func convert(root bpf.Root, s Sizes, formers map[string][]bpf.Layout) (all []bpf
 		note(nil, replaceWords(policies == nil))
 	}
 	specs := []*ebpf.MapSpec{
-		lxcmap.Spec(), ipcachemap.Spec(), ctmap.FragmentsSpec(), metricsmap.Spec(), eventsmap.Spec(), eventsmap.SharesSpec(), bandwidthmap.Spec(),
+		lxcmap.Spec(), ipcachemap.Spec(), ctmap.FragmentsSpec(), metricsmap.Spec(), eventsmap.Spec(), eventsmap.SharesSpec(), bandwidthmap.Spec(), nodemap.Spec(),
 	}
 	for _, f := range []ctmap.Family{ctmap.IPv4, ctmap.IPv6} {
 		known := ctmap.Specs(f)

@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 )
@@ -44,6 +45,7 @@ type Maps struct {
 	Shares    *eventsmap.Shares
 	Bandwidth *bandwidthmap.Map
 	Services  *lbmap.Maps
+	Nodes     *nodemap.Map
 
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
@@ -137,6 +139,10 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Services)
+	if m.Nodes, err = nodemap.OpenOrCreate(root); err != nil {
+		return err
+	}
+	m.closers = append(m.closers, m.Nodes)
 	if _, err := os.Lstat(root.Map(proxymap.DeviceName)); err == nil {
 		if _, err := m.OpenL7(root); err != nil {
 			return err
@@ -151,7 +157,7 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 		"weir_lxc": m.LXC.Map(), "weir_epconfig": m.Config.Map(), "weir_policy": m.Slots.Map(), "weir_ipcache": m.IPCache.Map(),
 		"weir_ct4": m.CT4.Map(), "weir_ct6": m.CT6.Map(), "weir_frag": m.Fragments.Map(),
 		"weir_metrics": m.Metrics.Map(), "weir_events": m.Events.Map(), "weir_shares": m.Shares.Map(),
-		"weir_bandwidth": m.Bandwidth.Map(),
+		"weir_bandwidth": m.Bandwidth.Map(), nodemap.Name: m.Nodes.Map(),
 	}
 	maps.Copy(all, m.CT4.Shown())
 	maps.Copy(all, m.CT6.Shown())

@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 )
 
@@ -26,7 +27,7 @@ func pins() []string {
 	return []string{
 		lxcmap.Name, lxcmap.ConfigName, policymap.Name, ipcachemap.Name, metricsmap.Name, eventsmap.Name, eventsmap.SharesName, bandwidthmap.Name,
 		ctmap.Name4, ctmap.Name6, ctmap.Resized4, ctmap.Resized6, ctmap.Former4, ctmap.Former6, ctmap.FragmentsName,
-		lbmap.ServicesName, lbmap.BackendsName, lbmap.FlowsName, lbmap.HairpinsName,
+		lbmap.ServicesName, lbmap.BackendsName, lbmap.FlowsName, lbmap.HairpinsName, nodemap.Name,
 	}
 }
 

@@ -49,13 +49,13 @@ func (m *Maps) Uses(root bpf.Root) ([]Use, error) {
 		"weir_metrics": metrics, "weir_events": m.Events.MemoryBytes(), "weir_shares": m.Shares.MemoryBytes(), "weir_bandwidth": m.Bandwidth.MemoryBytes(),
 	}
 	maps.Copy(sizes, m.Services.MemoryBytes())
-	for name, em := range m.L7().Named() {
-		if info, err := em.Info(); err == nil {
-			sizes[name], _ = info.Memlock()
-		}
-	}
 	var out []Use
 	for name, em := range m.Named() {
+		if _, known := sizes[name]; !known {
+			if info, err := em.Info(); err == nil {
+				sizes[name], _ = info.Memlock()
+			}
+		}
 		out = append(out, Use{Name: name, Type: em.Type().String(), Pin: root.Map(name), MaxEntries: em.MaxEntries(), Bytes: sizes[name]})
 	}
 	return out, nil

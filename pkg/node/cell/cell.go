@@ -10,6 +10,8 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/datapath/orchestrator"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/filesource"
@@ -52,6 +54,7 @@ func (c Config) Module() startup.Module {
 			startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
 			startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
 			startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
+			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
 			startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check, c.DatapathCheck) }, startup.Requests),
 		},
@@ -71,6 +74,20 @@ func start(ctx context.Context, m nodes) error {
 		return err
 	}
 	return m.Node.Start(ctx)
+}
+
+type bypass struct {
+	cell.In
+	Cluster  *cluster.Cluster
+	Keeper   *upkeep.Keeper
+	Maps     *pinned.Maps
+	Datapath *orchestrator.Orchestrator
+}
+
+func startBypass(_ context.Context, m bypass) error {
+	m.Cluster.StartBypass(cluster.Bypass{Nodes: m.Maps.Nodes, Program: m.Datapath.Uplink})
+	m.Keeper.Wake()
+	return nil
 }
 
 func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *filesource.Source) *cluster.Cluster {

@@ -1,0 +1,138 @@
+package bpf_test
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/cilium/ebpf"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
+	"github.com/weirnet/weir/pkg/testutils"
+)
+
+const (
+	actNext  = 1<<32 - 1 // TC_ACT_UNSPEC
+	loopback = 1         // the device of every test run, and so the uplink
+)
+
+var neighbourMAC = [6]byte{2, 0, 0, 0, 7, 7}
+
+// setNeighbour makes the outside address a pod of a neighbour on a device; 0 undoes that.
+func (n *node) setNeighbour(f family, device uint32) {
+	key := struct {
+		Bits    uint32
+		Family  [4]byte
+		Address [16]byte
+	}{Bits: uint32(32 + outside(f).BitLen()), Family: [4]byte{pick[byte](outside(f), 1, 2)}}
+	copy(key.Address[:], outside(f).AsSlice())
+	if device == 0 {
+		n.coll.Maps["weir_nodes"].Delete(key)
+		return
+	}
+	n.put("weir_nodes", key, struct {
+		Device uint32
+		Via    [16]byte
+		MAC    [6]byte
+		_      [2]byte
+	}{Device: device, MAC: neighbourMAC})
+}
+
+// fromNeighbour starts a packet from the outside address as it arrives on the uplink.
+func fromNeighbour(f family, dst netip.Addr) packet {
+	return packet{src: outside(f), dst: dst, srcMAC: neighbourMAC}
+}
+
+func (n *node) uplink(frame []byte) result {
+	return n.run(n.coll.Programs["weir_from_netdev"], frame, loopback)
+}
+
+func TestAFlowPassesTheStackInBothDirectionsOrInNeither(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		out, in := between(a, a.addr(f), outside(f)), fromNeighbour(f, a.addr(f))
+		sent := func(act uint32, p packet) { t.Helper(); require.Equal(t, act, n.from(a, p.frame(t)).act) }
+		came := func(act uint32, p packet) { t.Helper(); require.Equal(t, act, n.uplink(p.frame(t)).act) }
+		sent(actOK, out.tcp(1, 80, "S"))
+		n.setNeighbour(f, loopback)
+		for revision := range uint32(2) { // the second time, each flow is judged again
+			came(actNext, in.tcp(80, 1, "A"))
+			sent(actOK, out.tcp(1, 80, "A"))
+			sent(actRedirect, out.tcp(2, 80, []string{"S", "A"}[revision]))
+			came(actRedirect, in.tcp(80, 2, []string{"SA", "A"}[revision]))
+			came(actRedirect, in.tcp(3, 80, []string{"S", "A"}[revision]))
+			sent(actRedirect, out.tcp(80, 3, []string{"SA", "A"}[revision]))
+			n.apply(a, slotAllow, 10+revision)
+		}
+
+		sent(actOK, out.udp(4, 53, "?"))
+		came(actNext, in.udp(53, 4, "!"))
+		came(actNext, in.tcp(80, 5, "SA")) // netfilter has translated its SYN
+		require.EqualValues(t, actOK, n.via(a, loopback, in.tcp(6, 80, "S").frame(t)).act)
+		sent(actOK, out.tcp(80, 6, "SA"))
+
+		// The port of an ended flow is used for one that netfilter translates.
+		sent(actRedirect, out.tcp(2, 80, "FA"))
+		came(actRedirect, in.tcp(80, 2, "FA"))
+		came(actNext, in.tcp(80, 2, "SA"))
+		came(actNext, in.tcp(80, 2, "A"))
+
+		last := out.tcp(80, 3, "A")
+		last.ttl = 1
+		sent(actOK, last)
+		n.setNeighbour(f, 0)
+		sent(actOK, out.tcp(80, 3, "A"))
+		came(actNext, in.tcp(3, 80, "A"))
+	})
+}
+
+func TestTheUplinkTakesNoForgedPacketAndPassesNoDeniedOne(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		in := fromNeighbour(f, a.addr(f))
+		n.setNeighbour(f, 7)
+		require.EqualValues(t, actNext, n.uplink(in.tcp(1, 80, "S").frame(t)).act, "by another device")
+		n.setNeighbour(f, loopback)
+		require.EqualValues(t, actRedirect, n.uplink(in.tcp(1, 80, "S").frame(t)).act)
+		for _, flags := range []string{"S", "A"} {
+			forged, foreign := in.tcp(1, 80, flags), in.tcp(1, 80, flags)
+			forged.srcMAC[5]++
+			foreign.dstMAC = gatewayMAC
+			for _, frame := range [][]byte{forged.frame(t), foreign.frame(t), fromNeighbour(f, outside(f).Next()).tcp(1, 80, flags).frame(t)} {
+				require.Equal(t, result{act: actNext, frame: frame}, n.uplink(frame))
+			}
+		}
+		n.apply(a, slotDeny, 9)
+		for _, p := range []packet{in.tcp(1, 80, "A"), in.tcp(2, 80, "S")} {
+			r := n.uplink(p.frame(t))
+			require.Equal(t, []any{uint32(actShot), drop.Policy}, []any{r.act, r.dropped()})
+		}
+	})
+}
+
+// Many network cards hand a sum of the whole packet to the kernel. With the flag of this test,
+// the kernel does the same, and fails the run if the sum is wrong afterwards (Linux 6.11).
+func TestASegmentFromTheUplinkKeepsTheSumOfItsDevice(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		lb, err := lbmap.New(n.coll.Maps, 4096)
+		require.NoError(t, err)
+		s := &balanced{node: n, t: t, f: f, lb: lb, a: a, A: a.addr(f), S: mustAddr(pick(a.addr(f), "10.96.0.10", "fd00:96::10"))}
+		s.serve(s.S, 0, outside(f))
+		n.setNeighbour(f, loopback)
+		for port, to := range []netip.AddrPort{netip.AddrPortFrom(outside(f), 8080), netip.AddrPortFrom(s.S, 80)} {
+			s.same(s.send(s.p(s.A, to.Addr()).tcp(uint16(port), to.Port(), "S")), actRedirect, s.p(s.A, outside(f)).tcp(uint16(port), 8080, "S").frame(t))
+			frame := fromNeighbour(f, s.A).tcp(8080, uint16(port), "SA").frame(t)
+			run := ebpf.RunOptions{Data: frame, DataOut: slices.Clone(frame), Flags: unix.BPF_F_TEST_SKB_CHECKSUM_COMPLETE}
+			act, err := n.coll.Programs["weir_from_netdev"].Run(&run)
+			require.NoError(t, err)
+			s.same(result{act: act, frame: run.DataOut}, actRedirect, s.p(to.Addr(), s.A).tcp(to.Port(), uint16(port), "SA").frame(t))
+		}
+	})
+}

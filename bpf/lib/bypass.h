@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* TCP between a local pod and a pod of a neighbouring node bypasses the node's stack.
+ *
+ * A firewall that drops invalid packets ends a connection of which it sees only one direction.
+ * So the SYN chooses the way, and the flow's entry keeps it: without CT_STACK, both directions
+ * bypass the stack. Other protocols always pass it, because their first packet cannot be told
+ * from the answer to a packet that netfilter has translated.
+ */
+#pragma once
+#include "clock.h"
+#include "deliver.h"
+#include "flows.h"
+
+#define AF_INET 2
+#define AF_INET6 10
+
+/* The neighbour whose pods have the address; NULL: their packets pass the stack. */
+static __always_inline const struct node_hop *find_hop(const __be32 *addr, const __u8 family)
+{
+	struct ipcache_key key = { .prefixlen = family == FAMILY_V4 ? 64 : 160, .family = family };
+
+	for (int i = 0; i < address_words(family); i++)
+		key.ip6[i] = addr[i];
+	return bpf_map_lookup_elem(&weir_nodes, &key);
+}
+
+/* For a pod's packet to no local pod: CT_STACK, or 0 if it bypasses the stack. e is the entry of
+ * its flow, or NULL. */
+OUT_OF_LINE int way_out(const struct packet *p, const struct ct_entry *e)
+{
+	if (!p || p->protocol != IPPROTO_TCP || p->fragment)
+		return CT_STACK;
+	if (!is_syn(p->tcp_flags))
+		return e ? e->flags & CT_STACK : CT_STACK;
+	return (p->family == FAMILY_V4 ? find_hop(p->daddr, FAMILY_V4) : find_hop(p->daddr, FAMILY_V6)) ? 0 : CT_STACK;
+}
+
+static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family)
+{
+	struct bpf_redir_neigh next = { .nh_family = family == FAMILY_V4 ? AF_INET : AF_INET6 };
+	void *frame = frame_start(skb);
+	const struct node_hop *hop;
+	__u32 mtu = 0;
+
+	if (frame + plain_l4(family) > frame_end(skb) || !is_plain(frame, family) || plain_protocol(frame, family) != IPPROTO_TCP)
+		return deliver_node(skb);
+	hop = find_hop(plain_daddr(frame, family), family);
+	if (!hop || bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))
+		return deliver_node(skb);
+	copy_address(next.ipv6_nh, hop->via);
+	lower_ttl(frame, family);
+	return bpf_redirect_neigh(hop->ifindex, &next, sizeof(next), 0);
+}
+
+/* Sends a pod's packet straight to the neighbour. The stack gets it if the neighbour is gone, or
+ * if the packet needs an ICMP error. */
+OUT_OF_LINE int deliver_neighbour(struct __sk_buff *skb, __u32 family)
+{
+	return family == FAMILY_V4 ? hop_out(skb, FAMILY_V4) : hop_out(skb, FAMILY_V6);
+}
+
+/* Delivers an allowed packet from an uplink to its pod. Returns the verdict or a negative drop
+ * reason. */
+OUT_OF_LINE int deliver_from_uplink(struct __sk_buff *skb, const struct packet *p)
+{
+	const struct endpoint_config *to = p ? lookup_config(p->owner) : NULL;
+
+	if (!to)
+		return -DROP_NO_CONFIG;
+	if (p->family == FAMILY_V4)
+		return deliver_local(skb, p, FAMILY_V4, to);
+	bpf_csum_update(skb, ~(__u32)bpf_htons(1)); /* a device's sum of the packet covers the hop limit */
+	return deliver_local(skb, p, FAMILY_V6, to);
+}
+
+/* Whether a segment from a neighbour, other than a SYN, belongs to a flow that bypasses the stack. */
+static __always_inline bool is_bypassing(const void *frame, const __u8 family)
+{
+	const __be16 *port = frame + plain_l4(family);
+	struct ct_entry *e;
+	union ct_key key;
+
+	make_key(&key, family, plain_saddr(frame, family), plain_daddr(frame, family), port[0], port[1], IPPROTO_TCP);
+	e = find_flow(&key, family);
+	if (!e || (e->flags & CT_STACK) || now_seconds() >= e->expires)
+		return false;
+	/* This answers a SYN that had another destination, until netfilter translated it. */
+	if ((plain_tcp_flags(frame, family) & TCP_SYN) && (e->flags & CT_CLOSING)) {
+		__sync_fetch_and_or(&e->flags, CT_STACK);
+		return false;
+	}
+	return true;
+}
+
+/* The local pod that gets a frame from an uplink directly; NULL: the stack gets the frame. So
+ * does a frame with a forged source, which the nftables table then drops. */
+static __always_inline const struct endpoint_info *bypass_to(struct __sk_buff *skb, const __u8 family)
+{
+	const __u32 headers = plain_l4(family) + TCP_HEADER;
+	const struct endpoint_info *pod;
+	const struct node_hop *hop;
+	void *frame;
+
+	if (frame_start(skb) + headers > frame_end(skb))
+		bpf_skb_pull_data(skb, headers);
+	frame = frame_start(skb);
+	if (frame + headers > frame_end(skb) || plain_protocol(frame, family) != IPPROTO_TCP || !is_plain(frame, family))
+		return NULL;
+	hop = find_hop(plain_saddr(frame, family), family);
+	if (!hop || hop->ifindex != skb->ifindex || !same_mac(frame + ETH_ALEN, hop->mac))
+		return NULL;
+	pod = lookup_endpoint(plain_daddr(frame, family), family);
+	return pod && (is_syn(plain_tcp_flags(frame, family)) || is_bypassing(frame, family)) ? pod : NULL;
+}

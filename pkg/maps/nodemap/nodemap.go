@@ -1,0 +1,101 @@
+package nodemap
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+const (
+	// Name is the map's name and the last part of its pin path.
+	Name = "weir_nodes"
+
+	maxEntries         = 16384
+	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
+	fixedBits          = 32   // family and padding before the address
+)
+
+// Hop is the neighbour that has a pod prefix.
+type Hop struct {
+	IfIndex int        // of the device on which it is
+	Via     netip.Addr // of the prefix's family
+	MAC     types.MAC  // from which its packets must come
+}
+
+// key is struct ipcache_key.
+type key struct {
+	PrefixLen uint32
+	Family    uint8
+	Pad       [3]byte
+	Address   [16]byte
+}
+
+// value is struct node_hop.
+type value struct {
+	IfIndex uint32
+	Via     [16]byte
+	MAC     types.MAC
+	Pad     [2]byte
+}
+
+// Map is weir_nodes. It is for one writer at a time.
+type Map struct{ m *ebpf.Map }
+
+// Spec is the layout of the map.
+func Spec() *ebpf.MapSpec {
+	return &ebpf.MapSpec{Name: Name, Type: ebpf.LPMTrie, KeySize: 24, ValueSize: 28, MaxEntries: maxEntries, Flags: unix.BPF_F_NO_PREALLOC}
+}
+
+// OpenOrCreate opens the pinned map, or creates and pins an empty one.
+func OpenOrCreate(root bpf.Root) (*Map, error) {
+	m, err := bpf.OpenOrCreate(Spec(), root.Map(Name))
+	if err != nil {
+		return nil, err
+	}
+	return &Map{m}, nil
+}
+
+// Map is the kernel's map, for the loader.
+func (n *Map) Map() *ebpf.Map { return n.m }
+
+// Close closes the descriptor; the pin keeps the map.
+func (n *Map) Close() error { return n.m.Close() }
+
+// Replace makes hops the content of the map, and returns the number of entries that differed. A
+// prefix moves to another neighbour by one write.
+func (n *Map) Replace(hops map[netip.Prefix]Hop) (changed int, err error) {
+	missing := make(map[key]value, len(hops))
+	for p, h := range hops {
+		k, v := key{PrefixLen: fixedBits + uint32(p.Bits()), Family: familyV6}, value{IfIndex: uint32(h.IfIndex), MAC: h.MAC}
+		if p.Addr().Is4() {
+			k.Family = familyV4
+		}
+		copy(k.Address[:], p.Masked().Addr().AsSlice())
+		copy(v.Via[:], h.Via.AsSlice())
+		missing[k] = v
+	}
+	var surplus []key
+	err = bpf.Each(n.m, func(k key, v value) {
+		if want, ok := missing[k]; !ok {
+			surplus = append(surplus, k)
+		} else if v == want {
+			delete(missing, k)
+		}
+	})
+	if err == nil {
+		err = bpf.Delete(n.m, surplus)
+		for k, v := range missing {
+			err = errors.Join(err, n.m.Put(k, v))
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("write %d pod prefixes into %s: %w", len(hops), Name, err)
+	}
+	return len(surplus) + len(missing), nil
+}
