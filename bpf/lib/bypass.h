@@ -84,7 +84,7 @@ static __always_inline bool is_bypassing(const void *frame, const __u8 family)
 	e = find_flow(&key, family);
 	if (!e || (e->flags & CT_STACK) || now_seconds() >= e->expires)
 		return false;
-	/* This answers a SYN that had another destination, until netfilter translated it. */
+	/* Netfilter has translated the SYN of this answer; the entry belongs to an ended flow. */
 	if ((plain_tcp_flags(frame, family) & TCP_SYN) && (e->flags & CT_CLOSING)) {
 		__sync_fetch_and_or(&e->flags, CT_STACK);
 		return false;

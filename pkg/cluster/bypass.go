@@ -19,6 +19,10 @@ import (
 type Bypass struct {
 	Nodes   *nodemap.Map
 	Program func(context.Context) (attach.Uplink, error) // for the uplinks, as of now
+	// Ready reports whether all endpoints have the programs of this agent. Older ones would answer
+	// through the stack.
+	Ready   func() bool
+	Rejudge func() error // makes open flows be judged again
 }
 
 // bypassed is the state of the kernel after the last successful check.
@@ -28,8 +32,7 @@ type bypassed struct {
 	uplinks map[int]bool // by index
 }
 
-// StartBypass lets the next check set the bypass up, or remove that of an earlier agent. Call it
-// once all endpoints have the programs of this agent.
+// StartBypass lets the next check set the bypass up, or remove that of an earlier agent.
 func (c *Cluster) StartBypass(b Bypass) { c.bypass.Store(&b) }
 
 // bypassStep maintains the programs on the uplinks and the map of neighbours.
@@ -57,7 +60,10 @@ func (c *Cluster) bypassStep() upkeep.Step {
 // ensureBypass attaches the program before the map names a device, and removes it afterwards.
 // Otherwise a connection would leave around the stack, and its answers would pass through it.
 func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result) error {
-	was, now := c.bypassed, &bypassed{hops: c.hops(), uplinks: map[int]bool{}}
+	was, now := c.bypassed, &bypassed{uplinks: map[int]bool{}}
+	if c.cfg.Native && c.cfg.Bypass && c.cfg.StrictSources && b.Ready() {
+		now.hops = c.hops()
+	}
 	for _, h := range now.hops {
 		now.uplinks[h.IfIndex] = true
 	}
@@ -68,6 +74,9 @@ func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result)
 		}
 		now.program = p.ID()
 		changed, err := attach.SetUplink(index, p)
+		if changed {
+			err = b.Rejudge() // the program of an earlier agent may have judged by former maps
+		}
 		if err != nil {
 			return err
 		}
@@ -91,12 +100,9 @@ func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result)
 	return nil
 }
 
-// hops returns the neighbours that Weir routes to, and whose packets it checks.
+// hops returns the neighbours that Weir routes to, once their MAC is known.
 func (c *Cluster) hops() map[netip.Prefix]nodemap.Hop {
 	out := map[netip.Prefix]nodemap.Hop{}
-	if !c.cfg.Bypass || !c.cfg.StrictSources {
-		return out
-	}
 	for _, p := range paths(c.nodes) {
 		if n, ok := p.neighbour(); ok && p.State == Direct && !c.macs[n].IsZero() {
 			out[p.Prefix] = nodemap.Hop{IfIndex: n.IfIndex, Via: n.Addr, MAC: c.macs[n]}

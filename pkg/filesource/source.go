@@ -78,6 +78,7 @@ type Source struct {
 	// Results of the last scan.
 	problems []source.Problem
 	unkept   error      // why changes cannot be stored, so that they are not in force
+	unhold   func()     // releases the prefixes of those changes, which stay for the next attempt; may be nil
 	waiting  *keysError // why changes wait for the identities of pods
 	wake     time.Duration
 	synced   bool
@@ -239,9 +240,12 @@ func (s *Source) prepare(folders []*folder, api map[string]*file, j joined, old,
 	}
 	if err = s.gainKeys(snap, keys, lost); err == nil {
 		_, _, versions := changedPolicies(old, snap)
-		release = s.cfg.Policies.HoldPrefixes(versions)
+		if release = s.cfg.Policies.HoldPrefixes(versions); s.unhold != nil {
+			s.unhold()
+			s.unhold = nil
+		}
 		if err = s.keep(folders, api, j, keys); err != nil {
-			release()
+			s.unhold = release
 			if s.unkept == nil {
 				s.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", err)
 			}

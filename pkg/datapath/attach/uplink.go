@@ -15,7 +15,7 @@ type Uplink interface {
 
 // SetUplink makes p Weir's program on the ingress hook of a device that belongs to the node, and
 // reports whether Weir had another one there, or none. It uses only TCX and goes last, so the
-// filters and programs of others stay as they are.
+// programs of others run first. Their tc filters stay, but run afterwards.
 func SetUplink(ifindex int, p Uplink) (changed bool, err error) {
 	defer lock(ifindex)()
 	ours, _, err := onTCX(ifindex, ingress())

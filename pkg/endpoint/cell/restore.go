@@ -104,7 +104,9 @@ func catchUp(ctx context.Context, m waited) error {
 		limit, cancel := context.WithTimeout(ctx, restoreWait)
 		defer cancel()
 		_ = m.Endpoints.WaitRestored(limit, m.Before.endpoints) // wait reports it
-		m.Source.CatchUp()
+		if ctx.Err() == nil {
+			m.Source.CatchUp()
+		}
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/cilium/hive/cell"
@@ -13,7 +14,9 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity/cache"
@@ -78,14 +81,24 @@ func start(ctx context.Context, m nodes) error {
 
 type bypass struct {
 	cell.In
-	Cluster  *cluster.Cluster
-	Keeper   *upkeep.Keeper
-	Maps     *pinned.Maps
-	Datapath *orchestrator.Orchestrator
+	Cluster   *cluster.Cluster
+	Keeper    *upkeep.Keeper
+	Maps      *pinned.Maps
+	Datapath  *orchestrator.Orchestrator
+	Endpoints *endpointmanager.Manager
+}
+
+func (m bypass) ready() bool {
+	select {
+	case <-m.Datapath.DatapathInitialized():
+		return !slices.ContainsFunc(m.Endpoints.Rows(), func(r *endpoint.Row) bool { return r.Restored })
+	default:
+		return false
+	}
 }
 
 func startBypass(_ context.Context, m bypass) error {
-	m.Cluster.StartBypass(cluster.Bypass{Nodes: m.Maps.Nodes, Program: m.Datapath.Uplink})
+	m.Cluster.StartBypass(cluster.Bypass{Nodes: m.Maps.Nodes, Program: m.Datapath.Uplink, Ready: m.ready, Rejudge: m.Maps.Config.BumpRevisions})
 	m.Keeper.Wake()
 	return nil
 }

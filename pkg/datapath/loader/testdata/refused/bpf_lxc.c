@@ -58,4 +58,7 @@ int weir_from_fast4(struct __sk_buff *skb) { return 0; }
 SEC("tc")
 int weir_from_fast6(struct __sk_buff *skb) { return 0; }
 
+SEC("tc")
+int weir_from_netdev(struct __sk_buff *skb) { return -1; }
+
 char _license[] SEC("license") = "Dual BSD/GPL";
