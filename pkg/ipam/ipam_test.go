@@ -418,7 +418,7 @@ func TestAnyHistoryKeepsLeasesAndPoolsInStep(t *testing.T) {
 			case "confirm":
 				if l, ok := want[owner]; ok {
 					require.NoError(t, m.Confirm(l.ID))
-					l.Expires = time.Time{}
+					l.Expires, l.Confirmed = time.Time{}, true
 					want[owner] = l
 				}
 			case "restart":

@@ -32,7 +32,7 @@ func TestAddressesOfTheNamespaceBecomeHost(t *testing.T) {
 	n, err := New(Config{Logger: slog.New(slog.DiscardHandler), Name: "n1", Tables: rows, Book: b})
 	require.NoError(t, err)
 	require.NoError(t, n.Start(context.Background()))
-	require.Equal(t, map[string]string{"192.0.2.1/32 node/local": "local host"}, b.m, "loopback is nobody's")
+	require.Equal(t, "map[192.0.2.1/32 node/local:local host]", b.String(), "loopback is nobody's")
 
 	add("2001:db8::1", 64, 128)
 	eventually(t, b.is(map[string]string{"192.0.2.1/32 node/local": "local host", "2001:db8::1/128 node/local": "local host"}), b)

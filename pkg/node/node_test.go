@@ -49,6 +49,12 @@ func (b *book) RemoveMetadata(p netip.Prefix, resource string) {
 	b.n++
 }
 
+func (b *book) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return fmt.Sprint(b.m)
+}
+
 func (b *book) is(want map[string]string) func() bool {
 	return func() bool {
 		b.mu.Lock()
@@ -104,7 +110,7 @@ func write(rows *tables.Tables, f func(*tables.Txn)) {
 }
 
 func eventually(t *testing.T, ok func() bool, b *book) {
-	require.Eventually(t, ok, 10*time.Second, time.Millisecond, "it is %v", b.m)
+	require.Eventually(t, ok, 10*time.Second, time.Millisecond, "it is %v", b)
 }
 
 func TestEverybodyButLocalEndpointsIsTold(t *testing.T) {

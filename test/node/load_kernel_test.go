@@ -52,23 +52,18 @@ func TestN22AddsSucceedWhileAPolicyChangesAllTheTime(t *testing.T) {
 	env := testutils.Kernel(t)
 	n := times(60, 250)
 	b := uniquePods(t, env.BPFRoot, n)
-	stop, done := make(chan struct{}), make(chan int)
-	go func() {
-		for i := 0; ; i++ {
-			select {
-			case <-stop:
-				done <- i
-				return
-			case <-time.After(80 * time.Millisecond):
-			}
-			b.Write("moving.yaml", strings.Replace(strings.Replace(webOnly, "name: web", "name: moving", 1), "pod: web", fmt.Sprintf("own: \"%d\"", i%n), 1))
+	var mu sync.Mutex
+	begun := 0
+	failed := atOnce(20, prepareAll(t, b, "churn", n), func(p *lab.AttachedPod) error {
+		mu.Lock()
+		if begun++; begun%4 == 0 {
+			b.Write("moving.yaml", strings.Replace(strings.Replace(webOnly, "name: web", "name: moving", 1), "pod: web", fmt.Sprintf("own: \"%d\"", begun-1), 1))
 		}
-	}()
-	pods := prepareAll(t, b, "churn", n)
-	failed := atOnce(20, pods, func(p *lab.AttachedPod) error { return b.Attach(t.Context(), p) })
-	close(stop)
-	if changes := <-done; len(failed) > 0 || changes < 10 {
-		t.Fatalf("%d of %d ADDs failed over %d changes, the first: %v", len(failed), n, changes, append(failed, nil)[0])
+		mu.Unlock()
+		return b.Attach(t.Context(), p)
+	})
+	if len(failed) > 0 {
+		t.Fatalf("%d of %d ADDs failed, the first: %v", len(failed), n, failed[0])
 	}
 	b.Eventually("all endpoints ready", allReady(t, b, n))
 }
