@@ -79,8 +79,8 @@ func TestARepeatedStepGoesOnAfterAFailure(t *testing.T) {
 		}}})
 		require.NoError(t, h.Start(log, t.Context()))
 		time.Sleep(150 * time.Second)
-		require.Equal(t, 2, runs)
 		require.NoError(t, h.Stop(log, t.Context()))
+		require.Equal(t, 2, runs)
 		require.Empty(t, s.Failed())
 	})
 }

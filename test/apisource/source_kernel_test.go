@@ -263,9 +263,8 @@ func (c *cluster) outage() {
 	c.api.Resume()
 	c.awaitCurrent()
 	require.ErrorContains(c.t, <-refused, "its labels are not known")
-	list := c.weir("endpoint", "list")
-	require.Contains(c.t, list, "default/server")
-	require.NotContains(c.t, list, "restless")
+	c.await("the deleted pod is gone", func() bool { return !strings.Contains(c.weir("endpoint", "list"), "restless") })
+	require.Contains(c.t, c.weir("endpoint", "list"), "default/server")
 }
 
 func (c *cluster) olderSnapshot() {
@@ -284,6 +283,7 @@ func (c *cluster) olderSnapshot() {
 	c.awaitPolicy("after", false)
 	c.crash(c.n1)
 	c.awaitReady(c.n1)
+	c.awaitStatus("restored store?")
 	require.Regexp(c.t, `restored store\?\) and stay in force until .*: default/newer\n`, c.status())
 	stop()
 	require.Contains(c.t, c.weir("source", "accept", "kubernetes"), "accepted kubernetes")

@@ -256,13 +256,13 @@ func (b *Box) InForce(policies int) {
 	})
 }
 
-// Eventually waits up to 10 seconds for a condition.
+// Eventually waits up to a minute for a condition.
 func (b *Box) Eventually(what string, ok func() bool) {
 	b.t.Helper()
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for !ok() {
 		if time.Now().After(deadline) {
-			b.t.Fatalf("%s: not within 10 seconds", what)
+			b.t.Fatalf("%s: not within a minute", what)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

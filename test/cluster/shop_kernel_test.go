@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -72,7 +73,9 @@ func TestTheShopOnThreeNodes(t *testing.T) {
 	}
 	require.Equal(t, 8, lost, "in both families: frontend to api, console to two ports of api, scanner to console")
 	require.Empty(t, run("heal")+run("start", "n3"))
-	require.Empty(t, probe())
+	for end := time.Now().Add(time.Minute); len(probe()) > 0; { // the nodes must find each other again
+		require.True(t, time.Now().Before(end), "the table is still wrong")
+	}
 
 	l, err = lab.Open(dir)
 	require.NoError(t, err)

@@ -151,13 +151,15 @@ func TestN23AddWaitsForAnAgentThatStarts(t *testing.T) {
 	require.NoError(t, err)
 	_, err = api.HoldRunDir(n.runDir)
 	require.ErrorContains(t, err, "in use by another agent")
-	back := time.AfterFunc(6*time.Second, n.start) // longer than without a process
+	started := make(chan struct{})
+	back := time.AfterFunc(6*time.Second, func() { n.start(); close(started) }) // longer than without a process
 	defer back.Stop()
 	require.Error(t, n.cni.GetStatusNetworkList(t.Context(), list), "STATUS does not wait")
 	_, err = n.cni.AddNetworkList(t.Context(), list, rt)
 	require.NoError(t, err)
 	require.NoError(t, n.cni.DelNetworkList(t.Context(), list, rt))
 
+	<-started
 	n.stop()
 	_, err = n.cni.AddNetworkList(t.Context(), n.list("1.1.0", `"agentWaitSeconds":1`), rt)
 	code, text := cniCode(t, err)
