@@ -65,8 +65,9 @@ func TestRaisingTheLimitOfAPolicyLosesNoTraffic(t *testing.T) {
 			t.Errorf("a flow that the small map allowed: %d words, %v", words, err)
 		}
 	}
+	b.Eventually("datagrams flow", func() bool { return sink.count.Load() > 100 })
 	sent := stopHammer()
-	b.Eventually("all datagrams that the small map allowed arrive", func() bool { return sent > 100 && int(sink.count.Load()) == sent })
+	b.Eventually("all datagrams that the small map allowed arrive", func() bool { return int(sink.count.Load()) == sent })
 	sink.close()
 }
 
@@ -105,7 +106,8 @@ func TestRaisingTheLimitOfPrefixesLosesNoTraffic(t *testing.T) {
 	if words, err := stopTalk(); err != nil || words < 10 {
 		t.Errorf("a flow that was allowed all the time: %d words, %v", words, err)
 	}
+	b.Eventually("datagrams flow", func() bool { return sink.count.Load() > 100 })
 	sent := stopHammer()
-	b.Eventually("all datagrams that were allowed all the time arrive", func() bool { return sent > 100 && int(sink.count.Load()) == sent })
+	b.Eventually("all datagrams that were allowed all the time arrive", func() bool { return int(sink.count.Load()) == sent })
 	sink.close()
 }

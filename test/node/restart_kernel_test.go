@@ -90,7 +90,7 @@ func TestB35KillsDuringAddsLeaveNothingHalfDone(t *testing.T) {
 		for i, p := range old {
 			wg.Go(func() { delErrs[i] = b.Detach(t.Context(), p) })
 		}
-		time.Sleep(time.Duration(random.Int64N(int64(span))))
+		time.Sleep(time.Duration(random.Int64N(int64(span))) >> (round % 3 * 2)) // some kills come early
 		if err := unix.Kill(b.Record.AgentPID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}

@@ -78,8 +78,10 @@ func talk(t *testing.T, ns lab.Netns, to netip.AddrPort) (stop func() (words int
 		for n := 0; ; n++ {
 			select {
 			case <-quit:
-				done <- end{n, nil}
-				return
+				if n >= 10 { // also if the test was quick
+					done <- end{n, nil}
+					return
+				}
 			case <-time.After(5 * time.Millisecond):
 			}
 			conn.SetDeadline(time.Now().Add(3 * time.Second))

@@ -167,7 +167,7 @@ func TestAnUpgradeAfterAKillDuringAChangeOfSizesLosesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.Eventually("the change of sizes begins", func() bool { _, err := os.Lstat(former); return err == nil })
-		time.Sleep(time.Duration(rand.IntN(500)) * time.Millisecond)
+		time.Sleep(time.Duration(min(round, 1)*rand.IntN(500)) * time.Millisecond)
 		if err := b.KillAgent(); err != nil {
 			t.Fatal(err)
 		}
