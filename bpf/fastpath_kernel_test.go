@@ -160,8 +160,13 @@ func (h *history) serve(port uint16) {
 		netip.AddrPortFrom(h.pods[0].addr(h.f), 80), netip.AddrPortFrom(h.pods[1].addr(h.f), 80), netip.AddrPortFrom(outside(h.f), 80),
 	}, func(netip.AddrPort) bool { return h.IntN(4) == 0 })
 	affinity := oneOf[uint32](h, 0, 0, 0, 1<<20)
+	deleted := port == 82 && h.IntN(3) == 0
 	for _, proto := range []types.Proto{types.ProtoTCP, types.ProtoUDP} {
-		require.NoError(h.t, h.services.Set("x/web", workload.Frontend{Addr: netip.AddrPortFrom(outside(h.f), port), Proto: proto}, backends, affinity))
+		frontend := workload.Frontend{Addr: netip.AddrPortFrom(outside(h.f), port), Proto: proto}
+		require.NoError(h.t, h.services.Set("x/web", frontend, backends, affinity))
+		if deleted {
+			require.NoError(h.t, h.services.Delete(frontend))
+		}
 	}
 }
 

@@ -327,6 +327,12 @@ func leavesRemovedBackends(s *balanced) {
 	s.becomes(late, late)
 	require.NoError(s.t, s.lb.Delete(workload.Frontend{Addr: netip.AddrPortFrom(s.S, 80), Proto: types.ProtoUDP}))
 	s.becomes(query, query)
+
+	require.NoError(s.t, s.lb.Delete(workload.Frontend{Addr: netip.AddrPortFrom(s.S, 80), Proto: types.ProtoTCP}))
+	require.Equal(s.t, s.C, s.backendOf(s.p(s.A, s.S).tcp(1, 80, "A")), "a connection outlives its frontend")
+	for _, flags := range []string{"S", "A"} {
+		s.becomes(s.p(s.A, s.S).tcp(1, 80, flags), s.p(s.A, s.S).tcp(1, 80, flags))
+	}
 }
 
 func (s *balanced) hosts(n int) (out []netip.Addr) {

@@ -10,9 +10,8 @@ static __always_inline void plain_end(struct lb_addr *to, const void *frame, con
 {
 	for (int i = 0; i < address_words(family); i++)
 		to->addr[i] = plain_saddr(frame, family)[end * address_words(family) + i];
-	to->port = ((const __be16 *)(frame + plain_l4(family)))[end];
-	to->protocol = protocol;
-	to->family = family;
+	/* Port, protocol and family as one word, as the hash function reads them. */
+	*(__u32 *)&to->port = ((const __be16 *)(frame + plain_l4(family)))[end] | protocol << 16 | family << 24;
 }
 
 static __always_inline const struct lb_flow *fast_find(void *table, struct lb_flow_key *key, const enum lb_kind kind)
@@ -36,19 +35,22 @@ static __always_inline void plain_ends(struct lb_flow_key *key, const void *fram
 }
 
 /* Sets the backend of a packet to a frontend. For a SYN, known says whether an earlier
- * connection from the same port has left its translation. */
-static __always_inline bool fast_select(const void *frame, const __u8 family, const __u8 protocol, const bool syn, void *table,
-					struct lb_addr *backend, bool *known)
+ * connection from the same port has left its translation. direct says that the packet's own
+ * key has a conntrack entry. */
+static __always_inline bool fast_select(const void *frame, const __u8 family, const __u8 protocol, const bool syn, bool direct,
+					void *table, struct lb_addr *backend, bool *known)
 {
 	const struct lb_service *service;
 	const struct lb_flow *flow;
 	struct lb_choice c = {};
 
 	plain_ends(&c.key, frame, family, protocol, END_SOURCE);
-	service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
-	if (!service)
-		return false;
-	c.service = *service;
+	if (protocol != IPPROTO_TCP || syn || unlikely(direct)) { /* an open connection outlives its frontend */
+		service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
+		if (!service)
+			return false;
+		c.service = *service;
+	}
 	flow = fast_find(table, &c.key, LB_FORWARD);
 	if (syn) {
 		const struct lb_addr *first = c.service.affinity ? NULL : backend_at(&c, first_choice(&c));
@@ -97,7 +99,7 @@ static __always_inline bool fast_request(struct __sk_buff *skb, const void *fram
 	const __be16 *sport = frame + plain_l4(family);
 	bool known = false;
 
-	if (!fast_select(frame, family, protocol, syn, table, backend, &known))
+	if (!fast_select(frame, family, protocol, syn, f->entry, table, backend, &known))
 		return false;
 	f->side = make_key(key, family, plain_saddr(frame, family), backend->addr, *sport, backend->port, protocol);
 	f->entry = find_flow(key, family);

@@ -49,6 +49,13 @@ static __always_inline void aim_at(struct packet *p, const __be32 *backend)
 		p->lb |= LB_HAIRPIN;
 }
 
+/* Whether a packet to no frontend continues a TCP connection whose frontend was deleted. */
+static __always_inline bool outlives_frontend(const struct packet *p, struct lb_choice *c)
+{
+	return p->protocol == IPPROTO_TCP && continues_flow(p) && flow_flags(&c->key.client, &c->key.peer) < 0 &&
+	       lb_find(&c->key, LB_FORWARD);
+}
+
 OUT_OF_LINE int select_for_packet(struct packet *p)
 {
 	const struct lb_service *service;
@@ -60,10 +67,11 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 		return -DROP_INVALID_PACKET;
 	fill_end(&c.key.peer, p->daddr, p->dport, p->protocol, p->family);
 	service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
-	if (!service)
-		return 0;
-	c.service = *service;
 	fill_end(&c.key.client, p->saddr, p->sport, p->protocol, p->family);
+	if (service)
+		c.service = *service;
+	else if (!outlives_frontend(p, &c))
+		return 0;
 	flow = lb_find(&c.key, LB_FORWARD);
 	if (flow)
 		c.backend = flow->to;
