@@ -45,6 +45,9 @@ static __always_inline bool fast_select(const void *frame, const __u8 family, co
 	struct lb_choice c = {};
 
 	plain_ends(&c.key, frame, family, protocol, END_SOURCE);
+#ifdef ENABLE_L7
+	direct = true; /* it may have one as a leg */
+#endif
 	if (protocol != IPPROTO_TCP || syn || unlikely(direct)) { /* an open connection outlives its frontend */
 		service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
 		if (!service)

@@ -49,11 +49,16 @@ static __always_inline void aim_at(struct packet *p, const __be32 *backend)
 		p->lb |= LB_HAIRPIN;
 }
 
-/* Whether a packet to no frontend continues a TCP connection whose frontend was deleted. */
-static __always_inline bool outlives_frontend(const struct packet *p, struct lb_choice *c)
+/* Whether the key is that of a TCP connection that goes on although its frontend is gone. The
+ * translation alone may be that of an earlier connection from the same port. */
+static __always_inline bool outlives_frontend(struct lb_flow_key *key)
 {
-	return p->protocol == IPPROTO_TCP && continues_flow(p) && flow_flags(&c->key.client, &c->key.peer) < 0 &&
-	       lb_find(&c->key, LB_FORWARD);
+	const struct lb_flow *flow;
+
+	if (key->client.protocol != IPPROTO_TCP || flow_flags(&key->client, &key->peer) >= 0)
+		return false;
+	flow = lb_find(key, LB_FORWARD);
+	return flow && flow_flags(&key->client, &flow->to) >= 0;
 }
 
 OUT_OF_LINE int select_for_packet(struct packet *p)
@@ -70,7 +75,7 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 	fill_end(&c.key.client, p->saddr, p->sport, p->protocol, p->family);
 	if (service)
 		c.service = *service;
-	else if (!outlives_frontend(p, &c))
+	else if (!continues_flow(p) || !outlives_frontend(&c.key))
 		return 0;
 	flow = lb_find(&c.key, LB_FORWARD);
 	if (flow)
@@ -102,7 +107,7 @@ OUT_OF_LINE int select_for_error(struct __sk_buff *skb, struct packet *p)
 	if (!p || quote < 0 || addresses_differ(key.client.addr, p->saddr) || addresses_differ(key.peer.addr, p->daddr))
 		return 0;
 	flow = lb_find(&key, LB_FORWARD);
-	if (!flow || !bpf_map_lookup_elem(&weir_services, &key.peer))
+	if (!flow || (!bpf_map_lookup_elem(&weir_services, &key.peer) && !outlives_frontend(&key)))
 		return 0;
 	key.peer = flow->to;
 	aim_at(p, key.peer.addr);
