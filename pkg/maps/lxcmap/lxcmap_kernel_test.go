@@ -242,6 +242,13 @@ func TestABumpKeepsTheSlotWhilePoliciesChange(t *testing.T) {
 	if slot, _, _ := c.Policy(1); slot != rounds {
 		t.Errorf("a bump brought slot %d back, want %d", slot, rounds)
 	}
+	_, before, _ := c.Policy(1)
+	if err := c.BumpRevisions(); err != nil {
+		t.Fatal(err)
+	}
+	if _, after, _ := c.Policy(1); after <= before {
+		t.Errorf("a bump changed revision %d to %d", before, after)
+	}
 	if slot, rev, _ := c.Policy(2); slot != 0 || rev != 0 {
 		t.Errorf("an endpoint without policy got %d/%d", slot, rev)
 	}
