@@ -39,18 +39,9 @@ static __always_inline int missed_body(struct __sk_buff *skb, __u8 hook)
 	return TC_ACT_SHOT;
 }
 
-/* Makes length bytes at offset of the frame linear, if it has them; the caller
- * checks. If not, no address matches, and the body finds the packet invalid
- * before it asks whose it is. */
-static __always_inline void *reach(struct __sk_buff *skb, const __u32 offset, const __u32 length)
-{
-	if (unlikely(frame_start(skb) + offset + length > frame_end(skb)))
-		bpf_skb_pull_data(skb, offset + length);
-	return frame_start(skb) + offset;
-}
-
 /* Whether the address at an offset of the IP or ARP header is the endpoint's. One
- * that has no address of the family has none. */
+ * that has no address of the family has none. A frame that is too short matches no
+ * address, and the body finds it invalid before it asks whose it is. */
 static __always_inline bool is_own4(struct __sk_buff *skb, const __u32 offset)
 {
 	const __be32 *a = reach(skb, ETH_HLEN + offset, 4);

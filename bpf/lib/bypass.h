@@ -99,11 +99,8 @@ static __always_inline const struct endpoint_info *bypass_to(struct __sk_buff *s
 	const __u32 headers = plain_l4(family) + TCP_HEADER;
 	const struct endpoint_info *pod;
 	const struct node_hop *hop;
-	void *frame;
+	void *frame = reach(skb, 0, headers);
 
-	if (frame_start(skb) + headers > frame_end(skb))
-		bpf_skb_pull_data(skb, headers);
-	frame = frame_start(skb);
 	if (frame + headers > frame_end(skb) || plain_protocol(frame, family) != IPPROTO_TCP || !is_plain(frame, family))
 		return NULL;
 	hop = find_hop(plain_saddr(frame, family), family);

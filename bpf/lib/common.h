@@ -41,3 +41,11 @@ static __always_inline void *frame_end(struct __sk_buff *skb)
 	asm volatile("%0 = *(u32 *)(%1 + %2)" : "=r"(p) : "r"(skb), "i"(offsetof(struct __sk_buff, data_end)));
 	return p;
 }
+
+/* Makes length bytes at offset of the frame linear, if it has them; the caller checks. */
+static __always_inline void *reach(struct __sk_buff *skb, const __u32 offset, const __u32 length)
+{
+	if (unlikely(frame_start(skb) + offset + length > frame_end(skb)))
+		bpf_skb_pull_data(skb, offset + length);
+	return frame_start(skb) + offset;
+}
