@@ -19,10 +19,8 @@ const (
 	// DefaultEntries is the room of the map unless another is given.
 	DefaultEntries = 512000
 
-	noPrealloc         = 1    // BPF_F_NO_PREALLOC
-	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
-	fixedBits          = 32   // family and padding before the address
-	entryBytes         = 122  // measured for a trie with keys and values of this size
+	noPrealloc = 1   // BPF_F_NO_PREALLOC
+	entryBytes = 122 // measured for a trie with keys and values of this size
 )
 
 // ErrFull is returned when the map has no room for an upsert.
@@ -32,14 +30,6 @@ var ErrFull = errors.New("the ipcache map is full; raise ipcache-entries")
 type Entry struct {
 	Identity       uint32 // who; of an outside address, where
 	PrefixIdentity uint32 // where; 0 if no prefix selector covers the address
-}
-
-// key is struct ipcache_key.
-type key struct {
-	PrefixLen uint32
-	Family    uint8
-	Pad       [3]byte
-	Address   [16]byte
 }
 
 // Map is weir_ipcache. It is safe for concurrent use.
@@ -102,9 +92,9 @@ func (c *Map) Upsert(entries map[netip.Prefix]Entry) error {
 // Write writes entries in this order, in batches. On failure a part, counted from
 // the front, may be written; repeat the call. ErrFull says that there is no room.
 func (c *Map) Write(prefixes []netip.Prefix, values []Entry) error {
-	keys := make([]key, len(prefixes))
+	keys := make([]bpf.PrefixKey, len(prefixes))
 	for i, p := range prefixes {
-		k, err := makeKey(p)
+		k, err := bpf.NewPrefixKey(p)
 		if err != nil {
 			return err
 		}
@@ -119,9 +109,9 @@ func (c *Map) Write(prefixes []netip.Prefix, values []Entry) error {
 
 // Delete removes prefixes in this order, in batches; those that are not there are passed over.
 func (c *Map) Delete(prefixes ...netip.Prefix) error {
-	keys := make([]key, 0, len(prefixes))
+	keys := make([]bpf.PrefixKey, 0, len(prefixes))
 	for _, p := range prefixes {
-		k, err := makeKey(p)
+		k, err := bpf.NewPrefixKey(p)
 		if err != nil {
 			return err
 		}
@@ -137,7 +127,7 @@ func (c *Map) Lookup(addr netip.Addr) (e Entry, found bool, err error) {
 	if !addr.IsValid() {
 		return Entry{}, false, errors.New("address is not set; give an IPv4 or IPv6 address")
 	}
-	k, err := makeKey(netip.PrefixFrom(addr, addr.BitLen()))
+	k, err := bpf.NewPrefixKey(netip.PrefixFrom(addr, addr.BitLen()))
 	if err != nil {
 		return Entry{}, false, err
 	}
@@ -157,9 +147,9 @@ func (c *Map) Lookup(addr netip.Addr) (e Entry, found bool, err error) {
 func (c *Map) Dump() (map[netip.Prefix]Entry, error) {
 	all := map[netip.Prefix]Entry{}
 	err := c.lock.Do(func() error {
-		var strange []key
-		err := bpf.Each(c.m, func(k key, e Entry) {
-			if p := k.prefix(); p.IsValid() {
+		var strange []bpf.PrefixKey
+		err := bpf.Each(c.m, func(k bpf.PrefixKey, e Entry) {
+			if p := k.Prefix(); p.IsValid() {
 				all[p] = e
 			} else {
 				strange = append(strange, k)
@@ -176,43 +166,13 @@ func (c *Map) Dump() (map[netip.Prefix]Entry, error) {
 // Each calls fn with every entry, without a copy of the whole map. A key that is no prefix
 // comes as an invalid one. fn must not use the map.
 func (c *Map) Each(fn func(netip.Prefix, Entry)) error {
-	return c.lock.Do(func() error { return bpf.Each(c.m, func(k key, e Entry) { fn(k.prefix(), e) }) })
+	return c.lock.Do(func() error { return bpf.Each(c.m, func(k bpf.PrefixKey, e Entry) { fn(k.Prefix(), e) }) })
 }
 
 // MemoryBytes estimates the kernel memory of the map: 122 bytes a prefix.
 func (c *Map) MemoryBytes() (uint64, error) {
 	all, err := c.Dump()
 	return entryBytes * uint64(len(all)), err
-}
-
-func makeKey(p netip.Prefix) (key, error) {
-	if !p.IsValid() || p.Addr().Is4In6() {
-		return key{}, fmt.Errorf("%q is no prefix for the ipcache map; give an IPv4 or IPv6 prefix", p)
-	}
-	p = p.Masked()
-	k := key{PrefixLen: fixedBits + uint32(p.Bits()), Family: familyV6, Address: p.Addr().As16()}
-	if p.Addr().Is4() {
-		a := p.Addr().As4()
-		k.Family, k.Address = familyV4, [16]byte{a[0], a[1], a[2], a[3]}
-	}
-	return k, nil
-}
-
-// prefix is not valid if makeKey makes no such key. For the kernel, keys that differ
-// only behind their prefix are one.
-func (k key) prefix() netip.Prefix {
-	addr := netip.AddrFrom16(k.Address)
-	switch {
-	case k.Pad != [3]byte{} || k.Family != familyV4 && k.Family != familyV6:
-		return netip.Prefix{}
-	case k.Family == familyV4:
-		addr = netip.AddrFrom4([4]byte(k.Address[:4]))
-	}
-	p := netip.PrefixFrom(addr, int(k.PrefixLen)-fixedBits).Masked()
-	if p.Addr().Is4In6() {
-		return netip.Prefix{}
-	}
-	return p
 }
 
 // Spec is the layout of the map, of any room.

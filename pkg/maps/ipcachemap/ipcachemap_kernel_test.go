@@ -17,7 +17,7 @@ import (
 )
 
 func TestTwinsEqualTheStructsOfC(t *testing.T) {
-	testutils.SameStructs(t, map[string]any{"ipcache_key": key{}, "ipcache_entry": Entry{}})
+	testutils.SameStructs(t, map[string]any{"ipcache_key": bpf.PrefixKey{}, "ipcache_entry": Entry{}})
 }
 
 func TestTheMapIsTheOneOfC(t *testing.T) {
@@ -34,9 +34,9 @@ func TestKeysAndPrefixesAreOneToOne(t *testing.T) {
 			return
 		}
 		p := netip.PrefixFrom(addr, rapid.IntRange(0, addr.BitLen()).Draw(t, "bits"))
-		k, err := makeKey(p)
-		if err != nil || k.prefix() != p.Masked() {
-			t.Fatalf("%s became %s, %v", p, k.prefix(), err)
+		k, err := bpf.NewPrefixKey(p)
+		if err != nil || k.Prefix() != p.Masked() {
+			t.Fatalf("%s became %s, %v", p, k.Prefix(), err)
 		}
 	})
 }
@@ -113,13 +113,14 @@ func TestKeysThatAreNoPrefixesGo(t *testing.T) {
 	if err := m.Upsert(want); err != nil {
 		t.Fatal(err)
 	}
-	put := func(k key, identity uint32) {
+	put := func(k bpf.PrefixKey, identity uint32) {
 		t.Helper()
 		if err := m.m.Put(&k, &Entry{Identity: identity}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	strange := []key{
+	const familyV4, familyV6, fixedBits = 1, 2, 32
+	strange := []bpf.PrefixKey{
 		{}, // every address of both families
 		{PrefixLen: 8, Family: familyV4},
 		{PrefixLen: fixedBits + 33, Family: familyV4},
@@ -152,10 +153,10 @@ func TestKeysThatAreNoPrefixesGo(t *testing.T) {
 		t.Errorf("192.0.2.1 is still found: %v", err)
 	}
 	n := 0
-	if err := bpf.Each(m.m, func(key, Entry) { n++ }); err != nil || n != 1 {
+	if err := bpf.Each(m.m, func(bpf.PrefixKey, Entry) { n++ }); err != nil || n != 1 {
 		t.Errorf("%d keys are left, %v", n, err)
 	}
-	put(key{PrefixLen: fixedBits + 8, Family: familyV4, Address: [16]byte{10, 0, 0, 1}}, 8) // the same prefix for the kernel
+	put(bpf.PrefixKey{PrefixLen: fixedBits + 8, Family: familyV4, Address: [16]byte{10, 0, 0, 1}}, 8) // the same prefix for the kernel
 	want[netip.MustParsePrefix("10.0.0.0/8")] = Entry{Identity: 8}
 	if got, err := m.Dump(); err != nil || !maps.Equal(got, want) {
 		t.Errorf("dump %v, %v", got, err)

@@ -10,9 +10,9 @@ import (
 
 // copyAll fills a map with all that the former one has.
 func copyAll(former, m *ebpf.Map) error {
-	var keys []key
+	var keys []bpf.PrefixKey
 	var values []Entry
-	err := bpf.Each(former, func(k key, e Entry) { keys, values = append(keys, k), append(values, e) })
+	err := bpf.Each(former, func(k bpf.PrefixKey, e Entry) { keys, values = append(keys, k), append(values, e) })
 	if err != nil {
 		return err
 	}

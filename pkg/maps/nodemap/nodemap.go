@@ -16,9 +16,7 @@ const (
 	// Name is the map's name and the last part of its pin path.
 	Name = "weir_nodes"
 
-	maxEntries         = 16384
-	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
-	fixedBits          = 32   // family and padding before the address
+	maxEntries = 16384
 )
 
 // Hop is the neighbour that has a pod prefix.
@@ -26,14 +24,6 @@ type Hop struct {
 	IfIndex int        // of the device on which it is
 	Via     netip.Addr // of the prefix's family
 	MAC     types.MAC  // from which its packets must come
-}
-
-// key is struct ipcache_key.
-type key struct {
-	PrefixLen uint32
-	Family    uint8
-	Pad       [3]byte
-	Address   [16]byte
 }
 
 // value is struct node_hop.
@@ -70,18 +60,18 @@ func (n *Map) Close() error { return n.m.Close() }
 // Replace makes hops the content of the map, and returns the number of entries that differed. A
 // prefix moves to another neighbour by one write.
 func (n *Map) Replace(hops map[netip.Prefix]Hop) (changed int, err error) {
-	missing := make(map[key]value, len(hops))
+	missing := make(map[bpf.PrefixKey]value, len(hops))
 	for p, h := range hops {
-		k, v := key{PrefixLen: fixedBits + uint32(p.Bits()), Family: familyV6}, value{IfIndex: uint32(h.IfIndex), MAC: h.MAC}
-		if p.Addr().Is4() {
-			k.Family = familyV4
+		k, err := bpf.NewPrefixKey(p)
+		if err != nil {
+			return 0, err
 		}
-		copy(k.Address[:], p.Masked().Addr().AsSlice())
+		v := value{IfIndex: uint32(h.IfIndex), MAC: h.MAC}
 		copy(v.Via[:], h.Via.AsSlice())
 		missing[k] = v
 	}
-	var surplus []key
-	err = bpf.Each(n.m, func(k key, v value) {
+	var surplus []bpf.PrefixKey
+	err = bpf.Each(n.m, func(k bpf.PrefixKey, v value) {
 		if want, ok := missing[k]; !ok {
 			surplus = append(surplus, k)
 		} else if v == want {

@@ -14,7 +14,7 @@ import (
 
 func TestStructsAreThoseOfTheDataPlane(t *testing.T) {
 	testutils.Kernel(t)
-	testutils.SameStructs(t, map[string]any{"node_hop": value{}, "ipcache_key": key{}})
+	testutils.SameStructs(t, map[string]any{"node_hop": value{}, "ipcache_key": bpf.PrefixKey{}})
 	testutils.SameMap(t, Spec())
 }
 
@@ -39,7 +39,7 @@ func TestReplaceWritesOnlyTheDifference(t *testing.T) {
 	delete(hops, v6)
 	replace(2)
 	var found value
-	require.NoError(t, m.Map().Lookup(key{PrefixLen: 64, Family: familyV4, Address: [16]byte{10, 1, 2, 9}}, &found))
+	require.NoError(t, m.Map().Lookup(bpf.PrefixKey{PrefixLen: 64, Family: 1, Address: [16]byte{10, 1, 2, 9}}, &found))
 	require.Equal(t, value{IfIndex: 3, Via: [16]byte{192, 0, 2, 3}, MAC: types.MAC{4}}, found)
 	replace(0)
 }

@@ -1,0 +1,49 @@
+package bpf
+
+import (
+	"fmt"
+	"net/netip"
+)
+
+const (
+	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
+	fixedBits          = 32   // family and padding before the address
+)
+
+// PrefixKey is struct ipcache_key, the key of the tries that hold prefixes of both families.
+type PrefixKey struct {
+	PrefixLen uint32
+	Family    uint8
+	Pad       [3]byte
+	Address   [16]byte
+}
+
+// NewPrefixKey returns the key of a prefix. It refuses an invalid or IPv4-mapped one.
+func NewPrefixKey(p netip.Prefix) (PrefixKey, error) {
+	if !p.IsValid() || p.Addr().Is4In6() {
+		return PrefixKey{}, fmt.Errorf("%q is no prefix for a kernel map; give an IPv4 or IPv6 prefix", p)
+	}
+	k := PrefixKey{PrefixLen: fixedBits + uint32(p.Bits()), Family: familyV6}
+	if p.Addr().Is4() {
+		k.Family = familyV4
+	}
+	copy(k.Address[:], p.Masked().Addr().AsSlice())
+	return k, nil
+}
+
+// Prefix is not valid if NewPrefixKey makes no such key. For the kernel, keys that differ
+// only behind their prefix are one.
+func (k PrefixKey) Prefix() netip.Prefix {
+	addr := netip.AddrFrom16(k.Address)
+	switch {
+	case k.Pad != [3]byte{} || k.Family != familyV4 && k.Family != familyV6:
+		return netip.Prefix{}
+	case k.Family == familyV4:
+		addr = netip.AddrFrom4([4]byte(k.Address[:4]))
+	}
+	p := netip.PrefixFrom(addr, int(k.PrefixLen)-fixedBits).Masked()
+	if p.Addr().Is4In6() {
+		return netip.Prefix{}
+	}
+	return p
+}
