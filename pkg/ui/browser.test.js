@@ -82,6 +82,14 @@ const steps = {
     await audit("request");
   },
 
+  async "a panel that opens leaves the focus in the filter"() {
+    const flow = await find(".denials a", "world → shop/db").getAttribute("href");
+    await find("form input").focus();
+    await page.evaluate((hash) => (location.hash = hash), flow);
+    await see(".card", "NetworkPolicy shop/db");
+    assert.equal(await page.evaluate(() => document.activeElement.tagName), "INPUT");
+  },
+
   async "the address holds the state"() {
     await click('[aria-label="ops/scanner → shop/api 9000/TCP denied"]');
     await filter("--from ops/ --to shop/");

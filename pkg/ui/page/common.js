@@ -62,7 +62,8 @@ export function Panel({ of, title, children }) {
   useEffect(() => {
     const opener = document.activeElement;
     const close = (e) => e.key == "Escape" && e.target.tagName != "TEXTAREA" && (location.hash = link({ [of]: "" }));
-    if (opener.role != "grid") document.querySelector("aside")?.focus(); // the arrow keys stay with the table
+    // The table keeps the arrow keys, and a text field keeps the keys of somebody who has begun to type.
+    if (!opener.matches("[role=grid], input, textarea")) document.querySelector("aside")?.focus();
     addEventListener("keydown", close);
     return () => {
       removeEventListener("keydown", close);
