@@ -78,9 +78,12 @@ func (l *Losses) read(withShares bool) (now counts, err error) {
 	return now, errors.Join(err, unread)
 }
 
-// advance publishes the growth of the counters and saves their values. A counter that has
-// shrunk belongs to a new map.
+// advance saves the values of the counters and publishes their growth. The values are saved
+// first, so that no reader hears of one loss from two agents. A counter that has shrunk
+// belongs to a new map.
 func (l *Losses) advance(now counts, publish func(Event)) error {
+	text, _ := json.Marshal(now) // numbers cannot fail
+	unsaved := atomicfile.Write(l.File, text, 0o600)
 	grown := func(endpoint uint16, before, now uint64) {
 		if now > before {
 			publish(Event{Type: flow.Lost, Endpoint: endpoint, Lost: now - before, Time: time.Now()})
@@ -91,6 +94,5 @@ func (l *Losses) advance(now counts, publish func(Event)) error {
 		grown(id, l.told.LeftOut[id], n)
 	}
 	l.told = now
-	text, _ := json.Marshal(now) // numbers cannot fail
-	return atomicfile.Write(l.File, text, 0o600)
+	return unsaved
 }

@@ -82,3 +82,15 @@ func TestTheNextAgentTellsTheLossesOfTheTimeWithoutOne(t *testing.T) {
 		require.Empty(t, restart(), "%s invents a loss", damaged)
 	}
 }
+
+func TestAnAgentThatDiesWhileItTellsALossLeavesNothingToRepeat(t *testing.T) {
+	kernel := &counters{}
+	l := kernel.losses(t)
+	require.Empty(t, told(t, l.start))
+	kernel.lost = 10
+	var repeated byEndpoint
+	require.NoError(t, l.tick(func(Event) {
+		repeated = told(t, (&Losses{Ring: kernel, Shares: kernel, File: l.File}).start)
+	}))
+	require.Equal(t, byEndpoint{}, repeated)
+}
