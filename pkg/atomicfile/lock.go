@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -49,7 +50,7 @@ func LockDir(path, what, setting string) (*Lock, error) {
 }
 
 func lock(file *os.File, what, flag string) (*Lock, error) {
-	err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	err := Acquire(func() error { return unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
 	if err == nil {
 		return &Lock{file}, nil
 	}
@@ -58,6 +59,17 @@ func lock(file *os.File, what, flag string) (*Lock, error) {
 		return nil, fmt.Errorf("%s is in use by another agent (%s); stop it, or give this one another %s", what, holder(file), flag)
 	}
 	return nil, fmt.Errorf("locking the %s: %w", what, err)
+}
+
+// Acquire calls try, which takes a lock without blocking, and repeats the call for two seconds
+// while it fails with EWOULDBLOCK. A lock can outlive a killed process for a moment: a child
+// that the process has just forked shares the lock until it runs its own program.
+func Acquire(try func() error) error {
+	for deadline := time.Now().Add(2 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+		if err := try(); !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 // holder names the process that holds the lock of a file, with its command.
