@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/sysctl"
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -42,7 +43,7 @@ func (c Links) Repair(r *endpoint.Row, notes *upkeep.Result) error {
 		{host.MAC == r.NodeMAC, "had another MAC address", func() error { return link.SetMAC(r.IfIndex, r.NodeMAC) }},
 		{host.Mark.Endpoint == r.ID, "had lost its alias", func() error { return mark(host, r) }},
 		{host.NoARP, "had ARP switched on", func() error { return link.SetSilent(r.IfIndex) }},
-		{host.Up, "was down", func() error { return errors.Join(c.Configure(r), link.SetUp(r.IfIndex)) }},
+		{host.Up, "was down", func() error { return c.raise(r) }},
 	} {
 		if part.right {
 			continue
@@ -62,4 +63,13 @@ func (c Links) Repair(r *endpoint.Row, notes *upkeep.Result) error {
 		}
 	}
 	return err
+}
+
+// raise sets a link up again. Its programs may have been removed together with the change that
+// set it down, after the caller has verified them.
+func (c Links) raise(r *endpoint.Row) error {
+	if a, err := attach.Query(r.IfIndex); err != nil || a.From == 0 || a.To == 0 {
+		return errors.Join(errors.New("it is kept down, because its programs are missing"), err)
+	}
+	return errors.Join(c.Configure(r), link.SetUp(r.IfIndex))
 }
