@@ -65,12 +65,17 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	onUplink(p.n1, attach.RemoveUplink)
 	awaitWarning(t, p.n1, "the program on the uplink")
 	require.False(t, seenBy(p.n1))
-	sh(t, p.n1.Node(), "ip link set %s mtu 1400", lab.Uplink)
+	setMTU := func(mtu int) { // on both nodes, because a veth silently drops a single segment that is too big
+		for _, n := range p.Boxes {
+			sh(t, n.Node(), "ip link set %s mtu %d", lab.Uplink, mtu)
+		}
+	}
+	setMTU(1400)
 	require.False(t, seenBy(p.n1))
 	for _, b := range p.b.Addresses {
 		require.Contains(t, sh(t, p.a.Netns, "ip route get %s", b), "mtu 1400", "the stack answers a segment that is too big")
 	}
-	sh(t, p.n1.Node(), "ip link set %s mtu 1500", lab.Uplink)
+	setMTU(1500)
 
 	restart(t, p.n2, "--host-routing=stack")
 	p.n2.Eventually("the program is gone", func() bool { return !attached(p.n2) })

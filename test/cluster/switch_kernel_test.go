@@ -144,8 +144,12 @@ func TestFeaturesAreSwitchedUnderTraffic(t *testing.T) {
 
 // connect opens a connection from a namespace. All its calls must end within the wait.
 func connect(from lab.Netns, network string, to netip.AddrPort, wait time.Duration) (c net.Conn, err error) {
+	d := net.Dialer{Timeout: wait}
+	if network == "tcp" {
+		d.LocalAddr = &net.TCPAddr{} // a port of its own, so that a connection to a Service cannot collide with a direct one
+	}
 	err = from.Do(func() (err error) {
-		c, err = net.DialTimeout(network, to.String(), wait)
+		c, err = d.Dial(network, to.String())
 		return err
 	})
 	if err != nil {

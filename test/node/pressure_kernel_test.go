@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -189,12 +190,26 @@ func TestAFullTableOfConnectionsForgetsIdleOnesAndOpensNothing(t *testing.T) {
 		return len(tap.all(t, answers)) > before
 	}
 	const idle, busy, never = 1, 2, 3
-	ask(idle)
+	// The kernel can forget an entry only after its CPU has made more, so one CPU makes the idle one and the flood.
+	var all, one unix.CPUSet
+	require.NoError(t, unix.SchedGetaffinity(0, &all)) // testutils.Kernel has locked the thread
+	for cpu := 0; one.Count() == 0; cpu++ {
+		if all.IsSet(cpu) {
+			one.Set(cpu)
+		}
+	}
+	require.NoError(t, unix.SchedSetaffinity(0, &one))
+	defer unix.SchedSetaffinity(0, &all)
+	socket := func(port int) (c *net.UDPConn) {
+		require.NoError(t, client.Netns.Do(func() (err error) { c, err = net.ListenUDP("udp4", &net.UDPAddr{Port: port}); return err }))
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+	_, err := socket(idle).WriteToUDPAddrPort(nil, at(server, 53))
+	require.NoError(t, err)
 	ask(busy)
 	require.True(t, answered(idle))
-	var flood *net.UDPConn
-	require.NoError(t, client.Netns.Do(func() (err error) { flood, err = net.ListenUDP("udp4", nil); return err }))
-	defer flood.Close()
+	flood := socket(0)
 	for i := range uint16(4 * room) {
 		for range 2 { // the kernel would sacrifice connections of one packet, and keep the idle one
 			_, err := flood.WriteToUDPAddrPort(nil, at(server, 1000+i))
