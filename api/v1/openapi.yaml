@@ -602,6 +602,7 @@ components:
         policyDir: {type: string, description: Watched folder of YAML.}
         cniConfDir: {type: string}
         mtu: {type: integer, minimum: 68, maximum: 65535, description: "MTU of the pods' interfaces, in bytes."}
+        routeMtu: {type: integer, minimum: 68, maximum: 65535, description: "MTU of the pods' default routes, in bytes; absent without a tunnel."}
         ipv4: {type: boolean}
         ipv6: {type: boolean}
         policyMode: {type: string, enum: [default, always, never], x-enum-varnames: [ModeDefault, ModeAlways, ModeNever]}
@@ -953,8 +954,8 @@ components:
       required: [prefix, state]
       properties:
         prefix: {type: string}
-        state: {type: string, description: "One of local, direct, routed, unreachable, overlapping, refused and off; later versions may add others."}
-        via: {type: string, description: Address of the next hop.}
+        state: {type: string, description: "One of local, direct, tunnel, routed, unreachable, overlapping, refused and off; later versions may add others."}
+        via: {type: string, description: "Address of the next hop, or of the other end of the tunnel."}
         problem: {type: string, description: "The reason for unreachable, overlapping and refused."}
     IPEntry:
       type: object

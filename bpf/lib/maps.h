@@ -72,6 +72,15 @@ struct {
 	__type(value, struct node_hop);
 } weir_nodes SEC(".maps");
 
+/* Only bpf_overlay.c uses it. */
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, 32768);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct ipcache_key);
+	__type(value, struct tunnel_peer);
+} weir_tunnels SEC(".maps");
+
 struct ct4_map {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 65536);

@@ -100,6 +100,14 @@ struct node_hop {
 	__u8 pad[2];
 };
 
+/* weir_tunnels: LPM_TRIE, by struct ipcache_key. The node that has a pod prefix or an address. */
+struct tunnel_peer {
+	__be32 ip4; /* 0: it has none */
+	__be32 ip6[4];
+	__be32 local[4]; /* the outer source of packets to it; IPv4 in the first word */
+	__u32 family;    /* of their outer header */
+};
+
 /* weir_ct4, weir_ct6: LRU_HASH. Both directions of a flow share one entry: the
  * smaller address (then port) is side 0, compared as on the wire. An ICMP echo
  * has its identifier as the requester's port and 0 as the responder's; other

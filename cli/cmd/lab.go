@@ -63,7 +63,7 @@ func (a *app) lab() *cobra.Command {
 			return nil
 		}}
 	up.Flags().IntVar(&o.nodes, "nodes", 1, "number of nodes, each with its own agent")
-	up.Flags().StringVar(&o.routing, "routing", "native", "how packets travel between several nodes; only native is supported")
+	up.Flags().StringVar(&o.routing, "routing", "native", "how packets travel between several nodes: native or vxlan")
 	up.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	up.Flags().StringVar(&o.binDir, "bin-dir", "", "where weir-agent and weir-cni are (default: beside this binary)")
 	up.Flags().StringVar(&o.bpffs, "bpffs", "/sys/fs/bpf", "a mounted bpffs")

@@ -19,8 +19,8 @@ func (o *labOptions) nodeSpecs() ([]lab.NodeSpec, error) {
 	switch {
 	case o.nodes < 1 || o.nodes > lab.MaxNodes:
 		return nil, usageError{fmt.Sprintf("--nodes %d is outside 1 to %d", o.nodes, lab.MaxNodes)}
-	case o.routing != "native":
-		return nil, usageError{fmt.Sprintf("--routing %q is not supported; give native", o.routing)}
+	case o.routing != "native" && o.routing != "vxlan":
+		return nil, usageError{fmt.Sprintf("--routing %q is not supported; give native or vxlan", o.routing)}
 	case o.nodes == 1:
 		return nil, nil
 	}

@@ -6,9 +6,9 @@ import (
 
 func (a *app) node() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "list the nodes, and how this node reaches their pods", Args: exactArgs(0),
-		Long: "Prints a line for each pod prefix of each Node object. STATE is local (this node), direct (by a route of Weir), routed (by\n" +
-			"another route, perhaps the default route), off (routing or the address family is off on this node), or one of unreachable,\n" +
-			"overlapping and refused, which PROBLEM explains.",
+		Long: "Prints a line for each pod prefix of each Node object. STATE is local (this node), direct (by a route of Weir), tunnel (by\n" +
+			"VXLAN), routed (by another route, perhaps the default route), off (routing or the address family is off on this node), or one of\n" +
+			"unreachable, overlapping and refused, which PROBLEM explains.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			nodes, err := a.agent().Nodes(c.Context())
 			if err != nil {

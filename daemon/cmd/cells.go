@@ -53,13 +53,13 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
 		}.Module(),
 		sourcecell.Config{
-			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.Native},
+			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode},
 			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot, Kubernetes: c.kubernetes.client, PodPrefixes: c.kubernetes.prefixes,
 		}.Module(),
 		c.node(boot).Module(),
 		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
-		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.Native}.Module(),
-		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6}.Module(),
+		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.MultiNode}.Module(),
+		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6, Tunnel: c.cluster.Tunnel.On}.Module(),
 		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,

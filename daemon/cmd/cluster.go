@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -13,10 +14,13 @@ import (
 
 // clusterFlags declares the settings for traffic that leaves the node or goes to a Service.
 func (c *Config) clusterFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects) or off (a single node)")
+	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects), vxlan (through a tunnel between the nodes; needs nft) or off (a single node)")
+	fs.Uint16Var(&c.cluster.Tunnel.Port, "tunnel-port", 8472, "with --routing=vxlan, the UDP port of the tunnel, the same on all nodes")
+	fs.StringVar(&c.TunnelUnderlay, "tunnel-underlay", "ipv4", "with --routing=vxlan, the outer family between nodes that both have addresses of both: ipv4 or ipv6")
+	fs.IntVar((*int)(&c.cluster.Tunnel.Table), "tunnel-route-table", 87, "with --routing=vxlan, the routing table for packets from pods to the addresses of other nodes")
 	fs.BoolVar(&c.cluster.DirectRoutes, "auto-direct-node-routes", true, "with --routing=native, keep routes to the pods of the nodes that share a link with this one; false: the network or a routing daemon has the routes")
-	fs.BoolVar(&c.cluster.StrictSources, "strict-sources", true, "with --routing=native, drop packets from the pod prefix of a node on the same link unless they come from that node's MAC (needs nft); set it to false if they pass a router")
-	fs.StringVar(&c.HostRouting, "host-routing", "bpf", "with direct routes and strict sources, the way of TCP between pods of two nodes: bpf (around netfilter, routing rules and IPsec policies, which is faster) or stack (through them)")
+	fs.BoolVar(&c.cluster.StrictSources, "strict-sources", true, "with --routing=native, drop packets from the pod prefix of a node on the same link unless they come from that node's MAC (needs nft); set it to false if they pass a router; with vxlan, drop them unless they come through the tunnel")
+	fs.StringVar(&c.HostRouting, "host-routing", "bpf", "with strict sources and direct routes or a tunnel, the way of TCP between pods of two nodes: bpf (around netfilter, routing rules and IPsec policies, which is faster) or stack (through them)")
 	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address; needs nft) or off")
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
@@ -28,10 +32,13 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 // validateCluster completes c.cluster and c.services. The pools must have been parsed.
 func (c *Config) validateCluster() (err error) {
 	s := &c.cluster
-	s.Native, s.Masquerade, s.Table, s.MTU = c.Routing == "native", c.Masquerade == "nftables", route.Table(c.RouteTable), c.MTU
+	s.MultiNode, s.Masquerade, s.Table, s.MTU = c.Routing == "native" || c.Routing == "vxlan", c.Masquerade == "nftables", route.Table(c.RouteTable), c.MTU
 	// An unquoted off in the configuration file is read as false.
-	if !s.Native && c.Routing != "off" && c.Routing != "false" {
-		return fmt.Errorf("routing: %q is not supported; give native or off", c.Routing)
+	if !s.MultiNode && c.Routing != "off" && c.Routing != "false" {
+		return fmt.Errorf("routing: %q is not supported; give native, vxlan or off", c.Routing)
+	}
+	if err := c.validateTunnel(); err != nil {
+		return err
 	}
 	if !s.Masquerade && c.Masquerade != "off" && c.Masquerade != "false" {
 		return fmt.Errorf("masquerade: %q is not known; give nftables or off", c.Masquerade)
@@ -49,6 +56,21 @@ func (c *Config) validateCluster() (err error) {
 	}
 	c.services, err = parsePrefixes("service-cidrs", c.ServiceCIDRs)
 	return err
+}
+
+func (c *Config) validateTunnel() error {
+	t := &c.cluster.Tunnel
+	t.On, t.IPv6 = c.Routing == "vxlan", c.TunnelUnderlay == "ipv6"
+	switch {
+	case !t.On:
+	case !t.IPv6 && c.TunnelUnderlay != "ipv4":
+		return fmt.Errorf("tunnel-underlay: %q is not known; give ipv4 or ipv6", c.TunnelUnderlay)
+	case t.Port == 0:
+		return errors.New("tunnel-port: 0 is no port; give one such as 8472")
+	case t.Table < 1 || t.Table > 252 || t.Table == c.cluster.Table:
+		return fmt.Errorf("tunnel-route-table: %d cannot be used; give a table from 1 to 252 that differs from route-table", t.Table)
+	}
+	return nil
 }
 
 func parsePrefixes(setting string, texts []string) ([]netip.Prefix, error) {

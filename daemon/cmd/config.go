@@ -76,6 +76,7 @@ type Config struct {
 	LogLevel, LogFormat string
 	Routing, Masquerade string
 	HostRouting         string
+	TunnelUnderlay      string
 	ServiceCIDRs        []string
 	SocketLB            bool
 	CgroupRoot          string
@@ -125,7 +126,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.IPv4Gateway, "ipv4-gateway", "", "address of the node in the IPv4 pool (default: the first one)")
 	fs.StringVar(&c.IPv6Pool, "ipv6-pool", "", "IPv6 prefix of this node's pods; empty: no IPv6")
 	fs.StringVar(&c.IPv6Gateway, "ipv6-gateway", "", "address of the node in the IPv6 pool (default: the first one)")
-	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing=native the least MTU of the node's uplinks, otherwise 1500)")
+	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing the least MTU of the node's uplinks, otherwise 1500); a tunnel subtracts its headers from the pods' default routes")
 	c.clusterFlags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	fs.StringVar(&c.DenyResponse, "deny-response", "none", "the answer to a pod whose packet this node denies: none, or reject (a TCP reset, for UDP \"port unreachable\"); weir config set changes it at run time")

@@ -20,7 +20,7 @@ func (c *Config) preflight() preflight.Node {
 	n := preflight.Node{
 		BPFRoot: c.BPFRoot, RunDir: c.RunDir, StateDir: c.StateDir, DataDir: c.DataDir, Socket: c.SocketPath, Services: c.services, MTU: c.MTU,
 		Listen:     map[string]netip.AddrPort{"prometheus-serve-addr": c.metrics, "flow-metrics-addr": c.flowsAt, "hubble-listen-address": c.Observer.addr, "health-addr": c.kubernetes.healthAt},
-		Nftables:   c.cluster.Masquerade || c.cluster.Native && c.cluster.StrictSources,
+		Nftables:   c.cluster.Masquerade || c.cluster.Tunnel.On || c.cluster.MultiNode && c.cluster.StrictSources,
 		Kubernetes: c.kubernetes.on(), AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
 		OtherCNI: func() (string, error) {
 			if c.CNIExclusive {
@@ -34,7 +34,7 @@ func (c *Config) preflight() preflight.Node {
 			n.Pools = append(n.Pools, p)
 		}
 	}
-	if !c.cluster.Native {
+	if !c.cluster.MultiNode {
 		n.MTU = cmp.Or(c.MTU, 1500)
 	}
 	if c.SocketLB {

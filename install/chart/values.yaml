@@ -14,6 +14,9 @@ apiServer:
   host: "" # empty: the cluster IP of default/kubernetes
   port: 6443
 
+# native: the network carries the addresses of pods. vxlan: a tunnel between the nodes, on UDP port 8472.
+routing: native
+
 # Packets from pods to the outside of the cluster get the node's address.
 masquerade: true
 

@@ -18,6 +18,7 @@ import (
 // required.
 type Agent struct {
 	MTU      func() int // of new pods, in bytes
+	RouteMTU func() int // of their default routes; 0: none
 	State    func() State
 	Settings Settings
 	Pools    func() []ipam.PoolStatus
@@ -100,7 +101,7 @@ func (a Agent) Config(context.Context) gen.Config {
 	return gen.Config{
 		BpffsRoot: s.BPF, ClusterName: s.ClusterName, CniConfDir: s.CNIConfDir, ConfigFile: s.ConfigFile,
 		DefaultPool: s.Pool, Gateway: gen.Addressing{Ipv4: addrText(s.Gateway4), Ipv6: addrText(s.Gateway6)}, Ipv4: s.IPv4, Ipv6: s.IPv6,
-		Mtu: a.MTU(), NodeName: s.NodeName, PolicyDir: s.SourceDir, PolicyMode: gen.ConfigPolicyMode(s.Mode.String()), Pools: poolModels(a.Pools()),
+		Mtu: a.MTU(), RouteMtu: a.RouteMTU(), NodeName: s.NodeName, PolicyDir: s.SourceDir, PolicyMode: gen.ConfigPolicyMode(s.Mode.String()), Pools: poolModels(a.Pools()),
 		RunDir: s.RunDir, Socket: s.Socket, StateDir: s.StateDir,
 	}
 }

@@ -19,14 +19,15 @@ const ConflistName = "10-weir.conflist"
 
 // Conflist is what the CNI plugin must know before it can ask the agent.
 type Conflist struct {
-	Dir     string        // the runtime's folder of network configurations, usually /etc/cni/net.d
-	Socket  string        // of the API
-	RunDir  string        // holds the delete queue
-	LogFile string        // of the plugin; empty: standard error only
-	Pool    string        // address pool; empty: the agent's default
-	MTU     int           // bytes; 0: the agent's
-	Wait    time.Duration // for an agent that is starting; 0: the plugin's default
-	Portmap bool          // chain the plugin portmap, which serves hostPorts
+	Dir      string        // the runtime's folder of network configurations, usually /etc/cni/net.d
+	Socket   string        // of the API
+	RunDir   string        // holds the delete queue
+	LogFile  string        // of the plugin; empty: standard error only
+	Pool     string        // address pool; empty: the agent's default
+	MTU      int           // bytes; 0: the agent's
+	RouteMTU int           // of the default routes; 0: that of the link
+	Wait     time.Duration // for an agent that is starting; 0: the plugin's default
+	Portmap  bool          // chain the plugin portmap, which serves hostPorts
 }
 
 // Path is the file's path.
@@ -42,6 +43,7 @@ func (c Conflist) Write() (was string, err error) {
 		LogFile      string          `json:"logFile,omitempty"`
 		Pool         string          `json:"pool,omitempty"`
 		MTU          int             `json:"mtu,omitempty"`
+		RouteMTU     int             `json:"routeMtu,omitempty"`
 		Wait         int             `json:"agentWaitSeconds,omitempty"`
 		Capabilities map[string]bool `json:"capabilities"`
 	}
@@ -53,7 +55,7 @@ func (c Conflist) Write() (was string, err error) {
 		Name        string   `json:"name"`
 		Plugins     []plugin `json:"plugins"`
 	}{"1.0.0", []string{"0.3.1", "0.4.0", "1.0.0"}, "weir", []plugin{{
-		Type: "weir-cni", Socket: c.Socket, RunDir: c.RunDir, LogFile: c.LogFile, Pool: c.Pool, MTU: c.MTU, Wait: int(c.Wait / time.Second),
+		Type: "weir-cni", Socket: c.Socket, RunDir: c.RunDir, LogFile: c.LogFile, Pool: c.Pool, MTU: c.MTU, RouteMTU: c.RouteMTU, Wait: int(c.Wait / time.Second),
 		Capabilities: map[string]bool{"bandwidth": true, "ips": true, "mac": true},
 	}}}
 	if c.Portmap {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
@@ -61,7 +62,7 @@ func (c *Cluster) bypassStep() upkeep.Step {
 // Otherwise a connection would leave around the stack, and its answers would pass through it.
 func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result) error {
 	was, now := c.bypassed, &bypassed{uplinks: map[int]bool{}}
-	if c.cfg.Native && c.cfg.Bypass && c.cfg.StrictSources && b.Ready() {
+	if c.cfg.MultiNode && c.cfg.Bypass && c.cfg.StrictSources && b.Ready() {
 		now.hops = c.hops()
 	}
 	for _, h := range now.hops {
@@ -91,7 +92,7 @@ func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result)
 	if changed > 0 && was != nil && maps.Equal(was.hops, now.hops) {
 		r.Note(upkeep.Route, "the map %s was changed", nodemap.Name)
 	}
-	if was == nil && (changed > 0 || c.cfg.Native) || was != nil && !maps.Equal(was.uplinks, now.uplinks) {
+	if was == nil && (changed > 0 || c.cfg.MultiNode) || was != nil && !maps.Equal(was.uplinks, now.uplinks) {
 		if err := removeUplinks(was, now.uplinks); err != nil {
 			return err
 		}
@@ -100,12 +101,15 @@ func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result)
 	return nil
 }
 
-// hops returns the neighbours that Weir routes to, once their MAC is known.
+// hops returns the neighbours that Weir routes to, once their MAC is known. The tunnel counts as one.
 func (c *Cluster) hops() map[netip.Prefix]nodemap.Hop {
 	out := map[netip.Prefix]nodemap.Hop{}
 	for _, p := range paths(c.nodes) {
 		if n, ok := p.neighbour(); ok && p.State == Direct && !c.macs[n].IsZero() {
 			out[p.Prefix] = nodemap.Hop{IfIndex: n.IfIndex, Via: n.Addr, MAC: c.macs[n]}
+		} else if p.State == Tunnelled && c.tunnel != nil {
+			h := c.tunnelHop(p.Prefix)
+			out[p.Prefix] = nodemap.Hop{IfIndex: h.IfIndex, Via: h.Via, MAC: tunnel.NeighbourMAC()}
 		}
 	}
 	return out

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/types"
@@ -28,10 +29,11 @@ type Settings struct {
 	Table route.Table
 	MTU   int // of pods, in bytes; 0: that of the uplinks
 
-	Native        bool // packets between nodes are routed as they are; false: pod prefixes get no paths
-	DirectRoutes  bool // with Native: add routes to the nodes that share a link with this one
-	StrictSources bool // with Native: check that their pods' packets come from their MAC
-	Bypass        bool // with all three: TCP between their pods and local ones does not pass the node's stack
+	MultiNode     bool // false: pod prefixes get no paths
+	DirectRoutes  bool // without a tunnel: add routes to the nodes that share a link with this one
+	StrictSources bool // check that their pods' packets come from their MAC, or through the tunnel
+	Bypass        bool // with strict sources: TCP between their pods and local ones does not pass the node's stack
+	Tunnel        TunnelSettings
 
 	Masquerade    bool
 	Persistent    bool           // see ruleset.Rules
@@ -44,16 +46,18 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Cluster is this node's view of all nodes. Nodes, MTU and StartBypass may be called from any goroutine.
+// Cluster is this node's view of all nodes. Nodes, MTU, RouteMTU and StartBypass may be called from any goroutine.
 type Cluster struct {
 	cfg      Settings
 	tables   *tables.Tables
 	book     addressBook
 	complete func() bool
+	overlay  Overlay
 
-	shown  atomic.Pointer[[]Node]
-	mtu    atomic.Int64           // of the uplinks; 0: not known
-	bypass atomic.Pointer[Bypass] // nil: not started yet
+	shown    atomic.Pointer[[]Node]
+	mtu      atomic.Int64           // of the uplinks; 0: not known
+	overhead atomic.Int64           // of the tunnel, in bytes
+	bypass   atomic.Pointer[Bypass] // nil: not started yet
 
 	// Used by Plan and the steps, which run one at a time.
 	planned  bool
@@ -66,6 +70,11 @@ type Cluster struct {
 	macs     map[device.Neighbour]types.MAC // the last known ones; zero: it has never answered
 	table    *writtenTable                  // nil: not written yet
 	bypassed *bypassed                      // likewise
+
+	tunnel     *openTunnel                // nil: there is none
+	routedBy   int                        // the index of its device when the routes were written
+	tunnelErr  error                      // of the last check
+	nodeRoutes map[netip.Prefix]route.Hop // like routes, in the table of the tunnel
 }
 
 // New returns a Cluster that changes nothing yet. complete returns false while the rows may
@@ -82,9 +91,17 @@ func (c *Cluster) Nodes() []Node { return *c.shown.Load() }
 // MTU returns the MTU for new pods in bytes.
 func (c *Cluster) MTU() int { return cmp.Or(c.cfg.MTU, int(c.mtu.Load()), DefaultMTU) }
 
+// RouteMTU returns the MTU for the default routes of new pods in bytes; 0: they need none.
+func (c *Cluster) RouteMTU() int {
+	if !c.cfg.Tunnel.On {
+		return 0
+	}
+	return c.cfg.usable(c.MTU() - int(c.overhead.Load()))
+}
+
 // Steps returns the steps that carry the plan out. They must run in this order.
 func (c *Cluster) Steps() []upkeep.Step {
-	return []upkeep.Step{c.routeStep(), c.neighbourStep(), c.tableStep(), c.bypassStep()}
+	return []upkeep.Step{c.routeStep(), c.tunnelStep(), c.neighbourStep(), c.tableStep(), c.bypassStep()}
 }
 
 // Watch calls changed once the sources are in sync, and after every change of a node, until
@@ -102,6 +119,11 @@ func (c *Cluster) Watch(ctx context.Context, changed func()) {
 	}
 }
 
+func (c *Cluster) synced() bool {
+	synced, _ := c.tables.Synced(c.tables.DB.ReadTxn())
+	return synced
+}
+
 // outdated reports whether the nodes have changed since the plan was made.
 func (c *Cluster) outdated() bool {
 	return !c.planned || c.partial && c.complete() || c.revision != c.tables.Nodes.Revision(c.tables.DB.ReadTxn())
@@ -111,7 +133,7 @@ func (c *Cluster) outdated() bool {
 // before the sources are in sync, and fails if the kernel cannot be read. Call it once before
 // the ipcache starts; later the steps call it.
 func (c *Cluster) Plan() error {
-	partial := c.cfg.Native && !c.complete() // before the tables, which get found objects first
+	partial := c.cfg.MultiNode && !c.complete() // before the tables, which get found objects first
 	txn := c.tables.DB.ReadTxn()
 	if synced, _ := c.tables.Synced(txn); !synced {
 		return nil
@@ -124,12 +146,14 @@ func (c *Cluster) Plan() error {
 	if partial {
 		rows = append(rows, k.lostNodes(rows)...)
 	}
+	k.local = k.ends(ownAddresses(rows))
 	nodes := c.cfg.plan(rows, k)
 	mtu, err := device.LeastMTU(k.uplinks(nodes, ownAddresses(rows)))
 	if err != nil {
 		return err
 	}
 	c.mtu.Store(int64(c.cfg.usable(mtu)))
+	c.overhead.Store(int64(c.cfg.Tunnel.overhead(nodes, k.local)))
 	c.planned, c.partial, c.revision, c.nodes, c.kernel = true, partial, c.tables.Nodes.Revision(txn), nodes, k
 	c.tellUnknown()
 	return nil
@@ -137,14 +161,18 @@ func (c *Cluster) Plan() error {
 
 // look reads the kernel. Without routing, only the routes of an earlier agent matter.
 func (c *Cluster) look() (k surroundings, err error) {
-	if c.cfg.Native || c.routes == nil {
+	if c.cfg.MultiNode || c.routes == nil {
 		k.ours, k.others, err = c.cfg.Table.Direct()
 	}
-	if err != nil || !c.cfg.Native {
+	if err != nil || !c.cfg.MultiNode {
 		return k, err
 	}
 	if k.addresses, err = device.Addresses(); err == nil {
 		k.defaults, err = route.Defaults()
+	}
+	k.addresses = slices.DeleteFunc(k.addresses, func(a device.Address) bool { return a.Device.Name == tunnel.Name })
+	if err == nil && c.cfg.Tunnel.On {
+		k.peers, err = c.overlay.Peers.Dump()
 	}
 	return k, err
 }
@@ -154,7 +182,7 @@ func (s Settings) usable(mtu int) int {
 	if mtu == 0 {
 		return 0
 	}
-	if slices.ContainsFunc(s.Pools, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+	if s.hasPool(true) {
 		mtu = max(mtu, 1280)
 	}
 	return min(max(mtu, 576), 65535)

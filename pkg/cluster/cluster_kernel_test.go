@@ -20,7 +20,7 @@ func TestNoRouteIsPrunedBeforeTheSourcesAreInSync(t *testing.T) {
 	defer exec.Command("ip", "link", "del", "eth0").Run()
 	rows, err := tables.New(statedb.New())
 	require.NoError(t, err)
-	c := New(Settings{Native: true, DirectRoutes: true, Table: route.MainTable}, rows, nil, func() bool { return true })
+	c := New(Settings{MultiNode: true, DirectRoutes: true, Table: route.MainTable}, rows, nil, func() bool { return true })
 	check := func() int {
 		for _, s := range c.Steps() {
 			_, err := s.Ensure(t.Context())

@@ -4,12 +4,12 @@
 //
 // From the Node objects and the node's own networks it plans a Path for every pod prefix.
 // The routes, the MTU of new pods, the ipcache entries for unknown pods, the nftables
-// table and the bypass of the node's stack all follow from that plan.
+// table, the tunnel and the bypass of the node's stack all follow from that plan.
 //
 // # Neighbours
 //
 // Reads the table of nodes, whichever source fills it. pkg/upkeep runs its Steps, which use
-// datapath/attach, device, route and ruleset, and maps/nodemap.
+// datapath/attach, device, route, ruleset and tunnel, and maps/nodemap.
 // The API shows Nodes. The addresses of single nodes and
 // pods get their identities from pkg/node.
 //
@@ -23,14 +23,16 @@
 //   - A prefix is refused if it would take over this node's pool, one of its networks or
 //     routers, or, unless it has its route already, the address of another node.
 //   - A route of another program is never changed.
+//   - The tunnel's map is filled and its programs are attached before its device comes up.
+//     While the tunnel cannot be set up, no route is changed.
 //   - An uplink has its program before weir_nodes names it, and loses it afterwards.
 //   - Packets from the prefix of a node on the same link are dropped until the node's MAC is
 //     known. A node that stops answering keeps its route and its last MAC.
 //
 // # After a restart
 //
-// Routes, table and bypass stay while no agent runs. The next agent compares them with its plan, and
-// removes them if their settings are off.
+// Routes, table, tunnel and bypass stay while no agent runs. The next agent compares them with its plan,
+// and removes them if their settings are off.
 //
 // # Try it
 //

@@ -104,7 +104,7 @@ func (s Settings) wrongPrefixes(nodes []Node) (out []health.Warning) {
 		}
 	}
 	for _, pool := range s.Pools {
-		if s.Native && len(nodes) > 0 && !slices.ContainsFunc(all, func(p *Path) bool { return p.State == Local && covers(p.Prefix, pool) }) {
+		if s.MultiNode && len(nodes) > 0 && !slices.ContainsFunc(all, func(p *Path) bool { return p.State == Local && covers(p.Prefix, pool) }) {
 			out = append(out, health.Warning{Code: codePrefix, Subject: pool.String(), Breaks: health.BreaksPods,
 				Text: fmt.Sprintf("other nodes do not know this node's pool %s", pool), Next: "add the pool to spec.podCIDRs of the Node object with the name in --node-name"})
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -18,6 +19,7 @@ type State string
 const (
 	Local       State = "local"       // the prefix belongs to this node
 	Direct      State = "direct"      // by a route of Weir
+	Tunnelled   State = "tunnel"      // through the tunnel
 	Routed      State = "routed"      // by a route of somebody else, which may be the default route
 	Unreachable State = "unreachable" // there is no route, or the node does not answer
 	Overlapping State = "overlapping" // another node's prefix has some of the addresses
@@ -35,13 +37,16 @@ type Node struct {
 type Path struct {
 	Prefix  netip.Prefix
 	State   State
-	Via     netip.Addr // the next hop; invalid: none
+	Via     netip.Addr // the next hop, or the other end of the tunnel; invalid: none
 	Problem string     // the reason for Unreachable, Overlapping and Refused
 
 	node   string
 	hop    route.Hop     // the node on a link of this one; zero: they share no link
 	device device.Device // of hop
+	peer   nodemap.Peer  // zero: packets do not take the tunnel
 }
+
+func (p *Path) tunnelled() bool { return p.peer.Local.IsValid() }
 
 // ofPods reports whether the addresses of the prefix count as pods of another node.
 func (p *Path) ofPods() bool { return p.State != Local && p.State != Refused && p.State != Off }
@@ -56,6 +61,17 @@ type surroundings struct {
 	addresses    []device.Address
 	defaults     []route.Default
 	ours, others map[netip.Prefix]route.Hop
+	peers        map[netip.Prefix]nodemap.Peer // behind the tunnel
+	local        []netip.Addr                  // this node's ends of the tunnel, at most one for each family
+}
+
+// ends returns the first of the node's own addresses in each family, if a device has it.
+func (k surroundings) ends(own []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc([]netip.Addr{firstOf(own, false), firstOf(own, true)}, func(a netip.Addr) bool { return !k.has(a) })
+}
+
+func (k surroundings) has(addr netip.Addr) bool {
+	return slices.ContainsFunc(k.addresses, func(a device.Address) bool { return a.Addr == addr })
 }
 
 // paths returns the paths of all nodes.
@@ -78,8 +94,7 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 		for j, prefix := range row.PodCIDRs {
 			p := &nodes[i].Paths[j]
 			*p = Path{Prefix: prefix, node: row.Name}
-			hop, dev := k.hopTo(row, prefix, own)
-			hasRoute := hop.Via.IsValid() && (k.ours[prefix].Via == hop.Via || k.others[prefix].Via == hop.Via)
+			way, hasRoute := s.wayTo(row, *p, own, k)
 			rivals := rows
 			if hasRoute { // a wrong address of another node must not end the route and the source check
 				rivals = nil
@@ -87,7 +102,7 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 			if p.State, p.Problem = s.admit(row, prefix, rivals, k); !p.ofPods() {
 				continue
 			}
-			if p.hop, p.device = hop, dev; hasRoute {
+			if *p = way; hasRoute {
 				routed = append(routed, p)
 			} else {
 				fresh = append(fresh, p)
@@ -102,7 +117,9 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 		}
 		taken = append(taken, p)
 		switch other, exists := k.others[p.Prefix]; {
-		case !s.DirectRoutes || !p.hop.Via.IsValid():
+		case s.Tunnel.On && exists:
+			p.State, p.Via, p.peer, p.Problem = Unreachable, netip.Addr{}, nodemap.Peer{}, "another program has a route to the prefix"
+		case s.Tunnel.On || !s.DirectRoutes || !p.hop.Via.IsValid():
 		case !exists:
 			p.State, p.Via = Direct, p.hop.Via
 		case other.Via != p.hop.Via:
@@ -112,14 +129,39 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 	return nodes
 }
 
+// wayTo returns the path as it is if nothing speaks against it, and whether the kernel has it already.
+func (s Settings) wayTo(row *workload.Node, p Path, own []netip.Addr, k surroundings) (_ Path, hasRoute bool) {
+	if !s.Tunnel.On {
+		p.State = Routed
+		p.hop, p.device = k.hopTo(row, p.Prefix.Addr().Is4(), own)
+		return p, p.hop.Via.IsValid() && (k.ours[p.Prefix].Via == p.hop.Via || k.others[p.Prefix].Via == p.hop.Via)
+	}
+	if p.peer, p.Problem = s.Tunnel.peerOf(row.Addresses, k.local); !p.tunnelled() {
+		p.State = Unreachable
+		return p, false
+	}
+	p.State, p.Via = Tunnelled, p.peer.Remote()
+	p.hop, p.device = k.hopTo(&workload.Node{Addresses: []netip.Addr{p.Via}}, p.Via.Is4(), own)
+	return p, k.peers[p.Prefix].Remote() == p.Via
+}
+
 // lostNodes returns a node for each of Weir's routes whose prefix no row has. So a node whose
 // object cannot be read keeps its route and its source check, and its pods do not count as world.
+// This node keeps its end of the tunnel likewise.
 func (k surroundings) lostNodes(rows []*workload.Node) (out []*workload.Node) {
+	var local []netip.Addr
 	for _, p := range slices.SortedFunc(maps.Keys(k.ours), netip.Prefix.Compare) {
-		if !slices.ContainsFunc(rows, func(n *workload.Node) bool { return slices.Contains(n.PodCIDRs, p) }) {
-			via := k.ours[p].Via
-			out = append(out, &workload.Node{Name: "lost-" + via.String(), Addresses: []netip.Addr{via}, PodCIDRs: []netip.Prefix{p}})
+		addresses := []netip.Addr{k.ours[p].Via}
+		if peer, ok := k.peers[p]; ok && peer.Remote().IsValid() {
+			addresses = slices.DeleteFunc([]netip.Addr{peer.IPv4, peer.IPv6}, func(a netip.Addr) bool { return !a.IsValid() })
+			local = append(local, peer.Local, k.ours[p].Source)
 		}
+		if !slices.ContainsFunc(rows, func(n *workload.Node) bool { return slices.Contains(n.PodCIDRs, p) }) {
+			out = append(out, &workload.Node{Name: "lost-" + addresses[0].String(), Addresses: addresses, PodCIDRs: []netip.Prefix{p}})
+		}
+	}
+	if local = k.ends(slices.DeleteFunc(local, func(a netip.Addr) bool { return !a.IsValid() })); len(local) > 0 && ownAddresses(rows) == nil {
+		out = append(out, &workload.Node{Name: "lost-" + local[0].String(), Addresses: local, Local: true})
 	}
 	return out
 }
@@ -130,7 +172,7 @@ func (s Settings) admit(node *workload.Node, p netip.Prefix, all []*workload.Nod
 	switch {
 	case node.Local:
 		return Local, ""
-	case !s.Native || pool < 0:
+	case !s.MultiNode || pool < 0:
 		return Off, ""
 	case s.Pools[pool].Overlaps(p):
 		return Refused, fmt.Sprintf("it overlaps with this node's pool %s", s.Pools[pool])
@@ -161,12 +203,12 @@ func (k surroundings) conflict(p netip.Prefix) string {
 	return ""
 }
 
-// hopTo finds the node's first address of the prefix's family that is on a link of this
+// hopTo finds the node's first address of a family that is on a link of this
 // node. The source is one of own if possible, because other nodes know only these as
 // remote-node.
-func (k surroundings) hopTo(node *workload.Node, p netip.Prefix, own []netip.Addr) (h route.Hop, d device.Device) {
+func (k surroundings) hopTo(node *workload.Node, v4 bool, own []netip.Addr) (h route.Hop, d device.Device) {
 	for _, via := range node.Addresses {
-		if via.Is4() != p.Addr().Is4() || slices.ContainsFunc(k.addresses, func(a device.Address) bool { return a.Addr == via }) {
+		if via.Is4() != v4 || k.has(via) {
 			continue
 		}
 		for _, a := range k.addresses {

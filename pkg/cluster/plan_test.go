@@ -18,7 +18,7 @@ func row(name, addr, prefix string) *workload.Node {
 func TestThePathOfAPrefix(t *testing.T) {
 	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
 	eth0 := device.Device{Name: "eth0", Index: 2, Ethernet: true}
-	s := Settings{Native: true, DirectRoutes: true, Pools: []netip.Prefix{prefix("10.0.1.0/24")}}
+	s := Settings{MultiNode: true, DirectRoutes: true, Pools: []netip.Prefix{prefix("10.0.1.0/24")}}
 	k := surroundings{
 		addresses: []device.Address{{Device: eth0, Addr: addr("192.0.2.99"), Network: prefix("192.0.2.0/24")}, {Device: eth0, Addr: addr("192.0.2.1"), Network: prefix("192.0.2.0/24")}},
 		defaults:  []route.Default{{Link: "eth1", Via: addr("172.31.1.1")}},
@@ -60,7 +60,7 @@ func TestThePathOfAPrefix(t *testing.T) {
 
 func TestAWrongNodeCannotTakeTheRouteOfAnother(t *testing.T) {
 	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
-	s := Settings{Native: true, DirectRoutes: true, StrictSources: true, Pools: []netip.Prefix{prefix("10.0.1.0/24")}}
+	s := Settings{MultiNode: true, DirectRoutes: true, StrictSources: true, Pools: []netip.Prefix{prefix("10.0.1.0/24")}}
 	victim := row("b", "192.0.2.2", "10.0.2.0/24")
 	k := surroundings{
 		addresses: []device.Address{{Device: device.Device{Name: "eth0", Index: 2, Ethernet: true}, Addr: addr("192.0.2.1"), Network: prefix("192.0.2.0/24")}},

@@ -11,12 +11,13 @@ import (
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
-// routeStep renews the plan and maintains the direct routes.
+// routeStep renews the plan and maintains the routes, with the tunnel that they need.
 func (c *Cluster) routeStep() upkeep.Step {
-	return upkeep.Step{Name: "Routes to other nodes", Topic: upkeep.TopicNetwork, Due: c.outdated, Ensure: c.ensureRoutes,
+	return upkeep.Step{Name: "Routes to other nodes", Topic: upkeep.TopicNetwork, Ensure: c.ensureRoutes,
+		Due: func() bool { return c.outdated() || c.tunnelErr != nil || c.routedBy != c.tunnel.device() },
 		Undo: func(context.Context) error {
 			ours, _, err := c.cfg.Table.Direct()
-			return errors.Join(err, c.prune(ours, nil))
+			return errors.Join(err, prune(c.cfg.Table, ours, nil))
 		},
 		List: func(context.Context) (out []string, err error) {
 			ours, _, err := c.cfg.Table.Direct()
@@ -30,35 +31,61 @@ func (c *Cluster) routeStep() upkeep.Step {
 
 // ensureRoutes writes new routes before it removes old ones. A route that the kernel refuses
 // makes only its own prefix unreachable.
-func (c *Cluster) ensureRoutes(context.Context) (r upkeep.Result, err error) {
+func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error) {
+	if c.routes == nil && !c.cfg.Tunnel.On && c.synced() {
+		if err := c.removeTunnel(); err != nil { // of an earlier agent
+			return r, err
+		}
+	}
 	if err := c.Plan(); err != nil || !c.planned {
 		return r, err
 	}
+	if c.cfg.Tunnel.On {
+		c.ensureTunnel(ctx, &r)
+	}
 	now := map[netip.Prefix]route.Hop{}
 	for _, p := range paths(c.nodes) {
-		if p.State != Direct {
+		hop := p.hop
+		switch {
+		case p.State == Tunnelled && c.tunnel == nil:
+			p.State, p.Problem = Unreachable, "the tunnel is down"
+			continue
+		case p.State == Tunnelled:
+			hop = c.tunnelHop(p.Prefix)
+		case p.State != Direct:
 			continue
 		}
-		if c.kernel.ours[p.Prefix] != p.hop {
-			if err := c.cfg.Table.SetDirect(p.Prefix, p.hop); err != nil {
-				p.State, p.Problem = Unreachable, err.Error()
-				continue
-			}
-			if c.routes[p.Prefix] == p.hop {
-				r.Note(upkeep.Route, "a route to the pods of another node was removed or changed: %s", p.Prefix)
-			}
+		if err := setRoute(c.cfg.Table, p.Prefix, hop, c.kernel.ours, c.routes, &r); err != nil {
+			p.State, p.Problem = Unreachable, err.Error()
+			continue
 		}
-		now[p.Prefix] = p.hop
+		now[p.Prefix] = hop
 	}
-	if err := c.prune(c.kernel.ours, now); err != nil {
+	if c.tunnelErr == nil { // a tunnel of an earlier agent may still work
+		err = prune(c.cfg.Table, c.kernel.ours, now)
+	}
+	if c.tunnelErr == nil && c.cfg.Tunnel.On {
+		err = errors.Join(err, c.ensureNodeRoutes(&r))
+	}
+	if err != nil {
 		return r, err
 	}
-	c.routes = now
+	c.routes, c.routedBy = now, c.tunnel.device()
 	for _, p := range paths(c.nodes) {
-		if p.State != Routed {
-			continue
+		p.checkRoute()
+	}
+	return r, nil
+}
+
+// checkRoute looks for the route of another program that the path needs.
+func (p *Path) checkRoute() {
+	var ok bool
+	switch p.State {
+	case Tunnelled:
+		if _, ok = route.NextHop(p.Via); !ok {
+			p.State, p.Problem = Unreachable, fmt.Sprintf("there is no route to %s", p.Via)
 		}
-		var ok bool
+	case Routed:
 		if p.Via, ok = route.NextHop(p.Prefix.Addr()); !ok {
 			p.State, p.Problem = Unreachable, "there is no route to the prefix"
 			if !p.hop.Via.IsValid() {
@@ -66,15 +93,26 @@ func (c *Cluster) ensureRoutes(context.Context) (r upkeep.Result, err error) {
 			}
 		}
 	}
-	return r, nil
+}
+
+// setRoute writes a route unless the kernel has it. written has the routes of the last check.
+func setRoute(t route.Table, p netip.Prefix, h route.Hop, kernel, written map[netip.Prefix]route.Hop, r *upkeep.Result) error {
+	if kernel[p] == h {
+		return nil
+	}
+	err := t.SetDirect(p, h)
+	if err == nil && written[p] == h {
+		r.Note(upkeep.Route, "a route to the pods of another node was removed or changed: %s", p)
+	}
+	return err
 }
 
 // prune removes the routes to all prefixes that are not wanted.
-func (c *Cluster) prune(ours, wanted map[netip.Prefix]route.Hop) error {
+func prune(t route.Table, ours, wanted map[netip.Prefix]route.Hop) error {
 	var errs []error
 	for p, h := range ours {
 		if _, ok := wanted[p]; !ok {
-			errs = append(errs, c.cfg.Table.RemoveDirect(p, h))
+			errs = append(errs, t.RemoveDirect(p, h))
 		}
 	}
 	return errors.Join(errs...)

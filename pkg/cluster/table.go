@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
@@ -23,7 +24,7 @@ func (c *Cluster) tableStep() upkeep.Step {
 		Ensure: func(ctx context.Context) (upkeep.Result, error) {
 			r, err := c.ensureTable(ctx)
 			if err != nil {
-				err = fmt.Errorf("keep the nftables table %s: %w; install nftables, or start with --strict-sources=false and --masquerade=off", ruleset.Table, err)
+				err = fmt.Errorf("keep the nftables table %s: %w; install nftables, or start without a tunnel, with --strict-sources=false and --masquerade=off", ruleset.Table, err)
 			}
 			return r, err
 		},
@@ -80,7 +81,10 @@ func (c *Cluster) rules() ruleset.Rules {
 	if r.Masquerade {
 		r.Inside = c.inside()
 	}
-	if !c.cfg.Native || !c.cfg.StrictSources {
+	if c.cfg.Tunnel.On {
+		r.Tunnel = ruleset.Tunnel{Device: tunnel.Name, Port: c.cfg.Tunnel.Port, Mark: tunnel.Mark, Mask: tunnel.MarkMask, Nodes: c.nodeAddresses()}
+	}
+	if !c.cfg.MultiNode || !c.cfg.StrictSources {
 		return r
 	}
 	// The pools are guarded too. Otherwise this node would forward a forged packet to
@@ -91,8 +95,11 @@ func (c *Cluster) rules() ruleset.Rules {
 		}
 	}
 	for _, p := range paths(c.nodes) {
+		if c.cfg.Tunnel.On && p.ofPods() {
+			r.Guarded = append(r.Guarded, p.Prefix)
+		}
 		n, ok := p.neighbour()
-		if !ok {
+		if !ok || c.cfg.Tunnel.On {
 			continue
 		}
 		r.Guarded = append(r.Guarded, p.Prefix)
@@ -103,8 +110,18 @@ func (c *Cluster) rules() ruleset.Rules {
 	return r
 }
 
+// nodeAddresses returns the addresses that nodes accept as outer sources.
+func (c *Cluster) nodeAddresses() (out []netip.Addr) {
+	for _, n := range c.nodes {
+		out = append(out, n.Addresses...)
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return slices.Compact(out)
+}
+
 // inside returns the destinations that see the addresses of pods. A node without pod
-// prefixes is not among them: it runs no agent, so it has no route back.
+// prefixes is not among them: it runs no agent, so it has no route back. Nor are the addresses
+// that the tunnel does not reach.
 func (c *Cluster) inside() []netip.Prefix {
 	out := slices.Concat(c.cfg.Pools, c.cfg.NonMasquerade)
 	for _, p := range paths(c.nodes) {
@@ -114,7 +131,7 @@ func (c *Cluster) inside() []netip.Prefix {
 	}
 	for _, n := range c.nodes {
 		for _, a := range n.Addresses {
-			if len(n.Paths) > 0 {
+			if len(n.Paths) > 0 && (!c.cfg.Tunnel.On || n.Local || a == firstOf(n.Addresses, a.Is6())) {
 				out = append(out, netip.PrefixFrom(a, a.BitLen()))
 			}
 		}

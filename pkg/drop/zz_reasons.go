@@ -4,69 +4,75 @@ package drop
 
 // Why a packet was dropped.
 const (
-	InvalidSource    Reason = 132 // invalid-source
-	Policy           Reason = 133 // policy-default-deny
-	InvalidPacket    Reason = 134 // invalid-packet
-	UnknownL3        Reason = 139 // unknown-l3
-	MissedTailCall   Reason = 140 // missed-tail-call
-	CTCreate         Reason = 155 // conntrack-create-failed
-	InvalidExthdr    Reason = 156 // invalid-ipv6-extension
-	NoServiceBackend Reason = 158 // no-service-backend
-	ServiceCollision Reason = 232 // service-collision
-	ProxyDown        Reason = 233 // proxy-down
-	ProxyLate        Reason = 234 // proxy-late
-	ProxyLegLost     Reason = 235 // proxy-leg-lost
-	ProxyPortBusy    Reason = 236 // proxy-port-busy
-	NoConfig         Reason = 165 // no-endpoint-config
-	FragNotFound     Reason = 175 // fragment-without-first
-	ForbiddenICMP6   Reason = 176 // forbidden-icmpv6
-	PolicyDeny       Reason = 181 // policy-deny
-	VLAN             Reason = 182 // vlan
-	TTL              Reason = 196 // ttl-exceeded
-	ARP              Reason = 220 // arp-not-for-gateway
-	ND               Reason = 221 // nd-not-for-gateway
-	Multicast        Reason = 222 // multicast
-	ForbiddenICMP4   Reason = 223 // forbidden-icmpv4
-	ICMPUnrelated    Reason = 224 // icmp-error-unrelated
-	NotEndpoint      Reason = 225 // destination-not-endpoint
-	Self             Reason = 226 // own-address
-	PrefixClosed     Reason = 227 // prefix-closed
-	ForgedPod        Reason = 228 // pod-address-forged
-	PartialChecksum  Reason = 229 // partial-checksum
-	Bandwidth        Reason = 230 // bandwidth
-	IdentityUnknown  Reason = 231 // identity-unknown
+	InvalidSource     Reason = 132 // invalid-source
+	Policy            Reason = 133 // policy-default-deny
+	InvalidPacket     Reason = 134 // invalid-packet
+	UnknownL3         Reason = 139 // unknown-l3
+	MissedTailCall    Reason = 140 // missed-tail-call
+	CTCreate          Reason = 155 // conntrack-create-failed
+	InvalidExthdr     Reason = 156 // invalid-ipv6-extension
+	NoServiceBackend  Reason = 158 // no-service-backend
+	ServiceCollision  Reason = 232 // service-collision
+	ProxyDown         Reason = 233 // proxy-down
+	ProxyLate         Reason = 234 // proxy-late
+	ProxyLegLost      Reason = 235 // proxy-leg-lost
+	ProxyPortBusy     Reason = 236 // proxy-port-busy
+	TunnelDestination Reason = 160 // tunnel-destination
+	TunnelSource      Reason = 170 // tunnel-source
+	TunnelIdentity    Reason = 171 // tunnel-identity
+	NoConfig          Reason = 165 // no-endpoint-config
+	FragNotFound      Reason = 175 // fragment-without-first
+	ForbiddenICMP6    Reason = 176 // forbidden-icmpv6
+	PolicyDeny        Reason = 181 // policy-deny
+	VLAN              Reason = 182 // vlan
+	TTL               Reason = 196 // ttl-exceeded
+	ARP               Reason = 220 // arp-not-for-gateway
+	ND                Reason = 221 // nd-not-for-gateway
+	Multicast         Reason = 222 // multicast
+	ForbiddenICMP4    Reason = 223 // forbidden-icmpv4
+	ICMPUnrelated     Reason = 224 // icmp-error-unrelated
+	NotEndpoint       Reason = 225 // destination-not-endpoint
+	Self              Reason = 226 // own-address
+	PrefixClosed      Reason = 227 // prefix-closed
+	ForgedPod         Reason = 228 // pod-address-forged
+	PartialChecksum   Reason = 229 // partial-checksum
+	Bandwidth         Reason = 230 // bandwidth
+	IdentityUnknown   Reason = 231 // identity-unknown
 )
 
 var texts = map[Reason]text{
-	InvalidSource:    {"invalid-source", "The pod used a source address that is not its own, or a MAC address that no link can have. Compare the address in the pod with `weir endpoint get`."},
-	Policy:           {"policy-default-deny", "No rule allows the connection and a policy isolates the endpoint in this direction. Run `weir why SRC DST:PORT` to see which one."},
-	InvalidPacket:    {"invalid-packet", "The packet's headers are truncated or contradict each other. Capture it inside the pod with tcpdump."},
-	UnknownL3:        {"unknown-l3", "The frame is neither ARP nor of an IP family that is switched on. Check the family settings of the agent."},
-	MissedTailCall:   {"missed-tail-call", "A program that the packet needs is not loaded. Look at `weir status` and at the agent's log for a load error."},
-	CTCreate:         {"conntrack-create-failed", "The connection could not be recorded in the conntrack table. Raise conntrack-entries or look at `weir bpf ct`."},
-	InvalidExthdr:    {"invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod."},
-	NoServiceBackend: {"no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason."},
-	ServiceCollision: {"service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port."},
-	ProxyDown:        {"proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason."},
-	ProxyLate:        {"proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy."},
-	ProxyLegLost:     {"proxy-leg-lost", "The packet belongs to a proxied connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries."},
-	ProxyPortBusy:    {"proxy-port-busy", "The proxy chose a source port that the client already uses for the same server. Repeat the request."},
-	NoConfig:         {"no-endpoint-config", "The endpoint has no configuration entry yet. Run `weir endpoint get` and look at its state."},
-	FragNotFound:     {"fragment-without-first", "A later fragment of a packet arrived before the first one, or too long after it. The sender usually retransmits; lower the packet size below the MTU to avoid fragments."},
-	ForbiddenICMP6:   {"forbidden-icmpv6", "Router advertisements, redirects and similar ICMPv6 messages may not pass. A pod has no reason to send them; find the sender with tcpdump."},
-	PolicyDeny:       {"policy-deny", "A deny rule matches. Run `weir why SRC DST:PORT` to see which one."},
-	VLAN:             {"vlan", "The frame carries a VLAN tag. Remove the VLAN interface inside the pod."},
-	TTL:              {"ttl-exceeded", "The TTL or hop limit is used up. This is expected with traceroute; otherwise look for a routing loop."},
-	ARP:              {"arp-not-for-gateway", "The pod sent an ARP packet that is no request for the gateway 169.254.1.1. Only such requests are answered. Compare the pod's routes with those the CNI plugin made."},
-	ND:               {"nd-not-for-gateway", "The pod solicited or announced an address that is neither the gateway fe80::1 nor its own. Compare the pod's routes with those the CNI plugin made."},
-	Multicast:        {"multicast", "Multicast and broadcast do not pass between pods and node. Use unicast."},
-	ForbiddenICMP4:   {"forbidden-icmpv4", "ICMP redirect, source quench and router discovery messages may not pass. A pod has no reason to send them; find the sender with tcpdump."},
-	ICMPUnrelated:    {"icmp-error-unrelated", "An ICMP error quotes a packet that belongs to no open connection of the receiver. The error is forged, or the connection has ended."},
-	NotEndpoint:      {"destination-not-endpoint", "The node sent the pod a packet for an address that is not the pod's. Look for a stale route with `ip route get`."},
-	Self:             {"own-address", "The pod's packet to its own address left the pod. Look at the pod's local routing table."},
-	PrefixClosed:     {"prefix-closed", "There was no room in the ipcache map, or no identity number, for the prefix of the other end, so nothing may pass. Look at `weir status`; raise ipcache-entries."},
-	ForgedPod:        {"pod-address-forged", "The packet has the address of a pod of this node as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces."},
-	PartialChecksum:  {"partial-checksum", "The pod asked the node to write a checksum into a header that the policy checks. Only an attack or a broken packet generator does this; look at the processes in the pod."},
-	Bandwidth:        {"bandwidth", "The endpoint reached its bandwidth limit in this direction; only one such drop per second is reported. `weir endpoint get` shows the limit, which comes from the pod's annotation or from the CNI runtime."},
-	IdentityUnknown:  {"identity-unknown", "The other end is in the pod prefix of another node, but its pod is not known yet, so the policy cannot judge it. If this lasts, check spec.nodeName and status.podIPs of its Pod object."},
+	InvalidSource:     {"invalid-source", "The pod used a source address that is not its own, or a MAC address that no link can have. Compare the address in the pod with `weir endpoint get`."},
+	Policy:            {"policy-default-deny", "No rule allows the connection and a policy isolates the endpoint in this direction. Run `weir why SRC DST:PORT` to see which one."},
+	InvalidPacket:     {"invalid-packet", "The packet's headers are truncated or contradict each other. Capture it inside the pod with tcpdump."},
+	UnknownL3:         {"unknown-l3", "The frame is neither ARP nor of an IP family that is switched on. Check the family settings of the agent."},
+	MissedTailCall:    {"missed-tail-call", "A program that the packet needs is not loaded. Look at `weir status` and at the agent's log for a load error."},
+	CTCreate:          {"conntrack-create-failed", "The connection could not be recorded in the conntrack table. Raise conntrack-entries or look at `weir bpf ct`."},
+	InvalidExthdr:     {"invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod."},
+	NoServiceBackend:  {"no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason."},
+	ServiceCollision:  {"service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port."},
+	ProxyDown:         {"proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason."},
+	ProxyLate:         {"proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy."},
+	ProxyLegLost:      {"proxy-leg-lost", "The packet belongs to a proxied connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries."},
+	ProxyPortBusy:     {"proxy-port-busy", "The proxy chose a source port that the client already uses for the same server. Repeat the request."},
+	TunnelDestination: {"tunnel-destination", "A route leads into the tunnel, but no node has the destination. Compare `ip route` with `weir node list`."},
+	TunnelSource:      {"tunnel-source", "A packet from the tunnel was not sent by the node that has its inner source. It is forged, or that node's address is new here; see `weir node list`."},
+	TunnelIdentity:    {"tunnel-identity", "A packet from the tunnel has a VNI that its sender may not use. Look for another VXLAN network with the same UDP port."},
+	NoConfig:          {"no-endpoint-config", "The endpoint has no configuration entry yet. Run `weir endpoint get` and look at its state."},
+	FragNotFound:      {"fragment-without-first", "A later fragment of a packet arrived before the first one, or too long after it. The sender usually retransmits; lower the packet size below the MTU to avoid fragments."},
+	ForbiddenICMP6:    {"forbidden-icmpv6", "Router advertisements, redirects and similar ICMPv6 messages may not pass. A pod has no reason to send them; find the sender with tcpdump."},
+	PolicyDeny:        {"policy-deny", "A deny rule matches. Run `weir why SRC DST:PORT` to see which one."},
+	VLAN:              {"vlan", "The frame carries a VLAN tag. Remove the VLAN interface inside the pod."},
+	TTL:               {"ttl-exceeded", "The TTL or hop limit is used up. This is expected with traceroute; otherwise look for a routing loop."},
+	ARP:               {"arp-not-for-gateway", "The pod sent an ARP packet that is no request for the gateway 169.254.1.1. Only such requests are answered. Compare the pod's routes with those the CNI plugin made."},
+	ND:                {"nd-not-for-gateway", "The pod solicited or announced an address that is neither the gateway fe80::1 nor its own. Compare the pod's routes with those the CNI plugin made."},
+	Multicast:         {"multicast", "Multicast and broadcast do not pass between pods and node. Use unicast."},
+	ForbiddenICMP4:    {"forbidden-icmpv4", "ICMP redirect, source quench and router discovery messages may not pass. A pod has no reason to send them; find the sender with tcpdump."},
+	ICMPUnrelated:     {"icmp-error-unrelated", "An ICMP error quotes a packet that belongs to no open connection of the receiver. The error is forged, or the connection has ended."},
+	NotEndpoint:       {"destination-not-endpoint", "The node sent the pod a packet for an address that is not the pod's. Look for a stale route with `ip route get`."},
+	Self:              {"own-address", "The pod's packet to its own address left the pod. Look at the pod's local routing table."},
+	PrefixClosed:      {"prefix-closed", "There was no room in the ipcache map, or no identity number, for the prefix of the other end, so nothing may pass. Look at `weir status`; raise ipcache-entries."},
+	ForgedPod:         {"pod-address-forged", "The packet has the address of a pod of this node as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces."},
+	PartialChecksum:   {"partial-checksum", "The pod asked the node to write a checksum into a header that the policy checks. Only an attack or a broken packet generator does this; look at the processes in the pod."},
+	Bandwidth:         {"bandwidth", "The endpoint reached its bandwidth limit in this direction; only one such drop per second is reported. `weir endpoint get` shows the limit, which comes from the pod's annotation or from the CNI runtime."},
+	IdentityUnknown:   {"identity-unknown", "The other end is in the pod prefix of another node, but its pod is not known yet, so the policy cannot judge it. If this lasts, check spec.nodeName and status.podIPs of its Pod object."},
 }

@@ -7,7 +7,8 @@
 // how policy grows with identities, lines, endpoints and prefixes. It also measures how
 // much one more pod or policy costs on a node with 20,000 remote pods and 50,000 prefixes,
 // connections through a cluster IP against direct ones, and two readers of flows against none.
-// Pods on two nodes are compared with plain routing between two nodes.
+// Pods on two nodes are compared with plain routing between two nodes, and the tunnel with
+// programs that only encapsulate.
 // Plain flows on a node with L7 rules are compared with those on a node without, and a sweep of
 // the conntrack table with the bare batch calls for the same entries.
 // The result is one table of ratios, and the same as JSON in build/bench.json. -only

@@ -4,29 +4,34 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/link"
+
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/client"
 )
 
-const routed = "plain routing"
+const routed, encapsulated = "plain routing", "bare encapsulation"
 
 // measureNodes compares pods on two nodes with pods on two nodes without Weir. Masquerading
 // has rows of its own, because it makes the nodes' kernels track all connections.
 func measureNodes(ctx context.Context, o options, r *report) (err error) {
 	var end teardown
 	defer func() { err = errors.Join(err, end.run()) }()
-	plain, err := routedBed(ctx, filepath.Join(o.state, "routed"), &end)
+	plain, err := routedBed(ctx, filepath.Join(o.state, "routed"), "", &end)
 	if err != nil {
 		return fmt.Errorf("building the nodes of %s: %w", routed, err)
 	}
 	beds := []bed{plain}
 	for _, masquerade := range []string{"off", "nftables"} {
-		b, err := twoNodes(ctx, o, masquerade, &end)
+		b, err := twoNodes(ctx, o, masquerade, &end, "--routing=native", "--masquerade="+masquerade)
 		if err != nil {
 			return err
 		}
@@ -46,10 +51,28 @@ func measureNodes(ctx context.Context, o options, r *report) (err error) {
 	return nil
 }
 
-// twoNodes starts a lab with the client on one node and the server on the other. The bed is
-// named like the setting masquerade.
-func twoNodes(ctx context.Context, o options, masquerade string, end *teardown) (bed, error) {
-	dir := filepath.Join(o.state, "nodes-"+masquerade)
+// measureTunnel compares the tunnel with two programs that only encapsulate and deliver.
+func measureTunnel(ctx context.Context, o options, r *report) (err error) {
+	var end teardown
+	defer func() { err = errors.Join(err, end.run()) }()
+	bare, err := routedBed(ctx, filepath.Join(o.state, "encapsulated"), filepath.Join(o.dir, "redir.o"), &end)
+	if err != nil {
+		return fmt.Errorf("building the nodes of %s: %w", encapsulated, err)
+	}
+	ours, err := twoNodes(ctx, o, "vxlan", &end, "--routing=vxlan")
+	if err != nil {
+		return err
+	}
+	all, err := timeBeds(ctx, o, []bed{bare, ours}, roundTrips)
+	if err == nil {
+		r.add(line{What: "tunnel " + roundTrips.what, Unit: "x", Baseline: encapsulated, Aim: 1.05}.medianOf(ratios(all[roundTrips][ours.name], all[roundTrips][encapsulated])))
+	}
+	return err
+}
+
+// twoNodes starts a lab with the client on one node and the server on the other.
+func twoNodes(ctx context.Context, o options, name string, end *teardown, flags ...string) (bed, error) {
+	dir := filepath.Join(o.state, "nodes-"+name)
 	source := filepath.Join(dir, "source")
 	if err := errors.Join(os.MkdirAll(source, 0o755), os.WriteFile(filepath.Join(source, "pods.yaml"), []byte(benchPods), 0o644)); err != nil {
 		return bed{}, err
@@ -58,7 +81,7 @@ func twoNodes(ctx context.Context, o options, masquerade string, end *teardown) 
 		Dir: filepath.Join(dir, "lab"), SourceDir: source, BPFRoot: "/sys/fs/bpf/" + filepath.Base(o.state) + "-" + filepath.Base(dir),
 		Agent: filepath.Join(o.binaries, "weir-agent"), Plugin: filepath.Join(o.binaries, "weir-cni"),
 		Nodes: lab.NodeSpecs(2), Pods: []lab.Pod{{Namespace: "bench", Name: "client"}, {Namespace: "bench", Name: "server"}},
-		AgentFlags: []string{"--routing=native", "--masquerade=" + masquerade},
+		AgentFlags: flags,
 		Ready:      func(socket string) error { return client.WaitReady(ctx, socket, "bench") },
 	})
 	if err != nil {
@@ -71,11 +94,12 @@ func twoNodes(ctx context.Context, o options, masquerade string, end *teardown) 
 		}
 	}
 	pods := l.Record.Pods
-	return bed{masquerade, pods[0].Netns, pods[1].Netns, pods[1].Addresses[0], func() error { return nil }}, nil
+	return bed{name, pods[0].Netns, pods[1].Netns, pods[1].Addresses[0], func() error { return nil }}, nil
 }
 
-// routedBed builds the same links as a lab of two nodes, without any program or filter.
-func routedBed(ctx context.Context, dir string, end *teardown) (_ bed, err error) {
+// routedBed builds the same links as a lab of two nodes, without any filter. With an object, its
+// programs send the packets through a tunnel.
+func routedBed(ctx context.Context, dir, object string, end *teardown) (_ bed, err error) {
 	var fabric lab.Netns
 	var nodes, pods [2]lab.Netns
 	for i, ns := range []*lab.Netns{&fabric, &nodes[0], &nodes[1], &pods[0], &pods[1]} {
@@ -100,6 +124,45 @@ func routedBed(ctx context.Context, dir string, end *teardown) (_ bed, err error
 			sh(fabric, "ip link add n%d up master fabric type veth peer name eth0 netns %s", i, ns),
 			sh(ns, `sysctl -w net.ipv4.ip_forward=1; ip link set eth0 up; ip addr add 198.19.0.%d/24 dev eth0
 				ip route add %s dev pod; ip route add %s via 198.19.0.%d`, i+1, addrs[i], addrs[1-i], 2-i))
+		if object != "" && err == nil {
+			f := &floor{}
+			*end = append(*end, f.remove)
+			err = errors.Join(sh(ns, "ip link add tunnel up type vxlan external dstport 8472"), ns.Do(func() error { return f.tunnel(object, i) }))
+		}
 	}
-	return bed{routed, pods[0], pods[1], floorB, func() error { return nil }}, err
+	name := routed
+	if object != "" {
+		name = encapsulated
+	}
+	return bed{name, pods[0], pods[1], floorB, func() error { return nil }}, err
+}
+
+// tunnel attaches the programs of node i of a routedBed.
+func (f *floor) tunnel(object string, i int) error {
+	for program, devices := range map[string][2]string{"min_encap": {"pod", "tunnel"}, "min_decap": {"tunnel", "pod"}} {
+		from, err := net.InterfaceByName(devices[0])
+		to, other := net.InterfaceByName(devices[1])
+		if err != nil || other != nil {
+			return errors.Join(err, other)
+		}
+		spec, err := floorSpec(object, program, 1-i, to.Index)
+		if err != nil {
+			return err
+		}
+		maps.DeleteFunc(spec.Maps, func(name string, _ *ebpf.MapSpec) bool { return name[0] != '.' })
+		if err := spec.Variables["remote_node"].Set(uint32(198<<24 | 19<<16 | (2 - i))); err != nil {
+			return err
+		}
+		coll, err := ebpf.NewCollection(spec)
+		if err != nil {
+			return err
+		}
+		f.coll = append(f.coll, coll)
+		l, err := link.AttachTCX(link.TCXOptions{Interface: from.Index, Program: coll.Programs[program], Attach: ebpf.AttachTCXIngress})
+		if err != nil {
+			return err
+		}
+		f.links = append(f.links, l)
+	}
+	return nil
 }

@@ -3,7 +3,7 @@
 // # What
 //
 // Policy across nodes, routes that follow the Node objects, cuts and stopped agents, forged
-// sources and masquerading.
+// sources, masquerading and the tunnel.
 //
 // # Neighbours
 //
@@ -11,7 +11,8 @@
 //
 // # Rules
 //
-// With WEIR_SOAK=1 all sampled policy cases are played, otherwise a few.
+// With WEIR_SOAK=1 all sampled policy cases are played, otherwise a few. With
+// WEIR_TEST_ROUTING=vxlan every box.Cluster uses the tunnel; some tests here need native routing.
 //
 // # Try it
 //

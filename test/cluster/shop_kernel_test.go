@@ -90,24 +90,31 @@ func TestTheShopOnThreeNodes(t *testing.T) {
 	}
 }
 
-// The commands of docs/services.md give the same table on one node and on three.
+// The commands of docs/services.md give the same table on one node and on three. So does the
+// shop through the tunnel.
 func TestTheLabProbesServices(t *testing.T) {
 	env := testutils.Kernel(t, tools...)
-	text, err := os.ReadFile("../../examples/services/lab/expected.txt")
-	require.NoError(t, err)
-	want, err := lab.ReadTables(bytes.NewReader(text))
-	require.NoError(t, err)
-	for _, nodes := range []string{"1", "3"} {
+	const tunnel = " --nodes 3 --routing vxlan --agent-flag=--tunnel-underlay="
+	labs := []string{"services", "services --nodes 3", "services" + tunnel + "ipv6", "shop" + tunnel + "ipv4"}
+	if long() {
+		labs = append(labs, "services"+tunnel+"ipv4", "shop"+tunnel+"ipv6")
+	}
+	for _, line := range labs {
+		args := strings.Fields("../../examples/" + line)
+		text, err := os.ReadFile(args[0] + "/lab/expected.txt")
+		require.NoError(t, err)
+		want, err := lab.ReadTables(bytes.NewReader(text))
+		require.NoError(t, err)
 		dir, err := os.MkdirTemp("/run", "weir-services-")
 		require.NoError(t, err)
 		run := func(args ...string) string { return weir(t, append([]string{"lab", "--dir", dir}, args...)...) }
 		down := sync.OnceValue(func() string { return run("down") })
 		t.Cleanup(func() { down() })
-		run("up", "../../examples/services", "--nodes", nodes, "--bpffs", env.BPFRoot)
+		run(append([]string{"up", "--bpffs", env.BPFRoot}, args...)...)
 		var got []lab.Table
 		out := run("probe", "-o", "json")
 		require.NoError(t, json.Unmarshal([]byte(out), &got), out)
-		require.Empty(t, lab.Compare(want, got), "%s nodes", nodes)
+		require.Empty(t, lab.Compare(want, got), line)
 		require.Empty(t, down())
 	}
 }

@@ -475,6 +475,9 @@ type Config struct {
 	PolicyMode ConfigPolicyMode `json:"policyMode"`
 	Pools      []Pool           `json:"pools"`
 
+	// RouteMtu MTU of the pods' default routes, in bytes; absent without a tunnel.
+	RouteMtu int `json:"routeMtu,omitempty,omitzero"`
+
 	// RunDir Holds the socket and the delete queue.
 	RunDir   string `json:"runDir"`
 	Socket   string `json:"socket"`
@@ -1079,10 +1082,10 @@ type NodePath struct {
 	// Problem The reason for unreachable, overlapping and refused.
 	Problem string `json:"problem,omitempty,omitzero"`
 
-	// State One of local, direct, routed, unreachable, overlapping, refused and off; later versions may add others.
+	// State One of local, direct, tunnel, routed, unreachable, overlapping, refused and off; later versions may add others.
 	State string `json:"state"`
 
-	// Via Address of the next hop.
+	// Via Address of the next hop, or of the other end of the tunnel.
 	Via string `json:"via,omitempty,omitzero"`
 }
 

@@ -55,7 +55,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- $settings := dict
   "in-cluster" true
   "ipam" "kubernetes"
-  "routing" "native"
+  "routing" .Values.routing
   "health-addr" (printf "127.0.0.1:%v" .Values.agent.healthPort)
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs

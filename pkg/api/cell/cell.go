@@ -111,10 +111,10 @@ func (c Config) letIn(ctx context.Context, m kept) error {
 	}
 	dirs := func() []string { return []string{c.Conflist.Dir} }
 	return m.Keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Dirs: dirs, Codes: []string{codeShadowed}, Ensure: func(context.Context) (r upkeep.Result, err error) {
-		former := c.Conflist.MTU
-		c.Conflist.MTU = m.Cluster.MTU()
+		former := c.Conflist
+		c.Conflist.MTU, c.Conflist.RouteMTU = m.Cluster.MTU(), m.Cluster.RouteMTU()
 		was, err := c.Conflist.Write()
-		if was != "" && c.Conflist.MTU == former {
+		if was != "" && c.Conflist == former {
 			r.Note(upkeep.CNIConfig, "the CNI configuration %s was %s", c.Conflist.Path(), was)
 		}
 		if err == nil {

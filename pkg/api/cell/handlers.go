@@ -80,7 +80,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 	endpoints.Absent = pods.Absent
 	return handlers{
 		api.NewHandlers(api.Sources{
-			Status:     api.Agent{State: m.state, Settings: c.Settings, MTU: m.Cluster.MTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
+			Status:     api.Agent{State: m.state, Settings: c.Settings, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
 			Identities: api.Identities{Cache: m.Identities},
 			Policies:   &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses},
 			Editor:     editor{m.Source, m.Endpoints},

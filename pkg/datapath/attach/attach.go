@@ -45,10 +45,12 @@ type hook struct {
 	name   string
 	parent uint32          // of its filters
 	tcx    ebpf.AttachType // of its programs that TCX runs
+
+	overlay bool // only the programs of SetOverlay count; otherwise only the others
 }
 
-func ingress() hook { return hook{"ingress", netlink.HANDLE_MIN_INGRESS, ebpf.AttachTCXIngress} }
-func egress() hook  { return hook{"egress", netlink.HANDLE_MIN_EGRESS, ebpf.AttachTCXEgress} }
+func ingress() hook { return hook{"ingress", netlink.HANDLE_MIN_INGRESS, ebpf.AttachTCXIngress, false} }
+func egress() hook  { return hook{"egress", netlink.HANDLE_MIN_EGRESS, ebpf.AttachTCXEgress, false} }
 func hooks() []hook { return []hook{ingress(), egress()} }
 
 // Attach attaches the program from to the ingress hook of a link, and the other one to

@@ -121,7 +121,7 @@ func onTCX(ifindex int, h hook) (ours []ebpf.ProgramID, known bool, err error) {
 			return nil, true, err
 		}
 		p.Close()
-		if strings.HasPrefix(name, namePrefix) {
+		if strings.HasPrefix(name, namePrefix) && isOverlay(name) == h.overlay {
 			ours = append(ours, a.ID)
 		}
 	}

@@ -3,7 +3,6 @@ package attach
 import (
 	"fmt"
 
-	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 )
 
@@ -17,18 +16,23 @@ type Uplink interface {
 // reports whether Weir had another one there, or none. It uses only TCX and goes last, so the
 // programs of others run first. Their tc filters stay, but run afterwards.
 func SetUplink(ifindex int, p Uplink) (changed bool, err error) {
+	return setOnTCX(ifindex, ingress(), p, link.Tail())
+}
+
+// setOnTCX replaces Weir's program on a hook, or attaches p at the anchor if there is none.
+func setOnTCX(ifindex int, h hook, p Uplink, at link.Anchor) (changed bool, err error) {
 	defer lock(ifindex)()
-	ours, _, err := onTCX(ifindex, ingress())
+	ours, _, err := onTCX(ifindex, h)
 	switch {
 	case err != nil || len(ours) > 0 && uint32(ours[0]) == p.ID():
 		return false, err
 	case len(ours) > 0:
-		err = replaceOnTCX(ifindex, ingress(), ours[0], p.Handle())
+		err = replaceOnTCX(ifindex, h, ours[0], p.Handle())
 	default:
-		err = link.RawAttachProgram(link.RawAttachProgramOptions{Target: ifindex, Program: p.Handle(), Attach: ebpf.AttachTCXIngress, Anchor: link.Tail()})
+		err = link.RawAttachProgram(link.RawAttachProgramOptions{Target: ifindex, Program: p.Handle(), Attach: h.tcx, Anchor: at})
 	}
 	if err != nil {
-		return false, fmt.Errorf("attach %s to the ingress hook of link %d: %w", p.Name(), ifindex, err)
+		return false, fmt.Errorf("attach %s to the %s hook of link %d: %w", p.Name(), h.name, ifindex, err)
 	}
 	return true, nil
 }

@@ -34,6 +34,7 @@ type Config struct {
 	Clang      string // compiler for shapes that are not built in
 	Sizes      pinned.Sizes
 	IPv4, IPv6 bool // families that pods get
+	Tunnel     bool // the node has one
 }
 
 // Module holds the kernel's maps and the programs.
@@ -59,6 +60,9 @@ func (c Config) openMaps(lc cell.Lifecycle, log *slog.Logger) (*pinned.Maps, err
 		return nil, err
 	}
 	lc.Append(cell.Hook{OnStop: func(cell.HookContext) error { return maps.Close() }})
+	if c.Tunnel {
+		return maps, maps.OpenTunnels(c.Root)
+	}
 	return maps, nil
 }
 

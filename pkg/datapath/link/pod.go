@@ -33,6 +33,9 @@ type Pod struct {
 	Addrs []netip.Addr
 	MAC   types.MAC // checked by CheckPod unless zero
 	MTU   int       // bytes; checked by CheckPod unless 0
+	// RouteMTU is the MTU of the default routes; 0: that of the link. So a pod can receive larger
+	// packets than it sends.
+	RouteMTU int
 }
 
 // ConfigurePod gives the pod's end its addresses, sets it up and adds the
@@ -68,6 +71,7 @@ func configurePod(ctx context.Context, p Pod) error {
 		return fmt.Errorf("set %s up: %w", p.IfName, err)
 	}
 	for _, r := range defaultRoutes(l, p.Addrs) {
+		r.MTU = p.RouteMTU
 		if err := h.RouteAdd(&r); err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add the default route via %s: %w", r.Gw, err)
 		}

@@ -46,6 +46,7 @@ type Maps struct {
 	Bandwidth *bandwidthmap.Map
 	Services  *lbmap.Maps
 	Nodes     *nodemap.Map
+	Tunnels   *nodemap.Tunnels // nil until OpenTunnels
 
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
@@ -163,7 +164,18 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 	maps.Copy(all, m.CT6.Shown())
 	maps.Copy(all, m.Services.Named())
 	maps.Copy(all, m.L7().Named())
+	if m.Tunnels != nil {
+		all[nodemap.TunnelsName] = m.Tunnels.Map()
+	}
 	return all
+}
+
+// OpenTunnels opens or creates the map that only a node with a tunnel has. Call it before Named.
+func (m *Maps) OpenTunnels(root bpf.Root) (err error) {
+	if m.Tunnels, err = nodemap.OpenTunnels(root); err == nil {
+		m.closers = append(m.closers, m.Tunnels)
+	}
+	return err
 }
 
 // resized is a map that took the place of one of another size.

@@ -12,7 +12,7 @@ import (
 
 // Hop is the target of a direct route: another node on one of this node's links.
 type Hop struct {
-	Via     netip.Addr // the other node
+	Via     netip.Addr // the other node, or a link-local gateway
 	IfIndex int
 	Source  netip.Addr // of the packets that this node sends itself; invalid: the kernel chooses
 }
@@ -66,7 +66,11 @@ func NextHop(a netip.Addr) (router netip.Addr, ok bool) {
 }
 
 func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
-	return &netlink.Route{Dst: netOf(p), Gw: h.Via.AsSlice(), Src: h.Source.AsSlice(), LinkIndex: h.IfIndex, Table: int(t), Protocol: protocol}
+	r := &netlink.Route{Dst: netOf(p), Gw: h.Via.AsSlice(), Src: h.Source.AsSlice(), LinkIndex: h.IfIndex, Table: int(t), Protocol: protocol}
+	if h.Via.Is4() && h.Via.IsLinkLocalUnicast() {
+		r.SetFlag(netlink.FLAG_ONLINK)
+	}
+	return r
 }
 
 func hopOf(r netlink.Route) Hop {

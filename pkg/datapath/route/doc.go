@@ -17,7 +17,7 @@
 //
 // Everything happens in the network namespace of the calling thread. A route of another
 // program to the same address is never replaced or removed: Ensure fails and names its
-// protocol. A routing table other than main needs a rule, which the caller must make.
+// protocol. A routing table other than main needs a rule. SetRules makes those of the tunnel.
 //
 // # After a restart
 //

@@ -29,6 +29,7 @@ type Rules struct {
 	// pod's link or the node itself.
 	Guarded []netip.Prefix
 	Owners  []Owner // their prefixes must not overlap
+	Tunnel  Tunnel
 
 	Masquerade bool           // packets from Pools get the address of the device that they leave by
 	Persistent bool           // a pod gets the same address for every destination
@@ -42,6 +43,14 @@ type Owner struct {
 	MAC     types.MAC
 }
 
+// Tunnel is the node's VXLAN device, whose program checks the inner sources.
+type Tunnel struct {
+	Device     string // empty: there is none
+	Port       uint16
+	Mark, Mask uint32       // of its outer packets
+	Nodes      []netip.Addr // the outer sources that nodes trust
+}
+
 // family has nft's words for an address family.
 type family struct {
 	match, addrType string
@@ -52,12 +61,12 @@ var families = []family{{"ip", "ipv4_addr", 32}, {"ip6", "ipv6_addr", 128}}
 
 // Text returns the body of the table in nft's syntax; empty: no table is needed.
 func (r Rules) Text() string {
-	if len(r.Guarded) == 0 && !r.Masquerade {
-		return ""
-	}
 	var b strings.Builder
 	if len(r.Guarded) > 0 {
 		r.sources(&b)
+	}
+	if r.Tunnel.Device != "" {
+		r.Tunnel.port(&b)
 	}
 	if r.Masquerade {
 		r.masquerade(&b)
@@ -71,6 +80,9 @@ func (r Rules) Text() string {
 func (r Rules) sources(b *strings.Builder) {
 	prefixSets(b, "guarded", r.Guarded)
 	var accepts strings.Builder
+	if r.Tunnel.Device != "" {
+		fmt.Fprintf(&accepts, "iifname %q accept\n", r.Tunnel.Device)
+	}
 	for _, f := range families {
 		for _, p := range r.Pools {
 			if p.Addr().BitLen() == f.bits {
@@ -95,6 +107,23 @@ func (r Rules) sources(b *strings.Builder) {
 		fmt.Fprintf(b, "%[1]s saddr @guarded_%[1]s counter drop comment \"forged pod address\"\n", f.match)
 	}
 	b.WriteString("}\n")
+}
+
+// port keeps processes and masqueraded pods from writing an outer header that a node would trust.
+// It runs after all translations. Only a process with CAP_NET_ADMIN or CAP_NET_RAW can set a mark.
+func (t Tunnel) port(b *strings.Builder) {
+	var drops strings.Builder
+	for _, f := range families {
+		var elements []string
+		for _, a := range t.Nodes {
+			if a.BitLen() == f.bits {
+				elements = append(elements, a.String())
+			}
+		}
+		set(b, "nodes_"+f.match, "type "+f.addrType, elements)
+		fmt.Fprintf(&drops, "udp dport %d %s saddr @nodes_%[2]s counter drop comment \"forged tunnel packet\"\n", t.Port, f.match)
+	}
+	fmt.Fprintf(b, "chain tunnel { type filter hook postrouting priority 200\nmeta mark & %#x == %#x accept\n%s}\n", t.Mask, t.Mark, &drops)
 }
 
 // masquerade writes the translation. It runs after that of other programs (srcnat is 100),

@@ -1,14 +1,15 @@
 // Package nodemap holds the neighbours whose pods are reached without the node's stack
-// (weir_nodes).
+// (weir_nodes), and the nodes behind the tunnel (weir_tunnels).
 //
 // # What
 //
 // A longest-prefix-match trie from the pod prefix of another node to that node's link, address
-// and MAC, for both families.
+// and MAC, for both families. Tunnels leads from the pod prefixes and addresses of a node to
+// the outer addresses of its packets; only a node with a tunnel has that map.
 //
 // # Neighbours
 //
-// Written by pkg/cluster, read by bpf/lib/bypass.h.
+// Written by pkg/cluster, read by bpf/lib/bypass.h and bpf/bpf_overlay.c.
 //
 // # Rules
 //
@@ -17,7 +18,7 @@
 //
 // # After a restart
 //
-// The map is recognised by its pin path <root>/maps/weir_nodes. Its entries stay in force.
+// The maps are recognised by their pin paths below <root>/maps. Their entries stay in force.
 //
 // # Try it
 //

@@ -60,18 +60,24 @@ func (n *Map) Close() error { return n.m.Close() }
 // Replace makes hops the content of the map, and returns the number of entries that differed. A
 // prefix moves to another neighbour by one write.
 func (n *Map) Replace(hops map[netip.Prefix]Hop) (changed int, err error) {
-	missing := make(map[bpf.PrefixKey]value, len(hops))
-	for p, h := range hops {
+	return replace(n.m, Name, hops, func(h Hop) value {
+		v := value{IfIndex: uint32(h.IfIndex), MAC: h.MAC}
+		copy(v.Via[:], h.Via.AsSlice())
+		return v
+	})
+}
+
+func replace[E any, V comparable](m *ebpf.Map, name string, entries map[netip.Prefix]E, encode func(E) V) (changed int, err error) {
+	missing := make(map[bpf.PrefixKey]V, len(entries))
+	for p, e := range entries {
 		k, err := bpf.NewPrefixKey(p)
 		if err != nil {
 			return 0, err
 		}
-		v := value{IfIndex: uint32(h.IfIndex), MAC: h.MAC}
-		copy(v.Via[:], h.Via.AsSlice())
-		missing[k] = v
+		missing[k] = encode(e)
 	}
 	var surplus []bpf.PrefixKey
-	err = bpf.Each(n.m, func(k bpf.PrefixKey, v value) {
+	err = bpf.Each(m, func(k bpf.PrefixKey, v V) {
 		if want, ok := missing[k]; !ok {
 			surplus = append(surplus, k)
 		} else if v == want {
@@ -79,13 +85,13 @@ func (n *Map) Replace(hops map[netip.Prefix]Hop) (changed int, err error) {
 		}
 	})
 	if err == nil {
-		err = bpf.Delete(n.m, surplus)
+		err = bpf.Delete(m, surplus)
 		for k, v := range missing {
-			err = errors.Join(err, n.m.Put(k, v))
+			err = errors.Join(err, m.Put(k, v))
 		}
 	}
 	if err != nil {
-		return 0, fmt.Errorf("write %d pod prefixes into %s: %w", len(hops), Name, err)
+		return 0, fmt.Errorf("write %d prefixes into %s: %w", len(entries), name, err)
 	}
 	return len(surplus) + len(missing), nil
 }

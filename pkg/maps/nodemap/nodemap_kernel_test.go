@@ -14,8 +14,9 @@ import (
 
 func TestStructsAreThoseOfTheDataPlane(t *testing.T) {
 	testutils.Kernel(t)
-	testutils.SameStructs(t, map[string]any{"node_hop": value{}, "ipcache_key": bpf.PrefixKey{}})
+	testutils.SameStructs(t, map[string]any{"node_hop": value{}, "tunnel_peer": peer{}, "ipcache_key": bpf.PrefixKey{}})
 	testutils.SameMap(t, Spec())
+	testutils.SameMap(t, TunnelsSpec())
 }
 
 func TestReplaceWritesOnlyTheDifference(t *testing.T) {

@@ -11,6 +11,8 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/datapath/attach"
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
@@ -103,8 +105,13 @@ func startBypass(_ context.Context, m bypass) error {
 	return nil
 }
 
-func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *filesource.Source) *cluster.Cluster {
-	return cluster.New(c.Routing, rows, ips, source.Complete)
+func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *filesource.Source, maps *pinned.Maps, l *loader.Loader) *cluster.Cluster {
+	nodes := cluster.New(c.Routing, rows, ips, source.Complete)
+	nodes.UseOverlay(cluster.Overlay{Peers: maps.Tunnels, Programs: func(ctx context.Context) (from, to attach.Uplink, err error) {
+		programs, err := l.Shared(ctx, loader.Overlay)
+		return programs[loader.HookFromOverlay], programs[loader.HookToOverlay], err
+	}})
+	return nodes
 }
 
 func newPorts(rows *tables.Tables, ips *ipcache.IPCache, repo *repository.Repository) *node.Ports {
@@ -129,7 +136,7 @@ func (c Config) newKeeper(l *ipam.PodLeases, nodes *cluster.Cluster, warnings *h
 func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, ports *node.Ports, log *slog.Logger) (*node.Node, error) {
 	former := func(a netip.Addr) labels.LabelArray { return ids.Held(found.IdentityAt(a)) }
 	cfg := node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips}
-	if c.Routing.Native {
+	if c.Routing.MultiNode {
 		cfg.OnPods = ports.Changed
 	}
 	n, err := node.New(cfg)

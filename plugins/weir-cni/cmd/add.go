@@ -89,7 +89,7 @@ func (a *addition) undo(ctx context.Context) {
 // attach does the steps of an ADD. If an earlier ADD of this attachment left a working
 // endpoint, attach uses it again. undo removes only what this ADD made.
 func (a *addition) attach(ctx context.Context) ([]byte, error) {
-	mtu, err := a.mtu(ctx)
+	mtu, routeMTU, err := a.mtu(ctx)
 	if err != nil {
 		return nil, at(regeneration.StationCNIAdd, err)
 	}
@@ -99,9 +99,10 @@ func (a *addition) attach(ctx context.Context) ([]byte, error) {
 	}
 	if again {
 		a.log.Info("the attachment exists", "link", v.hostName)
+		v.routeMTU = routeMTU
 		return a.finish(ctx, v, addrs, "")
 	}
-	v = veth{hostName: a.hostName(), podName: a.args.IfName, podMAC: a.conf.mac, mtu: mtu, mark: a.mark()}
+	v = veth{hostName: a.hostName(), podName: a.args.IfName, podMAC: a.conf.mac, mtu: mtu, routeMTU: routeMTU, mark: a.mark()}
 	var lease gen.Lease
 	made := false
 	err = atOnce(func() error {
@@ -172,14 +173,15 @@ func atOnce(node, agent func() error) error {
 	return cmp.Or(err, <-done)
 }
 
-// mtu is the MTU in bytes. It comes from the network configuration, or from the agent
-// if a person wrote the configuration without it.
-func (a *addition) mtu(ctx context.Context) (int, error) {
+// mtu returns the MTUs of the link and of the default routes in bytes. They come from the
+// network configuration, or from the agent if
+// a person wrote the configuration without them.
+func (a *addition) mtu(ctx context.Context) (link, routes int, err error) {
 	if a.conf.MTU != 0 {
-		return a.conf.MTU, nil
+		return a.conf.MTU, a.conf.RouteMTU, nil
 	}
 	conf, err := a.agent.Config(ctx)
-	return conf.Mtu, err
+	return conf.Mtu, conf.RouteMtu, err
 }
 
 // earlier looks for the veth pair of an earlier ADD of this attachment. again means

@@ -34,6 +34,7 @@ type NetConf struct {
 	LogFile        string `json:"logFile"`        // empty: standard error
 	LogLevel       string `json:"logLevel"`       // debug, info, warn, error
 	MTU            int    `json:"mtu"`            // bytes; 0: the agent's setting
+	RouteMTU       int    `json:"routeMtu"`       // of the default routes, beside mtu; 0: that of the link
 	Pool           string `json:"pool"`           // empty: the agent's default
 	TimeoutSeconds int    `json:"timeoutSeconds"` // of a verb; 0: 60
 	// AgentWaitSeconds is how long ADD waits for an agent that is starting; 0: 30.
@@ -124,6 +125,9 @@ func parseConfig(stdin []byte) (*NetConf, error) {
 	}
 	if c.MTU != 0 && (c.MTU < 68 || c.MTU > 65535) {
 		return nil, badConfig("field mtu: %d is not within 68 to 65535", c.MTU)
+	}
+	if c.RouteMTU != 0 && (c.RouteMTU < 68 || c.RouteMTU > c.MTU) {
+		return nil, badConfig("field routeMtu: %d is not within 68 to the field mtu, %d", c.RouteMTU, c.MTU)
 	}
 	if c.TimeoutSeconds < 0 || c.TimeoutSeconds > 600 {
 		return nil, badConfig("field timeoutSeconds: %d is not within 1 to 600", c.TimeoutSeconds)

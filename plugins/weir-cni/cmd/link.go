@@ -64,6 +64,7 @@ type veth struct {
 	hostIndex, podIndex int
 	hostMAC, podMAC     types.MAC
 	mtu                 int // bytes
+	routeMTU            int // of the default routes; 0: that of the link
 	mark                link.Mark
 }
 
@@ -86,7 +87,7 @@ func (kernel) create(ctx context.Context, n *podNetns, v veth) (veth, error) {
 // configure gives the pod's end its addresses and routes, and brings it up. It has no
 // carrier until the agent brings the node's end up.
 func (kernel) configure(ctx context.Context, n *podNetns, v veth, addrs []netip.Addr) error {
-	return link.ConfigurePod(ctx, link.Pod{NetNS: n.fd(), IfName: v.podName, Addrs: addrs})
+	return link.ConfigurePod(ctx, link.Pod{NetNS: n.fd(), IfName: v.podName, Addrs: addrs, RouteMTU: v.routeMTU})
 }
 
 // leftover looks for the pair of an earlier ADD of the attachment. found means that

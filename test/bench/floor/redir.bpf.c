@@ -7,6 +7,7 @@
  */
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
+#include <linux/if_packet.h>
 #include <linux/in.h>
 #include <linux/ip.h>
 #include <linux/pkt_cls.h>
@@ -38,6 +39,24 @@ SEC("tcx/ingress") int min_peer(struct __sk_buff *skb)
 {
 	if (setmac(skb))
 		return TC_ACT_OK;
+	return bpf_redirect_peer(target_ifindex, 0);
+}
+/* Bare encapsulation, for two nodes: target_ifindex is the VXLAN device, then the pod's link. */
+volatile const __u32 remote_node = 1;
+
+SEC("tcx/ingress") int min_encap(struct __sk_buff *skb)
+{
+	struct bpf_tunnel_key key = {.tunnel_id = src_identity, .remote_ipv4 = remote_node, .tunnel_ttl = 64};
+	if (bpf_skb_set_tunnel_key(skb, &key, sizeof(key), BPF_F_ZERO_CSUM_TX))
+		return TC_ACT_SHOT;
+	return bpf_redirect(target_ifindex, 0);
+}
+SEC("tcx/ingress") int min_decap(struct __sk_buff *skb)
+{
+	struct bpf_tunnel_key key;
+	if (bpf_skb_get_tunnel_key(skb, &key, sizeof(key), 0) || setmac(skb))
+		return TC_ACT_SHOT;
+	bpf_skb_change_type(skb, PACKET_HOST);
 	return bpf_redirect_peer(target_ifindex, 0);
 }
 struct ep {

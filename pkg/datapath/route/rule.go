@@ -1,0 +1,46 @@
+package route
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+)
+
+// rulePriority is after the table local (0) and before main (32766).
+const rulePriority = 87
+
+// SetRules makes packets from the sources look into the table first, and removes Weir's other
+// rules. It reports whether a rule was missing.
+func (t Table) SetRules(sources []netip.Prefix) (added bool, err error) {
+	missing := slices.Clone(sources)
+	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		rules, failed := netlink.RuleList(family)
+		if failed != nil {
+			return false, fmt.Errorf("list the routing rules: %w", failed)
+		}
+		for _, r := range rules {
+			p, _ := prefixOf(r.Src)
+			if i := slices.Index(missing, p); r.Protocol == uint8(protocol) && r.Table == int(t) && i >= 0 {
+				missing = slices.Delete(missing, i, i+1)
+			} else if r.Protocol == uint8(protocol) {
+				err = errors.Join(err, netlink.RuleDel(Table(r.Table).rule(p)))
+			}
+		}
+	}
+	for _, p := range missing {
+		err = errors.Join(err, netlink.RuleAdd(t.rule(p)))
+	}
+	if err != nil {
+		return false, fmt.Errorf("set the routing rules for table %d: %w", t, err)
+	}
+	return len(missing) > 0, nil
+}
+
+func (t Table) rule(source netip.Prefix) *netlink.Rule {
+	r := netlink.NewRule()
+	r.Src, r.Table, r.Priority, r.Protocol = netOf(source), int(t), rulePriority, uint8(protocol)
+	return r
+}

@@ -1,0 +1,340 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/link"
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/maps/metricsmap"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+)
+
+// tunnelPair is a pair whose network carries no packet with a pod's address between the nodes.
+// Pod a admits only b and the nodes.
+type tunnelPair struct {
+	pair
+	nodes []lab.NodeSpec
+	outer int // the family of the outer header, as an index of addresses
+}
+
+func TestTunnel(t *testing.T) {
+	for outer, underlay := range []string{"ipv4", "ipv6"} {
+		t.Run(underlay, func(t *testing.T) {
+			env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool("ethtool"), testutils.Tool("nstat"), testutils.Tool("setpriv"))...)
+			p := tunnelPair{startPair(t, env, "--routing=vxlan", "--tunnel-underlay="+underlay, "--masquerade=nftables", "--service-cidrs="+serviceRanges), lab.NodeSpecs(2), outer}
+			p.n1.Write("policy.yaml", policyOf("a", "ingress: [{fromEndpoints: [{matchLabels: {pod: b}}]}, {fromEntities: [remote-node]}, {fromCIDR: [198.19.0.254/32, 'fd00:198:19::254/128']}]"))
+			p.InForce(1)
+			steps := []func(*testing.T){p.allEndsMeet, p.mtuT18, p.forgedPacketsAreDropped, p.checksumsAreRight}
+			if outer == 0 || long() {
+				steps = append(steps, p.restartsLoseNothing, p.damageIsRepaired, p.addressChangesT14, p.portIsTakenT17, p.routingIsSwitched)
+			}
+			for _, step := range steps {
+				step(t)
+			}
+		})
+	}
+}
+
+func (p tunnelPair) allEndsMeet(t *testing.T) {
+	sh(t, p.Node(), `nft 'table bridge cloud { chain c { type filter hook forward priority 0
+		ip saddr 10.77.0.0/16 drop; ip daddr 10.77.0.0/16 drop; ip6 saddr fd00:77::/32 drop; ip6 daddr fd00:77::/32 drop; %s udp dport 8472 drop; }; }'`,
+		[]string{"ether type ip6", "ether type ip"}[p.outer])
+	for _, n := range p.Boxes {
+		sh(t, n.Node(), "sysctl net.ipv4.conf.all.rp_filter=1; nft 'table inet w { chain f { type filter hook forward priority 0; ct state invalid drop; }; }'")
+	}
+	p.n2.Serve(p.n2.Node(), tcp80, udp53)
+	frontends := []netip.Addr{netip.MustParseAddr("10.96.0.1"), netip.MustParseAddr("fd00:96::1")}
+	p.n1.Write("service.yaml", fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: b, namespace: t}, spec: {clusterIPs: [%q, %q], selector: {pod: b}, ports: [{name: a, port: 80}, {name: b, port: 53, protocol: UDP}]}}", frontends[0], frontends[1]))
+	for i, a := range p.a.Addresses {
+		node := p.nodes[1].Uplink[i]
+		sh(t, p.n2.Node(), "nft 'table inet proxy { chain pre { type nat hook prerouting priority -100; %s daddr %s iifname eth0 th dport 30001 meta l4proto { tcp, udp } ct mark set 1 dnat %[1]s to %[3]s; }; chain post { type nat hook postrouting priority 100; ct mark 1 masquerade; }; }'",
+			[]string{"ip", "ip6"}[i], node, netip.AddrPortFrom(a, 80))
+		for _, port := range []lab.Port{tcp80, udp53} {
+			for _, to := range []netip.Addr{p.b.Addresses[i], node, frontends[i], outside.Addresses[i]} {
+				p.n1.Eventually(fmt.Sprint("a reaches ", to, port), func() bool { return p.n1.Try(p.a.Netns, a, to, port) == nil })
+			}
+			p.n1.Eventually("n2 reaches a", func() bool { return p.n1.Try(p.n2.Node(), netip.Addr{}, a, port) == nil })
+		}
+		p.n1.Eventually("a node port of n2 leads to a", func() bool {
+			return p.n1.Try(p.Record.Hosts[0].Netns, outside.Addresses[i], node, lab.Port{Proto: tcp80.Proto, Port: 30001}) == nil
+		})
+		sh(t, p.a.Netns, "ping -c1 -W10 -s5000 %s; ping -c1 -W10 -s5000 %s", p.b.Addresses[i], node)
+	}
+	require.Regexp(t, `n2 .* 10\.77\.2\.0/24 +tunnel +`+p.nodes[1].Uplink[p.outer].String(), weir(t, "--socket", p.n1.Socket(), "node", "list"))
+}
+
+// A pod sends no packet that the node must cut, and gets whole packets from the outside.
+func (p tunnelPair) mtuT18(t *testing.T) {
+	mtu := 1500 - tunnel.Overhead(p.outer == 1)
+	for i, header := range []int{28, 48} {
+		require.Contains(t, sh(t, p.a.Netns, "ip route get %s", p.b.Addresses[i]), fmt.Sprint("mtu ", mtu))
+		fragments := func() string { return sh(t, p.n1.Node(), "nstat -asz IpFragCreates Ip6FragCreates") }
+		before := fragments()
+		sh(t, p.a.Netns, "ping -c1 -W10 -Mdo -s%d %s", mtu-header, p.b.Addresses[i])
+		router := netip.MustParseAddr([]string{"198.19.0.254", "fd00:198:19::254"}[i])
+		server := udp(t, p.a.Netns, p.a.Addresses[i], 0)
+		send(t, udp(t, p.Node(), router, 0), server, string(make([]byte, 1500-header)))
+		receive(t, server)
+		require.Equal(t, before, fragments())
+	}
+}
+
+// encapsulated returns the payload of a VXLAN datagram that carries a datagram to the server.
+func encapsulated(t *testing.T, vni uint32, from netip.Addr, server *net.UDPConn) []byte {
+	to, neighbour := server.LocalAddr().(*net.UDPAddr), tunnel.NeighbourMAC()
+	frame := &layers.Ethernet{SrcMAC: neighbour[:], DstMAC: net.HardwareAddr{2, 0x57, 0x45, 0x49, 0x52, 2}, EthernetType: layers.EthernetTypeIPv4}
+	var ip gopacket.NetworkLayer = &layers.IPv4{Version: 4, TTL: 9, Protocol: layers.IPProtocolUDP, SrcIP: from.AsSlice(), DstIP: to.IP}
+	if from.Is6() {
+		frame.EthernetType, ip = layers.EthernetTypeIPv6, &layers.IPv6{Version: 6, HopLimit: 9, NextHeader: layers.IPProtocolUDP, SrcIP: from.AsSlice(), DstIP: to.IP}
+	}
+	datagram, out := &layers.UDP{SrcPort: 999, DstPort: layers.UDPPort(to.Port)}, gopacket.NewSerializeBuffer()
+	require.NoError(t, datagram.SetNetworkLayerForChecksum(ip))
+	require.NoError(t, gopacket.SerializeLayers(out, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true},
+		&layers.VXLAN{ValidIDFlag: true, VNI: vni}, frame, ip.(gopacket.SerializableLayer), datagram, gopacket.Payload("forged")))
+	return out.Bytes()
+}
+
+func (p tunnelPair) dropped(t *testing.T, reason drop.Reason) uint64 {
+	m, err := metricsmap.Open(bpf.Root{Path: p.n1.Record.BPFRoot})
+	require.NoError(t, err)
+	defer m.Close()
+	n, err := m.Packets(uint8(reason))
+	require.NoError(t, err)
+	return n
+}
+
+func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
+	const right = 6
+	target, n2 := netip.AddrPortFrom(p.nodes[0].Uplink[p.outer], 8472), p.nodes[1].Uplink[p.outer]
+	host := p.Record.Hosts[0].Netns
+	sh(t, host, "ip addr add %s dev lo %s", n2, []string{"", "nodad"}[p.outer])
+	defer sh(t, host, "ip addr del %s dev lo", netip.PrefixFrom(n2, n2.BitLen()))
+	for i, b := range p.b.Addresses {
+		server := udp(t, p.a.Netns, p.a.Addresses[i], 0)
+		forge := func(ns lab.Netns, outer, inner netip.Addr, vni uint32) {
+			_, err := udp(t, ns, outer, 0).WriteToUDPAddrPort(encapsulated(t, vni, inner, server), target)
+			require.NoError(t, err)
+		}
+		for what, f := range map[string]struct {
+			ns           lab.Netns
+			outer, inner netip.Addr
+			vni          uint32
+			reason       drop.Reason
+		}{
+			"the outer source alone":   {host, n2, outside.Addresses[i], right, drop.TunnelSource},
+			"a source of the receiver": {host, n2, p.nodes[0].Uplink[i], right, drop.TunnelSource},
+			"the inner source alone":   {host, outside.Addresses[p.outer], b, right, drop.TunnelSource},
+			"both with the host's VNI": {host, n2, b, 1, drop.TunnelIdentity},
+			"both with the VNI 0":      {host, n2, b, 0, drop.TunnelIdentity},
+			"a pod of the sender":      {p.b.Netns, p.b.Addresses[p.outer], p.nodes[1].Uplink[i], right, drop.TunnelSource},
+			"a pod of the receiver":    {p.a.Netns, p.a.Addresses[p.outer], b, right, drop.TunnelSource},
+		} {
+			before := p.dropped(t, f.reason)
+			forge(f.ns, f.outer, f.inner, f.vni)
+			p.n1.Eventually(what+" is counted", func() bool { return p.dropped(t, f.reason) > before })
+		}
+
+		// The node's own table stops a process without capabilities, and a pod that it masquerades.
+		cmd := exec.Command("setpriv", "--reuid=65534", "--inh-caps=-all", "bash", "-c", fmt.Sprintf("LC_ALL=C cat >/dev/udp/%s/8472", target.Addr()))
+		cmd.Stdin = bytes.NewReader(encapsulated(t, right, b, server))
+		var out []byte
+		require.Error(t, p.n2.Node().Do(func() (err error) { out, err = cmd.CombinedOutput(); return err }))
+		require.Contains(t, string(out), "not permitted")
+		_, err := udp(t, p.b.Netns, b, 0).WriteToUDPAddrPort([]byte{0}, netip.AddrPortFrom(outside.Addresses[i], 8472))
+		require.NoError(t, err)
+		requireSilence(t, server)
+
+		// As docs/cluster.md says, a forger of both sources is believed. So the frames are valid.
+		forge(host, n2, b, right)
+		receive(t, server)
+	}
+	require.Regexp(t, []string{"(?s)packets 3 .*packets 1 ", "(?s)packets 1 .*packets 3 "}[p.outer], sh(t, p.n2.Node(), "nft list chain inet weir tunnel"))
+}
+
+// In the second round the nodes complete the checksums and cut the segments; in the third, the pods do.
+func (p tunnelPair) checksumsAreRight(t *testing.T) {
+	size := int64(8 << 20)
+	if long() {
+		size = 1500 << 20
+	}
+	nodes, pods := []lab.Netns{p.n1.Node(), p.n2.Node()}, []lab.Netns{p.a.Netns, p.b.Netns}
+	for _, withoutOffloads := range [][]lab.Netns{nil, nodes, pods} {
+		for _, ns := range withoutOffloads {
+			sh(t, ns, "ethtool -K eth0 tx off rx off")
+		}
+		for _, b := range p.b.Addresses {
+			c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(b, 80), 10*time.Minute)
+			require.NoError(t, err)
+			go io.CopyN(c, zeros{}, size)
+			_, err = io.CopyN(io.Discard, c, size)
+			require.NoError(t, err)
+			c.Close()
+		}
+		t.Logf("%d MiB each way in each family; without offloads: %v", size>>20, withoutOffloads)
+	}
+	for _, ns := range append(nodes, pods...) {
+		counters := sh(t, ns, "nstat -asz")
+		require.Regexp(t, `TcpInCsumErrors +0 `, counters)
+		require.NotRegexp(t, `CsumErrors +[1-9]`, counters)
+	}
+}
+
+type zeros struct{}
+
+func (zeros) Read(b []byte) (int, error) { return len(b), nil }
+
+// No datagram is sent twice, so a lost one ends the test.
+func (p tunnelPair) restartsLoseNothing(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var traffic sync.WaitGroup
+	defer traffic.Wait()
+	defer cancel()
+	for i, a := range p.a.Addresses {
+		for from, to := range map[lab.Netns]netip.Addr{p.a.Netns: p.b.Addresses[i], p.n2.Node(): a} {
+			for network, port := range map[string]uint16{"tcp": 80, "udp": 53} {
+				c, err := connect(from, network, netip.AddrPortFrom(to, port), 2*time.Minute)
+				require.NoError(t, err)
+				traffic.Go(func() {
+					defer c.Close()
+					n := 0
+					for ; ctx.Err() == nil && assert.NoError(t, ask(c), "%s to %s", network, to); n++ {
+						time.Sleep(time.Millisecond)
+					}
+					t.Logf("%s to %s: %d answers", network, to, n)
+				})
+			}
+		}
+	}
+	for _, n := range p.Boxes {
+		restart(t, n)
+		require.NoError(t, n.StopAgent())
+		require.NoError(t, n.StartReady(box.WaitReady))
+		n.Settle()
+		require.NotContains(t, warnings(t, n), "corrected")
+	}
+}
+
+func (p tunnelPair) damageIsRepaired(t *testing.T) {
+	run := func(script string) func() { return func() { sh(t, p.n1.Node(), "%s", script) } }
+	for _, d := range []struct {
+		do      func()
+		warning string
+	}{
+		{run("ip link del weir_vxlan"), "the device weir_vxlan was removed"},
+		{run("ip -6 rule del priority 87"), "a routing rule"},
+		{run("ip route flush table 87"), "was removed or changed: 198.19.0.2/32"},
+		{run("nft flush chain inet weir tunnel"), "the nftables table"},
+		{func() {
+			require.NoError(t, p.n1.Node().Do(func() error { l, _ := netlink.LinkByName(tunnel.Name); return detachFirst(l.Attrs().Index) }))
+		}, "a program of the device weir_vxlan"},
+		{func() {
+			m, err := nodemap.OpenTunnels(bpf.Root{Path: p.n1.Record.BPFRoot})
+			require.NoError(t, err)
+			defer m.Close()
+			m.Replace(nil) // it may race with the repair
+		}, "the map weir_tunnels"},
+	} {
+		d.do()
+		p.n1.Eventually("the log says: "+d.warning, func() bool { return strings.Contains(p.n1.LogTail(1000), d.warning) })
+		p.awaitTraffic(p.a, p.b)
+		p.awaitNode()
+	}
+}
+
+// detachFirst removes the first program of a device's ingress hook.
+func detachFirst(index int) error {
+	found, err := link.QueryPrograms(link.QueryOptions{Target: index, Attach: ebpf.AttachTCXIngress})
+	if err != nil {
+		return err
+	}
+	first, err := ebpf.NewProgramFromID(found.Programs[0].ID)
+	if err != nil {
+		return err
+	}
+	defer first.Close()
+	return link.RawDetachProgram(link.RawDetachProgramOptions{Target: index, Program: first, Attach: ebpf.AttachTCXIngress})
+}
+
+func (p tunnelPair) awaitNode() {
+	for i, a := range p.a.Addresses {
+		p.n1.Eventually("a reaches n2", func() bool { return p.n1.Try(p.a.Netns, a, p.nodes[1].Uplink[i], tcp80) == nil })
+	}
+}
+
+// n2 gets other addresses: first while n1's agent runs, then while it is stopped.
+func (p tunnelPair) addressChangesT14(t *testing.T) {
+	for _, stopped := range []bool{false, true} {
+		if stopped {
+			require.NoError(t, p.n1.KillAgent())
+		}
+		old := p.nodes[1].Uplink
+		p.nodes[1].Uplink = []netip.Addr{old[0].Next(), old[1].Next()}
+		sh(t, p.n2.Node(), "sysctl net.ipv4.conf.eth0.promote_secondaries=1; ip addr add %s/24 dev eth0; ip addr add %s/64 dev eth0 nodad; ip addr del %s/24 dev eth0; ip addr del %s/64 dev eth0",
+			old[0].Next(), old[1].Next(), old[0], old[1])
+		p.setNodes(t, p.nodes...)
+		if stopped {
+			require.NoError(t, p.n1.StartReady(box.WaitReady))
+		}
+		p.awaitTraffic(p.a, p.b)
+		p.awaitNode()
+		p.n1.Eventually("the old address is gone", func() bool {
+			return !strings.Contains(sh(t, p.n1.Node(), "ip route show table 87")+sh(t, p.n2.Node(), "ip addr"), old[0].String())
+		})
+	}
+}
+
+func (p tunnelPair) portIsTakenT17(t *testing.T) {
+	require.NoError(t, p.n1.KillAgent())
+	sh(t, p.n1.Node(), "ip link del weir_vxlan; ip link add flannel.1 up type vxlan id 1 dstport 8472")
+	require.NoError(t, p.n1.StartReady(box.WaitReady))
+	awaitWarning(t, p.n1, "the VXLAN device flannel.1 has the UDP port 8472; remove it, or give all nodes another --tunnel-port")
+	for _, n := range p.Boxes {
+		restart(t, n, "--tunnel-port=4789")
+	}
+	p.awaitTraffic(p.a, p.b)
+	sh(t, p.n1.Node(), "ip link del flannel.1")
+}
+
+// Open connections outlive a change of all nodes. Native routing and cleanup leave nothing of the tunnel.
+func (p tunnelPair) routingIsSwitched(t *testing.T) {
+	sh(t, p.Node(), "nft delete table bridge cloud")
+	c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(p.b.Addresses[1], 80), 2*time.Minute)
+	require.NoError(t, err)
+	defer c.Close()
+	traces := func() string { return sh(t, p.n1.Node(), "ip link; ip rule; ip -6 rule; nft list ruleset") }
+	for _, routing := range []string{"native", "vxlan"} {
+		restart(t, p.n1, "--routing="+routing)
+		restart(t, p.n2, "--routing="+routing)
+		p.awaitTraffic(p.a, p.b)
+		p.awaitNode()
+		require.NoError(t, ask(c))
+		require.Equal(t, routing == "vxlan", regexp.MustCompile("weir_vxlan|lookup 87").MatchString(traces()))
+	}
+	require.NoError(t, p.n1.KillAgent())
+	sh(t, p.n1.Node(), "%s cleanup --keep-data '%s'", p.n1.Record.Agent, strings.Join(p.n1.Record.AgentArgs, "' '"))
+	require.NotRegexp(t, "weir|lookup 87", traces())
+}
