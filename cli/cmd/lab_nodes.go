@@ -5,6 +5,7 @@ package cmd
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,6 +26,20 @@ func (o *labOptions) nodeSpecs() ([]lab.NodeSpec, error) {
 		return nil, nil
 	}
 	return lab.NodeSpecs(o.nodes), nil
+}
+
+// chooseStore finds the program of the shared store.
+func (o *labOptions) chooseStore(cfg *lab.Config) (err error) {
+	switch o.store {
+	case "folder", "":
+	case "etcd":
+		if cfg.Etcd, err = exec.LookPath("etcd"); err != nil {
+			return fmt.Errorf("--store etcd: %w; install it, on Debian with: apt-get install etcd-server", err)
+		}
+	default:
+		return usageError{fmt.Sprintf("--store %q is not supported; give folder or etcd", o.store)}
+	}
+	return nil
 }
 
 // labAgents says how to ask the agents of a lab.
@@ -54,19 +69,31 @@ func labFaults(o *labOptions) []*cobra.Command {
 			return run(c.Context(), l, args)
 		}}
 	}
+	var wipe bool
+	stop := command("stop NODE|etcd", "stop the agent of a node, or etcd; the pods and their traffic go on", func(_ context.Context, l *lab.Lab, args []string) error {
+		if args[0] == "etcd" {
+			return l.StopEtcd(wipe)
+		}
+		if wipe {
+			return usageError{"--wipe is only for etcd"}
+		}
+		n, err := l.NodeNamed(args[0])
+		if err != nil {
+			return err
+		}
+		return n.StopAgent()
+	})
+	stop.Flags().BoolVar(&wipe, "wipe", false, "also delete the data of etcd")
 	return []*cobra.Command{
 		command("cut NODE NODE", "drop all packets between two nodes", func(ctx context.Context, l *lab.Lab, args []string) error {
 			return l.Cut(ctx, args[0], args[1])
 		}),
 		command("heal", "end all cuts", func(ctx context.Context, l *lab.Lab, _ []string) error { return l.Heal(ctx) }),
-		command("stop NODE", "stop the agent of a node; its pods and their traffic go on", func(_ context.Context, l *lab.Lab, args []string) error {
-			n, err := l.NodeNamed(args[0])
-			if err != nil {
-				return err
+		stop,
+		command("start NODE|etcd", "start the stopped agent of a node, or etcd", func(ctx context.Context, l *lab.Lab, args []string) error {
+			if args[0] == "etcd" {
+				return l.StartEtcd()
 			}
-			return n.StopAgent()
-		}),
-		command("start NODE", "start the stopped agent of a node", func(ctx context.Context, l *lab.Lab, args []string) error {
 			n, err := l.NodeNamed(args[0])
 			if err != nil {
 				return err

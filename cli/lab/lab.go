@@ -61,6 +61,8 @@ type Config struct {
 	// Nodes makes a lab of several nodes, whose agents watch a copy of SourceDir. NodeName and
 	// NodeAddrs are not used then.
 	Nodes []NodeSpec
+	// Etcd is the path of the program etcd, which the agents then use as their shared store; empty: none.
+	Etcd string
 	// Ready waits until the agent behind the socket is ready.
 	Ready func(socket string) error
 }
@@ -84,6 +86,8 @@ type Record struct {
 	AgentArgs []string        `json:"agentArgs"`
 	AgentPID  int             `json:"agentPid,omitempty"`
 	ServerPID int             `json:"serverPid,omitempty"`
+	Etcd      string          `json:"etcd,omitempty"`
+	EtcdPID   int             `json:"etcdPid,omitempty"`
 	Started   time.Time       `json:"started"`
 	NodeAddrs []netip.Addr    `json:"nodeAddrs,omitempty"`
 	Pods      []*AttachedPod  `json:"pods"`

@@ -104,6 +104,11 @@ func environ() []string {
 // must not inherit file descriptors that this one got from its caller, such as that of
 // a lock.
 func (l *Lab) spawn(logFile string, command []string) (pid int, err error) {
+	return l.spawnIn("", logFile, command)
+}
+
+// spawnIn is spawn with a working directory.
+func (l *Lab) spawnIn(dir, logFile string, command []string) (pid int, err error) {
 	out, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return 0, err
@@ -113,7 +118,7 @@ func (l *Lab) spawn(logFile string, command []string) (pid int, err error) {
 		return 0, fmt.Errorf("keeping file descriptors from the new process: %w; this needs Linux 5.11", err)
 	}
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = environ(), out, out
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, environ(), out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := l.Node().Do(cmd.Start); err != nil {
 		return 0, err

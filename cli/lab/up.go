@@ -53,6 +53,16 @@ func (l *Lab) build(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
+	if cfg.Etcd != "" {
+		program, err := filepath.EvalSymlinks(cfg.Etcd) // alive knows a process by its real file
+		if err != nil {
+			return err
+		}
+		l.Record.Etcd, cfg.AgentFlags = program, append(l.etcdFlags(), cfg.AgentFlags...)
+		if err := l.StartEtcd(); err != nil {
+			return err
+		}
+	}
 	build := l.buildNode
 	if len(cfg.Nodes) > 0 {
 		build = l.buildNodes
@@ -115,6 +125,11 @@ func (l *Lab) Down(ctx context.Context) error {
 	}
 	if err := l.StopAgent(); err != nil {
 		errs = append(errs, err)
+	}
+	if l.Record.Etcd != "" {
+		if err := l.StopEtcd(false); err != nil {
+			errs = append(errs, err)
+		}
 	}
 	if err := l.cleanAgent(ctx); err != nil {
 		errs = append(errs, err)

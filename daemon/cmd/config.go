@@ -92,6 +92,7 @@ type Config struct {
 	flowsAt  netip.AddrPort // of the metrics of flows; invalid: off
 
 	kubernetes kubernetes
+	store      sharedStore
 	log        *logging.Log
 	values     map[string]string // all settings, as text by name
 }
@@ -128,6 +129,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.IPv6Gateway, "ipv6-gateway", "", "address of the node in the IPv6 pool (default: the first one)")
 	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing the least MTU of the node's uplinks, otherwise 1500); a tunnel subtracts its headers from the pods' default routes")
 	c.clusterFlags(fs)
+	c.store.flags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	fs.StringVar(&c.DenyResponse, "deny-response", "none", "the answer to a pod whose packet this node denies: none, or reject (a TCP reset, for UDP \"port unreachable\"); weir config set changes it at run time")
 	c.proxy.flags(fs)
@@ -350,7 +352,7 @@ func (c *Config) validate() error {
 	if c.RouteTable < 1 {
 		return fmt.Errorf("route-table: %d is not a table; 254 is main", c.RouteTable)
 	}
-	return errors.Join(c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateLabels(), c.proxy.validate(), c.validateKubernetes(), c.Observer.validate(c.SocketPath))
+	return errors.Join(c.validateMetrics(), c.validatePools(), c.validateCluster(), c.validateStore(), c.validateLabels(), c.proxy.validate(), c.validateKubernetes(), c.Observer.validate(c.SocketPath))
 }
 
 func (c *Config) openLog() error {

@@ -49,6 +49,18 @@ func (e *Endpoint) SetLabels(ids, infos labels.LabelArray, ports policytypes.Nam
 	})
 }
 
+// LeaveIdentity makes an endpoint that has this number ask again for the number of its labels.
+// The kernel keeps the old identity until the next build.
+func (e *Endpoint) LeaveIdentity(id identity.NumericIdentity) {
+	_ = e.Update(func(t *Turn) { // fails only for an endpoint that is being deleted
+		if t.Row.Identity == id && len(t.Row.Labels) > 0 {
+			t.Row.Identity = 0
+			t.Row.LabelRevision++
+			t.needIdentity("its labels have a new number")
+		}
+	})
+}
+
 // needIdentity starts the allocation of an identity for the row's labels, unless it is
 // running already.
 func (t *Turn) needIdentity(reason string) {

@@ -34,6 +34,8 @@ type identities interface {
 	// Held returns the labels of a number, also of one that is only reserved; nil: not known.
 	Held(id identity.NumericIdentity) labels.LabelArray
 	LookupByID(id identity.NumericIdentity) (*identity.Identity, bool)
+	// Retain takes a reference on a number in use; false: it is not.
+	Retain(id identity.NumericIdentity) bool
 }
 
 // Observer is called when the entry of an address with metadata has changed. The worker
@@ -200,6 +202,15 @@ func (c *IPCache) Withdraw(addr netip.Addr, resource string) {
 func hostPrefix(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
 	return netip.PrefixFrom(a, a.BitLen())
+}
+
+// Renew looks up the numbers of prefixes again, after their label sets have got new ones.
+func (c *IPCache) Renew(prefixes []netip.Prefix) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range prefixes {
+		c.mark(p)
+	}
 }
 
 // ChangePolicyPrefixes changes P, the prefixes in policies, including excepts. True means

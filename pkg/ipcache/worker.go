@@ -316,7 +316,11 @@ func (c *IPCache) takeKnown(t *task, ask func(labels.LabelArray, func(identity.N
 	}
 	ask(known.LabelArray, func(id identity.NumericIdentity) {
 		t.next.wish.Identity = uint32(id)
-		if id != t.want.number {
+		switch {
+		case id == t.want.number:
+		case c.cfg.Identities.Retain(t.want.number): // its set is moving to another number
+			t.next.wish.Identity, t.next.holds = uint32(t.want.number), append(t.next.holds, t.want.number)
+		default:
 			t.err = fmt.Errorf("identity %s of %s (%s) was released meanwhile", t.want.number, t.prefix, t.want.resource)
 		}
 	})

@@ -116,6 +116,9 @@ func (p *Ports) Run(ctx context.Context) {
 
 // PodOf returns the pod on another node that owns an entry of the ipcache, or nil.
 func PodOf(rows *tables.Tables, e ipcache.Entry) *workload.Pod {
+	if e.Source == ipcache.SourceKVStore || e.Source == ipcache.SourceCustomResource {
+		return rows.Published(e.Resource)
+	}
 	key, ok := strings.CutPrefix(e.Resource, podResource)
 	if !ok || e.Source == ipcache.SourceLocal {
 		return nil

@@ -5,6 +5,7 @@ const (
 	API       = "serving the API"
 	Sources   = "reading policies and pods"
 	Node      = "reading the addresses of the node"
+	Store     = "reading the shared store"
 	Addresses = "writing the identities of addresses"
 	Names     = "giving identities to DNS names"
 	Ports     = "reading the ports of pods on other nodes"

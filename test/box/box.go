@@ -26,6 +26,7 @@ type Options struct {
 	Files      map[string]string // YAML by file name
 	AgentFlags []string          // beside those that Start sets; a later flag wins
 	Binaries   string            // directory of weir-agent and weir-cni; empty: those of "make build"
+	Etcd       string            // of a cluster: see lab.Config
 	Hosts      []lab.Host        // outside
 	IPv4, IPv6 string            // pools; empty: 10.78.0.0/16 and fd00:78::/112; "none": no such family
 }

@@ -35,7 +35,7 @@ func StartCluster(t testing.TB, o Options, nodes []lab.NodeSpec, pods ...lab.Pod
 		original.Write(name, text)
 	}
 	l, err := lab.Up(t.Context(), lab.Config{
-		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts,
+		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts, Etcd: o.Etcd,
 		Agent: binary(t, o.Binaries, "weir-agent"), Plugin: binary(t, o.Binaries, "weir-cni"), Server: []string{Binary(t, "weir"), "lab", "serve"},
 		AgentFlags: append([]string{"--routing=" + cmp.Or(os.Getenv("WEIR_TEST_ROUTING"), "native"), "--conntrack-entries=8192"}, o.AgentFlags...), Ready: WaitReady,
 	})

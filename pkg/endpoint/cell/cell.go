@@ -29,6 +29,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -173,15 +174,15 @@ type manager struct {
 	Settings   *endpoint.SettingsBook
 	Queue      *endpoint.BuildQueue
 	Identities *cache.Cache
+	Sharing    *sharing.Sharing
 }
 
 func (c Config) newManager(m manager) *endpointmanager.Manager {
-	out := endpointmanager.New(endpointmanager.Config{
-		Logger: m.Log, Links: c.links(), Remover: m.Builder, Metadata: m.Metadata,
-		Endpoint: endpoint.Config{
-			Logger: m.Log, StateDir: filepath.Join(c.StateDir, "endpoints"), BootID: c.Boot, Settings: m.Settings, Queue: m.Queue, Identities: m.Identities,
-		},
-	})
+	each := endpoint.Config{Logger: m.Log, StateDir: filepath.Join(c.StateDir, "endpoints"), BootID: c.Boot, Settings: m.Settings, Queue: m.Queue, Identities: m.Identities}
+	if m.Sharing != nil {
+		each.Identities = m.Sharing.Identities()
+	}
+	out := endpointmanager.New(endpointmanager.Config{Logger: m.Log, Links: c.links(), Remover: m.Builder, Metadata: m.Metadata, Endpoint: each})
 	m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error {
 		m.Builder.Close()
 		out.Close()

@@ -17,7 +17,8 @@
 // identity of a pod have the same verdicts, and the pods may change in any order. One move
 // runs at a time, in these steps: all endpoints enforce the present policies; the policy maps
 // get the new identities, with their named ports; the pods change; the old identities are
-// released. A move that fails is tried again.
+// released. A move that fails is tried again. Renumber takes the same steps for label sets that
+// get another number from a shared store.
 //
 // # After a restart
 //

@@ -16,6 +16,8 @@ import (
 
 // move gives all pods the identities of a filter.
 func (m *Mover) move(ctx context.Context, f *labels.Filter) error {
+	m.moving.Lock()
+	defer m.moving.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	if err := m.settle(ctx); err != nil {

@@ -43,7 +43,9 @@ type Config struct {
 type Mover struct {
 	cfg  Config
 	wake chan struct{}
-	held []identity.NumericIdentity // both identities of the pods that move; Restore, then Run owns it
+
+	moving sync.Mutex                 // one move or renumbering at a time
+	held   []identity.NumericIdentity // both identities of the pods that move; Restore owns it, later moving guards it
 
 	mu      sync.Mutex
 	goal    *goal // nil: none since Assume

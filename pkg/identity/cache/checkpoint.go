@@ -77,6 +77,9 @@ func (n *numbers) contents() (contents, uint64) {
 		next[scope.String()] = space.next
 	}
 	all, generation := slices.AppendSeq(make([]*number, 0, len(n.byID)), maps.Values(n.byID)), n.generation
+	if n.shared != nil { // a set that moves has two numbers
+		all = slices.DeleteFunc(all, func(t *number) bool { return n.bySet.get(t.array) != t })
+	}
 	n.fresh = nil
 	n.mu.Unlock()
 	slices.SortFunc(all, func(a, b *number) int { return cmp.Compare(a.id, b.id) })

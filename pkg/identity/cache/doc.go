@@ -4,10 +4,12 @@
 // # What
 //
 // Acquire takes a reference on the number of a label set, and Release releases it; no
-// other package counts references. Learn adds the numbers of other nodes. A backend
-// chooses the number of a set: at present the node itself, round robin from a range. It
-// remembers the numbers in the checkpoint identities.json, on a disk that outlives a
-// reboot.
+// other package counts references. A new set gets its number round robin from a range, or,
+// after Share, from a shared store. The checkpoint identities.json keeps the numbers, on a
+// disk that outlives a reboot.
+//
+// The cache never waits for a store. A set without a usable shared number gets a provisional
+// one, above 65535. Prepare and Switch move a set to another number while it is in use.
 //
 // # Neighbours
 //

@@ -18,17 +18,16 @@ const callTimeout = time.Minute
 // gets the number. To move it out, the number is removed from the policy, then it is
 // freed.
 type entry struct {
-	array   labels.LabelArray
-	refs    int                      // number of references, the only count of users
-	id      identity.NumericIdentity // 0: none yet
-	learned bool                     // from Learn, so it stays even without users
-	known   bool                     // all policy maps know the number
-	moving  chan struct{}            // closed when the move has ended; nil: nobody moves the entry
+	array  labels.LabelArray
+	refs   int                      // number of references, the only count of users
+	id     identity.NumericIdentity // 0: none yet
+	known  bool                     // all policy maps know the number
+	moving chan struct{}            // closed when the move has ended; nil: nobody moves the entry
 }
 
 func (e *entry) set() labels.LabelArray { return e.array }
 
-func (e *entry) wanted() bool { return e.refs > 0 || e.learned }
+func (e *entry) wanted() bool { return e.refs > 0 }
 
 // inUse returns the identity of an entry if it has a number and is still wanted.
 func (e *entry) inUse() (*identity.Identity, bool) {
@@ -219,7 +218,9 @@ func (c *Cache) moveOut(entries []*entry) (wait func(context.Context) error) {
 		switch {
 		case e.wanted() || e.moving != nil: // a goroutine that moves it out checks again at the end
 		case e.id == 0:
-			c.bySet.remove(e.array)
+			if c.bySet.get(e.array) == e { // otherwise the set has moved to another number
+				c.bySet.remove(e.array)
+			}
 		default:
 			e.moving, e.known = done, false
 			mine = append(mine, e)

@@ -143,26 +143,3 @@ func TestWhoCannotHaveANumberHoldsNothing(t *testing.T) {
 		require.True(t, give(t, c, take(t, c, app("a"))))
 	}
 }
-
-func TestANumberOfAnotherNodeStaysWithoutUsers(t *testing.T) {
-	c, d := talking(t)
-	require.NoError(t, c.Learn(ctx, identity.IdentityMap{300: app("a"), 301: app("b")}))
-	require.Equal(t, []string{"claim", "announce"}, d.said, "one announcement for all")
-	known, ok := c.LookupByID(300)
-	require.True(t, ok)
-	require.Zero(t, known.ReferenceCount)
-	require.EqualValues(t, 300, take(t, c, app("a")), "who has the labels has the number")
-	require.NoError(t, c.Forget(300, 301, 302)(ctx))
-	require.Nil(t, c.Held(301))
-	require.Equal(t, app("a"), c.LabelsOf(300), "it has a user here")
-	require.True(t, give(t, c, 300))
-	require.Empty(t, c.bySet.hashed)
-
-	require.Equal(t, identity.MinimalNumericIdentity, take(t, c, app("c")))
-	err := c.Learn(ctx, identity.IdentityMap{256: app("d"), 300: app("c"), identity.MinLocalIdentity: set(t, "cidr:10.0.0.0/8"), 303: app("e")})
-	require.ErrorContains(t, err, "learn identity 256 of k8s:app=d")
-	require.ErrorContains(t, err, "learn identity 300 of k8s:app=c")
-	require.ErrorContains(t, err, "nothing on another node")
-	require.Equal(t, app("e"), c.LabelsOf(303), "the others are known")
-	require.Equal(t, app("c"), c.LabelsOf(256), "what is in use stays")
-}

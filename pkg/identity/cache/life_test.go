@@ -267,16 +267,18 @@ func (n *node) do(t require.TestingT, s step) {
 	case "remove":
 		n.remove(t, s.Endpoint)
 	case "learn":
-		a := app(s.App)
-		if n.far[s.Far] != nil {
-			a = n.far[s.Far] // a number has one meaning
-		}
-		if n.ids.Learn(context.Background(), identity.IdentityMap{s.Far: a}) == nil {
-			n.far[s.Far] = a
+		if a := app(s.App); n.far[s.Far] == nil && n.ids.Hold(s.Far, a) == nil {
+			if got, err := n.ids.Acquire(context.Background(), a); err == nil && got.ID == s.Far {
+				n.far[s.Far] = a
+			} else if err == nil { // the number was no longer reserved
+				n.ids.Release(got.ID)
+			}
 		}
 	case "forget":
-		delete(n.far, s.Far)
-		n.ids.Forget(s.Far)
+		if n.far[s.Far] != nil {
+			delete(n.far, s.Far)
+			n.ids.Release(s.Far)
+		}
 	case "reach":
 		n.ips.UpsertMetadata(address(s.Far), ipcache.SourceKVStore, "far", ipcache.Metadata{Identity: s.Far})
 	case "lose":

@@ -13,8 +13,8 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 )
 
-// numbers is the backend for a node without a cluster-wide one: it gives out the numbers
-// of its ranges, and stores them in the checkpoint.
+// numbers gives out the numbers of its ranges or of a shared store, and stores them in the
+// checkpoint.
 type numbers struct {
 	log  *slog.Logger
 	file *checkpoint // nil: no state directory
@@ -29,6 +29,9 @@ type numbers struct {
 	resting    resting
 	generation uint64    // grows with every new number
 	fresh      []*number // not yet in the checkpoint
+
+	shared  shared                              // nil: there is no shared store
+	lastSet map[identity.NumericIdentity]uint64 // with a store: the hash of the set that a shared number had last
 }
 
 // number is a number with its label set.
@@ -98,12 +101,11 @@ func (n *numbers) take(a labels.LabelArray) (*number, error) {
 		if err != nil {
 			return nil, err
 		}
-		now := n.now()
-		id, ok := n.spaces[scope].pick(func(id identity.NumericIdentity) bool {
-			return n.byID[id] != nil || n.busy[id] || n.resting.has(id, now)
-		})
-		if !ok {
-			return nil, n.spaces[scope].exhausted()
+		id := n.sharedNumber(a)
+		if id == 0 {
+			if id, err = n.pick(scope); err != nil {
+				return nil, err
+			}
 		}
 		n.generation++
 		t = &number{id: id, array: a, generation: n.generation}
@@ -115,6 +117,18 @@ func (n *numbers) take(a labels.LabelArray) (*number, error) {
 	}
 	t.claimed = true
 	return t, nil
+}
+
+// pick finds a free number in the range of a scope. n.mu is held.
+func (n *numbers) pick(scope identity.Scope) (identity.NumericIdentity, error) {
+	now := n.now()
+	id, ok := n.spaces[scope].pick(func(id identity.NumericIdentity) bool {
+		return n.byID[id] != nil || n.busy[id] || n.resting.has(id, now)
+	})
+	if !ok {
+		return 0, n.spaces[scope].exhausted()
+	}
+	return id, nil
 }
 
 // scopeOf refuses sets that combine a reserved label with labels that anybody may write.
@@ -147,7 +161,12 @@ func (n *numbers) Free(_ context.Context, ids []identity.NumericIdentity) error 
 // forget drops a number. n.mu is held.
 func (n *numbers) forget(t *number) {
 	delete(n.byID, t.id)
-	n.bySet.remove(t.array)
+	if n.bySet.get(t.array) == t { // otherwise the set has moved to another number
+		n.bySet.remove(t.array)
+	}
+	if n.shared != nil && t.id <= identity.MaxNumericIdentity {
+		n.lastSet[t.id] = hashOf(t.array)
+	}
 	if n.rest > 0 {
 		n.resting.add(t.id, n.now(), n.rest)
 	}

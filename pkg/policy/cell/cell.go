@@ -34,7 +34,7 @@ func (c Config) Module() startup.Module {
 		ID: "policy", Does: "policies and the identities of addresses",
 		Provide: []any{c.newIdentities, c.newRepository, c.newIPCache, fqdn.New},
 		Steps: []startup.Step{
-			startup.Do(startup.Addresses, func(ctx context.Context, ips *ipcache.IPCache) error { return ips.Start(ctx) }, startup.Node),
+			startup.Do(startup.Addresses, func(ctx context.Context, ips *ipcache.IPCache) error { return ips.Start(ctx) }, startup.Node, startup.Store),
 			startup.Do(startup.Names, func(ctx context.Context, m *fqdn.Manager) error { m.Start(ctx); return nil }, startup.Sources),
 			startup.Loop("refreshing DNS names", func(ctx context.Context, m *fqdn.Manager) error { m.Run(ctx); return nil }, startup.Builds),
 			startup.Do(startup.Pruned, prune, startup.Waited),

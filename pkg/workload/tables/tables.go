@@ -43,6 +43,10 @@ type Tables struct {
 	Nodes      statedb.Table[*workload.Node]
 	Services   statedb.Table[*workload.Service] // each with all its slices
 
+	// Published returns the pod that another node has published in a shared store, by its name
+	// as an owner in the ipcache, or nil. It is set before the start; nil: there is no store.
+	Published func(resource string) *workload.Pod
+
 	pods       statedb.RWTable[*workload.Pod]
 	namespaces statedb.RWTable[*workload.Namespace]
 	nodes      statedb.RWTable[*workload.Node]

@@ -1,0 +1,54 @@
+package cmd
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/spf13/pflag"
+
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/kvstore"
+	sharingcell "github.com/weirnet/weir/pkg/sharing/cell"
+	"github.com/weirnet/weir/pkg/store"
+)
+
+// sharedStore holds the settings for a store that all nodes share.
+type sharedStore struct {
+	kind string
+	etcd kvstore.Access
+}
+
+func (s *sharedStore) flags(fs *pflag.FlagSet) {
+	fs.StringVar(&s.kind, "identity-store", "local", "where identity numbers and the addresses of other nodes' pods come from: local (this node's own numbers, and Pod objects) or etcd")
+	fs.StringSliceVar(&s.etcd.Endpoints, "etcd-endpoints", nil, "with --identity-store=etcd, the URLs of etcd: https://HOST:PORT; on this machine also http://127.0.0.1:PORT or unix:///PATH")
+	fs.StringVar(&s.etcd.Certificates, "etcd-certificates", "", "folder with ca.crt, tls.crt and tls.key for etcd")
+}
+
+func (c *Config) validateStore() error {
+	switch s := &c.store; s.kind {
+	case "local":
+		return nil
+	case "etcd":
+		s.etcd.Cluster = c.ClusterName
+		return s.etcd.Validate()
+	case "crd":
+		return errors.New("identity-store: crd is not supported; give local or etcd")
+	default:
+		return fmt.Errorf("identity-store: %q is not known; give local or etcd", s.kind)
+	}
+}
+
+// sharing is the configuration of the module for the shared store.
+func (c *Config) sharing() sharingcell.Config {
+	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools}
+	if c.store.kind != "local" {
+		cfg.Open = c.openStore
+	}
+	return cfg
+}
+
+func (c *Config) openStore(log *slog.Logger) (store.Store, ipcache.Source, error) {
+	s, err := kvstore.New(kvstore.Config{Access: c.store.etcd, Logger: log, Node: c.NodeName})
+	return s, ipcache.SourceKVStore, err
+}

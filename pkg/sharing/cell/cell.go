@@ -1,0 +1,114 @@
+package cell
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint/relabel"
+	"github.com/weirnet/weir/pkg/endpointmanager"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/maps/ipcachemap"
+	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/sharing"
+	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// Config of the shared store.
+type Config struct {
+	Node  string
+	Pools []netip.Prefix // of this node's pods
+	// Open returns the store and the source of its entries, without waiting for it; nil: there is no store.
+	Open func(*slog.Logger) (store.Store, ipcache.Source, error)
+}
+
+// Module shares identity numbers and the addresses of pods with the other nodes.
+func (c Config) Module() startup.Module {
+	return startup.Module{
+		ID: "sharing", Does: "identity numbers and pods in a shared store",
+		Provide: []any{c.newSharing},
+		Steps: []startup.Step{
+			startup.Do(startup.Store, read, startup.Sources),
+			startup.Do("writing to the shared store", write, startup.Endpoints),
+			startup.Do("moving to shared identity numbers", renumber, startup.Pruned),
+		},
+	}
+}
+
+type needs struct {
+	cell.In
+	Log        *slog.Logger
+	Warnings   *health.Registry
+	Tables     *tables.Tables
+	Identities *cache.Cache
+	Addresses  *ipcache.IPCache
+	Ports      *node.Ports
+}
+
+func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
+	if c.Open == nil {
+		return nil, nil
+	}
+	s, source, err := c.Open(m.Log)
+	if err != nil {
+		return nil, err
+	}
+	return sharing.New(sharing.Config{
+		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, Store: s, Source: source,
+		Tables: m.Tables, Identities: m.Identities, Book: m.Addresses, OnPods: m.Ports.Changed,
+	}), nil
+}
+
+type running struct {
+	cell.In
+	Log       *slog.Logger
+	Start     *startup.Start
+	Sharing   *sharing.Sharing
+	Maps      *pinned.Maps
+	Endpoints *endpointmanager.Manager
+	Mover     *relabel.Mover
+}
+
+func read(ctx context.Context, m running) error {
+	if m.Sharing == nil {
+		return nil
+	}
+	inKernel := map[netip.Addr]identity.NumericIdentity{}
+	err := m.Maps.IPCache.Each(func(p netip.Prefix, e ipcachemap.Entry) {
+		if p.IsSingleIP() {
+			inKernel[p.Addr()] = identity.NumericIdentity(e.Identity)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("read the ipcache map: %w", err)
+	}
+	m.Sharing.Restore(inKernel)
+	m.Start.Go("following the shared store", func(ctx context.Context) error { m.Sharing.Run(ctx); return nil })
+	m.Sharing.AwaitList(ctx)
+	return nil
+}
+
+func write(_ context.Context, m running) error {
+	if m.Sharing != nil {
+		m.Endpoints.Observe(func(e endpointmanager.Event) { m.Sharing.EndpointChanged(e.Old, e.New) })
+		m.Start.Go("writing to the shared store", func(ctx context.Context) error { m.Sharing.RunWrites(ctx, m.Endpoints.Rows); return nil })
+	}
+	return nil
+}
+
+func renumber(_ context.Context, m running) error {
+	if m.Sharing != nil {
+		r := sharing.Renumberer{Renumber: m.Mover.Renumber, InKernel: func() []identity.NumericIdentity { return m.Maps.Identities(m.Log) }}
+		m.Start.Go("moving to shared identity numbers", func(ctx context.Context) error { m.Sharing.RunNumbers(ctx, r); return nil })
+	}
+	return nil
+}

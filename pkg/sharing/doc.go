@@ -1,0 +1,35 @@
+// Package sharing is the agent's side of a shared store.
+//
+// # What
+//
+// It claims the numbers of this node's label sets and publishes its endpoints. It mirrors the
+// numbers and endpoints of all nodes, and tells the ipcache the labels of each address. A set
+// whose number here differs from that in the store is moved to the shared one, under traffic.
+//
+// # Neighbours
+//
+// Calls a store.Store and is its Mirror. identity/cache asks it for shared numbers,
+// endpoint/relabel moves the sets, and pkg/node asks it for the pod at an address.
+//
+// # Rules
+//
+//   - A broken connection removes nothing.
+//   - After a start, and after the store was replaced, entries that the store lacks stay for
+//     Config.Grace, so that the other nodes can write them again.
+//   - An address gets its labels by their hash, never by a number. So a number that comes back
+//     with another meaning cannot give a pod the wrong labels.
+//   - An entry is ignored if it has the address of a node, or one in the prefix of another
+//     node than its own. So is a set with a reserved label.
+//   - A new endpoint waits for the store only if neither the mirror nor this node knows its set.
+//   - One goroutine writes to the store, and repeats a write until it succeeds.
+//
+// # After a restart
+//
+// The kernel has the addresses of other nodes, and the checkpoint of identities their labels.
+// They stay in force until the store answers. Their names and named ports are known only then.
+//
+// # Try it
+//
+//	go test ./pkg/sharing
+//	make build && go test ./test/cluster -run Etcd
+package sharing

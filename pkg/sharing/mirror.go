@@ -1,0 +1,310 @@
+package sharing
+
+import (
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// formerOwner is the owner in the ipcache of the addresses that are known only from the kernel.
+const formerOwner = "last-agent"
+
+// remote is an endpoint of another node.
+type remote struct {
+	node, pod, uid, set string
+	addrs               []netip.Addr
+	ports               []store.Port
+	labels              labels.LabelArray // nil: not known yet
+	stale               bool              // the store lacks it; it stays until the grace period ends
+}
+
+func resourceOf(k store.Key) string { return k.Node + "/" + k.Address.String() }
+
+func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+
+// Restore keeps the pods of other nodes that the kernel knows in force, until the store has
+// been read. Call it before Run and before the ipcache starts.
+func (s *Sharing) Restore(inKernel map[netip.Addr]identity.NumericIdentity) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for a, id := range inKernel {
+		if set := s.cfg.Identities.Held(id); ofPod(set) && !s.own(a) {
+			s.former[a] = true
+			s.cfg.Book.UpsertMetadata(single(a), ipcache.SourceRestored, formerOwner, ipcache.Metadata{Labels: set})
+		}
+	}
+}
+
+func (s *Sharing) own(a netip.Addr) bool {
+	return slices.ContainsFunc(s.cfg.Pools, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// Lost implements store.Mirror.
+func (s *Sharing) Lost(replaced bool) {
+	s.cfg.Logger.Warn("The shared store has lost the entries of this node, which are written again", "replaced", replaced)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.losses++
+	s.lostAt, s.rewrite, s.doubted, s.replaced = time.Now(), true, s.doubted || replaced, s.replaced || replaced
+	clear(s.claimed)
+	wake(s.write)
+	wake(s.compare)
+}
+
+// Replace implements store.Mirror.
+func (s *Sharing) Replace(ids identity.IdentityMap, endpoints []store.Endpoint) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.doubted {
+		s.doubted, s.graceTo = false, time.Now().Add(s.cfg.Grace)
+	}
+	s.numbers.doubt(ids)
+	for _, r := range s.remotes {
+		r.stale = true
+	}
+	s.apply(store.Change{Identities: ids, Endpoints: endpoints})
+	if s.graceTo.IsZero() {
+		s.sweep()
+	}
+	s.rewrite = true
+	wake(s.write)
+	select {
+	case <-s.listed:
+	default:
+		close(s.listed)
+	}
+}
+
+// Apply implements store.Mirror.
+func (s *Sharing) Apply(c store.Change) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.apply(c)
+}
+
+// apply adds before it removes, so that an address that moves always has an owner. s.mu is held.
+func (s *Sharing) apply(c store.Change) {
+	for _, id := range c.GoneIdentities {
+		s.numbers.remove(id)
+	}
+	for id, set := range c.Identities {
+		s.numbers.put(id, set)
+	}
+	gone := map[store.Key]bool{}
+	for _, k := range c.GoneEndpoints {
+		gone[k] = true
+	}
+	for _, e := range c.Endpoints {
+		if delete(gone, e.Key()); e.Node != s.cfg.Node {
+			s.put(e)
+		} else if !reflect.DeepEqual(e, s.written[e.Key()]) {
+			s.rewrite = true // or the write is still on its way; Publish then finds nothing to do
+		}
+	}
+	for k := range gone {
+		_, wanted := s.written[k]
+		s.rewrite = s.rewrite || wanted
+		s.set(resourceOf(k), nil)
+	}
+	numbered := len(c.Identities)+len(c.GoneIdentities) > 0
+	if numbered {
+		for resource := range maps.Clone(s.waiting) {
+			r := *s.remotes[resource]
+			if _, set := s.numbers.named(r.set); set != nil {
+				r.labels = set
+				s.set(resource, &r)
+			}
+		}
+		wake(s.compare)
+	}
+	if numbered || s.rewrite {
+		wake(s.write)
+	}
+}
+
+// put takes over an endpoint of another node. s.mu is held.
+func (s *Sharing) put(e store.Endpoint) {
+	if len(e.Addresses) == 0 || slices.ContainsFunc(e.Addresses, func(a netip.Addr) bool { return !a.IsGlobalUnicast() || a.Is4In6() || a.Zone() != "" }) {
+		return
+	}
+	resource := resourceOf(e.Key())
+	r := &remote{node: e.Node, pod: e.Pod, uid: e.UID, set: e.Set, addrs: e.Addresses, ports: e.Ports}
+	_, r.labels = s.numbers.named(e.Set)
+	if old := s.remotes[resource]; r.labels == nil && old != nil && old.pod == r.pod && old.uid == r.uid {
+		r.labels = old.labels // the same pod keeps its labels until the new ones have come
+	}
+	s.set(resource, r)
+}
+
+// set replaces an endpoint, or removes it if r is nil, and tells the ipcache. s.mu is held.
+func (s *Sharing) set(resource string, r *remote) {
+	old := s.remotes[resource]
+	var told, kept []netip.Addr
+	if old != nil && old.labels != nil && !s.refused[resource] {
+		told = old.addrs
+	}
+	delete(s.remotes, resource)
+	delete(s.waiting, resource)
+	delete(s.refused, resource)
+	if r != nil {
+		s.remotes[resource] = r
+		if id, _ := s.numbers.named(r.set); id == 0 {
+			s.waiting[resource] = true
+		}
+		if s.refuses(r) {
+			s.refused[resource] = true
+		} else {
+			if r.labels != nil {
+				kept = r.addrs
+			}
+			for _, a := range kept {
+				s.cfg.Book.UpsertMetadata(single(a), s.cfg.Source, resource, ipcache.Metadata{Labels: r.labels})
+			}
+			for _, a := range r.addrs {
+				s.forgetFormer(a)
+			}
+		}
+	}
+	for _, a := range told {
+		if !slices.Contains(kept, a) {
+			s.cfg.Book.RemoveMetadata(single(a), resource)
+		}
+	}
+	if len(told)+len(kept) > 0 {
+		s.cfg.OnPods(slices.Concat(told, kept))
+	}
+}
+
+func (s *Sharing) forgetFormer(a netip.Addr) {
+	if s.former[a] {
+		delete(s.former, a)
+		s.cfg.Book.RemoveMetadata(single(a), formerOwner)
+	}
+}
+
+// endGrace removes the entries that the store still lacks, when their time is over.
+func (s *Sharing) endGrace() {
+	away := s.cfg.Store.Status().Problem != nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.graceTo.IsZero() || s.doubted:
+	case away: // the other nodes cannot write either
+		s.graceTo = time.Now().Add(s.cfg.Grace)
+	case time.Now().After(s.graceTo):
+		s.graceTo, s.replaced = time.Time{}, false
+		s.sweep()
+	}
+}
+
+// sweep removes all that the store lacks. s.mu is held.
+func (s *Sharing) sweep() {
+	s.numbers.sweep()
+	for resource, r := range s.remotes {
+		if r.stale {
+			s.set(resource, nil)
+		}
+	}
+	for a := range s.former {
+		s.forgetFormer(a)
+	}
+	s.former = map[netip.Addr]bool{} // not clear, which would keep the memory
+}
+
+// pod returns the pod that owns an entry of the ipcache, with the fields of its Pod object if
+// there is one.
+func (s *Sharing) pod(resource string) *workload.Pod {
+	s.mu.Lock()
+	r := s.remotes[resource]
+	s.mu.Unlock()
+	if r == nil {
+		return nil
+	}
+	p := &workload.Pod{UID: r.uid, Node: r.node, IPs: r.addrs}
+	if p.Namespace, p.Name, _ = strings.Cut(r.pod, "/"); p.Name == "" {
+		p.Namespace, p.Name = r.node, r.addrs[0].String() // a container without a pod's name
+	}
+	if object, _, ok := s.cfg.Tables.Pod(s.cfg.Tables.DB.ReadTxn(), p.Namespace, p.Name); ok {
+		p.Workload, p.Labels = object.Workload, object.Labels
+	}
+	for _, port := range r.ports {
+		if proto, err := types.ParseProto(port.Proto); err == nil {
+			p.NamedPorts = append(p.NamedPorts, workload.NamedPort{Name: port.Name, Proto: proto, Port: port.Port})
+		}
+	}
+	return p
+}
+
+// places says which addresses belong to which node.
+type places struct {
+	owners map[netip.Prefix]string // empty: an address of a node itself
+	bits   []int                   // the lengths of the prefixes, the longest first
+}
+
+// allow reports whether a pod of a node may have an address.
+func (p places) allow(node string, a netip.Addr) bool {
+	for _, bits := range p.bits {
+		if prefix, err := a.Prefix(bits); err == nil {
+			if owner, ok := p.owners[prefix]; ok {
+				return owner == node || owner == anyNode
+			}
+		}
+	}
+	return true
+}
+
+// anyNode owns a prefix that several Node objects have. pkg/cluster warns of it.
+const anyNode = "*"
+
+// readNodes checks all endpoints again if the nodes' addresses or prefixes have changed. The
+// channel closes at the next change of a node.
+func (s *Sharing) readNodes() <-chan struct{} {
+	nodes, changed := s.cfg.Tables.Nodes.AllWatch(s.cfg.Tables.DB.ReadTxn())
+	now := places{owners: map[netip.Prefix]string{}}
+	for n := range nodes {
+		for _, p := range n.PodCIDRs {
+			if _, twice := now.owners[p]; twice {
+				now.owners[p] = anyNode
+			} else {
+				now.owners[p] = n.Name
+			}
+		}
+		for _, a := range n.Addresses {
+			now.owners[single(a)] = ""
+		}
+	}
+	for p := range now.owners {
+		if !slices.Contains(now.bits, p.Bits()) {
+			now.bits = append(now.bits, p.Bits())
+		}
+	}
+	slices.Sort(now.bits)
+	slices.Reverse(now.bits)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if maps.Equal(now.owners, s.places.owners) {
+		return changed
+	}
+	s.places = now
+	for resource, r := range maps.Clone(s.remotes) {
+		if s.refuses(r) != s.refused[resource] {
+			s.set(resource, r)
+		}
+	}
+	return changed
+}
+
+// refuses reports whether an endpoint has an address that its node may not give. s.mu is held.
+func (s *Sharing) refuses(r *remote) bool {
+	return slices.ContainsFunc(r.addrs, func(a netip.Addr) bool { return s.own(a) || !s.places.allow(r.node, a) })
+}

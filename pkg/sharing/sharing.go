@@ -1,0 +1,202 @@
+package sharing
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+const (
+	defaultGrace = 30 * time.Second
+	callTimeout  = 10 * time.Second // of one call to the store
+	retryAfter   = 500 * time.Millisecond
+	firstList    = 3 * time.Second  // longest wait of the start for the store
+	slowAfter    = 30 * time.Second // numbers that differ for longer cause a warning
+)
+
+// addressBook is ipcache.
+type addressBook interface {
+	UpsertMetadata(prefix netip.Prefix, src ipcache.Source, resource string, m ipcache.Metadata)
+	RemoveMetadata(prefix netip.Prefix, resource string)
+}
+
+// Config of a Sharing. All fields but Grace are required.
+type Config struct {
+	Logger     *slog.Logger
+	Warnings   *health.Registry
+	Node       string
+	Pools      []netip.Prefix // of this node's pods
+	Store      store.Store
+	Source     ipcache.Source // of the store's entries
+	Tables     *tables.Tables
+	Identities *cache.Cache
+	Book       addressBook
+	OnPods     func([]netip.Addr) // gets the addresses whose pod has changed, after Book
+	Grace      time.Duration      // 0: 30 seconds
+}
+
+// Sharing connects the node to a store. Its methods may be called from any goroutine.
+type Sharing struct {
+	cfg     Config
+	numbers numbers
+	listed  chan struct{} // closed by the first Replace
+	write   chan struct{} // wakes RunWrites
+	compare chan struct{} // wakes RunNumbers
+
+	mu       sync.Mutex                          // guards the rest; it is taken before the locks of numbers and Book
+	remotes  map[string]*remote                  // by their names as owners in the ipcache
+	waiting  map[string]bool                     // resources of remotes whose labels are not known
+	refused  map[string]bool                     // resources of remotes with an address of another node
+	former   map[netip.Addr]bool                 // addresses that are known only from the kernel
+	places   places                              // of the nodes
+	doubted  bool                                // the next Replace begins a grace period
+	graceTo  time.Time                           // end of the grace period; zero: there is none
+	replaced bool                                // the grace period is that of a replaced store
+	losses   int                                 // calls of Lost
+	lostAt   time.Time                           // of the last one; zero: all is written again
+	claimed  map[string]identity.NumericIdentity // by name of the set, since the last loss
+	written  map[store.Key]store.Endpoint        // by the last Publish
+	rewrite  bool                                // the store may differ from written
+	behind   int                                 // endpoints that are not in the store as they are
+	failure  error                               // of the last writes
+	wrote    chan struct{}                       // closed after each round of writes
+	shared   bool                                // see Shared
+	observe  []func(bool)
+}
+
+// New makes the cache take its numbers from the store. It starts nothing.
+func New(cfg Config) *Sharing {
+	cfg.Grace = cmp.Or(cfg.Grace, defaultGrace)
+	s := &Sharing{
+		cfg: cfg, listed: make(chan struct{}), write: make(chan struct{}, 1), compare: make(chan struct{}, 1), wrote: make(chan struct{}),
+		numbers: numbers{byID: map[identity.NumericIdentity]*number{}, byName: map[string]*number{}},
+		remotes: map[string]*remote{}, waiting: map[string]bool{}, refused: map[string]bool{}, former: map[netip.Addr]bool{}, claimed: map[string]identity.NumericIdentity{},
+		doubted: true, rewrite: true,
+	}
+	cfg.Identities.Share(&s.numbers)
+	cfg.Tables.Published = s.pod
+	return s
+}
+
+// wake signals without waiting.
+func wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Run follows the store and the nodes until ctx ends.
+func (s *Sharing) Run(ctx context.Context) {
+	var following sync.WaitGroup
+	defer following.Wait()
+	nodesChanged := s.readNodes()
+	following.Go(func() { s.cfg.Store.Run(ctx, s) })
+	tick := time.NewTicker(retryAfter)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-nodesChanged:
+			nodesChanged = s.readNodes()
+		case <-tick.C:
+			s.endGrace()
+			s.warn()
+		}
+	}
+}
+
+// AwaitList waits a short time for the content of the store. The agent starts without it too.
+func (s *Sharing) AwaitList(ctx context.Context) {
+	select {
+	case <-s.listed:
+	case <-ctx.Done():
+	case <-time.After(firstList):
+		s.cfg.Logger.Warn("The shared store does not answer yet; the pods of other nodes keep their former identities", "error", s.cfg.Store.Status().Problem)
+	}
+}
+
+// Renumberer is the work of other packages for RunNumbers.
+type Renumberer struct {
+	Renumber func(context.Context) error // see relabel.Mover
+	// InKernel returns the numbers in the kernel's maps.
+	InKernel func() []identity.NumericIdentity
+}
+
+// RunNumbers moves the sets of this node to their shared numbers until ctx ends. Start it when
+// the numbers that only the last agent used are released.
+func (s *Sharing) RunNumbers(ctx context.Context, r Renumberer) {
+	select {
+	case <-s.listed:
+	case <-ctx.Done():
+		return
+	}
+	s.cfg.Identities.NarrowBusy(r.InKernel())
+	var since time.Time // of the disagreement
+	for {
+		var err error
+		differ := s.cfg.Identities.Disagreement()
+		if differ > 0 {
+			s.setShared(false)
+			if since = cmp.Or(since, time.Now()); time.Since(since) > cache.DefaultRest {
+				s.cfg.Identities.NarrowBusy(r.InKernel())
+			}
+			err = r.Renumber(ctx)
+			differ = s.cfg.Identities.Disagreement()
+		}
+		again := 10 * retryAfter // the cache takes a provisional number without telling
+		if differ == 0 {
+			since = time.Time{}
+			s.setShared(true)
+			s.cfg.Warnings.Clear(codeNumbers, "")
+		} else if again = retryAfter; time.Since(since) > slowAfter {
+			s.cfg.Warnings.Set(health.Warning{Code: codeNumbers, Since: since, Next: "weir identity list; weir endpoint list",
+				Text: fmt.Sprintf("this node still has %s that the shared store uses differently; policies are enforced: %v", spell.Count(differ, "identity number"), cmp.Or(err, errStillInUse))})
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.compare:
+		case <-time.After(again):
+		}
+	}
+}
+
+// Shared reports whether every number up to 65535 on this node means the same as in the store,
+// and the store has confirmed those of this node's endpoints. Greater numbers are provisional,
+// and mean nothing to other nodes.
+func (s *Sharing) Shared() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.shared
+}
+
+// Observe calls f after each change of Shared. Call it before Run.
+func (s *Sharing) Observe(f func(shared bool)) { s.observe = append(s.observe, f) }
+
+func (s *Sharing) setShared(agree bool) {
+	s.mu.Lock()
+	was := s.shared
+	s.shared = agree && s.written != nil && s.lostAt.IsZero()
+	now := s.shared
+	s.mu.Unlock()
+	if now != was {
+		s.cfg.Logger.Info("The state of the identity numbers has changed", "shared", now)
+		for _, f := range s.observe {
+			f(now)
+		}
+	}
+}

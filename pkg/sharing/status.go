@@ -1,0 +1,79 @@
+package sharing
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/store"
+)
+
+// Codes of warnings.
+const (
+	codeAway    = "store-away"
+	codeWrites  = "store-writes"
+	codeLost    = "store-lost"
+	codeIgnored = "store-ignored"
+	codeNumbers = "store-numbers"
+)
+
+var errStillInUse = errors.New("the former numbers are still in use")
+
+// Status is the state of the store and of its mirror.
+type Status struct {
+	store.Status
+	Shared      bool // see Sharing.Shared
+	Identities  int  // in the mirror
+	Endpoints   int  // of other nodes
+	Ignored     int  // of them, because of their addresses
+	Unpublished int  // endpoints of this node that the store does not have as they are
+	Losses      int  // times that this node had to write everything again
+}
+
+// Status returns the present state.
+func (s *Sharing) Status() Status {
+	out := Status{Status: s.cfg.Store.Status(), Identities: s.numbers.count()}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out.Shared, out.Endpoints, out.Ignored, out.Unpublished, out.Losses = s.shared, len(s.remotes), len(s.refused), s.behind, s.losses
+	return out
+}
+
+// warn renews the warnings about the store.
+func (s *Sharing) warn() {
+	now := s.Status()
+	s.mu.Lock()
+	failure, lostAt, example := s.failure, s.lostAt, s.example()
+	replaced := s.replaced
+	s.mu.Unlock()
+	set := func(stands bool, w health.Warning) {
+		if stands {
+			s.cfg.Warnings.Set(w)
+		} else {
+			s.cfg.Warnings.Clear(w.Code, "")
+		}
+	}
+	away := now.Problem != nil
+	set(away, health.Warning{Code: codeAway, Since: now.Since, Breaks: health.BreaksPods, Next: "check the store, and the agent's settings for it",
+		Text: fmt.Sprintf("%s has not answered for %s (%v): traffic goes on, but pods of other nodes may be out of date, and pods with new labels cannot start",
+			now.Name, time.Since(now.Since).Round(time.Second), now.Problem)})
+	set(!away && failure != nil, health.Warning{Code: codeWrites, Breaks: health.BreaksPods, Next: "check the store's free space, and the rights of this node",
+		Text: fmt.Sprintf("%s refuses the writes of this node, so other nodes may not know %s: %v", now.Name, spell.Count(now.Unpublished, "pod"), failure)})
+	set(!lostAt.IsZero() || replaced, health.Warning{Code: codeLost, Next: "wait 30 seconds; the agent's log has the cause",
+		Text: now.Name + " has lost entries, and the nodes write them again; the former ones stay in force meanwhile"})
+	set(now.Ignored+now.Damaged > 0, health.Warning{Code: codeIgnored, Breaks: health.BreaksPods, Next: "compare the nodes' pools with weir node list, and the versions of their agents",
+		Text: fmt.Sprintf("entries of %s are ignored: %d cannot be read, %d have an address of another node%s", now.Name, now.Damaged, now.Ignored, example)})
+}
+
+// example names the first entry that is ignored because of its address. s.mu is held.
+func (s *Sharing) example() string {
+	if len(s.refused) == 0 {
+		return ""
+	}
+	r := s.remotes[slices.Min(slices.Collect(maps.Keys(s.refused)))]
+	return fmt.Sprintf(", such as %s from node %s", r.addrs, r.node)
+}
