@@ -82,7 +82,7 @@ func (c *Cluster) rules() ruleset.Rules {
 		r.Inside = c.inside()
 	}
 	if c.cfg.Tunnel.On {
-		r.Tunnel = ruleset.Tunnel{Device: tunnel.Name, Port: c.cfg.Tunnel.Port, Mark: tunnel.Mark, Mask: tunnel.MarkMask, Nodes: c.nodeAddresses()}
+		r.Tunnel = ruleset.Tunnel{Device: tunnel.Name, Port: c.cfg.Tunnel.Port, Mark: tunnel.Mark, Mask: tunnel.MarkMask, Local: c.kernel.local, Nodes: c.nodeAddresses()}
 	}
 	if !c.cfg.MultiNode || !c.cfg.StrictSources {
 		return r

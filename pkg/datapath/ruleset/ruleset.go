@@ -48,6 +48,7 @@ type Tunnel struct {
 	Device     string // empty: there is none
 	Port       uint16
 	Mark, Mask uint32       // of its outer packets
+	Local      []netip.Addr // its ends on this node, at most one for each family
 	Nodes      []netip.Addr // the outer sources that nodes trust
 }
 
@@ -81,7 +82,7 @@ func (r Rules) sources(b *strings.Builder) {
 	prefixSets(b, "guarded", r.Guarded)
 	var accepts strings.Builder
 	if r.Tunnel.Device != "" {
-		fmt.Fprintf(&accepts, "iifname %q accept\n", r.Tunnel.Device)
+		r.Tunnel.accept(&accepts)
 	}
 	for _, f := range families {
 		for _, p := range r.Pools {
@@ -107,6 +108,17 @@ func (r Rules) sources(b *strings.Builder) {
 		fmt.Fprintf(b, "%[1]s saddr @guarded_%[1]s counter drop comment \"forged pod address\"\n", f.match)
 	}
 	b.WriteString("}\n")
+}
+
+// accept passes the packets that the device's program checks. The outer ones come first, because
+// TCP has no others here.
+func (t Tunnel) accept(b *strings.Builder) {
+	for _, f := range families {
+		if i := slices.IndexFunc(t.Local, func(a netip.Addr) bool { return a.BitLen() == f.bits }); i >= 0 {
+			fmt.Fprintf(b, "%s daddr %s udp dport %d accept\n", f.match, t.Local[i], t.Port)
+		}
+	}
+	fmt.Fprintf(b, "iifname %q accept\n", t.Device)
 }
 
 // port keeps processes and masqueraded pods from writing an outer header that a node would trust.
