@@ -16,6 +16,7 @@ type Host struct {
 	Maps     *pinned.Maps
 	Datapath *orchestrator.Orchestrator
 	MTU      func() int // of the pods, bytes
+	RouteMTU func() int // of their default routes; 0: none
 }
 
 // Used reports whether a proxy may be running already.
@@ -36,7 +37,7 @@ func (h Host) SetUp(ctx context.Context) error {
 			return err
 		}
 	}
-	device, err := h.net().Ensure(programs[loader.HookFromProxy], programs[loader.HookListener], h.MTU())
+	device, err := h.net().Ensure(programs[loader.HookFromProxy], programs[loader.HookListener], h.MTU(), h.RouteMTU())
 	if err != nil {
 		return err
 	}

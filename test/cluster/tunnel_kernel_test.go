@@ -101,6 +101,20 @@ func (p tunnelPair) mtuT18(t *testing.T) {
 		receive(t, server)
 		require.Equal(t, before, fragments())
 	}
+
+	// A running pod learns a smaller MTU by ICMP.
+	setUplink := func(to int) {
+		sh(t, p.n1.Node(), "ip link set eth0 mtu %d", to)
+		p.n1.Eventually("the tunnel follows the uplink", func() bool {
+			return strings.Contains(sh(t, p.n1.Node(), "ip link show weir_vxlan"), fmt.Sprint("mtu ", to-1500+mtu))
+		})
+	}
+	setUplink(1400)
+	for _, b := range p.b.Addresses {
+		require.Regexp(t, fmt.Sprint("mtu ?= ?", mtu-100), sh(t, p.a.Netns, "! ping -n -c1 -W10 -Mdo -s1360 %s", b))
+	}
+	setUplink(1500)
+	require.Empty(t, warnings(t, p.n1))
 }
 
 // encapsulated returns the payload of a VXLAN datagram that carries a datagram to the server.

@@ -70,6 +70,14 @@ func TestRedirect(t *testing.T) {
 	require.NotContains(t, string(args), w.n1.Dir(), "cleanup left the proxy running")
 }
 
+func TestRedirectThroughTheTunnel(t *testing.T) {
+	t.Setenv("WEIR_TEST_ROUTING", "vxlan")
+	w := startWorld(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("sysctl")))
+	w.firstRule(t)
+	w.matrix(t, false)
+	w.largePackets(t)
+}
+
 // firstRule brings the first L7 rule to nodes with open connections.
 func (w *world) firstRule(t *testing.T) {
 	require.Empty(t, w.proxies())

@@ -38,8 +38,8 @@ type Program interface {
 }
 
 // Ensure makes all parts that are missing, replaces the programs, and returns the index of
-// Device. mtu is that of the pods, in bytes.
-func (n Net) Ensure(fromProxy, listener Program, mtu int) (ifindex int, err error) {
+// Device. mtu and routeMTU are those of a pod, in bytes.
+func (n Net) Ensure(fromProxy, listener Program, mtu, routeMTU int) (ifindex int, err error) {
 	if !n.Exists() {
 		if err := n.create(); err != nil {
 			return 0, fmt.Errorf("make the network namespace %s: %w; the agent needs CAP_SYS_ADMIN", n.Path, err)
@@ -56,7 +56,7 @@ func (n Net) Ensure(fromProxy, listener Program, mtu int) (ifindex int, err erro
 	if ifindex, err = ensureDevice(ns, fromProxy, mtu); err != nil {
 		return 0, fmt.Errorf("set up the link %s: %w", Device, err)
 	}
-	if err := n.Do(func() error { return configureInside(mtu) }); err != nil {
+	if err := n.Do(func() error { return configureInside(mtu, routeMTU) }); err != nil {
 		return 0, fmt.Errorf("configure the proxy's namespace: %w", err)
 	}
 	return ifindex, nil
@@ -97,7 +97,7 @@ func ensureDevice(ns netns.NsHandle, fromProxy Program, mtu int) (int, error) {
 	return index, link.SetUp(index)
 }
 
-func configureInside(mtu int) error {
+func configureInside(mtu, routeMTU int) error {
 	l, err := link.ByName(inside)
 	if err != nil {
 		return err
@@ -107,21 +107,21 @@ func configureInside(mtu int) error {
 	}
 	// A new namespace inherits these from the machine's first one.
 	err = sysctl.Set([]sysctl.Setting{{Name: "net/ipv4/conf/all/rp_filter", Value: "0"}, {Name: "net/ipv4/conf/" + inside + "/rp_filter", Value: "0"}})
-	err = errors.Join(err, route(l.Index, netlink.FAMILY_V4, link.Gateway4()))
+	err = errors.Join(err, route(l.Index, netlink.FAMILY_V4, routeMTU, link.Gateway4()))
 	if off, _ := os.ReadFile("/proc/sys/net/ipv6/conf/" + inside + "/disable_ipv6"); string(off) == "0\n" {
-		err = errors.Join(err, route(l.Index, netlink.FAMILY_V6, link.Gateway6()))
+		err = errors.Join(err, route(l.Index, netlink.FAMILY_V6, routeMTU, link.Gateway6()))
 	}
 	return err
 }
 
 // route makes every packet from the veth local, and sends all others out by it. With a
 // gateway, all destinations share one entry of the neighbour table.
-func route(index, family int, gateway netip.Addr) error {
+func route(index, family, mtu int, gateway netip.Addr) error {
 	all := &net.IPNet{IP: make(net.IP, gateway.BitLen()/8), Mask: net.CIDRMask(0, gateway.BitLen())}
 	rule := netlink.NewRule()
 	rule.Family, rule.IifName, rule.Table, rule.Priority = family, inside, localTable, localTable
 	return errors.Join(
-		unlessExists(netlink.RouteAdd(&netlink.Route{Dst: all, LinkIndex: index, Gw: gateway.AsSlice(), Flags: int(netlink.FLAG_ONLINK)})),
+		netlink.RouteReplace(&netlink.Route{Dst: all, LinkIndex: index, Gw: gateway.AsSlice(), MTU: mtu, Flags: int(netlink.FLAG_ONLINK)}),
 		unlessExists(netlink.RouteAdd(&netlink.Route{Dst: all, LinkIndex: loopback, Table: localTable, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST})),
 		unlessExists(netlink.RuleAdd(rule)))
 }

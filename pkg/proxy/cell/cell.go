@@ -63,7 +63,7 @@ type needs struct {
 func (c Config) newManager(m needs) *proxy.Manager {
 	return proxy.New(proxy.Config{
 		Logger: m.Log, Warnings: m.Warnings, Sets: m.Policies.L7Sets, Names: m.Names, DNS: c.DNS, LogQuery: c.LogQuery,
-		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: m.Cluster.MTU},
+		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU},
 	})
 }
 
