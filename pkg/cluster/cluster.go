@@ -71,7 +71,8 @@ type Cluster struct {
 	table    *writtenTable                  // nil: not written yet
 	bypassed *bypassed                      // likewise
 
-	tunnel     *openTunnel                // nil: there is none
+	tunnel     *openTunnel                // nil: there is none, or the last check failed
+	lastTunnel *openTunnel                // the same, but it stays after a failure
 	routedBy   int                        // the index of its device when the routes were written
 	tunnelErr  error                      // of the last check
 	nodeRoutes map[netip.Prefix]route.Hop // like routes, in the table of the tunnel

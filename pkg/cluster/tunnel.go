@@ -91,10 +91,10 @@ func (c *Cluster) removeTunnel() error {
 // ensureTunnel sets c.tunnel and c.tunnelErr. After a failure no route is changed.
 func (c *Cluster) ensureTunnel(ctx context.Context, r *upkeep.Result) {
 	now := &openTunnel{mtu: c.RouteMTU(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
-	if c.tunnelErr = c.writeTunnel(ctx, c.tunnel, now, r); c.tunnelErr != nil {
-		now = nil
+	c.tunnel = nil
+	if c.tunnelErr = c.writeTunnel(ctx, c.lastTunnel, now, r); c.tunnelErr == nil {
+		c.tunnel, c.lastTunnel = now, now
 	}
-	c.tunnel = now
 }
 
 // writeTunnel fills the map, attaches the programs, and only then opens the device. It sets
@@ -111,7 +111,9 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 	if err != nil {
 		return err
 	}
-	now.index = d.Index()
+	if now.index = d.Index(); made && was != nil {
+		r.Note(upkeep.Link, "the device %s was removed or changed", tunnel.Name)
+	}
 	from, to, err := c.overlay.Programs(ctx)
 	if err != nil {
 		return err
@@ -131,8 +133,8 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 	}
 	ruled, err := c.cfg.Tunnel.Table.SetRules(c.cfg.Pools)
 	switch {
-	case was == nil:
-	case made || opened && was.mtu == now.mtu && slices.Equal(was.addresses, now.addresses):
+	case was == nil || was.index != now.index:
+	case opened && was.mtu == now.mtu && slices.Equal(was.addresses, now.addresses):
 		r.Note(upkeep.Link, "the device %s was removed or changed", tunnel.Name)
 	case attached:
 		r.Note(upkeep.Program, "a program of the device %s was removed or replaced", tunnel.Name)

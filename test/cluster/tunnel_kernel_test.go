@@ -145,6 +145,7 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 	const right = 6
 	target, n2 := netip.AddrPortFrom(p.nodes[0].Uplink[p.outer], 8472), p.nodes[1].Uplink[p.outer]
 	host := p.Record.Hosts[0].Netns
+	sh(t, p.Node(), "sysctl net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.out0.rp_filter=0")
 	sh(t, host, "ip addr add %s dev lo %s", n2, []string{"", "nodad"}[p.outer])
 	defer sh(t, host, "ip addr del %s dev lo", netip.PrefixFrom(n2, n2.BitLen()))
 	for i, b := range p.b.Addresses {
@@ -180,13 +181,20 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 		require.Contains(t, string(out), "not permitted")
 		_, err := udp(t, p.b.Netns, b, 0).WriteToUDPAddrPort([]byte{0}, netip.AddrPortFrom(outside.Addresses[i], 8472))
 		require.NoError(t, err)
+
+		// The receiver's table stops a pod's source beside the tunnel.
+		before := sh(t, p.n1.Node(), "nft list chain inet weir sources")
+		sh(t, host, "ip addr add %s dev lo %s", b, []string{"", "nodad"}[i])
+		send(t, udp(t, host, b, 0), server, "plain")
+		p.n1.Eventually("the table counts it", func() bool { return sh(t, p.n1.Node(), "nft list chain inet weir sources") != before })
 		requireSilence(t, server)
 
 		// As docs/cluster.md says, a forger of both sources is believed. So the frames are valid.
 		forge(host, n2, b, right)
 		receive(t, server)
 	}
-	require.Regexp(t, []string{"(?s)packets 3 .*packets 1 ", "(?s)packets 1 .*packets 3 "}[p.outer], sh(t, p.n2.Node(), "nft list chain inet weir tunnel"))
+	counted := regexp.MustCompile([]string{"(?s)packets 3 .*packets 1 ", "(?s)packets 1 .*packets 3 "}[p.outer])
+	p.n2.Eventually("the table counts all four", func() bool { return counted.MatchString(sh(t, p.n2.Node(), "nft list chain inet weir tunnel")) })
 }
 
 // In the second round the nodes complete the checksums and cut the segments; in the third, the pods do.
@@ -260,7 +268,7 @@ func (p tunnelPair) damageIsRepaired(t *testing.T) {
 	}{
 		{run("ip link del weir_vxlan"), "the device weir_vxlan was removed"},
 		{run("ip -6 rule del priority 87"), "a routing rule"},
-		{run("ip route flush table 87"), "was removed or changed: 198.19.0.2/32"},
+		{run("ip route del 198.19.0.2 table 87"), "was removed or changed: 198.19.0.2/32"},
 		{run("nft flush chain inet weir tunnel"), "the nftables table"},
 		{func() {
 			require.NoError(t, p.n1.Node().Do(func() error { l, _ := netlink.LinkByName(tunnel.Name); return detachFirst(l.Attrs().Index) }))
@@ -342,7 +350,7 @@ func (p tunnelPair) routingIsSwitched(t *testing.T) {
 	traces := func() string { return sh(t, p.n1.Node(), "ip link; ip rule; ip -6 rule; nft list ruleset") }
 	for _, routing := range []string{"native", "vxlan"} {
 		restart(t, p.n1, "--routing="+routing)
-		restart(t, p.n2, "--routing="+routing)
+		restart(t, p.n2, "--routing="+routing, "--host-routing=stack")
 		p.awaitTraffic(p.a, p.b)
 		p.awaitNode()
 		require.NoError(t, ask(c))

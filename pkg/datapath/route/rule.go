@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 )
 
 // rulePriority is after the table local (0) and before main (32766).
@@ -18,7 +19,7 @@ func (t Table) SetRules(sources []netip.Prefix) (added bool, err error) {
 	missing := slices.Clone(sources)
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		rules, failed := netlink.RuleList(family)
-		if failed != nil {
+		if failed != nil && !errors.Is(failed, unix.EAFNOSUPPORT) { // a kernel without IPv6
 			return false, fmt.Errorf("list the routing rules: %w", failed)
 		}
 		for _, r := range rules {

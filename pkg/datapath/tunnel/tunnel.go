@@ -104,6 +104,9 @@ func (d *Device) Open(mtu int, addrs []netip.Addr) (changed bool, err error) {
 
 func (d *Device) setAddresses(want []netip.Addr) (changed bool, err error) {
 	list, err := netlink.AddrList(d.link, netlink.FAMILY_ALL)
+	for tries := 5; tries > 0 && errors.Is(err, netlink.ErrDumpInterrupted); tries-- {
+		list, err = netlink.AddrList(d.link, netlink.FAMILY_ALL)
+	}
 	missing := slices.Clone(want)
 	for _, a := range list {
 		addr, _ := netip.AddrFromSlice(a.IP)
