@@ -806,7 +806,7 @@ components:
       required: [id, kind, text]
       properties:
         id: {type: integer, format: uint32, description: 0 where the rule has no number.}
-        kind: {type: string, enum: [policy, default-deny, not-isolated, mode-never, mode-always, endpoint-never, endpoint-always, unknown-pod, parser-conflict, local-node, init, unknown], x-enum-varnames: [RulePolicy, RuleDefaultDeny, RuleNotIsolated, RuleModeNever, RuleModeAlways, RuleEndpointNever, RuleEndpointAlways, RuleUnknownPod, RuleParserConflict, RuleLocalNode, RuleInit, RuleUnknown]}
+        kind: {type: string, enum: [policy, default-deny, not-isolated, mode-never, mode-always, endpoint-never, endpoint-always, unknown-pod, parser-conflict, host-built-in, local-node, init, unknown], x-enum-varnames: [RulePolicy, RuleDefaultDeny, RuleNotIsolated, RuleModeNever, RuleModeAlways, RuleEndpointNever, RuleEndpointAlways, RuleUnknownPod, RuleParserConflict, RuleHostBuiltIn, RuleLocalNode, RuleInit, RuleUnknown]}
         text: {type: string, description: One line for people.}
         policy: {$ref: "#/components/schemas/PolicyRef"}
         section: {type: string, description: "ingress, ingressDeny, egress or egressDeny."}

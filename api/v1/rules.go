@@ -9,7 +9,7 @@ var ruleKinds = map[types.RuleKind]gen.RuleKind{
 	types.KindPolicy: gen.RulePolicy, types.KindDefaultDeny: gen.RuleDefaultDeny, types.KindNotIsolated: gen.RuleNotIsolated,
 	types.KindModeNever: gen.RuleModeNever, types.KindModeAlways: gen.RuleModeAlways, types.KindLocalNode: gen.RuleLocalNode, types.KindInit: gen.RuleInit,
 	types.KindEndpointNever: gen.RuleEndpointNever, types.KindEndpointAlways: gen.RuleEndpointAlways, types.KindUnknownPod: gen.RuleUnknownPod,
-	types.KindParserConflict: gen.RuleParserConflict,
+	types.KindParserConflict: gen.RuleParserConflict, types.KindHostBuiltIn: gen.RuleHostBuiltIn,
 }
 
 // RuleModel is the wire form of a rule and its number.

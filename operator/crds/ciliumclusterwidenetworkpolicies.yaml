@@ -5,7 +5,7 @@ metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
   labels:
-    weir.net/schema: "1"
+    weir.net/schema: "2"
   name: ciliumclusterwidenetworkpolicies.cilium.io
 spec:
   group: cilium.io
@@ -35,7 +35,8 @@ spec:
     name: v2
     schema:
       openAPIV3Schema:
-        description: CiliumClusterwideNetworkPolicy governs pods of every namespace.
+        description: CiliumClusterwideNetworkPolicy governs pods of every namespace,
+          or nodes.
         properties:
           apiVersion:
             description: |-
@@ -2153,22 +2154,51 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodeSelector:
-                description: This field is not supported yet; use endpointSelector;
-                  policies for nodes are not supported yet.
                 nullable: true
+                properties:
+                  matchExpressions:
+                    items:
+                      nullable: true
+                      properties:
+                        key:
+                          nullable: true
+                          type: string
+                        operator:
+                          nullable: true
+                          type: string
+                        values:
+                          items:
+                            nullable: true
+                            type: string
+                          nullable: true
+                          type: array
+                          x-kubernetes-list-type: atomic
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  matchLabels:
+                    additionalProperties:
+                      nullable: true
+                      type: string
+                    nullable: true
+                    type: object
                 type: object
+                x-kubernetes-map-type: atomic
                 x-kubernetes-preserve-unknown-fields: true
-                x-kubernetes-validations:
-                - message: not supported yet; use endpointSelector; policies for nodes
-                    are not supported yet
-                  reason: FieldValueForbidden
-                  rule: "false"
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
             - message: endpointSelector is missing; give {} to select every pod in
                 scope
-              rule: has(self.endpointSelector)
+              rule: has(self.endpointSelector) || has(self.nodeSelector)
+            - message: nodeSelector cannot be combined with endpointSelector; write
+                two members of specs
+              rule: '!has(self.endpointSelector) || !has(self.nodeSelector)'
             - message: has no rule, so it would do nothing; add a rule to ingress,
                 ingressDeny, egress or egressDeny
               rule: has(self.ingress) || has(self.ingressDeny) || has(self.egress)
@@ -4275,22 +4305,51 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 nodeSelector:
-                  description: This field is not supported yet; use endpointSelector;
-                    policies for nodes are not supported yet.
                   nullable: true
+                  properties:
+                    matchExpressions:
+                      items:
+                        nullable: true
+                        properties:
+                          key:
+                            nullable: true
+                            type: string
+                          operator:
+                            nullable: true
+                            type: string
+                          values:
+                            items:
+                              nullable: true
+                              type: string
+                            nullable: true
+                            type: array
+                            x-kubernetes-list-type: atomic
+                        required:
+                        - key
+                        - operator
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    matchLabels:
+                      additionalProperties:
+                        nullable: true
+                        type: string
+                      nullable: true
+                      type: object
                   type: object
+                  x-kubernetes-map-type: atomic
                   x-kubernetes-preserve-unknown-fields: true
-                  x-kubernetes-validations:
-                  - message: not supported yet; use endpointSelector; policies for
-                      nodes are not supported yet
-                    reason: FieldValueForbidden
-                    rule: "false"
               type: object
               x-kubernetes-preserve-unknown-fields: true
               x-kubernetes-validations:
               - message: endpointSelector is missing; give {} to select every pod
                   in scope
-                rule: has(self.endpointSelector)
+                rule: has(self.endpointSelector) || has(self.nodeSelector)
+              - message: nodeSelector cannot be combined with endpointSelector; write
+                  two members of specs
+                rule: '!has(self.endpointSelector) || !has(self.nodeSelector)'
               - message: has no rule, so it would do nothing; add a rule to ingress,
                   ingressDeny, egress or egressDeny
                 rule: has(self.ingress) || has(self.ingressDeny) || has(self.egress)

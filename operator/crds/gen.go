@@ -37,7 +37,7 @@ const (
 
 // unsupported has the schemas of the unsupported fields, because a CEL rule needs a type.
 var unsupported = map[string]string{
-	"authentication": aMapping, "listener": aMapping, "nodeSelector": aMapping, "originatingTLS": aMapping, "terminatingTLS": aMapping,
+	"authentication": aMapping, "listener": aMapping, "originatingTLS": aMapping, "terminatingTLS": aMapping,
 	"fromGroups": mappings, "fromRequires": mappings, "toGroups": mappings, "toRequires": mappings,
 	"kafka": mappings, "l7": mappings, "l7proto": `{type: string}`, "secret": aMapping,
 	"serverNames": `{type: array, items: {type: string}}`,

@@ -12,13 +12,14 @@ import (
 )
 
 // Subject is a pod whose policy is resolved. Pods with the same identity, named ports and
-// mode are the same subject.
+// mode are the same subject. With types.NodeLabels, it is a node.
 type Subject struct {
 	Identity   identity.NumericIdentity
 	Labels     labels.LabelArray
 	NamedPorts types.NamedPorts // its own container ports
 	// Enforcement is its own mode, if it has one.
 	Enforcement types.Enforcement
+	TunnelPort  uint16 // of a node: the UDP port of the tunnel between nodes; 0: none
 }
 
 // ResolvedRule is a rule of the subject with its place among the others.
@@ -105,14 +106,18 @@ func (sp *SelectorPolicy) Direction(d types.Direction) *DirectionPolicy {
 // number of a rule or default; it is called once for each. Mode is the node's mode; if
 // the subject has its own mode, that one counts. In mode never, all rules are ignored. A
 // pod that has no identity from its labels yet (reserved:init) is isolated in both
-// directions whatever the policies say.
+// directions whatever the policies say. Only a policy isolates a node, never the mode.
 func Resolve(s Subject, policies []*types.Policy, mode types.Mode, numberOf func(types.RuleRef) types.RuleID) *SelectorPolicy {
 	if own, has := s.Enforcement.Own(); has {
 		mode = own
 	}
+	node := types.IsNode(s.Labels)
+	if node && mode == types.ModeAlways {
+		mode = types.ModeDefault
+	}
 	sp := &SelectorPolicy{Subject: s, Mode: mode}
 	for _, p := range policies {
-		if !p.Subject.Matches(s.Labels) {
+		if !p.Selects(s.Labels) {
 			continue
 		}
 		if p.IsolatesIngress {
@@ -136,7 +141,11 @@ func Resolve(s Subject, policies []*types.Policy, mode types.Mode, numberOf func
 		}
 	}
 	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
-		sp.Direction(dir).finish(dir, s, mode, numberOf)
+		d := sp.Direction(dir)
+		if node && mode != types.ModeNever && len(d.Rules)+len(d.Isolating) > 0 {
+			d.addBuiltIn(dir, s.TunnelPort)
+		}
+		d.finish(dir, s, mode, numberOf)
 	}
 	return sp
 }
@@ -183,7 +192,7 @@ func (d *DirectionPolicy) finish(dir types.Direction, s Subject, mode types.Mode
 		d.Default.Ref.Kind = d.Default.Ref.Kind.OfEndpoint()
 	}
 	d.Default.ID = numberOf(d.Default.Ref)
-	if dir == types.Ingress && d.Default.Verdict == types.Deny {
+	if dir == types.Ingress && d.Default.Verdict == types.Deny && !d.Default.Ref.Node {
 		node := Default{Verdict: types.Allow, Ref: types.RuleRef{Kind: types.KindLocalNode}}
 		node.ID = numberOf(node.Ref)
 		d.LocalNode = &node
@@ -196,13 +205,13 @@ func DefaultOf(mode types.Mode, a labels.LabelArray, isolating []types.Resource)
 	case mode == types.ModeNever:
 		return Default{Verdict: types.Allow, Ref: types.RuleRef{Kind: types.KindModeNever}}
 	case len(isolating) > 0:
-		return Default{Ref: types.RuleRef{Kind: types.KindDefaultDeny, Isolated: isolating}}
+		return Default{Ref: types.RuleRef{Kind: types.KindDefaultDeny, Isolated: isolating, Node: types.IsNode(a)}}
 	case a.HasReserved(labels.NameInit):
 		return Default{Ref: types.RuleRef{Kind: types.KindInit}}
 	case mode == types.ModeAlways:
 		return Default{Ref: types.RuleRef{Kind: types.KindModeAlways}}
 	}
-	return Default{Verdict: types.Allow, Ref: types.RuleRef{Kind: types.KindNotIsolated}}
+	return Default{Verdict: types.Allow, Ref: types.RuleRef{Kind: types.KindNotIsolated, Node: types.IsNode(a)}}
 }
 
 // resolvePorts makes port keys of all ports that do not depend on the destination.

@@ -220,6 +220,7 @@ const (
 	RuleDefaultDeny    RuleKind = "default-deny"
 	RuleEndpointAlways RuleKind = "endpoint-always"
 	RuleEndpointNever  RuleKind = "endpoint-never"
+	RuleHostBuiltIn    RuleKind = "host-built-in"
 	RuleInit           RuleKind = "init"
 	RuleLocalNode      RuleKind = "local-node"
 	RuleModeAlways     RuleKind = "mode-always"
@@ -239,6 +240,8 @@ func (e RuleKind) Valid() bool {
 	case RuleEndpointAlways:
 		return true
 	case RuleEndpointNever:
+		return true
+	case RuleHostBuiltIn:
 		return true
 	case RuleInit:
 		return true

@@ -31,7 +31,7 @@ type CiliumNetworkPolicy struct {
 	Specs []Rule `json:"specs,omitzero"` // more rules, each with its own subjects
 }
 
-// CiliumClusterwideNetworkPolicy governs pods of every namespace.
+// CiliumClusterwideNetworkPolicy governs pods of every namespace, or nodes.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster,shortName=ccnp,categories=cilium;ciliumpolicy
@@ -47,12 +47,14 @@ type CiliumClusterwideNetworkPolicy struct {
 // Rule lists the connections that are allowed or denied for the pods that its selector
 // matches. It has no effect on a direction whose lists are missing or empty.
 //
-// +kubebuilder:validation:XValidation:rule="has(self.endpointSelector)",message="endpointSelector is missing; give {} to select every pod in scope"
+// +kubebuilder:validation:XValidation:rule="has(self.endpointSelector) || has(self.nodeSelector)",message="endpointSelector is missing; give {} to select every pod in scope"
+// +kubebuilder:validation:XValidation:rule="!has(self.endpointSelector) || !has(self.nodeSelector)",message="nodeSelector cannot be combined with endpointSelector; write two members of specs"
 // +kubebuilder:validation:XValidation:rule="has(self.ingress) || has(self.ingressDeny) || has(self.egress) || has(self.egressDeny)",message="has no rule, so it would do nothing; add a rule to ingress, ingressDeny, egress or egressDeny"
 type Rule struct {
-	// EndpointSelector selects the subjects; nil is refused, an empty one
-	// selects every pod in scope.
+	// EndpointSelector selects the subjects; an empty one selects every pod in scope.
 	EndpointSelector *metav1.LabelSelector `json:"endpointSelector,omitempty"`
+	// NodeSelector selects nodes instead of pods. Only the clusterwide kind may have it.
+	NodeSelector *metav1.LabelSelector `json:"nodeSelector,omitempty"`
 
 	Ingress     []IngressRule     `json:"ingress,omitzero"`
 	IngressDeny []IngressDenyRule `json:"ingressDeny,omitzero"`

@@ -4,10 +4,7 @@ import "maps"
 
 // Unsupported lists fields of the API that Weir refuses, each with an alternative.
 func (Rule) Unsupported() map[string]string {
-	return map[string]string{
-		"nodeSelector":   "use endpointSelector; policies for nodes are not supported yet",
-		"authentication": "remove it; mutual authentication is not supported yet",
-	}
+	return map[string]string{"authentication": "remove it; mutual authentication is not supported yet"}
 }
 
 var unsupportedPeers = map[string]string{

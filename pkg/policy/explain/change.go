@@ -55,6 +55,9 @@ func changes(x *policy.Index, q Question, whole types.Verdict, j *Judgement) []C
 	if q.Policies == nil || q.policyOf(j).Mode == types.ModeNever || j.Proxy != nil { // the list of allowed requests says more
 		return nil
 	}
+	if j.Rule.Ref.Kind == types.KindHostBuiltIn {
+		return nil
+	}
 	s := search{x, q, j}
 	var out []Change
 	for _, kind := range [][]candidate{s.labelChanges(), s.ruleChanges()} {
@@ -100,21 +103,21 @@ func (s search) labelChanges() []candidate {
 	own, peers := s.labelsOf(true), s.labelsOf(false)
 	for _, p := range s.q.Policies {
 		for i := range p.Rules {
-			if r := &p.Rules[i]; r.Direction == s.j.Direction && p.Subject.Matches(own) {
+			if r := &p.Rules[i]; r.Direction == s.j.Direction && p.Selects(own) {
 				s.repeer(r, peers, peer)
 			}
 		}
 	}
 	for _, p := range s.q.Policies { // policies that select the pod and would no longer do so
 		decided := s.j.Rule.Ref.Kind == types.KindPolicy && s.j.Rule.Ref.Resource == p.Resource
-		if p.Subject.Matches(own) && (decided || s.isolates(p) && s.j.Verdict == types.Deny) {
+		if p.Selects(own) && (decided || s.isolates(p) && s.j.Verdict == types.Deny) {
 			for _, e := range unfit(p.Subject) {
 				subject(e)
 			}
 		}
 	}
 	for _, p := range s.q.Policies {
-		if !p.Subject.Matches(own) {
+		if !p.Nodes && !p.Selects(own) {
 			s.selected(p, own, subject)
 		}
 	}
@@ -251,7 +254,7 @@ func (s search) ruleChanges() []candidate {
 	port := PortText(s.q.Proto, s.q.Port)
 	var out []candidate
 	for n, p := range s.q.Policies {
-		if !p.Subject.Matches(subject.Policy.Subject.Labels) {
+		if !p.Selects(subject.Policy.Subject.Labels) {
 			continue
 		}
 		for i := range p.Rules {

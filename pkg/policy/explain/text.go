@@ -53,6 +53,9 @@ func (j *Judgement) write(b *strings.Builder, where string, end Peer) {
 	if end.Audit && j.Verdict == types.Deny && !j.closed() {
 		fmt.Fprintf(b, "    but let through, because %s is in audit mode\n", end.Name)
 	}
+	if types.IsNode(end.Policy.Subject.Labels) && j.Verdict == types.Deny {
+		fmt.Fprintln(b, "    the built-in host rule still allows established TCP connections, and the agent's own connections to its stores")
+	}
 	for _, l := range j.Losers {
 		if l.Entry.Verdict == types.Pass && !l.Skipped && l.Entry.Beats(j.Rule.Entry) {
 			fmt.Fprintf(b, "    passed to the next tier by %s\n", l.Ref)

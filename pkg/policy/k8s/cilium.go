@@ -32,7 +32,12 @@ func (t *translator) cilium(spec *api.Rule, specs []api.Rule) []*types.Policy {
 }
 
 func (t *translator) ciliumRule(r *api.Rule, path, section string) *types.Policy {
-	p := &types.Policy{Resource: t.object.Resource, Subject: t.ciliumSubject(r.EndpointSelector, path+".endpointSelector")}
+	p := &types.Policy{Resource: t.object.Resource, Nodes: r.NodeSelector != nil}
+	if p.Nodes {
+		p.Subject = t.nodeSubject(r, path)
+	} else {
+		p.Subject = t.ciliumSubject(r.EndpointSelector, path+".endpointSelector")
+	}
 	in, out := len(r.Ingress)+len(r.IngressDeny), len(r.Egress)+len(r.EgressDeny)
 	if in+out == 0 {
 		t.fail(path, "has no rule, so it would do nothing; add a rule to ingress, ingressDeny, egress or egressDeny "+

@@ -49,6 +49,9 @@ func Judge(w *World, policies []*types.Policy, mode types.Mode, c Connection) Ve
 // judge asks the policies of subject about peer. dst is the connection's
 // destination, whose named ports count in both directions.
 func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subject, peer end, c Connection, dst end) Judgement {
+	if subject.node != nil && subject.node.Subject != nil {
+		return judgeNode(policies, mode, dir, subject.node, peer, c, dst)
+	}
 	if subject.pod == nil {
 		return Judgement{Verdict: types.Allow}
 	}
@@ -63,7 +66,7 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 	var matching []*types.Rule
 	best := map[types.Tier]*types.Rule{}
 	for _, p := range policies {
-		if !p.Subject.Matches(subject.labels) {
+		if p.Nodes || !p.Subject.Matches(subject.labels) {
 			continue
 		}
 		if dir == types.Ingress && p.IsolatesIngress || dir == types.Egress && p.IsolatesEgress {

@@ -26,6 +26,9 @@ type Node struct {
 	// Labels are its labels as a peer; nil: reserved:host of the local node,
 	// reserved:remote-node of every other.
 	Labels labels.LabelArray
+	// Subject holds its labels for host policies; nil: they are not asked.
+	Subject    labels.LabelArray
+	TunnelPort uint16 // 0: none
 }
 
 // World holds everything that has an address. An address that nobody has is outside the
@@ -42,8 +45,9 @@ type World struct {
 type end struct {
 	addr    netip.Addr
 	labels  labels.LabelArray
-	pod     *Pod // nil: not a pod
-	local   bool // the local node
+	pod     *Pod  // nil: not a pod
+	node    *Node // nil: not a node
+	local   bool  // the local node
 	outside bool
 }
 
@@ -59,7 +63,7 @@ func (w *World) at(a netip.Addr) end {
 		if !slices.Contains(n.Addrs, a) {
 			continue
 		}
-		e := end{addr: a, labels: n.Labels, local: n.Local}
+		e := end{addr: a, labels: n.Labels, node: &n, local: n.Local}
 		if e.labels == nil {
 			name := labels.NameRemoteNode
 			if n.Local {

@@ -72,7 +72,7 @@ func (r *Repository) releasePrefixes(ps []*types.Policy, revision uint64) {
 		err := r.progress.Enforced(context.Background(), revision)
 		if errors.Is(err, context.Canceled) {
 			return
-		} else if err == nil {
+		} else if err == nil && (r.nodeFailure == nil || r.nodeFailure() == nil) {
 			break
 		}
 		time.Sleep(time.Second) // the endpoint tries its build again

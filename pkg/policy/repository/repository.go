@@ -47,6 +47,7 @@ type Repository struct {
 	rules       *ruleTable
 	sets        *setTable
 	progress    Progress
+	nodeFailure func() error // see ObserveNode
 
 	// changing is held from the start of a change until all observers know of it, so that
 	// they hear of revisions in order. The order matters because an endpoint that a
@@ -58,6 +59,7 @@ type Repository struct {
 	told      map[netip.Prefix]bool
 	observer  func(put map[netip.Prefix]bool, gone []netip.Prefix)
 	updater   updater
+	node      func(affected func(labels.LabelArray) bool)
 	objects   []func(old, now []*types.Policy, revision uint64)
 	unsettled []*announcement
 	moves     map[netip.Addr]Move
@@ -102,6 +104,15 @@ func (r *Repository) Observe(u updater) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.updater = u
+}
+
+// ObserveNode sets the observer that enforces host policy. changed hears of a change before the
+// endpoints do, and may call Resolve. While failure returns an error, the prefixes of former
+// policies stay. Call it before the first change.
+func (r *Repository) ObserveNode(changed func(affected func(labels.LabelArray) bool), failure func() error) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.node, r.nodeFailure = changed, failure
 }
 
 // ObserveObjects adds a function that gets the former and the new policies of each changed
@@ -344,6 +355,9 @@ func (r *Repository) apply(e policy.Events) (affected func(labels.LabelArray) bo
 }
 
 func (r *Repository) tell(affected func(labels.LabelArray) bool, revision uint64) (wait func(context.Context)) {
+	if r.node != nil {
+		r.node(affected)
+	}
 	if r.updater == nil {
 		return func(context.Context) {}
 	}

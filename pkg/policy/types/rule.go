@@ -112,6 +112,8 @@ const (
 	KindUnknownPod
 	// KindParserConflict denies because an HTTP rule and a DNS rule match the same connection.
 	KindParserConflict
+	// KindHostBuiltIn allows traffic that a node needs, whatever its host policies say.
+	KindHostBuiltIn
 )
 
 // OfEndpoint returns the kind that replaces k if the mode is the endpoint's own and not
@@ -180,6 +182,7 @@ type RuleRef struct {
 	Line     int        // first line of the rule in Resource.File; 0 unknown
 	Isolated []Resource // for KindDefaultDeny: the policies that isolate the pod, sorted
 	Log      string     `json:",omitempty"` // text that events of the rule show, set by the author
+	Node     bool       `json:",omitempty"` // for KindDefaultDeny and KindNotIsolated: the subject is a node
 }
 
 // Compare orders rules by resource, section and index; rules without a
@@ -196,6 +199,9 @@ func (r RuleRef) Key() string {
 	for _, p := range r.Isolated {
 		key += "|" + p.ID()
 	}
+	if r.Node {
+		key += "|node"
+	}
 	return key
 }
 
@@ -209,6 +215,10 @@ func (r RuleRef) PartPath() string {
 
 // String prints one line for people: the policy, the rule and its place.
 func (r RuleRef) String() string {
+	subject := "pod"
+	if r.Node {
+		subject = "node"
+	}
 	switch r.Kind {
 	case KindPolicy:
 		s := fmt.Sprintf("%s %s[%d]", r.Resource, r.Section, r.Index) + r.PartPath()
@@ -224,9 +234,9 @@ func (r RuleRef) String() string {
 		for i, p := range r.Isolated {
 			names[i] = p.Placed()
 		}
-		return "default deny, because the pod is selected by " + strings.Join(names, ", ")
+		return "default deny, because the " + subject + " is selected by " + strings.Join(names, ", ")
 	case KindNotIsolated:
-		return "default allow, because no policy selects the pod in this direction"
+		return "default allow, because no policy selects the " + subject + " in this direction"
 	case KindModeNever:
 		return "enforcement mode never"
 	case KindModeAlways:
@@ -243,6 +253,8 @@ func (r RuleRef) String() string {
 		return "the rule for unknown pods: the other end is in the pod prefix of another node, but no Pod object has its address"
 	case KindParserConflict:
 		return "a conflict: an HTTP rule and a DNS rule match the same peer and port"
+	case KindHostBuiltIn:
+		return "the built-in host rule " + strconv.Quote(r.Name)
 	case KindClosed:
 		return "the closed prefix of the other end, which has no room in the ipcache map or no identity number; see: weir status"
 	}
@@ -331,6 +343,8 @@ type Policy struct {
 	Resource Resource
 	// Subject selects the pods to which the policy applies.
 	Subject labels.Selector
+	// Nodes marks a host policy: Subject is matched against NodeLabels, and selects no pod.
+	Nodes bool
 	// IsolatesIngress and IsolatesEgress turn on default deny for the subjects.
 	IsolatesIngress bool
 	IsolatesEgress  bool
@@ -342,7 +356,9 @@ type Policy struct {
 // in force.
 func HiddenKeys(f *labels.Filter, policies []*Policy) (keys []string) {
 	for _, p := range policies {
-		keys = append(keys, f.Hidden(p.Subject)...)
+		if !p.Nodes {
+			keys = append(keys, f.Hidden(p.Subject)...)
+		}
 		for i := range p.Rules {
 			for _, peer := range p.Rules[i].Peers {
 				if peer.Labels != nil {

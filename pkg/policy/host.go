@@ -1,0 +1,71 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/types"
+	wtypes "github.com/weirnet/weir/pkg/types"
+)
+
+// SelectsNode reports whether a host policy applies to the node with these labels.
+func SelectsNode(policies []*types.Policy, node labels.LabelArray) bool {
+	return slices.ContainsFunc(policies, func(p *types.Policy) bool { return p.Nodes && p.Selects(node) })
+}
+
+// Governs reports whether the policy of a node has rules. An isolated direction has at least the
+// built-in ones.
+func (sp *SelectorPolicy) Governs() bool { return len(sp.Ingress.Rules)+len(sp.Egress.Rules) > 0 }
+
+// WithoutBuiltIn returns the policy of a node with only the rules that users wrote.
+func (sp *SelectorPolicy) WithoutBuiltIn() *SelectorPolicy {
+	out := *sp
+	for _, d := range []*DirectionPolicy{&out.Ingress, &out.Egress} {
+		d.Rules = slices.DeleteFunc(slices.Clone(d.Rules), func(r ResolvedRule) bool { return r.Ref.Kind == types.KindHostBuiltIn })
+	}
+	return &out
+}
+
+// addBuiltIn adds the rules without which a node would lose its network. Their tier puts them
+// before all host policies.
+func (d *DirectionPolicy) addBuiltIn(dir types.Direction, tunnelPort uint16) {
+	index := 0
+	allow := func(name string, peers []types.Peer, ports []types.Port) {
+		ref := types.RuleRef{Kind: types.KindHostBuiltIn, Section: dir.String(), Index: index, Name: name}
+		d.Rules = append(d.Rules, ResolvedRule{Rule: types.Rule{Ref: ref, Direction: dir, Verdict: types.Allow, Tier: types.TierAdmin, Peers: peers, Ports: ports}})
+		index++
+	}
+	dhcp := udpPorts(68, 546)
+	if dir == types.Egress {
+		dhcp = udpPorts(67, 547)
+	}
+	nodes := reservedPeers(labels.NameRemoteNode)
+	allow(types.BuiltInLoopback, reservedPeers(labels.NameHost), nil)
+	allow(types.BuiltInNeighbours, nil, icmpTypes(wtypes.ProtoICMPv6, 130, 131, 132, 133, 134, 135, 136, 143))
+	allow(types.BuiltInErrors, nil, append(icmpTypes(wtypes.ProtoICMP, 3, 11, 12), icmpTypes(wtypes.ProtoICMPv6, 1, 2, 3, 4)...))
+	allow(types.BuiltInDHCP, append(reservedPeers(labels.NameWorld, labels.NameWorldIPv4, labels.NameWorldIPv6), nodes...), dhcp)
+	if tunnelPort != 0 {
+		allow(types.BuiltInTunnel, nodes, udpPorts(tunnelPort))
+	}
+}
+
+func reservedPeers(names ...string) (out []types.Peer) {
+	for _, name := range names {
+		out = append(out, types.Peer{Labels: new(labels.NewSelector(labels.Requirement{Source: labels.SourceReserved, Key: name, Operator: labels.Exists}))})
+	}
+	return out
+}
+
+func udpPorts(numbers ...uint16) (out []types.Port) {
+	for _, n := range numbers {
+		out = append(out, types.Port{Proto: wtypes.ProtoUDP, Port: n})
+	}
+	return out
+}
+
+func icmpTypes(proto wtypes.Proto, kinds ...uint16) (out []types.Port) {
+	for _, k := range kinds {
+		out = append(out, types.Port{Proto: proto, Port: k, ICMPType: true})
+	}
+	return out
+}
