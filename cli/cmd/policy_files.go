@@ -81,7 +81,7 @@ func lintWorld(s *filesource.Snapshot) lint.World {
 	}
 	slices.SortFunc(w.Namespaces, func(a, b lint.Namespace) int { return slices.Compare([]string{a.Name}, []string{b.Name}) })
 	for _, h := range s.Hosts() {
-		w.Nodes = append(w.Nodes, simulate.Host{Name: "node " + h.Name, Addrs: h.Addrs, Labels: h.Labels})
+		w.Nodes = append(w.Nodes, simulate.Host{Name: "node " + h.Name, Addrs: h.Addrs, Labels: h.Labels, Subject: h.Subject})
 	}
 	return w
 }

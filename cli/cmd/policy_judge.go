@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -42,7 +43,11 @@ func (r *testRun) askKernel(c *simulate.Cluster, answers []target.Answer) string
 			continue
 		}
 		e := answer.Explanation
-		egress, ingress, err := r.judge.Ask(c.End(e.From.Addr), c.End(e.To.Addr), e.Proto, e.Port)
+		from, to := c.End(e.From.Addr), c.End(e.To.Addr)
+		if e.Egress != nil && !from.Pod || e.Ingress != nil && !to.Pod {
+			r.unjudged = cmp.Or(r.unjudged, ", except for host policies, which need an agent")
+		}
+		egress, ingress, err := r.judge.Ask(from, to, e.Proto, e.Port)
 		if err != nil {
 			return answer.Family + ": the kernel: " + err.Error()
 		}
@@ -51,7 +56,7 @@ func (r *testRun) askKernel(c *simulate.Cluster, answers []target.Answer) string
 			want *explain.Judgement
 			got  simulate.Side
 		}{{e.Egress, egress}, {e.Ingress, ingress}} {
-			if side.want != nil && (side.got.Verdict != side.want.Rule.Entry.Verdict || side.got.Rule.Key() != side.want.Rule.Ref.Key()) {
+			if side.want != nil && side.got.Judged && (side.got.Verdict != side.want.Rule.Entry.Verdict || side.got.Rule.Key() != side.want.Rule.Ref.Key()) {
 				differ = append(differ, fmt.Sprintf("%s: the kernel says %s by %s", side.want.Direction, side.got.Verdict, side.got.Rule))
 			}
 		}

@@ -138,7 +138,7 @@ func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 		if h.Local {
 			h.Name = simulate.NodeName
 		}
-		s.Hosts = append(s.Hosts, simulate.SketchedHost{Host: simulate.Host{Name: h.Name, Addrs: h.Addrs, Labels: h.Labels, Node: node}})
+		s.Hosts = append(s.Hosts, simulate.SketchedHost{Host: simulate.Host{Name: h.Name, Addrs: h.Addrs, Labels: h.Labels, Node: node, Subject: h.Subject}})
 	}
 	for _, id := range slices.Sorted(maps.Keys(snap.Policies)) {
 		s.Policies = append(s.Policies, snap.Policies[id]...)

@@ -7,6 +7,7 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // addOthers adds the pods that have no addresses of their own: those in the network of
@@ -30,7 +31,7 @@ func addOthers(s *simulate.Sketch, snap *filesource.Snapshot) {
 		if p.Node != "" && p.Node != s.Node && (node == nil || !node.Local) {
 			pod.Host = p.Node
 			if !slices.ContainsFunc(s.Hosts, func(h simulate.SketchedHost) bool { return cmp.Or(h.Node, h.Name) == p.Node }) {
-				s.Hosts = append(s.Hosts, simulate.SketchedHost{Host: simulate.Host{Name: p.Node, Node: p.Node,
+				s.Hosts = append(s.Hosts, simulate.SketchedHost{Host: simulate.Host{Name: p.Node, Node: p.Node, Subject: types.NodeLabels(nil),
 					Labels: labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))}})
 			}
 		}

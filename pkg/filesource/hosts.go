@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // Host is a node or the API server, with its addresses.
@@ -14,6 +15,8 @@ type Host struct {
 	Local  bool   // this node
 	Addrs  []netip.Addr
 	Labels labels.LabelArray // reserved ones, as the agent gives them
+	// Subject holds the labels for host policies. The API server has those of the first node that it runs on.
+	Subject labels.LabelArray
 }
 
 // Hosts returns the nodes, sorted by name, and the API server. An address that both have
@@ -31,10 +34,13 @@ func (s *Snapshot) Hosts() []Host {
 	})
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
 		n := s.Nodes[name]
-		h := Host{Name: name, Local: n.Local, Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost)), Addrs: n.Addresses}
+		h := Host{Name: name, Local: n.Local, Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost)), Addrs: n.Addresses, Subject: types.NodeLabels(n.Labels)}
 		if !n.Local {
 			h.Labels = labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))
 			h.Addrs = slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Addr) bool { return slices.Contains(server.Addrs, a) })
+			if len(h.Addrs) < len(n.Addresses) && server.Subject == nil {
+				server.Subject = h.Subject
+			}
 		}
 		out = append(out, h)
 	}

@@ -255,7 +255,7 @@ func oracleWorld(w simulate.World, modes map[string]types.Mode) *oracle.World {
 	}
 	for _, h := range w.Hosts {
 		if h.Labels != nil {
-			out.Nodes = append(out.Nodes, oracle.Node{Name: h.Name, Local: h.Labels.HasReserved(labels.NameHost), Addrs: h.Addrs, Labels: h.Labels})
+			out.Nodes = append(out.Nodes, oracle.Node{Name: h.Name, Local: h.Labels.HasReserved(labels.NameHost), Addrs: h.Addrs, Labels: h.Labels, Subject: h.Subject})
 		}
 	}
 	return out

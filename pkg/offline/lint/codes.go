@@ -53,6 +53,9 @@ var (
 	DNSBypass       = Code{"WL504", "dns-bypass", "Pods with DNS rules can reach a resolver without the proxy: plain DNS, DNS over TLS (853) or over HTTPS."}
 	NeverMatches    = Code{"WL505", "never-matches", "The expression for a method, path or host matches no usual request, or is written like a shell pattern."}
 	HostWithoutPort = Code{"WL506", "host-without-port", "A host rule has no port, although clients send one; Weir ignores the port, other implementations may not."}
+
+	LocksOutSSH       = Code{"WL601", "locks-out-ssh", "Host policies let nobody connect to port 22 of a node."}
+	LocksOutAPIServer = Code{"WL602", "locks-out-api-server", "Host policies keep a node's kubelet from the API server, or other nodes from an API server on the node."}
 )
 
 // Severity says how serious a finding is. The values are the levels of SARIF.
@@ -86,5 +89,6 @@ func Codes() []Code {
 		Overridden, Shadowed, RedundantPeer,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
 		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort,
+		LocksOutSSH, LocksOutAPIServer,
 	}
 }

@@ -81,6 +81,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 	for i := range objects {
 		l.add(&objects[i], opts)
 	}
+	l.hostPolicies()
 	for _, p := range l.parts {
 		l.written(p)
 	}
@@ -166,7 +167,7 @@ func (p part) misses(path string) bool {
 
 // subjectPath is the field that selects the pods governed.
 func (p part) subjectPath() string {
-	for _, name := range []string{".podSelector", ".endpointSelector", ".subject"} {
+	for _, name := range []string{".podSelector", ".endpointSelector", ".nodeSelector", ".subject"} {
 		if p.object.HasField(p.path + name) {
 			return p.path + name
 		}

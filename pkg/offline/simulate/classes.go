@@ -65,7 +65,7 @@ type class struct {
 	End                   // any one of them
 	selectors []int       // that match; sorted, beginning with everybody
 	traits    int         // everything else that matters: named ports, node, being the host
-	rules     [2]*ruleSet // by direction; nil if it is no pod
+	rules     [2]*ruleSet // by direction; nil if it is not judged
 	seen      [2]*class   // of a node: its class for the pods of other nodes, and for its own
 }
 
@@ -112,7 +112,9 @@ func newClassifiers(clusters ...*Cluster) []*classifier {
 	var out []*classifier
 	var beside sync.WaitGroup
 	defer beside.Wait()
+	judgesNodes := slices.ContainsFunc(clusters, func(c *Cluster) bool { return c.judgesNodes })
 	for _, cluster := range clusters {
+		cluster.judgesNodes = judgesNodes // so that the first host policy shows as a change
 		c := &classifier{Cluster: cluster, words: words, portNames: portNames, nodes: map[string]bool{},
 			selectors: map[peerList][]int{}, used: map[int]bool{}, matching: map[identity.NumericIdentity][]int{},
 			governing: map[identity.NumericIdentity]int{},
@@ -215,6 +217,9 @@ func (c *classifier) classify(e End) *class {
 		}
 	} else {
 		e.NamedPorts = nil // rules cannot name the ports of a node
+		if c.judges(e) {
+			subject[0] = -c.words.of(e.Subject.Key())
+		}
 	}
 	traits := c.words.of(string(appendInts(nil, subject[1], bit(e.Identity == identity.ReservedHost))) + node)
 	selectors := sortedSet(slices.Concat([]int{everybody}, c.matching[e.Identity], c.matching[e.Prefix]))
@@ -223,7 +228,7 @@ func (c *classifier) classify(e End) *class {
 	if !e.Pod && e.Node != "" {
 		for i, from := range []string{"another node", e.Node} {
 			as := Seen(e, from)
-			as.Node = ""
+			as.Node, as.Subject = "", nil
 			seen[i] = c.classOf(as)
 			key = appendInts(key, seen[i].selectors...)
 		}
@@ -232,7 +237,7 @@ func (c *classifier) classify(e End) *class {
 		return known
 	}
 	rules, ok := c.ruleSets[subject]
-	if e.Pod && !ok {
+	if c.judges(e) && !ok {
 		rules = [2]*ruleSet{types.Ingress: c.newRuleSet(e, types.Ingress), types.Egress: c.newRuleSet(e, types.Egress)}
 		c.ruleSets[subject] = rules
 	}
@@ -247,6 +252,11 @@ func (c *classifier) govern() {
 	place, lists := make(map[*types.Policy]int, len(c.world.Policies)), dictionary{}
 	for i, p := range c.world.Policies {
 		place[p] = i
+	}
+	for _, p := range c.world.Policies {
+		if p.Nodes {
+			c.inhabited[p.Subject.Key()] = slices.ContainsFunc(c.world.Hosts, func(h Host) bool { return p.Selects(h.Subject) })
+		}
 	}
 	for _, pod := range c.world.Pods {
 		ends := c.byName[pod.Name]

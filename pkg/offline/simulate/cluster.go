@@ -19,23 +19,24 @@ type Cluster struct {
 	Index    *policy.Index         // knows every identity and its named ports; see indexPods
 	Prefixes map[netip.Prefix]bool // what the policies name; true: a block that matches pods
 
-	world    World
-	numbers  *Numbers
-	who      []identity.NumericIdentity                // of each pod of the world
-	lengths  [129]bool                                 // of Prefixes
-	inside   map[netip.Prefix]identity.NumericIdentity // of the Prefixes that match pods
-	ends     map[netip.Addr]*End
-	byName   map[string][]End // in the order of addresses
-	hostPods map[string][]End // ends of nodes, by the name of a pod in their network
-	policies map[string]*policy.SelectorPolicy
-	subjects *subjects
-	selected bool // see selectPeers
-	allPods  bool // see indexAllPods
-	states   map[string]policy.MapState
-	shared   map[string]policy.MapState // by stateKey
-	rules    map[string]types.RuleID    // by RuleRef.Key
-	refs     []*types.RuleRef           // by number, less one
-	sets     dictionary                 // by L7Set.Key
+	world       World
+	numbers     *Numbers
+	who         []identity.NumericIdentity                // of each pod of the world
+	lengths     [129]bool                                 // of Prefixes
+	inside      map[netip.Prefix]identity.NumericIdentity // of the Prefixes that match pods
+	ends        map[netip.Addr]*End
+	byName      map[string][]End // in the order of addresses
+	hostPods    map[string][]End // ends of nodes, by the name of a pod in their network
+	policies    map[string]*policy.SelectorPolicy
+	subjects    *subjects
+	selected    bool // see selectPeers
+	judgesNodes bool // there are host policies
+	allPods     bool // see indexAllPods
+	states      map[string]policy.MapState
+	shared      map[string]policy.MapState // by stateKey
+	rules       map[string]types.RuleID    // by RuleRef.Key
+	refs        []*types.RuleRef           // by number, less one
+	sets        dictionary                 // by L7Set.Key
 	dns
 }
 
@@ -49,6 +50,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		subjects: newSubjects(w.Policies), rules: make(map[string]types.RuleID, 4*len(w.Policies)),
 	}
 	c.nameSelectors = types.NameSelectors(w.Policies)
+	c.judgesNodes = slices.ContainsFunc(w.Policies, func(p *types.Policy) bool { return p.Nodes })
 	ids := identity.ReservedIdentities()
 	who := make([]identity.NumericIdentity, len(w.Pods))
 	for i, p := range w.Pods {
@@ -79,7 +81,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		}
 	}
 	for _, h := range w.Hosts {
-		if err := c.add(h.Name, h.Addrs, End{Labels: h.Labels, Node: h.Node}); err != nil {
+		if err := c.add(h.Name, h.Addrs, End{Labels: h.Labels, Node: h.Node, Subject: h.Subject}); err != nil {
 			return nil, err
 		}
 	}
@@ -177,15 +179,21 @@ func (c *Cluster) OutsideIdentity(p netip.Prefix) identity.NumericIdentity {
 	return c.numbers.Of(labels.NewLabelArray(labels.CIDRLabel(p), labels.WorldLabel(p.Addr())))
 }
 
-// Policy returns what the policies say about a pod's end; nil for other ends.
+// judges reports whether an end has a policy: a pod, or a node in a world with host policies.
+func (c *Cluster) judges(e End) bool { return e.Pod || c.judgesNodes && e.Subject != nil }
+
+// Policy returns what the policies say about an end; nil if it is not judged.
 func (c *Cluster) Policy(e End) *policy.SelectorPolicy {
-	if !e.Pod {
+	if !c.judges(e) {
 		return nil
 	}
 	sp := c.policies[e.Name]
 	if sp == nil {
 		subject := policy.Subject{Identity: e.Identity, Labels: e.Labels, NamedPorts: e.NamedPorts}
-		sp = policy.Resolve(subject, c.subjects.of(e.Labels), c.world.Mode, c.number)
+		if !e.Pod {
+			subject = policy.Subject{Identity: identity.ReservedHost, Labels: e.Subject}
+		}
+		sp = policy.Resolve(subject, c.subjects.of(subject.Labels), c.world.Mode, c.number)
 		c.policies[e.Name] = sp
 	}
 	return sp
@@ -221,7 +229,7 @@ func (c *Cluster) Decide(from, to End, proto wtypes.Proto, port uint16) (egress,
 }
 
 func (c *Cluster) side(subject, peer End, dir types.Direction, proto wtypes.Proto, port uint16) (Side, error) {
-	if !subject.Pod {
+	if !c.judges(subject) {
 		return Side{Verdict: types.Allow}, nil
 	}
 	m, err := c.MapState(subject)

@@ -144,7 +144,7 @@ func (d *differ) concerns(name string) bool {
 
 func (d *differ) isolation(g *group) {
 	old, now := cmp.Or(g.classes[0][:]...), cmp.Or(g.classes[1][:]...)
-	if !old.Pod || !now.Pod {
+	if !old.judged() || !now.judged() {
 		return
 	}
 	for _, dir := range []types.Direction{types.Ingress, types.Egress} {

@@ -139,7 +139,7 @@ func (d *differ) skips(from, to *group) bool {
 func (d *differ) touched(g *group, dir types.Direction) bool {
 	for f := range families {
 		old, now := g.classes[0][f], g.classes[1][f]
-		if old != nil && now != nil && (!d.samePeer(old, now) || old.Pod && old.rules[dir].meaning != now.rules[dir].meaning) {
+		if old != nil && now != nil && (!d.samePeer(old, now) || old.judged() != now.judged() || old.judged() && old.rules[dir].meaning != now.rules[dir].meaning) {
 			return true
 		}
 	}

@@ -32,6 +32,9 @@ type selectorUse struct {
 
 func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 	s := &ruleSet{c: c, policy: c.Policy(e), dir: dir, profiles: map[string]*profile{}}
+	if !e.Pod { // the built-in rules would add the same columns to every node
+		s.policy = s.policy.WithoutBuiltIn()
+	}
 	d := s.policy.Direction(dir)
 	s.selectors = make([]selectorUse, 0, len(d.Rules))
 	meaning := appendInts(make([]byte, 0, 128), int(d.Default.Verdict))
@@ -157,15 +160,17 @@ func (s *ruleSet) judge(peer *class) *profile {
 	return p
 }
 
+func (c *class) judged() bool { return c.rules[types.Ingress] != nil }
+
 // link holds the verdicts of both ends about the connections from one class to another.
 type link struct{ egress, ingress *profile }
 
-// linkOf returns the zero link if an end is missing or neither is a pod.
+// linkOf returns the zero link if an end is missing or neither is judged.
 func linkOf(from, to *class) link {
 	if from == absent || to == absent {
 		return link{unconnected, unconnected}
 	}
-	if from == nil || to == nil || !from.Pod && !to.Pod {
+	if from == nil || to == nil || !from.judged() && !to.judged() {
 		return link{}
 	}
 	return link{from.profile(types.Egress, to), to.profile(types.Ingress, from)}

@@ -92,7 +92,7 @@ func (s Sketch) World() (World, error) {
 	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog(), Stated: s.stated()}
 	s.Filter = s.IdentityFilter() // once for all pods
 	used := map[netip.Addr]bool{}
-	node := Host{Name: NodeName, Node: s.Node, Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost))}
+	node := Host{Name: NodeName, Node: s.Node, Subject: types.NodeLabels(nil), Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost))}
 	if !slices.ContainsFunc(s.Hosts, func(h SketchedHost) bool { return h.Name == NodeName }) {
 		node.Addrs = []netip.Addr{pool4.Addr().Next(), pool6.Addr().Next()}
 	}

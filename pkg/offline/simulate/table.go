@@ -153,6 +153,9 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 	if t.clusters[0].hasL7 && slices.ContainsFunc(t.columns, column.limited) {
 		t.note(string(Limited) + " means that only some requests are allowed; weir policy explain lists them")
 	}
+	if t.clusters[0].judgesNodes {
+		t.note("the cells of nodes leave out the built-in host rule; weir policy explain shows it")
+	}
 	out.Groups = t.legend(shown)
 	out.Notes = append([]string{}, t.notes...)
 	return out, nil

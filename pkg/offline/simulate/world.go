@@ -42,10 +42,11 @@ type HostPod struct {
 
 // Host is an end that is no pod: a node, or somebody outside.
 type Host struct {
-	Name   string
-	Addrs  []netip.Addr
-	Labels labels.LabelArray // of a node its reserved labels; nil: outside
-	Node   string            // the node that it is; empty: none, or one whose pods do not say that they run there
+	Name    string
+	Addrs   []netip.Addr
+	Labels  labels.LabelArray // of a node its reserved labels; nil: outside
+	Node    string            // the node that it is; empty: none, or one whose pods do not say that they run there
+	Subject labels.LabelArray // of a node, for host policies; see types.NodeLabels
 }
 
 // End is one end of a connection as the data plane knows it.
@@ -55,6 +56,7 @@ type End struct {
 	Node       string // that a pod runs on, or that a host is; empty: not known
 	Addr       netip.Addr
 	Pod        bool              // its policy is asked
+	Subject    labels.LabelArray // see Host
 	Replicas   bool              // see Pod
 	Labels     labels.LabelArray // who: those that make the identity
 	NamedPorts types.NamedPorts
