@@ -25,7 +25,7 @@ expect:
 		{[]string{"test", after}, exitOK, "6 expectations passed"},
 		{[]string{"explain", "-f", after, "203.0.113.9", "n1", "22"}, exitNo, "deny by default deny, because the node is selected by"},
 		{[]string{"explain", "-f", after, "203.0.113.9", "n1", "68/UDP"}, exitOK, `allow by the built-in host rule "DHCP client"`},
-		{[]string{"table", "-f", after, "--to", "n2"}, exitOK, "n2:22/TCP"},
+		{[]string{"table", after, "--to", "n2"}, exitOK, "n2:22/TCP"},
 		{[]string{"diff", before, after}, exitNo, "n2"},
 	} {
 		code, out, errOut := runWeir(t, append([]string{"policy"}, c.args...)...)

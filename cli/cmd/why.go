@@ -15,7 +15,7 @@ func (a *app) why() *cobra.Command {
 	return requestFlags(&r, &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
 		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address or CIDR with a port as\n" +
 			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so you get the answer for the node.\n" +
-			"A node is node:NAME. The agent judges only the ends on its own node; for the other end, ask the agent of that node.\n" +
+			"A node is node:NAME; this node is also just node. The agent judges only the ends on its own node; for the other end, ask the agent of that node.\n" +
 			"DST may be a DNS name, which stands for the addresses that the DNS proxy has learned for it.\n" +
 			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; another\n" +
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 	sourcecell "github.com/weirnet/weir/pkg/filesource/cell"
 	"github.com/weirnet/weir/pkg/health"
+	hostcell "github.com/weirnet/weir/pkg/hostpolicy/cell"
 	hubblecell "github.com/weirnet/weir/pkg/hubble/cell"
 	observercell "github.com/weirnet/weir/pkg/hubble/server/cell"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -66,6 +67,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
 			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX,
 		}.Module(),
+		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang}.Module(),
 		servicecell.Config{
 			Pools:   c.cluster.Pools,
 			Sockets: service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
+	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/settings"
@@ -53,7 +54,7 @@ func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 			return fmt.Errorf("cleaning up: %w", err)
 		}
 	}
-	errs := []error{upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
+	errs := []error{hostpolicy.Detach(c.BPFRoot), upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err) // the pins stay, because programs may still need them
 	}
@@ -82,7 +83,7 @@ func removeDir(dir string) error {
 func (c *Config) durable() []string {
 	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir)
 	var found []string
-	for _, name := range []string{cache.FileName, settings.FileName} {
+	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside
 		found = append(found, files...)
 	}
@@ -111,6 +112,9 @@ func listCleanUp(c *Config, data []string, out io.Writer) error {
 	kept, failed := upkeep.New(nil, nil, c.node("").Upkeep()...).List(context.Background())
 	for _, what := range append(kept, c.proxyProcess().List()...) {
 		fmt.Fprintln(out, what)
+	}
+	if hostpolicy.Attached(c.BPFRoot) {
+		fmt.Fprintln(out, "programs of host policy")
 	}
 	err = errors.Join(err, failed)
 	paths := append([]string{c.BPFRoot, c.StateDir, c.RunDir}, data...)

@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/maps/policymap"
@@ -85,6 +86,7 @@ type Config struct {
 
 	services []netip.Prefix
 	cluster  cluster.Settings
+	host     hostpolicy.Settings
 	pool     pools
 	proxy    proxySettings
 	identity *labels.Filter
@@ -132,6 +134,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	c.store.flags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	fs.StringVar(&c.DenyResponse, "deny-response", "none", "the answer to a pod whose packet this node denies: none, or reject (a TCP reset, for UDP \"port unreachable\"); weir config set changes it at run time")
+	c.hostFlags(fs)
 	c.proxy.flags(fs)
 	fs.StringSliceVar(&c.LabelFilter, "labels", nil, "prefixes of the labels that make identities; \"!\" before a prefix excludes its labels (default: the built-in list)")
 	fs.IntVar(&c.Parallel, "regenerations-in-parallel", max(2, runtime.NumCPU()), "endpoints that may be built at the same time")
@@ -313,6 +316,9 @@ func (c *Config) validate() error {
 	}
 	if _, err := settings.ParseDenyResponse(c.DenyResponse); err != nil {
 		return fmt.Errorf("deny-response: %w", err)
+	}
+	if err := c.validateHost(); err != nil {
+		return err
 	}
 	if c.MTU != 0 && (c.MTU < 576 || c.MTU > 65535 || c.IPv6Pool != "" && c.MTU < 1280) {
 		return fmt.Errorf("mtu: %d is outside 576 to 65535 (IPv6 needs at least 1280, RFC 8200 section 5)", c.MTU)

@@ -155,6 +155,9 @@ func runAgent(cfg *Config, logTo io.Writer) error {
 		return err
 	}
 	defer held.release()
+	if err := cfg.passHostPolicy(); err != nil {
+		return err
+	}
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer cancel()
 	stopProbes, err := cfg.serveProbes()

@@ -20,6 +20,9 @@ routing: native
 # Packets from pods to the outside of the cluster get the node's address.
 masquerade: true
 
+# Policies with a nodeSelector: "off", audit or enforce; see docs/host-policy.md.
+hostPolicy: "off"
+
 cni:
   binDir: /opt/cni/bin
   confDir: /etc/cni/net.d

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -30,6 +31,8 @@ type Access struct {
 	Kubeconfig string // path of a file; its current context is used
 	InCluster  bool   // use the service account of the pod instead
 	Server     string // URL that replaces the server's address; may be empty
+	// Dial opens the connections; nil: the usual dialer.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Config reads the credentials.
@@ -50,6 +53,7 @@ func (a Access) Config() (cfg *rest.Config, err error) {
 	if a.Server != "" {
 		cfg.Host = a.Server
 	}
+	cfg.Dial = a.Dial
 	return cfg, nil
 }
 

@@ -11,6 +11,7 @@ const (
 	Ports     = "reading the ports of pods on other nodes"
 	Datapath  = "loading the data plane"
 	Endpoints = "restoring endpoints"
+	Host      = "writing the host policy"
 	Builds    = "building endpoints"
 	CaughtUp  = "applying the changes that came while no agent ran"
 	Requests  = "carrying out queued deletions"

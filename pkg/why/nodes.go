@@ -14,13 +14,33 @@ import (
 // NodePrefix and the name of a node are an end of a question.
 const NodePrefix = "node:"
 
-// nodeAddrs returns the addresses in a Node object; none if the node is not known.
+// thisNode turns the name "node" into this node, at an address of the other side's family.
+func (x Explainer) thisNode(s, other Side) Side {
+	if s.Many != "node" {
+		return s
+	}
+	if outside, _ := x.Sources.OutsideAddrs(s.Many); len(outside) > 0 {
+		return s
+	}
+	s = Side{Node: x.Pods.Node}
+	addrs := x.Pods.nodeAddrs(s.Node)
+	if i := slices.IndexFunc(addrs, func(a netip.Addr) bool { return a.BitLen() == other.Addr.BitLen() }); i >= 0 {
+		s.Addr = addrs[i]
+	}
+	return s
+}
+
+// nodeAddrs returns the addresses in a Node object; none if the node is not known. This node
+// needs no object.
 func (k Pods) nodeAddrs(name string) []netip.Addr {
 	n, _, ok := k.Tables.Nodes.Get(k.Tables.DB.ReadTxn(), tables.NodeByName.Query(name))
-	if !ok {
-		return nil
+	switch {
+	case ok && len(n.Addresses) > 0:
+		return n.Addresses
+	case name == k.Node && k.Own != nil:
+		return slices.DeleteFunc(k.Own(), func(a netip.Addr) bool { return !a.IsGlobalUnicast() })
 	}
-	return n.Addresses
+	return nil
 }
 
 // nodeNamed returns the end for a node. addr chooses one of its addresses; the zero value

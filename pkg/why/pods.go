@@ -20,7 +20,8 @@ import (
 // endpoint on this node.
 type Pods struct {
 	Tables *tables.Tables
-	Node   string // name of this node
+	Node   string              // name of this node
+	Own    func() []netip.Addr // of its devices; may be nil
 }
 
 func (k Pods) find(namespace, name string) *workload.Pod {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/fqdn"
+	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
@@ -50,6 +51,7 @@ type Explainer struct {
 	Names     *fqdn.Manager
 	Pods      Pods
 	Sources   Sources
+	Host      *hostpolicy.Enforcer
 
 	learned func() (fqdn.View, error) // asks the proxy at most once for a question
 }
@@ -58,6 +60,7 @@ type Explainer struct {
 // If a side or port is not known, it returns an *v1.Error.
 func (x Explainer) Explain(q Question) (target.Result, error) {
 	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
+	q.From, q.To = x.thisNode(q.From, q.To), x.thisNode(q.To, q.From)
 	if q.From.Many != "" || q.To.Many != "" {
 		return x.explainMany(q)
 	}
@@ -121,8 +124,19 @@ func portByName(name string, proto types.Proto, to target.End) (uint16, error) {
 	return port, nil
 }
 
-// end finds a side: an endpoint of this node, another pod that is known, or an address.
+// end finds a side. If it is this node, it gets the node's host policy.
 func (x Explainer) end(s Side) (target.End, error) {
+	out, err := x.find(s)
+	if err != nil || out.Identity != identity.ReservedHost {
+		return out, err
+	}
+	host, err := x.Host.View()
+	out.Policy, out.Audit, out.Reason = host.Policy, host.Audit, cmp.Or(host.Reason, out.Reason)
+	return out, err
+}
+
+// find finds a side: an endpoint of this node, another pod that is known, or an address.
+func (x Explainer) find(s Side) (target.End, error) {
 	var e *endpoint.Endpoint
 	switch {
 	case s.Node != "":

@@ -58,6 +58,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "routing" .Values.routing
   "health-addr" (printf "127.0.0.1:%v" .Values.agent.healthPort)
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
+  "host-policy" (.Values.hostPolicy | default "off")
   "service-cidrs" .Values.serviceCIDRs
   "socket-lb" (not .Values.kubeProxy)
   "cgroup-root" "/host/cgroup"

@@ -23,10 +23,12 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/settings"
@@ -66,11 +68,13 @@ type asked struct {
 	Flows       *ring.Ring
 	Cluster     *cluster.Cluster
 	Settings    *settings.Settings
+	Node        *node.Node
+	Host        *hostpolicy.Enforcer
 }
 
 func (c Config) newExplainer(m asked) why.Explainer {
-	pods := why.Pods{Tables: m.Tables, Node: c.NodeName}
-	return why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source}
+	pods := why.Pods{Tables: m.Tables, Node: c.NodeName, Own: m.Node.Addresses}
+	return why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source, Host: m.Host}
 }
 
 func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {

@@ -134,7 +134,7 @@ func (m *Maps) HoldWords(known func(uint16) bool) (held []uint16) {
 	for n := range uint16(lxcmap.MaxEndpoints) {
 		slot, _, err := m.Config.Policy(n)
 		mac, macErr := m.Config.MAC(n)
-		if err != nil || macErr != nil || slot == 0 && mac.IsZero() || known(n) {
+		if n == lxcmap.NodeID || err != nil || macErr != nil || slot == 0 && mac.IsZero() || known(n) {
 			continue
 		}
 		_ = m.Hold(n, fmt.Sprintf("number %d", n)) // it fails where there is no policy: everything is denied

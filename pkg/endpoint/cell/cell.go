@@ -64,7 +64,7 @@ func (c Config) Module() startup.Module {
 			startup.Loop("changing the labels that count", func(ctx context.Context, m *relabel.Mover) error { m.Run(ctx); return nil }, startup.Builds),
 			startup.Loop("moving programs to TCX", c.move, startup.Requests),
 			startup.Loop("counting connections", sweepFlows, startup.Requests),
-			startup.Do(startup.CaughtUp, catchUp, startup.Builds),
+			startup.Do(startup.CaughtUp, catchUp, startup.Builds, startup.Host),
 			startup.Do(startup.Waited, wait, startup.Requests),
 		},
 	}

@@ -101,9 +101,11 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 	losses := &monitor.Losses{Ring: m.Maps.Metrics, Shares: m.Maps.Shares, File: filepath.Join(c.StateDir, "lost-events.json")}
 	return monitor.NewSource(m.Maps.Events, losses, func(e monitor.Event) {
 		f := names.Flow(e)
-		if f.Source.Addr.Is4() {
+		switch {
+		case f.Endpoint == 0: // the flows of host policy are in neither table
+		case f.Source.Addr.Is4():
 			open4.Judged(&f)
-		} else {
+		default:
 			open6.Judged(&f)
 		}
 		flows.Put(f)

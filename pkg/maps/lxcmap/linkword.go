@@ -18,6 +18,7 @@ const (
 
 	flagsEnd // SetFlags never changes higher bits
 
+	flagHost    Flags = 1 << 13 // of the node; see SetHost
 	flagReject  Flags = 1 << 14 // of the node; see SetReject
 	flagLimited Flags = 1 << 15 // not a setting; see SetLimited
 )
@@ -45,6 +46,37 @@ func (c *Config) SetLimited(id uint16, limited bool) error {
 // SetReject chooses for all endpoints whether their denied packets are answered. The flag is
 // in element 0, which no endpoint has.
 func (c *Config) SetReject(reject bool) error { return c.setFlag(0, flagReject, reject) }
+
+// NodeID is the element that holds the node's own policy and flags.
+const NodeID = 0
+
+// Host is the state of host policy in the kernel.
+type Host struct {
+	On    bool // the policy word of NodeID counts
+	Audit bool
+}
+
+// SetHost sets both flags of host policy in one store.
+func (c *Config) SetHost(h Host) error {
+	return c.changeLink(NodeID, func(flags Flags, mac types.MAC) (Flags, types.MAC) {
+		if flags &^= flagHost | FlagAudit; h.On {
+			flags |= flagHost
+		}
+		if h.Audit {
+			flags |= FlagAudit
+		}
+		return flags, mac
+	})
+}
+
+// Host returns the value of SetHost.
+func (c *Config) Host() (h Host, err error) {
+	err = c.with(NodeID, func() {
+		flags, _ := splitLink(atomic.LoadUint64(c.linkWord(NodeID)))
+		h = Host{On: flags&flagHost != 0, Audit: flags&FlagAudit != 0}
+	})
+	return h, err
+}
 
 func (c *Config) setFlag(id uint16, flag Flags, on bool) error {
 	return c.changeLink(id, func(flags Flags, mac types.MAC) (Flags, types.MAC) {

@@ -1,0 +1,42 @@
+package cmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/weirnet/weir/pkg/datapath/netfilter"
+	"github.com/weirnet/weir/pkg/hostpolicy"
+)
+
+func (c *Config) hostFlags(fs *pflag.FlagSet) {
+	fs.StringVar((*string)(&c.host.Mode), "host-policy", "off", "policies with a nodeSelector: off (they are stored, not enforced), audit (what they deny is reported and passes) or enforce")
+	fs.DurationVar(&c.host.Grace, "host-policy-grace", 5*time.Minute, "with --host-policy=enforce, how long the node's first host policy only audits")
+}
+
+// validateHost completes c.host.
+func (c *Config) validateHost() error {
+	h := &c.host
+	// An unquoted off in the configuration file is read as false.
+	if !h.Mode.On() && h.Mode != hostpolicy.Off && h.Mode != "false" {
+		return fmt.Errorf("host-policy: %q is not known; give off, audit or enforce", h.Mode)
+	}
+	if h.Grace < 0 {
+		return fmt.Errorf("host-policy-grace: %s is negative; give 0 for no grace", h.Grace)
+	}
+	h.Node, h.DataDir = c.NodeName, c.DataDir
+	if c.Routing == "vxlan" {
+		h.TunnelPort = c.cluster.Tunnel.Port
+	}
+	return nil
+}
+
+// passHostPolicy makes sure that the host policy of the last agent lets this one reach its stores.
+func (c *Config) passHostPolicy() error {
+	if !c.host.Mode.On() {
+		return hostpolicy.Detach(c.BPFRoot)
+	}
+	c.kubernetes.access.Dial = netfilter.Dial
+	return nil
+}

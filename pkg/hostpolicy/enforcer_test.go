@@ -1,0 +1,165 @@
+package hostpolicy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/cilium/statedb"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/maps/lxcmap"
+	"github.com/weirnet/weir/pkg/maps/policymap"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// kernel checks after every write that the flag is set only with a word that names a filled slot.
+type kernel struct {
+	t              require.TestingT
+	slots          map[uint32][]policymap.Line
+	slot, revision uint32
+	last           uint32 // of slots and revisions
+	flags          lxcmap.Host
+}
+
+func newKernel(t require.TestingT) *kernel {
+	return &kernel{t: t, slots: map[uint32][]policymap.Line{}}
+}
+
+func (k *kernel) check() error {
+	require.True(k.t, !k.flags.On || k.slots[k.slot] != nil, "the flag is set, but slot %d is empty", k.slot)
+	return nil
+}
+
+func (k *kernel) Policy(uint16) (uint32, uint32, error)        { return k.slot, k.revision, nil }
+func (k *kernel) NextRevision() uint32                         { k.last++; return k.last }
+func (k *kernel) Host() (lxcmap.Host, error)                   { return k.flags, nil }
+func (k *kernel) SetHost(h lxcmap.Host) error                  { k.flags = h; return k.check() }
+func (k *kernel) Adopt(uint32, string) error                   { return nil }
+func (k *kernel) Release(n uint32, _ string) error             { delete(k.slots, n); return k.check() }
+func (k *kernel) Attach(context.Context, uint16) (bool, error) { return false, nil }
+
+func (k *kernel) SetPolicy(_ uint16, slot, revision uint32) error {
+	k.slot, k.revision = slot, revision
+	return k.check()
+}
+
+func (k *kernel) Acquire(_ string, _ uint64, lines []policymap.Line) (uint32, error) {
+	k.slots[k.NextRevision()] = lines
+	return k.last, nil
+}
+
+// agent makes an Enforcer as the agent does, and does not start it.
+func (k *kernel) agent(s Settings) *Enforcer {
+	rows, err := tables.New(statedb.New())
+	require.NoError(k.t, err)
+	repo, err := repository.New(repository.Config{})
+	require.NoError(k.t, err)
+	s.Node = "n1"
+	e, err := New(Config{Settings: s, Log: slog.New(slog.DiscardHandler), Warnings: health.New(), Policies: repo, Tables: rows,
+		Lost: func(labels.LabelArray) error { return nil }, Words: k, Slots: k, Programs: k})
+	require.NoError(k.t, err)
+	return e
+}
+
+// put stores a policy for the nodes with a role, which admits one port.
+func put(t require.TestingT, e *Enforcer, role string, port int) {
+	objects, err := k8s.Decode(fmt.Appendf(nil, `{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPolicy, metadata: {name: %s},
+  spec: {nodeSelector: {matchLabels: {role: %[1]s}}, ingress: [{toPorts: [{ports: [{port: "%d"}]}]}]}}`, role, port), "")
+	require.NoError(t, err)
+	policies, err := k8s.TranslateAll(objects, k8s.Options{})
+	require.NoError(t, err)
+	_, err = e.Policies.ReplaceByResource(role, policies)
+	require.NoError(t, err)
+}
+
+// label does what Run does after a change of the Node object.
+func label(e *Enforcer, role string) {
+	txn := e.Tables.Write()
+	txn.PutNode(&workload.Node{Name: "n1", Labels: map[string]string{"role": role}})
+	txn.Commit()
+	if e.running {
+		e.update()
+	}
+}
+
+func TestG16T20LabelsAndPoliciesInAnyOrder(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		k, dir, role := newKernel(r), t.TempDir(), ""
+		roles := rapid.SampledFrom([]string{"edge", "db", "plain"})
+		for range 3 {
+			if rapid.Bool().Draw(r, "reboot") {
+				k = newKernel(r)
+			}
+			e := k.agent(Settings{Mode: Enforce, DataDir: dir})
+			events := []func(){func() { e.Start(t.Context()) }, func() { put(r, e, "edge", 22) }, func() { put(r, e, "db", 5432) }}
+			for range rapid.IntRange(0, 2).Draw(r, "labels") { // with none, the last known ones count
+				events = append(events, func() { role = roles.Draw(r, "role"); label(e, role) })
+			}
+			for _, event := range rapid.Permutation(events).Draw(r, "order") {
+				event()
+			}
+			require.Equal(r, lxcmap.Host{On: role == "edge" || role == "db"}, k.flags)
+			if !k.flags.On {
+				require.Empty(r, k.slots)
+				continue
+			}
+			want, err := e.Policies.Resolve(policy.Subject{Identity: 1, Labels: types.NodeLabels(map[string]string{"role": role})})
+			require.NoError(r, err)
+			require.Len(r, k.slots, 1)
+			require.ElementsMatch(r, endpoint.KernelLines(want.State), k.slots[k.slot])
+		}
+	})
+}
+
+func TestOnlyTheFirstPolicyGetsTheGrace(t *testing.T) {
+	dir := t.TempDir()
+	audits := func(mode Mode, grace time.Duration) bool { // after a reboot
+		k := newKernel(t)
+		e := k.agent(Settings{Mode: mode, Grace: grace, DataDir: dir})
+		label(e, "edge")
+		e.Start(t.Context())
+		put(t, e, "edge", 22)
+		require.Equal(t, mode != Off, k.flags.On)
+		return k.flags.Audit
+	}
+	require.True(t, audits(Enforce, time.Hour))
+	require.True(t, audits(Enforce, time.Hour))
+	require.False(t, audits(Enforce, 0))
+	require.False(t, audits(Enforce, time.Hour))
+	require.True(t, audits(Audit, 0))
+	require.False(t, audits(Off, time.Hour))
+	require.True(t, audits(Enforce, time.Hour))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, FileName), []byte("damaged"), 0o600))
+	require.False(t, audits(Enforce, time.Hour))
+}
+
+func TestALostObjectKeepsThePolicyInForce(t *testing.T) {
+	k, s := newKernel(t), Settings{Mode: Enforce, DataDir: t.TempDir()}
+	e := k.agent(s)
+	label(e, "edge")
+	put(t, e, "edge", 22)
+	e.Start(t.Context())
+	slot := k.slot
+
+	e = k.agent(s)
+	e.Lost = func(labels.LabelArray) error { return errors.New("it cannot be read") }
+	e.Start(t.Context())
+	require.Equal(t, slot, k.slot)
+	require.True(t, k.flags.On)
+	require.Contains(t, e.Warnings.List()[0].Text, "it cannot be read")
+}

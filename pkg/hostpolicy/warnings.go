@@ -1,0 +1,78 @@
+package hostpolicy
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Codes of the warnings.
+const (
+	codeOff     = "host-policy-off"
+	codeAudit   = "host-policy-audit"
+	codeLabels  = "host-policy-labels"
+	codeFailing = "host-policy"
+)
+
+func isHostPolicy(p *types.Policy) bool { return p.Nodes }
+
+// warnOff names the host policies that are stored while the mode is off.
+func (e *Enforcer) warnOff(old, now []*types.Policy, _ uint64) {
+	if !slices.ContainsFunc(old, isHostPolicy) && !slices.ContainsFunc(now, isHostPolicy) {
+		return
+	}
+	var warnings []health.Warning
+	_, policies := e.Policies.Policies()
+	for _, p := range policies {
+		if p.Nodes {
+			warnings = append(warnings, health.Warning{Subject: p.Resource.String(), Breaks: health.BreaksEnforcement,
+				Text: fmt.Sprintf("%s has a nodeSelector; it is stored but not enforced, because host policy is off", p.Resource),
+				Next: "start the agent with --host-policy=audit, and later with --host-policy=enforce"})
+		}
+	}
+	e.Warnings.Replace(codeOff, warnings...)
+}
+
+// warn tells the state after an update, and asks for another one if that state must not last.
+func (e *Enforcer) warn(unsaved error) {
+	const watch = "weir monitor --type audit shows the connections that it would deny"
+	switch {
+	case !e.flags.Audit:
+		e.Warnings.Clear(codeAudit, "")
+	case e.Mode == Audit:
+		e.Warnings.Set(health.Warning{Code: codeAudit, Text: "the host policy denies nothing, because the agent runs with --host-policy=audit", Next: watch})
+	default:
+		e.Warnings.Set(health.Warning{Code: codeAudit, Next: watch,
+			Text: "the node's first host policy denies nothing until " + e.record.GraceEnds.UTC().Format(time.RFC3339) + " (--host-policy-grace)"})
+	}
+	if _, policies := e.Policies.Policies(); e.record.Labels == nil && slices.ContainsFunc(policies, namesNodeLabel) {
+		e.Warnings.Set(health.Warning{Code: codeLabels, Breaks: health.BreaksEnforcement, Next: "add the Node object, or correct --node-name",
+			Text: fmt.Sprintf("a host policy selects nodes by their labels, but there is no Node object %s, so this node has none", e.Node)})
+	} else {
+		e.Warnings.Clear(codeLabels, "")
+	}
+	e.tell("policy", "the node keeps its former host policy", "remove the cause; the agent tries again by itself", e.failure)
+	e.tell("record", "the host policy may differ after a restart", "free space in or repair the directory "+e.DataDir, unsaved)
+	if e.failure != nil || unsaved != nil || e.flags.On && !e.record.GraceOver {
+		select {
+		case e.again <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func namesNodeLabel(p *types.Policy) bool {
+	return p.Nodes && slices.ContainsFunc(p.Subject.Requirements(), func(r labels.Requirement) bool { return r.Source == labels.SourceNode })
+}
+
+func (e *Enforcer) tell(subject, effect, next string, err error) {
+	if err == nil {
+		e.Warnings.Clear(codeFailing, subject)
+		return
+	}
+	e.Warnings.Set(health.Warning{Code: codeFailing, Subject: subject, Breaks: health.BreaksEnforcement, Text: effect + ": " + err.Error(), Next: next})
+}
