@@ -2,7 +2,7 @@
 //
 // # What
 //
-// One test has a single node without routing, the others have two nodes.
+// The tests have a single node without routing, two nodes, or a node with real stores.
 //
 // # Neighbours
 //

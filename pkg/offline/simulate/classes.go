@@ -67,6 +67,7 @@ type class struct {
 	traits    int         // everything else that matters: named ports, node, being the host
 	rules     [2]*ruleSet // by direction; nil if it is not judged
 	seen      [2]*class   // of a node: its class for the pods of other nodes, and for its own
+	remote    *class      // of the local node, if nodes are judged: its class for other nodes
 }
 
 // absent is the old class of a new pod, and of a pod's new address family.
@@ -242,6 +243,9 @@ func (c *classifier) classify(e End) *class {
 		c.ruleSets[subject] = rules
 	}
 	out := &class{End: e, selectors: selectors, traits: traits, rules: rules, seen: seen}
+	if c.judgesNodes && e.Identity == identity.ReservedHost {
+		out.remote = c.classify(asRemoteNode(e))
+	}
 	c.classes[string(key)] = out
 	return out
 }

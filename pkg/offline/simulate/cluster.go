@@ -221,10 +221,10 @@ type Side struct {
 // Decide judges a connection with the map states that the kernel would hold.
 // The port of ICMP is the type.
 func (c *Cluster) Decide(from, to End, proto wtypes.Proto, port uint16) (egress, ingress Side, err error) {
-	if egress, err = c.side(from, Seen(to, from.Node), types.Egress, proto, port); err != nil {
+	if egress, err = c.side(from, c.seenBy(to, from), types.Egress, proto, port); err != nil {
 		return egress, ingress, err
 	}
-	ingress, err = c.side(to, Seen(from, to.Node), types.Ingress, proto, port)
+	ingress, err = c.side(to, c.seenBy(from, to), types.Ingress, proto, port)
 	return egress, ingress, err
 }
 
@@ -254,7 +254,7 @@ func (c *Cluster) Explain(from, to End, proto wtypes.Proto, port uint16) explain
 // replace Index.
 func (c *Cluster) Question(from, to End) explain.Question {
 	c.indexAllPods() // an explanation tries other labels for single pods
-	return explain.Question{From: c.peer(Seen(from, to.Node)), To: c.peer(Seen(to, from.Node)), Policies: c.world.Policies}
+	return explain.Question{From: c.peer(c.seenBy(from, to)), To: c.peer(c.seenBy(to, from)), Policies: c.world.Policies}
 }
 
 func (c *Cluster) peer(e End) explain.Peer {

@@ -88,9 +88,9 @@ func drawWorld(t *rapid.T) World {
 			{"y/b", podLabels("y", "b"), addrs("10.0.1.3", "fd00::3"), nil, "", false},
 		},
 		Hosts: []Host{
-			{"host", addrs("192.0.2.1"), labels.NewLabelArray(labels.Reserved(labels.NameHost)), ""},
-			{"remote", addrs("192.0.2.2"), labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode)), ""},
-			{"near", addrs("203.0.113.1"), nil, ""}, {"far", addrs("198.51.100.9", "2001:db8::9"), nil, ""},
+			{"host", addrs("192.0.2.1"), labels.NewLabelArray(labels.Reserved(labels.NameHost)), "", nil},
+			{"remote", addrs("192.0.2.2"), labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode)), "", nil},
+			{"near", addrs("203.0.113.1"), nil, "", nil}, {"far", addrs("198.51.100.9", "2001:db8::9"), nil, "", nil},
 		},
 		Mode: rapid.SampledFrom([]types.Mode{types.ModeDefault, types.ModeAlways, types.ModeNever}).Draw(t, "mode"),
 	}

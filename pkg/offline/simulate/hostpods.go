@@ -13,11 +13,24 @@ func Seen(peer End, node string) End {
 	if peer.Pod || peer.Node == "" || node == "" {
 		return peer
 	}
-	peer.Identity, peer.Labels = identity.ReservedRemoteNode, labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))
-	if peer.Node == node {
-		peer.Identity, peer.Labels = identity.ReservedHost, labels.NewLabelArray(labels.Reserved(labels.NameHost))
+	if peer.Node != node {
+		return asRemoteNode(peer)
 	}
+	peer.Identity, peer.Labels = identity.ReservedHost, labels.NewLabelArray(labels.Reserved(labels.NameHost))
 	return peer
+}
+
+// seenBy is like Seen, for an end that may be a node: to a node, every other one is remote.
+func (c *Cluster) seenBy(peer, subject End) End {
+	if !subject.Pod && c.judges(subject) && peer.Identity == identity.ReservedHost && peer.Name != subject.Name {
+		return asRemoteNode(peer)
+	}
+	return Seen(peer, subject.Node)
+}
+
+func asRemoteNode(e End) End {
+	e.Identity, e.Labels = identity.ReservedRemoteNode, labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))
+	return e
 }
 
 // addHostPod makes ends of a pod in the network of its node. Its addresses may be

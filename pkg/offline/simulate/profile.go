@@ -98,7 +98,9 @@ func (c *class) profile(dir types.Direction, peer *class) *profile {
 	if s == nil {
 		return unjudged
 	}
-	if peer.seen[0] != nil && c.Node != "" {
+	if !c.Pod && peer.remote != nil {
+		peer = peer.remote
+	} else if peer.seen[0] != nil && c.Node != "" {
 		peer = peer.seen[bit(peer.Node == c.Node)]
 	}
 	key := append(make([]byte, 0, 64), byte(bit(peer.Identity == identity.ReservedHost)))
