@@ -274,7 +274,8 @@ func (e *Enforcer) attach(ctx context.Context) (removed bool) {
 	changed, err := e.Programs.Attach(ctx, e.TunnelPort)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if changed && e.flags.On { // former programs may have judged by former maps
+	// Former programs may have judged by former maps, and the last agent may have died before it wrote a revision.
+	if (changed || !e.attached) && e.flags.On {
 		err = errors.Join(err, e.stamp())
 	}
 	e.tell("programs", "the host policy may not be enforced", "use a kernel with CONFIG_NETFILTER_BPF_LINK and BTF; the agent tries again by itself", err)

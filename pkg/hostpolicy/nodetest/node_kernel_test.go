@@ -38,7 +38,7 @@ type single struct {
 
 // The parts build on each other.
 func TestHostPolicyOnOneNode(t *testing.T) {
-	env := testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ping"))
+	env := testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ping"), testutils.Tool("curl"), testutils.Tool("ip"))
 	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, Hosts: []lab.Host{outside}, AgentFlags: []string{"--policy-check=200ms", "--conntrack-entries=8192"},
 		Files: map[string]string{"pod.yaml": box.PodYAML("t", "a", "", ""), "host.yaml": hostPolicy("{}", "ingress: [{}], egress: [{}]")}})
 	pod := b.Add(lab.Pod{Namespace: "t", Name: "a", Ports: ports})
@@ -53,6 +53,7 @@ func TestHostPolicyOnOneNode(t *testing.T) {
 	s.aTranslationDoesNotEscape()
 	s.restartsLoseAndOpenNothing()
 	s.driftIsRepaired()
+	s.theProxyKeepsThePodsIdentity()
 	s.offAndCleanupRemoveThePrograms()
 }
 
@@ -235,6 +236,25 @@ func (s *single) driftIsRepaired() {
 	s.Eventually("both families are closed again", func() bool {
 		return answered(t, flows(s.out, s.node, ssh)) == nil && len(s.links()) == 4
 	})
+}
+
+func (s *single) theProxyKeepsThePodsIdentity() {
+	s.Write("http.yaml", `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: a, namespace: t},
+  spec: {endpointSelector: {}, egress: [{toEntities: [host], toPorts: [{ports: [{port: "80", protocol: TCP}], rules: {http: [{path: /ok}]}}]}]}}`)
+	get := func(a netip.Addr, path string) string {
+		return run(s.pod.ns, "curl", "--noproxy", "*", "-s", "-m1", "-o", os.DevNull, "-w", "%{http_code}", "http://"+netip.AddrPortFrom(a, 80).String()+path)
+	}
+	s.InForce(2)
+	for _, a := range s.node.addrs {
+		s.Eventually("the proxy answers", func() bool { return get(a, "/other") == "403<nil>" })
+		require.NotEqual(s.t, "200<nil>", get(a, "/ok"))
+	}
+	s.Write("host.yaml", hostPolicy("{}", "ingress: [{fromEndpoints: [{matchLabels: {pod: a}}]}]"))
+	for _, a := range s.node.addrs {
+		s.Eventually("the node admits the pod", func() bool { return get(a, "/ok") == "200<nil>" })
+	}
+	s.Remove("http.yaml")
+	s.InForce(1)
 }
 
 func (s *single) offAndCleanupRemoveThePrograms() {
