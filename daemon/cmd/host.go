@@ -37,6 +37,6 @@ func (c *Config) passHostPolicy() error {
 	if !c.host.Mode.On() {
 		return hostpolicy.Detach(c.BPFRoot)
 	}
-	c.kubernetes.access.Dial = netfilter.Dial
+	c.kubernetes.access.Dial, c.store.etcd.Dial = netfilter.Dial, netfilter.Dial
 	return nil
 }

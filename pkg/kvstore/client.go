@@ -2,10 +2,12 @@ package kvstore
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"os"
@@ -31,6 +33,8 @@ type Access struct {
 	Endpoints    []string // URLs
 	Certificates string   // folder with ca.crt, tls.crt and tls.key
 	Cluster      string   // part of all keys; empty: default
+	// Dial opens the connections; nil: the usual dialer.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Validate checks the endpoints. Its errors name the settings etcd-endpoints and etcd-certificates.
@@ -66,6 +70,9 @@ func (a Access) connect() (*etcd.Client, error) {
 		Endpoints: a.Endpoints, Logger: zap.NewNop(), DialKeepAliveTime: 30 * time.Second, DialKeepAliveTimeout: 10 * time.Second,
 		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{Backoff: retries, MinConnectTimeout: callTimeout}), grpc.WithNoProxy()},
 	}
+	if a.Dial != nil {
+		cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(a.dial))
+	}
 	if a.Certificates != "" {
 		var err error
 		if cfg.TLS, err = readTLS(a.Certificates); err != nil {
@@ -73,6 +80,14 @@ func (a Access) connect() (*etcd.Client, error) {
 		}
 	}
 	return etcd.New(cfg)
+}
+
+// dial opens an address as gRPC writes it: HOST:PORT or unix://PATH.
+func (a Access) dial(ctx context.Context, address string) (net.Conn, error) {
+	if path, ok := strings.CutPrefix(address, "unix://"); ok {
+		return a.Dial(ctx, "unix", path)
+	}
+	return a.Dial(ctx, "tcp", address)
 }
 
 // readTLS reads the authority once, and the client's certificate again for each connection.

@@ -9,23 +9,25 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 func TestG12G13G15G16WithNativeRouting(t *testing.T) {
-	twoNodes(t, testutils.Kernel(t, testutils.Tool("nft")))
+	twoNodes(t, testutils.Kernel(t, testutils.Tool("nft")), "")
 }
 
 // The pods reach each other through the tunnel under a deny-all host policy, and no packet from
 // the tunnel escapes it.
-func TestG12G13G15G16WithATunnel(t *testing.T) {
-	twoNodes(t, testutils.Kernel(t, testutils.Tool("nft")), "--routing=vxlan")
+func TestG12G13G15G16WithATunnelAndEtcd(t *testing.T) {
+	etcd := apiserver.Program("etcd")
+	twoNodes(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool(etcd)), etcd, "--routing=vxlan")
 }
 
 // twoNodes has a pod on each node. Both pods have the labels that the policy asks of nodes.
-func twoNodes(t *testing.T, env *testutils.Env, flags ...string) {
+func twoNodes(t *testing.T, env *testutils.Env, etcd string, flags ...string) {
 	specs := lab.NodeSpecs(2)
 	c := box.StartCluster(t, box.Options{
-		BPFRoot: env.BPFRoot, Hosts: []lab.Host{outside}, AgentFlags: append(flags, "--host-policy=enforce", "--host-policy-grace=0", "--masquerade=nftables"),
+		BPFRoot: env.BPFRoot, Etcd: etcd, Hosts: []lab.Host{outside}, AgentFlags: append(flags, "--host-policy=enforce", "--host-policy-grace=0", "--masquerade=nftables"),
 		Files: map[string]string{"a.yaml": box.PodYAML("t", "a", "role=edge", ""), "b.yaml": box.PodYAML("t", "b", "role=lb", "")},
 	}, specs, lab.Pod{Namespace: "t", Name: "a", Ports: ports}, lab.Pod{Namespace: "t", Name: "b", Ports: ports})
 	agent, pods := c.Boxes[0], c.Record.Pods
