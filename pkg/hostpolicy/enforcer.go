@@ -306,10 +306,13 @@ type View struct {
 	Reason string // why a policy that selects the node is not asked
 }
 
-// View returns the present policy of the node.
+// View returns the policy of the node that is in force.
 func (e *Enforcer) View() (View, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.running { // Run may not have heard of new labels yet
+		e.update()
+	}
 	node := e.subject()
 	switch _, policies := e.Policies.Policies(); {
 	case !policy.SelectsNode(policies, node.Labels):

@@ -62,12 +62,11 @@ func twoNodes(t *testing.T, env *testutils.Env, etcd string, flags ...string) {
 		allowed(t, agent, unwanted...)
 		label("edge")
 		c.InForce(1)
-		agent.Eventually("the node is selected", func() bool { return answered(t, unwanted[0]) == nil })
+		says(t, agent, "why t/b node:n1:22", ": deny", "the node is selected by")
 		denied(t, unwanted...)
 		allowed(t, agent, wanted...)
 	}
-	says(t, agent, "why t/b node:n1:22", ": deny", "the node is selected by")
-	says(t, agent, "observe --port 22 --type verdict", "CiliumClusterwideNetworkPolicy host ingress[0]")
+	says(t, agent, "observe --port 22 --from 198.19.0.2 --to 198.19.0.1 --type verdict", "CiliumClusterwideNetworkPolicy host ingress[0]")
 
 	established := dial(t, n2, n1, ssh)
 	agent.Write("host.yaml", hostPolicy("{}", "ingress: [{}], egress: [{}]"))

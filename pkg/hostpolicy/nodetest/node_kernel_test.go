@@ -73,7 +73,7 @@ func (s *single) theGraceAudits() {
 	restart(s.t, s.Box, "--host-policy=enforce")
 	says(s.t, s.Box, "status", "first host policy denies nothing until")
 	allowed(s.t, s.Box, s.everything()...)
-	says(s.t, s.Box, "observe --type audit", "203.0.113.9", "the node is selected by")
+	says(s.t, s.Box, "observe --ip 203.0.113.9 --type audit", "203.0.113.9", "the node is selected by")
 	says(s.t, s.Box, "why 203.0.113.9 node:22", ": deny", "audit mode")
 }
 
@@ -81,12 +81,15 @@ func (s *single) theGraceAudits() {
 func (s *single) denyAllKeepsTheBuiltInRule() {
 	t := s.t
 	restart(t, s.Box, "--host-policy-grace=200ms")
-	s.Eventually("the grace is over", func() bool { return !strings.Contains(weir(t, s.Box, "why", "203.0.113.9", "node:22"), "audit mode") })
+	s.Eventually("the grace is over", func() bool {
+		out := weir(t, s.Box, "why", "203.0.113.9", "node:22")
+		return strings.Contains(out, ": deny") && !strings.Contains(out, "audit mode")
+	})
 	denied(t, s.everything()...)
 	require.NoError(t, echo(1000, s.old...), "connections that are older than the programs")
 	says(t, s.Box, "why 203.0.113.9 node:22", ": deny", "the node is selected by CiliumClusterwideNetworkPolicy host", "established TCP connections")
 	says(t, s.Box, "why 203.0.113.9 node:68/UDP", ": allow", `built-in host rule "DHCP client"`)
-	says(t, s.Box, "observe --type drop", "203.0.113.9", "the node is selected by")
+	says(t, s.Box, "observe --ip 203.0.113.9 --type drop", "203.0.113.9", "the node is selected by")
 
 	dhcp := lab.Port{Proto: ntp.Proto, Port: 68}
 	s.Serve(s.node.ns, dhcp)
