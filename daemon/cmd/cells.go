@@ -56,6 +56,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		sourcecell.Config{
 			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode},
 			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot, Kubernetes: c.kubernetes.client, PodPrefixes: c.kubernetes.prefixes,
+			Pool: c.kubernetes.pool(), Announce: c.kubernetes.pool() != "" || c.store.kind == "crd",
 		}.Module(),
 		c.node(boot).Module(),
 		c.sharing().Module(),

@@ -402,7 +402,7 @@ func parseListen(to *netip.AddrPort, setting, text string, usual int) error {
 }
 
 func (c *Config) validatePools() (err error) {
-	if c.kubernetes.ipam == "kubernetes" && c.kubernetes.prefixes == nil {
+	if c.kubernetes.fromCluster() && c.kubernetes.prefixes == nil {
 		return nil // see usePrefixes
 	}
 	if c.IPv4Pool == "" && c.IPv6Pool == "" {

@@ -10,7 +10,9 @@ import (
 
 func TestWrongSettingsForKubernetesAreRefused(t *testing.T) {
 	for args, says := range map[string]string{
-		"--ipam=cluster-pool":                    "give pool or kubernetes",
+		"--ipam=eni":                             "give pool, kubernetes or cluster-pool",
+		"--ipam=cluster-pool":                    "need credentials",
+		"--identity-store=crd":                   "needs credentials",
 		"--ipam=kubernetes":                      "need credentials",
 		"--in-cluster --kubeconfig=/k":           "give only one",
 		"--in-cluster --source-dir=./kubernetes": "give an absolute path",

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/kvstore"
 	sharingcell "github.com/weirnet/weir/pkg/sharing/cell"
 	"github.com/weirnet/weir/pkg/store"
@@ -20,7 +21,7 @@ type sharedStore struct {
 }
 
 func (s *sharedStore) flags(fs *pflag.FlagSet) {
-	fs.StringVar(&s.kind, "identity-store", "local", "where identity numbers and the addresses of other nodes' pods come from: local (this node's own numbers, and Pod objects) or etcd")
+	fs.StringVar(&s.kind, "identity-store", "local", "where identity numbers and the addresses of other nodes' pods come from: local (this node's own numbers, and Pod objects), etcd, or crd (the API server; needs weir-operator --own-kinds)")
 	fs.StringSliceVar(&s.etcd.Endpoints, "etcd-endpoints", nil, "with --identity-store=etcd, the URLs of etcd: https://HOST:PORT; on this machine also http://127.0.0.1:PORT or unix:///PATH")
 	fs.StringVar(&s.etcd.Certificates, "etcd-certificates", "", "folder with ca.crt, tls.crt and tls.key for etcd")
 }
@@ -33,9 +34,12 @@ func (c *Config) validateStore() error {
 		s.etcd.Cluster = c.ClusterName
 		return s.etcd.Validate()
 	case "crd":
-		return errors.New("identity-store: crd is not supported; give local or etcd")
+		if !c.kubernetes.on() {
+			return errors.New("identity-store: crd needs credentials; give kubeconfig or in-cluster too")
+		}
+		return nil
 	default:
-		return fmt.Errorf("identity-store: %q is not known; give local or etcd", s.kind)
+		return fmt.Errorf("identity-store: %q is not known; give local, etcd or crd", s.kind)
 	}
 }
 
@@ -49,6 +53,9 @@ func (c *Config) sharing() sharingcell.Config {
 }
 
 func (c *Config) openStore(log *slog.Logger) (store.Store, ipcache.Source, error) {
+	if c.store.kind == "crd" {
+		return k8s.NewStore(c.kubernetes.client, c.NodeName), ipcache.SourceCustomResource, nil
+	}
 	s, err := kvstore.New(kvstore.Config{Access: c.store.etcd, Logger: log, Node: c.NodeName})
 	return s, ipcache.SourceKVStore, err
 }

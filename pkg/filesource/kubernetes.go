@@ -51,6 +51,27 @@ func (s *Source) Restore() error {
 // HasMirror reports whether a Kubernetes API server is one of the sources.
 func (s *Source) HasMirror() bool { return s.cfg.Mirror != nil }
 
+// Versions returns, by kind, the resource version up to which all changes of the API server are in
+// the repository. The map must not be changed.
+func (s *Source) Versions() map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.versions
+}
+
+func versionsOf(kinds []source.Kind) (out map[string]string) {
+	for _, k := range kinds {
+		if k.Version == "" {
+			continue
+		}
+		if out == nil {
+			out = map[string]string{}
+		}
+		out[k.Name] = k.Version
+	}
+	return out
+}
+
 // mirrors reports whether a path stands for the API server or for one of its objects.
 func (s *Source) mirrors(path string) bool {
 	return s.HasMirror() && (path == source.Kubernetes || below(path, source.Kubernetes))

@@ -82,6 +82,8 @@ type Source struct {
 	waiting  *keysError // why changes wait for the identities of pods
 	wake     time.Duration
 	synced   bool
+	// The Version of each kind of the mirror that has one: at the last look, and in force.
+	looked, versions map[string]string
 }
 
 // New returns a source that has read nothing yet.
@@ -144,6 +146,9 @@ func (s *Source) scanWith(accept string, api map[string]*file) error {
 	s.waiting = nil
 	now, inForce := s.now(), s.unstored
 	err := s.put(s.lookAll(now, accept), api)
+	if err == nil && s.waiting == nil {
+		s.versions = s.looked
+	}
 	if s.waiting != nil && s.synced {
 		s.unstored = inForce
 	}
@@ -164,7 +169,7 @@ func (s *Source) lookAll(now time.Time, accept string) []*folder {
 			continue
 		}
 		kinds := s.cfg.Mirror.Kinds()
-		s.unstored = l.unstored(s.unstored, kinds)
+		s.unstored, s.looked = l.unstored(s.unstored, kinds), versionsOf(kinds)
 		next[i] = l.mirror(f, kinds)
 	}
 	if s.wake = l.wake; s.wake == 0 {

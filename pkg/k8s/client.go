@@ -1,6 +1,7 @@
 package k8s
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -57,10 +58,12 @@ func (a Access) Config() (cfg *rest.Config, err error) {
 	return cfg, nil
 }
 
-// Client reads from an API server. It is safe for concurrent use.
+// Client talks to an API server. It is safe for concurrent use.
 type Client struct {
 	http *http.Client
 	base *url.URL
+
+	accept, selector string // of the copy that a Resource has
 
 	// The observers may be nil. Set them while no request runs.
 	OnRequest func(status int)         // HTTP status; 0: no answer
@@ -74,7 +77,12 @@ func NewClient(a Access) (*Client, error) {
 		return nil, err
 	}
 	cfg.UserAgent = "weir-agent/" + version.String()
-	c := &Client{}
+	return ClientFor(cfg)
+}
+
+// ClientFor makes a client with credentials that have been read.
+func ClientFor(cfg *rest.Config) (c *Client, err error) {
+	c = &Client{}
 	if c.base, _, err = rest.DefaultServerUrlFor(cfg); err != nil {
 		return nil, fmt.Errorf("address of the API server: %w; give one such as https://192.0.2.1:6443", err)
 	}
@@ -117,15 +125,28 @@ func disconnected(err error) bool {
 
 // get sends a request and gives the body of a success to read.
 func (c *Client) get(ctx context.Context, limit time.Duration, path string, query url.Values, read func(*json.Decoder) error) error {
+	return c.send(ctx, limit, http.MethodGet, path, query, nil, read)
+}
+
+// send is get for any method. The body of a PATCH is a merge patch.
+func (c *Client) send(ctx context.Context, limit time.Duration, method, path string, query url.Values, body io.Reader, read func(*json.Decoder) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	u := c.base.JoinPath(path)
+	if c.selector != "" && query != nil {
+		query.Set("labelSelector", c.selector)
+	}
 	u.RawQuery = query.Encode()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), body)
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Accept", "application/json")
+	req.Header.Set("Accept", cmp.Or(c.accept, "application/json"))
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	} else if body != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
 	resp, err := c.http.Do(req)
 	if c.OnRequest != nil {
 		status := 0
@@ -144,7 +165,7 @@ func (c *Client) get(ctx context.Context, limit time.Duration, path string, quer
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode/100 != 2 {
 		e := &statusError{}
 		_ = json.NewDecoder(io.LimitReader(resp.Body, 4096)).Decode(e) // the message is optional
 		e.Code = resp.StatusCode

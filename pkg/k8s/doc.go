@@ -1,10 +1,12 @@
 // Package k8s reads pods, policies and the other objects of an agent from a Kubernetes API
-// server. It never writes to the server.
+// server. It writes only Weir's own kinds.
 //
 // # What
 //
 // A Mirror lists and watches each kind, and holds the JSON of every object, trimmed to the
-// fields that Weir reads. PodPrefixes finds the pools of this node.
+// fields that Weir reads. PodPrefixes finds the pools of this node, and Announce keeps its
+// WeirNode. A Store shares identities and endpoints with the other nodes. They and the operator
+// read and write objects by a Resource.
 //
 // Of client-go it uses only credentials and transport. The reflector of that library links the
 // clients of all kinds, and cannot apply the lists of several kinds as one change.
@@ -24,6 +26,9 @@
 //   - The store was replaced if kube-system has another UID, or if a resource version went
 //     back. Policies that the new store lacks are held for 10 minutes.
 //   - If a list lacks all of more than ten policies, they are held for 30 seconds.
+//   - No own kind is written while its CRD is older than this program.
+//   - A Store claims a number before it creates the identity that has it. So a number has one
+//     label set, and because the identity's name is a hash of the set, a set has one number.
 //
 // # After a restart
 //
@@ -32,6 +37,6 @@
 //
 // # Try it
 //
-//	go test ./pkg/k8s
+//	go test ./pkg/k8s ./operator
 //	weir source list
 package k8s

@@ -3,6 +3,7 @@ package k8s
 import (
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -20,12 +21,15 @@ const (
 	manyPolicies = 10
 )
 
-// Config of a Mirror. All fields are required.
+// Config of a Mirror. The first four fields are required.
 type Config struct {
 	Client   *Client
 	DataDir  string // of the agent
 	Warnings *health.Registry
 	Logger   *slog.Logger
+
+	Pools    bool // the pod prefixes of Nodes come from their WeirNodes
+	Versions bool // kinds of policies with a status have a Version
 }
 
 // Mirror holds the objects of an API server. It is safe for concurrent use.
@@ -41,7 +45,8 @@ type Mirror struct {
 	away   trouble // of the connection
 	inSync bool
 
-	answerTime time.Duration // of the last probe
+	answerTime time.Duration             // of the last probe
+	granted    map[string][]netip.Prefix // to Nodes, from pools
 }
 
 // reflection is the mirror's state of one kind.
@@ -50,6 +55,7 @@ type reflection struct {
 	*kindRecord
 	objects map[string]string // as in source.Kind
 	shown   map[string]string // a copy of objects for readers; nil: it must be made anew
+	last    string            // resource version of the list or of the last event; bookmarks do not count
 	known   bool              // the kind does not hold back the start any more
 	unread  trouble
 }
@@ -73,7 +79,11 @@ func New(cfg Config) *Mirror {
 	m.record = load[record](cfg.DataDir, recordFile, cfg.Logger)
 	former := m.record.Kinds
 	m.record.Kinds = map[string]*kindRecord{}
-	for _, k := range kinds {
+	all := kinds
+	if cfg.Pools {
+		all = append(slices.Clone(kinds), weirNodes)
+	}
+	for _, k := range all {
 		r := &reflection{kind: k, kindRecord: former[k.name], objects: map[string]string{}}
 		if r.kindRecord == nil {
 			r.kindRecord = &kindRecord{}
@@ -105,10 +115,18 @@ func (m *Mirror) Kinds() (out []source.Kind) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.kinds {
+		if r.name == weirNodes.name {
+			continue
+		}
 		if r.shown == nil {
-			r.shown = maps.Clone(r.objects)
+			if r.shown = maps.Clone(r.objects); r.name == "Node" && m.cfg.Pools {
+				m.usePoolPrefixes(r.shown)
+			}
 		}
 		k := source.Kind{Name: r.name, Stored: r.isPolicy(), Objects: r.shown}
+		if m.versioned(r) {
+			k.Version = r.last
+		}
 		if w, wrong := m.warning(r); wrong {
 			k.Problem, k.Since = w.Text, w.Since
 		} else if !r.known {
@@ -117,6 +135,15 @@ func (m *Mirror) Kinds() (out []source.Kind) {
 		out = append(out, k)
 	}
 	return out
+}
+
+func (m *Mirror) kind(name string) *reflection {
+	return m.kinds[slices.IndexFunc(m.kinds, func(r *reflection) bool { return r.name == name })]
+}
+
+// versioned reports whether readers need the resource version of a kind.
+func (m *Mirror) versioned(r *reflection) bool {
+	return m.cfg.Versions && (r.group == "cilium.io" || r.group == policyGroup)
 }
 
 // Accept gives up all held objects.
@@ -144,7 +171,9 @@ func (m *Mirror) update(change func()) {
 
 // touch announces a change of the objects of a kind.
 func (m *Mirror) touch(r *reflection) {
-	r.shown = nil
+	if r.shown = nil; r.name == weirNodes.name {
+		m.kind("Node").shown = nil
+	}
 	signal(m.changed)
 	if r.isPolicy() {
 		signal(m.unstored)
@@ -226,6 +255,7 @@ func (r *reflection) replace(l listing) {
 			missing[key], l.objects[key] = time.Now().Add(hold), source.Held
 		}
 	}
+	r.last = l.version
 	r.objects, r.known, *r.kindRecord = l.objects, true, kindRecord{Version: l.version, Missing: missing}
 }
 
@@ -248,6 +278,10 @@ func (m *Mirror) apply(r *reflection, event string, meta metadata, text string) 
 	defer m.mu.Unlock()
 	key := meta.key()
 	r.Version = meta.ResourceVersion
+	if event != "BOOKMARK" && m.versioned(r) {
+		r.last = meta.ResourceVersion
+		signal(m.changed)
+	}
 	switch {
 	case event == "DELETED":
 		delete(r.objects, key)

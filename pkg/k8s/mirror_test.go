@@ -177,7 +177,7 @@ func TestPodPrefixesAreAwaitedAndRemembered(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		for _, f.down = range []bool{false, true} {
-			got, err := f.cfg.Client.PodPrefixes(ctx, "n1", f.cfg.DataDir, f.cfg.Logger, func(why error) {
+			got, err := f.cfg.Client.PodPrefixes(ctx, "n1", "", f.cfg.DataDir, f.cfg.Logger, func(why error) {
 				f.bodies["/api/v1/nodes"] = `{"metadata":{"resourceVersion":"1"},"items":[{"spec":{` + specs[0] + `}}]}`
 				specs, reasons = specs[1:], reasons+why.Error()
 			})

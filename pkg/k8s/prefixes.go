@@ -16,17 +16,17 @@ func LastPodPrefixes(dataDir string, log *slog.Logger) []netip.Prefix {
 	return load[[]netip.Prefix](dataDir, prefixesFile, log)
 }
 
-// PodPrefixes returns spec.podCIDRs of a Node, and stores them. If they cannot be read, it
-// returns the stored ones. Without those it tries again until ctx ends, and calls waiting with
-// the reason after each attempt.
-func (c *Client) PodPrefixes(ctx context.Context, node, dataDir string, log *slog.Logger, waiting func(error)) ([]netip.Prefix, error) {
+// PodPrefixes returns spec.podCIDRs of a Node, or, with the name of a WeirPool, the prefixes that
+// the operator grants, and stores them. If they cannot be read, it returns the stored ones. Without
+// those it tries again until ctx ends, and calls waiting with the reason after each attempt.
+func (c *Client) PodPrefixes(ctx context.Context, node, pool, dataDir string, log *slog.Logger, waiting func(error)) ([]netip.Prefix, error) {
 	last := LastPodPrefixes(dataDir, log)
 	for pause := (backoff{}); ctx.Err() == nil; pause.wait(ctx) {
-		prefixes, err := c.podPrefixes(ctx, node)
+		prefixes, err := c.podPrefixes(ctx, node, pool, last)
 		switch {
 		case err == nil && !slices.Equal(prefixes, last):
 			text, _ := json.Marshal(prefixes) // prefixes can always be encoded
-			return prefixes, store(dataDir, prefixesFile, text)
+			return prefixes, save(dataDir, prefixesFile, text)
 		case len(last) > 0:
 			return last, nil
 		}
@@ -35,7 +35,10 @@ func (c *Client) PodPrefixes(ctx context.Context, node, dataDir string, log *slo
 	return nil, ctx.Err()
 }
 
-func (c *Client) podPrefixes(ctx context.Context, name string) (out []netip.Prefix, err error) {
+func (c *Client) podPrefixes(ctx context.Context, name, pool string, last []netip.Prefix) (out []netip.Prefix, err error) {
+	if pool != "" {
+		return c.poolPrefixes(ctx, name, pool, last)
+	}
 	var node *struct {
 		Spec struct {
 			PodCIDRs []netip.Prefix `json:"podCIDRs"`

@@ -39,7 +39,7 @@ func (m *Mirror) storeRecords(ctx context.Context) {
 		m.mu.Lock()
 		text, _ := json.Marshal(m.record) // all its values can be encoded
 		m.mu.Unlock()
-		if err := store(m.cfg.DataDir, recordFile, text); err != nil {
+		if err := save(m.cfg.DataDir, recordFile, text); err != nil {
 			m.cfg.Logger.Warn("The identity of the API server's store cannot be written; trying again", "error", err)
 			signal(m.unstored)
 			sleep(ctx, probeEvery)
@@ -47,7 +47,7 @@ func (m *Mirror) storeRecords(ctx context.Context) {
 	}
 }
 
-func store(dataDir, name string, text []byte) error {
+func save(dataDir, name string, text []byte) error {
 	if err := atomicfile.DirSync(filepath.Join(dataDir, Dir), 0o700); err != nil {
 		return err
 	}

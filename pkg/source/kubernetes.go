@@ -17,4 +17,5 @@ type Kind struct {
 	Objects map[string]string // JSON or Held, by namespace/name, or by name
 	Problem string            // why Objects may be out of date; empty: they are current
 	Since   time.Time         // of the problem
+	Version string            // resource version up to which Objects has all changes; empty unless it is reported
 }

@@ -8,7 +8,7 @@
 // # Neighbours
 //
 // pkg/sharing is the agent's side: it calls a Store and is its Mirror. pkg/kvstore is the
-// Store on etcd. Every Store runs the tests of package storetest.
+// Store on etcd, pkg/k8s that on an API server. Every Store runs the tests of package storetest.
 //
 // # Rules
 //

@@ -26,11 +26,13 @@ type Config struct {
 	Boot              string         // of the node
 	Kubernetes        *k8s.Client    // nil: no API server is read
 	PodPrefixes       []netip.Prefix // the pools, if they were taken from the Node
+	Pool              string         // the WeirPool that they came from; empty: none
+	Announce          bool           // keep a WeirNode
 }
 
 // Module reads policies and pods from folders and from Kubernetes, and stores the policies of the API.
 func (c Config) Module() startup.Module {
-	return startup.Module{
+	m := startup.Module{
 		ID: "source", Does: "policies and pods from folders and from the API",
 		Provide: []any{newTables, c.newMirror, c.newSource},
 		Steps: []startup.Step{
@@ -40,6 +42,10 @@ func (c Config) Module() startup.Module {
 			startup.Loop("watching the folders", func(ctx context.Context, s *filesource.Source) error { return s.Run(ctx) }, startup.Requests),
 		},
 	}
+	if c.Announce {
+		m.Steps = append(m.Steps, startup.Loop("keeping the WeirNode", c.announce, startup.Requests))
+	}
+	return m
 }
 
 // newTables also runs the worker of the database, without which it keeps all deleted rows.

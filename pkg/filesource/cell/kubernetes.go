@@ -8,9 +8,13 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/pkg/api"
+	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -22,7 +26,7 @@ func (c Config) newMirror(warnings *health.Registry, log *slog.Logger) *k8s.Mirr
 	if c.Kubernetes == nil {
 		return nil
 	}
-	return k8s.New(k8s.Config{Client: c.Kubernetes, DataDir: c.DataDir, Warnings: warnings, Logger: log})
+	return k8s.New(k8s.Config{Client: c.Kubernetes, DataDir: c.DataDir, Warnings: warnings, Logger: log, Pools: c.Pool != "", Versions: c.Announce})
 }
 
 type mirrored struct {
@@ -52,15 +56,45 @@ func awaitMirror(ctx context.Context, m mirrored) error {
 // guardPrefixes ends the agent when its Node gets other pod prefixes, because the former ones
 // may now belong to another node.
 func (c Config) guardPrefixes(ctx context.Context, rows *tables.Tables) error {
+	field := "spec.podCIDRs of Node"
+	if c.Pool != "" {
+		field = "status.podCIDRs of WeirNode"
+	}
 	for len(c.PodPrefixes) > 0 && ctx.Err() == nil {
 		n, _, changed, ok := rows.Nodes.GetWatch(rows.DB.ReadTxn(), tables.NodeByName.Query(c.NodeName))
 		if ok && len(n.PodCIDRs) > 0 && !slices.Equal(n.PodCIDRs, c.PodPrefixes) {
-			return fmt.Errorf("spec.podCIDRs of Node %s changed from %v to %v; start the agent again, and delete the pods that have former addresses", n.Name, c.PodPrefixes, n.PodCIDRs)
+			return fmt.Errorf("%s %s changed from %v to %v; start the agent again, and delete the pods that have former addresses", field, n.Name, c.PodPrefixes, n.PodCIDRs)
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
 		}
 	}
+	return nil
+}
+
+type announced struct {
+	cell.In
+	Source    *filesource.Source
+	Policies  *repository.Repository
+	Addresses *ipcache.IPCache
+	Endpoints *endpointmanager.Manager
+	Warnings  *health.Registry
+}
+
+// announce keeps the WeirNode. It names a version of the policies once all endpoints enforce it.
+func (c Config) announce(ctx context.Context, m announced) error {
+	kernel := &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses}
+	var enforced, next map[string]string
+	var revision uint64 // that contains next
+	c.Kubernetes.Announce(ctx, c.NodeName, c.Pool, c.PodPrefixes, func() map[string]string {
+		for range 2 { // the second round spares a quick change one period
+			if kernel.Realized() >= revision {
+				enforced, next = next, m.Source.Versions()
+				revision = kernel.Revision()
+			}
+		}
+		return enforced
+	}, m.Warnings)
 	return nil
 }

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,6 +26,8 @@ type Backend struct {
 	Open func(t *testing.T, node string) store.Store
 	// Wipe replaces the store by an empty one at the same address. nil: that test is left out.
 	Wipe func(t *testing.T)
+	// Sets is the number of sets for which the 16 writers race: a multiple of 4, up to 200. 0: 200.
+	Sets int
 }
 
 // Mirror is a store.Mirror that keeps exactly what was reported.
@@ -167,7 +170,7 @@ func Endpoint(node string, i byte, app string, id identity.NumericIdentity) stor
 // Run runs all tests of the contract.
 func Run(t *testing.T, b Backend) {
 	t.Run("a set keeps its number, and a preferred number counts only if it is free", b.claims)
-	t.Run("T5 16 writers race with 3200 claims", b.race)
+	t.Run("T5 16 writers race for the same sets", b.race)
 	t.Run("T9 a claim that is broken off blocks nobody", b.brokenOff)
 	t.Run("endpoints come, change and go, also those of an earlier agent", b.endpoints)
 	t.Run("T12 a late removal leaves the address to its new node", b.reuse)
@@ -194,12 +197,13 @@ func (b Backend) claims(t *testing.T) {
 	}
 }
 
-// race lets every writer claim the same 200 sets. They prefer numbers of a small range, so
+// race lets every writer claim the same sets. They prefer numbers of a small range, so
 // they race for numbers as well as for sets.
 func (b Backend) race(t *testing.T) {
-	const writers, sets = 16, 200
+	const writers, most = 16, 200
+	sets := cmp.Or(b.Sets, most)
 	var nodes [writers]Node
-	var got [writers][sets]identity.NumericIdentity
+	var got [writers][most]identity.NumericIdentity
 	for w := range nodes {
 		nodes[w] = b.start(t, w)
 	}
@@ -221,7 +225,7 @@ func (b Backend) race(t *testing.T) {
 	}
 	all.Wait()
 	want := identity.IdentityMap{}
-	for i, id := range got[0] {
+	for i, id := range got[0][:sets] {
 		want[id] = Set(fmt.Sprint("race-", i))
 	}
 	if len(want) != sets {
