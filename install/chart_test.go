@@ -29,6 +29,9 @@ serviceCIDRs: ["fd00:96::/112", 10.96.0.0/16]
 kubeProxy: false
 apiServer: {host: "2001:db8::1"}
 masquerade: false
+ipam: cluster-pool
+identityStore: crd
+operator: {taints: true}
 metrics: {enabled: true, flows: true}
 relay: {enabled: true, serverSecret: clients}
 proxy: {ownPod: false}

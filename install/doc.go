@@ -13,7 +13,7 @@
 // # Rules
 //
 // weir.yaml is generated. The chart has at most 40 values, all in its schema; other settings go through agent.settings.
-// The chart has no CRDs: the operator installs them. The agent may not write to the API server.
+// The chart has no CRDs: the operator installs them. The agent may write only Weir's own kinds, and by default nothing.
 //
 // # Try it
 //

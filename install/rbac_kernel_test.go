@@ -32,7 +32,8 @@ func may(t *testing.T, s *apiserver.Server, account, request string) bool {
 func TestG20_TheTokenOfAnAgentChangesNothingAndReadsNoSecret(t *testing.T) {
 	env := testutils.Kernel(t, apiserver.Needs("helm")...)
 	s := apiserver.Start(t, apiserver.Options{Netns: env.Path()})
-	s.Apply(mustRender(t, otherValues)) // the server refuses unknown fields
+	_, err := s.Kubectl(mustRender(t, otherValues), "apply", "--server-side", "--dry-run=server", "-f", "-") // the server refuses unknown fields
+	require.NoError(t, err)
 	s.Apply(mustRender(t, ""))
 	for _, right := range [][2]string{{"weir", "watch pods"}, {"weir-operator", "create events"}, {"weir-operator", "get secrets weir-operator-webhook"}} {
 		require.Eventually(t, func() bool { return may(t, s, right[0], right[1]) }, 2*time.Minute, 50*time.Millisecond, "%s", right)

@@ -23,6 +23,12 @@ masquerade: true
 # Policies with a nodeSelector: "off", audit or enforce; see docs/host-policy.md.
 hostPolicy: "off"
 
+# Where the pod prefixes of nodes come from: kubernetes (spec.podCIDRs of the Nodes) or cluster-pool (a WeirPool that you create).
+ipam: kubernetes
+
+# local: each agent numbers its own identities. crd: all agents share their numbers by the API server.
+identityStore: local
+
 cni:
   binDir: /opt/cni/bin
   confDir: /etc/cni/net.d
@@ -44,6 +50,7 @@ proxy:
 
 operator:
   replicas: 1
+  taints: false     # remove the taint node.weir.net/agent-not-ready from a Node once its agent is ready
   webhookPort: 9443 # on the node's addresses
   healthPort: 9881  # on the node's loopback address
   nodeSelector: {}

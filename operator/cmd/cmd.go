@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/operator/crds"
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/operator/webhook"
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -31,7 +32,8 @@ type operator struct {
 	kubeconfig, webhookAddr, healthAddr string
 	metricsAddr, flowsSecret            string
 	metrics                             metrics
-	crds                                bool
+	crds, ownKinds, taints, elect       bool
+	gcAfter                             time.Duration
 	certificates                        webhook.Certificates
 	log                                 *slog.Logger
 }
@@ -40,7 +42,7 @@ type operator struct {
 func New() *cobra.Command {
 	o := &operator{}
 	c := &cobra.Command{
-		Use: "weir-operator", Short: "install Weir's CRDs, refuse wrong policies, and report those that are stored",
+		Use: "weir-operator", Short: "install Weir's CRDs, check policies, give nodes their pod prefixes, and delete unused objects",
 		Version: version.Long(), Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
@@ -49,11 +51,15 @@ func New() *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&o.kubeconfig, "kubeconfig", "", "file with the API server's address and credentials; empty: use the pod's service account")
-	f.BoolVar(&o.crds, "crds", true, "install and upgrade the CRDs of the cilium.io kinds")
+	f.BoolVar(&o.crds, "crds", true, "install and upgrade the CRDs")
+	f.BoolVar(&o.ownKinds, "own-kinds", false, "look after the kinds of weir.net; agents with identity-store=crd or ipam=cluster-pool need it")
+	f.BoolVar(&o.taints, "taints", false, "remove the taint node.weir.net/agent-not-ready from a Node once its agent is ready")
+	f.BoolVar(&o.elect, "leader-elect", true, "run the controllers of --own-kinds and --taints in only one replica at a time")
+	f.DurationVar(&o.gcAfter, "gc-after", 5*time.Minute, "how long a Node or Pod must have been gone before its objects are deleted; an unused identity stays 3 times as long, and its number 12 times more")
 	f.StringVar(&o.webhookAddr, "webhook-addr", ":9443", "address of the webhook, whose path is /validate; empty: no webhook")
 	f.StringVar(&o.certificates.Configuration, "webhook-configuration", "weir", "ValidatingWebhookConfiguration whose caBundle is kept up to date")
 	f.StringVar(&o.certificates.Secret, "webhook-secret", "weir-operator-webhook", "existing Secret in which the webhook's certificate is kept")
-	f.StringVar(&o.certificates.Namespace, "namespace", "kube-system", "namespace of the Secrets")
+	f.StringVar(&o.certificates.Namespace, "namespace", "kube-system", "namespace of the Secrets, the Lease and the agents' pods")
 	f.StringVar(&o.healthAddr, "health-addr", "127.0.0.1:9234", "address of /healthz and /readyz; empty: none")
 	f.StringVar(&o.metricsAddr, "metrics-addr", "", "address of /metrics for Prometheus, usually :9963; empty: none")
 	f.StringVar(&o.flowsSecret, "flows-secret", "", "existing Secret in which the certificate of agents and relay is kept; empty: none")
@@ -62,7 +68,7 @@ func New() *cobra.Command {
 	return c
 }
 
-func (o *operator) connect() (dynamic.Interface, error) {
+func (o *operator) connect() (*rest.Config, error) {
 	config, err := rest.InClusterConfig()
 	if o.kubeconfig != "" {
 		config, err = clientcmd.BuildConfigFromFlags("", o.kubeconfig)
@@ -72,12 +78,19 @@ func (o *operator) connect() (dynamic.Interface, error) {
 	}
 	config.UserAgent, config.QPS, config.Burst = "weir-operator/"+version.Release, 50, 100
 	config.Wrap(o.metrics.countRequests)
-	return dynamic.NewForConfig(config)
+	return config, nil
 }
 
 func (o *operator) run(ctx context.Context) error {
 	o.metrics = newMetrics(&o.certificates)
-	client, err := o.connect()
+	if o.gcAfter < time.Second {
+		return fmt.Errorf("--gc-after: %s is shorter than a second", o.gcAfter)
+	}
+	config, err := o.connect()
+	if err != nil {
+		return err
+	}
+	client, err := dynamic.NewForConfig(config)
 	if err != nil {
 		return err
 	}
@@ -85,10 +98,16 @@ func (o *operator) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { status.Run(ctx, client, o.log); return nil })
 	if o.crds {
-		g.Go(o.keep(ctx, "CRDs", func(ctx context.Context) error { return crds.Ensure(ctx, client) }))
+		g.Go(o.keep(ctx, "CRDs", period, func(ctx context.Context) error { return crds.Ensure(ctx, client, "cilium.io") }))
+	}
+	if o.crds && o.ownKinds {
+		g.Go(o.keep(ctx, "own-CRDs", period, func(ctx context.Context) error { return crds.Ensure(ctx, client, v1alpha1.Group) }))
+	}
+	if o.ownKinds || o.taints {
+		g.Go(func() error { return o.control(ctx, config) })
 	}
 	if o.flowsSecret != "" {
-		g.Go(o.keep(ctx, "flows-certificate", func(ctx context.Context) error {
+		g.Go(o.keep(ctx, "flows-certificate", period, func(ctx context.Context) error {
 			return certs.SyncSecret(ctx, client, o.certificates.Namespace, o.flowsSecret)
 		}))
 	}
@@ -96,7 +115,7 @@ func (o *operator) run(ctx context.Context) error {
 		o.certificates.Client = client
 		mux := http.NewServeMux()
 		mux.HandleFunc("POST /validate", webhook.Validator(o.metrics.countReview))
-		g.Go(o.keep(ctx, "certificate", o.certificates.Sync))
+		g.Go(o.keep(ctx, "certificate", period, o.certificates.Sync))
 		g.Go(o.serve(ctx, "--webhook-addr", &http.Server{Addr: o.webhookAddr, Handler: mux, TLSConfig: &tls.Config{GetCertificate: o.certificates.Get}}))
 	}
 	if o.healthAddr != "" {
@@ -123,14 +142,14 @@ func (o *operator) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// keep returns a task that calls sync once a period, and sooner after a failure.
-func (o *operator) keep(ctx context.Context, part string, sync func(context.Context) error) func() error {
+// keep returns a task that calls sync regularly. After failures its pauses grow from a second to a period.
+func (o *operator) keep(ctx context.Context, part string, every time.Duration, sync func(context.Context) error) func() error {
 	return func() error {
 		for failures := 0; ; {
 			call, cancel := context.WithTimeout(ctx, timeout)
 			err := sync(call)
 			cancel()
-			pause := period
+			pause := every
 			if err != nil && ctx.Err() == nil {
 				failures++
 				pause = min(period, time.Duration(failures)*time.Second)

@@ -7,7 +7,8 @@
 //
 // # Neighbours
 //
-// The parts are operator/certs, operator/crds, operator/webhook and operator/status.
+// The parts are operator/certs, operator/crds, operator/webhook and operator/status. The
+// replica that operator/leader elects also runs operator/gc, operator/ipam and operator/taints.
 //
 // # Rules
 //

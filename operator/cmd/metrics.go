@@ -15,7 +15,9 @@ import (
 type metrics struct {
 	http.Handler
 	reviews, requests *prometheus.CounterVec
+	deleted           *prometheus.CounterVec
 	failures          *prometheus.GaugeVec
+	leader, waiting   prometheus.Gauge
 }
 
 func newMetrics(certificates *webhook.Certificates) metrics {
@@ -26,6 +28,9 @@ func newMetrics(certificates *webhook.Certificates) metrics {
 		reviews:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "weir_operator_reviews_total", Help: "Objects that the webhook judged."}, []string{"allowed"}),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "weir_operator_kubernetes_requests_total", Help: "Requests that the API server answered."}, []string{"code", "method"}),
 		failures: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "weir_operator_sync_failures", Help: "Failed checks since the last good one."}, []string{"part"}),
+		deleted:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "weir_operator_deleted_total", Help: "Unused objects that were deleted."}, []string{"kind"}),
+		leader:   prometheus.NewGauge(prometheus.GaugeOpts{Name: "weir_operator_leader", Help: "1 while this replica runs the controllers."}),
+		waiting:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "weir_operator_ipam_waiting_nodes", Help: "Nodes that wait for pod prefixes."}),
 	}
 	expiry := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "weir_operator_certificate_expiry_timestamp_seconds", Help: "Unix time at which the webhook's certificate expires; 0 without one.",
@@ -36,7 +41,7 @@ func newMetrics(certificates *webhook.Certificates) metrics {
 		}
 		return float64(pair.Leaf.NotAfter.Unix())
 	})
-	r.MustRegister(m.reviews, m.requests, m.failures, expiry, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	r.MustRegister(m.reviews, m.requests, m.failures, m.deleted, m.leader, m.waiting, expiry, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 

@@ -26,6 +26,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Valid")].status
       name: Valid
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Enforced")].message
+      name: Enforced
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -16,10 +17,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/dynamic"
 	"sigs.k8s.io/yaml"
-)
 
-// SchemaLabel marks a CRD as Weir's. Its value is a number that grows with every change.
-const SchemaLabel = "weir.net/schema"
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+)
 
 // Resource is the resource of CustomResourceDefinitions.
 var Resource = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
@@ -27,16 +27,19 @@ var Resource = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Versio
 //go:embed *.yaml
 var files embed.FS
 
-// Ensure installs the CRDs that are missing or older, and waits until they are established or
-// the context ends. It leaves a CRD without SchemaLabel as it is. A failure with one CRD does
-// not keep the others from being installed.
-func Ensure(ctx context.Context, client dynamic.Interface) error {
+// Ensure installs the CRDs of an API group that are missing or older, and waits until they are
+// established or the context ends. It leaves a CRD without a schema number as it is. A failure
+// with one CRD does not keep the others from being installed.
+func Ensure(ctx context.Context, client dynamic.Interface, group string) error {
 	entries, err := files.ReadDir(".")
 	errs := []error{err}
 	for _, e := range entries {
 		crd, err := read(e.Name())
 		if err != nil {
 			return err
+		}
+		if !strings.HasSuffix(crd.GetName(), "."+group) {
+			continue
 		}
 		if err := ensure(ctx, client.Resource(Resource), crd); err != nil {
 			errs = append(errs, fmt.Errorf("install the CRD %s: %w", crd.GetName(), err))
@@ -59,7 +62,7 @@ func ensure(ctx context.Context, crds dynamic.ResourceInterface, want *unstructu
 	switch have, err := crds.Get(ctx, want.GetName(), metav1.GetOptions{}); {
 	case apierrors.IsNotFound(err):
 		// If another release installs its CRD meanwhile, the two managers conflict.
-		options.FieldManager += "-" + want.GetLabels()[SchemaLabel]
+		options.FieldManager += "-" + want.GetLabels()[v1alpha1.SchemaLabel]
 	case err != nil:
 		return err
 	case !older(have, want):
@@ -79,8 +82,8 @@ func ensure(ctx context.Context, crds dynamic.ResourceInterface, want *unstructu
 
 // older reports whether both CRDs are Weir's, and a has the lower number.
 func older(a, b *unstructured.Unstructured) bool {
-	m, errA := strconv.Atoi(a.GetLabels()[SchemaLabel])
-	n, errB := strconv.Atoi(b.GetLabels()[SchemaLabel])
+	m, errA := strconv.Atoi(a.GetLabels()[v1alpha1.SchemaLabel])
+	n, errB := strconv.Atoi(b.GetLabels()[v1alpha1.SchemaLabel])
 	return errA == nil && errB == nil && m < n
 }
 

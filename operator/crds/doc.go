@@ -1,10 +1,10 @@
-// Package crds holds the CustomResourceDefinitions of the cilium.io kinds and installs
-// them.
+// Package crds holds the CustomResourceDefinitions of the kinds of cilium.io and weir.net,
+// and installs them.
 //
 // # What
 //
-// The YAML files are generated from pkg/policy/api by controller-gen and gen.go. Ensure
-// applies them.
+// The YAML files are generated from pkg/policy/api and pkg/k8s/v1alpha1 by controller-gen
+// and gen.go. Ensure applies them.
 //
 // # Neighbours
 //
@@ -13,7 +13,7 @@
 // # Rules
 //
 // The API server must store a policy as it was written, because a rule that loses a field
-// allows more. So the schemas keep unknown fields and nulls, which the webhook and the
+// allows more. So their schemas keep unknown fields and nulls, which the webhook and the
 // agents refuse. The schemas themselves refuse the fields that Weir does not support.
 //
 // Ensure never replaces a newer schema or the CRD of another project, and it deletes

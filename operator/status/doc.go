@@ -3,7 +3,8 @@
 // # What
 //
 // Run watches the policy kinds. It sets the condition Valid, and makes an Event for a wrong
-// object. A NetworkPolicy has no status, so it gets only the Event.
+// object. A NetworkPolicy has no status, so it gets only the Event. Enforced counts the
+// WeirNodes that have reached the resource version of a policy.
 //
 // # Neighbours
 //
@@ -11,7 +12,7 @@
 //
 // # Rules
 //
-// A change of the status alone causes no write, so two writers that disagree cannot keep
+// A change of the status alone causes no write of Valid, so two writers that disagree cannot keep
 // each other busy. An Event's name is a hash of object and message, so replicas make it
 // only once.
 //

@@ -95,7 +95,7 @@ func (c *cluster) await(method, path, body string, parts ...string) (answer stri
 
 func (c *cluster) install() {
 	const rbac = "/apis/rbac.authorization.k8s.io/v1/"
-	c.must("POST", rbac+"clusterroles", "metadata: {name: operator}\nrules:\n"+c.blocks("operator.md")[0])
+	c.must("POST", rbac+"clusterroles", "metadata: {name: operator}\nrules:\n"+c.blocks("operator.md")[1])
 	c.must("POST", rbac+"clusterrolebindings", "{metadata: {name: operator}, roleRef: {kind: ClusterRole, name: operator}, subjects: [{kind: User, name: operator}]}")
 	c.must("POST", secrets, "metadata: {name: weir-operator-webhook}")
 	c.must("POST", secrets, "metadata: {name: weir-flows-tls}")

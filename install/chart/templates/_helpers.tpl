@@ -54,7 +54,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- end }}
 {{- $settings := dict
   "in-cluster" true
-  "ipam" "kubernetes"
+  "ipam" .Values.ipam
   "routing" .Values.routing
   "health-addr" (printf "127.0.0.1:%v" .Values.agent.healthPort)
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
@@ -67,6 +67,9 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "cni-exclusive" .Values.cni.exclusive
   "cni-portmap" .Values.cni.portmap
 }}
+{{- if ne .Values.identityStore "local" }}
+{{- $_ := set $settings "identity-store" .Values.identityStore }}
+{{- end }}
 {{- if .Values.metrics.enabled }}
 {{- $_ := set $settings "prometheus-serve-addr" (printf "[::]:%v" .Values.metrics.agentPort) }}
 {{- end }}
@@ -79,6 +82,12 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- end }}
 {{- range $key, $value := .Values.agent.settings }}{{ $_ := set $settings $key $value }}{{ end }}
 {{- toYaml $settings }}
+{{- end }}
+
+{{/* Not empty if the agents use the kinds of weir.net. */}}
+{{- define "weir.ownKinds" -}}
+{{- $settings := include "weir.settings" . | fromYaml }}
+{{- if or (eq $settings.ipam "cluster-pool") (eq (get $settings "identity-store") "crd") }}true{{ end }}
 {{- end }}
 
 {{/* The common part of the containers that run weir-agent. Paths are the same as on the node. */}}

@@ -20,6 +20,9 @@ spec:
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
       - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
+      {{- if $operator.taints }}
+      - {key: node.weir.net/agent-not-ready, operator: Exists}
+      {{- end }}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
       containers:
       - name: operator
@@ -28,6 +31,12 @@ spec:
         - --namespace={{ .Release.Namespace }}
         - --webhook-addr=:{{ $operator.webhookPort }}
         - --health-addr=127.0.0.1:{{ $operator.healthPort }}
+        {{- if include "weir.ownKinds" . }}
+        - --own-kinds
+        {{- end }}
+        {{- if $operator.taints }}
+        - --taints
+        {{- end }}
         {{- if .Values.metrics.enabled }}
         - --metrics-addr=:{{ .Values.metrics.operatorPort }}
         {{- end }}

@@ -25,12 +25,39 @@ rules:
   apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [{{ get $policies "cilium.io" | join ".cilium.io, " }}.cilium.io]
+{{- if include "weir.ownKinds" . }}
+- verbs: [get, create, patch]
+  apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [weirnodes.weir.net, weirpools.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
+- {verbs: [list, watch], apiGroups: [weir.net], resources: [weirnodes, weirpools]}
+- {verbs: [list, delete], apiGroups: [weir.net], resources: [weirnodes, weiridentities, weirclaims, weirendpointslices]}
+- {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
+- {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
+- {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
+- {verbs: [list], apiGroups: [""], resources: [nodes, pods]}
+- {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
+{{- range $group, $kinds := omit $policies "networking.k8s.io" }}
+- {verbs: [patch], apiGroups: [{{ $group }}], resources: [{{ join "/status, " $kinds }}/status]}
+{{- end }}
+{{- end }}
+{{- if .Values.operator.taints }}
+- {verbs: [list, watch, patch], apiGroups: [""], resources: [nodes]}
+- {verbs: [patch], apiGroups: [""], resources: [nodes/status]}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: weir-operator, namespace: {{ .Release.Namespace }}}
 rules:
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
+{{- if or .Values.operator.taints (include "weir.ownKinds" .) }}
+- {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
+- {verbs: [get, update], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
+{{- end }}
+{{- if .Values.operator.taints }}
+- {verbs: [list, watch], apiGroups: [""], resources: [pods]}
+{{- end }}
 {{- if and .Values.relay.enabled (not .Values.relay.agentSecret) }}
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-flows-tls]}
 {{- end }}

@@ -1,0 +1,77 @@
+package cmd
+
+import (
+	"context"
+	"crypto/rand"
+	"os"
+	"sync"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/client-go/rest"
+
+	"github.com/weirnet/weir/operator/gc"
+	"github.com/weirnet/weir/operator/ipam"
+	"github.com/weirnet/weir/operator/leader"
+	"github.com/weirnet/weir/operator/status"
+	"github.com/weirnet/weir/operator/taints"
+	"github.com/weirnet/weir/pkg/k8s"
+)
+
+// glance is the time between two looks of a controller at its caches.
+const glance = 500 * time.Millisecond
+
+// control runs the controllers while this replica leads, until ctx ends.
+func (o *operator) control(ctx context.Context, config *rest.Config) error {
+	client, err := k8s.ClientFor(config)
+	if err != nil {
+		return err
+	}
+	if !o.elect {
+		o.controllers(ctx, client)
+		return nil
+	}
+	host, _ := os.Hostname() // the random part is enough
+	election := &leader.Election{Name: "weir-operator", ID: host + "-" + rand.Text()[:8], Logger: o.log,
+		Leases: k8s.At[coordinationv1.Lease](client, "/apis/coordination.k8s.io/v1/namespaces/"+o.certificates.Namespace+"/leases")}
+	config = rest.CopyConfig(config)
+	config.Wrap(election.Fence)
+	fenced, err := k8s.ClientFor(config)
+	if err == nil {
+		election.Run(ctx, func(ctx context.Context) { o.controllers(ctx, fenced) })
+	}
+	return err
+}
+
+// controllers runs one term. Nothing is kept from the last one.
+func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
+	o.metrics.leader.Set(1)
+	defer o.metrics.leader.Set(0)
+	defer o.metrics.waiting.Set(0)
+	var group sync.WaitGroup
+	defer group.Wait()
+	run := func(part string, every time.Duration, sync func(context.Context) error) {
+		group.Go(func() {
+			_ = o.keep(ctx, part, every, sync)() // it never fails
+			o.metrics.failures.DeleteLabelValues(part)
+		})
+	}
+	if o.taints {
+		run("taints", glance, taints.New(ctx, &group, client, o.certificates.Namespace).Sync)
+	}
+	if !o.ownKinds {
+		return
+	}
+	nodes := client.Own().Nodes.Cache(ctx, &group)
+	allocator := ipam.New(ctx, &group, client, nodes)
+	run("ipam", glance, func(ctx context.Context) error {
+		all, _ := nodes.All() // Sync returns the error
+		o.metrics.waiting.Set(float64(len(ipam.Waiting(all))))
+		return allocator.Sync(ctx)
+	})
+	run("enforced", glance, status.NewEnforced(ctx, &group, client, nodes).Sync)
+	run("gc", o.gcAfter/5, (&gc.Collector{Client: client, After: o.gcAfter, Now: time.Now, Deleted: func(kind, name string) {
+		o.log.Info("deleted", "kind", kind, "name", name)
+		o.metrics.deleted.WithLabelValues(kind).Inc()
+	}}).Sync)
+}

@@ -1,0 +1,24 @@
+// Package gc deletes the objects of Weir's own kinds that nobody needs any more.
+//
+// # What
+//
+// A Collector deletes the WeirNodes and slices of Nodes that are gone, the entries of Pods that
+// are gone, the identities that no slice names, and the claims that their holders do not use.
+//
+// # Neighbours
+//
+// operator/cmd calls Sync regularly in the leader. docs/operator.md has the periods.
+//
+// # Rules
+//
+//   - An object goes only if every pass of a whole period found it unneeded. A failed list
+//     starts all periods again, and so does a new leader. No time of another machine counts.
+//   - An empty list proves nothing, so it deletes nothing.
+//   - Each write fails if its object has changed or was made anew since the list.
+//   - A claim is marked as expiring one period before it goes. Nobody begins to use such a
+//     claim, and it loses the mark if its holder has begun to use it before.
+//
+// # Try it
+//
+//	go test ./operator
+package gc

@@ -1,0 +1,158 @@
+package ipam
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/pkg/ipam/clusterpool"
+	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+)
+
+// retryAfter is the time after which a node with a problem is looked at again, if neither it nor a pool has changed.
+const retryAfter = 30 * time.Second
+
+// Allocator is the controller.
+type Allocator struct {
+	client *k8s.Client
+	nodes  *k8s.Cache[v1alpha1.WeirNode]
+	pools  *k8s.Cache[v1alpha1.WeirPool]
+
+	tried   []string // resource versions of the waiting nodes and the pools
+	triedAt time.Time
+}
+
+// New starts a cache in the group.
+func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, nodes *k8s.Cache[v1alpha1.WeirNode]) *Allocator {
+	return &Allocator{client: c, nodes: nodes, pools: c.Own().Pools.Cache(ctx, group)}
+}
+
+// Waiting returns the nodes that wait for prefixes.
+func Waiting(nodes []v1alpha1.WeirNode) []v1alpha1.WeirNode {
+	return slices.DeleteFunc(nodes, func(n v1alpha1.WeirNode) bool { return n.Spec.Pool == "" || len(n.Status.PodCIDRs) > 0 })
+}
+
+// Sync takes the next step for each waiting node. It sends no request if nothing has changed.
+func (a *Allocator) Sync(ctx context.Context) error {
+	nodes, errNodes := a.nodes.All()
+	pools, errPools := a.pools.All()
+	var versions []string
+	for _, n := range Waiting(nodes) {
+		versions = append(versions, n.ResourceVersion)
+	}
+	if err := errors.Join(errNodes, errPools); err != nil || len(versions) == 0 {
+		return err
+	}
+	for _, p := range pools {
+		versions = append(versions, p.ResourceVersion)
+	}
+	if slices.Sort(versions); slices.Equal(versions, a.tried) && time.Since(a.triedAt) < retryAfter {
+		return nil
+	}
+	settled, err := a.round(ctx)
+	if !settled && err == nil { // it grants what the first one has claimed
+		settled, err = a.round(ctx)
+	}
+	if settled {
+		a.tried, a.triedAt = versions, time.Now()
+	}
+	return err
+}
+
+// round makes one plan and takes its steps. It reports whether all waiting nodes have problems.
+func (a *Allocator) round(ctx context.Context) (settled bool, err error) {
+	state, nodes, err := a.read(ctx)
+	if err != nil {
+		return false, err
+	}
+	own, settled := a.client.Own(), true
+	var errs []error
+	for _, step := range clusterpool.Plan(state) {
+		settled = settled && step.Problem != ""
+		switch n := nodes[step.Node]; {
+		case len(step.Grant) > 0:
+			_, err = own.Nodes.Patch(ctx, n, "status", map[string]any{"podCIDRs": step.Grant, "problem": nil})
+			errs = append(errs, k8s.IgnoreRace(err))
+		case step.Problem != "" && step.Problem != n.Status.Problem:
+			_, err = own.Nodes.Patch(ctx, n, "status", map[string]any{"problem": step.Problem})
+			errs = append(errs, k8s.IgnoreRace(err))
+		}
+		for _, p := range step.Claim {
+			_, err = own.Claims.Create(ctx, v1alpha1.WeirClaim{ObjectMeta: metav1.ObjectMeta{Name: v1alpha1.PrefixClaim(p)}, Spec: v1alpha1.ClaimSpec{Holder: step.Node}})
+			if !k8s.Conflict(err) {
+				errs = append(errs, err)
+			}
+		}
+	}
+	err = errors.Join(errs...)
+	return settled && err == nil, err
+}
+
+type node struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
+		PodCIDRs []string `json:"podCIDRs"`
+	} `json:"spec"`
+	Status struct {
+		Addresses []corev1.NodeAddress `json:"addresses"`
+	} `json:"status"`
+}
+
+// read lists the claims after the WeirNodes, on which both the plan and operator/gc rely.
+func (a *Allocator) read(ctx context.Context) (s clusterpool.State, byName map[string]v1alpha1.WeirNode, err error) {
+	own := a.client.Own()
+	agents, errAgents := own.Nodes.List(ctx)
+	claims, errClaims := own.Claims.List(ctx)
+	pools, errPools := own.Pools.List(ctx)
+	nodes, errNodes := k8s.At[node](a.client, "/api/v1/nodes").List(ctx)
+	services, err := k8s.At[networkingv1.ServiceCIDR](a.client, "/apis/networking.k8s.io/v1/servicecidrs").List(ctx)
+	if k8s.NotFound(err) { // before Kubernetes 1.33
+		err = nil
+	}
+	if err = errors.Join(errAgents, errClaims, errPools, errNodes, err); err != nil {
+		return s, nil, err
+	}
+	s.Pools, byName = map[string][]clusterpool.Range{}, map[string]v1alpha1.WeirNode{}
+	for _, p := range pools {
+		for _, r := range []*v1alpha1.Range{p.Spec.IPv4, p.Spec.IPv6} {
+			if r != nil {
+				s.Pools[p.Name] = append(s.Pools[p.Name], clusterpool.Range{CIDRs: v1alpha1.Prefixes(r.CIDRs), MaskSize: int(r.MaskSize)})
+			}
+		}
+	}
+	for _, c := range claims {
+		if p, ok := c.Prefix(); ok {
+			s.Claims = append(s.Claims, clusterpool.Claim{Prefix: p, Holder: c.Spec.Holder, Expiring: c.Expiring})
+		}
+	}
+	for _, c := range services {
+		for _, p := range v1alpha1.Prefixes(c.Spec.CIDRs) {
+			s.Reserved = append(s.Reserved, clusterpool.Reserved{Prefix: p, What: "the ServiceCIDR " + c.Name})
+		}
+	}
+	for _, n := range agents {
+		if n.Spec.Pool != "" || len(n.Status.PodCIDRs) > 0 {
+			byName[n.Name] = n
+			s.Nodes = append(s.Nodes, clusterpool.Node{Name: n.Name, Pool: n.Spec.Pool, Granted: v1alpha1.Prefixes(n.Status.PodCIDRs), Uses: v1alpha1.Prefixes(n.Spec.PodCIDRs)})
+		}
+	}
+	for _, n := range nodes {
+		if _, ours := byName[n.Name]; !ours {
+			s.Nodes = append(s.Nodes, clusterpool.Node{Name: n.Name, Uses: v1alpha1.Prefixes(n.Spec.PodCIDRs)})
+		}
+		for _, text := range n.Status.Addresses {
+			if addr, err := netip.ParseAddr(text.Address); err == nil {
+				s.Reserved = append(s.Reserved, clusterpool.Reserved{Prefix: netip.PrefixFrom(addr, addr.BitLen()), What: "an address of the Node " + n.Name})
+			}
+		}
+	}
+	return s, byName, nil
+}

@@ -1,0 +1,21 @@
+// Package leader elects one replica of the operator, and keeps the others from writing.
+//
+// # What
+//
+// Election holds a Lease while its work runs. Fence is the transport of the work's clients.
+// The election of client-go has no fence, and links the clients of all kinds.
+//
+// # Neighbours
+//
+// operator/cmd runs the controllers of own kinds as the work.
+//
+// # Rules
+//
+// A leader writes for at most 10 s after it began its last successful renewal. A successor waits
+// until it has seen the Lease unchanged for 15 s. Each measures by its own monotonic clock.
+// A replica is a candidate again only after its work has ended.
+//
+// # Try it
+//
+//	kubectl -n kube-system get lease weir-operator
+package leader
