@@ -10,8 +10,14 @@
 #include "lib/endpoint.h"
 #include "lib/plain.h"
 
-/* The receiver finds the sender's identity by the inner source address. */
+/* The VNI is the identity of the sending pod if its number means the same on all nodes. Otherwise
+ * it is this one. Policy always takes the identity from the ipcache. */
 #define VNI_BY_ADDRESS 6
+
+static __always_inline bool is_shared_number(__u32 identity)
+{
+	return identity >= 256 && identity <= 65535;
+}
 
 /* As in pkg/datapath/tunnel. The nftables table lets no packet without this mark leave with a
  * node's address and the tunnel's port. */
@@ -58,6 +64,12 @@ static __always_inline int encapsulate(struct __sk_buff *skb, const __u8 family)
 	peer = find_peer(plain_daddr(frame, family), family);
 	if (!peer) /* the kernel joins groups on every device */
 		return is_multicast(plain_daddr(frame, family), family) ? TC_ACT_SHOT : -DROP_TUNNEL_DESTINATION;
+	if (peer->shared) {
+		const struct endpoint_info *pod = lookup_endpoint(plain_saddr(frame, family), family);
+
+		if (pod && is_shared_number(pod->identity))
+			key.tunnel_id = pod->identity;
+	}
 	if (peer->family == FAMILY_V4) {
 		key.remote_ipv4 = bpf_ntohl(peer->ip4);
 		key.local_ipv4 = bpf_ntohl(peer->local[0]);
@@ -96,6 +108,18 @@ static __always_inline bool is_sent_by(struct __sk_buff *skb, const struct tunne
 	       same_address(peer->ip6, key->remote_ipv6, FAMILY_V6);
 }
 
+/* Whether the ipcache is out of date: the address has gone to another pod, or its pod has other labels. */
+static __always_inline bool has_other_number(const __be32 *source, const __u8 family, __u32 number)
+{
+	__u32 identity, prefix_identity;
+	__be32 addr[4] = {};
+
+	for (int i = 0; i < address_words(family); i++)
+		addr[i] = source[i];
+	identify_remote(addr, family, ORIGIN_OUTSIDE, &identity, &prefix_identity);
+	return is_shared_number(identity) && identity != number;
+}
+
 /* Returns 0, or the reason to drop a packet from the tunnel. */
 static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family)
 {
@@ -108,7 +132,11 @@ static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family
 	peer = find_peer(plain_saddr(frame, family), family);
 	if (!peer || !is_sent_by(skb, peer, &key))
 		return DROP_TUNNEL_SOURCE;
-	return key.tunnel_id == VNI_BY_ADDRESS ? 0 : DROP_TUNNEL_IDENTITY;
+	if (key.tunnel_id == VNI_BY_ADDRESS)
+		return 0;
+	if (!is_shared_number(key.tunnel_id) || (peer->shared && has_other_number(plain_saddr(frame, family), family, key.tunnel_id)))
+		return DROP_TUNNEL_IDENTITY;
+	return 0;
 }
 
 /* Ingress hook, before all other programs. A packet goes on only if the node that has its inner

@@ -22,7 +22,7 @@
 	X(PROXY_PORT_BUSY, 236, "proxy-port-busy", "The proxy chose a source port that the client already uses for the same server. Repeat the request.") \
 	X(TUNNEL_DESTINATION, 160, "tunnel-destination", "A route leads into the tunnel, but no node has the destination. Compare `ip route` with `weir node list`.") \
 	X(TUNNEL_SOURCE, 170, "tunnel-source", "A packet from the tunnel was not sent by the node that has its inner source. It is forged, or that node's address is new here; see `weir node list`.") \
-	X(TUNNEL_IDENTITY, 171, "tunnel-identity", "A packet from the tunnel has a VNI that its sender may not use. Look for another VXLAN network with the same UDP port.") \
+	X(TUNNEL_IDENTITY, 171, "tunnel-identity", "A packet from the tunnel has another identity than this node knows for its source, or an invalid one. If this lasts, see in `weir status` whether both nodes reach the shared store.") \
 	X(NO_CONFIG, 165, "no-endpoint-config", "The endpoint has no configuration entry yet. Run `weir endpoint get` and look at its state.") \
 	X(FRAG_NOT_FOUND, 175, "fragment-without-first", "A later fragment of a packet arrived before the first one, or too long after it. The sender usually retransmits; lower the packet size below the MTU to avoid fragments.") \
 	X(FORBIDDEN_ICMP6, 176, "forbidden-icmpv6", "Router advertisements, redirects and similar ICMPv6 messages may not pass. A pod has no reason to send them; find the sender with tcpdump.") \

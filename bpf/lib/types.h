@@ -106,7 +106,8 @@ struct tunnel_peer {
 	__be32 ip4; /* 0: it has none */
 	__be32 ip6[4];
 	__be32 local[4]; /* the outer source of packets to it; IPv4 in the first word */
-	__u32 family;    /* of their outer header */
+	__u16 family;    /* of their outer header */
+	__u16 shared;    /* 1: this node's identity numbers are those of the shared store */
 };
 
 /* weir_ct4, weir_ct6: LRU_HASH. Both directions of a flow share one entry: the

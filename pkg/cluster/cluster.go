@@ -46,7 +46,8 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Cluster is this node's view of all nodes. Nodes, MTU, RouteMTU and StartBypass may be called from any goroutine.
+// Cluster is this node's view of all nodes. Nodes, MTU, RouteMTU, SetShared and StartBypass may be
+// called from any goroutine.
 type Cluster struct {
 	cfg      Settings
 	tables   *tables.Tables
@@ -57,6 +58,7 @@ type Cluster struct {
 	shown    atomic.Pointer[[]Node]
 	mtu      atomic.Int64           // of the uplinks; 0: not known
 	overhead atomic.Int64           // of the tunnel, in bytes
+	shared   atomic.Bool            // see SetShared
 	bypass   atomic.Pointer[Bypass] // nil: not started yet
 
 	// Used by Plan and the steps, which run one at a time.

@@ -38,6 +38,7 @@ type Overlay struct {
 // openTunnel is the state of the kernel after the last successful check.
 type openTunnel struct {
 	index, mtu int
+	shared     bool
 	addresses  []netip.Addr
 	peers      map[netip.Prefix]nodemap.Peer
 }
@@ -53,9 +54,14 @@ func (t *openTunnel) device() int {
 // UseOverlay must be called before Plan if the settings ask for a tunnel.
 func (c *Cluster) UseOverlay(o Overlay) { c.overlay = o }
 
+// SetShared says whether this node's identity numbers mean the same on all nodes. From the next
+// check on, the tunnel then carries them, and compares those that it receives with the ipcache.
+func (c *Cluster) SetShared(shared bool) { c.shared.Store(shared) }
+
 // tunnelStep repairs the tunnel between two plans. The step for the routes sets it up.
 func (c *Cluster) tunnelStep() upkeep.Step {
 	return upkeep.Step{Name: "Tunnel", Codes: []string{codeTunnel},
+		Due: func() bool { return c.tunnel != nil && c.tunnel.shared != c.shared.Load() },
 		Ensure: func(ctx context.Context) (r upkeep.Result, _ error) {
 			if c.cfg.Tunnel.On && c.planned {
 				c.ensureTunnel(ctx, &r)
@@ -90,7 +96,11 @@ func (c *Cluster) removeTunnel() error {
 
 // ensureTunnel sets c.tunnel and c.tunnelErr. After a failure no route is changed.
 func (c *Cluster) ensureTunnel(ctx context.Context, r *upkeep.Result) {
-	now := &openTunnel{mtu: c.RouteMTU(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
+	now := &openTunnel{mtu: c.RouteMTU(), shared: c.shared.Load(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
+	for prefix, p := range now.peers {
+		p.Shared = now.shared
+		now.peers[prefix] = p
+	}
 	c.tunnel = nil
 	if c.tunnelErr = c.writeTunnel(ctx, c.lastTunnel, now, r); c.tunnelErr == nil {
 		c.tunnel, c.lastTunnel = now, now

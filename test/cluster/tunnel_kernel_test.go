@@ -5,9 +5,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/netip"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,6 +34,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 // tunnelPair is a pair whose network carries no packet with a pod's address between the nodes.
@@ -165,6 +169,7 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 			"the inner source alone":   {host, outside.Addresses[p.outer], b, right, drop.TunnelSource},
 			"both with the host's VNI": {host, n2, b, 1, drop.TunnelIdentity},
 			"both with the VNI 0":      {host, n2, b, 0, drop.TunnelIdentity},
+			"both with a local number": {host, n2, b, 1 << 16, drop.TunnelIdentity},
 			"a pod of the sender":      {p.b.Netns, p.b.Addresses[p.outer], p.nodes[1].Uplink[i], right, drop.TunnelSource},
 			"a pod of the receiver":    {p.a.Netns, p.a.Addresses[p.outer], b, right, drop.TunnelSource},
 		} {
@@ -195,6 +200,47 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 	}
 	counted := regexp.MustCompile([]string{"(?s)packets 3 .*packets 1 ", "(?s)packets 1 .*packets 3 "}[p.outer])
 	p.n2.Eventually("the table counts all four", func() bool { return counted.MatchString(sh(t, p.n2.Node(), "nft list chain inet weir tunnel")) })
+}
+
+// While the store is away, pod b gets labels that a denies. n1 still knows the old ones, so only
+// the VNI can tell it.
+func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
+	etcd := apiserver.Program("etcd")
+	env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool(etcd))...)
+	c := box.StartCluster(t, box.Options{
+		BPFRoot: env.BPFRoot, Etcd: etcd, AgentFlags: []string{"--routing=vxlan"},
+		Files: map[string]string{"pods.yaml": sharedPod("a", "a") + sharedPod("b", "b") + sharedPod("foe", "foe")},
+	}, lab.NodeSpecs(2), lab.Pod{Namespace: "t", Name: "a"}, lab.Pod{Namespace: "t", Name: "b"}, lab.Pod{Namespace: "t", Name: "foe"})
+	p := tunnelPair{pair: pair{c, c.Boxes[0], c.Boxes[1], c.Record.Pods[0], c.Record.Pods[1]}}
+	p.n1.Serve(p.a.Netns, tcp80)
+	p.n1.Write("policy.yaml", policyOf("a", "ingress: [{fromEndpoints: [{matchLabels: {pod: b}}]}]"))
+	p.InForce(1)
+	awaitNumbers(t, c, "a", "b", "foe")
+	for _, n := range p.Boxes {
+		m, err := nodemap.OpenTunnels(bpf.Root{Path: n.Record.BPFRoot})
+		require.NoError(t, err)
+		defer m.Close()
+		n.Eventually("the numbers travel", func() bool {
+			peers, _ := m.Dump()
+			return len(peers) == 4 && !slices.ContainsFunc(slices.Collect(maps.Values(peers)), func(p nodemap.Peer) bool { return !p.Shared })
+		})
+	}
+	p.awaitTraffic(p.b, p.a)
+
+	require.NoError(t, c.StopEtcd(false))
+	require.NoError(t, p.n1.KillAgent()) // or it would read the folder
+	pods, err := os.ReadFile(filepath.Join(p.n1.Source, "pods.yaml"))
+	require.NoError(t, err)
+	p.n2.Write("pods.yaml", strings.Replace(string(pods), "pod: b", "pod: foe", 1))
+	for i, a := range p.a.Addresses {
+		client, server, before := udp(t, p.b.Netns, p.b.Addresses[i], 0), udp(t, p.a.Netns, a, 0), p.dropped(t, drop.TunnelIdentity)
+		p.n1.Eventually("the new number is refused", func() bool { send(t, client, server, "?"); return p.dropped(t, drop.TunnelIdentity) > before })
+		require.Error(t, p.n1.Try(p.b.Netns, p.b.Addresses[i], a, tcp80))
+	}
+	p.n2.Write("pods.yaml", string(pods))
+	require.NoError(t, c.StartEtcd())
+	require.NoError(t, p.n1.StartReady(box.WaitReady))
+	p.awaitTraffic(p.b, p.a)
 }
 
 // In the second round the nodes complete the checksums and cut the segments; in the third, the pods do.

@@ -17,6 +17,7 @@ const TunnelsName = "weir_tunnels"
 type Peer struct {
 	IPv4, IPv6 netip.Addr // its packets come from one of them; invalid: it has none
 	Local      netip.Addr // the outer source of packets to it, which also chooses the family
+	Shared     bool       // this node's identity numbers mean the same on other nodes
 }
 
 // Remote returns the outer destination of packets to the peer.
@@ -32,7 +33,8 @@ type peer struct {
 	IP4    [4]byte
 	IP6    [16]byte
 	Local  [16]byte
-	Family uint32
+	Family uint16
+	Shared uint16
 }
 
 const familyV4, familyV6 = 1, 2
@@ -67,6 +69,9 @@ func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) 
 		if p.Local.Is4() {
 			v.Family = familyV4
 		}
+		if p.Shared {
+			v.Shared = 1
+		}
 		copy(v.IP4[:], p.IPv4.AsSlice())
 		copy(v.IP6[:], p.IPv6.AsSlice())
 		copy(v.Local[:], p.Local.AsSlice())
@@ -78,7 +83,7 @@ func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) 
 func (t *Tunnels) Dump() (map[netip.Prefix]Peer, error) {
 	out := map[netip.Prefix]Peer{}
 	err := bpf.Each(t.m, func(k bpf.PrefixKey, v peer) {
-		p := Peer{Local: netip.AddrFrom16(v.Local)}
+		p := Peer{Local: netip.AddrFrom16(v.Local), Shared: v.Shared != 0}
 		if v.Family == familyV4 {
 			p.Local = netip.AddrFrom4([4]byte(v.Local[:4]))
 		}

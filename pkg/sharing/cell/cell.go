@@ -8,6 +8,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/relabel"
 	"github.com/weirnet/weir/pkg/endpointmanager"
@@ -20,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -76,6 +78,8 @@ type running struct {
 	Maps      *pinned.Maps
 	Endpoints *endpointmanager.Manager
 	Mover     *relabel.Mover
+	Cluster   *cluster.Cluster
+	Keeper    *upkeep.Keeper
 }
 
 func read(ctx context.Context, m running) error {
@@ -92,6 +96,7 @@ func read(ctx context.Context, m running) error {
 		return fmt.Errorf("read the ipcache map: %w", err)
 	}
 	m.Sharing.Restore(inKernel)
+	m.Sharing.Observe(func(shared bool) { m.Cluster.SetShared(shared); m.Keeper.Wake() })
 	m.Start.Go("following the shared store", func(ctx context.Context) error { m.Sharing.Run(ctx); return nil })
 	m.Sharing.AwaitList(ctx)
 	return nil
