@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -41,9 +42,27 @@ func NewCollector(a Access, after time.Duration) (*Collector, error) {
 // Close ends the connections.
 func (c *Collector) Close() { c.client.Close() }
 
+// Run makes rounds until ctx ends.
+func (c *Collector) Run(ctx context.Context, log *slog.Logger) {
+	for {
+		removed, err := c.Round(ctx)
+		if err != nil && ctx.Err() == nil {
+			log.Warn("Unused identities are not removed; trying again", "error", err)
+		}
+		if removed > 0 {
+			log.Info("Unused identities were removed", "count", removed)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(min(max(c.after/15, 100*time.Millisecond), time.Minute)):
+		}
+	}
+}
+
 // Round writes the heartbeat, and removes the numbers that were unused in all rounds of the set
 // time. After a failed round or in a new epoch the time begins again, because the nodes may not
-// have been able to write. Call it about once a minute.
+// have been able to write.
 func (c *Collector) Round(ctx context.Context) (removed int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -45,7 +46,7 @@ type prefixes interface {
 	Placed() int
 }
 
-// Sources are what the metrics are read from. All are required.
+// Sources are what the metrics are read from. All but Store are required.
 type Sources struct {
 	Packets     packets
 	Connections connections
@@ -58,6 +59,7 @@ type Sources struct {
 	UnknownEnds func() (pushedOut, unwatched uint64)
 	Exported    func() (written, lost uint64)
 	Repairs     func() map[string]uint64 // by the kind of object
+	Store       func() sharing.Status    // nil: there is no shared store
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -87,6 +89,16 @@ var (
 	buildInfo      = desc("build_info", "Always 1, with the version of the agent.", "version")
 )
 
+var (
+	storeConnected  = desc("store_connected", "1 if the shared store answers. Without such a store, there are no metrics of it.")
+	storeEndpoints  = desc("store_endpoints", "Pods of other nodes that are known from the shared store.")
+	storeIdentities = desc("store_identities", "Identity numbers in the shared store.")
+	storeLosses     = desc("store_losses_total", "Times that the shared store lost the entries of this node.")
+	storeMended     = desc("store_mended_total", "Times that a comparison with the shared store found a missed change.")
+	storeShared     = desc("store_numbers_shared", "1 if the identity numbers of this node agree with the shared store.")
+	storeBehind     = desc("store_unpublished_endpoints", "Pods of this node whose present state is not in the shared store.")
+)
+
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("weir_"+name, help, labels, nil)
 }
@@ -100,6 +112,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates, nameSelectors, repairs,
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
 		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched,
+		storeConnected, storeEndpoints, storeIdentities, storeLosses, storeMended, storeShared, storeBehind,
 	} {
 		to <- d
 	}
@@ -116,6 +129,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	}
 	gauge(to, mapFill, float64(c.from.Prefixes.Placed())/float64(c.from.IPCacheSize), "ipcache")
 	c.pools(to)
+	c.store(to)
 	written, lost := c.from.Exported()
 	counter(to, exported, written, "written")
 	counter(to, exported, lost, "lost")
@@ -164,6 +178,20 @@ func denies(r *endpoint.Row, d policytypes.Direction) int {
 		return 1
 	}
 	return 0
+}
+
+func (c collector) store(to chan<- prometheus.Metric) {
+	if c.from.Store == nil {
+		return
+	}
+	s, one := c.from.Store(), map[bool]int{true: 1}
+	gauge(to, storeConnected, one[s.Problem == nil])
+	gauge(to, storeShared, one[s.Shared])
+	gauge(to, storeIdentities, s.Identities)
+	gauge(to, storeEndpoints, s.Endpoints)
+	gauge(to, storeBehind, s.Unpublished)
+	counter(to, storeLosses, uint64(s.Losses))
+	counter(to, storeMended, uint64(s.Mended))
 }
 
 func (c collector) pools(to chan<- prometheus.Metric) {

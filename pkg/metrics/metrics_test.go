@@ -28,6 +28,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -62,6 +63,9 @@ func (f fake) sources() Sources {
 	}
 	return Sources{Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
 		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 }, UnknownEnds: func() (uint64, uint64) { return 6, 2 },
+		Store: func() sharing.Status {
+			return sharing.Status{Shared: true, Identities: 4, Endpoints: 5, Unpublished: 3, Losses: 2}
+		},
 		Repairs: func() map[string]uint64 { return map[string]uint64{"route": 3} },
 		Pools:   func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
 }

@@ -100,7 +100,7 @@ func (s *Sharing) apply(c store.Change) {
 	for id, set := range c.Identities {
 		s.numbers.put(id, set)
 	}
-	gone := map[store.Key]bool{}
+	gone, differs := map[store.Key]bool{}, false
 	for _, k := range c.GoneEndpoints {
 		gone[k] = true
 	}
@@ -108,16 +108,19 @@ func (s *Sharing) apply(c store.Change) {
 		if delete(gone, e.Key()); e.Node != s.cfg.Node {
 			s.put(e)
 		} else if !reflect.DeepEqual(e, s.written[e.Key()]) {
-			s.rewrite = true // or the write is still on its way; Publish then finds nothing to do
+			differs = true // or the write is still on its way; Publish then finds nothing to do
 		}
 	}
 	for k := range gone {
 		_, wanted := s.written[k]
-		s.rewrite = s.rewrite || wanted
+		differs = differs || wanted
 		s.set(resourceOf(k), nil)
 	}
-	numbered := len(c.Identities)+len(c.GoneIdentities) > 0
-	if numbered {
+	if differs && !s.rewrite { // not at once: two agents with one name would overwrite each other without a pause
+		s.rewrite = true
+		time.AfterFunc(retryAfter, func() { wake(s.write) })
+	}
+	if len(c.Identities)+len(c.GoneIdentities) > 0 {
 		for resource := range maps.Clone(s.waiting) {
 			r := *s.remotes[resource]
 			if _, set := s.numbers.named(r.set); set != nil {
@@ -126,8 +129,6 @@ func (s *Sharing) apply(c store.Change) {
 			}
 		}
 		wake(s.compare)
-	}
-	if numbered || s.rewrite {
 		wake(s.write)
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
+	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -82,6 +83,7 @@ type counted struct {
 	Exporter   *export.Exporter
 	Keeper     *upkeep.Keeper
 	Calls      *metrics.Calls
+	Sharing    *sharing.Sharing
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
@@ -92,6 +94,9 @@ func (c Config) newServer(m counted) *metrics.Server {
 		ConntrackSize: m.Maps.CT4.Map().MaxEntries(), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
 		Repairs: m.Keeper.Repairs,
 	}}
+	if m.Sharing != nil {
+		s.From.Store = m.Sharing.Status
+	}
 	if c.Addr.IsValid() {
 		s.Calls, m.Maps.OnSweep = m.Calls, m.Calls.Swept
 		s.Timings = metrics.NewTimings()

@@ -1,0 +1,296 @@
+package sharing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cilium/statedb"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/store/storetest"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+var set, pod = storetest.Set, storetest.Endpoint
+
+type ids = identity.IdentityMap
+
+// node is a Sharing with a store and an ipcache in memory. The test plays the store's watch.
+type node struct {
+	*Sharing
+	guard     sync.Mutex
+	away      error
+	stored    map[string]identity.NumericIdentity // by name of the set
+	used      map[identity.NumericIdentity]bool
+	published []store.Endpoint
+	rows      []*endpoint.Row
+	owners    map[netip.Addr]map[string]labels.LabelArray
+}
+
+type fakeStore struct{ *node }
+
+func (fakeStore) Run(context.Context, store.Mirror) {}
+
+// do runs f under the lock, unless the store is away.
+func (n *node) do(f func()) error {
+	n.guard.Lock()
+	defer n.guard.Unlock()
+	if n.away == nil {
+		f()
+	}
+	return n.away
+}
+
+func (n *node) setAway(err error) {
+	n.guard.Lock()
+	defer n.guard.Unlock()
+	n.away = err
+}
+
+func (s fakeStore) Status() store.Status { return store.Status{Name: "fake", Problem: s.do(func() {})} }
+
+func (s fakeStore) Claim(_ context.Context, a labels.LabelArray, prefer identity.NumericIdentity) (id identity.NumericIdentity, err error) {
+	time.Sleep(time.Millisecond)
+	err = s.do(func() {
+		if id = s.stored[store.SetName(a)]; id == 0 {
+			for id = range store.Candidates(a, prefer) {
+				break
+			}
+		}
+		s.stored[store.SetName(a)], s.used[id] = id, true
+	})
+	return id, err
+}
+
+func (s fakeStore) Release(_ context.Context, id identity.NumericIdentity) error {
+	return s.do(func() { delete(s.used, id) })
+}
+
+func (s fakeStore) Publish(_ context.Context, all []store.Endpoint) error {
+	return s.do(func() { s.published = all })
+}
+
+func (n *node) UpsertMetadata(p netip.Prefix, _ ipcache.Source, resource string, m ipcache.Metadata) {
+	if n.owners[p.Addr()] == nil {
+		n.owners[p.Addr()] = map[string]labels.LabelArray{}
+	}
+	n.owners[p.Addr()][resource] = m.Labels
+}
+
+func (n *node) RemoveMetadata(p netip.Prefix, resource string) { delete(n.owners[p.Addr()], resource) }
+
+// at returns the applications that own the address of pod number i.
+func (n *node) at(i byte) (apps []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, a := range n.owners[pod("", i, "", 0).Addresses[0]] {
+		app, _ := a.Get(labels.SourceK8s, "app")
+		apps = append(apps, app)
+	}
+	return apps
+}
+
+// label gives this node one pod of an application; empty: no pod.
+func (n *node) label(app string) {
+	row := &endpoint.Row{State: regeneration.StateReady}
+	row.IPv4, row.Labels, row.Layout = netip.MustParseAddr("10.9.0.1"), set(app), &plan.Layout{}
+	n.guard.Lock()
+	if n.rows = nil; app != "" {
+		n.rows = append(n.rows, row)
+	}
+	n.guard.Unlock()
+	n.EndpointChanged(nil, row)
+}
+
+func (n *node) warnings() (codes []string) {
+	for _, w := range n.cfg.Warnings.List() {
+		codes = append(codes, w.Code)
+	}
+	return codes
+}
+
+func pass(d time.Duration) { time.Sleep(d); synctest.Wait() }
+
+// run runs a test on a node whose clock moves only while everything waits.
+func run(t *testing.T, test func(*testing.T, *node)) {
+	synctest.Test(t, func(t *testing.T) {
+		rows, err := tables.New(statedb.New())
+		require.NoError(t, err)
+		numbers, err := cache.New(cache.Config{})
+		require.NoError(t, err)
+		defer numbers.Close()
+		n := &node{stored: map[string]identity.NumericIdentity{}, used: map[identity.NumericIdentity]bool{}, owners: map[netip.Addr]map[string]labels.LabelArray{}}
+		n.Sharing = New(Config{Logger: slog.New(slog.DiscardHandler), Warnings: health.New(), Node: "n0", Pools: []netip.Prefix{netip.MustParsePrefix("10.0.0.200/32")},
+			Store: fakeStore{n}, Tables: rows, Identities: numbers, Book: n, OnPods: func([]netip.Addr) {}})
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { n.Run(ctx) })
+		running.Go(func() {
+			n.RunWrites(ctx, func() []*endpoint.Row { n.guard.Lock(); defer n.guard.Unlock(); return n.rows })
+		})
+		defer running.Wait()
+		defer cancel()
+		test(t, n)
+	})
+}
+
+func TestAnAddressGetsItsLabelsByTheirNameAndNeverByANumber(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(ids{300: set("a")}, []store.Endpoint{pod("n1", 1, "a", 300), pod("n1", 2, "b", 300), pod("n0", 3, "a", 300)})
+		require.Equal(t, [][]string{{"a"}, nil, nil}, [][]string{n.at(1), n.at(2), n.at(3)})
+		n.Apply(store.Change{Identities: ids{300: set("b")}})
+		require.Equal(t, [][]string{{"a"}, {"b"}}, [][]string{n.at(1), n.at(2)})
+		require.Equal(t, []workload.NamedPort{{Name: "http", Proto: 6, Port: 8080}}, n.pod("n1/10.0.0.2").NamedPorts)
+
+		relabelled := pod("n1", 2, "b", 301)
+		relabelled.Set = store.SetName(set("c"))
+		n.Apply(store.Change{Endpoints: []store.Endpoint{pod("n1", 1, "c", 301), relabelled}})
+		require.Equal(t, [][]string{nil, {"b"}}, [][]string{n.at(1), n.at(2)}, "only the same pod keeps its labels meanwhile")
+		n.Apply(store.Change{Identities: ids{301: set("c")}})
+		require.Equal(t, [][]string{{"c"}, {"c"}}, [][]string{n.at(1), n.at(2)})
+	})
+}
+
+func TestT12AnAddressThatMovesEndsWithItsNewPodInAllOrders(t *testing.T) {
+	a, b := pod("n1", 1, "a", 300), pod("n2", 1, "b", 301)
+	addA, removeA, addB := store.Change{Endpoints: []store.Endpoint{a}}, store.Change{GoneEndpoints: []store.Key{a.Key()}}, store.Change{Endpoints: []store.Endpoint{b}}
+	for _, order := range [][]store.Change{{addA, removeA, addB}, {addA, addB, removeA}, {addB, addA, removeA}} {
+		run(t, func(t *testing.T, n *node) {
+			n.Replace(ids{300: set("a"), 301: set("b")}, nil)
+			for _, c := range order {
+				n.Apply(c)
+			}
+			require.Equal(t, []string{"b"}, n.at(1))
+		})
+	}
+}
+
+func TestForeignAddressesAndReservedLabelsAreIgnored(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		host := pod("n1", 3, "", 302)
+		host.Set = store.SetName(labels.NewLabelArray(labels.Reserved("host")))
+		n.Replace(ids{300: set("a"), 302: labels.NewLabelArray(labels.Reserved("host"))},
+			[]store.Endpoint{pod("n1", 1, "a", 300), pod("n1", 2, "a", 300), host, pod("n1", 130, "a", 300), pod("n1", 200, "a", 300)})
+		require.NotEmpty(t, n.at(130))
+		w := n.cfg.Tables.Write()
+		w.PutNode(&workload.Node{Name: "n1", PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/25")}})
+		w.PutNode(&workload.Node{Name: "n2", PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.128/26")}, Addresses: pod("", 2, "", 0).Addresses})
+		w.Commit()
+		pass(time.Second)
+		require.Equal(t, []string{"a"}, slices.Concat(n.at(1), n.at(2), n.at(3), n.at(130), n.at(200)))
+		require.Equal(t, []string{codeIgnored}, n.warnings())
+	})
+}
+
+func TestWhatAStoreLacksStaysUntilTheOthersCouldWriteIt(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		a, b := pod("n1", 1, "a", 300), pod("n2", 2, "a", 300)
+		require.NoError(t, n.cfg.Identities.Hold(400, set("former")))
+		n.Restore(map[netip.Addr]identity.NumericIdentity{a.Addresses[0]: 400, pod("", 3, "", 0).Addresses[0]: 400})
+		pass(time.Hour)
+		n.Replace(ids{300: set("a")}, []store.Endpoint{a, b})
+		pass(defaultGrace - time.Second)
+		require.Equal(t, []string{"a", "a", "former"}, slices.Concat(n.at(1), n.at(2), n.at(3)))
+		pass(2 * time.Second)
+		require.Empty(t, n.at(3))
+
+		n.Lost(true)
+		n.Replace(nil, nil)
+		n.setAway(errors.New("away"))
+		pass(time.Hour)
+		require.ElementsMatch(t, []string{codeAway, codeLost}, n.warnings())
+		n.setAway(nil)
+		n.Replace(ids{300: set("a")}, []store.Endpoint{a})
+		pass(defaultGrace - time.Second)
+		require.Equal(t, []string{"a", "a"}, slices.Concat(n.at(1), n.at(2)))
+		pass(2 * time.Second)
+		require.Equal(t, []string{"a"}, slices.Concat(n.at(1), n.at(2)))
+		require.Empty(t, n.warnings())
+
+		n.Replace(nil, nil) // of the same store
+		require.Empty(t, n.at(1))
+	})
+}
+
+func TestT6LabelsThatChangeDuringAClaimNeverGetAnotherNumber(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		for i := range 1000 {
+			n.label(fmt.Sprint(i % 7))
+			pass(time.Duration(i%4) * 400 * time.Microsecond)
+			n.do(func() {
+				for _, e := range n.published {
+					require.Equal(t, n.stored[e.Set], e.Identity)
+				}
+			})
+		}
+		n.label("last")
+		pass(time.Second)
+		require.Equal(t, store.SetName(set("last")), n.published[0].Set)
+		require.Equal(t, map[identity.NumericIdentity]bool{n.published[0].Identity: true}, n.used)
+	})
+}
+
+func TestT7T8ANodeWritesAgainWhatTheStoreHasLost(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		require.NoError(t, n.cfg.Identities.Hold(400, set("a")))
+		n.label("a")
+		pass(time.Second)
+		want := n.published
+		require.EqualValues(t, 400, want[0].Identity, "the node's own number is preferred")
+		for _, lose := range []func(){
+			func() { n.Lost(false) },
+			func() { n.Lost(true); n.Replace(nil, nil) },
+			func() {
+				n.Apply(store.Change{GoneIdentities: []identity.NumericIdentity{400}, GoneEndpoints: []store.Key{want[0].Key()}})
+			},
+		} {
+			n.do(func() { n.published = nil; clear(n.stored); clear(n.used) })
+			lose()
+			pass(time.Second)
+			require.Equal(t, want, n.published)
+			require.True(t, n.used[400])
+		}
+		n.label("")
+		pass(time.Second)
+		require.Empty(t, n.published)
+		require.Empty(t, n.used)
+	})
+}
+
+func TestOnlyANewSetWaitsForTheStore(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(ids{300: set("a")}, nil)
+		n.setAway(errors.New("away"))
+		known, err := n.Identities().Acquire(t.Context(), set("a"))
+		require.NoError(t, err)
+		require.EqualValues(t, 300, known.ID)
+		n.label("new")
+		_, err = n.Identities().Acquire(t.Context(), set("new"))
+		require.ErrorContains(t, err, "fake has not given them a number: away")
+		require.Equal(t, 1, n.Status().Unpublished)
+		n.setAway(nil)
+		fresh, err := n.Identities().Acquire(t.Context(), set("new"))
+		require.NoError(t, err)
+		require.True(t, store.Shareable(fresh.ID))
+		pass(time.Second)
+		require.Zero(t, n.Status().Unpublished)
+	})
+}
