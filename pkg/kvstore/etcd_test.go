@@ -59,6 +59,9 @@ func (s *server) start() {
 
 func (s *server) kill() {
 	if s.cmd != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), storetest.Patience)
+		defer cancel()
+		s.admin.Grant(ctx, 60) // a single member may answer before it has saved; only this write can then be lost
 		s.admin.Close()
 		s.cmd.Process.Kill()
 		s.cmd.Wait()

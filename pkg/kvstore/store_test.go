@@ -99,7 +99,6 @@ func TestARestartLosesNothingAndACompactionIsListedOver(t *testing.T) {
 	n1, watch := s.tamperedNode("n1")
 	n0.Tell(t, a)
 	n1.Sees(t, a)
-	s.do(etcd.OpPut("later", "")) // a restart must not look like a way back in time
 	watch.pause.Lock()
 	s.kill()
 	n1.Await(t, "the problem", func(view) bool { return n1.Status().Problem != nil })

@@ -63,11 +63,19 @@ func awaitNumbers(t *testing.T, c *box.Cluster, apps ...string) (numbers map[uin
 func TestEtcdUnderTraffic(t *testing.T) {
 	etcd := apiserver.Program("etcd")
 	env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool(etcd))...)
+	etcdUnderTraffic(t, env, etcd, "native")
+	if long() {
+		etcdUnderTraffic(t, env, etcd, "vxlan")
+	}
+}
+
+func etcdUnderTraffic(t *testing.T, env *testutils.Env, etcd, routing string) {
 	objects := sharedPod("client", "client") + sharedPod("foe", "foe") + sharedPod("server", "server")
 	c := box.StartCluster(t, box.Options{
-		BPFRoot: env.BPFRoot, Etcd: etcd, AgentFlags: []string{"--identity-store=local"},
+		BPFRoot: env.BPFRoot, Etcd: etcd, AgentFlags: []string{"--identity-store=local", "--routing=" + routing},
 		Files: map[string]string{"pods.yaml": objects, "later.yaml": sharedPod("twin", "foe") + sharedPod("new", "new")},
 	}, lab.NodeSpecs(3), lab.Pod{Namespace: "t", Name: "client"}, lab.Pod{Namespace: "t", Name: "foe"}, lab.Pod{Namespace: "t", Name: "server"})
+	defer c.Close()
 	n1, n3, client, foe, server := c.Boxes[0], c.Boxes[2], c.Record.Pods[0], c.Record.Pods[1], c.Record.Pods[2]
 	n3.Serve(server.Netns, tcp80)
 	pair{n1: n1}.awaitTraffic(client, server)
@@ -106,17 +114,19 @@ func TestEtcdUnderTraffic(t *testing.T) {
 	waiting, err := n1.PreparePod(lab.Pod{Namespace: "t", Name: "new"})
 	require.NoError(t, err)
 	if long() {
-		require.ErrorContains(t, n1.Attach(t.Context(), waiting), "identity")
+		err := n1.Attach(t.Context(), waiting)
+		require.ErrorContains(t, err, "identity")
+		t.Log(err)
 		require.NoError(t, n1.Detach(t.Context(), waiting))
 	}
 	restart(t, n3)
 	stay(30 * time.Second)
 	require.NoError(t, c.StopEtcd(true))
 	require.NoError(t, c.StartEtcd())
+	awaitWarning(t, n1, "etcd has lost entries")
 	require.NoError(t, n1.Attach(t.Context(), waiting))
 	after := awaitNumbers(t, c, "client", "foe", "new", "server")
 	require.Subset(t, after, before, "T7: the numbers come back")
-	awaitWarning(t, n1, "etcd has lost entries")
 	n3.Eventually("n3 knows the twin", func() bool {
 		return strings.Contains(weir(t, "--socket", n3.Socket(), "why", twin.Addresses[0].String(), "t/server:80"), "t/twin")
 	})
