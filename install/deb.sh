@@ -7,7 +7,7 @@ archive=$1 bin=$2 manual=$3 here=$(dirname "$0")
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 
-install -D -t "$root/usr/bin" "$bin"/weir{,-agent,-proxy}
+install -D -t "$root/usr/bin" "$bin"/weir{,-agent,-agent-etcd,-proxy}
 install -D -t "$root/usr/lib/cni" "$bin/weir-cni" # Debian's runtimes look here, all others in /opt
 install -d "$root"/{opt/cni/bin,etc/weir/objects}
 ln -s /usr/lib/cni/weir-cni "$root/opt/cni/bin/"

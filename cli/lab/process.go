@@ -165,7 +165,8 @@ func alive(pid int, binary string) bool {
 		return len(threads) > 1
 	}
 	exe, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/exe")
-	return err != nil || binary == "" || filepath.Base(strings.TrimSuffix(exe, " (deleted)")) == filepath.Base(binary)
+	name := strings.TrimSuffix(filepath.Base(strings.TrimSuffix(exe, " (deleted)")), "-etcd") // weir-agent may become weir-agent-etcd
+	return err != nil || binary == "" || name == filepath.Base(binary)
 }
 
 // notReady explains why the agent did not become ready: by the last error in its log if

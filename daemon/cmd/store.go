@@ -9,15 +9,15 @@ import (
 
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/k8s"
-	"github.com/weirnet/weir/pkg/kvstore"
 	sharingcell "github.com/weirnet/weir/pkg/sharing/cell"
 	"github.com/weirnet/weir/pkg/store"
 )
 
 // sharedStore holds the settings for a store that all nodes share.
 type sharedStore struct {
-	kind string
-	etcd kvstore.Access
+	kind     string
+	etcd     store.Etcd
+	openEtcd OpenEtcd
 }
 
 func (s *sharedStore) flags(fs *pflag.FlagSet) {
@@ -56,6 +56,6 @@ func (c *Config) openStore(log *slog.Logger) (store.Store, ipcache.Source, error
 	if c.store.kind == "crd" {
 		return k8s.NewStore(c.kubernetes.client, c.NodeName), ipcache.SourceCustomResource, nil
 	}
-	s, err := kvstore.New(kvstore.Config{Access: c.store.etcd, Logger: log, Node: c.NodeName})
+	s, err := c.store.openEtcd(c.store.etcd, c.NodeName, log)
 	return s, ipcache.SourceKVStore, err
 }

@@ -29,49 +29,18 @@ import (
 const callTimeout = 5 * time.Second
 
 // Access says how to reach etcd.
-type Access struct {
-	Endpoints    []string // URLs
-	Certificates string   // folder with ca.crt, tls.crt and tls.key
-	Cluster      string   // part of all keys; empty: default
-	// Dial opens the connections; nil: the usual dialer.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-}
-
-// Validate checks the endpoints. Its errors name the settings etcd-endpoints and etcd-certificates.
-func (a Access) Validate() error {
-	if len(a.Endpoints) == 0 {
-		return errors.New("etcd-endpoints: none is given; give URLs such as https://192.0.2.1:2379")
-	}
-	for _, text := range a.Endpoints {
-		u, err := url.Parse(text)
-		if err != nil || !(u.Scheme == "unix" && u.Path != "" || (u.Scheme == "http" || u.Scheme == "https") && u.Port() != "") {
-			return fmt.Errorf("etcd-endpoints: %q is no URL of etcd; give https://HOST:PORT or unix:///PATH", text)
-		}
-		switch addr, _ := netip.ParseAddr(u.Hostname()); {
-		case u.Scheme == "https" && a.Certificates == "":
-			return fmt.Errorf("etcd-certificates: %s needs them; give a folder with ca.crt, tls.crt and tls.key", text)
-		case u.Scheme != "https" && a.Certificates != "":
-			return fmt.Errorf("etcd-endpoints: %s does not use the certificates; give https://HOST:PORT", text)
-		case u.Scheme == "http" && !addr.IsLoopback():
-			return fmt.Errorf("etcd-endpoints: %s has no TLS and is no loopback address; give https://HOST:PORT and etcd-certificates", text)
-		}
-	}
-	return nil
-}
+type Access store.Etcd
 
 // connect returns a client without waiting for etcd.
 func (a Access) connect() (*etcd.Client, error) {
-	if err := a.Validate(); err != nil {
+	if err := store.Etcd(a).Validate(); err != nil {
 		return nil, err
 	}
 	retries := backoff.DefaultConfig
 	retries.BaseDelay, retries.MaxDelay = 100*time.Millisecond, 2*time.Second
 	cfg := etcd.Config{
 		Endpoints: a.Endpoints, Logger: zap.NewNop(), DialKeepAliveTime: 30 * time.Second, DialKeepAliveTimeout: 10 * time.Second,
-		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{Backoff: retries, MinConnectTimeout: callTimeout}), grpc.WithNoProxy()},
-	}
-	if a.Dial != nil {
-		cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(a.dial))
+		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{Backoff: retries, MinConnectTimeout: callTimeout}), grpc.WithContextDialer(a.dial)},
 	}
 	if a.Certificates != "" {
 		var err error
@@ -82,12 +51,16 @@ func (a Access) connect() (*etcd.Client, error) {
 	return etcd.New(cfg)
 }
 
-// dial opens an address as gRPC writes it: HOST:PORT or unix://PATH.
+// dial uses no HTTP proxy.
 func (a Access) dial(ctx context.Context, address string) (net.Conn, error) {
-	if path, ok := strings.CutPrefix(address, "unix://"); ok {
-		return a.Dial(ctx, "unix", path)
+	var plain net.Dialer
+	if path, is := strings.CutPrefix(address, "unix://"); is {
+		return plain.DialContext(ctx, "unix", path)
 	}
-	return a.Dial(ctx, "tcp", address)
+	if a.Dial != nil {
+		return a.Dial(ctx, "tcp", address)
+	}
+	return plain.DialContext(ctx, "tcp", address)
 }
 
 // readTLS reads the authority once, and the client's certificate again for each connection.

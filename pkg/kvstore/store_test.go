@@ -211,7 +211,13 @@ func TestTLS(t *testing.T) {
 		"--advertise-client-urls=" + url, "--client-cert-auth", "--trusted-ca-file=" + own + "/ca.crt", "--cert-file=" + own + "/tls.crt", "--key-file=" + own + "/tls.key"}
 	s.Access = Access{Endpoints: []string{url}, Certificates: folder(authority)}
 	s.start()
+	var dialed atomic.Bool // a host policy recognizes the agent by its dialer
+	s.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		dialed.Store(true)
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
 	require.EqualValues(t, 300, s.node("n0").Number(t, set("a"), 300))
+	require.True(t, dialed.Load())
 
 	s.Certificates = folder(t.TempDir())
 	stranger := s.open(t, "n1")
@@ -220,17 +226,4 @@ func TestTLS(t *testing.T) {
 	defer cancel()
 	_, err = stranger.Claim(ctx, set("a"), 300)
 	require.Error(t, err)
-}
-
-func TestEndpointsOutsideThisMachineNeedTLS(t *testing.T) {
-	for url, want := range map[string]string{
-		"http://127.0.0.1:2379": "", "http://[::1]:2379": "", "unix:///run/etcd": "",
-		"http://192.0.2.1:2379": "has no TLS", "https://etcd:2379": "etcd-certificates", "192.0.2.1:2379": "no URL", "https://etcd": "no URL",
-	} {
-		if err := (Access{Endpoints: []string{url}}).Validate(); want == "" {
-			require.NoError(t, err)
-		} else {
-			require.ErrorContains(t, err, want)
-		}
-	}
 }

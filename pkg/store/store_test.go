@@ -20,3 +20,16 @@ func TestCandidatesAreAllNumbersOnceAndNamesNeverChange(t *testing.T) {
 	require.Len(t, slices.Compact(all), 65536-256)
 	require.True(t, Shareable(all[0]) && Shareable(all[len(all)-1]))
 }
+
+func TestEndpointsOutsideThisMachineNeedTLS(t *testing.T) {
+	for url, want := range map[string]string{
+		"http://127.0.0.1:2379": "", "http://[::1]:2379": "", "unix:///run/etcd": "",
+		"http://192.0.2.1:2379": "has no TLS", "https://etcd:2379": "etcd-certificates", "192.0.2.1:2379": "no URL", "https://etcd": "no URL",
+	} {
+		if err := (Etcd{Endpoints: []string{url}}).Validate(); want == "" {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, want)
+		}
+	}
+}

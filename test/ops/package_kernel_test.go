@@ -26,7 +26,7 @@ func TestThePackage(t *testing.T) {
 	m := boot(t)
 	inTree(t, `export DPKG_DEB_COMPRESSOR_TYPE=none
 		install/deb.sh "$0/build/weir.deb" bin "$2"
-		mkdir "$0/former"; ln -s "$PWD"/bin/weir{,-proxy} "$1"/{real/weir-agent,weir-cni} "$0/former"
+		mkdir "$0/former"; ln -s "$PWD"/bin/weir{,-agent-etcd,-proxy} "$1"/{real/weir-agent,weir-cni} "$0/former"
 		VERSION=0.0.1 install/deb.sh "$0/former.deb" "$0/former" "$2"`, m.dir, former, manual)
 	page, err := os.ReadFile(box.Tree(t, "docs/operations.md"))
 	require.NoError(t, err)
