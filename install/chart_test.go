@@ -39,6 +39,8 @@ cni: {portmap: false}
 agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive: false, conntrack-entries: 2000000}}
 `
 
+const etcdValues = `{identityStore: etcd, agent: {settings: {etcd-endpoints: ["https://192.0.2.1:2379", "https://192.0.2.2:2379"]}}}`
+
 func render(t *testing.T, values string) (string, error) {
 	helm := apiserver.Program("helm")
 	testutils.Needs(t, testutils.Tool(helm))
@@ -70,6 +72,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		"cni: {exclusiv: false}":             "exclusiv",
 		"serviceCIDRs: [10.96.0.1]":          "serviceCIDRs",
 		"kubeProxy: false":                   "set apiServer.host",
+		"identityStore: etcd":                "set agent.settings.etcd-endpoints",
 		"apiServer: {host: 'master:6443'}":   "host",
 		"agent: {settings: {run-dir: /tmp}}": "run-dir",
 	} {
@@ -97,7 +100,7 @@ func TestTheChartHasAtMostFortyValues(t *testing.T) {
 }
 
 func TestTheAgentAcceptsTheSettingsOfTheChart(t *testing.T) {
-	for values, defaults := range map[string]bool{"": true, otherValues: false} {
+	for values, defaults := range map[string]bool{"": true, otherValues: false, etcdValues: true} {
 		_, configMap, _ := strings.Cut(mustRender(t, values), "kind: ConfigMap\n")
 		var object struct{ Data map[string]string }
 		require.NoError(t, yaml.Unmarshal([]byte(configMap), &object))

@@ -27,6 +27,7 @@ hostPolicy: "off"
 ipam: kubernetes
 
 # local: each agent numbers its own identities. crd: all agents share their numbers by the API server.
+# etcd: by the etcd in agent.settings.etcd-endpoints, with ca.crt, tls.crt and tls.key of the Secret weir-etcd.
 identityStore: local
 
 cni:

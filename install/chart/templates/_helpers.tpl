@@ -70,6 +70,12 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if ne .Values.identityStore "local" }}
 {{- $_ := set $settings "identity-store" .Values.identityStore }}
 {{- end }}
+{{- if eq .Values.identityStore "etcd" }}
+{{- if not (kindIs "slice" (get .Values.agent.settings "etcd-endpoints")) }}
+{{- fail "identityStore is etcd; set agent.settings.etcd-endpoints to a list of URLs" }}
+{{- end }}
+{{- $_ := set $settings "etcd-certificates" "/etc/weir-etcd" }}
+{{- end }}
 {{- if .Values.metrics.enabled }}
 {{- $_ := set $settings "prometheus-serve-addr" (printf "[::]:%v" .Values.metrics.agentPort) }}
 {{- end }}
@@ -105,6 +111,9 @@ volumeMounts:
 {{- if .Values.relay.enabled }}
 - {name: flows, mountPath: /etc/weir-flows, readOnly: true}
 {{- end }}
+{{- if eq .Values.identityStore "etcd" }}
+- {name: etcd, mountPath: /etc/weir-etcd, readOnly: true}
+{{- end }}
 - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
 - {name: data, mountPath: /var/lib/weir}
 - {name: bpf, mountPath: /sys/fs/bpf}
@@ -135,6 +144,9 @@ volumes:
 {{- if .Values.relay.enabled }}
 # Optional, because the issuer of the certificate may need the network of pods.
 - {name: flows, secret: { {{- include "weir.flowsSecret" . }}, optional: true}}
+{{- end }}
+{{- if eq .Values.identityStore "etcd" }}
+- {name: etcd, secret: {secretName: weir-etcd, optional: true}} # the uninstall works without it
 {{- end }}
 - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
 - {name: data, hostPath: {path: /var/lib/weir, type: DirectoryOrCreate}}

@@ -58,6 +58,21 @@ spec:
         {{- end }}
         readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /readyz}, timeoutSeconds: 5}
         livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
+      {{- if eq .Values.identityStore "etcd" }}
+      - name: collect-etcd
+        command:
+        - weir-operator
+        - collect-etcd
+        - {{ printf "--etcd-endpoints=%s" (join "," (get .Values.agent.settings "etcd-endpoints")) | quote }}
+        - --etcd-certificates=/etc/weir-etcd
+        - {{ printf "--cluster-name=%v" (get .Values.agent.settings "cluster-name" | default "default") | quote }}
+        {{- include "weir.container" . | nindent 8 }}
+        securityContext:
+          {{- include "weir.unprivileged" . | nindent 10 }}
+        resources: {{ toJson $operator.resources }}
+        volumeMounts: [{name: etcd, mountPath: /etc/weir-etcd, readOnly: true}]
+      volumes: [{name: etcd, secret: {secretName: weir-etcd}}]
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service
