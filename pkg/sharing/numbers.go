@@ -39,8 +39,8 @@ func (n *numbers) NumberOf(set labels.LabelArray) identity.NumericIdentity {
 	return id
 }
 
-// Taken reports whether a set has the number.
-func (n *numbers) Taken(id identity.NumericIdentity) bool {
+// taken reports whether a set has the number.
+func (n *numbers) taken(id identity.NumericIdentity) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.byID[id] != nil

@@ -49,11 +49,12 @@ type Config struct {
 
 // Sharing connects the node to a store. Its methods may be called from any goroutine.
 type Sharing struct {
-	cfg     Config
-	numbers numbers
-	listed  chan struct{} // closed by the first Replace
-	write   chan struct{} // wakes RunWrites
-	compare chan struct{} // wakes RunNumbers
+	cfg       Config
+	numbers   numbers
+	listed    chan struct{} // closed by the first Replace
+	published chan struct{} // closed by the first Publish that succeeds
+	write     chan struct{} // wakes RunWrites
+	compare   chan struct{} // wakes RunNumbers
 
 	mu       sync.Mutex                          // guards the rest; it is taken before the locks of numbers and Book
 	remotes  map[string]*remote                  // by their names as owners in the ipcache
@@ -80,7 +81,7 @@ type Sharing struct {
 func New(cfg Config) *Sharing {
 	cfg.Grace = cmp.Or(cfg.Grace, defaultGrace)
 	s := &Sharing{
-		cfg: cfg, listed: make(chan struct{}), write: make(chan struct{}, 1), compare: make(chan struct{}, 1), wrote: make(chan struct{}),
+		cfg: cfg, listed: make(chan struct{}), published: make(chan struct{}), write: make(chan struct{}, 1), compare: make(chan struct{}, 1), wrote: make(chan struct{}),
 		numbers: numbers{byID: map[identity.NumericIdentity]*number{}, byName: map[string]*number{}},
 		remotes: map[string]*remote{}, waiting: map[string]bool{}, refused: map[string]bool{}, former: map[netip.Addr]bool{}, claimed: map[string]identity.NumericIdentity{},
 		doubted: true, rewrite: true,
@@ -139,10 +140,12 @@ type Renumberer struct {
 // RunNumbers moves the sets of this node to their shared numbers until ctx ends. Start it when
 // the numbers that only the last agent used are released.
 func (s *Sharing) RunNumbers(ctx context.Context, r Renumberer) {
-	select {
-	case <-s.listed:
-	case <-ctx.Done():
-		return
+	for _, first := range []chan struct{}{s.listed, s.published} { // the claims may keep this node's numbers
+		select {
+		case <-first:
+		case <-ctx.Done():
+			return
+		}
 	}
 	s.cfg.Identities.NarrowBusy(r.InKernel())
 	var since time.Time // of the disagreement
@@ -190,7 +193,7 @@ func (s *Sharing) Observe(f func(shared bool)) { s.observe = append(s.observe, f
 func (s *Sharing) setShared(agree bool) {
 	s.mu.Lock()
 	was := s.shared
-	s.shared = agree && s.written != nil && s.lostAt.IsZero()
+	s.shared = agree && s.lostAt.IsZero()
 	now := s.shared
 	s.mu.Unlock()
 	if now != was {

@@ -149,7 +149,7 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 		if done {
 			continue
 		}
-		if own := s.cfg.Identities.NumberOf(set); known == 0 && !s.numbers.Taken(own) {
+		if own := s.cfg.Identities.NumberOf(set); known == 0 && !s.numbers.taken(own) {
 			known = own
 		}
 		g.Go(func() error {
@@ -205,7 +205,10 @@ func (s *Sharing) publish(ctx context.Context, want map[store.Key]store.Endpoint
 		s.rewrite = true
 		return fmt.Errorf("publish the endpoints: %w", err)
 	}
-	if s.written == nil || !s.lostAt.IsZero() {
+	if s.written == nil {
+		close(s.published)
+	}
+	if !s.lostAt.IsZero() {
 		wake(s.compare)
 	}
 	if s.written, s.behind = want, behind; s.losses == losses {

@@ -19,10 +19,9 @@ const (
 	maxProvisional identity.NumericIdentity = 0xffffff
 )
 
-// shared knows the numbers of a shared store. Its methods return at once and do not call the cache.
+// shared knows the numbers of a shared store. Its method returns at once and does not call the cache.
 type shared interface {
 	NumberOf(labels.LabelArray) identity.NumericIdentity // 0: none
-	Taken(identity.NumericIdentity) bool
 }
 
 // Share makes new sets of the global scope get their numbers from s. Call it before the first
@@ -96,14 +95,14 @@ func (c *Cache) Disagreement() (count int) {
 	return count
 }
 
-// disagrees reports whether the store has another number for the set, or another set for the
-// number. n.mu is held.
+// disagrees reports whether a number is not that of its set in the store. A provisional number
+// agrees while the store has none. n.mu is held.
 func (n *numbers) disagrees(t *number) bool {
 	if t.id.IsLocal() {
 		return false
 	}
 	want := n.shared.NumberOf(t.array)
-	return want != t.id && (want != 0 || n.shared.Taken(t.id) || n.bySet.get(t.array) != t)
+	return want != t.id && (want != 0 || t.id < minProvisional || n.bySet.get(t.array) != t)
 }
 
 // Moves maps the numbers that sets leave to their new ones.
@@ -115,7 +114,7 @@ func (m Moves) Numbers() []identity.NumericIdentity {
 }
 
 // Prepare gives a second number to each set in use that disagrees with the store: its shared
-// number, or a provisional one if the shared one is not free yet. When it returns, the policy
+// number, or a provisional one if there is none or it is not free yet. When it returns, the policy
 // maps know both. The caller releases Moves.Numbers after Switch, or instead of it. Only one
 // goroutine may prepare and switch.
 func (c *Cache) Prepare(ctx context.Context) (Moves, error) {
@@ -150,7 +149,7 @@ func (n *numbers) second(id identity.NumericIdentity) (to identity.NumericIdenti
 	if t == nil || !n.disagrees(t) {
 		return 0
 	}
-	if to = n.sharedNumber(t.array); to == 0 && n.shared.Taken(id) {
+	if to = n.sharedNumber(t.array); to == 0 && id < minProvisional {
 		to, _ = n.pick(identity.ScopeGlobal)
 	}
 	if to != 0 {

@@ -12,8 +12,6 @@ import (
 
 type fixedStore identity.IdentityMap
 
-func (s fixedStore) Taken(id identity.NumericIdentity) bool { return s[id] != nil }
-
 func (s fixedStore) NumberOf(a labels.LabelArray) identity.NumericIdentity {
 	for id, set := range s {
 		if set.Equal(a) {
@@ -59,6 +57,16 @@ func TestTwoSetsExchangeTheirNumbersByWayOfProvisionalOnes(t *testing.T) {
 	require.Equal(t, 2, round())
 	require.Equal(t, map[string]identity.NumericIdentity{"a": 257, "b": 256}, has)
 	require.Zero(t, c.Disagreement())
+}
+
+func TestANumberThatTheStoreLacksBecomesProvisional(t *testing.T) {
+	c := open(t, Config{})
+	defer c.Close()
+	own := take(t, c, app("a"))
+	c.Share(fixedStore{})
+	moves, err := c.Prepare(ctx)
+	require.NoError(t, err)
+	require.Equal(t, Moves{own: minProvisional}, moves)
 }
 
 func TestASharedNumberWaitsWhileTheKernelHasItWithoutLabels(t *testing.T) {
