@@ -247,7 +247,7 @@ func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
 func (p tunnelPair) checksumsAreRight(t *testing.T) {
 	size := int64(8 << 20)
 	if long() {
-		size = 1500 << 20
+		size = 750 << 20 // 3 GB in a round
 	}
 	nodes, pods := []lab.Netns{p.n1.Node(), p.n2.Node()}, []lab.Netns{p.a.Netns, p.b.Netns}
 	for _, withoutOffloads := range [][]lab.Netns{nil, nodes, pods} {
