@@ -49,6 +49,9 @@ func TestOwnKindsOnARealAPIServer(t *testing.T) {
 	c.step("T15 T16 only unused objects are collected", cluster.collection)
 	c.step("two operators without an election, under churn", cluster.churn)
 	c.step("the leader removes taints", cluster.taints)
+	if long() {
+		c.step("T3 a leader that lost its Lease gives way", cluster.takeOver)
+	}
 	c.step("three agents under traffic", func(c cluster) { c.agents(env) })
 }
 
@@ -389,4 +392,19 @@ func (c cluster) taints() {
 	require.Contains(c, c.must("GET", nodes+"/ready", ""), `"taints":[{"key":"other"`)
 	require.Contains(c, c.must("GET", nodes+"/late", ""), "agent-not-ready")
 	c.must("GET", "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/weir-operator", "")
+}
+
+// The test takes the Lease for a while. operator/leader tests the fence itself.
+func (c cluster) takeOver() {
+	const lease = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/weir-operator"
+	c.operator()
+	c.join("before") // after the Lease of the killed replicas has run out
+	for i := range 25 {
+		c.must("PATCH", lease, "spec: {holderIdentity: thief-%d}", i)
+		if time.Sleep(time.Second); i == 11 {
+			c.mustCreate("WeirNode", "after", "spec: {pool: default}")
+		}
+	}
+	require.NotContains(c, c.must("GET", own+"weirnodes/after", ""), "podCIDRs")
+	c.join("after")
 }

@@ -43,8 +43,8 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 		kubectl -n kube-system wait --for=delete pod -l app.kubernetes.io/name=weir --timeout=5m`)
 	c.checkPolicy()
 
-	// An upgrade brings the agent back, and replaces the proxy.
-	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set image.pullPolicy=Never
+	// An upgrade brings the agent back, and replaces the proxy. VALUES has more values for it, such as identityStore=crd.
+	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set "image.pullPolicy=Never${VALUES:+,$VALUES}"
 		kubectl -n kube-system rollout status daemonset/weir daemonset/weir-proxy`)
 	c.checkPolicy()
 	c.eventually("kubectl -n kube-system exec daemonset/weir -- timeout 60 wget -O- http://" + service("web", 80)) // by the socket hooks
