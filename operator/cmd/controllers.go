@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	coordinationv1 "k8s.io/api/coordination/v1"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
 	"github.com/weirnet/weir/operator/gc"
 	"github.com/weirnet/weir/operator/ipam"
@@ -21,6 +21,9 @@ import (
 // glance is the time between two looks of a controller at its caches.
 const glance = 500 * time.Millisecond
 
+// leaseTimeout is the time for the renewal of the Lease; one call gets half of it.
+const leaseTimeout = 10 * time.Second
+
 // control runs the controllers while this replica leads, until ctx ends.
 func (o *operator) control(ctx context.Context, config *rest.Config) error {
 	client, err := k8s.ClientFor(config)
@@ -32,15 +35,19 @@ func (o *operator) control(ctx context.Context, config *rest.Config) error {
 		return nil
 	}
 	host, _ := os.Hostname() // the random part is enough
-	election := &leader.Election{Name: "weir-operator", ID: host + "-" + rand.Text()[:8], Logger: o.log,
-		Leases: k8s.At[coordinationv1.Lease](client, "/apis/coordination.k8s.io/v1/namespaces/"+o.certificates.Namespace+"/leases")}
+	lock, err := resourcelock.NewFromKubeconfig(resourcelock.LeasesResourceLock, o.certificates.Namespace, "weir-operator",
+		resourcelock.ResourceLockConfig{Identity: host + "-" + rand.Text()[:8]}, config, leaseTimeout)
+	if err != nil {
+		return err
+	}
+	election := &leader.Election{Lock: lock}
 	config = rest.CopyConfig(config)
 	config.Wrap(election.Fence)
 	fenced, err := k8s.ClientFor(config)
-	if err == nil {
-		election.Run(ctx, func(ctx context.Context) { o.controllers(ctx, fenced) })
+	if err != nil {
+		return err
 	}
-	return err
+	return election.Run(ctx, func(ctx context.Context) { o.controllers(ctx, fenced) })
 }
 
 // controllers runs one term. Nothing is kept from the last one.

@@ -2,8 +2,8 @@
 //
 // # What
 //
-// Election holds a Lease while its work runs. Fence is the transport of the work's clients.
-// The election of client-go has no fence, and links the clients of all kinds.
+// Election runs its work while the election of client-go holds a Lease. It adds a Fence, which is
+// the transport of the work's clients.
 //
 // # Neighbours
 //

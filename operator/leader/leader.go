@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"net/http"
 	"sync/atomic"
 	"time"
 
-	coordinationv1 "k8s.io/api/coordination/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/weirnet/weir/pkg/k8s"
+	"k8s.io/client-go/tools/leaderelection"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
 )
 
 const (
@@ -24,22 +21,11 @@ const (
 // ErrFenced is the error of a write by a replica that does not lead.
 var ErrFenced = errors.New("this replica is not the leader, so it may not write")
 
-// Leases is the part of a k8s.Resource that an election needs.
-type Leases interface {
-	Get(ctx context.Context, name string) (coordinationv1.Lease, error)
-	Create(context.Context, coordinationv1.Lease) (coordinationv1.Lease, error)
-	Update(context.Context, coordinationv1.Lease) (coordinationv1.Lease, error)
-}
-
-// Election is one candidate. All fields are required.
+// Election is one candidate.
 type Election struct {
-	Leases   Leases // must not be behind the fence
-	Name, ID string // of the Lease, and of this process
-	Logger   *slog.Logger
+	Lock resourcelock.Interface // its client must not be behind the fence
 
 	until atomic.Pointer[time.Time] // the end of the right to write
-	seen  string                    // resource version of the Lease
-	since time.Time                 // when it was first seen
 }
 
 // left returns how long this replica may still write.
@@ -50,74 +36,57 @@ func (e *Election) left() time.Duration {
 	return 0
 }
 
-// Leads reports whether this replica may write.
-func (e *Election) Leads() bool { return e.left() > 0 }
-
 // Run runs work whenever this replica leads, until ctx ends. It then gives up the Lease.
-func (e *Election) Run(ctx context.Context, work func(context.Context)) {
+func (e *Election) Run(ctx context.Context, work func(context.Context)) error {
 	for ctx.Err() == nil {
-		if e.renew(ctx, writeFor, e.ID) {
-			e.lead(ctx, work)
+		terms := make(chan context.Context, 1)
+		elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
+			Lock: timedLock{e.Lock, e}, LeaseDuration: takeAfter, RenewDeadline: writeFor, RetryPeriod: renewEvery, ReleaseOnCancel: true,
+			Callbacks: leaderelection.LeaderCallbacks{
+				OnStartedLeading: func(term context.Context) { terms <- term },
+				OnStoppedLeading: func() {},
+			},
+		})
+		if err != nil {
+			return err
 		}
-		pause(ctx, renewEvery)
+		ended := make(chan struct{})
+		go func() { elector.Run(ctx); close(ended) }()
+		select {
+		case term := <-terms:
+			work(term)
+			<-ended
+		case <-ended:
+		}
 	}
+	return nil
 }
 
-func (e *Election) lead(ctx context.Context, work func(context.Context)) {
-	e.Logger.Info("leading", "id", e.ID)
-	term, end := context.WithCancel(ctx)
-	ended := make(chan struct{})
-	go func() { work(term); close(ended) }()
-	for pause(ctx, renewEvery) && e.Leads() {
-		e.renew(ctx, e.left(), e.ID)
-	}
-	e.until.Store(nil)
-	end()
-	e.Logger.Info("not leading any more", "id", e.ID)
-	<-ended
-	if ctx.Err() != nil {
-		e.renew(context.WithoutCancel(ctx), renewEvery, "")
-	}
+// timedLock moves the end of the right to write with each write of the Lease.
+type timedLock struct {
+	resourcelock.Interface
+	election *Election
 }
 
-// renew writes holder into the Lease, unless another replica holds it, and reports success.
-func (e *Election) renew(ctx context.Context, limit time.Duration, holder string) bool {
-	call, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	begun, write := time.Now(), e.Leases.Update
-	lease, err := e.Leases.Get(call, e.Name)
-	if lease.ResourceVersion != e.seen && (err == nil || k8s.NotFound(err)) {
-		e.seen, e.since = lease.ResourceVersion, time.Now()
+func (l timedLock) Create(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+	return l.write(ctx, r, l.Interface.Create)
+}
+
+func (l timedLock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+	return l.write(ctx, r, l.Interface.Update)
+}
+
+func (l timedLock) write(ctx context.Context, r resourcelock.LeaderElectionRecord, write func(context.Context, resourcelock.LeaderElectionRecord) error) error {
+	if r.HolderIdentity != l.Identity() { // the Lease is given up
+		l.election.until.Store(nil)
+		return write(ctx, r)
 	}
-	// The holder of a Lease that was deleted may not have noticed yet.
-	taken := !e.since.IsZero()
-	if k8s.NotFound(err) {
-		lease.Name, write, err = e.Name, e.Leases.Create, nil
-		lease.APIVersion, lease.Kind = coordinationv1.SchemeGroupVersion.String(), "Lease"
-	} else if now := lease.Spec.HolderIdentity; err == nil {
-		taken = now != nil && *now != "" && *now != e.ID
-	}
-	if err == nil && taken && (holder == "" || time.Since(e.since) < takeAfter) {
-		return false
-	}
+	until := time.Now().Add(writeFor)
+	err := write(ctx, r)
 	if err == nil {
-		lease.Spec = coordinationv1.LeaseSpec{HolderIdentity: &holder, LeaseDurationSeconds: new(int32(takeAfter.Seconds())), RenewTime: new(metav1.NowMicro())}
-		_, err = write(call, lease)
+		l.election.until.Store(&until)
 	}
-	if err == nil && holder != "" {
-		e.until.Store(new(begun.Add(writeFor)))
-	} else if k8s.IgnoreRace(err) != nil && ctx.Err() == nil {
-		e.Logger.Warn("cannot write the Lease of the leader", "error", err)
-	}
-	return err == nil
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
+	return err
 }
 
 // Fence wraps a transport. It refuses writes unless this replica leads, and cancels a write

@@ -3,7 +3,7 @@ package leader
 import (
 	"context"
 	"errors"
-	"log/slog"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
 	"github.com/weirnet/weir/pkg/testutils/leaks"
 )
@@ -22,54 +22,63 @@ func TestMain(m *testing.M) { leaks.Check(m) }
 
 type server struct {
 	sync.Mutex
-	lease   coordinationv1.Lease
+	lease   resourcelock.LeaderElectionRecord
+	version int
 	writers []string // without repetitions
 }
 
 // replica has work that writes ten times a second, and goes on for a minute after its term.
 type replica struct {
-	Election
 	*server
-	cut     atomic.Bool // from the Lease
-	refused atomic.Int32
+	election Election
+	id       string
+	read     int         // the version of the Lease that it knows
+	cut      atomic.Bool // from the Lease
+	refused  atomic.Int32
 }
 
-func (r *replica) Get(ctx context.Context, _ string) (coordinationv1.Lease, error) {
+func (r *replica) Identity() string   { return r.id }
+func (r *replica) Describe() string   { return r.id }
+func (r *replica) RecordEvent(string) {}
+func (r *replica) leads() bool        { return r.election.left() > 0 }
+
+func (r *replica) Get(context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	if r.cut.Load() {
-		<-ctx.Done()
+		return nil, nil, errors.New("cut off")
 	}
 	r.Lock()
 	defer r.Unlock()
-	return r.lease, ctx.Err()
+	r.read = r.version
+	return new(r.lease), fmt.Append(nil, r.version), nil
 }
 
-func (r *replica) Create(ctx context.Context, l coordinationv1.Lease) (coordinationv1.Lease, error) {
+func (r *replica) Create(ctx context.Context, l resourcelock.LeaderElectionRecord) error {
 	return r.Update(ctx, l)
 }
 
-func (r *replica) Update(_ context.Context, l coordinationv1.Lease) (coordinationv1.Lease, error) {
+func (r *replica) Update(_ context.Context, l resourcelock.LeaderElectionRecord) error {
 	r.Lock()
 	defer r.Unlock()
-	if l.ResourceVersion != r.lease.ResourceVersion {
-		return l, errors.New("conflict")
+	if r.cut.Load() || r.read != r.version {
+		return errors.New("cut off, or a conflict")
 	}
-	l.ResourceVersion += "1"
-	r.lease = l
-	return l, nil
+	r.version++
+	r.lease, r.read = l, r.version
+	return nil
 }
 
 func (r *replica) RoundTrip(*http.Request) (*http.Response, error) {
 	r.Lock()
 	defer r.Unlock()
-	if n := len(r.writers); n == 0 || r.writers[n-1] != r.ID {
-		r.writers = append(r.writers, r.ID)
+	if n := len(r.writers); n == 0 || r.writers[n-1] != r.id {
+		r.writers = append(r.writers, r.id)
 	}
 	return &http.Response{Body: http.NoBody}, nil
 }
 
 func (r *replica) work(ctx context.Context) {
 	for late := 0; late < 600; time.Sleep(100 * time.Millisecond) {
-		if answer, err := r.Fence(r).RoundTrip(httptest.NewRequest(http.MethodPut, "/", nil)); err == nil {
+		if answer, err := r.election.Fence(r).RoundTrip(httptest.NewRequest(http.MethodPut, "/", nil)); err == nil {
 			answer.Body.Close()
 		} else {
 			r.refused.Add(1)
@@ -86,20 +95,20 @@ func TestT3_ALeaderThatHangsWritesNothingAfterItsFence(t *testing.T) {
 		var all sync.WaitGroup
 		start := func(id string) (*replica, func()) {
 			r := &replica{server: s}
-			r.Leases, r.ID, r.Logger = r, id, slog.New(slog.DiscardHandler)
+			r.election.Lock, r.id = r, id
 			ctx, stop := context.WithCancel(t.Context())
-			all.Go(func() { r.Run(ctx, r.work) })
+			all.Go(func() { r.election.Run(ctx, r.work) })
 			time.Sleep(time.Minute)
 			return r, stop
 		}
 		a, stopA := start("a")
 		b, stopB := start("b")
-		require.True(t, a.Leads() && !b.Leads())
+		require.True(t, a.leads() && !b.leads())
 		a.cut.Store(true)
 		time.Sleep(writeFor)
-		require.False(t, a.Leads() || b.Leads())
+		require.False(t, a.leads() || b.leads())
 		time.Sleep(takeAfter)
-		require.True(t, b.Leads())
+		require.True(t, b.leads())
 		a.cut.Store(false)
 		time.Sleep(2 * time.Minute)
 		stopA()
@@ -107,6 +116,6 @@ func TestT3_ALeaderThatHangsWritesNothingAfterItsFence(t *testing.T) {
 		all.Wait()
 		require.Equal(t, []string{"a", "b"}, s.writers)
 		require.Greater(t, a.refused.Load(), int32(500))
-		require.Empty(t, *s.lease.Spec.HolderIdentity, "the Lease is given up at the end")
+		require.Empty(t, s.lease.HolderIdentity, "the Lease is given up at the end")
 	})
 }
