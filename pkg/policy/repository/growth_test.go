@@ -102,3 +102,12 @@ func BenchmarkOneIdentity(b *testing.B) {
 		})
 	}
 }
+
+func TestFormerLabelsOfTheNodeAreForgotten(t *testing.T) {
+	r := grown(t, 10, 1, 1).repo
+	for i := range 5 {
+		_, err := r.Resolve(policy.Subject{Identity: identity.ReservedHost, Labels: types.NodeLabels(map[string]string{"n": fmt.Sprint(i)})})
+		require.NoError(t, err)
+		require.Len(t, r.needs, 2, "the pod and the node")
+	}
+}

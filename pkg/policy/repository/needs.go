@@ -48,11 +48,25 @@ func (n needs) register(s policy.Subject, policies uint64, sp *policy.SelectorPo
 	for _, name := range sp.NamedPorts() {
 		now.names[name] = true
 	}
-	n[key] = now
 	if old != nil {
 		unselected = old.peers
+	} else if types.IsNode(s.Labels) {
+		unselected = n.forgetNode()
 	}
+	n[key] = now
 	return now.peers, unselected
+}
+
+// forgetNode drops the answers for former labels of the node, whose identity never goes. It
+// returns the peers on which they depended.
+func (n needs) forgetNode() (unselected []types.Peer) {
+	for key, need := range n {
+		if types.IsNode(need.labels) {
+			delete(n, key)
+			unselected = append(unselected, need.peers...)
+		}
+	}
+	return unselected
 }
 
 // answer returns the cached answer of a subject, or nil if the policies have changed
