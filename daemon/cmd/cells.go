@@ -66,7 +66,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
-			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX,
+			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX, PurgeHost: c.host.Mode.Purger(root),
 		}.Module(),
 		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang}.Module(),
 		servicecell.Config{

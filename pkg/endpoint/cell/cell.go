@@ -46,6 +46,8 @@ type Config struct {
 	Cluster           string
 	Namespace         string // for containers whose runtime gives no namespace
 	TCX               bool   // use TCX for the programs of pods, once no pods start or stop
+
+	PurgeHost func([]netip.Addr) error // as Host in regenerator.Conntrack
 }
 
 // Module makes, builds, restores and removes the endpoints of this node. Nothing is built
@@ -160,7 +162,7 @@ func (c Config) newBuilder(m builder) *regenerator.Regenerator {
 		Logger: m.Log, Queue: m.Queue, Redirects: m.Proxy, Names: m.Names,
 		Policy: resolver{m.Policies, m.Source}, Slots: m.Maps.Slots, Words: m.Maps.Config, Endpoints: m.Maps.LXC,
 		Datapath: regenerator.Datapath{Orchestrator: m.Datapath}, Addresses: m.IPCache, Connector: c.links(),
-		Conntrack: regenerator.Conntrack{IPv4: m.Maps.CT4, IPv6: m.Maps.CT6},
+		Conntrack: regenerator.Conntrack{IPv4: m.Maps.CT4, IPv6: m.Maps.CT6, Host: c.PurgeHost},
 	})
 }
 

@@ -178,6 +178,7 @@ func (c Links) LinkExists(l endpoint.Link) (bool, error) {
 // Conntrack deletes flows in the maps of both families.
 type Conntrack struct {
 	IPv4, IPv6 *ctmap.Map
+	Host       func([]netip.Addr) error // deletes the flows of host policy; nil: it is off
 }
 
 // Purge starts to delete every flow of the addresses. wait returns when they are gone.
@@ -185,6 +186,9 @@ func (c Conntrack) Purge(addrs []netip.Addr) (wait func() error) {
 	var group errgroup.Group
 	for _, a := range addrs {
 		group.Go(func() error { return c.purge(a) })
+	}
+	if host := c.Host; host != nil {
+		group.Go(func() error { return host(addrs) })
 	}
 	return group.Wait
 }

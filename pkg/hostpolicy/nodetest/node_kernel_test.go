@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -11,9 +12,11 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
@@ -40,7 +43,8 @@ type single struct {
 func TestHostPolicyOnOneNode(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ping"), testutils.Tool("curl"), testutils.Tool("ip"))
 	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, Hosts: []lab.Host{outside}, AgentFlags: []string{"--policy-check=200ms", "--conntrack-entries=8192"},
-		Files: map[string]string{"pod.yaml": box.PodYAML("t", "a", "", ""), "host.yaml": hostPolicy("{}", "ingress: [{}], egress: [{}]")}})
+		Files: map[string]string{"pod.yaml": box.PodYAML("t", "a", "", ""), "b.yaml": box.PodYAML("t", "b", "", ""),
+			"host.yaml": hostPolicy("{}", "ingress: [{}], egress: [{}]")}})
 	pod := b.Add(lab.Pod{Namespace: "t", Name: "a", Ports: ports})
 	s := &single{Box: b, t: t, root: filepath.Join(env.BPFRoot, "node"), pod: end{pod.Netns, pod.Addresses}, out: end{b.Record.Hosts[0].Netns, outside.Addresses},
 		node: end{b.Node(), []netip.Addr{lab.NodeAddr(outside.Addresses[0]), lab.NodeAddr(outside.Addresses[1])}}}
@@ -54,6 +58,7 @@ func TestHostPolicyOnOneNode(t *testing.T) {
 	s.restartsLoseAndOpenNothing()
 	s.driftIsRepaired()
 	s.theProxyKeepsThePodsIdentity()
+	s.aRemovedPodLeavesNoFlows()
 	s.offAndCleanupRemoveThePrograms()
 }
 
@@ -258,6 +263,32 @@ func (s *single) theProxyKeepsThePodsIdentity() {
 	}
 	s.Remove("http.yaml")
 	s.InForce(1)
+}
+
+// Otherwise the next pod with these addresses could pass as the responder.
+func (s *single) aRemovedPodLeavesNoFlows() {
+	m, err := ebpf.LoadPinnedMap(filepath.Join(s.root, "host", "maps", "weir_hostflows"), nil)
+	require.NoError(s.t, err)
+	defer m.Close()
+	known := func(peers []netip.Addr) (families int) {
+		for _, a := range peers {
+			found := false
+			require.NoError(s.t, bpf.Chunks(m, func(keys [][40]byte, _ [][16]byte) bool {
+				found = slices.ContainsFunc(keys, func(k [40]byte) bool { return k[36] == syscall.IPPROTO_UDP && bytes.HasPrefix(k[16:], a.AsSlice()) })
+				return !found
+			}))
+			if found {
+				families++
+			}
+		}
+		return families
+	}
+	pod := s.Add(lab.Pod{Namespace: "t", Name: "b", Ports: ports})
+	allowed(s.t, s.Box, flows(s.node, end{pod.Netns, pod.Addresses}, ntp), flows(s.node, s.out, ntp))
+	require.Equal(s.t, 2, known(pod.Addresses))
+	require.NoError(s.t, s.DelPod(s.t.Context(), pod.Key()))
+	s.Eventually("the flows of the pod are gone", func() bool { return known(pod.Addresses) == 0 })
+	require.Equal(s.t, 2, known(s.out.addrs))
 }
 
 func (s *single) offAndCleanupRemoveThePrograms() {
