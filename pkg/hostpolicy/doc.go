@@ -13,16 +13,17 @@
 // # Rules
 //
 //   - The slot is filled first, then the word is stored, then the flag is set. A removal goes backwards.
-//   - A change is in the kernel before the repository tells anybody else of it.
+//   - A change is in the kernel before the repository tells anybody else of it, except a withdrawal.
 //   - With the mode off, nothing is loaded and no goroutine runs.
 //   - Only the node's first host policy gets the grace. Neither a restart nor a reboot renews it.
 //   - While an object is lost that may select the node, the kernel keeps its policy.
+//   - The last policy is withdrawn a second late, because new labels of the node may follow.
 //
 // # After a restart
 //
 // Programs, flows and slot go on until the sources are read. host-policy.json in the data
 // directory holds the end of the grace, and the node's last labels, which count while its Node
-// object is missing. If that file is damaged, the grace is over.
+// object is missing. If that file is damaged, or the kernel enforces already, the grace is over.
 //
 // # Try it
 //

@@ -25,8 +25,10 @@ import (
 
 const (
 	slotGroup = "node"
-	retry     = time.Second // after a failure, during the grace, and while an object is lost
+	retry     = time.Second // after a failure, during the grace, while an object is lost, and before a withdrawal
 )
+
+var errWithdrawing = errors.New("the former host policy is not withdrawn yet")
 
 // Mode is the setting host-policy.
 type Mode string
@@ -63,6 +65,7 @@ type words interface {
 type slots interface {
 	Adopt(number uint32, group string) error
 	Acquire(group string, version uint64, want []policymap.Line) (uint32, error)
+	Update(number uint32, group string, version uint64, want []policymap.Line) (uint32, error)
 	Release(number uint32, group string) error
 }
 
@@ -95,7 +98,9 @@ type Enforcer struct {
 	slot          uint32          // in force; 0: none
 	state         policy.MapState // of the slot; nil: not known
 	flags         lxcmap.Host
-	attached      bool
+	unselected    time.Time // since then no policy selects the node, which still has one; zero: not so
+	attached      bool      // by the last attempt
+	everAttached  bool
 	failure       error // of the last attempt to write the policy
 }
 
@@ -116,10 +121,13 @@ func New(cfg Config) (*Enforcer, error) {
 		return e, e.withdraw()
 	}
 	e.again = make(chan struct{}, 1)
+	if e.flags, err = e.Words.Host(); err != nil {
+		return nil, err
+	}
 	e.load()
 	e.Policies.ObserveNode(e.changed, e.enforced)
-	if e.flags, err = e.Words.Host(); err != nil || slot == 0 {
-		return e, err
+	if slot == 0 {
+		return e, nil
 	}
 	if e.Slots.Adopt(slot, slotGroup) != nil { // it denies everything, but could get the policy of a pod
 		return e, e.Words.SetPolicy(lxcmap.NodeID, 0, e.Words.NextRevision())
@@ -185,6 +193,9 @@ func (e *Enforcer) changed(affected func(labels.LabelArray) bool) {
 func (e *Enforcer) enforced() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.failure == nil && !e.unselected.IsZero() {
+		return errWithdrawing
+	}
 	return e.failure
 }
 
@@ -210,20 +221,42 @@ func (e *Enforcer) write(node policy.Subject) error {
 	}
 	lost := e.Lost(node.Labels)
 	switch {
+	case answer.Policy.Governs() || lost != nil || !e.flags.On:
+		e.unselected = time.Time{}
+	case e.unselected.IsZero():
+		e.unselected = time.Now()
+	}
+	switch {
 	case lost != nil && e.flags.On: // only the mode may change
 		return errors.Join(lost, e.store(e.slot, e.wanted()))
+	case !e.unselected.IsZero() && time.Since(e.unselected) < retry:
+		return nil // a selector and the node's label may change together, but they arrive one after the other
 	case !answer.Policy.Governs():
 		return errors.Join(lost, e.withdraw())
 	case e.state != nil && maps.Equal(e.state, answer.State):
 		return errors.Join(lost, e.store(e.slot, e.wanted()))
 	}
-	slot, err := e.Slots.Acquire(slotGroup, answer.Revision, endpoint.KernelLines(answer.State))
+	return errors.Join(lost, e.fill(answer))
+}
+
+// fill puts a policy in force. It changes the present slot in place where that is safe.
+func (e *Enforcer) fill(answer repository.Resolved) (err error) {
+	old, slot, lines := e.slot, uint32(0), endpoint.KernelLines(answer.State)
+	if old == 0 {
+		slot, err = e.Slots.Acquire(slotGroup, answer.Revision, lines)
+	} else {
+		slot, err = e.Slots.Update(old, slotGroup, answer.Revision, lines)
+	}
 	if err != nil {
+		e.state = nil // a part of the change may be in the slot
 		return err
 	}
-	old := e.slot
-	e.state = answer.State
-	return errors.Join(lost, e.store(slot, e.wanted()), e.release(old))
+	e.slot, e.state, e.flags = slot, answer.State, e.wanted()
+	err = e.rewrite() // the same slot needs a new revision too
+	if slot != old {
+		err = errors.Join(err, e.release(old))
+	}
+	return err
 }
 
 // wanted returns the flags for a node that a policy selects.
@@ -257,7 +290,7 @@ func (e *Enforcer) withdraw() error {
 		return nil
 	}
 	old := e.slot
-	e.slot, e.state, e.flags = 0, nil, lxcmap.Host{}
+	e.slot, e.state, e.flags, e.unselected = 0, nil, lxcmap.Host{}, time.Time{}
 	return errors.Join(e.Words.SetHost(e.flags), e.stamp(), e.release(old))
 }
 
@@ -279,7 +312,8 @@ func (e *Enforcer) attach(ctx context.Context) (removed bool) {
 		err = errors.Join(err, e.stamp())
 	}
 	e.tell("programs", "the host policy may not be enforced", "use a kernel with CONFIG_NETFILTER_BPF_LINK and BTF; the agent tries again by itself", err)
-	removed, e.attached = changed && e.attached, err == nil
+	removed, e.attached = changed && e.everAttached, err == nil
+	e.everAttached = e.everAttached || e.attached
 	return removed
 }
 

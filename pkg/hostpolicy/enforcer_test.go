@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -34,6 +35,8 @@ type kernel struct {
 	slot, revision uint32
 	last           uint32 // of slots and revisions
 	flags          lxcmap.Host
+	changed        bool // the results of Attach
+	failure        error
 }
 
 func newKernel(t require.TestingT) *kernel {
@@ -51,7 +54,7 @@ func (k *kernel) Host() (lxcmap.Host, error)                   { return k.flags,
 func (k *kernel) SetHost(h lxcmap.Host) error                  { k.flags = h; return k.check() }
 func (k *kernel) Adopt(uint32, string) error                   { return nil }
 func (k *kernel) Release(n uint32, _ string) error             { delete(k.slots, n); return k.check() }
-func (k *kernel) Attach(context.Context, uint16) (bool, error) { return false, nil }
+func (k *kernel) Attach(context.Context, uint16) (bool, error) { return k.changed, k.failure }
 
 func (k *kernel) SetPolicy(_ uint16, slot, revision uint32) error {
 	k.slot, k.revision = slot, revision
@@ -61,6 +64,32 @@ func (k *kernel) SetPolicy(_ uint16, slot, revision uint32) error {
 func (k *kernel) Acquire(_ string, _ uint64, lines []policymap.Line) (uint32, error) {
 	k.slots[k.NextRevision()] = lines
 	return k.last, nil
+}
+
+func (k *kernel) Update(n uint32, _ string, _ uint64, lines []policymap.Line) (uint32, error) {
+	if len(lines) == len(k.slots[n]) {
+		return k.Acquire("", 0, lines)
+	}
+	k.slots[n] = lines
+	return n, nil
+}
+
+// retried does what Run does a second later.
+func retried(e *Enforcer) {
+	if !e.unselected.IsZero() {
+		e.unselected = e.unselected.Add(-retry)
+	}
+	e.update()
+}
+
+// enforcing returns a started agent whose node admits port 22.
+func enforcing(t *testing.T) (*kernel, *Enforcer) {
+	k := newKernel(t)
+	e := k.agent(Settings{Mode: Enforce, DataDir: t.TempDir()})
+	label(e, "edge")
+	put(t, e, "edge", 22)
+	e.Start(t.Context())
+	return k, e
 }
 
 // agent makes an Enforcer as the agent does, and does not start it.
@@ -113,6 +142,7 @@ func TestG16T20LabelsAndPoliciesInAnyOrder(t *testing.T) {
 			for _, event := range rapid.Permutation(events).Draw(r, "order") {
 				event()
 			}
+			retried(e)
 			require.Equal(r, lxcmap.Host{On: role == "edge" || role == "db"}, k.flags)
 			if !k.flags.On {
 				require.Empty(r, k.slots)
@@ -149,17 +179,69 @@ func TestOnlyTheFirstPolicyGetsTheGrace(t *testing.T) {
 }
 
 func TestALostObjectKeepsThePolicyInForce(t *testing.T) {
-	k, s := newKernel(t), Settings{Mode: Enforce, DataDir: t.TempDir()}
-	e := k.agent(s)
-	label(e, "edge")
-	put(t, e, "edge", 22)
-	e.Start(t.Context())
+	k, e := enforcing(t)
 	slot := k.slot
 
-	e = k.agent(s)
+	e = k.agent(e.Settings)
 	e.Lost = func(labels.LabelArray) error { return errors.New("it cannot be read") }
 	e.Start(t.Context())
 	require.Equal(t, slot, k.slot)
 	require.True(t, k.flags.On)
-	require.Contains(t, e.Warnings.List()[0].Text, "it cannot be read")
+	require.Contains(t, e.Warnings.List()[0].Text, "even if policies are changed or deleted: it cannot be read")
+
+	rebooted := newKernel(t).agent(e.Settings)
+	rebooted.Lost = e.Lost
+	rebooted.Start(t.Context())
+	require.Contains(t, rebooted.Warnings.List()[0].Text, "the node is open")
+}
+
+func TestALostRecordRenewsNoGrace(t *testing.T) {
+	k, e := enforcing(t)
+	s := e.Settings
+	s.Grace = time.Hour
+	enforces := func(k *kernel) {
+		e := k.agent(s)
+		label(e, "edge")
+		put(t, e, "edge", 22)
+		e.Start(t.Context())
+		require.Equal(t, lxcmap.Host{On: true}, k.flags)
+	}
+	require.NoError(t, os.Remove(e.file()))
+	enforces(k)
+	require.NoError(t, os.WriteFile(e.file(), []byte("damaged"), 0o600))
+	newKernel(t).agent(s) // it dies before Start
+	enforces(newKernel(t))
+}
+
+func TestARemovalIsNotedAfterAFailedRepair(t *testing.T) {
+	k, e := enforcing(t)
+	k.failure = errors.New("busy")
+	require.False(t, e.attach(t.Context()))
+	k.changed, k.failure = true, nil
+	require.True(t, e.attach(t.Context()))
+}
+
+func TestTheLastPolicyIsWithdrawnOnTheRetry(t *testing.T) {
+	k, e := enforcing(t)
+	_, err := e.Policies.DeleteByResource("edge")
+	require.NoError(t, err)
+	require.True(t, k.flags.On, "the same scan may still change the label")
+	require.Len(t, e.again, 1)
+	require.Error(t, e.enforced(), "the prefixes of the slot must stay")
+	retried(e)
+	require.False(t, k.flags.On)
+	require.NoError(t, e.enforced())
+}
+
+func TestAChangeInPlaceGetsANewRevision(t *testing.T) {
+	k, e := enforcing(t)
+	slot, revision := k.slot, k.revision
+	_, policies := e.Policies.Policies()
+	more := *policies[0]
+	more.Rules = slices.Clone(more.Rules)
+	more.Rules[0].Ports = append(slices.Clone(more.Rules[0].Ports), types.Port{Proto: more.Rules[0].Ports[0].Proto, Port: 443})
+	_, err := e.Policies.ReplaceByResource("edge", []*types.Policy{&more})
+	require.NoError(t, err)
+	require.Equal(t, slot, k.slot)
+	require.Greater(t, k.revision, revision)
 }

@@ -20,17 +20,20 @@ type record struct {
 	GraceOver bool              `json:"graceOver"`          // whatever the clock says later
 }
 
-// load reads the record. A shorter grace than that of the last agent counts from now.
+// load reads the record. A shorter grace than that of the last agent counts from now. A node that
+// enforces already gets no grace, whatever the record says.
 func (e *Enforcer) load() {
 	if damage := atomicfile.Load(e.file(), func(data []byte) error { return json.Unmarshal(data, &e.saved) }); damage != nil {
 		e.Log.Warn("The record of host policy is lost, so there is no grace", "error", damage)
 		e.saved, e.record.GraceOver = record{}, true
-		return
+	} else {
+		e.record = e.saved
 	}
-	e.record = e.saved
+	e.record.GraceOver = e.record.GraceOver || e.flags.On && !e.flags.Audit
 	if latest := time.Now().Add(e.Grace); !e.record.GraceOver && e.record.GraceEnds.After(latest) {
 		e.record.GraceEnds = latest
 	}
+	_ = e.save() // a damaged file is gone now; the first update tries again and warns
 }
 
 // save writes the record if it has changed.

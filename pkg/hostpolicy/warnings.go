@@ -55,9 +55,13 @@ func (e *Enforcer) warn(unsaved error) {
 	} else {
 		e.Warnings.Clear(codeLabels, "")
 	}
-	e.tell("policy", "the node keeps its former host policy", "remove the cause; the agent tries again by itself", e.failure)
+	effect := "the node is open, although a host policy may select it"
+	if e.flags.On {
+		effect = "the node keeps its present host policy, even if policies are changed or deleted"
+	}
+	e.tell("policy", effect, "remove the cause; the agent tries again by itself", e.failure)
 	e.tell("record", "the host policy may differ after a restart", "free space in or repair the directory "+e.DataDir, unsaved)
-	if e.failure != nil || unsaved != nil || e.flags.On && !e.record.GraceOver {
+	if e.failure != nil || unsaved != nil || !e.unselected.IsZero() || e.flags.On && !e.record.GraceOver {
 		select {
 		case e.again <- struct{}{}:
 		default:

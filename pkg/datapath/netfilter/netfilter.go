@@ -29,15 +29,16 @@ var (
 
 // Attach makes the program with this id run on a hook, input or postrouting, for both families.
 // The links are pinned in dir. It reports whether a link was missing or had another program.
+// A failure in one family does not stop the other.
 func Attach(dir, hook string, program *ebpf.Program, id uint32) (changed bool, err error) {
 	for name, family := range families {
 		o := link.NetfilterOptions{Program: program, ProtocolFamily: family, Hook: hooks[hook]}
-		made, err := attach(filepath.Join(dir, hook+"-"+name), o, ebpf.ProgramID(id))
-		if changed = changed || made; err != nil {
-			return changed, fmt.Errorf("attach to the %s hook %s of netfilter: %w", name, hook, err)
+		made, failed := attach(filepath.Join(dir, hook+"-"+name), o, ebpf.ProgramID(id))
+		if changed = changed || made; failed != nil {
+			err = errors.Join(err, fmt.Errorf("attach to the %s hook %s of netfilter: %w", name, hook, failed))
 		}
 	}
-	return changed, nil
+	return changed, err
 }
 
 func attach(name string, o link.NetfilterOptions, id ebpf.ProgramID) (changed bool, err error) {
