@@ -21,6 +21,7 @@ routing: native
 masquerade: true
 
 # Policies with a nodeSelector: "off", audit or enforce; see docs/host-policy.md.
+# Roll out "off" before you return to a version without this value. Otherwise the nodes are locked out until they reboot.
 hostPolicy: "off"
 
 # Where the pod prefixes of nodes come from: kubernetes (spec.podCIDRs of the Nodes) or cluster-pool (a WeirPool that you create).
