@@ -257,7 +257,9 @@ func (c *Cache) withdraw(entries []*entry, done chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range entries {
-		delete(c.byID, e.id)
+		if c.byID[e.id] == e { // otherwise the freed number has a new entry already
+			delete(c.byID, e.id)
+		}
 		e.id, e.moving = 0, nil
 	}
 	c.moveOut(entries) // so that entries that nobody has asked for again are removed

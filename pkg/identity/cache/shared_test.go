@@ -1,6 +1,8 @@
 package cache
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -83,4 +85,30 @@ func TestASharedNumberWaitsWhileTheKernelHasItWithoutLabels(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, step.want, moves)
 	}
+}
+
+// afterFree calls a function when numbers have been freed.
+type afterFree struct {
+	*numbers
+	then func()
+}
+
+func (b afterFree) Free(ctx context.Context, ids []identity.NumericIdentity) error {
+	defer b.then()
+	return b.numbers.Free(ctx, ids)
+}
+
+func TestANumberThatIsPreparedWhileItsFormerEntryLeavesStays(t *testing.T) {
+	c := open(t, Config{})
+	defer c.Close()
+	own := take(t, c, app("a"))
+	c.Share(fixedStore{300: app("a")})
+	var again Moves
+	c.backend = afterFree{c.numbers, sync.OnceFunc(func() { again, _ = c.Prepare(ctx) })}
+	first, err := c.Prepare(ctx)
+	require.NoError(t, err)
+	require.NoError(t, c.Release(first.Numbers()...)(ctx))
+	require.Equal(t, Moves{own: 300}, again)
+	require.NoError(t, c.Switch(ctx, again))
+	require.EqualValues(t, 300, take(t, c, app("a")))
 }
