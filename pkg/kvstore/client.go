@@ -119,5 +119,5 @@ func (k keys) parseEndpoint(key string) (e store.Key, ok bool) {
 	node, addr, _ := strings.Cut(strings.TrimPrefix(key, k.endpoints()), "/")
 	e.Node, _ = url.PathUnescape(node)
 	e.Address, _ = netip.ParseAddr(addr)
-	return e, e.Address.IsValid() && k.endpoint(e) == key
+	return e, e.Node != "" && e.Address.IsValid() && k.endpoint(e) == key
 }

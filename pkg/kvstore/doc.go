@@ -23,6 +23,9 @@
 //   - Agents watch only state/, with one watch, so a number comes before its endpoints.
 //   - A watch hears nothing of a replaced store. So the epoch is read at every check and before
 //     every new watch. Whoever finds that the revision went back writes a new epoch.
+//   - An endpoint that is older than the epoch comes from a snapshot. Readers ignore it, and its
+//     node writes it again if it is still true.
+//   - A node that finds its lease gone after an outage reads all keys, as after a loss.
 //   - The keys are counted regularly, and listed again if a change was missed.
 //   - An endpoint outside this machine needs TLS.
 //

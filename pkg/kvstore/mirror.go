@@ -33,6 +33,8 @@ type follower struct {
 	mirror store.Mirror
 
 	epoch    string          // empty: not read yet
+	began    int64           // the revision of the epoch's key
+	doubted  bool            // the mirror was told of a replaced store, and waits for a list
 	newest   int64           // the greatest revision that etcd has named in this epoch
 	revision int64           // up to which the mirror knows the changes; 0: it needs a list
 	count    int64           // of the keys at that revision
@@ -82,6 +84,10 @@ func (f *follower) follow(ctx context.Context) error {
 	if err := f.check(ctx); err != nil {
 		return err
 	}
+	if len(f.lost) > 0 && !f.doubted { // the leases of all nodes may have ended, and the watch would report that as the end of all pods
+		<-f.lost
+		f.doubt()
+	}
 	if f.revision == 0 {
 		if err := f.list(ctx); err != nil {
 			return fmt.Errorf("list the keys: %w", err)
@@ -122,6 +128,12 @@ func (f *follower) follow(ctx context.Context) error {
 	return nil
 }
 
+// doubt asks for a list whose gaps stay in force for a while.
+func (f *follower) doubt() {
+	f.revision, f.doubted = 0, true
+	f.mirror.Lost(true)
+}
+
 // check finds out whether etcd is still the same store, and renews the lease.
 func (f *follower) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -138,10 +150,10 @@ func (f *follower) check(ctx context.Context) error {
 		if now := answer.Header.GetRevision(); epoch.text != "" && (epoch.text != f.epoch || now >= f.newest) {
 			if epoch.text != f.epoch && f.epoch != "" {
 				f.cfg.Logger.Warn("etcd has lost its data, or was restored from a snapshot")
-				f.mirror.Lost(true)
+				f.doubt()
 			}
 			if epoch.text != f.epoch {
-				f.epoch, f.revision = epoch.text, 0
+				f.epoch, f.began, f.revision = epoch.text, epoch.revision, 0
 			}
 			f.newest = now
 			break
@@ -197,7 +209,7 @@ func (f *follower) list(ctx context.Context) error {
 	if epoch != f.epoch {
 		return errors.New("the store was replaced meanwhile")
 	}
-	f.revision, f.newest = revision, max(f.newest, revision)
+	f.revision, f.newest, f.doubted = revision, max(f.newest, revision), false
 	f.countAt, f.listAt = time.Now().Add(f.cfg.Count), time.Now().Add(f.cfg.List/2+mathrand.N(f.cfg.List))
 	f.mirror.Replace(all.Identities, all.Endpoints)
 	return nil
@@ -215,6 +227,9 @@ func (f *follower) decode(kv *mvccpb.KeyValue, c *store.Change) {
 			return
 		}
 	} else if strings.HasPrefix(key, f.keys.endpoints()) {
+		if kv.ModRevision < f.began { // from a snapshot: its address may have another pod by now
+			return
+		}
 		var e store.Endpoint
 		if k, ok := f.keys.parseEndpoint(key); ok && json.Unmarshal(kv.Value, &e) == nil && e.Key() == k {
 			c.Endpoints = append(c.Endpoints, e)

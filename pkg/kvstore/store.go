@@ -3,6 +3,7 @@ package kvstore
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,11 +94,11 @@ func (s *Store) withLease(ctx context.Context, write func(etcd.LeaseID) error) e
 // noteLease gives a lease up if err says that it is gone. It returns err.
 func (s *Store) noteLease(lease int64, err error) error {
 	if errors.Is(err, rpctypes.ErrLeaseNotFound) && s.lease.CompareAndSwap(lease, 0) {
-		s.cfg.Logger.Warn("etcd no longer has the lease of this node")
 		select {
 		case s.lost <- struct{}{}:
 		default:
 		}
+		s.cfg.Logger.Warn("etcd no longer has the lease of this node")
 	}
 	return err
 }
@@ -192,6 +193,7 @@ func (s *Store) Release(ctx context.Context, id identity.NumericIdentity) error 
 }
 
 // Publish implements store.Store. It compares with the keys in etcd, not with its last call.
+// Readers ignore an endpoint that is older than the epoch, so Publish writes it again.
 func (s *Store) Publish(ctx context.Context, all []store.Endpoint) error {
 	want := map[string]string{}
 	for _, e := range all {
@@ -202,6 +204,10 @@ func (s *Store) Publish(ctx context.Context, all []store.Endpoint) error {
 		want[s.keys.endpoint(e.Key())] = string(text)
 	}
 	return s.withLease(ctx, func(lease etcd.LeaseID) error {
+		began, err := s.began(ctx)
+		if err != nil {
+			return err
+		}
 		have, err := s.client.Get(ctx, s.keys.ofNode(s.cfg.Node), etcd.WithPrefix())
 		if err != nil {
 			return err
@@ -210,7 +216,7 @@ func (s *Store) Publish(ctx context.Context, all []store.Endpoint) error {
 		for _, kv := range have.Kvs {
 			if text, wanted := want[string(kv.Key)]; !wanted {
 				writes = append(writes, etcd.OpDelete(string(kv.Key)))
-			} else if text == string(kv.Value) && kv.Lease == int64(lease) {
+			} else if text == string(kv.Value) && kv.Lease == int64(lease) && kv.ModRevision > began {
 				delete(want, string(kv.Key))
 			}
 		}
@@ -224,4 +230,20 @@ func (s *Store) Publish(ctx context.Context, all []store.Endpoint) error {
 		}
 		return nil
 	})
+}
+
+// began returns the revision of the epoch's key, which it writes if there is none.
+func (s *Store) began(ctx context.Context) (int64, error) {
+	for {
+		got, err := read(ctx, s.client, s.keys.epoch())
+		if err != nil {
+			return 0, err
+		}
+		if got[0].revision != 0 {
+			return got[0].revision, nil
+		}
+		if _, err := s.client.Txn(ctx).If(got[0].unchanged()).Then(etcd.OpPut(got[0].key, rand.Text())).Commit(); err != nil {
+			return 0, err
+		}
+	}
 }

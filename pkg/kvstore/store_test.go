@@ -2,6 +2,7 @@ package kvstore
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -134,17 +135,64 @@ func TestASnapshotAndARemovalOfAllKeysAreLosses(t *testing.T) {
 	})
 }
 
+func TestEndpointsOfAFormerEpochCountOnlyWhenTheyAreWrittenAgain(t *testing.T) {
+	s := startServer(t)
+	n0, e := s.node("n0"), pod("n0", 1, "a", 300)
+	n0.Tell(t, e)
+	n0.Sees(t, e)
+	s.do(etcd.OpPut(s.keys().epoch(), "after a snapshot"))
+	n0.Await(t, "a list without it", func(v view) bool { return v.Replaced == 1 && len(v.Endpoints) == 0 })
+	n0.Tell(t, e)
+	n0.Sees(t, e)
+}
+
+func TestALeaseThatEndsDuringAnOutageIsALossOfAll(t *testing.T) {
+	s := startServer(t)
+	var cut atomic.Bool
+	reader := s.open(t, "n0")
+	reader.client.KV = cutKV{reader.client.KV, &cut}
+	n0, e := storetest.Start(t, reader), pod("n0", 1, "a", 300)
+	n0.Tell(t, e)
+	n0.Sees(t, e)
+	cut.Store(true)
+	n0.Await(t, "the outage", func(view) bool { return errors.Is(n0.Status().Problem, errCut) })
+	_, err := s.admin.Revoke(t.Context(), etcd.LeaseID(reader.lease.Load()))
+	require.NoError(t, err)
+	cut.Store(false)
+	n0.Await(t, "the removal", func(v view) bool {
+		require.False(t, v.Replaced == 0 && len(v.Endpoints) == 0, "it was reported as a change")
+		return len(v.Endpoints) == 0
+	})
+}
+
+var errCut = errors.New("cut")
+
+// cutKV fails to read while cut is set.
+type cutKV struct {
+	etcd.KV
+	cut *atomic.Bool
+}
+
+func (c cutKV) Get(ctx context.Context, key string, options ...etcd.OpOption) (*etcd.GetResponse, error) {
+	if c.cut.Load() {
+		return nil, errCut
+	}
+	return c.KV.Get(ctx, key, options...)
+}
+
 func TestDamagedKeysAreCountedOrMended(t *testing.T) {
 	s := startServer(t)
 	n0, k, e := s.node("n0"), s.keys(), pod("n0", 1, "a", 300)
 	n0.Number(t, set("a"), 300)
 	n0.Tell(t, e)
+	n0.Sees(t, e)
 	for key, text := range map[string]string{
 		k.endpoint(e.Key()): "{", k.ofNode("n1") + "10.0.0.1": `{"node":"n0","addresses":["10.0.0.1"]}`, k.numbers() + "1": "k8s:a=b;", k.number(400): "", k.state() + "newer": "kind",
+		k.ofNode("") + "10.0.0.2": `{"node":"","addresses":["10.0.0.2"]}`,
 	} {
 		s.do(etcd.OpPut(key, text))
 	}
-	n0.Await(t, "the damage", func(view) bool { return n0.Status().Damaged == 4 })
+	n0.Await(t, "the damage", func(view) bool { return n0.Status().Damaged == 5 })
 	n0.Sees(t, e)
 	s.do(etcd.OpDelete(k.number(300)))
 	require.EqualValues(t, 300, n0.Number(t, set("a"), 0))

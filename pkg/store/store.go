@@ -53,8 +53,9 @@ type Mirror interface {
 
 	// Lost says that the writes of this node may be gone. The caller of the Store then repeats
 	// its claims and Publish, and the Store must not skip them as done. replaced means that
-	// the store is another one, or went back in time; a Replace follows, and what is missing in
-	// it stays in force until the other nodes have had time to write it again.
+	// the store is another one, went back in time, or may have lost the entries of all nodes;
+	// a Replace follows, and what is missing in it stays in force until the other nodes have had
+	// time to write it again.
 	Lost(replaced bool)
 }
 
