@@ -250,6 +250,12 @@ func (s *Sharing) pod(resource string) *workload.Pod {
 type places struct {
 	owners map[netip.Prefix]string // empty: an address of a node itself
 	bits   []int                   // the lengths of the prefixes, the longest first
+	bound  map[family]bool         // the node has a prefix of this family
+}
+
+type family struct {
+	node string
+	ipv4 bool
 }
 
 // allow reports whether a pod of a node may have an address.
@@ -257,11 +263,11 @@ func (p places) allow(node string, a netip.Addr) bool {
 	for _, bits := range p.bits {
 		if prefix, err := a.Prefix(bits); err == nil {
 			if owner, ok := p.owners[prefix]; ok {
-				return owner == node || owner == anyNode
+				return owner != "" && (owner == node || owner == anyNode)
 			}
 		}
 	}
-	return true
+	return !p.bound[family{node, a.Is4()}]
 }
 
 // anyNode owns a prefix that several Node objects have. pkg/cluster warns of it.
@@ -271,9 +277,10 @@ const anyNode = "*"
 // channel closes at the next change of a node.
 func (s *Sharing) readNodes() <-chan struct{} {
 	nodes, changed := s.cfg.Tables.Nodes.AllWatch(s.cfg.Tables.DB.ReadTxn())
-	now := places{owners: map[netip.Prefix]string{}}
+	now := places{owners: map[netip.Prefix]string{}, bound: map[family]bool{}}
 	for n := range nodes {
 		for _, p := range n.PodCIDRs {
+			now.bound[family{n.Name, p.Addr().Is4()}] = true
 			if _, twice := now.owners[p]; twice {
 				now.owners[p] = anyNode
 			} else {
@@ -293,7 +300,7 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	slices.Reverse(now.bits)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if maps.Equal(now.owners, s.places.owners) {
+	if maps.Equal(now.owners, s.places.owners) && maps.Equal(now.bound, s.places.bound) {
 		return changed
 	}
 	s.places = now

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
@@ -73,7 +74,8 @@ type Sharing struct {
 	behind   int                                 // endpoints that are not in the store as they are
 	failure  error                               // of the last writes
 	wrote    chan struct{}                       // closed after each round of writes
-	shared   bool                                // see Shared
+	shared   bool                                // see Status.Shared
+	rows     func() []*endpoint.Row              // of RunWrites
 	observe  []func(bool)
 }
 
@@ -149,8 +151,8 @@ func (s *Sharing) RunNumbers(ctx context.Context, r Renumberer) {
 	}
 	s.cfg.Identities.NarrowBusy(r.InKernel())
 	var since time.Time // of the disagreement
+	var err error       // of the last Renumber, which must be repeated until it has succeeded
 	for {
-		var err error
 		differ := s.cfg.Identities.Disagreement()
 		if differ > 0 {
 			s.setShared(false)
@@ -159,6 +161,8 @@ func (s *Sharing) RunNumbers(ctx context.Context, r Renumberer) {
 			}
 			err = r.Renumber(ctx)
 			differ = s.cfg.Identities.Disagreement()
+		} else if err != nil {
+			err = r.Renumber(ctx)
 		}
 		again := 10 * retryAfter // the cache takes a provisional number without telling
 		if differ == 0 {
@@ -178,16 +182,7 @@ func (s *Sharing) RunNumbers(ctx context.Context, r Renumberer) {
 	}
 }
 
-// Shared reports whether every number up to 65535 on this node means the same as in the store,
-// and the store has confirmed those of this node's endpoints. Greater numbers are provisional,
-// and mean nothing to other nodes.
-func (s *Sharing) Shared() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.shared
-}
-
-// Observe calls f after each change of Shared. Call it before Run.
+// Observe calls f after each change of Status.Shared. Call it before Run.
 func (s *Sharing) Observe(f func(shared bool)) { s.observe = append(s.observe, f) }
 
 func (s *Sharing) setShared(agree bool) {

@@ -38,6 +38,7 @@ type node struct {
 	*Sharing
 	guard     sync.Mutex
 	away      error
+	forged    string                              // name of a set whose claims fail
 	stored    map[string]identity.NumericIdentity // by name of the set
 	used      map[identity.NumericIdentity]bool
 	published []store.Endpoint
@@ -69,6 +70,10 @@ func (s fakeStore) Status() store.Status { return store.Status{Name: "fake", Pro
 
 func (s fakeStore) Claim(_ context.Context, a labels.LabelArray, prefer identity.NumericIdentity) (id identity.NumericIdentity, err error) {
 	time.Sleep(time.Millisecond)
+	var forged bool
+	if s.do(func() { forged = s.forged == store.SetName(a) }) == nil && forged {
+		return 0, errors.New("forged")
+	}
 	err = s.do(func() {
 		if id = s.stored[store.SetName(a)]; id == 0 {
 			for id = range store.Candidates(a, prefer) {
@@ -188,14 +193,14 @@ func TestForeignAddressesAndReservedLabelsAreIgnored(t *testing.T) {
 		host := pod("n1", 3, "", 302)
 		host.Set = store.SetName(labels.NewLabelArray(labels.Reserved("host")))
 		n.Replace(ids{300: set("a"), 302: labels.NewLabelArray(labels.Reserved("host"))},
-			[]store.Endpoint{pod("n1", 1, "a", 300), pod("n1", 2, "a", 300), host, pod("n1", 130, "a", 300), pod("n1", 200, "a", 300)})
+			[]store.Endpoint{pod("n1", 1, "a", 300), pod("n1", 2, "a", 300), host, pod("n1", 130, "a", 300), pod("n1", 200, "a", 300), pod("n1", 220, "a", 300), pod("", 2, "a", 300)})
 		require.NotEmpty(t, n.at(130))
 		w := n.cfg.Tables.Write()
 		w.PutNode(&workload.Node{Name: "n1", PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/25")}})
 		w.PutNode(&workload.Node{Name: "n2", PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.128/26")}, Addresses: pod("", 2, "", 0).Addresses})
 		w.Commit()
 		pass(time.Second)
-		require.Equal(t, []string{"a"}, slices.Concat(n.at(1), n.at(2), n.at(3), n.at(130), n.at(200)))
+		require.Equal(t, []string{"a"}, slices.Concat(n.at(1), n.at(2), n.at(3), n.at(130), n.at(200), n.at(220)))
 		require.Equal(t, []string{codeIgnored}, n.warnings())
 	})
 }
@@ -283,7 +288,7 @@ func TestOnlyANewSetWaitsForTheStore(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 300, known.ID)
 		n.label("new")
-		_, err = n.Identities().Acquire(t.Context(), set("new"))
+		_, err = n.Identities().Acquire(t.Context(), set("of no running pod"))
 		require.ErrorContains(t, err, "fake has not given them a number: away")
 		require.Equal(t, 1, n.Status().Unpublished)
 		n.setAway(nil)
@@ -292,5 +297,53 @@ func TestOnlyANewSetWaitsForTheStore(t *testing.T) {
 		require.True(t, store.Shareable(fresh.ID))
 		pass(time.Second)
 		require.Zero(t, n.Status().Unpublished)
+	})
+}
+
+func TestARunningPodGetsItsNewLabelsWithoutTheStore(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.setAway(errors.New("away"))
+		n.label("quarantine")
+		got, err := n.Identities().Acquire(t.Context(), set("quarantine"))
+		require.NoError(t, err)
+		require.False(t, store.Shareable(got.ID))
+	})
+}
+
+func TestAFailedClaimHoldsUpNoOtherPod(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(nil, nil)
+		n.label("a")
+		pass(time.Second)
+		require.Len(t, n.published, 1)
+		n.do(func() {
+			row := &endpoint.Row{State: regeneration.StateWaitingForIdentity}
+			row.Labels = set("b")
+			n.rows, n.forged = []*endpoint.Row{row}, store.SetName(row.Labels)
+		})
+		wake(n.write)
+		pass(time.Second)
+		n.do(func() { require.Empty(t, n.published) })
+		require.Equal(t, []string{codeWrites}, n.warnings())
+	})
+}
+
+func TestAFailedRenumberingIsRepeatedAlsoWhenTheNumbersAgree(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(ids{300: set("a")}, nil)
+		a, err := n.Identities().Acquire(t.Context(), set("a"))
+		require.NoError(t, err)
+		n.Replace(ids{301: set("a")}, nil)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		calls := 0
+		n.RunNumbers(ctx, Renumberer{InKernel: func() []identity.NumericIdentity { return nil }, Renumber: func(ctx context.Context) error {
+			if calls++; calls > 1 {
+				return nil
+			}
+			require.NoError(t, n.cfg.Identities.Release(a.ID)(ctx))
+			return context.DeadlineExceeded
+		}})
+		require.Equal(t, 2, calls)
 	})
 }

@@ -26,12 +26,14 @@ var errStillInUse = errors.New("the former numbers are still in use")
 // Status is the state of the store and of its mirror.
 type Status struct {
 	store.Status
-	Shared      bool // see Sharing.Shared
-	Identities  int  // in the mirror
-	Endpoints   int  // of other nodes
-	Ignored     int  // of them, because of their addresses
-	Unpublished int  // endpoints of this node that the store does not have as they are
-	Losses      int  // times that this node had to write everything again
+	// Shared: every number up to 65535 on this node means the same as in the store, and this node
+	// has written its endpoints. Greater numbers are provisional, and mean nothing to other nodes.
+	Shared      bool
+	Identities  int // in the mirror
+	Endpoints   int // of other nodes
+	Ignored     int // of them, because of their addresses
+	Unpublished int // endpoints of this node that the store does not have as they are
+	Losses      int // times that this node had to write everything again
 }
 
 // Status returns the present state.
@@ -66,7 +68,7 @@ func (s *Sharing) warn() {
 	set(!lostAt.IsZero() || replaced, health.Warning{Code: codeLost, Next: "wait 30 seconds; the agent's log has the cause",
 		Text: now.Name + " has lost entries, and the nodes write them again; the former ones stay in force meanwhile"})
 	set(now.Ignored+now.Damaged > 0, health.Warning{Code: codeIgnored, Breaks: health.BreaksPods, Next: "compare the nodes' pools with weir node list, and the versions of their agents",
-		Text: fmt.Sprintf("entries of %s are ignored: %d cannot be read, %d have an address of another node%s", now.Name, now.Damaged, now.Ignored, example)})
+		Text: fmt.Sprintf("entries of %s are ignored: %d cannot be read, %d have an address of another node or of none%s", now.Name, now.Damaged, now.Ignored, example)})
 }
 
 // example names the first entry that is ignored because of its address. s.mu is held.

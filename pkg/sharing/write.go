@@ -32,12 +32,13 @@ type Identities struct {
 func (s *Sharing) Identities() Identities { return Identities{s.cfg.Identities, s} }
 
 // Acquire waits for the shared number of a set that is new to the cluster and to this node. An
-// endpoint must have the set, so that RunWrites claims it.
+// endpoint must have the set, so that RunWrites claims it. If that endpoint already carries
+// traffic, the set gets a provisional number after the wait, so that the former labels end.
 func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identity.Identity, error) {
 	s, limit := i.s, time.After(2*time.Second) // the endpoint then shows the reason, and asks again with its newest labels
 	for {
 		s.mu.Lock()
-		wrote, failure := s.wrote, s.failure
+		wrote, failure, rows := s.wrote, s.failure, s.rows
 		s.mu.Unlock()
 		if !ofPod(set) || i.NumberOf(set) != 0 || s.numbers.NumberOf(set) != 0 {
 			defer wake(s.compare)
@@ -48,6 +49,10 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-limit:
+			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool { return r.State.Alive() && r.Built() && r.Labels.Equal(set) }) {
+				defer wake(s.compare)
+				return i.Cache.Acquire(ctx, set)
+			}
 			status := s.cfg.Store.Status()
 			return nil, fmt.Errorf("the labels are new to the cluster, and %s has not given them a number: %w", status.Name, cmp.Or(status.Problem, failure, context.DeadlineExceeded))
 		}
@@ -66,6 +71,9 @@ func exposed(r *endpoint.Row) bool { return r.Built() || r.Restored }
 // RunWrites keeps the store up to date with the endpoints of this node until ctx ends. Start it
 // when all restored endpoints are among the rows.
 func (s *Sharing) RunWrites(ctx context.Context, rows func() []*endpoint.Row) {
+	s.mu.Lock()
+	s.rows = rows
+	s.mu.Unlock()
 	for {
 		err := s.writeAll(ctx, rows())
 		if ctx.Err() != nil {
@@ -103,13 +111,23 @@ func (s *Sharing) writeAll(ctx context.Context, rows []*endpoint.Row) error {
 	}
 	losses := s.plan(want)
 	unclaimed := s.claimAll(ctx, sets, losses)
-	if unclaimed != nil && !errors.Is(unclaimed, store.ErrFull) {
-		return unclaimed // Publish would remove the endpoints of these sets
+	if unclaimed != nil && s.away() {
+		return unclaimed // without a list, Publish would remove the endpoints of these sets
 	}
 	if err := s.publish(ctx, want, losses); err != nil {
 		return err
 	}
 	return errors.Join(unclaimed, s.releaseOthers(ctx, sets))
+}
+
+// away reports whether the mirror does not follow the store.
+func (s *Sharing) away() bool {
+	select {
+	case <-s.listed:
+		return s.cfg.Store.Status().Problem != nil
+	default:
+		return true
+	}
 }
 
 // entry returns a row as other nodes see it, without its number.
@@ -136,11 +154,11 @@ func (s *Sharing) plan(want map[store.Key]store.Endpoint) (losses int) {
 }
 
 // claimAll claims the sets that were not claimed yet, or whose number has left the mirror.
-// Another error wins over ErrFull.
+// A failed claim stops the others only if the store is away.
 func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArray, losses int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelClaims)
-	var full error
+	var failed error
 	for name, set := range sets {
 		known, _ := s.numbers.named(name)
 		s.mu.Lock()
@@ -156,13 +174,16 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			id, err := s.cfg.Store.Claim(ctx, set, known)
+			if err != nil && s.away() {
+				return fmt.Errorf("claim the number of %s: %w", set, err)
+			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			switch {
 			case errors.Is(err, store.ErrFull):
-				full = fmt.Errorf("%w; exclude labels with many values from identities with the label filter", err)
+				failed = fmt.Errorf("%w; exclude labels with many values from identities with the label filter", err)
 			case err != nil:
-				return fmt.Errorf("claim the number of %s: %w", set, err)
+				failed = fmt.Errorf("claim the number of %s: %w", set, err)
 			case s.losses == losses: // otherwise the answer may come from the former store
 				s.claimed[name] = id
 				s.apply(store.Change{Identities: identity.IdentityMap{id: set}})
@@ -173,7 +194,7 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return full
+	return failed
 }
 
 // publish writes the endpoints if they have changed. One whose set has no number keeps its
@@ -182,7 +203,8 @@ func (s *Sharing) publish(ctx context.Context, want map[store.Key]store.Endpoint
 	s.mu.Lock()
 	behind := 0
 	for k, e := range want {
-		if e.Identity = s.claimed[e.Set]; e.Identity != 0 {
+		known, _ := s.numbers.named(e.Set) // so that a failed claim after a restart withdraws no pod
+		if e.Identity = cmp.Or(s.claimed[e.Set], known); e.Identity != 0 {
 			want[k] = e
 		} else if behind++; s.written[k].UID == e.UID && s.written[k].Pod == e.Pod && s.written[k].Identity != 0 {
 			want[k] = s.written[k]

@@ -44,8 +44,9 @@ type Mover struct {
 	cfg  Config
 	wake chan struct{}
 
-	moving sync.Mutex                 // one move or renumbering at a time
-	held   []identity.NumericIdentity // both identities of the pods that move; Restore owns it, later moving guards it
+	moving     sync.Mutex                 // one move or renumbering at a time
+	held       []identity.NumericIdentity // both identities of the pods that move; Restore owns it, later moving guards it
+	unfinished bool                       // the policy has the moves of a Renumber that failed; moving guards it
 
 	mu      sync.Mutex
 	goal    *goal // nil: none since Assume

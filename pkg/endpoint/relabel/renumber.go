@@ -11,7 +11,7 @@ import (
 )
 
 // Renumber moves the label sets that disagree with the shared store one step towards their
-// shared numbers. Call it again while the cache reports a disagreement.
+// shared numbers. Call it again while the cache reports a disagreement, and after an error.
 func (m *Mover) Renumber(ctx context.Context) error {
 	m.moving.Lock()
 	defer m.moving.Unlock()
@@ -30,7 +30,7 @@ func (m *Mover) Renumber(ctx context.Context) error {
 	for _, to := range fresh {
 		delete(all, to)
 	}
-	if maps.Copy(all, fresh); len(all) == 0 {
+	if maps.Copy(all, fresh); len(all) == 0 && !m.unfinished {
 		return nil
 	}
 	ports := map[netip.Addr]repository.Move{}
@@ -40,6 +40,7 @@ func (m *Mover) Renumber(ctx context.Context) error {
 		}
 	}
 	m.cfg.Policies.SetMoves(ports)
+	m.unfinished = true
 	if err := m.cfg.Endpoints.WaitForPolicyRevision(ctx, m.cfg.Policies.Revision()); err != nil {
 		return err
 	}
@@ -63,6 +64,7 @@ func (m *Mover) Renumber(ctx context.Context) error {
 		return err
 	}
 	m.cfg.Policies.SetMoves(nil)
+	m.unfinished = false
 	return nil
 }
 
