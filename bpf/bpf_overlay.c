@@ -13,6 +13,10 @@
 /* The VNI is the identity of the sending pod if its number means the same on all nodes. Otherwise
  * it is this one. Policy always takes the identity from the ipcache. */
 #define VNI_BY_ADDRESS 6
+/* The sender has shared numbers, but none for the labels of this pod. So any shared number that
+ * the receiver knows for the address is out of date. */
+#define VNI_PROVISIONAL 7
+#define MIN_PROVISIONAL 0xff0000 /* as in pkg/identity/cache */
 
 static __always_inline bool is_shared_number(__u32 identity)
 {
@@ -69,6 +73,8 @@ static __always_inline int encapsulate(struct __sk_buff *skb, const __u8 family)
 
 		if (pod && is_shared_number(pod->identity))
 			key.tunnel_id = pod->identity;
+		else if (pod && pod->identity >= MIN_PROVISIONAL)
+			key.tunnel_id = VNI_PROVISIONAL;
 	}
 	if (peer->family == FAMILY_V4) {
 		key.remote_ipv4 = bpf_ntohl(peer->ip4);
@@ -134,7 +140,9 @@ static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family
 		return DROP_TUNNEL_SOURCE;
 	if (key.tunnel_id == VNI_BY_ADDRESS)
 		return 0;
-	if (!is_shared_number(key.tunnel_id) || (peer->shared && has_other_number(plain_saddr(frame, family), family, key.tunnel_id)))
+	if (key.tunnel_id != VNI_PROVISIONAL && !is_shared_number(key.tunnel_id))
+		return DROP_TUNNEL_IDENTITY;
+	if (peer->shared && has_other_number(plain_saddr(frame, family), family, key.tunnel_id))
 		return DROP_TUNNEL_IDENTITY;
 	return 0;
 }

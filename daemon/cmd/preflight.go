@@ -50,7 +50,9 @@ func runPreflight(c *Config, out io.Writer) error {
 	}
 	const line = "%-5s %-17s %s\n"
 	failed := 0
-	for _, r := range c.preflight().Check(context.Background()) {
+	n := c.preflight()
+	n.Tunnel = c.cluster.Tunnel.On // a running agent does not repeat this warning, because most nodes can ignore it
+	for _, r := range n.Check(context.Background()) {
 		if len(r.Problems) == 0 {
 			fmt.Fprintf(out, line, "ok", r.Name, r.Seen)
 		}

@@ -27,6 +27,7 @@ func (s *sharedStore) flags(fs *pflag.FlagSet) {
 }
 
 func (c *Config) validateStore() error {
+	c.cluster.Tunnel.Store = c.store.kind != "local"
 	switch s := &c.store; s.kind {
 	case "local":
 		return nil

@@ -140,6 +140,10 @@ func (s Settings) wayTo(row *workload.Node, p Path, own []netip.Addr, k surround
 		p.State = Unreachable
 		return p, false
 	}
+	if end := p.peer.Remote(); p.Prefix.Contains(end) { // the outer packets would take the route into the tunnel
+		p.State, p.peer, p.Problem = Unreachable, nodemap.Peer{}, fmt.Sprintf("it contains %s, the node's end of the tunnel", end)
+		return p, false
+	}
 	p.State, p.Via = Tunnelled, p.peer.Remote()
 	p.hop, p.device = k.hopTo(&workload.Node{Addresses: []netip.Addr{p.Via}}, p.Via.Is4(), own)
 	return p, k.peers[p.Prefix].Remote() == p.Via

@@ -81,7 +81,7 @@ func (c *Cluster) rules() ruleset.Rules {
 	if r.Masquerade {
 		r.Inside = c.inside()
 	}
-	if c.cfg.Tunnel.On {
+	if c.cfg.Tunnel.On && !errors.As(c.tunnelErr, &tunnel.OtherDeviceError{}) { // the rules would drop that device's packets
 		r.Tunnel = ruleset.Tunnel{Device: tunnel.Name, Port: c.cfg.Tunnel.Port, Mark: tunnel.Mark, Mask: tunnel.MarkMask, Local: c.kernel.local, Nodes: c.nodeAddresses()}
 	}
 	if !c.cfg.MultiNode || !c.cfg.StrictSources {

@@ -27,6 +27,7 @@ type TunnelSettings struct {
 	Port  uint16      // of UDP, the same on all nodes
 	IPv6  bool        // the outer family if both nodes have addresses of both
 	Table route.Table // for the routes from pods to the addresses of other nodes
+	Store bool        // the node has a shared store, so somebody will call SetShared
 }
 
 // Overlay is the data plane's part in the tunnel.
@@ -51,8 +52,17 @@ func (t *openTunnel) device() int {
 	return t.index
 }
 
-// UseOverlay must be called before Plan if the settings ask for a tunnel.
-func (c *Cluster) UseOverlay(o Overlay) { c.overlay = o }
+// UseOverlay must be called before Plan if the settings ask for a tunnel. With a store, the last
+// agent's SetShared holds until the next one, which does not come while the store is away.
+func (c *Cluster) UseOverlay(o Overlay) {
+	if c.overlay = o; !c.cfg.Tunnel.On || !c.cfg.Tunnel.Store {
+		return
+	}
+	peers, _ := o.Peers.Dump() // Plan reads them too, and returns the error
+	for _, p := range peers {
+		c.shared.Store(p.Shared)
+	}
+}
 
 // SetShared says whether this node's identity numbers mean the same on all nodes. From the next
 // check on, the tunnel then carries them, and compares those that it receives with the ipcache.
@@ -82,13 +92,11 @@ func (c *Cluster) tunnelStep() upkeep.Step {
 		}}
 }
 
-// removeTunnel removes the rules before the device, by which a later call finds them.
+// removeTunnel removes the rules and the device.
 func (c *Cluster) removeTunnel() error {
 	d, err := tunnel.Find()
-	if d == nil && !c.cfg.Tunnel.On {
-		return err
-	}
-	if _, err := c.cfg.Tunnel.Table.SetRules(nil); err != nil {
+	// A node without a tunnel does not need a kernel with routing rules.
+	if _, err := c.cfg.Tunnel.Table.SetRules(nil); err != nil && (d != nil || c.cfg.Tunnel.On) {
 		return err
 	}
 	return errors.Join(err, d.Remove())
@@ -132,10 +140,17 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 	if err != nil {
 		return errors.Join(err, d.Close())
 	}
-	if made {
+	if was == nil || was.index != now.index { // the last agent may have died before this
 		if err := sysctl.SetVeth(tunnel.Name, c.cfg.hasPool(false), c.cfg.hasPool(true)); err != nil {
 			return err
 		}
+	}
+	restored, err := sysctl.RepairVeth(tunnel.Name, c.cfg.hasPool(false), c.cfg.hasPool(true))
+	if err != nil {
+		return err
+	}
+	if len(restored) > 0 && was != nil {
+		r.Note(upkeep.Link, "a kernel setting of the device %s was changed", tunnel.Name)
 	}
 	opened, err := d.Open(now.mtu, now.addresses)
 	if err != nil {

@@ -35,6 +35,7 @@ func TestTheOuterAddressesOfATunnel(t *testing.T) {
 		{"this node has only IPv4", true, both[:1], other, "198.51.100.2", 50},
 		{"they share no family", false, both[1:], other[1:], "no address of the same family", 70},
 		{"this node has no address", false, nil, other, "no device of this node", 50},
+		{"the other node's address is in its pod prefix", false, both, addrs("10.0.2.1"), "the node's end of the tunnel", 50},
 		{"the other node has this node's address", false, both, both[:1], "an address of this node", 50},
 	} {
 		s := Settings{MultiNode: true, Tunnel: TunnelSettings{On: true, IPv6: tt.ipv6}, Pools: []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}}

@@ -286,6 +286,7 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		return err
 	}
 	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName}
+	var external []netip.Addr // they come last, because the node's devices seldom have them
 	for i, a := range n.Status.Addresses {
 		if a.Type != corev1.NodeInternalIP && a.Type != corev1.NodeExternalIP {
 			continue
@@ -294,8 +295,13 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		if err != nil || addr.Zone() != "" {
 			return problem(d, fmt.Sprintf("status.addresses[%d].address", i), fmt.Sprintf("%q is not an IP address; give one like 192.0.2.1", a.Address))
 		}
-		row.Addresses = append(row.Addresses, addr.Unmap())
+		if a.Type == corev1.NodeExternalIP {
+			external = append(external, addr.Unmap())
+		} else {
+			row.Addresses = append(row.Addresses, addr.Unmap())
+		}
 	}
+	row.Addresses = append(row.Addresses, external...)
 	var err error
 	if row.PodCIDRs, err = podCIDRs(d, n.Spec); err != nil && !o.NoRouting {
 		return err

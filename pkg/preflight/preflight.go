@@ -21,7 +21,7 @@ type Node struct {
 	Listen     map[string]netip.AddrPort // TCP addresses by setting; invalid: off
 	OtherCNI   func() (string, error)    // returns the CNI configuration that wins over Weir's, or ""
 
-	Nftables, Kubernetes, AllowOverlap, AcceptForward bool
+	Nftables, Tunnel, Kubernetes, AllowOverlap, AcceptForward bool
 }
 
 // Result is the outcome of one check.

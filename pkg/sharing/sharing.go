@@ -75,6 +75,7 @@ type Sharing struct {
 	failure  error                               // of the last writes
 	wrote    chan struct{}                       // closed after each round of writes
 	shared   bool                                // see Status.Shared
+	compared bool                                // setShared was called
 	rows     func() []*endpoint.Row              // of RunWrites
 	observe  []func(bool)
 }
@@ -182,16 +183,18 @@ func (s *Sharing) RunNumbers(ctx context.Context, r Renumberer) {
 	}
 }
 
-// Observe calls f after each change of Status.Shared. Call it before Run.
+// Observe calls f after the first comparison with the store, and after each change of
+// Status.Shared. Call it before Run.
 func (s *Sharing) Observe(f func(shared bool)) { s.observe = append(s.observe, f) }
 
 func (s *Sharing) setShared(agree bool) {
 	s.mu.Lock()
-	was := s.shared
+	was, first := s.shared, !s.compared
+	s.compared = true
 	s.shared = agree && s.lostAt.IsZero()
 	now := s.shared
 	s.mu.Unlock()
-	if now != was {
+	if now != was || first {
 		s.cfg.Logger.Info("The state of the identity numbers has changed", "shared", now)
 		for _, f := range s.observe {
 			f(now)

@@ -237,6 +237,21 @@ func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
 		p.n1.Eventually("the new number is refused", func() bool { send(t, client, server, "?"); return p.dropped(t, drop.TunnelIdentity) > before })
 		require.Error(t, p.n1.Try(p.b.Netns, p.b.Addresses[i], a, tcp80))
 	}
+
+	// The next labels have only a provisional number, which n2 takes for a Pod object of n1.
+	const other = "{apiVersion: v1, kind: Pod, metadata: {name: new, namespace: t, labels: {pod: new}}, spec: {nodeName: n1, containers: [{name: c, image: i}]}, status: {podIPs: [{ip: 10.77.1.99}]}}"
+	p.n2.Write("other.yaml", other)
+	p.n2.Write("pods.yaml", string(pods))
+	p.n2.Eventually("b has its rights again", func() bool { return p.n2.Try(p.b.Netns, p.b.Addresses[0], p.a.Addresses[0], tcp80) == nil })
+	p.n2.Write("pods.yaml", strings.Replace(string(pods), "pod: b", "pod: new", 1))
+	for i, when := range []string{"before", "after"} {
+		client, server, before := udp(t, p.b.Netns, p.b.Addresses[i], 0), udp(t, p.a.Netns, p.a.Addresses[i], 0), p.dropped(t, drop.TunnelIdentity)
+		p.n2.Eventually("it is refused "+when+" a restart", func() bool { send(t, client, server, "?"); return p.dropped(t, drop.TunnelIdentity) > before })
+		require.Error(t, p.n2.Try(p.b.Netns, p.b.Addresses[i], p.a.Addresses[i], tcp80))
+		if i == 0 {
+			restart(t, p.n2)
+		}
+	}
 	p.n2.Write("pods.yaml", string(pods))
 	require.NoError(t, c.StartEtcd())
 	require.NoError(t, p.n1.StartReady(box.WaitReady))
@@ -313,6 +328,7 @@ func (p tunnelPair) damageIsRepaired(t *testing.T) {
 		warning string
 	}{
 		{run("ip link del weir_vxlan"), "the device weir_vxlan was removed"},
+		{run("sysctl net.ipv4.conf.weir_vxlan.forwarding=0"), "a kernel setting of the device weir_vxlan"},
 		{run("ip -6 rule del priority 87"), "a routing rule"},
 		{run("ip route del 198.19.0.2 table 87"), "was removed or changed: 198.19.0.2/32"},
 		{run("nft flush chain inet weir tunnel"), "the nftables table"},
@@ -380,6 +396,7 @@ func (p tunnelPair) portIsTakenT17(t *testing.T) {
 	sh(t, p.n1.Node(), "ip link del weir_vxlan; ip link add flannel.1 up type vxlan id 1 dstport 8472")
 	require.NoError(t, p.n1.StartReady(box.WaitReady))
 	awaitWarning(t, p.n1, "the VXLAN device flannel.1 has the UDP port 8472; remove it, or give all nodes another --tunnel-port")
+	p.n1.Eventually("the table lets that device send", func() bool { return !strings.Contains(sh(t, p.n1.Node(), "nft list ruleset"), "chain tunnel") })
 	for _, n := range p.Boxes {
 		restart(t, n, "--tunnel-port=4789")
 	}
@@ -394,6 +411,8 @@ func (p tunnelPair) routingIsSwitched(t *testing.T) {
 	require.NoError(t, err)
 	defer c.Close()
 	traces := func() string { return sh(t, p.n1.Node(), "ip link; ip rule; ip -6 rule; nft list ruleset") }
+	require.NoError(t, p.n1.KillAgent())
+	sh(t, p.n1.Node(), "ip link del weir_vxlan") // the rules stay
 	for _, routing := range []string{"native", "vxlan"} {
 		restart(t, p.n1, "--routing="+routing)
 		restart(t, p.n2, "--routing="+routing, "--host-routing=stack")
@@ -401,6 +420,8 @@ func (p tunnelPair) routingIsSwitched(t *testing.T) {
 		p.awaitNode()
 		require.NoError(t, ask(c))
 		require.Equal(t, routing == "vxlan", regexp.MustCompile("weir_vxlan|lookup 87").MatchString(traces()))
+		_, err := os.Stat(bpf.Root{Path: p.n1.Record.BPFRoot}.Map(nodemap.TunnelsName))
+		require.Equal(t, routing == "vxlan", err == nil)
 	}
 	require.NoError(t, p.n1.KillAgent())
 	sh(t, p.n1.Node(), "%s cleanup --keep-data '%s'", p.n1.Record.Agent, strings.Join(p.n1.Record.AgentArgs, "' '"))

@@ -2,7 +2,9 @@ package cell
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -16,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -62,6 +65,10 @@ func (c Config) openMaps(lc cell.Lifecycle, log *slog.Logger) (*pinned.Maps, err
 	lc.Append(cell.Hook{OnStop: func(cell.HookContext) error { return maps.Close() }})
 	if c.Tunnel {
 		return maps, maps.OpenTunnels(c.Root)
+	}
+	// The programs of an earlier agent's tunnel keep the map until their device is removed.
+	if err := os.Remove(c.Root.Map(nodemap.TunnelsName)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		log.Warn("The map of a former tunnel stays pinned", "error", err)
 	}
 	return maps, nil
 }

@@ -56,6 +56,7 @@ func convert(root bpf.Root, s Sizes, formers map[string][]bpf.Layout) (all []bpf
 	}
 	specs := []*ebpf.MapSpec{
 		lxcmap.Spec(), ipcachemap.Spec(), ctmap.FragmentsSpec(), metricsmap.Spec(), eventsmap.Spec(), eventsmap.SharesSpec(), bandwidthmap.Spec(), nodemap.Spec(),
+		nodemap.TunnelsSpec(),
 	}
 	for _, f := range []ctmap.Family{ctmap.IPv4, ctmap.IPv6} {
 		known := ctmap.Specs(f)

@@ -140,19 +140,30 @@ func (d *Device) Remove() error {
 	return nil
 }
 
+const freeThePort = "remove it, or give all nodes another --tunnel-port"
+
+// OtherDeviceError says that the VXLAN device of another program has the port.
+type OtherDeviceError struct {
+	name string
+	port int
+}
+
+func (e OtherDeviceError) Error() string {
+	return fmt.Sprintf("the VXLAN device %s has the UDP port %d; %s", e.name, e.port, freeThePort)
+}
+
 // explain names the owner of the port if that is the cause of an error.
 func explain(action string, port int, err error) error {
-	const next = "remove it, or give all nodes another --tunnel-port"
 	if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.EADDRINUSE) {
 		links, _ := netlink.LinkList()
 		for _, l := range links {
 			if v, ok := l.(*netlink.Vxlan); ok && v.Port == port && v.Name != Name {
-				return fmt.Errorf("the VXLAN device %s has the UDP port %d; %s", v.Name, port, next)
+				return OtherDeviceError{v.Name, port}
 			}
 		}
 	}
 	if errors.Is(err, unix.EADDRINUSE) {
-		return fmt.Errorf("a socket has the UDP port %d, as ss -ulp shows; %s", port, next)
+		return fmt.Errorf("a socket has the UDP port %d, as ss -ulp shows; %s", port, freeThePort)
 	}
 	return fmt.Errorf("%s the VXLAN device %s: %w", action, Name, err)
 }
