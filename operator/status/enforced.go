@@ -24,6 +24,8 @@ const progressEvery = 5 * time.Second
 type policy struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata"`
+	Spec              any `json:"spec"` // any, because a wrong policy must be readable too
+	Specs             any `json:"specs"`
 	Status            struct {
 		Conditions []metav1.Condition `json:"conditions"`
 	} `json:"status"`
@@ -84,7 +86,7 @@ func (e *Enforced) Sync(ctx context.Context) error {
 				r = &rollout{version: p.ResourceVersion}
 			}
 			e.rollouts[key] = r
-			c := r.progress(p.Kind, nodes)
+			c := r.progress(p.key(), nodes)
 			if valid != metav1.ConditionTrue {
 				c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Refused", "refused"
 			}
@@ -100,6 +102,17 @@ func (e *Enforced) Sync(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// key returns the key of a WeirNode's spec.policies that tells of this policy.
+func (p *policy) key() string {
+	rules, _ := p.Specs.([]any)
+	for _, rule := range slices.Concat(rules, []any{p.Spec}) {
+		if fields, _ := rule.(map[string]any); fields["nodeSelector"] != nil {
+			return v1alpha1.HostPolicies
+		}
+	}
+	return p.Kind
+}
+
 // condition returns the status of a condition; it is empty unless it is about the present generation.
 func (p *policy) condition(name string) metav1.ConditionStatus {
 	if c := meta.FindStatusCondition(p.Status.Conditions, name); c != nil && c.ObservedGeneration == p.Generation {
@@ -108,10 +121,10 @@ func (p *policy) condition(name string) metav1.ConditionStatus {
 	return ""
 }
 
-func (r *rollout) progress(kind string, nodes []v1alpha1.WeirNode) metav1.Condition {
+func (r *rollout) progress(key string, nodes []v1alpha1.WeirNode) metav1.Condition {
 	var late []string
 	for _, n := range nodes {
-		if order, err := resourceversion.CompareResourceVersion(n.Spec.Policies[kind], r.version); err != nil || order < 0 {
+		if order, err := resourceversion.CompareResourceVersion(n.Spec.Policies[key], r.version); err != nil || order < 0 {
 			late = append(late, n.Name)
 		}
 	}

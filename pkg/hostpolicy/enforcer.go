@@ -199,6 +199,13 @@ func (e *Enforcer) enforced() error {
 	return e.failure
 }
 
+// Enforces reports whether the kernel has the present policy, and does not only audit it.
+func (e *Enforcer) Enforces() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.Mode == Enforce && e.running && e.attached && e.failure == nil && !e.flags.Audit
+}
+
 // subject returns the node with its last known labels. e.mu is held.
 func (e *Enforcer) subject() policy.Subject {
 	if row, _, ok := e.Tables.Nodes.Get(e.Tables.DB.ReadTxn(), tables.NodeByName.Query(e.Node)); ok {

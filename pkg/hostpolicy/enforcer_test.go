@@ -245,3 +245,18 @@ func TestAChangeInPlaceGetsANewRevision(t *testing.T) {
 	require.Equal(t, slot, k.slot)
 	require.Greater(t, k.revision, revision)
 }
+
+func TestOnlyANodeThatDeniesByThePresentPolicyEnforces(t *testing.T) {
+	for s, want := range map[Settings]bool{{Mode: Off}: false, {Mode: Audit}: false, {Mode: Enforce, Grace: time.Hour}: false, {Mode: Enforce}: true} {
+		s.DataDir = t.TempDir()
+		e := newKernel(t).agent(s)
+		require.False(t, e.Enforces(), "before the start")
+		e.Start(t.Context())
+		label(e, "edge")
+		put(t, e, "edge", 22)
+		require.Equal(t, want, e.Enforces(), "%+v", s)
+		e.Lost = func(labels.LabelArray) error { return context.Canceled }
+		label(e, "edge")
+		require.False(t, e.Enforces(), "after a failure")
+	}
+}

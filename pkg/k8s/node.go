@@ -3,6 +3,7 @@ package k8s
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -21,7 +22,10 @@ const (
 	recheckEvery  = 30 * time.Second // whether the WeirNode is still as it was written
 
 	codeUnannounced = "kubernetes-unannounced"
+	codeUngranted   = "kubernetes-ungranted"
 )
+
+var errTaken = errors.New("delete the pods of this node that have addresses in it")
 
 // putNode makes a change to the spec of a WeirNode, which it creates if it is missing.
 func (c *Client) putNode(ctx context.Context, name string, change func(*v1alpha1.NodeSpec)) (n v1alpha1.WeirNode, err error) {
@@ -49,14 +53,35 @@ func (c *Client) poolPrefixes(ctx context.Context, name, pool string, last []net
 		return nil, fmt.Errorf("the WeirNode %s cannot be written: %w", name, err)
 	case len(prefixes) > 0:
 		return prefixes, nil
-	case n.Status.Problem != "":
+	}
+	if err := c.checkUntaken(ctx, name, last); err != nil {
+		return nil, err
+	}
+	if n.Status.Problem != "" {
 		return nil, fmt.Errorf("weir-operator says: %s", n.Status.Problem)
 	}
 	return nil, fmt.Errorf("the WeirNode %s has no status.podCIDRs yet; check that weir-operator runs with --own-kinds", name)
 }
 
+// checkUntaken returns errTaken if another node was granted a part of the prefixes.
+func (c *Client) checkUntaken(ctx context.Context, name string, prefixes []netip.Prefix) error {
+	if len(prefixes) == 0 {
+		return nil
+	}
+	nodes, err := c.Own().Nodes.List(ctx)
+	for _, n := range nodes {
+		for _, p := range v1alpha1.Prefixes(n.Status.PodCIDRs) {
+			if n.Name != name && slices.ContainsFunc(prefixes, p.Overlaps) {
+				return fmt.Errorf("the pod prefix %s now belongs to the WeirNode %s; %w", p, n.Name, errTaken)
+			}
+		}
+	}
+	return err
+}
+
 // Announce keeps the WeirNode of this agent until ctx ends. enforced returns its spec.policies.
-func (c *Client) Announce(ctx context.Context, name, pool string, prefixes []netip.Prefix, enforced func() map[string]string, warnings *health.Registry) {
+// It fails if the node has no grant, and another node gets its prefixes.
+func (c *Client) Announce(ctx context.Context, name, pool string, prefixes []netip.Prefix, enforced func() map[string]string, warnings *health.Registry) error {
 	var written map[string]string
 	var at time.Time
 	for ; ctx.Err() == nil; sleep(ctx, announceEvery) {
@@ -64,15 +89,27 @@ func (c *Client) Announce(ctx context.Context, name, pool string, prefixes []net
 		if maps.Equal(spec.Policies, written) && time.Since(at) < recheckEvery {
 			continue
 		}
-		_, err := c.putNode(ctx, name, func(s *v1alpha1.NodeSpec) { *s = spec })
+		n, err := c.putNode(ctx, name, func(s *v1alpha1.NodeSpec) { *s = spec })
+		if err == nil && pool != "" && len(n.Status.PodCIDRs) == 0 {
+			if err := c.checkUntaken(ctx, name, prefixes); errors.Is(err, errTaken) {
+				return err
+			}
+		}
 		if err == nil {
 			written, at = spec.Policies, time.Now()
 			warnings.Clear(codeUnannounced, "")
+			if n.Status.Problem == "" || pool == "" {
+				warnings.Clear(codeUngranted, "")
+			} else {
+				warnings.Set(health.Warning{Code: codeUngranted, Next: "kubectl get weirpool " + pool,
+					Text: "this node uses its former pod prefixes without a grant; weir-operator says: " + n.Status.Problem})
+			}
 		} else if !Conflict(err) && ctx.Err() == nil {
 			warnings.Set(health.Warning{Code: codeUnannounced, Next: "kubectl get weirnode " + name,
 				Text: fmt.Sprintf("the WeirNode %s cannot be written, so the condition Enforced of policies may be wrong: %v", name, err)})
 		}
 	}
+	return nil
 }
 
 // weirNodes is the kind from which a Mirror takes the pod prefixes of Nodes, if they come from pools.
@@ -81,14 +118,18 @@ var weirNodes = kind{"WeirNode", v1alpha1.Group, "weirnodes", []string{v1alpha1.
 })}
 
 type pooledNode struct {
-	Spec   struct{ Pool string }
+	Spec struct {
+		Pool     string
+		PodCIDRs []string
+	}
 	Status struct{ PodCIDRs []string }
 }
 
 // usePoolPrefixes replaces the spec of each Node whose WeirNode names a pool. A Node keeps its
 // prefixes while its WeirNode is lost or waits, as after a restored backup, unless another gets them.
+// Until its first grant it keeps its own spec.podCIDRs in the same way, unless its agent uses others.
 func (m *Mirror) usePoolPrefixes(nodes map[string]string) {
-	granted := map[string][]netip.Prefix{}
+	granted, uses := map[string][]netip.Prefix{}, map[string][]netip.Prefix{}
 	var all []netip.Prefix
 	for name, text := range m.kind(weirNodes.name).objects {
 		var n pooledNode
@@ -96,7 +137,7 @@ func (m *Mirror) usePoolPrefixes(nodes map[string]string) {
 			delete(m.granted, name)
 			continue
 		}
-		granted[name] = v1alpha1.Prefixes(n.Status.PodCIDRs)
+		granted[name], uses[name] = v1alpha1.Prefixes(n.Status.PodCIDRs), v1alpha1.Prefixes(n.Spec.PodCIDRs)
 		all = append(all, granted[name]...)
 	}
 	for name, former := range m.granted {
@@ -108,6 +149,12 @@ func (m *Mirror) usePoolPrefixes(nodes map[string]string) {
 	for name, prefixes := range granted {
 		var object map[string]json.RawMessage
 		if json.Unmarshal([]byte(nodes[name]), &object) == nil {
+			var own corev1.NodeSpec
+			if used, pooled := uses[name]; pooled && len(prefixes) == 0 && json.Unmarshal(object["spec"], &own) == nil {
+				prefixes = slices.DeleteFunc(v1alpha1.Prefixes(own.PodCIDRs), func(p netip.Prefix) bool {
+					return slices.ContainsFunc(all, p.Overlaps) || len(used) > 0 && !slices.Contains(used, p)
+				})
+			}
 			object["spec"], _ = json.Marshal(corev1.NodeSpec{PodCIDRs: v1alpha1.Texts(prefixes)}) // all these values can be encoded
 			merged, _ := json.Marshal(object)
 			nodes[name] = string(merged)

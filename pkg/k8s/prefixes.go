@@ -3,6 +3,7 @@ package k8s
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -17,8 +18,9 @@ func LastPodPrefixes(dataDir string, log *slog.Logger) []netip.Prefix {
 }
 
 // PodPrefixes returns spec.podCIDRs of a Node, or, with the name of a WeirPool, the prefixes that
-// the operator grants, and stores them. If they cannot be read, it returns the stored ones. Without
-// those it tries again until ctx ends, and calls waiting with the reason after each attempt.
+// the operator grants, and stores them. If they cannot be read, it returns the stored ones, unless
+// another node has them. Without those it tries again until ctx ends, and calls waiting
+// with the reason after each attempt.
 func (c *Client) PodPrefixes(ctx context.Context, node, pool, dataDir string, log *slog.Logger, waiting func(error)) ([]netip.Prefix, error) {
 	last := LastPodPrefixes(dataDir, log)
 	for pause := (backoff{}); ctx.Err() == nil; pause.wait(ctx) {
@@ -27,6 +29,9 @@ func (c *Client) PodPrefixes(ctx context.Context, node, pool, dataDir string, lo
 		case err == nil && !slices.Equal(prefixes, last):
 			text, _ := json.Marshal(prefixes) // prefixes can always be encoded
 			return prefixes, save(dataDir, prefixesFile, text)
+		case errors.Is(err, errTaken):
+			log.Warn("The stored pod prefixes are not used", "why", err)
+			last = nil
 		case len(last) > 0:
 			return last, nil
 		}

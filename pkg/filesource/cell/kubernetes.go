@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 
 	"github.com/cilium/hive/cell"
@@ -12,8 +13,11 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	policyapi "github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -79,6 +83,7 @@ type announced struct {
 	Policies  *repository.Repository
 	Addresses *ipcache.IPCache
 	Endpoints *endpointmanager.Manager
+	Host      *hostpolicy.Enforcer
 	Warnings  *health.Registry
 }
 
@@ -87,14 +92,18 @@ func (c Config) announce(ctx context.Context, m announced) error {
 	kernel := &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses}
 	var enforced, next map[string]string
 	var revision uint64 // that contains next
-	c.Kubernetes.Announce(ctx, c.NodeName, c.Pool, c.PodPrefixes, func() map[string]string {
+	return c.Kubernetes.Announce(ctx, c.NodeName, c.Pool, c.PodPrefixes, func() map[string]string {
 		for range 2 { // the second round spares a quick change one period
 			if kernel.Realized() >= revision {
 				enforced, next = next, m.Source.Versions()
 				revision = kernel.Revision()
 			}
 		}
+		if version := enforced[policyapi.KindClusterwide]; version != "" && m.Host.Enforces() {
+			all := maps.Clone(enforced)
+			all[v1alpha1.HostPolicies] = version
+			return all
+		}
 		return enforced
 	}, m.Warnings)
-	return nil
 }

@@ -211,3 +211,7 @@ func Texts(prefixes []netip.Prefix) (out []string) {
 	}
 	return out
 }
+
+// HostPolicies is a key of NodeSpec.Policies. It has the version of the clusterwide policies while
+// the node enforces host policies, and is missing while it is off, audits or fails.
+const HostPolicies = "HostPolicies"
