@@ -5,7 +5,7 @@ metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
   labels:
-    weir.net/schema: "2"
+    weir.net/schema: "3"
   name: ciliumclusterwidenetworkpolicies.cilium.io
 spec:
   group: cilium.io

@@ -53,14 +53,15 @@ func (c *Collector) Sync(ctx context.Context) error {
 	if err := errors.Join(errClaims, errIdentities, errAgents, errSlices, errNodes, errPods); err != nil {
 		return err
 	}
-	numbers := set{}
+	numbers, used := set{}, set{}
 	for _, s := range lists {
 		for _, e := range s.Spec.Endpoints {
 			numbers[v1alpha1.NumberClaim(e.Identity)] = true
+			used[v1alpha1.NumberClaim(e.Identity)+"/i-"+e.Set] = true // a forged identity may have the number of another
 		}
 	}
 	for _, id := range identities {
-		if p.due(string(id.UID), numbers.lacks(v1alpha1.NumberClaim(id.Spec.Number)), identityPeriod) {
+		if p.due(string(id.UID), used.lacks(v1alpha1.NumberClaim(id.Spec.Number)+"/"+id.Name), identityPeriod) {
 			p.deleted("WeirIdentity", id.Name, own.Identities.Delete(ctx, id))
 		}
 	}

@@ -139,10 +139,11 @@ func (a *Allocator) read(ctx context.Context) (s clusterpool.State, byName map[s
 		}
 	}
 	for _, n := range agents {
-		if n.Spec.Pool != "" || len(n.Status.PodCIDRs) > 0 {
-			byName[n.Name] = n
-			s.Nodes = append(s.Nodes, clusterpool.Node{Name: n.Name, Pool: n.Spec.Pool, Granted: v1alpha1.Prefixes(n.Status.PodCIDRs), Uses: v1alpha1.Prefixes(n.Spec.PodCIDRs)})
+		planned := clusterpool.Node{Name: n.Name, Pool: n.Spec.Pool, Granted: v1alpha1.Prefixes(n.Status.PodCIDRs)}
+		if n.Spec.Pool != "" { // without a pool nothing limits the agent's word, so its Node counts
+			byName[n.Name], planned.Uses = n, v1alpha1.Prefixes(n.Spec.PodCIDRs)
 		}
+		s.Nodes = append(s.Nodes, planned)
 	}
 	for _, n := range nodes {
 		if _, ours := byName[n.Name]; !ours {
