@@ -41,11 +41,11 @@ agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive
 
 const etcdValues = `{identityStore: etcd, agent: {settings: {etcd-endpoints: ["https://192.0.2.1:2379", "https://192.0.2.2:2379"]}}}`
 
-func render(t *testing.T, values string) (string, error) {
+func render(t *testing.T, values string, flags ...string) (string, error) {
 	helm := apiserver.Program("helm")
 	testutils.Needs(t, testutils.Tool(helm))
 	cmd := exec.CommandContext(t.Context(), helm, "template", "weir", "chart", "--namespace=kube-system", "--kube-version=1.34.0", "--values=-")
-	cmd.Stdin = strings.NewReader(values)
+	cmd.Args, cmd.Stdin = append(cmd.Args, flags...), strings.NewReader(values)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -80,6 +80,24 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		assert.Error(t, err, values)
 		assert.Contains(t, out, want, values)
 	}
+}
+
+// helm upgrade --reuse-values lacks the values that the former chart did not have. A null removes a value in the same way.
+func TestTheValuesOfTheFormerChartAreEnough(t *testing.T) {
+	const former = `{routing: null, hostPolicy: null, ipam: null, identityStore: null, agent: {healthPort: null}, operator: {taints: null}, metrics: {flowsPort: null, flows: `
+	assert.Equal(t, mustRender(t, ""), mustRender(t, former+"null}}"))
+	assert.Equal(t, mustRender(t, "metrics: {flows: true}"), mustRender(t, former+"true}}"))
+}
+
+func TestOnlyOwnKindsNeedKubernetes131(t *testing.T) {
+	out, err := render(t, "", "--kube-version=1.30.0")
+	require.NoError(t, err, out)
+	out, _ = render(t, "ipam: cluster-pool", "--kube-version=1.30.0")
+	assert.Contains(t, out, "need Kubernetes 1.31")
+}
+
+func TestTheOperatorStartsOnANodeWithoutANetwork(t *testing.T) {
+	assert.Contains(t, mustRender(t, ""), "{key: node.kubernetes.io/network-unavailable, operator: Exists}")
 }
 
 type schema struct{ Properties map[string]schema }

@@ -54,9 +54,9 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- end }}
 {{- $settings := dict
   "in-cluster" true
-  "ipam" .Values.ipam
-  "routing" .Values.routing
-  "health-addr" (printf "127.0.0.1:%v" .Values.agent.healthPort)
+  "ipam" (.Values.ipam | default "kubernetes")
+  "routing" (.Values.routing | default "native")
+  "health-addr" (printf "127.0.0.1:%v" (.Values.agent.healthPort | default 9880))
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "host-policy" (.Values.hostPolicy | default "off")
   "service-cidrs" .Values.serviceCIDRs
@@ -67,7 +67,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "cni-exclusive" .Values.cni.exclusive
   "cni-portmap" .Values.cni.portmap
 }}
-{{- if ne .Values.identityStore "local" }}
+{{- if ne (.Values.identityStore | default "local") "local" }}
 {{- $_ := set $settings "identity-store" .Values.identityStore }}
 {{- end }}
 {{- if eq .Values.identityStore "etcd" }}
@@ -80,7 +80,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- $_ := set $settings "prometheus-serve-addr" (printf "[::]:%v" .Values.metrics.agentPort) }}
 {{- end }}
 {{- if .Values.metrics.flows }}
-{{- $_ := set $settings "flow-metrics-addr" (printf "[::]:%v" .Values.metrics.flowsPort) }}
+{{- $_ := set $settings "flow-metrics-addr" (printf "[::]:%v" (.Values.metrics.flowsPort | default 9965)) }}
 {{- end }}
 {{- if .Values.relay.enabled }}
 {{- $_ := set $settings "hubble-listen-address" "[::]:4244" }}

@@ -6,9 +6,9 @@ metadata:
   name: weir-flow-metrics
   namespace: {{ .Release.Namespace }}
   labels: {app.kubernetes.io/name: weir-flow-metrics}
-  annotations: {prometheus.io/scrape: "true", prometheus.io/port: {{ quote .Values.metrics.flowsPort }}}
+  annotations: {prometheus.io/scrape: "true", prometheus.io/port: {{ .Values.metrics.flowsPort | default 9965 | quote }}}
 spec:
   clusterIP: None
   selector: {app.kubernetes.io/name: weir}
-  ports: [{name: metrics, port: {{ .Values.metrics.flowsPort }}}]
+  ports: [{name: metrics, port: {{ .Values.metrics.flowsPort | default 9965 }}}]
 {{- end }}

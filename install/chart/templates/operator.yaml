@@ -20,6 +20,7 @@ spec:
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
       - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
+      - {key: node.kubernetes.io/network-unavailable, operator: Exists}
       {{- if $operator.taints }}
       - {key: node.weir.net/agent-not-ready, operator: Exists}
       {{- end }}
