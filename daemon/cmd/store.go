@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 
 	"github.com/spf13/pflag"
 
@@ -46,7 +47,7 @@ func (c *Config) validateStore() error {
 
 // sharing is the configuration of the module for the shared store.
 func (c *Config) sharing() sharingcell.Config {
-	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools}
+	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools, File: filepath.Join(c.StateDir, "remote-pods.json")}
 	if c.store.kind != "local" {
 		cfg.Open = c.openStore
 	}

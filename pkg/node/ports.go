@@ -116,7 +116,7 @@ func (p *Ports) Run(ctx context.Context) {
 
 // PodOf returns the pod on another node that owns an entry of the ipcache, or nil.
 func PodOf(rows *tables.Tables, e ipcache.Entry) *workload.Pod {
-	if e.Source == ipcache.SourceKVStore || e.Source == ipcache.SourceCustomResource {
+	if e.Source == ipcache.SourceKVStore || e.Source == ipcache.SourceCustomResource || e.Source == ipcache.SourceRestored && rows.Published != nil {
 		return rows.Published(e.Resource)
 	}
 	key, ok := strings.CutPrefix(e.Resource, podResource)

@@ -26,7 +26,7 @@
 // # After a restart
 //
 // The kernel has the addresses of other nodes, and the checkpoint of identities their labels.
-// They stay in force until the store answers. Their names and named ports are known only then.
+// They stay in force until the store answers. A file has their names and named ports.
 //
 // # Try it
 //

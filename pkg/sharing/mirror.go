@@ -16,9 +16,6 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// formerOwner is the owner in the ipcache of the addresses that are known only from the kernel.
-const formerOwner = "last-agent"
-
 // remote is an endpoint of another node.
 type remote struct {
 	node, pod, uid, set string
@@ -28,22 +25,13 @@ type remote struct {
 	stale               bool              // the store lacks it; it stays until the grace period ends
 }
 
+func remoteOf(e store.Endpoint) *remote {
+	return &remote{node: e.Node, pod: e.Pod, uid: e.UID, set: e.Set, addrs: e.Addresses, ports: e.Ports}
+}
+
 func resourceOf(k store.Key) string { return k.Node + "/" + k.Address.String() }
 
 func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
-
-// Restore keeps the pods of other nodes that the kernel knows in force, until the store has
-// been read. Call it before Run and before the ipcache starts.
-func (s *Sharing) Restore(inKernel map[netip.Addr]identity.NumericIdentity) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for a, id := range inKernel {
-		if set := s.cfg.Identities.Held(id); ofPod(set) && !s.own(a) {
-			s.former[a] = true
-			s.cfg.Book.UpsertMetadata(single(a), ipcache.SourceRestored, formerOwner, ipcache.Metadata{Labels: set})
-		}
-	}
-}
 
 func (s *Sharing) own(a netip.Addr) bool {
 	return slices.ContainsFunc(s.cfg.Pools, func(p netip.Prefix) bool { return p.Contains(a) })
@@ -139,7 +127,7 @@ func (s *Sharing) put(e store.Endpoint) {
 		return
 	}
 	resource := resourceOf(e.Key())
-	r := &remote{node: e.Node, pod: e.Pod, uid: e.UID, set: e.Set, addrs: e.Addresses, ports: e.Ports}
+	r := remoteOf(e)
 	_, r.labels = s.numbers.named(e.Set)
 	if old := s.remotes[resource]; r.labels == nil && old != nil && old.pod == r.pod && old.uid == r.uid {
 		r.labels = old.labels // the same pod keeps its labels until the new ones have come
@@ -182,14 +170,8 @@ func (s *Sharing) set(resource string, r *remote) {
 		}
 	}
 	if len(told)+len(kept) > 0 {
+		s.unsaved = true
 		s.cfg.OnPods(slices.Concat(told, kept))
-	}
-}
-
-func (s *Sharing) forgetFormer(a netip.Addr) {
-	if s.former[a] {
-		delete(s.former, a)
-		s.cfg.Book.RemoveMetadata(single(a), formerOwner)
 	}
 }
 
@@ -219,7 +201,7 @@ func (s *Sharing) sweep() {
 	for a := range s.former {
 		s.forgetFormer(a)
 	}
-	s.former = map[netip.Addr]bool{} // not clear, which would keep the memory
+	s.former = map[netip.Addr]*remote{} // not clear, which would keep the memory
 }
 
 // pod returns the pod that owns an entry of the ipcache, with the fields of its Pod object if
@@ -227,6 +209,9 @@ func (s *Sharing) sweep() {
 func (s *Sharing) pod(resource string) *workload.Pod {
 	s.mu.Lock()
 	r := s.remotes[resource]
+	if a, ok := formerAddr(resource); ok {
+		r = s.former[a]
+	}
 	s.mu.Unlock()
 	if r == nil {
 		return nil

@@ -45,6 +45,7 @@ type Config struct {
 	Identities *cache.Cache
 	Book       addressBook
 	OnPods     func([]netip.Addr) // gets the addresses whose pod has changed, after Book
+	File       string             // keeps the pods of other nodes for the next agent; it ends with the boot
 	Grace      time.Duration      // 0: 30 seconds
 }
 
@@ -61,7 +62,8 @@ type Sharing struct {
 	remotes  map[string]*remote                  // by their names as owners in the ipcache
 	waiting  map[string]bool                     // resources of remotes whose labels are not known
 	refused  map[string]bool                     // resources of remotes with an address of another node
-	former   map[netip.Addr]bool                 // addresses that are known only from the kernel
+	former   map[netip.Addr]*remote              // addresses that only the last agent knew; nil: it has not saved the pod
+	unsaved  bool                                // remotes or former differ from Config.File
 	places   places                              // of the nodes
 	doubted  bool                                // the next Replace begins a grace period
 	graceTo  time.Time                           // end of the grace period; zero: there is none
@@ -86,7 +88,7 @@ func New(cfg Config) *Sharing {
 	s := &Sharing{
 		cfg: cfg, listed: make(chan struct{}), published: make(chan struct{}), write: make(chan struct{}, 1), compare: make(chan struct{}, 1), wrote: make(chan struct{}),
 		numbers: numbers{byID: map[identity.NumericIdentity]*number{}, byName: map[string]*number{}},
-		remotes: map[string]*remote{}, waiting: map[string]bool{}, refused: map[string]bool{}, former: map[netip.Addr]bool{}, claimed: map[string]identity.NumericIdentity{},
+		remotes: map[string]*remote{}, waiting: map[string]bool{}, refused: map[string]bool{}, former: map[netip.Addr]*remote{}, claimed: map[string]identity.NumericIdentity{},
 		doubted: true, rewrite: true,
 	}
 	cfg.Identities.Share(&s.numbers)
@@ -110,7 +112,8 @@ func (s *Sharing) Run(ctx context.Context) {
 	following.Go(func() { s.cfg.Store.Run(ctx, s) })
 	tick := time.NewTicker(retryAfter)
 	defer tick.Stop()
-	for {
+	defer s.save()
+	for nextSave := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -119,6 +122,10 @@ func (s *Sharing) Run(ctx context.Context) {
 		case <-tick.C:
 			s.endGrace()
 			s.warn()
+			if begun := time.Now(); !begun.Before(nextSave) {
+				s.save()
+				nextSave = begun.Add(50 * time.Since(begun)) // a large cluster is saved less often
+			}
 		}
 	}
 }

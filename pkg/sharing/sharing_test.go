@@ -144,7 +144,7 @@ func run(t *testing.T, test func(*testing.T, *node)) {
 		defer numbers.Close()
 		n := &node{stored: map[string]identity.NumericIdentity{}, used: map[identity.NumericIdentity]bool{}, owners: map[netip.Addr]map[string]labels.LabelArray{}}
 		n.Sharing = New(Config{Logger: slog.New(slog.DiscardHandler), Warnings: health.New(), Node: "n0", Pools: []netip.Prefix{netip.MustParsePrefix("10.0.0.200/32")},
-			Store: fakeStore{n}, Tables: rows, Identities: numbers, Book: n, OnPods: func([]netip.Addr) {}})
+			Store: fakeStore{n}, Tables: rows, Identities: numbers, Book: n, OnPods: func([]netip.Addr) {}, File: t.TempDir() + "/pods"})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { n.Run(ctx) })

@@ -120,10 +120,15 @@ func etcdUnderTraffic(t *testing.T, env *testutils.Env, etcd, routing string) {
 		require.NoError(t, n1.Detach(t.Context(), waiting))
 	}
 	restart(t, n3)
+	n1.Eventually("n1 has saved the named port that its policy needs", func() bool {
+		saved, _ := os.ReadFile(filepath.Join(n1.Dir(), "run", "state", "remote-pods.json"))
+		return strings.Contains(string(saved), "t/server")
+	})
+	restart(t, n1)
 	stay(30 * time.Second)
 	require.NoError(t, c.StopEtcd(true))
 	require.NoError(t, c.StartEtcd())
-	awaitWarning(t, n1, "etcd has lost entries")
+	awaitWarning(t, c.Boxes[1], "etcd has lost entries") // the only agent that knew the former content
 	require.NoError(t, n1.Attach(t.Context(), waiting))
 	after := awaitNumbers(t, c, "client", "foe", "new", "server")
 	require.Subset(t, after, before, "T7: the numbers come back")

@@ -29,6 +29,7 @@ import (
 type Config struct {
 	Node  string
 	Pools []netip.Prefix // of this node's pods
+	File  string         // see sharing.Config
 	// Open returns the store and the source of its entries, without waiting for it; nil: there is no store.
 	Open func(*slog.Logger) (store.Store, ipcache.Source, error)
 }
@@ -66,7 +67,7 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 	}
 	return sharing.New(sharing.Config{
 		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, Store: s, Source: source,
-		Tables: m.Tables, Identities: m.Identities, Book: m.Addresses, OnPods: m.Ports.Changed,
+		Tables: m.Tables, Identities: m.Identities, Book: m.Addresses, OnPods: m.Ports.Changed, File: c.File,
 	}), nil
 }
 

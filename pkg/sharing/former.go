@@ -1,0 +1,101 @@
+package sharing
+
+import (
+	"encoding/json"
+	"net/netip"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/store"
+)
+
+// formerOwner begins the owner in the ipcache of an address that only the last agent knew. No
+// node can have a space in its name.
+const formerOwner = "last agent/"
+
+func formerAddr(resource string) (netip.Addr, bool) {
+	text, ok := strings.CutPrefix(resource, formerOwner)
+	if !ok {
+		return netip.Addr{}, false
+	}
+	a, err := netip.ParseAddr(text)
+	return a, err == nil
+}
+
+// Restore keeps the pods of other nodes that the kernel knows in force, until the store has
+// been read. Their names and named ports come from Config.File. Call it before Run and before
+// the ipcache starts.
+func (s *Sharing) Restore(inKernel map[netip.Addr]identity.NumericIdentity) {
+	saved := s.load()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for a, id := range inKernel {
+		set := s.cfg.Identities.Held(id)
+		if !ofPod(set) || s.own(a) {
+			continue
+		}
+		s.former[a] = nil
+		s.cfg.Book.UpsertMetadata(single(a), ipcache.SourceRestored, formerOwner+a.String(), ipcache.Metadata{Labels: set})
+		if r := saved[a]; r != nil && r.set == store.SetName(set) {
+			s.former[a] = r
+			s.cfg.OnPods([]netip.Addr{a})
+		}
+	}
+}
+
+// forgetFormer removes an address that only the last agent knew. s.mu is held.
+func (s *Sharing) forgetFormer(a netip.Addr) {
+	if _, ok := s.former[a]; ok {
+		delete(s.former, a)
+		s.unsaved = true
+		s.cfg.Book.RemoveMetadata(single(a), formerOwner+a.String())
+		s.cfg.OnPods([]netip.Addr{a})
+	}
+}
+
+// load returns the pods that the last agent saved, by their addresses.
+func (s *Sharing) load() map[netip.Addr]*remote {
+	var all []store.Endpoint
+	if damage := atomicfile.Load(s.cfg.File, func(text []byte) error { return json.Unmarshal(text, &all) }); damage != nil {
+		s.cfg.Logger.Warn("The names and named ports of pods on other nodes are unknown until the shared store answers", "error", damage)
+		return nil
+	}
+	saved := map[netip.Addr]*remote{}
+	for _, e := range all {
+		for _, a := range e.Addresses {
+			saved[a] = remoteOf(e)
+		}
+	}
+	return saved
+}
+
+// save writes the pods of other nodes for the next agent, if they have changed.
+func (s *Sharing) save() {
+	var all []store.Endpoint
+	add := func(r *remote, addrs ...netip.Addr) {
+		all = append(all, store.Endpoint{Node: r.node, Pod: r.pod, UID: r.uid, Set: r.set, Addresses: addrs, Ports: r.ports})
+	}
+	s.mu.Lock()
+	if !s.unsaved {
+		s.mu.Unlock()
+		return
+	}
+	s.unsaved = false
+	for a, r := range s.former {
+		if r != nil {
+			add(r, a)
+		}
+	}
+	for resource, r := range s.remotes {
+		if !s.refused[resource] {
+			add(r, r.addrs...)
+		}
+	}
+	s.mu.Unlock()
+	text, _ := json.Marshal(all) // it has only strings, numbers and addresses
+	if err := atomicfile.Write(s.cfg.File, text, 0o600); err != nil {
+		s.cfg.Logger.Warn("The next agent will not know the named ports of pods on other nodes until the shared store answers", "error", err)
+	}
+}
