@@ -53,7 +53,7 @@ func (j *Judgement) write(b *strings.Builder, where string, end Peer) {
 	if end.Audit && j.Verdict == types.Deny && !j.closed() {
 		fmt.Fprintf(b, "    but let through, because %s is in audit mode\n", end.Name)
 	}
-	if types.IsNode(end.Policy.Subject.Labels) && j.Verdict == types.Deny {
+	if end.Policy != nil && types.IsNode(end.Policy.Subject.Labels) && j.Verdict == types.Deny {
 		fmt.Fprintln(b, "    the built-in host rule still allows established TCP connections, and the agent's own connections to its stores")
 	}
 	for _, l := range j.Losers {
