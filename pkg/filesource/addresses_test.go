@@ -154,11 +154,14 @@ func TestN55ANodeWithoutAddressesContradictsNoPod(t *testing.T) {
 	}
 }
 
-func TestTheInternalAddressesOfANodeComeFirst(t *testing.T) {
-	s, _, rows, dir := newSource(t)
-	put(t, dir, "n.yaml", "{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {addresses: [{type: ExternalIP, address: 203.0.113.1}, {type: InternalIP, address: 192.0.2.1}]}}")
-	scan(t, s)
-	n, ok := rows.LocalNode(rows.DB.ReadTxn())
-	require.True(t, ok)
-	require.Equal(t, "[192.0.2.1 203.0.113.1]", fmt.Sprint(n.Addresses))
+func TestOnlyATunnelChangesTheOrderOfANodesAddresses(t *testing.T) {
+	for last, want := range map[bool]string{false: "[203.0.113.1 192.0.2.1]", true: "[192.0.2.1 203.0.113.1]"} {
+		s, _, rows, dir := newSource(t)
+		s.cfg.ExternalLast = last
+		put(t, dir, "n.yaml", "{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {addresses: [{type: ExternalIP, address: 203.0.113.1}, {type: InternalIP, address: 192.0.2.1}]}}")
+		scan(t, s)
+		n, ok := rows.LocalNode(rows.DB.ReadTxn())
+		require.True(t, ok)
+		require.Equal(t, want, fmt.Sprint(n.Addresses))
+	}
 }

@@ -53,10 +53,11 @@ func newContents() *contents {
 
 // Options says how objects are read.
 type Options struct {
-	ClusterName string         // cluster name of the pods that policies select
-	Labels      *labels.Filter // the agent's filter; nil: all labels are identity-relevant
-	NodeName    string         // the Node object of this name is the local node
-	NoRouting   bool           // no route depends on the pod prefixes of nodes, so a wrong one is only a warning
+	ClusterName  string         // cluster name of the pods that policies select
+	Labels       *labels.Filter // the agent's filter; nil: all labels are identity-relevant
+	NodeName     string         // the Node object of this name is the local node
+	NoRouting    bool           // no route depends on the pod prefixes of nodes, so a wrong one is only a warning
+	ExternalLast bool           // a node's ExternalIPs come last, because a tunnel needs an address that a device has
 
 	// Offline is for the commands without an agent: pods are derived from workloads, and
 	// tests are kept. An agent sets none of the fields from here on.
@@ -286,7 +287,7 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		return err
 	}
 	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName}
-	var external []netip.Addr // they come last, because the node's devices seldom have them
+	var external []netip.Addr
 	for i, a := range n.Status.Addresses {
 		if a.Type != corev1.NodeInternalIP && a.Type != corev1.NodeExternalIP {
 			continue
@@ -295,7 +296,7 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		if err != nil || addr.Zone() != "" {
 			return problem(d, fmt.Sprintf("status.addresses[%d].address", i), fmt.Sprintf("%q is not an IP address; give one like 192.0.2.1", a.Address))
 		}
-		if a.Type == corev1.NodeExternalIP {
+		if a.Type == corev1.NodeExternalIP && o.ExternalLast {
 			external = append(external, addr.Unmap())
 		} else {
 			row.Addresses = append(row.Addresses, addr.Unmap())
