@@ -27,7 +27,6 @@ data:
     cni-exclusive: true
     cni-portmap: true
     health-addr: 127.0.0.1:9880
-    host-policy: "off"
     in-cluster: true
     ipam: kubernetes
     masquerade: nftables
@@ -113,7 +112,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "6de613e44e0e9edbb082beaaf57ce4d3ce2dfe1903b50346cf3eb3602df68966" # new settings restart the agents
+        weir.dev/settings: "00f1afacf174ed989a125f08de6de9e416a4fb2bca9265de51cd5142b0551ef3" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false

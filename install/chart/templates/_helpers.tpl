@@ -58,7 +58,6 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "routing" (.Values.routing | default "native")
   "health-addr" (printf "127.0.0.1:%v" (.Values.agent.healthPort | default 9880))
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
-  "host-policy" (.Values.hostPolicy | default "off")
   "service-cidrs" .Values.serviceCIDRs
   "socket-lb" (not .Values.kubeProxy)
   "cgroup-root" "/host/cgroup"
@@ -67,6 +66,9 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "cni-exclusive" .Values.cni.exclusive
   "cni-portmap" .Values.cni.portmap
 }}
+{{- if ne (.Values.hostPolicy | default "off") "off" }}
+{{- $_ := set $settings "host-policy" .Values.hostPolicy }}
+{{- end }}
 {{- if ne (.Values.identityStore | default "local") "local" }}
 {{- $_ := set $settings "identity-store" .Values.identityStore }}
 {{- end }}
