@@ -5,7 +5,7 @@ metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
   labels:
-    weir.net/schema: "3"
+    weir.net/schema: "4"
   name: ciliumnetworkpolicies.cilium.io
 spec:
   group: cilium.io
@@ -2157,6 +2157,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodeSelector:
+                description: This field is possible only in a CiliumClusterwideNetworkPolicy.
                 nullable: true
                 properties:
                   matchExpressions:
@@ -2193,6 +2194,10 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
                 x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: possible only in a CiliumClusterwideNetworkPolicy
+                  reason: FieldValueForbidden
+                  rule: "false"
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
@@ -4308,6 +4313,7 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 nodeSelector:
+                  description: This field is possible only in a CiliumClusterwideNetworkPolicy.
                   nullable: true
                   properties:
                     matchExpressions:
@@ -4344,6 +4350,10 @@ spec:
                   type: object
                   x-kubernetes-map-type: atomic
                   x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-validations:
+                  - message: possible only in a CiliumClusterwideNetworkPolicy
+                    reason: FieldValueForbidden
+                    rule: "false"
               type: object
               x-kubernetes-preserve-unknown-fields: true
               x-kubernetes-validations:

@@ -94,6 +94,11 @@ func main() {
 		root := at(version, "schema", "openAPIV3Schema")
 		complete(root, kinds[kind])
 		delete(root, "nullable")
+		if kind == api.KindNamespaced {
+			for _, rule := range []object{at(root, "properties", "spec"), at(root, "properties", "specs", "items")} {
+				forbid(at(rule, "properties", "nodeSelector"), "possible only in a "+api.KindClusterwide)
+			}
+		}
 		at(root, "properties")["status"] = parse(status)
 		maps.Copy(version, parse(showStatus))
 		if kind == api.KindCIDRGroup {
@@ -147,7 +152,10 @@ func refused(name, message string) object {
 	if unsupported[name] == "" {
 		log.Fatalf("the unsupported field %s has no schema; add it to gen.go", name)
 	}
-	schema := parse(unsupported[name])
+	return forbid(parse(unsupported[name]), message)
+}
+
+func forbid(schema object, message string) object {
 	maps.Copy(schema, object{"nullable": true, "description": "This field is " + message + ".",
 		"x-kubernetes-validations": []any{object{"rule": "false", "reason": "FieldValueForbidden", "message": message}}})
 	return schema
