@@ -98,7 +98,7 @@ func (c cluster) client(user, node string) *k8s.Client {
 }
 
 // proxy serves the API server without TLS inside a namespace, and returns a kubeconfig for it. It
-// passes each successful write to wrote before the answer goes out.
+// passes each successful write to wrote, which must kill the writer.
 func (c cluster) proxy(netns, user, node string, wrote func()) string {
 	var l net.Listener
 	require.NoError(c, lab.Netns(netns).Do(func() (err error) { l, err = net.Listen("tcp", "127.0.0.1:0"); return err }))
@@ -110,6 +110,7 @@ func (c cluster) proxy(netns, user, node string, wrote func()) string {
 		ModifyResponse: func(r *http.Response) error {
 			if wrote != nil && r.Request.Method != http.MethodGet && r.StatusCode < 300 {
 				wrote()
+				<-r.Request.Context().Done() // the writer dies without the answer
 			}
 			return nil
 		},

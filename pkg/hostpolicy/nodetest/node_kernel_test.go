@@ -214,6 +214,7 @@ func (s *single) restartsLoseAndOpenNothing() {
 	require.Len(t, s.links(), 4)
 
 	s.Write("host.yaml", hostPolicy("{}", `ingress: [{toPorts: [{ports: [{port: "9"}]}]}]`))
+	s.InForce(1)
 	s.Eventually("the denied stream would have arrived", func() bool { bad[1].Write(make([]byte, 3000)); return arrived.Load() > 0 })
 	good[len(good)-1].SetDeadline(time.Now().Add(200 * time.Millisecond))
 	good[len(good)-1].Write([]byte{0})
