@@ -15,7 +15,6 @@
 #define IDENTITY_REMOTE_NODE 6
 #define IDENTITY_KUBE_APISERVER 7
 
-#define MARK_MASK 0x0f000000
 #define MARK_AGENT 0x0e000000 /* of the agent's own sockets; see pkg/datapath/netfilter */
 
 struct host_key {

@@ -25,7 +25,6 @@ static __always_inline bool is_shared_number(__u32 identity)
 
 /* As in pkg/datapath/tunnel. The nftables table lets no packet without this mark leave with a
  * node's address and the tunnel's port. */
-#define MARK_MASK 0x0f000000
 #define MARK_TUNNEL 0x05000000
 
 #define OUTER_TTL 64

@@ -12,6 +12,8 @@ enum direction { DIR_INGRESS = 0, DIR_EGRESS = 1 };
 #define FAMILY_V4 1
 #define FAMILY_V6 2
 
+#define MARK_MASK 0x0f000000 /* the bits of a packet's mark that Weir uses */
+
 /* weir_lxc: HASH. A local endpoint (or, flagged, an address of the node) by its address. */
 struct endpoint_key {
 	union {

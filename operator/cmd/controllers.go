@@ -27,13 +27,12 @@ const leaseTimeout = 10 * time.Second
 
 // control runs the controllers while this replica leads, until ctx ends.
 func (o *operator) control(ctx context.Context, config *rest.Config) error {
-	client, err := k8s.ClientFor(config)
-	if err != nil {
-		return err
-	}
 	if !o.elect {
-		o.controllers(ctx, client)
-		return nil
+		client, err := k8s.ClientFor(config)
+		if err == nil {
+			o.controllers(ctx, client)
+		}
+		return err
 	}
 	host, _ := os.Hostname() // the random part is enough
 	lock, err := resourcelock.NewFromKubeconfig(resourcelock.LeasesResourceLock, o.certificates.Namespace, "weir-operator",

@@ -5,10 +5,10 @@ import (
 	"net/netip"
 )
 
-const (
-	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
-	fixedBits          = 32   // family and padding before the address
-)
+// The values of a field "family" in a map or an event: FAMILY_* of bpf/lib/types.h.
+const FamilyV4, FamilyV6 = 1, 2
+
+const fixedBits = 32 // family and padding before the address
 
 // PrefixKey is struct ipcache_key, the key of the tries that hold prefixes of both families.
 type PrefixKey struct {
@@ -23,9 +23,9 @@ func NewPrefixKey(p netip.Prefix) (PrefixKey, error) {
 	if !p.IsValid() || p.Addr().Is4In6() {
 		return PrefixKey{}, fmt.Errorf("%q is no prefix for a kernel map; give an IPv4 or IPv6 prefix", p)
 	}
-	k := PrefixKey{PrefixLen: fixedBits + uint32(p.Bits()), Family: familyV6}
+	k := PrefixKey{PrefixLen: fixedBits + uint32(p.Bits()), Family: FamilyV6}
 	if p.Addr().Is4() {
-		k.Family = familyV4
+		k.Family = FamilyV4
 	}
 	copy(k.Address[:], p.Masked().Addr().AsSlice())
 	return k, nil
@@ -36,9 +36,9 @@ func NewPrefixKey(p netip.Prefix) (PrefixKey, error) {
 func (k PrefixKey) Prefix() netip.Prefix {
 	addr := netip.AddrFrom16(k.Address)
 	switch {
-	case k.Pad != [3]byte{} || k.Family != familyV4 && k.Family != familyV6:
+	case k.Pad != [3]byte{} || k.Family != FamilyV4 && k.Family != FamilyV6:
 		return netip.Prefix{}
-	case k.Family == familyV4:
+	case k.Family == FamilyV4:
 		addr = netip.AddrFrom4([4]byte(k.Address[:4]))
 	}
 	p := netip.PrefixFrom(addr, int(k.PrefixLen)-fixedBits).Masked()

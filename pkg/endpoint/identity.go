@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // identities is identity/cache.
@@ -86,7 +87,7 @@ func (t *Turn) needIdentity(reason string) {
 // its newest labels, or is deleted.
 func (e *Endpoint) resolveIdentity() {
 	defer e.workers.Done()
-	for wait := identityRetryMin; ; wait = min(2*wait, identityRetryMax) {
+	for pause := identityRetryMin; ; pause = min(2*pause, identityRetryMax) {
 		row := e.Row()
 		var id *identity.Identity
 		err := e.Pass(regeneration.StationIdentity, "", func() (err error) {
@@ -98,14 +99,14 @@ func (e *Endpoint) resolveIdentity() {
 			if done || err != nil {
 				return
 			}
-			wait = identityRetryMin // the labels changed meanwhile: ask again at once
+			pause = identityRetryMin // the labels changed meanwhile: ask again at once
 			continue
 		}
 		if e.alive.Err() != nil {
 			return
 		}
-		e.Note(TopicOther, SeverityWarning, "%v; next attempt in %s", err, wait)
-		if e.Update(func(t *Turn) { t.Row.Reason = err.Error() }) != nil || !sleep(e.alive, wait) {
+		e.Note(TopicOther, SeverityWarning, "%v; next attempt in %s", err, pause)
+		if e.Update(func(t *Turn) { t.Row.Reason = err.Error() }) != nil || !wait.Sleep(e.alive, pause) {
 			return
 		}
 	}
@@ -147,16 +148,4 @@ func (e *Endpoint) ReleaseIdentities(ctx context.Context) error {
 		e.log.Warn("The identities of a deleted endpoint are not removed yet; this continues in the background", LogError, err)
 	}
 	return nil
-}
-
-// sleep waits and reports whether the context is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

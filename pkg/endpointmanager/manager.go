@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // remover is endpoint/regenerator: it removes endpoints from the kernel, and takes over
@@ -275,7 +276,7 @@ func (m *Manager) Delete(ctx context.Context, e *endpoint.Endpoint, reason strin
 			break
 		}
 		m.log.Warn("Endpoint not removed", endpoint.LogEndpointID, e.ID, endpoint.LogError, err, "attempt", i+1)
-		if !pause(ctx, 50*time.Millisecond<<i) {
+		if !wait.Sleep(ctx, 50*time.Millisecond<<i) {
 			return errors.Join(err, ctx.Err())
 		}
 	}
@@ -293,17 +294,6 @@ func (m *Manager) entryOf(e *endpoint.Endpoint) *entry {
 		return en
 	}
 	return nil
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // Close ends the goroutines of all endpoints. Kernel and records stay.

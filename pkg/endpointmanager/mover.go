@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Times of moves. A move blocks all netlink writers of the node for 10-20 ms.
@@ -44,15 +45,12 @@ func (m *Manager) RunMoves(ctx context.Context, tcx bool, adding func(within tim
 
 // wake tells the mover that an endpoint has changed.
 func (v *mover) wake() {
-	select {
-	case v.changed <- struct{}{}:
-	default:
-	}
+	wait.Signal(v.changed)
 }
 
 func (v *mover) run(ctx context.Context) {
 	var before []*endpoint.Row
-	for pause(ctx, moveAfter) {
+	for wait.Sleep(ctx, moveAfter) {
 		rows := v.rows()
 		if slices.Equal(rows, before) && !slices.ContainsFunc(rows, beingMade) && v.pass(ctx, rows) {
 			select {
@@ -90,7 +88,7 @@ func (v *mover) pass(ctx context.Context, rows []*endpoint.Row) (done bool) {
 				continue
 			}
 			v.moved++
-			if !pause(ctx, movePause) {
+			if !wait.Sleep(ctx, movePause) {
 				return false
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/fsnotify/fsnotify"
 
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Times of the watch.
@@ -22,10 +23,7 @@ const (
 // ask makes Run look at the folders soon. Accept and Put use it for changes that must
 // wait.
 func (s *Source) ask() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
+	wait.Signal(s.kick)
 }
 
 // watch follows the folders of the sources and those below.

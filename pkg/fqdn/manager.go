@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Proxy is the agent's side of the DNS proxy, with its kernel maps.
@@ -105,10 +106,7 @@ func (m *Manager) request() <-chan struct{} {
 	if m.pending == nil {
 		m.pending = make(chan struct{})
 	}
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(m.wake)
 	return m.pending
 }
 

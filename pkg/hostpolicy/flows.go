@@ -20,10 +20,8 @@ type flowKey struct {
 	Pad        [2]byte
 }
 
-const familyV4 = 1 // FAMILY_V4
-
 func (k *flowKey) peer() netip.Addr {
-	if k.Family == familyV4 {
+	if k.Family == bpf.FamilyV4 {
 		return netip.AddrFrom4([4]byte(k.Peer[:4]))
 	}
 	return netip.AddrFrom16(k.Peer)

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Codes of the warnings.
@@ -62,10 +63,7 @@ func (e *Enforcer) warn(unsaved error) {
 	e.tell("policy", effect, "remove the cause; the agent tries again by itself", e.failure)
 	e.tell("record", "the host policy may differ after a restart", "free space in or repair the directory "+e.DataDir, unsaved)
 	if e.failure != nil || unsaved != nil || !e.unselected.IsZero() || e.flags.On && !e.record.GraceOver {
-		select {
-		case e.again <- struct{}{}:
-		default:
-		}
+		wait.Signal(e.again)
 	}
 }
 

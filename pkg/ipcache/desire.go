@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // tombsMax bounds how many removed owners are remembered.
@@ -111,10 +112,7 @@ func (c *IPCache) mark(p netip.Prefix) {
 }
 
 func (c *IPCache) kick() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(c.wake)
 }
 
 // want is the wanted result for a prefix. A label set is nil if no number is needed.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // backoff makes the pauses between attempts: from 200 ms to 3 s, so that the agent is back
@@ -20,13 +22,5 @@ func (b *backoff) wait(ctx context.Context) bool {
 	}
 	b.pause = min(max(2*b.pause, 200*time.Millisecond), 3*time.Second)
 	defer func() { b.ended = time.Now() }()
-	return sleep(ctx, b.pause-rand.N(b.pause/3))
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
+	return wait.Sleep(ctx, b.pause-rand.N(b.pause/3))
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // watchAfter calls take for each change after a resource version, until there is an error. It also
@@ -28,7 +30,7 @@ func (r Resource[T]) watchAfter(ctx context.Context, version string, take func(v
 		}
 	})
 	g.Go(func() error {
-		for last := version; sleep(ctx, 2*probeEvery); {
+		for last := version; wait.Sleep(ctx, 2*probeEvery); {
 			switch now, err := r.c.list(ctx, r.path, "none", func([]byte) error { return nil }); {
 			case disconnected(err):
 				return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // How long policies stay in force that are missing in a list.
@@ -174,16 +175,9 @@ func (m *Mirror) touch(r *reflection) {
 	if r.shown = nil; r.name == weirNodes.name {
 		m.kind("Node").shown = nil
 	}
-	signal(m.changed)
+	wait.Signal(m.changed)
 	if r.isPolicy() {
-		signal(m.unstored)
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		wait.Signal(m.unstored)
 	}
 }
 
@@ -280,7 +274,7 @@ func (m *Mirror) apply(r *reflection, event string, meta metadata, text string) 
 	r.Version = meta.ResourceVersion
 	if event != "BOOKMARK" && m.versioned(r) {
 		r.last = meta.ResourceVersion
-		signal(m.changed)
+		wait.Signal(m.changed)
 	}
 	switch {
 	case event == "DELETED":

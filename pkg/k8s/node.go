@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -84,7 +85,7 @@ func (c *Client) checkUntaken(ctx context.Context, name string, prefixes []netip
 func (c *Client) Announce(ctx context.Context, name, pool string, prefixes []netip.Prefix, enforced func() map[string]string, warnings *health.Registry) error {
 	var written map[string]string
 	var at time.Time
-	for ; ctx.Err() == nil; sleep(ctx, announceEvery) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, announceEvery) {
 		spec := v1alpha1.NodeSpec{Pool: pool, PodCIDRs: v1alpha1.Texts(prefixes), Policies: enforced()}
 		if maps.Equal(spec.Policies, written) && time.Since(at) < recheckEvery {
 			continue

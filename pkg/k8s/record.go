@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Dir is the folder of this package in the agent's data directory.
@@ -41,8 +42,8 @@ func (m *Mirror) storeRecords(ctx context.Context) {
 		m.mu.Unlock()
 		if err := save(m.cfg.DataDir, recordFile, text); err != nil {
 			m.cfg.Logger.Warn("The identity of the API server's store cannot be written; trying again", "error", err)
-			signal(m.unstored)
-			sleep(ctx, probeEvery)
+			wait.Signal(m.unstored)
+			wait.Sleep(ctx, probeEvery)
 		}
 	}
 }

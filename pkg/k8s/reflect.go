@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -70,7 +72,7 @@ func (m *Mirror) session(ctx context.Context) error {
 		g.Go(func() error { return m.follow(ctx, l) })
 	}
 	g.Go(func() error {
-		for sleep(ctx, probeEvery) {
+		for wait.Sleep(ctx, probeEvery) {
 			if err := m.probe(ctx); err == nil {
 				m.update(m.expire)
 			} else if statusOf(err) != http.StatusTooManyRequests && !refused(err) { // these do not stop the watches

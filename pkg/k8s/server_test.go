@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -46,7 +47,7 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
 	delay := s.delay[path]
 	s.mu.Unlock()
-	if !sleep(r.Context(), delay) {
+	if !wait.Sleep(r.Context(), delay) {
 		return nil, r.Context().Err()
 	}
 	s.mu.Lock()

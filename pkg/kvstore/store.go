@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // maxOps is the size of a transaction; etcd refuses more than 128 by default.
@@ -94,10 +95,7 @@ func (s *Store) withLease(ctx context.Context, write func(etcd.LeaseID) error) e
 // noteLease gives a lease up if err says that it is gone. It returns err.
 func (s *Store) noteLease(lease int64, err error) error {
 	if errors.Is(err, rpctypes.ErrLeaseNotFound) && s.lease.CompareAndSwap(lease, 0) {
-		select {
-		case s.lost <- struct{}{}:
-		default:
-		}
+		wait.Signal(s.lost)
 		s.cfg.Logger.Warn("etcd no longer has the lease of this node")
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
@@ -64,10 +65,9 @@ type record struct {
 }
 
 const (
-	recordSize         = 88
-	knownFlags         = flow.Reply | flow.Proxied | flow.Upstream | flow.Midstream
-	eventService       = 0x80
-	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
+	recordSize   = 88
+	knownFlags   = flow.Reply | flow.Proxied | flow.Upstream | flow.Midstream
+	eventService = 0x80
 )
 
 // errUnknownType marks a record that only a later agent can read.
@@ -94,7 +94,7 @@ func Decode(b []byte, booted time.Time) (Event, error) {
 	switch {
 	case e.Type < flow.Drop || e.Type > flow.Audit:
 		return Event{}, fmt.Errorf("decode event: type %d is not known: %w", b[8], errUnknownType)
-	case e.Direction > ptypes.Egress, family > familyV6:
+	case e.Direction > ptypes.Egress, family > bpf.FamilyV6:
 		return Event{}, fmt.Errorf("decode event: direction %d or family %d is not known", b[10], family)
 	}
 	e.Source.Addr, e.Destination.Addr = address(family, b[56:72]), address(family, b[72:88])
@@ -107,7 +107,7 @@ func Decode(b []byte, booted time.Time) (Event, error) {
 	} else if e.Verdict == ptypes.Allow && binary.NativeEndian.Uint16(b[54:]) != 0 {
 		e.Flags = flow.Proxied
 	}
-	if family == familyV4 && e.Protocol == types.ProtoICMP || family == familyV6 && e.Protocol == types.ProtoICMPv6 {
+	if family == bpf.FamilyV4 && e.Protocol == types.ProtoICMP || family == bpf.FamilyV6 && e.Protocol == types.ProtoICMPv6 {
 		e.ICMPType, e.ICMPCode = b[18], b[19]
 		e.Destination.Port = 0
 	}
@@ -116,9 +116,9 @@ func Decode(b []byte, booted time.Time) (Event, error) {
 
 func address(family uint8, b []byte) netip.Addr {
 	switch family {
-	case familyV4:
+	case bpf.FamilyV4:
 		return netip.AddrFrom4([4]byte(b))
-	case familyV6:
+	case bpf.FamilyV6:
 		return netip.AddrFrom16([16]byte(b))
 	}
 	return netip.Addr{}

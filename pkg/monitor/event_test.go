@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
 	ptypes "github.com/weirnet/weir/pkg/policy/types"
@@ -23,7 +24,7 @@ func TestTwinsEqualTheStructsOfC(t *testing.T) {
 // sample is a denied TCP SYN as the programs write it.
 func sample() record {
 	r := record{
-		Timestamp: uint64(90 * time.Second), Type: 2, Reason: uint8(drop.PolicyDeny), Direction: 1, Family: familyV4,
+		Timestamp: uint64(90 * time.Second), Type: 2, Reason: uint8(drop.PolicyDeny), Direction: 1, Family: bpf.FamilyV4,
 		Endpoint: 12, Protocol: 6, TCPFlags: 0x02, SourcePort: [2]byte{0x9c, 0x40}, DestinationPort: [2]byte{0, 80},
 		Length: 60, SourceIdentity: 1000, DestIdentity: 1001, SourcePrefix: 1 << 24, DestPrefix: 1<<24 + 1,
 		Rule: 17, Revision: 5, IfIndex: 33,
@@ -68,7 +69,7 @@ func TestVerdictsAndFamilies(t *testing.T) {
 	if e, err := Decode(encodeRecord(t, r), boot); err != nil || e.Verdict != ptypes.Deny {
 		t.Errorf("a drop denies: %+v, %v", e, err)
 	}
-	r.Family, r.Protocol, r.DestinationPort = familyV6, 58, [2]byte{128, 3}
+	r.Family, r.Protocol, r.DestinationPort = bpf.FamilyV6, 58, [2]byte{128, 3}
 	r.SourceAddress = netip.MustParseAddr("fd00::1").As16()
 	e, err := Decode(encodeRecord(t, r), boot)
 	if err != nil || e.ICMPType != 128 || e.ICMPCode != 3 || e.Destination.Port != 0 || e.Source.Port != 40000 ||

@@ -9,6 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // kernelAddresses reads the addresses of one network namespace.
@@ -74,10 +76,7 @@ func (k *kernelAddresses) changes(ctx context.Context) (<-chan struct{}, error) 
 			}
 		}()
 		for range updates { // closed by the library on an error and after done
-			select {
-			case out <- struct{}{}:
-			default:
-			}
+			wait.Signal(out)
 		}
 	}()
 	return out, nil

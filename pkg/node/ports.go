@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -52,10 +53,7 @@ func (p *Ports) Changed(addrs []netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.changed = append(p.changed, addrs...)
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(p.wake)
 }
 
 // Tell waits for the ipcache and passes the changes on. It fails only when ctx ends.

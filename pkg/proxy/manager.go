@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -142,10 +143,7 @@ func (m *Manager) current() *session {
 func (m *Manager) push(ctx context.Context) error {
 	var request uint64
 	m.update(func() { m.asked++; request = m.asked })
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(m.wake)
 	for timeout := time.After(patience); ; {
 		m.mu.Lock()
 		settled, failure, changed := m.settled >= request, m.failure, m.changed

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -67,7 +68,7 @@ func New(cfg Config) *Balancer {
 }
 
 // EndpointsChanged asks for a round. It does not block.
-func (b *Balancer) EndpointsChanged() { signal(b.kick) }
+func (b *Balancer) EndpointsChanged() { wait.Signal(b.kick) }
 
 // SetRanges gives the prefixes of the cluster IPs for the next round. Without any, no Service
 // is balanced.
@@ -75,14 +76,7 @@ func (b *Balancer) SetRanges(ranges []netip.Prefix) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ranges = ranges
-	signal(b.again)
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	wait.Signal(b.again)
 }
 
 // List returns the Services as they were last written, by namespace and name; false before
@@ -161,7 +155,7 @@ func (b *Balancer) Repair(_ context.Context, _ upkeep.Scope, r *upkeep.Result) (
 	if err == nil {
 		r.Note(upkeep.Service, "the maps of Services were changed")
 	}
-	signal(b.again) // the next round writes missing backends
+	wait.Signal(b.again) // the next round writes missing backends
 	return err
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -48,10 +49,10 @@ func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.K
 		return
 	}
 	const effect = "processes of this node may not reach cluster IPs"
-	for again := true; again; again = sleep(ctx, resync) {
+	for again := true; again; again = wait.Sleep(ctx, resync) {
 		err := s.withPrograms(ctx, services, log, func(maps *lbmap.Sockets, programs map[string]loader.Program) {
 			attached := map[string]bool{}
-			for again := true; again; again = sleep(ctx, socketCheck) {
+			for again := true; again; again = wait.Sleep(ctx, socketCheck) {
 				tell("hooks", effect, "set --cgroup-root to the root of the host's cgroup v2 hierarchy", s.attach(programs, attached, keeper))
 				stranded, err := maps.Stranded()
 				if len(stranded) > 0 {
@@ -119,14 +120,4 @@ func (s Sockets) attach(programs map[string]loader.Program, attached map[string]
 		return fmt.Errorf("the cgroup %s holds only some of them", group.Path)
 	}
 	return nil
-}
-
-// sleep returns false if the context ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

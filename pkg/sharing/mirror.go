@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -45,8 +46,8 @@ func (s *Sharing) Lost(replaced bool) {
 	s.losses++
 	s.lostAt, s.rewrite, s.doubted, s.replaced = time.Now(), true, s.doubted || replaced, s.replaced || replaced
 	clear(s.claimed)
-	wake(s.write)
-	wake(s.compare)
+	wait.Signal(s.write)
+	wait.Signal(s.compare)
 }
 
 // Replace implements store.Mirror.
@@ -65,7 +66,7 @@ func (s *Sharing) Replace(ids identity.IdentityMap, endpoints []store.Endpoint) 
 		s.sweep()
 	}
 	s.rewrite = true
-	wake(s.write)
+	wait.Signal(s.write)
 	select {
 	case <-s.listed:
 	default:
@@ -106,7 +107,7 @@ func (s *Sharing) apply(c store.Change) {
 	}
 	if differs && !s.rewrite { // not at once: two agents with one name would overwrite each other without a pause
 		s.rewrite = true
-		time.AfterFunc(retryAfter, func() { wake(s.write) })
+		time.AfterFunc(retryAfter, func() { wait.Signal(s.write) })
 	}
 	if len(c.Identities)+len(c.GoneIdentities) > 0 {
 		for resource := range maps.Clone(s.waiting) {
@@ -116,8 +117,8 @@ func (s *Sharing) apply(c store.Change) {
 				s.set(resource, &r)
 			}
 		}
-		wake(s.compare)
-		wake(s.write)
+		wait.Signal(s.compare)
+		wait.Signal(s.write)
 	}
 }
 

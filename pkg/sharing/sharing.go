@@ -96,14 +96,6 @@ func New(cfg Config) *Sharing {
 	return s
 }
 
-// wake signals without waiting.
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Run follows the store and the nodes until ctx ends.
 func (s *Sharing) Run(ctx context.Context) {
 	var following sync.WaitGroup

@@ -25,6 +25,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/store/storetest"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -321,7 +322,7 @@ func TestAFailedClaimHoldsUpNoOtherPod(t *testing.T) {
 			row.Labels = set("b")
 			n.rows, n.forged = []*endpoint.Row{row}, store.SetName(row.Labels)
 		})
-		wake(n.write)
+		wait.Signal(n.write)
 		pass(time.Second)
 		n.do(func() { require.Empty(t, n.published) })
 		require.Equal(t, []string{codeWrites}, n.warnings())

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // parallelClaims is how many claims are on their way at a time.
@@ -41,7 +42,7 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 		wrote, failure, rows := s.wrote, s.failure, s.rows
 		s.mu.Unlock()
 		if !ofPod(set) || i.NumberOf(set) != 0 || s.numbers.NumberOf(set) != 0 {
-			defer wake(s.compare)
+			defer wait.Signal(s.compare)
 			return i.Cache.Acquire(ctx, set)
 		}
 		select {
@@ -50,7 +51,7 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 			return nil, ctx.Err()
 		case <-limit:
 			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool { return r.State.Alive() && r.Built() && r.Labels.Equal(set) }) {
-				defer wake(s.compare)
+				defer wait.Signal(s.compare)
 				return i.Cache.Acquire(ctx, set)
 			}
 			status := s.cfg.Store.Status()
@@ -62,7 +63,7 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 // EndpointChanged takes note of a change of an endpoint of this node. old may be nil.
 func (s *Sharing) EndpointChanged(old, now *endpoint.Row) {
 	if old == nil || old.LabelRevision != now.LabelRevision || exposed(old) != exposed(now) || old.State.Alive() != now.State.Alive() || old.Pod != now.Pod {
-		wake(s.write)
+		wait.Signal(s.write)
 	}
 }
 
@@ -88,7 +89,7 @@ func (s *Sharing) RunWrites(ctx context.Context, rows func() []*endpoint.Row) {
 		s.wrote = make(chan struct{})
 		s.mu.Unlock()
 		if err != nil {
-			time.AfterFunc(retryAfter, func() { wake(s.write) })
+			time.AfterFunc(retryAfter, func() { wait.Signal(s.write) })
 		}
 		select {
 		case <-ctx.Done():
@@ -231,7 +232,7 @@ func (s *Sharing) publish(ctx context.Context, want map[store.Key]store.Endpoint
 		close(s.published)
 	}
 	if !s.lostAt.IsZero() {
-		wake(s.compare)
+		wait.Signal(s.compare)
 	}
 	if s.written, s.behind = want, behind; s.losses == losses {
 		s.lostAt = time.Time{}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -48,7 +49,7 @@ func (k *Keeper) alarm(a notice.Alarm) {
 	if a.Who != "" && len(r.suspects) < maxSuspects && !slices.Contains(r.suspects, a.Who) {
 		r.suspects = append(r.suspects, a.Who)
 	}
-	signal(k.alarmed)
+	wait.Signal(k.alarmed)
 }
 
 func (k *Keeper) takeRound() (r round) {
@@ -56,13 +57,6 @@ func (k *Keeper) takeRound() (r round) {
 	defer k.notes.Unlock()
 	r, k.next = k.next, round{}
 	return r
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // listen passes the events of netlink and inotify to alarm, until stop is called.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -46,7 +47,7 @@ func (k *Keeper) Run(ctx context.Context, node, datapath time.Duration) error {
 }
 
 // Wake makes Run check the node now. It does not wait.
-func (k *Keeper) Wake() { signal(k.wake) }
+func (k *Keeper) Wake() { wait.Signal(k.wake) }
 
 // check does the steps with Ensure.
 func (k *Keeper) check(ctx context.Context, unchanged ...Topic) {

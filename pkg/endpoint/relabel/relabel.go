@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -76,17 +77,14 @@ func (m *Mover) Assume(keys []string) {
 	m.goal = nil
 }
 
-// Want starts a move to exactly these keys, unless they are wanted already. wait returns
+// Want starts a move to exactly these keys, unless they are wanted already. moved returns
 // when they count in the kernel; if its context ends first, the error says why they do not.
-func (m *Mover) Want(keys []string) (wait func(context.Context) error) {
+func (m *Mover) Want(keys []string) (moved func(context.Context) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.goal == nil || !slices.Equal(m.goal.keys, keys) {
 		m.goal = &goal{keys, make(chan struct{})}
-		select {
-		case m.wake <- struct{}{}:
-		default:
-		}
+		wait.Signal(m.wake)
 	}
 	done := m.goal.done
 	return func(ctx context.Context) error {

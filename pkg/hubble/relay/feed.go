@@ -14,6 +14,7 @@ import (
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
 	relaypb "github.com/weirnet/weir/api/hubble/relay"
 	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // feed reads the flows of one node for one request.
@@ -59,7 +60,7 @@ func (f *feed) run(ctx context.Context, q *observerpb.GetFlowsRequest, late bool
 		}
 		failed = false
 	}
-	for ; ; pause(ctx) {
+	for ; ; wait.Sleep(ctx, retry) {
 		err := f.read(ctx, q, subscribed, func(i item) {
 			i.order, i.arrived = i.Time.AsTime(), time.Now()
 			last, position, i.Position = later(last, i.order), cmp.Or(i.Position, position), nil
@@ -121,8 +122,5 @@ func (f *feed) put(ctx context.Context, i item) {
 }
 
 func (f *feed) signal() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(f.wake)
 }

@@ -17,6 +17,7 @@ import (
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
 	peerpb "github.com/weirnet/weir/api/hubble/peer"
 	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // retry is the pause before a lost agent is called again.
@@ -85,7 +86,7 @@ func noNodes() error {
 func (r *Relay) Discover(ctx context.Context, service transport.Target, log *slog.Logger) {
 	agent := transport.NewClient(service)
 	defer agent.Close()
-	for warned := (time.Time{}); ctx.Err() == nil; pause(ctx) {
+	for warned := (time.Time{}); ctx.Err() == nil; wait.Sleep(ctx, retry) {
 		if err := r.watchPeers(ctx, agent, log); ctx.Err() == nil && time.Since(warned) > time.Minute {
 			warned = time.Now()
 			log.Warn("Cannot read the list of nodes; the relay tries again", "peer-service", service.Address, "error", err)
@@ -115,11 +116,4 @@ func (r *Relay) watchPeers(ctx context.Context, agent *transport.Client, log *sl
 		}
 	}
 	return stream.Err()
-}
-
-func pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(retry):
-	}
 }

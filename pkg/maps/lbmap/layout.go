@@ -7,6 +7,7 @@ import (
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -24,7 +25,6 @@ const (
 	maxBackends  = 131072  // of all frontends
 	maxRun       = 1 << 16 // LB_INDEX_BITS
 
-	familyV4, familyV6 = 1, 2
 )
 
 // addr is struct lb_addr.
@@ -49,9 +49,9 @@ type backendKey struct {
 }
 
 func addrOf(a netip.AddrPort, proto types.Proto) addr {
-	out := addr{Protocol: uint8(proto), Family: familyV6}
+	out := addr{Protocol: uint8(proto), Family: bpf.FamilyV6}
 	if a.Addr().Is4() {
-		out.Family = familyV4
+		out.Family = bpf.FamilyV4
 	}
 	copy(out.Addr[:], a.Addr().AsSlice())
 	binary.BigEndian.PutUint16(out.Port[:], a.Port())
@@ -60,7 +60,7 @@ func addrOf(a netip.AddrPort, proto types.Proto) addr {
 
 func (a addr) frontend() workload.Frontend {
 	ip := netip.AddrFrom16(a.Addr)
-	if a.Family == familyV4 {
+	if a.Family == bpf.FamilyV4 {
 		ip = netip.AddrFrom4([4]byte(a.Addr[:4]))
 	}
 	return workload.Frontend{Addr: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(a.Port[:])), Proto: types.Proto(a.Protocol)}

@@ -18,7 +18,6 @@ const (
 	MaxEntries = 65536
 	noPrealloc = 1 // BPF_F_NO_PREALLOC
 
-	familyV4, familyV6 = 1, 2 // FAMILY_* of bpf/lib/types.h
 )
 
 // Info is what the programs need to deliver to an endpoint and to judge it.
@@ -174,10 +173,10 @@ func makeKey(addr netip.Addr) (key, error) {
 	switch {
 	case addr.Is4():
 		a := addr.As4()
-		k.Family = familyV4
+		k.Family = bpf.FamilyV4
 		copy(k.Address[:], a[:])
 	case addr.Is6():
-		k.Family, k.Address = familyV6, addr.As16()
+		k.Family, k.Address = bpf.FamilyV6, addr.As16()
 	default:
 		return k, errors.New("endpoint address is not set; give an IPv4 or IPv6 address")
 	}
@@ -185,7 +184,7 @@ func makeKey(addr netip.Addr) (key, error) {
 }
 
 func (k key) addr() netip.Addr {
-	if k.Family == familyV4 {
+	if k.Family == bpf.FamilyV4 {
 		return netip.AddrFrom4([4]byte(k.Address[:4]))
 	}
 	return netip.AddrFrom16(k.Address)

@@ -37,8 +37,6 @@ type peer struct {
 	Shared uint16
 }
 
-const familyV4, familyV6 = 1, 2
-
 // Tunnels is weir_tunnels. It is for one writer at a time.
 type Tunnels struct{ m *ebpf.Map }
 
@@ -65,9 +63,9 @@ func (t *Tunnels) Close() error { return t.m.Close() }
 // Replace is like that of Map.
 func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) {
 	return replace(t.m, TunnelsName, peers, func(p Peer) peer {
-		v := peer{Family: familyV6}
+		v := peer{Family: bpf.FamilyV6}
 		if p.Local.Is4() {
-			v.Family = familyV4
+			v.Family = bpf.FamilyV4
 		}
 		if p.Shared {
 			v.Shared = 1
@@ -84,7 +82,7 @@ func (t *Tunnels) Dump() (map[netip.Prefix]Peer, error) {
 	out := map[netip.Prefix]Peer{}
 	err := bpf.Each(t.m, func(k bpf.PrefixKey, v peer) {
 		p := Peer{Local: netip.AddrFrom16(v.Local), Shared: v.Shared != 0}
-		if v.Family == familyV4 {
+		if v.Family == bpf.FamilyV4 {
 			p.Local = netip.AddrFrom4([4]byte(v.Local[:4]))
 		}
 		if v.IP4 != [4]byte{} {

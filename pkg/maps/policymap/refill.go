@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -14,10 +16,7 @@ const (
 
 // signal wakes the goroutine up; one signal is enough for any number of slots.
 func (s *Slots) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(s.wake)
 }
 
 // keepReady refills until Close. A failure is not lost: the slots stay in

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const maxRecords = 16384
@@ -73,10 +74,7 @@ func (g *Guard) Log(a wire.Access) {
 	}
 	g.records = append(g.records, a)
 	if a.DNS != nil && len(a.DNS.Addrs) > 0 {
-		select {
-		case g.answered <- struct{}{}:
-		default:
-		}
+		wait.Signal(g.answered)
 	}
 }
 

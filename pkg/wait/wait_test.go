@@ -1,0 +1,29 @@
+package wait
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSleepEndsWithItsTimeOrItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+		defer cancel()
+		begun := time.Now()
+		require.True(t, Sleep(ctx, time.Minute))
+		require.Equal(t, time.Minute, time.Since(begun))
+		require.False(t, Sleep(ctx, time.Minute))
+		require.Equal(t, 90*time.Second, time.Since(begun))
+	})
+}
+
+func TestSignalsForABusyReceiverCountAsOne(t *testing.T) {
+	c := make(chan struct{}, 1)
+	Signal(c)
+	Signal(c)
+	require.Len(t, c, 1)
+}
