@@ -198,7 +198,7 @@ struct {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
-	__uint(max_entries, 2 << 20); /* bytes */
+	__uint(max_entries, 1 << 20); /* bytes */
 } weir_events SEC(".maps");
 
 #ifdef ENABLE_L7

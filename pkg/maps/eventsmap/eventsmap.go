@@ -18,7 +18,7 @@ const (
 	// Name is the map's name and the last part of its pin path.
 	Name = "weir_events"
 	// DefaultBytes is the size of the ring unless another is given.
-	DefaultBytes = 2 << 20
+	DefaultBytes = 1 << 20
 
 	// How often the ring is looked at while records come, and at most how seldom while
 	// none does.

@@ -61,7 +61,7 @@ func (s *Shares) Close() error { return s.m.Close() }
 // LeftOut is how many events each endpoint left out since the map was made; those
 // that left out none are absent.
 func (s *Shares) LeftOut() (map[uint16]uint64, error) {
-	const chunk = 1024
+	const chunk = 256 // the buffer is garbage each second, and it grows with the number of CPUs
 	out := map[uint16]uint64{}
 	keys, values := make([]uint32, chunk), make([]share, chunk*s.cpus)
 	var cursor ebpf.MapBatchCursor
