@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,7 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/testutils/leaks"
 )
 
-func TestMain(m *testing.M) { leaks.Check(m) }
+func TestMain(m *testing.M) { os.Exit(leaks.Check(m)) }
 
 type server struct {
 	sync.Mutex
