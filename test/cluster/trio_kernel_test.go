@@ -33,7 +33,7 @@ type trio struct {
 }
 
 func TestServicesOnThreeNodes(t *testing.T) {
-	env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool("ethtool"), testutils.Tool("nstat"))...)
+	env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool("ethtool"), testutils.Tool("nstat"), testutils.Tool("iptables"))...)
 	var pods []lab.Pod
 	var objects string
 	for _, p := range [][2]string{{"client", "n1"}, {"near", "n1"}, {"far", "n2"}, {"third", "n3"}} {
@@ -188,8 +188,9 @@ func (x *trio) policiesJudgeTheBackend() {
 	x.enforce(policyOf("nobody", "ingress: [{}]"))
 }
 
-// Ports of n1 that nftables translates, as kube-proxy does for node ports.
-const toNear, toNearMasqueraded, toFarMasqueraded = 30001, 30002, 30003
+// Ports of n1 that nftables translates, as kube-proxy does for node ports, and one that the
+// portmap plugin translates.
+const toNear, toNearMasqueraded, toFarMasqueraded, toNearByPortmap = 30001, 30002, 30003, 30004
 
 func (x *trio) nodePortsOfOthersWork() {
 	node := lab.NodeSpecs(1)[0].Uplink
@@ -206,15 +207,19 @@ func (x *trio) nodePortsOfOthersWork() {
   chain out { type nat hook output priority -100; %[1]s }
   chain post { type nat hook postrouting priority 100; ct mark { %d, %d } masquerade; }
 }'`, dnat, toNearMasqueraded, toFarMasqueraded)
+	sh(x.t, x.n1.Node(), `echo '{"cniVersion": "1.0.0", "name": "weir", "type": "portmap",
+  "runtimeConfig": {"portMappings": [{"hostPort": %d, "containerPort": 80, "protocol": "tcp"}, {"hostPort": %[1]d, "containerPort": 53, "protocol": "udp"}]},
+  "prevResult": {"cniVersion": "1.0.0", "ips": [{"address": "%s/32"}, {"address": "%s/128"}]}}' |
+  CNI_COMMAND=ADD CNI_CONTAINERID=near CNI_NETNS=%s CNI_IFNAME=eth0 CNI_PATH=/usr/lib/cni /usr/lib/cni/portmap`, toNearByPortmap, x.near.Addresses[0], x.near.Addresses[1], x.near.Netns)
 	others := []lab.Netns{x.client.Netns, x.third.Netns, x.host}
 	for _, from := range append(others, x.n1.Node()) {
-		for _, port := range []uint16{toNear, toNearMasqueraded, toFarMasqueraded} {
+		for _, port := range []uint16{toNear, toNearMasqueraded, toFarMasqueraded, toNearByPortmap} {
 			x.expect(true, from, node, port)
 		}
 	}
 	// T19: the node's address as the source does not make a client the node.
 	x.enforce(policyOf("near", "ingress: [{}]"))
-	for _, port := range []uint16{toNear, toNearMasqueraded} {
+	for _, port := range []uint16{toNear, toNearMasqueraded, toNearByPortmap} {
 		for _, from := range others {
 			x.expect(false, from, node, port)
 		}
