@@ -234,8 +234,13 @@ func (l *look) ipTable() error {
 			want.add(p, e.Identity.ID)
 		}
 	}
+	if l.world.remote.IsValid() {
+		want.add(l.remotePrefix(), l.ips[l.remotePrefix()].Identity)
+	}
 	return cmp.Or(err, same("ipcache table", have, want))
 }
+
+func (l *look) remotePrefix() string { return l.world.remote.String() + "/32" }
 
 // identityTable wants one identity for each label set in use, and those of the named prefixes.
 // Identities of DNS names outlive their policies.
@@ -266,6 +271,9 @@ func (l *look) identityTable() error {
 	}
 	for _, e := range l.endpoints {
 		want.add(e.Identity.ID)
+	}
+	if l.world.remote.IsValid() {
+		want.add(l.ips[l.remotePrefix()].Identity)
 	}
 	return cmp.Or(err, same("identities", have, want))
 }

@@ -84,6 +84,11 @@ var stages = []stage{
 	{name: "full ipcache", steps: fullSteps, flags: []string{"--ipcache-entries=30"}, harm: closesOutside, setup: []string{"policy api-1 a ingress many-1 1001"}, scenes: [][]string{
 		{"policy api-1 a ingress many-2 1001", "policy api-1 a ingress many-1 1001"},
 	}},
+	// The stage has 17 prefixes, and the map keeps 2 places free. The failure joins the new address
+	// and the deletion of the old one in one round.
+	{name: "exactly full ipcache", steps: swapSteps, flags: []string{"--ipcache-entries=19"}, harm: closesOutside, setup: []string{"remote 192.0.2.1"}, scenes: [][]string{
+		{"arm fail 1 before ipcache close", "remote 192.0.2.2", "arm fail 1 before ipcache close", "remote 192.0.2.1"},
+	}},
 	{name: "proxy", steps: proxySteps, end: []string{"reboot"}, scenes: [][]string{
 		{"policy dns b egress a 53", "unpolicy dns"},
 	}, rare: [][]string{
@@ -175,7 +180,7 @@ func (s stage) play(t *testing.T, root string, points []string) {
 		t.Logf("%s: round %d is done at %d points; -seed %d goes on", s.name, round, len(points), round+1)
 		points = slices.DeleteFunc(points, func(p string) bool { return round >= lastRound(p) })
 	}
-	known := pointsOf(slices.Concat(usualSteps(), proxySteps, fullSteps, raceSteps))
+	known := pointsOf(slices.Concat(usualSteps(), proxySteps, fullSteps, swapSteps))
 	assert.Empty(t, slices.DeleteFunc(slices.Sorted(maps.Keys(n.points.counts())), func(p string) bool { return slices.Contains(known, p) }), "these points are in no list")
 	where = "after all rounds"
 	must(n.run(s.end...))

@@ -29,8 +29,8 @@ var built sync.Once
 // binaries builds agent and plugin with fault points, and returns their directory.
 func binaries(t *testing.T) string {
 	built.Do(func() {
-		cmd := exec.CommandContext(t.Context(), "sh", "-ec",
-			"go build -tags faults -o build/faults/weir-agent ./daemon; CGO_ENABLED=0 go build -tags faults -o build/faults/weir-cni ./plugins/weir-cni")
+		cmd := exec.CommandContext(t.Context(), "sh", "-ec", // "make race" sets GORACE
+			"go build ${GORACE:+-race} -tags faults -o build/faults/weir-agent ./daemon; CGO_ENABLED=0 go build -tags faults -o build/faults/weir-cni ./plugins/weir-cni")
 		cmd.Dir = box.Tree(t, ".")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -98,7 +98,7 @@ func (n *node) run(script ...string) (int, error) {
 // finish removes all pods and policies, and compares the node's stock with that at its start.
 func (n *node) finish() error {
 	n.points.locked(func() { clear(n.points.traps) })
-	script := []string{"back"}
+	script := []string{"back", "remote none"}
 	for i := range podCount {
 		script = append(script, fmt.Sprint("del ", i))
 	}
@@ -186,7 +186,7 @@ func (n *node) perform(op []string, before *world) error {
 		return n.add(number(op[1]), before)
 	case "del":
 		return n.del(number(op[1]))
-	case "label", "port":
+	case "label", "port", "remote":
 		n.Write("pods.yaml", n.world.podsYAML())
 	case "mode", "audit":
 		settings := gen.EndpointSettings{Enforcement: gen.EndpointEnforcement(op[2])}

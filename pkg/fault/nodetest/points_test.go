@@ -21,9 +21,8 @@ import (
 var (
 	proxySteps = []string{"station redirect", "station fqdn", "rename run/state/l7sets.json", "rename run/proxy.netns"}
 	fullSteps  = []string{"ipcache close", "ipcache evict", "ipcache fill", "ipcache reopen"}
-	// raceSteps need a prefix to come and another to go in one round of a full ipcache. A change of
-	// policy takes two rounds, so no script reaches them for sure; pkg/ipcache tests them.
-	raceSteps = []string{"ipcache unguard"}
+	// swapSteps need a prefix to come and another to go in one round, with no place to spare.
+	swapSteps = []string{"ipcache unguard"}
 )
 
 // usualSteps lists all other steps with fault points. The stations packet and event are passed

@@ -13,6 +13,7 @@ import (
 //
 //	add POD, del POD                   CNI ADD and DEL
 //	label POD APP, port POD NUMBER     change the Pod object: its label, its named port
+//	remote ADDRESS|none                give the pod of another node an address, or delete it
 //	policy NAME APP DIRECTION PEER PORT, unpolicy NAME
 //	mode POD MODE, audit POD true|false
 //	restart MODE, kill, reboot         restart stops the agent gently, and sets the node's mode
@@ -85,6 +86,7 @@ type world struct {
 	broken   [len(policyNames)]bool // the file is garbage; its last good version counts
 	away     bool                   // the folder is missing; all its last good versions count
 	mode     string
+	remote   netip.Addr // of a pod on another node; it sends no packets
 }
 
 func newWorld() world {
@@ -108,7 +110,7 @@ func denies(name string) bool { return strings.HasSuffix(name, "deny") }
 
 // writesFile reports whether an operation needs the folder.
 func writesFile(op []string) bool {
-	return slices.Contains([]string{"label", "port", "break", "away"}, op[0]) || strings.HasSuffix(op[0], "policy") && !byAPI(op[1])
+	return slices.Contains([]string{"label", "port", "remote", "break", "away"}, op[0]) || strings.HasSuffix(op[0], "policy") && !byAPI(op[1])
 }
 
 // after returns the world after an operation. Operations that are not possible are skipped, so
@@ -126,6 +128,8 @@ func (w world) after(op []string) (_ world, possible bool) {
 		w.pods[number(op[1])].app = op[2]
 	case "port":
 		w.pods[number(op[1])].named = number(op[2])
+	case "remote":
+		w.remote, _ = netip.ParseAddr(op[1])
 	case "mode", "audit":
 		p := &w.pods[number(op[1])]
 		if possible = p.attached; possible && op[0] == "mode" {
@@ -254,6 +258,9 @@ func (w *world) podsYAML() (text string) {
 	for i, p := range w.pods {
 		text += document("v1", "Pod", object{"name": podName(i), "labels": object{"app": p.app, "pod-template-hash": fmt.Sprint("h", i%2)}},
 			object{"containers": list{object{"name": "c", "image": "i", "ports": list{object{"name": "named", "protocol": "UDP", "containerPort": p.named}}}}})
+	}
+	if w.remote.IsValid() {
+		text += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {namespace: x, name: remote}, spec: {nodeName: other, containers: []}, status: {podIP: %s}}\n", w.remote)
 	}
 	return text
 }

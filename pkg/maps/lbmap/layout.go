@@ -24,7 +24,6 @@ const (
 	maxFrontends = 32768
 	maxBackends  = 131072  // of all frontends
 	maxRun       = 1 << 16 // LB_INDEX_BITS
-
 )
 
 // addr is struct lb_addr.

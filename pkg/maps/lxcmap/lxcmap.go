@@ -17,7 +17,6 @@ const (
 	// MaxEntries is the room of the map: two addresses an endpoint, and to spare.
 	MaxEntries = 65536
 	noPrealloc = 1 // BPF_F_NO_PREALLOC
-
 )
 
 // Info is what the programs need to deliver to an endpoint and to judge it.
