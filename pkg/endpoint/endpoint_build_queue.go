@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -64,7 +65,8 @@ const maxReasons = 8
 // endpoint that is already queued is merged into the queued one. So the queue is never longer
 // than the list of endpoints, and loses nothing.
 type BuildQueue struct {
-	limit int
+	limit   int
+	started atomic.Bool
 
 	mu      sync.Mutex
 	changed *sync.Cond
@@ -86,6 +88,10 @@ func NewBuildQueue(parallel int) *BuildQueue {
 	q.changed = sync.NewCond(&q.mu)
 	return q
 }
+
+// Start says that builds are taken from now on. Before, nobody waits for a restored endpoint,
+// because its build waits for the identities of all others.
+func (q *BuildQueue) Start() { q.started.Store(true) }
 
 // Enqueue asks for a build. A request that is merged keeps its place in the
 // queue. After Close it does nothing.

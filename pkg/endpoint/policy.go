@@ -187,12 +187,13 @@ func (e *Endpoint) PolicyChanged(affected func(labels.LabelArray) bool, revision
 	_ = e.Update(func(t *Turn) { // an endpoint that goes away needs no policy
 		r := t.Row
 		r.NextPolicyRevision = max(r.NextPolicyRevision, revision)
-		// A built endpoint that is not in sync enforces a policy for other labels or an
-		// older revision than affected knows.
-		if hit || r.LabelRevision != before.LabelRevision || r.Enforces() && !r.InSync() {
+		// An endpoint that is not in sync enforces a policy for other labels or an older
+		// revision than affected knows.
+		if hit || r.LabelRevision != before.LabelRevision || e.replaceable(r) && !r.InSync() {
 			r.AffectedRevision = max(r.AffectedRevision, revision)
 			if r.PolicyRevision < revision || !r.Enforces() {
-				build = true
+				_, held := e.own.held[r.Identity]
+				build = held || !r.Restored // else its identity comes first, which may be this change
 				t.regenerate(regeneration.LevelPolicy, fmt.Sprintf("policy revision %d", revision))
 			}
 			return
@@ -206,26 +207,33 @@ func (e *Endpoint) PolicyChanged(affected func(labels.LabelArray) bool, revision
 }
 
 // WaitForPolicyRevision blocks until the endpoint enforces the revision. It does not wait
-// for an endpoint without programs in the kernel, except while its first build runs. A
-// build that failed for the revision ends the wait with its reason.
+// for an endpoint without programs in the kernel, except while its first build runs, nor for
+// a restored one that cannot be built yet. A build that failed for the revision ends the wait
+// with its reason.
 func (e *Endpoint) WaitForPolicyRevision(ctx context.Context, revision uint64) error {
 	row, err := e.Wait(ctx, func(r *Row) bool {
-		return r.settled(revision) || r.AttemptedRevision >= revision
+		return e.settled(r, revision) || r.AttemptedRevision >= revision
 	})
 	switch {
 	case err != nil && e.alive.Err() != nil:
 		return nil // deleted: the endpoint needs no policy any more
 	case err != nil:
 		return fmt.Errorf("endpoint %d still has policy revision %d instead of %d (%s): %w", e.ID, row.PolicyRevision, revision, row.State, err)
-	case !row.settled(revision):
+	case !e.settled(row, revision):
 		return fmt.Errorf("endpoint %d stays at policy revision %d instead of %d: %s", e.ID, row.PolicyRevision, revision, row.Reason)
 	}
 	return nil
 }
 
-func (r *Row) settled(revision uint64) bool {
+func (e *Endpoint) settled(r *Row, revision uint64) bool {
 	if !r.State.Alive() || r.PolicyRevision >= revision {
 		return true
 	}
-	return !r.Enforces() && r.State != regeneration.StateRegenerating
+	return !e.replaceable(r) && r.State != regeneration.StateRegenerating
+}
+
+// replaceable reports whether the kernel has a policy for the endpoint that a build can replace.
+// The policy of a restored endpoint is that of the last agent.
+func (e *Endpoint) replaceable(r *Row) bool {
+	return r.Enforces() || r.Restored && r.Identity != 0 && !r.Kept() && e.cfg.Queue.started.Load()
 }

@@ -1,16 +1,19 @@
 package endpoint
 
 import (
+	"context"
 	"encoding/json"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -183,4 +186,35 @@ func TestCreationFailsWithoutARecord(t *testing.T) {
 	require.NoError(t, os.WriteFile(s.cfg.StateDir, nil, 0o640))
 	_, err := New(s.cfg, fullRow().Spec)
 	require.ErrorContains(t, err, "check the state directory")
+}
+
+// The prefixes and identities of the former policy must stay as long as the kernel has it.
+func TestAChangeWaitsForARestoredEndpointInTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, nil)
+		defer s.stop()
+		cfg := s.cfg
+		cfg.Queue = NewBuildQueue(1) // nobody takes its builds
+		e := Restore(cfg, Record{Spec: Spec{ID: 1, Link: testLink(1)}, Wish: Wish{Identity: 1000, Labels: app("a")}})
+		defer e.Close()
+		none := func(labels.LabelArray) bool { return false }
+		enforced := func(revision uint64) error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			return e.WaitForPolicyRevision(ctx, revision)
+		}
+		require.NoError(t, enforced(1), "the identities of all restored endpoints come before the first build")
+		cfg.Queue.Start()
+		require.False(t, e.PolicyChanged(nil, 2), "a change that brings its identity must not wait for it")
+		require.NoError(t, e.Claim(t.Context()))
+		e.Resume()
+		synctest.Wait()
+		require.True(t, e.PolicyChanged(none, 3), "it may have a policy that no longer exists")
+		require.ErrorIs(t, enforced(3), context.DeadlineExceeded)
+
+		row, _, ok := e.BeginBuild()
+		require.True(t, ok)
+		e.CommitBuild(Realized{Layout: new(row.Desired()), PolicyRevision: 3})
+		require.NoError(t, enforced(3))
+	})
 }

@@ -51,6 +51,7 @@ func New(cfg Config) *Regenerator {
 func (r *Regenerator) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.stop = cancel
+	r.cfg.Queue.Start()
 	r.workers.Add(1)
 	go r.dispatch(ctx)
 }
