@@ -189,7 +189,7 @@ func (e *Endpoint) PolicyChanged(affected func(labels.LabelArray) bool, revision
 		r.NextPolicyRevision = max(r.NextPolicyRevision, revision)
 		// An endpoint that is not in sync enforces a policy for other labels or an older
 		// revision than affected knows.
-		if hit || r.LabelRevision != before.LabelRevision || e.replaceable(r) && !r.InSync() {
+		if hit || r.LabelRevision != before.LabelRevision || e.Replaceable(r) && !r.InSync() {
 			r.AffectedRevision = max(r.AffectedRevision, revision)
 			if r.PolicyRevision < revision || !r.Enforces() {
 				_, held := e.own.held[r.Identity]
@@ -208,7 +208,7 @@ func (e *Endpoint) PolicyChanged(affected func(labels.LabelArray) bool, revision
 
 // WaitForPolicyRevision blocks until the endpoint enforces the revision. It does not wait
 // for an endpoint without programs in the kernel, except while its first build runs, nor for
-// a restored one that cannot be built yet. A build that failed for the revision ends the wait
+// a restored one that is not Replaceable. A build that failed for the revision ends the wait
 // with its reason.
 func (e *Endpoint) WaitForPolicyRevision(ctx context.Context, revision uint64) error {
 	row, err := e.Wait(ctx, func(r *Row) bool {
@@ -229,11 +229,11 @@ func (e *Endpoint) settled(r *Row, revision uint64) bool {
 	if !r.State.Alive() || r.PolicyRevision >= revision {
 		return true
 	}
-	return !e.replaceable(r) && r.State != regeneration.StateRegenerating
+	return !e.Replaceable(r) && r.State != regeneration.StateRegenerating
 }
 
-// replaceable reports whether the kernel has a policy for the endpoint that a build can replace.
+// Replaceable reports whether the kernel has a policy for the endpoint that a build can replace.
 // The policy of a restored endpoint is that of the last agent.
-func (e *Endpoint) replaceable(r *Row) bool {
+func (e *Endpoint) Replaceable(r *Row) bool {
 	return r.Enforces() || r.Restored && r.Identity != 0 && !r.Kept() && e.cfg.Queue.started.Load()
 }

@@ -341,7 +341,7 @@ func (m *Manager) WaitForPolicyRevision(ctx context.Context, revision uint64) er
 func (m *Manager) WaitForPrefixes(ctx context.Context, wanted func(netip.Addr) identity.NumericIdentity) error {
 	for _, e := range m.List() {
 		_, _ = e.Wait(ctx, func(r *endpoint.Row) bool { // fails also for an endpoint that is deleted
-			return !r.State.Alive() || !r.Enforces() || r.PrefixIdentities == [2]identity.NumericIdentity{wanted(r.IPv4), wanted(r.IPv6)}
+			return !r.State.Alive() || !e.Replaceable(r) || r.PrefixIdentities == [2]identity.NumericIdentity{wanted(r.IPv4), wanted(r.IPv6)}
 		})
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("waiting for the prefix identities of endpoint %d: %w", e.ID, err)

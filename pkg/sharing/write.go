@@ -50,7 +50,7 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-limit:
-			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool { return r.State.Alive() && r.Built() && r.Labels.Equal(set) }) {
+			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool { return r.State.Alive() && exposed(r) && r.Labels.Equal(set) }) {
 				defer wait.Signal(s.compare)
 				return i.Cache.Acquire(ctx, set)
 			}

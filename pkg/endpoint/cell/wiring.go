@@ -151,12 +151,13 @@ func (r resolver) Resolve(_ context.Context, row *endpoint.Row) (regenerator.Res
 		pods[a] = policy.Pod{Identity: row.Identity, NamedPorts: row.NamedPorts}
 	}
 	r.repo.UpdatePods(pods, nil)
+	revision := r.repo.Revision()
 	if lost, is := r.source.Lost(row.Labels); is {
-		return regenerator.Resolved{Keep: lost.String(), Revision: r.repo.Revision()}, nil
+		return regenerator.Resolved{Keep: lost.String(), Revision: revision}, nil
 	}
 	answer, err := r.repo.Resolve(row.Subject())
 	if err != nil {
-		return regenerator.Resolved{}, err
+		return regenerator.Resolved{Revision: revision}, err // the waits for this revision end with the error
 	}
 	return regenerator.Resolved{Entries: answer.State, Revision: answer.Revision, Version: answer.Revision, Names: endpoint.NameSelectors(answer.Policy)}, nil
 }
