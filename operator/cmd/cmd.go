@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/klog/v2"
 
 	"github.com/weirnet/weir/operator/certs"
 	"github.com/weirnet/weir/operator/crds"
@@ -46,6 +47,7 @@ func New() *cobra.Command {
 		Version: version.Long(), Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+			klog.SetSlogLogger(o.log) // client-go logs by klog; no goroutine may use it yet
 			return o.run(c.Context())
 		},
 	}

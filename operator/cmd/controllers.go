@@ -9,7 +9,6 @@ import (
 
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
-	"k8s.io/klog/v2"
 
 	"github.com/weirnet/weir/operator/gc"
 	"github.com/weirnet/weir/operator/ipam"
@@ -40,7 +39,6 @@ func (o *operator) control(ctx context.Context, config *rest.Config) error {
 	if err != nil {
 		return err
 	}
-	klog.SetSlogLogger(o.log) // the election logs by klog
 	election := &leader.Election{Lock: lock}
 	config = rest.CopyConfig(config)
 	config.Wrap(election.Fence)
