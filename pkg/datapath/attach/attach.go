@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
@@ -96,8 +97,14 @@ func addClsact(ifindex int) (bool, error) {
 	return true, nil
 }
 
+// removeClsact tries for a second, because the kernel refuses while another call uses the filters.
 func removeClsact(ifindex int) error {
-	if err := netlink.QdiscDel(clsact(ifindex)); err != nil && !isGone(err) {
+	err := netlink.QdiscDel(clsact(ifindex))
+	for tries := 100; tries > 0 && errors.Is(err, unix.EBUSY); tries-- {
+		time.Sleep(10 * time.Millisecond)
+		err = netlink.QdiscDel(clsact(ifindex))
+	}
+	if err != nil && !isGone(err) {
 		return fmt.Errorf("remove the clsact qdisc of link %d: %w", ifindex, err)
 	}
 	return nil
