@@ -151,13 +151,12 @@ func (r resolver) Resolve(_ context.Context, row *endpoint.Row) (regenerator.Res
 		pods[a] = policy.Pod{Identity: row.Identity, NamedPorts: row.NamedPorts}
 	}
 	r.repo.UpdatePods(pods, nil)
-	revision := r.repo.Revision()
 	if lost, is := r.source.Lost(row.Labels); is {
-		return regenerator.Resolved{Keep: lost.String(), Revision: revision}, nil
+		return regenerator.Resolved{Keep: lost.String(), Revision: r.repo.Revision()}, nil
 	}
 	answer, err := r.repo.Resolve(row.Subject())
 	if err != nil {
-		return regenerator.Resolved{Revision: revision}, err // the waits for this revision end with the error
+		return regenerator.Resolved{}, err // without a revision, changes wait for the next attempt
 	}
 	return regenerator.Resolved{Entries: answer.State, Revision: answer.Revision, Version: answer.Revision, Names: endpoint.NameSelectors(answer.Policy)}, nil
 }
