@@ -383,7 +383,8 @@ func (l *look) warnings() error {
 		if c.Name == "put-back" && !l.drifted[c.Subject] {
 			return fmt.Errorf("a repair without drift is counted %w: %s: %s", errFinal, c.Subject, c.Message)
 		}
-		if slices.Contains([]string{"orphan-link", "pod-link", "foreign-program", "leases", "map-set-aside"}, c.Name) {
+		needsProxy := l.world.policies[slices.Index(policyNames[:], "dns")] != policy{}
+		if c.Name == "proxy" && needsProxy || slices.Contains([]string{"orphan-link", "pod-link", "foreign-program", "leases", "map-set-aside"}, c.Name) {
 			return fmt.Errorf("warning %s: %s", c.Name, c.Message)
 		}
 	}
