@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	patience = 4 * time.Second        // for an answer or a denial
+	patience = 20 * time.Second       // for an answer or a denial
 	resend   = 700 * time.Millisecond // until what got neither is sent again
 	look     = 4                      // milliseconds between two looks at the denials
 )
