@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
@@ -91,7 +93,7 @@ func startChanging(t *testing.T) *changing {
 
 // resize gives the agent's next start other sizes than it has.
 func (c *changing) resize() (flows, ring uint32) {
-	flows, ring = []uint32{8192, 16384, 12000}[c.sized%3], []uint32{1 << 21, 1 << 22}[c.sized%2]
+	flows, ring = []uint32{80_000, 131_072, 100_000}[c.sized%3], []uint32{1 << 21, 1 << 22}[c.sized%2] // each has room for all ports of ask
 	c.sized++
 	c.Record.AgentArgs = append(c.Record.AgentArgs, fmt.Sprintf("--conntrack-entries=%d", flows), fmt.Sprintf("--event-buffer=%d", ring))
 	return flows, ring
@@ -111,6 +113,21 @@ func (c *changing) settled() {
 		return err == nil
 	})
 	c.late()
+}
+
+// follow records events. stop waits for the event of a last, denied datagram, so the earlier
+// events have arrived.
+func (c *changing) follow() (stop func() []gen.Event) {
+	rec, err := probe.Follow(c.t.Context(), c.Agent)
+	require.NoError(c.t, err)
+	last := lab.Flow{Proto: types.ProtoUDP, Src: netip.AddrPortFrom(c.web.Addresses[0], 12), Dst: netip.AddrPortFrom(c.client.Addresses[0], uint16(c.sized))}
+	return func() []gen.Event {
+		probes := []lab.Result{{From: lab.Source{Netns: c.web.Netns}, Flow: last}}
+		require.NoError(c.t, lab.SendProbes(c.t.Context(), probes, lab.ProbeOptions{Timeout: time.Minute, Denied: rec.Denied}))
+		_, events, err := rec.Stop()
+		require.NoError(c.t, err)
+		return events
+	}
 }
 
 // sizes checks the sizes of the maps in use.
@@ -162,7 +179,7 @@ func TestOtherSizesOfFlowsAndEventsLoseNothing(t *testing.T) {
 		}
 		flows, ring := c.resize()
 		restart(t, c.Box)
-		stop, first := follow(t, c.Box), c.fresh.next.Load()
+		stop, first := c.follow(), c.fresh.next.Load()
 		c.settled()
 		c.sizes(flows, ring)
 		c.Eventually("new flows", func() bool { return c.fresh.next.Load() > first+300 })
