@@ -143,10 +143,14 @@ func (b *builder) anybody(d *DirectionPolicy, v view) {
 	}
 }
 
-// identities writes the planes of single identities, and the redirects of all planes.
+// identities writes the redirects of all planes, and then the planes of single identities. So
+// the wildcard plane is complete by then, as it is in Update.
 func (b *builder) identities(d *DirectionPolicy, v view) {
 	if u := d.UnknownPod; u != nil {
 		b.write(u.Key, u.Entry)
+	}
+	if d.Unproxied != nil && v.stage.Holds(types.TierNormal) {
+		b.redirects(d, v)
 	}
 	if n := d.LocalNode; n != nil && b.makes(identity.ReservedHost) {
 		b.putUnder(identity.ReservedHost, v, portKey{}, types.Entry{
@@ -156,9 +160,6 @@ func (b *builder) identities(d *DirectionPolicy, v view) {
 		if r := &d.Rules[i]; v.stage.Holds(r.Tier) && r.L7 == nil {
 			b.rule(r, v)
 		}
-	}
-	if d.Unproxied != nil && v.stage.Holds(types.TierNormal) {
-		b.redirects(d, v)
 	}
 }
 
