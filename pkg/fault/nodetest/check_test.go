@@ -106,8 +106,13 @@ func (n *node) check() (err error) {
 			return err
 		}
 	}
+	if n.neighbour != nil {
+		if err := n.neighbour.check(); err != nil {
+			return err
+		}
+	}
 	l := &look{node: n}
-	for _, part := range []func() error{l.sources, l.policyTable, l.endpointTable, l.leases, l.ipTable, l.identityTable} {
+	for _, part := range []func() error{l.sources, l.settings, l.policyTable, l.endpointTable, l.leases, l.ipTable, l.identityTable} {
 		if err := part(); err != nil {
 			return err
 		}
@@ -118,7 +123,7 @@ func (n *node) check() (err error) {
 	defer l.kernel.close()
 	network := func() error { return n.Node().Do(l.network) }
 	packets := func() error { return n.mesh.probe("at the quiet point") }
-	for _, part := range []func() error{l.ipcacheMap, l.endpointMaps, network, l.files, l.slots, packets, l.warnings} {
+	for _, part := range []func() error{l.ipcacheMap, l.endpointMaps, l.hostPolicy, network, l.files, l.slots, packets, l.warnings} {
 		if err := part(); err != nil {
 			return err
 		}
@@ -155,11 +160,17 @@ func (l *look) sources() error {
 	for i, p := range l.world.policies {
 		if name := policyNames[i]; l.world.broken[i] {
 			want.add(name+".yaml", "broken")
-		} else if p != (policy{}) && !byAPI(name) {
+		} else if p != (policy{}) && byFile(name) {
 			want.add(name+".yaml", gen.SourceGood, lastgood.Sum([]byte(p.yaml(name))))
 		}
 	}
 	return same("sources", have, want)
+}
+
+func (l *look) settings() error {
+	values, err := l.Agent.Settings(l.t.Context())
+	have := values["deny-response"]
+	return cmp.Or(err, errIf(have != l.world.denyResponse, "deny-response is %q", have))
 }
 
 func (l *look) policyTable() error {
@@ -173,6 +184,9 @@ func (l *look) policyTable() error {
 		if p != (policy{}) {
 			want.add(policyNames[i])
 		}
+	}
+	if l.world.role != "none" {
+		want.add("host")
 	}
 	return cmp.Or(err1, err2, same("policies", have, want), errIf(revision.Realized < revision.Revision, "policies: the last revision is not realized"))
 }
@@ -234,13 +248,16 @@ func (l *look) ipTable() error {
 			want.add(p, e.Identity.ID)
 		}
 	}
-	if l.world.remote.IsValid() {
-		want.add(l.remotePrefix(), l.ips[l.remotePrefix()].Identity)
+	if p, ok := l.remotePrefix(); ok {
+		want.add(p, l.ips[p].Identity)
 	}
 	return cmp.Or(err, same("ipcache table", have, want))
 }
 
-func (l *look) remotePrefix() string { return l.world.remote.String() + "/32" }
+func (l *look) remotePrefix() (prefix string, exists bool) {
+	a := cmp.Or(l.world.remote, l.world.published)
+	return a.String() + "/32", a.IsValid()
+}
 
 // identityTable wants one identity for each label set in use, and those of the named prefixes.
 // Identities of DNS names outlive their policies.
@@ -272,8 +289,8 @@ func (l *look) identityTable() error {
 	for _, e := range l.endpoints {
 		want.add(e.Identity.ID)
 	}
-	if l.world.remote.IsValid() {
-		want.add(l.ips[l.remotePrefix()].Identity)
+	if p, ok := l.remotePrefix(); ok {
+		want.add(l.ips[p].Identity)
 	}
 	return cmp.Or(err, same("identities", have, want))
 }
@@ -311,6 +328,19 @@ func (l *look) endpointMaps() error {
 		}
 	}
 	return cmp.Or(err, same("weir_lxc", have, want), same("weir_epconfig", haveSlots, wantSlots))
+}
+
+func (l *look) hostPolicy() error {
+	flags, err := l.config.Host()
+	if err != nil || l.world.role == "none" {
+		return cmp.Or(err, errIf(flags.On, "the node has a policy"))
+	}
+	var record struct {
+		Labels    map[string]string
+		GraceOver bool
+	}
+	return cmp.Or(l.readState("data/host-policy.json", &record), errIf(record.Labels["role"] != l.world.role || !record.GraceOver, "host-policy.json has %v", record),
+		errIf(flags != lxcmap.Host{On: true}, "the node has the flags %+v", flags))
 }
 
 // network runs in the node's namespace.
@@ -356,13 +386,15 @@ func (l *look) files() error {
 	return cmp.Or(err, same("files", have, want))
 }
 
-// slots wants lines only in the slots of endpoints, and only for identities that exist.
+// slots wants lines only in the slots of endpoints and of the node, and only for identities that exist.
 func (l *look) slots() error {
 	all, err := l.policies.Slots()
+	ofNode, _, failure := l.config.Policy(lxcmap.NodeID)
+	err = cmp.Or(err, failure)
 	have, want := facts{}, facts{}
 	for _, slot := range all {
 		lines, failure := l.policies.Dump(slot)
-		if err = cmp.Or(err, failure); len(lines) > 0 {
+		if err = cmp.Or(err, failure); len(lines) > 0 && slot != ofNode {
 			have.add("slot", slot, "lines", len(lines))
 		}
 		for k := range maps.Keys(lines) {
@@ -383,7 +415,7 @@ func (l *look) warnings() error {
 		if c.Name == "put-back" && !l.drifted[c.Subject] {
 			return fmt.Errorf("a repair without drift is counted %w: %s: %s", errFinal, c.Subject, c.Message)
 		}
-		needsProxy := l.world.policies[slices.Index(policyNames[:], "dns")] != policy{}
+		needsProxy := l.world.policy("dns") != policy{}
 		if c.Name == "proxy" && needsProxy || slices.Contains([]string{"orphan-link", "pod-link", "foreign-program", "leases", "map-set-aside"}, c.Name) {
 			return fmt.Errorf("warning %s: %s", c.Name, c.Message)
 		}

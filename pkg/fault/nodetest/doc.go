@@ -12,8 +12,9 @@
 //
 // # Neighbours
 //
-// pkg/fault defines the points. The tests build agent and plugin with the tag "faults" into
-// build/faults, and test/box starts the nodes.
+// pkg/fault defines the points. The tests build agent, proxy and plugin with the tag "faults" into
+// build/faults, and test/box starts the nodes. Some state files need a DNS server, etcd or an API
+// server: neighbours_test.go.
 //
 // # Rules
 //

@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 var (
@@ -60,6 +61,7 @@ type stage struct {
 	name       string
 	flags      []string
 	harm       harm
+	start      func(*node) // starts a neighbour
 	setup, end []string
 	steps      []string
 	scenes     [][]string
@@ -81,12 +83,13 @@ var stages = []stage{
 		{"down del 2", "add 2"},
 		{"reboot", "add 0", "add 1", "add 2"},
 	}},
-	{name: "full ipcache", steps: fullSteps, flags: []string{"--ipcache-entries=30"}, harm: closesOutside, setup: []string{"policy api-1 a ingress many-1 1001"}, scenes: [][]string{
-		{"policy api-1 a ingress many-2 1001", "policy api-1 a ingress many-1 1001"},
-	}},
+	{name: "full ipcache", steps: []string{"ipcache close", "ipcache evict", "ipcache fill", "ipcache reopen"},
+		flags: []string{"--ipcache-entries=30"}, harm: closesOutside, setup: []string{"policy api-1 a ingress many-1 1001"}, scenes: [][]string{
+			{"policy api-1 a ingress many-2 1001", "policy api-1 a ingress many-1 1001"},
+		}},
 	// The stage has 17 prefixes, and the map keeps 2 places free. The failure joins the new address
 	// and the deletion of the old one in one round.
-	{name: "exactly full ipcache", steps: swapSteps, flags: []string{"--ipcache-entries=19"}, harm: closesOutside, setup: []string{"remote 192.0.2.1"}, scenes: [][]string{
+	{name: "exactly full ipcache", steps: []string{"ipcache unguard"}, flags: []string{"--ipcache-entries=19"}, harm: closesOutside, setup: []string{"remote 192.0.2.1"}, scenes: [][]string{
 		{"arm fail 1 before ipcache close", "remote 192.0.2.2", "arm fail 1 before ipcache close", "remote 192.0.2.1"},
 	}},
 	{name: "proxy", steps: proxySteps, end: []string{"reboot"}, scenes: [][]string{
@@ -94,12 +97,30 @@ var stages = []stage{
 	}, rare: [][]string{
 		{"reboot", "add 0", "add 1", "add 2", "policy dns b egress a 53", "unpolicy dns"},
 	}},
+	{name: "files of the proxy", steps: []string{"rename run/state/proxy/policy.json", "rename run/state/proxy/names.json"},
+		start: startResolver, setup: []string{"resolve"}, end: []string{"unpolicy dns", "reboot"}, scenes: [][]string{
+			{"resolve", "stop-proxy", "kill"}, // an agent waits longer after each end of its proxy
+		}},
+	{name: "host policy and settings", steps: []string{"rename data/host-policy.json", "rename data/changed-settings.json"},
+		flags: []string{"--host-policy=enforce", "--host-policy-grace=0"}, setup: []string{"role a"}, scenes: [][]string{
+			{"role b", "role a"},
+			{"role c", "role a"},
+			{"deny-response reject", "deny-response none"},
+		}},
+	{name: "etcd", steps: []string{"rename run/state/remote-pods.json"},
+		start: startOtherNode, setup: []string{"publish 192.0.2.1"}, end: []string{"publish none"}, scenes: [][]string{
+			{"publish 192.0.2.2", "publish 192.0.2.1"},
+		}},
+	{name: "API server", steps: []string{"rename data/api-server/store.json", "rename " + storedPrefixes}, start: startKubernetes, scenes: [][]string{
+		{"policy kube a ingress b 1002", "unpolicy kube"},
+		{"down forget-prefixes"},
+	}},
 }
 
 var often = regexp.MustCompile(`station (policy.swap|attach|expose)|ipcache `).MatchString
 
 // short chooses the points at which "make test" kills; it only reaches the others.
-var short = regexp.MustCompile(`after (station [^rf]|station ready|ipcache |undo (link|record))|before rename .*(endpoint|leases|identities|sources/index).json`).MatchString
+var short = regexp.MustCompile(`after (station [^rf]|station ready|ipcache |undo (link|record))|before rename .*(endpoint|leases|identities|sources/index|names|host-policy|remote-pods|store).json`).MatchString
 
 // lastRound returns the number of a point's last round. The number is the seed of the round.
 func lastRound(point string) int {
@@ -115,7 +136,7 @@ func lastRound(point string) int {
 }
 
 func TestKillAtEachPointLeavesTheStateEqual(t *testing.T) {
-	env := testutils.Kernel(t)
+	env := testutils.Kernel(t, apiserver.Needs()...)
 	for _, s := range stages {
 		points := slices.DeleteFunc(pointsOf(s.steps), func(p string) bool { return !regexp.MustCompile(*pointsFlag).MatchString(p) })
 		if len(points) > 0 {
@@ -136,7 +157,11 @@ func (s stage) play(t *testing.T, root string, points []string) {
 		}
 	}
 	where = "without faults"
-	must(n.run(slices.Concat(base, s.setup)...))
+	must(n.run(base...))
+	if s.start != nil {
+		s.start(n)
+	}
+	must(n.run(s.setup...))
 	must(n.run(slices.Concat(s.scenes...)...)) // some files are written only the first time
 	scenes := slices.Concat(s.scenes, s.rare)
 	hits := make([]map[string]int, len(scenes))
@@ -180,7 +205,10 @@ func (s stage) play(t *testing.T, root string, points []string) {
 		t.Logf("%s: round %d is done at %d points; -seed %d goes on", s.name, round, len(points), round+1)
 		points = slices.DeleteFunc(points, func(p string) bool { return round >= lastRound(p) })
 	}
-	known := pointsOf(slices.Concat(usualSteps(), proxySteps, fullSteps, swapSteps))
+	var known []string
+	for _, s := range stages {
+		known = append(known, pointsOf(s.steps)...)
+	}
 	assert.Empty(t, slices.DeleteFunc(slices.Sorted(maps.Keys(n.points.counts())), func(p string) bool { return slices.Contains(known, p) }), "these points are in no list")
 	where = "after all rounds"
 	must(n.run(s.end...))

@@ -79,7 +79,7 @@ func (m *mesh) expect(before, after *world, h harm, restarts bool) {
 	m.must, m.mustNot, m.wanted = map[flow]bool{}, map[flow]bool{}, map[flow]bool{}
 	for i := range endCount * endCount * 2 * len(ports) {
 		f := flow{from: i % endCount, to: i / endCount % endCount, family: i / endCount / endCount % 2, port: ports[i/endCount/endCount/2]}
-		if f.from == f.to || min(f.from, f.to) >= podCount || !before.connects(f) && !after.connects(f) {
+		if f.from == f.to || min(f.from, f.to) >= podCount && f.to != nodeEnd || !before.connects(f) && !after.connects(f) {
 			continue
 		}
 		out, in := before.verdicts(f)

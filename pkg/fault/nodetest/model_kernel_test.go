@@ -62,7 +62,7 @@ func (m *machine) emit(t *rapid.T, words ...any) {
 
 func (m *machine) actions() map[string]func(*rapid.T) {
 	pod := func(t *rapid.T) int { return pick(t, 0, 1, 2, 3, 4) }
-	names := policyNames[:len(policyNames)-1] // without the proxy
+	names := policyNames[:len(policyNames)-2] // without neighbours
 	points := pointsOf(usualSteps())
 	return map[string]func(*rapid.T){
 		"add": func(t *rapid.T) { m.emit(t, "add", pod(t)) },

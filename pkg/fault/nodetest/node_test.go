@@ -26,11 +26,12 @@ import (
 
 var built sync.Once
 
-// binaries builds agent and plugin with fault points, and returns their directory.
+// binaries builds agent, proxy and plugin with fault points, and returns their directory.
 func binaries(t *testing.T) string {
 	built.Do(func() {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", // "make race" sets GORACE
-			"go build ${GORACE:+-race} -tags faults -o build/faults/weir-agent ./daemon; CGO_ENABLED=0 go build -tags faults -o build/faults/weir-cni ./plugins/weir-cni")
+			`build() { go build ${GORACE:+-race} -tags faults -o build/faults/$1 $2; }
+			build weir-agent ./daemon; build weir-agent-etcd ./daemon/etcd; build weir-proxy ./proxy; GORACE= CGO_ENABLED=0 build weir-cni ./plugins/weir-cni`)
 		cmd.Dir = box.Tree(t, ".")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -42,14 +43,15 @@ func binaries(t *testing.T) string {
 // planted faults and the shrinking of scripts expect one.
 type node struct {
 	*box.Box
-	t        *testing.T
-	world    world
-	mesh     mesh
-	points   *points
-	pods     [podCount]*lab.AttachedPod
-	empty    box.Stock     // of the node without pods and policies
-	harm     harm          // of every operation
-	patience time.Duration // for a state that stays wrong in the same way
+	t         *testing.T
+	world     world
+	mesh      mesh
+	points    *points
+	neighbour neighbour // nil: none
+	pods      [podCount]*lab.AttachedPod
+	empty     box.Stock     // of the node without pods and policies
+	harm      harm          // of every operation
+	patience  time.Duration // for a state that stays wrong in the same way
 
 	down     bool            // a dead agent is not started
 	starting bool            // the agent has not been seen ready
@@ -58,17 +60,18 @@ type node struct {
 	drifting bool
 	numbers  map[uint16]bool // that endpoints have had
 	added    int
+	closers  []func() // of the neighbour
 	close    func()
 }
 
 func startNode(t *testing.T, root string, flags ...string) *node {
 	n := &node{t: t, world: newWorld(), patience: 20 * time.Second, drifted: map[string]bool{}, numbers: map[uint16]bool{}}
 	var hosts []lab.Host
-	for end := podCount; end < endCount; end++ {
+	for end := podCount; end < nodeEnd; end++ {
 		hosts = append(hosts, lab.Host{Name: fmt.Sprint("h", end), Addresses: []netip.Addr{address(end, 0), address(end, 1)}})
 	}
 	n.Box = box.Start(t, box.Options{BPFRoot: root, Binaries: binaries(t), Hosts: hosts, Files: map[string]string{"pods.yaml": n.world.podsYAML()},
-		AgentFlags: slices.Concat([]string{"--conntrack-entries=4096", "--policy-check=300ms", "--proxy=" + box.Binary(t, "weir-proxy")}, flags, []string{"--policy-enforcement=default"})})
+		AgentFlags: slices.Concat([]string{"--conntrack-entries=4096", "--policy-check=300ms"}, flags, []string{"--policy-enforcement=default"})})
 	for i := range n.pods {
 		var err error
 		n.pods[i], err = n.PreparePod(lab.Pod{Namespace: "x", Name: podName(i), IPs: []netip.Addr{address(i, 0), address(i, 1)}})
@@ -78,8 +81,14 @@ func startNode(t *testing.T, root string, flags ...string) *node {
 	for i, h := range n.Record.Hosts {
 		require.NoError(t, n.mesh.open(podCount+i, h.Netns))
 	}
-	require.NoError(t, n.listen())
-	n.close = sync.OnceFunc(func() { n.points.close(); n.mesh.close(); n.Close() })
+	require.NoError(t, n.mesh.open(nodeEnd, n.Node()))
+	n.points = newPoints(n)
+	require.NoError(t, n.points.listen(n.Node()))
+	n.close = sync.OnceFunc(func() {
+		for _, end := range append(n.closers, n.points.close, n.mesh.close, n.Close) {
+			end()
+		}
+	})
 	t.Cleanup(n.close)
 	require.NoError(t, n.await(func() (err error) { n.empty, err = n.Stock(); return err }))
 	return n
@@ -98,7 +107,7 @@ func (n *node) run(script ...string) (int, error) {
 // finish removes all pods and policies, and compares the node's stock with that at its start.
 func (n *node) finish() error {
 	n.points.locked(func() { clear(n.points.traps) })
-	script := []string{"back", "remote none"}
+	script := []string{"back", "remote none", "role none"}
 	for i := range podCount {
 		script = append(script, fmt.Sprint("del ", i))
 	}
@@ -181,13 +190,18 @@ func errIf(wrong bool, format string, args ...any) error {
 
 func (n *node) perform(op []string, before *world) error {
 	ctx := n.t.Context()
+	if byNeighbour(op) {
+		return n.neighbour.perform(op)
+	}
 	switch op[0] {
 	case "add":
 		return n.add(number(op[1]), before)
 	case "del":
 		return n.del(number(op[1]))
-	case "label", "port", "remote":
+	case "label", "port", "remote", "role":
 		n.Write("pods.yaml", n.world.podsYAML())
+	case "deny-response":
+		return n.request(func() error { return n.Agent.ChangeSettings(ctx, map[string]string{op[0]: op[1]}) })
 	case "mode", "audit":
 		settings := gen.EndpointSettings{Enforcement: gen.EndpointEnforcement(op[2])}
 		if op[0] == "audit" {

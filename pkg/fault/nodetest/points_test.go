@@ -12,21 +12,17 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/fault"
 )
 
-// Steps that only some nodes reach: those with a DNS rule, and those with a full ipcache.
-var (
-	proxySteps = []string{"station redirect", "station fqdn", "rename run/state/l7sets.json", "rename run/proxy.netns"}
-	fullSteps  = []string{"ipcache close", "ipcache evict", "ipcache fill", "ipcache reopen"}
-	// swapSteps need a prefix to come and another to go in one round, with no place to spare.
-	swapSteps = []string{"ipcache unguard"}
-)
+// proxySteps are reached only on a node with a DNS rule.
+var proxySteps = []string{"station redirect", "station fqdn", "rename run/state/l7sets.json", "rename run/proxy.netns"}
 
-// usualSteps lists all other steps with fault points. The stations packet and event are passed
-// by the kernel, so they have none.
+// usualSteps lists the steps with fault points that every node reaches; the other steps are listed
+// with their stages. The stations packet and event are passed by the kernel, so they have none.
 func usualSteps() []string {
 	var steps []string
 	for _, s := range regeneration.Stations() {
@@ -76,33 +72,39 @@ type trap struct {
 
 // points answers the processes of one node at their fault points.
 type points struct {
-	listener *net.UnixListener
-	paths    *strings.Replacer
-	probe    func(when string) error
-	serving  sync.WaitGroup
+	listeners []*net.UnixListener
+	paths     *strings.Replacer
+	probe     func(when string) error
+	serving   sync.WaitGroup
 
 	mu      sync.Mutex
 	traps   map[string]*trap
 	hits    map[string]int
-	fired   int          // kills and failures
-	skipped int          // planted faults
-	excused map[int]bool // processes that may end
-	trail   []string     // the last traps that fired, and the last writes to the kernel
+	begun   map[string]bool // steps that a process has entered and not left
+	fired   int             // kills and failures
+	skipped int             // planted faults
+	excused map[int]bool    // processes that may end
+	trail   []string        // the last traps that fired, and the last writes to the kernel
 }
 
-func (n *node) listen() error {
-	p := &points{paths: strings.NewReplacer(n.Dir()+"/", "", n.Record.BPFRoot, "pins"), probe: n.mesh.probe,
-		traps: map[string]*trap{}, hits: map[string]int{}, excused: map[int]bool{}}
-	n.points = p
-	if err := n.Node().Do(func() (err error) {
-		p.listener, err = net.ListenUnix("unixpacket", &net.UnixAddr{Name: fault.Socket})
+func newPoints(n *node) *points {
+	return &points{paths: strings.NewReplacer(n.Dir()+"/", "", n.Record.BPFRoot, "pins"), probe: n.mesh.probe,
+		traps: map[string]*trap{}, hits: map[string]int{}, begun: map[string]bool{}, excused: map[int]bool{}}
+}
+
+// listen answers the processes of a network namespace.
+func (p *points) listen(ns lab.Netns) error {
+	var listener *net.UnixListener
+	if err := ns.Do(func() (err error) {
+		listener, err = net.ListenUnix("unixpacket", &net.UnixAddr{Name: fault.Socket})
 		return err
 	}); err != nil {
 		return err
 	}
+	p.listeners = append(p.listeners, listener)
 	p.serving.Go(func() {
 		for {
-			c, err := p.listener.AcceptUnix()
+			c, err := listener.AcceptUnix()
 			if err != nil {
 				return
 			}
@@ -113,7 +115,9 @@ func (n *node) listen() error {
 }
 
 func (p *points) close() {
-	p.listener.Close()
+	for _, l := range p.listeners {
+		l.Close()
+	}
 	p.serving.Wait()
 }
 
@@ -170,7 +174,9 @@ func (p *points) hit(point string, pid int) (action string) {
 			delete(p.traps, point)
 		}
 	}
-	if action == fault.Pass && (strings.HasPrefix(point, "before") || !changesVerdicts(point)) {
+	when, step, _ := strings.Cut(point, " ")
+	p.begun[step] = when == "before" && action == fault.Pass
+	if action == fault.Pass && (when == "before" || !changesVerdicts(point)) {
 		return action
 	}
 	p.trail = append(p.trail[max(0, len(p.trail)-30):], fmt.Sprintf("%s process %d, %s: %s", time.Now().UTC().Format("15:04:05.000"), pid, point, action))
@@ -192,6 +198,11 @@ func (p *points) arm(point, action string, nth, every int) {
 func (p *points) disarm(point string) (armed bool) {
 	p.locked(func() { armed = p.traps[point] != nil; delete(p.traps, point) })
 	return armed
+}
+
+func (p *points) within(step string) (begun bool) {
+	p.locked(func() { begun = p.begun[step] })
+	return begun
 }
 
 func (p *points) firings() (count int) {

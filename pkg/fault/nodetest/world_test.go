@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/weirnet/weir/cli/lab"
 )
 
 // The operations of a script. POD is a number below podCount.
@@ -14,6 +16,8 @@ import (
 //	add POD, del POD                   CNI ADD and DEL
 //	label POD APP, port POD NUMBER     change the Pod object: its label, its named port
 //	remote ADDRESS|none                give the pod of another node an address, or delete it
+//	role a|b|c|none                    the node's label for a host policy; none: neither exists
+//	deny-response none|reject          a setting that changes at run time
 //	policy NAME APP DIRECTION PEER PORT, unpolicy NAME
 //	mode POD MODE, audit POD true|false
 //	restart MODE, kill, reboot         restart stops the agent gently, and sets the node's mode
@@ -22,22 +26,30 @@ import (
 //	down OPERATION                     the operation happens while the agent is dead
 //	arm kill|fail N POINT              once, at the N-th hit from now on
 //	plant N POINT                      the step is silently left out at every N-th hit
+//
+// Each neighbour lists more operations.
 
 const podCount = 5
 
-// An end is a pod, or an outside host after the pods.
-const endCount = podCount + 2
+// An end is a pod, or an outside host after the pods. The node is the last end; it only receives.
+const (
+	nodeEnd  = podCount + 2
+	endCount = nodeEnd + 1
+)
 
 var (
 	apps  = []string{"a", "b", "c"}
 	modes = []string{"default", "always", "never"}
 	ports = []int{1001, 1002}
-	// The name of a policy tells its source and its verdict. The policy "dns" needs the proxy.
-	policyNames = [...]string{"file-0", "file-1", "file-deny", "api-0", "api-1", "api-deny", "dns"}
+	// The name of a policy tells its source and its verdict. The last two need a neighbour.
+	policyNames = [...]string{"file-0", "file-1", "file-deny", "api-0", "api-1", "api-deny", "dns", "kube"}
 )
 
 // address returns the address of an end in family 0 (IPv4) or 1.
 func address(end, family int) netip.Addr {
+	if end == nodeEnd {
+		return lab.NodeAddr(address(podCount, family))
+	}
 	if end < podCount {
 		return netip.MustParseAddr(fmt.Sprintf([]string{"10.78.0.%d", "fd00:78::%x"}[family], 10+end))
 	}
@@ -87,10 +99,17 @@ type world struct {
 	away     bool                   // the folder is missing; all its last good versions count
 	mode     string
 	remote   netip.Addr // of a pod on another node; it sends no packets
+
+	published    netip.Addr // likewise, but in the shared store
+	role         string     // of the node
+	denyResponse string
+	resolved     bool // the name in the policy "dns" has the IPv4 address of the first outside host
 }
 
+func (w *world) policy(name string) policy { return w.policies[slices.Index(policyNames[:], name)] }
+
 func newWorld() world {
-	w := world{mode: "default"}
+	w := world{mode: "default", role: "none", denyResponse: "none"}
 	for i := range w.pods {
 		w.pods[i] = pod{app: apps[i%2], mode: "node", named: ports[0]}
 	}
@@ -106,11 +125,16 @@ func number(word string) int {
 }
 
 func byAPI(name string) bool  { return strings.HasPrefix(name, "api") }
+func byFile(name string) bool { return !byAPI(name) && name != "kube" }
 func denies(name string) bool { return strings.HasSuffix(name, "deny") }
 
 // writesFile reports whether an operation needs the folder.
 func writesFile(op []string) bool {
-	return slices.Contains([]string{"label", "port", "remote", "break", "away"}, op[0]) || strings.HasSuffix(op[0], "policy") && !byAPI(op[1])
+	return slices.Contains([]string{"label", "port", "remote", "role", "break", "away"}, op[0]) || strings.HasSuffix(op[0], "policy") && byFile(op[1])
+}
+
+func byNeighbour(op []string) bool {
+	return slices.Contains([]string{"publish", "forget-prefixes", "resolve", "stop-proxy"}, op[0]) || slices.Contains(op, "kube")
 }
 
 // after returns the world after an operation. Operations that are not possible are skipped, so
@@ -130,6 +154,14 @@ func (w world) after(op []string) (_ world, possible bool) {
 		w.pods[number(op[1])].named = number(op[2])
 	case "remote":
 		w.remote, _ = netip.ParseAddr(op[1])
+	case "publish":
+		w.published, _ = netip.ParseAddr(op[1])
+	case "role":
+		w.role = op[1]
+	case "deny-response":
+		w.denyResponse = op[1]
+	case "resolve":
+		w.resolved = true
 	case "mode", "audit":
 		p := &w.pods[number(op[1])]
 		if possible = p.attached; possible && op[0] == "mode" {
@@ -168,6 +200,9 @@ func (f flow) String() string {
 }
 
 func (w *world) connects(f flow) bool {
+	if f.from == nodeEnd || f.to == nodeEnd {
+		return f.from == podCount
+	}
 	return (f.from >= podCount || w.pods[f.from].attached) && (f.to >= podCount || w.pods[f.to].attached)
 }
 
@@ -177,6 +212,9 @@ func (w *world) verdicts(f flow) (egress, ingress bool) {
 }
 
 func (w *world) allows(direction string, subject, peer int, f flow) bool {
+	if subject == nodeEnd {
+		return w.role == "none" || w.role == "b" || w.role == "a" && f.port == ports[0]
+	}
 	if subject >= podCount {
 		return true
 	}
@@ -195,6 +233,7 @@ func (w *world) allows(direction string, subject, peer int, f flow) bool {
 		deny := denies(policyNames[i])
 		matches := w.isPeer(rule.peer, peer, f.family, deny) &&
 			(rule.port == "any" || rule.port == strconv.Itoa(f.port) || rule.port == "named" && f.to < podCount && w.pods[f.to].named == f.port)
+		matches = matches || policyNames[i] == "dns" && w.resolved && peer == podCount && f.family == 0
 		if deny && matches {
 			return false
 		}
@@ -262,8 +301,21 @@ func (w *world) podsYAML() (text string) {
 	if w.remote.IsValid() {
 		text += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {namespace: x, name: remote}, spec: {nodeName: other, containers: []}, status: {podIP: %s}}\n", w.remote)
 	}
+	if w.role != "none" {
+		text += fmt.Sprintf("---\n{apiVersion: v1, kind: Node, metadata: {name: box, labels: {role: %s}}}\n", w.role) + hostPolicy
+	}
 	return text
 }
+
+const hostPolicy = `---
+apiVersion: cilium.io/v2
+kind: CiliumClusterwideNetworkPolicy
+metadata: {name: host}
+specs:
+- {nodeSelector: {}, ingress: [{}]}
+- {nodeSelector: {matchLabels: {role: a}}, ingress: [{toPorts: [{ports: [{port: "1001", protocol: UDP}]}]}]}
+- {nodeSelector: {matchLabels: {role: b}}, ingress: [{fromEntities: [all]}]}
+`
 
 func selector(peer string) object {
 	if peer == "even" {
