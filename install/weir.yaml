@@ -34,7 +34,6 @@ data:
     routing: native
     service-cidrs:
     - 10.96.0.0/12
-    socket-lb: false
 ---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -112,7 +111,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "00f1afacf174ed989a125f08de6de9e416a4fb2bca9265de51cd5142b0551ef3" # new settings restart the agents
+        weir.dev/settings: "0a99d385a6de0cbec4920fe36dcf8fa3f8e98e6d7d73a82a61ebb0628817be5e" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false

@@ -914,6 +914,7 @@ components:
         name: {type: string}
         affinitySeconds: {type: integer, format: uint32, description: How long a client keeps its backend after its last new connection.}
         frontends: {type: array, items: {$ref: "#/components/schemas/ServiceFrontend"}}
+        sourceRanges: {type: array, items: {type: string}, description: The prefixes of the outside clients that may connect; absent if all may.}
         note: {type: string, description: Why the Service needs no frontends.}
         problems: {type: array, items: {type: string}, description: "Parts that are not in force, each with its reason."}
     ServiceFrontend:
@@ -921,9 +922,11 @@ components:
       required: [address, proto]
       properties:
         name: {type: string, description: Name of the port.}
-        address: {type: string, description: "Cluster IP and port, such as 10.96.0.10:53."}
+        address: {type: string, description: "Address and port, such as 10.96.0.10:53."}
         proto: {type: string}
-        backends: {type: array, items: {$ref: "#/components/schemas/ServiceBackend"}}
+        kind: {type: string, description: "One of ClusterIP, NodePort, LoadBalancer, HostPort and ExternalIP."}
+        backends: {type: array, items: {$ref: "#/components/schemas/ServiceBackend"}, description: For the pods and processes of this node.}
+        outsideBackends: {type: array, items: {$ref: "#/components/schemas/ServiceBackend"}, description: "For all other clients, if externalTrafficPolicy is Local."}
     ServiceBackend:
       type: object
       required: [address]

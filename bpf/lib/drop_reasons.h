@@ -16,6 +16,9 @@
 	X(INVALID_EXTHDR, 156, "invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod.") \
 	X(NO_SERVICE_BACKEND, 158, "no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason.") \
 	X(SERVICE_COLLISION, 232, "service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port.") \
+	X(SOURCE_RANGE, 237, "outside-source-ranges", "The client's address is not in the loadBalancerSourceRanges of the Service. `weir service get` lists them.") \
+	X(NO_LOCAL_BACKEND, 238, "no-local-backend", "The Service has externalTrafficPolicy Local and no backend on this node. Let the load balancer use the Service's healthCheckNodePort.") \
+	X(SNAT_EXHAUSTED, 239, "snat-exhausted", "The node has no free source port, or no address, for one more connection to a backend on another host. Add backends, or use externalTrafficPolicy Local.") \
 	X(PROXY_DOWN, 233, "proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason.") \
 	X(PROXY_LATE, 234, "proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy.") \
 	X(PROXY_LEG_LOST, 235, "proxy-leg-lost", "The packet belongs to a proxied connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries.") \
@@ -37,7 +40,7 @@
 	X(NOT_ENDPOINT, 225, "destination-not-endpoint", "The node sent the pod a packet for an address that is not the pod's. Look for a stale route with `ip route get`.") \
 	X(SELF, 226, "own-address", "The pod's packet to its own address left the pod. Look at the pod's local routing table.") \
 	X(PREFIX_CLOSED, 227, "prefix-closed", "There was no room in the ipcache map, or no identity number, for the prefix of the other end, so nothing may pass. Look at `weir status`; raise ipcache-entries.") \
-	X(FORGED_POD, 228, "pod-address-forged", "The packet has the address of a pod of this node as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces.") \
+	X(FORGED_POD, 228, "pod-address-forged", "The packet has the address of a pod as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces.") \
 	X(PARTIAL_CHECKSUM, 229, "partial-checksum", "The pod asked the node to write a checksum into a header that the policy checks. Only an attack or a broken packet generator does this; look at the processes in the pod.") \
 	X(BANDWIDTH, 230, "bandwidth", "The endpoint reached its bandwidth limit in this direction; only one such drop per second is reported. `weir endpoint get` shows the limit, which comes from the pod's annotation or from the CNI runtime.") \
 	X(IDENTITY_UNKNOWN, 231, "identity-unknown", "The other end is in the pod prefix of another node, but its pod is not known yet, so the policy cannot judge it. If this lasts, check spec.nodeName and status.podIPs of its Pod object.")

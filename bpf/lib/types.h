@@ -273,6 +273,42 @@ struct sock_flow_key {
 	__u32 kind; /* enum lb_kind */
 };
 
+/* weir_clients: LPM_TRIE. prefixlen = 160 + bits of the client's address that count. */
+struct client_key {
+	__u32 prefixlen;
+	struct lb_addr frontend;
+	__be32 client[4];
+};
+
+/* weir_nat: LRU_HASH, written by the programs; see nat.h. A key of a fragment has its id as the ports. */
+struct nat_key {
+	struct lb_addr src;
+	struct lb_addr dst;
+	__u32 hook; /* enum direction */
+};
+
+struct nat_flow {
+	struct lb_addr client;
+	struct lb_addr frontend;
+	struct lb_addr backend;
+	struct lb_addr source; /* that the backend sees; all 0: it sees the client */
+	__u32 expires;         /* seconds of CLOCK_MONOTONIC */
+	__u32 checked;         /* likewise: when the flow was last compared with its frontend */
+	__u32 flags;           /* NAT_* */
+};
+#define NAT_ESTABLISHED (1u << 0) /* TCP: the backend has sent a segment other than SYN and RST */
+#define NAT_RESET       (1u << 1) /* until the backend goes on, which shows that it took no such reset */
+#define NAT_CLIENT_FIN  (1u << 2)
+#define NAT_BACKEND_FIN (1u << 3)
+#define NAT_FINS        (NAT_CLIENT_FIN | NAT_BACKEND_FIN)
+#define NAT_OF_NODE     (1u << 4) /* the node's stack began it, and it is not translated */
+
+/* weir_natsources: ARRAY. The addresses that backends on other hosts see; 0: there is none. */
+struct nat_sources {
+	__be32 pods[4];
+	__be32 node[4]; /* for backends that are no pods */
+};
+
 /* weir_metrics: PERCPU_ARRAY, index = reason << 1 | direction; reason 0 counts forwarded packets. */
 struct metrics_entry {
 	__u64 packets;

@@ -12,8 +12,8 @@ import (
 
 func (a *app) service() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "list the Services with their frontends", Args: exactArgs(0),
-		Long: "Prints a line for each port on each cluster IP. BACKENDS gives the number of backends that get new connections, and the\n" +
-			"number of all backends.",
+		Long: "Prints a line for each port on each address. BACKENDS gives the number of backends that get new connections, and the\n" +
+			"number of all backends. The host ports of a pod are listed as NAMESPACE/pod:NAME.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			services, err := a.agent().Services(c.Context())
 			if err != nil {
@@ -47,22 +47,39 @@ func (a *app) printServices(services []gen.Service) error {
 			lines = append(lines, []string{name, "-", "-", "-", or(note)})
 		}
 		for _, f := range s.Frontends {
-			used := 0
-			for _, b := range f.Backends {
-				if b.Unused == "" {
-					used++
-				}
+			backends := fmt.Sprintf("%d/%d", inUse(f.Backends), len(f.Backends))
+			if f.OutsideBackends != nil {
+				backends += fmt.Sprintf(" (from outside %d)", inUse(f.OutsideBackends))
 			}
-			lines = append(lines, []string{name, or(f.Name), f.Address + "/" + f.Proto, fmt.Sprintf("%d/%d", used, len(f.Backends)), or(note)})
+			lines = append(lines, []string{name, or(f.Name), frontendText(f), backends, or(note)})
 		}
 	}
 	return a.rows("SERVICE PORT FRONTEND BACKENDS NOTE", lines)
+}
+
+func inUse(backends []gen.ServiceBackend) (used int) {
+	for _, b := range backends {
+		if b.Unused == "" {
+			used++
+		}
+	}
+	return used
+}
+
+func frontendText(f gen.ServiceFrontend) string {
+	if f.Kind == "" || f.Kind == "ClusterIP" {
+		return f.Address + "/" + f.Proto
+	}
+	return f.Address + "/" + f.Proto + " " + f.Kind
 }
 
 func (a *app) printService(s gen.Service) error {
 	fmt.Fprintf(a.out, "Service %s/%s\n", s.Namespace, s.Name)
 	if s.AffinitySeconds > 0 {
 		fmt.Fprintf(a.out, "affinity: a client keeps its backend for %d seconds\n", s.AffinitySeconds)
+	}
+	if len(s.SourceRanges) > 0 {
+		fmt.Fprintln(a.out, "outside clients: only from", strings.Join(s.SourceRanges, ", "))
 	}
 	if s.Note != "" {
 		fmt.Fprintln(a.out, "not balanced:", s.Note)
@@ -72,12 +89,16 @@ func (a *app) printService(s gen.Service) error {
 	}
 	var lines [][]string
 	for _, f := range s.Frontends {
-		frontend := f.Address + "/" + f.Proto
+		frontend := frontendText(f)
 		if len(f.Backends) == 0 {
 			lines = append(lines, []string{frontend, "-", "-", "no running pod or EndpointSlice gives a backend of this family"})
 		}
-		for _, b := range f.Backends {
-			lines = append(lines, []string{frontend, b.Address, or(b.Pod), cmp.Or(b.Unused, "in use")})
+		for i, b := range f.Backends {
+			state := cmp.Or(b.Unused, "in use")
+			if i < len(f.OutsideBackends) && f.OutsideBackends[i].Unused != b.Unused {
+				state += "; from outside: " + cmp.Or(f.OutsideBackends[i].Unused, "in use")
+			}
+			lines = append(lines, []string{frontend, b.Address, or(b.Pod), state})
 		}
 	}
 	if len(lines) == 0 {

@@ -70,8 +70,10 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		}.Module(),
 		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang}.Module(),
 		servicecell.Config{
-			Pools:   c.cluster.Pools,
-			Sockets: service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
+			Pools:     c.cluster.Pools,
+			Tunnel:    c.host.TunnelPort,
+			Sockets:   service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
+			NodePorts: service.NodePortSettings{Enabled: c.cluster.NodePorts, Connections: c.CTEntries, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 		}.Module(),
 	}
 }

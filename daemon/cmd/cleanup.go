@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
@@ -112,6 +113,9 @@ func listCleanUp(c *Config, data []string, out io.Writer) error {
 	kept, failed := upkeep.New(nil, nil, c.node("").Upkeep()...).List(context.Background())
 	for _, what := range append(kept, c.proxyProcess().List()...) {
 		fmt.Fprintln(out, what)
+	}
+	if service.ServesOutside(c.BPFRoot) {
+		fmt.Fprintln(out, "programs of node ports")
 	}
 	if hostpolicy.Attached(c.BPFRoot) {
 		fmt.Fprintln(out, "programs of host policy")

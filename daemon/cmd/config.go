@@ -24,6 +24,7 @@ import (
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/logging"
+	"github.com/weirnet/weir/pkg/maps/eventsmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/metrics"
 	"github.com/weirnet/weir/pkg/settings"
@@ -79,6 +80,7 @@ type Config struct {
 	HostRouting         string
 	TunnelUnderlay      string
 	ServiceCIDRs        []string
+	Replacement         string // of kube-proxy
 	SocketLB            bool
 	CgroupRoot          string
 	NonMasquerade       []string
@@ -152,7 +154,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.BoolVar(&c.AcceptForward, "accept-forward", false, "if a forward chain of the packet filter drops by default, keep rules in it that accept packets from and to the pools; cleanup removes them")
 	fs.BoolVar(&c.TCX, "tcx", true, "attach the programs of pods by TCX, which is faster, when no pods are being added or deleted (needs Linux 6.6); false: attach them by cls_bpf again, which is needed before a return to a version without this setting")
 	fs.Uint32Var(&c.IPCacheEntries, "ipcache-entries", 512000, "prefixes in the ipcache map; may be changed at any restart")
-	fs.Uint32Var(&c.EventBytes, "event-buffer", 1<<20, "bytes of the event ring, a power of two; may be changed at any restart")
+	fs.Uint32Var(&c.EventBytes, "event-buffer", eventsmap.DefaultBytes, "bytes of the event ring, a power of two; may be changed at any restart")
 	fs.StringVar(&c.FlowExport, "flow-export", "", "YAML file with a list of exports of flows to files; it is read again when it changes")
 	fs.StringVar(&c.FlowMetricsAddr, "flow-metrics-addr", "", "listen address for the metrics of flows: IP:PORT, or a port (usually 9965) on 127.0.0.1; it may equal prometheus-serve-addr; empty: flows are not counted")
 	fs.StringSliceVar(&c.FlowMetricsContext, "flow-metrics-context", []string{"source_namespace", "destination_namespace"}, "labels of the metrics of flows: source_ or destination_ with namespace, workload or pod; traffic_direction")

@@ -8,7 +8,7 @@ image:
 # behind a Service only if its cluster IP is in these prefixes.
 serviceCIDRs: [10.96.0.0/12]
 
-# false: the cluster has no kube-proxy. Then apiServer.host is required.
+# false: the cluster has no kube-proxy, and Weir does its work. Then apiServer.host is required.
 kubeProxy: true
 apiServer:
   host: "" # empty: the cluster IP of default/kubernetes
@@ -35,7 +35,7 @@ cni:
   binDir: /opt/cni/bin
   confDir: /etc/cni/net.d
   exclusive: true # rename other configurations to *.weir-off until the uninstall; set it to false with Multus
-  portmap: true   # serve hostPorts by the plugin portmap, which must be in binDir
+  portmap: true   # with kubeProxy: serve hostPorts by the plugin portmap, which must be in binDir
 
 agent:
   settings: {} # any of docs/settings.md except the paths, such as {mtu: 1400}; they win over the values above

@@ -47,11 +47,23 @@ func (h *Handlers) GetService(_ context.Context, r gen.GetServiceRequestObject) 
 func serviceModel(s loadbalancer.Service) gen.Service {
 	out := gen.Service{Namespace: s.Namespace, Name: s.Name, AffinitySeconds: s.AffinitySeconds, Note: s.Note, Problems: s.Problems}
 	for _, f := range s.Frontends {
-		front := gen.ServiceFrontend{Name: f.Name, Address: f.Addr.String(), Proto: f.Proto.String()}
-		for _, b := range f.Backends {
-			front.Backends = append(front.Backends, gen.ServiceBackend{Address: b.Addr.String(), Pod: b.Pod, Unused: b.Unused})
+		front := gen.ServiceFrontend{Name: f.Name, Address: f.Addr.String(), Proto: f.Proto.String(), Kind: f.Kind.String(), Backends: backendModels(f.Backends)}
+		if f.Outside != nil && f.Outside.LocalOnly {
+			front.OutsideBackends = backendModels(f.Outside.Backends)
 		}
 		out.Frontends = append(out.Frontends, front)
+	}
+	if s.Exposure != nil {
+		for _, p := range s.Exposure.SourceRanges {
+			out.SourceRanges = append(out.SourceRanges, p.String())
+		}
+	}
+	return out
+}
+
+func backendModels(backends loadbalancer.Backends) (out []gen.ServiceBackend) {
+	for _, b := range backends {
+		out = append(out, gen.ServiceBackend{Address: b.Addr.String(), Pod: b.Pod, Unused: b.Unused})
 	}
 	return out
 }

@@ -33,6 +33,7 @@ type Settings struct {
 	DirectRoutes  bool // without a tunnel: add routes to the nodes that share a link with this one
 	StrictSources bool // check that their pods' packets come from their MAC, or through the tunnel
 	Bypass        bool // with strict sources: TCP between their pods and local ones does not pass the node's stack
+	NodePorts     bool // other nodes forward outside clients; see workload.OutsideSource
 	Tunnel        TunnelSettings
 
 	Masquerade    bool
@@ -191,15 +192,23 @@ func (s Settings) usable(mtu int) int {
 	return min(max(mtu, 576), 65535)
 }
 
-// tellUnknown gives the pod prefixes of other nodes the identity unknown-pod. All have one
-// owner, so the entry of a prefix that moves to another node is not touched.
+// tellUnknown gives the pod prefixes of other nodes the identity unknown-pod, and the source
+// of their outside clients that of the world. All have one owner, so the entry of a prefix that
+// moves to another node is not touched.
 func (c *Cluster) tellUnknown() {
 	const owner = "pod-prefixes"
 	now := map[netip.Prefix]bool{}
+	tell := func(p netip.Prefix, id identity.NumericIdentity) {
+		now[p] = true
+		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, ipcache.Metadata{Identity: id})
+	}
 	for _, p := range paths(c.nodes) {
-		if p.ofPods() {
-			now[p.Prefix] = true
-			c.book.UpsertMetadata(p.Prefix, ipcache.SourceGenerated, owner, ipcache.Metadata{Identity: identity.ReservedUnknownPod})
+		if !p.ofPods() {
+			continue
+		}
+		tell(p.Prefix, identity.ReservedUnknownPod)
+		if a, ok := workload.OutsideSource(p.Prefix); ok && c.cfg.NodePorts {
+			tell(netip.PrefixFrom(a, a.BitLen()), ipcache.WorldOf(a))
 		}
 	}
 	for p := range c.unknown {

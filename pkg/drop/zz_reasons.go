@@ -13,6 +13,9 @@ const (
 	InvalidExthdr     Reason = 156 // invalid-ipv6-extension
 	NoServiceBackend  Reason = 158 // no-service-backend
 	ServiceCollision  Reason = 232 // service-collision
+	SourceRange       Reason = 237 // outside-source-ranges
+	NoLocalBackend    Reason = 238 // no-local-backend
+	SnatExhausted     Reason = 239 // snat-exhausted
 	ProxyDown         Reason = 233 // proxy-down
 	ProxyLate         Reason = 234 // proxy-late
 	ProxyLegLost      Reason = 235 // proxy-leg-lost
@@ -50,6 +53,9 @@ var texts = map[Reason]text{
 	InvalidExthdr:     {"invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod."},
 	NoServiceBackend:  {"no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason."},
 	ServiceCollision:  {"service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port."},
+	SourceRange:       {"outside-source-ranges", "The client's address is not in the loadBalancerSourceRanges of the Service. `weir service get` lists them."},
+	NoLocalBackend:    {"no-local-backend", "The Service has externalTrafficPolicy Local and no backend on this node. Let the load balancer use the Service's healthCheckNodePort."},
+	SnatExhausted:     {"snat-exhausted", "The node has no free source port, or no address, for one more connection to a backend on another host. Add backends, or use externalTrafficPolicy Local."},
 	ProxyDown:         {"proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason."},
 	ProxyLate:         {"proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy."},
 	ProxyLegLost:      {"proxy-leg-lost", "The packet belongs to a proxied connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries."},
@@ -71,7 +77,7 @@ var texts = map[Reason]text{
 	NotEndpoint:       {"destination-not-endpoint", "The node sent the pod a packet for an address that is not the pod's. Look for a stale route with `ip route get`."},
 	Self:              {"own-address", "The pod's packet to its own address left the pod. Look at the pod's local routing table."},
 	PrefixClosed:      {"prefix-closed", "There was no room in the ipcache map, or no identity number, for the prefix of the other end, so nothing may pass. Look at `weir status`; raise ipcache-entries."},
-	ForgedPod:         {"pod-address-forged", "The packet has the address of a pod of this node as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces."},
+	ForgedPod:         {"pod-address-forged", "The packet has the address of a pod as its source, but that pod did not send it. Find the forger or the routing loop with tcpdump on the node's interfaces."},
 	PartialChecksum:   {"partial-checksum", "The pod asked the node to write a checksum into a header that the policy checks. Only an attack or a broken packet generator does this; look at the processes in the pod."},
 	Bandwidth:         {"bandwidth", "The endpoint reached its bandwidth limit in this direction; only one such drop per second is reported. `weir endpoint get` shows the limit, which comes from the pod's annotation or from the CNI runtime."},
 	IdentityUnknown:   {"identity-unknown", "The other end is in the pod prefix of another node, but its pod is not known yet, so the policy cannot judge it. If this lasts, check spec.nodeName and status.podIPs of its Pod object."},

@@ -53,7 +53,8 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 	if len(b.ClusterIPs) == 1 && (len(spec.IPFamilies) > 1 || orZero(spec.IPFamilyPolicy) == corev1.IPFamilyPolicyRequireDualStack) {
 		b.Unsupported = append(b.Unsupported, "a second family in spec.ipFamilies or spec.ipFamilyPolicy without its address in spec.clusterIPs")
 	}
-	return b, nil
+	b.Exposure, err = exposureOf(d, v)
+	return b, err
 }
 
 func clusterIPs(d k8s.Document, spec *corev1.ServiceSpec) (out []netip.Addr, err error) {
@@ -67,8 +68,8 @@ func clusterIPs(d k8s.Document, spec *corev1.ServiceSpec) (out []netip.Addr, err
 		if text == "" || text == corev1.ClusterIPNone {
 			continue
 		}
-		a, err := netip.ParseAddr(text)
-		if err != nil || a.Zone() != "" || a.Is4In6() {
+		a, ok := plainAddr(text)
+		if !ok {
 			return nil, problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or None", text))
 		}
 		if slices.ContainsFunc(out, func(b netip.Addr) bool { return a.Is4() == b.Is4() }) {
@@ -87,18 +88,10 @@ func unsupportedOf(v *corev1.Service) (out []string) {
 		}
 	}
 	s := &v.Spec
-	note(s.Type != "" && s.Type != corev1.ServiceTypeClusterIP && s.Type != corev1.ServiceTypeExternalName, fmt.Sprintf("spec.type %q", s.Type))
+	note(s.Type != "" && s.Type != corev1.ServiceTypeClusterIP && s.Type != corev1.ServiceTypeExternalName && !hasNodePorts(s), fmt.Sprintf("spec.type %q", s.Type))
 	for i, p := range s.Ports {
-		note(p.NodePort != 0, fmt.Sprintf("spec.ports[%d].nodePort", i))
+		note(p.NodePort != 0 && !hasNodePorts(s), fmt.Sprintf("spec.ports[%d].nodePort without the type NodePort or LoadBalancer", i))
 	}
-	note(len(s.ExternalIPs) > 0, "spec.externalIPs")
-	note(s.ExternalTrafficPolicy != "", "spec.externalTrafficPolicy")
-	note(s.HealthCheckNodePort != 0, "spec.healthCheckNodePort")
-	note(s.LoadBalancerIP != "", "spec.loadBalancerIP")
-	note(s.LoadBalancerClass != nil, "spec.loadBalancerClass")
-	note(len(s.LoadBalancerSourceRanges) > 0, "spec.loadBalancerSourceRanges")
-	note(s.AllocateLoadBalancerNodePorts != nil, "spec.allocateLoadBalancerNodePorts")
-	note(len(v.Status.LoadBalancer.Ingress) > 0, "status.loadBalancer.ingress")
 	note(v.Annotations[corev1.AnnotationTopologyMode] != "", "the annotation "+corev1.AnnotationTopologyMode)
 	const proxyName = "service.kubernetes.io/service-proxy-name"
 	note(v.Labels[proxyName] != "", "the label "+proxyName)

@@ -37,7 +37,7 @@ endpoints:
 - {addresses: [10.0.0.4], conditions: {ready: false, serving: false, terminating: true}}
 `)
 	require.Equal(t, workload.Balancing{ClusterIPs: []netip.Addr{ip("10.96.0.1"), ip("fd96::1")}, AffinitySeconds: 10800, LocalOnly: true, PreferZone: true,
-		Unsupported: []string{`spec.type "NodePort"`, "spec.ports[0].nodePort", "spec.externalIPs"}}, row.Balancing)
+		Exposure: &workload.Exposure{NodePorts: []uint16{30080}, ExternalIPs: []netip.Addr{ip("192.0.2.1")}}}, row.Balancing)
 	require.Equal(t, []workload.ServiceEndpoint{
 		{Addr: ip("10.0.0.1"), Node: "n1", Pod: "x/p", ForZones: []string{"a"}, ForNodes: []string{"n2"}},
 		{Addr: ip("10.0.0.2"), Condition: workload.NotReady},
@@ -52,6 +52,11 @@ func TestAWrongFieldOfAServiceIsNamed(t *testing.T) {
 		{"clusterIPs: [10.96.0.1, 10.96.0.2]", "spec.clusterIPs"},
 		{"clusterIP: 10.96.0.1, clusterIPs: [10.96.0.2]", "spec.clusterIPs"},
 		{"internalTrafficPolicy: local", "spec.internalTrafficPolicy"},
+		{"type: NodePort, ports: [{port: 80, nodePort: 70000}]", "spec.ports[0].nodePort"},
+		{"externalIPs: [192.0.2.1, nowhere]", "spec.externalIPs[1]"},
+		{"type: LoadBalancer, loadBalancerSourceRanges: [192.0.2.1]", "spec.loadBalancerSourceRanges[0]"},
+		{"type: NodePort, externalTrafficPolicy: local", "spec.externalTrafficPolicy"},
+		{"type: LoadBalancer, healthCheckNodePort: -1", "spec.healthCheckNodePort"},
 		{"sessionAffinity: Cookie", "spec.sessionAffinity"},
 		{"sessionAffinity: ClientIP, sessionAffinityConfig: {clientIP: {timeoutSeconds: 0}}", "clientIP.timeoutSeconds"},
 	} {

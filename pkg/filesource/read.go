@@ -187,6 +187,9 @@ func (c *contents) addPod(d k8s.Document, o Options) error {
 	if len(ports) > 0 {
 		c.ports[row.Key()], row.NamedPorts = ports, withNames(ports)
 	}
+	if !p.Spec.HostNetwork && (row.Node == "" || row.Node == o.NodeName) {
+		row.HostPorts = hostPortsOf(p.Spec.Containers)
+	}
 	if o.Offline {
 		c.noteOwner(ref{"Pod", p.Namespace, p.Name}, p.OwnerReferences)
 	}

@@ -247,7 +247,7 @@ func (c *IPCache) Lookup(addr netip.Addr) Entry {
 	defer c.mu.Unlock()
 	p, r, ok := c.realized.longestIf(hostPrefix(addr), func(_ netip.Prefix, r *realized) bool { return r.in })
 	if !ok {
-		return Entry{Identity: world(addr)}
+		return Entry{Identity: WorldOf(addr)}
 	}
 	return r.entry(p)
 }

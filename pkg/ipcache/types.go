@@ -60,7 +60,8 @@ type Entry struct {
 	Resource       string // the owner; empty for a prefix of the policy
 }
 
-func world(a netip.Addr) identity.NumericIdentity {
+// WorldOf returns the identity of the world in the family of an address.
+func WorldOf(a netip.Addr) identity.NumericIdentity {
 	if a.Is4() {
 		return identity.ReservedWorldIPv4
 	}

@@ -43,7 +43,8 @@ func (cs candidates) followHints(hints func(candidate) []string, name, reason st
 	return true
 }
 
-func (p *planner) backends(s *Service, port workload.ServicePort, ipv4 bool) []Backend {
+// candidates returns the endpoints of one family for a port, sorted.
+func (p *planner) candidates(s *Service, port workload.ServicePort, ipv4 bool) candidates {
 	cs, name := listed(s, port), port.Name
 	if len(s.Slices) == 0 {
 		cs, name = p.selected(s, port), port.Target.Name
@@ -56,35 +57,40 @@ func (p *planner) backends(s *Service, port workload.ServicePort, ipv4 bool) []B
 	})
 	cs = slices.CompactFunc(cs, func(a, b candidate) bool { return a.Addr == b.Addr && a.port == b.port })
 	for i, c := range cs {
-		if why := p.badBackend(s, c); why != "" {
+		why := p.badBackend(s, c)
+		if p.Full && p.isTunnel(port.Proto, c.port) && !p.forPods(c.Addr) { // the packets would have a node's source
+			why = "has the port of the tunnel"
+		}
+		if why != "" {
 			cs[i].unused = "refused: it " + why
-			s.problem("the backend %s is %s", c.Addr, cs[i].unused)
+			s.Problemf("the backend %s is %s", c.Addr, cs[i].unused)
 		} else if c.port == 0 {
 			cs[i].unused = fmt.Sprintf("it has no %s port named %q", port.Proto, name)
 		}
 	}
-	p.narrow(s, cs)
-	out := make([]Backend, len(cs))
+	return cs
+}
+
+func (c candidate) ready() bool { return c.Condition == workload.Ready }
+
+// narrow applies the traffic policy of a field, the conditions and the hints, in this order.
+func (p *planner) narrow(all candidates, localOnly bool, field string) Backends {
+	cs := slices.Clone(all)
+	if localOnly {
+		cs.keep(func(c candidate) bool { return c.Node == p.Node }, "it is not on this node, and "+field+" is Local")
+	}
+	cs.keep(func(c candidate) bool { return c.Condition != workload.NotReady }, "it is not ready")
+	if cs.some(candidate.ready) {
+		cs.keep(candidate.ready, "it is terminating")
+		if !localOnly && !cs.followHints(func(c candidate) []string { return c.ForNodes }, p.Node, "it serves other nodes") {
+			cs.followHints(func(c candidate) []string { return c.ForZones }, p.zones[p.Node], "it serves other zones")
+		}
+	}
+	out := make(Backends, len(cs))
 	for i, c := range cs {
 		out[i] = Backend{netip.AddrPortFrom(c.Addr, c.port), c.Pod, c.unused}
 	}
 	return out
-}
-
-// narrow applies the traffic policy, the conditions and the hints, in this order.
-func (p *planner) narrow(s *Service, cs candidates) {
-	if s.LocalOnly {
-		cs.keep(func(c candidate) bool { return c.Node == p.Node }, "it is not on this node, and internalTrafficPolicy is Local")
-	}
-	cs.keep(func(c candidate) bool { return c.Condition != workload.NotReady }, "it is not ready")
-	ready := func(c candidate) bool { return c.Condition == workload.Ready }
-	if !cs.some(ready) {
-		return
-	}
-	cs.keep(ready, "it is terminating")
-	if !s.LocalOnly && !cs.followHints(func(c candidate) []string { return c.ForNodes }, p.Node, "it serves other nodes") {
-		cs.followHints(func(c candidate) []string { return c.ForZones }, p.zones[p.Node], "it serves other zones")
-	}
 }
 
 // badBackend says why a Service may not lead to an address; empty: it may.
@@ -105,7 +111,7 @@ func (p *planner) badBackend(s *Service, c candidate) string {
 func listed(s *Service, port workload.ServicePort) (out candidates) {
 	for _, slice := range s.Slices {
 		if slice.Problem != "" {
-			s.problem("%s", slice.Problem)
+			s.Problemf("%s", slice.Problem)
 		}
 		number, _ := workload.PortNumber(slice.Ports, port.Name, port.Proto)
 		for _, e := range slice.Endpoints {

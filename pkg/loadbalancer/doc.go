@@ -3,7 +3,8 @@
 // # What
 //
 // Plan turns Services, their EndpointSlices and pods into frontends with backends. Each
-// backend that is not used, and each field that has no effect, comes with its reason.
+// backend that is not used, and each field that has no effect, comes with its reason. expose.go adds
+// the frontends for outside clients, and Maglev spreads their flows in the same way on all nodes.
 //
 // # Neighbours
 //
@@ -12,8 +13,9 @@
 //
 // # Rules
 //
-// The result does not depend on the order of the input. A Service cannot take the address of
-// a pod or a node, and cannot lead to a loopback, link-local or multicast address.
+// The result does not depend on the order of the input. A cluster IP cannot be the address of
+// a pod or a node, an external IP cannot be one of these or a cluster IP, and a Service cannot lead
+// to a loopback, link-local or multicast address.
 //
 // # Try it
 //

@@ -16,6 +16,8 @@ type Cluster struct {
 	Own      []netip.Addr   // its addresses, beside those in Nodes
 	Pools    []netip.Prefix // of its pods, beside the prefixes in Nodes
 	Ranges   []netip.Prefix // of cluster IPs; none: no Service gets a frontend
+	Full     bool           // Weir also serves node ports, load balancers, external IPs and host ports
+	Tunnel   uint16         // its UDP port; 0: there is none
 	Nodes    []*workload.Node
 	Pods     []*workload.Pod // those that run, with their nodes and addresses
 	Services []*workload.Service
@@ -27,17 +29,24 @@ type Cluster struct {
 // Service is the plan of one Service.
 type Service struct {
 	*workload.Service
-	Frontends []Frontend // by cluster IP and port, in the order of the object
+	Frontends []Frontend // by kind, address and port; the cluster IPs come first
+	Health    *Health    // nil: it has no health check
+	OfPod     bool       // it is no Service, but the host ports of a pod
 	Note      string     // why it needs no frontend; empty: it needs some
 	Problems  []string   // parts that are not in force, each with its reason
 }
 
-// Frontend is one port on one cluster IP.
+// Frontend is one port on one address.
 type Frontend struct {
 	workload.Frontend
-	Name     string    // of the port
-	Backends []Backend // sorted by address and port, each once
+	Kind     Kind
+	Name     string   // of the port
+	Backends Backends // for the pods and processes of this node
+	Outside  *Outside // nil: it serves no other clients
 }
+
+// Backends are sorted by address and port, each once.
+type Backends []Backend
 
 // Backend is a possible destination of a frontend.
 type Backend struct {
@@ -47,8 +56,8 @@ type Backend struct {
 }
 
 // Used returns the backends that get new connections.
-func (f Frontend) Used() (out []netip.AddrPort) {
-	for _, b := range f.Backends {
+func (bs Backends) Used() (out []netip.AddrPort) {
+	for _, b := range bs {
 		if b.Unused == "" {
 			out = append(out, b.Addr)
 		}
@@ -66,8 +75,8 @@ type planner struct {
 	serviceAt map[netip.Addr]string      // the Service that got a cluster IP
 }
 
-// Plan returns the plans of all Services, sorted by namespace and name. Of two Services with
-// the same cluster IP, the one that has it already keeps it; otherwise the first one gets it.
+// Plan returns the plans of all Services, sorted by namespace and name, and then those of host
+// ports. Of two Services with the same cluster IP, the one that has it already keeps it; otherwise the first one gets it.
 func Plan(c Cluster) []Service {
 	p := newPlanner(c)
 	out := make([]Service, len(c.Services))
@@ -81,6 +90,9 @@ func Plan(c Cluster) []Service {
 	p.assign(out, func(s Service, _ netip.Addr) bool { return s.Problem == "" && s.Invalid == "" && len(s.Ports) > 0 })
 	for i := range out {
 		p.fill(&out[i])
+	}
+	if c.Full {
+		return p.expose(out)
 	}
 	return out
 }
@@ -131,19 +143,26 @@ func (p *planner) badClusterIP(s *workload.Service, a netip.Addr) string {
 	switch owner := p.serviceAt[a]; {
 	case p.nodeAt[a]:
 		return "is the address of a node"
-	case len(p.podsAt[a]) > 0 || slices.ContainsFunc(p.Pools, func(pool netip.Prefix) bool { return pool.Contains(a) }):
+	case p.forPods(a):
 		return "is an address for pods"
 	case owner != "" && owner != s.Key():
 		return "belongs to Service " + owner
 	}
 	why := workload.NoHostAddress(a)
-	if why == "" && !slices.ContainsFunc(p.Ranges, func(r netip.Prefix) bool { return r.Contains(a) }) {
+	if why == "" && !within(p.Ranges, a) {
 		return "is outside the agent's service-cidrs"
 	}
 	return why
 }
 
-func (s *Service) problem(format string, args ...any) {
+func (p *planner) forPods(a netip.Addr) bool { return len(p.podsAt[a]) > 0 || within(p.Pools, a) }
+
+func within(prefixes []netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// Problemf adds a problem, unless the Service has it already.
+func (s *Service) Problemf(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(s.Problems, text) {
 		s.Problems = append(s.Problems, text)
 	}
@@ -155,11 +174,14 @@ func (p *planner) fill(s *Service) {
 		return
 	}
 	for _, field := range s.Unsupported {
-		s.problem("%s is not supported and has no effect", field)
+		s.Problemf("%s is not supported and has no effect", field)
+	}
+	if s.Exposure != nil && !p.Full {
+		s.Problemf("node ports, load balancers and externalIPs need kube-proxy, or --kube-proxy-replacement=full")
 	}
 	switch {
 	case s.Problem != "" || s.Invalid != "":
-		s.problem("%s", cmp.Or(s.Problem, s.Invalid))
+		s.Problemf("%s", cmp.Or(s.Problem, s.Invalid))
 	case s.ExternalName != "":
 		s.Note = "it is a DNS alias of " + s.ExternalName
 	case s.Headless:
@@ -167,11 +189,11 @@ func (p *planner) fill(s *Service) {
 	case len(s.ClusterIPs) == 0:
 		s.Note = "it has no spec.clusterIP, and Weir assigns none"
 	case len(s.Ports) == 0:
-		s.problem("spec.ports is empty")
+		s.Problemf("spec.ports is empty")
 	default:
 		for _, a := range s.ClusterIPs {
 			if why := p.badClusterIP(s.Service, a); why != "" {
-				s.problem("the cluster IP %s is refused: it %s", a, why)
+				s.Problemf("the cluster IP %s is refused: it %s", a, why)
 			} else {
 				p.addFrontends(s, a)
 			}
@@ -182,12 +204,12 @@ func (p *planner) fill(s *Service) {
 func (p *planner) addFrontends(s *Service, a netip.Addr) {
 	for i, port := range s.Ports {
 		at := workload.Frontend{Addr: netip.AddrPortFrom(a, port.Port), Proto: port.Proto}
-		f := Frontend{at, port.Name, p.backends(s, port, a.Is4())}
+		f := Frontend{Frontend: at, Name: port.Name, Backends: p.narrow(p.candidates(s, port, a.Is4()), s.LocalOnly, "internalTrafficPolicy")}
 		switch {
-		case port.Proto == types.ProtoSCTP && slices.ContainsFunc(f.Used(), func(b netip.AddrPort) bool { return b.Port() != port.Port }):
-			s.problem("spec.ports[%d] has no effect, because Weir cannot change the port of an SCTP packet; make port and targetPort equal", i)
+		case port.Proto == types.ProtoSCTP && slices.ContainsFunc(f.Backends.Used(), func(b netip.AddrPort) bool { return b.Port() != port.Port }):
+			s.Problemf("spec.ports[%d] has no effect, because Weir cannot change the port of an SCTP packet; make port and targetPort equal", i)
 		case slices.ContainsFunc(s.Frontends, func(f Frontend) bool { return f.Frontend == at }):
-			s.problem("spec.ports[%d] repeats an earlier port and has no effect", i)
+			s.Problemf("spec.ports[%d] repeats an earlier port and has no effect", i)
 		default:
 			s.Frontends = append(s.Frontends, f)
 		}

@@ -81,7 +81,7 @@ func TestFrontendsAndSelectedPods(t *testing.T) {
 		got := Plan(in)[0]
 		var used []string
 		for _, f := range got.Frontends {
-			for _, b := range f.Used() {
+			for _, b := range f.Backends.Used() {
 				used = append(used, b.String())
 			}
 		}
@@ -138,7 +138,7 @@ func TestTheAPIServerMayBeANodeAndAClusterIPHasOneOwner(t *testing.T) {
 	server.Slices = []*workload.EndpointSlice{{Ports: http(6443), Endpoints: endpoints{{Addr: in.Own[0]}}}}
 	in.Services = append(in.Services, &server)
 	got := Plan(in)
-	require.Equal(t, []netip.AddrPort{netip.AddrPortFrom(in.Own[0], 6443)}, got[0].Frontends[0].Used())
+	require.Equal(t, []netip.AddrPort{netip.AddrPortFrom(in.Own[0], 6443)}, got[0].Frontends[0].Backends.Used())
 	require.Empty(t, got[1].Frontends)
 	require.Equal(t, []string{"the cluster IP 10.96.0.1 is refused: it belongs to Service default/kubernetes"}, got[1].Problems)
 }

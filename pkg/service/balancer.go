@@ -1,7 +1,9 @@
 package service
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -12,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
@@ -29,22 +32,36 @@ const (
 	codeMaps    = "service-maps"
 )
 
-// kernel is lbmap.Maps.
-type kernel interface {
+// frontends is a set of maps.
+type frontends interface {
 	Frontends() []workload.Frontend
-	Owns(owner string, f workload.Frontend) bool
-	Set(owner string, f workload.Frontend, backends []netip.AddrPort, affinity uint32) error
 	Delete(workload.Frontend) error
 	Sweep() error
 	Repair() (read, damaged int, err error)
 }
 
-// Config of a Balancer. All fields but Pools are required.
+// kernel is lbmap.Maps.
+type kernel interface {
+	frontends
+	Owns(owner string, f workload.Frontend) bool
+	Set(owner string, f workload.Frontend, backends []netip.AddrPort, affinity uint32) error
+}
+
+// outside is lbmap.Outside.
+type outside interface {
+	frontends
+	Set(owner string, f workload.Frontend, e lbmap.Exposed) error
+}
+
+// Config of a Balancer. All fields but Pools, Tunnel, Outside and Written are required.
 type Config struct {
 	Node      string // name of this node
 	Pools     []netip.Prefix
+	Tunnel    uint16 // see loadbalancer.Cluster
 	Tables    *tables.Tables
 	Kernel    kernel
+	Outside   outside                      // nil: outside clients are not served
+	Written   func([]loadbalancer.Service) // is called after each round
 	Warnings  *health.Registry
 	Addresses func() []netip.Addr // of this node
 	Endpoints func() []*endpoint.Row
@@ -57,7 +74,7 @@ type Balancer struct {
 	kick   chan struct{} // an endpoint has changed
 	again  chan struct{} // the ranges or the kernel's maps have changed
 	first  chan struct{} // closed after the first round
-	mu     sync.Mutex    // guards cfg.Kernel and ranges
+	mu     sync.Mutex    // guards the maps and ranges
 	ranges []netip.Prefix
 	plan   atomic.Pointer[[]loadbalancer.Service]
 }
@@ -116,16 +133,20 @@ func (b *Balancer) Run(ctx context.Context) error {
 		}
 		cluster, changed := b.gather()
 		plan := loadbalancer.Plan(cluster)
-		err := b.write(plan, complete)
+		var err error
+		for _, side := range b.sides() {
+			err = cmp.Or(side.write(plan, complete), err)
+		}
 		b.mu.Unlock()
 		b.warn(plan)
+		if b.cfg.Written != nil {
+			b.cfg.Written(plan)
+		}
 		if b.plan.Swap(&plan) == nil {
 			close(b.first)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, max(pause, 4*time.Since(began))) { // a large cluster must not take a whole CPU
 			return nil
-		case <-time.After(max(pause, 4*time.Since(began))): // a large cluster must not take a whole CPU
 		}
 		wait := resync
 		if !b.sweep(err) || !complete {
@@ -149,7 +170,11 @@ func (b *Balancer) Repair(_ context.Context, _ upkeep.Scope, r *upkeep.Result) (
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var damaged int
-	if r.Entries, damaged, err = b.cfg.Kernel.Repair(); damaged == 0 {
+	for _, side := range b.sides() {
+		read, wrong, failed := side.Repair()
+		r.Entries, damaged, err = r.Entries+read, damaged+wrong, errors.Join(err, failed)
+	}
+	if damaged == 0 {
 		return err
 	}
 	if err == nil {
@@ -159,20 +184,50 @@ func (b *Balancer) Repair(_ context.Context, _ upkeep.Scope, r *upkeep.Result) (
 	return err
 }
 
-// write brings the kernel to the plan, and adds each failure to the problems of its Service.
-// It returns the last error.
-func (b *Balancer) write(plan []loadbalancer.Service, complete bool) (last error) {
+// side is the maps for one kind of clients.
+type side struct {
+	frontends
+	// of returns the backends of a frontend for these clients, and the function that writes them;
+	// nil: the frontend is not for them.
+	of func(*loadbalancer.Service, loadbalancer.Frontend) (used []netip.AddrPort, set func() error)
+}
+
+func (b *Balancer) sides() []side {
+	all := []side{{b.cfg.Kernel, func(s *loadbalancer.Service, f loadbalancer.Frontend) ([]netip.AddrPort, func() error) {
+		used := f.Backends.Used()
+		return used, func() error { return b.cfg.Kernel.Set(s.Key(), f.Frontend, used, s.AffinitySeconds) }
+	}}}
+	if b.cfg.Outside == nil {
+		return all
+	}
+	return append(all, side{b.cfg.Outside, func(s *loadbalancer.Service, f loadbalancer.Frontend) ([]netip.AddrPort, func() error) {
+		if f.Outside == nil {
+			return nil, nil
+		}
+		e := lbmap.Exposed{Backends: f.Outside.Backends.Used(), Affinity: s.AffinitySeconds, Clients: f.Outside.Clients, LocalOnly: f.Outside.LocalOnly, Maglev: loadbalancer.Maglev}
+		return e.Backends, func() error { return b.cfg.Outside.Set(s.Key(), f.Frontend, e) }
+	}})
+}
+
+// write brings the maps of one side to the plan, and adds each failure to the problems of its
+// Service. It returns the last error.
+func (k side) write(plan []loadbalancer.Service, complete bool) (last error) {
 	left := map[workload.Frontend]bool{}
-	for _, f := range b.cfg.Kernel.Frontends() {
+	for _, f := range k.Frontends() {
 		left[f] = true
 	}
 	for i := range plan {
 		s := &plan[i]
 		for _, f := range s.Frontends {
-			if used := f.Used(); !complete && len(used) == 0 && left[f.Frontend] {
-				s.Problems = append(s.Problems, fmt.Sprintf("%s stays as it was, because objects of the sources are lost", f.Frontend))
-			} else if err := b.cfg.Kernel.Set(s.Key(), f.Frontend, used, s.AffinitySeconds); err != nil {
-				s.Problems, last = append(s.Problems, fmt.Sprintf("%s stays as it was: %v", f.Frontend, err)), err
+			used, set := k.of(s, f)
+			if set == nil {
+				continue
+			}
+			if !complete && len(used) == 0 && left[f.Frontend] {
+				s.Problemf("%s stays as it was, because objects of the sources are lost", f.Frontend)
+			} else if err := set(); err != nil {
+				s.Problemf("%s stays as it was: %v", f.Frontend, err)
+				last = err
 			}
 			delete(left, f.Frontend)
 		}
@@ -181,9 +236,7 @@ func (b *Balancer) write(plan []loadbalancer.Service, complete bool) (last error
 		return last
 	}
 	for f := range left {
-		if err := b.cfg.Kernel.Delete(f); err != nil {
-			last = err
-		}
+		last = cmp.Or(k.Delete(f), last)
 	}
 	return last
 }
@@ -192,8 +245,8 @@ func (b *Balancer) write(plan []loadbalancer.Service, complete bool) (last error
 func (b *Balancer) sweep(err error) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if failed := b.cfg.Kernel.Sweep(); failed != nil {
-		err = failed
+	for _, side := range b.sides() {
+		err = cmp.Or(side.Sweep(), err)
 	}
 	if err == nil {
 		b.cfg.Warnings.Clear(codeMaps, "")
@@ -206,7 +259,7 @@ func (b *Balancer) sweep(err error) bool {
 // warn sets one warning for all Services with a cluster IP and a problem. Those without a
 // cluster IP are often in a folder only for its policies.
 func (b *Balancer) warn(plan []loadbalancer.Service) {
-	wrong := slices.DeleteFunc(slices.Clone(plan), func(s loadbalancer.Service) bool { return len(s.Problems) == 0 || !hasClusterIP(s.Service) })
+	wrong := slices.DeleteFunc(slices.Clone(plan), func(s loadbalancer.Service) bool { return len(s.Problems) == 0 || !hasClusterIP(s.Service) && !s.OfPod })
 	if len(wrong) == 0 {
 		b.cfg.Warnings.Clear(codeService, "")
 		return

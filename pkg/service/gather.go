@@ -23,8 +23,9 @@ func (b *Balancer) gather() (loadbalancer.Cluster, changes) {
 	t := b.cfg.Tables
 	txn := t.DB.ReadTxn()
 	services, servicesChanged := t.Services.AllWatch(txn)
-	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Ranges: b.ranges, Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns}
-	if len(c.Ranges) == 0 || !slices.ContainsFunc(c.Services, hasClusterIP) {
+	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Ranges: b.ranges, Full: b.cfg.Outside != nil, Tunnel: b.cfg.Tunnel,
+		Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns}
+	if !c.Full && (len(c.Ranges) == 0 || !slices.ContainsFunc(c.Services, hasClusterIP)) {
 		return c, changes{services: servicesChanged}
 	}
 	nodes, nodesChanged := t.Nodes.AllWatch(txn)

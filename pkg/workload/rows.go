@@ -17,6 +17,7 @@ type Pod struct {
 	Labels         Labels
 	Annotations    map[string]string
 	NamedPorts     []NamedPort // of all its containers
+	HostPorts      []HostPort  // only of pods on this node
 	Node           string      // name of the node it runs on; empty: not scheduled
 	HostNetwork    bool        // it uses the node's own network and addresses
 	Condition      Condition   // as a backend of Services
@@ -72,6 +73,13 @@ type NamedPort struct {
 	Name  string
 	Proto types.Proto
 	Port  uint16 // host byte order
+}
+
+// HostPort is a port of the node that leads to a port of a pod.
+type HostPort struct {
+	Addr         netip.Addr // invalid: all addresses of the node; unspecified: all of its family
+	Proto        types.Proto
+	Port, Target uint16
 }
 
 // Namespace is a row of the table "namespaces".

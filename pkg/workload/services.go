@@ -31,9 +31,20 @@ type Balancing struct {
 	LocalOnly       bool         // internalTrafficPolicy is Local
 	PreferZone      bool         // by trafficDistribution
 	PreferNode      bool
-	PublishNotReady bool     // all selected pods count as ready
-	Unsupported     []string // names of fields that are set but have no effect
-	Invalid         string   // a mistake in these fields, with file, line and field; empty: none
+	PublishNotReady bool      // all selected pods count as ready
+	Exposure        *Exposure // nil: it has only cluster IPs
+	Unsupported     []string  // names of fields that are set but have no effect
+	Invalid         string    // a mistake in these fields, with file, line and field; empty: none
+}
+
+// Exposure holds the fields that make a Service reachable from outside the cluster.
+type Exposure struct {
+	NodePorts     []uint16     // for each of the Service's ports; 0: it has none
+	LoadBalancers []netip.Addr // that send their packets to the nodes unchanged
+	ExternalIPs   []netip.Addr
+	SourceRanges  []netip.Prefix // of the clients that may connect; empty: all may
+	LocalOnly     bool           // externalTrafficPolicy is Local
+	HealthPort    uint16         // healthCheckNodePort; 0: none
 }
 
 // Key is namespace/name.

@@ -49,16 +49,19 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.checkPolicy()
 	c.eventually("kubectl -n kube-system exec daemonset/weir -- timeout 60 wget -O- http://" + service("web", 80)) // by the socket hooks
 
+	c.checkPortsOfTheNode()
+	c.Apply(fmt.Sprintf(policy, ""))
+
 	// The specs wait for each silent denial. The other cluster runs them with the default.
 	c.must(weir + "config set deny-response reject")
-	c.must(connect("stranger", service("web", 80)) + " 2>&1 | grep REFUSED")
+	c.eventually(connect("stranger", service("web", 80)) + " 2>&1 | grep REFUSED")
 	c.runSpecs()
 	c.uninstall()
 	c.must("helm uninstall weir -n kube-system")
 }
 
-// checkPortsOfTheNode checks a node port of kube-proxy and a hostPort of portmap. T19: neither gets around the policy of
-// web, which allows only the pod client.
+// checkPortsOfTheNode checks a node port and a hostPort: of kube-proxy and portmap, or of Weir. T19: neither gets around
+// the policy of web, which allows only the pod client.
 func (c *cluster) checkPortsOfTheNode() {
 	c.Apply(`{apiVersion: v1, kind: Service, metadata: {name: ports},
   spec: {type: NodePort, ipFamilyPolicy: RequireDualStack, selector: {app: web}, ports: [{port: 80, nodePort: 30080}]}}`)

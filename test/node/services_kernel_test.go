@@ -157,7 +157,7 @@ func TestAServiceFollowsItsBackendsAndOutlivesTheAgent(t *testing.T) {
 	}
 	b.Write("service.yaml", service+"  type: NodePort\n"+slices)
 	backends(1)
-	warned(t, b, "service-incomplete", `spec.type "NodePort" is not supported`)
+	warned(t, b, "service-incomplete", "need kube-proxy")
 	answers(client, nil, nil)
 	require.NoError(t, b.Node().Do(func() error { return checksumInSoftware("out0") }))
 	answers(client, nil, nil)

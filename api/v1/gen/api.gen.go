@@ -1269,6 +1269,9 @@ type Service struct {
 
 	// Problems Parts that are not in force, each with its reason.
 	Problems []string `json:"problems,omitempty,omitzero"`
+
+	// SourceRanges The prefixes of the outside clients that may connect; absent if all may.
+	SourceRanges []string `json:"sourceRanges,omitempty,omitzero"`
 }
 
 // ServiceBackend defines model for ServiceBackend.
@@ -1285,13 +1288,21 @@ type ServiceBackend struct {
 
 // ServiceFrontend defines model for ServiceFrontend.
 type ServiceFrontend struct {
-	// Address Cluster IP and port, such as 10.96.0.10:53.
-	Address  string           `json:"address"`
+	// Address Address and port, such as 10.96.0.10:53.
+	Address string `json:"address"`
+
+	// Backends For the pods and processes of this node.
 	Backends []ServiceBackend `json:"backends,omitempty,omitzero"`
 
+	// Kind One of ClusterIP, NodePort, LoadBalancer, HostPort and ExternalIP.
+	Kind string `json:"kind,omitempty,omitzero"`
+
 	// Name Name of the port.
-	Name  string `json:"name,omitempty,omitzero"`
-	Proto string `json:"proto"`
+	Name string `json:"name,omitempty,omitzero"`
+
+	// OutsideBackends For all other clients, if externalTrafficPolicy is Local.
+	OutsideBackends []ServiceBackend `json:"outsideBackends,omitempty,omitzero"`
+	Proto           string           `json:"proto"`
 }
 
 // Source defines model for Source.

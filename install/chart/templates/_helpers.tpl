@@ -59,13 +59,15 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "health-addr" (printf "127.0.0.1:%v" (.Values.agent.healthPort | default 9880))
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
-  "socket-lb" (not .Values.kubeProxy)
   "cgroup-root" "/host/cgroup"
   "proxy" (ternary "external" "/bin/weir-proxy" .Values.proxy.ownPod)
   "cni-conf-dir" .Values.cni.confDir
   "cni-exclusive" .Values.cni.exclusive
-  "cni-portmap" .Values.cni.portmap
+  "cni-portmap" (and .Values.kubeProxy .Values.cni.portmap)
 }}
+{{- if not .Values.kubeProxy }}
+{{- $_ := set $settings "kube-proxy-replacement" "full" }}
+{{- end }}
 {{- if ne (.Values.hostPolicy | default "off") "off" }}
 {{- $_ := set $settings "host-policy" .Values.hostPolicy }}
 {{- end }}

@@ -52,11 +52,23 @@ func Addresses() ([]Address, error) {
 			network = a.Peer
 		}
 		if bits, _ := network.Mask.Size(); l.Flags&net.FlagLoopback == 0 {
-			d := Device{l.Name, l.Index, l.EncapType == "ether" && l.RawFlags&unix.IFF_NOARP == 0}
-			out = append(out, Address{d, addrOf(a.IP), netip.PrefixFrom(addrOf(network.IP), bits).Masked()})
+			out = append(out, Address{deviceOf(l), addrOf(a.IP), netip.PrefixFrom(addrOf(network.IP), bits).Masked()})
 		}
 	}
 	return out, nil
+}
+
+func deviceOf(l *netlink.LinkAttrs) Device {
+	return Device{l.Name, l.Index, l.EncapType == "ether" && l.RawFlags&unix.IFF_NOARP == 0}
+}
+
+// Find returns the device with a name; false: there is none, or it cannot be read.
+func Find(name string) (Device, bool) {
+	l, err := netlink.LinkByName(name)
+	if err != nil {
+		return Device{}, false
+	}
+	return deviceOf(l.Attrs()), true
 }
 
 // LeastMTU returns the least MTU of the named devices in bytes, or 0 if none of them exists.

@@ -200,6 +200,13 @@ func Read(ctx context.Context) (string, error) {
 	return nft(ctx, "", "--stateless", "list table "+Table)
 }
 
+// HasKubeProxy reports whether the node has rules of kube-proxy, in its mode nftables or by
+// iptables-nft. Without nft it finds none.
+func HasKubeProxy(ctx context.Context) bool {
+	chains, _ := nft(ctx, "", "list chains")
+	return strings.Contains(chains, " kube-proxy {") || strings.Contains(chains, "chain KUBE-SERVICES {")
+}
+
 func nft(ctx context.Context, input string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -115,6 +115,21 @@ func hash(text []byte) uint64 {
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
+func runOf(backends []netip.AddrPort, proto types.Proto) (run []addr) {
+	for _, b := range slices.SortedFunc(slices.Values(backends), netip.AddrPort.Compare) {
+		run = append(run, addrOf(b, proto))
+	}
+	return run
+}
+
+func numberOf(run []addr) uint64 {
+	var text []byte
+	for _, a := range run {
+		text = append(append(text, a.Addr[:]...), a.Port[:]...)
+	}
+	return hash(text)
+}
+
 // Set adds a frontend or replaces its backends, which must be of its family. affinity is in
 // seconds; 0: none. After an error, such as a full map, the frontend is as it was.
 // owner is the namespace/name of its Service.
@@ -125,16 +140,13 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	if err := m.makeTables(); err != nil {
 		return fmt.Errorf("make the table of translations: %w", err)
 	}
-	var run []addr
-	var text []byte
-	for _, b := range slices.SortedFunc(slices.Values(backends), netip.AddrPort.Compare) {
+	for _, b := range backends {
 		if f.Proto == types.ProtoSCTP && b.Port() != f.Addr.Port() { // policy would judge a port that the packet lacks
 			return fmt.Errorf("the SCTP backend %s has another port than its frontend", b)
 		}
-		a := addrOf(b, f.Proto)
-		run, text = append(run, a), append(append(text, a.Addr[:]...), a.Port[:]...)
 	}
-	key, want := addrOf(f.Addr, f.Proto), service{hash(text), uint32(len(run)), affinity, hash([]byte(owner))}
+	run := runOf(backends, f.Proto)
+	key, want := addrOf(f.Addr, f.Proto), service{numberOf(run), uint32(len(run)), affinity, hash([]byte(owner))}
 	if m.written[key] == want {
 		return nil
 	}

@@ -26,15 +26,14 @@ func (m *Maps) Repair() (read, damaged int, err error) {
 	}
 	for k, want := range m.written {
 		var run []backendKey
-		var text []byte
+		var found []addr
 		for i := range want.Count {
 			run = append(run, backendKey{want.Run, i, k})
-			b := backends[run[i]]
-			text = append(append(text, b.Addr[:]...), b.Port[:]...)
+			found = append(found, backends[run[i]])
 		}
 		switch {
 		case want.Run == 0: // it waits for Set
-		case hash(text) != want.Run:
+		case numberOf(found) != want.Run:
 			m.written[k] = service{Owner: want.Owner}
 			repaired(bpf.Delete(m.backends, run))
 		case services[k] != want:

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/service"
+	"github.com/weirnet/weir/pkg/service/healthcheck"
 	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -21,21 +22,24 @@ import (
 
 // Config of the Services.
 type Config struct {
-	Pools   []netip.Prefix // of this node's pods
-	Sockets service.Sockets
+	Pools     []netip.Prefix // of this node's pods
+	Tunnel    uint16         // its UDP port; 0: there is none
+	Sockets   service.Sockets
+	NodePorts service.NodePortSettings
 }
 
 // Module writes the Services to the kernel.
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "service", Does: "frontends and backends of Services",
-		Provide: []any{c.newBalancer},
+		Provide: []any{c.newBalancer, c.newNodePorts},
 		Invoke: []any{followSettings, func(k *upkeep.Keeper, b *service.Balancer) {
 			k.AddRepairs(upkeep.Step{Name: "Maps of Services", Repair: b.Repair})
 		}},
 		Steps: []startup.Step{
 			startup.Loop("writing Services", func(ctx context.Context, b *service.Balancer) error { return b.Run(ctx) }, startup.Waited),
 			startup.Do(startup.Services, func(ctx context.Context, b *service.Balancer) error { b.AwaitFirstRound(ctx); return nil }, startup.Waited),
+			startup.Do("serving outside clients", serveOutside, startup.Services),
 			startup.Loop("keeping socket hooks", c.keepHooks, startup.Waited),
 		},
 	}
@@ -61,11 +65,50 @@ func (c Config) keepHooks(ctx context.Context, h hooked) error {
 	return nil
 }
 
-func (c Config) newBalancer(rows *tables.Tables, source *filesource.Source, n *node.Node, endpoints *endpointmanager.Manager, maps *pinned.Maps, warnings *health.Registry) *service.Balancer {
-	b := service.New(service.Config{
-		Node: n.Name(), Pools: c.Pools, Tables: rows, Kernel: maps.Services, Warnings: warnings,
-		Addresses: n.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
+type needed struct {
+	cell.In
+	Lifecycle cell.Lifecycle
+	Log       *slog.Logger
+	Warnings  *health.Registry
+	Tables    *tables.Tables
+	Maps      *pinned.Maps
+	Node      *node.Node
+}
+
+func (c Config) newNodePorts(m needed) (*service.NodePorts, error) {
+	p, err := service.OpenNodePorts(service.NodePortConfig{
+		NodePortSettings: c.NodePorts, Node: m.Node.Name(), Pools: c.Pools, Tables: m.Tables, Shared: m.Maps, Log: m.Log,
 	})
+	if p != nil {
+		m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { return p.Close() }})
+	}
+	return p, err
+}
+
+func serveOutside(ctx context.Context, m struct {
+	cell.In
+	Start  *startup.Start
+	Keeper *upkeep.Keeper
+	Ports  *service.NodePorts
+}) error {
+	if m.Ports == nil {
+		return nil
+	}
+	m.Start.Go("removing ended flows of outside clients", m.Ports.Run)
+	return m.Keeper.Add(ctx, m.Ports.Step())
+}
+
+func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endpointmanager.Manager, ports *service.NodePorts) *service.Balancer {
+	cfg := service.Config{
+		Node: m.Node.Name(), Pools: c.Pools, Tunnel: c.Tunnel, Tables: m.Tables, Kernel: m.Maps.Services, Warnings: m.Warnings,
+		Addresses: m.Node.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
+	}
+	if ports != nil {
+		checks := healthcheck.New(m.Warnings)
+		m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { checks.Close(); return nil }})
+		cfg.Outside, cfg.Written = ports.Maps, checks.Update
+	}
+	b := service.New(cfg)
 	endpoints.Observe(func(endpointmanager.Event) { b.EndpointsChanged() })
 	return b
 }

@@ -2,7 +2,8 @@
 //
 // # What
 //
-// The module "service": the Balancer and the socket hooks of pkg/service, and their steps.
+// The module "service": the Balancer, socket hooks and node ports of pkg/service, the health
+// checks of load balancers, and their steps.
 //
 // # Neighbours
 //

@@ -1,0 +1,393 @@
+// SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause)
+//go:build ignore
+
+/* Services for clients outside the node: node ports, load balancers, external IPs, host ports.
+ *
+ * The programs run on every device of the node but those of pods. The ingress hook changes only
+ * destinations, and the egress hook only sources. So the node's stack and the programs of pods
+ * see an ordinary flow between client and backend, and know nothing of these programs.
+ *
+ * weir_services, weir_backends and weir_svcflows are not the maps that pods use, but a second
+ * set. Its weir_svcflows holds only the affinities.
+ */
+#include <linux/if_packet.h>
+
+#include "lib/drop.h"
+#include "lib/backends.h"
+#include "lib/bypass.h"
+#include "lib/nat.h"
+#include "lib/refuse.h"
+
+/* The clients that may use a frontend, with CLIENT_* flags. */
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, 131072);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct client_key);
+	__type(value, __u32);
+} weir_clients SEC(".maps");
+#define CLIENT_LOCAL 1 /* externalTrafficPolicy is Local */
+
+/* The Maglev table of each run that has several backends; see pkg/loadbalancer. */
+#define MAGLEV_SIZE 16381
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 8192);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(key_size, sizeof(__u64));
+	__uint(value_size, MAGLEV_SIZE * sizeof(__u16));
+} weir_maglev SEC(".maps");
+
+/* By family - 1. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 2);
+	__type(key, __u32);
+	__type(value, struct nat_sources);
+} weir_natsources SEC(".maps");
+
+static __always_inline const struct nat_sources *sources_of(__u8 family)
+{
+	__u32 index = family - 1;
+
+	return bpf_map_lookup_elem(&weir_natsources, &index);
+}
+
+static __always_inline bool is_midstream(const struct packet *p)
+{
+	return p->protocol == IPPROTO_TCP && !is_syn(p->tcp_flags);
+}
+
+/* The CLIENT_* flags for the ends of a request; -1: the source ranges exclude the client. */
+OUT_OF_LINE int client_flags(const struct nat_key *request)
+{
+	struct client_key key = { .prefixlen = 8 * (sizeof(key) - sizeof(key.prefixlen)) };
+	const __u32 *flags;
+
+	if (!request)
+		return -1;
+	key.frontend = request->dst;
+	copy_address(key.client, request->src.addr);
+	flags = bpf_map_lookup_elem(&weir_clients, &key);
+	return flags ? *flags & CLIENT_LOCAL : -1;
+}
+
+/* The flow whose backend answers a client on the egress hook; NULL: there is none. */
+static __always_inline struct nat_flow *flow_between(const struct lb_addr *client, const struct lb_addr *backend)
+{
+	struct nat_key key;
+	const struct nat_flow *e = bpf_map_lookup_elem(&weir_nat, aim_key(&key, backend, client, DIR_EGRESS));
+
+	return e && same_end(&e->client, client) ? main_entry(e) : NULL;
+}
+
+enum rival { NO_RIVAL, WEAK_RIVAL, CONNECTED_RIVAL };
+
+/* Whether the client's port reaches c->backend through another frontend, or directly. The replies
+ * would look alike. Only for a SYN is an open connection of a pod certainly another one. */
+OUT_OF_LINE int rival_of(const struct lb_choice *c, __u32 syn)
+{
+	const struct nat_flow *m = c ? flow_between(&c->key.client, &c->backend) : NULL;
+
+	if (c && !m && syn && is_open(flow_flags(&c->key.client, &c->backend)))
+		return CONNECTED_RIVAL;
+	if (!m || same_end(&m->frontend, &c->key.peer) || is_over(m->flags))
+		return NO_RIVAL;
+	return m->flags & NAT_ESTABLISHED ? CONNECTED_RIVAL : WEAK_RIVAL;
+}
+
+/* Sets c->backend for a new flow. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int choose_by_maglev(struct lb_choice *c, __u32 syn)
+{
+	const __u16 *table;
+	__u32 index;
+
+	if (!c || !c->service.count)
+		return -DROP_NO_SERVICE_BACKEND;
+	index = opaque(hash_end(&c->key.client, 0) % MAGLEV_SIZE);
+	table = bpf_map_lookup_elem(&weir_maglev, &c->service.run);
+	if (table && index < MAGLEV_SIZE)
+		index = table[index];
+	index %= c->service.count;
+	if (c->service.affinity)
+		index = with_affinity(c, index);
+#pragma nounroll
+	for (int i = 0; i < LB_TRIES; i++) {
+		if (load_backend(c, (index + i) % c->service.count))
+			return -DROP_NO_SERVICE_BACKEND;
+		if (rival_of(c, syn) == NO_RIVAL)
+			return 0;
+	}
+	return load_backend(c, index) ?: rival_of(c, syn) == CONNECTED_RIVAL ? -DROP_SERVICE_COLLISION : 0;
+}
+
+/* Sets f->backend, and clears the rest of the flow unless it keeps its backend. Returns 0 or a
+ * negative drop reason. */
+OUT_OF_LINE int keep_or_choose(struct nat_flow *f, const struct lb_service *service, __u32 syn)
+{
+	struct lb_choice c = {};
+	int err;
+
+	if (!f || !service)
+		return -DROP_NO_SERVICE_BACKEND;
+	c.service = *service;
+	c.key.client = f->client;
+	c.key.peer = f->frontend;
+	c.backend = f->backend;
+	if (f->backend.family && backend_index(&c) >= 0)
+		return 0;
+	err = choose_by_maglev(&c, syn);
+	f->backend = c.backend;
+	f->source = (struct lb_addr){};
+	f->flags = 0;
+	return err;
+}
+
+/* Sets f->source if the backend is not on this node. A pod gets an address that counts as the
+ * world on its node. Others may have no route to that address, so they get the node's. Returns 0
+ * or a negative drop reason. */
+OUT_OF_LINE int choose_source(struct nat_flow *f)
+{
+	const struct nat_sources *sources = f ? sources_of(f->backend.family) : NULL;
+	__u32 identity, prefix_identity;
+	bool pod;
+
+	if (!sources)
+		return -DROP_SNAT_EXHAUSTED;
+	if (f->source.family ? reserve_source(f, false) : !!lookup_endpoint(f->backend.addr, f->backend.family))
+		return 0;
+	identify_remote(f->backend.addr, f->backend.family, ORIGIN_HERE, &identity, &prefix_identity);
+	if (identity == IDENTITY_HOST)
+		return 0;
+	pod = identity == IDENTITY_UNKNOWN_POD || identity == IDENTITY_CLOSED || (identity >= 256 && identity < 1 << 24);
+	fill_end(&f->source, pod ? sources->pods : sources->node, 0, f->backend.protocol, f->backend.family);
+	return f->source.addr[0] ? choose_port(f, pod ? NAT_FIRST_POD_PORT : NAT_FIRST_NODE_PORT) : -DROP_SNAT_EXHAUSTED;
+}
+
+/* A client may reach a backend directly, from a port that went through a frontend before. That
+ * flow ends, or the replies would get the frontend's address. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int end_translated(const struct nat_key *direct)
+{
+	struct nat_flow *m = direct ? flow_between(&direct->src, &direct->dst) : NULL;
+
+	if (!m || same_end(&m->frontend, &m->backend))
+		return 0;
+	if (is_connected(m->flags))
+		return -DROP_SERVICE_COLLISION;
+	m->expires = 0;
+	return 0;
+}
+
+/* Whether the source is a pod that cannot have sent the packet. Its flow would change the replies
+ * of the real pod's connections, although nftables drops the packet later. */
+OUT_OF_LINE int is_forged(struct __sk_buff *skb, const struct lb_addr *client)
+{
+	const struct node_hop *hop;
+	__u16 mac[3] __attribute__((aligned(8)));
+
+	if (!client || lookup_endpoint(client->addr, client->family))
+		return true;
+	hop = client->family == FAMILY_V4 ? find_hop(client->addr, FAMILY_V4) : find_hop(client->addr, FAMILY_V6);
+	return hop && (hop->ifindex != skb->ifindex || bpf_skb_load_bytes(skb, ETH_ALEN, mac, sizeof(mac)) || !same_mac(mac, hop->mac));
+}
+
+/* Opens the flow of a packet to a frontend, or checks it against the frontend and restores its
+ * entries. known is the flow's main entry, or NULL. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int serve(struct __sk_buff *skb, const struct packet *p, const struct nat_key *key, struct nat_flow *known)
+{
+	const struct lb_service *service;
+	struct nat_flow f = {};
+	int client = 0, err = 0;
+
+	if (!p || !key)
+		return -DROP_INVALID_PACKET;
+	service = bpf_map_lookup_elem(&weir_services, &key->dst);
+	if (known && is_syn(p->tcp_flags) && (known->flags & (NAT_FINS | NAT_RESET | NAT_OF_NODE))) {
+		known->expires = 0; /* the client uses its port again */
+		known = NULL;
+	}
+	if (known && (known->flags & NAT_OF_NODE))
+		return 0;
+	if (!service && !(known && is_midstream(p))) { /* open connections outlive their frontend */
+		if (known)
+			known->expires = 0;
+		return is_midstream(p) ? 0 : end_translated(key);
+	}
+	if (is_forged(skb, &key->src))
+		return -DROP_FORGED_POD;
+	if (service)
+		client = client_flags(key);
+	if (client < 0)
+		return -DROP_SOURCE_RANGE;
+	if (known)
+		f = *known;
+	f.client = key->src;
+	f.frontend = key->dst;
+	f.checked = now_seconds();
+	f.expires = f.checked + TIMEOUT_CLOSING; /* until note_packet */
+	if (!known || !is_midstream(p))
+		err = keep_or_choose(&f, service, is_syn(p->tcp_flags));
+	if (err == -DROP_NO_SERVICE_BACKEND && (client & CLIENT_LOCAL))
+		return -DROP_NO_LOCAL_BACKEND;
+	return err ?: choose_source(&f) ?: nat_record(&f, !known);
+}
+
+/* The node's own flows, masqueraded ones too, may have the port of a frontend or one that
+ * choose_port gives out. Such a flow gets entries that change nothing, so that its answers reach
+ * the stack. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int guard_own_flow(struct __sk_buff *skb, const struct nat_key *sent)
+{
+	const struct nat_sources *sources = sent ? sources_of(sent->src.family) : NULL;
+	struct nat_flow f = { .flags = NAT_OF_NODE };
+	const struct nat_flow *other;
+	struct nat_key key;
+
+	if (!sources || ((bpf_ntohs(sent->src.port) < NAT_FIRST_NODE_PORT || addresses_differ(sent->src.addr, sources->node)) &&
+			 !bpf_map_lookup_elem(&weir_services, &sent->src)))
+		return 0;
+	other = bpf_map_lookup_elem(&weir_nat, aim_key(&key, &sent->dst, &sent->src, DIR_INGRESS));
+	if (other && !is_over(nat_flags(other))) /* a translated packet gets here if it passes a second device */
+		return skb->ingress_ifindex || same_end(&other->frontend, &sent->src) ? 0 : -DROP_SERVICE_COLLISION;
+	f.client = sent->dst;
+	f.frontend = f.backend = sent->src;
+	f.checked = now_seconds();
+	f.expires = f.checked + TIMEOUT_OTHER;
+	return nat_record(&f, true);
+}
+
+enum { NO_FLOW = 1, UNCHECKED = 2 };
+
+/* Sets *to to the new end of a packet with this key, and notes the packet in its flow. Returns
+ * 0, NO_FLOW, or, only with check, UNCHECKED: serve must see the packet first. */
+OUT_OF_LINE int follow_flow(const struct packet *p, const struct nat_key *key, struct lb_addr *to, __u32 check)
+{
+	struct nat_flow *e = key ? bpf_map_lookup_elem(&weir_nat, key) : NULL, *m = e ? main_entry(e) : NULL;
+	bool from_client;
+
+	if (!m || !p || !to)
+		return NO_FLOW;
+	from_client = same_end(&key->src, &m->client);
+	if (key->hook == DIR_INGRESS)
+		*to = from_client ? m->backend : m->client;
+	else
+		*to = from_client ? m->source : m->frontend;
+	if (is_icmp(p->family, p->protocol))
+		return 0;
+	if (key->hook == DIR_INGRESS && !from_client)
+		e->expires = now_seconds() + NAT_TIME_WAIT;
+	if (check && from_client && (!is_midstream(p) || m->checked != now_seconds()))
+		return UNCHECKED;
+	note_packet(m, p, from_client);
+	return 0;
+}
+
+/* The first fragment leaves its new address for the later ones, which have no ports. */
+OUT_OF_LINE int follow_fragment(const struct packet *p, struct lb_addr *to)
+{
+	struct nat_flow f = {}, *first;
+	struct nat_key key;
+
+	if (!p || !to)
+		return NO_FLOW;
+	fill_end(&key.src, p->saddr, p->frag_id, p->family == FAMILY_V4 ? p->protocol : 0, p->family);
+	fill_end(&key.dst, p->daddr, p->frag_id >> 16, 0, p->family);
+	key.hook = p->hook;
+	if (p->fragment == FRAGMENT_FIRST) {
+		f.backend = *to;
+		f.expires = now_seconds() + TIMEOUT_CLOSING;
+		bpf_map_update_elem(&weir_nat, &key, &f, BPF_ANY); /* on failure the datagram is lost */
+		return 0;
+	}
+	first = bpf_map_lookup_elem(&weir_nat, &key);
+	if (!first || now_seconds() >= first->expires)
+		return NO_FLOW;
+	*to = first->backend;
+	return 0;
+}
+
+/* Changes the destination on the ingress hook, the source on the egress hook. Returns 0 or a
+ * negative drop reason. */
+static __always_inline int translate(struct __sk_buff *skb, struct packet *p, const enum direction hook)
+{
+	const enum end end = hook == DIR_INGRESS ? END_DESTINATION : END_SOURCE;
+	struct nat_key key = { .hook = hook };
+	struct lb_addr to = {};
+	int quote, ret;
+
+	if (unlikely(p->fragment == FRAGMENT_LATER))
+		return follow_fragment(p, &to) ? 0 : set_end(skb, p, end, &to, 0);
+	quote = read_ends(skb, p, &key.src, &key.dst);
+	if (quote < 0 || (key.src.protocol != IPPROTO_TCP && key.src.protocol != IPPROTO_UDP))
+		return 0;
+	ret = follow_flow(p, &key, &to, hook == DIR_INGRESS);
+	if (ret && !quote && hook == DIR_INGRESS) {
+		ret = serve(skb, p, &key, ret == UNCHECKED ? bpf_map_lookup_elem(&weir_nat, &key) : NULL);
+		if (ret)
+			return ret;
+		ret = follow_flow(p, &key, &to, false);
+	}
+	if (ret && !quote && hook == DIR_EGRESS && !(p->tcp_flags & TCP_RST))
+		return guard_own_flow(skb, &key);
+	if (ret)
+		return 0;
+	if (unlikely(p->fragment))
+		follow_fragment(p, &to);
+	return set_end(skb, p, end, &to, quote);
+}
+
+/* A packet that cannot be read is left to the stack, like all that are not for a Service. */
+static __always_inline bool read_packet(struct __sk_buff *skb, struct packet *p)
+{
+	__be16 protocol = skb->protocol;
+
+	if (skb->vlan_present) /* the device of the VLAN has the programs too */
+		return false;
+	if (protocol == bpf_htons(ETH_P_IP))
+		return !parse_ip(skb, p, FAMILY_V4);
+	return protocol == bpf_htons(ETH_P_IPV6) && !parse_ip(skb, p, FAMILY_V6);
+}
+
+/* Drops a packet. Its event names no local pod as the source. */
+OUT_OF_LINE int turn_away(struct __sk_buff *skb, struct packet *p, __u32 reason)
+{
+	if (!p)
+		return TC_ACT_SHOT;
+	identify_remote(p->saddr, p->family, p->hook == DIR_INGRESS ? ORIGIN_OUTSIDE : ORIGIN_HERE, &p->src_identity, &p->src_prefix_identity);
+	identify_peer(p->daddr, p->family, ORIGIN_HERE, &p->dst_identity, &p->dst_prefix_identity);
+	p->identified = 1;
+	return drop(skb, p, reason);
+}
+
+SEC("tc")
+int weir_from_outside(struct __sk_buff *skb)
+{
+	struct packet p = { .hook = DIR_INGRESS, .direction = DIR_INGRESS, .lb = LB_REQUEST };
+	int err;
+
+	if (skb->pkt_type != PACKET_HOST || !read_packet(skb, &p))
+		return TC_ACT_UNSPEC;
+	err = translate(skb, &p, DIR_INGRESS);
+	if (likely(!err))
+		return TC_ACT_UNSPEC;
+	turn_away(skb, &p, -err);
+	if (err == -DROP_NO_SERVICE_BACKEND && !is_multicast(p.saddr, p.family) && !make_refusal(skb, &p))
+		return bpf_redirect(skb->ifindex, 0);
+	return TC_ACT_SHOT;
+}
+
+SEC("tc")
+int weir_to_outside(struct __sk_buff *skb)
+{
+	struct packet p = { .hook = DIR_EGRESS, .direction = DIR_EGRESS };
+	int err;
+
+	if (!read_packet(skb, &p))
+		return TC_ACT_UNSPEC;
+	/* The stack would tell clients and backends to leave this node out, which translates for them. */
+	if (unlikely(is_icmp(p.family, p.protocol)) && p.icmp_type == (p.family == FAMILY_V4 ? ICMP4_REDIRECT : ICMP6_REDIRECT))
+		return TC_ACT_SHOT;
+	err = translate(skb, &p, DIR_EGRESS);
+	return unlikely(err) ? turn_away(skb, &p, -err) : TC_ACT_UNSPEC;
+}
+
+char _license[] SEC("license") = "Dual BSD/GPL";

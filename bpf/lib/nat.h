@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* The table of flows from outside clients to frontends; see bpf_nodeport.c.
+ *
+ * A flow has an entry for each direction on each hook, and each entry holds the whole flow:
+ *
+ *   ingress  client  -> frontend   the destination becomes the backend (the main entry)
+ *   egress   backend -> client     the source becomes the frontend
+ *   egress   client  -> backend    the source becomes flow.source     (only if the backend
+ *   ingress  backend -> source     the destination becomes the client  is not on this node)
+ *
+ * Only the main entry has the state. The others count while it lives and has the same ends, so
+ * no entry needs to be deleted.
+ */
+#pragma once
+#include "conntrack.h"
+#include "rewrite.h"
+
+#define NAT_FIN_WAIT 120 /* seconds, after the FIN of only one end */
+#define NAT_TIME_WAIT 60 /* seconds for which a backend may remember the source port of a closed connection */
+
+#define NAT_PORT_TRIES 32
+#define NAT_FIRST_POD_PORT 1024
+#define NAT_FIRST_NODE_PORT 61000 /* above the ports of masquerading and the usual ephemeral ports */
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 1); /* the agent chooses the room */
+	__type(key, struct nat_key);
+	__type(value, struct nat_flow);
+} weir_nat SEC(".maps");
+
+static __always_inline struct nat_key *aim_key(struct nat_key *key, const struct lb_addr *src, const struct lb_addr *dst, __u32 hook)
+{
+	key->src = *src;
+	key->dst = *dst;
+	key->hook = hook;
+	return key;
+}
+
+static __always_inline bool same_flow(const struct nat_flow *a, const struct nat_flow *b)
+{
+	const __u32 *x = (const void *)a, *y = (const void *)b;
+	__u32 differ = 0;
+
+	for (__u32 i = 0; i < offsetof(struct nat_flow, expires) / 4; i++)
+		differ |= x[i] ^ y[i];
+	return !differ;
+}
+
+/* The main entry for any entry; NULL: the flow has ended. */
+static __always_inline struct nat_flow *main_entry(const struct nat_flow *e)
+{
+	struct nat_key key;
+	struct nat_flow *m = bpf_map_lookup_elem(&weir_nat, aim_key(&key, &e->client, &e->frontend, DIR_INGRESS));
+
+	return m && now_seconds() < m->expires && same_flow(m, e) ? m : NULL;
+}
+
+/* The flags of the flow of an entry; -1: it has ended. */
+OUT_OF_LINE int nat_flags(const struct nat_flow *e)
+{
+	const struct nat_flow *m = e ? main_entry(e) : NULL;
+
+	return m ? m->flags : -1;
+}
+
+static __always_inline bool is_over(int flags)
+{
+	return (flags & NAT_RESET) || (flags & NAT_FINS) == NAT_FINS; /* also -1 */
+}
+
+/* Whether the flags are those of a TCP connection in use. */
+static __always_inline bool is_connected(int flags)
+{
+	return (flags & NAT_ESTABLISHED) && !is_over(flags);
+}
+
+static __always_inline __u32 timeout_of(int flags)
+{
+	if (is_over(flags))
+		return TIMEOUT_CLOSING;
+	if (flags & NAT_FINS)
+		return NAT_FIN_WAIT;
+	return flags & NAT_ESTABLISHED ? TIMEOUT_ESTABLISHED : TIMEOUT_OTHER;
+}
+
+/* Notes a packet in the main entry of its flow. Anybody can forge the client's packets, so only
+ * the backend's make a flow last. */
+static __always_inline void note_packet(struct nat_flow *m, const struct packet *p, bool from_client)
+{
+	__u32 set = 0, clear = 0, expires;
+
+	if (p->tcp_flags & TCP_RST) {
+		set = NAT_RESET;
+	} else if (p->protocol == IPPROTO_TCP && !from_client) {
+		set = p->tcp_flags & TCP_SYN ? 0 : NAT_ESTABLISHED;
+		clear = is_syn(p->tcp_flags) ? ~NAT_OF_NODE : NAT_RESET; /* the node uses its port again */
+	}
+	if (p->tcp_flags & TCP_FIN)
+		set |= from_client ? NAT_CLIENT_FIN : NAT_BACKEND_FIN;
+	if (m->flags & clear)
+		__sync_fetch_and_and(&m->flags, ~clear);
+	if (set & ~m->flags)
+		__sync_fetch_and_or(&m->flags, set);
+	expires = now_seconds() + timeout_of(m->flags);
+	if (m->expires != expires)
+		m->expires = expires;
+}
+
+/* Writes an entry of f, unless it is right already. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int nat_store(const struct nat_key *key, const struct nat_flow *f)
+{
+	const struct nat_flow *e = key ? bpf_map_lookup_elem(&weir_nat, key) : NULL;
+
+	if (!key || !f)
+		return -DROP_CT_CREATE;
+	return (e && same_flow(e, f)) || !bpf_map_update_elem(&weir_nat, key, f, BPF_ANY) ? 0 : -DROP_CT_CREATE;
+}
+
+/* Reserves f->source for the answers of f->backend, and returns whether it could. A patient
+ * caller also leaves the ports of connections that were closed a short time ago. */
+OUT_OF_LINE int reserve_source(const struct nat_flow *f, __u32 patient)
+{
+	struct nat_flow *e;
+	struct nat_key key;
+	__u32 checked;
+
+	if (!f)
+		return false;
+	if (!bpf_map_lookup_elem(&weir_nat, aim_key(&key, &f->backend, &f->source, DIR_INGRESS)))
+		bpf_map_update_elem(&weir_nat, &key, f, BPF_NOEXIST); /* another CPU may be faster */
+	e = bpf_map_lookup_elem(&weir_nat, &key);
+	if (!e || same_flow(e, f))
+		return !!e;
+	/* An entry of this second may still wait for its main entry. */
+	checked = e->checked;
+	if (checked == f->checked || !is_over(nat_flags(e)) || (patient && f->checked < e->expires))
+		return false;
+	return __sync_val_compare_and_swap(&e->checked, checked, f->checked) == checked && !bpf_map_update_elem(&weir_nat, &key, f, BPF_ANY);
+}
+
+/* The same on all nodes. */
+static __always_inline __u32 hash_end(const struct lb_addr *end, __u32 hash)
+{
+	const __u32 golden = 0x9e3779b1; /* 2^32 divided by the golden ratio */
+
+	hash ^= end->port;
+	for (int i = 0; i < 4; i++) {
+		hash = (hash ^ end->addr[i]) * golden;
+		hash ^= hash >> 15;
+	}
+	return hash;
+}
+
+/* Gives f->source a port from first on. The order of the tries depends only on the flow, so a
+ * flow that was pushed out of the table usually gets its port again. Returns 0 or a negative drop
+ * reason. */
+OUT_OF_LINE int choose_port(struct nat_flow *f, __u32 first)
+{
+	if (!f || first > 65535)
+		return -DROP_SNAT_EXHAUSTED;
+#pragma nounroll
+	for (__u32 i = 0; i < NAT_PORT_TRIES; i++) {
+		f->source.port = bpf_htons(first + hash_end(&f->client, (i + 1) << 16) % (65536 - first));
+		if (reserve_source(f, i < NAT_PORT_TRIES / 2))
+			return 0;
+	}
+	return -DROP_SNAT_EXHAUSTED;
+}
+
+/* Writes all entries of a flow but that of reserve_source. The main entry comes last, and keeps
+ * its state unless the flow is fresh. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int nat_record(const struct nat_flow *f, __u32 fresh)
+{
+	struct nat_flow *m;
+	struct nat_key key;
+
+	if (!f || nat_store(aim_key(&key, &f->backend, &f->client, DIR_EGRESS), f) ||
+	    (f->source.family && nat_store(aim_key(&key, &f->client, &f->backend, DIR_EGRESS), f)))
+		return -DROP_CT_CREATE;
+	m = bpf_map_lookup_elem(&weir_nat, aim_key(&key, &f->client, &f->frontend, DIR_INGRESS));
+	if (fresh || !m || !same_flow(m, f))
+		return bpf_map_update_elem(&weir_nat, &key, f, BPF_ANY) ? -DROP_CT_CREATE : 0;
+	m->checked = f->checked;
+	return 0;
+}

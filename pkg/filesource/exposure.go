@@ -1,0 +1,91 @@
+package filesource
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+func plainAddr(text string) (a netip.Addr, ok bool) {
+	a, err := netip.ParseAddr(text)
+	return a, err == nil && a.Zone() == "" && !a.Is4In6()
+}
+
+// exposureOf reads the fields for outside clients; nil: the Service has none.
+func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err error) {
+	spec, e := &v.Spec, &workload.Exposure{}
+	balanced := spec.Type == corev1.ServiceTypeLoadBalancer
+	if !hasNodePorts(spec) && len(spec.ExternalIPs) == 0 {
+		return nil, nil
+	}
+	e.NodePorts = make([]uint16, len(spec.Ports))
+	for i, p := range spec.Ports {
+		if p.NodePort == 0 || !hasNodePorts(spec) {
+			continue
+		}
+		if e.NodePorts[i], err = portNumber(d, fmt.Sprintf("spec.ports[%d].nodePort", i), p.NodePort); err != nil {
+			return nil, err
+		}
+	}
+	add := func(to *[]netip.Addr, field, text string) {
+		if a, ok := plainAddr(text); !ok && err == nil {
+			err = problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or remove it", text))
+		} else if !slices.Contains(*to, a) {
+			*to = append(*to, a)
+		}
+	}
+	for i, text := range spec.ExternalIPs {
+		add(&e.ExternalIPs, fmt.Sprintf("spec.externalIPs[%d]", i), text)
+	}
+	for i, in := range v.Status.LoadBalancer.Ingress {
+		if balanced && in.IP != "" && orZero(in.IPMode) != corev1.LoadBalancerIPModeProxy {
+			add(&e.LoadBalancers, fmt.Sprintf("status.loadBalancer.ingress[%d].ip", i), in.IP)
+		}
+	}
+	for i, text := range spec.LoadBalancerSourceRanges {
+		p, wrong := netip.ParsePrefix(strings.TrimSpace(text)) // the API allows spaces
+		if wrong != nil {
+			return nil, problem(d, fmt.Sprintf("spec.loadBalancerSourceRanges[%d]", i), fmt.Sprintf("%q is not a prefix; give one like 192.0.2.0/24", text))
+		}
+		e.SourceRanges = append(e.SourceRanges, p.Masked())
+	}
+	switch policy := spec.ExternalTrafficPolicy; policy {
+	case "", corev1.ServiceExternalTrafficPolicyCluster:
+	case corev1.ServiceExternalTrafficPolicyLocal:
+		e.LocalOnly = true
+	default:
+		return nil, problem(d, "spec.externalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
+	}
+	if spec.HealthCheckNodePort != 0 && err == nil {
+		e.HealthPort, err = portNumber(d, "spec.healthCheckNodePort", spec.HealthCheckNodePort)
+	}
+	return e, err
+}
+
+func hasNodePorts(spec *corev1.ServiceSpec) bool {
+	return spec.Type == corev1.ServiceTypeNodePort || spec.Type == corev1.ServiceTypeLoadBalancer
+}
+
+// hostPortsOf leaves out the host ports that a kubelet would refuse. podPorts has checked the other fields.
+func hostPortsOf(containers []corev1.Container) (out []workload.HostPort) {
+	for _, c := range containers {
+		for _, p := range c.Ports {
+			h := workload.HostPort{Proto: types.ProtoTCP, Port: uint16(p.HostPort), Target: uint16(p.ContainerPort)}
+			if p.Protocol != "" {
+				h.Proto, _ = types.ParseProto(string(p.Protocol))
+			}
+			var ok bool
+			if h.Addr, ok = plainAddr(p.HostIP); (ok || p.HostIP == "") && p.HostPort > 0 && p.HostPort <= 65535 {
+				out = append(out, h)
+			}
+		}
+	}
+	return out
+}

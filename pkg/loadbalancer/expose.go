@@ -1,0 +1,206 @@
+package loadbalancer
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Kind says where the address of a frontend comes from.
+type Kind uint8
+
+// The kinds. If two frontends ask for the same address and port, the earlier kind gets them.
+const (
+	ClusterIP Kind = iota
+	NodePort
+	LoadBalancer
+	HostPort
+	ExternalIP
+)
+
+// String prints the name of the constant.
+func (k Kind) String() string {
+	return [...]string{"ClusterIP", "NodePort", "LoadBalancer", "HostPort", "ExternalIP"}[k]
+}
+
+// Outside says how a frontend serves the clients whose packets come by a device of the node.
+type Outside struct {
+	Backends  Backends
+	Clients   []netip.Prefix // of the frontend's family; only these may connect
+	LocalOnly bool           // the load balancer is expected to avoid a node without backends
+}
+
+// Health is the answer to the health check of a load balancer.
+type Health struct {
+	Port  uint16
+	Ready int // backends on this node
+}
+
+var localhost = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+
+// wish is a frontend that a Service asks for.
+type wish struct {
+	Frontend
+	of *Service
+}
+
+// expose adds the frontends for outside clients to the plans, and appends the plans of host ports.
+func (p *planner) expose(plans []Service) []Service {
+	var pods []*workload.Pod
+	for _, pod := range p.Pods {
+		if pod.Node == p.Node && len(pod.HostPorts) > 0 {
+			pods = append(pods, pod)
+		}
+	}
+	slices.SortFunc(pods, func(a, b *workload.Pod) int { return cmp.Compare(a.Key(), b.Key()) })
+	services := len(plans)
+	for _, pod := range pods {
+		plans = append(plans, Service{Service: &workload.Service{Namespace: pod.Namespace, Name: "pod:" + pod.Name}, OfPod: true})
+	}
+	var wishes []wish
+	own := p.portAddresses()
+	for i := range plans {
+		if s := &plans[i]; s.OfPod {
+			wishes = append(wishes, p.hostPorts(s, pods[i-services], own)...)
+		} else if s.Exposure != nil {
+			wishes = append(wishes, p.exposures(s, own)...)
+		}
+	}
+	p.grant(wishes)
+	return plans
+}
+
+// grant gives each address and port to one Service: by kind, then to its present owner, then to the first.
+func (p *planner) grant(wishes []wish) {
+	owners := map[workload.Frontend]wish{}
+	for _, w := range wishes {
+		at := w.Frontend.Frontend
+		if first, taken := owners[at]; !taken || w.Kind < first.Kind || w.Kind == first.Kind && w.of != first.of && p.Owns != nil && p.Owns(w.of.Key(), at) {
+			owners[at] = w
+		}
+	}
+	for _, w := range wishes {
+		at := w.Frontend.Frontend
+		if p.nodeAt[at.Addr.Addr()] && p.isTunnel(at.Proto, at.Addr.Port()) {
+			w.of.Problemf("%s is refused: it is the port of the tunnel", at)
+		} else if owner := owners[at]; owner.of != w.of {
+			w.of.Problemf("%s is refused: it belongs to %s", at, owner.of.Key())
+		} else if owner.Kind == w.Kind && !slices.ContainsFunc(w.of.Frontends, func(f Frontend) bool { return f.Frontend == at }) {
+			w.of.Frontends = append(w.of.Frontends, w.Frontend)
+		}
+	}
+}
+
+func (p *planner) isTunnel(proto types.Proto, port uint16) bool {
+	return proto == types.ProtoUDP && port == p.Tunnel && port != 0
+}
+
+// portAddresses returns the addresses of node ports and host ports: localhost, and those of the
+// Node object, or else all of the node.
+func (p *planner) portAddresses() []netip.Addr {
+	all := p.Own
+	if i := slices.IndexFunc(p.Nodes, func(n *workload.Node) bool { return n.Name == p.Node && len(n.Addresses) > 0 }); i >= 0 {
+		all = p.Nodes[i].Addresses
+	}
+	return append(slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return workload.NoHostAddress(a) != "" || within(p.Pools, a) }), localhost)
+}
+
+// on returns the wishes for a port on those addresses that have the family.
+func (w wish) on(kind Kind, addresses []netip.Addr, ipv4 bool, port uint16) (out []wish) {
+	for _, a := range addresses {
+		one := w
+		if one.Kind, one.Addr = kind, netip.AddrPortFrom(a, port); a.IsLoopback() {
+			one.Outside = nil
+		}
+		if a.Is4() == ipv4 && port != 0 {
+			out = append(out, one)
+		}
+	}
+	return out
+}
+
+// clientsOf returns the ranges of a family. Without any ranges, all clients may connect.
+func clientsOf(ranges []netip.Prefix, ipv4 bool) []netip.Prefix {
+	if len(ranges) == 0 {
+		ranges = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	}
+	return slices.DeleteFunc(slices.Clone(ranges), func(r netip.Prefix) bool { return r.Addr().Is4() != ipv4 })
+}
+
+// exposures returns a Service's wishes for each port and family that has a cluster IP. It sets s.Health.
+func (p *planner) exposures(s *Service, own []netip.Addr) (out []wish) {
+	e := s.Exposure
+	balancers, external := p.usable(s, LoadBalancer, e.LoadBalancers), p.usable(s, ExternalIP, e.ExternalIPs)
+	ready := 0
+	for _, f := range s.Frontends {
+		i := slices.IndexFunc(s.Ports, func(port workload.ServicePort) bool { return port.Port == f.Addr.Port() && port.Proto == f.Proto })
+		if f.Proto == types.ProtoSCTP {
+			s.Problemf("spec.ports[%d] is only on the cluster IP, because Weir serves no outside clients by SCTP", i)
+			continue
+		}
+		ipv4 := f.Addr.Addr().Is4()
+		cs := p.candidates(s, s.Ports[i], ipv4)
+		f.Backends = p.narrow(cs, false, "")
+		f.Outside = &Outside{p.narrow(cs, e.LocalOnly, "externalTrafficPolicy"), clientsOf(e.SourceRanges, ipv4), e.LocalOnly}
+		w := wish{f, s}
+		wishes := slices.Concat(w.on(NodePort, own, ipv4, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), w.on(ExternalIP, external, ipv4, f.Addr.Port()))
+		if e.NodePorts[i] == 0 && len(e.LoadBalancers)+len(e.ExternalIPs) == 0 {
+			s.Problemf("spec.ports[%d] has no nodePort, and Weir assigns none", i)
+		}
+		out = append(out, wishes...)
+		ready = max(ready, len(slices.DeleteFunc(cs, func(c candidate) bool { return c.unused != "" || c.Node != p.Node || !c.ready() })))
+	}
+	if e.HealthPort != 0 {
+		s.Health = &Health{e.HealthPort, ready}
+	}
+	return out
+}
+
+// usable returns the addresses that a Service may have beside its cluster IPs. The author of
+// a Service chooses its external IPs, so these must not lead the ports of a node to a pod.
+func (p *planner) usable(s *Service, kind Kind, addresses []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool {
+		why := workload.NoHostAddress(a)
+		if within(p.Ranges, a) {
+			why = "is in the agent's service-cidrs"
+		} else if p.nodeAt[a] && kind == ExternalIP {
+			why = "belongs to a node or an API server; use a node port, a host port or a load balancer"
+		} else if p.forPods(a) && !p.nodeAt[a] {
+			why = "is an address for pods"
+		}
+		if why != "" {
+			s.Problemf("the address %s is refused: it %s", a, why)
+		}
+		return why != ""
+	})
+}
+
+// hostPorts returns the wishes of a pod. Its condition does not count.
+func (p *planner) hostPorts(s *Service, pod *workload.Pod, own []netip.Addr) (out []wish) {
+	for _, h := range pod.HostPorts {
+		addresses := own
+		switch {
+		case h.Proto == types.ProtoSCTP:
+			s.Problemf("the hostPort %d has no effect, because Weir serves no outside clients by SCTP", h.Port)
+			continue
+		case !h.Addr.IsValid() || h.Addr.IsUnspecified():
+		case h.Addr.IsLoopback() || slices.Contains(p.Own, h.Addr) || slices.Contains(own, h.Addr):
+			addresses = []netip.Addr{h.Addr}
+		default:
+			s.Problemf("the hostIP %s is refused: it is no address of this node", h.Addr)
+			continue
+		}
+		for _, a := range pod.IPs {
+			if h.Addr.IsValid() && h.Addr.Is4() != a.Is4() {
+				continue
+			}
+			backends := Backends{{Addr: netip.AddrPortFrom(a, h.Target), Pod: pod.Key()}}
+			f := Frontend{Frontend: workload.Frontend{Proto: h.Proto}, Backends: backends, Outside: &Outside{Backends: backends, Clients: clientsOf(nil, a.Is4())}}
+			out = append(out, wish{f, s}.on(HostPort, addresses, a.Is4(), h.Port)...)
+		}
+	}
+	return out
+}

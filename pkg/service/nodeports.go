@@ -1,0 +1,226 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	bpfsources "github.com/weirnet/weir/bpf"
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/attach"
+	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/loader"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/datapath/ruleset"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
+	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+const (
+	codePortRange = "port-range"
+	outsideDir    = "outside"        // below the bpffs root and the state directory
+	expireEvery   = 10 * time.Second // at least
+)
+
+// NodePortSettings configure the programs that serve outside clients.
+type NodePortSettings struct {
+	Enabled         bool
+	Connections     uint32 // see lbmap.OpenOutside
+	Root            bpf.Root
+	StateDir, Clang string // as in loader.Config
+}
+
+// NodePortConfig is the input of OpenNodePorts. All fields are required.
+type NodePortConfig struct {
+	NodePortSettings
+	Node   string // name of this node
+	Pools  []netip.Prefix
+	Tables *tables.Tables
+	Shared *pinned.Maps // of the pods' programs
+	Log    *slog.Logger
+}
+
+func (c NodePortConfig) links() string { return filepath.Join(c.Root.Path, "links") }
+
+// NodePorts keeps the programs of bpf/bpf_nodeport.c on the node's devices. They have a loader of
+// their own, so that all their pins are in one directory.
+type NodePorts struct {
+	Maps *lbmap.Outside // for the Balancer
+
+	cfg      NodePortConfig
+	loader   *loader.Loader
+	programs map[string]loader.Program // nil: not loaded yet
+	devices  []int                     // of the last check
+}
+
+// ServesOutside reports whether an agent with this bpffs root has set the programs up.
+func ServesOutside(bpfRoot string) bool {
+	_, err := os.Lstat(filepath.Join(bpfRoot, outsideDir))
+	return err == nil
+}
+
+// OpenNodePorts opens the maps. If the programs are not enabled, it removes those of a former
+// agent and returns nil. It does not begin beside kube-proxy, whose connections it would break.
+func OpenNodePorts(cfg NodePortConfig) (_ *NodePorts, err error) {
+	if cfg.Enabled && !ServesOutside(cfg.Root.Path) && ruleset.HasKubeProxy(context.Background()) {
+		return nil, errors.New("kube-proxy-replacement is full, but the node has rules of kube-proxy; remove kube-proxy, and then run: kube-proxy --cleanup")
+	}
+	cfg.Root.Path, cfg.StateDir = filepath.Join(cfg.Root.Path, outsideDir), filepath.Join(cfg.StateDir, outsideDir)
+	if !cfg.Enabled {
+		return nil, errors.Join(attach.RemoveOutside(cfg.links()), os.RemoveAll(cfg.Root.Path), os.RemoveAll(cfg.StateDir))
+	}
+	p := &NodePorts{cfg: cfg}
+	if p.Maps, err = lbmap.OpenOutside(cfg.Root, cfg.Connections); err != nil {
+		return nil, fmt.Errorf("open the maps of node ports: %w; removing %s resets them", err, cfg.Root.Path)
+	}
+	return p, nil
+}
+
+// Close closes the descriptors. The programs stay attached.
+func (p *NodePorts) Close() error {
+	if p.loader == nil {
+		return p.Maps.Close()
+	}
+	return errors.Join(p.loader.Close(), p.Maps.Close())
+}
+
+// Run deletes ended flows until ctx ends.
+func (p *NodePorts) Run(ctx context.Context) error {
+	for pause := expireEvery; wait.Sleep(ctx, pause); {
+		began := time.Now()
+		if err := p.Maps.Expire(bpf.FlowTime()); err != nil {
+			p.cfg.Log.Warn("Ended flows of outside clients stay in their table", "error", err)
+		}
+		pause = max(expireEvery, 20*time.Since(began))
+	}
+	return nil
+}
+
+// Step attaches the programs, also to devices that come later.
+func (p *NodePorts) Step() upkeep.Step {
+	return upkeep.Step{Name: "Programs of node ports", Codes: []string{codePortRange}, Ensure: func(ctx context.Context) (r upkeep.Result, err error) {
+		r.Warnings = checkPortRange()
+		if err = p.ensure(ctx, &r); err != nil {
+			err = fmt.Errorf("serve outside clients: %w; this needs Linux 6.6, or --kube-proxy-replacement=pods", err)
+		}
+		return r, err
+	}}
+}
+
+func (p *NodePorts) ensure(ctx context.Context, r *upkeep.Result) error {
+	if err := p.load(ctx); err != nil {
+		return err
+	}
+	addresses, err := device.Addresses()
+	if err != nil {
+		return err
+	}
+	devices, err := outerDevices(addresses)
+	if err != nil {
+		return err
+	}
+	for _, pool := range p.cfg.Pools {
+		node := p.ownAddress(addresses, pool.Addr().Is4())
+		pods, ok := workload.OutsideSource(pool)
+		if !ok {
+			pods = node
+		}
+		if err := p.Maps.SetSources(pool.Addr().Is4(), pods, node); err != nil {
+			return err
+		}
+	}
+	changed, err := attach.SetOutside(p.cfg.links(), devices, p.programs[loader.HookFromOutside], p.programs[loader.HookToOutside])
+	for _, index := range changed {
+		if slices.Contains(p.devices, index) {
+			r.Note(upkeep.Program, "a program of node ports was removed from the device with the index %d", index)
+		}
+	}
+	if err == nil {
+		p.devices = devices
+	}
+	return err
+}
+
+// ownAddress returns the first address of a family that the Node object has too, or else the first of all.
+func (p *NodePorts) ownAddress(addresses []device.Address, ipv4 bool) (first netip.Addr) {
+	t := p.cfg.Tables
+	object, _, known := t.Nodes.Get(t.DB.ReadTxn(), tables.NodeByName.Query(p.cfg.Node))
+	for _, a := range addresses {
+		switch {
+		case a.Addr.Is4() != ipv4:
+		case known && slices.Contains(object.Addresses, a.Addr):
+			return a.Addr
+		case !first.IsValid():
+			first = a.Addr
+		}
+	}
+	return first
+}
+
+func (p *NodePorts) load(ctx context.Context) (err error) {
+	if p.programs != nil {
+		return nil
+	}
+	named := p.cfg.Shared.Named()
+	maps.Copy(named, p.Maps.Named())
+	p.loader, err = loader.New(loader.Config{
+		StateDir: p.cfg.StateDir, Root: p.cfg.Root, Clang: p.cfg.Clang, Sources: bpfsources.Sources, Objects: bpfsources.Objects, Maps: named, Logger: p.cfg.Log,
+	})
+	if err != nil {
+		return err
+	}
+	if p.programs, err = p.loader.Shared(ctx, loader.NodePorts); err != nil {
+		return err
+	}
+	if _, err := p.loader.ReleaseRetired(ctx); err != nil { // the links hold the former programs until they get the new ones
+		p.cfg.Log.Warn("The node port programs of a former agent stay pinned", "error", err)
+	}
+	return nil
+}
+
+// outerDevices returns the indexes of the tunnel, and of the Ethernet devices that have an address
+// or a default route.
+func outerDevices(addresses []device.Address) (out []int, _ error) {
+	add := func(d device.Device) {
+		if (d.Ethernet || d.Name == tunnel.Name) && !strings.HasPrefix(d.Name, link.HostPrefix) {
+			out = append(out, d.Index)
+		}
+	}
+	for _, a := range addresses {
+		add(a.Device)
+	}
+	defaults, err := route.Defaults()
+	for _, r := range defaults {
+		if d, ok := device.Find(r.Link); ok {
+			add(d)
+		}
+	}
+	return out, err
+}
+
+// checkPortRange warns if the node's sockets choose among the ports that forwarded flows get.
+func checkPortRange() []health.Warning {
+	const firstPort = 61000 // NAT_FIRST_NODE_PORT
+	var low, high int
+	text, _ := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range") // the range stays empty without it
+	if _, _ = fmt.Sscan(string(text), &low, &high); high < firstPort {
+		return nil
+	}
+	return []health.Warning{{Code: codePortRange, Next: fmt.Sprintf("sysctl -w net.ipv4.ip_local_port_range='%d %d'", min(low, 32768), firstPort-1),
+		Text: "the node's own connections to a backend that is no pod may hang, because forwarded clients use the ports from 61000 too"}}
+}
