@@ -30,6 +30,7 @@ data:
     in-cluster: true
     ipam: kubernetes
     masquerade: nftables
+    node-probe: 1m
     proxy: external
     routing: native
     service-cidrs:
@@ -111,7 +112,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "0a99d385a6de0cbec4920fe36dcf8fa3f8e98e6d7d73a82a61ebb0628817be5e" # new settings restart the agents
+        weir.dev/settings: "24cff1e8055692b72cf3c6ba5bab9cf08d89125d98d86687004b1bd31b69984f" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false

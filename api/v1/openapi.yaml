@@ -951,6 +951,17 @@ components:
         local: {type: boolean, description: The agent runs on this node.}
         addresses: {type: array, items: {type: string}}
         paths: {type: array, items: {$ref: "#/components/schemas/NodePath"}}
+        probes: {type: array, items: {$ref: "#/components/schemas/NodeProbe"}}
+    NodeProbe:
+      type: object
+      description: The last result of the probes of one address.
+      required: [path, address, result, time]
+      properties:
+        path: {type: string, description: "node, or pods for the node's gateway address."}
+        address: {type: string}
+        result: {type: string, description: "One of ok, lost, one-way, mtu-hole, no-tcp and no-icmp."}
+        meaning: {type: string, description: Absent for ok.}
+        time: {type: string, format: date-time}
     NodePath:
       type: object
       description: The way to one pod prefix of a node.

@@ -1,18 +1,70 @@
 package cmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/cli/connectivity"
+	"github.com/weirnet/weir/cli/remote"
 	"github.com/weirnet/weir/cli/unmanaged"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
 func (a *app) checkCluster() *cobra.Command {
-	cluster := unmanaged.Cluster{Kubectl: unmanaged.Kubectl}
+	return group("check", "check a Kubernetes cluster", a.checkConnectivity(), a.checkUnmanaged())
+}
+
+// useKubectl makes a cluster that of kubectl's current context, with a flag for the agents' namespace.
+func useKubectl(c *cobra.Command, cluster *remote.Cluster) {
+	cluster.Kubectl = remote.Kubectl
+	c.Flags().StringVar(&cluster.Namespace, "agent-namespace", "kube-system", "namespace of the agents' pods")
+}
+
+func (a *app) checkConnectivity() *cobra.Command {
+	var cluster remote.Cluster
+	var wait time.Duration
+	c := &cobra.Command{Use: "connectivity", Short: "try the network between the pods of all nodes", Args: exactArgs(0),
+		Long: "Starts two pods on each node with an agent, in a namespace that it deletes afterwards. They try TCP to the pods of up to 20\n" +
+			"nodes, to a Service, and to a port that a policy denies. For each wrong result, the command prints where the connection ended.\n" +
+			"It runs kubectl with its current context, and needs the rights to create a namespace with pods, and to exec into these and into\n" +
+			"the agents' pods. Exit code 1 if a result is wrong.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			cells, err := connectivity.Check(c.Context(), cluster, wait)
+			if err != nil {
+				return err
+			}
+			var failed [][]string
+			for _, cell := range cells {
+				if cell.Flow != nil {
+					cell.Problem += ": " + printable(flowDetails(*cell.Flow))
+				}
+				if !cell.Passed {
+					failed = append(failed, []string{cell.From, cmp.Or(cell.To, "Service"), or(cell.Address), cell.Problem})
+				}
+			}
+			err = a.show(cells, func() (err error) {
+				if len(failed) > 0 {
+					err = a.rows("FROM TO ADDRESS PROBLEM", failed)
+				}
+				fmt.Fprintf(a.out, "%d of %d connections had the right result\n", len(cells)-len(failed), len(cells))
+				return err
+			})
+			if err == nil && len(failed) > 0 {
+				return errNo
+			}
+			return err
+		}}
+	useKubectl(c, &cluster)
+	c.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for the pods")
+	return c
+}
+
+func (a *app) checkUnmanaged() *cobra.Command {
+	var cluster remote.Cluster
 	var restart bool
 	var wait time.Duration
 	c := &cobra.Command{Use: "unmanaged", Short: "list or restart the pods that Weir did not connect", Args: exactArgs(0),
@@ -21,12 +73,12 @@ func (a *app) checkCluster() *cobra.Command {
 			"--restart evicts the pods, so it respects PodDisruptionBudgets. It leaves out pods that no controller would create again, and\n" +
 			"pods on nodes without a ready agent. Exit code 1 if a pod is left.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			pods, err := cluster.Find(c.Context())
+			pods, err := unmanaged.Find(c.Context(), cluster)
 			if err != nil {
 				return err
 			}
 			if restart {
-				cluster.Restart(c.Context(), pods, wait)
+				unmanaged.Restart(c.Context(), cluster, pods, wait)
 			}
 			left := len(slices.DeleteFunc(slices.Clone(pods), func(p unmanaged.Pod) bool { return p.State == unmanaged.Evicted }))
 			err = a.show(pods, func() (err error) {
@@ -45,8 +97,8 @@ func (a *app) checkCluster() *cobra.Command {
 			}
 			return err
 		}}
-	c.Flags().StringVar(&cluster.Namespace, "agent-namespace", "kube-system", "namespace of the agents' pods")
+	useKubectl(c, &cluster)
 	c.Flags().BoolVar(&restart, "restart", false, "evict the pods, so that their controllers create them again")
 	c.Flags().DurationVar(&wait, "wait", 5*time.Minute, "how long --restart waits for PodDisruptionBudgets")
-	return group("check", "check a Kubernetes cluster", c)
+	return c
 }

@@ -1,6 +1,8 @@
 package cmd
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 )
 
@@ -27,5 +29,23 @@ func (a *app) node() *cobra.Command {
 				return a.rows("NODE ADDRESSES PODS STATE VIA PROBLEM", lines)
 			})
 		}}
-	return group("node", "show the nodes of the cluster", list)
+	probes := &cobra.Command{Use: "probes", Short: "show whether the other nodes answer this one", Args: exactArgs(0),
+		Long: "Prints the last result for each address that the agent has probed; this needs the setting node-probe. PATH is node (the node's\n" +
+			"address) or pods (its gateway address, which is reached like its pods).",
+		RunE: func(c *cobra.Command, _ []string) error {
+			nodes, err := a.agent().Nodes(c.Context())
+			if err != nil {
+				return err
+			}
+			return a.show(nodes, func() error {
+				var lines [][]string
+				for _, n := range nodes {
+					for _, p := range n.Probes {
+						lines = append(lines, []string{n.Name, p.Path, p.Address, age(time.Since(p.Time)), p.Result, or(p.Meaning)})
+					}
+				}
+				return a.rows("NODE PATH ADDRESS AGE RESULT MEANING", lines)
+			})
+		}}
+	return group("node", "show the nodes of the cluster", list, probes)
 }

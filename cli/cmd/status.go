@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/remote"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -21,16 +23,26 @@ const (
 )
 
 func (a *app) status() *cobra.Command {
-	var all bool
+	var all, allNodes bool
+	var cluster remote.Cluster
 	var wait time.Duration
 	c := &cobra.Command{Use: "status", Short: "say whether the agent is well, and list its warnings",
 		Long: "Prints the overall state first, then each warning with its effect, its beginning, and the next command to run. A warning\n" +
 			"breaks enforcement (a policy is not enforced as written), pods (the network of a pod is missing, incomplete or wrong), or\n" +
 			"nothing. Exit codes: 0 no warning breaks anything; 1 a warning breaks something; 2 no agent answers, or it is still\n" +
-			"starting (with --wait: when the time is over).",
-		Args: exactArgs(0), RunE: func(c *cobra.Command, _ []string) error { return a.runStatus(c, all, wait) }}
+			"starting (with --wait: when the time is over).\n" +
+			"--all-nodes asks the agents of a Kubernetes cluster by kubectl exec. Its exit code is the highest of all nodes.",
+		Args: exactArgs(0), RunE: func(c *cobra.Command, _ []string) error {
+			if allNodes {
+				return a.runStatusOfNodes(c.Context(), cluster, all)
+			}
+			return a.runStatus(c, all, wait)
+		}}
+	c.Flags().BoolVar(&allNodes, "all-nodes", false, "ask the agents of all nodes, with the current context of kubectl")
+	useKubectl(c, &cluster)
 	c.Flags().BoolVar(&all, "all", false, fmt.Sprintf("list every warning, even if there are more than %d of one kind", fewAlike))
 	c.Flags().DurationVar(&wait, "wait", 0, "wait until the agent is ready, at most this long, such as 30s")
+	c.MarkFlagsMutuallyExclusive("all-nodes", "wait")
 	return c
 }
 
@@ -42,31 +54,63 @@ func (a *app) runStatus(c *cobra.Command, all bool, wait time.Duration) error {
 	err = a.show(s, func() error {
 		fmt.Fprintf(a.out, "%s: %s\n", s.Verdict, headline(s))
 		fmt.Fprintf(a.out, "endpoints: %d, ready %d, degraded %d\n", s.Endpoints.Total, s.Endpoints.Ready, s.Endpoints.Degraded)
-		kinds := map[string]int{}
-		for _, p := range s.Components {
-			kinds[p.Name]++
-		}
-		seen := map[string]int{}
-		for _, p := range s.Components {
-			if seen[p.Name]++; !all && kinds[p.Name] > fewAlike && seen[p.Name] > fewAlike {
-				if seen[p.Name] == kinds[p.Name] {
-					fmt.Fprintf(a.out, "%s: %d more; weir status --all lists them\n", p.Name, kinds[p.Name]-fewAlike)
-				}
-				continue
+		a.printWarnings(s, all)
+		return nil
+	})
+	return cmp.Or(err, exitOf(&s))
+}
+
+func (a *app) runStatusOfNodes(ctx context.Context, cluster remote.Cluster, all bool) error {
+	nodes, err := cluster.Statuses(ctx)
+	if err != nil {
+		return err
+	}
+	var statuses []*gen.Status
+	for _, n := range nodes {
+		statuses = append(statuses, n.Status)
+	}
+	err = a.show(nodes, func() error {
+		for _, n := range nodes {
+			if s := n.Status; s == nil {
+				fmt.Fprintf(a.out, "== %s: unknown: %s\n", n.Node, n.Problem)
+			} else {
+				fmt.Fprintf(a.out, "== %s: %s: %s; %d of %d endpoints are ready\n", n.Node, s.Verdict, headline(*s), s.Endpoints.Ready, s.Endpoints.Total)
+				a.printWarnings(*s, all)
 			}
-			a.printWarning(p, time.Now())
 		}
 		return nil
 	})
-	switch {
-	case err != nil:
-		return err
-	case !s.Ready:
-		return exitError(exitFailed)
-	case slices.ContainsFunc(s.Components, breaks):
-		return errNo
+	return cmp.Or(err, exitOf(statuses...))
+}
+
+// exitOf returns the error for the highest exit code of some agents. A nil status is not known.
+func exitOf(statuses ...*gen.Status) (err error) {
+	for _, s := range statuses {
+		if s == nil || !s.Ready {
+			return exitError(exitFailed)
+		}
+		if slices.ContainsFunc(s.Components, breaks) {
+			err = errNo
+		}
 	}
-	return nil
+	return err
+}
+
+func (a *app) printWarnings(s gen.Status, all bool) {
+	kinds := map[string]int{}
+	for _, p := range s.Components {
+		kinds[p.Name]++
+	}
+	seen := map[string]int{}
+	for _, p := range s.Components {
+		if seen[p.Name]++; !all && kinds[p.Name] > fewAlike && seen[p.Name] > fewAlike {
+			if seen[p.Name] == kinds[p.Name] {
+				fmt.Fprintf(a.out, "%s: %d more; weir status --all lists them\n", p.Name, kinds[p.Name]-fewAlike)
+			}
+			continue
+		}
+		a.printWarning(p, time.Now())
+	}
 }
 
 // askStatus asks once, or until the agent is ready or the time is over.

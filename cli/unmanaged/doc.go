@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// "weir check unmanaged" calls it. It runs kubectl, so it has the user's rights, and weir links no Kubernetes client.
+// "weir check unmanaged" calls it. cli/remote reaches the cluster.
 //
 // # Rules
 //

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/remote"
 )
 
 // test/kube has the test with a real kubectl.
@@ -31,7 +33,7 @@ func TestOnlyPodsThatComeBackUnderWeirAreEvicted(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
-		c := Cluster{Namespace: "system", Kubectl: func(_ context.Context, stdin string, args ...string) ([]byte, error) {
+		c := remote.Cluster{Namespace: "system", Kubectl: func(_ context.Context, stdin string, args ...string) ([]byte, error) {
 			switch name := path.Base(path.Dir(args[2])); {
 			case args[0] == "get":
 				return []byte(`{"items": [` + strings.Join(items, ",") + `]}`), nil
@@ -45,9 +47,9 @@ func TestOnlyPodsThatComeBackUnderWeirAreEvicted(t *testing.T) {
 			require.Contains(t, stdin, `"uid": "u"`)
 			return nil, nil
 		}}
-		pods, err := c.Find(t.Context())
+		pods, err := Find(t.Context(), c)
 		require.NoError(t, err)
-		c.Restart(t.Context(), pods, time.Minute)
+		Restart(t.Context(), c, pods, time.Minute)
 		got := map[string]State{}
 		for _, p := range pods {
 			got[p.Name] = p.State

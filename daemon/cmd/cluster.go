@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -21,6 +22,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&c.cluster.DirectRoutes, "auto-direct-node-routes", true, "with --routing=native, keep routes to the pods of the nodes that share a link with this one; false: the network or a routing daemon has the routes")
 	fs.BoolVar(&c.cluster.StrictSources, "strict-sources", true, "with --routing=native, drop packets from the pod prefix of a node on the same link unless they come from that node's MAC (needs nft); set it to false if they pass a router; with vxlan, drop them unless they come through the tunnel")
 	fs.StringVar(&c.HostRouting, "host-routing", "bpf", "with strict sources and direct routes or a tunnel, the way of TCP between pods of two nodes: bpf (around netfilter, routing rules and IPsec policies, which is faster) or stack (through them)")
+	fs.DurationVar(&c.NodeProbe, "node-probe", 0, "with --routing, how often the paths to other nodes are probed by ICMP and TCP, such as 1m; 0: never")
 	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address; needs nft) or off")
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
@@ -40,6 +42,9 @@ func (c *Config) validateCluster() (err error) {
 	}
 	if err := c.validateTunnel(); err != nil {
 		return err
+	}
+	if c.NodeProbe != 0 && c.NodeProbe < 100*time.Millisecond {
+		return fmt.Errorf("node-probe: %s is shorter than 100ms; give 0 for no probes", c.NodeProbe)
 	}
 	if !s.Masquerade && c.Masquerade != "off" && c.Masquerade != "false" {
 		return fmt.Errorf("masquerade: %q is not known; give nftables or off", c.Masquerade)

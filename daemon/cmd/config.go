@@ -62,6 +62,7 @@ type Config struct {
 	PodNamespace string
 	PolicyCheck  time.Duration
 	NodeCheck    time.Duration
+	NodeProbe    time.Duration
 	AllowPoolOverlap,
 	AcceptForward,
 	TCX bool

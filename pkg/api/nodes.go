@@ -12,8 +12,12 @@ func (h *Handlers) ListNodes(context.Context, gen.ListNodesRequestObject) (gen.L
 		return nil, notReady("nodes")
 	}
 	out := gen.ListNodes200JSONResponse{}
+	probes := map[string][]gen.NodeProbe{}
+	for _, p := range h.src.Probes() {
+		probes[p.Node] = append(probes[p.Node], gen.NodeProbe{Path: string(p.Path), Address: p.Addr.String(), Result: string(p.Result), Meaning: p.Result.Meaning(), Time: p.Time})
+	}
 	for _, n := range h.src.Nodes() {
-		node := gen.Node{Name: n.Name, Local: n.Local}
+		node := gen.Node{Name: n.Name, Local: n.Local, Probes: probes[n.Name]}
 		for _, a := range n.Addresses {
 			node.Addresses = append(node.Addresses, a.String())
 		}

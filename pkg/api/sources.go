@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/logging"
+	"github.com/weirnet/weir/pkg/nodehealth"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/source"
@@ -37,6 +38,7 @@ type Sources struct {
 	Events     eventSource
 	Flows      *ring.Ring
 	Nodes      func() []cluster.Node
+	Probes     func() []nodehealth.Probe // required with Nodes
 	Log        *logging.Log
 	Settings   *settings.Settings
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if

@@ -203,7 +203,7 @@ func (c *Cluster) tellUnknown() {
 		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, ipcache.Metadata{Identity: id})
 	}
 	for _, p := range paths(c.nodes) {
-		if !p.ofPods() {
+		if !p.OfPods() {
 			continue
 		}
 		tell(p.Prefix, identity.ReservedUnknownPod)

@@ -48,8 +48,8 @@ type Path struct {
 
 func (p *Path) tunnelled() bool { return p.peer.Local.IsValid() }
 
-// ofPods reports whether the addresses of the prefix count as pods of another node.
-func (p *Path) ofPods() bool { return p.State != Local && p.State != Refused && p.State != Off }
+// OfPods reports whether the addresses of the prefix count as pods of another node.
+func (p *Path) OfPods() bool { return p.State != Local && p.State != Refused && p.State != Off }
 
 // neighbour returns the node that has the prefix; false: it is on no Ethernet link of this node.
 func (p *Path) neighbour() (device.Neighbour, bool) {
@@ -99,7 +99,7 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 			if hasRoute { // a wrong address of another node must not end the route and the source check
 				rivals = nil
 			}
-			if p.State, p.Problem = s.admit(row, prefix, rivals, k); !p.ofPods() {
+			if p.State, p.Problem = s.admit(row, prefix, rivals, k); !p.OfPods() {
 				continue
 			}
 			if *p = way; hasRoute {

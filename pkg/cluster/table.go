@@ -95,7 +95,7 @@ func (c *Cluster) rules() ruleset.Rules {
 		}
 	}
 	for _, p := range paths(c.nodes) {
-		if c.cfg.Tunnel.On && p.ofPods() {
+		if c.cfg.Tunnel.On && p.OfPods() {
 			r.Guarded = append(r.Guarded, p.Prefix)
 		}
 		n, ok := p.neighbour()

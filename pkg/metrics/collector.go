@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
+	"github.com/weirnet/weir/pkg/nodehealth"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/version"
@@ -60,6 +61,7 @@ type Sources struct {
 	Exported    func() (written, lost uint64)
 	Repairs     func() map[string]uint64 // by the kind of object
 	Store       func() sharing.Status    // nil: there is no shared store
+	Probes      func() []nodehealth.Probe
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -86,6 +88,7 @@ var (
 	exported       = desc("exported_flows_total", "Flows that the exports have written or lost.", "outcome")
 	endsUnknown    = desc("flow_ends_unknown_total", "Connections that the kernel pushed out of a full conntrack table, so that their packets and bytes are not known.")
 	endsUnwatched  = desc("flow_ends_unwatched_total", "Connections of a crowded conntrack table that the agent had no room to watch; they may be pushed out uncounted.")
+	nodeProbes     = desc("node_probes", "Addresses of other nodes by the last result of their probes; see `weir node probes`.", "path", "result")
 	buildInfo      = desc("build_info", "Always 1, with the version of the agent.", "version")
 )
 
@@ -111,7 +114,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates, nameSelectors, repairs,
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
-		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched,
+		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched, nodeProbes,
 		storeConnected, storeEndpoints, storeIdentities, storeLosses, storeMended, storeShared, storeBehind,
 	} {
 		to <- d
@@ -130,6 +133,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	gauge(to, mapFill, float64(c.from.Prefixes.Placed())/float64(c.from.IPCacheSize), "ipcache")
 	c.pools(to)
 	c.store(to)
+	c.probes(to)
 	written, lost := c.from.Exported()
 	counter(to, exported, written, "written")
 	counter(to, exported, lost, "lost")
@@ -192,6 +196,16 @@ func (c collector) store(to chan<- prometheus.Metric) {
 	gauge(to, storeBehind, s.Unpublished)
 	counter(to, storeLosses, uint64(s.Losses))
 	counter(to, storeMended, uint64(s.Mended))
+}
+
+func (c collector) probes(to chan<- prometheus.Metric) {
+	counts := map[[2]string]int{}
+	for _, p := range c.from.Probes() {
+		counts[[2]string{string(p.Path), string(p.Result)}]++
+	}
+	for labels, count := range counts {
+		gauge(to, nodeProbes, count, labels[:]...)
+	}
 }
 
 func (c collector) pools(to chan<- prometheus.Metric) {

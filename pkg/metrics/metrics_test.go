@@ -27,6 +27,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
+	"github.com/weirnet/weir/pkg/nodehealth"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/version"
@@ -61,7 +62,8 @@ func (f fake) sources() Sources {
 	for _, n := range []string{"1", "2"} {
 		w.Set(health.Warning{Code: "audit", Subject: "endpoint " + n, Breaks: health.BreaksEnforcement})
 	}
-	return Sources{Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
+	probes := func() []nodehealth.Probe { return []nodehealth.Probe{{Path: nodehealth.ToPods, Result: nodehealth.OK}} }
+	return Sources{Probes: probes, Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
 		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 }, UnknownEnds: func() (uint64, uint64) { return 6, 2 },
 		Store: func() sharing.Status {
 			return sharing.Status{Shared: true, Identities: 4, Endpoints: 5, Unpublished: 3, Losses: 2}

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,61 +29,84 @@ const (
 	patience = 5 * time.Minute
 )
 
-var networks = map[string]struct{ node, router, link, pods, services string }{
-	"ipv4": {"192.0.2.2", "192.0.2.1", "/24", "10.244.0.0/16", "10.96.0.0/16"},
-	"ipv6": {"2001:db8::2", "2001:db8::1", "/64 nodad", "fd00:244::/56", "fd00:96::/112"},
+// The router has the number 1 in a network, and node N has N+1.
+var networks = map[string]struct{ prefix, link, pods, services string }{
+	"ipv4": {"192.0.2.", "/24", "10.244.0.0/16", "10.96.0.0/16"},
+	"ipv6": {"2001:db8::", "/64 nodad", "fd00:244::/56", "fd00:96::/112"},
 }
 
-// cluster is a running cluster of the node "node1". Its router is the outside.
+// cluster is a running cluster. The API server and the scripts run beside the node "node1". The router of the nodes is the outside.
 type cluster struct {
 	*apiserver.Server
-	t       *testing.T
-	env     []string // of all scripts
-	netns   string
-	dir     string // of node.sh
-	reports string
+	t        *testing.T
+	env      []string // of all scripts
+	netns    string
+	families []string
+	outside  *testutils.Netns
+	reports  string
 }
 
 func startCluster(t *testing.T, families string, kubeProxy bool) *cluster {
 	t.Parallel()
 	needs := apiserver.Needs("kubelet", "containerd", "runc", "helm", "netpol.test")
 	node := testutils.Kernel(t, append(needs, testutils.File(tree+"/build/weir-image.tar"))...)
-	outside := testutils.NewNetns(t)
-	testutils.VethPair(t, "eth0", outside, "eth0")
 	reports, err := filepath.Abs(filepath.Join(tree, "build/kube", t.Name()))
 	require.NoError(t, err)
-	c := &cluster{t: t, netns: node.Path(), dir: t.TempDir(), reports: reports}
+	c := &cluster{t: t, netns: node.Path(), families: strings.Split(families, ","), outside: testutils.NewNetns(t), reports: reports}
 	c.env = append(os.Environ(), "PATH="+filepath.Dir(apiserver.Program("containerd"))+":"+os.Getenv("PATH"), "NO_PROXY=*", "GOGC=400",
-		"OUTSIDE="+outside.Path(), "NODE="+c.dir, "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, fmt.Sprint("KUBE_PROXY=", kubeProxy))
+		"OUTSIDE="+c.outside.Path(), "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, fmt.Sprint("KUBE_PROXY=", kubeProxy))
+	c.must(`rm -rf "$REPORTS"; nsenter --net=$OUTSIDE ip link add name wire address 02:00:00:00:00:01 up type bridge mcast_snooping 0`)
 
-	var addrs, pods, services []string
-	for family := range strings.SplitSeq(families, ",") {
+	var pods, services []string
+	for _, family := range c.families {
 		require.Contains(t, networks, family)
 		n := networks[family]
-		c.must(fmt.Sprintf("ip addr add %[1]s%[3]s dev eth0; ip route add default via %[2]s; nsenter --net=$OUTSIDE ip addr add %[2]s%[3]s dev eth0", n.node, n.router, n.link))
-		addrs, pods, services = append(addrs, n.node), append(pods, n.pods), append(services, n.services)
+		c.must(fmt.Sprintf("nsenter --net=$OUTSIDE ip addr add %s1%s dev wire", n.prefix, n.link))
+		pods, services = append(pods, n.pods), append(services, n.services)
 	}
+	addrs := c.link(1, c.netns)
 	c.Server = apiserver.Start(t, apiserver.Options{Netns: c.netns, Addr: netip.MustParseAddr(addrs[0]), Controllers: true, Flags: []string{
 		"--service-cluster-ip-range=" + strings.Join(services, ","),
 		"--enable-aggregator-routing", // the server runs outside the node's cgroups, so it may have no cluster IPs
 	}})
-	c.env = append(c.env, "KUBECONFIG="+c.Admin, "API_SERVER="+addrs[0], "NODE_IPS="+strings.Join(addrs, ","),
-		"POD_CIDRS="+strings.Join(pods, ","), "SERVICE_CIDRS="+strings.Join(services, ","))
-	c.must(fmt.Sprintf(`rm -rf "$REPORTS"; mkdir -p "$REPORTS"; ln -s "$REPORTS" "$NODE/log"
-		cp test/kube/node/* %q %q "$NODE"; cp %q "$NODE/kubelet.kubeconfig"; cp "$KUBECONFIG" "$NODE/admin.kubeconfig"
-		ln -s "$PWD/build/weir-image.tar" "$NODE"
-		ENTRYPOINT='["/agnhost", "pause"]' install/image.sh %s "$NODE/agnhost.tar" agnhost=/agnhost`,
-		c.CAFile, c.KeyFile, c.Kubeconfig("system:node:node1", "system:nodes"), agnhost))
-	c.startNode()
+	c.env = append(c.env, "KUBECONFIG="+c.Admin, "API_SERVER="+addrs[0], "POD_CIDRS="+strings.Join(pods, ","), "SERVICE_CIDRS="+strings.Join(services, ","))
+	c.env = append(c.env, c.startNode("node1", c.netns, addrs)...)
 	return c
 }
 
-// startNode runs node.sh until the test ends, and then checks that the machine is as before.
-func (c *cluster) startNode() {
+// link connects the namespace of a node to the outside, and returns its addresses.
+func (c *cluster) link(number int, netns string) (addrs []string) {
+	script := fmt.Sprintf(`node="nsenter --net=%s"; $node ip link add eth0 type veth peer name node%d netns $OUTSIDE
+		nsenter --net=$OUTSIDE ip link set node%[2]d master wire up; $node ip link set eth0 up; $node ip link set lo up`, netns, number)
+	for _, family := range c.families {
+		n := networks[family]
+		addrs = append(addrs, fmt.Sprint(n.prefix, number+1))
+		script += fmt.Sprintf("; $node ip addr add %s%d%s dev eth0; $node ip route add default via %[1]s1", n.prefix, number+1, n.link)
+	}
+	c.must(script)
+	c.t.Cleanup(func() { c.must("nsenter --net=" + netns + " ip link delete eth0") })
+	return addrs
+}
+
+// addNode starts the node "node2".
+func (c *cluster) addNode() {
+	netns := testutils.NewNetns(c.t).Path()
+	c.startNode("node2", netns, c.link(2, netns))
+}
+
+// startNode runs node.sh until the test ends, and then checks that the machine is as before. It returns the node's variables.
+func (c *cluster) startNode(name, netns string, addrs []string) []string {
 	const machine = `sysctl vm.overcommit_memory vm.panic_on_oom kernel.panic kernel.panic_on_oops kernel.keys kernel.hostname
 		ls -d /sys/fs/cgroup/{,*/}kubepods /run/containerd /var/lib/{kubelet,containerd} /var/log/pods /opt/cni/bin/weir-cni || true`
-	before := c.must(machine)
-	node := c.command(context.Background(), `cd "$NODE"; exec bash node.sh >log/node.log 2>&1`)
+	before, dir, logs := c.must(machine), c.t.TempDir(), filepath.Join(c.reports, name)
+	c.must(fmt.Sprintf(`NODE=%q; mkdir -p %q; ln -s %[2]q "$NODE/log"
+		cp test/kube/node/* %q %q "$NODE"; cp %q "$NODE/kubelet.kubeconfig"; cp "$KUBECONFIG" "$NODE/admin.kubeconfig"
+		ln -s "$PWD/build/weir-image.tar" "$NODE"
+		ENTRYPOINT='["/agnhost", "pause"]' install/image.sh %s "$NODE/agnhost.tar" agnhost=/agnhost`,
+		dir, logs, c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+name, "system:nodes"), agnhost))
+	env := []string{"NODE=" + dir, "NODE_NAME=" + name, "NODE_IPS=" + strings.Join(addrs, ",")}
+	node := c.command(context.Background(), `cd "$NODE"; exec nsenter --net=`+netns+` bash node.sh >log/node.log 2>&1`)
+	node.Env = slices.Concat(c.env, env)
 	node.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // it must clean up after Ctrl-C
 	leash, err := node.StdinPipe()
 	require.NoError(c.t, err)
@@ -90,14 +114,15 @@ func (c *cluster) startNode() {
 	c.t.Cleanup(func() {
 		if c.t.Failed() {
 			out, _ := c.try(`set +e; kubectl get pods -A -o wide; kubectl get events -A --field-selector type=Warning | tail -20
-				tail "$REPORTS"/{node,containerd,kubelet}.log; ` + weir + `status`)
-			c.t.Logf("%s\nthe logs are in %s", out, c.reports)
+				tail ` + logs + `/{node,containerd,kubelet}.log; bin/weir status --all-nodes`)
+			c.t.Logf("%s\nthe logs are in %s", out, logs)
 		}
 		leash.Close()
-		assert.NoError(c.t, node.Wait(), apiserver.Tail(filepath.Join(c.reports, "node.log")))
+		assert.NoError(c.t, node.Wait(), apiserver.Tail(filepath.Join(logs, "node.log")))
 		assert.Equal(c.t, before, c.must(machine))
 	})
-	c.eventually("kubectl get node/node1 serviceaccount/default")
+	c.eventually("kubectl get serviceaccount/default node/" + name)
+	return env
 }
 
 // command makes a bash script that runs at the top of the tree, in the node's network namespace.

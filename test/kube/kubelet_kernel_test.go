@@ -49,6 +49,7 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.checkPolicy()
 	c.eventually("kubectl -n kube-system exec daemonset/weir -- timeout 60 wget -O- http://" + service("web", 80)) // by the socket hooks
 
+	c.t.Log(c.must("bin/weir check connectivity; bin/weir status --all-nodes"))
 	c.checkPortsOfTheNode()
 	c.Apply(fmt.Sprintf(policy, ""))
 
@@ -141,7 +142,7 @@ func (c *cluster) uninstall() {
 	c.eventually(`[ -z "$(kubectl get pods -A --field-selector metadata.namespace!=default,metadata.namespace!=kube-system -o name)" ]`)
 	c.eventually(weir + "status")
 	c.follow("Check the installation")
-	assert.Regexp(c.t, `^[0 ]+$`, c.must(`kubectl -n kube-system get pods -o 'jsonpath={..restartCount}'; cp -r "$REPORTS"/pods/kube-system_* "$REPORTS"`))
+	assert.Regexp(c.t, `^[0 ]+$`, c.must(`kubectl -n kube-system get pods -o 'jsonpath={..restartCount}'; cp -r "$REPORTS"/node1/pods/kube-system_* "$REPORTS"`))
 	c.follow("Uninstall")
 	assert.Empty(c.t, c.must(`cd "$NODE/root"; find var/lib/weir etc/cni opt/cni -mindepth 1 -path '*weir*'
 		ip -4 route show table all proto 87; ip -6 route show table all proto 87; ip -o addr show dev lo scope global

@@ -1073,9 +1073,10 @@ type Node struct {
 	Addresses []string `json:"addresses,omitempty,omitzero"`
 
 	// Local The agent runs on this node.
-	Local bool       `json:"local,omitempty,omitzero"`
-	Name  string     `json:"name"`
-	Paths []NodePath `json:"paths,omitempty,omitzero"`
+	Local  bool        `json:"local,omitempty,omitzero"`
+	Name   string      `json:"name"`
+	Paths  []NodePath  `json:"paths,omitempty,omitzero"`
+	Probes []NodeProbe `json:"probes,omitempty,omitzero"`
 }
 
 // NodePath The way to one pod prefix of a node.
@@ -1090,6 +1091,21 @@ type NodePath struct {
 
 	// Via Address of the next hop, or of the other end of the tunnel.
 	Via string `json:"via,omitempty,omitzero"`
+}
+
+// NodeProbe The last result of the probes of one address.
+type NodeProbe struct {
+	Address string `json:"address"`
+
+	// Meaning Absent for ok.
+	Meaning string `json:"meaning,omitempty,omitzero"`
+
+	// Path node, or pods for the node's gateway address.
+	Path string `json:"path"`
+
+	// Result One of ok, lost, one-way, mtu-hole, no-tcp and no-icmp.
+	Result string    `json:"result"`
+	Time   time.Time `json:"time"`
 }
 
 // Peer defines model for Peer.

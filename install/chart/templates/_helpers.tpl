@@ -59,6 +59,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "health-addr" (printf "127.0.0.1:%v" (.Values.agent.healthPort | default 9880))
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
+  "node-probe" "1m"
   "cgroup-root" "/host/cgroup"
   "proxy" (ternary "external" "/bin/weir-proxy" .Values.proxy.ownPod)
   "cni-conf-dir" .Values.cni.confDir

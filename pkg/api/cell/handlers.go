@@ -29,6 +29,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/nodehealth"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/settings"
@@ -67,6 +68,7 @@ type asked struct {
 	Maps        *pinned.Maps
 	Flows       *ring.Ring
 	Cluster     *cluster.Cluster
+	Prober      *nodehealth.Prober
 	Settings    *settings.Settings
 	Node        *node.Node
 	Host        *hostpolicy.Enforcer
@@ -97,6 +99,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Events:     events{m.Flows, m.Endpoints},
 			Flows:      m.Flows,
 			Nodes:      m.Cluster.Nodes,
+			Probes:     m.Prober.Probes,
 			Log:        c.Log,
 			Settings:   m.Settings,
 			Absent:     pods.Absent,

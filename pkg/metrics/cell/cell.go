@@ -23,6 +23,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/metrics"
+	"github.com/weirnet/weir/pkg/nodehealth"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
@@ -84,6 +85,7 @@ type counted struct {
 	Keeper     *upkeep.Keeper
 	Calls      *metrics.Calls
 	Sharing    *sharing.Sharing
+	Prober     *nodehealth.Prober
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
@@ -92,7 +94,7 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
 		ConntrackSize: m.Maps.CT4.Map().MaxEntries(), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
-		Repairs: m.Keeper.Repairs,
+		Repairs: m.Keeper.Repairs, Probes: m.Prober.Probes,
 	}}
 	if m.Sharing != nil {
 		s.From.Store = m.Sharing.Status

@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -26,6 +27,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/nodehealth"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -46,6 +48,7 @@ type Config struct {
 	AllowOverlap  bool          // allow that a pool overlaps with the network of the default gateway's link
 	AcceptForward bool          // see upkeep.Forward
 	Routing       cluster.Settings
+	Probe         time.Duration // how often other nodes are probed; 0: never
 }
 
 // Module holds the nodes, leases addresses, and maintains the settings that pods need on
@@ -53,12 +56,13 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "node", Does: "address leases and settings of the node",
-		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, newPorts},
+		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newProber, newPorts},
 		Steps: []startup.Step{
 			startup.Do(startup.Node, start, startup.Sources),
 			startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
 			startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
 			startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
+			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { return p.Run(ctx) }, startup.Requests),
 			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
 			startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check, c.DatapathCheck) }, startup.Requests),
@@ -112,6 +116,11 @@ func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *fi
 		return programs[loader.HookFromOverlay], programs[loader.HookToOverlay], err
 	}})
 	return nodes
+}
+
+func (c Config) newProber(nodes *cluster.Cluster, warnings *health.Registry) *nodehealth.Prober {
+	mtu := func() int { return cmp.Or(nodes.RouteMTU(), nodes.MTU()) }
+	return &nodehealth.Prober{Every: c.Probe, Pools: c.Routing.Pools, Nodes: nodes.Nodes, MTU: mtu, Warnings: warnings}
 }
 
 func newPorts(rows *tables.Tables, ips *ipcache.IPCache, repo *repository.Repository) *node.Ports {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# node.sh runs a Kubernetes node and the controllers until its standard input is closed. Start it in a network namespace
+# node.sh runs a Kubernetes node, and on node1 the controllers, until its standard input is closed. Start it in a network namespace
 # of its own, in a folder with the files beside it, admin.kubeconfig, kubelet.kubeconfig, ca.crt, key.pem and the images
-# (*.tar). The environment gives NODE_IPS, POD_CIDRS and KUBE_PROXY (true or false).
+# (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS and KUBE_PROXY (true or false).
 #
 # The node has its own processes, mounts and cgroups. It writes to this folder only; the logs are in log/.
 set -euo pipefail
@@ -77,21 +77,25 @@ mount_folders() {
 
 start() { "$@" >"log/$1.log" 2>&1 & }
 
+start_controllers() {
+	start kube-scheduler --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0
+	start kube-controller-manager --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0 \
+		--service-account-private-key-file=key.pem --root-ca-file=ca.crt --allocate-node-cidrs --cluster-cidr="$POD_CIDRS" \
+		--node-monitor-grace-period=1h --kube-api-qps=200 \
+		--controllers=daemonset,deployment,disruption,replicaset,endpointslice,garbagecollector,namespace,nodeipam,nodelifecycle,root-ca-cert-publisher,serviceaccount
+}
+
 # inside is process 1 of the node: at its end the kernel kills all others.
 inside() {
 	[ $$ = 1 ]
 	mount_folders
 	mount_cgroups
 	mount --make-rshared /
-	echo node1 >/proc/sys/kernel/hostname
+	echo "$NODE_NAME" >/proc/sys/kernel/hostname
 	cp /usr/lib/cni/{loopback,portmap,bridge,host-local} /opt/cni/bin/
 
 	start containerd --config containerd.toml
-	start kube-scheduler --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0
-	start kube-controller-manager --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0 \
-		--service-account-private-key-file=key.pem --root-ca-file=ca.crt --allocate-node-cidrs --cluster-cidr="$POD_CIDRS" \
-		--node-monitor-grace-period=1h --kube-api-qps=200 \
-		--controllers=daemonset,deployment,disruption,replicaset,endpointslice,garbagecollector,namespace,nodeipam,nodelifecycle,root-ca-cert-publisher,serviceaccount
+	[ "$NODE_NAME" != node1 ] || start_controllers
 	until [ -S /run/containerd/containerd.sock ]; do read -rt 0.2 || [ $? -gt 128 ]; done # ends with the input too
 	for image in *.tar; do ctr --connect-timeout=3m -n k8s.io images import --local "$image"; done
 	start kubelet --config=kubelet.yaml --kubeconfig=kubelet.kubeconfig --node-ip="$NODE_IPS" --housekeeping-interval=1m

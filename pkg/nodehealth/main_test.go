@@ -1,4 +1,4 @@
-package unmanaged
+package nodehealth
 
 import (
 	"os"

@@ -1,0 +1,26 @@
+// Package nodehealth probes the paths to the other nodes.
+//
+// # What
+//
+// In each round, a Prober asks up to 50 nodes by ICMP and TCP, in each family of the pods: at the
+// node's address, and at its gateway address, whose packets take the path of the pods. It tells a
+// lost path from one that fails in one direction, for one protocol, or only for full packets.
+//
+// # Neighbours
+//
+// pkg/cluster has the nodes, and pkg/datapath/probe sends the packets. The results are in the
+// status, the list of nodes and the metrics.
+//
+// # Rules
+//
+// A result changes nothing in the data plane, and its warning breaks nothing: a firewall may drop
+// probes and pass pods. Up to 50 nodes with a fault are asked beside the 50 that are chosen at random.
+//
+// # After a restart
+//
+// There are no results until the first round, one interval after the start.
+//
+// # Try it
+//
+//	weir node probes
+package nodehealth
