@@ -3,9 +3,9 @@
 
 /* Services for clients outside the node: node ports, load balancers, external IPs, host ports.
  *
- * The programs run on every device of the node but those of pods. The ingress hook changes only
- * destinations, and the egress hook only sources. So the node's stack and the programs of pods
- * see an ordinary flow between client and backend, and know nothing of these programs.
+ * The programs run on the tunnel, and on each Ethernet device with an address or a default route.
+ * The ingress hook changes only destinations, and the egress hook only sources. So the node's stack
+ * and the programs of pods see an ordinary flow between client and backend.
  *
  * weir_services, weir_backends and weir_svcflows are not the maps that pods use, but a second
  * set. Its weir_svcflows holds only the affinities.

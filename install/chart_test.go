@@ -67,6 +67,13 @@ func TestTheManifestIsCurrent(t *testing.T) {
 	assert.Contains(t, want, `"localhost/weir:`+version.Release+`"`, "set the version in Chart.yaml")
 }
 
+func TestWithoutKubeProxyWeirDoesItsWork(t *testing.T) {
+	out := mustRender(t, "{kubeProxy: false, apiServer: {host: 192.0.2.1}, agent: {healthPort: 10256}}")
+	assert.Contains(t, out, "kube-proxy-replacement: full")
+	assert.Contains(t, out, "[::]:10256")
+	assert.NotContains(t, strings.ReplaceAll(out, "cni-portmap: false", ""), "portmap")
+}
+
 func TestWrongValuesAreRefusedByName(t *testing.T) {
 	for values, want := range map[string]string{
 		"cni: {exclusiv: false}":             "exclusiv",

@@ -31,11 +31,11 @@ func (a *app) checkConnectivity() *cobra.Command {
 		Long: "Starts two pods on each node with an agent, in a namespace that it deletes afterwards. They try TCP to the pods of up to 20\n" +
 			"nodes, to a Service, and to a port that a policy denies. For each wrong result, the command prints where the connection ended.\n" +
 			"It runs kubectl with its current context, and needs the rights to create a namespace with pods, and to exec into these and into\n" +
-			"the agents' pods. Exit code 1 if a result is wrong.",
+			"the agents' pods. Exit code 1 if a result is wrong, or a node could not be tried.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cells, err := connectivity.Check(c.Context(), cluster, wait)
-			if err != nil {
-				return err
+			cells, unfinished := connectivity.Check(c.Context(), cluster, wait)
+			if len(cells) == 0 || c.Context().Err() != nil {
+				return unfinished
 			}
 			var failed [][]string
 			for _, cell := range cells {
@@ -46,14 +46,14 @@ func (a *app) checkConnectivity() *cobra.Command {
 					failed = append(failed, []string{cell.From, cmp.Or(cell.To, "Service"), or(cell.Address), cell.Problem})
 				}
 			}
-			err = a.show(cells, func() (err error) {
+			err := a.show(cells, func() (err error) {
 				if len(failed) > 0 {
 					err = a.rows("FROM TO ADDRESS PROBLEM", failed)
 				}
 				fmt.Fprintf(a.out, "%d of %d connections had the right result\n", len(cells)-len(failed), len(cells))
 				return err
 			})
-			if err == nil && len(failed) > 0 {
+			if err = cmp.Or(unfinished, err); err == nil && len(failed) > 0 {
 				return errNo
 			}
 			return err

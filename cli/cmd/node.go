@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,6 +44,10 @@ func (a *app) node() *cobra.Command {
 					for _, p := range n.Probes {
 						lines = append(lines, []string{n.Name, p.Path, p.Address, age(time.Since(p.Time)), p.Result, or(p.Meaning)})
 					}
+				}
+				if len(lines) == 0 {
+					_, err := fmt.Fprintln(a.out, "no results: there are no other nodes, the setting node-probe is 0, or its first interval has not passed")
+					return err
 				}
 				return a.rows("NODE PATH ADDRESS AGE RESULT MEANING", lines)
 			})

@@ -2,6 +2,7 @@ package connectivity
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -28,7 +29,7 @@ const (
 type Cell struct {
 	From    string `json:"from"`         // node
 	To      string `json:"to,omitempty"` // node; empty: the Service
-	Address string `json:"address"`      // with the port; empty: a pod does not run
+	Address string `json:"address"`      // with the port; empty: the node was not tried
 	Denied  bool   `json:"denied"`       // the policy denies it
 	Passed  bool   `json:"passed"`       // it had the right result
 	// Problem says where a cell with the wrong result ended, and Flow is the event that shows it, if there is one.
@@ -42,13 +43,18 @@ type Cell struct {
 type run struct {
 	remote.Cluster
 	namespace        string
+	nodes            []string                 // that have an agent, sorted
 	agents           map[string]remote.Object // by node, like the next two
 	clients, servers map[string]remote.Object // that run
 }
 
-// Check returns the cells in the order of their clients' nodes. It waits for its pods for at most patience.
+// Check waits for its pods for at most patience. It may return cells together with an error.
 func Check(ctx context.Context, c remote.Cluster, patience time.Duration) (cells []Cell, err error) {
 	r := &run{Cluster: c, namespace: "weir-check-" + strings.ToLower(rand.Text()[:6])}
+	all, err := c.Get(ctx, "nodes")
+	if err != nil {
+		return nil, err
+	}
 	if r.agents, err = c.Agents(ctx); err != nil {
 		return nil, err
 	}
@@ -63,8 +69,8 @@ func Check(ctx context.Context, c remote.Cluster, patience time.Duration) (cells
 			err = errors.Join(err, fmt.Errorf("delete the pods of the check: %w; run: kubectl delete namespace %s", failed, r.namespace))
 		}
 	}()
-	nodes := slices.Sorted(maps.Keys(r.agents))
-	if _, err := c.Kubectl(ctx, objects(nodes, r.agents), "create", "--namespace="+r.namespace, "--filename=-"); err != nil {
+	r.nodes = slices.Sorted(maps.Keys(r.agents))
+	if _, err := c.Kubectl(ctx, objects(r.nodes, r.agents), "create", "--namespace="+r.namespace, "--filename=-"); err != nil {
 		return nil, fmt.Errorf("create the pods of the check: %w", err)
 	}
 	if err := r.awaitPods(ctx, patience); err != nil {
@@ -74,12 +80,44 @@ func Check(ctx context.Context, c remote.Cluster, patience time.Duration) (cells
 	if err != nil {
 		return nil, err
 	}
-	cells = r.cells(nodes, services)
-	for i := 0; i < attempts && ctx.Err() == nil; i++ {
+	cells = r.cells(services)
+	var lastBegan time.Time
+	for range attempts {
+		lastBegan = time.Now()
 		r.try(ctx, cells)
 	}
-	r.explain(ctx, cells)
-	return cells, ctx.Err()
+	// Only where a server answers does a failure show that the policy works.
+	var denied []Cell
+	for _, c := range cells {
+		if ip, _, _ := net.SplitHostPort(c.Address); c.Passed && c.To != "" {
+			denied = append(denied, Cell{From: c.From, To: c.To, Address: net.JoinHostPort(ip, strconv.Itoa(deniedPort)), Denied: true, source: c.source})
+		}
+	}
+	r.try(ctx, denied)
+	cells = append(cells, denied...)
+	r.explain(ctx, cells, time.Since(lastBegan))
+	return append(cells, r.untried(ctx, all)...), ctx.Err()
+}
+
+// untried returns a failed cell for each node that lacks its agent or a pod of the check.
+func (r *run) untried(ctx context.Context, nodes []remote.Object) (out []Cell) {
+	for _, n := range nodes {
+		node := n.Metadata.Name
+		i, hasAgent := slices.BinarySearch(r.nodes, node)
+		if !hasAgent {
+			out = append(out, Cell{From: node, To: node, Problem: r.NoAgent()})
+			continue
+		}
+		for role, running := range map[string]map[string]remote.Object{"client": r.clients, "server": r.servers} {
+			if _, ok := running[node]; ok {
+				continue
+			}
+			// The events go with the namespace. Without them the problem is still told.
+			why, _ := r.Kubectl(ctx, "", "get", "events", "--namespace="+r.namespace, fmt.Sprintf("--field-selector=type=Warning,involvedObject.name=%s-%d", role, i), "--output=jsonpath={.items[-1:].message}")
+			out = append(out, Cell{From: node, To: node, Problem: fmt.Sprintf("the %s pod does not run: %s", role, cmp.Or(string(why), "see kubectl describe node "+node))})
+		}
+	}
+	return out
 }
 
 // awaitPods returns when all pods run, or the time is over.
@@ -100,23 +138,19 @@ func (r *run) awaitPods(ctx context.Context, patience time.Duration) error {
 	}
 }
 
-func (r *run) cells(nodes []string, services []remote.Object) (out []Cell) {
-	for i, from := range nodes {
-		if r.clients[from].Status.Phase == "" || r.servers[from].Status.Phase == "" {
-			out = append(out, Cell{From: from, To: from, Problem: "a pod of the check does not run on " + from + "; see weir status --all-nodes and the events of the namespace " + r.namespace})
-		}
+func (r *run) cells(services []remote.Object) (out []Cell) {
+	for i, from := range r.nodes {
 		add := func(to, ip string, port int) {
 			for _, own := range r.clients[from].Status.PodIPs {
 				if strings.Contains(own.IP, ":") == strings.Contains(ip, ":") {
-					out = append(out, Cell{From: from, To: to, Address: net.JoinHostPort(ip, strconv.Itoa(port)), Denied: port == deniedPort, source: own.IP})
+					out = append(out, Cell{From: from, To: to, Address: net.JoinHostPort(ip, strconv.Itoa(port)), source: own.IP})
 				}
 			}
 		}
-		for k := range min(maxPeers, len(nodes)) {
-			to := nodes[(i+k)%len(nodes)]
+		for k := range min(maxPeers, len(r.nodes)) {
+			to := r.nodes[(i+k)%len(r.nodes)]
 			for _, a := range r.servers[to].Status.PodIPs {
 				add(to, a.IP, openPort)
-				add(to, a.IP, deniedPort)
 			}
 		}
 		for _, s := range services {
@@ -132,7 +166,7 @@ func (r *run) cells(nodes []string, services []remote.Object) (out []Cell) {
 func (r *run) try(ctx context.Context, cells []Cell) {
 	scripts, clients := map[string]string{}, map[string]remote.Object{}
 	for _, c := range cells {
-		if c.Passed || c.Address == "" {
+		if c.Passed {
 			continue
 		}
 		seconds, flags := 15, "-O /dev/null"
@@ -145,7 +179,7 @@ func (r *run) try(ctx context.Context, cells []Cell) {
 	answers := r.Run(ctx, clients, func(node string) string { return scripts[node] + "wait" })
 	for i, c := range cells {
 		switch a := answers[c.From]; {
-		case c.Passed || c.Address == "":
+		case c.Passed:
 		case a.Err != nil:
 			cells[i].Problem = fmt.Sprintf("the client cannot be run: %v", a.Err)
 		default:
@@ -154,14 +188,15 @@ func (r *run) try(ctx context.Context, cells []Cell) {
 	}
 }
 
-// explain gives a problem to each failed cell that has none.
-func (r *run) explain(ctx context.Context, cells []Cell) {
+// explain gives a problem to each failed cell that has none. Older flows than age are those of earlier attempts.
+func (r *run) explain(ctx context.Context, cells []Cell, age time.Duration) {
 	unexplained := func(c Cell) bool { return !c.Passed && c.Problem == "" }
 	if !slices.ContainsFunc(cells, unexplained) {
 		return
 	}
+	observe := fmt.Sprintf("weir observe --all -o json --since %s --namespace %s", age.Round(time.Second)+2*time.Second, r.namespace)
 	flows, silent := map[string][]gen.Event{}, map[string]error{}
-	for node, a := range r.Run(ctx, r.agents, func(string) string { return "weir observe --all -o json --namespace " + r.namespace }) {
+	for node, a := range r.Run(ctx, r.agents, func(string) string { return observe }) {
 		silent[node] = a.Err
 		for d := json.NewDecoder(bytes.NewReader(a.Text)); silent[node] == nil && d.More(); {
 			var e gen.Event
@@ -178,7 +213,7 @@ func (r *run) explain(ctx context.Context, cells []Cell) {
 	}
 }
 
-// trace says where a connection ended, by the newest events of its nodes.
+// trace says where a connection ended, by the events of its last attempt.
 func (c Cell) trace(flows map[string][]gen.Event) (problem string, shown *gen.Event) {
 	ip, port, _ := net.SplitHostPort(c.Address)
 	var left, arrived, dropped *gen.Event
@@ -209,7 +244,7 @@ func (c Cell) trace(flows map[string][]gen.Event) (problem string, shown *gen.Ev
 	case c.Denied && arrived != nil:
 		return "it must be denied, but " + arrivedOn + " let it pass", arrived
 	case c.Denied:
-		return "it must be denied, but " + c.To + " did not judge it; see weir check unmanaged", nil
+		return "it must be denied, but " + c.To + " did not judge it; another network plugin may connect its pods", nil
 	case dropped != nil:
 		return "it was dropped on " + droppedOn, dropped
 	case arrived != nil:
@@ -219,5 +254,5 @@ func (c Cell) trace(flows map[string][]gen.Event) (problem string, shown *gen.Ev
 	case left != nil:
 		return "it was allowed on " + c.From + ", but did not reach " + left.Destination.IP + "; see weir node list there, and the firewalls between the nodes", nil
 	}
-	return "the agent of " + c.From + " has no flow of it; see weir check unmanaged", nil
+	return "the agent of " + c.From + " has no flow of it; its flow-buffer may be too small, or another network plugin connects its pods", nil
 }

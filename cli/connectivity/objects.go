@@ -25,7 +25,7 @@ func objects(nodes []string, agents map[string]remote.Object) string {
 {apiVersion: v1, kind: Service, metadata: {name: servers}, spec: {ipFamilyPolicy: PreferDualStack, selector: {role: server}, ports: [{port: %[2]d}]}}
 `, openPort, servicePort)
 	const end = "trap exit TERM; sleep 3600 & wait"
-	scripts := map[string]string{"client": end, "server": fmt.Sprintf("for port in %d %d %d; do httpd -p $port -h /bin; done; %s", openPort, servicePort, deniedPort, end)}
+	scripts := map[string]string{"client": end, "server": fmt.Sprintf("for port in %d %d %d; do httpd -p $port -h /bin; done; %s", deniedPort, servicePort, openPort, end)}
 	for i, node := range nodes {
 		for _, role := range []string{"client", "server"} {
 			fmt.Fprintf(&b, `---

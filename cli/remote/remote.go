@@ -95,6 +95,11 @@ func (c Cluster) AgentsAmong(pods []Object) map[string]Object {
 	return out
 }
 
+// NoAgent is the text for a node without a running agent.
+func (c Cluster) NoAgent() string {
+	return "no agent runs on the node; see kubectl -n " + c.Namespace + " get pods -o wide, or set --agent-namespace"
+}
+
 // Answer is the output of a script in a pod.
 type Answer struct {
 	Text []byte
@@ -141,7 +146,7 @@ func (c Cluster) Statuses(ctx context.Context) ([]NodeStatus, error) {
 		s := NodeStatus{Node: n.Metadata.Name}
 		// The exit code tells the status too, so only the text shows whether there is an answer.
 		if a := answers[s.Node]; a == nil {
-			s.Problem = "the node runs no agent in the namespace " + c.Namespace
+			s.Problem = c.NoAgent()
 		} else if err := json.Unmarshal(a.Text, &s.Status); err != nil || s.Status == nil || s.Status.Verdict == "" {
 			s.Status, s.Problem = nil, fmt.Sprintf("the agent %s does not answer: %v", agents[s.Node].Metadata.Name, cmp.Or(a.Err, err))
 		}

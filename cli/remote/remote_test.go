@@ -38,5 +38,5 @@ func TestEachNodeHasAStatusOrAProblem(t *testing.T) {
 		}
 		got = append(got, s.Problem)
 	}
-	require.Equal(t, []string{"ok", "warning", "the agent silent does not answer: no socket", "the node runs no agent in the namespace system"}, got)
+	require.Equal(t, []string{"ok", "warning", "the agent silent does not answer: no socket", c.NoAgent()}, got)
 }

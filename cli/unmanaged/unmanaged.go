@@ -54,7 +54,7 @@ func Find(ctx context.Context, c remote.Cluster) ([]Pod, error) {
 		case o.Spec.HostNetwork:
 			continue
 		case agent == nil:
-			p.State, p.Reason = Unknown, "its node runs no agent in the namespace "+c.Namespace
+			p.State, p.Reason = Unknown, c.NoAgent()
 		case agent.err != nil:
 			p.State, p.Reason = Unknown, agent.err.Error()
 		case agent.has[m.Namespace+"/"+m.Name]:

@@ -28,6 +28,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/metrics"
 	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Config is everything that a person can set. It is read-only after Load and connect.
@@ -443,7 +444,7 @@ func pool(family, prefix, gateway string, is func(netip.Addr) bool) (netip.Prefi
 	if p != p.Masked() {
 		return p, netip.Addr{}, fmt.Errorf("%s-pool: %q has bits set after the prefix length; write %s", family, prefix, p.Masked())
 	}
-	gw := p.Addr().Next()
+	gw := workload.DefaultGateway(p)
 	if gateway != "" {
 		if gw, err = netip.ParseAddr(gateway); err != nil || !p.Contains(gw) {
 			return p, gw, fmt.Errorf("%s-gateway: %q is not an address in %s", family, gateway, p)

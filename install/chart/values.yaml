@@ -42,7 +42,7 @@ agent:
   nodeSelector: {}
   tolerations: [{operator: Exists}]
   maxUnavailable: 1 # nodes that are updated at the same time
-  healthPort: 9880  # on the node's loopback address
+  healthPort: 9880  # on the node's loopback address; 10256, which load balancers know from kube-proxy, on all addresses
   resources: {requests: {cpu: 100m, memory: 128Mi}}
 
 # The proxy for HTTP and DNS rules, on the nodes of the agent.

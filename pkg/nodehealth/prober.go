@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/probe"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 const (
@@ -53,7 +54,7 @@ func (r Result) Meaning() string {
 		OneWay:  "nothing answers, but the probes of that node arrive here",
 		MTUHole: "small packets pass, but full ones are lost without an ICMP error",
 		NoTCP:   "ICMP passes, but TCP to port 4240 does not",
-		NoICMP:  "TCP passes, but ICMP does not, so the MTU cannot be checked",
+		NoICMP:  "only TCP is answered, perhaps by a firewall that rejects it",
 	}[r]
 }
 
@@ -98,16 +99,16 @@ func (p *Prober) Probes() (out []Probe) {
 }
 
 // Run probes until ctx ends. Without a raw socket it warns and returns.
-func (p *Prober) Run(ctx context.Context) error {
+func (p *Prober) Run(ctx context.Context) {
 	if p.Every == 0 {
-		return nil
+		return
 	}
 	pingers := map[bool]*probe.Pinger{} // by Is4
 	for _, pool := range p.Pools {
 		pinger, err := probe.Listen(pool.Addr().Is4(), p.hear)
 		if err != nil {
 			p.Warnings.Set(health.Warning{Code: code, Text: "other nodes cannot be probed: " + err.Error(), Next: "give the agent CAP_NET_RAW, or set --node-probe=0"})
-			return nil
+			return
 		}
 		defer pinger.Close()
 		pingers[pool.Addr().Is4()] = pinger
@@ -127,7 +128,6 @@ func (p *Prober) Run(ctx context.Context) error {
 			p.Warnings.Replace(code, warnings(p.Probes())...)
 		}
 	}
-	return nil
 }
 
 func (p *Prober) hear(from netip.Addr, tag byte) {
@@ -142,10 +142,14 @@ func (p *Prober) hear(from netip.Addr, tag byte) {
 func targets(n cluster.Node) (out []Probe) {
 	for _, path := range n.Paths {
 		i := slices.IndexFunc(n.Addresses, func(a netip.Addr) bool { return a.Is4() == path.Prefix.Addr().Is4() })
-		if i >= 0 && path.OfPods() {
-			a := n.Addresses[i]
-			out = append(out, Probe{Node: n.Name, Path: ToNode, Addr: a, from: a}, Probe{Node: n.Name, Path: ToPods, Addr: path.Prefix.Addr().Next(), from: a})
+		if i < 0 || !path.OfPods() {
+			continue
 		}
+		a := n.Addresses[i]
+		if own := (Probe{Node: n.Name, Path: ToNode, Addr: a, from: a}); !slices.Contains(out, own) {
+			out = append(out, own)
+		}
+		out = append(out, Probe{Node: n.Name, Path: ToPods, Addr: workload.DefaultGateway(path.Prefix), from: a})
 	}
 	return out
 }

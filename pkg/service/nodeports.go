@@ -116,7 +116,7 @@ func (p *NodePorts) Step() upkeep.Step {
 	return upkeep.Step{Name: "Programs of node ports", Codes: []string{codePortRange}, Ensure: func(ctx context.Context) (r upkeep.Result, err error) {
 		r.Warnings = checkPortRange()
 		if err = p.ensure(ctx, &r); err != nil {
-			err = fmt.Errorf("serve outside clients: %w; this needs Linux 6.6, or --kube-proxy-replacement=pods", err)
+			err = fmt.Errorf("serve outside clients: %w; on a kernel before 6.6, set --kube-proxy-replacement=pods", err)
 		}
 		return r, err
 	}}

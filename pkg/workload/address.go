@@ -19,8 +19,11 @@ func NoHostAddress(a netip.Addr) string {
 	return ""
 }
 
+// DefaultGateway returns the node's own address in its pod prefix, unless a setting names another.
+func DefaultGateway(pods netip.Prefix) netip.Addr { return pods.Addr().Next() }
+
 // OutsideSource returns the address that a node gives to the outside clients which it forwards to
-// the pods of other nodes. It is the first one of its pod prefix: no pod has it, and all nodes have
+// the pods of other nodes. It is the network address of its pod prefix: no pod has it, and all nodes have
 // a route to it. A prefix of one or two addresses has none to spare.
 func OutsideSource(pods netip.Prefix) (a netip.Addr, ok bool) {
 	return pods.Addr(), pods.Bits() < pods.Addr().BitLen()-1

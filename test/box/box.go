@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -279,4 +280,18 @@ func tail(path string, n int) string {
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
+}
+
+// Sh runs a script in a namespace and returns its output. The script must succeed.
+func Sh(t testing.TB, ns lab.Netns, format string, args ...any) string {
+	t.Helper()
+	var out []byte
+	script := fmt.Sprintf(format, args...)
+	if err := ns.Do(func() (err error) {
+		out, err = exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput()
+		return err
+	}); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return string(out)
 }

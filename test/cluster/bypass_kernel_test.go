@@ -21,7 +21,7 @@ import (
 func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	p := startPair(t, testutils.Kernel(t, tools...), "--masquerade=nftables")
 	for _, n := range p.Boxes {
-		sh(t, n.Node(), "nft 'table inet w { counter seen {}; chain f { type filter hook forward priority 0; meta l4proto tcp meta length gt 200 counter name seen; ct state invalid drop; }; }'")
+		box.Sh(t, n.Node(), "nft 'table inet w { counter seen {}; chain f { type filter hook forward priority 0; meta l4proto tcp meta length gt 200 counter name seen; ct state invalid drop; }; }'")
 	}
 	var ends [][2]net.Conn
 	connect := func() {
@@ -38,7 +38,7 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	}
 	// seenBy sends a megabyte each way, and reports whether the netfilter of a node saw any of it.
 	seenBy := func(n *box.Box) bool {
-		sh(t, n.Node(), "nft reset counter inet w seen")
+		box.Sh(t, n.Node(), "nft reset counter inet w seen")
 		for _, c := range ends {
 			for i := range c {
 				c[i].SetDeadline(time.Now().Add(time.Minute))
@@ -47,7 +47,7 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 				require.NoError(t, err)
 			}
 		}
-		return !strings.Contains(sh(t, n.Node(), "nft list counter inet w seen"), "packets 0 ")
+		return !strings.Contains(box.Sh(t, n.Node(), "nft list counter inet w seen"), "packets 0 ")
 	}
 	onUplink := func(n *box.Box, do func(index int) error) {
 		require.NoError(t, n.Node().Do(func() error { l, _ := netlink.LinkByName(lab.Uplink); return do(l.Attrs().Index) }))
@@ -67,13 +67,13 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	require.False(t, seenBy(p.n1))
 	setMTU := func(mtu int) { // on both nodes, because a veth silently drops a single segment that is too big
 		for _, n := range p.Boxes {
-			sh(t, n.Node(), "ip link set %s mtu %d", lab.Uplink, mtu)
+			box.Sh(t, n.Node(), "ip link set %s mtu %d", lab.Uplink, mtu)
 		}
 	}
 	setMTU(1400)
 	require.False(t, seenBy(p.n1))
 	for _, b := range p.b.Addresses {
-		require.Contains(t, sh(t, p.a.Netns, "ip route get %s", b), "mtu 1400", "the stack answers a segment that is too big")
+		require.Contains(t, box.Sh(t, p.a.Netns, "ip route get %s", b), "mtu 1400", "the stack answers a segment that is too big")
 	}
 	setMTU(1500)
 

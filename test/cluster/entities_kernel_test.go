@@ -7,6 +7,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 )
 
 // A rule for nodes allows neither an outside host that poses as this node (G10) nor a pod of another node (G13).
@@ -25,9 +26,9 @@ func TestG10G13OnlyNodesCountAsNodes(t *testing.T) {
 	// The flow label and the marks are those that mean "host" in comparable systems.
 	own := netip.MustParseAddr("2001:db8:77::1")
 	stranger := own.Next()
-	sh(t, p.n1.Node(), `ip addr add %s dev lo nodad
+	box.Sh(t, p.n1.Node(), `ip addr add %s dev lo nodad
 		nft 'table ip6 marks { chain c { type filter hook prerouting priority -300; meta l4proto udp meta mark set 0x10c00 ip6 flowlabel set 1; }; }'`, own)
-	sh(t, fabric, "ip addr add %s dev lo nodad; ip addr add %s dev lo nodad; ip route replace %s via %s", own, stranger, p.a.Addresses[1], nodes[0].Uplink[1])
+	box.Sh(t, fabric, "ip addr add %s dev lo nodad; ip addr add %s dev lo nodad; ip route replace %s via %s", own, stranger, p.a.Addresses[1], nodes[0].Uplink[1])
 	p.n1.Eventually("n1 knows its address", func() bool { return identityOf(t, p.n1, own) == identity.ReservedHost })
 
 	for _, nodesOnly := range []bool{false, true} {

@@ -70,19 +70,6 @@ func policyOf(pod, rules string) string {
 	return fmt.Sprintf("---\n{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: %s, namespace: t}, spec: {endpointSelector: {matchLabels: {pod: %[1]s}}, %s}}\n", pod, rules)
 }
 
-// sh runs a script in a namespace and returns its output. The script must succeed.
-func sh(t *testing.T, ns lab.Netns, format string, args ...any) string {
-	t.Helper()
-	var out []byte
-	script := fmt.Sprintf(format, args...)
-	err := ns.Do(func() (err error) {
-		out, err = exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput()
-		return err
-	})
-	require.NoError(t, err, "%s\n%s", script, out)
-	return string(out)
-}
-
 // weir runs the CLI and returns its output. The exit code must be 0, or 1 for a "no".
 func weir(t *testing.T, args ...string) string {
 	t.Helper()

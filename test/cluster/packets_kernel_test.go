@@ -28,9 +28,9 @@ func TestICMPFragmentsAndMTUAcrossNodes(t *testing.T) {
 	check := func() {
 		big := strings.Repeat("fragment", 1000)
 		for i, b := range p.b.Addresses {
-			sh(t, p.a.Netns, "ping -c1 -W10 %s; ping -c1 -W10 -s5000 %[1]s", b)
-			sh(t, p.b.Netns, "! ping -c1 -W0.1 %s", p.a.Addresses[i])
-			require.Contains(t, sh(t, p.a.Netns, "! ping -n -c1 -W10 -t2 %s", b), "exceeded", "an error from the other node")
+			box.Sh(t, p.a.Netns, "ping -c1 -W10 %s; ping -c1 -W10 -s5000 %[1]s", b)
+			box.Sh(t, p.b.Netns, "! ping -c1 -W0.1 %s", p.a.Addresses[i])
+			require.Contains(t, box.Sh(t, p.a.Netns, "! ping -n -c1 -W10 -t2 %s", b), "exceeded", "an error from the other node")
 
 			client, open, shut := udp(t, p.a.Netns, p.a.Addresses[i], 0), udp(t, p.b.Netns, b, 7000), udp(t, p.b.Netns, b, 7002)
 			send(t, client, shut, big)
@@ -49,9 +49,9 @@ func TestICMPFragmentsAndMTUAcrossNodes(t *testing.T) {
 	check()
 
 	// A running pod learns a smaller MTU by ICMP; a new pod gets it from the start.
-	sh(t, p.n1.Node(), "ip link set %s mtu 1400", lab.Uplink)
+	box.Sh(t, p.n1.Node(), "ip link set %s mtu 1400", lab.Uplink)
 	for _, b := range p.b.Addresses {
-		require.Regexp(t, "mtu ?= ?1400", sh(t, p.a.Netns, "! ping -n -c1 -W10 -Mdo -s1420 %s", b))
+		require.Regexp(t, "mtu ?= ?1400", box.Sh(t, p.a.Netns, "! ping -n -c1 -W10 -Mdo -s1420 %s", b))
 	}
 	p.n1.Eventually("the CNI configuration has the new MTU", func() bool {
 		text, err := p.n1.PluginConfig()
@@ -59,7 +59,7 @@ func TestICMPFragmentsAndMTUAcrossNodes(t *testing.T) {
 	})
 	p.n1.Write("c.yaml", box.PodYAML("t", "c", "", ""))
 	p.n1.Settle()
-	require.Contains(t, sh(t, p.n1.Add(lab.Pod{Namespace: "t", Name: "c"}).Netns, "ip link show eth0"), "mtu 1400")
+	require.Contains(t, box.Sh(t, p.n1.Add(lab.Pod{Namespace: "t", Name: "c"}).Netns, "ip link show eth0"), "mtu 1400")
 	require.Empty(t, warnings(t, p.n1))
 }
 
@@ -69,11 +69,11 @@ func TestForgedPodSourcesAreDropped(t *testing.T) {
 	p.n1.Write("policy.yaml", policyOf("a", "ingress: [{fromEndpoints: [{matchLabels: {pod: b}}]}]"))
 	p.InForce(1)
 	forger := p.Node()
-	sh(t, forger, "ip addr add %s dev lo; ip addr add %s dev lo nodad", p.b.Addresses[0], p.b.Addresses[1])
+	box.Sh(t, forger, "ip addr add %s dev lo; ip addr add %s dev lo nodad", p.b.Addresses[0], p.b.Addresses[1])
 	forge := func(via int, check func(*testing.T, *net.UDPConn)) {
 		t.Helper()
 		for i, a := range p.a.Addresses {
-			sh(t, forger, "ip route replace %s via %s; ping -c1 -W10 %[2]s", a, lab.NodeSpecs(2)[via].Uplink[i])
+			box.Sh(t, forger, "ip route replace %s via %s; ping -c1 -W10 %[2]s", a, lab.NodeSpecs(2)[via].Uplink[i])
 			client, server := udp(t, forger, p.b.Addresses[i], 0), udp(t, p.a.Netns, a, 0)
 			send(t, client, server, "forged")
 			send(t, client, server, strings.Repeat("forged", 1000))
@@ -83,18 +83,18 @@ func TestForgedPodSourcesAreDropped(t *testing.T) {
 	forge(0, requireSilence)
 	forge(1, requireSilence) // n2 would forward it with the right MAC
 	for _, n := range p.Boxes {
-		require.NotContains(t, sh(t, n.Node(), "nft list chain inet weir sources"), "packets 0 ")
+		require.NotContains(t, box.Sh(t, n.Node(), "nft list chain inet weir sources"), "packets 0 ")
 	}
 
-	sh(t, p.n1.Node(), "nft flush ruleset")
+	box.Sh(t, p.n1.Node(), "nft flush ruleset")
 	awaitWarning(t, p.n1, "the nftables table inet weir was removed or changed")
 	forge(0, requireSilence)
 
-	sh(t, p.n2.Node(), "sysctl net.ipv4.conf.%[1]s.arp_notify=1 net.ipv6.conf.%[1]s.ndisc_notify=1; ip link set %[1]s address 02:00:00:00:00:22", lab.Uplink)
+	box.Sh(t, p.n2.Node(), "sysctl net.ipv4.conf.%[1]s.arp_notify=1 net.ipv6.conf.%[1]s.ndisc_notify=1; ip link set %[1]s address 02:00:00:00:00:22", lab.Uplink)
 	p.awaitTraffic(p.b, p.a)
 
 	restart(t, p.n1, "--strict-sources=false")
-	require.Empty(t, sh(t, p.n1.Node(), "nft list tables"))
+	require.Empty(t, box.Sh(t, p.n1.Node(), "nft list tables"))
 	forge(0, func(t *testing.T, c *net.UDPConn) { receive(t, c) })
 }
 
@@ -117,14 +117,14 @@ func TestMasqueradeOnlyToTheOutside(t *testing.T) {
 		require.Equal(t, own, seenBy(p.n2.Node(), nodes[1].Uplink[i]))
 		require.Equal(t, own, seenBy(p.Node(), netip.MustParseAddr([]string{"198.19.0.254", "fd00:198:19::254"}[i])))
 
-		sh(t, p.Node(), "ip route del %s", nodes[0].Pools[i]) // the outside knows no pods
+		box.Sh(t, p.Node(), "ip route del %s", nodes[0].Pools[i]) // the outside knows no pods
 		for range 100 {
 			from := seenBy(host, outside.Addresses[i])
 			require.Equal(t, nodes[0].Uplink[i], from.Addr())
 			require.True(t, from.Port() >= 1024 && from.Port() <= 60999, from)
 		}
 		require.NoError(t, p.n1.Try(p.a.Netns, a, outside.Addresses[i], tcp80))
-		sh(t, p.a.Netns, "ping -c1 -W10 -s3000 %s", outside.Addresses[i])
+		box.Sh(t, p.a.Netns, "ping -c1 -W10 -s3000 %s", outside.Addresses[i])
 	}
 
 	// A flow keeps its translation when the table is replaced.
@@ -153,18 +153,18 @@ func TestMasqueradeLosesNoMoreLookupsThanABareRule(t *testing.T) {
 	var clients []*net.UDPConn
 	for i := range pods {
 		pod := p.n1.Add(lab.Pod{Namespace: "t", Name: fmt.Sprint("p", i)})
-		sh(t, pod.Netns, "ping -c1 -W10 %s", outside.Addresses[0])
+		box.Sh(t, pod.Netns, "ping -c1 -W10 %s", outside.Addresses[0])
 		for port := range uint16(20) {
 			clients = append(clients, udp(t, pod.Netns, pod.Addresses[0], 40000+port))
 		}
 	}
-	sh(t, p.Node(), "ip route del %s", lab.NodeSpecs(1)[0].Pools[0])
+	box.Sh(t, p.Node(), "ip route del %s", lab.NodeSpecs(1)[0].Pools[0])
 	lookups := func() int {
 		return lostAnswers(t, clients, udp(t, p.Record.Hosts[0].Netns, outside.Addresses[0], 0))
 	}
 	ours := lookups() + lookups()
 	restart(t, p.n1, "--masquerade=off")
-	sh(t, p.n1.Node(), "nft 'table ip bare { chain c { type nat hook postrouting priority 100; oif %s masquerade fully-random; }; }'", lab.Uplink)
+	box.Sh(t, p.n1.Node(), "nft 'table ip bare { chain c { type nat hook postrouting priority 100; oif %s masquerade fully-random; }; }'", lab.Uplink)
 	bare := lookups() + lookups()
 	t.Logf("of %d answers, %d were lost, and %d with a bare rule", 4*len(clients), ours, bare)
 	require.Less(t, bare, len(clients))

@@ -23,7 +23,7 @@ import (
 // routes returns Weir's routes on a node as "PREFIX via ADDRESS", sorted.
 func routes(t *testing.T, b *box.Box) []string {
 	t.Helper()
-	return slices.Sorted(slices.Values(regexp.MustCompile(`\S+ via \S+`).FindAllString(sh(t, b.Node(), "ip route show proto 87; ip -6 route show proto 87"), -1)))
+	return slices.Sorted(slices.Values(regexp.MustCompile(`\S+ via \S+`).FindAllString(box.Sh(t, b.Node(), "ip route show proto 87; ip -6 route show proto 87"), -1)))
 }
 
 // awaitRoutes waits until a node has exactly the routes to these nodes.
@@ -120,7 +120,7 @@ func TestT14ANodeChangesItsAddressOrGoes(t *testing.T) {
 		}
 		former := n2.Uplink
 		n2.Uplink = all[2+i].Uplink
-		sh(t, p.n2.Node(), "ip addr flush dev %s scope global; ip addr add %s/24 dev %[1]s; ip addr add %[3]s/64 dev %[1]s nodad", lab.Uplink, n2.Uplink[0], n2.Uplink[1])
+		box.Sh(t, p.n2.Node(), "ip addr flush dev %s scope global; ip addr add %s/24 dev %[1]s; ip addr add %[3]s/64 dev %[1]s nodad", lab.Uplink, n2.Uplink[0], n2.Uplink[1])
 		p.setNodes(t, n1, n2)
 		if stopped {
 			restart(t, p.n1)
@@ -135,25 +135,25 @@ func TestT14ANodeChangesItsAddressOrGoes(t *testing.T) {
 	restart(t, p.n1)
 	awaitRoutes(t, p.n1)
 	awaitIdentity(t, p.n1, 0, append(n2.Uplink, n2.Pools[0].Addr(), n2.Pools[1].Addr())...)
-	p.n1.Eventually("the table has forgotten n2", func() bool { return !strings.Contains(sh(t, p.n1.Node(), "nft list table inet weir"), "10.77.2.") })
+	p.n1.Eventually("the table has forgotten n2", func() bool { return !strings.Contains(box.Sh(t, p.n1.Node(), "nft list table inet weir"), "10.77.2.") })
 }
 
 func TestRoutesAreKeptReportedAndCleanedUp(t *testing.T) {
 	p := startPair(t, testutils.Kernel(t, tools...))
 	all := lab.NodeSpecs(4)
 	require.NoError(t, p.Cut(t.Context(), "n1", "n2"))
-	sh(t, p.n1.Node(), "ip neigh flush dev %s", lab.Uplink) // or the kernel would take up to a minute to notice
+	box.Sh(t, p.n1.Node(), "ip neigh flush dev %s", lab.Uplink) // or the kernel would take up to a minute to notice
 	awaitWarning(t, p.n1, "the pods of 1 of 2 nodes are unreachable: n2 (10.77.2.0/24: 198.19.0.2 does not answer on device eth0)")
 	awaitRoutes(t, p.n1, all[1])
 	require.NoError(t, p.Heal(t.Context()))
 	p.n1.Eventually("no warning is left", func() bool { return warnings(t, p.n1) == "" })
 
-	sh(t, p.n1.Node(), "ip route del %s; ip route replace %s via fd00:198:19::9 proto 87", all[1].Pools[0], all[1].Pools[1])
+	box.Sh(t, p.n1.Node(), "ip route del %s; ip route replace %s via fd00:198:19::9 proto 87", all[1].Pools[0], all[1].Pools[1])
 	awaitRoutes(t, p.n1, all[1])
 	awaitWarning(t, p.n1, "a route to the pods of another node was removed or changed")
 
 	const foreign = "10.77.4.0/24 via 198.19.0.254"
-	sh(t, p.n1.Node(), "ip route del default; ip route add "+foreign)
+	box.Sh(t, p.n1.Node(), "ip route del default; ip route add "+foreign)
 	all[2].Uplink, all[3].Pools = []netip.Addr{netip.MustParseAddr("192.0.2.3")}, all[3].Pools[:1]
 	p.setNodes(t, all...)
 	awaitWarning(t, p.n1, "n3 (10.77.3.0/24: there is no route to the prefix")
@@ -167,14 +167,14 @@ func TestRoutesAreKeptReportedAndCleanedUp(t *testing.T) {
 	require.NoError(t, p.n1.DelPod(t.Context(), p.a.Key()))
 	require.NoError(t, p.n1.StopAgent())
 	cleanup := p.n1.Record.Agent + " cleanup " + strings.Join(p.n1.Record.AgentArgs, " ")
-	require.Regexp(t, "(?s)route to 10.77.2.0/24 via 198.19.0.2.*nftables table inet weir", sh(t, p.n1.Node(), "%s --dry-run", cleanup))
-	sh(t, p.n1.Node(), "%s", cleanup)
+	require.Regexp(t, "(?s)route to 10.77.2.0/24 via 198.19.0.2.*nftables table inet weir", box.Sh(t, p.n1.Node(), "%s --dry-run", cleanup))
+	box.Sh(t, p.n1.Node(), "%s", cleanup)
 	restart(t, p.n2, "--routing=off")
 	for _, n := range p.Boxes {
 		require.Empty(t, routes(t, n))
-		require.Empty(t, sh(t, n.Node(), "nft list tables"))
+		require.Empty(t, box.Sh(t, n.Node(), "nft list tables"))
 	}
-	require.Contains(t, sh(t, p.n1.Node(), "ip route"), foreign)
+	require.Contains(t, box.Sh(t, p.n1.Node(), "ip route"), foreign)
 }
 
 func TestALostNodeObjectOpensAndCutsNothing(t *testing.T) {
@@ -182,12 +182,12 @@ func TestALostNodeObjectOpensAndCutsNothing(t *testing.T) {
 	all := lab.NodeSpecs(2)
 	require.NoError(t, p.n1.StopAgent())
 	p.n1.Write(lab.NodesFile, "kind: [")
-	sh(t, p.n1.Node(), "rm $(grep -rl podCIDRs %s/data/sources)", p.n1.Dir())
+	box.Sh(t, p.n1.Node(), "rm $(grep -rl podCIDRs %s/data/sources)", p.n1.Dir())
 	restart(t, p.n1)
 	require.Contains(t, weir(t, "--socket", p.n1.Socket(), "node", "list"), "lost-"+all[1].Uplink[0].String())
 	awaitRoutes(t, p.n1, all[1])
 	awaitIdentity(t, p.n1, identity.ReservedUnknownPod, all[1].Pools[0].Addr(), all[1].Pools[1].Addr())
-	require.Contains(t, sh(t, p.n1.Node(), "nft list table inet weir"), "10.77.2.")
+	require.Contains(t, box.Sh(t, p.n1.Node(), "nft list table inet weir"), "10.77.2.")
 	p.awaitTraffic(p.a, p.b)
 
 	p.setNodes(t, all[0])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 )
 
 func TestAServiceLeadsToAnotherNode(t *testing.T) {
@@ -49,11 +50,11 @@ spec:
 	}
 
 	// B28: the client learns the path MTU for the cluster IP.
-	sh(t, p.n1.Node(), "ip link set %s mtu 1400", lab.Uplink)
+	box.Sh(t, p.n1.Node(), "ip link set %s mtu 1400", lab.Uplink)
 	for i, ip := range clusterIPs {
 		_, err := udp(t, p.a.Netns, p.a.Addresses[i], 0).WriteToUDPAddrPort(make([]byte, 1420), netip.AddrPortFrom(ip, 70))
 		require.NoError(t, err)
-		p.n1.Eventually("the route has the MTU", func() bool { return strings.Contains(sh(t, p.a.Netns, "ip route get %s", ip), "mtu 1400") })
+		p.n1.Eventually("the route has the MTU", func() bool { return strings.Contains(box.Sh(t, p.a.Netns, "ip route get %s", ip), "mtu 1400") })
 	}
 
 	apply(service+"  internalTrafficPolicy: Local\n", false)

@@ -52,7 +52,7 @@ func (x *trio) theNodeIsAClient() {
 				}
 			}
 		}
-		sh(x.t, node, "bash -c ': </dev/tcp/::ffff:%s/8000'", ips[0])
+		box.Sh(x.t, node, "bash -c ': </dev/tcp/::ffff:%s/8000'", ips[0])
 	}
 }
 
@@ -65,7 +65,7 @@ func (x *trio) socketsFollowTheirBackends() {
 			require.NoError(x.t, err)
 			defer c.Close()
 		}
-		peers := regexp.MustCompile(`\S+:7000\b`).FindAllString(sh(x.t, node, "ss -un"), -1)
+		peers := regexp.MustCompile(`\S+:7000\b`).FindAllString(box.Sh(x.t, node, "ss -un"), -1)
 		slices.Sort(peers)
 		return len(slices.Compact(peers))
 	}

@@ -38,7 +38,7 @@ func TestFeaturesAreSwitchedUnderTraffic(t *testing.T) {
 	p.InForce(2)
 	c := p.n1.Add(lab.Pod{Namespace: "t", Name: "c", Ports: []lab.Port{tcp80}})
 	p.n2.Serve(p.b.Netns, lab.Port{Proto: tcp80.Proto, Port: 81})
-	sh(t, p.n1.Node(), "nft 'table inet other { chain c { type nat hook prerouting priority -100; ip daddr %s dnat ip to %s; ip6 daddr %s dnat ip6 to %s; }; }'",
+	box.Sh(t, p.n1.Node(), "nft 'table inet other { chain c { type nat hook prerouting priority -100; ip daddr %s dnat ip to %s; ip6 daddr %s dnat ip6 to %s; }; }'",
 		both[0], p.b.Addresses[0], both[1], p.b.Addresses[1])
 
 	ctx, cancel := context.WithCancel(t.Context())

@@ -202,12 +202,12 @@ func (x *trio) nodePortsOfOthersWork() {
 			}
 		}
 	}
-	sh(x.t, x.n1.Node(), `nft 'table inet other {
+	box.Sh(x.t, x.n1.Node(), `nft 'table inet other {
   chain pre { type nat hook prerouting priority -100; %s }
   chain out { type nat hook output priority -100; %[1]s }
   chain post { type nat hook postrouting priority 100; ct mark { %d, %d } masquerade; }
 }'`, dnat, toNearMasqueraded, toFarMasqueraded)
-	sh(x.t, x.n1.Node(), `echo '{"cniVersion": "1.0.0", "name": "weir", "type": "portmap",
+	box.Sh(x.t, x.n1.Node(), `echo '{"cniVersion": "1.0.0", "name": "weir", "type": "portmap",
   "runtimeConfig": {"portMappings": [{"hostPort": %d, "containerPort": 80, "protocol": "tcp"}, {"hostPort": %[1]d, "containerPort": 53, "protocol": "udp"}]},
   "prevResult": {"cniVersion": "1.0.0", "ips": [{"address": "%s/32"}, {"address": "%s/128"}]}}' |
   CNI_COMMAND=ADD CNI_CONTAINERID=near CNI_NETNS=%s CNI_IFNAME=eth0 CNI_PATH=/usr/lib/cni /usr/lib/cni/portmap`, toNearByPortmap, x.near.Addresses[0], x.near.Addresses[1], x.near.Netns)
@@ -235,7 +235,7 @@ func (x *trio) checksumsAreRight() {
 	pods, node := []lab.Netns{x.client.Netns, x.near.Netns, x.far.Netns}, lab.NodeSpecs(1)[0].Uplink
 	round := func(device string, withoutOffloads ...lab.Netns) {
 		for _, ns := range withoutOffloads {
-			sh(x.t, ns, "ethtool -K %s tx off rx off", device)
+			box.Sh(x.t, ns, "ethtool -K %s tx off rx off", device)
 		}
 		x.expect(true, x.client.Netns, services, 8000)
 		x.transfer(x.client.Netns, services, 8000)
@@ -249,13 +249,13 @@ func (x *trio) checksumsAreRight() {
 		}
 	}
 	for _, ns := range pods {
-		sh(x.t, ns, "sysctl net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratelimit=0")
+		box.Sh(x.t, ns, "sysctl net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratelimit=0")
 	}
 	round("")
 	round(lab.Uplink, x.n1.Node(), x.Boxes[1].Node())
 	round("eth0", pods...)
 	for _, ns := range append(pods, x.host) {
-		counters := sh(x.t, ns, "nstat -asz")
+		counters := box.Sh(x.t, ns, "nstat -asz")
 		require.Regexp(x.t, `TcpInCsumErrors +0 `, counters)
 		require.NotRegexp(x.t, `CsumErrors +[1-9]`, counters)
 	}
@@ -269,7 +269,7 @@ func (x *trio) thePathMTUIsFound() {
 {apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: outside-%d, namespace: t, labels: {kubernetes.io/service-name: s%d}},
   addressType: %s, endpoints: [{addresses: [%q]}], ports: [{name: a, port: 80}, {name: b, port: 53, protocol: UDP}, {name: c, port: 7000, protocol: UDP}]}
 `, i, x.services+1, family, outside.Addresses[i])
-		sh(x.t, x.Node(), "ip route replace $(ip -%c route show %s) mtu lock 1400", family[3], outside.Addresses[i])
+		box.Sh(x.t, x.Node(), "ip route replace $(ip -%c route show %s) mtu lock 1400", family[3], outside.Addresses[i])
 	}
 	x.n1.Write("slices.yaml", endpoints)
 	service := x.service("type: ClusterIP", 1)
@@ -278,7 +278,7 @@ func (x *trio) thePathMTUIsFound() {
 	x.transfer(x.host, lab.NodeSpecs(1)[0].Uplink, toNear) // the replies behind a DNAT
 	for ns, peers := range map[lab.Netns][]netip.Addr{x.client.Netns: service, x.far.Netns: outside.Addresses, x.near.Netns: outside.Addresses} {
 		for _, a := range peers {
-			require.Contains(x.t, sh(x.t, ns, "ip route get %s", a), "mtu 1400")
+			require.Contains(x.t, box.Sh(x.t, ns, "ip route get %s", a), "mtu 1400")
 		}
 	}
 }

@@ -64,18 +64,18 @@ func TestTunnel(t *testing.T) {
 }
 
 func (p tunnelPair) allEndsMeet(t *testing.T) {
-	sh(t, p.Node(), `nft 'table bridge cloud { chain c { type filter hook forward priority 0
+	box.Sh(t, p.Node(), `nft 'table bridge cloud { chain c { type filter hook forward priority 0
 		ip saddr 10.77.0.0/16 drop; ip daddr 10.77.0.0/16 drop; ip6 saddr fd00:77::/32 drop; ip6 daddr fd00:77::/32 drop; %s udp dport 8472 drop; }; }'`,
 		[]string{"ether type ip6", "ether type ip"}[p.outer])
 	for _, n := range p.Boxes {
-		sh(t, n.Node(), "sysctl net.ipv4.conf.all.rp_filter=1; nft 'table inet w { chain f { type filter hook forward priority 0; ct state invalid drop; }; }'")
+		box.Sh(t, n.Node(), "sysctl net.ipv4.conf.all.rp_filter=1; nft 'table inet w { chain f { type filter hook forward priority 0; ct state invalid drop; }; }'")
 	}
 	p.n2.Serve(p.n2.Node(), tcp80, udp53)
 	frontends := []netip.Addr{netip.MustParseAddr("10.96.0.1"), netip.MustParseAddr("fd00:96::1")}
 	p.n1.Write("service.yaml", fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: b, namespace: t}, spec: {clusterIPs: [%q, %q], selector: {pod: b}, ports: [{name: a, port: 80}, {name: b, port: 53, protocol: UDP}]}}", frontends[0], frontends[1]))
 	for i, a := range p.a.Addresses {
 		node := p.nodes[1].Uplink[i]
-		sh(t, p.n2.Node(), "nft 'table inet proxy { chain pre { type nat hook prerouting priority -100; %s daddr %s iifname eth0 th dport 30001 meta l4proto { tcp, udp } ct mark set 1 dnat %[1]s to %[3]s; }; chain post { type nat hook postrouting priority 100; ct mark 1 masquerade; }; }'",
+		box.Sh(t, p.n2.Node(), "nft 'table inet proxy { chain pre { type nat hook prerouting priority -100; %s daddr %s iifname eth0 th dport 30001 meta l4proto { tcp, udp } ct mark set 1 dnat %[1]s to %[3]s; }; chain post { type nat hook postrouting priority 100; ct mark 1 masquerade; }; }'",
 			[]string{"ip", "ip6"}[i], node, netip.AddrPortFrom(a, 80))
 		for _, port := range []lab.Port{tcp80, udp53} {
 			for _, to := range []netip.Addr{p.b.Addresses[i], node, frontends[i], outside.Addresses[i]} {
@@ -86,7 +86,7 @@ func (p tunnelPair) allEndsMeet(t *testing.T) {
 		p.n1.Eventually("a node port of n2 leads to a", func() bool {
 			return p.n1.Try(p.Record.Hosts[0].Netns, outside.Addresses[i], node, lab.Port{Proto: tcp80.Proto, Port: 30001}) == nil
 		})
-		sh(t, p.a.Netns, "ping -c1 -W10 -s5000 %s; ping -c1 -W10 -s5000 %s", p.b.Addresses[i], node)
+		box.Sh(t, p.a.Netns, "ping -c1 -W10 -s5000 %s; ping -c1 -W10 -s5000 %s", p.b.Addresses[i], node)
 	}
 	require.Regexp(t, `n2 .* 10\.77\.2\.0/24 +tunnel +`+p.nodes[1].Uplink[p.outer].String(), weir(t, "--socket", p.n1.Socket(), "node", "list"))
 }
@@ -95,10 +95,10 @@ func (p tunnelPair) allEndsMeet(t *testing.T) {
 func (p tunnelPair) mtuT18(t *testing.T) {
 	mtu := 1500 - tunnel.Overhead(p.outer == 1)
 	for i, header := range []int{28, 48} {
-		require.Contains(t, sh(t, p.a.Netns, "ip route get %s", p.b.Addresses[i]), fmt.Sprint("mtu ", mtu))
-		fragments := func() string { return sh(t, p.n1.Node(), "nstat -asz IpFragCreates Ip6FragCreates") }
+		require.Contains(t, box.Sh(t, p.a.Netns, "ip route get %s", p.b.Addresses[i]), fmt.Sprint("mtu ", mtu))
+		fragments := func() string { return box.Sh(t, p.n1.Node(), "nstat -asz IpFragCreates Ip6FragCreates") }
 		before := fragments()
-		sh(t, p.a.Netns, "ping -c1 -W10 -Mdo -s%d %s", mtu-header, p.b.Addresses[i])
+		box.Sh(t, p.a.Netns, "ping -c1 -W10 -Mdo -s%d %s", mtu-header, p.b.Addresses[i])
 		router := netip.MustParseAddr([]string{"198.19.0.254", "fd00:198:19::254"}[i])
 		server := udp(t, p.a.Netns, p.a.Addresses[i], 0)
 		send(t, udp(t, p.Node(), router, 0), server, string(make([]byte, 1500-header)))
@@ -108,14 +108,14 @@ func (p tunnelPair) mtuT18(t *testing.T) {
 
 	// A running pod learns a smaller MTU by ICMP.
 	setUplink := func(to int) {
-		sh(t, p.n1.Node(), "ip link set eth0 mtu %d", to)
+		box.Sh(t, p.n1.Node(), "ip link set eth0 mtu %d", to)
 		p.n1.Eventually("the tunnel follows the uplink", func() bool {
-			return strings.Contains(sh(t, p.n1.Node(), "ip link show weir_vxlan"), fmt.Sprint("mtu ", to-1500+mtu))
+			return strings.Contains(box.Sh(t, p.n1.Node(), "ip link show weir_vxlan"), fmt.Sprint("mtu ", to-1500+mtu))
 		})
 	}
 	setUplink(1400)
 	for _, b := range p.b.Addresses {
-		require.Regexp(t, fmt.Sprint("mtu ?= ?", mtu-100), sh(t, p.a.Netns, "! ping -n -c1 -W10 -Mdo -s1360 %s", b))
+		require.Regexp(t, fmt.Sprint("mtu ?= ?", mtu-100), box.Sh(t, p.a.Netns, "! ping -n -c1 -W10 -Mdo -s1360 %s", b))
 	}
 	setUplink(1500)
 	require.Empty(t, warnings(t, p.n1))
@@ -149,9 +149,9 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 	const right = 6
 	target, n2 := netip.AddrPortFrom(p.nodes[0].Uplink[p.outer], 8472), p.nodes[1].Uplink[p.outer]
 	host := p.Record.Hosts[0].Netns
-	sh(t, p.Node(), "sysctl net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.out0.rp_filter=0")
-	sh(t, host, "ip addr add %s dev lo %s", n2, []string{"", "nodad"}[p.outer])
-	defer sh(t, host, "ip addr del %s dev lo", netip.PrefixFrom(n2, n2.BitLen()))
+	box.Sh(t, p.Node(), "sysctl net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.out0.rp_filter=0")
+	box.Sh(t, host, "ip addr add %s dev lo %s", n2, []string{"", "nodad"}[p.outer])
+	defer box.Sh(t, host, "ip addr del %s dev lo", netip.PrefixFrom(n2, n2.BitLen()))
 	for i, b := range p.b.Addresses {
 		server := udp(t, p.a.Netns, p.a.Addresses[i], 0)
 		forge := func(ns lab.Netns, outer, inner netip.Addr, vni uint32) {
@@ -188,10 +188,10 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 		require.NoError(t, err)
 
 		// The receiver's table stops a pod's source beside the tunnel.
-		before := sh(t, p.n1.Node(), "nft list chain inet weir sources")
-		sh(t, host, "ip addr add %s dev lo %s", b, []string{"", "nodad"}[i])
+		before := box.Sh(t, p.n1.Node(), "nft list chain inet weir sources")
+		box.Sh(t, host, "ip addr add %s dev lo %s", b, []string{"", "nodad"}[i])
 		send(t, udp(t, host, b, 0), server, "plain")
-		p.n1.Eventually("the table counts it", func() bool { return sh(t, p.n1.Node(), "nft list chain inet weir sources") != before })
+		p.n1.Eventually("the table counts it", func() bool { return box.Sh(t, p.n1.Node(), "nft list chain inet weir sources") != before })
 		requireSilence(t, server)
 
 		// As docs/cluster.md says, a forger of both sources is believed. So the frames are valid.
@@ -199,7 +199,7 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 		receive(t, server)
 	}
 	counted := regexp.MustCompile([]string{"(?s)packets 3 .*packets 1 ", "(?s)packets 1 .*packets 3 "}[p.outer])
-	p.n2.Eventually("the table counts all four", func() bool { return counted.MatchString(sh(t, p.n2.Node(), "nft list chain inet weir tunnel")) })
+	p.n2.Eventually("the table counts all four", func() bool { return counted.MatchString(box.Sh(t, p.n2.Node(), "nft list chain inet weir tunnel")) })
 }
 
 // While the store is away, pod b gets labels that a denies. n1 still knows the old ones, so only
@@ -267,7 +267,7 @@ func (p tunnelPair) checksumsAreRight(t *testing.T) {
 	nodes, pods := []lab.Netns{p.n1.Node(), p.n2.Node()}, []lab.Netns{p.a.Netns, p.b.Netns}
 	for _, withoutOffloads := range [][]lab.Netns{nil, nodes, pods} {
 		for _, ns := range withoutOffloads {
-			sh(t, ns, "ethtool -K eth0 tx off rx off")
+			box.Sh(t, ns, "ethtool -K eth0 tx off rx off")
 		}
 		for _, b := range p.b.Addresses {
 			c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(b, 80), 10*time.Minute)
@@ -280,7 +280,7 @@ func (p tunnelPair) checksumsAreRight(t *testing.T) {
 		t.Logf("%d MiB each way in each family; without offloads: %v", size>>20, withoutOffloads)
 	}
 	for _, ns := range append(nodes, pods...) {
-		counters := sh(t, ns, "nstat -asz")
+		counters := box.Sh(t, ns, "nstat -asz")
 		require.Regexp(t, `TcpInCsumErrors +0 `, counters)
 		require.NotRegexp(t, `CsumErrors +[1-9]`, counters)
 	}
@@ -322,7 +322,7 @@ func (p tunnelPair) restartsLoseNothing(t *testing.T) {
 }
 
 func (p tunnelPair) damageIsRepaired(t *testing.T) {
-	run := func(script string) func() { return func() { sh(t, p.n1.Node(), "%s", script) } }
+	run := func(script string) func() { return func() { box.Sh(t, p.n1.Node(), "%s", script) } }
 	for _, d := range []struct {
 		do      func()
 		warning string
@@ -377,7 +377,7 @@ func (p tunnelPair) addressChangesT14(t *testing.T) {
 		}
 		old := p.nodes[1].Uplink
 		p.nodes[1].Uplink = []netip.Addr{old[0].Next(), old[1].Next()}
-		sh(t, p.n2.Node(), "sysctl net.ipv4.conf.eth0.promote_secondaries=1; ip addr add %s/24 dev eth0; ip addr add %s/64 dev eth0 nodad; ip addr del %s/24 dev eth0; ip addr del %s/64 dev eth0",
+		box.Sh(t, p.n2.Node(), "sysctl net.ipv4.conf.eth0.promote_secondaries=1; ip addr add %s/24 dev eth0; ip addr add %s/64 dev eth0 nodad; ip addr del %s/24 dev eth0; ip addr del %s/64 dev eth0",
 			old[0].Next(), old[1].Next(), old[0], old[1])
 		p.setNodes(t, p.nodes...)
 		if stopped {
@@ -386,33 +386,33 @@ func (p tunnelPair) addressChangesT14(t *testing.T) {
 		p.awaitTraffic(p.a, p.b)
 		p.awaitNode()
 		p.n1.Eventually("the old address is gone", func() bool {
-			return !strings.Contains(sh(t, p.n1.Node(), "ip route show table 87")+sh(t, p.n2.Node(), "ip addr"), old[0].String())
+			return !strings.Contains(box.Sh(t, p.n1.Node(), "ip route show table 87")+box.Sh(t, p.n2.Node(), "ip addr"), old[0].String())
 		})
 	}
 }
 
 func (p tunnelPair) portIsTakenT17(t *testing.T) {
 	require.NoError(t, p.n1.KillAgent())
-	sh(t, p.n1.Node(), "ip link del weir_vxlan; ip link add flannel.1 up type vxlan id 1 dstport 8472")
+	box.Sh(t, p.n1.Node(), "ip link del weir_vxlan; ip link add flannel.1 up type vxlan id 1 dstport 8472")
 	require.NoError(t, p.n1.StartReady(box.WaitReady))
 	awaitWarning(t, p.n1, "the VXLAN device flannel.1 has the UDP port 8472; remove it, or give all nodes another --tunnel-port")
-	p.n1.Eventually("the table lets that device send", func() bool { return !strings.Contains(sh(t, p.n1.Node(), "nft list ruleset"), "chain tunnel") })
+	p.n1.Eventually("the table lets that device send", func() bool { return !strings.Contains(box.Sh(t, p.n1.Node(), "nft list ruleset"), "chain tunnel") })
 	for _, n := range p.Boxes {
 		restart(t, n, "--tunnel-port=4789")
 	}
 	p.awaitTraffic(p.a, p.b)
-	sh(t, p.n1.Node(), "ip link del flannel.1")
+	box.Sh(t, p.n1.Node(), "ip link del flannel.1")
 }
 
 // Open connections outlive a change of all nodes. Native routing and cleanup leave nothing of the tunnel.
 func (p tunnelPair) routingIsSwitched(t *testing.T) {
-	sh(t, p.Node(), "nft delete table bridge cloud")
+	box.Sh(t, p.Node(), "nft delete table bridge cloud")
 	c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(p.b.Addresses[1], 80), 2*time.Minute)
 	require.NoError(t, err)
 	defer c.Close()
-	traces := func() string { return sh(t, p.n1.Node(), "ip link; ip rule; ip -6 rule; nft list ruleset") }
+	traces := func() string { return box.Sh(t, p.n1.Node(), "ip link; ip rule; ip -6 rule; nft list ruleset") }
 	require.NoError(t, p.n1.KillAgent())
-	sh(t, p.n1.Node(), "ip link del weir_vxlan") // the rules stay
+	box.Sh(t, p.n1.Node(), "ip link del weir_vxlan") // the rules stay
 	for _, routing := range []string{"native", "vxlan"} {
 		restart(t, p.n1, "--routing="+routing)
 		restart(t, p.n2, "--routing="+routing, "--host-routing=stack")
@@ -424,6 +424,6 @@ func (p tunnelPair) routingIsSwitched(t *testing.T) {
 		require.Equal(t, routing == "vxlan", err == nil)
 	}
 	require.NoError(t, p.n1.KillAgent())
-	sh(t, p.n1.Node(), "%s cleanup --keep-data '%s'", p.n1.Record.Agent, strings.Join(p.n1.Record.AgentArgs, "' '"))
+	box.Sh(t, p.n1.Node(), "%s cleanup --keep-data '%s'", p.n1.Record.Agent, strings.Join(p.n1.Record.AgentArgs, "' '"))
 	require.NotRegexp(t, "weir|lookup 87", traces())
 }

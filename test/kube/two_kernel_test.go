@@ -22,7 +22,8 @@ func TestTwoKubelets(t *testing.T) {
 	c.checkConnectivity()
 	c.rollBehindANodePort()
 	c.runSpecs()
-	t.Log(c.must("bin/weir status --all-nodes; " + weir + "node probes"))
+	c.eventually(`[ "$(` + weir + `node probes | grep -c " ok ")" = 4 ]`)
+	t.Log(c.must("bin/weir status --all-nodes"))
 }
 
 // checkConnectivity runs the check on a healthy cluster, and then with a fault of the network and a policy.

@@ -56,7 +56,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "in-cluster" true
   "ipam" (.Values.ipam | default "kubernetes")
   "routing" (.Values.routing | default "native")
-  "health-addr" (printf "127.0.0.1:%v" (.Values.agent.healthPort | default 9880))
+  "health-addr" (printf "%s:%v" (ternary "[::]" "127.0.0.1" (eq (toString .Values.agent.healthPort) "10256")) (.Values.agent.healthPort | default 9880))
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
   "node-probe" "1m"

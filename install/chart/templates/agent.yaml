@@ -32,7 +32,7 @@ spec:
         - sh
         - -ec
         - |
-          {{- if .Values.cni.portmap }}
+          {{- if and .Values.kubeProxy .Values.cni.portmap }}
           [ -e portmap ] || [ -L portmap ] || { echo "the node lacks the CNI plugin portmap; install it, or set cni.portmap=false"; exit 1; }
           {{- end }}
           # The runtime may start the plugin at any moment, so the file is replaced in one step.

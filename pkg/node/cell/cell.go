@@ -62,7 +62,7 @@ func (c Config) Module() startup.Module {
 			startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
 			startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
 			startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
-			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { return p.Run(ctx) }, startup.Requests),
+			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { p.Run(ctx); return nil }, startup.Requests),
 			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
 			startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check, c.DatapathCheck) }, startup.Requests),

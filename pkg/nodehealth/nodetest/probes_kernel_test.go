@@ -3,7 +3,6 @@ package nodetest
 import (
 	"fmt"
 	"maps"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -34,14 +33,6 @@ func TestFaultsOfPathsAreToldApart(t *testing.T) {
 			AgentFlags: []string{"--routing=" + routing, "--node-probe=200ms", "--prometheus-serve-addr=9962"},
 		}, lab.NodeSpecs(len(faults)+1))
 		n1 := c.Boxes[0]
-		run := func(ns lab.Netns, command ...string) string {
-			var out []byte
-			err := ns.Do(func() (err error) { out, err = exec.Command(command[0], command[1:]...).CombinedOutput(); return err })
-			if err != nil {
-				return fmt.Sprint(string(out), err)
-			}
-			return string(out)
-		}
 		await := func(faulty bool) {
 			want := map[string]string{}
 			for node, fault := range faults {
@@ -65,16 +56,16 @@ func TestFaultsOfPathsAreToldApart(t *testing.T) {
 		for _, fault := range faults {
 			rules = append(rules, fault[0])
 		}
-		require.Empty(t, run(c.Node(), "nft", "table bridge faults { chain c { type filter hook forward priority 0; "+strings.Join(rules, "; ")+"; }; }"))
+		box.Sh(t, c.Node(), "nft 'table bridge faults { chain c { type filter hook forward priority 0; %s; }; }'", strings.Join(rules, "; "))
 		await(true)
-		weir := []string{box.Binary(t, "weir"), "--socket", n1.Socket()}
+		weir := box.Binary(t, "weir") + " --socket " + n1.Socket()
 		n1.Eventually("the status tells", func() bool {
-			status := run(n1.Node(), append(weir, "status")...)
+			status := box.Sh(t, n1.Node(), "%s status || true", weir)
 			return strings.Contains(status, "full ones are lost") && strings.Contains(status, "the probes of that node arrive here")
 		})
-		t.Log("\n" + run(n1.Node(), append(weir, "node", "probes")...))
-		require.Contains(t, run(n1.Node(), "curl", "--noproxy", "*", "-sm20", "127.0.0.1:9962/metrics"), `weir_node_probes{path="pods",result="mtu-hole"} 2`)
-		require.Empty(t, run(c.Node(), "nft", "delete table bridge faults"))
+		t.Log("\n" + box.Sh(t, n1.Node(), "%s node probes", weir))
+		require.Contains(t, box.Sh(t, n1.Node(), "curl --noproxy '*' -sm20 127.0.0.1:9962/metrics"), `weir_node_probes{path="pods",result="mtu-hole"} 2`)
+		box.Sh(t, c.Node(), "nft delete table bridge faults")
 		await(false)
 		c.Close()
 	}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -84,23 +83,12 @@ func startSite(t *testing.T, env *testutils.Env, routing string) *site {
 	for _, e := range []end{s.near, s.far, s.third, s.stranger, s.n1, s.n2} {
 		s.serve(e)
 	}
-	s.sh(s.Node(), "ip route add 192.0.2.80/31 via %s; ip route add 2001:db8:80::/64 via %s", s.n1.addrs[0], s.n1.addrs[1])
+	box.Sh(s, s.Node(), "ip route add 192.0.2.80/31 via %s; ip route add 2001:db8:80::/64 via %s", s.n1.addrs[0], s.n1.addrs[1])
 	return s
 }
 
-func (s *site) sh(ns lab.Netns, format string, args ...any) string {
-	s.Helper()
-	var out []byte
-	err := ns.Do(func() (err error) {
-		out, err = exec.CommandContext(s.Context(), "sh", "-ec", fmt.Sprintf(format, args...)).CombinedOutput()
-		return err
-	})
-	require.NoError(s, err, "%s", out)
-	return string(out)
-}
-
 func (s *site) weir(node int, command string) string {
-	return s.sh(s.Node(), "%s --socket %s %s || true", box.Binary(s, "weir"), s.Boxes[node].Socket(), command)
+	return box.Sh(s, s.Node(), "%s --socket %s %s || true", box.Binary(s, "weir"), s.Boxes[node].Socket(), command)
 }
 
 // serve answers each line with the end's name, the peer's address and the line, until the test ends.
@@ -288,6 +276,14 @@ func (s *site) fail(all []way, want error, limit time.Duration) {
 }
 
 func (s *site) unanswered(all []way) { s.Helper(); s.fail(all, nil, silence) }
+
+// toldOn waits until the node of a backend has reported a drop of a packet to it.
+func (s *site) toldOn(backend end, text string) {
+	node := slices.Index([]string{"n1", "n2"}, backend.node)
+	s.Boxes[node].Eventually("a flow shows "+text, func() bool {
+		return strings.Contains(s.weir(node, "observe --verdict dropped --to "+backend.addrs[0].String()), text)
+	})
+}
 
 // told waits until n1 has reported a drop.
 func (s *site) told(reason string) {

@@ -113,6 +113,7 @@ func (s *site) policy() {
 		s.service("", c.backend)
 		allow("cluster, host, remote-node")
 		s.unanswered(append(s.allKinds(s.client), ways(s.client, s.n1.addrs, hostPort)...))
+		s.toldOn(c.backend, "denied")
 		allow("world")
 		s.reach(s.allKinds(s.client), c.backend, c.seen)
 	}
@@ -122,7 +123,7 @@ func (s *site) localOnly() {
 	const spec = "externalTrafficPolicy: Local, healthCheckNodePort: 30081"
 	health := func(n end, status, ready int) {
 		for _, a := range n.addrs {
-			out := s.sh(s.client.ns, "curl --noproxy '*' -gsm20 -w '%%{http_code}' http://%s/healthz", netip.AddrPortFrom(a, 30081))
+			out := box.Sh(s, s.client.ns, "curl --noproxy '*' -gsm20 -w '%%{http_code}' http://%s/healthz", netip.AddrPortFrom(a, 30081))
 			require.Equal(s, fmt.Sprintf(`{"service":{"namespace":"x","name":"web"},"localEndpoints":%d,"serviceProxyHealthy":true}`+"\n%d", ready, status), out)
 		}
 	}
@@ -152,9 +153,13 @@ func (s *site) sourceRanges() {
 	s.reach(s.allKinds(s.client), s.near, s.client.addrs)
 	s.unanswered(s.allKinds(s.stranger))
 	s.told("outside-source-ranges")
+	var cutting sync.WaitGroup
 	for _, c := range open {
-		s.Boxes[0].Eventually("an open connection is cut", func() bool { _, err := exchange(c, "hello", silence/3); return err != nil })
+		cutting.Go(func() {
+			assert.Eventually(s, func() bool { _, err := exchange(c, "hello", time.Second); return err != nil }, patience, silence, "an open connection is cut")
+		})
 	}
+	cutting.Wait()
 	s.service(`loadBalancerSourceRanges: [203.0.113.0/24]`, s.near)
 	s.unanswered(ways(s.client, balancer, servicePort)[2:]) // no range has IPv6
 }
@@ -221,7 +226,7 @@ func (s *site) affinity() {
 func (s *site) largePackets() {
 	offloads := func(state string) {
 		for _, n := range []end{s.n1, s.n2, s.client} {
-			s.sh(n.ns, "ethtool -K eth0 tx %s rx %[1]s", state)
+			box.Sh(s, n.ns, "ethtool -K eth0 tx %s rx %[1]s", state)
 		}
 	}
 	for _, state := range []string{"off", "on"} {
@@ -239,7 +244,7 @@ func (s *site) largePackets() {
 		}
 	}
 	for _, e := range []end{s.client, s.near, s.far} {
-		require.Empty(s, s.sh(e.ns, "nstat -as | grep CsumErrors || true"), e.name)
+		require.Empty(s, box.Sh(s, e.ns, "nstat -as | grep CsumErrors || true"), e.name)
 	}
 }
 
@@ -271,7 +276,7 @@ func (s *site) forgedPods() {
 		direct := ways(s.far, s.near.addrs, targetPort)[1]
 		direct.port = 23000
 		c := s.open([]way{direct})[0]
-		s.sh(s.Node(), "ip address add %s dev lo", victim.addrs[0])
+		box.Sh(s, s.Node(), "ip address add %s dev lo", victim.addrs[0])
 		require.NoError(s, s.Node().Do(func() error {
 			forger, err := net.DialUDP("udp", &net.UDPAddr{IP: victim.addrs[0].AsSlice(), Port: 23000}, &net.UDPAddr{IP: s.n1.addrs[0].AsSlice(), Port: nodePort})
 			if err == nil {
@@ -280,7 +285,7 @@ func (s *site) forgedPods() {
 			}
 			return err
 		}))
-		s.sh(s.Node(), "ip address del %s/32 dev lo", victim.addrs[0])
+		box.Sh(s, s.Node(), "ip address del %s/32 dev lo", victim.addrs[0])
 		s.Boxes[0].Eventually("the forged packet is told", func() bool {
 			return strings.Contains(s.weir(0, "observe --verdict dropped --last 1 --ip "+victim.addrs[0].String()), "pod-address-forged")
 		})
@@ -376,13 +381,14 @@ func (s *site) ownPorts() {
 		answered += count
 	}
 	s.Logf("%d of 4700 flows got one of the 4536 ports", answered)
-	require.Less(s, answered, 4536)
+	require.InDelta(s, 3535, answered, 1000, "the node has one port itself")
 	s.told("snat-exhausted")
 	_, err := exchange(kept, "mine", patience)
 	require.NoError(s, err)
 
-	s.sh(s.n1.ns, "echo 32768 65535 >/proc/sys/net/ipv4/ip_local_port_range")
+	box.Sh(s, s.n1.ns, "echo 32768 65535 >/proc/sys/net/ipv4/ip_local_port_range")
 	s.Boxes[0].Eventually("the agent warns", func() bool { return strings.Contains(s.weir(0, "status"), "ip_local_port_range") })
+	box.Sh(s, s.n1.ns, "echo 32768 60999 >/proc/sys/net/ipv4/ip_local_port_range")
 }
 
 func (s *site) eviction() {
@@ -424,12 +430,14 @@ func (s *site) otherPolicies() {
 		defer server.Close()
 		s.serviceWith("", 8090, backend{end: e})
 		for _, a := range s.n1.addrs {
-			out := s.sh(s.client.ns, "for path in open shut; do curl --noproxy '*' -gsm20 -o /dev/null -w '%%{http_code} ' http://%s/$path; done", netip.AddrPortFrom(a, nodePort))
+			out := box.Sh(s, s.client.ns, "for path in open shut; do curl --noproxy '*' -gsm20 -o /dev/null -w '%%{http_code} ' http://%s/$path; done", netip.AddrPortFrom(a, nodePort))
 			require.Equal(s, "404 403 ", out, "%s by %s", e.name, a)
 		}
 	}
 	s.service("", s.n1) // the host policy judges a backend on the node
 	s.unanswered(s.allKinds(s.client))
+	s.toldOn(s.n1, "denied")
+	s.reach(ways(s.far, s.n1.addrs, nodePort), s.n1, s.far.addrs)
 }
 
 func (s *site) drift() {
@@ -442,7 +450,7 @@ func (s *site) drift() {
 		"map=%s/maps/weir_clients; bpftool map delete pinned $map key $(bpftool -j map getnext pinned $map | grep -o '0x..')",
 	} {
 		status := s.repairs()
-		s.sh(s.n1.ns, damage, pins)
+		box.Sh(s, s.n1.ns, damage, pins)
 		b.Eventually("the repair is counted", func() bool { return s.repairs() != status })
 		for _, w := range s.allKinds(s.client) {
 			b.Eventually(w.String(), func() bool { _, err := w.ask("hello", silence); return err == nil })
@@ -475,10 +483,10 @@ func (s *site) switchOff() {
 	require.NoDirExists(s, filepath.Join(b.Record.BPFRoot, "outside"))
 	s.fail(ways(s.client, s.n1.addrs, nodePort)[:1], syscall.ECONNREFUSED, patience)
 
-	s.sh(s.n1.ns, "nft 'table ip kube-proxy { chain services {}; }'")
+	box.Sh(s, s.n1.ns, "nft 'table ip kube-proxy { chain services {}; }'")
 	restart("full")
 	b.Eventually("the agent refuses to start", func() bool { return strings.Contains(b.LogTail(5), "kube-proxy --cleanup") })
-	s.sh(s.n1.ns, "nft delete table ip kube-proxy")
+	box.Sh(s, s.n1.ns, "nft delete table ip kube-proxy")
 	require.NoError(s, b.KillAgent())
 	require.NoError(s, b.StartReady(box.WaitReady))
 	s.reach(s.allKinds(s.client), s.near, s.client.addrs)
