@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 func (a *app) monitor() *cobra.Command {
@@ -98,10 +99,8 @@ func (a *app) runMonitor(c *cobra.Command, p gen.GetMonitorParams) error {
 			away = true
 			fmt.Fprintf(a.errOut, "weir: %s the agent stopped; waiting for it to come back (Ctrl-C ends this command)\n", time.Now().Format(time.TimeOnly))
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, reconnectPoll) {
 			return nil
-		case <-time.After(reconnectPoll):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/flow/filter"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // defaultLast is the number of flows that observe prints if nothing else is asked.
@@ -119,10 +120,8 @@ func (a *app) readFlows(ctx context.Context, q flowQuery, emit func(gen.Event) e
 			fmt.Fprintf(a.errOut, "weir: %s the agent stopped, so flows may be missing; waiting for it to come back\n", time.Now().Format(time.TimeOnly))
 			waiting, p.Number, p.Since = true, 0, new(time.Unix(0, 0))
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, reconnectPoll) {
 			return nil
-		case <-time.After(reconnectPoll):
 		}
 	}
 }

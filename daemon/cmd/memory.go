@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // quietFor is the time without a garbage collection after which the agent returns unused
@@ -37,10 +39,8 @@ func freeHeap() {
 func giveBack(ctx context.Context, read func() heap, free func()) {
 	last, freed := read(), heap{}
 	for {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, quietFor) {
 			return
-		case <-time.After(quietFor):
 		}
 		now := read()
 		quiet := now.collections == last.collections

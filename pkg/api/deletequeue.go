@@ -17,6 +17,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // DeleteQueue is the agent's side of the queue of CNI deletions. A plugin that finds no
@@ -63,11 +64,9 @@ func (q *DeleteQueue) take(ctx context.Context) error {
 			f.Close()
 			return fmt.Errorf("lock the delete queue %s: %w", q.dir, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 10*time.Millisecond) {
 			f.Close()
 			return fmt.Errorf("lock the delete queue %s: %w; find the process that holds the lock %s", q.dir, ctx.Err(), f.Name())
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
@@ -121,10 +120,8 @@ func (q *DeleteQueue) Drain(ctx context.Context, del func(context.Context, v1.Qu
 // is left or ctx ends.
 func (q *DeleteQueue) Retry(ctx context.Context, del func(context.Context, v1.QueuedDelete) error) {
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		if res, err := q.Drain(ctx, del, func() {}); err == nil && res.Failed == 0 {
 			return

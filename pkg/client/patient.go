@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // absentWait is how long a patient client repeats a request while no agent process
@@ -59,10 +60,8 @@ func (p *patience) again(ctx context.Context, err error) error {
 			"weir-agent is still starting after %s: %w", p.starting, err)
 	}
 	pause := min(max(p.waited/8, patientMin), patientMax)
-	select {
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, pause) {
 		return fmt.Errorf("%w: %w", err, ctx.Err())
-	case <-time.After(pause):
 	}
 	p.waited += pause
 	p.alone += pause

@@ -16,6 +16,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // ErrQueueFull says that the delete queue has reached its limit.
@@ -66,11 +67,9 @@ func lockShared(ctx context.Context, dir string) (*os.File, error) {
 			f.Close()
 			return nil, fmt.Errorf("lock the delete queue %s: %w", dir, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 10*time.Millisecond) {
 			f.Close()
 			return nil, fmt.Errorf("wait for the agent, which replays the delete queue %s: %w", dir, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

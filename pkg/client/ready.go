@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Times of WaitReady.
@@ -27,10 +29,8 @@ func WaitReady(ctx context.Context, socket, software string) error {
 		if err == nil {
 			err = errors.New(s.Summary)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, readyPoll) {
 			return err
-		case <-time.After(readyPoll):
 		}
 	}
 }

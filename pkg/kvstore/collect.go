@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -52,10 +53,8 @@ func (c *Collector) Run(ctx context.Context, log *slog.Logger) {
 		if removed > 0 {
 			log.Info("Unused identities were removed", "count", removed)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, min(max(c.after/15, 100*time.Millisecond), time.Minute)) {
 			return
-		case <-time.After(min(max(c.after/15, 100*time.Millisecond), time.Minute)):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -59,10 +60,8 @@ func (s *Store) Run(ctx context.Context, m store.Mirror) {
 		if err != nil {
 			f.setStatus(err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryAfter+mathrand.N(retryAfter)) {
 			return
-		case <-time.After(retryAfter + mathrand.N(retryAfter)):
 		}
 	}
 }

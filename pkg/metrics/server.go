@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -75,10 +76,8 @@ func (s *Server) run(ctx context.Context, setting string, addr netip.AddrPort) {
 			told = w.Text
 			s.Log.Warn("No metrics are served; the agent tries again", "setting", setting, "error", err, "next", w.Next)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retry) {
 			return
-		case <-time.After(retry):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Node holds the settings of the agent that the checks need.
@@ -77,10 +78,8 @@ func (n Node) Watch(ctx context.Context, warnings *health.Registry) error {
 		if len(problems) > 0 {
 			pause = 30 * time.Second
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // world has the numbers of objects that a node's agent handles.
@@ -208,10 +209,8 @@ func measureAtRest(ctx context.Context, o options, w world, r *report) (anonymou
 	if err != nil {
 		return 0, err
 	}
-	select {
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, idleTime) {
 		return 0, ctx.Err()
-	case <-time.After(idleTime):
 	}
 	after, err := n.cpu()
 	if err != nil {
@@ -277,10 +276,8 @@ func (n *node) atRest(ctx context.Context) (time.Duration, error) {
 	defer cancel()
 	last, err := n.cpu()
 	for quiet := 0; err == nil && quiet < 2; quiet++ {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, look) {
 			return 0, fmt.Errorf("wait until the agent is idle: %w; see %s", ctx.Err(), n.LogFile())
-		case <-time.After(look):
 		}
 		before := last
 		if last, err = n.cpu(); last-before > little {
@@ -370,10 +367,8 @@ func (n *node) knows(ctx context.Context, w world) error {
 			if found && e.Identity >= uint32(identity.MinimalNumericIdentity) {
 				break
 			}
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, 20*time.Millisecond) {
 				return fmt.Errorf("wait until %s is in the kernel: %w; see %s", a, ctx.Err(), n.LogFile())
-			case <-time.After(20 * time.Millisecond):
 			}
 		}
 	}

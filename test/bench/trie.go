@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // trieSize is how much a node knows: prefixes in its ipcache, of which the policy
@@ -105,10 +106,8 @@ func (t *trieNode) settle(ctx context.Context, s trieSize) error {
 			t.note = fmt.Sprintf("%d prefixes and %d lines", known, lines)
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 200*time.Millisecond) {
 			return fmt.Errorf("node %s holds %d prefixes and %d lines, want %d and %d: %w", s.name, known, lines, s.prefixes, s.allows, ctx.Err())
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -188,10 +189,8 @@ func (v *version) restart(ctx context.Context) (ms, cpu float64, err error) {
 			if err != nil || built >= restartPods {
 				return err
 			}
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, 20*time.Millisecond) {
 				return ctx.Err()
-			case <-time.After(20 * time.Millisecond):
 			}
 		}
 	})

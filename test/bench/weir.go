@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // node is a lab whose events are read while it runs.
@@ -90,10 +91,8 @@ func (n *node) waitMoved(ctx context.Context) error {
 		if all || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 300*time.Millisecond) {
 			return fmt.Errorf("wait until TCX runs the programs of the pods: %w; see %s", ctx.Err(), n.LogFile())
-		case <-time.After(300 * time.Millisecond):
 		}
 	}
 }

@@ -1,10 +1,11 @@
 package box
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/client"
 )
 
-// Cluster is several running nodes with native routing, or that of WEIR_TEST_ROUTING.
+// Cluster is several running nodes with native routing. WEIR_TEST_FLAGS gives their agents more flags.
 type Cluster struct {
 	*lab.Lab
 	// Boxes are the nodes. They share one folder, so Write of any of them reaches all.
@@ -37,7 +38,7 @@ func StartCluster(t testing.TB, o Options, nodes []lab.NodeSpec, pods ...lab.Pod
 	l, err := lab.Up(t.Context(), lab.Config{
 		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts, Etcd: o.Etcd,
 		Agent: binary(t, o.Binaries, "weir-agent"), Plugin: binary(t, o.Binaries, "weir-cni"), Server: []string{Binary(t, "weir"), "lab", "serve"},
-		AgentFlags: append([]string{"--routing=" + cmp.Or(os.Getenv("WEIR_TEST_ROUTING"), "native"), "--conntrack-entries=8192"}, o.AgentFlags...), Ready: WaitReady,
+		AgentFlags: slices.Concat([]string{"--routing=native", "--conntrack-entries=8192"}, strings.Fields(os.Getenv("WEIR_TEST_FLAGS")), o.AgentFlags), Ready: WaitReady,
 	})
 	if err != nil {
 		t.Fatal(err)

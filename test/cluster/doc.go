@@ -12,7 +12,7 @@
 // # Rules
 //
 // With WEIR_SOAK=1 all sampled policy cases are played, otherwise a few. With
-// WEIR_TEST_ROUTING=vxlan every box.Cluster uses the tunnel; some tests here need native routing.
+// WEIR_TEST_FLAGS=--routing=vxlan every box.Cluster uses the tunnel; some tests here need native routing.
 //
 // # Try it
 //

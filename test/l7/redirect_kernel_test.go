@@ -71,7 +71,7 @@ func TestRedirect(t *testing.T) {
 }
 
 func TestRedirectThroughTheTunnel(t *testing.T) {
-	t.Setenv("WEIR_TEST_ROUTING", "vxlan")
+	t.Setenv("WEIR_TEST_FLAGS", os.Getenv("WEIR_TEST_FLAGS")+" --routing=vxlan")
 	w := startWorld(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("sysctl")))
 	w.firstRule(t)
 	w.matrix(t, false)

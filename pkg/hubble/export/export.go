@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hubble/ring"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -56,10 +57,8 @@ func (e *Exporter) Run(ctx context.Context) {
 			e.apply(exports, targets, from)
 			e.Warnings.Clear(code, "")
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, reread) {
 			return
-		case <-time.After(reread):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Codes of warnings.
@@ -48,10 +49,8 @@ func (l Listener) Open(h http.Handler) func(context.Context) error {
 				Code: codeObserver, Subject: l.Setting, Text: fmt.Sprintf("no flows are served at the address of %s: %v", l.Setting, err),
 				Next: "free the address, or give another one and restart the agent",
 			})
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, retry) {
 				return nil
-			case <-time.After(retry):
 			}
 		}
 	}

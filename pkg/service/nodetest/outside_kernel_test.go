@@ -57,7 +57,7 @@ func (s *site) checkAll() {
 		{"one client port, two frontends", s.onePort},
 		{"forged addresses of pods", s.forgedPods},
 		{"T11 UDP leaves a removed backend, and TCP stays", s.removedBackend},
-		{"a rolling update with a restart of both agents", s.rollingUpdate},
+		{"B43 a rolling update with restarts of both agents", s.rollingUpdate},
 		{"T21 ports of the node's own flows, and a full range", s.ownPorts},
 		{"flows that were pushed out of the table", s.eviction},
 		{"HTTP rules and host policy", s.otherPolicies},
@@ -317,7 +317,7 @@ func (s *site) removedBackend() {
 func (s *site) rollingUpdate() {
 	s.service("", s.near, s.far)
 	all := slices.Concat(ways(s.client, s.n1.addrs, nodePort), ways(s.client, s.n2.addrs, nodePort))
-	long := s.open(all)
+	long, idle := s.open(all), s.open(all[:1])[0]
 	var requests atomic.Int64
 	var stop atomic.Bool
 	var load sync.WaitGroup
@@ -334,11 +334,11 @@ func (s *site) rollingUpdate() {
 		})
 	}
 	pods := []end{s.near, s.far, s.third}
-	rounds := 3
+	end := time.Now()
 	if os.Getenv("WEIR_SOAK") != "" {
-		rounds = 60
+		end = end.Add(5 * time.Minute)
 	}
-	for round := range rounds {
+	for round := 0; round < 3 || time.Now().Before(end); round++ {
 		old, kept, next := pods[round%3], pods[(round+1)%3], pods[(round+2)%3]
 		s.serviceWith("", targetPort, backend{old, terminating}, backend{end: kept}, backend{end: next})
 		b := s.Boxes[round%2]
@@ -346,6 +346,8 @@ func (s *site) rollingUpdate() {
 		require.NoError(s, b.StartReady(box.WaitReady))
 		s.service("", kept, next)
 	}
+	_, err := exchange(idle, "awake", patience)
+	require.NoError(s, err)
 }
 
 func (s *site) ownPorts() {
