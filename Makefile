@@ -70,7 +70,7 @@ race: deps build ## the tests of PACKAGES (default: all) with the race detector;
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
 soak: deps build soak-l7 ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@$(MAKE) fresh
 
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.

@@ -20,13 +20,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/kvstore"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/proxy/names"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/store/storetest"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -57,12 +57,6 @@ type otherNode struct {
 	store *kvstore.Store
 }
 
-type unread struct{}
-
-func (unread) Replace(identity.IdentityMap, []store.Endpoint) {}
-func (unread) Apply(store.Change)                             {}
-func (unread) Lost(bool)                                      {}
-
 func startOtherNode(n *node) {
 	var err error
 	n.Record.Etcd, err = filepath.EvalSymlinks(apiserver.Program("etcd"))
@@ -72,7 +66,7 @@ func startOtherNode(n *node) {
 	require.NoError(n.t, err)
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { s.Run(ctx, unread{}) })
+	running.Go(func() { s.Run(ctx, storetest.Unread{}) })
 	n.closers = append(n.closers, func() { cancel(); running.Wait() })
 	n.restartWith("--identity-store=etcd", "--etcd-endpoints="+url)
 	n.neighbour = otherNode{n, s}
