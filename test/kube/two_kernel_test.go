@@ -24,6 +24,7 @@ func TestTwoKubelets(t *testing.T) {
 	c.runSpecs()
 	c.eventually(`[ "$(` + weir + `node probes | grep -c " ok ")" = 4 ]`)
 	t.Log(c.must("bin/weir status --all-nodes"))
+	c.uninstall()
 }
 
 // checkConnectivity runs the check on a healthy cluster, and then with a fault of the network and a policy.
