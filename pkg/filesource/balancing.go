@@ -93,8 +93,6 @@ func unsupportedOf(v *corev1.Service) (out []string) {
 		note(p.NodePort != 0 && !hasNodePorts(s), fmt.Sprintf("spec.ports[%d].nodePort without the type NodePort or LoadBalancer", i))
 	}
 	note(v.Annotations[corev1.AnnotationTopologyMode] != "", "the annotation "+corev1.AnnotationTopologyMode)
-	const proxyName = "service.kubernetes.io/service-proxy-name"
-	note(v.Labels[proxyName] != "", "the label "+proxyName)
 	return out
 }
 

@@ -72,7 +72,7 @@ func (c *contents) addSlice(d k8s.Document) error {
 				return problem(d, fmt.Sprintf("endpoints[%d].addresses[%d]", i, j), fmt.Sprintf("%q is not an %s address", text, v.AddressType))
 			}
 			s.Addresses = append(s.Addresses, a.Unmap())
-			if j == 0 {
+			if _, headless := v.Labels[corev1.IsHeadlessService]; j == 0 && !headless { // kube-proxy ignores such slices too
 				s.Endpoints = append(s.Endpoints, endpointOf(e, v.Namespace, a.Unmap()))
 			}
 		}

@@ -10,6 +10,9 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
+// proxyName is the label by which a Service chooses another implementation than the cluster's own.
+const proxyName = "service.kubernetes.io/service-proxy-name"
+
 // Cluster is the input of Plan.
 type Cluster struct {
 	Node     string         // name of the node that the plan is for
@@ -175,6 +178,10 @@ func (p *planner) fill(s *Service) {
 	}
 	for _, field := range s.Unsupported {
 		s.Problemf("%s is not supported and has no effect", field)
+	}
+	if _, other := s.Labels[proxyName]; other {
+		s.Note = "it has the label " + proxyName + ", so another proxy serves it"
+		return
 	}
 	if s.Exposure != nil && !p.Full {
 		s.Problemf("node ports, load balancers and externalIPs need kube-proxy, or --kube-proxy-replacement=full")

@@ -66,6 +66,7 @@ func TestFrontendsAndSelectedPods(t *testing.T) {
 		"the node is preferred":                       {func(s S) { s.PreferZone, s.PreferNode = true, true }, "10.0.0.1:81", ""},
 		"no selector selects no pod":                  {func(s S) { s.Selector = nil }, "", ""},
 		"headless":                                    {func(s S) { s.Headless = true }, "", "headless"},
+		"another proxy":                               {func(s S) { s.Labels = map[string]string{proxyName: "other"} }, "", "another proxy"},
 		"no cluster IP":                               {func(s S) { s.ClusterIPs = nil }, "", "no spec.clusterIP"},
 		"SCTP cannot change its port":                 {func(s S) { s.Ports[0].Proto, s.Ports[0].Target.Name, s.Ports[0].Target.Number = types.ProtoSCTP, "", 9 }, "", "make port and targetPort equal"},
 		"a port counts once":                          {func(s S) { s.LocalOnly, s.Ports = true, append(s.Ports, s.Ports...) }, "10.0.0.1:81", "spec.ports[1] repeats"},

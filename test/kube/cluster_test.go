@@ -3,6 +3,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -44,15 +45,17 @@ type cluster struct {
 	families []string
 	outside  *testutils.Netns
 	reports  string
+	programs string // of the image agnhost, as image.sh takes them
 }
 
-func startCluster(t *testing.T, families string, kubeProxy bool) *cluster {
+func startCluster(t *testing.T, families string, kubeProxy bool, programs ...string) *cluster {
 	t.Parallel()
 	needs := apiserver.Needs("kubelet", "containerd", "runc", "helm", "netpol.test")
 	node := testutils.Kernel(t, append(needs, testutils.File(tree+"/build/weir-image.tar"))...)
 	reports, err := filepath.Abs(filepath.Join(tree, "build/kube", t.Name()))
 	require.NoError(t, err)
 	c := &cluster{t: t, netns: node.Path(), families: strings.Split(families, ","), outside: testutils.NewNetns(t), reports: reports}
+	c.programs = cmp.Or(strings.Join(programs, " "), "agnhost=/agnhost")
 	c.env = append(os.Environ(), "PATH="+filepath.Dir(apiserver.Program("containerd"))+":"+os.Getenv("PATH"), "NO_PROXY=*", "GOGC=400",
 		"OUTSIDE="+c.outside.Path(), "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, fmt.Sprint("KUBE_PROXY=", kubeProxy))
 	c.must(`rm -rf "$REPORTS"; nsenter --net=$OUTSIDE ip link add name wire address 02:00:00:00:00:01 up type bridge mcast_snooping 0`)
@@ -102,8 +105,8 @@ func (c *cluster) startNode(name, netns string, addrs []string) []string {
 	c.must(fmt.Sprintf(`NODE=%q; mkdir -p %q; ln -s %[2]q "$NODE/log"
 		cp test/kube/node/* %q %q "$NODE"; cp %q "$NODE/kubelet.kubeconfig"; cp "$KUBECONFIG" "$NODE/admin.kubeconfig"
 		ln -s "$PWD/build/weir-image.tar" "$NODE"
-		ENTRYPOINT='["/agnhost", "pause"]' install/image.sh %s "$NODE/agnhost.tar" agnhost=/agnhost`,
-		dir, logs, c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+name, "system:nodes"), agnhost))
+		ENTRYPOINT='["/agnhost", "pause"]' install/image.sh %s "$NODE/agnhost.tar" %s`,
+		dir, logs, c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+name, "system:nodes"), agnhost, c.programs))
 	env := []string{"NODE=" + dir, "NODE_NAME=" + name, "NODE_IPS=" + strings.Join(addrs, ",")}
 	node := c.command(context.Background(), `cd "$NODE"; exec nsenter --net=`+netns+` bash node.sh >log/node.log 2>&1`)
 	node.Env = slices.Concat(c.env, env)

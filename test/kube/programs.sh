@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# programs.sh [node] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
-# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the upstream specs.
+# programs.sh [node|services] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the upstream NetworkPolicy specs;
+# with "services" those of Services.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -53,6 +54,12 @@ upstream() {
 	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./agnhost github.com/onsi/ginkgo/v2/ginkgo
 }
 
+services() {
+	echo "building the upstream specs of Services; the first time takes some minutes"
+	"$go" test -C upstream -c -vet=off -ldflags "-s -w" -o "$1/bin/services.test" ./services
+	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/agnhost-services" ./services/agnhost
+}
+
 type -P promtool >/dev/null || cached promtool "$(cat /etc/os-release)"
 if command -v micromamba >/dev/null; then
 	cached kubernetes "${packages[*]}"
@@ -71,5 +78,6 @@ if [ -n "$missing" ]; then
 fi
 if [ "${1:-}" = node ]; then
 	cached containerd "$("$go" version; cat containerd/go.sum)"
-	cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go upstream/*/*.go)"
+	cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go upstream/agnhost/*.go)"
 fi
+[ "${1:-}" != services ] || cached services "$("$go" version; cat upstream/go.{mod,sum} upstream/services/{,*/}*.go)"

@@ -34,17 +34,23 @@ var choices = map[string]struct {
 
 var specLabels = regexp.MustCompile(` ?\[.*?\]`)
 
-// runSpecs runs the upstream specs, each once, and logs their results. Their output is specs.log, their report junit.xml.
+// runSpecs runs the upstream NetworkPolicy specs.
 func (c *cluster) runSpecs() {
 	choice, known := choices[os.Getenv("FOCUS")]
 	if !known {
 		choice.focus = os.Getenv("FOCUS")
 	}
+	c.runSuite("netpol.test", choice.focus, "Feature:SCTPConnectivity", choice.specs)
+}
+
+// runSuite runs upstream specs, each once, and logs their results. Their output is specs.log, their report junit.xml.
+// specs is their number; 0: not known.
+func (c *cluster) runSuite(program, focus, skip string, specs int) {
 	log, begin := filepath.Join(c.reports, "specs.log"), time.Now()
 	c.t.Logf("the specs write to %s", log)
-	cmd := c.command(c.t.Context(), `exec ginkgo --procs="$PROCS" --focus="$FOCUS" --skip=Feature:SCTPConnectivity --fail-on-empty --timeout=2h --no-color --silence-skips \
-		--output-dir="$REPORTS" --junit-report=junit.xml "$(command -v netpol.test)" -- --kubeconfig="$KUBECONFIG" --provider=skeleton >"$REPORTS/specs.log" 2>&1`)
-	cmd.Env = append(cmd.Env, "FOCUS="+choice.focus, "PROCS="+cmp.Or(os.Getenv("PROCS"), "4"))
+	cmd := c.command(c.t.Context(), `exec ginkgo --procs="$PROCS" --focus="$FOCUS" --skip="$SKIP" --fail-on-empty --timeout=2h --no-color --silence-skips \
+		--output-dir="$REPORTS" --junit-report=junit.xml "$(command -v "$SUITE")" -- --kubeconfig="$KUBECONFIG" --provider=skeleton >"$REPORTS/specs.log" 2>&1`)
+	cmd.Env = append(cmd.Env, "SUITE="+program, "FOCUS="+focus, "SKIP="+skip, "PROCS="+cmp.Or(os.Getenv("PROCS"), "4"))
 	assert.NoError(c.t, cmd.Run(), apiserver.Tail(log))
 
 	var report struct {
@@ -70,7 +76,7 @@ func (c *cluster) runSpecs() {
 		lines = append(lines, fmt.Sprintf("%s%s (%.0f s) %s", s.Status, specLabels.ReplaceAllString(s.Name, ""), s.Seconds, s.Failure))
 	}
 	slices.Sort(lines)
-	want := cmp.Or(choice.specs, len(lines)) // a spec that skips itself must not go unnoticed
+	want := cmp.Or(specs, len(lines)) // a spec that skips itself must not go unnoticed
 	c.t.Logf("\n%s\n%d of %d specs passed in %s", strings.Join(lines, "\n"), passed, want, time.Since(begin).Round(time.Second))
 	assert.Equal(c.t, want, passed)
 }

@@ -13,18 +13,24 @@ import (
 )
 
 func TestTwoKubelets(t *testing.T) {
-	c := startCluster(t, "ipv4,ipv6", false)
-	c.addNode()
-	c.must(`helm install weir install/chart -n kube-system --set "kubeProxy=false,apiServer.host=$API_SERVER,serviceCIDRs={$SERVICE_CIDRS}" \
-		--set agent.settings.deny-response=reject,routing=` + cmp.Or(os.Getenv("ROUTING"), "vxlan") + `
-		kubectl -n kube-system rollout status daemonset/weir`)
-	c.eventually("bin/weir status --all-nodes")
+	c := startTwo(t)
 	c.checkConnectivity()
 	c.rollBehindANodePort()
 	c.runSpecs()
 	c.eventually(`[ "$(` + weir + `node probes | grep -c " ok ")" = 4 ]`)
 	t.Log(c.must("bin/weir status --all-nodes"))
 	c.uninstall()
+}
+
+// startTwo starts two nodes with Weir in place of kube-proxy.
+func startTwo(t *testing.T, programs ...string) *cluster {
+	c := startCluster(t, "ipv4,ipv6", false, programs...)
+	c.addNode()
+	c.must(`helm install weir install/chart -n kube-system --set "kubeProxy=false,apiServer.host=$API_SERVER,serviceCIDRs={$SERVICE_CIDRS}" \
+		--set agent.settings.deny-response=reject,routing=` + cmp.Or(os.Getenv("ROUTING"), "vxlan") + `
+		kubectl -n kube-system rollout status daemonset/weir`)
+	c.eventually("bin/weir status --all-nodes")
+	return c
 }
 
 // checkConnectivity runs the check on a healthy cluster, and then with a fault of the network and a policy.

@@ -1,0 +1,21 @@
+// Command agnhost has those commands of Kubernetes' test program that the specs of Services use, unchanged.
+package main
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+	"k8s.io/kubernetes/test/images/agnhost/connect"
+	"k8s.io/kubernetes/test/images/agnhost/netexec"
+	"k8s.io/kubernetes/test/images/agnhost/pause"
+	"k8s.io/kubernetes/test/images/agnhost/porter"
+	servehostname "k8s.io/kubernetes/test/images/agnhost/serve-hostname"
+)
+
+func main() {
+	root := &cobra.Command{Use: "agnhost"}
+	root.AddCommand(connect.CmdConnect, netexec.CmdNetexec, pause.CmdPause, porter.CmdPorter, servehostname.CmdServeHostname)
+	if root.Execute() != nil {
+		os.Exit(1)
+	}
+}
