@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # image.sh NAME:TAG ARCHIVE PROGRAM[=PATH]... packs an OCI image without a daemon, a registry or root.
 # The image has the programs (in /bin, or at PATH), their shared libraries from this machine, and busybox.
-# ENTRYPOINT is a JSON list. "ctr images import", "podman load" and "docker load" read the archive.
+# ENTRYPOINT and CMD are JSON lists. "ctr images import", "podman load" and "docker load" read the archive.
 set -euo pipefail
 umask 022
 name=$1 archive=$2
@@ -37,7 +37,7 @@ pack -f "$work/layer" -C "$root" .
 store layer layer.v1.tar
 layer=$blob layer_sum=$sum
 cat >"$work/config" <<EOF
-{"os": "linux", "architecture": "$("${GO:-go}" env GOHOSTARCH)", "config": {"Env": ["PATH=/bin"], "Entrypoint": ${ENTRYPOINT:-null}},
+{"os": "linux", "architecture": "$("${GO:-go}" env GOHOSTARCH)", "config": {"Env": ["PATH=/bin"], "Entrypoint": ${ENTRYPOINT:-null}, "Cmd": ${CMD:-null}},
  "rootfs": {"type": "layers", "diff_ids": ["sha256:$layer_sum"]}}
 EOF
 store config config.v1+json

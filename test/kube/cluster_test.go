@@ -105,7 +105,7 @@ func (c *cluster) startNode(name, netns string, addrs []string) []string {
 	c.must(fmt.Sprintf(`NODE=%q; mkdir -p %q; ln -s %[2]q "$NODE/log"
 		cp test/kube/node/* %q %q "$NODE"; cp %q "$NODE/kubelet.kubeconfig"; cp "$KUBECONFIG" "$NODE/admin.kubeconfig"
 		ln -s "$PWD/build/weir-image.tar" "$NODE"
-		ENTRYPOINT='["/agnhost", "pause"]' install/image.sh %s "$NODE/agnhost.tar" %s`,
+		ENTRYPOINT='["/agnhost"]' CMD='["pause"]' install/image.sh %s "$NODE/agnhost.tar" %s`,
 		dir, logs, c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+name, "system:nodes"), agnhost, c.programs))
 	env := []string{"NODE=" + dir, "NODE_NAME=" + name, "NODE_IPS=" + strings.Join(addrs, ",")}
 	node := c.command(context.Background(), `cd "$NODE"; exec nsenter --net=`+netns+` bash node.sh >log/node.log 2>&1`)
