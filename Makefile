@@ -16,8 +16,8 @@ DEBS += apache2-bin dnsmasq-base bind9-dnsutils
 DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-core
 # The tests of the Debian package and of the image start them; mmdebstrap makes a bare Debian.
 DEBS += systemd runc mmdebstrap
-# The upstream specs of Services call this nc.
-DEBS += netcat-openbsd
+# The upstream specs of Services need more options than those of busybox.
+DEBS += netcat-openbsd wget
 
 .PHONY: package go fresh race
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate

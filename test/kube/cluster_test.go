@@ -45,17 +45,23 @@ type cluster struct {
 	families []string
 	outside  *testutils.Netns
 	reports  string
-	programs string // of the image agnhost, as image.sh takes them
+	nodes    int
+	extras
 }
 
-func startCluster(t *testing.T, families string, kubeProxy bool, programs ...string) *cluster {
+// extras are the further needs of a test.
+type extras struct {
+	programs string // of the image agnhost, as image.sh takes them; empty: only agnhost
+	evicts   bool   // the kubelets evict pods that use too much of the disk
+}
+
+func startCluster(t *testing.T, families string, kubeProxy bool, more extras) *cluster {
 	t.Parallel()
 	needs := apiserver.Needs("kubelet", "containerd", "runc", "helm", "netpol.test")
 	node := testutils.Kernel(t, append(needs, testutils.File(tree+"/build/weir-image.tar"))...)
 	reports, err := filepath.Abs(filepath.Join(tree, "build/kube", t.Name()))
 	require.NoError(t, err)
-	c := &cluster{t: t, netns: node.Path(), families: strings.Split(families, ","), outside: testutils.NewNetns(t), reports: reports}
-	c.programs = cmp.Or(strings.Join(programs, " "), "agnhost=/agnhost")
+	c := &cluster{t: t, netns: node.Path(), families: strings.Split(families, ","), outside: testutils.NewNetns(t), reports: reports, nodes: 1, extras: more}
 	c.env = append(os.Environ(), "PATH="+filepath.Dir(apiserver.Program("containerd"))+":"+os.Getenv("PATH"), "NO_PROXY=*", "GOGC=400",
 		"OUTSIDE="+c.outside.Path(), "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, fmt.Sprint("KUBE_PROXY=", kubeProxy))
 	c.must(`rm -rf "$REPORTS"; nsenter --net=$OUTSIDE ip link add name wire address 02:00:00:00:00:01 up type bridge mcast_snooping 0`)
@@ -91,10 +97,11 @@ func (c *cluster) link(number int, netns string) (addrs []string) {
 	return addrs
 }
 
-// addNode starts the node "node2".
+// addNode starts the next node.
 func (c *cluster) addNode() {
+	c.nodes++
 	netns := testutils.NewNetns(c.t).Path()
-	c.startNode("node2", netns, c.link(2, netns))
+	c.startNode(fmt.Sprint("node", c.nodes), netns, c.link(c.nodes, netns))
 }
 
 // startNode runs node.sh until the test ends, and then checks that the machine is as before. It returns the node's variables.
@@ -106,8 +113,8 @@ func (c *cluster) startNode(name, netns string, addrs []string) []string {
 		cp test/kube/node/* %q %q "$NODE"; cp %q "$NODE/kubelet.kubeconfig"; cp "$KUBECONFIG" "$NODE/admin.kubeconfig"
 		ln -s "$PWD/build/weir-image.tar" "$NODE"
 		ENTRYPOINT='["/agnhost"]' CMD='["pause"]' install/image.sh %s "$NODE/agnhost.tar" %s`,
-		dir, logs, c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+name, "system:nodes"), agnhost, c.programs))
-	env := []string{"NODE=" + dir, "NODE_NAME=" + name, "NODE_IPS=" + strings.Join(addrs, ",")}
+		dir, logs, c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+name, "system:nodes"), agnhost, cmp.Or(c.programs, "agnhost=/agnhost")))
+	env := []string{"NODE=" + dir, "NODE_NAME=" + name, fmt.Sprint("EVICTS=", c.evicts), "NODE_IPS=" + strings.Join(addrs, ",")}
 	node := c.command(context.Background(), `cd "$NODE"; exec nsenter --net=`+netns+` bash node.sh >log/node.log 2>&1`)
 	node.Env = slices.Concat(c.env, env)
 	node.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // it must clean up after Ctrl-C

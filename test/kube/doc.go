@@ -4,13 +4,13 @@
 //
 // Each of two tests starts a cluster of one node, installs Weir by the commands of docs/kubernetes.md, runs Kubernetes'
 // own NetworkPolicy specs, and uninstalls Weir. One cluster has kube-proxy and a former network plugin; the other has neither.
-// A third test has two nodes without kube-proxy, and rolls a Deployment behind a node port. They run side by side.
+// A third test has two nodes without kube-proxy, and rolls a Deployment behind a node port. A fourth runs Kubernetes' own specs of Services on three such nodes. They run side by side.
 // These variables of make or of the environment change a run:
 //
 //	FOCUS     regular expression for the names of the specs, or "three" or "dozen"; default: all 48 that need no SCTP
-//	CLUSTER   BesideKubeProxy, WithoutKubeProxy or TwoKubelets; default: all
+//	CLUSTER   BesideKubeProxy, WithoutKubeProxy, TwoKubelets or ServiceSpecs; default: all
 //	PROCS     number of specs that run at the same time in each cluster; default 4
-//	ROUTING   of the two kubelets: vxlan (default) or native
+//	ROUTING   of several nodes: vxlan (default) or native
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
 //
 // # Neighbours

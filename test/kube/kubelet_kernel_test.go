@@ -18,7 +18,7 @@ const (
 )
 
 func TestTheManifestBesideKubeProxy(t *testing.T) {
-	c := startCluster(t, "ipv4,ipv6", true)
+	c := startCluster(t, "ipv4,ipv6", true, extras{})
 	c.startFormerPlugin()
 	c.follow("With kube-proxy")
 	c.checkPods()
@@ -34,7 +34,7 @@ func TestTheManifestBesideKubeProxy(t *testing.T) {
 }
 
 func TestTheChartWithoutKubeProxy(t *testing.T) {
-	c := startCluster(t, cmp.Or(os.Getenv("FAMILIES"), "ipv4,ipv6"), false)
+	c := startCluster(t, cmp.Or(os.Getenv("FAMILIES"), "ipv4,ipv6"), false, extras{})
 	c.follow("Without kube-proxy")
 	c.checkPods()
 

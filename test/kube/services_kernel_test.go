@@ -26,7 +26,10 @@ var leftOut = map[string]string{
 func TestServiceSpecs(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "./programs.sh", "services").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	c := startTwo(t, "agnhost-services=/agnhost", "dash=/bin/sh", "bash", "curl", "nc.openbsd=/bin/nc")
+	c := startSeveral(t, 3, extras{ // one spec needs three
+		programs: "agnhost-services=/agnhost dash=/bin/sh bash curl wget nc.openbsd=/bin/nc",
+		evicts:   true,
+	})
 	c.serveNames()
 	focus, skip, specs := os.Getenv("FOCUS"), []string{}, 0
 	if focus == "" {

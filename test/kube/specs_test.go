@@ -49,8 +49,9 @@ func (c *cluster) runSuite(program, focus, skip string, specs int) {
 	log, begin := filepath.Join(c.reports, "specs.log"), time.Now()
 	c.t.Logf("the specs write to %s", log)
 	cmd := c.command(c.t.Context(), `exec ginkgo --procs="$PROCS" --focus="$FOCUS" --skip="$SKIP" --fail-on-empty --timeout=2h --no-color --silence-skips \
-		--output-dir="$REPORTS" --junit-report=junit.xml "$(command -v "$SUITE")" -- --kubeconfig="$KUBECONFIG" --provider=skeleton >"$REPORTS/specs.log" 2>&1`)
-	cmd.Env = append(cmd.Env, "SUITE="+program, "FOCUS="+focus, "SKIP="+skip, "PROCS="+cmp.Or(os.Getenv("PROCS"), "4"))
+		--output-dir="$REPORTS" --junit-report=junit.xml "$(command -v "$SUITE")" -- --kubeconfig="$KUBECONFIG" --provider=skeleton \
+		--num-nodes="$NODES" >"$REPORTS/specs.log" 2>&1`)
+	cmd.Env = append(cmd.Env, fmt.Sprint("NODES=", c.nodes), "SUITE="+program, "FOCUS="+focus, "SKIP="+skip, "PROCS="+cmp.Or(os.Getenv("PROCS"), "4"))
 	assert.NoError(c.t, cmd.Run(), apiserver.Tail(log))
 
 	var report struct {

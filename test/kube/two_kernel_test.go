@@ -13,7 +13,7 @@ import (
 )
 
 func TestTwoKubelets(t *testing.T) {
-	c := startTwo(t)
+	c := startSeveral(t, 2, extras{})
 	c.checkConnectivity()
 	c.rollBehindANodePort()
 	c.runSpecs()
@@ -22,10 +22,12 @@ func TestTwoKubelets(t *testing.T) {
 	c.uninstall()
 }
 
-// startTwo starts two nodes with Weir in place of kube-proxy.
-func startTwo(t *testing.T, programs ...string) *cluster {
-	c := startCluster(t, "ipv4,ipv6", false, programs...)
-	c.addNode()
+// startSeveral starts nodes with Weir in place of kube-proxy.
+func startSeveral(t *testing.T, nodes int, more extras) *cluster {
+	c := startCluster(t, "ipv4,ipv6", false, more)
+	for c.nodes < nodes {
+		c.addNode()
+	}
 	c.must(`helm install weir install/chart -n kube-system --set "kubeProxy=false,apiServer.host=$API_SERVER,serviceCIDRs={$SERVICE_CIDRS}" \
 		--set agent.settings.deny-response=reject,routing=` + cmp.Or(os.Getenv("ROUTING"), "vxlan") + `
 		kubectl -n kube-system rollout status daemonset/weir`)

@@ -11,7 +11,6 @@ resolvConf: ""
 volumePluginDir: /var/lib/kubelet/volume-plugins
 makeIPTablesUtilChains: false
 # A full disk must not evict pods or delete images.
-localStorageCapacityIsolation: false
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 50Mi}
 maxPods: 250

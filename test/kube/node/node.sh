@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # node.sh runs a Kubernetes node, and on node1 the controllers, until its standard input is closed. Start it in a network namespace
 # of its own, in a folder with the files beside it, admin.kubeconfig, kubelet.kubeconfig, ca.crt, key.pem and the images
-# (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS and KUBE_PROXY (true or false).
+# (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS, and EVICTS and KUBE_PROXY (true or false).
 #
 # The node has its own processes, mounts and cgroups. It writes to this folder only; the logs are in log/.
 set -euo pipefail
@@ -64,7 +64,12 @@ mount_folders() {
 		mount --bind "root$dir" $dir
 	done
 	mount --bind log /var/log
-	mount -t tmpfs tmpfs /var/lib/containerd
+	if $EVICTS; then # the kubelet cannot measure a tmpfs
+		mkdir root/var/lib/containerd
+		mount --bind root/var/lib/containerd /var/lib/containerd
+	else
+		mount -t tmpfs tmpfs /var/lib/containerd
+	fi
 	umount --lazy /sys
 	mount -t sysfs sysfs /sys
 	mount -t bpf bpf /sys/fs/bpf
@@ -94,11 +99,13 @@ inside() {
 	echo "$NODE_NAME" >/proc/sys/kernel/hostname
 	cp /usr/lib/cni/{loopback,portmap,bridge,host-local} /opt/cni/bin/
 
+	! $EVICTS || sed -i /stats_collect_period/d containerd.toml
 	start containerd --config containerd.toml
 	[ "$NODE_NAME" != node1 ] || start_controllers
 	until [ -S /run/containerd/containerd.sock ]; do read -rt 0.2 || [ $? -gt 128 ]; done # ends with the input too
 	for image in *.tar; do ctr --connect-timeout=3m -n k8s.io images import --local "$image"; done
-	start kubelet --config=kubelet.yaml --kubeconfig=kubelet.kubeconfig --node-ip="$NODE_IPS" --housekeeping-interval=1m
+	start kubelet --config=kubelet.yaml --kubeconfig=kubelet.kubeconfig --node-ip="$NODE_IPS" --local-storage-capacity-isolation="$EVICTS" \
+		--housekeeping-interval="$($EVICTS && echo 10s || echo 1m)"
 	if $KUBE_PROXY; then # its default size of the conntrack table would hold for the whole machine
 		start kube-proxy --kubeconfig=admin.kubeconfig --proxy-mode=nftables --cluster-cidr="$POD_CIDRS" --conntrack-max-per-core=0
 	fi
