@@ -8,7 +8,7 @@ import (
 
 // ListNodes lists the nodes with the paths to their pods.
 func (h *Handlers) ListNodes(context.Context, gen.ListNodesRequestObject) (gen.ListNodesResponseObject, error) {
-	if h.src.Nodes == nil {
+	if h.src.Nodes == nil || h.src.Probes == nil {
 		return nil, notReady("nodes")
 	}
 	out := gen.ListNodes200JSONResponse{}

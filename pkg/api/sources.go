@@ -38,7 +38,7 @@ type Sources struct {
 	Events     eventSource
 	Flows      *ring.Ring
 	Nodes      func() []cluster.Node
-	Probes     func() []nodehealth.Probe // required with Nodes
+	Probes     func() []nodehealth.Probe
 	Log        *logging.Log
 	Settings   *settings.Settings
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if

@@ -190,13 +190,14 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	require.Zero(t, *rule.Index)
 	nodes, err := c.Nodes(ctx)
 	ok(err)
-	require.Equal(t, []gen.Node{{Name: "n2", Paths: []gen.NodePath{{Prefix: "10.0.2.0/24", State: "routed"}}}}, nodes)
+	require.Equal(t, []gen.Node{{Name: "n2", Paths: []gen.NodePath{{Prefix: "10.0.2.0/24", State: "routed"}},
+		Probes: []gen.NodeProbe{{Path: "pods", Address: "10.0.2.1", Result: "lost", Meaning: "nothing answers"}}}}, nodes)
 	services, err := c.Services(ctx)
 	ok(err)
 	service, err := c.Service(ctx, "shop", "web")
 	ok(err)
 	require.Equal(t, []gen.Service{service}, services)
-	require.Equal(t, []gen.ServiceFrontend{{Address: "10.96.0.1:80", Proto: "TCP",
+	require.Equal(t, []gen.ServiceFrontend{{Address: "10.96.0.1:80", Kind: "ClusterIP", Proto: "TCP",
 		Backends: []gen.ServiceBackend{{Address: "10.0.0.7:8080", Unused: "it is not ready"}}}}, service.Frontends)
 	ips, err := c.IPs(ctx, gen.ListIPsParams{})
 	ok(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/logging"
+	"github.com/weirnet/weir/pkg/nodehealth"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -48,6 +49,9 @@ func newHandlers(t *testing.T) gen.StrictServerInterface {
 	require.NoError(t, settings.Follow(flags, "deny-response", settings.ParseDenyResponse, func(bool) error { return nil }))
 	src := api.Sources{Services: services, Names: names, Log: logging.New(), Settings: flags,
 		Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Flows: history(), Events: f}
+	src.Probes = func() []nodehealth.Probe {
+		return []nodehealth.Probe{{Node: "n2", Path: nodehealth.ToPods, Addr: netip.MustParseAddr("10.0.2.1"), Result: nodehealth.Lost}}
+	}
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}
 	}
