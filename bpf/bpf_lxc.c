@@ -29,6 +29,7 @@
 #include "lib/lb.h"
 #include "lib/neighbour.h"
 #include "lib/refuse.h"
+#include "lib/uplink.h"
 
 /* Drops and counts a packet whose body is not in the program array. It sends no event:
  * the kernel verifies the entry programs at every CNI ADD, and an event doubles that time.
@@ -401,21 +402,14 @@ int weir_to_body(struct __sk_buff *skb)
 SEC("tc")
 int weir_from_netdev(struct __sk_buff *skb)
 {
-	const struct endpoint_info *pod = NULL;
 	__be16 protocol = skb->protocol;
 
 	if (skb->pkt_type != PACKET_HOST || skb->vlan_present)
 		return TC_ACT_UNSPEC;
 	if (is_enabled(FAMILY_V4) && protocol == bpf_htons(ETH_P_IP))
-		pod = bypass_to(skb, FAMILY_V4);
-	else if (is_enabled(FAMILY_V6) && protocol == bpf_htons(ETH_P_IPV6))
-		pod = bypass_to(skb, FAMILY_V6);
-	if (pod) {
-		skb->cb[CB_ENDPOINT] = pod->id;
-		skb->cb[CB_IDENTITY] = pod->identity;
-		skb->cb[CB_FLAGS] = HANDOVER_UPLINK;
-		bpf_tail_call_static(skb, &weir_calls, CALL_TO_BODY);
-	}
+		return from_uplink(skb, FAMILY_V4);
+	if (is_enabled(FAMILY_V6) && protocol == bpf_htons(ETH_P_IPV6))
+		return from_uplink(skb, FAMILY_V6);
 	return TC_ACT_UNSPEC;
 }
 

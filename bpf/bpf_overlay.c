@@ -9,6 +9,7 @@
 #include "lib/drop.h"
 #include "lib/endpoint.h"
 #include "lib/plain.h"
+#include "lib/vxlan.h"
 
 /* The VNI is the identity of the sending pod if its number means the same on all nodes. Otherwise
  * it is this one. Policy always takes the identity from the ipcache. */
@@ -26,8 +27,6 @@ static __always_inline bool is_shared_number(__u32 identity)
 /* As in pkg/datapath/tunnel. The nftables table lets no packet without this mark leave with a
  * node's address and the tunnel's port. */
 #define MARK_TUNNEL 0x05000000
-
-#define OUTER_TTL 64
 
 static __always_inline const struct tunnel_peer *find_peer(const __be32 *addr, const __u8 family)
 {
@@ -52,41 +51,59 @@ OUT_OF_LINE int turn_away(struct __sk_buff *skb, __u32 direction, __u32 reason)
 	return drop(skb, &p, reason);
 }
 
+static __always_inline __u32 vni_of(const __be32 *source, const __u8 family, const struct tunnel_peer *peer)
+{
+	const struct endpoint_info *pod = peer->shared ? lookup_endpoint(source, family) : NULL;
+
+	if (pod && is_shared_number(pod->identity))
+		return pod->identity;
+	return pod && pod->identity >= MIN_PROVISIONAL ? VNI_PROVISIONAL : VNI_BY_ADDRESS;
+}
+
+/* Tells the device the outer header. Returns the verdict or a negative drop reason. */
+static OUT_OF_LINE int set_outer(struct __sk_buff *skb, const struct tunnel_peer *peer, __u32 vni)
+{
+	struct bpf_tunnel_key key = { .tunnel_id = vni, .tunnel_ttl = OUTER_TTL };
+	__u64 flags = BPF_F_TUNINFO_IPV6;
+
+	if (peer->family == FAMILY_V4) {
+		key.remote_ipv4 = bpf_ntohl(peer->ip4);
+		key.local_ipv4 = bpf_ntohl(peer->local4);
+		flags = BPF_F_ZERO_CSUM_TX;
+	} else {
+		copy_address(key.remote_ipv6, peer->ip6);
+		copy_address(key.local_ipv6, peer->local);
+	}
+	skb->mark = (skb->mark & ~MARK_MASK) | MARK_TUNNEL;
+	return bpf_skb_set_tunnel_key(skb, &key, sizeof(key), flags) ? -DROP_TUNNEL_DESTINATION : TC_ACT_UNSPEC;
+}
+
 /* Returns the verdict or a negative drop reason. */
 static __always_inline int encapsulate(struct __sk_buff *skb, const __u8 family)
 {
 	/* The MACs of pkg/datapath/tunnel: that of every node's device, then that of its neighbour. */
 	const __u16 device[3] = { 0x5702, 0x4945, 0x0252 }, neighbour[3] = { 0x5702, 0x4945, 0x0352 };
-	struct bpf_tunnel_key key = { .tunnel_id = VNI_BY_ADDRESS, .tunnel_ttl = OUTER_TTL };
 	void *frame = reach(skb, 0, plain_l4(family));
 	const struct tunnel_peer *peer;
-	__u64 flags = BPF_F_TUNINFO_IPV6;
+	bool bypassed;
+	__u32 vni;
 
 	if (frame + plain_l4(family) > frame_end(skb))
 		return -DROP_INVALID_PACKET;
 	peer = find_peer(plain_daddr(frame, family), family);
 	if (!peer) /* the kernel joins groups on every device */
 		return is_multicast(plain_daddr(frame, family), family) ? TC_ACT_SHOT : -DROP_TUNNEL_DESTINATION;
-	if (peer->shared) {
-		const struct endpoint_info *pod = lookup_endpoint(plain_saddr(frame, family), family);
-
-		if (pod && is_shared_number(pod->identity))
-			key.tunnel_id = pod->identity;
-		else if (pod && pod->identity >= MIN_PROVISIONAL)
-			key.tunnel_id = VNI_PROVISIONAL;
-	}
-	if (peer->family == FAMILY_V4) {
-		key.remote_ipv4 = bpf_ntohl(peer->ip4);
-		key.local_ipv4 = bpf_ntohl(peer->local[0]);
-		flags = BPF_F_ZERO_CSUM_TX;
-	} else {
-		copy_address(key.remote_ipv6, peer->ip6);
-		copy_address(key.local_ipv6, peer->local);
-	}
+	vni = vni_of(plain_saddr(frame, family), family, peer);
+	bypassed = !same_mac(frame + ETH_ALEN, device); /* the stack would have written this source */
 	copy_mac(frame, device);
 	copy_mac(frame + ETH_ALEN, neighbour);
-	skb->mark = (skb->mark & ~MARK_MASK) | MARK_TUNNEL;
-	return bpf_skb_set_tunnel_key(skb, &key, sizeof(key), flags) ? -DROP_TUNNEL_DESTINATION : TC_ACT_UNSPEC;
+	if (bypassed && peer->family == FAMILY_V4 && peer->uplink) {
+		int verdict = send_outer(skb, outer_ecn(frame, family), peer, vni);
+
+		if (likely(verdict != TC_ACT_UNSPEC))
+			return verdict;
+	}
+	return set_outer(skb, peer, vni);
 }
 
 /* Egress hook: all that the node and its pods send through the tunnel. */

@@ -51,6 +51,24 @@ func TestOrdinaryConnectionsTakeTheFastPath(t *testing.T) {
 	})
 }
 
+func TestOpenConnectionsWithANeighbourTakeTheFastPath(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		n.setNeighbour(f, loopback)
+		out, in := between(a, a.addr(f), outside(f)), fromNeighbour(f, a.addr(f))
+		require.EqualValues(t, actRedirect, n.uplink(in.tcp(2, 80, "S").frame(t)).act)
+		require.EqualValues(t, actRedirect, n.from(a, out.tcp(80, 2, "SA").frame(t)).act)
+		check(t, n.coll.Maps["weir_calls"].Delete(uint32(0)))
+		check(t, n.coll.Maps["weir_calls"].Delete(uint32(1)))
+		for _, flags := range []string{"S", "A", "FA"} {
+			require.EqualValues(t, actRedirect, n.from(a, out.tcp(1, 80, flags).frame(t)).act, flags)
+			require.EqualValues(t, actRedirect, n.uplink(in.tcp(80, 1, flags+"A").frame(t)).act, flags)
+			require.EqualValues(t, actRedirect, n.uplink(in.tcp(2, 80, "A").frame(t)).act, flags)
+		}
+	})
+}
+
 func TestConnectionsWithAServiceTakeTheFastPath(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
 	both(t, func(t *testing.T, f family) {
@@ -102,6 +120,7 @@ func TestTheFastPathChangesNoResult(t *testing.T) {
 		t.Logf("seed %d", seed)
 		fast, full := newHistory(t, f, seed), newHistory(t, f, seed)
 		full.dropFastPath()
+		full.fullPath = true
 		acts := map[uint32]int{}
 		const steps = 40_000
 		for step := range steps {
@@ -131,6 +150,7 @@ type history struct {
 	revision uint32
 	services *lbmap.Maps
 	table    *ebpf.Map // of translations
+	fullPath bool      // the node has no fast path
 }
 
 func newHistory(t *testing.T, f family, seed uint64) *history {
@@ -189,6 +209,7 @@ type outcome struct {
 	flows     map[string]flow
 	backends  map[string]string
 	forwarded uint64
+	arrived   uint64
 	macs      [2][6]byte
 }
 
@@ -205,9 +226,9 @@ func (h *history) step(number int) (o outcome) {
 	if h.IntN(10) == 0 {
 		peer = oneOf(h, pod.addr(h.f), mustAddr(pick(peer, "224.0.0.9", "ff05::9")))
 	}
-	if way := h.IntN(12); way == 2 {
+	if way := h.IntN(14); way >= 11 {
 		o.sent = h.frame(fromNeighbour(h.f, pod.addr(h.f)))
-		o.result = h.uplink(o.sent)
+		o.result = h.fromUplink(pod, o.sent)
 	} else if way < 2 {
 		o.sent = h.frame(between(nil, peer, pod.addr(h.f)))
 		o.result = h.via(pod, oneOf(h, 0, 7, other.ifindex), o.sent)
@@ -217,8 +238,19 @@ func (h *history) step(number int) (o outcome) {
 	}
 	o.events = withoutTimes(o.events)
 	o.flows, o.backends, o.forwarded = h.settleFlows(), h.translations(), h.counted(drop.Forwarded, egress)
+	o.arrived = h.counted(drop.Forwarded, ingress)
 	o.macs = [2][6]byte{h.learned(pod), h.learned(other)}
 	return o
+}
+
+// fromUplink runs the program of the uplink. Its fast path has no slot that could be emptied, but
+// it leaves a pod with the flag of a limit alone.
+func (h *history) fromUplink(pod *endpoint, frame []byte) result {
+	if h.fullPath {
+		defer h.put("weir_epconfig", pod.id, h.config(pod))
+		h.setFlag(pod, configLimited, true)
+	}
+	return h.uplink(frame)
 }
 
 // begin takes back all changes, so that many packets find ordinary pods.

@@ -4,7 +4,7 @@
  * A firewall that drops invalid packets ends a connection of which it sees only one direction.
  * So the SYN chooses the way, and the flow's entry keeps it: without CT_STACK, both directions
  * bypass the stack. Other protocols always pass it, because their first packet cannot be told
- * from the answer to a packet that netfilter has translated.
+ * from the answer to a packet that netfilter has translated. uplink.h has the receiving side.
  */
 #pragma once
 #include "clock.h"
@@ -47,8 +47,10 @@ static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family)
 	hop = find_hop(plain_daddr(frame, family), family);
 	if (!hop || bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))
 		return deliver_node(skb);
-	copy_address(next.ipv6_nh, hop->via);
 	lower_ttl(frame, family);
+	if (hop->tunnel)
+		return bpf_redirect(hop->ifindex, 0);
+	copy_address(next.ipv6_nh, hop->via);
 	return bpf_redirect_neigh(hop->ifindex, &next, sizeof(next), 0);
 }
 
@@ -57,55 +59,4 @@ static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family)
 OUT_OF_LINE int deliver_neighbour(struct __sk_buff *skb, __u32 family)
 {
 	return family == FAMILY_V4 ? hop_out(skb, FAMILY_V4) : hop_out(skb, FAMILY_V6);
-}
-
-/* Delivers an allowed packet from an uplink to its pod. Returns the verdict or a negative drop
- * reason. */
-OUT_OF_LINE int deliver_from_uplink(struct __sk_buff *skb, const struct packet *p)
-{
-	const struct endpoint_config *to = p ? lookup_config(p->owner) : NULL;
-
-	if (!to)
-		return -DROP_NO_CONFIG;
-	if (p->family == FAMILY_V4)
-		return deliver_local(skb, p, FAMILY_V4, to);
-	bpf_csum_update(skb, ~(__u32)bpf_htons(1)); /* a device's sum of the packet covers the hop limit */
-	return deliver_local(skb, p, FAMILY_V6, to);
-}
-
-/* Whether a segment from a neighbour, other than a SYN, belongs to a flow that bypasses the stack. */
-static __always_inline bool is_bypassing(const void *frame, const __u8 family)
-{
-	const __be16 *port = frame + plain_l4(family);
-	struct ct_entry *e;
-	union ct_key key;
-
-	make_key(&key, family, plain_saddr(frame, family), plain_daddr(frame, family), port[0], port[1], IPPROTO_TCP);
-	e = find_flow(&key, family);
-	if (!e || (e->flags & CT_STACK) || now_seconds() >= e->expires)
-		return false;
-	/* Netfilter has translated the SYN of this answer; the entry belongs to an ended flow. */
-	if ((plain_tcp_flags(frame, family) & TCP_SYN) && (e->flags & CT_CLOSING)) {
-		__sync_fetch_and_or(&e->flags, CT_STACK);
-		return false;
-	}
-	return true;
-}
-
-/* The local pod that gets a frame from an uplink directly; NULL: the stack gets the frame. So
- * does a frame with a forged source, which the nftables table then drops. */
-static __always_inline const struct endpoint_info *bypass_to(struct __sk_buff *skb, const __u8 family)
-{
-	const __u32 headers = plain_l4(family) + TCP_HEADER;
-	const struct endpoint_info *pod;
-	const struct node_hop *hop;
-	void *frame = reach(skb, 0, headers);
-
-	if (frame + headers > frame_end(skb) || plain_protocol(frame, family) != IPPROTO_TCP || !is_plain(frame, family))
-		return NULL;
-	hop = find_hop(plain_saddr(frame, family), family);
-	if (!hop || hop->ifindex != skb->ifindex || !same_mac(frame + ETH_ALEN, hop->mac))
-		return NULL;
-	pod = lookup_endpoint(plain_daddr(frame, family), family);
-	return pod && (is_syn(plain_tcp_flags(frame, family)) || is_bypassing(frame, family)) ? pod : NULL;
 }

@@ -26,6 +26,13 @@ static __always_inline bool is_partial(const struct sk_buff___partial *k)
 	return BPF_CORE_READ_BITFIELD(k, ip_summed) == CHECKSUM_PARTIAL;
 }
 
+/* A sum of 16-bit words in one's complement, as 16 bits (RFC 1071). */
+static __always_inline __u32 fold_sum(__u32 sum)
+{
+	sum = (sum & 0xffff) + (sum >> 16);
+	return (sum + (sum >> 16)) & 0xffff;
+}
+
 /* Offset of a protocol's own checksum in its header, 0: it has none here. */
 static __always_inline __u32 checksum_field(const __u8 family, __u8 protocol)
 {

@@ -163,7 +163,8 @@ static __always_inline bool fast_ride(const void *frame, const __u8 family, cons
 	if (!peer) {
 		f->stack = e->flags & CT_STACK;
 		if (revision_of(e, reply ^ 1) || (e->flags & CT_SERVICE) != service || (protocol != IPPROTO_TCP && !f->stack) ||
-		    (!reply && (e->flags & CT_OUTSIDE)) || is_multicast(daddr, family) || lookup_endpoint(daddr, family) ||
+		    (!reply && (e->flags & CT_OUTSIDE)) || is_multicast(daddr, family) ||
+		    (f->stack && lookup_endpoint(daddr, family)) || /* no local pod has a neighbour's address */
 		    (service ? reply : is_for_service(frame, family, protocol)))
 			return false;
 	} else {

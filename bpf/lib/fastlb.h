@@ -129,13 +129,6 @@ static __always_inline bool fast_reply(const void *frame, const __u8 family, con
 	       fast_ride(frame, family, protocol, f, plain_daddr(frame, family), CT_SERVICE);
 }
 
-/* A sum of 16-bit words in one's complement, as 16 bits (RFC 1071). */
-static __always_inline __u32 fold_sum(__u32 sum)
-{
-	sum = (sum & 0xffff) + (sum >> 16);
-	return (sum + (sum >> 16)) & 0xffff;
-}
-
 /* Writes one end into a plain frame, and corrects its checksums (RFC 1624). */
 static __always_inline void set_plain_end(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol,
 					  const enum end end, const struct lb_addr *to)

@@ -100,14 +100,21 @@ struct node_hop {
 	__u32 ifindex; /* of the uplink */
 	__be32 via[4]; /* its address; IPv4 in the first word */
 	__u8 mac[6];
-	__u8 pad[2];
+	__u16 tunnel; /* 1: the uplink is the tunnel, whose own program addresses the frame */
 };
 
 /* weir_tunnels: LPM_TRIE, by struct ipcache_key. The node that has a pod prefix or an address. */
 struct tunnel_peer {
 	__be32 ip4; /* 0: it has none */
 	__be32 ip6[4];
-	__be32 local[4]; /* the outer source of packets to it; IPv4 in the first word */
+	union {
+		__be32 local[4]; /* the outer source of packets to it; IPv4 in the first word */
+		struct {         /* with IPv4: see vxlan.h */
+			__be32 local4;
+			__u32 uplink; /* the Ethernet device that should lead to it; 0: none */
+			__be16 port;
+		};
+	};
 	__u16 family;    /* of their outer header */
 	__u16 shared;    /* 1: this node's identity numbers are those of the shared store */
 };

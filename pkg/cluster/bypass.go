@@ -109,7 +109,7 @@ func (c *Cluster) hops() map[netip.Prefix]nodemap.Hop {
 			out[p.Prefix] = nodemap.Hop{IfIndex: n.IfIndex, Via: n.Addr, MAC: c.macs[n]}
 		} else if p.State == Tunnelled && c.tunnel != nil {
 			h := c.tunnelHop(p.Prefix)
-			out[p.Prefix] = nodemap.Hop{IfIndex: h.IfIndex, Via: h.Via, MAC: tunnel.NeighbourMAC()}
+			out[p.Prefix] = nodemap.Hop{IfIndex: h.IfIndex, Via: h.Via, MAC: tunnel.NeighbourMAC(), Tunnel: true}
 		}
 	}
 	return out

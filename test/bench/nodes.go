@@ -65,6 +65,7 @@ func measureTunnel(ctx context.Context, o options, r *report) (err error) {
 	}
 	all, err := timeBeds(ctx, o, []bed{bare, ours}, roundTrips)
 	if err == nil {
+		r.add(line{What: encapsulated + " " + roundTrips.what, Unit: "ns"}.medianOf(all[roundTrips][encapsulated]))
 		r.add(line{What: "tunnel " + roundTrips.what, Unit: "x", Baseline: encapsulated, Aim: 1.05}.medianOf(ratios(all[roundTrips][ours.name], all[roundTrips][encapsulated])))
 	}
 	return err

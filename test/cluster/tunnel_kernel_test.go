@@ -53,6 +53,9 @@ func TestTunnel(t *testing.T) {
 			p.n1.Write("policy.yaml", policyOf("a", "ingress: [{fromEndpoints: [{matchLabels: {pod: b}}]}, {fromEntities: [remote-node]}, {fromCIDR: [198.19.0.254/32, 'fd00:198:19::254/128']}]"))
 			p.InForce(1)
 			steps := []func(*testing.T){p.allEndsMeet, p.mtuT18, p.forgedPacketsAreDropped, p.checksumsAreRight}
+			if outer == 0 {
+				steps = append(steps, p.outerHeaderFollowsTheNode)
+			}
 			if outer == 0 || long() {
 				steps = append(steps, p.restartsLoseNothing, p.damageIsRepaired, p.addressChangesT14, p.portIsTakenT17, p.routingIsSwitched)
 			}
@@ -119,6 +122,45 @@ func (p tunnelPair) mtuT18(t *testing.T) {
 	}
 	setUplink(1500)
 	require.Empty(t, warnings(t, p.n1))
+}
+
+// The programs add the outer IPv4 header of TCP themselves, unless the node's kernel would treat
+// the packet in another way. n1's netfilter sees only the outer packets of the device.
+func (p tunnelPair) outerHeaderFollowsTheNode(t *testing.T) {
+	n1, far := p.n1.Node(), p.nodes[1].Uplink[0]
+	box.Sh(t, p.a.Netns, "sysctl net.ipv4.tcp_ecn=1")
+	box.Sh(t, p.n2.Node(), "nft 'table ip seen { chain in { type filter hook input priority 0; udp dport 8472 ip ecn ect0 counter; }; }'")
+	box.Sh(t, n1, "nft 'table ip seen { chain out { type filter hook output priority 0; udp dport 8472 counter; }; }'")
+	seen := func(n *box.Box) string { return box.Sh(t, n.Node(), "nft list table ip seen") }
+	for _, b := range p.b.Addresses {
+		c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(b, 80), 2*time.Minute)
+		require.NoError(t, err)
+		defer c.Close()
+		await := func(what string, byDevice bool) {
+			p.n1.Eventually(what, func() bool {
+				before, marked := seen(p.n1), seen(p.n2)
+				require.NoError(t, ask(c))
+				return seen(p.n1) != before == byDevice && seen(p.n2) != marked
+			})
+		}
+		for what, script := range map[string]string{
+			"an IPsec policy":          "ip xfrm policy %s dst 192.0.2.1 dir out",
+			"a route with a small MTU": "ip route %s " + far.String() + " dev eth0 mtu 1400",
+		} {
+			await("the programs send the segments, with ECN", false)
+			box.Sh(t, n1, script, "add")
+			await("the device sends them with "+what, true)
+			box.Sh(t, n1, script, "delete")
+		}
+	}
+
+	// An open connection is enough for n1 to notice that its MAC of n2 is wrong.
+	c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(p.b.Addresses[0], 80), 2*time.Minute)
+	require.NoError(t, err)
+	defer c.Close()
+	box.Sh(t, n1, "sysctl net.ipv4.neigh.eth0.delay_first_probe_time=0 net.ipv4.neigh.eth0.retrans_time_ms=100; ip neigh replace %s dev eth0 lladdr 02:00:00:00:00:99 nud stale", far)
+	require.NoError(t, ask(c))
+	box.Sh(t, n1, "sysctl net.ipv4.neigh.eth0.delay_first_probe_time=5 net.ipv4.neigh.eth0.retrans_time_ms=1000")
 }
 
 // encapsulated returns the payload of a VXLAN datagram that carries a datagram to the server.

@@ -15,6 +15,7 @@ type Hop struct {
 	Via     netip.Addr // the other node, or a link-local gateway
 	IfIndex int
 	Source  netip.Addr // of the packets that this node sends itself; invalid: the kernel chooses
+	MTU     int        // in bytes, as Direct has read it; 0: that of the device. SetDirect ignores it.
 }
 
 // Direct returns Weir's routes to the pod prefixes of other nodes, and all routes that
@@ -75,7 +76,7 @@ func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
 
 func hopOf(r netlink.Route) Hop {
 	source, _ := netip.AddrFromSlice(r.Src)
-	return Hop{nextHop(&netlink.NexthopInfo{Gw: r.Gw, Via: r.Via}), r.LinkIndex, source.Unmap()}
+	return Hop{nextHop(&netlink.NexthopInfo{Gw: r.Gw, Via: r.Via}), r.LinkIndex, source.Unmap(), r.MTU}
 }
 
 func netOf(p netip.Prefix) *net.IPNet {

@@ -24,6 +24,7 @@ type Hop struct {
 	IfIndex int        // of the device on which it is
 	Via     netip.Addr // of the prefix's family
 	MAC     types.MAC  // from which its packets must come
+	Tunnel  bool       // the device is the tunnel, which needs no neighbour lookup
 }
 
 // value is struct node_hop.
@@ -31,7 +32,7 @@ type value struct {
 	IfIndex uint32
 	Via     [16]byte
 	MAC     types.MAC
-	Pad     [2]byte
+	Tunnel  uint16
 }
 
 // Map is weir_nodes. It is for one writer at a time.
@@ -62,6 +63,9 @@ func (n *Map) Close() error { return n.m.Close() }
 func (n *Map) Replace(hops map[netip.Prefix]Hop) (changed int, err error) {
 	return replace(n.m, Name, hops, func(h Hop) value {
 		v := value{IfIndex: uint32(h.IfIndex), MAC: h.MAC}
+		if h.Tunnel {
+			v.Tunnel = 1
+		}
 		copy(v.Via[:], h.Via.AsSlice())
 		return v
 	})

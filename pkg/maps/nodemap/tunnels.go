@@ -1,6 +1,7 @@
 package nodemap
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net/netip"
 
@@ -18,6 +19,11 @@ type Peer struct {
 	IPv4, IPv6 netip.Addr // its packets come from one of them; invalid: it has none
 	Local      netip.Addr // the outer source of packets to it, which also chooses the family
 	Shared     bool       // this node's identity numbers mean the same on other nodes
+
+	// With an IPv4 Local, the programs may add the outer header themselves. Uplink is the index of
+	// the Ethernet device that they may use then, or 0. Port is the tunnel's UDP port.
+	Uplink int
+	Port   uint16
 }
 
 // Remote returns the outer destination of packets to the peer.
@@ -32,7 +38,7 @@ func (p Peer) Remote() netip.Addr {
 type peer struct {
 	IP4    [4]byte
 	IP6    [16]byte
-	Local  [16]byte
+	Local  [16]byte // with IPv4: address, uplink, port
 	Family uint16
 	Shared uint16
 }
@@ -66,6 +72,8 @@ func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) 
 		v := peer{Family: bpf.FamilyV6}
 		if p.Local.Is4() {
 			v.Family = bpf.FamilyV4
+			binary.NativeEndian.PutUint32(v.Local[4:], uint32(p.Uplink))
+			binary.BigEndian.PutUint16(v.Local[8:], p.Port)
 		}
 		if p.Shared {
 			v.Shared = 1
@@ -84,6 +92,7 @@ func (t *Tunnels) Dump() (map[netip.Prefix]Peer, error) {
 		p := Peer{Local: netip.AddrFrom16(v.Local), Shared: v.Shared != 0}
 		if v.Family == bpf.FamilyV4 {
 			p.Local = netip.AddrFrom4([4]byte(v.Local[:4]))
+			p.Uplink, p.Port = int(binary.NativeEndian.Uint32(v.Local[4:])), binary.BigEndian.Uint16(v.Local[8:])
 		}
 		if v.IP4 != [4]byte{} {
 			p.IPv4 = netip.AddrFrom4(v.IP4)

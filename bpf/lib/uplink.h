@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* The receiving side of bypass.h: TCP segments that a neighbour's pod sends to a local one. */
+#pragma once
+#include "fastflow.h"
+
+static __always_inline int hop_in(struct __sk_buff *skb, void *frame, const __u8 family, const struct endpoint_config *to)
+{
+	if (frame + plain_l4(family) > frame_end(skb))
+		return -DROP_INVALID_PACKET;
+	if (family == FAMILY_V6)
+		bpf_csum_update(skb, ~(__u32)bpf_htons(1)); /* a device's sum of the packet covers the hop limit */
+	return hop_to(skb, frame, family, to);
+}
+
+/* For the body of a pod: delivers an allowed packet from an uplink. Returns the verdict or a
+ * negative drop reason. */
+OUT_OF_LINE int deliver_from_uplink(struct __sk_buff *skb, const struct packet *p)
+{
+	const struct endpoint_config *to = p ? lookup_config(p->owner) : NULL;
+
+	if (!to)
+		return -DROP_NO_CONFIG;
+	return p->family == FAMILY_V4 ? hop_in(skb, frame_start(skb), FAMILY_V4, to) : hop_in(skb, frame_start(skb), FAMILY_V6, to);
+}
+
+/* Whether a frame is plain TCP from a pod of the neighbour that has sent it. The stack gets a
+ * frame with a forged source, and the nftables table drops it there. */
+static __always_inline bool is_from_neighbour(struct __sk_buff *skb, const void *frame, const __u8 family)
+{
+	const struct node_hop *hop;
+
+	if (plain_protocol(frame, family) != IPPROTO_TCP || !is_plain(frame, family))
+		return false;
+	hop = find_hop(plain_saddr(frame, family), family);
+	return hop && hop->ifindex == skb->ifindex && same_mac(frame + ETH_ALEN, hop->mac);
+}
+
+/* Whether a segment other than a SYN belongs to a flow that bypasses the stack. Sets entry, side
+ * and time in f. */
+static __always_inline bool is_bypassing(const void *frame, const __u8 family, struct found *f)
+{
+	const __be16 *port = frame + plain_l4(family);
+	struct ct_entry *e;
+	union ct_key key;
+
+	f->side = make_key(&key, family, plain_saddr(frame, family), plain_daddr(frame, family), port[0], port[1], IPPROTO_TCP);
+	f->entry = e = find_flow(&key, family);
+	f->now = now_seconds();
+	if (!e || (e->flags & CT_STACK) || f->now >= e->expires)
+		return false;
+	/* Netfilter has translated the SYN of this answer; the entry belongs to an ended flow. */
+	if (unlikely(plain_tcp_flags(frame, family) & TCP_SYN) && (e->flags & CT_CLOSING)) {
+		__sync_fetch_and_or(&e->flags, CT_STACK);
+		return false;
+	}
+	return true;
+}
+
+/* The fast path of the uplink, with the rules of fastpath.h. It counts a segment in its flow, and
+ * sets f->to. Returns false if the body of the pod must do it. */
+static __always_inline bool fast_arrive(struct __sk_buff *skb, const void *frame, const __u8 family, struct found *f)
+{
+	struct packet p = { .protocol = IPPROTO_TCP, .tcp_flags = plain_tcp_flags(frame, family), .length = plain_length(frame, family) };
+	const __be32 *daddr = plain_daddr(frame, family);
+	struct ct_entry *e = f->entry;
+	__u64 reply = is_fast_reply(f);
+
+	if (!fast_seconds(family) || ETH_HLEN + p.length < plain_l4(family) + TCP_HEADER || ETH_HLEN + p.length > skb->len)
+		return false;
+	f->to = lookup_config(e->endpoint[reply ^ 1]);
+	if (!is_fast_peer(f->to, daddr, family) || !is_current(revision_of(e, reply ^ 1), f->to) || revision_of(e, reply) ||
+	    (e->flags & CT_SERVICE) || !(reply || (e->flags & CT_OUTSIDE)))
+		return false;
+	account(e, &p, reply, f->now);
+	count(0, DIR_INGRESS, p.length);
+	return true;
+}
+
+/* Takes a frame from an uplink. Returns the verdict, or jumps into the body of the pod. */
+static __always_inline int from_uplink(struct __sk_buff *skb, const __u8 family)
+{
+	const __u32 headers = plain_l4(family) + TCP_HEADER;
+	void *frame = reach(skb, 0, headers);
+	const struct endpoint_info *pod;
+	struct found f = {};
+
+	if (frame + headers > frame_end(skb) || !is_from_neighbour(skb, frame, family))
+		return TC_ACT_UNSPEC;
+	if (likely(!is_syn(plain_tcp_flags(frame, family)))) {
+		if (!is_bypassing(frame, family, &f))
+			return TC_ACT_UNSPEC;
+		if (likely(fast_arrive(skb, frame, family, &f)))
+			return hop_in(skb, frame, family, f.to);
+	}
+	pod = lookup_endpoint(plain_daddr(frame, family), family);
+	if (pod) {
+		skb->cb[CB_ENDPOINT] = pod->id;
+		skb->cb[CB_IDENTITY] = pod->identity;
+		skb->cb[CB_FLAGS] = HANDOVER_UPLINK;
+		bpf_tail_call_static(skb, &weir_calls, CALL_TO_BODY);
+	}
+	return TC_ACT_UNSPEC;
+}
