@@ -8,6 +8,14 @@ import (
 // The values of a field "family" in a map or an event: FAMILY_* of bpf/lib/types.h.
 const FamilyV4, FamilyV6 = 1, 2
 
+// Addr decodes an address of a map, which has IPv4 in its first four bytes.
+func Addr(family uint8, b [16]byte) netip.Addr {
+	if family == FamilyV4 {
+		return netip.AddrFrom4([4]byte(b[:4]))
+	}
+	return netip.AddrFrom16(b)
+}
+
 const fixedBits = 32 // family and padding before the address
 
 // PrefixKey is struct ipcache_key, the key of the tries that hold prefixes of both families.
@@ -34,14 +42,10 @@ func NewPrefixKey(p netip.Prefix) (PrefixKey, error) {
 // Prefix is not valid if NewPrefixKey makes no such key. For the kernel, keys that differ
 // only behind their prefix are one.
 func (k PrefixKey) Prefix() netip.Prefix {
-	addr := netip.AddrFrom16(k.Address)
-	switch {
-	case k.Pad != [3]byte{} || k.Family != FamilyV4 && k.Family != FamilyV6:
+	if k.Pad != [3]byte{} || k.Family != FamilyV4 && k.Family != FamilyV6 {
 		return netip.Prefix{}
-	case k.Family == FamilyV4:
-		addr = netip.AddrFrom4([4]byte(k.Address[:4]))
 	}
-	p := netip.PrefixFrom(addr, int(k.PrefixLen)-fixedBits).Masked()
+	p := netip.PrefixFrom(Addr(k.Family, k.Address), int(k.PrefixLen)-fixedBits).Masked()
 	if p.Addr().Is4In6() {
 		return netip.Prefix{}
 	}

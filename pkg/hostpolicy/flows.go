@@ -20,12 +20,7 @@ type flowKey struct {
 	Pad        [2]byte
 }
 
-func (k *flowKey) peer() netip.Addr {
-	if k.Family == bpf.FamilyV4 {
-		return netip.AddrFrom4([4]byte(k.Peer[:4]))
-	}
-	return netip.AddrFrom16(k.Peer)
-}
+func (k *flowKey) peer() netip.Addr { return bpf.Addr(k.Family, k.Peer) }
 
 // Purger returns a function that deletes the node's flows with some peers, so that the next
 // owner of an address inherits none. It returns nil if the mode is off.

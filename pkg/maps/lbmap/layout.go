@@ -58,11 +58,7 @@ func addrOf(a netip.AddrPort, proto types.Proto) addr {
 }
 
 func (a addr) frontend() workload.Frontend {
-	ip := netip.AddrFrom16(a.Addr)
-	if a.Family == bpf.FamilyV4 {
-		ip = netip.AddrFrom4([4]byte(a.Addr[:4]))
-	}
-	return workload.Frontend{Addr: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(a.Port[:])), Proto: types.Proto(a.Protocol)}
+	return workload.Frontend{Addr: netip.AddrPortFrom(bpf.Addr(a.Family, a.Addr), binary.BigEndian.Uint16(a.Port[:])), Proto: types.Proto(a.Protocol)}
 }
 
 // tableSpec is the layout of the table of translations.

@@ -182,12 +182,7 @@ func makeKey(addr netip.Addr) (key, error) {
 	return k, nil
 }
 
-func (k key) addr() netip.Addr {
-	if k.Family == bpf.FamilyV4 {
-		return netip.AddrFrom4([4]byte(k.Address[:4]))
-	}
-	return netip.AddrFrom16(k.Address)
-}
+func (k key) addr() netip.Addr { return bpf.Addr(k.Family, k.Address) }
 
 func (v info) decode() Info {
 	return Info{

@@ -89,9 +89,8 @@ func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) 
 func (t *Tunnels) Dump() (map[netip.Prefix]Peer, error) {
 	out := map[netip.Prefix]Peer{}
 	err := bpf.Each(t.m, func(k bpf.PrefixKey, v peer) {
-		p := Peer{Local: netip.AddrFrom16(v.Local), Shared: v.Shared != 0}
+		p := Peer{Local: bpf.Addr(uint8(v.Family), v.Local), Shared: v.Shared != 0}
 		if v.Family == bpf.FamilyV4 {
-			p.Local = netip.AddrFrom4([4]byte(v.Local[:4]))
 			p.Uplink, p.Port = int(binary.NativeEndian.Uint32(v.Local[4:])), binary.BigEndian.Uint16(v.Local[8:])
 		}
 		if v.IP4 != [4]byte{} {
