@@ -1,6 +1,7 @@
 package bpf_test
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"testing"
@@ -22,7 +23,10 @@ const (
 var neighbourMAC = [6]byte{2, 0, 0, 0, 7, 7}
 
 // setNeighbour makes the outside address a pod of a neighbour on a device; 0 undoes that.
-func (n *node) setNeighbour(f family, device uint32) {
+func (n *node) setNeighbour(f family, device uint32) { n.setHop(f, device, 0) }
+
+// setHop is setNeighbour; tunnel is 1 if the device is the tunnel.
+func (n *node) setHop(f family, device uint32, tunnel uint16) {
 	key := struct {
 		Bits    uint32
 		Family  [4]byte
@@ -37,8 +41,8 @@ func (n *node) setNeighbour(f family, device uint32) {
 		Device uint32
 		Via    [16]byte
 		MAC    [6]byte
-		_      [2]byte
-	}{Device: device, MAC: neighbourMAC})
+		Tunnel uint16
+	}{Device: device, MAC: neighbourMAC, Tunnel: tunnel})
 }
 
 // fromNeighbour starts a packet from the outside address as it arrives on the uplink.
@@ -113,6 +117,27 @@ func TestTheUplinkTakesNoForgedPacketAndPassesNoDeniedOne(t *testing.T) {
 			require.Equal(t, []any{uint32(actShot), drop.Policy}, []any{r.act, r.dropped()})
 		}
 	})
+}
+
+// The program remembers the tunnel's device for one tick of the clock, hence the rounds.
+func TestASegmentOfATunnelledFlowIsTakenOnlyFromTheTunnel(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	n, _, a, b := livePair(t)
+	other, err := net.InterfaceByIndex(int(b.ifindex))
+	require.NoError(t, err)
+	for _, f := range []family{v4, v6} {
+		in := fromNeighbour(f, a.addr(f))
+		n.setHop(f, loopback, 1)
+		require.EqualValues(t, actRedirect, n.uplink(in.tcp(1, 80, "S").frame(t)).act)
+		segment := in.tcp(1, 80, "A").frame(t)
+		forged := slices.Concat(other.HardwareAddr, segment[6:])
+		for range 20 {
+			require.EqualValues(t, actRedirect, n.uplink(segment).act)
+			act, err := n.coll.Programs["weir_from_netdev"].Run(&ebpf.RunOptions{Data: forged, Context: [11]uint32{10: b.ifindex}})
+			require.NoError(t, err)
+			require.EqualValues(t, actNext, act, "by another device")
+		}
+	}
 }
 
 // Many network cards hand a sum of the whole packet to the kernel. With the flag of this test,

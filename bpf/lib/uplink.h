@@ -23,16 +23,27 @@ OUT_OF_LINE int deliver_from_uplink(struct __sk_buff *skb, const struct packet *
 	return p->family == FAMILY_V4 ? hop_in(skb, frame_start(skb), FAMILY_V4, to) : hop_in(skb, frame_start(skb), FAMILY_V6, to);
 }
 
+/* The index of the tunnel's device << 32 | the tick in which weir_nodes has last named it. */
+READING tunnel_reading;
+
 /* Whether a frame is plain TCP from a pod of the neighbour that has sent it. The stack gets a
  * frame with a forged source, and the nftables table drops it there. */
 static __always_inline bool is_from_neighbour(struct __sk_buff *skb, const void *frame, const __u8 family)
 {
+	const __u64 here = (__u64)skb->ifindex << 32 | (__u32)bpf_jiffies64();
 	const struct node_hop *hop;
 
 	if (plain_protocol(frame, family) != IPPROTO_TCP || !is_plain(frame, family))
 		return false;
+	/* weir_from_overlay has checked the source, and the flow's entry knows the way. */
+	if (tunnel_reading == here && !is_syn(plain_tcp_flags(frame, family)))
+		return true;
 	hop = find_hop(plain_saddr(frame, family), family);
-	return hop && hop->ifindex == skb->ifindex && same_mac(frame + ETH_ALEN, hop->mac);
+	if (!hop || hop->ifindex != skb->ifindex || !same_mac(frame + ETH_ALEN, hop->mac))
+		return false;
+	if (hop->tunnel && tunnel_reading != here)
+		tunnel_reading = here;
+	return true;
 }
 
 /* Whether a segment other than a SYN belongs to a flow that bypasses the stack. Sets entry, side
