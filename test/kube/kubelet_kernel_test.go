@@ -47,7 +47,7 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set "image.pullPolicy=Never${VALUES:+,$VALUES}"
 		kubectl -n kube-system rollout status daemonset/weir daemonset/weir-proxy`)
 	c.checkPolicy()
-	c.eventually("kubectl -n kube-system exec daemonset/weir -- timeout 60 wget -O- http://" + service("web", 80)) // by the socket hooks
+	c.eventually(fromNode(service("web", 80)))
 
 	c.t.Log(c.must("bin/weir check connectivity; bin/weir status --all-nodes"))
 	c.checkPortsOfTheNode()
@@ -68,9 +68,8 @@ func (c *cluster) checkPortsOfTheNode() {
   spec: {type: NodePort, ipFamilyPolicy: RequireDualStack, selector: {app: web}, ports: [{port: 80, nodePort: 30080}]}}`)
 	var ways []string
 	for _, to := range []string{"192.0.2.2:30080", "192.0.2.2:8080", "[2001:db8::2]:30080", "[2001:db8::2]:8080"} {
-		fromNode := "agnhost connect --timeout=3s " + to
-		c.eventually(fromNode)
-		ways = append(ways, "nsenter --net=$OUTSIDE "+fromNode, connect("stranger", to))
+		c.eventually(fromNode(to))
+		ways = append(ways, "nsenter --net=$OUTSIDE agnhost connect --timeout=3s "+to, connect("stranger", to))
 	}
 	assert.Equal(c.t, strings.Repeat("TIMEOUT\n", len(ways)), c.must(strings.Join(append(ways, "wait"), timesOut+" & ")))
 	c.must("kubectl delete ciliumnetworkpolicy web")
@@ -85,6 +84,11 @@ const timesOut = " 2>&1 | grep TIMEOUT"
 
 func connect(pod, to string) string {
 	return fmt.Sprintf("kubectl exec %s -- /agnhost connect --timeout=3s %s", pod, to)
+}
+
+// fromNode fetches a page from the node's network. It uses the agent's pod, because the socket hooks do not see the test's own processes.
+func fromNode(to string) string {
+	return "kubectl -n kube-system exec daemonset/weir -- timeout 10 wget -O- http://" + to
 }
 
 // service is shell text for the cluster IP of a Service, with a port.
