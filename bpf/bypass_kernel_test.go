@@ -161,3 +161,23 @@ func TestASegmentFromTheUplinkKeepsTheSumOfItsDevice(t *testing.T) {
 		}
 	})
 }
+
+// The flow of a deleted pod stays, and is judged as one that began on this node. A neighbour that
+// sends from the same address is the world, not the host.
+func TestTheUplinkRidesNoFlowThatBeganOnTheNode(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, _, b := originPair(t)
+		gone := n.add(30, 3003, 0, outside(v4).String(), outside(v6).String())
+		n.apply(gone, slotAllow, 1)
+		require.EqualValues(t, actRedirect, n.from(gone, between(gone, outside(f), b.addr(f)).tcp(1, 80, "S").frame(t)).act)
+		n.hide(gone)
+		n.know(netip.PrefixFrom(outside(f), outside(f).BitLen()).String(), hostID, 0)
+		n.apply(b, slotHost, 2)
+		require.EqualValues(t, actOK, n.from(b, between(b, b.addr(f), outside(f)).tcp(80, 1, "SA").frame(t)).act)
+
+		n.setNeighbour(f, loopback)
+		r := n.uplink(fromNeighbour(f, b.addr(f)).tcp(1, 80, "A").frame(t))
+		require.Equal(t, []any{uint32(actShot), drop.Policy}, []any{r.act, r.dropped()})
+	})
+}
