@@ -112,7 +112,7 @@ static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const str
 {
 	const __u64 layers = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 | BPF_F_ADJ_ROOM_ENCAP_L4_UDP |
 			     BPF_F_ADJ_ROOM_ENCAP_L2_ETH | BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
-	__u32 slot = bpf_ntohl(peer->ip4) % OUTER_ROUTES, length = skb->len - ETH_HLEN + OUTER_BYTES, hash;
+	__u32 slot = bpf_ntohl(peer->ip4) % OUTER_ROUTES, length = skb->len - ETH_HLEN + OUTER_BYTES, hash, id;
 	struct outer_route *route = bpf_map_lookup_elem(&outer_routes, &slot);
 	struct outer_headers *h;
 	bool renewed;
@@ -123,6 +123,8 @@ static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const str
 	if (unlikely(renewed))
 		renew_route(skb, peer, route);
 	hash = skb->hash ?: bpf_get_hash_recalc(skb);
+	id = route->id;
+	route->id += skb->gso_segs ?: 1; /* each segment takes one; the next call clears their count */
 	if (!route->via || bpf_skb_adjust_room(skb, OUTER_BYTES, BPF_ADJ_ROOM_MAC, layers))
 		return TC_ACT_UNSPEC;
 	h = frame_start(skb);
@@ -134,9 +136,8 @@ static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const str
 	copy_mac(h->eth.h_dest, route->dmac);
 	copy_mac(h->eth.h_source, route->smac);
 	h->eth.h_proto = bpf_htons(ETH_P_IP);
-	h->ip = (struct iphdr){ .version = 4, .ihl = 5, .tos = ecn, .tot_len = bpf_htons(length), .id = bpf_htons(route->id),
+	h->ip = (struct iphdr){ .version = 4, .ihl = 5, .tos = ecn, .tot_len = bpf_htons(length), .id = bpf_htons(id),
 				.ttl = OUTER_TTL, .protocol = IPPROTO_UDP, .saddr = peer->local4, .daddr = peer->ip4 };
-	route->id += skb->gso_segs ?: 1;
 	set_ip_checksum(h);
 	/* The source port stands for the flow, and is among the kernel's default ephemeral ports. */
 	h->udp = (struct udphdr){ .source = bpf_htons(0x8000 | (hash & 0x3fff)), .dest = peer->port, .len = bpf_htons(length - sizeof(h->ip)) };

@@ -54,7 +54,7 @@ func TestTunnel(t *testing.T) {
 			p.InForce(1)
 			steps := []func(*testing.T){p.allEndsMeet, p.mtuT18, p.forgedPacketsAreDropped, p.checksumsAreRight}
 			if outer == 0 {
-				steps = append(steps, p.outerHeaderFollowsTheNode)
+				steps = append(steps, p.outerHeaderFollowsTheNode, p.outerIDsDiffer)
 			}
 			if outer == 0 || long() {
 				steps = append(steps, p.restartsLoseNothing, p.damageIsRepaired, p.addressChangesT14, p.portIsTakenT17, p.routingIsSwitched)
@@ -161,6 +161,23 @@ func (p tunnelPair) outerHeaderFollowsTheNode(t *testing.T) {
 	box.Sh(t, n1, "sysctl net.ipv4.neigh.eth0.delay_first_probe_time=0 net.ipv4.neigh.eth0.retrans_time_ms=100; ip neigh replace %s dev eth0 lladdr 02:00:00:00:00:99 nud stale", far)
 	require.NoError(t, ask(c))
 	box.Sh(t, n1, "sysctl net.ipv4.neigh.eth0.delay_first_probe_time=5 net.ipv4.neigh.eth0.retrans_time_ms=1000")
+}
+
+// A router may fragment the outer packets, so each piece of a large segment needs an ID of its own.
+// The IDs start anew at random in each tick, so a transfer may repeat some by chance.
+func (p tunnelPair) outerIDsDiffer(t *testing.T) {
+	box.Sh(t, p.a.Netns, "ethtool -K eth0 tx on") // n1's uplink still has no offloads, so n1 cuts the segments
+	c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(p.b.Addresses[0], 80), 2*time.Minute)
+	require.NoError(t, err)
+	defer c.Close()
+	p.n1.Eventually("512 KiB arrive without a repeated ID", func() bool {
+		box.Sh(t, p.n2.Node(), `nft 'table ip ids { set seen { typeof ip id; flags dynamic; }; chain in { type filter hook input priority 0
+			udp dport 8472 ip length gt 1000 ip id @seen counter; udp dport 8472 ip length gt 1000 add @seen { ip id } counter; }; }'`)
+		go io.CopyN(c, zeros{}, 512<<10)
+		_, err := io.CopyN(io.Discard, c, 512<<10)
+		require.NoError(t, err)
+		return regexp.MustCompile(`(?s)packets 0 .*packets \d{3}`).MatchString(box.Sh(t, p.n2.Node(), "nft list chain ip ids in; nft delete table ip ids"))
+	})
 }
 
 // encapsulated returns the payload of a VXLAN datagram that carries a datagram to the server.
