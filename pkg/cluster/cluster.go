@@ -152,6 +152,7 @@ func (c *Cluster) Plan() error {
 	}
 	k.local = k.ends(ownAddresses(rows))
 	nodes := c.cfg.plan(rows, k)
+	c.cfg.Tunnel.findUplinks(nodes, k.addresses)
 	mtu, err := device.LeastMTU(k.uplinks(nodes, ownAddresses(rows)))
 	if err != nil {
 		return err

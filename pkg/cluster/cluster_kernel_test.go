@@ -1,13 +1,16 @@
 package cluster
 
 import (
+	"net/netip"
 	"os/exec"
 	"testing"
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -36,4 +39,27 @@ func TestNoRouteIsPrunedBeforeTheSourcesAreInSync(t *testing.T) {
 	txn.Commit()
 	require.True(t, c.outdated())
 	require.Zero(t, check())
+}
+
+func TestTheProgramsUseOnlyPlainEthernetRoutes(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("ip"))
+	out, err := exec.Command("sh", "-ec", `ip link add eth0 index 20 up type veth peer name other; ip link set other up arp off
+		ip addr add 192.0.2.1/24 dev eth0; ip addr add 198.51.100.1/24 dev other
+		ip route add 10.1.0.0/16 dev other
+		ip route add 10.2.0.0/16 dev eth0 metric 1 mtu 1400; ip route add 10.2.0.0/16 dev eth0 metric 2
+		ip route add 10.3.0.0/16 nexthop via 192.0.2.2 nexthop via 192.0.2.3
+		ip route add 10.4.0.0/16 dev eth0 metric 1; ip route add 10.4.0.0/16 dev other metric 2
+		ip route add 10.5.0.0/16 dev eth0; ip route add 10.5.0.0/16 dev eth0 mtu 1400 table 5
+		ip rule add from 192.0.2.1 to 10.5.0.1 lookup 5; ip rule add fwmark 0x5000000 to 10.5.0.2 lookup 5`).CombinedOutput()
+	require.NoError(t, err, string(out))
+	defer exec.Command("ip", "link", "del", "eth0").Run()
+	addresses, err := device.Addresses()
+	require.NoError(t, err)
+	for to, want := range map[string]int{
+		"192.0.2.2": 20, "10.0.0.1": 0, "10.1.0.1": 0, "10.2.0.1": 0, "10.3.0.1": 0, "10.4.0.1": 20, "10.5.0.1": 0, "10.5.0.2": 0, "10.5.0.3": 20,
+	} {
+		nodes := []Node{{Paths: []Path{{peer: nodemap.Peer{Local: netip.MustParseAddr("192.0.2.1"), IPv4: netip.MustParseAddr(to)}}}}}
+		TunnelSettings{}.findUplinks(nodes, addresses)
+		require.Equal(t, want, nodes[0].Paths[0].peer.Uplink, to)
+	}
 }

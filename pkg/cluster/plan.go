@@ -144,9 +144,7 @@ func (s Settings) wayTo(row *workload.Node, p Path, own []netip.Addr, k surround
 		p.State, p.peer, p.Problem = Unreachable, nodemap.Peer{}, fmt.Sprintf("it contains %s, the node's end of the tunnel", end)
 		return p, false
 	}
-	if p.State, p.Via = Tunnelled, p.peer.Remote(); p.Via.Is4() {
-		p.peer.Uplink, p.peer.Port = k.ethernetTo(p.Via), s.Tunnel.Port
-	}
+	p.State, p.Via = Tunnelled, p.peer.Remote()
 	p.hop, p.device = k.hopTo(&workload.Node{Addresses: []netip.Addr{p.Via}}, p.Via.Is4(), own)
 	return p, k.peers[p.Prefix].Remote() == p.Via
 }
@@ -228,20 +226,6 @@ func (k surroundings) hopTo(node *workload.Node, v4 bool, own []netip.Addr) (h r
 		}
 	}
 	return h, d
-}
-
-// ethernetTo returns the index of the Ethernet device of the route to an address. It returns 0 for
-// a route with several next hops or an MTU of its own, because only the stack heeds those.
-func (k surroundings) ethernetTo(to netip.Addr) int {
-	for bits := to.BitLen(); bits >= 0; bits-- {
-		if h, ok := k.others[netip.PrefixFrom(to, bits).Masked()]; ok {
-			if h.MTU == 0 && slices.ContainsFunc(k.addresses, func(a device.Address) bool { return a.Device.Index == h.IfIndex && a.Device.Ethernet }) {
-				return h.IfIndex
-			}
-			break
-		}
-	}
-	return 0
 }
 
 // ownAddresses returns the addresses in this node's Node object.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/datapath/attach"
+	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/datapath/sysctl"
@@ -236,6 +237,20 @@ func (s TunnelSettings) peerOf(addresses, local []netip.Addr) (p nodemap.Peer, p
 		}
 	}
 	return nodemap.Peer{}, fmt.Sprintf("the node has no address of the same family as %s", local[0])
+}
+
+// findUplinks names the devices to which the programs may send outer IPv4 packets themselves. It
+// asks the kernel, because rules and metrics decide which route the tunnel's device would take.
+func (s TunnelSettings) findUplinks(nodes []Node, addresses []device.Address) {
+	for _, p := range paths(nodes) {
+		if !p.peer.Local.Is4() {
+			continue
+		}
+		index := route.PlainDevice(p.peer.Local, p.peer.IPv4, tunnel.Mark)
+		if slices.ContainsFunc(addresses, func(a device.Address) bool { return a.Device.Index == index && a.Device.Ethernet }) {
+			p.peer.Uplink, p.peer.Port = index, s.Port
+		}
+	}
 }
 
 // overhead returns the most bytes that the tunnel adds to a packet.

@@ -64,20 +64,3 @@ func TestTheTunnelOutlivesItsNodeObjectsAndAThief(t *testing.T) {
 	require.Equal(t, k.peers, tunnelPeers(s.plan(lost, k)))
 	require.Equal(t, k.peers, tunnelPeers(s.plan([]*workload.Node{row("a", "198.51.100.66", "10.0.2.0/24"), victim}, k)))
 }
-
-func TestTheProgramsUseOnlyPlainEthernetRoutes(t *testing.T) {
-	k := surroundings{
-		addresses: []device.Address{{Device: device.Device{Index: 2, Ethernet: true}}, {Device: device.Device{Index: 3}}},
-		others: map[netip.Prefix]route.Hop{
-			netip.MustParsePrefix("0.0.0.0/0"):   {IfIndex: 2},
-			netip.MustParsePrefix("10.1.0.0/16"): {IfIndex: 3},
-			netip.MustParsePrefix("10.2.0.0/16"): {IfIndex: 2, MTU: 1400},
-			netip.MustParsePrefix("10.3.0.0/16"): {}, // several next hops
-			netip.MustParsePrefix("10.3.0.9/32"): {IfIndex: 2},
-		},
-	}
-	for to, want := range map[string]int{"192.0.2.1": 2, "10.1.0.1": 0, "10.2.0.1": 0, "10.3.0.1": 0, "10.3.0.9": 2} {
-		require.Equal(t, want, k.ethernetTo(netip.MustParseAddr(to)), to)
-	}
-	require.Zero(t, surroundings{}.ethernetTo(netip.MustParseAddr("192.0.2.1")))
-}

@@ -131,6 +131,7 @@ func (p tunnelPair) outerHeaderFollowsTheNode(t *testing.T) {
 	box.Sh(t, p.a.Netns, "sysctl net.ipv4.tcp_ecn=1")
 	box.Sh(t, p.n2.Node(), "nft 'table ip seen { chain in { type filter hook input priority 0; udp dport 8472 ip ecn ect0 counter; }; }'")
 	box.Sh(t, n1, "nft 'table ip seen { chain out { type filter hook output priority 0; udp dport 8472 counter; }; }'")
+	box.Sh(t, n1, "ip route add %s dev eth0 mtu 1400 table 5", far)
 	seen := func(n *box.Box) string { return box.Sh(t, n.Node(), "nft list table ip seen") }
 	for _, b := range p.b.Addresses {
 		c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(b, 80), 2*time.Minute)
@@ -146,6 +147,7 @@ func (p tunnelPair) outerHeaderFollowsTheNode(t *testing.T) {
 		for what, script := range map[string]string{
 			"an IPsec policy":          "ip xfrm policy %s dst 192.0.2.1 dir out",
 			"a route with a small MTU": "ip route %s " + far.String() + " dev eth0 mtu 1400",
+			"a rule for their mark":    "ip rule %s fwmark 0x5000000/0xf000000 priority 5 lookup 5",
 		} {
 			await("the programs send the segments, with ECN", false)
 			box.Sh(t, n1, script, "add")

@@ -30,6 +30,7 @@ func TestEveryChangeIsToldOnceInTheBoxOfItsTopic(t *testing.T) {
 		{"for i in $(seq 200); do echo route add unreachable 10.1.$i.0/24; done | ip -batch -", network}, // more than there is room for
 		{"ip route del unreachable 10.1.1.0/24", network},
 		{"ip route add unreachable fd00::/64", network},
+		{"ip rule add priority 5 lookup 5", network},
 		{"ip address add 10.2.0.1/32 dev lo", network},
 		{"ip address del ::1/128 dev lo", network},
 		{"tc qdisc add dev lo root tbf rate 1mbit burst 32kbit latency 25ms", network},

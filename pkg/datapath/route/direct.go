@@ -15,7 +15,6 @@ type Hop struct {
 	Via     netip.Addr // the other node, or a link-local gateway
 	IfIndex int
 	Source  netip.Addr // of the packets that this node sends itself; invalid: the kernel chooses
-	MTU     int        // in bytes, as Direct has read it; 0: that of the device. SetDirect ignores it.
 }
 
 // Direct returns Weir's routes to the pod prefixes of other nodes, and all routes that
@@ -66,6 +65,16 @@ func NextHop(a netip.Addr) (router netip.Addr, ok bool) {
 	return hopOf(routes[0]).Via, true
 }
 
+// PlainDevice returns the index of the device by which the node sends packets with these addresses
+// and this mark. It returns 0 if there is no route, or if it has several next hops or an MTU of its own.
+func PlainDevice(from, to netip.Addr, mark uint32) int {
+	routes, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{SrcAddr: from.AsSlice(), Mark: mark, FIBMatch: true})
+	if err != nil || len(routes) == 0 || routes[0].MTU != 0 {
+		return 0
+	}
+	return routes[0].LinkIndex
+}
+
 func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
 	r := &netlink.Route{Dst: netOf(p), Gw: h.Via.AsSlice(), Src: h.Source.AsSlice(), LinkIndex: h.IfIndex, Table: int(t), Protocol: protocol}
 	if h.Via.Is4() && h.Via.IsLinkLocalUnicast() {
@@ -76,7 +85,7 @@ func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
 
 func hopOf(r netlink.Route) Hop {
 	source, _ := netip.AddrFromSlice(r.Src)
-	return Hop{nextHop(&netlink.NexthopInfo{Gw: r.Gw, Via: r.Via}), r.LinkIndex, source.Unmap(), r.MTU}
+	return Hop{nextHop(&netlink.NexthopInfo{Gw: r.Gw, Via: r.Via}), r.LinkIndex, source.Unmap()}
 }
 
 func netOf(p netip.Prefix) *net.IPNet {
