@@ -155,11 +155,11 @@ func TestTrieAgreesWithAMap(t *testing.T) {
 		m := map[netip.Prefix]int{}
 		draw := func() netip.Prefix {
 			if rapid.Bool().Draw(t, "v4") {
-				a := netip.AddrFrom4([4]byte{10, 0, 0, rapid.Byte().Draw(t, "last")})
-				return netip.PrefixFrom(a, rapid.SampledFrom([]int{0, 8, 24, 26, 27, 28, 30, 31, 32}).Draw(t, "bits")).Masked()
+				a := netip.AddrFrom4([4]byte{10, 0, rapid.ByteRange(0, 2).Draw(t, "third"), rapid.Byte().Draw(t, "last")})
+				return netip.PrefixFrom(a, rapid.SampledFrom([]int{0, 8, 23, 24, 25, 26, 27, 28, 30, 31, 32}).Draw(t, "bits")).Masked()
 			}
-			a := netip.AddrFrom16([16]byte{0xfd, 7: rapid.ByteRange(0, 3).Draw(t, "mid"), 15: rapid.ByteRange(0, 3).Draw(t, "last")})
-			return netip.PrefixFrom(a, rapid.SampledFrom([]int{0, 8, 62, 63, 64, 65, 126, 127, 128}).Draw(t, "bits")).Masked()
+			a := netip.AddrFrom16([16]byte{0xfd, 7: rapid.ByteRange(0, 3).Draw(t, "mid"), 14: rapid.ByteRange(0, 2).Draw(t, "second to last"), 15: rapid.ByteRange(0, 3).Draw(t, "last")})
+			return netip.PrefixFrom(a, rapid.SampledFrom([]int{0, 8, 62, 63, 64, 65, 119, 120, 121, 126, 127, 128}).Draw(t, "bits")).Masked()
 		}
 		for i := range rapid.IntRange(0, 40).Draw(t, "steps") {
 			p := draw()
@@ -190,10 +190,9 @@ func TestTrieAgreesWithAMap(t *testing.T) {
 		_, has := m[p]
 		_, ok = tr.get(p)
 		require.Equal(t, has, ok)
-		slices.SortFunc(wantUnder, netip.Prefix.Compare)
+		slices.SortFunc(wantUnder, byAddress)
 		var under []netip.Prefix
 		tr.under(p, func(q netip.Prefix, _ int) { under = append(under, q) })
-		slices.SortFunc(under, netip.Prefix.Compare)
 		require.Equal(t, wantUnder, under)
 		n := 0
 		tr.all(func(q netip.Prefix, v int) { n++; require.Equal(t, m[q], v) })
