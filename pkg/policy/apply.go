@@ -75,12 +75,10 @@ func (x *Index) applyHosts(gone, came map[identity.NumericIdentity]*known, names
 		if !k.prefix.IsValid() || k.world || !k.prefix.IsSingleIP() {
 			return nil, false
 		}
-		key = addrKey(k.prefix.Addr())
-		pod, _ := tablesOf(x).pods.Get(key)
-		for name := range pod.NamedPorts {
+		for name := range x.pod(k.prefix.Addr()).NamedPorts {
 			names[name] = true
 		}
-		return key, true
+		return addrKey(k.prefix.Addr()), true
 	}
 	for id, k := range gone {
 		if key, ok := touch(k); ok {

@@ -96,15 +96,6 @@ func (x *Index) Labels(id identity.NumericIdentity) (labels.LabelArray, bool) {
 	return k.labels, true
 }
 
-// Pod returns the pod with an address.
-func (x *Index) Pod(a netip.Addr) (Pod, bool) {
-	p, ok := tablesOf(x).pods.Get(addrKey(a.Unmap()))
-	return p.Pod, ok
-}
-
-// PodCount is the number of pod addresses known.
-func (x *Index) PodCount() int { return tablesOf(x).pods.Len() }
-
 func (x *Index) get(id identity.NumericIdentity) *known {
 	k, _ := tablesOf(x).known.Get(idKey(id))
 	return k

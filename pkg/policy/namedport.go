@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -28,49 +29,42 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 	if len(e.Pods)+len(e.GonePods) == 0 {
 		return
 	}
-	pods, named := tablesOf(x).pods.Txn(), tablesOf(x).named.Txn()
+	edits := pageEdits{x, map[netip.Addr]*page{}}
 	moved := map[identity.NumericIdentity]map[netip.Addr]bool{} // the changed addresses of each identity, and whether the identity has them now
-	move := func(p podAt, here bool) {
-		for _, id := range [2]identity.NumericIdentity{p.Identity, cmp.Or(p.Also, p.Identity)} {
+	move := func(a netip.Addr, r podRow, here bool) {
+		for _, id := range [2]identity.NumericIdentity{r.id, cmp.Or(r.also, r.id)} {
 			if moved[id] == nil {
 				moved[id] = map[netip.Addr]bool{}
 			}
-			moved[id][p.addr] = here
+			moved[id][a] = here
 		}
-		for name := range p.NamedPorts {
+		for name := range r.ports {
 			names[name] = true
-			if key := appendAddr(nameKey(name), p.addr); here {
-				named.Insert(key, p)
-			} else {
-				named.Delete(key)
-			}
-		}
-	}
-	drop := func(a netip.Addr) {
-		if old, was := pods.Delete(addrKey(a)); was {
-			move(old, false)
 		}
 	}
 	for _, a := range e.GonePods {
-		drop(a.Unmap())
+		on := edits.of(a.Unmap())
+		if i, was := on.find(a); was {
+			move(a.Unmap(), on.rows[i], false)
+			on.rows = slices.Delete(on.rows, i, i+1)
+		}
 	}
-	// In order, because neighbours share their paths in the tables, and often their ports.
-	var ports types.NamedPorts
+	shared := map[identity.NumericIdentity]types.NamedPorts{}
 	for _, a := range slices.SortedFunc(maps.Keys(e.Pods), netip.Addr.Compare) {
-		p := e.Pods[a]
-		if len(ports) == 0 || !maps.Equal(ports, p.NamedPorts) {
-			ports = maps.Clone(p.NamedPorts)
-			maps.DeleteFunc(ports, func(_ types.NamedPort, number uint16) bool { return number == 0 })
-		}
-		a, p.NamedPorts = a.Unmap(), ports
-		if old, ok := pods.Get(addrKey(a)); ok && old.Identity == p.Identity && old.Also == p.Also && maps.Equal(old.NamedPorts, p.NamedPorts) {
+		p, on := e.Pods[a], edits.of(a.Unmap())
+		now := podRow{ports: x.sharePorts(p, shared), id: p.Identity, also: p.Also, last: a.As16()[15]}
+		switch i, was := on.find(a); {
+		case !was:
+			on.rows = slices.Insert(on.rows, i, now)
+		case on.rows[i].id == now.id && on.rows[i].also == now.also && maps.Equal(on.rows[i].ports, now.ports):
 			continue
+		default:
+			move(a.Unmap(), on.rows[i], false)
+			on.rows[i] = now
 		}
-		drop(a)
-		pods.Insert(addrKey(a), podAt{a, p})
-		move(podAt{a, p}, true)
+		move(a.Unmap(), now, true)
 	}
-	tablesOf(x).pods, tablesOf(x).named = pods.Commit(), named.Commit()
+	edits.commit()
 	peers := tablesOf(x).peers.Txn()
 	for id, addrs := range moved {
 		old, _ := peers.Get(idKey(id))
@@ -91,6 +85,25 @@ func (x *Index) applyPods(e Events, names map[types.NamedPort]bool) {
 	tablesOf(x).peers = peers.Commit()
 }
 
+// sharePorts returns the named ports of a pod without those of number 0. The pods of an identity
+// mostly have the same ports, so they get one map. last has that of the identity's last pod in
+// this batch.
+func (x *Index) sharePorts(p Pod, last map[identity.NumericIdentity]types.NamedPorts) types.NamedPorts {
+	if len(p.NamedPorts) == 0 {
+		return nil
+	}
+	ports := last[p.Identity]
+	if peer, ok := tablesOf(x).peers.Get(idKey(p.Identity)); ok && ports == nil {
+		ports = x.pod(peer.addrs[0]).NamedPorts
+	}
+	if !maps.Equal(ports, p.NamedPorts) {
+		ports = maps.Clone(p.NamedPorts)
+		maps.DeleteFunc(ports, func(_ types.NamedPort, number uint16) bool { return number == 0 })
+	}
+	last[p.Identity] = ports
+	return ports
+}
+
 // moved returns the addresses after the changes.
 func (p *portPeer) moved(changes map[netip.Addr]bool) []netip.Addr {
 	var out []netip.Addr
@@ -107,7 +120,7 @@ func (p *portPeer) moved(changes map[netip.Addr]bool) []netip.Addr {
 		}
 	}
 	slices.SortFunc(out, netip.Addr.Compare)
-	return out
+	return slices.Clone(out) // without spare room
 }
 
 func (x *Index) tabulate(addrs []netip.Addr) *portPeer {
@@ -129,9 +142,9 @@ func (x *Index) tabulate(addrs []netip.Addr) *portPeer {
 	return &portPeer{addrs, out}
 }
 
-// pod is the pod at an address without an IPv4-mapped form.
-func (x *Index) pod(a netip.Addr) podAt {
-	p, _ := tablesOf(x).pods.Get(addrKey(a))
+// pod is the pod at an address, or the zero Pod.
+func (x *Index) pod(a netip.Addr) Pod {
+	p, _ := x.Pod(a)
 	return p
 }
 
@@ -223,9 +236,8 @@ func (x *Index) namedOf(id identity.NumericIdentity, peer *portPeer, name types.
 // the block, each with the prefix identity of its own address.
 func (x *Index) eachNamedInBlock(p types.Peer, name types.NamedPort, emit func(identity.NumericIdentity, uint16, bool)) {
 	var ids []identity.NumericIdentity // identities in the block, filled when they are needed
-	x.eachGiver(p.CIDR, name, func(pod podAt) {
-		number := pod.NamedPorts[name]
-		if host, ok := tablesOf(x).hosts.Get(addrKey(pod.addr)); ok {
+	x.eachGiver(p.CIDR, name, func(a netip.Addr, number uint16) {
+		if host, ok := tablesOf(x).hosts.Get(addrKey(a)); ok {
 			emit(host, number, true)
 			return
 		}
@@ -233,21 +245,28 @@ func (x *Index) eachNamedInBlock(p types.Peer, name types.NamedPort, emit func(i
 			ids, _ = x.Matches(p)
 		}
 		for _, id := range ids {
-			if k := x.get(id); !k.world && k.prefix.Contains(pod.addr) {
+			if k := x.get(id); !k.world && k.prefix.Contains(a) {
 				emit(id, number, false)
 			}
 		}
 	})
 }
 
-// eachGiver calls emit with the pods in a block that have a port with the given name.
-func (x *Index) eachGiver(c *types.CIDRPeer, name types.NamedPort, emit func(podAt)) {
-	if !c.Pods {
+// eachGiver calls emit with the pods in a block that have a port with the given name, and with
+// the number of that port.
+func (x *Index) eachGiver(c *types.CIDRPeer, name types.NamedPort, emit func(netip.Addr, uint16)) {
+	block := labels.CanonicalPrefix(c.Prefix)
+	if !c.Pods || !block.IsValid() {
 		return
 	}
-	inBlock(&tablesOf(x).named, nameKey(name), c.Prefix, func(pod podAt) {
-		if blockContains(c, netip.PrefixFrom(pod.addr, pod.addr.BitLen())) {
-			emit(pod)
+	size := block.Addr().BitLen()
+	inBlock(&tablesOf(x).named, nameKey(name), netip.PrefixFrom(block.Addr(), min(block.Bits(), size-8)), func(p *page) {
+		for _, r := range p.rows {
+			if number, gives := r.ports[name]; gives {
+				if a := withLastByte(p.first, r.last); blockContains(c, netip.PrefixFrom(a, size)) {
+					emit(a, number)
+				}
+			}
 		}
 	})
 }

@@ -136,7 +136,7 @@ func (n *Names) Apart(x *Index) map[netip.Prefix]bool {
 // of the same identity has a different number or none.
 func (x *Index) eachAmbiguous(p types.Peer, name types.NamedPort, emit func(netip.Addr)) {
 	if p.CIDR != nil {
-		x.eachGiver(p.CIDR, name, func(pod podAt) { emit(pod.addr) })
+		x.eachGiver(p.CIDR, name, func(a netip.Addr, _ uint16) { emit(a) })
 		return
 	}
 	x.eachPeer(p, func(_ identity.NumericIdentity, peer *portPeer) {

@@ -23,22 +23,17 @@ type tables struct {
 	terms      part.Tree[run]                      // identities by their labels and prefixes, see changeTerms
 	selections part.Tree[*selection]               // by PeerKey
 	watchers   part.Tree[string]                   // PeerKeys by the terms that the peer requires, see anchors
-	pods       part.Tree[podAt]                    // by address
-	named      part.Tree[podAt]                    // pods that have a port name, by name and address
+	pods       part.Tree[*page]                    // by pageKey
+	named      part.Tree[*page]                    // pages in which a pod has a port name, by name and pageKey
 	peers      part.Tree[*portPeer]                // by number of the pods' identity
 	hosts      part.Tree[identity.NumericIdentity] // prefix identities of single pod addresses, by address
-}
-
-// podAt is a pod with its address.
-type podAt struct {
-	addr netip.Addr
-	Pod
+	podCount   int
 }
 
 func newTables() *tables {
 	return &tables{part.New[*known](part.RootOnlyWatch), part.New[run](part.RootOnlyWatch),
-		part.New[*selection](part.RootOnlyWatch), part.New[string](part.RootOnlyWatch), part.New[podAt](part.RootOnlyWatch),
-		part.New[podAt](part.RootOnlyWatch), part.New[*portPeer](part.RootOnlyWatch), part.New[identity.NumericIdentity](part.RootOnlyWatch)}
+		part.New[*selection](part.RootOnlyWatch), part.New[string](part.RootOnlyWatch), part.New[*page](part.RootOnlyWatch),
+		part.New[*page](part.RootOnlyWatch), part.New[*portPeer](part.RootOnlyWatch), part.New[identity.NumericIdentity](part.RootOnlyWatch), 0}
 }
 
 func idKey(id identity.NumericIdentity) []byte {
