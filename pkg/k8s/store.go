@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -31,7 +32,7 @@ type Store struct {
 	damaged   map[string]bool                     // names of objects
 	numbers   map[string]identity.NumericIdentity // by the name of the WeirIdentity
 	names     map[identity.NumericIdentity]string
-	keys      map[string]map[string][]store.Key // by node and slice
+	keys      map[string]map[string][]netip.Addr // the addresses of the keys, by node and slice
 
 	own        map[string]v1alpha1.WeirEndpointSlice // by name; one without a UID was deleted
 	published  []v1alpha1.Endpoint
@@ -131,7 +132,7 @@ func (s *Store) replace(identities []v1alpha1.WeirIdentity, lists []v1alpha1.Wei
 	defer s.mu.Unlock()
 	s.problem, s.damaged, all.Identities = trouble{}, map[string]bool{}, identity.IdentityMap{}
 	s.numbers, s.names = map[string]identity.NumericIdentity{}, map[identity.NumericIdentity]string{}
-	s.keys, s.own = map[string]map[string][]store.Key{}, map[string]v1alpha1.WeirEndpointSlice{}
+	s.keys, s.own = map[string]map[string][]netip.Addr{}, map[string]v1alpha1.WeirEndpointSlice{}
 	for _, o := range oldestFirst(identities) {
 		s.takeIdentity(&all, o, false)
 	}

@@ -63,22 +63,24 @@ func (s *Store) takeSlice(c *store.Change, o v1alpha1.WeirEndpointSlice, deleted
 	}
 	ofNode := s.keys[node]
 	if ofNode == nil {
-		ofNode = map[string][]store.Key{}
+		ofNode = map[string][]netip.Addr{}
 	}
 	before := ofNode[o.Name]
 	delete(ofNode, o.Name)
 	delete(s.damaged, o.Name)
 	for _, entry := range o.Spec.Endpoints {
 		if e, ok := fromEntry(node, entry); ok {
-			c.Endpoints, ofNode[o.Name] = append(c.Endpoints, e), append(ofNode[o.Name], e.Key())
+			c.Endpoints, ofNode[o.Name] = append(c.Endpoints, e), append(ofNode[o.Name], e.Key().Address)
 		} else {
 			s.damaged[o.Name] = true
 		}
 	}
 	for _, keys := range ofNode {
-		before = slices.DeleteFunc(before, func(k store.Key) bool { return slices.Contains(keys, k) })
+		before = slices.DeleteFunc(before, func(a netip.Addr) bool { return slices.Contains(keys, a) })
 	}
-	c.GoneEndpoints = append(c.GoneEndpoints, before...)
+	for _, a := range before {
+		c.GoneEndpoints = append(c.GoneEndpoints, store.Key{Node: node, Address: a})
+	}
 	if s.keys[node] = ofNode; len(ofNode) == 0 {
 		delete(s.keys, node)
 	}
