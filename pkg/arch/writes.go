@@ -15,7 +15,7 @@ import (
 // away, by package.
 var unsynced = map[string]map[string]bool{
 	"os":         {"WriteFile": true, "Create": true, "CreateTemp": true, "OpenFile": true, "Rename": true},
-	"atomicfile": {"Write": true},
+	"atomicfile": {"Write": true, "Stream": true},
 }
 
 // ReadWriters reads writes.txt from a folder: the files that may write without

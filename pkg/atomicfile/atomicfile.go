@@ -2,6 +2,7 @@ package atomicfile
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,6 +17,11 @@ const TempSuffix = ".tmp"
 // After an error the file is unchanged.
 func Write(path string, data []byte, perm fs.FileMode) error {
 	return write(path, data, perm, func(*os.File) error { return nil })
+}
+
+// Stream does the same as Write with the content that fill writes.
+func Stream(path string, perm fs.FileMode, fill func(io.Writer) error) error {
+	return write(path, nil, perm, func(f *os.File) error { return fill(f) })
 }
 
 // WriteSync does the same as Write, and returns only when content and name are on the
@@ -54,7 +60,8 @@ func syncDir(path string, sync func(*os.File) error) error {
 	return errors.Join(sync(dir), dir.Close())
 }
 
-func write(path string, data []byte, perm fs.FileMode, sync func(*os.File) error) error {
+// write calls finish after it has written the data, before the file gets its name.
+func write(path string, data []byte, perm fs.FileMode, finish func(*os.File) error) error {
 	temp := path + TempSuffix
 	// A temporary file of a killed writer may have other permissions.
 	if err := os.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -66,7 +73,7 @@ func write(path string, data []byte, perm fs.FileMode, sync func(*os.File) error
 	}
 	_, err = f.Write(data)
 	if err == nil {
-		err = sync(f)
+		err = finish(f)
 	}
 	err = errors.Join(err, f.Close())
 	if err == nil {

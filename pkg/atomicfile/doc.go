@@ -2,7 +2,7 @@
 //
 // # What
 //
-// Write and WriteSync replace the content of a file: a reader sees the old content or the
+// Write, Stream and WriteSync replace the content of a file: a reader sees the old content or the
 // new one, never a part. AppendSync appends to a file, for readers that tolerate a part of
 // the last write. Load reads a state file. If it cannot be used, it is set aside under
 // another name (SetAside); ListAside finds it until somebody removes it. Dir, DirSync and

@@ -1,7 +1,9 @@
 package sharing
 
 import (
+	"bufio"
 	"encoding/json"
+	"io"
 	"net/netip"
 	"strings"
 
@@ -38,7 +40,7 @@ func (s *Sharing) Restore(inKernel map[netip.Addr]identity.NumericIdentity) {
 		}
 		s.former[a] = nil
 		s.cfg.Book.UpsertMetadata(single(a), ipcache.SourceRestored, formerOwner+a.String(), ipcache.Metadata{Labels: set})
-		if r := saved[a]; r != nil && r.set == store.SetName(set) {
+		if r := saved[a]; r != nil && r.set.Value() == store.SetName(set) {
 			s.former[a] = r
 			s.cfg.OnPods([]netip.Addr{a})
 		}
@@ -71,31 +73,48 @@ func (s *Sharing) load() map[netip.Addr]*remote {
 	return saved
 }
 
-// save writes the pods of other nodes for the next agent, if they have changed.
+// save writes the pods of other nodes for the next agent, if they have changed. Changes of pods
+// wait for the lock, so it holds the lock only to copy pointers.
 func (s *Sharing) save() {
-	var all []store.Endpoint
-	add := func(r *remote, addrs ...netip.Addr) {
-		all = append(all, store.Endpoint{Node: r.node, Pod: r.pod, UID: r.uid, Set: r.set, Addresses: addrs, Ports: r.ports})
-	}
 	s.mu.Lock()
 	if !s.unsaved {
 		s.mu.Unlock()
 		return
 	}
 	s.unsaved = false
+	all := make([]*remote, 0, len(s.former)+len(s.remotes))
 	for a, r := range s.former {
 		if r != nil {
-			add(r, a)
+			one := *r
+			one.addrs = []netip.Addr{a}
+			all = append(all, &one)
 		}
 	}
 	for resource, r := range s.remotes {
 		if !s.refused[resource] {
-			add(r, r.addrs...)
+			all = append(all, r)
 		}
 	}
 	s.mu.Unlock()
-	text, _ := json.Marshal(all) // it has only strings, numbers and addresses
-	if err := atomicfile.Write(s.cfg.File, text, 0o600); err != nil {
+	if err := atomicfile.Stream(s.cfg.File, 0o600, func(w io.Writer) error { return encode(w, all) }); err != nil {
 		s.cfg.Logger.Warn("The next agent will not know the named ports of pods on other nodes until the shared store answers", "error", err)
 	}
+}
+
+// encode writes a JSON array piece by piece, because the text can be as large as the agent's heap.
+func encode(to io.Writer, all []*remote) error {
+	w := bufio.NewWriterSize(to, 64<<10) // Flush returns the first error of a write
+	var e store.Endpoint
+	text := json.NewEncoder(w)
+	w.WriteByte('[')
+	for i, r := range all {
+		if e = r.endpoint(); i > 0 {
+			w.WriteByte(',')
+		}
+		if err := text.Encode(&e); err != nil {
+			return err
+		}
+	}
+	w.WriteByte(']')
+	return w.Flush()
 }

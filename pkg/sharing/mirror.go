@@ -10,25 +10,11 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
 )
-
-// remote is an endpoint of another node.
-type remote struct {
-	node, pod, uid, set string
-	addrs               []netip.Addr
-	ports               []store.Port
-	labels              labels.LabelArray // nil: not known yet
-	stale               bool              // the store lacks it; it stays until the grace period ends
-}
-
-func remoteOf(e store.Endpoint) *remote {
-	return &remote{node: e.Node, pod: e.Pod, uid: e.UID, set: e.Set, addrs: e.Addresses, ports: e.Ports}
-}
 
 func resourceOf(k store.Key) string { return k.Node + "/" + k.Address.String() }
 
@@ -112,8 +98,7 @@ func (s *Sharing) apply(c store.Change) {
 	if len(c.Identities)+len(c.GoneIdentities) > 0 {
 		for resource := range maps.Clone(s.waiting) {
 			r := *s.remotes[resource]
-			if _, set := s.numbers.named(r.set); set != nil {
-				r.labels = set
+			if r.labels = s.numbers.named(r.set.Value()); r.labels != nil {
 				s.set(resource, &r)
 			}
 		}
@@ -129,9 +114,14 @@ func (s *Sharing) put(e store.Endpoint) {
 	}
 	resource := resourceOf(e.Key())
 	r := remoteOf(e)
-	_, r.labels = s.numbers.named(e.Set)
-	if old := s.remotes[resource]; r.labels == nil && old != nil && old.pod == r.pod && old.uid == r.uid {
+	r.labels = s.numbers.named(e.Set)
+	switch old := s.remotes[resource]; {
+	case old == nil || old.pod != r.pod || old.uid != r.uid:
+	case r.labels == nil:
 		r.labels = old.labels // the same pod keeps its labels until the new ones have come
+	case r.labels == old.labels && r.set == old.set && r.ports == old.ports && slices.Equal(r.addrs, old.addrs):
+		old.stale = false // a list or a slice repeats the endpoints that have not changed
+		return
 	}
 	s.set(resource, r)
 }
@@ -148,7 +138,7 @@ func (s *Sharing) set(resource string, r *remote) {
 	delete(s.refused, resource)
 	if r != nil {
 		s.remotes[resource] = r
-		if id, _ := s.numbers.named(r.set); id == 0 {
+		if s.numbers.named(r.set.Value()) == nil {
 			s.waiting[resource] = true
 		}
 		if s.refuses(r) {
@@ -158,7 +148,7 @@ func (s *Sharing) set(resource string, r *remote) {
 				kept = r.addrs
 			}
 			for _, a := range kept {
-				s.cfg.Book.UpsertMetadata(single(a), s.cfg.Source, resource, ipcache.Metadata{Labels: r.labels})
+				s.cfg.Book.UpsertMetadata(single(a), s.cfg.Source, resource, ipcache.Metadata{Labels: r.labels.set})
 			}
 			for _, a := range r.addrs {
 				s.forgetFormer(a)
@@ -217,14 +207,14 @@ func (s *Sharing) pod(resource string) *workload.Pod {
 	if r == nil {
 		return nil
 	}
-	p := &workload.Pod{UID: r.uid, Node: r.node, IPs: r.addrs}
+	p := &workload.Pod{UID: r.uid, Node: r.node.Value(), IPs: r.addrs}
 	if p.Namespace, p.Name, _ = strings.Cut(r.pod, "/"); p.Name == "" {
-		p.Namespace, p.Name = r.node, r.addrs[0].String() // a container without a pod's name
+		p.Namespace, p.Name = p.Node, r.addrs[0].String() // a container without a pod's name
 	}
 	if object, _, ok := s.cfg.Tables.Pod(s.cfg.Tables.DB.ReadTxn(), p.Namespace, p.Name); ok {
 		p.Workload, p.Labels = object.Workload, object.Labels
 	}
-	for _, port := range r.ports {
+	for _, port := range r.ports.all() {
 		if proto, err := types.ParseProto(port.Proto); err == nil {
 			p.NamedPorts = append(p.NamedPorts, workload.NamedPort{Name: port.Name, Proto: proto, Port: port.Port})
 		}
@@ -300,5 +290,5 @@ func (s *Sharing) readNodes() <-chan struct{} {
 
 // refuses reports whether an endpoint has an address that its node may not give. s.mu is held.
 func (s *Sharing) refuses(r *remote) bool {
-	return slices.ContainsFunc(r.addrs, func(a netip.Addr) bool { return s.own(a) || !s.places.allow(r.node, a) })
+	return slices.ContainsFunc(r.addrs, func(a netip.Addr) bool { return s.own(a) || !s.places.allow(r.node.Value(), a) })
 }

@@ -35,25 +35,32 @@ func (n *numbers) NumberOf(set labels.LabelArray) identity.NumericIdentity {
 	if !ofPod(set) {
 		return 0
 	}
-	id, _ := n.named(store.SetName(set))
-	return id
+	return n.idOf(store.SetName(set))
 }
 
-// taken reports whether a set has the number.
-func (n *numbers) taken(id identity.NumericIdentity) bool {
+// SetOf returns the set that has a number; nil: none.
+func (n *numbers) SetOf(id identity.NumericIdentity) labels.LabelArray {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.byID[id] != nil
-}
-
-// named returns the set with a name, and its number; 0: it is not known.
-func (n *numbers) named(name string) (identity.NumericIdentity, labels.LabelArray) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if t := n.byName[name]; t != nil {
-		return t.id, t.set
+	if t := n.byID[id]; t != nil {
+		return t.set
 	}
-	return 0, nil
+	return nil
+}
+
+// named returns the number of the set with a name; nil: it is not known.
+func (n *numbers) named(name string) *number {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.byName[name]
+}
+
+// idOf is like named; 0: it is not known.
+func (n *numbers) idOf(name string) identity.NumericIdentity {
+	if t := n.named(name); t != nil {
+		return t.id
+	}
+	return 0
 }
 
 func (n *numbers) count() int {

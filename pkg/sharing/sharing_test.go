@@ -175,6 +175,35 @@ func TestAnAddressGetsItsLabelsByTheirNameAndNeverByANumber(t *testing.T) {
 	})
 }
 
+func TestOnlyAnEndpointThatDiffersIsToldAgain(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		e, told := pod("n1", 1, "a", 300), 0
+		n.cfg.OnPods = func([]netip.Addr) { told++ }
+		n.Replace(ids{300: set("a"), 301: set("b")}, nil)
+		for i, change := range []func(){
+			func() {},
+			func() { e.Ports = []store.Port{{Name: "a", Proto: "TCP", Port: 1}, {Name: "b", Proto: "UDP", Port: 2}} },
+			func() { e.Ports = []store.Port{e.Ports[0], {Name: "b", Proto: "UDP", Port: 3}} },
+			func() { e.Addresses = []netip.Addr{e.Addresses[0], netip.MustParseAddr("fd00::99")} },
+			func() { e.Set = store.SetName(set("b")) },
+			func() { e.UID = "another" },
+			func() { e.Pod = "t/another" },
+		} {
+			change()
+			n.Apply(store.Change{Endpoints: []store.Endpoint{e}})
+			n.Apply(store.Change{Endpoints: []store.Endpoint{e}})
+			require.Equal(t, i+1, told)
+		}
+		n.Replace(nil, []store.Endpoint{e, pod("n1", 2, "a", 300)})
+		require.Equal(t, []string{"b"}, n.at(1), "a list that repeats it keeps it")
+		pass(time.Hour)
+		saved := n.load()
+		require.Len(t, saved, 4)
+		e.Identity = 0
+		require.Equal(t, e, saved[e.Addresses[1]].endpoint())
+	})
+}
+
 func TestT12AnAddressThatMovesEndsWithItsNewPodInAllOrders(t *testing.T) {
 	a, b := pod("n1", 1, "a", 300), pod("n2", 1, "b", 301)
 	addA, removeA, addB := store.Change{Endpoints: []store.Endpoint{a}}, store.Change{GoneEndpoints: []store.Key{a.Key()}}, store.Change{Endpoints: []store.Endpoint{b}}

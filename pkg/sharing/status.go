@@ -77,5 +77,5 @@ func (s *Sharing) example() string {
 		return ""
 	}
 	r := s.remotes[slices.Min(slices.Collect(maps.Keys(s.refused)))]
-	return fmt.Sprintf(", such as %s from node %s", r.addrs, r.node)
+	return fmt.Sprintf(", such as %s from node %s", r.addrs, r.node.Value())
 }

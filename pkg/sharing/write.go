@@ -161,14 +161,14 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 	g.SetLimit(parallelClaims)
 	var failed error
 	for name, set := range sets {
-		known, _ := s.numbers.named(name)
+		known := s.numbers.idOf(name)
 		s.mu.Lock()
 		done := known != 0 && s.claimed[name] == known
 		s.mu.Unlock()
 		if done {
 			continue
 		}
-		if own := s.cfg.Identities.NumberOf(set); known == 0 && !s.numbers.taken(own) {
+		if own := s.cfg.Identities.NumberOf(set); known == 0 && s.numbers.SetOf(own) == nil {
 			known = own
 		}
 		g.Go(func() error {
@@ -204,7 +204,7 @@ func (s *Sharing) publish(ctx context.Context, want map[store.Key]store.Endpoint
 	s.mu.Lock()
 	behind := 0
 	for k, e := range want {
-		known, _ := s.numbers.named(e.Set) // so that a failed claim after a restart withdraws no pod
+		known := s.numbers.idOf(e.Set) // so that a failed claim after a restart withdraws no pod
 		if e.Identity = cmp.Or(s.claimed[e.Set], known); e.Identity != 0 {
 			want[k] = e
 		} else if behind++; s.written[k].UID == e.UID && s.written[k].Pod == e.Pod && s.written[k].Identity != 0 {

@@ -19,9 +19,10 @@ const (
 	maxProvisional identity.NumericIdentity = 0xffffff
 )
 
-// shared knows the numbers of a shared store. Its method returns at once and does not call the cache.
+// shared knows the numbers of a shared store. Its methods return at once and do not call the cache.
 type shared interface {
 	NumberOf(labels.LabelArray) identity.NumericIdentity // 0: none
+	SetOf(identity.NumericIdentity) labels.LabelArray    // nil: none
 }
 
 // Share makes new sets of the global scope get their numbers from s. Call it before the first
@@ -98,7 +99,7 @@ func (c *Cache) Disagreement() (count int) {
 // disagrees reports whether a number is not that of its set in the store. A provisional number
 // agrees while the store has none. n.mu is held.
 func (n *numbers) disagrees(t *number) bool {
-	if t.id.IsLocal() {
+	if t.id.IsLocal() || n.shared.SetOf(t.id).Equal(t.array) { // the usual case, without the hash that NumberOf needs
 		return false
 	}
 	want := n.shared.NumberOf(t.array)

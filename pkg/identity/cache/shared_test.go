@@ -14,6 +14,8 @@ import (
 
 type fixedStore identity.IdentityMap
 
+func (s fixedStore) SetOf(id identity.NumericIdentity) labels.LabelArray { return s[id] }
+
 func (s fixedStore) NumberOf(a labels.LabelArray) identity.NumericIdentity {
 	for id, set := range s {
 		if set.Equal(a) {
