@@ -119,9 +119,8 @@ func (s *Sharing) put(e store.Endpoint) {
 	case old == nil || old.pod != r.pod || old.uid != r.uid:
 	case r.labels == nil:
 		r.labels = old.labels // the same pod keeps its labels until the new ones have come
-	case r.labels == old.labels && r.set == old.set && r.ports == old.ports && slices.Equal(r.addrs, old.addrs):
-		old.stale = false // a list or a slice repeats the endpoints that have not changed
-		return
+	case !old.stale && r.labels == old.labels && r.set == old.set && r.ports == old.ports && slices.Equal(r.addrs, old.addrs):
+		return // a slice repeats the endpoints that have not changed
 	}
 	s.set(resource, r)
 }
