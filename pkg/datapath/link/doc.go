@@ -8,8 +8,8 @@
 //
 // # Neighbours
 //
-// The CNI plugin calls CreateVeth, ConfigurePod and CheckPod; the agent calls
-// the host-side functions. Addresses come from pkg/ipam.
+// The CNI plugin calls CreateVeth, ConfigurePod, AwaitCarrier and CheckPod; the agent
+// calls the host-side functions. Addresses come from pkg/ipam.
 //
 // # Rules
 //

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/testutils"
@@ -219,5 +221,49 @@ func TestAPodOfOneFamilyGetsNothingOfTheOther(t *testing.T) {
 	})
 	if err := ConfigurePod(t.Context(), Pod{NetNS: pod.FD(), IfName: "eth1"}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("no such interface: %v", err)
+	}
+}
+
+// The kernel notices the carrier only once a second if both ends have the same index, as the
+// first links of two namespaces do. Otherwise it is late only on a busy machine.
+func TestThePodCanSendAfterAwaitCarrier(t *testing.T) {
+	testutils.Kernel(t)
+	pod := testutils.NewNetns(t)
+	for range 5 {
+		h := create(t, pod)
+		sendFirstFrame(t, pod, h)
+		if err := Delete(h.Name); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func sendFirstFrame(t *testing.T, pod *testutils.Netns, h Host) {
+	inPod, err := netlink.NewHandleAt(netns.NsHandle(pod.FD()), unix.NETLINK_ROUTE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inPod.Close()
+	const experimental = 0x88b5 // an EtherType that only this test sends
+	packetSocket := func() int {
+		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM, int(nl.Swap16(experimental)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { unix.Close(fd) })
+		return fd
+	}
+	from, to := 0, packetSocket()
+	pod.Do(t, func() { from = packetSocket() })
+	await := func() error { return AwaitCarrier(t.Context(), h.Index, inPod, h.PeerIndex) }
+	if err := errors.Join(inPod.LinkSetUp(byIndex(h.PeerIndex)), await(), SetUp(h.Index), await(),
+		unix.Sendto(from, []byte{1}, 0, &unix.SockaddrLinklayer{Ifindex: h.PeerIndex, Protocol: nl.Swap16(experimental), Halen: 6})); err != nil {
+		t.Fatal(err)
+	}
+	for err = unix.EINTR; err == unix.EINTR; {
+		_, err = unix.Poll([]unix.PollFd{{Fd: int32(to), Events: unix.POLLIN}}, 10_000)
+	}
+	if _, _, err := unix.Recvfrom(to, make([]byte, 1), unix.MSG_DONTWAIT); err != nil {
+		t.Fatalf("the first frame of the pod is lost: %v", err)
 	}
 }

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // ErrPodInterfaceExists says that the pod already has an interface of the name.
@@ -89,4 +91,25 @@ func finishVeth(ctx context.Context, p Pair) (Host, error) {
 		return Host{}, fmt.Errorf("make the veth pair %s: %w", p.HostName, err)
 	}
 	return h, nil
+}
+
+// AwaitCarrier waits until the kernel has noticed the carrier of both ends of a pair. Until then,
+// the end that was up first drops all that it sends, and a lost ARP packet costs a second. It does
+// not wait for a pair without a carrier. pod is a handle in the pod's namespace.
+func AwaitCarrier(ctx context.Context, hostIndex int, pod *netlink.Handle, podIndex int) error {
+	for h, index := range map[*netlink.Handle]int{{}: hostIndex, pod: podIndex} {
+		for {
+			l, err := h.LinkByIndex(index) // on newer kernels, this call makes the kernel notice
+			if err != nil {
+				return fmt.Errorf("look up link %d: %w", index, found(err))
+			}
+			if a := l.Attrs(); a.RawFlags&unix.IFF_LOWER_UP == 0 || a.OperState == netlink.OperUp {
+				break
+			}
+			if !wait.Sleep(ctx, time.Millisecond) {
+				return fmt.Errorf("wait for the carrier of link %d: %w", index, ctx.Err())
+			}
+		}
+	}
+	return nil
 }

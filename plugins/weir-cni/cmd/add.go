@@ -154,6 +154,9 @@ func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease
 		return nil, at(regeneration.StationCNIReply, v1.Errorf(v1.CodeConflict, "delete the pod; to see the agent's endpoint, run: weir endpoint get "+fmt.Sprint(e.ID),
 			"endpoint %d has link %d and the addresses %v, but the pod has link %d and %v", e.ID, e.Interface.HostIndex, have, v.hostIndex, addrs))
 	}
+	if err := link.AwaitCarrier(ctx, v.hostIndex, a.netns.nl, v.podIndex); err != nil {
+		return nil, at(regeneration.StationCNIReply, err)
+	}
 	a.log.Debug("endpoint ready", "endpoint", e.ID)
 	return res, nil
 }

@@ -5,9 +5,9 @@
 //
 // ADD leases addresses and makes the link at the same time. Then it asks the agent for
 // the endpoint and configures the pod's end at the same time, and returns when the
-// endpoint is ready. DEL undoes this in reverse order. CHECK compares the pod's end
-// with the result of the plugin chain, and its MAC address with the one to which the
-// node delivers.
+// endpoint is ready and both ends can send. DEL undoes this in reverse order. CHECK
+// compares the pod's end with the result of the plugin chain, and its MAC address with
+// the one to which the node delivers.
 //
 // # Neighbours
 //
