@@ -116,7 +116,7 @@ func (s *Sharing) put(e store.Endpoint) {
 	r := remoteOf(e)
 	r.labels = s.numbers.named(e.Set)
 	switch old := s.remotes[resource]; {
-	case old == nil || old.pod != r.pod || old.uid != r.uid:
+	case old == nil || old.pod() != e.Pod || old.uid() != e.UID:
 	case r.labels == nil:
 		r.labels = old.labels // the same pod keeps its labels until the new ones have come
 	case !old.stale && r.labels == old.labels && r.set == old.set && r.ports == old.ports && slices.Equal(r.addrs, old.addrs):
@@ -206,8 +206,8 @@ func (s *Sharing) pod(resource string) *workload.Pod {
 	if r == nil {
 		return nil
 	}
-	p := &workload.Pod{UID: r.uid, Node: r.node.Value(), IPs: r.addrs}
-	if p.Namespace, p.Name, _ = strings.Cut(r.pod, "/"); p.Name == "" {
+	p := &workload.Pod{UID: r.uid(), Node: r.node.Value(), IPs: r.addrs}
+	if p.Namespace, p.Name, _ = strings.Cut(r.pod(), "/"); p.Name == "" {
 		p.Namespace, p.Name = p.Node, r.addrs[0].String() // a container without a pod's name
 	}
 	if object, _, ok := s.cfg.Tables.Pod(s.cfg.Tables.DB.ReadTxn(), p.Namespace, p.Name); ok {
