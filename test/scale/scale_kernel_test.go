@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -73,6 +74,9 @@ func TestWithEtcd(t *testing.T) {
 		s.running.Go(func() { <-s.ctx.Done(); one.Run(s.ctx, storetest.Unread{}) }) // only to close it
 	}
 	s.fill()
+	s.Log("Only the real agents watch.")
+	s.churn()
+	s.Log("All nodes watch, which takes most of two cores in the long form.")
 	for range s.nodes {
 		client, err := etcd.New(etcd.Config{Endpoints: urls})
 		require.NoError(t, err)
@@ -116,12 +120,14 @@ func TestWithTheAPIServer(t *testing.T) {
 }
 
 // start starts the real nodes, which know the simulated ones by their Node objects. A server on the
-// first one allows the clients and half of the simulated pods.
+// first one allows the pod "first" and half of the simulated pods.
 func start(t *testing.T, env *testutils.Env, nodes int, etcd string) *simulation {
 	s, real := &simulation{T: t}, lab.NodeSpecs(2)
 	files := map[string]string{"server.yaml": box.PodYAML("t", "server", "", ""), "policy.yaml": `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy,
   metadata: {name: server, namespace: t}, spec: {podSelector: {}, ingress: [{from: [{podSelector: {matchLabels: {half: first}}}]}]}}`}
-	files["clients.yaml"] = "{apiVersion: v1, kind: Pod, metadata: {name: first, namespace: t, labels: {half: first}}, spec: {containers: []}}"
+	for _, half := range []string{"first", "second"} {
+		files[half+".yaml"] = box.PodYAML("t", half, "half="+half, "")
+	}
 	s.Cluster = box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Etcd: etcd, Files: files, AgentFlags: []string{"--prometheus-serve-addr=9962"}},
 		real, lab.Pod{Namespace: "t", Name: "server", Node: "n1"})
 	all := real
@@ -187,7 +193,7 @@ func (s *simulation) fill() {
 	s.Logf("%d nodes published %.0f pods in %.1f s. An agent took %.1f s of CPU for them; RSS %.0f MiB",
 		len(s.nodes), addresses, took.Seconds(), after.cpu-before.cpu, after.rss/(1<<20))
 	if size(false, true) { // else garbage outweighs the addresses
-		s.Logf("heap: %.0f B for each address (aim 600)", (after.heap-before.heap)/addresses)
+		s.Logf("live heap: %.0f B for each address (aim 600)", (after.heap-before.heap)/addresses)
 	}
 }
 
@@ -212,46 +218,21 @@ func (s *simulation) churn() {
 			}
 		})
 	}
-	var times []time.Duration
-	for range size(5, 200) {
-		times = append(times, s.timeNewPod())
-		time.Sleep(size(0, 100*time.Millisecond))
-	}
-	slices.Sort(times)
+	times := s.timeNewPods(size(5, 200))
 	after, seconds, count := s.read(), time.Since(began).Seconds(), float64(changes.Load()+2*int64(len(times)))
 	s.Logf("%.0f changes a second: an agent takes %.1f %% of a core; RSS %.0f MiB", count/seconds, 100*(after.cpu-before.cpu)/seconds, after.rss/(1<<20))
 	if received := after.received - before.received; s.Record.Etcd == "" {
 		s.Logf("a change is %.0f B on the wire to each node", received/count)
-	} else {
-		s.Logf("a change is %.0f B of keys and values to each node", float64(s.watched.Load())/float64(len(s.nodes))/count)
+	} else if watched := s.watched.Load(); watched > 0 {
+		s.Logf("a change is %.0f B of keys and values to each node", float64(watched)/float64(len(s.nodes))/count)
 	}
-	s.Logf("from the CNI reply to the first allowed packet on another node: p50 %.1f ms (aim 50), p99 %.1f ms (aim 250), of %d pods",
-		times[len(times)/2].Seconds()*1000, times[len(times)*99/100].Seconds()*1000, len(times))
-}
-
-// timeNewPod sends a datagram each millisecond from a new pod, which is unknown-pod until its entry has come.
-func (s *simulation) timeNewPod() time.Duration {
-	server, n2 := s.Record.Pods[0], s.Boxes[1]
-	var from, to *net.UDPConn
-	listen := func(ns lab.Netns, c **net.UDPConn) {
-		require.NoError(s, ns.Do(func() (err error) { *c, err = net.ListenUDP("udp4", nil); return err }))
+	show := func(what string, of func(timing) time.Duration) {
+		slices.SortFunc(times, func(a, b timing) int { return cmp.Compare(of(a), of(b)) })
+		at := func(percent int) float64 { return of(times[(len(times)-1)*percent/100]).Seconds() * 1000 }
+		s.Logf("%s: p50 %.1f ms, p90 %.1f ms, p99 %.1f ms, most %.1f ms, of %d pods", what, at(50), at(90), at(99), at(100), len(times))
 	}
-	pod, err := n2.PreparePod(lab.Pod{Namespace: "t", Name: "first"})
-	require.NoError(s, err)
-	listen(server.Netns, &to)
-	listen(pod.Netns, &from)
-	defer func() { from.Close(); to.Close(); require.NoError(s, n2.DelPod(s.ctx, pod.Key())) }()
-	target := netip.AddrPortFrom(server.Addresses[0], to.LocalAddr().(*net.UDPAddr).AddrPort().Port())
-	require.NoError(s, n2.Attach(s.ctx, pod))
-	for began := time.Now(); ; {
-		_, err := from.WriteToUDPAddrPort([]byte{1}, target)
-		require.NoError(s, err)
-		to.SetReadDeadline(time.Now().Add(time.Millisecond))
-		if _, err := to.Read(make([]byte, 1)); err == nil {
-			return time.Since(began)
-		}
-		require.Less(s, time.Since(began), patience, "no packet of the new pod arrives")
-	}
+	show("from the CNI reply to the first allowed packet on another node (aims 50 and 250)", func(t timing) time.Duration { return t.Packet - t.Reply })
+	show("the same from the CNI call", func(t timing) time.Duration { return t.Packet })
 }
 
 // figures are those of the first real agent, in seconds and bytes.
@@ -260,11 +241,12 @@ type figures struct{ cpu, rss, heap, prefixes, received float64 }
 func (s *simulation) read() (f figures) {
 	text := box.Sh(s, s.Boxes[0].Node(), "curl --noproxy '*' -sm60 127.0.0.1:9962/metrics; grep eth0: /proc/thread-self/net/dev")
 	for name, to := range map[string]*float64{"process_cpu_seconds_total": &f.cpu, "process_resident_memory_bytes": &f.rss,
-		"go_memstats_heap_alloc_bytes": &f.heap, "weir_ipcache_prefixes": &f.prefixes, "eth0:": &f.received} {
+		"go_memstats_next_gc_bytes": &f.heap, "weir_ipcache_prefixes": &f.prefixes, "eth0:": &f.received} {
 		found := regexp.MustCompile(`(?m)^ *` + name + ` *(\S+)`).FindStringSubmatch(text)
 		require.NotNil(s, found, name)
 		*to, _ = strconv.ParseFloat(found[1], 64) // 0 would show
 	}
+	f.heap /= 2 // the next collection is due at twice the heap that the last one found in use
 	return f
 }
 
