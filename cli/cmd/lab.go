@@ -65,7 +65,7 @@ func (a *app) lab() *cobra.Command {
 		}}
 	up.Flags().IntVar(&o.nodes, "nodes", 1, "number of nodes, each with its own agent")
 	up.Flags().StringVar(&o.routing, "routing", "native", "how packets travel between several nodes: native or vxlan")
-	up.Flags().StringVar(&o.store, "store", "folder", "what the nodes share: folder (only the objects) or etcd (also identity numbers and pods; needs the program etcd)")
+	up.Flags().StringVar(&o.store, "store", "folder", "what the nodes share: folder (only the objects), etcd (also identity numbers and pods; needs the program etcd) or kube (the same in an API server; needs kube-apiserver too)")
 	up.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	up.Flags().StringVar(&o.binDir, "bin-dir", "", "where weir-agent and weir-cni are (default: beside this binary)")
 	up.Flags().StringVar(&o.bpffs, "bpffs", "/sys/fs/bpf", "a mounted bpffs")
@@ -150,10 +150,10 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 		cfg.NodeAddrs = []netip.Addr{netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("fd00:77::1")}
 	}
 	cfg.AgentFlags = slices.Concat(cfg.AgentFlags, []string{"--policy-enforcement=" + o.enforcement, "--service-cidrs=" + labServices}, o.agentFlags)
-	if err := o.chooseStore(&cfg); err != nil {
+	if err := labBinaries(&cfg, o.binDir); err != nil {
 		return nil, nil, err
 	}
-	if err := labBinaries(&cfg, o.binDir); err != nil {
+	if err := o.chooseStore(&cfg); err != nil {
 		return nil, nil, err
 	}
 	if cfg.Pods, cfg.HostPods, skipped, err = labPods(dir, cfg.Nodes...); err != nil {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -28,22 +29,37 @@ func (o *labOptions) nodeSpecs() ([]lab.NodeSpec, error) {
 	return lab.NodeSpecs(o.nodes), nil
 }
 
-// chooseStore finds the program of the shared store.
+// chooseStore finds the programs of the shared store. cfg.Agent must be set.
 func (o *labOptions) chooseStore(cfg *lab.Config) (err error) {
+	find := func(name, next string) string {
+		path, missing := exec.LookPath(name)
+		if missing != nil && err == nil {
+			err = fmt.Errorf("--store %s: %w; %s", o.store, missing, next)
+		}
+		return path
+	}
+	const getEtcd = "install it, on Debian with: apt-get install etcd-server"
 	switch o.store {
 	case "folder", "":
 	case "etcd":
-		if cfg.Etcd, err = exec.LookPath("etcd"); err != nil {
-			return fmt.Errorf("--store etcd: %w; install it, on Debian with: apt-get install etcd-server", err)
+		cfg.Etcd = find("etcd", getEtcd)
+	case "kube":
+		cfg.Kube = &lab.Kube{
+			APIServer: find("kube-apiserver", "download it from https://kubernetes.io/releases/download/ into a folder of PATH; make deps puts one into ~/.cache/weir-kube/bin"),
+			Etcd:      find("etcd", getEtcd),
+			Operator:  find(filepath.Dir(cfg.Agent)+"/weir-operator", "build the binaries with: make build"),
 		}
 	default:
-		return usageError{fmt.Sprintf("--store %q is not supported; give folder or etcd", o.store)}
+		return usageError{fmt.Sprintf("--store %q is not supported; give folder, etcd or kube", o.store)}
 	}
-	return nil
+	return err
 }
 
 // labAgents says how to ask the agents of a lab.
 func (a *app) labAgents(l *lab.Lab) {
+	if l.Record.Kube != nil {
+		fmt.Fprintf(a.out, "ask the API server with: weir lab --dir %s exec node -- kubectl --kubeconfig %s get weir\n", l.Dir(), l.Kubeconfig())
+	}
 	if len(l.Nodes()) == 1 {
 		fmt.Fprintf(a.out, "ask its agent with: weir --socket %s status\n", l.Socket())
 		return
@@ -70,12 +86,15 @@ func labFaults(o *labOptions) []*cobra.Command {
 		}}
 	}
 	var wipe bool
-	stop := command("stop NODE|etcd", "stop the agent of a node, or etcd; the pods and their traffic go on", func(_ context.Context, l *lab.Lab, args []string) error {
-		if args[0] == "etcd" {
+	stop := command("stop NODE|etcd|api", "stop the agent of a node, etcd or the API server; the pods and their traffic go on", func(_ context.Context, l *lab.Lab, args []string) error {
+		switch args[0] {
+		case "etcd":
 			return l.StopEtcd(wipe)
+		case "api":
+			return l.StopAPI(wipe)
 		}
 		if wipe {
-			return usageError{"--wipe is only for etcd"}
+			return usageError{"--wipe is only for etcd and api"}
 		}
 		n, err := l.NodeNamed(args[0])
 		if err != nil {
@@ -83,16 +102,19 @@ func labFaults(o *labOptions) []*cobra.Command {
 		}
 		return n.StopAgent()
 	})
-	stop.Flags().BoolVar(&wipe, "wipe", false, "also delete the data of etcd")
+	stop.Flags().BoolVar(&wipe, "wipe", false, "also delete the data of etcd or of the API server")
 	return []*cobra.Command{
 		command("cut NODE NODE", "drop all packets between two nodes", func(ctx context.Context, l *lab.Lab, args []string) error {
 			return l.Cut(ctx, args[0], args[1])
 		}),
 		command("heal", "end all cuts", func(ctx context.Context, l *lab.Lab, _ []string) error { return l.Heal(ctx) }),
 		stop,
-		command("start NODE|etcd", "start the stopped agent of a node, or etcd", func(ctx context.Context, l *lab.Lab, args []string) error {
-			if args[0] == "etcd" {
+		command("start NODE|etcd|api", "start the stopped agent of a node, etcd or the API server", func(ctx context.Context, l *lab.Lab, args []string) error {
+			switch args[0] {
+			case "etcd":
 				return l.StartEtcd()
+			case "api":
+				return l.StartAPI()
 			}
 			n, err := l.NodeNamed(args[0])
 			if err != nil {

@@ -10,11 +10,12 @@
 //
 // A lab of several nodes has a fabric (a bridge and router), and below nodes/ a lab of one
 // node for each. It plays scheduler and kubelet: the agents watch a copy of the folder in
-// which every Pod has its node and addresses.
+// which every Pod has its node and addresses. The shared store of a lab is an etcd, or an API
+// server with weir-operator. Policies, pods and nodes come from the folder in both cases.
 //
 // # Neighbours
 //
-// cli and the tests in test/ call it. It starts weir-agent and weir-cni as processes;
+// cli and the tests in test/ call it. It starts weir-agent, weir-cni and the stores as processes;
 // pkg/filesource lists the files to copy.
 //
 // # Rules

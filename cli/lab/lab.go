@@ -63,6 +63,9 @@ type Config struct {
 	Nodes []NodeSpec
 	// Etcd is the path of the program etcd, which the agents then use as their shared store; empty: none.
 	Etcd string
+	// Kube makes an API server the shared store; nil: none. The objects of the folder are not copied to it.
+	// A lab may have both stores; AgentFlags then choose one.
+	Kube *Kube
 	// Ready waits until the agent behind the socket is ready.
 	Ready func(socket string) error
 }
@@ -88,6 +91,7 @@ type Record struct {
 	ServerPID int             `json:"serverPid,omitempty"`
 	Etcd      string          `json:"etcd,omitempty"`
 	EtcdPID   int             `json:"etcdPid,omitempty"`
+	Kube      *RunningKube    `json:"kube,omitempty"`
 	Started   time.Time       `json:"started"`
 	NodeAddrs []netip.Addr    `json:"nodeAddrs,omitempty"`
 	Pods      []*AttachedPod  `json:"pods"`

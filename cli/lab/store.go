@@ -37,7 +37,7 @@ func PrepareEtcd(program, dir string) []string {
 }
 
 // StartEtcd starts the lab's etcd and waits until it listens.
-func (l *Lab) StartEtcd() (err error) {
+func (l *Lab) StartEtcd() error {
 	r := &l.Record
 	if r.Etcd == "" {
 		return errNoEtcd
@@ -45,20 +45,7 @@ func (l *Lab) StartEtcd() (err error) {
 	if r.EtcdPID != 0 && alive(r.EtcdPID, r.Etcd) {
 		return fmt.Errorf("starting etcd: it runs already, as process %d; stop it first", r.EtcdPID)
 	}
-	log := filepath.Join(l.dir, "etcd.log")
-	if r.EtcdPID, err = l.spawnIn(l.dir, log, PrepareEtcd(r.Etcd, l.dir)); err != nil {
-		return fmt.Errorf("starting etcd: %w", err)
-	}
-	if err := l.save(); err != nil {
-		return err
-	}
-	for end := time.Now().Add(time.Minute); time.Now().Before(end) && alive(r.EtcdPID, ""); time.Sleep(20 * time.Millisecond) {
-		if c, err := net.DialTimeout("unix", filepath.Join(l.dir, EtcdSocket), time.Second); err == nil {
-			return c.Close()
-		}
-	}
-	text, _ := os.ReadFile(log)
-	return fmt.Errorf("etcd does not start; the end of its log: %s", text[max(0, len(text)-500):])
+	return l.startEtcd(&r.EtcdPID, r.Etcd, l.dir)
 }
 
 // StopEtcd ends the lab's etcd as a crash would. With wipe it also deletes the data.
@@ -66,8 +53,53 @@ func (l *Lab) StopEtcd(wipe bool) error {
 	if l.Record.Etcd == "" {
 		return errNoEtcd
 	}
-	if err := l.stop(&l.Record.EtcdPID, l.Record.Etcd, unix.SIGKILL); err != nil || !wipe {
+	return l.stopEtcd(&l.Record.EtcdPID, l.Record.Etcd, l.dir, wipe)
+}
+
+func (l *Lab) startEtcd(pid *int, program, dir string) error {
+	return l.startIn(dir, pid, PrepareEtcd(program, dir), func() error {
+		c, err := net.DialTimeout("unix", filepath.Join(dir, EtcdSocket), time.Second)
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	})
+}
+
+func (l *Lab) stopEtcd(pid *int, program, dir string, wipe bool) error {
+	if err := l.stop(pid, program, unix.SIGKILL); err != nil || !wipe {
 		return err
 	}
-	return os.RemoveAll(filepath.Join(l.dir, "etcd-data"))
+	return os.RemoveAll(filepath.Join(dir, "etcd-data"))
+}
+
+// startIn starts a program of a store in a directory, which also gets its log, and waits until
+// ready returns nil. pid is a field of the record.
+func (l *Lab) startIn(dir string, pid *int, command []string, ready func() error) (err error) {
+	name := filepath.Base(command[0])
+	log := filepath.Join(dir, name+".log")
+	if *pid, err = l.spawnIn(dir, log, command); err != nil {
+		return fmt.Errorf("starting %s: %w", name, err)
+	}
+	if err := l.save(); err != nil {
+		return err
+	}
+	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		if err = ready(); err == nil {
+			return nil
+		}
+		if !alive(*pid, "") || time.Now().After(end) {
+			text, _ := os.ReadFile(log)
+			return fmt.Errorf("%s does not start: %w; the end of its log: %s", name, err, text[max(0, len(text)-500):])
+		}
+	}
+}
+
+// realPath returns the path by which alive knows a program, and which holds in any working directory.
+func realPath(program string) (string, error) {
+	program, err := filepath.Abs(program)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(program)
 }

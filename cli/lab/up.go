@@ -54,7 +54,7 @@ func (l *Lab) build(ctx context.Context, cfg Config) error {
 		}
 	}
 	if cfg.Etcd != "" {
-		program, err := filepath.EvalSymlinks(cfg.Etcd) // alive knows a process by its real file
+		program, err := realPath(cfg.Etcd)
 		if err != nil {
 			return err
 		}
@@ -62,6 +62,13 @@ func (l *Lab) build(ctx context.Context, cfg Config) error {
 		if err := l.StartEtcd(); err != nil {
 			return err
 		}
+	}
+	if cfg.Kube != nil {
+		flags, err := l.addAPI(ctx, cfg)
+		if err != nil {
+			return err
+		}
+		cfg.AgentFlags = append(flags, cfg.AgentFlags...)
 	}
 	build := l.buildNode
 	if len(cfg.Nodes) > 0 {
@@ -126,10 +133,11 @@ func (l *Lab) Down(ctx context.Context) error {
 	if err := l.StopAgent(); err != nil {
 		errs = append(errs, err)
 	}
-	if l.Record.Etcd != "" {
-		if err := l.StopEtcd(false); err != nil {
-			errs = append(errs, err)
-		}
+	if err := l.StopEtcd(false); err != nil && !errors.Is(err, errNoEtcd) {
+		errs = append(errs, err)
+	}
+	if err := l.StopAPI(false); err != nil && !errors.Is(err, errNoAPI) {
+		errs = append(errs, err)
 	}
 	if err := l.cleanAgent(ctx); err != nil {
 		errs = append(errs, err)

@@ -11,9 +11,11 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// Cluster is several running nodes with native routing. WEIR_TEST_FLAGS gives their agents more flags.
+// Cluster is several running nodes with native routing. WEIR_TEST_FLAGS gives their agents more flags,
+// and WEIR_TEST_STORE=kube gives an API server to each cluster that has no store.
 type Cluster struct {
 	*lab.Lab
 	// Boxes are the nodes. They share one folder, so Write of any of them reaches all.
@@ -35,8 +37,12 @@ func StartCluster(t testing.TB, o Options, nodes []lab.NodeSpec, pods ...lab.Pod
 	for name, text := range o.Files {
 		original.Write(name, text)
 	}
+	var kube *lab.Kube
+	if o.Kube || o.Etcd == "" && os.Getenv("WEIR_TEST_STORE") == "kube" {
+		kube = &lab.Kube{Etcd: apiserver.Program("etcd"), APIServer: apiserver.Program("kube-apiserver"), Operator: Binary(t, "weir-operator")}
+	}
 	l, err := lab.Up(t.Context(), lab.Config{
-		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts, Etcd: o.Etcd,
+		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts, Etcd: o.Etcd, Kube: kube,
 		Agent: binary(t, o.Binaries, "weir-agent"), Plugin: binary(t, o.Binaries, "weir-cni"), Server: []string{Binary(t, "weir"), "lab", "serve"},
 		AgentFlags: slices.Concat([]string{"--routing=native", "--conntrack-entries=8192"}, strings.Fields(os.Getenv("WEIR_TEST_FLAGS")), o.AgentFlags), Ready: WaitReady,
 	})
