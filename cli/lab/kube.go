@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -88,19 +89,19 @@ func (l *Lab) StartAPI() error {
 	if err := errors.Join(err, l.StopAPI(false)); err != nil { // the other programs outlive a crash of the server
 		return err
 	}
-	serves := func(paths ...string) func() error {
-		return func() error {
-			for _, path := range paths {
-				answer, err := client.Get("https://" + k.Address.String() + path)
-				if err != nil {
-					return err
-				}
-				if answer.Body.Close(); answer.StatusCode != http.StatusOK {
-					return fmt.Errorf("%s answers %s", path, answer.Status)
-				}
+	ask := func(method, body string, paths ...string) error {
+		for _, path := range paths {
+			request, _ := http.NewRequest(method, "https://"+k.Address.String()+path, strings.NewReader(body)) // the URL is valid
+			request.Header.Set("Content-Type", "application/merge-patch+json")
+			answer, err := client.Do(request)
+			if err != nil {
+				return err
 			}
-			return nil
+			if answer.Body.Close(); answer.StatusCode != http.StatusOK {
+				return fmt.Errorf("%s answers %s", path, answer.Status)
+			}
 		}
+		return nil
 	}
 	if err := l.startEtcd(&k.EtcdPID, k.Etcd, dir); err != nil {
 		return err
@@ -112,13 +113,21 @@ func (l *Lab) StartAPI() error {
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=tls.key", "--service-account-signing-key-file=tls.key",
 		"--service-cluster-ip-range=198.18.255.0/24", // the Service default/kubernetes must not take an address of the folder
 		"--endpoint-reconciler-type=none", "--enable-priority-and-fairness=false",
-	}, serves("/readyz", "/api/v1/namespaces/kube-system")); err != nil {
+	}, func() error {
+		if err := ask(http.MethodGet, "", "/readyz", "/api/v1/namespaces/kube-system"); err != nil {
+			return err
+		}
+		// With this label the agents ignore the server's own Service, so the lab's tables do not depend on its store.
+		return ask(http.MethodPatch, `{"metadata": {"labels": {"service.kubernetes.io/service-proxy-name": "none"}}}`, "/api/v1/namespaces/default/services/kubernetes")
+	}); err != nil {
 		return err
 	}
 	const own = "/apis/weir.net/v1alpha1/"
 	return l.startIn(dir, &k.OperatorPID,
 		[]string{k.Operator, "--kubeconfig=" + l.Kubeconfig(), "--own-kinds", "--leader-elect=false", "--webhook-addr=", "--health-addr="},
-		serves("/apis/cilium.io/v2/ciliumnetworkpolicies", own+"weirclaims", own+"weirendpointslices", own+"weiridentities", own+"weirnodes"))
+		func() error {
+			return ask(http.MethodGet, "", "/apis/cilium.io/v2/ciliumnetworkpolicies", own+"weirclaims", own+"weirendpointslices", own+"weiridentities", own+"weirnodes")
+		})
 }
 
 // apiClient returns a client of the API server that works from any namespace.
