@@ -18,6 +18,10 @@
  * the receiver knows for the address is out of date. */
 #define VNI_PROVISIONAL 7
 #define MIN_PROVISIONAL 0xff0000 /* as in pkg/identity/cache */
+/* Above a shared number or VNI_PROVISIONAL stands the kind of the sender's store. While the nodes
+ * change their store one by one, the numbers of one store say nothing about those of the other. */
+#define VNI_STORE_SHIFT 16
+#define MAX_STORE 1
 
 static __always_inline bool is_shared_number(__u32 identity)
 {
@@ -56,8 +60,8 @@ static __always_inline __u32 vni_of(const __be32 *source, const __u8 family, con
 	const struct endpoint_info *pod = peer->shared ? lookup_endpoint(source, family) : NULL;
 
 	if (pod && is_shared_number(pod->identity))
-		return pod->identity;
-	return pod && pod->identity >= MIN_PROVISIONAL ? VNI_PROVISIONAL : VNI_BY_ADDRESS;
+		return peer->store << VNI_STORE_SHIFT | pod->identity;
+	return pod && pod->identity >= MIN_PROVISIONAL ? peer->store << VNI_STORE_SHIFT | VNI_PROVISIONAL : VNI_BY_ADDRESS;
 }
 
 /* Tells the device the outer header. Returns the verdict or a negative drop reason. */
@@ -148,6 +152,7 @@ static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family
 	void *frame = reach(skb, 0, plain_l4(family));
 	const struct tunnel_peer *peer;
 	struct bpf_tunnel_key key;
+	__u32 store, number;
 
 	if (frame + plain_l4(family) > frame_end(skb))
 		return DROP_INVALID_PACKET;
@@ -156,9 +161,11 @@ static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family
 		return DROP_TUNNEL_SOURCE;
 	if (key.tunnel_id == VNI_BY_ADDRESS)
 		return 0;
-	if (key.tunnel_id != VNI_PROVISIONAL && !is_shared_number(key.tunnel_id))
+	store = key.tunnel_id >> VNI_STORE_SHIFT;
+	number = (__u16)key.tunnel_id;
+	if (store > MAX_STORE || (number != VNI_PROVISIONAL && !is_shared_number(number)))
 		return DROP_TUNNEL_IDENTITY;
-	if (peer->shared && has_other_number(plain_saddr(frame, family), family, key.tunnel_id))
+	if (peer->shared && peer->store == store && has_other_number(plain_saddr(frame, family), family, number))
 		return DROP_TUNNEL_IDENTITY;
 	return 0;
 }

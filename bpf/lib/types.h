@@ -116,7 +116,8 @@ struct tunnel_peer {
 		};
 	};
 	__u16 family;    /* of their outer header */
-	__u16 shared;    /* 1: this node's identity numbers are those of the shared store */
+	__u8 shared;     /* 1: this node's identity numbers are those of the shared store */
+	__u8 store;      /* the kind of that store: 0 etcd, 1 the API server */
 };
 
 /* weir_ct4, weir_ct6: LRU_HASH. Both directions of a flow share one entry: the

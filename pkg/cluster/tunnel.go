@@ -24,10 +24,11 @@ const codeTunnel = "tunnel"
 // TunnelSettings say how packets are encapsulated.
 type TunnelSettings struct {
 	On    bool
-	Port  uint16      // of UDP, the same on all nodes
-	IPv6  bool        // the outer family if both nodes have addresses of both
-	Table route.Table // for the routes from pods to the addresses of other nodes
-	Store bool        // the node has a shared store, so somebody will call SetShared
+	Port  uint16        // of UDP, the same on all nodes
+	IPv6  bool          // the outer family if both nodes have addresses of both
+	Table route.Table   // for the routes from pods to the addresses of other nodes
+	Store bool          // the node has a shared store, so somebody will call SetShared
+	Kind  nodemap.Store // of that store
 }
 
 // Overlay is the data plane's part in the tunnel.
@@ -52,15 +53,15 @@ func (t *openTunnel) device() int {
 	return t.index
 }
 
-// UseOverlay must be called before Plan if the settings ask for a tunnel. With a store, the last
-// agent's SetShared holds until the next one, which does not come while the store is away.
+// UseOverlay must be called before Plan if the settings ask for a tunnel. With the same store, the
+// last agent's SetShared holds until the next one, which does not come while the store is away.
 func (c *Cluster) UseOverlay(o Overlay) {
 	if c.overlay = o; !c.cfg.Tunnel.On || !c.cfg.Tunnel.Store {
 		return
 	}
 	peers, _ := o.Peers.Dump() // Plan reads them too, and returns the error
 	for _, p := range peers {
-		c.shared.Store(p.Shared)
+		c.shared.Store(p.Shared && p.Store == c.cfg.Tunnel.Kind)
 	}
 }
 
@@ -106,7 +107,7 @@ func (c *Cluster) removeTunnel() error {
 func (c *Cluster) ensureTunnel(ctx context.Context, r *upkeep.Result) {
 	now := &openTunnel{mtu: c.RouteMTU(), shared: c.shared.Load(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
 	for prefix, p := range now.peers {
-		p.Shared = now.shared
+		p.Shared, p.Store = now.shared, c.cfg.Tunnel.Kind
 		now.peers[prefix] = p
 	}
 	c.tunnel = nil

@@ -19,12 +19,22 @@ type Peer struct {
 	IPv4, IPv6 netip.Addr // its packets come from one of them; invalid: it has none
 	Local      netip.Addr // the outer source of packets to it, which also chooses the family
 	Shared     bool       // this node's identity numbers mean the same on other nodes
+	Store      Store      // of this node
 
 	// With an IPv4 Local, the programs may add the outer header themselves. Uplink is the index of
 	// the Ethernet device that they may use then, or 0. Port is the tunnel's UDP port.
 	Uplink int
 	Port   uint16
 }
+
+// Store is a kind of shared store. Numbers are compared only between nodes that have the same kind.
+type Store uint8
+
+// The values are the first byte of a VNI.
+const (
+	StoreEtcd Store = iota
+	StoreAPIServer
+)
 
 // Remote returns the outer destination of packets to the peer.
 func (p Peer) Remote() netip.Addr {
@@ -40,7 +50,8 @@ type peer struct {
 	IP6    [16]byte
 	Local  [16]byte // with IPv4: address, uplink, port
 	Family uint16
-	Shared uint16
+	Shared uint8
+	Store  Store
 }
 
 // Tunnels is weir_tunnels. It is for one writer at a time.
@@ -69,7 +80,7 @@ func (t *Tunnels) Close() error { return t.m.Close() }
 // Replace is like that of Map.
 func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) {
 	return replace(t.m, TunnelsName, peers, func(p Peer) peer {
-		v := peer{Family: bpf.FamilyV6}
+		v := peer{Family: bpf.FamilyV6, Store: p.Store}
 		if p.Local.Is4() {
 			v.Family = bpf.FamilyV4
 			binary.NativeEndian.PutUint32(v.Local[4:], uint32(p.Uplink))
@@ -89,7 +100,7 @@ func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) 
 func (t *Tunnels) Dump() (map[netip.Prefix]Peer, error) {
 	out := map[netip.Prefix]Peer{}
 	err := bpf.Each(t.m, func(k bpf.PrefixKey, v peer) {
-		p := Peer{Local: bpf.Addr(uint8(v.Family), v.Local), Shared: v.Shared != 0}
+		p := Peer{Local: bpf.Addr(uint8(v.Family), v.Local), Shared: v.Shared != 0, Store: v.Store}
 		if v.Family == bpf.FamilyV4 {
 			p.Uplink, p.Port = int(binary.NativeEndian.Uint32(v.Local[4:])), binary.BigEndian.Uint16(v.Local[8:])
 		}
