@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
@@ -82,7 +83,7 @@ func removeDir(dir string) error {
 // durable lists the files that agents keep in the data directory. Other files there are
 // not removed: the directory may have been given by mistake.
 func (c *Config) durable() []string {
-	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir)
+	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir)
 	var found []string
 	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside

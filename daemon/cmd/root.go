@@ -149,8 +149,8 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("the agent loads programs into the kernel: run it as root")
 	}
-	if cfg.store.openEtcd = etcd; etcd == nil && cfg.store.kind == "etcd" {
-		return becomeEtcdAgent()
+	if err := cfg.chooseProgram(etcd); err != nil {
+		return err
 	}
 	log := newLogger(cfg, logTo)
 	if err := prepare(); err != nil {

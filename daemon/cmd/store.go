@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
+	"github.com/weirnet/weir/pkg/sharing"
 	sharingcell "github.com/weirnet/weir/pkg/sharing/cell"
 	"github.com/weirnet/weir/pkg/store"
 )
@@ -28,34 +31,62 @@ func (s *sharedStore) flags(fs *pflag.FlagSet) {
 }
 
 func (c *Config) validateStore() error {
-	c.cluster.Tunnel.Store = c.store.kind != "local"
-	switch s := &c.store; s.kind {
+	c.store.etcd.Cluster, c.cluster.Tunnel.Store = c.ClusterName, c.store.kind != "local"
+	if c.store.kind == "crd" {
+		c.cluster.Tunnel.Kind = nodemap.StoreAPIServer
+	}
+	return c.checkAccess(c.store.kind)
+}
+
+// checkAccess checks the settings that a kind of store needs.
+func (c *Config) checkAccess(kind string) error {
+	switch kind {
 	case "local":
 		return nil
 	case "etcd":
-		s.etcd.Cluster = c.ClusterName
-		return s.etcd.Validate()
+		return c.store.etcd.Validate()
 	case "crd":
 		if !c.kubernetes.on() {
 			return errors.New("identity-store: crd needs credentials; give kubeconfig or in-cluster too")
 		}
 		return nil
 	default:
-		return fmt.Errorf("identity-store: %q is not known; give local, etcd or crd", s.kind)
+		return fmt.Errorf("identity-store: %q is not known; give local, etcd or crd", kind)
 	}
 }
 
 // sharing is the configuration of the module for the shared store.
 func (c *Config) sharing() sharingcell.Config {
-	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools, File: filepath.Join(c.StateDir, "remote-pods.json")}
-	if c.store.kind != "local" {
-		cfg.Open = c.openStore
+	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools, File: filepath.Join(c.StateDir, "remote-pods.json"),
+		Used: sharing.Used{DataDir: c.DataDir}, Open: c.openStore}
+	for _, kind := range []string{"etcd", "crd"} {
+		if kind == c.store.kind {
+			cfg.Kind = kind
+		} else if cfg.Used.Has(kind) {
+			cfg.Left = append(cfg.Left, kind)
+		}
 	}
 	return cfg
 }
 
-func (c *Config) openStore(log *slog.Logger) (store.Store, ipcache.Source, error) {
-	if c.store.kind == "crd" {
+// chooseProgram replaces this process by weir-agent-etcd if it needs etcd, if only to leave it.
+func (c *Config) chooseProgram(open OpenEtcd) error {
+	switch c.store.openEtcd = open; {
+	case open != nil:
+	case c.store.kind == "etcd":
+		return becomeEtcdAgent()
+	case slices.Contains(c.sharing().Left, "etcd") && c.checkAccess("etcd") == nil:
+		err := becomeEtcdAgent()
+		c.store.openEtcd = func(store.Etcd, string, *slog.Logger) (store.Store, error) { return nil, err }
+	}
+	return nil
+}
+
+func (c *Config) openStore(kind string, log *slog.Logger) (store.Store, ipcache.Source, error) {
+	if err := c.checkAccess(kind); err != nil {
+		return nil, 0, err
+	}
+	if kind == "crd" {
 		return k8s.NewStore(c.kubernetes.client, c.NodeName), ipcache.SourceCustomResource, nil
 	}
 	s, err := c.store.openEtcd(c.store.etcd, c.NodeName, log)

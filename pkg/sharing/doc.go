@@ -22,6 +22,7 @@
 //     node than its own. So is a set with a reserved label.
 //   - A new endpoint waits for the store only if neither the mirror nor this node knows its set.
 //   - One goroutine writes to the store, and repeats a write until it succeeds.
+//   - An agent that starts with another store, or with none, removes its endpoints from the former one.
 //
 // # After a restart
 //
@@ -31,5 +32,5 @@
 // # Try it
 //
 //	go test ./pkg/sharing
-//	make build && go test ./test/cluster -run Etcd
+//	make build && go test ./test/cluster -run 'Etcd|Store'
 package sharing

@@ -16,6 +16,7 @@ import (
 const (
 	codeAway    = "store-away"
 	codeWrites  = "store-writes"
+	codeLeft    = "store-left"
 	codeLost    = "store-lost"
 	codeIgnored = "store-ignored"
 	codeNumbers = "store-numbers"

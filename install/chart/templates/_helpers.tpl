@@ -79,6 +79,8 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if not (kindIs "slice" (get .Values.agent.settings "etcd-endpoints")) }}
 {{- fail "identityStore is etcd; set agent.settings.etcd-endpoints to a list of URLs" }}
 {{- end }}
+{{- end }}
+{{- if get .Values.agent.settings "etcd-endpoints" }}
 {{- $_ := set $settings "etcd-certificates" "/etc/weir-etcd" }}
 {{- end }}
 {{- if .Values.metrics.enabled }}
@@ -116,7 +118,7 @@ volumeMounts:
 {{- if .Values.relay.enabled }}
 - {name: flows, mountPath: /etc/weir-flows, readOnly: true}
 {{- end }}
-{{- if eq .Values.identityStore "etcd" }}
+{{- if get .Values.agent.settings "etcd-endpoints" }}
 - {name: etcd, mountPath: /etc/weir-etcd, readOnly: true}
 {{- end }}
 - {name: run, mountPath: /run/weir, mountPropagation: Bidirectional}
@@ -150,7 +152,7 @@ volumes:
 # Optional, because the issuer of the certificate may need the network of pods.
 - {name: flows, secret: { {{- include "weir.flowsSecret" . }}, optional: true}}
 {{- end }}
-{{- if eq .Values.identityStore "etcd" }}
+{{- if get .Values.agent.settings "etcd-endpoints" }}
 - {name: etcd, secret: {secretName: weir-etcd, optional: true}} # the uninstall works without it
 {{- end }}
 - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}

@@ -30,8 +30,11 @@ type Config struct {
 	Node  string
 	Pools []netip.Prefix // of this node's pods
 	File  string         // see sharing.Config
-	// Open returns the store and the source of its entries, without waiting for it; nil: there is no store.
-	Open func(*slog.Logger) (store.Store, ipcache.Source, error)
+	Used  sharing.Used
+	Kind  string   // of the store; empty: there is none
+	Left  []string // the other kinds in Used
+	// Open returns the store of a kind and the source of its entries, without waiting for it.
+	Open func(kind string, log *slog.Logger) (store.Store, ipcache.Source, error)
 }
 
 // Module shares identity numbers and the addresses of pods with the other nodes.
@@ -41,7 +44,8 @@ func (c Config) Module() startup.Module {
 		Provide: []any{c.newSharing},
 		Steps: []startup.Step{
 			startup.Do(startup.Store, read, startup.Sources),
-			startup.Do("writing to the shared store", write, startup.Endpoints),
+			startup.Do("writing to the shared store", c.write, startup.Endpoints),
+			startup.Do("leaving former stores", c.leave, startup.Store),
 			startup.Do("moving to shared identity numbers", renumber, startup.Pruned),
 		},
 	}
@@ -58,10 +62,10 @@ type needs struct {
 }
 
 func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
-	if c.Open == nil {
+	if c.Kind == "" {
 		return nil, nil
 	}
-	s, source, err := c.Open(m.Log)
+	s, source, err := c.Open(c.Kind, m.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -81,6 +85,7 @@ type running struct {
 	Mover     *relabel.Mover
 	Cluster   *cluster.Cluster
 	Keeper    *upkeep.Keeper
+	Warnings  *health.Registry
 }
 
 func read(ctx context.Context, m running) error {
@@ -103,8 +108,22 @@ func read(ctx context.Context, m running) error {
 	return nil
 }
 
-func write(_ context.Context, m running) error {
+func (c Config) leave(_ context.Context, m running) error {
+	for _, kind := range c.Left {
+		open := func() (store.Store, error) {
+			s, _, err := c.Open(kind, m.Log)
+			return s, err
+		}
+		m.Start.Go("leaving the store "+kind, func(ctx context.Context) error { c.Used.Leave(ctx, kind, open, m.Warnings, m.Log); return nil })
+	}
+	return nil
+}
+
+func (c Config) write(_ context.Context, m running) error {
 	if m.Sharing != nil {
+		if err := c.Used.Add(c.Kind); err != nil {
+			m.Log.Warn("A later agent with another store will not remove the pods of this node from this one", "error", err)
+		}
 		m.Endpoints.Observe(func(e endpointmanager.Event) { m.Sharing.EndpointChanged(e.Old, e.New) })
 		m.Start.Go("writing to the shared store", func(ctx context.Context) error { m.Sharing.RunWrites(ctx, m.Endpoints.Rows); return nil })
 	}
