@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -18,8 +19,8 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// sharedRules let client reach only a named port of server, and let all pods but foe reach server.
-var sharedRules = policyOf("client", "egress: [{toEndpoints: [{matchLabels: {pod: server}}], toPorts: [{ports: [{port: data, protocol: UDP}]}]}]") +
+// sharedRules let client reach only a named port and port 7003 of server, and let all pods but foe reach server.
+var sharedRules = policyOf("client", "egress: [{toEndpoints: [{matchLabels: {pod: server}}], toPorts: [{ports: [{port: data, protocol: UDP}, {port: '7003', protocol: UDP}]}]}]") +
 	policyOf("server", "ingress: [{fromEndpoints: [{}]}], ingressDeny: [{fromEndpoints: [{matchLabels: {pod: foe}}]}]")
 
 // sharedPod is a Pod object with the label pod=app and a named UDP port.
@@ -58,24 +59,33 @@ func awaitNumbers(t *testing.T, c *box.Cluster, apps ...string) (numbers map[uin
 	return numbers
 }
 
-// Three nodes go from local numbers to etcd and back. Meanwhile etcd goes away and loses its data,
-// and no allowed datagram may be lost, and no denied one may pass.
+// Three nodes go from local numbers to a store and back. Meanwhile the store goes away and loses
+// its data, and no allowed datagram may be lost, and no denied one may pass.
 func TestEtcdUnderTraffic(t *testing.T) {
 	etcd := apiserver.Program("etcd")
 	env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool(etcd))...)
-	etcdUnderTraffic(t, env, etcd, "native")
+	outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Etcd: etcd}, "native")
 	if long() {
-		etcdUnderTraffic(t, env, etcd, "vxlan")
+		outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Etcd: etcd}, "vxlan")
 	}
 }
 
-func etcdUnderTraffic(t *testing.T, env *testutils.Env, etcd, routing string) {
-	objects := sharedPod("client", "client") + sharedPod("foe", "foe") + sharedPod("server", "server")
-	c := box.StartCluster(t, box.Options{
-		BPFRoot: env.BPFRoot, Etcd: etcd, AgentFlags: []string{"--identity-store=local", "--routing=" + routing},
-		Files: map[string]string{"pods.yaml": objects, "later.yaml": sharedPod("twin", "foe") + sharedPod("new", "new")},
-	}, lab.NodeSpecs(3), lab.Pod{Namespace: "t", Name: "client"}, lab.Pod{Namespace: "t", Name: "foe"}, lab.Pod{Namespace: "t", Name: "server"})
-	defer c.Close()
+func TestTheAPIServerUnderTraffic(t *testing.T) {
+	env := testutils.Kernel(t, append(apiserver.Needs(), tools...)...)
+	outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Kube: true}, "vxlan")
+	if long() {
+		outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Kube: true}, "native")
+	}
+}
+
+// startStreams starts three nodes with local numbers, and client, foe and server on n1, n2 and n3.
+// o has the stores, and in Files the objects of more pods. Allowed and denied datagrams flow in both
+// families until count, which fails if one was lost or opened.
+func startStreams(t *testing.T, o box.Options, routing string, more ...lab.Pod) (c *box.Cluster, count func()) {
+	t.Log("routing", routing)
+	o.AgentFlags = []string{"--identity-store=local", "--routing=" + routing}
+	o.Files["pods.yaml"] = sharedPod("client", "client") + sharedPod("foe", "foe") + sharedPod("server", "server")
+	c = box.StartCluster(t, o, lab.NodeSpecs(3), append([]lab.Pod{{Namespace: "t", Name: "client"}, {Namespace: "t", Name: "foe"}, {Namespace: "t", Name: "server"}}, more...)...)
 	n1, n3, client, foe, server := c.Boxes[0], c.Boxes[2], c.Record.Pods[0], c.Record.Pods[1], c.Record.Pods[2]
 	n3.Serve(server.Netns, tcp80)
 	pair{n1: n1}.awaitTraffic(client, server)
@@ -86,30 +96,63 @@ func etcdUnderTraffic(t *testing.T, env *testutils.Env, etcd, routing string) {
 
 	var allowed, denied []func() (int, int)
 	for i, a := range server.Addresses {
-		allowed = append(allowed, stream(t, udp(t, client.Netns, client.Addresses[i], 0), udp(t, server.Netns, a, 7000)))
+		allowed = append(allowed, stream(t, udp(t, client.Netns, client.Addresses[i], 0), udp(t, server.Netns, a, 7000)),
+			streamOfNewFlows(t, client.Netns, udp(t, server.Netns, a, 7003)))
 		denied = append(denied, stream(t, udp(t, foe.Netns, foe.Addresses[i], 0), udp(t, server.Netns, a, 7001)),
 			stream(t, udp(t, client.Netns, client.Addresses[i], 0), udp(t, server.Netns, a, 7002)))
 	}
-	// stay lets a state last: in the long form beyond the time for which lost entries stay in force.
-	stay := func(d time.Duration) {
-		if long() {
-			time.Sleep(d)
+	return c, func() {
+		lost, opened := 0, 0
+		for _, stop := range allowed {
+			sent, delivered := stop()
+			lost += sent - delivered
 		}
+		for _, stop := range denied {
+			_, delivered := stop()
+			opened += delivered
+		}
+		require.Equal(t, "0 lost, 0 opened", fmt.Sprintf("%d lost, %d opened", lost, opened))
 	}
-	for _, i := range []int{1, 2, 0} {
-		restart(t, c.Boxes[i], "--identity-store=etcd")
+}
+
+// stay lets a state last in the long form.
+func stay(d time.Duration) {
+	if long() {
+		time.Sleep(d)
+	}
+}
+
+// beyondGrace is longer than the entries that a store lacks stay in force.
+const beyondGrace = 40 * time.Second
+
+func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
+	setting, inLab, name := "etcd", "etcd", "etcd"
+	if o.Kube {
+		setting, inLab, name = "crd", "api", "the API server"
+	}
+	o.Files = map[string]string{"later.yaml": sharedPod("twin", "foe") + sharedPod("new", "new")}
+	c, count := startStreams(t, o, routing)
+	defer c.Close()
+	stop, start := c.StopEtcd, c.StartEtcd
+	if o.Kube {
+		stop, start = c.StopAPI, c.StartAPI
+	}
+	n1, n2, n3, foe := c.Boxes[0], c.Boxes[1], c.Boxes[2], c.Record.Pods[1]
+	for _, n := range []*box.Box{n2, n3, n1} {
+		restart(t, n, "--identity-store="+setting)
 	}
 	before := awaitNumbers(t, c, "client", "foe", "server")
 
-	// From here on only etcd knows the addresses of pods.
+	// From here on only the store knows the addresses of pods.
 	placed, err := os.ReadFile(filepath.Join(n1.Source, "pods.yaml"))
 	require.NoError(t, err)
 	n1.Write("pods.yaml", strings.ReplaceAll(string(placed), "podIPs:", "hostIPs:"))
 	c.InForce(2)
 	require.Regexp(t, `(?s)t/foe.*deny.*ingressDeny`, weir(t, "--socket", n3.Socket(), "why", foe.Addresses[0].String(), "t/server:80"))
 
-	weir(t, "lab", "--dir", c.Dir(), "stop", "etcd")
-	awaitWarning(t, n1, "etcd has not answered")
+	weir(t, "lab", "--dir", c.Dir(), "stop", inLab)
+	stopped := time.Now()
+	awaitWarning(t, n1, name+" has not answered")
 	twin := n1.Add(lab.Pod{Namespace: "t", Name: "twin"}) // its labels have a number
 	waiting, err := n1.PreparePod(lab.Pod{Namespace: "t", Name: "new"})
 	require.NoError(t, err)
@@ -119,37 +162,37 @@ func etcdUnderTraffic(t *testing.T, env *testutils.Env, etcd, routing string) {
 		t.Log(err)
 		require.NoError(t, n1.Detach(t.Context(), waiting))
 	}
-	restart(t, n3)
 	n1.Eventually("n1 has saved the named port that its policy needs", func() bool {
 		saved, _ := os.ReadFile(filepath.Join(n1.Dir(), "run", "state", "remote-pods.json"))
 		return strings.Contains(string(saved), "t/server")
 	})
-	restart(t, n1)
-	stay(30 * time.Second)
-	require.NoError(t, c.StopEtcd(true))
-	require.NoError(t, c.StartEtcd())
-	awaitWarning(t, c.Boxes[1], "etcd has lost entries") // the only agent that knew the former content
+	for _, n := range []*box.Box{n3, n1} {
+		if o.Kube { // without its API server an agent does not finish its start
+			require.NoError(t, errors.Join(n.KillAgent(), n.StartAgent()))
+		} else {
+			restart(t, n)
+		}
+	}
+	stay(time.Until(stopped.Add(time.Minute)))
+	require.NoError(t, stop(true))
+	require.NoError(t, start())
+	t.Logf("%s was away for %.0f s, and is wiped", name, time.Since(stopped).Seconds())
+	awaitWarning(t, n2, name+" has lost entries") // the only agent that knew the former content
+	require.NoError(t, errors.Join(box.WaitReady(n1.Socket()), box.WaitReady(n3.Socket())))
 	require.NoError(t, n1.Attach(t.Context(), waiting))
 	after := awaitNumbers(t, c, "client", "foe", "new", "server")
 	require.Subset(t, after, before, "T7: the numbers come back")
 	n3.Eventually("n3 knows the twin", func() bool {
 		return strings.Contains(weir(t, "--socket", n3.Socket(), "why", twin.Addresses[0].String(), "t/server:80"), "t/twin")
 	})
-	stay(40 * time.Second)
+	stay(beyondGrace)
 	require.NoError(t, n1.DelPod(t.Context(), "t/new"))
 	awaitNumbers(t, c, "client", "foe", "server")
 
 	n1.Write("pods.yaml", string(placed))
 	c.InForce(2)
-	for _, i := range []int{2, 0, 1} {
-		restart(t, c.Boxes[i], "--identity-store=local")
+	for _, n := range []*box.Box{n3, n1, n2} {
+		restart(t, n, "--identity-store=local")
 	}
-	for _, stop := range allowed {
-		sent, delivered := stop()
-		require.Equal(t, sent, delivered, "lost")
-	}
-	for _, stop := range denied {
-		_, delivered := stop()
-		require.Zero(t, delivered, "opened")
-	}
+	count()
 }

@@ -1,14 +1,10 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -102,35 +98,4 @@ func TestNamedPortsOfOtherNodesSurviveARestart(t *testing.T) {
 	require.Equal(t, sent, delivered)
 	_, delivered = other()
 	require.Zero(t, delivered)
-}
-
-// stream sends about 1,000 datagrams a second until stop is called.
-func stream(t *testing.T, from, to *net.UDPConn) (stop func() (sent, delivered int)) {
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	var sent, delivered int
-	drain := func(wait time.Duration) {
-		for delivered < sent {
-			to.SetReadDeadline(time.Now().Add(wait))
-			if _, err := to.Read(make([]byte, 1)); err != nil {
-				return
-			}
-			delivered++
-		}
-	}
-	wg.Go(func() {
-		for tick := time.Tick(time.Millisecond); ctx.Err() == nil; <-tick {
-			from.WriteTo([]byte{0}, to.LocalAddr()) // a failure counts as a loss
-			sent++
-			drain(time.Millisecond)
-		}
-		drain(200 * time.Millisecond)
-	})
-	return func() (int, int) {
-		cancel()
-		wg.Wait()
-		t.Logf("to %s: %d sent, %d delivered", to.LocalAddr(), sent, delivered)
-		require.Positive(t, sent)
-		return sent, delivered
-	}
 }
