@@ -4,6 +4,7 @@ GO ?= go
 BIN := $(CURDIR)/bin
 FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7
 FUZZTIME ?= 2m
+MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.
 WHOLE = bash -c 'out=$$($(1) "$$@" 2>&1); code=$$?; printf "== %s\n%s\n" "$$*" "$$out"; exit $$code' -
 CROSS ?= darwin-amd64 windows-amd64
@@ -21,7 +22,7 @@ DEBS += netcat-openbsd wget
 
 .PHONY: package go fresh race
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate
-.PHONY: soak-l7 fuzz
+.PHONY: soak-l7 soak-modes fuzz
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -71,7 +72,7 @@ race: RACE = -race
 race: deps build ## the tests of PACKAGES (default: all) with the race detector; it stays in bin/ until the next build (root)
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
-soak: deps build soak-l7 ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
+soak: deps build soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@$(MAKE) fresh
 
@@ -80,6 +81,10 @@ soak-l7: debs build ## only the long tests of HTTP and DNS rules, side by side, 
 	@set -eo pipefail; PATH=$$PATH:$$(test/l7/servers.sh); export WEIR_SOAK=1 WEIR_KERNEL_TESTS=1; \
 	{ $(GO) test -list ^Test ./test/l7 | sed -n 's|^Test.*|-run ^&$$ ./test/l7|p'; echo ./pkg/proxy/... ./proxy/...; } | \
 		xargs -P 0 -L 1 $(call WHOLE,$(GO) test -count=1 -v -timeout 1h)
+
+soak-modes: deps build ## the tests of HTTP and DNS rules and of flows again: with the tunnel, without kube-proxy, with the API server as the store (root)
+	@set -e; for mode in $(MODES); do echo "== $$mode"; \
+		env WEIR_KERNEL_TESTS=1 $$mode $(GO) test -count=1 -v -p 1 -timeout 1h -run '^(TestRedirect|TestFlowsOfALab)$$' ./test/l7 ./test/flows; done
 
 fuzz: ## run each fuzz target of the packages FUZZ (default: HTTP and DNS) for FUZZTIME (2m), one on each core
 	@set -eo pipefail; for dir in $$($(GO) list -f '{{.Dir}}' $(FUZZ)); do \
