@@ -140,6 +140,13 @@ func TestTheAgentAcceptsTheSettingsOfTheChart(t *testing.T) {
 	}
 }
 
+func TestAgentsThatLeaveEtcdKeepItsCertificates(t *testing.T) {
+	text := mustRender(t, strings.Replace(etcdValues, "identityStore: etcd", "identityStore: crd", 1))
+	for _, want := range []string{"etcd-certificates: /etc/weir-etcd", "mountPath: /etc/weir-etcd", "secretName: weir-etcd"} {
+		assert.Contains(t, text, want)
+	}
+}
+
 func TestTheProxyKnowsTheMemoryLimitOfItsPod(t *testing.T) {
 	require.Contains(t, mustRender(t, "proxy: {ownPod: true, resources: {limits: {memory: 1Gi}}}"), "GOMEMLIMIT")
 }

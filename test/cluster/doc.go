@@ -3,7 +3,7 @@
 // # What
 //
 // Policy across nodes, routes that follow the Node objects, cuts and stopped agents, forged
-// sources, masquerading and the tunnel.
+// sources, masquerading, the tunnel, and stores that go away or change under traffic.
 //
 // # Neighbours
 //
@@ -11,7 +11,8 @@
 //
 // # Rules
 //
-// With WEIR_SOAK=1 all sampled policy cases are played, otherwise a few. With
+// With WEIR_SOAK=1 all sampled policy cases are played, otherwise a few; a store is away for a
+// minute, and its tests run with both kinds of routing. With
 // WEIR_TEST_FLAGS=--routing=vxlan every box.Cluster uses the tunnel; some tests here need native routing.
 //
 // # Try it

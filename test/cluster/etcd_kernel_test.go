@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -130,8 +131,8 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 	if o.Kube {
 		setting, inLab, name = "crd", "api", "the API server"
 	}
-	o.Files = map[string]string{"later.yaml": sharedPod("twin", "foe") + sharedPod("new", "new")}
-	c, count := startStreams(t, o, routing)
+	o.Files = map[string]string{"later.yaml": sharedPod("twin", "foe") + sharedPod("new", "new"), "mover.yaml": sharedPod("mover", "foe")}
+	c, count := startStreams(t, o, routing, lab.Pod{Namespace: "t", Name: "mover", Node: "n2"})
 	defer c.Close()
 	stop, start := c.StopEtcd, c.StartEtcd
 	if o.Kube {
@@ -153,6 +154,9 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 	weir(t, "lab", "--dir", c.Dir(), "stop", inLab)
 	stopped := time.Now()
 	awaitWarning(t, n1, name+" has not answered")
+	if routing == "vxlan" {
+		newLabelsAreRefused(t, c)
+	}
 	twin := n1.Add(lab.Pod{Namespace: "t", Name: "twin"}) // its labels have a number
 	waiting, err := n1.PreparePod(lab.Pod{Namespace: "t", Name: "new"})
 	require.NoError(t, err)
@@ -195,4 +199,16 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 		restart(t, n, "--identity-store=local")
 	}
 	count()
+}
+
+// newLabelsAreRefused gives the pod mover other labels while the store is away. n3 keeps the
+// store's entry, so only the VNI can tell it.
+func newLabelsAreRefused(t *testing.T, c *box.Cluster) {
+	n3, server, mover := c.Boxes[2], c.Record.Pods[2], c.Record.Pods[3]
+	text, err := os.ReadFile(filepath.Join(n3.Source, "mover.yaml"))
+	require.NoError(t, err)
+	receiver := tunnelPair{pair: pair{n1: n3}}
+	from, to, before := udp(t, mover.Netns, mover.Addresses[0], 0), udp(t, server.Netns, server.Addresses[0], 0), receiver.dropped(t, drop.TunnelIdentity)
+	n3.Write("mover.yaml", strings.Replace(string(text), "pod: foe", "pod: server", 1))
+	n3.Eventually("the new number is refused", func() bool { send(t, from, to, "?"); return receiver.dropped(t, drop.TunnelIdentity) > before })
 }

@@ -212,6 +212,7 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 			"both with the host's VNI": {host, n2, b, 1, drop.TunnelIdentity},
 			"both with the VNI 0":      {host, n2, b, 0, drop.TunnelIdentity},
 			"both with a local number": {host, n2, b, 1 << 16, drop.TunnelIdentity},
+			"both with no known store": {host, n2, b, 2<<16 | 300, drop.TunnelIdentity},
 			"a pod of the sender":      {p.b.Netns, p.b.Addresses[p.outer], p.nodes[1].Uplink[i], right, drop.TunnelSource},
 			"a pod of the receiver":    {p.a.Netns, p.a.Addresses[p.outer], b, right, drop.TunnelSource},
 		} {
