@@ -82,6 +82,7 @@ soak-l7: debs build ## only the long tests of HTTP and DNS rules, side by side, 
 	{ $(GO) test -list ^Test ./test/l7 | sed -n 's|^Test.*|-run ^&$$ ./test/l7|p'; echo ./pkg/proxy/... ./proxy/...; } | \
 		xargs -P 0 -L 1 $(call WHOLE,$(GO) test -count=1 -v -timeout 1h)
 
+# Native routing without a store is the default, which soak and soak-l7 run.
 soak-modes: deps build ## the tests of HTTP and DNS rules and of flows again: with the tunnel, without kube-proxy, with the API server as the store (root)
 	@set -e; for mode in $(MODES); do echo "== $$mode"; \
 		env WEIR_KERNEL_TESTS=1 $$mode $(GO) test -count=1 -v -p 1 -timeout 1h -run '^(TestRedirect|TestFlowsOfALab)$$' ./test/l7 ./test/flows; done

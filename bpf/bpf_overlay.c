@@ -18,8 +18,8 @@
  * the receiver knows for the address is out of date. */
 #define VNI_PROVISIONAL 7
 #define MIN_PROVISIONAL 0xff0000 /* as in pkg/identity/cache */
-/* Above a shared number or VNI_PROVISIONAL stands the kind of the sender's store. While the nodes
- * change their store one by one, the numbers of one store say nothing about those of the other. */
+/* The first byte of a VNI is the kind of the sender's store. The nodes change their store one by
+ * one, and the numbers of one store say nothing about those of the other. */
 #define VNI_STORE_SHIFT 16
 #define MAX_STORE 1
 
