@@ -17,8 +17,9 @@ import (
 	types100 "github.com/containernetworking/cni/pkg/types/100"
 )
 
-// pluginTimeout bounds one call of the plugin.
-const pluginTimeout = 60 * time.Second
+// pluginTimeout bounds one call of the plugin. It is longer than the plugin's own limit, so that
+// the plugin can undo its work and tell the reason.
+const pluginTimeout = 2 * time.Minute
 
 // AddPod makes a namespace and attaches it through the plugin.
 func (l *Lab) AddPod(ctx context.Context, p Pod) (*AttachedPod, error) {
