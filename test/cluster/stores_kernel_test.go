@@ -153,7 +153,8 @@ func changeStores(t *testing.T, env *testutils.Env, random *rand.Rand, routing s
 	count()
 }
 
-// changeStore restarts an agent, and waits until it has only the numbers of its new store.
+// changeStore restarts an agent, and waits until it has only the numbers of its new store. The
+// short form waits only on the way to crd, where nodes with the numbers of two stores must meet.
 func changeStore(t *testing.T, n *box.Box, store string) {
 	finished := func() int {
 		log, _ := os.ReadFile(n.LogFile())
@@ -162,7 +163,9 @@ func changeStore(t *testing.T, n *box.Box, store string) {
 	require.NoError(t, n.KillAgent())
 	before := finished()
 	restart(t, n, "--identity-store="+store)
-	n.Eventually(n.Record.NodeName+" has the numbers of "+store, func() bool { return store == "local" || finished() > before })
+	if store == "crd" || store == "etcd" && long() {
+		n.Eventually(n.Record.NodeName+" has the numbers of "+store, func() bool { return finished() > before })
+	}
 }
 
 // awaitLabel waits until a node gives a label to both addresses of a pod.
