@@ -179,9 +179,16 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 	}
 	stay(time.Until(stopped.Add(time.Minute)))
 	require.NoError(t, stop(true))
-	require.NoError(t, start())
 	t.Logf("%s was away for %.0f s, and is wiped", name, time.Since(stopped).Seconds())
-	awaitWarning(t, n2, name+" has lost entries") // the only agent that knew the former content
+	// Only n2 knew the former content. On a loaded machine its warning can end before start returns.
+	started, warned := make(chan error, 1), false
+	go func() { started <- start() }()
+	for ; len(started) == 0; time.Sleep(100 * time.Millisecond) {
+		warned = warned || strings.Contains(warnings(t, n2), name+" has lost entries")
+	}
+	if require.NoError(t, <-started); !warned {
+		awaitWarning(t, n2, name+" has lost entries")
+	}
 	require.NoError(t, errors.Join(box.WaitReady(n1.Socket()), box.WaitReady(n3.Socket())))
 	require.NoError(t, n1.Attach(t.Context(), waiting))
 	after := awaitNumbers(t, c, "client", "foe", "new", "server")
