@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -39,8 +38,8 @@ func streamOfNewFlows(t *testing.T, from lab.Netns, to *net.UDPConn) (stop func(
 	})
 }
 
-// streamBy counts a failed send as a loss. To keep its rate on a loaded machine, it has a thread with
-// a high priority, and catches up after a pause.
+// streamBy counts a failed send as a loss. To keep its rate on a loaded machine, it catches up
+// after a pause. A higher priority would starve the rest of the test.
 func streamBy(t *testing.T, to *net.UDPConn, send func(i int)) (stop func() (sent, delivered int)) {
 	receiver, err := to.SyscallConn()
 	require.NoError(t, err)
@@ -58,14 +57,11 @@ func streamBy(t *testing.T, to *net.UDPConn, send func(i int)) (stop func() (sen
 		}
 	}
 	wg.Go(func() {
-		runtime.LockOSThread()                                  // the thread ends with the goroutine
-		unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), -15) // the log shows the rate
 		for begun := time.Now(); ctx.Err() == nil; sent++ {
-			if early := time.Duration(sent)*time.Millisecond - time.Since(begun); early > 0 {
-				unix.Nanosleep(new(unix.NsecToTimespec(int64(early))), nil)
+			time.Sleep(time.Duration(sent)*time.Millisecond - time.Since(begun))
+			if send(sent); sent%100 == 0 {
+				receiver.Control(drain)
 			}
-			send(sent)
-			receiver.Control(drain)
 			now := time.Since(begun)
 			lasted, pause = now, max(pause, now-lasted)
 		}
