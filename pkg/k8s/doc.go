@@ -24,8 +24,10 @@
 //   - The mirror is in sync once every kind was listed. A kind of policies also counts if the
 //     server refuses it (403, 404); its known objects are then held.
 //   - The store was replaced if kube-system has another UID, or if a resource version went
-//     back. Policies that the new store lacks are held for 10 minutes.
+//     back. Policies and Nodes that the new store lacks are held for 10 minutes.
 //   - If a list lacks all of more than ten policies, they are held for 30 seconds.
+//   - A Store reports a slice that is older than the known one only after 25 seconds. Its node
+//     can correct it meanwhile, so a snapshot does not bring former labels back.
 //   - No own kind is written while its CRD is older than this program.
 //   - A Store claims a number before it creates the identity that has it. So a number has one
 //     label set, and because the identity's name is a hash of the set, a set has one number.

@@ -15,7 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/wait"
 )
 
-// How long policies stay in force that are missing in a list.
+// How long objects stay in force that are missing in a list.
 const (
 	holdReplaced = 10 * time.Minute // the store was replaced
 	holdVanished = 30 * time.Second // the list is empty, and there were more than manyPolicies
@@ -151,7 +151,7 @@ func (m *Mirror) versioned(r *reflection) bool {
 func (m *Mirror) Accept() {
 	m.update(func() {
 		for _, r := range m.kinds {
-			maps.DeleteFunc(r.objects, func(_, text string) bool { return text == source.Held })
+			maps.DeleteFunc(r.objects, func(key, text string) bool { return text == source.Held || !r.Missing[key].IsZero() })
 			r.Missing = nil
 			m.touch(r)
 		}
@@ -228,32 +228,35 @@ func (m *Mirror) fail(r *reflection, err error) {
 	}
 }
 
-// replace takes a complete list, and holds the policies whose absence is suspicious.
+// replace takes a complete list, and holds the policies whose absence is suspicious. It also holds
+// the Nodes that a replaced store lacks, because their pods still run.
 func (r *reflection) replace(l listing) {
 	var hold time.Duration
 	switch {
-	case !r.isPolicy():
-	case r.Replaced:
+	case r.Replaced && (r.isPolicy() || r.name == "Node"):
 		hold = holdReplaced
-	case len(l.objects) == 0 && len(r.objects) > manyPolicies:
+	case r.isPolicy() && len(l.objects) == 0 && len(r.objects) > manyPolicies:
 		hold = holdVanished
 	}
 	missing := map[string]time.Time{}
-	for key := range r.objects {
+	for key, text := range r.objects {
 		if _, listed := l.objects[key]; listed {
 			continue
 		}
+		if r.isPolicy() { // pkg/filesource has its text
+			text = source.Held
+		}
 		if until, held := r.Missing[key]; held {
-			missing[key], l.objects[key] = until, source.Held
+			missing[key], l.objects[key] = until, text
 		} else if hold > 0 {
-			missing[key], l.objects[key] = time.Now().Add(hold), source.Held
+			missing[key], l.objects[key] = time.Now().Add(hold), text
 		}
 	}
 	r.last = l.version
 	r.objects, r.known, *r.kindRecord = l.objects, true, kindRecord{Version: l.version, Missing: missing}
 }
 
-// expire deletes the missing policies whose time is over, if their kind is being watched.
+// expire deletes the missing objects whose time is over, if their kind is being watched.
 func (m *Mirror) expire() {
 	for _, r := range m.kinds {
 		for key, until := range r.Missing {
@@ -279,7 +282,7 @@ func (m *Mirror) apply(r *reflection, event string, meta metadata, text string) 
 	switch {
 	case event == "DELETED":
 		delete(r.objects, key)
-	case (event == "ADDED" || event == "MODIFIED") && r.objects[key] != text:
+	case (event == "ADDED" || event == "MODIFIED") && (r.objects[key] != text || !r.Missing[key].IsZero()):
 		r.objects[key] = text
 	default:
 		return

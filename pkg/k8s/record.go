@@ -26,7 +26,7 @@ type record struct {
 type kindRecord struct {
 	Version  string               `json:"resourceVersion,omitempty"` // the newest that was seen
 	Replaced bool                 `json:"replaced,omitempty"`        // the next list is from another store
-	Missing  map[string]time.Time `json:"missing,omitempty"`         // held policies that the server lacks, with their deadlines
+	Missing  map[string]time.Time `json:"missing,omitempty"`         // held objects that the server lacks, with their deadlines
 }
 
 // storeRecords writes the record after changes of policies, until ctx ends.

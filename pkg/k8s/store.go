@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
@@ -13,9 +16,14 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 var errNotListed = errors.New("its identities and endpoints were not read yet")
+
+// doubtFor is the time in which a node can correct its slices after a snapshot was restored. It
+// ends before the mirror removes the entries that it was not told of.
+const doubtFor = store.Grace - 5*time.Second
 
 // Store is a store.Store in Weir's own kinds.
 type Store struct {
@@ -31,7 +39,9 @@ type Store struct {
 	damaged   map[string]bool                     // names of objects
 	numbers   map[string]identity.NumericIdentity // by the name of the WeirIdentity
 	names     map[identity.NumericIdentity]string
-	keys      map[string]map[string][]store.Key // by node and slice
+	keys      map[string]map[string][]store.Key     // by node and slice
+	versions  map[string]string                     // of the slices, by name
+	doubted   map[string]v1alpha1.WeirEndpointSlice // older than the known ones, and not reported yet
 
 	own        map[string]v1alpha1.WeirEndpointSlice // by name; one without a UID was deleted
 	published  []v1alpha1.Endpoint
@@ -83,7 +93,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	if err != nil {
 		return err
 	}
-	replaced := s.crds != "" && crds != s.crds || older(identitiesAt, s.version)
+	replaced := s.crds != "" && crds != s.crds || older(identitiesAt, s.version) || s.wentBack(lists)
 	s.crds, s.version = crds, identitiesAt
 	all, lost := s.replace(identities, lists)
 	if replaced || lost {
@@ -107,6 +117,12 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
+		if wait.Sleep(ctx, doubtFor) {
+			report(slicesAt, s.takeDoubted)
+		}
+		return nil
+	})
+	g.Go(func() error {
 		return own.Identities.watchAfter(ctx, identitiesAt, func(o v1alpha1.WeirIdentity, deleted bool) {
 			report(o.ResourceVersion, func(c *store.Change) bool {
 				s.takeIdentity(c, o, deleted)
@@ -125,6 +141,21 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	return g.Wait()
 }
 
+// wentBack reports whether a known slice is missing in a list, or is older there. The version of
+// the list itself says little: a restored server soon passes its former one, or was moved past it.
+// A slice is also missing if its node was collected meanwhile; its entries then stay a little longer.
+func (s *Store) wentBack(lists []v1alpha1.WeirEndpointSlice) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	current := 0
+	for _, o := range lists {
+		if known, ok := s.versions[o.Name]; ok && !older(o.ResourceVersion, known) {
+			current++
+		}
+	}
+	return current < len(s.versions)
+}
+
 // replace takes complete lists. It returns their content, and whether this node's slices differ.
 func (s *Store) replace(identities []v1alpha1.WeirIdentity, lists []v1alpha1.WeirEndpointSlice) (all store.Change, lost bool) {
 	s.mu.Lock()
@@ -132,13 +163,27 @@ func (s *Store) replace(identities []v1alpha1.WeirIdentity, lists []v1alpha1.Wei
 	s.problem, s.damaged, all.Identities = trouble{}, map[string]bool{}, identity.IdentityMap{}
 	s.numbers, s.names = map[string]identity.NumericIdentity{}, map[identity.NumericIdentity]string{}
 	s.keys, s.own = map[string]map[string][]store.Key{}, map[string]v1alpha1.WeirEndpointSlice{}
+	known := s.versions
+	s.versions, s.doubted = map[string]string{}, map[string]v1alpha1.WeirEndpointSlice{}
 	for _, o := range oldestFirst(identities) {
 		s.takeIdentity(&all, o, false)
 	}
 	for _, o := range oldestFirst(lists) {
-		s.takeSlice(&all, o, false)
+		if o.Spec.Node != s.node && older(o.ResourceVersion, known[o.Name]) { // its addresses may have other labels by now
+			s.versions[o.Name], s.doubted[o.Name] = known[o.Name], o
+		} else {
+			s.takeSlice(&all, o, false)
+		}
 	}
 	return all, s.slicesDiffer()
+}
+
+// takeDoubted adds the slices that their nodes have left as they are. Call it with the lock.
+func (s *Store) takeDoubted(c *store.Change) (lost bool) {
+	for _, o := range oldestFirst(slices.Collect(maps.Values(s.doubted))) {
+		s.takeSlice(c, o, false)
+	}
+	return false
 }
 
 // usable returns an error unless the store may be written. Call it with the lock.

@@ -55,8 +55,10 @@ func oldestFirst[T any](objects []T) []T {
 // takeSlice adds an event to a change.
 func (s *Store) takeSlice(c *store.Change, o v1alpha1.WeirEndpointSlice, deleted bool) {
 	node := o.Spec.Node
-	if deleted {
+	delete(s.doubted, o.Name)
+	if s.versions[o.Name] = o.ResourceVersion; deleted {
 		o.UID, o.Spec.Endpoints = "", nil
+		delete(s.versions, o.Name)
 	}
 	if node == s.node {
 		s.noteOwn(o)

@@ -17,7 +17,7 @@ import (
 const (
 	codeAway    = "kubernetes-away"    // no kind can be read
 	codeUnread  = "kubernetes-unread"  // one kind cannot be read
-	codeMissing = "kubernetes-missing" // policies are held although the server lacks them
+	codeMissing = "kubernetes-missing" // objects are held although the server lacks them
 	codeSlow    = "kubernetes-slow"
 	codeCRDs    = "kubernetes-crds" // the operator has not installed them
 )

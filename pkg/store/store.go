@@ -59,6 +59,9 @@ type Mirror interface {
 	Lost(replaced bool)
 }
 
+// Grace is the time that the nodes have to write their entries again; see Mirror.Lost.
+const Grace = 30 * time.Second
+
 // Change is a batch of changes. The removals apply first.
 type Change struct {
 	GoneIdentities []identity.NumericIdentity

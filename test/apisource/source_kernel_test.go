@@ -210,17 +210,18 @@ func (c *cluster) serverEntity() {
 	c.await("the right has moved", func() bool { return reaches(p, second[0]) && !reaches(p, first[0]) })
 }
 
+// routesTo reports whether n1 has the route to the pods of a node.
+func (c *cluster) routesTo(n lab.NodeSpec) bool {
+	var routes []netlink.Route
+	err := c.n1.Node().Do(func() (err error) {
+		routes, err = netlink.RouteGet(n.Pools[0].Addr().Next().AsSlice())
+		return err
+	})
+	return err == nil && routes[0].Gw.String() == n.Uplink[0].String()
+}
+
 func (c *cluster) prefixMoves() {
-	awaitRoute := func(n lab.NodeSpec) {
-		c.await("the route leads to "+n.Name, func() bool {
-			var routes []netlink.Route
-			err := c.n1.Node().Do(func() (err error) {
-				routes, err = netlink.RouteGet(n.Pools[0].Addr().Next().AsSlice())
-				return err
-			})
-			return err == nil && routes[0].Gw.String() == n.Uplink[0].String()
-		})
-	}
+	awaitRoute := func(n lab.NodeSpec) { c.await("the route leads to "+n.Name, func() bool { return c.routesTo(n) }) }
 	former, next := lab.NodeSpecs(21)[19], lab.NodeSpecs(21)[20]
 	next.Pools = former.Pools
 	c.createNode(former)
@@ -273,6 +274,9 @@ func (c *cluster) olderSnapshot() {
 	}
 	c.allow("newer", "nobody", "target")
 	c.awaitPolicy("newer", true)
+	joined := lab.NodeSpecs(22)[21]
+	c.createNode(joined)
+	c.await("a newer node has its route", func() bool { return c.routesTo(joined) })
 	stop := c.send(stream{from: c.foe, to: c.target, port: 7005})
 	c.api.Stop()
 	c.api.Restore(c.snapshot)
@@ -281,6 +285,7 @@ func (c *cluster) olderSnapshot() {
 	c.awaitOpen("a policy of the restored store is in force", c.friend, c.target.Addresses)
 	c.delete(policies + "/after")
 	c.awaitPolicy("after", false)
+	require.True(c.t, c.routesTo(joined), "the pods of a node that the snapshot lacks still run")
 	c.crash(c.n1)
 	c.awaitReady(c.n1)
 	c.awaitStatus("restored store?")

@@ -1,0 +1,41 @@
+package k8s
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	"github.com/weirnet/weir/pkg/store"
+)
+
+func TestASliceThatWentBackCountsOnlyIfItsNodeLeavesIt(t *testing.T) {
+	type list = []v1alpha1.WeirEndpointSlice
+	slice := func(node, version string) v1alpha1.WeirEndpointSlice { // its pod is named after both
+		return v1alpha1.WeirEndpointSlice{ObjectMeta: metav1.ObjectMeta{Name: node + "-0", ResourceVersion: version},
+			Spec: v1alpha1.SliceSpec{Node: node, Endpoints: []v1alpha1.Endpoint{{Addresses: []string{"10.0.0.1"}, Pod: node + "@" + version}}}}
+	}
+	pods := func(c store.Change) (names []string) {
+		for _, e := range c.Endpoints {
+			names = append(names, e.Pod)
+		}
+		return names
+	}
+	s := NewStore(nil, "own")
+	s.replace(nil, list{slice("own", "20"), slice("same", "5"), slice("corrects", "21"), slice("leaves", "22")})
+	require.False(t, s.wentBack(list{slice("own", "20"), slice("same", "5"), slice("corrects", "30"), slice("leaves", "22"), slice("new", "31")}))
+	require.True(t, s.wentBack(list{slice("own", "20"), slice("same", "5"), slice("corrects", "21")}))
+
+	restored := list{slice("own", "10"), slice("same", "5"), slice("corrects", "11"), slice("leaves", "12")}
+	for range 2 { // a second list changes nothing
+		require.True(t, s.wentBack(restored))
+		all, _ := s.replace(nil, restored)
+		require.Equal(t, []string{"same@5", "own@10"}, pods(all))
+	}
+	var later store.Change
+	s.takeSlice(&later, slice("corrects", "13"), false)
+	s.takeDoubted(&later)
+	require.Equal(t, []string{"corrects@13", "leaves@12"}, pods(later))
+	require.False(t, s.wentBack(list{slice("own", "10"), slice("same", "5"), slice("corrects", "13"), slice("leaves", "12")}))
+}
