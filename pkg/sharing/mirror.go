@@ -44,6 +44,7 @@ func (s *Sharing) Lost(replaced bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.losses++
+	s.tellTo = time.Now().Add(s.cfg.Grace)
 	s.lostAt, s.rewrite, s.doubted, s.replaced = time.Now(), true, s.doubted || replaced, s.replaced || replaced
 	clear(s.claimed)
 	wait.Signal(s.write)
@@ -293,6 +294,11 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	for resource, r := range maps.Clone(s.remotes) {
 		if s.refuses(r) != s.refused[resource] {
 			s.set(resource, r)
+		}
+	}
+	for a, r := range s.former {
+		if r != nil && s.refuses(r) { // its node has lost the prefix
+			s.forgetFormer(a)
 		}
 	}
 	return changed

@@ -20,11 +20,10 @@ import (
 )
 
 const (
-	defaultGrace = 30 * time.Second
-	callTimeout  = 10 * time.Second // of one call to the store
-	retryAfter   = 500 * time.Millisecond
-	firstList    = 3 * time.Second  // longest wait of the start for the store
-	slowAfter    = 30 * time.Second // numbers that differ for longer cause a warning
+	callTimeout = 10 * time.Second // of one call to the store
+	retryAfter  = 500 * time.Millisecond
+	firstList   = 3 * time.Second  // longest wait of the start for the store
+	slowAfter   = 30 * time.Second // numbers that differ for longer cause a warning
 )
 
 // addressBook is ipcache.
@@ -70,6 +69,7 @@ type Sharing struct {
 	replaced bool                                // the grace period is that of a replaced store
 	losses   int                                 // calls of Lost
 	lostAt   time.Time                           // of the last one; zero: all is written again
+	tellTo   time.Time                           // until then a warning names it
 	claimed  map[string]identity.NumericIdentity // by name of the set, since the last loss
 	written  map[store.Key]store.Endpoint        // by the last Publish
 	rewrite  bool                                // the store may differ from written
@@ -84,7 +84,7 @@ type Sharing struct {
 
 // New makes the cache take its numbers from the store. It starts nothing.
 func New(cfg Config) *Sharing {
-	cfg.Grace = cmp.Or(cfg.Grace, defaultGrace)
+	cfg.Grace = cmp.Or(cfg.Grace, store.Grace)
 	s := &Sharing{
 		cfg: cfg, listed: make(chan struct{}), published: make(chan struct{}), write: make(chan struct{}, 1), compare: make(chan struct{}, 1), wrote: make(chan struct{}),
 		numbers: numbers{byID: map[identity.NumericIdentity]*number{}, byName: map[string]*number{}},

@@ -2,6 +2,7 @@ package sharing
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -213,7 +215,7 @@ func TestWhatAStoreLacksStaysUntilTheOthersCouldWriteIt(t *testing.T) {
 		n.Restore(map[netip.Addr]identity.NumericIdentity{a.Addresses[0]: 400, pod("", 3, "", 0).Addresses[0]: 400})
 		pass(time.Hour)
 		n.Replace(ids{300: set("a")}, []store.Endpoint{a, b})
-		pass(defaultGrace - time.Second)
+		pass(store.Grace - time.Second)
 		require.Equal(t, []string{"a", "a", "former"}, slices.Concat(n.at(1), n.at(2), n.at(3)))
 		pass(2 * time.Second)
 		require.Empty(t, n.at(3))
@@ -225,7 +227,7 @@ func TestWhatAStoreLacksStaysUntilTheOthersCouldWriteIt(t *testing.T) {
 		require.ElementsMatch(t, []string{codeAway, codeLost}, n.warnings())
 		n.setAway(nil)
 		n.Replace(ids{300: set("a")}, []store.Endpoint{a})
-		pass(defaultGrace - time.Second)
+		pass(store.Grace - time.Second)
 		require.Equal(t, []string{"a", "a"}, slices.Concat(n.at(1), n.at(2)))
 		pass(2 * time.Second)
 		require.Equal(t, []string{"a"}, slices.Concat(n.at(1), n.at(2)))
@@ -233,6 +235,22 @@ func TestWhatAStoreLacksStaysUntilTheOthersCouldWriteIt(t *testing.T) {
 
 		n.Replace(nil, nil) // of the same store
 		require.Empty(t, n.at(1))
+	})
+}
+
+func TestARestoredPodGoesWhenItsNodeLosesThePrefix(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		stays, goes := pod("n1", 1, "a", 300), pod("n1", 130, "a", 300)
+		saved, err := json.Marshal([]store.Endpoint{stays, goes})
+		require.NoError(t, err)
+		require.NoError(t, atomicfile.Write(n.cfg.File, saved, 0o600))
+		require.NoError(t, n.cfg.Identities.Hold(300, set("a")))
+		n.Restore(map[netip.Addr]identity.NumericIdentity{stays.Addresses[0]: 300, goes.Addresses[0]: 300})
+		w := n.cfg.Tables.Write()
+		w.PutNode(&workload.Node{Name: "n1", PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/25")}})
+		w.Commit()
+		pass(time.Second)
+		require.Equal(t, [][]string{{"a"}, nil}, [][]string{n.at(1), n.at(130)})
 	})
 }
 
@@ -273,6 +291,7 @@ func TestT7T8ANodeWritesAgainWhatTheStoreHasLost(t *testing.T) {
 			pass(time.Second)
 			require.Equal(t, want, n.published)
 			require.True(t, n.used[400])
+			require.Equal(t, []string{codeLost}, n.warnings(), "the loss is told although it is mended")
 		}
 		n.label("")
 		pass(time.Second)

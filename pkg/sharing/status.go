@@ -51,7 +51,7 @@ func (s *Sharing) warn() {
 	now := s.Status()
 	s.mu.Lock()
 	failure, lostAt, example := s.failure, s.lostAt, s.example()
-	replaced := s.replaced
+	recent := s.replaced || time.Now().Before(s.tellTo) // the writes may take less time than one round of warnings
 	s.mu.Unlock()
 	set := func(stands bool, w health.Warning) {
 		if stands {
@@ -66,7 +66,7 @@ func (s *Sharing) warn() {
 			now.Name, time.Since(now.Since).Round(time.Second), now.Problem)})
 	set(!away && failure != nil, health.Warning{Code: codeWrites, Breaks: health.BreaksPods, Next: "check the store's free space, and the rights of this node",
 		Text: fmt.Sprintf("%s refuses the writes of this node, so other nodes may not know %s: %v", now.Name, spell.Count(now.Unpublished, "pod"), failure)})
-	set(!lostAt.IsZero() || replaced, health.Warning{Code: codeLost, Next: "wait 30 seconds; the agent's log has the cause",
+	set(!lostAt.IsZero() || recent, health.Warning{Code: codeLost, Next: "wait 30 seconds; the agent's log has the cause",
 		Text: now.Name + " has lost entries, and the nodes write them again; the former ones stay in force meanwhile"})
 	set(now.Ignored+now.Damaged > 0, health.Warning{Code: codeIgnored, Breaks: health.BreaksPods, Next: "compare the nodes' pools with weir node list, and the versions of their agents",
 		Text: fmt.Sprintf("entries of %s are ignored: %d cannot be read, %d have an address of another node or of none%s", now.Name, now.Damaged, now.Ignored, example)})
