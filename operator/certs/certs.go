@@ -23,7 +23,7 @@ const AgentName = "weir-agent"
 
 const (
 	year          = 365 * 24 * time.Hour
-	clockSkew     = time.Hour
+	clockSkew     = 24 * time.Hour // the clock of a node may be this far behind
 	authorityName = "Weir flows"
 )
 
