@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cilium/ebpf"
+
+	"github.com/weirnet/weir/pkg/fault"
 )
 
 // Operations that change a map.
@@ -25,6 +27,7 @@ func ObserveWrites(o WriteObserver) { writeObserver.Store(&o) }
 // Counted reports the result of a write to the observer, and returns it. A key that is already
 // deleted, or already created, does not count as a failure.
 func Counted(m *ebpf.Map, operation string, err error) error {
+	fault.After(operation, m)
 	if observe := writeObserver.Load(); observe != nil {
 		_, name, _ := strings.Cut(m.String(), "(") // Type(name)#descriptor; Info would cost system calls
 		name, _, _ = strings.Cut(name, ")")

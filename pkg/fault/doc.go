@@ -9,7 +9,8 @@
 // # Neighbours
 //
 // The agent and the CNI plugin call Around at stations, at the steps of a deletion, at the
-// writes of the ipcache, and at renames of state files. pkg/fault/nodetest answers.
+// writes of the ipcache, and at renames of state files. pkg/fault/nodetest answers. test/cluster
+// answers at the calls of a shared store, and at After, which follows each counted write of a map.
 //
 // # Rules
 //

@@ -9,6 +9,7 @@ const (
 	Station = "station" // named by the station
 	Undo    = "undo"    // a step of a deletion
 	IPCache = "ipcache" // a write of the ipcache order
+	Store   = "store"   // a call of the shared store
 	Rename  = "rename"  // named by the path of the file
 	Append  = "append"  // likewise
 )

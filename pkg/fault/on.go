@@ -4,6 +4,7 @@ package fault
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"time"
 )
@@ -29,6 +30,9 @@ func Around(kind, name string, step func() error) error {
 	}
 	return nil
 }
+
+// After is a point after a step that has no point before it. A test can only kill there.
+func After(kind string, object fmt.Stringer) { ask("after " + kind + " " + object.String()) }
 
 func ask(point string) string {
 	c, err := net.DialTimeout("unixpacket", Socket, patience)

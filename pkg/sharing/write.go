@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/labels"
@@ -174,7 +175,8 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
-			id, err := s.cfg.Store.Claim(ctx, set, known)
+			var id identity.NumericIdentity
+			err := fault.Around(fault.Store, "claim", func() (err error) { id, err = s.cfg.Store.Claim(ctx, set, known); return err })
 			if err != nil && s.away() {
 				return fmt.Errorf("claim the number of %s: %w", set, err)
 			}
@@ -221,7 +223,8 @@ func (s *Sharing) publish(ctx context.Context, want map[store.Key]store.Endpoint
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := s.cfg.Store.Publish(ctx, slices.SortedFunc(maps.Values(want), func(a, b store.Endpoint) int { return a.Addresses[0].Compare(b.Addresses[0]) }))
+	all := slices.SortedFunc(maps.Values(want), func(a, b store.Endpoint) int { return a.Addresses[0].Compare(b.Addresses[0]) })
+	err := fault.Around(fault.Store, "publish", func() error { return s.cfg.Store.Publish(ctx, all) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -254,7 +257,7 @@ func (s *Sharing) releaseOthers(ctx context.Context, sets map[string]labels.Labe
 		s.mu.Lock()
 		delete(s.claimed, name) // first: after an error the release may have happened
 		s.mu.Unlock()
-		if err := s.cfg.Store.Release(ctx, id); err != nil {
+		if err := fault.Around(fault.Store, "release", func() error { return s.cfg.Store.Release(ctx, id) }); err != nil {
 			return fmt.Errorf("release identity %s: %w", id, err)
 		}
 	}

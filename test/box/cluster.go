@@ -15,7 +15,7 @@ import (
 )
 
 // Cluster is several running nodes with native routing. WEIR_TEST_FLAGS gives their agents more flags,
-// and WEIR_TEST_STORE=kube gives an API server to each cluster that has no store.
+// and WEIR_TEST_STORE=etcd or kube gives that store to each cluster that has none.
 type Cluster struct {
 	*lab.Lab
 	// Boxes are the nodes. They share one folder, so Write of any of them reaches all.
@@ -36,6 +36,9 @@ func StartCluster(t testing.TB, o Options, nodes []lab.NodeSpec, pods ...lab.Pod
 	original := &Box{Source: t.TempDir(), t: t}
 	for name, text := range o.Files {
 		original.Write(name, text)
+	}
+	if !o.Kube && o.Etcd == "" && os.Getenv("WEIR_TEST_STORE") == "etcd" {
+		o.Etcd = apiserver.Program("etcd")
 	}
 	var kube *lab.Kube
 	if o.Kube || o.Etcd == "" && os.Getenv("WEIR_TEST_STORE") == "kube" {

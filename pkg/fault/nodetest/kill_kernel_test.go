@@ -49,7 +49,7 @@ func TestReleaseBinariesHaveNoFaultPoints(t *testing.T) {
 		assert.False(t, hasPoints(box.Binary(t, name)), name)
 	}
 	assert.False(t, hasCode(box.Binary(t, "weir-agent")))
-	agent, plugin := filepath.Join(binaries(t), "weir-agent"), filepath.Join(binaries(t), "weir-cni")
+	agent, plugin := filepath.Join(box.WithFaultPoints(t), "weir-agent"), filepath.Join(box.WithFaultPoints(t), "weir-cni")
 	assert.True(t, hasPoints(agent) && hasCode(agent) && hasPoints(plugin), "the test builds must show what this test looks for")
 }
 

@@ -24,21 +24,6 @@ import (
 	"github.com/weirnet/weir/test/box"
 )
 
-var built sync.Once
-
-// binaries builds agent, proxy and plugin with fault points, and returns their directory.
-func binaries(t *testing.T) string {
-	built.Do(func() {
-		cmd := exec.CommandContext(t.Context(), "sh", "-ec", // "make race" sets GORACE
-			`build() { go build ${GORACE:+-race} -tags faults -o build/faults/$1 $2; }
-			build weir-agent ./daemon; build weir-agent-etcd ./daemon/etcd; build weir-proxy ./proxy; GORACE= CGO_ENABLED=0 build weir-cni ./plugins/weir-cni`)
-		cmd.Dir = box.Tree(t, ".")
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%s", out)
-	})
-	return box.Tree(t, "build/faults")
-}
-
 // node is a box that runs scripts. Its methods return a wrong state as an error, because
 // planted faults and the shrinking of scripts expect one.
 type node struct {
@@ -70,7 +55,7 @@ func startNode(t *testing.T, root string, flags ...string) *node {
 	for end := podCount; end < nodeEnd; end++ {
 		hosts = append(hosts, lab.Host{Name: fmt.Sprint("h", end), Addresses: []netip.Addr{address(end, 0), address(end, 1)}})
 	}
-	n.Box = box.Start(t, box.Options{BPFRoot: root, Binaries: binaries(t), Hosts: hosts, Files: map[string]string{"pods.yaml": n.world.podsYAML()},
+	n.Box = box.Start(t, box.Options{BPFRoot: root, Binaries: box.WithFaultPoints(t), Hosts: hosts, Files: map[string]string{"pods.yaml": n.world.podsYAML()},
 		AgentFlags: slices.Concat([]string{"--conntrack-entries=4096", "--policy-check=300ms"}, flags, []string{"--policy-enforcement=default"})})
 	for i := range n.pods {
 		var err error

@@ -61,6 +61,9 @@ func mayFail(point string) bool {
 
 var changesVerdicts = regexp.MustCompile(`station (policy.swap|attach|expose)|ipcache |undo (endpoint map|link|programs|policy)`).MatchString
 
+// ofClusters matches the points at which test/cluster kills. They pass here.
+var ofClusters = regexp.MustCompile(`^\w+ (store|update|delete) `).Match
+
 // varying matches the parts of a path that differ from run to run.
 var varying = regexp.MustCompile(`[^/]*([0-9a-f]{12,}|\.yaml)[^/]*|\b[0-9]+\b`)
 
@@ -134,7 +137,7 @@ func (p *points) answer(c *net.UnixConn) {
 	text := make([]byte, 4096)
 	size, err := c.Read(text)
 	pid := peer(c)
-	if err != nil || pid <= 0 {
+	if err != nil || pid <= 0 || ofClusters(text[:size]) {
 		return
 	}
 	point := varying.ReplaceAllString(p.paths.Replace(string(text[:size])), "*")

@@ -91,7 +91,7 @@ func replace[E any, V comparable](m *ebpf.Map, name string, entries map[netip.Pr
 	if err == nil {
 		err = bpf.Delete(m, surplus)
 		for k, v := range missing {
-			err = errors.Join(err, m.Put(k, v))
+			err = errors.Join(err, bpf.Counted(m, bpf.OpUpdate, m.Put(k, v)))
 		}
 	}
 	if err != nil {
