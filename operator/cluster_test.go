@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -12,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -99,7 +101,7 @@ func (c cluster) client(user, node string) *k8s.Client {
 
 // proxy serves the API server without TLS inside a namespace, and returns a kubeconfig for it. It
 // passes each successful write to wrote, which must kill the writer.
-func (c cluster) proxy(netns, user, node string, wrote func()) string {
+func (c cluster) proxy(netns, user, node string, wrote func(*http.Request)) string {
 	var l net.Listener
 	require.NoError(c, lab.Netns(netns).Do(func() (err error) { l, err = net.Listen("tcp", "127.0.0.1:0"); return err }))
 	target, _ := url.Parse(c.URL)
@@ -109,7 +111,7 @@ func (c cluster) proxy(netns, user, node string, wrote func()) string {
 		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }, Transport: transport, FlushInterval: -1, ErrorLog: quiet,
 		ModifyResponse: func(r *http.Response) error {
 			if wrote != nil && r.Request.Method != http.MethodGet && r.StatusCode < 300 {
-				wrote()
+				wrote(r.Request)
 				<-r.Request.Context().Done() // the writer dies without the answer
 			}
 			return nil
@@ -141,12 +143,50 @@ func (c cluster) operator(flags ...string) *apiserver.Process {
 	return apiserver.Run(c, c.command(context.Background(), c.Kubeconfig(account+"weir-operator"), flags...), log)
 }
 
+// kills counts the deaths of operators by their last write, such as "DELETE weirnodes".
+type kills struct {
+	mu    sync.Mutex
+	after map[string]int
+}
+
+func (k *kills) note(r *http.Request) {
+	resource, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, own), "/")
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.after[r.Method+" "+resource]++
+}
+
+func (k *kills) counts() map[string]int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return maps.Clone(k.after)
+}
+
+func (k *kills) clear() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	clear(k.after)
+}
+
+// awaitKills waits until an operator was killed after each of these writes.
+func (c cluster) awaitKills(k *kills, writes ...string) {
+	c.Helper()
+	for _, write := range writes {
+		c.retry("a kill after "+write, func(context.Context) error {
+			if counts := k.counts(); counts[write] == 0 {
+				return fmt.Errorf("the kills are %v", counts)
+			}
+			return nil
+		})
+	}
+}
+
 // doomedOperator runs one operator after the other until the end of the step. Each gets SIGKILL
 // after its first write, before it sees the answer.
-func (c cluster) doomedOperator(flags ...string) (kills *atomic.Int32) {
-	kills = new(atomic.Int32)
+func (c cluster) doomedOperator(flags ...string) *kills {
+	k := &kills{after: map[string]int{}}
 	var running atomic.Pointer[context.CancelFunc]
-	kubeconfig, ended := c.proxy(c.netns, "weir-operator", "", func() { kills.Add(1); (*running.Load())() }), make(chan struct{})
+	kubeconfig, ended := c.proxy(c.netns, "weir-operator", "", func(r *http.Request) { k.note(r); (*running.Load())() }), make(chan struct{})
 	go func() {
 		defer close(ended)
 		for c.Context().Err() == nil {
@@ -157,7 +197,7 @@ func (c cluster) doomedOperator(flags ...string) (kills *atomic.Int32) {
 		}
 	}()
 	c.Cleanup(func() { <-ended })
-	return kills
+	return k
 }
 
 func (c cluster) must(method, path, format string, args ...any) string {

@@ -187,7 +187,8 @@ func (c cluster) killedAllocator() {
 	require.Equal(c, "[10.1.0.0/24 fd00:1::/64]", c.join("n1"))
 	require.Equal(c, "[10.1.1.0/24 fd00:1:0:1::/64]", c.join("n2"))
 	require.Len(c, list(c, c.admin.Claims), 4)
-	require.GreaterOrEqual(c, kills.Load(), int32(5), "the sixth write may still be on its way")
+	c.awaitKills(kills, "PATCH weirnodes")
+	require.Equal(c, 4, kills.counts()["POST weirclaims"])
 }
 
 func (c cluster) changedPool() {
@@ -303,9 +304,10 @@ func (c cluster) collection() {
 }
 
 // Nodes and label sets come and go. The agents are the real store and the real request for
-// prefixes; they do not repair anything, so every wrong deletion stays visible.
+// prefixes; they do not repair anything, so every wrong deletion stays visible. The operator that is not
+// killed wins most races, so the other one ends the long form alone.
 func (c cluster) churn() {
-	c.operator("--leader-elect=false", "--gc-after=2s")
+	spared := c.operator("--leader-elect=false", "--gc-after=2s")
 	kills := c.doomedOperator("--gc-after=2s")
 	type member struct {
 		storetest.Node
@@ -318,8 +320,17 @@ func (c cluster) churn() {
 		_, rest, _ := strings.Cut(c.must("GET", own+path, ""), `"uid":"`)
 		return rest[:36]
 	}
+	nothingInUseIsGone := func() {
+		for _, m := range members {
+			for i, path := range m.objects {
+				require.Equal(c, m.uids[i], uid(path), "%s was deleted", path)
+			}
+			require.Contains(c, c.must("GET", own+m.objects[1], ""), m.endpoint.UID)
+		}
+	}
 	joined, begun := 0, time.Now()
-	for ; joined < 4 || time.Since(begun) < size(0, 10*time.Minute); joined++ {
+	turn := func() {
+		defer func() { joined++ }()
 		name := fmt.Sprint("churn", joined)
 		c.must("PATCH", own+"weirpools/default", "spec: {ipv4: {maskSize: %d}}", 24+joined%3)
 		c.join(name)
@@ -341,16 +352,31 @@ func (c cluster) churn() {
 			c.must("DELETE", pods+"/"+old.endpoint.Node+"?gracePeriodSeconds=0", "")
 		}
 		c.nothingIsDouble()
-		for _, m := range members {
-			for i, path := range m.objects {
-				require.Equal(c, m.uids[i], uid(path), "%s was deleted", path)
-			}
-			require.Contains(c, c.must("GET", own+m.objects[1], ""), m.endpoint.UID)
-		}
+		nothingInUseIsGone()
+	}
+	for joined < 4 || time.Since(begun) < size(0, 10*time.Minute) {
+		turn()
 	}
 	c.await(own+"weirnodes/churn1", `"NotFound"`)
+	c.Logf("%d nodes joined in %s; the kills of one operator: %v", joined, time.Since(begun).Round(time.Second), kills.counts())
+	if long() {
+		c.retry("the spared operator has collected all", func(context.Context) error {
+			if claims, nodes := len(list(c, c.admin.Claims)), len(list(c, c.admin.Nodes)); claims != 2*nodes+len(list(c, c.admin.Identities)) {
+				return fmt.Errorf("%d claims are left", claims)
+			}
+			return nil
+		})
+		spared.Kill()
+		kills.clear()
+		turn()
+		gone := storetest.Endpoint(members[0].endpoint.Node, 2, members[0].endpoint.Node, members[0].endpoint.Identity) // it has no Pod
+		members[0].Tell(c.T, members[0].endpoint, gone)
+		c.awaitKills(kills, "POST weirclaims", "PATCH weirnodes", "DELETE weirnodes", "PUT weirendpointslices", "DELETE weirendpointslices",
+			"PUT weirclaims", "DELETE weirclaims", "DELETE weiridentities")
+		c.Logf("its kills when it was alone: %v", kills.counts())
+	}
 	c.nothingIsDouble()
-	c.Logf("%d nodes joined in %s; one of the operators was killed %d times; %d claims are left", joined, time.Since(begun).Round(time.Second), kills.Load(), len(list(c, c.admin.Claims)))
+	nothingInUseIsGone()
 }
 
 // nothingIsDouble checks that all prefixes and numbers have one holder, who also has their claim.

@@ -20,7 +20,7 @@ import (
 // Patience is the longest wait for a condition.
 const Patience = 90 * time.Second
 
-// Backend is a running store. The nodes of the tests are n0 to n15.
+// Backend is a running store. The nodes of the tests are n0, n1 and so on.
 type Backend struct {
 	// Open returns a new connection of a node, which does not run yet.
 	Open func(t *testing.T, node string) store.Store
@@ -171,6 +171,7 @@ func Endpoint(node string, i byte, app string, id identity.NumericIdentity) stor
 func Run(t *testing.T, b Backend) {
 	t.Run("a set keeps its number, and a preferred number counts only if it is free", b.claims)
 	t.Run("T5 16 writers race for the same sets", b.race)
+	t.Run("T5 one Deployment starts on all nodes", b.crowd)
 	t.Run("T9 a claim that is broken off blocks nobody", b.brokenOff)
 	t.Run("endpoints come, change and go, also those of an earlier agent", b.endpoints)
 	t.Run("T12 a late removal leaves the address to its new node", b.reuse)
