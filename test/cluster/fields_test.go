@@ -13,16 +13,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/types"
 )
 
 const namePort = 7100
 
-// serveName answers with the pod's name over TCP and UDP, and answers SCTP.
+// serveName answers with the pod's name over TCP and UDP, until the step ends.
 func (x *trio) serveName(pod *lab.AttachedPod) {
-	x.n1.Serve(pod.Netns, lab.Port{Proto: types.ProtoSCTP, Port: namePort})
 	var l net.Listener
 	require.NoError(x.t, pod.Netns.Do(func() (err error) { l, err = net.Listen("tcp", fmt.Sprint(":", namePort)); return err }))
 	x.t.Cleanup(func() { l.Close() })
@@ -101,6 +99,7 @@ func (x *trio) fieldsChooseTheBackends() {
 	nodes["loopback"], nodes["link-local"] = "n1", "n1"
 	for _, pod := range x.Record.Pods {
 		x.serveName(pod)
+		x.n1.Serve(pod.Netns, lab.Port{Proto: types.ProtoSCTP, Port: namePort})
 		addresses[pod.Name], nodes[pod.Name] = pod.Addresses, x.NodeOf(pod.Key()).Record.NodeName
 	}
 	ips := func(i int) []netip.Addr {
@@ -174,11 +173,6 @@ func (x *trio) udpLeavesRemovedBackends() {
 	reaches("")
 	x.changeService("selector: {pod: near}", 1)
 	reaches("near")
-	name := fmt.Sprint("s", x.services)
-	x.n1.Remove(name + ".yaml")
-	x.until(name+" is gone", func() bool {
-		_, err := x.n1.Agent.Service(x.t.Context(), "t", name)
-		return v1.CodeOf(err) == v1.CodeNotFound
-	})
+	x.removeService()
 	reaches("")
 }

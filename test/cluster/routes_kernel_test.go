@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,15 +16,50 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
 
-// routes returns Weir's routes on a node as "PREFIX via ADDRESS", sorted.
-func routes(t *testing.T, b *box.Box) []string {
+// routes returns Weir's routes on a node as "PREFIX via ADDRESS", sorted. The address of a route into
+// the tunnel is that of the node which has the prefix in the tunnel's map.
+func routes(t *testing.T, b *box.Box) (all []string) {
 	t.Helper()
-	return slices.Sorted(slices.Values(regexp.MustCompile(`\S+ via \S+`).FindAllString(box.Sh(t, b.Node(), "ip route show proto 87; ip -6 route show proto 87"), -1)))
+	var peers map[netip.Prefix]nodemap.Peer
+	if tunnelled(b) {
+		var err error
+		peers, err = tunnelsOf(b)
+		require.NoError(t, err)
+	}
+	for _, route := range regexp.MustCompile(`(\S+) via (\S+)( dev weir_vxlan)?`).FindAllStringSubmatch(box.Sh(t, b.Node(), "ip route show proto 87; ip -6 route show proto 87"), -1) {
+		if p, _ := netip.ParsePrefix(route[1]); route[3] != "" {
+			route[2] = map[bool]netip.Addr{true: peers[p].IPv4, false: peers[p].IPv6}[p.Addr().Is4()].String()
+			delete(peers, p)
+		}
+		all = append(all, route[1]+" via "+route[2])
+	}
+	for p := range peers { // only the addresses of these nodes may be left
+		if !slices.ContainsFunc(all, func(route string) bool { return strings.HasSuffix(route, " via "+p.Addr().String()) }) {
+			all = append(all, fmt.Sprint(p, " is only in the tunnel's map"))
+		}
+	}
+	return slices.Sorted(slices.Values(all))
+}
+
+func tunnelsOf(n *box.Box) (map[netip.Prefix]nodemap.Peer, error) {
+	m, err := nodemap.OpenTunnels(bpf.Root{Path: n.Record.BPFRoot})
+	if err != nil {
+		return nil, err
+	}
+	defer m.Close()
+	return m.Dump()
+}
+
+func tunnelled(b *box.Box) bool {
+	_, err := os.Stat(bpf.Root{Path: b.Record.BPFRoot}.Map(nodemap.TunnelsName))
+	return err == nil
 }
 
 // awaitRoutes waits until a node has exactly the routes to these nodes.
@@ -90,10 +126,11 @@ func TestT1APrefixMovesToAnotherNode(t *testing.T) {
 	p.setNodes(t, n1, n2, second)
 	restart(t, p.n1)
 	owner(second)
-	for writes := 0; writes < 8; { // four owners, two families
+	owners := map[bool]int{false: 4, true: 1}[tunnelled(p.n1)] // in the tunnel, only the map changes
+	for writes := 0; writes < 2*owners || len(updates) > 0; {
 		select {
 		case u := <-updates:
-			if u.Gw != nil {
+			if u.Gw != nil && u.Table == syscall.RT_TABLE_MAIN { // the tunnel's own table has the addresses of nodes
 				require.EqualValues(t, syscall.RTM_NEWROUTE, u.Type, "%s was deleted on the way", u.Route)
 				writes++
 			}

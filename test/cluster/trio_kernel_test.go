@@ -66,6 +66,8 @@ func TestServicesOnThreeNodes(t *testing.T) {
 		{"T13 hooks outlive the agent and follow the cgroup", x.hooksOutliveTheAgentAndFollowTheCgroup},
 		{"T23 G26 fields choose the backends", x.fieldsChooseTheBackends},
 		{"T11 one-way UDP leaves removed backends", x.udpLeavesRemovedBackends},
+		{"T10 flows outlive slices that come late", x.flowsOutliveLateSlices},
+		{"T25 an old flow reaches no other Service", x.oldFlowsReachNoOtherService},
 		{"B07 B08 B09 B23 policies judge the backend", x.policiesJudgeTheBackend},
 		{"T19 node ports of others work", x.nodePortsOfOthersWork},
 		{"B31 checksums are right", x.checksumsAreRight},

@@ -52,15 +52,24 @@ func TestTunnel(t *testing.T) {
 			p := tunnelPair{startPair(t, env, "--routing=vxlan", "--tunnel-underlay="+underlay, "--masquerade=nftables", "--service-cidrs="+serviceRanges), lab.NodeSpecs(2), outer}
 			p.n1.Write("policy.yaml", policyOf("a", "ingress: [{fromEndpoints: [{matchLabels: {pod: b}}]}, {fromEntities: [remote-node]}, {fromCIDR: [198.19.0.254/32, 'fd00:198:19::254/128']}]"))
 			p.InForce(1)
-			steps := []func(*testing.T){p.allEndsMeet, p.mtuT18, p.forgedPacketsAreDropped, p.checksumsAreRight}
+			step := func(name string, run func(*testing.T)) {
+				if !t.Run(name, run) {
+					t.FailNow() // each step builds on the last
+				}
+			}
+			p.allEndsMeet(t)
+			step("T18 the node makes no fragments", p.noFragmentsAreMade)
+			step("forged packets are dropped", p.forgedPacketsAreDropped)
+			step("checksums are right", p.checksumsAreRight)
 			if outer == 0 {
-				steps = append(steps, p.outerHeaderFollowsTheNode)
+				step("the outer header follows the node", p.outerHeaderFollowsTheNode)
 			}
 			if outer == 0 || long() {
-				steps = append(steps, p.restartsLoseNothing, p.damageIsRepaired, p.addressChangesT14, p.portIsTakenT17, p.routingIsSwitched)
-			}
-			for _, step := range steps {
-				step(t)
+				step("restarts lose nothing", p.restartsLoseNothing)
+				step("damage is repaired", p.damageIsRepaired)
+				step("T14 a node changes its address", p.addressChanges)
+				step("T17 another device has the port", p.portIsTaken)
+				step("the routing is switched", p.routingIsSwitched)
 			}
 		})
 	}
@@ -95,7 +104,7 @@ func (p tunnelPair) allEndsMeet(t *testing.T) {
 }
 
 // A pod sends no packet that the node must cut, and gets whole packets from the outside.
-func (p tunnelPair) mtuT18(t *testing.T) {
+func (p tunnelPair) noFragmentsAreMade(t *testing.T) {
 	mtu := 1500 - tunnel.Overhead(p.outer == 1)
 	for i, header := range []int{28, 48} {
 		require.Contains(t, box.Sh(t, p.a.Netns, "ip route get %s", p.b.Addresses[i]), fmt.Sprint("mtu ", mtu))
@@ -413,7 +422,7 @@ func (p tunnelPair) awaitNode() {
 }
 
 // n2 gets other addresses: first while n1's agent runs, then while it is stopped.
-func (p tunnelPair) addressChangesT14(t *testing.T) {
+func (p tunnelPair) addressChanges(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		if stopped {
 			require.NoError(t, p.n1.KillAgent())
@@ -434,7 +443,7 @@ func (p tunnelPair) addressChangesT14(t *testing.T) {
 	}
 }
 
-func (p tunnelPair) portIsTakenT17(t *testing.T) {
+func (p tunnelPair) portIsTaken(t *testing.T) {
 	require.NoError(t, p.n1.KillAgent())
 	box.Sh(t, p.n1.Node(), "ip link del weir_vxlan; ip link add flannel.1 up type vxlan id 1 dstport 8472")
 	require.NoError(t, p.n1.StartReady(box.WaitReady))

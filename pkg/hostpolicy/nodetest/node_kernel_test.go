@@ -157,7 +157,7 @@ func (s *single) counted(port string, arrived *atomic.Int64) (stop func()) {
 	return func() { udp.Close(); tcp.Close(); readers.Wait() }
 }
 
-// T20: the second restart loads new programs, and the third one has no Node object any more.
+// The second restart loads new programs, and the third one has no Node object any more.
 func (s *single) restartsLoseAndOpenNothing() {
 	t := s.t
 	s.Write("node.yaml", "{apiVersion: v1, kind: Node, metadata: {name: box, labels: {role: edge}}}")

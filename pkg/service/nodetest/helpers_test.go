@@ -26,7 +26,7 @@ const (
 	patience = 20 * time.Second       // for something that must happen
 	silence  = 150 * time.Millisecond // for something that must not
 
-	nodePort, servicePort, targetPort, hostPort = 30080, 80, 8080, 8081
+	nodePort, servicePort, targetPort, hostPort = 30080, 80, 8080, 61081
 )
 
 // pair has an address of each family, IPv4 first.

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -32,14 +33,15 @@ var tools = []testutils.Need{testutils.Tool("nft"), testutils.Tool("ip"), testut
 var forwarded = addrs("10.77.1.0", "fd00:77:1::")
 
 func TestOutsideClientsWithNativeRouting(t *testing.T) {
-	startSite(t, testutils.Kernel(t, tools...), "native").checkAll()
+	startSite(t, testutils.Kernel(t, tools...), "native").check("")
 }
 
 func TestOutsideClientsWithTheTunnel(t *testing.T) {
-	startSite(t, testutils.Kernel(t, tools...), "vxlan").checkAll()
+	startSite(t, testutils.Kernel(t, tools...), "vxlan").check("")
 }
 
-func (s *site) checkAll() {
+// check runs the checks whose names match a pattern.
+func (s *site) check(pattern string) {
 	parent := s.T
 	for _, check := range []struct {
 		name string
@@ -64,7 +66,9 @@ func (s *site) checkAll() {
 		{"drift", s.drift},
 		{"back to kube-proxy", s.switchOff},
 	} {
-		parent.Run(check.name, func(t *testing.T) { s.T = t; check.run() })
+		if regexp.MustCompile(pattern).MatchString(check.name) {
+			parent.Run(check.name, func(t *testing.T) { s.T = t; check.run() })
+		}
 	}
 }
 
@@ -362,6 +366,9 @@ func (s *site) ownPorts() {
 	}
 	kept := s.open(own[1:2])[0]
 
+	// The host port of near is among these ports, and near must get no answer that is sent to it.
+	received := func() string { return box.Sh(s, s.near.ns, "nstat -asz UdpInDatagrams | awk '{print $2}'") }
+	before := received()
 	// Each answer repeats the client's port, and exchange compares it.
 	w, answered := ways(s.client, balancer, servicePort)[1], 0
 	var flows sync.WaitGroup
@@ -384,6 +391,8 @@ func (s *site) ownPorts() {
 	}
 	s.Logf("%d of 4700 flows got one of the 4536 ports", answered)
 	require.InDelta(s, 3535, answered, 1000, "the node has one port itself")
+	require.Equal(s, before, received())
+	s.reach(ways(s.client, s.n1.addrs, hostPort), s.near, s.client.addrs)
 	s.told("snat-exhausted")
 	_, err := exchange(kept, "mine", patience)
 	require.NoError(s, err)
