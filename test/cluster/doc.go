@@ -4,6 +4,7 @@
 //
 // Policy across nodes, routes that follow the Node objects, cuts and stopped agents, forged
 // sources, masquerading, the tunnel, and stores that go away or change under traffic.
+// docs/testing.md names the test of each failure.
 //
 // # Neighbours
 //

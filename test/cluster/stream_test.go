@@ -17,7 +17,7 @@ import (
 
 // stream sends 1,000 datagrams a second until stop, which returns the counts.
 func stream(t *testing.T, from, to *net.UDPConn) (stop func() (sent, delivered int)) {
-	return streamBy(t, to, func(int) { from.WriteTo([]byte{0}, to.LocalAddr()) })
+	return streamBy(t, to, time.Millisecond, func(int) { from.WriteTo([]byte{0}, to.LocalAddr()) })
 }
 
 // streamOfNewFlows sends each datagram from the next port, so that policy judges it. A socket for
@@ -32,7 +32,7 @@ func streamOfNewFlows(t *testing.T, from lab.Netns, to *net.UDPConn) (stop func(
 		return ipv6.NewPacketConn(raw).SetChecksum(true, 6) // only IPv4 may go without one
 	}))
 	t.Cleanup(func() { raw.Close() })
-	return streamBy(t, to, func(i int) {
+	return streamBy(t, to, time.Millisecond, func(i int) {
 		datagram, _ := binary.Append(nil, binary.BigEndian, []uint16{uint16(1024 + i%30000), uint16(target.Port), 10, 0, 0})
 		raw.Write(datagram)
 	})
@@ -40,7 +40,7 @@ func streamOfNewFlows(t *testing.T, from lab.Netns, to *net.UDPConn) (stop func(
 
 // streamBy counts a failed send as a loss. To keep its rate on a loaded machine, it catches up
 // after a pause. A higher priority would starve the rest of the test.
-func streamBy(t *testing.T, to *net.UDPConn, send func(i int)) (stop func() (sent, delivered int)) {
+func streamBy(t *testing.T, to *net.UDPConn, gap time.Duration, send func(i int)) (stop func() (sent, delivered int)) {
 	receiver, err := to.SyscallConn()
 	require.NoError(t, err)
 	require.NoError(t, receiver.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 4<<20) }))
@@ -58,7 +58,7 @@ func streamBy(t *testing.T, to *net.UDPConn, send func(i int)) (stop func() (sen
 	}
 	wg.Go(func() {
 		for begun := time.Now(); ctx.Err() == nil; sent++ {
-			time.Sleep(time.Duration(sent)*time.Millisecond - time.Since(begun))
+			time.Sleep(time.Duration(sent)*gap - time.Since(begun))
 			if send(sent); sent%100 == 0 {
 				receiver.Control(drain)
 			}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -169,6 +170,10 @@ func TestLinksAndNamedTestsExist(t *testing.T) {
 	for _, p := range pages(t) {
 		for _, test := range found(`\b(Test[A-Z]\w+)`, p.text) {
 			assert.True(t, testFile(test) != "", "%s names %s, which does not exist", p.name, test)
+		}
+		for _, step := range found("`(?:\\*|Test\\w+)/([^`]+)`", p.text) {
+			named := func(text string) bool { return strings.Contains(text, `"`+step+`", `) }
+			assert.True(t, slices.ContainsFunc(slices.Collect(maps.Values(sources())), named), "%s names the step %q, which no test has", p.name, step)
 		}
 		for _, link := range found(`\]\(([^):]+)\)`, p.text) {
 			file, anchor, _ := strings.Cut(link, "#")

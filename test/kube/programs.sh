@@ -64,7 +64,7 @@ type -P promtool >/dev/null || cached promtool "$(cat /etc/os-release)"
 if command -v micromamba >/dev/null; then
 	cached kubernetes "${packages[*]}"
 fi
-needed=(etcd kube-apiserver kubectl kube-proxy helm)
+needed=(etcd etcdctl kube-apiserver kubectl kube-proxy helm)
 [ "${1:-}" != node ] || needed+=(kube-controller-manager kube-scheduler kubelet)
 missing=
 for program in "${needed[@]}"; do
