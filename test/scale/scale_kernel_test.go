@@ -19,7 +19,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	etcd "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/cli/lab"
@@ -55,7 +54,6 @@ type simulation struct {
 	ctx     context.Context
 	running sync.WaitGroup
 	nodes   []*fakeNode
-	watched atomic.Int64 // bytes that the simulated nodes have got from etcd
 }
 
 type fakeNode struct {
@@ -77,20 +75,9 @@ func TestWithEtcd(t *testing.T) {
 	s.Log("Only the real agents watch.")
 	s.churn()
 	s.Log("All nodes watch, which takes most of two cores in the long form.")
-	for range s.nodes {
-		client, err := etcd.New(etcd.Config{Endpoints: urls})
-		require.NoError(t, err)
-		changes := client.Watch(s.ctx, "weir/", etcd.WithPrefix())
-		s.running.Go(func() {
-			defer client.Close()
-			for batch := range changes {
-				for _, e := range batch.Events {
-					s.watched.Add(int64(len(e.Kv.Key) + len(e.Kv.Value)))
-				}
-			}
-		})
-	}
-	s.churn()
+	stop := s.watch(urls[0])
+	changes := s.churn()
+	s.Logf("a change is %.0f B of keys and values to each node", float64(stop())/float64(len(s.nodes))/changes)
 }
 
 func TestWithTheAPIServer(t *testing.T) {
@@ -198,7 +185,8 @@ func (s *simulation) fill() {
 }
 
 // churn lets the simulated nodes replace pods, and meanwhile times new pods on the second real node.
-func (s *simulation) churn() {
+// It returns the number of changes.
+func (s *simulation) churn() float64 {
 	ctx, stop := context.WithCancel(s.ctx)
 	var changing sync.WaitGroup
 	defer func() { stop(); changing.Wait() }()
@@ -223,8 +211,6 @@ func (s *simulation) churn() {
 	s.Logf("%.0f changes a second: an agent takes %.1f %% of a core; RSS %.0f MiB", count/seconds, 100*(after.cpu-before.cpu)/seconds, after.rss/(1<<20))
 	if received := after.received - before.received; s.Record.Etcd == "" {
 		s.Logf("a change is %.0f B on the wire to each node", received/count)
-	} else if watched := s.watched.Load(); watched > 0 {
-		s.Logf("a change is %.0f B of keys and values to each node", float64(watched)/float64(len(s.nodes))/count)
 	}
 	show := func(what string, of func(timing) time.Duration) {
 		slices.SortFunc(times, func(a, b timing) int { return cmp.Compare(of(a), of(b)) })
@@ -233,6 +219,7 @@ func (s *simulation) churn() {
 	}
 	show("from the CNI reply to the first allowed packet on another node (aims 50 and 250)", func(t timing) time.Duration { return t.Packet - t.Reply })
 	show("the same from the CNI call", func(t timing) time.Duration { return t.Packet })
+	return count
 }
 
 // figures are those of the first real agent, in seconds and bytes.

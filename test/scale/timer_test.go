@@ -30,10 +30,11 @@ var errNoPacket = errors.New("no packet of the new pod arrives")
 type timing struct{ Reply, Packet time.Duration }
 
 func TestMain(m *testing.M) {
-	if len(os.Args) != 4 || os.Args[1] != timerCommand {
+	commands := map[string]func(string, string) error{timerCommand: runTimer, watchersCommand: runWatchers}
+	if len(os.Args) != 4 || commands[os.Args[1]] == nil {
 		os.Exit(m.Run())
 	}
-	if err := runTimer(os.Args[2], os.Args[3]); err != nil {
+	if err := commands[os.Args[1]](os.Args[2], os.Args[3]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
