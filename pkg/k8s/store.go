@@ -100,6 +100,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	if replaced || lost {
 		m.Lost(replaced)
 	}
+	doubtTo := time.Now().Add(doubtFor) // the mirror's grace begins with Replace, which may take seconds
 	m.Replace(all.Identities, all.Endpoints)
 
 	report := func(version string, take func(*store.Change) (lost bool)) {
@@ -118,7 +119,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
-		if wait.Sleep(ctx, doubtFor) {
+		if wait.Sleep(ctx, time.Until(doubtTo)) {
 			report(slicesAt, s.takeDoubted)
 		}
 		return nil

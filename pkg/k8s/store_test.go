@@ -1,13 +1,19 @@
 package k8s
 
 import (
+	"context"
+	"fmt"
+	"io"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/store/storetest"
 )
 
 func TestASliceThatWentBackCountsOnlyIfItsNodeLeavesIt(t *testing.T) {
@@ -38,4 +44,31 @@ func TestASliceThatWentBackCountsOnlyIfItsNodeLeavesIt(t *testing.T) {
 	s.takeDoubted(&later)
 	require.Equal(t, []string{"corrects@13", "leaves@12"}, pods(later))
 	require.False(t, s.wentBack(list{slice("own", "10"), slice("same", "5"), slice("corrects", "13"), slice("leaves", "12")}))
+}
+
+// slowMirror needs ten seconds for a list.
+type slowMirror struct{ storetest.Unread }
+
+func (slowMirror) Replace(identity.IdentityMap, []store.Endpoint) { time.Sleep(10 * time.Second) }
+
+func TestASliceThatWentBackIsReportedBeforeASlowMirrorRemovesItsPods(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fixture) {
+		for _, resource := range []string{"weiridentities", "weirclaims", "weirendpointslices"} {
+			f.names[ownPath+resource] = nil
+			f.bodies["/apis/apiextensions.k8s.io/v1/customresourcedefinitions/"+resource+"."+v1alpha1.Group] =
+				fmt.Sprintf(`{"metadata":{"labels":{%q:"%d"}}}`, v1alpha1.SchemaLabel, v1alpha1.Schema)
+		}
+		const path = ownPath + "weirendpointslices"
+		f.names[path] = []string{"other-0"}
+		s := NewStore(f.cfg.Client, "own")
+		doubted := func() int { s.mu.Lock(); defer s.mu.Unlock(); return len(s.doubted) }
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go s.Run(ctx, slowMirror{})
+		pass(time.Minute)
+		f.change(func() { f.version--; f.watches[path].CloseWithError(io.ErrUnexpectedEOF) })
+		require.Equal(t, 1, doubted())
+		pass(store.Grace - 5*time.Second) // change has let five seconds pass
+		require.Zero(t, doubted())
+	})
 }
