@@ -63,7 +63,12 @@ func (x *Index) Pod(a netip.Addr) (Pod, bool) {
 }
 
 // PodCount is the number of pod addresses known.
-func (x *Index) PodCount() int { return tablesOf(x).podCount }
+func (x *Index) PodCount() (n int) {
+	for _, p := range tablesOf(x).pods.All {
+		n += len(p.rows)
+	}
+	return n
+}
 
 // pageEdits holds changed copies of the pages of an Index, by their first addresses.
 type pageEdits struct {
@@ -89,7 +94,6 @@ func (e pageEdits) commit() {
 	pods, named := t.pods.Txn(), t.named.Txn()
 	for first, p := range e.pages {
 		if old, was := pods.Delete(addrKey(first)); was {
-			t.podCount -= len(old.rows)
 			for name := range old.names() {
 				named.Delete(appendAddr(nameKey(name), first))
 			}
@@ -98,7 +102,6 @@ func (e pageEdits) commit() {
 			continue
 		}
 		p.rows = slices.Clone(p.rows) // without spare room
-		t.podCount += len(p.rows)
 		pods.Insert(addrKey(first), p)
 		for name := range p.names() {
 			named.Insert(appendAddr(nameKey(name), first), p)

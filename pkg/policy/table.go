@@ -27,13 +27,12 @@ type tables struct {
 	named      part.Tree[*page]                    // pages in which a pod has a port name, by name and pageKey
 	peers      part.Tree[*portPeer]                // by number of the pods' identity
 	hosts      part.Tree[identity.NumericIdentity] // prefix identities of single pod addresses, by address
-	podCount   int
 }
 
 func newTables() *tables {
 	return &tables{part.New[*known](part.RootOnlyWatch), part.New[run](part.RootOnlyWatch),
 		part.New[*selection](part.RootOnlyWatch), part.New[string](part.RootOnlyWatch), part.New[*page](part.RootOnlyWatch),
-		part.New[*page](part.RootOnlyWatch), part.New[*portPeer](part.RootOnlyWatch), part.New[identity.NumericIdentity](part.RootOnlyWatch), 0}
+		part.New[*page](part.RootOnlyWatch), part.New[*portPeer](part.RootOnlyWatch), part.New[identity.NumericIdentity](part.RootOnlyWatch)}
 }
 
 func idKey(id identity.NumericIdentity) []byte {
