@@ -38,7 +38,7 @@ func (o *labOptions) chooseStore(cfg *lab.Config) (err error) {
 		}
 		return path
 	}
-	const getEtcd = "install it, on Debian with: apt-get install etcd-server"
+	const getEtcd = "install it, on Debian with \"apt-get install etcd-server\"; after \"make deps\", add ~/.cache/weir-kube/bin to PATH instead"
 	switch o.store {
 	case "folder", "":
 	case "etcd":

@@ -62,7 +62,9 @@ func (l *Lab) cleanAgent(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, l.Record.Agent, append([]string{"cleanup"}, l.Record.AgentArgs...)...)
 		cmd.Env = environ()
 		out, err := cmd.CombinedOutput()
-		if err != nil {
+		// An agent with wrong settings has changed nothing. A panic has the same exit code, but another text.
+		refused := cmd.ProcessState.ExitCode() == 2 && strings.HasPrefix(string(out), "weir-agent: ")
+		if err != nil && !refused {
 			return fmt.Errorf("weir-agent cleanup: %w: %s", err, strings.TrimSpace(string(out)))
 		}
 		return nil

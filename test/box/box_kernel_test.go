@@ -1,8 +1,12 @@
 package box
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -33,4 +37,14 @@ func TestInForceWaitsForAsManyOtherPolicies(t *testing.T) {
 	if err != nil || len(list.Policies) != 1 {
 		t.Errorf("Settle leaves policies behind: %+v, %v", list.Policies, err)
 	}
+}
+
+func TestALabWithAWrongSettingLeavesNothing(t *testing.T) {
+	env := testutils.Kernel(t)
+	dir := filepath.Join(t.TempDir(), "lab")
+	_, err := lab.Up(t.Context(), lab.Config{Dir: dir, SourceDir: t.TempDir(), BPFRoot: filepath.Join(env.BPFRoot, "node"),
+		Agent: Binary(t, "weir-agent"), Plugin: Binary(t, "weir-cni"), NodeName: "box", AgentFlags: []string{"--policy-enforcement=bad"},
+		Ready: func(string) error { return errors.New("the agent is not ready") }})
+	require.Error(t, err)
+	require.NoDirExists(t, dir)
 }
