@@ -13,7 +13,6 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/store/storetest"
 )
 
 func TestASliceThatWentBackCountsOnlyIfItsNodeLeavesIt(t *testing.T) {
@@ -47,7 +46,7 @@ func TestASliceThatWentBackCountsOnlyIfItsNodeLeavesIt(t *testing.T) {
 }
 
 // slowMirror needs ten seconds for a list.
-type slowMirror struct{ storetest.Unread }
+type slowMirror struct{ store.Unread }
 
 func (slowMirror) Replace(identity.IdentityMap, []store.Endpoint) { time.Sleep(10 * time.Second) }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -52,7 +51,7 @@ func (u Used) Leave(ctx context.Context, kind string, open func() (store.Store, 
 				return err
 			}
 			s = opened
-			running.Go(func() { s.Run(trying, unread{}) })
+			running.Go(func() { s.Run(trying, store.Unread{}) })
 		}
 		call, cancel := context.WithTimeout(trying, callTimeout)
 		defer cancel()
@@ -76,10 +75,3 @@ func (u Used) Leave(ctx context.Context, kind string, open func() (store.Store, 
 		log.Warn("The next agent will leave the former store again", "store", kind, "error", err)
 	}
 }
-
-// unread is a store.Mirror that keeps nothing.
-type unread struct{}
-
-func (unread) Replace(identity.IdentityMap, []store.Endpoint) {}
-func (unread) Apply(store.Change)                             {}
-func (unread) Lost(bool)                                      {}

@@ -59,6 +59,18 @@ type Mirror interface {
 	Lost(replaced bool)
 }
 
+// Unread is a Mirror for a node that only writes.
+type Unread struct{}
+
+// Replace does nothing.
+func (Unread) Replace(identity.IdentityMap, []Endpoint) {}
+
+// Apply does nothing.
+func (Unread) Apply(Change) {}
+
+// Lost does nothing.
+func (Unread) Lost(bool) {}
+
 // Grace is the time that the nodes have to write their entries again; see Mirror.Lost.
 const Grace = 30 * time.Second
 

@@ -26,7 +26,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/store/storetest"
+	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -193,10 +193,10 @@ func claimOtherNumbers(t *testing.T, c *box.Cluster) {
 		return conn, err
 	}})
 	require.NoError(t, err)
-	store := k8s.NewStore(client, "earlier")
-	running.Go(func() { store.Run(ctx, storetest.Unread{}) })
+	one := k8s.NewStore(client, "earlier")
+	running.Go(func() { one.Run(ctx, store.Unread{}) })
 	n1 := c.Boxes[0]
-	n1.Eventually("the API server is read", func() bool { return store.Status().Problem == nil })
+	n1.Eventually("the API server is read", func() bool { return one.Status().Problem == nil })
 	list, err := n1.Agent.Identities(ctx, nil)
 	require.NoError(t, err)
 	list = slices.DeleteFunc(list, func(id gen.Identity) bool {
@@ -207,7 +207,7 @@ func claimOtherNumbers(t *testing.T, c *box.Cluster) {
 		set, err := labels.ParseArray(id.Labels...)
 		require.NoError(t, err)
 		other := identity.NumericIdentity(list[1-i].ID)
-		got, err := store.Claim(ctx, set, other)
+		got, err := one.Claim(ctx, set, other)
 		require.NoError(t, err)
 		require.Equal(t, other, got)
 	}

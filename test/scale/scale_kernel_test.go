@@ -27,7 +27,6 @@ import (
 	"github.com/weirnet/weir/pkg/kvstore"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/store/storetest"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/test/box"
@@ -69,7 +68,7 @@ func TestWithEtcd(t *testing.T) {
 		one, err := kvstore.New(kvstore.Config{Access: kvstore.Access{Endpoints: urls}, Node: n.Name, Logger: slog.New(slog.DiscardHandler), Lease: time.Hour})
 		require.NoError(t, err)
 		n.Store = one
-		s.running.Go(func() { <-s.ctx.Done(); one.Run(s.ctx, storetest.Unread{}) }) // only to close it
+		s.running.Go(func() { <-s.ctx.Done(); one.Run(s.ctx, store.Unread{}) }) // only to close it
 	}
 	s.fill()
 	s.Log("Only the real agents watch.")
@@ -100,7 +99,7 @@ func TestWithTheAPIServer(t *testing.T) {
 		}})
 		require.NoError(t, err)
 		n.Store = k8s.NewStore(client, n.Name)
-		s.running.Go(func() { n.Run(s.ctx, storetest.Unread{}) })
+		s.running.Go(func() { n.Run(s.ctx, store.Unread{}) })
 	}
 	s.fill()
 	s.churn()

@@ -26,7 +26,6 @@ import (
 	"github.com/weirnet/weir/pkg/proxy/names"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/store/storetest"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -66,7 +65,7 @@ func startOtherNode(n *node) {
 	require.NoError(n.t, err)
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { s.Run(ctx, storetest.Unread{}) })
+	running.Go(func() { s.Run(ctx, store.Unread{}) })
 	n.closers = append(n.closers, func() { cancel(); running.Wait() })
 	n.restartWith("--identity-store=etcd", "--etcd-endpoints="+url)
 	n.neighbour = otherNode{n, s}

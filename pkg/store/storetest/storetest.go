@@ -313,15 +313,3 @@ func (b Backend) wiped(t *testing.T) {
 	n1.Sees(t, e)
 	n1.Await(t, "the number", func(v View) bool { return v.Identities[e.Identity].Equal(Set("wiped")) })
 }
-
-// Unread is a store.Mirror for a node that only writes.
-type Unread struct{}
-
-// Replace does nothing.
-func (Unread) Replace(identity.IdentityMap, []store.Endpoint) {}
-
-// Apply does nothing.
-func (Unread) Apply(store.Change) {}
-
-// Lost does nothing.
-func (Unread) Lost(bool) {}
