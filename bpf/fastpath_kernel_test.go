@@ -1,7 +1,9 @@
 package bpf_test
 
 import (
+	"cmp"
 	"encoding/binary"
+	"flag"
 	"maps"
 	"math/rand/v2"
 	"net/netip"
@@ -111,13 +113,35 @@ func TestATaggedFrameDoesNotRideAnOpenFlow(t *testing.T) {
 	})
 }
 
+func TestAFlowFindsAPodThatWasAway(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		for _, away := range []string{"initiator", "responder"} {
+			n, a, b := openPair(t)
+			n.from(b, between(b, b.addr(f), a.addr(f)).udp(9, 9, "shows its MAC").frame(t))
+			require.EqualValues(t, actRedirect, n.from(a, between(a, a.addr(f), b.addr(f)).tcp(80, 80, "S").frame(t)).act)
+			if away == "initiator" {
+				a, b = b, a
+			}
+			segment := between(a, a.addr(f), b.addr(f)).tcp(80, 80, "A").frame(t)
+			n.hide(b)
+			require.EqualValues(t, actOK, n.from(a, segment).act, away)
+			n.expose(b)
+			n.apply(b, slotDeny, 2)
+			require.EqualValues(t, actShot, n.from(a, segment).act, away)
+		}
+	})
+}
+
+var historySeed = flag.Uint64("history", 0, "the seed of TestTheFastPathChangesNoResult; 0: a random one")
+
 // Two nodes live through the same random history, one of them without the fast path.
 // Verdicts, frames, events, flows, translations and counters must be the same after every packet.
 func TestTheFastPathChangesNoResult(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
 	both(t, func(t *testing.T, f family) {
-		seed := rand.Uint64()
-		t.Logf("seed %d", seed)
+		seed := cmp.Or(*historySeed, rand.Uint64())
+		t.Logf("-history %d", seed)
 		fast, full := newHistory(t, f, seed), newHistory(t, f, seed)
 		full.dropFastPath()
 		full.fullPath = true
@@ -126,7 +150,7 @@ func TestTheFastPathChangesNoResult(t *testing.T) {
 		for step := range steps {
 			got, want := fast.step(step), full.step(step)
 			if !reflect.DeepEqual(got, want) {
-				t.Fatalf("step %d: with the fast path\n%+v\nwithout it\n%+v", step, got, want)
+				require.Equal(t, want, got, "step %d, frame %x: the full path gave the expected outcome", step, got.sent)
 			}
 			acts[got.act]++
 		}

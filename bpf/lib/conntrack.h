@@ -137,6 +137,12 @@ static __always_inline void note_ends(struct ct_entry *e, const struct judgement
 	e->endpoint[1] = j->responder.endpoint;
 }
 
+/* 1 if an end with the former id was an endpoint of this node and is none now, else 0. */
+static __always_inline __u32 has_left(__u32 former, const struct side *now)
+{
+	return (is_equal(former, 0) ^ 1) & is_equal(now->endpoint, 0);
+}
+
 /* The entry of a flow that j has just allowed, with its first packet counted. */
 static __always_inline struct ct_entry new_entry(const struct packet *p, const struct judgement *j)
 {
@@ -255,11 +261,13 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_ke
 	e.ingress_revision = ingress;
 	e.egress_rule = j->initiator.endpoint ? j->egress_rule : 0;
 	e.ingress_rule = j->responder.endpoint ? j->ingress_rule : 0;
-	note_ends(&e, j);
 	if (!p->quoted) {
 		note_way(&e, p, p->reply);
 		account(&e, p, p->reply, j->now);
 	}
+	/* Without CT_STACK, an end that has left this node would count as a neighbour's pod. */
+	e.flags |= (has_left(e.endpoint[0], &j->initiator) | has_left(e.endpoint[1], &j->responder)) * CT_STACK;
+	note_ends(&e, j);
 #ifdef ENABLE_L7
 	/* Answers to earlier datagrams stay direct; the client's next one moves the flow. */
 	if (p->leg == LEG_DIRECT && has_sets(p) && (p->quoted || (p->reply && p->protocol != IPPROTO_TCP)))
