@@ -1,8 +1,10 @@
 package lab
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -53,6 +55,15 @@ func (n Netns) Do(fn func() error) error {
 		}
 		return fn()
 	})
+}
+
+// Dial connects from inside the namespace, like net.Dialer.DialContext. The address must have no name.
+func (n Netns) Dial(ctx context.Context, network, address string) (c net.Conn, err error) {
+	err = n.Do(func() (err error) {
+		c, err = new(net.Dialer).DialContext(ctx, network, address)
+		return err
+	})
+	return c, err
 }
 
 // Remove unbinds the namespace and removes its file. It succeeds if they are gone

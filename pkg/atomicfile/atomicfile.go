@@ -16,12 +16,12 @@ const TempSuffix = ".tmp"
 // Write replaces a file. The new one has the given permissions, reduced by the umask.
 // After an error the file is unchanged.
 func Write(path string, data []byte, perm fs.FileMode) error {
-	return write(path, data, perm, func(*os.File) error { return nil })
+	return write(path, perm, func(f *os.File) error { _, err := f.Write(data); return err })
 }
 
 // Stream does the same as Write with the content that fill writes.
 func Stream(path string, perm fs.FileMode, fill func(io.Writer) error) error {
-	return write(path, nil, perm, func(f *os.File) error { return fill(f) })
+	return write(path, perm, func(f *os.File) error { return fill(f) })
 }
 
 // WriteSync does the same as Write, and returns only when content and name are on the
@@ -31,7 +31,13 @@ func WriteSync(path string, data []byte, perm fs.FileMode) error {
 }
 
 func writeSync(path string, data []byte, perm fs.FileMode, sync func(*os.File) error) error {
-	if err := write(path, data, perm, sync); err != nil {
+	err := write(path, perm, func(f *os.File) error {
+		if _, err := f.Write(data); err != nil {
+			return err
+		}
+		return sync(f)
+	})
+	if err != nil {
 		return err
 	}
 	return syncDir(filepath.Dir(path), sync)
@@ -60,8 +66,8 @@ func syncDir(path string, sync func(*os.File) error) error {
 	return errors.Join(sync(dir), dir.Close())
 }
 
-// write calls finish after it has written the data, before the file gets its name.
-func write(path string, data []byte, perm fs.FileMode, finish func(*os.File) error) error {
+// write lets fill write a temporary file, and then gives that file its name.
+func write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 	temp := path + TempSuffix
 	// A temporary file of a killed writer may have other permissions.
 	if err := os.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -71,11 +77,7 @@ func write(path string, data []byte, perm fs.FileMode, finish func(*os.File) err
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = finish(f)
-	}
-	err = errors.Join(err, f.Close())
+	err = errors.Join(fill(f), f.Close())
 	if err == nil {
 		err = fault.Around(fault.Rename, path, func() error { return os.Rename(temp, path) })
 	}

@@ -187,7 +187,7 @@ func claimOtherNumbers(t *testing.T, c *box.Cluster) {
 	var running sync.WaitGroup
 	defer func() { cancel(); running.Wait() }()
 	client, err := k8s.NewClient(k8s.Access{Kubeconfig: c.Kubeconfig(), Dial: func(call context.Context, network, address string) (conn net.Conn, err error) {
-		if err = c.Node().Do(func() (err error) { conn, err = new(net.Dialer).DialContext(call, network, address); return err }); err == nil {
+		if conn, err = c.Node().Dial(call, network, address); err == nil {
 			context.AfterFunc(ctx, func() { conn.Close() })
 		}
 		return conn, err
