@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"time"
 
 	"github.com/weirnet/weir/pkg/atomicfile"
@@ -13,8 +12,12 @@ import (
 
 // Losses turns the kernel's counters of missing events into events of type Lost.
 type Losses struct {
-	// Ring counts the records that found no room; maps/metricsmap is one.
-	Ring interface{ LostEvents() (uint64, error) }
+	// Ring counts the records that found no room, and those that all endpoints together left
+	// out; maps/metricsmap is one.
+	Ring interface {
+		LostEvents() (uint64, error)
+		LeftOutEvents() (uint64, error)
+	}
 	// Shares counts by endpoint the events beyond its share; maps/eventsmap is one.
 	Shares interface {
 		LeftOut() (map[uint16]uint64, error) // not nil
@@ -30,11 +33,12 @@ type Losses struct {
 type counts struct {
 	Lost    uint64            `json:"lost"`
 	LeftOut map[uint16]uint64 `json:"leftOut"`
+	sum     uint64            // of Ring.LeftOutEvents, just before LeftOut was read
 }
 
 // begin tells the losses that the last agent has not told. Without its file it tells none.
 func (l *Losses) begin(publish func(Event), log *slog.Logger) error {
-	now, err := l.read(true)
+	now, err := l.read()
 	if err != nil {
 		return err
 	}
@@ -60,22 +64,27 @@ func (l *Losses) restore(text []byte) error {
 	return nil
 }
 
-// tell publishes the new losses. It reads the counters of endpoints only withShares.
-func (l *Losses) tell(publish func(Event), withShares bool) error {
-	now, err := l.read(withShares)
-	if err != nil || now.Lost == l.told.Lost && maps.Equal(now.LeftOut, l.told.LeftOut) {
+// tell publishes the new losses.
+func (l *Losses) tell(publish func(Event)) error {
+	now, err := l.read()
+	if err != nil || now.Lost == l.told.Lost && now.sum == l.told.sum {
 		return err
 	}
 	return l.advance(now, publish)
 }
 
-func (l *Losses) read(withShares bool) (now counts, err error) {
-	var unread error
-	if now.LeftOut = l.told.LeftOut; withShares {
-		now.LeftOut, unread = l.Shares.LeftOut()
+// read reads the many counters of the endpoints only if their sum has changed.
+func (l *Losses) read() (now counts, err error) {
+	if now.Lost, err = l.Ring.LostEvents(); err != nil {
+		return now, err
 	}
-	now.Lost, err = l.Ring.LostEvents()
-	return now, errors.Join(err, unread)
+	if now.sum, err = l.Ring.LeftOutEvents(); err != nil {
+		return now, err
+	}
+	if now.LeftOut = l.told.LeftOut; now.LeftOut == nil || now.sum != l.told.sum {
+		now.LeftOut, err = l.Shares.LeftOut()
+	}
+	return now, err
 }
 
 // advance saves the values of the counters and publishes their growth. The values are saved

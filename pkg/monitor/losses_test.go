@@ -20,6 +20,12 @@ type counters struct {
 }
 
 func (c *counters) LostEvents() (uint64, error) { return c.lost, c.err }
+func (c *counters) LeftOutEvents() (sum uint64, err error) {
+	for _, n := range c.leftOut {
+		sum += n
+	}
+	return sum, c.err
+}
 func (c *counters) LeftOut() (map[uint16]uint64, error) {
 	return maps.Collect(maps.All(c.leftOut)), c.err
 }
@@ -45,17 +51,17 @@ func told(t *testing.T, step func(publish func(Event)) error) byEndpoint {
 func (l *Losses) start(publish func(Event)) error {
 	return l.begin(publish, slog.New(slog.DiscardHandler))
 }
-func (l *Losses) tick(publish func(Event)) error { return l.tell(publish, true) }
 
 func TestN54TheSourceTellsWhatAnEndpointLeftOut(t *testing.T) {
 	kernel := &counters{lost: 10, leftOut: byEndpoint{7: 100}}
 	l := kernel.losses(t)
 	require.Empty(t, told(t, l.start), "a former version may have told them")
 	*kernel = counters{14, byEndpoint{7: 150, 9: 3}, errors.New("gone")}
-	require.Error(t, l.tick(nil))
+	require.Error(t, l.tell(nil))
 	kernel.err = nil
-	require.Equal(t, byEndpoint{0: 4, 7: 50, 9: 3}, told(t, l.tick))
-	require.Empty(t, told(t, l.tick))
+	require.Equal(t, byEndpoint{0: 4, 7: 50, 9: 3}, told(t, l.tell))
+	l.Shares = nil // an unchanged sum needs no look at them
+	require.Empty(t, told(t, l.tell))
 }
 
 func TestTheNextAgentTellsTheLossesOfTheTimeWithoutOne(t *testing.T) {
@@ -67,7 +73,7 @@ func TestTheNextAgentTellsTheLossesOfTheTimeWithoutOne(t *testing.T) {
 	}
 	require.Empty(t, restart())
 	*kernel = counters{lost: 10, leftOut: byEndpoint{7: 100}}
-	require.Equal(t, byEndpoint{0: 10, 7: 100}, told(t, l.tick))
+	require.Equal(t, byEndpoint{0: 10, 7: 100}, told(t, l.tell))
 	*kernel = counters{lost: 14, leftOut: byEndpoint{7: 100, 9: 3}}
 	require.Equal(t, byEndpoint{0: 4, 9: 3}, restart())
 	require.Empty(t, restart())
@@ -89,7 +95,7 @@ func TestAnAgentThatDiesWhileItTellsALossLeavesNothingToRepeat(t *testing.T) {
 	require.Empty(t, told(t, l.start))
 	kernel.lost = 10
 	var repeated byEndpoint
-	require.NoError(t, l.tick(func(Event) {
+	require.NoError(t, l.tell(func(Event) {
 		repeated = told(t, (&Losses{Ring: kernel, Shares: kernel, File: l.File}).start)
 	}))
 	require.Equal(t, byEndpoint{}, repeated)

@@ -28,7 +28,6 @@ type Source struct {
 	logger    *slog.Logger
 	malformed atomic.Uint64
 	unknown   atomic.Uint64
-	taken     atomic.Bool // an event was read since the last tick
 	booted    atomic.Pointer[time.Time]
 }
 
@@ -58,9 +57,6 @@ func (s *Source) Run(ctx context.Context) error {
 }
 
 func (s *Source) take(record []byte) {
-	if !s.taken.Load() {
-		s.taken.Store(true)
-	}
 	e, err := Decode(record, *s.booted.Load())
 	if err != nil {
 		count := &s.malformed
@@ -79,19 +75,16 @@ func (s *Source) take(record []byte) {
 func (s *Source) watch(ctx context.Context) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	for before := true; ; {
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
 		s.setClock()
-		now := s.taken.Swap(false)
-		// Without events none can be left out, and reading the many counters costs time.
-		if err := s.losses.tell(s.publish, now || before); err != nil {
+		if err := s.losses.tell(s.publish); err != nil {
 			s.logger.Warn("lost events cannot be counted", "error", err)
 		}
-		before = now
 	}
 }
 

@@ -16,6 +16,8 @@ const (
 	// ReasonEventLost counts events that found no room in the ring (DROP_EVENT_LOST).
 	ReasonEventLost = 255
 
+	reasonEventLeftOut = 254 // DROP_EVENT_LEFT_OUT
+
 	maxEntries = 512 // reason << 1 | direction
 )
 
@@ -83,6 +85,9 @@ func (c *Map) Dump() ([]Count, error) {
 
 // LostEvents is the number of events that the programs could not put into the ring.
 func (c *Map) LostEvents() (uint64, error) { return c.Packets(ReasonEventLost) }
+
+// LeftOutEvents is the number of events beyond the shares of the endpoints.
+func (c *Map) LeftOutEvents() (uint64, error) { return c.Packets(reasonEventLeftOut) }
 
 // Packets is the number of packets that were counted under a reason, in both directions.
 func (c *Map) Packets(reason uint8) (uint64, error) {
