@@ -21,7 +21,7 @@ func WaitReady(ctx context.Context, socket, software string) error {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	for {
+	for begun := time.Now(); ; {
 		s, err := c.Status(ctx)
 		if err == nil && s.Ready {
 			return nil
@@ -29,7 +29,7 @@ func WaitReady(ctx context.Context, socket, software string) error {
 		if err == nil {
 			err = errors.New(s.Summary)
 		}
-		if !wait.Sleep(ctx, readyPoll) {
+		if !wait.Sleep(ctx, max(readyPoll, time.Since(begun)/10)) { // each answer costs a starting agent time
 			return err
 		}
 	}

@@ -20,9 +20,9 @@ type Filter struct {
 }
 
 type filterRule struct {
-	source  string // empty: every source
-	expr    *regexp.Regexp
-	needs   string // every match contains it
+	source  string         // empty: every source
+	expr    *regexp.Regexp // nil: the rule matches needs at the start of a key
+	needs   string         // every match contains it
 	exclude bool
 	builtIn bool
 }
@@ -59,25 +59,24 @@ var (
 func DefaultFilter() *Filter {
 	f := &Filter{}
 	for _, e := range defaultInclude {
-		f.rules = append(f.rules, filterRule{expr: anchored(e), needs: neededBy(e), builtIn: true})
+		f.rules = append(f.rules, builtInRule(e, false))
 	}
 	for _, e := range defaultExclude {
-		f.rules = append(f.rules, filterRule{expr: anchored(e), needs: neededBy(e), builtIn: true, exclude: true})
+		f.rules = append(f.rules, builtInRule(e, true))
 	}
 	return f
 }
 
-func anchored(expr string) *regexp.Regexp {
-	re := regexp.MustCompile("^(?:" + expr + ")")
-	re.Longest()
-	return re
-}
-
-// neededBy returns a text that every match of a built-in expression contains. It rules out
-// most keys much faster than the expression does.
-func neededBy(expr string) string {
-	text, _ := regexp.MustCompile(strings.TrimPrefix(expr, ".*")).LiteralPrefix()
-	return text
+// builtInRule avoids the expression where it can, because a comparison of texts is much faster.
+func builtInRule(expr string, exclude bool) filterRule {
+	r := filterRule{builtIn: true, exclude: exclude}
+	rest, anywhere := strings.CutPrefix(expr, ".*")
+	var literal bool
+	if r.needs, literal = regexp.MustCompile(rest).LiteralPrefix(); anywhere || !literal {
+		r.expr = regexp.MustCompile("^(?:" + expr + ")")
+		r.expr.Longest()
+	}
+	return r
 }
 
 // ParseFilter adds rules to the built-in ones. Each is [!][source:][!]regex:
@@ -202,27 +201,34 @@ func (f *Filter) relevant(l Label) bool {
 	if l.Source == SourceReserved || l.Source == SourceK8s && (l.Key == KeyPodNamespace || l.Key == KeyCluster) || slices.Contains(f.keys, l.Key) {
 		return true
 	}
-	best, found := 0, filterRule{}
-	for _, r := range f.rules {
-		if r.source != "" && r.source != l.Source || !strings.Contains(l.Key, r.needs) {
-			continue
+	best, found := -1, &filterRule{exclude: f.onlyInc}
+	for i := range f.rules {
+		r := &f.rules[i]
+		if length := r.match(l); length > best || length == best && length >= 0 && r.beats(found) {
+			best, found = length, r
 		}
-		loc := r.expr.FindStringIndex(l.Key)
-		if loc == nil {
-			continue
-		}
-		if found.expr == nil || loc[1] > best || loc[1] == best && r.beats(found) {
-			best, found = loc[1], r
-		}
-	}
-	if found.expr == nil {
-		return !f.onlyInc
 	}
 	return !found.exclude
 }
 
+// match returns how many bytes of the label's key the rule matches; -1: it does not match.
+func (r *filterRule) match(l Label) int {
+	switch {
+	case r.source != "" && r.source != l.Source:
+	case r.expr == nil:
+		if strings.HasPrefix(l.Key, r.needs) {
+			return len(r.needs)
+		}
+	case strings.Contains(l.Key, r.needs):
+		if loc := r.expr.FindStringIndex(l.Key); loc != nil {
+			return loc[1]
+		}
+	}
+	return -1
+}
+
 // beats breaks a tie of length.
-func (r filterRule) beats(o filterRule) bool {
+func (r *filterRule) beats(o *filterRule) bool {
 	if r.builtIn != o.builtIn {
 		return o.builtIn
 	}

@@ -168,14 +168,17 @@ var (
 )
 
 func escapeName(s string) string {
-	if !strings.ContainsAny(s, `\;=:$`) {
-		return s
+	for i := range len(s) { // strings.ContainsAny would build its set in each call
+		switch s[i] {
+		case '\\', ';', '=', ':', '$':
+			return nameEscapes.Replace(s)
+		}
 	}
-	return nameEscapes.Replace(s)
+	return s
 }
 
 func escapeValue(s string) string {
-	if !strings.ContainsAny(s, `\;`) {
+	if strings.IndexByte(s, '\\') < 0 && strings.IndexByte(s, ';') < 0 {
 		return s
 	}
 	return valueEscapes.Replace(s)

@@ -134,7 +134,7 @@ func (n *Node) split(p *workload.Pod, all labels.LabelArray) labels.LabelArray {
 		if told := n.told[podResource+p.Key()]; told != nil {
 			f = f.Keeping(told.metadata.Labels)
 		} else if !n.started && n.cfg.Former != nil && len(p.IPs) > 0 {
-			if former := n.cfg.Former(p.IPs[0]); f.Fits(former, all) {
+			if former := n.cfg.Former(p.IPs[0]); len(former) > 0 && f.Fits(former, all) {
 				return former
 			}
 		}
