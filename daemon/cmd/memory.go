@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -13,6 +14,20 @@ import (
 // quietFor is the time without a garbage collection after which the agent returns unused
 // memory to the node.
 const quietFor = 10 * time.Second
+
+// startHeap is how many bytes count as in use during the start. The heap of a large node would
+// otherwise be collected 30 times while it grows, which took a quarter of the start's CPU time.
+const startHeap = 32 << 20
+
+// manageHeap delays the collections of the start, then calls giveBack.
+func manageHeap(ctx context.Context) {
+	if debug.SetMemoryLimit(-1) == math.MaxInt64 { // GOMEMLIMIT would count the ballast
+		ballast := make([]byte, startHeap) // never written, so it takes no memory of the node
+		wait.Sleep(ctx, quietFor)
+		runtime.KeepAlive(ballast)
+	}
+	giveBack(ctx, readHeap, freeHeap)
+}
 
 // heap holds the Go runtime's figures of the heap.
 type heap struct {
@@ -47,7 +62,7 @@ func giveBack(ctx context.Context, read func() heap, free func()) {
 		// The size of the heap decides what is much, because the time of a collection grows
 		// with it.
 		taken := freed.live + now.allocated - freed.allocated
-		if quiet && taken > now.live+now.live/4 {
+		if quiet && (freed == heap{} || taken > now.live+now.live/4) {
 			free()
 			now = read()
 			freed = now

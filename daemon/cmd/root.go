@@ -176,6 +176,7 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 	} else if err != nil {
 		return err
 	}
+	go manageHeap(ctx)
 	begun := startup.New(log)
 	h := startup.Hive(begun, cfg.modules(held.root, bootID(log)))
 	log.Info("Starting", "version", version.String(), "node", cfg.NodeName)
@@ -186,7 +187,6 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 		err = errors.New(text) // the module's own error is enough
 	}
 	if err == nil {
-		go giveBack(ctx, readHeap, freeHeap)
 		select {
 		case <-ctx.Done():
 			log.Info("Stopping; traffic goes on")
