@@ -173,7 +173,6 @@ func (a *app) demoRequests(ctx context.Context, l *lab.Lab, folder string) (diff
 // explainPairs prints the answer of "weir why" for each pair.
 func (a *app) explainPairs(ctx context.Context, l *lab.Lab, pairs [][2]string) error {
 	agent := client.New(l.Socket(), version.String())
-	defer agent.Close()
 	for _, pair := range pairs {
 		var from, to string
 		if n, _ := fmt.Sscan(pair[1], &from, &to); n != 2 {

@@ -175,7 +175,6 @@ func awaitAgents(ctx context.Context, l *lab.Lab, limit time.Duration, ok func(c
 	defer cancel()
 	for _, n := range l.Nodes() {
 		agent := client.New(n.Socket(), version.String())
-		defer agent.Close()
 		for ctx.Err() == nil && !ok(ctx, agent) {
 			time.Sleep(50 * time.Millisecond)
 		}

@@ -77,7 +77,6 @@ const reconnectPoll = 500 * time.Millisecond
 // connection, runMonitor waits for it.
 func (a *app) runMonitor(c *cobra.Command, p gen.GetMonitorParams) error {
 	ctx, agent := c.Context(), a.agent()
-	defer agent.Close()
 	emit, end := a.eventPrinter()
 	followed, away := false, false
 	for {

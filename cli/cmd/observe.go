@@ -100,7 +100,6 @@ func setTime(to *time.Time) func(string) error {
 // an agent that stops, and goes on with the history of the next one.
 func (a *app) readFlows(ctx context.Context, q flowQuery, emit func(gen.Event) error) error {
 	agent := a.agent()
-	defer agent.Close()
 	allow, _ := json.Marshal(q.allow) // strings cannot fail
 	deny, _ := json.Marshal(q.deny)
 	p := gen.GetFlowsParams{

@@ -116,7 +116,6 @@ func (a *app) printWarnings(s gen.Status, all bool) {
 // askStatus asks once, or until the agent is ready or the time is over.
 func (a *app) askStatus(ctx context.Context, wait time.Duration) (gen.Status, error) {
 	agent := a.agent()
-	defer agent.Close()
 	for deadline := time.Now().Add(wait); ; {
 		s, err := agent.Status(ctx)
 		if err == nil && s.Ready || time.Now().After(deadline) {

@@ -63,7 +63,6 @@ type dump struct {
 // collect adds the most useful parts first, because later ones may be cut.
 func (d dump) collect(ctx context.Context, root string) {
 	agent := d.app.agent()
-	defer agent.Close()
 	status, down := agent.Status(ctx)
 	kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease") // only Linux has it
 	d.Add("versions.txt", fmt.Appendf(nil, "weir   %s\nagent  %s\nsystem %s/%s %s\n", version.Long(), or(status.Version), runtime.GOOS, runtime.GOARCH, bytes.TrimSpace(kernel)), nil)

@@ -51,7 +51,6 @@ func (a *app) ui() *cobra.Command {
 func (a *app) serveUI(ctx context.Context, o uiOptions) error {
 	if o.Address == "" {
 		agent := a.agent()
-		defer agent.Close()
 		config, err := agent.Config(ctx)
 		if err != nil {
 			return err

@@ -29,7 +29,6 @@ func Matrix(ctx context.Context, l *lab.Lab, timeout time.Duration) (_ *Outcome,
 			continue
 		}
 		agents[n] = client.New(n.Socket(), version.String())
-		defer agents[n].Close()
 	}
 	targets, running := l.Targets(), slices.Collect(maps.Values(agents))
 	if len(running) > 0 {

@@ -28,7 +28,6 @@ type Client struct {
 	socket  string
 	timeout time.Duration
 	api     *gen.Client
-	conns   *http.Transport
 
 	patience *patience // nil: none
 }
@@ -46,17 +45,9 @@ func New(socket, software string, opts ...Option) *Client {
 	for _, o := range opts {
 		o(c)
 	}
-	c.conns = &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-		},
-		DisableCompression: true,
-		MaxIdleConns:       2,
-		IdleConnTimeout:    time.Minute,
-	}
 	c.api = &gen.Client{
 		Server: "http://localhost" + v1.Base + "/",
-		Client: &http.Client{Transport: c.conns},
+		Client: transport(socket),
 		RequestEditors: []gen.RequestEditorFn{func(_ context.Context, r *http.Request) error {
 			r.Header.Set(v1.VersionHeader, v1.Version)
 			r.Header.Set(v1.SoftwareHeader, software)
@@ -65,9 +56,6 @@ func New(socket, software string, opts ...Option) *Client {
 	}
 	return c
 }
-
-// Close drops idle connections.
-func (c *Client) Close() { c.conns.CloseIdleConnections() }
 
 // call runs one request with the client's time limit and decodes the answer.
 func call[T any](ctx context.Context, c *Client, what string, do func(context.Context) (*http.Response, error)) (T, int, error) {

@@ -32,12 +32,12 @@ import (
 // validator checks every request and answer against the spec.
 type validator struct {
 	t      *testing.T
-	next   http.RoundTripper
+	next   gen.HttpRequestDoer
 	router routers.Router
 	seen   map[string]bool // operation ids that were answered below 300
 }
 
-func newValidator(t *testing.T, next http.RoundTripper) *validator {
+func newValidator(t *testing.T, next gen.HttpRequestDoer) *validator {
 	doc, err := openapi3.NewLoader().LoadFromData(v1.Spec)
 	require.NoError(t, err)
 	doc.Servers = openapi3.Servers{{URL: "http://localhost" + v1.Base}}
@@ -49,7 +49,7 @@ func newValidator(t *testing.T, next http.RoundTripper) *validator {
 	return &validator{t: t, next: next, router: router, seen: map[string]bool{}}
 }
 
-func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
+func (v *validator) Do(r *http.Request) (*http.Response, error) {
 	route, params, err := v.router.FindRoute(r)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, err)
@@ -58,7 +58,7 @@ func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := openapi3filter.ValidateRequest(r.Context(), in); err != nil {
 		return nil, fmt.Errorf("the request differs from the spec: %w", err)
 	}
-	resp, err := v.next.RoundTrip(r)
+	resp, err := v.next.Do(r)
 	if err != nil || resp.Header.Get("Content-Type") == "application/x-ndjson" {
 		v.seen[route.Operation.OperationID] = err == nil
 		return resp, err
@@ -85,9 +85,8 @@ func agent(t *testing.T) (*Client, *validator, string) {
 	path := filepath.Join(t.TempDir(), "run", "weir.sock")
 	serve(t, path)
 	c := New(path, "test")
-	t.Cleanup(c.Close)
-	v := newValidator(t, c.conns)
-	c.api.Client = &http.Client{Transport: v}
+	v := newValidator(t, c.api.Client)
+	c.api.Client = v
 	return c, v, path
 }
 
@@ -274,7 +273,6 @@ func TestTheClientTellsWhyTheAgentCannotBeAsked(t *testing.T) {
 	dir := t.TempDir()
 	ask := func(path string) error {
 		c := New(path, "test", WithTimeout(200*time.Millisecond))
-		defer c.Close()
 		_, err := c.Status(t.Context())
 		return err
 	}
@@ -326,7 +324,6 @@ func TestAnAgentOfAnotherMajorVersionIsRefusedWithBothVersions(t *testing.T) {
 		for _, part := range c.want {
 			require.ErrorContains(t, err, part, name)
 		}
-		client.Close()
 		l.Close()
 	}
 }
@@ -335,7 +332,6 @@ func TestDeletionIsAnsweredOrQueuedButNeverLost(t *testing.T) {
 	run := filepath.Join(t.TempDir(), "run")
 	path := filepath.Join(run, "weir.sock")
 	c := New(path, "test")
-	defer c.Close()
 	log := slog.New(slog.DiscardHandler)
 	replay := func(q *api.DeleteQueue) (seen []string) {
 		_, err := q.Drain(t.Context(), func(_ context.Context, r v1.QueuedDelete) error {

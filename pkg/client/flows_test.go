@@ -37,6 +37,5 @@ func tryFlows(t *testing.T, c *Client) {
 func TestFlowsThatTheAgentCutsShortAreAnError(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	stop, c := serve(t, path), New(path, "test")
-	defer c.Close()
 	require.Equal(t, v1.CodeUnreachable, v1.CodeOf(c.Flows(t.Context(), gen.GetFlowsParams{Follow: true}, stop, nil)))
 }

@@ -18,7 +18,6 @@ const (
 // seconds. It returns the error of the last attempt.
 func WaitReady(ctx context.Context, socket, software string) error {
 	c := New(socket, software, WithTimeout(2*time.Second))
-	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for begun := time.Now(); ; {

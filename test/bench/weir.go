@@ -69,7 +69,6 @@ func startNode(ctx context.Context, o options, name string, files map[string]str
 func (n *node) close() error {
 	n.cancel()
 	err := <-n.done
-	n.agent.Close()
 	return errors.Join(err, n.Down(context.Background()))
 }
 

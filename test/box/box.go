@@ -86,7 +86,6 @@ func Start(t testing.TB, o Options) *Box {
 	b.close = sync.OnceFunc(func() {
 		cancel()
 		b.serve.Wait()
-		b.Agent.Close()
 		if t.Failed() {
 			t.Logf("end of the agent's log:\n%s", b.LogTail(40))
 		}

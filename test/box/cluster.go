@@ -58,7 +58,6 @@ func StartCluster(t testing.TB, o Options, nodes []lab.NodeSpec, pods ...lab.Pod
 		cancel()
 		for _, b := range c.Boxes {
 			b.serve.Wait()
-			b.Agent.Close()
 			if t.Failed() {
 				t.Logf("end of the log of %s:\n%s", b.Record.NodeName, tail(b.LogFile(), 10))
 			}

@@ -171,9 +171,9 @@ func pass(station regeneration.Station, work func() error) error {
 // know what the agent made.
 func atOnce(node, agent func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- agent() }()
-	err := node() // here, where the stack has grown already: a netlink call needs 64 KiB of it
-	return cmp.Or(err, <-done)
+	go func() { done <- node() }()
+	err := agent() // here, because it takes longer, and a new goroutine often starts only when this one waits
+	return cmp.Or(<-done, err)
 }
 
 // mtu returns the MTUs of the link and of the default routes in bytes. They come from the

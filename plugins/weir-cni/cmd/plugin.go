@@ -131,7 +131,6 @@ func (p *plugin) verb(ctx context.Context, name string, do func(context.Context,
 		ctx, cancel := context.WithTimeout(ctx, conf.timeout())
 		defer cancel()
 		r := &run{plugin: p, args: args, conf: conf, log: log, client: client.New(conf.Socket, p.version, client.WithTimeout(conf.timeout()))}
-		defer r.client.Close()
 		start := time.Now()
 		if err := do(ctx, r); err != nil {
 			log.Error("CNI command failed", "error", err, "duration", time.Since(start))
