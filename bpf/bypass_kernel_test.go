@@ -177,7 +177,18 @@ func TestTheUplinkRidesNoFlowThatBeganOnTheNode(t *testing.T) {
 		require.EqualValues(t, actOK, n.from(b, between(b, b.addr(f), outside(f)).tcp(80, 1, "SA").frame(t)).act)
 
 		n.setNeighbour(f, loopback)
-		r := n.uplink(fromNeighbour(f, b.addr(f)).tcp(1, 80, "A").frame(t))
-		require.Equal(t, []any{uint32(actShot), drop.Policy}, []any{r.act, r.dropped()})
+		segment := fromNeighbour(f, b.addr(f)).tcp(1, 80, "A").frame(t)
+		denied := func(r result) { require.Equal(t, []any{uint32(actShot), drop.Policy}, []any{r.act, r.dropped()}) }
+		require.EqualValues(t, actNext, n.uplink(segment).act, "the flow passes the stack since its pod left")
+		denied(n.via(b, loopback, segment))
+
+		const ctStack = 1 << 7 // older programs did not set it when a pod left
+		table := pick(outside(f), "weir_ct4", "weir_ct6")
+		var key []byte
+		var e flow
+		require.True(t, n.coll.Maps[table].Iterate().Next(&key, &e))
+		e.Flags &^= ctStack
+		n.put(table, key, e)
+		denied(n.uplink(segment))
 	})
 }
