@@ -6,6 +6,7 @@ import (
 	"github.com/cilium/ebpf"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/drop"
 )
 
 const (
@@ -15,8 +16,6 @@ const (
 	ReasonForwarded = 0
 	// ReasonEventLost counts events that found no room in the ring (DROP_EVENT_LOST).
 	ReasonEventLost = 255
-
-	reasonEventLeftOut = 254 // DROP_EVENT_LEFT_OUT
 
 	maxEntries = 512 // reason << 1 | direction
 )
@@ -87,7 +86,7 @@ func (c *Map) Dump() ([]Count, error) {
 func (c *Map) LostEvents() (uint64, error) { return c.Packets(ReasonEventLost) }
 
 // LeftOutEvents is the number of events beyond the shares of the endpoints.
-func (c *Map) LeftOutEvents() (uint64, error) { return c.Packets(reasonEventLeftOut) }
+func (c *Map) LeftOutEvents() (uint64, error) { return c.Packets(uint8(drop.EventLeftOut)) }
 
 // Packets is the number of packets that were counted under a reason, in both directions.
 func (c *Map) Packets(reason uint8) (uint64, error) {

@@ -12,12 +12,12 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"testing"
 
-	"github.com/vishvananda/netns"
 	"sigs.k8s.io/yaml"
+
+	"github.com/weirnet/weir/cli/lab"
 )
 
 // ServiceCIDRs are the prefixes of the cluster IPs, unless a flag names others.
@@ -111,22 +111,8 @@ func (s *Server) Restore(snapshot string) {
 }
 
 // Dial connects to IP:PORT from inside the server's namespace. Any goroutine may call it.
-func (s *Server) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
-	there, err := netns.GetFromPath(s.options.Netns)
-	if err != nil {
-		return nil, err
-	}
-	defer there.Close()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		runtime.LockOSThread() // the thread ends with the goroutine
-		if err = netns.Set(there); err == nil {
-			conn, err = new(net.Dialer).DialContext(ctx, network, address)
-		}
-	}()
-	<-done
-	return conn, err
+func (s *Server) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return lab.Netns(s.options.Netns).Dial(ctx, network, address)
 }
 
 // Do sends a request as the administrator and returns the HTTP status and the answer. The body is YAML, JSON or empty;
