@@ -30,6 +30,7 @@
 #include "lib/neighbour.h"
 #include "lib/refuse.h"
 #include "lib/uplink.h"
+#include "lib/vxlan.h"
 
 /* Drops and counts a packet whose body is not in the program array. It sends no event:
  * the kernel verifies the entry programs at every CNI ADD, and an event doubles that time.
@@ -205,7 +206,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (unlikely(p->stack))
 		return deliver_node(skb); /* a pod's own program sees to its limit */
 	if (!to)
-		return deliver_neighbour(skb, family);
+		return deliver_neighbour(skb, family, NULL);
 	err = within_bandwidth(skb, p, peer, DIR_INGRESS);
 	return unlikely(err) ? err : deliver_local(skb, p, family, to);
 }
@@ -262,6 +263,17 @@ SEC("tc")
 int weir_from_fast6(struct __sk_buff *skb)
 {
 	return from_fast(skb, FAMILY_V6);
+}
+
+/* The end of the fast path for a segment into the tunnel. It is a program of its own, because the
+ * fast path has no stack left. */
+SEC("tc")
+int weir_to_tunnel(struct __sk_buff *skb)
+{
+	__u32 device = skb->cb[CB_TUNNEL];
+	int verdict = skb->protocol == bpf_htons(ETH_P_IP) ? send_past_device(skb, FAMILY_V4, device) : send_past_device(skb, FAMILY_V6, device);
+
+	return likely(verdict != TC_ACT_UNSPEC) ? verdict : bpf_redirect(device, 0);
 }
 
 /* Neighbour discovery of the node reaches the pod without policy; everything

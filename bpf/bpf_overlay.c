@@ -11,35 +11,9 @@
 #include "lib/plain.h"
 #include "lib/vxlan.h"
 
-/* The VNI is the identity of the sending pod if its number means the same on all nodes. Otherwise
- * it is this one. Policy always takes the identity from the ipcache. */
-#define VNI_BY_ADDRESS 6
-/* The sender has shared numbers, but none for the labels of this pod. So any shared number that
- * the receiver knows for the address is out of date. */
-#define VNI_PROVISIONAL 7
-#define MIN_PROVISIONAL 0xff0000 /* as in pkg/identity/cache */
-/* The first byte of a VNI is the kind of the sender's store. The nodes change their store one by
- * one, and the numbers of one store say nothing about those of the other. */
-#define VNI_STORE_SHIFT 16
-#define MAX_STORE 1
-
-static __always_inline bool is_shared_number(__u32 identity)
-{
-	return identity >= 256 && identity <= 65535;
-}
-
 /* As in pkg/datapath/tunnel. The nftables table lets no packet without this mark leave with a
  * node's address and the tunnel's port. */
 #define MARK_TUNNEL 0x05000000
-
-static __always_inline const struct tunnel_peer *find_peer(const __be32 *addr, const __u8 family)
-{
-	struct ipcache_key key = { .prefixlen = family == FAMILY_V4 ? 64 : 160, .family = family };
-
-	for (int i = 0; i < address_words(family); i++)
-		key.ip6[i] = addr[i];
-	return bpf_map_lookup_elem(&weir_tunnels, &key);
-}
 
 /* Drops a packet. Its event shows the inner header, and names no pod as the source. */
 OUT_OF_LINE int turn_away(struct __sk_buff *skb, __u32 direction, __u32 reason)
@@ -53,15 +27,6 @@ OUT_OF_LINE int turn_away(struct __sk_buff *skb, __u32 direction, __u32 reason)
 	p.src_identity = p.family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
 	identify_peer(p.daddr, p.family, ORIGIN_HERE, &p.dst_identity, &p.dst_prefix_identity);
 	return drop(skb, &p, reason);
-}
-
-static __always_inline __u32 vni_of(const __be32 *source, const __u8 family, const struct tunnel_peer *peer)
-{
-	const struct endpoint_info *pod = peer->shared ? lookup_endpoint(source, family) : NULL;
-
-	if (pod && is_shared_number(pod->identity))
-		return peer->store << VNI_STORE_SHIFT | pod->identity;
-	return pod && pod->identity >= MIN_PROVISIONAL ? peer->store << VNI_STORE_SHIFT | VNI_PROVISIONAL : VNI_BY_ADDRESS;
 }
 
 /* Tells the device the outer header. Returns the verdict or a negative drop reason. */
@@ -85,12 +50,11 @@ static OUT_OF_LINE int set_outer(struct __sk_buff *skb, const struct tunnel_peer
 /* Returns the verdict or a negative drop reason. */
 static __always_inline int encapsulate(struct __sk_buff *skb, const __u8 family)
 {
-	/* The MACs of pkg/datapath/tunnel: that of every node's device, then that of its neighbour. */
-	const __u16 device[3] = { 0x5702, 0x4945, 0x0252 }, neighbour[3] = { 0x5702, 0x4945, 0x0352 };
 	void *frame = reach(skb, 0, plain_l4(family));
 	const struct tunnel_peer *peer;
 	bool bypassed;
 	__u32 vni;
+	int verdict;
 
 	if (frame + plain_l4(family) > frame_end(skb))
 		return -DROP_INVALID_PACKET;
@@ -98,16 +62,10 @@ static __always_inline int encapsulate(struct __sk_buff *skb, const __u8 family)
 	if (!peer) /* the kernel joins groups on every device */
 		return is_multicast(plain_daddr(frame, family), family) ? TC_ACT_SHOT : -DROP_TUNNEL_DESTINATION;
 	vni = vni_of(plain_saddr(frame, family), family, peer);
-	bypassed = !same_mac(frame + ETH_ALEN, device); /* the stack would have written this source */
-	copy_mac(frame, device);
-	copy_mac(frame + ETH_ALEN, neighbour);
-	if (bypassed && peer->family == FAMILY_V4 && peer->uplink) {
-		int verdict = send_outer(skb, outer_ecn(frame, family), peer, vni);
-
-		if (likely(verdict != TC_ACT_UNSPEC))
-			return verdict;
-	}
-	return set_outer(skb, peer, vni);
+	bypassed = !is_from_stack(frame);
+	address_inner(frame);
+	verdict = bypassed ? send_outer(skb, outer_ecn(frame, family), peer, vni, skb->ifindex) : TC_ACT_UNSPEC;
+	return likely(verdict != TC_ACT_UNSPEC) ? verdict : set_outer(skb, peer, vni);
 }
 
 /* Egress hook: all that the node and its pods send through the tunnel. */

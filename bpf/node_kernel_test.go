@@ -122,7 +122,7 @@ type node struct {
 }
 
 // bodies are the programs of the program array, by slot.
-var bodies = []string{"weir_from_body", "weir_to_body", "weir_from_fast4", "weir_from_fast6"}
+var bodies = []string{"weir_from_body", "weir_to_body", "weir_from_fast4", "weir_from_fast6", "weir_to_tunnel"}
 
 // newNode loads the bodies and fills the program array.
 func newNode(t testing.TB, shape string) *node {

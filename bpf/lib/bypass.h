@@ -35,7 +35,7 @@ OUT_OF_LINE int way_out(const struct packet *p, const struct ct_entry *e)
 	return (p->family == FAMILY_V4 ? find_hop(p->daddr, FAMILY_V4) : find_hop(p->daddr, FAMILY_V6)) ? 0 : CT_STACK;
 }
 
-static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family)
+static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family, __u32 *tunnel)
 {
 	struct bpf_redir_neigh next = { .nh_family = family == FAMILY_V4 ? AF_INET : AF_INET6 };
 	void *frame = frame_start(skb);
@@ -48,15 +48,19 @@ static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family)
 	if (!hop || bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))
 		return deliver_node(skb);
 	lower_ttl(frame, family);
-	if (hop->tunnel)
+	if (hop->tunnel) {
+		if (tunnel)
+			*tunnel = hop->ifindex;
 		return bpf_redirect(hop->ifindex, 0);
+	}
 	copy_address(next.ipv6_nh, hop->via);
 	return bpf_redirect_neigh(hop->ifindex, &next, sizeof(next), 0);
 }
 
 /* Sends a pod's packet straight to the neighbour. The stack gets it if the neighbour is gone, or
- * if the packet needs an ICMP error. */
-OUT_OF_LINE int deliver_neighbour(struct __sk_buff *skb, __u32 family)
+ * if the packet needs an ICMP error. If the packet goes to the tunnel's device, *tunnel gets the
+ * index of that device; tunnel may be NULL. */
+OUT_OF_LINE int deliver_neighbour(struct __sk_buff *skb, __u32 family, __u32 *tunnel)
 {
-	return family == FAMILY_V4 ? hop_out(skb, FAMILY_V4) : hop_out(skb, FAMILY_V6);
+	return family == FAMILY_V4 ? hop_out(skb, FAMILY_V4, tunnel) : hop_out(skb, FAMILY_V6, tunnel);
 }

@@ -50,6 +50,7 @@ enum handover {
 	CB_FLAGS = 2,    /* HANDOVER_* */
 	CB_MAC_HEAD = 3, /* node MAC; not set for the IPv4 fast path */
 	CB_MAC_TAIL = 4,
+	CB_TUNNEL = 2, /* for weir_to_tunnel, in place of the flags: the index of the tunnel's device */
 };
 #define HANDOVER_FOREIGN     (1u << 0) /* from the pod: source address, of ARP the sender's, is not the endpoint's */
 #define HANDOVER_NOT_FOR_POD (1u << 1) /* to the pod: destination address is not the endpoint's */

@@ -27,6 +27,19 @@ static __always_inline bool fast_flow(struct __sk_buff *skb, void *frame, const 
 	return fast_open(skb, frame, family, &key, f, NULL) || fast_service(skb, frame, family, protocol, true, &key, f);
 }
 
+/* A pass through the tunnel's device would make a round trip 2 % longer. */
+static __always_inline int fast_neighbour(struct __sk_buff *skb, const __u8 family)
+{
+	__u32 tunnel = 0;
+	int verdict = deliver_neighbour(skb, family, &tunnel);
+
+	if (tunnel) {
+		skb->cb[CB_TUNNEL] = tunnel;
+		bpf_tail_call_static(skb, &weir_calls, CALL_TUNNEL);
+	}
+	return verdict;
+}
+
 /* Takes a packet whose source address is the pod's own, and sets the verdict. Returns false
  * if the full path must take it. */
 static __always_inline bool fast_path(struct __sk_buff *skb, const __u8 family, int *verdict)
@@ -48,6 +61,6 @@ static __always_inline bool fast_path(struct __sk_buff *skb, const __u8 family, 
 	if (f.to)
 		*verdict = hop_to(skb, frame, family, f.to);
 	else
-		*verdict = f.stack ? deliver_node(skb) : deliver_neighbour(skb, family);
+		*verdict = f.stack ? deliver_node(skb) : fast_neighbour(skb, family);
 	return true;
 }

@@ -15,12 +15,13 @@
 #define CALL_TO_BODY 1
 #define CALL_FAST4 2
 #define CALL_FAST6 3
+#define CALL_TUNNEL 4
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
 	__uint(key_size, sizeof(__u32));
 	__uint(value_size, sizeof(__u32));
-	__uint(max_entries, 4);
+	__uint(max_entries, 5);
 } weir_calls SEC(".maps");
 
 struct {
@@ -72,7 +73,6 @@ struct {
 	__type(value, struct node_hop);
 } weir_nodes SEC(".maps");
 
-/* Only bpf_overlay.c uses it. */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(max_entries, 32768);

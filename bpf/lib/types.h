@@ -113,6 +113,7 @@ struct tunnel_peer {
 			__be32 local4;
 			__u32 uplink; /* the Ethernet device that should lead to it; 0: none */
 			__be16 port;
+			__u8 skip_device; /* 1: no program on the tunnel's device must see the segments of pods */
 		};
 	};
 	__u16 family;    /* of their outer header */

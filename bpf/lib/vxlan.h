@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* A segment that has bypassed the node's stack gets its outer IPv4 header here (RFC 7348), and goes
- * straight to the uplink. That saves the stack's second pass too. The VXLAN device sends all other
- * packets, and all for which this file has no route.
+ * straight to the uplink. That saves the stack's second pass too. The fast path of a pod does this
+ * if it may skip the VXLAN device, and otherwise the egress program of that device. The device sends
+ * all other packets, and all for which this file has no route.
  */
 #pragma once
 #include <linux/udp.h>
 #include "bypass.h"
 #include "checksum.h"
+#include "tunnel.h"
 
 /* All that precedes the inner IP header. */
 struct outer_headers {
@@ -68,7 +70,7 @@ static __always_inline bool has_ipsec(struct __sk_buff *skb)
 
 /* Asks the kernel for the route of the outer packets, as if the node sent them. The route must
  * use the peer's uplink, have a resolved neighbour, and carry the largest packet of the tunnel. */
-static OUT_OF_LINE void renew_route(struct __sk_buff *skb, const struct tunnel_peer *peer, struct outer_route *route)
+static OUT_OF_LINE void renew_route(struct __sk_buff *skb, const struct tunnel_peer *peer, __u32 device, struct outer_route *route)
 {
 	struct bpf_fib_lookup fib = {
 		.family = AF_INET, .l4_protocol = IPPROTO_UDP, .dport = peer->port, .ifindex = LOOPBACK, .ipv4_src = peer->local4, .ipv4_dst = peer->ip4
@@ -76,7 +78,7 @@ static OUT_OF_LINE void renew_route(struct __sk_buff *skb, const struct tunnel_p
 	__u32 mtu = 0;
 
 	*route = (struct outer_route){ .node = peer->ip4, .tick = bpf_jiffies64(), .id = bpf_get_prandom_u32() };
-	if (!bpf_cast_to_kern_ctx || has_ipsec(skb) || bpf_check_mtu(skb, 0, &mtu, 0, 0) < 0)
+	if (!bpf_cast_to_kern_ctx || has_ipsec(skb) || bpf_check_mtu(skb, device, &mtu, 0, 0) < 0)
 		return;
 	fib.tot_len = mtu + OUTER_BYTES;
 	if (bpf_fib_lookup(skb, &fib, sizeof(fib), 0) != BPF_FIB_LKUP_RET_SUCCESS || fib.ifindex != peer->uplink || fib.family != AF_INET)
@@ -106,9 +108,9 @@ static __always_inline void set_ip_checksum(struct outer_headers *h)
 	h->ip.check = ~fold_sum(sum);
 }
 
-/* Encapsulates a frame whose MACs are those of the tunnel, and returns the verdict. TC_ACT_UNSPEC:
- * the frame is unchanged, and the device must send it. */
-static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const struct tunnel_peer *peer, __u32 vni)
+/* Encapsulates a frame whose MACs are those of the tunnel, and returns the verdict. device is the
+ * index of the tunnel's device. TC_ACT_UNSPEC: the frame is unchanged, and that device must send it. */
+static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const struct tunnel_peer *peer, __u32 vni, __u32 device)
 {
 	const __u64 layers = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 | BPF_F_ADJ_ROOM_ENCAP_L4_UDP |
 			     BPF_F_ADJ_ROOM_ENCAP_L2_ETH | BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
@@ -117,11 +119,11 @@ static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const str
 	struct outer_headers *h;
 	bool renewed;
 
-	if (!route || length > 0xffff)
+	if (peer->family != FAMILY_V4 || !peer->uplink || !route || length > 0xffff)
 		return TC_ACT_UNSPEC;
 	renewed = route->node != peer->ip4 || route->tick != (__u32)bpf_jiffies64();
 	if (unlikely(renewed))
-		renew_route(skb, peer, route);
+		renew_route(skb, peer, device, route);
 	hash = skb->hash ?: bpf_get_hash_recalc(skb);
 	id = route->id;
 	route->id += skb->gso_segs ?: 1; /* each segment takes one; the next call clears their count */
@@ -149,4 +151,19 @@ static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const str
 		return bpf_redirect_neigh(peer->uplink, &next, sizeof(next), 0);
 	}
 	return bpf_redirect(peer->uplink, 0);
+}
+
+/* Like send_outer, for a segment that has not reached the device. Its MACs may change. */
+static __always_inline int send_past_device(struct __sk_buff *skb, const __u8 family, __u32 device)
+{
+	void *frame = frame_start(skb);
+	const struct tunnel_peer *peer;
+
+	if (frame + plain_l4(family) > frame_end(skb))
+		return TC_ACT_UNSPEC;
+	peer = find_peer(plain_daddr(frame, family), family);
+	if (!peer || peer->family != FAMILY_V4 || !peer->skip_device)
+		return TC_ACT_UNSPEC;
+	address_inner(frame);
+	return send_outer(skb, outer_ecn(frame, family), peer, vni_of(plain_saddr(frame, family), family, peer), device);
 }

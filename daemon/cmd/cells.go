@@ -62,7 +62,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		c.sharing().Module(),
 		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
 		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.MultiNode}.Module(),
-		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6, Tunnel: c.cluster.Tunnel.On}.Module(),
+		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6}.Module(),
 		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,

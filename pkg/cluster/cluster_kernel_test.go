@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"net/netip"
+	"os"
 	"os/exec"
 	"testing"
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/maps/nodemap"
@@ -16,7 +18,7 @@ import (
 )
 
 func TestNoRouteIsPrunedBeforeTheSourcesAreInSync(t *testing.T) {
-	testutils.Kernel(t, testutils.Tool("ip"))
+	root := bpf.Root{Path: testutils.Kernel(t, testutils.Tool("ip")).BPFRoot}
 	out, err := exec.Command("sh", "-ec", `ip link add eth0 up type veth peer name other; ip link set other up
 		ip addr add 192.0.2.1/24 dev eth0; ip route add 10.0.2.0/24 via 192.0.2.2 proto 87`).CombinedOutput()
 	require.NoError(t, err, string(out))
@@ -24,6 +26,11 @@ func TestNoRouteIsPrunedBeforeTheSourcesAreInSync(t *testing.T) {
 	rows, err := tables.New(statedb.New())
 	require.NoError(t, err)
 	c := New(Settings{MultiNode: true, DirectRoutes: true, Table: route.MainTable}, rows, nil, func() bool { return true })
+	peers, err := nodemap.OpenTunnels(root)
+	require.NoError(t, err)
+	defer os.Remove(root.Map(nodemap.TunnelsName))
+	defer peers.Close()
+	c.UseOverlay(Overlay{Peers: peers})
 	check := func() int {
 		for _, s := range c.Steps() {
 			_, err := s.Ensure(t.Context())

@@ -36,6 +36,9 @@ func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error)
 		if err := c.removeTunnel(); err != nil { // of an earlier agent
 			return r, err
 		}
+		if _, err := c.overlay.Peers.Replace(nil); err != nil {
+			return r, err
+		}
 	}
 	if err := c.Plan(); err != nil || !c.planned {
 		return r, err

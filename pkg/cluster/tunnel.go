@@ -54,7 +54,7 @@ func (t *openTunnel) device() int {
 	return t.index
 }
 
-// UseOverlay must be called before Plan if the settings ask for a tunnel. With the same store, the
+// UseOverlay must be called before Plan. With the same store, the
 // last agent's SetShared holds until the next one, which does not come while the store is away.
 func (c *Cluster) UseOverlay(o Overlay) {
 	if c.overlay = o; !c.cfg.Tunnel.On || !c.cfg.Tunnel.Store {
@@ -109,6 +109,7 @@ func (c *Cluster) ensureTunnel(ctx context.Context, r *upkeep.Result) {
 	now := &openTunnel{mtu: c.RouteMTU(), shared: c.shared.Load(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
 	for prefix, p := range now.peers {
 		p.Shared, p.Store = now.shared, c.cfg.Tunnel.Kind
+		p.SkipDevice = !c.cfg.NodePorts // their program on the device translates the answers
 		now.peers[prefix] = p
 	}
 	c.tunnel = nil

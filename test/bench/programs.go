@@ -136,7 +136,7 @@ const verifiedAim = 50000
 // measureVerified reports what the verifier looked at in the bodies and in the
 // entry programs of the first endpoint.
 func (n *node) measureVerified(ctx context.Context, r *report) error {
-	pins, err := filepath.Glob(filepath.Join(n.Record.BPFRoot, "shapes", "*", "[ft]*")) // from, fast4, fast6, to
+	pins, err := filepath.Glob(filepath.Join(n.Record.BPFRoot, "shapes", "*", "[ft]*")) // from, fast4, fast6, to, tunnel
 	if err != nil {
 		return err
 	}

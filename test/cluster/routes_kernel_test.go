@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,12 +26,8 @@ import (
 // the tunnel is that of the node which has the prefix in the tunnel's map.
 func routes(t *testing.T, b *box.Box) (all []string) {
 	t.Helper()
-	var peers map[netip.Prefix]nodemap.Peer
-	if tunnelled(b) {
-		var err error
-		peers, err = tunnelsOf(b)
-		require.NoError(t, err)
-	}
+	peers, err := tunnelsOf(b)
+	require.NoError(t, err)
 	for _, route := range regexp.MustCompile(`(\S+) via (\S+)( dev weir_vxlan)?`).FindAllStringSubmatch(box.Sh(t, b.Node(), "ip route show proto 87; ip -6 route show proto 87"), -1) {
 		if p, _ := netip.ParsePrefix(route[1]); route[3] != "" {
 			route[2] = map[bool]netip.Addr{true: peers[p].IPv4, false: peers[p].IPv6}[p.Addr().Is4()].String()
@@ -55,11 +50,6 @@ func tunnelsOf(n *box.Box) (map[netip.Prefix]nodemap.Peer, error) {
 	}
 	defer m.Close()
 	return m.Dump()
-}
-
-func tunnelled(b *box.Box) bool {
-	_, err := os.Stat(bpf.Root{Path: b.Record.BPFRoot}.Map(nodemap.TunnelsName))
-	return err == nil
 }
 
 // awaitRoutes waits until a node has exactly the routes to these nodes.
@@ -126,7 +116,7 @@ func TestT1APrefixMovesToAnotherNode(t *testing.T) {
 	p.setNodes(t, n1, n2, second)
 	restart(t, p.n1)
 	owner(second)
-	owners := map[bool]int{false: 4, true: 1}[tunnelled(p.n1)] // in the tunnel, only the map changes
+	owners := map[bool]int{false: 4, true: 1}[strings.Contains(box.Sh(t, p.n1.Node(), "ip link"), "weir_vxlan")] // in the tunnel, only the map changes
 	for writes := 0; writes < 2*owners || len(updates) > 0; {
 		select {
 		case u := <-updates:

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/link"
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
@@ -63,6 +64,7 @@ func TestTunnel(t *testing.T) {
 			step("checksums are right", p.checksumsAreRight)
 			if outer == 0 {
 				step("the outer header follows the node", p.outerHeaderFollowsTheNode)
+				step("segments skip the device", p.segmentsSkipTheDevice)
 				step("the outer IDs differ", p.outerIDsDiffer)
 			}
 			if outer == 0 || long() {
@@ -173,6 +175,26 @@ func (p tunnelPair) outerHeaderFollowsTheNode(t *testing.T) {
 	box.Sh(t, n1, "sysctl net.ipv4.neigh.eth0.delay_first_probe_time=0 net.ipv4.neigh.eth0.retrans_time_ms=100; ip neigh replace %s dev eth0 lladdr 02:00:00:00:00:99 nud stale", far)
 	require.NoError(t, ask(c))
 	box.Sh(t, n1, "sysctl net.ipv4.neigh.eth0.delay_first_probe_time=5 net.ipv4.neigh.eth0.retrans_time_ms=1000")
+}
+
+// TCP goes on while a program on n1's device drops all packets.
+func (p tunnelPair) segmentsSkipTheDevice(t *testing.T) {
+	dropAll, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.SchedCLS, Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, int32(netlink.TC_ACT_SHOT)), asm.Return()}})
+	require.NoError(t, err)
+	defer dropAll.Close()
+	var attached link.Link
+	require.NoError(t, p.n1.Node().Do(func() error {
+		device, err := netlink.LinkByName(tunnel.Name)
+		if err == nil {
+			attached, err = link.AttachTCX(link.TCXOptions{Interface: device.Attrs().Index, Program: dropAll, Attach: ebpf.AttachTCXEgress, Anchor: link.Head()})
+		}
+		return err
+	}))
+	defer attached.Close()
+	for i, b := range p.b.Addresses {
+		p.n1.Eventually("a reaches b", func() bool { return p.n1.Try(p.a.Netns, p.a.Addresses[i], b, tcp80) == nil })
+	}
+	box.Sh(t, p.a.Netns, "! ping -c1 -W0.2 %s", p.b.Addresses[0])
 }
 
 // A router may fragment the outer packets, so each piece of a large segment needs an ID of its own.
@@ -492,8 +514,9 @@ func (p tunnelPair) routingIsSwitched(t *testing.T) {
 		p.awaitNode()
 		require.NoError(t, ask(c))
 		require.Equal(t, routing == "vxlan", regexp.MustCompile("weir_vxlan|lookup 87").MatchString(traces()))
-		_, err := os.Stat(bpf.Root{Path: p.n1.Record.BPFRoot}.Map(nodemap.TunnelsName))
-		require.Equal(t, routing == "vxlan", err == nil)
+		peers, err := tunnelsOf(p.n1)
+		require.NoError(t, err)
+		require.Equal(t, routing == "vxlan", len(peers) > 0)
 	}
 	require.NoError(t, p.n1.KillAgent())
 	box.Sh(t, p.n1.Node(), "%s cleanup --keep-data '%s'", p.n1.Record.Agent, strings.Join(p.n1.Record.AgentArgs, "' '"))

@@ -2,9 +2,7 @@ package cell
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"os"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -18,7 +16,6 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
-	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -37,7 +34,6 @@ type Config struct {
 	Clang      string // compiler for shapes that are not built in
 	Sizes      pinned.Sizes
 	IPv4, IPv6 bool // families that pods get
-	Tunnel     bool // the node has one
 }
 
 // Module holds the kernel's maps and the programs.
@@ -63,13 +59,6 @@ func (c Config) openMaps(lc cell.Lifecycle, log *slog.Logger) (*pinned.Maps, err
 		return nil, err
 	}
 	lc.Append(cell.Hook{OnStop: func(cell.HookContext) error { return maps.Close() }})
-	if c.Tunnel {
-		return maps, maps.OpenTunnels(c.Root)
-	}
-	// The programs of an earlier agent's tunnel keep the map until their device is removed.
-	if err := os.Remove(c.Root.Map(nodemap.TunnelsName)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		log.Warn("The map of a former tunnel stays pinned", "error", err)
-	}
 	return maps, nil
 }
 

@@ -26,6 +26,7 @@ var pod = Kind{Source: "bpf_lxc.c", Hooks: []Hook{
 	{Name: "to", Body: "weir_to_body", Entry: "weir_to_container"},
 	{Name: "fast4", Body: "weir_from_fast4"},
 	{Name: "fast6", Body: "weir_from_fast6"},
+	{Name: "tunnel", Body: "weir_to_tunnel"},
 	{Name: HookUplink, Body: "weir_from_netdev"},
 }}
 

@@ -46,7 +46,7 @@ type Maps struct {
 	Bandwidth *bandwidthmap.Map
 	Services  *lbmap.Maps
 	Nodes     *nodemap.Map
-	Tunnels   *nodemap.Tunnels // nil until OpenTunnels
+	Tunnels   *nodemap.Tunnels
 
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
@@ -144,6 +144,10 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Nodes)
+	if m.Tunnels, err = nodemap.OpenTunnels(root); err != nil {
+		return err
+	}
+	m.closers = append(m.closers, m.Tunnels)
 	if _, err := os.Lstat(root.Map(proxymap.DeviceName)); err == nil {
 		if _, err := m.OpenL7(root); err != nil {
 			return err
@@ -158,24 +162,13 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 		"weir_lxc": m.LXC.Map(), "weir_epconfig": m.Config.Map(), "weir_policy": m.Slots.Map(), "weir_ipcache": m.IPCache.Map(),
 		"weir_ct4": m.CT4.Map(), "weir_ct6": m.CT6.Map(), "weir_frag": m.Fragments.Map(),
 		"weir_metrics": m.Metrics.Map(), "weir_events": m.Events.Map(), "weir_shares": m.Shares.Map(),
-		"weir_bandwidth": m.Bandwidth.Map(), nodemap.Name: m.Nodes.Map(),
+		"weir_bandwidth": m.Bandwidth.Map(), nodemap.Name: m.Nodes.Map(), nodemap.TunnelsName: m.Tunnels.Map(),
 	}
 	maps.Copy(all, m.CT4.Shown())
 	maps.Copy(all, m.CT6.Shown())
 	maps.Copy(all, m.Services.Named())
 	maps.Copy(all, m.L7().Named())
-	if m.Tunnels != nil {
-		all[nodemap.TunnelsName] = m.Tunnels.Map()
-	}
 	return all
-}
-
-// OpenTunnels opens or creates the map that only a node with a tunnel has. Call it before Named.
-func (m *Maps) OpenTunnels(root bpf.Root) (err error) {
-	if m.Tunnels, err = nodemap.OpenTunnels(root); err == nil {
-		m.closers = append(m.closers, m.Tunnels)
-	}
-	return err
 }
 
 // resized is a map that took the place of one of another size.

@@ -27,7 +27,7 @@ func pins() []string {
 	return []string{
 		lxcmap.Name, lxcmap.ConfigName, policymap.Name, ipcachemap.Name, metricsmap.Name, eventsmap.Name, eventsmap.SharesName, bandwidthmap.Name,
 		ctmap.Name4, ctmap.Name6, ctmap.Resized4, ctmap.Resized6, ctmap.Former4, ctmap.Former6, ctmap.FragmentsName,
-		lbmap.ServicesName, lbmap.BackendsName, lbmap.FlowsName, lbmap.HairpinsName, nodemap.Name,
+		lbmap.ServicesName, lbmap.BackendsName, lbmap.FlowsName, lbmap.HairpinsName, nodemap.Name, nodemap.TunnelsName,
 	}
 }
 

@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// Written by pkg/cluster, read by bpf/lib/bypass.h and bpf/bpf_overlay.c.
+// Written by pkg/cluster, read by bpf/lib/bypass.h and bpf/lib/tunnel.h.
 //
 // # Rules
 //

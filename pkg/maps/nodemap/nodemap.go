@@ -62,13 +62,17 @@ func (n *Map) Close() error { return n.m.Close() }
 // prefix moves to another neighbour by one write.
 func (n *Map) Replace(hops map[netip.Prefix]Hop) (changed int, err error) {
 	return replace(n.m, Name, hops, func(h Hop) value {
-		v := value{IfIndex: uint32(h.IfIndex), MAC: h.MAC}
-		if h.Tunnel {
-			v.Tunnel = 1
-		}
+		v := value{IfIndex: uint32(h.IfIndex), MAC: h.MAC, Tunnel: uint16(flag(h.Tunnel))}
 		copy(v.Via[:], h.Via.AsSlice())
 		return v
 	})
+}
+
+func flag(on bool) uint8 {
+	if on {
+		return 1
+	}
+	return 0
 }
 
 func replace[E any, V comparable](m *ebpf.Map, name string, entries map[netip.Prefix]E, encode func(E) V) (changed int, err error) {

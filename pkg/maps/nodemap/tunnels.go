@@ -25,6 +25,9 @@ type Peer struct {
 	// the Ethernet device that they may use then, or 0. Port is the tunnel's UDP port.
 	Uplink int
 	Port   uint16
+	// SkipDevice lets the programs of pods add that header. No program on the tunnel's device then
+	// sees their segments.
+	SkipDevice bool
 }
 
 // Store is a kind of shared store. Numbers are compared only between nodes that have the same kind.
@@ -48,7 +51,7 @@ func (p Peer) Remote() netip.Addr {
 type peer struct {
 	IP4    [4]byte
 	IP6    [16]byte
-	Local  [16]byte // with IPv4: address, uplink, port
+	Local  [16]byte // with IPv4: address, uplink, port, skip_device
 	Family uint16
 	Shared uint8
 	Store  Store
@@ -80,14 +83,12 @@ func (t *Tunnels) Close() error { return t.m.Close() }
 // Replace is like that of Map.
 func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) {
 	return replace(t.m, TunnelsName, peers, func(p Peer) peer {
-		v := peer{Family: bpf.FamilyV6, Store: p.Store}
+		v := peer{Family: bpf.FamilyV6, Shared: flag(p.Shared), Store: p.Store}
 		if p.Local.Is4() {
 			v.Family = bpf.FamilyV4
 			binary.NativeEndian.PutUint32(v.Local[4:], uint32(p.Uplink))
 			binary.BigEndian.PutUint16(v.Local[8:], p.Port)
-		}
-		if p.Shared {
-			v.Shared = 1
+			v.Local[10] = flag(p.SkipDevice)
 		}
 		copy(v.IP4[:], p.IPv4.AsSlice())
 		copy(v.IP6[:], p.IPv6.AsSlice())
@@ -103,6 +104,7 @@ func (t *Tunnels) Dump() (map[netip.Prefix]Peer, error) {
 		p := Peer{Local: bpf.Addr(uint8(v.Family), v.Local), Shared: v.Shared != 0, Store: v.Store}
 		if v.Family == bpf.FamilyV4 {
 			p.Uplink, p.Port = int(binary.NativeEndian.Uint32(v.Local[4:])), binary.BigEndian.Uint16(v.Local[8:])
+			p.SkipDevice = v.Local[10] != 0
 		}
 		if v.IP4 != [4]byte{} {
 			p.IPv4 = netip.AddrFrom4(v.IP4)

@@ -14,7 +14,7 @@ struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
 	__uint(key_size, 4);
 	__uint(value_size, 4);
-	__uint(max_entries, 4);
+	__uint(max_entries, 5);
 } weir_calls SEC(".maps");
 
 struct {
@@ -57,6 +57,8 @@ SEC("tc")
 int weir_from_fast4(struct __sk_buff *skb) { return 0; }
 SEC("tc")
 int weir_from_fast6(struct __sk_buff *skb) { return 0; }
+SEC("tc")
+int weir_to_tunnel(struct __sk_buff *skb) { return 0; }
 
 SEC("tc")
 int weir_from_netdev(struct __sk_buff *skb) { return -1; }
