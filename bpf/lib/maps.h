@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* Every map. The loader may change max_entries of weir_ct4, weir_ct6,
+/* Every shared map. The loader may change max_entries of weir_ct4, weir_ct6,
  * weir_ipcache and weir_events, and replaces all but weir_calls by the pinned
  * ones of the node. The maps in weir_resized* and weir_former* may have any room.
  */

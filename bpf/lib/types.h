@@ -100,7 +100,7 @@ struct node_hop {
 	__u32 ifindex; /* of the uplink */
 	__be32 via[4]; /* its address; IPv4 in the first word */
 	__u8 mac[6];
-	__u16 tunnel; /* 1: the uplink is the tunnel, whose own program addresses the frame */
+	__u16 tunnel; /* 1: the uplink is the tunnel's device */
 };
 
 /* weir_tunnels: LPM_TRIE, by struct ipcache_key. The node that has a pod prefix or an address. */
@@ -113,7 +113,7 @@ struct tunnel_peer {
 			__be32 local4;
 			__u32 uplink; /* the Ethernet device that should lead to it; 0: none */
 			__be16 port;
-			__u8 skip_device; /* 1: no program on the tunnel's device must see the segments of pods */
+			__u8 skip_device; /* 1: the segments of pods may skip the tunnel's device */
 		};
 	};
 	__u16 family;    /* of their outer header */

@@ -109,7 +109,7 @@ func (c *Cluster) ensureTunnel(ctx context.Context, r *upkeep.Result) {
 	now := &openTunnel{mtu: c.RouteMTU(), shared: c.shared.Load(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
 	for prefix, p := range now.peers {
 		p.Shared, p.Store = now.shared, c.cfg.Tunnel.Kind
-		p.SkipDevice = !c.cfg.NodePorts // their program on the device translates the answers
+		p.SkipDevice = !c.cfg.NodePorts // the node ports' program on the device must translate the answers
 		now.peers[prefix] = p
 	}
 	c.tunnel = nil

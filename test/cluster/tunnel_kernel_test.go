@@ -168,6 +168,14 @@ func (p tunnelPair) outerHeaderFollowsTheNode(t *testing.T) {
 		}
 	}
 
+	// With node ports, the program of the device adds the header.
+	restart(t, p.n1, "--kube-proxy-replacement=full")
+	p.n1.Eventually("the device's program sends the segments", func() bool {
+		before := seen(p.n1)
+		return p.n1.Try(p.a.Netns, p.a.Addresses[0], p.b.Addresses[0], tcp80) == nil && seen(p.n1) == before
+	})
+	restart(t, p.n1, "--kube-proxy-replacement=pods")
+
 	// An open connection is enough for n1 to notice that its MAC of n2 is wrong.
 	c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(p.b.Addresses[0], 80), 2*time.Minute)
 	require.NoError(t, err)

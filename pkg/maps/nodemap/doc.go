@@ -5,7 +5,7 @@
 //
 // A longest-prefix-match trie from the pod prefix of another node to that node's link, address
 // and MAC, for both families. Tunnels leads from the pod prefixes and addresses of a node to
-// the outer addresses of its packets; only a node with a tunnel has that map.
+// the outer addresses of its packets; it is empty on a node without a tunnel.
 //
 // # Neighbours
 //
