@@ -121,15 +121,16 @@ func (k *Key) packed() uint64 {
 func (r record) decode() (Key, Entry) {
 	k := Key{
 		Identity: r.key.Identity, Direction: r.key.Direction & 1, Stage: r.key.Direction >> 1, Protocol: r.key.Protocol,
-		Port: binary.BigEndian.Uint16(r.key.Port[:]),
-	}
-	if r.key.PrefixLen > anyPortBits {
-		k.PortBits = uint8(min(r.key.PrefixLen, exactPortBits) - anyPortBits)
+		Port: binary.BigEndian.Uint16(r.key.Port[:]), PortBits: r.key.portBits(),
 	}
 	return k, Entry{
 		Order: r.entry.Order, Rule: r.entry.Rule,
 		L7: binary.BigEndian.Uint16(r.entry.L7[:]), Deny: r.entry.Deny != 0 && !r.redirects(), Pass: r.entry.Pass, Judged: r.entry.Judged,
 	}
+}
+
+func (k *key) portBits() uint8 {
+	return uint8(min(max(k.PrefixLen, anyPortBits), exactPortBits) - anyPortBits)
 }
 
 // packed is all of a key but its length, as a number.

@@ -150,7 +150,7 @@ func (s *Slots) Stats() Stats {
 			for _, n := range u.users {
 				st.Users += n
 			}
-			st.Lines += len(u.lines)
+			st.Lines += u.count
 		}
 		return nil
 	})

@@ -50,11 +50,11 @@ func (s *Slots) repair(number uint32) (mended int, err error) {
 // rewrite writes the lines of a slot that differ. Locked.
 func (s *Slots) rewrite(u *slot) (mended int, err error) {
 	err = s.write(u.number, func(c contents) error {
-		have := make([]record, 0, len(u.lines))
+		have := make([]record, 0, u.count)
 		if err := c.each(func(k key, e entry) { have = append(have, record{k, e}) }); err != nil {
 			return err
 		}
-		want, err := encodeAll(u.lines)
+		want, err := encodeAll(u.lines())
 		if err != nil {
 			return err
 		}

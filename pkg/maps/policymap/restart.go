@@ -54,7 +54,7 @@ func (s *Slots) learn(u *slot) error {
 	}
 	for _, r := range records {
 		var again record
-		if l := r.line(); again.set(&l.Key, &l.Entry) != nil || again.key != r.key || !again.entry.says(r.entry) {
+		if k, e := r.decode(); again.set(&k, &e) != nil || again.key != r.key || !again.entry.says(r.entry) {
 			return fmt.Errorf("read policy slot %d: no agent can have written its line %+v", u.number, r)
 		}
 	}

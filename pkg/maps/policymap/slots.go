@@ -351,7 +351,7 @@ func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line
 	if len(u.users) != 1 || u.users[group] == 0 || version <= u.version {
 		return false, nil
 	}
-	if !d.fitsInPlace(len(u.lines)) {
+	if !d.fitsInPlace(u.count) {
 		return false, nil
 	}
 	lines, hash := u.table, d.hash(u.hash)

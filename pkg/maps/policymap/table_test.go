@@ -21,9 +21,11 @@ func TestATableAgreesWithSortedLists(t *testing.T) {
 		func(l *Line) { l.Key.Identity++ }, // may make a key occur twice
 		func(l *Line) { l.Key.Stage += 128 },
 		func(l *Line) { l.Key.PortBits++ },
+		func(l *Line) { l.Key.PortBits, l.Entry.Deny = l.Key.PortBits+128, false },
 		func(l *Line) { l.Key.Direction, l.Key.Stage = l.Key.Stage<<1, 0 },
 	}
 	forms := []Key{{}, {Stage: 1}, {Protocol: 6}, {Protocol: 6, PortBits: 3}, {Direction: 1, Protocol: 6, Port: 80, PortBits: 16}}
+	entries := []Entry{{Deny: true}, {Order: 1 << 63, Rule: 1<<32 - 1, L7: 1<<16 - 1}, {Deny: true, Pass: 127}}
 	rapid.Check(t, func(t *rapid.T) {
 		have, before := newTable(nil), []record(nil)
 		for range 20 {
@@ -31,7 +33,7 @@ func TestATableAgreesWithSortedLists(t *testing.T) {
 			for _, n := range rapid.SliceOfDistinct(rapid.IntRange(0, 60), rapid.ID).Draw(t, "keys") {
 				k := forms[n%len(forms)]
 				k.Identity = uint32(n / len(forms))
-				want = append(want, Line{k, Entry{Deny: true}})
+				want = append(want, Line{k, entries[n%len(entries)]})
 			}
 			if len(want) > 0 && rapid.Bool().Draw(t, "spoilt") {
 				rapid.SampledFrom(spoil).Draw(t, "how")(&want[0])
@@ -46,7 +48,7 @@ func TestATableAgreesWithSortedLists(t *testing.T) {
 			}
 			require.True(t, slices.Equal(expected.adds, d.adds) && slices.Equal(expected.deletes, sorted(d.deletes)))
 			have.apply(d)
-			before, err = encodeAll(have.lines)
+			before, err = encodeAll(have.lines())
 			require.NoError(t, err)
 			require.Equal(t, records, before)
 			require.True(t, have.equal(records))
