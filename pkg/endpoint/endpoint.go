@@ -249,13 +249,9 @@ func (e *Endpoint) owner() {
 	}
 }
 
-// lend grants a turn, waits for its end and publishes what it changed.
+// lend waits for the end of a turn, and publishes what it changed.
 func (e *Endpoint) lend(t *Turn) {
 	old := e.Row()
-	t.Row = new(Row)
-	*t.Row = *old
-	t.state, t.reason = old.State, old.Reason
-	close(t.granted)
 	<-t.released
 	defer close(t.published)
 	t.Row.State = t.state

@@ -1,9 +1,6 @@
 package endpoint
 
-import (
-	"github.com/weirnet/weir/pkg/endpoint/regeneration"
-	"github.com/weirnet/weir/pkg/identity"
-)
+import "github.com/weirnet/weir/pkg/endpoint/regeneration"
 
 // Turn is the right to change an endpoint, lent by its owner. Keep it short and
 // end it with Unlock.
@@ -12,12 +9,11 @@ type Turn struct {
 	// through SetState only.
 	Row *Row
 
-	e      *Endpoint
-	state  regeneration.State
-	reason string
-	after  []func() // run by Unlock, once the change is published
+	e     *Endpoint
+	state regeneration.State
+	after []func() // run by Unlock, once the change is published
 
-	granted, released, published chan struct{}
+	released, published chan struct{}
 
 	// onlyRevisions means that the turn changed nothing but policy revisions, which are not in
 	// the record. Every change of policy makes such a turn for each endpoint of the node.
@@ -40,12 +36,11 @@ func (e *Endpoint) LockAlive() (*Turn, error) {
 
 // lock does the same as LockAlive, but also for an endpoint that is being deleted.
 func (e *Endpoint) lock() (*Turn, error) {
-	t := &Turn{
-		e: e, granted: make(chan struct{}), released: make(chan struct{}), published: make(chan struct{}),
-	}
+	t := &Turn{e: e, released: make(chan struct{}), published: make(chan struct{})}
 	select {
-	case e.turns <- t:
-		<-t.granted
+	case e.turns <- t: // from now on, the owner only waits for Unlock
+		row := *e.Row()
+		t.Row, t.state = &row, row.State
 		return t, nil
 	case <-e.done:
 		return nil, e.notAlive()
@@ -110,15 +105,8 @@ func (t *Turn) releaseUnneeded() {
 	if !t.state.Alive() {
 		return // a deletion releases them, as its last step
 	}
-	keep := map[identity.NumericIdentity]bool{t.Row.Identity: true}
-	if t.Row.Built() {
-		keep[t.Row.Layout.Identity] = true
-	}
-	if own.building {
-		keep[own.buildID] = true
-	}
 	for id := range own.held {
-		if keep[id] {
+		if id == t.Row.Identity || t.Row.Built() && id == t.Row.Layout.Identity || own.building && id == own.buildID {
 			continue
 		}
 		delete(own.held, id)
