@@ -32,6 +32,10 @@ import (
 // warning is close to the moment at which its cause began.
 const conditionsCheck = 3 * time.Second
 
+// looksPerWalk is how many of Run's looks share one walk through the state directories, which
+// takes 5 ms with 250 pods.
+const looksPerWalk = 10
+
 // buildPatience is how long an endpoint may take to become ready before a warning is set.
 const buildPatience = 5 * time.Second
 
@@ -98,8 +102,8 @@ type portNamesSeen struct {
 func (c *Conditions) Run(ctx context.Context) error {
 	t := time.NewTicker(conditionsCheck)
 	defer t.Stop()
-	for {
-		c.Look()
+	for n := 0; ; n++ {
+		c.look(n%looksPerWalk == 0)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -109,7 +113,10 @@ func (c *Conditions) Run(ctx context.Context) error {
 }
 
 // Look sets and clears the warnings to fit the present state.
-func (c *Conditions) Look() {
+func (c *Conditions) Look() { c.look(true) }
+
+// look leaves the warnings of files that were set aside as they are, unless walk is set.
+func (c *Conditions) look(walk bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.waiting == nil {
@@ -117,7 +124,9 @@ func (c *Conditions) Look() {
 	}
 	w := c.Warnings
 	w.Settle()
-	w.Replace("set-aside", c.aside()...)
+	if walk {
+		w.Replace("set-aside", c.aside()...)
+	}
 	rows := c.Endpoints.Rows()
 	for code, ws := range endpointWarnings(rows, c.Mode) {
 		w.Replace(code, ws...)
