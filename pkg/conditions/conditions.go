@@ -21,7 +21,6 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -144,7 +143,7 @@ func (c *Conditions) look(walk bool) {
 		Text: "the conntrack table is full or nearly full: the kernel removes the connections that were unused for longest, and judges their next packet again",
 		Next: "raise conntrack-entries and restart the agent, which interrupts no connection; weir bpf ct shows who fills the table",
 	})...)
-	lost := c.counted(metricsmap.ReasonEventLost)
+	lost := c.counted(uint8(drop.EventLost))
 	w.Replace(codeEvents, when(lost > 0, health.Warning{
 		Text: fmt.Sprintf("%d events found no room in the ring since the agent started; weir monitor did not show them", lost),
 		Next: "raise event-buffer and restart the agent",

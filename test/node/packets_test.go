@@ -331,7 +331,7 @@ func drops(t *testing.T, b *box.Box) map[drop.Reason][2]uint64 {
 	}
 	out := map[drop.Reason][2]uint64{}
 	for _, c := range counts {
-		if c.Reason != metricsmap.ReasonForwarded {
+		if drop.Reason(c.Reason) != drop.Forwarded {
 			v := out[drop.Reason(c.Reason)]
 			v[c.Direction] = c.Packets
 			out[drop.Reason(c.Reason)] = v

@@ -12,10 +12,6 @@ import (
 const (
 	// Name is the map's name and the last part of its pin path.
 	Name = "weir_metrics"
-	// ReasonForwarded is the reason under which passed packets are counted.
-	ReasonForwarded = 0
-	// ReasonEventLost counts events that found no room in the ring (DROP_EVENT_LOST).
-	ReasonEventLost = 255
 
 	maxEntries = 512 // reason << 1 | direction
 )
@@ -83,7 +79,7 @@ func (c *Map) Dump() ([]Count, error) {
 }
 
 // LostEvents is the number of events that the programs could not put into the ring.
-func (c *Map) LostEvents() (uint64, error) { return c.Packets(ReasonEventLost) }
+func (c *Map) LostEvents() (uint64, error) { return c.Packets(uint8(drop.EventLost)) }
 
 // LeftOutEvents is the number of events beyond the shares of the endpoints.
 func (c *Map) LeftOutEvents() (uint64, error) { return c.Packets(uint8(drop.EventLeftOut)) }

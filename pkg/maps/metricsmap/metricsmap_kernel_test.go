@@ -8,6 +8,7 @@ import (
 	"github.com/cilium/ebpf"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -45,8 +46,8 @@ func TestCountersAreSummedOverTheCPUs(t *testing.T) {
 		return v
 	}
 	for index, v := range map[uint32][]entry{
-		ReasonForwarded<<1 | 1: perCPU(3, 300), 133 << 1: perCPU(1, 60),
-		ReasonEventLost << 1: perCPU(5, 0), ReasonEventLost<<1 | 1: perCPU(2, 0),
+		uint32(drop.Forwarded)<<1 | 1: perCPU(3, 300), 133 << 1: perCPU(1, 60),
+		uint32(drop.EventLost) << 1: perCPU(5, 0), uint32(drop.EventLost)<<1 | 1: perCPU(2, 0),
 	} {
 		if err := m.m.Put(index, v); err != nil {
 			t.Fatal(err)
