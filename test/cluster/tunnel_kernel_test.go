@@ -29,6 +29,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
@@ -70,6 +71,7 @@ func TestTunnel(t *testing.T) {
 			if outer == 0 || long() {
 				step("restarts lose nothing", p.restartsLoseNothing)
 				step("damage is repaired", p.damageIsRepaired)
+				step("the map gets its pin back", p.pinIsRecovered)
 				step("T14 a node changes its address", p.addressChanges)
 				step("T17 another device has the port", p.portIsTaken)
 				step("the routing is switched", p.routingIsSwitched)
@@ -463,6 +465,17 @@ func detachFirst(index int) error {
 	}
 	defer first.Close()
 	return link.RawDetachProgram(link.RawDetachProgramOptions{Target: index, Program: first, Attach: ebpf.AttachTCXIngress})
+}
+
+// Without the fast path, only the programs of the device still use the map.
+func (p tunnelPair) pinIsRecovered(t *testing.T) {
+	root := bpf.Root{Path: p.n1.Record.BPFRoot}
+	require.NoError(t, p.n1.KillAgent())
+	require.NoError(t, loader.RemoveFastPath(root))
+	require.NoError(t, os.Remove(root.Map(nodemap.TunnelsName)))
+	require.NoError(t, p.n1.StartReady(box.WaitReady))
+	require.Contains(t, p.n1.LogTail(1000), "maps="+nodemap.TunnelsName)
+	p.awaitTraffic(p.a, p.b)
 }
 
 func (p tunnelPair) awaitNode() {

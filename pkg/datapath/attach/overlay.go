@@ -3,6 +3,7 @@ package attach
 import (
 	"strings"
 
+	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 )
 
@@ -21,4 +22,12 @@ func SetOverlay(ifindex int, from, to Uplink) (changed bool, err error) {
 	}
 	other, err := setOnTCX(ifindex, out, to, link.Tail())
 	return changed || other, err
+}
+
+// FromOverlay returns the program from of SetOverlay, or nothing if the device does not run it.
+func FromOverlay(ifindex int) ([]ebpf.ProgramID, error) {
+	in := ingress()
+	in.overlay = true
+	ours, _, err := onTCX(ifindex, in)
+	return ours, err
 }

@@ -2,6 +2,7 @@ package cell
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
@@ -113,8 +115,8 @@ func recoverPins(root bpf.Root, log *slog.Logger) error {
 	return err
 }
 
-// programsRun lists Weir's programs that run on links of pods. With an error, the list is
-// incomplete.
+// programsRun lists Weir's programs that run on links of pods, and the one that checks the
+// packets from the tunnel. With an error, the list is incomplete.
 func programsRun() (programs []ebpf.ProgramID, err error) {
 	links, err := link.List()
 	for _, h := range links {
@@ -128,5 +130,10 @@ func programsRun() (programs []ebpf.ProgramID, err error) {
 			}
 		}
 	}
-	return programs, err
+	device, failed := tunnel.Find()
+	if device == nil {
+		return programs, errors.Join(err, failed)
+	}
+	overlay, failed := attach.FromOverlay(device.Index())
+	return append(programs, overlay...), errors.Join(err, failed)
 }
