@@ -24,7 +24,7 @@ func SetOverlay(ifindex int, from, to Uplink) (changed bool, err error) {
 	return changed || other, err
 }
 
-// FromOverlay returns the program from of SetOverlay, or nothing if the device does not run it.
+// FromOverlay returns the ingress program that SetOverlay has attached, or nothing.
 func FromOverlay(ifindex int) ([]ebpf.ProgramID, error) {
 	in := ingress()
 	in.overlay = true
