@@ -231,7 +231,7 @@ func (e *Endpoint) owner() {
 		select {
 		case t := <-e.turns:
 			old := e.Row()
-			e.lend(t)
+			e.awaitTurn(t)
 			if e.own.retry || !t.onlyRevisions && recordDiffers(old, e.Row()) {
 				e.persist()
 			}
@@ -249,8 +249,8 @@ func (e *Endpoint) owner() {
 	}
 }
 
-// lend waits for the end of a turn, and publishes what it changed.
-func (e *Endpoint) lend(t *Turn) {
+// awaitTurn waits for the end of a turn, and publishes what it changed.
+func (e *Endpoint) awaitTurn(t *Turn) {
 	old := e.Row()
 	<-t.released
 	defer close(t.published)
