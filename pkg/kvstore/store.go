@@ -23,7 +23,7 @@ import (
 	"github.com/weirnet/weir/pkg/wait"
 )
 
-// maxOps is the size of a transaction; etcd refuses more than 128 by default.
+// maxOps is the most writes in a transaction; etcd refuses more than 128 operations by default.
 const maxOps = 100
 
 // Config of a Store. A duration of 0 means the default.
@@ -46,6 +46,8 @@ type Store struct {
 	granting chan struct{} // holds a token while a lease is being granted
 	lease    atomic.Int64  // 0: none
 	lost     chan struct{} // tells Run that a lease was not found
+
+	published map[string]string // keys and values of the last Publish that succeeded
 
 	mu     sync.Mutex
 	status store.Status
@@ -190,8 +192,8 @@ func (s *Store) Release(ctx context.Context, id identity.NumericIdentity) error 
 	return err
 }
 
-// Publish implements store.Store. It compares with the keys in etcd, not with its last call.
-// Readers ignore an endpoint that is older than the epoch, so Publish writes it again.
+// Publish implements store.Store. A usual call is one round trip: a transaction writes the changes
+// since the last call, and reads the keys of this node. More follow only if these keys still differ.
 func (s *Store) Publish(ctx context.Context, all []store.Endpoint) error {
 	want := map[string]string{}
 	for _, e := range all {
@@ -202,32 +204,60 @@ func (s *Store) Publish(ctx context.Context, all []store.Endpoint) error {
 		want[s.keys.endpoint(e.Key())] = string(text)
 	}
 	return s.withLease(ctx, func(lease etcd.LeaseID) error {
-		began, err := s.began(ctx)
+		first := changes(s.published, want, lease)
+		have, err := s.writeAndList(ctx, first[:min(len(first), maxOps)], lease)
 		if err != nil {
 			return err
 		}
-		have, err := s.client.Get(ctx, s.keys.ofNode(s.cfg.Node), etcd.WithPrefix())
-		if err != nil {
-			return err
-		}
-		var writes []etcd.Op
-		for _, kv := range have.Kvs {
-			if text, wanted := want[string(kv.Key)]; !wanted {
-				writes = append(writes, etcd.OpDelete(string(kv.Key)))
-			} else if text == string(kv.Value) && kv.Lease == int64(lease) && kv.ModRevision > began {
-				delete(want, string(kv.Key))
-			}
-		}
-		for key, text := range want {
-			writes = append(writes, etcd.OpPut(key, text, etcd.WithLease(lease)))
-		}
-		for some := range slices.Chunk(writes, maxOps) {
+		for some := range slices.Chunk(changes(have, want, lease), maxOps) {
 			if _, err := s.client.Txn(ctx).Then(some...).Commit(); err != nil {
 				return err
 			}
 		}
+		s.published = want
 		return nil
 	})
+}
+
+// changes returns the writes that turn one set of keys and values into another, the removals first.
+func changes(have, want map[string]string, lease etcd.LeaseID) (writes []etcd.Op) {
+	for key := range have {
+		if _, wanted := want[key]; !wanted {
+			writes = append(writes, etcd.OpDelete(key))
+		}
+	}
+	for key, text := range want {
+		if have[key] != text {
+			writes = append(writes, etcd.OpPut(key, text, etcd.WithLease(lease)))
+		}
+	}
+	return writes
+}
+
+// writeAndList returns the endpoints of this node as they are after the writes. The value is empty if
+// the key must be written again: it has another lease, or readers ignore it as older than the epoch.
+func (s *Store) writeAndList(ctx context.Context, writes []etcd.Op, lease etcd.LeaseID) (map[string]string, error) {
+	reads := []etcd.Op{etcd.OpGet(s.keys.epoch()), etcd.OpGet(s.keys.ofNode(s.cfg.Node), etcd.WithPrefix())}
+	answer, err := s.client.Txn(ctx).Then(slices.Concat(writes, reads)...).Commit()
+	if err != nil {
+		return nil, err
+	}
+	if len(answer.Responses) != len(writes)+len(reads) {
+		return nil, errors.New("the answer of etcd is incomplete")
+	}
+	var began int64
+	if epoch := answer.Responses[len(writes)].GetResponseRange().GetKvs(); len(epoch) > 0 {
+		began = epoch[0].ModRevision
+	} else if began, err = s.began(ctx); err != nil {
+		return nil, err
+	}
+	have := map[string]string{}
+	for _, kv := range answer.Responses[len(writes)+1].GetResponseRange().GetKvs() {
+		if have[string(kv.Key)] = ""; kv.Lease == int64(lease) && kv.ModRevision > began {
+			have[string(kv.Key)] = string(kv.Value)
+		}
+	}
+	return have, nil
 }
 
 // began returns the revision of the epoch's key, which it writes if there is none.
