@@ -21,7 +21,8 @@
 //   - An entry is ignored if it has the address of a node, or one in the prefix of another
 //     node than its own. So is a set with a reserved label.
 //   - A new endpoint waits for the store only if neither the mirror nor this node knows its set.
-//   - One goroutine writes to the store, and repeats a write until it succeeds.
+//   - One goroutine claims and releases, and another publishes. Each repeats a write until it succeeds.
+//     After a start or a loss the claims come first; otherwise a pod is published while its claim runs.
 //   - An agent that starts with another store, or with none, removes its endpoints from the former one.
 //
 // # After a restart

@@ -33,7 +33,8 @@ func (s *Sharing) Lost(replaced bool) {
 	s.tellTo = time.Now().Add(s.cfg.Grace)
 	s.lostAt, s.rewrite, s.doubted, s.replaced = time.Now(), true, s.doubted || replaced, s.replaced || replaced
 	clear(s.claimed)
-	wait.Signal(s.write)
+	s.tried = nil
+	s.wakeWriters()
 	wait.Signal(s.compare)
 }
 
@@ -53,7 +54,7 @@ func (s *Sharing) Replace(ids identity.IdentityMap, endpoints []store.Endpoint) 
 		s.sweep()
 	}
 	s.rewrite = true
-	wait.Signal(s.write)
+	s.wakeWriters()
 	select {
 	case <-s.listed:
 	default:
@@ -94,7 +95,7 @@ func (s *Sharing) apply(c store.Change) {
 	}
 	if differs && !s.rewrite { // not at once: two agents with one name would overwrite each other without a pause
 		s.rewrite = true
-		time.AfterFunc(retryAfter, func() { wait.Signal(s.write) })
+		time.AfterFunc(retryAfter, s.wakeWriters)
 	}
 	if len(c.Identities)+len(c.GoneIdentities) > 0 {
 		for resource := range maps.Clone(s.waiting) {
@@ -104,7 +105,7 @@ func (s *Sharing) apply(c store.Change) {
 			}
 		}
 		wait.Signal(s.compare)
-		wait.Signal(s.write)
+		s.wakeWriters()
 	}
 }
 

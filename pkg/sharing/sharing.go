@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -54,8 +55,9 @@ type Sharing struct {
 	numbers   numbers
 	listed    chan struct{} // closed by the first Replace
 	published chan struct{} // closed by the first Publish that succeeds
-	write     chan struct{} // wakes RunWrites
 	compare   chan struct{} // wakes RunNumbers
+	claimer   writer
+	publisher writer
 
 	mu       sync.Mutex                          // guards the rest; it is taken before the locks of numbers and Book
 	remotes  map[string]*remote                  // by their names as owners in the ipcache
@@ -71,10 +73,10 @@ type Sharing struct {
 	lostAt   time.Time                           // of the last one; zero: all is written again
 	tellTo   time.Time                           // until then a warning names it
 	claimed  map[string]identity.NumericIdentity // by name of the set, since the last loss
+	tried    map[string]labels.LabelArray        // the sets of the last round of claims, while beginning is true
 	written  map[store.Key]store.Endpoint        // by the last Publish
 	rewrite  bool                                // the store may differ from written
 	behind   int                                 // endpoints that are not in the store as they are
-	failure  error                               // of the last writes
 	wrote    chan struct{}                       // closed after each round of writes
 	shared   bool                                // see Status.Shared
 	compared bool                                // setShared was called
@@ -86,7 +88,8 @@ type Sharing struct {
 func New(cfg Config) *Sharing {
 	cfg.Grace = cmp.Or(cfg.Grace, store.Grace)
 	s := &Sharing{
-		cfg: cfg, listed: make(chan struct{}), published: make(chan struct{}), write: make(chan struct{}, 1), compare: make(chan struct{}, 1), wrote: make(chan struct{}),
+		cfg: cfg, listed: make(chan struct{}), published: make(chan struct{}), compare: make(chan struct{}, 1), wrote: make(chan struct{}),
+		claimer: writer{wake: make(chan struct{}, 1)}, publisher: writer{wake: make(chan struct{}, 1)},
 		numbers: numbers{byID: map[identity.NumericIdentity]*number{}, byName: map[string]*number{}},
 		remotes: map[string]*remote{}, waiting: map[string]bool{}, refused: map[string]bool{}, former: map[netip.Addr]*remote{}, claimed: map[string]identity.NumericIdentity{},
 		doubted: true, rewrite: true,

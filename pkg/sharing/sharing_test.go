@@ -27,7 +27,6 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/store/storetest"
-	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -349,6 +348,25 @@ func TestOnlyANewSetWaitsForTheStore(t *testing.T) {
 	})
 }
 
+func TestAPodWithAKnownSetWaitsForItsClaimOnlyAfterALoss(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(ids{300: set("a")}, nil)
+		pass(time.Second)
+		after := func(d time.Duration, published, claimed int) {
+			t.Helper()
+			pass(d)
+			n.do(func() { require.Equal(t, []int{published, claimed}, []int{len(n.published), len(n.used)}) })
+		}
+		n.label("a")
+		after(0, 1, 0) // a claim takes a millisecond
+		after(time.Second, 1, 1)
+		n.do(func() { n.published = nil; clear(n.used) })
+		n.Lost(false)
+		after(0, 0, 0)
+		after(time.Second, 1, 1)
+	})
+}
+
 func TestARunningPodGetsItsNewLabelsWithoutTheStore(t *testing.T) {
 	run(t, func(t *testing.T, n *node) {
 		n.setAway(errors.New("away"))
@@ -370,7 +388,7 @@ func TestAFailedClaimHoldsUpNoOtherPod(t *testing.T) {
 			row.Labels = set("b")
 			n.rows, n.forged = []*endpoint.Row{row}, store.SetName(row.Labels)
 		})
-		wait.Signal(n.write)
+		n.wakeWriters()
 		pass(time.Second)
 		n.do(func() { require.Empty(t, n.published) })
 		require.Equal(t, []string{codeWrites}, n.warnings())

@@ -1,6 +1,7 @@
 package sharing
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -50,7 +51,7 @@ func (s *Sharing) Status() Status {
 func (s *Sharing) warn() {
 	now := s.Status()
 	s.mu.Lock()
-	failure, lostAt, example := s.failure, s.lostAt, s.example()
+	failure, lostAt, example := cmp.Or(s.publisher.failure, s.claimer.failure), s.lostAt, s.example()
 	recent := s.replaced || time.Now().Before(s.tellTo) // the writes may take less time than one round of warnings
 	s.mu.Unlock()
 	set := func(stands bool, w health.Warning) {

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -40,7 +40,7 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 	s, limit := i.s, time.After(2*time.Second) // the endpoint then shows the reason, and asks again with its newest labels
 	for {
 		s.mu.Lock()
-		wrote, failure, rows := s.wrote, s.failure, s.rows
+		wrote, failure, rows := s.wrote, s.claimer.failure, s.rows
 		s.mu.Unlock()
 		if !ofPod(set) || i.NumberOf(set) != 0 || s.numbers.NumberOf(set) != 0 {
 			defer wait.Signal(s.compare)
@@ -64,11 +64,25 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 // EndpointChanged takes note of a change of an endpoint of this node. old may be nil.
 func (s *Sharing) EndpointChanged(old, now *endpoint.Row) {
 	if old == nil || old.LabelRevision != now.LabelRevision || exposed(old) != exposed(now) || old.State.Alive() != now.State.Alive() || old.Pod != now.Pod {
-		wait.Signal(s.write)
+		s.wakeWriters()
 	}
 }
 
+func isPod(r *endpoint.Row) bool { return r.State.Alive() && ofPod(r.Labels) }
+
 func exposed(r *endpoint.Row) bool { return r.Built() || r.Restored }
+
+// writer is a goroutine that writes to the store. There are two, so that a pod whose set has a
+// number is published without waiting for a claim or a release.
+type writer struct {
+	wake    chan struct{}
+	failure error // of its last round; Sharing.mu guards it
+}
+
+func (s *Sharing) wakeWriters() {
+	wait.Signal(s.claimer.wake)
+	wait.Signal(s.publisher.wake)
+}
 
 // RunWrites keeps the store up to date with the endpoints of this node until ctx ends. Start it
 // when all restored endpoints are among the rows.
@@ -76,51 +90,64 @@ func (s *Sharing) RunWrites(ctx context.Context, rows func() []*endpoint.Row) {
 	s.mu.Lock()
 	s.rows = rows
 	s.mu.Unlock()
+	var claiming sync.WaitGroup
+	defer claiming.Wait()
+	claiming.Go(func() { s.repeat(ctx, &s.claimer, func() error { return s.claimAndRelease(ctx, rows()) }) })
+	s.repeat(ctx, &s.publisher, func() error { return s.publish(ctx, rows()) })
+}
+
+// repeat runs a round at once, when the writer is woken, and some time after a failure.
+func (s *Sharing) repeat(ctx context.Context, w *writer, round func() error) {
 	for {
-		err := s.writeAll(ctx, rows())
+		err := round()
 		if ctx.Err() != nil {
 			return
 		}
 		s.mu.Lock()
-		if err != nil && s.failure == nil {
+		if err != nil && w.failure == nil {
 			s.cfg.Logger.Warn("Cannot write to the shared store; trying again", "error", err)
 		}
-		s.failure = err
+		w.failure = err
 		close(s.wrote)
 		s.wrote = make(chan struct{})
 		s.mu.Unlock()
 		if err != nil {
-			time.AfterFunc(retryAfter, func() { wait.Signal(s.write) })
+			time.AfterFunc(retryAfter, func() { wait.Signal(w.wake) })
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.write:
+		case <-w.wake:
 		}
 	}
 }
 
-// writeAll claims the sets of the rows, publishes the rows, and releases the other sets.
-func (s *Sharing) writeAll(ctx context.Context, rows []*endpoint.Row) error {
-	sets, want := map[string]labels.LabelArray{}, map[store.Key]store.Endpoint{}
+// claimAndRelease claims the sets of the rows, and releases the other sets.
+func (s *Sharing) claimAndRelease(ctx context.Context, rows []*endpoint.Row) error {
+	sets := map[string]labels.LabelArray{}
 	for _, r := range rows {
-		if r.State.Alive() && ofPod(r.Labels) {
-			e := s.entry(r)
-			if sets[e.Set] = r.Labels; exposed(r) && len(e.Addresses) > 0 {
-				want[e.Key()] = e
-			}
+		if isPod(r) {
+			sets[store.SetName(r.Labels)] = r.Labels
 		}
 	}
-	losses := s.plan(want)
+	s.mu.Lock()
+	losses := s.losses
+	s.mu.Unlock()
 	unclaimed := s.claimAll(ctx, sets, losses)
 	if unclaimed != nil && s.away() {
 		return unclaimed // without a list, Publish would remove the endpoints of these sets
 	}
-	if err := s.publish(ctx, want, losses); err != nil {
-		return err
+	s.mu.Lock()
+	if s.losses == losses && s.beginning() {
+		s.tried = sets
+		wait.Signal(s.publisher.wake)
 	}
+	s.mu.Unlock()
 	return errors.Join(unclaimed, s.releaseOthers(ctx, sets))
 }
+
+// beginning reports whether no Publish has succeeded since the start or the last loss. s.mu is held.
+func (s *Sharing) beginning() bool { return s.written == nil || !s.lostAt.IsZero() }
 
 // away reports whether the mirror does not follow the store.
 func (s *Sharing) away() bool {
@@ -130,29 +157,6 @@ func (s *Sharing) away() bool {
 	default:
 		return true
 	}
-}
-
-// entry returns a row as other nodes see it, without its number.
-func (s *Sharing) entry(r *endpoint.Row) store.Endpoint {
-	e := store.Endpoint{Node: s.cfg.Node, Addresses: r.Addrs(), Set: store.SetName(r.Labels), Pod: r.Pod.String(), UID: r.Pod.UID}
-	for name, port := range r.NamedPorts {
-		e.Ports = append(e.Ports, store.Port{Name: name.Name, Proto: name.Proto.String(), Port: port})
-	}
-	slices.SortFunc(e.Ports, func(a, b store.Port) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Proto, b.Proto)) })
-	return e
-}
-
-// plan counts the endpoints that must be written, and returns the count of losses.
-func (s *Sharing) plan(want map[store.Key]store.Endpoint) (losses int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.behind = 0
-	for k, e := range want {
-		if e.Identity = s.claimed[e.Set]; !reflect.DeepEqual(e, s.written[k]) {
-			s.behind++
-		}
-	}
-	return s.losses
 }
 
 // claimAll claims the sets that were not claimed yet, or whose number has left the mirror.
@@ -200,53 +204,13 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 	return failed
 }
 
-// publish writes the endpoints if they have changed. One whose set has no number keeps its
-// former entry.
-func (s *Sharing) publish(ctx context.Context, want map[store.Key]store.Endpoint, losses int) error {
-	s.mu.Lock()
-	behind := 0
-	for k, e := range want {
-		known := s.numbers.idOf(e.Set) // so that a failed claim after a restart withdraws no pod
-		if e.Identity = cmp.Or(s.claimed[e.Set], known); e.Identity != 0 {
-			want[k] = e
-		} else if behind++; s.written[k].UID == e.UID && s.written[k].Pod == e.Pod && s.written[k].Identity != 0 {
-			want[k] = s.written[k]
-		} else {
-			delete(want, k)
-		}
-	}
-	skip := s.losses != losses || !s.rewrite && reflect.DeepEqual(want, s.written) // a loss has asked for another round
-	s.rewrite = s.rewrite && skip
-	s.mu.Unlock()
-	if skip {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	all := slices.SortedFunc(maps.Values(want), func(a, b store.Endpoint) int { return a.Addresses[0].Compare(b.Addresses[0]) })
-	err := fault.Around(fault.Store, "publish", func() error { return s.cfg.Store.Publish(ctx, all) })
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err != nil {
-		s.rewrite = true
-		return fmt.Errorf("publish the endpoints: %w", err)
-	}
-	if s.written == nil {
-		close(s.published)
-	}
-	if !s.lostAt.IsZero() {
-		wait.Signal(s.compare)
-	}
-	if s.written, s.behind = want, behind; s.losses == losses {
-		s.lostAt = time.Time{}
-	}
-	return nil
-}
-
-// releaseOthers releases the claimed sets that no endpoint has any more.
+// releaseOthers releases the claimed sets that no endpoint has any more, neither here nor in the store.
 func (s *Sharing) releaseOthers(ctx context.Context, sets map[string]labels.LabelArray) error {
 	s.mu.Lock()
 	claimed := maps.Clone(s.claimed)
+	for _, e := range s.written {
+		delete(claimed, e.Set)
+	}
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
