@@ -73,10 +73,12 @@ func TestWithEtcd(t *testing.T) {
 	s.fill()
 	s.Log("Only the real agents watch.")
 	s.churn()
-	s.Log("All nodes watch, which takes most of two cores in the long form.")
+	s.Log("All nodes watch, which costs etcd most of a core in the long form.")
 	stop := s.watch(urls[0])
 	changes := s.churn()
-	s.Logf("a change is %.0f B of keys and values to each node", float64(stop())/float64(len(s.nodes))/changes)
+	each := float64(stop()) / float64(len(s.nodes)) / changes
+	s.Logf("a change is %.0f B on the wire to each node", each)
+	require.Greater(t, each, 200.0, "etcd has not sent each change to each node")
 }
 
 func TestWithTheAPIServer(t *testing.T) {
