@@ -57,7 +57,7 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 	if s.written, s.behind = want, unnumbered; s.losses == losses {
 		s.lostAt, s.tried = time.Time{}, nil
 	}
-	wait.Signal(s.claimer.wake) // for the sets that have left the store
+	wait.Signal(s.claimer.wake) // it releases the sets that are no longer published
 	return nil
 }
 
@@ -71,14 +71,15 @@ func (s *Sharing) entry(r *endpoint.Row) store.Endpoint {
 	return e
 }
 
-// awaitsClaims reports whether claims must come first. After a start or a loss, the numbers in the
-// mirror may be missing or out of date. s.mu is held.
+// awaitsClaims reports whether the first Publish after a start or a loss must still wait. It waits for
+// one round of claims, because the numbers in the mirror may be missing or out of date. It waits for
+// another only if a pod has since got labels without a number, and might be withdrawn. s.mu is held.
 func (s *Sharing) awaitsClaims(want map[store.Key]store.Endpoint) bool {
 	if !s.beginning() {
 		return false
 	}
 	for _, e := range want {
-		if s.tried[e.Set] == nil {
+		if s.tried[e.Set] == nil && s.numbers.idOf(e.Set) == 0 {
 			return true
 		}
 	}
@@ -86,7 +87,7 @@ func (s *Sharing) awaitsClaims(want map[store.Key]store.Endpoint) bool {
 }
 
 // fillNumbers gives the endpoints their numbers, and updates s.behind. An endpoint whose set has no
-// number keeps its former entry, or is left out; the result counts those. s.mu is held.
+// number keeps its former entry, or is left out. The result counts these endpoints. s.mu is held.
 func (s *Sharing) fillNumbers(want map[store.Key]store.Endpoint) (unnumbered int) {
 	s.behind = 0
 	for k, e := range want {
@@ -97,7 +98,10 @@ func (s *Sharing) fillNumbers(want map[store.Key]store.Endpoint) (unnumbered int
 		}
 		if e.Identity != 0 {
 			want[k] = e
-		} else if unnumbered++; former.UID == e.UID && former.Pod == e.Pod && former.Identity != 0 {
+			continue
+		}
+		unnumbered++
+		if former.UID == e.UID && former.Pod == e.Pod && former.Identity != 0 {
 			want[k] = former
 		} else {
 			delete(want, k)

@@ -41,6 +41,9 @@ type node struct {
 	guard     sync.Mutex
 	away      error
 	forged    string                              // name of a set whose claims fail
+	slow      time.Duration                       // added to each claim
+	full      error                               // of each Publish, although the store answers
+	publishes int                                 // calls
 	stored    map[string]identity.NumericIdentity // by name of the set
 	used      map[identity.NumericIdentity]bool
 	published []store.Endpoint
@@ -71,7 +74,9 @@ func (n *node) setAway(err error) {
 func (s fakeStore) Status() store.Status { return store.Status{Name: "fake", Problem: s.do(func() {})} }
 
 func (s fakeStore) Claim(_ context.Context, a labels.LabelArray, prefer identity.NumericIdentity) (id identity.NumericIdentity, err error) {
-	time.Sleep(time.Millisecond)
+	takes := time.Millisecond
+	s.do(func() { takes += s.slow })
+	time.Sleep(takes)
 	var forged bool
 	if s.do(func() { forged = s.forged == store.SetName(a) }) == nil && forged {
 		return 0, errors.New("forged")
@@ -92,7 +97,14 @@ func (s fakeStore) Release(_ context.Context, id identity.NumericIdentity) error
 }
 
 func (s fakeStore) Publish(_ context.Context, all []store.Endpoint) error {
-	return s.do(func() { s.published = all })
+	var full error
+	away := s.do(func() {
+		s.publishes++
+		if full = s.full; full == nil {
+			s.published = all
+		}
+	})
+	return errors.Join(away, full)
 }
 
 func (n *node) UpsertMetadata(p netip.Prefix, _ ipcache.Source, resource string, m ipcache.Metadata) {
@@ -364,6 +376,60 @@ func TestAPodWithAKnownSetWaitsForItsClaimOnlyAfterALoss(t *testing.T) {
 		n.Lost(false)
 		after(0, 0, 0)
 		after(time.Second, 1, 1)
+	})
+}
+
+func TestNewPodsDoNotDelayThePublishAfterALoss(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		known := ids{}
+		for i := range 20 {
+			known[identity.NumericIdentity(300+i)] = set(fmt.Sprint(i))
+		}
+		n.Replace(known, nil)
+		n.label("0")
+		pass(time.Second)
+		n.do(func() { n.published, n.slow = nil, time.Second })
+		n.Lost(false)
+		for i := range len(known) { // each round of claims ends with labels that it has not seen
+			n.label(fmt.Sprint(i))
+			pass(700 * time.Millisecond)
+		}
+		n.do(func() { require.Len(t, n.published, 1) })
+	})
+}
+
+func TestAPodThatIsRelabelledDuringTheFirstClaimsIsNotWithdrawn(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		pass(time.Second)
+		n.mu.Lock()
+		n.written, n.Sharing.published = nil, make(chan struct{}) // as at the start
+		n.mu.Unlock()
+		n.do(func() { n.slow = time.Second })
+		n.label("a")
+		n.Replace(nil, nil)
+		pass(100 * time.Millisecond)
+		n.do(func() { n.published = []store.Endpoint{pod("n0", 1, "a", 300)} }) // by the last agent
+		n.label("b")
+		for range 30 {
+			pass(100 * time.Millisecond)
+			n.do(func() { require.Len(t, n.published, 1) })
+		}
+		n.do(func() { require.Equal(t, store.SetName(set("b")), n.published[0].Set) })
+	})
+}
+
+func TestTheRetriesOfARefusedWriteDoNotMultiply(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(ids{300: set("a")}, nil)
+		n.do(func() { n.forged, n.full = store.SetName(set("a")), errors.New("full") })
+		n.label("a")
+		n.Lost(false)
+		pass(time.Minute)
+		n.do(func() { n.publishes = 0 })
+		pass(10 * retryAfter)
+		n.do(func() {
+			require.InDelta(t, 15, n.publishes, 6, "one for its own retry, and at most one for each round of claims")
+		})
 	})
 }
 

@@ -111,13 +111,15 @@ func (s *Sharing) repeat(ctx context.Context, w *writer, round func() error) {
 		close(s.wrote)
 		s.wrote = make(chan struct{})
 		s.mu.Unlock()
+		var retry <-chan time.Time
 		if err != nil {
-			time.AfterFunc(retryAfter, func() { wait.Signal(w.wake) })
+			retry = time.After(retryAfter)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-w.wake:
+		case <-retry:
 		}
 	}
 }
@@ -204,7 +206,7 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 	return failed
 }
 
-// releaseOthers releases the claimed sets that no endpoint has any more, neither here nor in the store.
+// releaseOthers releases the claimed sets that are neither among sets nor in the last Publish.
 func (s *Sharing) releaseOthers(ctx context.Context, sets map[string]labels.LabelArray) error {
 	s.mu.Lock()
 	claimed := maps.Clone(s.claimed)
