@@ -253,8 +253,10 @@ func (s *Store) writeAndList(ctx context.Context, writes []etcd.Op, lease etcd.L
 	}
 	have := map[string]string{}
 	for _, kv := range answer.Responses[len(writes)+1].GetResponseRange().GetKvs() {
-		if have[string(kv.Key)] = ""; kv.Lease == int64(lease) && kv.ModRevision > began {
+		if kv.Lease == int64(lease) && kv.ModRevision > began {
 			have[string(kv.Key)] = string(kv.Value)
+		} else {
+			have[string(kv.Key)] = ""
 		}
 	}
 	return have, nil
