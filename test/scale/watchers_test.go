@@ -47,7 +47,7 @@ func (s *simulation) watch(url string) (stop func() int64) {
 	}
 }
 
-// readPause is the time between two reads of a watch. etcd still sends each change at once.
+// readPause is the longest time between two reads of a watch. etcd still sends each change at once.
 const readPause = time.Second
 
 // sink is the connection of a watch. From the time that counting is set, it only counts its input:
@@ -97,7 +97,7 @@ func runWatchers(url, count string) error {
 	counting.Store(true)
 	fmt.Println(bytes.Load())
 	_, err = io.Copy(io.Discard, os.Stdin)
-	time.Sleep(readPause)
+	time.Sleep(2 * readPause) // each sink reads once more
 	fmt.Println(bytes.Load())
 	return err
 }
