@@ -86,6 +86,7 @@ func (n *Node) tell(moved bool) [3]<-chan struct{} {
 func (n *Node) Assume(f *labels.Filter) {
 	n.telling.Lock()
 	defer n.telling.Unlock()
+	n.mixed = n.mixed || f != n.cfg.Filter && len(n.told) > 0
 	n.cfg.Filter, n.keep = f, true
 }
 
@@ -94,7 +95,10 @@ func (n *Node) Assume(f *labels.Filter) {
 func (n *Node) Refilter(f *labels.Filter) {
 	n.telling.Lock()
 	defer n.telling.Unlock()
-	n.cfg.Filter, n.keep = f, false
+	done := f == n.cfg.Filter && !n.mixed // as after most starts
+	if n.cfg.Filter, n.keep, n.mixed = f, false, false; done {
+		return
+	}
 	txn := n.cfg.Tables.DB.ReadTxn()
 	want := map[string]said{}
 	for pod := range n.cfg.Tables.Pods.All(txn) {
@@ -130,17 +134,20 @@ func (n *Node) Preview(f *labels.Filter, visit func(addrs []netip.Addr, from, to
 // other.
 func (n *Node) split(p *workload.Pod, all labels.LabelArray) labels.LabelArray {
 	f := n.cfg.Filter
-	if n.keep {
-		if told := n.told[podResource+p.Key()]; told != nil {
-			f = f.Keeping(told.metadata.Labels)
-		} else if !n.started && n.cfg.Former != nil && len(p.IPs) > 0 {
-			if former := n.cfg.Former(p.IPs[0]); len(former) > 0 && f.Fits(former, all) {
-				return former
-			}
+	ids, _ := f.Split(all)
+	if !n.keep {
+		return ids
+	}
+	kept := ids
+	if told := n.told[podResource+p.Key()]; told != nil {
+		kept, _ = f.Keeping(told.metadata.Labels).Split(all)
+	} else if !n.started && n.cfg.Former != nil && len(p.IPs) > 0 {
+		if former := n.cfg.Former(p.IPs[0]); len(former) > 0 && f.Fits(former, all) {
+			kept = former
 		}
 	}
-	ids, _ := f.Split(all)
-	return ids
+	n.mixed = n.mixed || !kept.Equal(ids)
+	return kept
 }
 
 // update tells the ipcache the differences to the last call. It adds new metadata before

@@ -61,6 +61,7 @@ type Node struct {
 
 	telling sync.Mutex // guards cfg.Filter and the rest of this block
 	keep    bool       // pods keep the keys that their identities have
+	mixed   bool       // some pods may have other identities than cfg.Filter gives
 	started bool       // all rows were told once
 	changes *tables.Changes
 	told    map[string]*said // by resource
