@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,8 +25,8 @@ type Config struct {
 	Settings   *SettingsBook // settings of pods that outlive reboots; nil: settings end with the boot
 	Queue      *BuildQueue
 	Identities identities
-	// Observe is called for every change, in order, by the goroutine that owns the
-	// endpoint. It must not block and must not take a turn of the endpoint. old is nil
+	// Observe is called for every change, in order, by the goroutine that has the
+	// turn. It must not block and must not take a turn of the endpoint. old is nil
 	// for the first row.
 	Observe func(old, new *Row)
 }
@@ -220,7 +219,7 @@ func (e *Endpoint) notAlive() error {
 }
 
 // owner is the goroutine that owns the mutable state: it lends it to one turn
-// at a time, publishes the result and keeps the record on disk equal to it.
+// at a time, and keeps the record on disk equal to the result.
 func (e *Endpoint) owner() {
 	defer e.workers.Done()
 	defer close(e.done)
@@ -230,9 +229,8 @@ func (e *Endpoint) owner() {
 	for {
 		select {
 		case t := <-e.turns:
-			old := e.Row()
-			e.awaitTurn(t)
-			if e.own.retry || !t.onlyRevisions && recordDiffers(old, e.Row()) {
+			<-t.released
+			if e.own.retry || !t.onlyRevisions && recordDiffers(t.old, e.Row()) {
 				e.persist()
 			}
 		case <-again.C:
@@ -246,24 +244,6 @@ func (e *Endpoint) owner() {
 		if e.Row().State.Terminal() {
 			return
 		}
-	}
-}
-
-// awaitTurn waits for the end of a turn, and publishes what it changed.
-func (e *Endpoint) awaitTurn(t *Turn) {
-	old := e.Row()
-	<-t.released
-	defer close(t.published)
-	t.Row.State = t.state
-	if t.Row.NextPolicyRevision == old.NextPolicyRevision && reflect.DeepEqual(t.Row, old) { // the most frequent difference first
-		return
-	}
-	t.Row.Seq++
-	p := e.pub.Load()
-	e.pub.Store(&publication{row: t.Row, next: make(chan struct{})})
-	close(p.next)
-	if e.cfg.Observe != nil {
-		e.cfg.Observe(old, t.Row)
 	}
 }
 

@@ -1,6 +1,10 @@
 package endpoint
 
-import "github.com/weirnet/weir/pkg/endpoint/regeneration"
+import (
+	"reflect"
+
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+)
 
 // Turn is the right to change an endpoint, lent by its owner. Keep it short and
 // end it with Unlock.
@@ -10,10 +14,11 @@ type Turn struct {
 	Row *Row
 
 	e     *Endpoint
+	old   *Row // as the turn found it
 	state regeneration.State
 	after []func() // run by Unlock, once the change is published
 
-	released, published chan struct{}
+	released chan struct{}
 
 	// onlyRevisions means that the turn changed nothing but policy revisions, which are not in
 	// the record. Every change of policy makes such a turn for each endpoint of the node.
@@ -36,10 +41,11 @@ func (e *Endpoint) LockAlive() (*Turn, error) {
 
 // lock does the same as LockAlive, but also for an endpoint that is being deleted.
 func (e *Endpoint) lock() (*Turn, error) {
-	t := &Turn{e: e, released: make(chan struct{}), published: make(chan struct{})}
+	t := &Turn{e: e, released: make(chan struct{})}
 	select {
 	case e.turns <- t: // from now on, the owner only waits for Unlock
-		row := *e.Row()
+		t.old = e.Row()
+		row := *t.old
 		t.Row, t.state = &row, row.State
 		return t, nil
 	case <-e.done:
@@ -61,10 +67,23 @@ func (e *Endpoint) Update(f func(*Turn)) error {
 // Unlock ends the turn. When it returns, Row shows the change.
 func (t *Turn) Unlock() {
 	t.releaseUnneeded()
+	t.publish()
 	close(t.released)
-	<-t.published
 	for _, f := range t.after {
 		f()
+	}
+}
+
+// publish makes the changes of the turn visible, if there are any.
+func (t *Turn) publish() {
+	t.Row.State = t.state
+	if t.Row.NextPolicyRevision == t.old.NextPolicyRevision && reflect.DeepEqual(t.Row, t.old) { // the most frequent difference first
+		return
+	}
+	t.Row.Seq++
+	close(t.e.pub.Swap(&publication{row: t.Row, next: make(chan struct{})}).next)
+	if observe := t.e.cfg.Observe; observe != nil {
+		observe(t.old, t.Row)
 	}
 }
 
