@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
@@ -18,10 +19,17 @@ type portName struct{ rule, name string }
 // what the author meant. It also returns the conflicts of parsers.
 func (c *Conditions) askPorts(rows []*endpoint.Row) (out []string, conflicts []health.Warning) {
 	asked, missing, text := map[portName]int{}, map[portName]int{}, map[portName]string{}
+	type kind struct { // pods of one kind have the same answer
+		identity    identity.NumericIdentity
+		mode, ports string
+	}
+	seen := map[kind]bool{}
 	for _, row := range rows {
-		if !row.State.Alive() || row.Identity == 0 {
+		k := kind{row.Identity, row.Enforcement.String(), fmt.Sprint(row.NamedPorts)}
+		if !row.State.Alive() || row.Identity == 0 || seen[k] {
 			continue
 		}
+		seen[k] = true
 		answer, err := c.Policies.Resolve(row.Subject())
 		if err != nil {
 			continue // the endpoint itself reports the error
