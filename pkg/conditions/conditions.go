@@ -24,6 +24,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -76,13 +77,13 @@ type Conditions struct {
 	missed   uint64           // packets that found a program missing
 	missedAt time.Time        // when that number last grew
 	ports    portNamesSeen
-	waiting  map[uint16]wait // endpoints that are not ready
+	waiting  map[uint16]unready // endpoints that are not ready
 
 	unmanaged map[endpoint.Pod]time.Time
 }
 
-// wait says since when an endpoint has not been ready, and the last reason for it.
-type wait struct {
+// unready says since when an endpoint has not been ready, and the last reason for it.
+type unready struct {
 	since  time.Time
 	reason string
 }
@@ -99,14 +100,12 @@ type portNamesSeen struct {
 
 // Run looks again and again until ctx ends.
 func (c *Conditions) Run(ctx context.Context) error {
-	t := time.NewTicker(conditionsCheck)
-	defer t.Stop()
 	for n := 0; ; n++ {
 		c.look(n%looksPerWalk == 0)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.C:
+		case <-wait.Beat(conditionsCheck):
 		}
 	}
 }
@@ -119,7 +118,7 @@ func (c *Conditions) look(walk bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.waiting == nil {
-		c.waiting, c.first = map[uint16]wait{}, map[uint8]uint64{}
+		c.waiting, c.first = map[uint16]unready{}, map[uint8]uint64{}
 	}
 	w := c.Warnings
 	w.Settle()
@@ -233,7 +232,7 @@ func endpointWarnings(rows []*endpoint.Row, node policytypes.Mode) map[string][]
 // notReady warns of endpoints that have not been ready for longer than buildPatience. It
 // keeps begun up to date, which says since when each endpoint has been waiting. A new
 // attempt after a failure does not end the wait.
-func notReady(rows []*endpoint.Row, begun map[uint16]wait, now time.Time) (out []health.Warning) {
+func notReady(rows []*endpoint.Row, begun map[uint16]unready, now time.Time) (out []health.Warning) {
 	waiting := map[uint16]bool{}
 	for _, r := range rows {
 		w, known := begun[r.ID]
@@ -253,7 +252,7 @@ func notReady(rows []*endpoint.Row, begun map[uint16]wait, now time.Time) (out [
 				Text: fmt.Sprintf("%s is %s: %s", r.Who(), r.State, w.reason), Next: fmt.Sprintf("weir endpoint log %d", r.ID)})
 		}
 	}
-	maps.DeleteFunc(begun, func(id uint16, _ wait) bool { return !waiting[id] })
+	maps.DeleteFunc(begun, func(id uint16, _ unready) bool { return !waiting[id] })
 	return out
 }
 

@@ -77,7 +77,7 @@ func TestN50WarningsOfEndpointsSayWhatTheyBreak(t *testing.T) {
 }
 
 func TestN50AnEndpointThatIsBeingBuiltIsNoWarning(t *testing.T) {
-	begun, now := map[uint16]wait{}, time.Unix(1000, 0)
+	begun, now := map[uint16]unready{}, time.Unix(1000, 0)
 	rows := []*endpoint.Row{readyRow(1, nil), readyRow(2, func(r *endpoint.Row) { r.State, r.Reason = regeneration.StateRegenerating, "policy changed" })}
 	require.Empty(t, notReady(rows, begun, now))
 	ws := notReady(rows, begun, now.Add(buildPatience))
@@ -91,7 +91,7 @@ func TestN50AnEndpointThatIsBeingBuiltIsNoWarning(t *testing.T) {
 // An attempt to build again has no reason of its own: the endpoint is not ready since it
 // failed first, and says why.
 func TestN50TheNextAttemptIsNoNewBeginning(t *testing.T) {
-	begun, now := map[uint16]wait{}, time.Unix(1000, 0)
+	begun, now := map[uint16]unready{}, time.Unix(1000, 0)
 	failing := readyRow(2, func(r *endpoint.Row) { r.State, r.Reason = regeneration.StateWaitingToRegenerate, "no memory" })
 	again := readyRow(2, func(r *endpoint.Row) { r.State, r.Reason = regeneration.StateRegenerating, "" })
 	require.Empty(t, notReady([]*endpoint.Row{again}, begun, now), "it is built for the first time")
@@ -109,7 +109,7 @@ func TestN50TheNextAttemptIsNoNewBeginning(t *testing.T) {
 // Programs of before under the policy of now have a warning of their own, which says
 // that nothing is broken; under a policy of before they have not.
 func TestN50RefusedProgramsAreToldOnce(t *testing.T) {
-	begun, now := map[uint16]wait{}, time.Unix(1000, 0)
+	begun, now := map[uint16]unready{}, time.Unix(1000, 0)
 	refused := readyRow(3, func(r *endpoint.Row) {
 		r.State, r.Reason, r.Refused = regeneration.StateWaitingToRegenerate, "argument list too long", "argument list too long"
 	})
@@ -133,7 +133,7 @@ func TestN50NextStepsNameCommandsThatExist(t *testing.T) {
 		all[code] = ws
 	}
 	all[codePortNames], all[codeIPCache] = portWarnings([]string{"n"}, "/x"), ipcacheWarnings(errors.New("x"))
-	begun := map[uint16]wait{}
+	begun := map[uint16]unready{}
 	rows := []*endpoint.Row{readyRow(7, func(r *endpoint.Row) { r.Reason = "x" })}
 	notReady(rows, begun, time.Unix(0, 0))
 	all[codeNotReady] = notReady(rows, begun, time.Unix(100, 0))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // tick is how often the counters of lost events are read and the wall clock is compared.
@@ -73,13 +74,11 @@ func (s *Source) take(record []byte) {
 
 // watch publishes losses, and follows changes of the wall clock.
 func (s *Source) watch(ctx context.Context) {
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-wait.Beat(tick):
 		}
 		s.setClock()
 		if err := s.losses.tell(s.publish); err != nil {

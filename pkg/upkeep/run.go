@@ -28,13 +28,14 @@ func (k *Keeper) Run(ctx context.Context, node, datapath time.Duration) error {
 	defer news.close()
 	defer k.listen()()
 	k.pass(ctx, round{}, nil, func(s *Step) bool { k.watch(s); return nodeStepDue(s) })
-	for nodeTick, datapathTick := time.Tick(node), time.Tick(datapath); ; {
+	for nodeTick, datapathTick := wait.Beat(node), time.Tick(datapath); ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-k.wake:
 			k.check(ctx, news.unchanged()...)
 		case <-nodeTick:
+			nodeTick = wait.Beat(node)
 			k.check(ctx, news.unchanged()...)
 		case <-datapathTick:
 			k.pass(ctx, round{scope: Scope{All: true}}, news.unchanged(), repairDue)

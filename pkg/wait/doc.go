@@ -2,7 +2,7 @@
 //
 // # What
 //
-// Sleep ends early with its context. Signal never blocks.
+// Sleep ends early with its context. Beat aligns periodic work. Signal never blocks.
 //
 // # Neighbours
 //

@@ -21,3 +21,14 @@ func Signal(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Beat is like time.After, but for the next multiple of d on the clock. The periodic work of an idle
+// process then shares its wake-ups, which cost more than most of that work. Like
+// time.Tick, it returns nil if d is not positive.
+func Beat(d time.Duration) <-chan time.Time {
+	if d <= 0 {
+		return nil
+	}
+	now := time.Now()
+	return time.After(now.Truncate(d).Add(d).Sub(now))
+}

@@ -27,3 +27,13 @@ func TestSignalsForABusyReceiverCountAsOne(t *testing.T) {
 	Signal(c)
 	require.Len(t, c, 1)
 }
+
+func TestBeatsCoincideWheneverTheyStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := Beat(3 * time.Second)
+		time.Sleep(2900 * time.Millisecond)
+		require.Equal(t, <-Beat(200*time.Millisecond), <-slow)
+		begun := time.Now()
+		require.Equal(t, time.Second, (<-Beat(time.Second)).Sub(begun), "a beat is not given twice")
+	})
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/ebpf/ringbuf"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -99,7 +100,7 @@ func (e *Map) Run(ctx context.Context, fn func(record []byte)) error {
 		}
 		defer old.Close()
 	}
-	for wait := busy; ctx.Err() == nil; {
+	for pause := busy; ctx.Err() == nil; {
 		if former := e.former.Load(); former != nil {
 			ended := e.ended.Load() // before the last look
 			_, all, err := read(ctx, old, fn)
@@ -117,13 +118,13 @@ func (e *Map) Run(ctx context.Context, fn func(record []byte)) error {
 		if err != nil {
 			return err
 		}
-		if wait = min(2*wait, idle); some || e.former.Load() != nil {
-			wait = busy
+		if pause = min(2*pause, idle); some || e.former.Load() != nil {
+			pause = busy
 		}
 		if all {
 			select { // a wait in a system call would keep the monitor thread of the Go runtime awake
 			case <-ctx.Done():
-			case <-time.After(wait):
+			case <-wait.Beat(pause):
 			}
 		}
 	}
