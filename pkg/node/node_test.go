@@ -217,3 +217,31 @@ func TestUnreadableAddressesLaterKeepTheLastKnown(t *testing.T) {
 	eventually(t, b.is(map[string]string{"192.0.2.1/32 node/local": "local host"}), b)
 	n.Stop()
 }
+
+func TestRefilterEndsEachIdentityThatTheFilterDoesNotGive(t *testing.T) {
+	const key = "pod-template-hash" // the default filter leaves it out
+	plain := labels.DefaultFilter()
+	for name, before := range map[string]func(n *Node, start func()){
+		"a former identity": func(n *Node, start func()) {
+			n.cfg.Former = func(netip.Addr) labels.LabelArray {
+				return labels.PodLabels(labels.Pod{Cluster: "c", Namespace: "a", Labels: map[string]string{key: "1"}})
+			}
+			n.Assume(plain)
+			start()
+		},
+		"an assumed filter": func(n *Node, start func()) { n.Assume(plain.With(key)); start(); n.Assume(plain) },
+		"another filter":    func(n *Node, start func()) { n.Refilter(plain.With(key)); start() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, _, b, rows := setUp(t)
+			write(rows, func(w *tables.Txn) {
+				w.PutPod(&workload.Pod{Namespace: "a", Name: "p", Node: "n2", IPs: addrs("10.0.1.1"), Labels: workload.LabelsOf(map[string]string{key: "1"})})
+			})
+			before(n, func() { require.NoError(t, n.Start(t.Context())) })
+			defer n.Stop()
+			require.Contains(t, b.String(), key)
+			n.Refilter(plain)
+			require.NotContains(t, b.String(), key)
+		})
+	}
+}
