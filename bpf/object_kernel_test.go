@@ -163,7 +163,7 @@ func TestAFullRingIsCounted(t *testing.T) {
 	const record = 8 + 88
 	const rounds = 2000 // two events each, more than the ring holds
 	for i := range rounds {
-		if i%500 == 0 {
+		if i%50 == 0 { // within the share of a crowded ring
 			n.newShares(a)
 		}
 		opts := ebpf.RunOptions{Data: between(a, a.v4, b.v4).udp(uint16(i), 53, "q").frame(t)}
@@ -235,6 +235,29 @@ func TestN54AFloodLeavesTheRingToOthers(t *testing.T) {
 	}
 	if drops == 0 || drops > leftOut {
 		t.Errorf("%d drops are counted as left out of the endpoint, %d events of all", drops, leftOut)
+	}
+}
+
+// A pod's shares on all CPUs are larger than the ring, and the reader may be late.
+func TestN54AFloodLeavesRoomWhileNobodyReads(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	n, a, b := openPair(t)
+	c := n.add(30, 3003, 0, "10.0.0.3", "fd00::3")
+	n.apply(c, slotAllow, 1)
+	n.apply(a, slotDeny, 2)
+	const flood = 2000 // two events each, more than the ring holds
+	opts := ebpf.RunOptions{Data: between(a, a.v4, b.v4).udp(1, 53, "q").frame(t), Repeat: flood}
+	if act, err := a.from.Run(&opts); err != nil || act != actShot {
+		t.Fatalf("verdict %d, %v", act, err)
+	}
+	events := n.from(c, between(c, c.v4, b.v4).tcp(1, 80, "S").frame(t)).events
+	if last := events[len(events)-1]; last.SrcIdentity != c.identity {
+		t.Errorf("the last event is about identity %d, want %d of the quiet pod", last.SrcIdentity, c.identity)
+	}
+	leftOut := n.counted(drop.EventLeftOut, egress) + n.counted(drop.EventLeftOut, ingress)
+	lost := n.counted(drop.EventLost, egress) + n.counted(drop.EventLost, ingress)
+	if lost != 0 || uint64(len(events))+leftOut != 2*flood+2 {
+		t.Errorf("told %d events, left %d out and lost %d; want %d together and none lost", len(events), leftOut, lost, 2*flood+2)
 	}
 }
 

@@ -77,6 +77,14 @@ static __always_inline void fill_event(struct event *e, struct __sk_buff *skb, c
  * them. */
 #define SHARE_DROPS 2000
 #define SHARE_VERDICTS 4000
+/* One pod's shares on two CPUs fill the ring before a late reader comes. So both shares
+ * shrink to this while the ring is crowded: its last quarter is for the quiet pods. */
+#define SHARE_CROWDED 128
+
+static __always_inline bool ring_is_crowded(void)
+{
+	return bpf_ringbuf_query(&weir_events, BPF_RB_AVAIL_DATA) > bpf_ringbuf_query(&weir_events, BPF_RB_RING_SIZE) / 4 * 3;
+}
 
 static __always_inline bool has_share(__u32 owner, bool dropped, __u32 direction, __u32 window)
 {
@@ -89,7 +97,7 @@ static __always_inline bool has_share(__u32 owner, bool dropped, __u32 direction
 		s->window = window;
 		s->told = 0;
 	}
-	if (s->told < (dropped ? SHARE_DROPS : SHARE_VERDICTS)) {
+	if (s->told < (dropped ? SHARE_DROPS : SHARE_VERDICTS) && (s->told < SHARE_CROWDED || !ring_is_crowded())) {
 		s->told++;
 		return true;
 	}

@@ -242,7 +242,8 @@ func TestN08ErrorsFollowThePolicyOfNow(t *testing.T) {
 // What other pods do is told while one pod floods with what it may not send.
 func TestN54AFloodHidesNoOtherVerdict(t *testing.T) {
 	env := testutils.Kernel(t)
-	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, Files: map[string]string{
+	// The history holds the whole flood, so that the result does not depend on the reader's speed.
+	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, AgentFlags: []string{"--flow-buffer=1048576"}, Files: map[string]string{
 		"pods.yaml":     box.PodYAML("x", "hostile", "", "") + box.PodYAML("x", "web", "", "") + box.PodYAML("x", "client", "", ""),
 		"policies.yaml": isolate("hostile", "policyTypes: [Egress]") + isolate("web", "policyTypes: [Ingress], ingress: [{from: [{podSelector: {matchLabels: {pod: client}}}], ports: [{port: 80}]}]"),
 	}})

@@ -16,8 +16,9 @@
 // 20 ms while records arrive (below 10 ms it would spin), and less and less often, down
 // to every 200 ms, while none arrive. The ring must have room for all records of that
 // time. The programs count events that found no room in weir_metrics. An endpoint may
-// send 2,000 drops and 4,000 other events per second and CPU. Further events are only
-// counted in Shares, so that a flood of one pod does not hide the events of others.
+// send 2,000 drops and 4,000 other events per second and CPU, but only 128 of each while
+// the ring is more than three quarters full. Further events are only counted in Shares,
+// so that a flood of one pod does not hide the events of others.
 //
 // # After a restart
 //
