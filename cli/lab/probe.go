@@ -200,32 +200,51 @@ func SendProbes(ctx context.Context, results []Result, opt ProbeOptions) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(opt.Parallel)
 	for i := range results {
-		r := &results[i]
-		if r.Flow.Src.Port() == 0 {
-			r.Flow.Src = netip.AddrPortFrom(r.Flow.Src.Addr(), ports.next())
-		}
 		g.Go(func() error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			ctx, cancel := context.WithCancel(ctx)
-			defer cancel()
-			if opt.Denied != nil {
-				denied := opt.Denied(r.Flow)
-				go func() {
-					select {
-					case <-denied:
-						cancel()
-					case <-ctx.Done():
-					}
-				}()
-			}
-			r.Err = r.From.Netns.Do(func() error { return exchange(ctx, r.Flow, opt.Timeout) })
-			r.Passed = r.Err == nil
+			results[i].probe(ctx, opt, ports)
 			return nil
 		})
 	}
 	return g.Wait()
+}
+
+// portTries is the number of source ports that a probe tries before it gives up.
+const portTries = 8
+
+// probe sends the flow of r. If it chooses the source port, it skips ports that other
+// sockets of the source hold: such a probe would look denied.
+func (r *Result) probe(ctx context.Context, opt ProbeOptions, ports *ports) {
+	if r.Flow.Src.Port() != 0 {
+		r.send(ctx, opt)
+		return
+	}
+	for range portTries {
+		r.Flow.Src = netip.AddrPortFrom(r.Flow.Src.Addr(), ports.next())
+		if r.send(ctx, opt); !errors.Is(r.Err, syscall.EADDRINUSE) {
+			return
+		}
+	}
+}
+
+// send sends the flow of r once, and sets Passed and Err.
+func (r *Result) send(ctx context.Context, opt ProbeOptions) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if opt.Denied != nil {
+		denied := opt.Denied(r.Flow)
+		go func() {
+			select {
+			case <-denied:
+				cancel()
+			case <-ctx.Done():
+			}
+		}()
+	}
+	r.Err = r.From.Netns.Do(func() error { return exchange(ctx, r.Flow, opt.Timeout) })
+	r.Passed = r.Err == nil
 }
 
 // ports hands out source ports from a random start in 20000 to 59999, so that

@@ -53,8 +53,10 @@ func reaches(b *box.Box, from, to *lab.AttachedPod, port lab.Port) (all, any boo
 
 func expect(t *testing.T, b *box.Box, when string, web, client, stranger *lab.AttachedPod) {
 	t.Helper()
-	if all, _ := reaches(b, client, web, http80); !all {
-		t.Errorf("%s: the client does not reach the web pod", when)
+	for i, dst := range web.Addresses {
+		if err := b.Try(client.Netns, client.Addresses[i], dst, http80); err != nil {
+			t.Errorf("%s: the client does not reach the web pod: %v", when, err)
+		}
 	}
 	if _, any := reaches(b, stranger, web, http80); any {
 		t.Errorf("%s: the stranger reaches the web pod", when)
