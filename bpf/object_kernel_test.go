@@ -172,7 +172,7 @@ func TestAFullRingIsCounted(t *testing.T) {
 		}
 	}
 	kept := uint64(len(n.drain()))
-	lost := n.counted(drop.EventLost, egress) + n.counted(drop.EventLost, ingress)
+	lost := n.untold(drop.EventLost)
 	if kept+lost != 2*rounds || lost == 0 || kept > ringSize/record {
 		t.Errorf("kept %d events, lost %d, want %d together", kept, lost, 2*rounds)
 	}
@@ -186,15 +186,26 @@ func (n *node) newShares(e *endpoint) {
 	}
 }
 
+// untold is the number of events of both directions that are missing for a reason.
+func (n *node) untold(reason drop.Reason) uint64 {
+	n.t.Helper()
+	return n.counted(reason, egress) + n.counted(reason, ingress)
+}
+
+// floodTrio is a node with three pods: policy denies all packets of a, and allows those of b and c.
+func floodTrio(t *testing.T) (n *node, a, b, c *endpoint) {
+	n, a, b = openPair(t)
+	c = n.add(30, 3003, 0, "10.0.0.3", "fd00::3")
+	n.apply(c, slotAllow, 1)
+	n.apply(a, slotDeny, 2)
+	return n, a, b, c
+}
+
 // A pod that floods tells of its share alone, whatever it varies; the others are
 // seen, and what is left out is counted.
 func TestN54AFloodLeavesTheRingToOthers(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
-	n, a, b := openPair(t)
-	c := n.add(30, 3003, 0, "10.0.0.3", "fd00::3")
-	n.apply(b, slotAllow, 1)
-	n.apply(c, slotAllow, 1)
-	n.apply(a, slotDeny, 2)
+	n, a, b, c := floodTrio(t)
 	const flood = 20000 // twenty times what the ring holds
 	told := 0
 	for i := range flood {
@@ -220,8 +231,7 @@ func TestN54AFloodLeavesTheRingToOthers(t *testing.T) {
 		}
 	}
 	told += len(n.drain())
-	leftOut := n.counted(drop.EventLeftOut, egress) + n.counted(drop.EventLeftOut, ingress)
-	lost := n.counted(drop.EventLost, egress) + n.counted(drop.EventLost, ingress)
+	leftOut, lost := n.untold(drop.EventLeftOut), n.untold(drop.EventLost)
 	if lost != 0 || told == 0 || leftOut == 0 || uint64(told)+leftOut < flood {
 		t.Errorf("told of %d, left %d out, lost %d of %d denied packets", told, leftOut, lost, flood)
 	}
@@ -241,10 +251,7 @@ func TestN54AFloodLeavesTheRingToOthers(t *testing.T) {
 // A pod's shares on all CPUs are larger than the ring, and the reader may be late.
 func TestN54AFloodLeavesRoomWhileNobodyReads(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
-	n, a, b := openPair(t)
-	c := n.add(30, 3003, 0, "10.0.0.3", "fd00::3")
-	n.apply(c, slotAllow, 1)
-	n.apply(a, slotDeny, 2)
+	n, a, b, c := floodTrio(t)
 	const flood = 2000 // two events each, more than the ring holds
 	opts := ebpf.RunOptions{Data: between(a, a.v4, b.v4).udp(1, 53, "q").frame(t), Repeat: flood}
 	if act, err := a.from.Run(&opts); err != nil || act != actShot {
@@ -254,8 +261,7 @@ func TestN54AFloodLeavesRoomWhileNobodyReads(t *testing.T) {
 	if last := events[len(events)-1]; last.SrcIdentity != c.identity {
 		t.Errorf("the last event is about identity %d, want %d of the quiet pod", last.SrcIdentity, c.identity)
 	}
-	leftOut := n.counted(drop.EventLeftOut, egress) + n.counted(drop.EventLeftOut, ingress)
-	lost := n.counted(drop.EventLost, egress) + n.counted(drop.EventLost, ingress)
+	leftOut, lost := n.untold(drop.EventLeftOut), n.untold(drop.EventLost)
 	if lost != 0 || uint64(len(events))+leftOut != 2*flood+2 {
 		t.Errorf("told %d events, left %d out and lost %d; want %d together and none lost", len(events), leftOut, lost, 2*flood+2)
 	}
