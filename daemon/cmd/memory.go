@@ -15,18 +15,23 @@ import (
 // memory to the node.
 const quietFor = 10 * time.Second
 
-// startHeap is how many bytes count as in use during the start. The heap of a large node would
-// otherwise be collected 30 times while it grows, which took a quarter of the start's CPU time.
-const startHeap = 32 << 20
+// spareHeap is how many bytes count as in use besides the agent's own, so that a busy agent
+// collects its garbage less often. Without them, every 20th CNI ADD would wait some milliseconds
+// for a collection, and collections would take a quarter of the CPU time of a large node's start.
+const spareHeap = 32 << 20
 
-// manageHeap delays the collections of the start, then calls giveBack.
+// manageHeap makes collections rare while the agent is busy, and returns the memory afterwards.
 func manageHeap(ctx context.Context) {
+	var ballast []byte                             // never written, so it takes no memory of the node
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 { // GOMEMLIMIT would count the ballast
-		ballast := make([]byte, startHeap) // never written, so it takes no memory of the node
-		wait.Sleep(ctx, quietFor)
-		runtime.KeepAlive(ballast)
+		ballast = make([]byte, spareHeap)
 	}
-	giveBack(ctx, readHeap, freeHeap)
+	giveBack(ctx, func() heap {
+		h := readHeap()
+		h.live -= min(h.live, uint64(len(ballast)))
+		return h
+	}, freeHeap)
+	runtime.KeepAlive(ballast)
 }
 
 // heap holds the Go runtime's figures of the heap.
