@@ -12,6 +12,9 @@ import (
 // hands out whole buckets, so the chunk doubles where a bucket does not fit.
 const dumpChunk = 512
 
+// firstChunk is that number for the first read, so that a small map makes little garbage.
+const firstChunk = 16
+
 // Update writes values[i] at keys[i] for all i, by one system call where the
 // kernel can and one by one where it cannot. On failure an unknown part,
 // counted from the front, has been written.
@@ -73,16 +76,8 @@ func deleteEach[K any](m *ebpf.Map, keys []K) error {
 // may delete them from the map if it is a hash, and returns false to stop. The slices are valid during the
 // call only. Entries that are written meanwhile may be missing or come twice.
 func Chunks[K, V any](m *ebpf.Map, fn func([]K, []V) bool) error {
-	return chunksFrom(dumpChunk, m, fn)
-}
-
-// firstChunk keeps the regular checks of small maps from making garbage.
-const firstChunk = 16
-
-// chunksFrom is Chunks with another size for the first read.
-func chunksFrom[K, V any](size int, m *ebpf.Map, fn func([]K, []V) bool) error {
 	full := min(dumpChunk, int(m.MaxEntries()))
-	size = min(size, full)
+	size := min(firstChunk, full)
 	keys, values := make([]K, size), make([]V, size)
 	var cursor ebpf.MapBatchCursor
 	for seen := 0; seen <= 2*int(m.MaxEntries()); {
@@ -126,7 +121,7 @@ func chunksOfOne[K, V any](m *ebpf.Map, fn func([]K, []V) bool) error {
 
 // Each reads the whole map as Chunks does and calls fn with every entry.
 func Each[K, V any](m *ebpf.Map, fn func(K, V)) error {
-	return chunksFrom(firstChunk, m, func(keys []K, values []V) bool {
+	return Chunks(m, func(keys []K, values []V) bool {
 		for i := range keys {
 			fn(keys[i], values[i])
 		}
