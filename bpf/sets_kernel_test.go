@@ -40,7 +40,7 @@ func findsTheResolversSets(s *proxied) {
 		require.NoError(s.t, err)
 		var lines []line
 		for _, l := range agent.KernelLines(state) {
-			k, e := l.Key, l.Entry
+			k, e := l.Key(), l.Entry()
 			lines = append(lines, line{k.Identity, k.Direction, k.Protocol, k.Port, k.PortBits, e.Order, e.Rule, e.Deny || e.L7 != 0, e.L7})
 		}
 		s.forget()

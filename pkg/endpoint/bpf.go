@@ -14,7 +14,7 @@ import (
 func KernelLines(state map[policytypes.Key]policytypes.Entry) []policymap.Line {
 	out := make([]policymap.Line, 0, len(state))
 	for k, e := range state {
-		out = append(out, policymap.Line{Key: KernelKey(k), Entry: kernelEntry(e)})
+		out = append(out, policymap.NewLine(KernelKey(k), kernelEntry(e)))
 	}
 	return out
 }

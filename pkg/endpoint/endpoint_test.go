@@ -574,7 +574,7 @@ func TestKernelOrderSaysWhatBeatsSays(t *testing.T) {
 	out := KernelLines(map[policytypes.Key]policytypes.Entry{k: {Rule: 3, Verdict: policytypes.Allow}})
 	require.Len(t, out, 1)
 	for _, line := range out {
-		kk, ke := line.Key, line.Entry
+		kk, ke := line.Key(), line.Entry()
 		require.EqualValues(t, 1001, kk.Identity)
 		require.EqualValues(t, 1, kk.Direction)
 		require.EqualValues(t, 6, kk.Protocol)

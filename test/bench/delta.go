@@ -25,10 +25,7 @@ const (
 func policyLines(id, n uint32) []policymap.Line {
 	out := make([]policymap.Line, n)
 	for i, at := range rand.Perm(int(n)) { // as a map state gives them
-		out[at] = policymap.Line{
-			Key:   policymap.Key{Identity: id + uint32(i), Protocol: 6, Port: 80, PortBits: 16},
-			Entry: policymap.Entry{Order: 1 << 40, Rule: 1},
-		}
+		out[at] = policymap.NewLine(policymap.Key{Identity: id + uint32(i), Protocol: 6, Port: 80, PortBits: 16}, policymap.Entry{Order: 1 << 40, Rule: 1})
 	}
 	return out
 }

@@ -152,7 +152,7 @@ func inUse(t *testing.T, root bpf.Root, sizes Sizes) (m *Maps, slot, revision ui
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := []policymap.Line{{Key: policymap.Key{Identity: 4711, Protocol: 6, Port: 80, PortBits: 16}, Entry: policymap.Entry{Order: 9, Rule: 3}}}
+	lines := []policymap.Line{policymap.NewLine(policymap.Key{Identity: 4711, Protocol: 6, Port: 80, PortBits: 16}, policymap.Entry{Order: 9, Rule: 3})}
 	if slot, err = m.Slots.Acquire("g", 1, lines); err != nil {
 		t.Fatal(err)
 	}

@@ -126,7 +126,7 @@ func TestPoliciesOfUnknownNumbersAreHeld(t *testing.T) {
 	env := testutils.Kernel(t)
 	m := smallMaps(t, env)
 	line := func(port uint16) []policymap.Line {
-		return []policymap.Line{{Key: policymap.Key{Identity: uint32(port)}}}
+		return []policymap.Line{policymap.NewLine(policymap.Key{Identity: uint32(port)}, policymap.Entry{})}
 	}
 	for n := range uint16(3) {
 		slot, err := m.Slots.Acquire(fmt.Sprint(n), 1, line(n+1))

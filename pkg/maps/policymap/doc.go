@@ -6,7 +6,7 @@
 // Slots hands out slots by contents: equal policies share one. A slot's map is
 // complete before its number is returned, so that an endpoint takes a policy
 // over by one store of the number (lxcmap.Config.SetPolicy). Update looks every wanted
-// line up in a copy of the slot (table.go), and encodes and writes only the differences.
+// line up in a copy of the slot (table.go), and encodes and writes only the differences (delta.go).
 //
 // # Neighbours
 //

@@ -1,8 +1,10 @@
 package policymap
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -50,42 +52,38 @@ func (s *Slots) repair(number uint32) (mended int, err error) {
 // rewrite writes the lines of a slot that differ. Locked.
 func (s *Slots) rewrite(u *slot) (mended int, err error) {
 	err = s.write(u.number, func(c contents) error {
-		have := make([]record, 0, u.count)
-		if err := c.each(func(k key, e entry) { have = append(have, record{k, e}) }); err != nil {
-			return err
+		missing, foreign, err := u.compare(c)
+		if err == nil {
+			err = c.update(split(missing))
 		}
-		want, err := encodeAll(u.lines())
-		if err != nil {
-			return err
+		if err == nil {
+			err = c.delete(foreign)
 		}
-		have = sorted(have)
-		if same(have, want) {
-			return nil
+		if err == nil {
+			mended = len(missing) + len(foreign)
 		}
-		d := difference(have, want)
-		d.adds = append(d.adds, changed(have, want)...)
-		sortForAdding(d.adds)
-		sortForDeleting(d.deletes)
-		if err := c.update(split(d.adds)); err != nil {
-			return err
-		}
-		keys, _ := split(d.deletes)
-		if err := c.delete(keys); err != nil {
-			return err
-		}
-		mended = len(d.adds) + len(d.deletes)
-		return nil
+		return err
 	})
 	return mended, err
 }
 
-// changed are the records of want that have says otherwise, both in the order of
-// compareKeys.
-func changed(have, want []record) (out []record) {
-	for _, r := range want {
-		if i, found := slices.BinarySearchFunc(have, r, compareKeys); found && !have[i].entry.says(r.entry) {
-			out = append(out, r)
+// compare returns the lines that a map lacks or has with another entry, and its keys that the
+// table does not have. Both are in the order in which they may be written.
+func (t *table) compare(c contents) (missing []Line, foreign []key, err error) {
+	unmet, left := t.filled(), t.count
+	urgency := map[key]uint64{} // of the foreign keys
+	err = c.each(func(k key, e entry) {
+		l := NewLine(decode(k, e))
+		at := t.find(l)
+		switch sameKey, sameEntry := t.cells[at].matches(k, e); {
+		case t.cells[at].empty() || !sameKey:
+			urgency[k] = l.urgency()
+		case sameEntry && unmet[at]:
+			unmet[at] = false
+			left--
 		}
-	}
-	return out
+	})
+	missing = t.pick(unmet, left)
+	sortForAdding(missing)
+	return missing, slices.SortedFunc(maps.Keys(urgency), func(a, b key) int { return cmp.Compare(urgency[a], urgency[b]) }), err
 }

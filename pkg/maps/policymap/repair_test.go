@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // failing is an array whose n-th write of lines, of either kind, fails once when
@@ -120,6 +122,7 @@ func TestB54_LinesThatSomebodyElseTouchedAreMended(t *testing.T) {
 		"all removed":  {func(c map[key]entry) { clear(c) }, 9},
 		"one added":    {func(c map[key]entry) { c[key{PrefixLen: anyProtocolBits}] = entry{Order: 7} }, 1},
 		"one changed":  {func(c map[key]entry) { k := one(c); e := c[k]; e.Deny ^= 1; c[k] = e }, 1},
+		"one too long": {func(c map[key]entry) { k := one(c); e := c[k]; k.PrefixLen++; c[k] = e }, 1},
 		"one replaced": {func(c map[key]entry) { delete(c, one(c)); c[key{PrefixLen: anyProtocolBits}] = entry{} }, 2},
 	} {
 		touch(c.touch)
@@ -146,4 +149,22 @@ func TestB54_LinesThatSomebodyElseTouchedAreMended(t *testing.T) {
 	if mended, err := s.Repair(); err != nil || mended != 0 {
 		t.Errorf("closed: %d lines were mended, %v", mended, err)
 	}
+}
+
+// A foreign deny may hide a foreign allow, so it must go last.
+func TestForeignAllowsAreRemovedBeforeForeignDenies(t *testing.T) {
+	a := newFake()
+	s := fakeSlots(t, a, Limits{})
+	n := mustAcquire(t, s, "a", 1, lines(1, 3))
+	a.mu.Lock()
+	a.log = nil
+	for deny := range uint8(2) {
+		for _, length := range []uint32{anyPortBits, exactPortBits} {
+			a.slots[n][key{PrefixLen: length, Identity: 70 + uint32(deny), Protocol: 6}] = entry{Deny: deny}
+		}
+	}
+	a.mu.Unlock()
+	_, err := s.Repair()
+	require.NoError(t, err)
+	require.Equal(t, []string{"delete deny=0 bits=48", "delete deny=0 bits=64", "delete deny=1 bits=48", "delete deny=1 bits=64"}, a.log)
 }

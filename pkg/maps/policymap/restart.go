@@ -1,6 +1,7 @@
 package policymap
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -45,20 +46,21 @@ func (s *Slots) ReleaseUnadopted() {
 
 // learn reads the contents of an adopted slot or of one whose delta failed. Locked.
 func (s *Slots) learn(u *slot) error {
-	var records []record
+	var lines []Line
+	var strange error
 	err := s.write(u.number, func(c contents) error {
-		return c.each(func(k key, e entry) { records = append(records, record{k, e}) })
+		return c.each(func(k key, e entry) {
+			l := NewLine(decode(k, e))
+			if sameKey, sameEntry := l.matches(k, e); !sameKey || !sameEntry || l.check() != nil {
+				strange = fmt.Errorf("no agent can have written its line %+v: %+v", k, e)
+			}
+			lines = append(lines, l)
+		})
 	})
-	if err != nil {
+	if err := cmp.Or(err, strange); err != nil {
 		return fmt.Errorf("read policy slot %d: %w", u.number, err)
 	}
-	for _, r := range records {
-		var again record
-		if k, e := r.decode(); again.set(&k, &e) != nil || again.key != r.key || !again.entry.says(r.entry) {
-			return fmt.Errorf("read policy slot %d: no agent can have written its line %+v", u.number, r)
-		}
-	}
-	s.remember(u, newTable(records), hashOf(records))
+	s.remember(u, newTable(lines), hashOf(lines))
 	return nil
 }
 
@@ -82,7 +84,7 @@ func dump(outer array, number uint32) (map[Key]Entry, error) {
 	}
 	all := map[Key]Entry{}
 	err = c.each(func(k key, e entry) {
-		decoded, entry := record{k, e}.decode()
+		decoded, entry := decode(k, e)
 		all[decoded] = entry
 	})
 	return all, errors.Join(err, c.close())

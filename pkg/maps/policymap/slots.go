@@ -220,28 +220,28 @@ func (s *Slots) Acquire(group string, version uint64, want []Line) (uint32, erro
 	if err := s.fits(want); err != nil {
 		return 0, err
 	}
-	records, err := encodeAll(want)
-	if err != nil {
+	lines := slices.Clone(want)
+	if err := sortAndCheck(lines); err != nil {
 		return 0, err
 	}
-	return s.acquire(group, version, records, hashOf(records))
+	return s.acquire(group, version, lines, hashOf(lines))
 }
 
-func (s *Slots) acquire(group string, version uint64, records []record, hash uint64) (number uint32, err error) {
+func (s *Slots) acquire(group string, version uint64, lines []Line, hash uint64) (number uint32, err error) {
 	for number == 0 {
 		empty := false
 		err := s.lock.Do(func() error {
 			if s.closed {
 				return errClosed
 			}
-			u := s.holder(records, hash)
+			u := s.holder(lines, hash)
 			if u == nil {
 				if len(s.spare) == 0 {
 					empty = true
 					return s.exhausted()
 				}
 				var err error
-				if u, err = s.fill(records, hash); err != nil {
+				if u, err = s.fill(lines, hash); err != nil {
 					return err
 				}
 			}
@@ -256,7 +256,7 @@ func (s *Slots) acquire(group string, version uint64, records []record, hash uin
 			}
 		}
 		if err != nil {
-			return 0, fmt.Errorf("get a policy slot for %d lines: %w", len(records), err)
+			return 0, fmt.Errorf("get a policy slot for %d lines: %w", len(lines), err)
 		}
 	}
 	return number, nil
@@ -272,16 +272,15 @@ func (s *Slots) exhausted() error {
 	return &FullError{Policies, len(s.used) + len(s.unclaimed), int(s.scratch()) - 1}
 }
 
-// fill writes records into a spare slot, which no packet reads yet. Locked.
-func (s *Slots) fill(records []record, hash uint64) (*slot, error) {
+// fill writes lines into a spare slot, which no packet reads yet. Locked.
+func (s *Slots) fill(lines []Line, hash uint64) (*slot, error) {
 	n := s.spare[len(s.spare)-1]
 	s.spare = s.spare[:len(s.spare)-1]
 	if len(s.spare) < s.limits.Spares/2 {
 		s.signal()
 	}
-	ordered := slices.Clone(records)
-	sortForAdding(ordered)
-	err := s.write(n, func(c contents) error { return c.update(split(ordered)) })
+	sortForAdding(lines)
+	err := s.write(n, func(c contents) error { return c.update(split(lines)) })
 	if err != nil {
 		s.dirty = append(s.dirty, n)
 		s.signal()
@@ -289,7 +288,7 @@ func (s *Slots) fill(records []record, hash uint64) (*slot, error) {
 	}
 	u := &slot{number: n, users: map[string]int{}}
 	s.used[n] = u
-	s.remember(u, newTable(records), hash)
+	s.remember(u, newTable(lines), hash)
 	return u, nil
 }
 
@@ -354,7 +353,7 @@ func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line
 	if !d.fitsInPlace(u.count) {
 		return false, nil
 	}
-	lines, hash := u.table, d.hash(u.hash)
+	next, hash := u.table, d.hash(u.hash)
 	if other := s.byHash[hash]; other != nil {
 		if rest, ok := other.deltaTo(want); ok && rest.empty() {
 			return false, nil
@@ -364,6 +363,7 @@ func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line
 	sortForDeleting(d.deletes)
 	failure := &DeltaError{Slot: u.number, Adds: len(d.adds), Deletes: len(d.deletes)}
 	s.forget(u)
+	next.apply(d) // now, while the cells are in the cache
 	err := s.write(u.number, func(c contents) error {
 		if err := c.update(split(d.adds)); err != nil {
 			return err
@@ -376,8 +376,7 @@ func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line
 		failure.Err = err
 		return false, failure
 	}
-	lines.apply(d)
-	s.remember(u, lines, hash)
+	s.remember(u, next, hash)
 	u.version = version
 	return true, nil
 }
@@ -416,8 +415,8 @@ func (s *Slots) usedBy(number uint32, group string) (*slot, error) {
 }
 
 // holder finds a slot with these contents, nil if none is known. Locked.
-func (s *Slots) holder(records []record, hash uint64) *slot {
-	if u := s.byHash[hash]; u != nil && u.equal(records) {
+func (s *Slots) holder(lines []Line, hash uint64) *slot {
+	if u := s.byHash[hash]; u != nil && u.equal(lines) {
 		return u
 	}
 	return nil

@@ -14,7 +14,7 @@ type fakeArray struct {
 	mu       sync.Mutex
 	slots    map[uint32]map[key]entry
 	log      []string
-	failAdd  error // of the next update with records, half of which it makes
+	failAdd  error // of the next update with lines, half of which it makes
 	failDel  error
 	failRead error
 	failFill int    // refreshes that fail after half of their slots
@@ -147,7 +147,7 @@ func fakeSlots(t *testing.T, a array, l Limits) *Slots {
 // listed are the lines of a policy.
 func listed(policy map[Key]Entry) (out []Line) {
 	for k, e := range policy {
-		out = append(out, Line{k, e})
+		out = append(out, NewLine(k, e))
 	}
 	return out
 }
@@ -318,11 +318,7 @@ func TestAStaleMemberDoesNotTakeANewPolicyFromItsGroup(t *testing.T) {
 func TestPoliciesOfOneHashShareNoSlotUnlessTheyAreEqual(t *testing.T) {
 	s := fakeSlots(t, newFake(), Limits{})
 	n := mustAcquire(t, s, "g", 1, lines(1, 5))
-	other, err := encodeAll(listed(lines(1, 6)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.byHash[hashOf(other)] = s.used[n] // as if the two had one hash
+	s.byHash[hashOf(listed(lines(1, 6)))] = s.used[n] // as if the two had one hash
 	if m := mustAcquire(t, s, "h", 1, lines(1, 6)); m == n {
 		t.Fatal("another policy got the slot because of its hash")
 	}
@@ -333,7 +329,7 @@ func TestPoliciesOfOneHashShareNoSlotUnlessTheyAreEqual(t *testing.T) {
 
 func TestAKeyThatIsThereTwiceIsRefused(t *testing.T) {
 	s := fakeSlots(t, newFake(), Limits{})
-	twice := append(listed(lines(1, 5)), Line{Key: listed(lines(3, 1))[0].Key, Entry: Entry{Deny: true}})
+	twice := append(listed(lines(1, 5)), NewLine(listed(lines(3, 1))[0].Key(), Entry{Deny: true}))
 	if n, err := s.Acquire("g", 1, twice); err == nil || n != 0 || !strings.Contains(err.Error(), "twice") {
 		t.Fatalf("slot %d, %v", n, err)
 	}

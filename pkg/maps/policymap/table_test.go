@@ -8,52 +8,63 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The table finds the same changes as a comparison of sorted lists, and accepts no lines that
-// encodeAll refuses.
-func TestATableAgreesWithSortedLists(t *testing.T) {
-	spoil := []func(*Line){
-		func(l *Line) { l.Entry.Order++ },
-		func(l *Line) { l.Entry.Rule++ },
-		func(l *Line) { l.Entry.L7++ },
-		func(l *Line) { l.Entry.Pass += 2 },
-		func(l *Line) { l.Entry.Deny = false },
-		func(l *Line) { l.Entry.Judged++ },
-		func(l *Line) { l.Key.Identity++ }, // may make a key occur twice
-		func(l *Line) { l.Key.Stage += 128 },
-		func(l *Line) { l.Key.PortBits++ },
-		func(l *Line) { l.Key.PortBits, l.Entry.Deny = l.Key.PortBits+128, false },
-		func(l *Line) { l.Key.Direction, l.Key.Stage = l.Key.Stage<<1, 0 },
+// The table finds the same changes as a comparison of each line with all others, and accepts no
+// lines that sortAndCheck refuses.
+func TestATableAgreesWithPlainLists(t *testing.T) {
+	spoil := []func(*Key, *Entry){
+		func(k *Key, e *Entry) { e.Order++ },
+		func(k *Key, e *Entry) { e.Rule++ },
+		func(k *Key, e *Entry) { e.L7++ },
+		func(k *Key, e *Entry) { e.Pass += 2 },
+		func(k *Key, e *Entry) { e.Deny = false },
+		func(k *Key, e *Entry) { e.Judged++ },
+		func(k *Key, e *Entry) { k.Identity++ }, // may make a key occur twice
+		func(k *Key, e *Entry) { k.Stage += 128 },
+		func(k *Key, e *Entry) { k.PortBits++ },
+		func(k *Key, e *Entry) { k.PortBits, e.Deny = k.PortBits+128, false },
+		func(k *Key, e *Entry) { k.Direction, k.Stage = k.Stage<<1, 0 },
 	}
 	forms := []Key{{}, {Stage: 1}, {Protocol: 6}, {Protocol: 6, PortBits: 3}, {Direction: 1, Protocol: 6, Port: 80, PortBits: 16}}
 	entries := []Entry{{Deny: true}, {Order: 1 << 63, Rule: 1<<32 - 1, L7: 1<<16 - 1}, {Deny: true, Pass: 127}}
 	rapid.Check(t, func(t *rapid.T) {
-		have, before := newTable(nil), []record(nil)
+		have, before := newTable(nil), []Line(nil)
 		for range 20 {
 			var want []Line
 			for _, n := range rapid.SliceOfDistinct(rapid.IntRange(0, 60), rapid.ID).Draw(t, "keys") {
 				k := forms[n%len(forms)]
 				k.Identity = uint32(n / len(forms))
-				want = append(want, Line{k, entries[n%len(entries)]})
+				want = append(want, NewLine(k, entries[n%len(entries)]))
 			}
 			if len(want) > 0 && rapid.Bool().Draw(t, "spoilt") {
-				rapid.SampledFrom(spoil).Draw(t, "how")(&want[0])
+				k, e := want[0].Key(), want[0].Entry()
+				rapid.SampledFrom(spoil).Draw(t, "how")(&k, &e)
+				want[0] = NewLine(k, e)
 			}
-			records, err := encodeAll(want)
-			expected := difference(before, records)
+			valid := sortAndCheck(slices.Clone(want)) == nil
+			adds, deletes := without(want, before), without(before, want)
+			changes := slices.ContainsFunc(adds, func(l Line) bool { return slices.ContainsFunc(deletes, l.sameKey) })
 			d, ok := have.deltaTo(want)
-			require.Equal(t, err == nil && expected.changes == 0, ok)
-			require.Equal(t, expected.empty(), have.equal(records))
+			require.Equal(t, valid && !changes, ok)
+			if valid {
+				require.Equal(t, len(adds)+len(deletes) == 0, have.equal(want))
+			}
 			if !ok {
 				continue
 			}
-			require.True(t, slices.Equal(expected.adds, d.adds) && slices.Equal(expected.deletes, sorted(d.deletes)))
+			require.True(t, slices.Equal(adds, d.adds) && slices.Equal(deletes, d.deletes))
 			have.apply(d)
-			before, err = encodeAll(have.lines())
-			require.NoError(t, err)
-			require.Equal(t, records, before)
-			require.True(t, have.equal(records))
+			before = have.pick(have.filled(), have.count)
+			require.ElementsMatch(t, want, before)
+			require.True(t, have.equal(want))
 		}
 	})
+}
+
+// without returns the lines that are not among the others, sorted.
+func without(lines, others []Line) []Line {
+	left := slices.DeleteFunc(slices.Clone(lines), func(l Line) bool { return slices.Contains(others, l) })
+	slices.SortFunc(left, compareKeys)
+	return left
 }
 
 // A line that is shorter than any of Weir would look like a valid one after decoding.
@@ -64,7 +75,7 @@ func TestAnAdoptedSlotWithAStrangeLineIsReplaced(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	require.NoError(t, s.Adopt(1, "a"))
-	slot, err := s.Update(1, "a", 1, []Line{{Key: Key{Identity: 7}}})
+	slot, err := s.Update(1, "a", 1, []Line{NewLine(Key{Identity: 7}, Entry{})})
 	require.NoError(t, err)
 	require.NotEqual(t, uint32(1), slot)
 }

@@ -1,6 +1,7 @@
 package policymap
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"testing"
@@ -93,16 +94,9 @@ func TestADeltaInPlaceNeverAllowsWhatBothPoliciesDeny(t *testing.T) {
 			}
 			want = refold(want)
 		}
-		before, err := encodeAll(listed(old))
-		if err != nil {
-			t.Fatal(err)
-		}
-		after, err := encodeAll(listed(want))
-		if err != nil {
-			t.Fatal(err)
-		}
-		d := difference(before, after)
-		if !d.fitsInPlace(len(before)) {
+		before := newTable(listed(old))
+		d, ok := before.deltaTo(listed(want))
+		if !ok || !d.fitsInPlace(len(old)) {
 			return
 		}
 		applied++
@@ -125,14 +119,12 @@ func TestADeltaInPlaceNeverAllowsWhatBothPoliciesDeny(t *testing.T) {
 				}
 			}
 		}
-		for _, r := range d.adds {
-			k, e := r.decode()
-			have[k] = e
+		for _, l := range d.adds {
+			have[l.Key()] = l.Entry()
 			check()
 		}
-		for _, r := range d.deletes {
-			k, _ := r.decode()
-			delete(have, k)
+		for _, l := range d.deletes {
+			delete(have, l.Key())
 			check()
 		}
 		if !maps.Equal(have, want) {
@@ -156,7 +148,7 @@ func refold(want map[Key]Entry) map[Key]Entry {
 	return folded
 }
 
-func TestLinesAndRecordsAreOneToOne(t *testing.T) {
+func TestALineIsTheSameAfterEncodingAndDecoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		k := Key{
 			Identity: rapid.Uint32().Draw(t, "identity"), Direction: uint8(rapid.IntRange(0, 1).Draw(t, "direction")),
@@ -173,14 +165,15 @@ func TestLinesAndRecordsAreOneToOne(t *testing.T) {
 		if !e.Deny {
 			e.L7 = rapid.Uint16().Draw(t, "set")
 		}
-		var r record
-		if err := r.set(&k, &e); err != nil {
-			t.Fatal(err)
+		l := NewLine(k, e)
+		if err := l.check(); err != nil || l.Key() != k || l.Entry() != e {
+			t.Fatalf("%+v %+v became %+v %+v: %v", k, e, l.Key(), l.Entry(), err)
 		}
-		if e.L7 != 0 && (r.entry.Deny == 0 || (delta{adds: []record{r}}).fitsInPlace(100)) {
+		keys, entries := split([]Line{l})
+		if e.L7 != 0 && (entries[0].Deny == 0 || (delta{adds: []Line{l}}).fitsInPlace(100)) {
 			t.Fatal("a redirect is treated like a plain allow")
 		}
-		if gotKey, gotEntry := r.decode(); gotKey != k || gotEntry != e {
+		if gotKey, gotEntry := decode(keys[0], entries[0]); gotKey != k || gotEntry != e {
 			t.Fatalf("%+v %+v became %+v %+v", k, e, gotKey, gotEntry)
 		}
 	})
@@ -191,29 +184,33 @@ func TestMalformedKeysAreRefused(t *testing.T) {
 		"a port without a protocol":  {PortBits: 16, Port: 80},
 		"17 bits of a port":          {Protocol: 6, PortBits: 17},
 		"bits outside the prefix":    {Protocol: 6, PortBits: 8, Port: 0x0101},
+		"stage 128":                  {Stage: 128},
 		"a third direction":          {Direction: 2},
 		"a port that does not count": {Protocol: 6, Port: 80},
 	} {
-		if err := new(record).set(&k, &Entry{}); err == nil {
+		if err := NewLine(k, Entry{}).check(); err == nil {
 			t.Errorf("%s was taken", name)
 		}
 	}
 }
 
-func TestRecordsAreSortedAsTheyCompare(t *testing.T) {
+func compareKeys(a, b Line) int {
+	return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.length(), b.length()))
+}
+
+func TestLinesAreSortedAsTheyCompare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		records := rapid.SliceOf(rapid.Custom(func(t *rapid.T) record {
-			k := key{Identity: rapid.Uint32().Draw(t, "identity"), Direction: rapid.Uint8().Draw(t, "direction"),
-				Protocol: rapid.Uint8().Draw(t, "protocol"), PrefixLen: rapid.Uint32Range(anyProtocolBits, exactPortBits).Draw(t, "length")}
-			k.Port = [2]byte{rapid.Uint8().Draw(t, "high"), rapid.Uint8().Draw(t, "low")}
+		lines := rapid.SliceOf(rapid.Custom(func(t *rapid.T) Line {
+			k := Key{Identity: rapid.Uint32().Draw(t, "identity"), Direction: rapid.Uint8Max(1).Draw(t, "direction"), Stage: rapid.Uint8Max(127).Draw(t, "stage"),
+				Protocol: rapid.Uint8Min(1).Draw(t, "protocol"), Port: rapid.Uint16().Draw(t, "port"), PortBits: rapid.Uint8Max(16).Draw(t, "bits")}
 			if rapid.Bool().Draw(t, "alike") { // but for the length
-				k.Identity, k.Direction, k.Protocol, k.Port = k.Identity%2<<24, 1, 6, [2]byte{}
+				k = Key{Identity: k.Identity % 2 << 24, Protocol: 6, PortBits: k.PortBits}
 			}
-			return record{key: k}
-		})).Draw(t, "records")
-		want := slices.SortedFunc(slices.Values(records), compareKeys)
-		if got := sorted(records); !slices.Equal(got, want) {
-			t.Fatalf("sorted %v, want %v", got, want)
+			return NewLine(k, Entry{})
+		})).Draw(t, "lines")
+		want := slices.SortedFunc(slices.Values(lines), compareKeys)
+		if sortByKey(lines); !slices.Equal(lines, want) {
+			t.Fatalf("sorted %v, want %v", lines, want)
 		}
 	})
 }
@@ -221,30 +218,24 @@ func TestRecordsAreSortedAsTheyCompare(t *testing.T) {
 func TestOnlyEqualContentsAreTheSame(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := drawPolicy(t, "a"), drawPolicy(t, "b")
-		ra, errA := encodeAll(listed(a))
-		rb, errB := encodeAll(listed(b))
-		if errA != nil || errB != nil {
-			t.Fatal(errA, errB)
-		}
-		if equal := maps.Equal(a, b); same(ra, rb) != equal || equal && hashOf(ra) != hashOf(rb) {
+		have := newTable(listed(a))
+		if equal := maps.Equal(a, b); have.equal(listed(b)) != equal || equal && hashOf(listed(a)) != hashOf(listed(b)) {
 			t.Fatalf("contents and what is said of them disagree: %v, %v", a, b)
 		}
 	})
 }
 
 func TestEveryLineOfALargePolicyCountsInItsHash(t *testing.T) {
-	records, err := encodeAll(listed(lines(1, 1000)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	seen := map[uint64]int{hashOf(records): -1}
-	for i := range records {
-		records[i].entry.Rule++
-		h := hashOf(records)
+	all := listed(lines(1, 1000))
+	seen := map[uint64]int{hashOf(all): -1}
+	for i, l := range all {
+		e := l.Entry()
+		e.Rule++
+		all[i] = NewLine(l.Key(), e)
+		h := hashOf(all)
 		if other, known := seen[h]; known {
 			t.Fatalf("a change of line %d gives the hash of one of line %d", i, other)
 		}
-		seen[h] = i
-		records[i].entry.Rule--
+		seen[h], all[i] = i, l
 	}
 }
