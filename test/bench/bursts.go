@@ -17,6 +17,7 @@ import (
 // bed is a pair of pods with a data plane between them, in one address family.
 type bed struct {
 	name   string
+	node   lab.Netns // of the client
 	client lab.Netns
 	server lab.Netns
 	addr   netip.Addr   // of the server

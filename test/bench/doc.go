@@ -7,6 +7,7 @@
 // how policy grows with identities, lines, endpoints and prefixes. It also measures how
 // much one more pod or policy costs on a node with 20,000 remote pods and 50,000 prefixes,
 // connections through a cluster IP against direct ones, and two readers of flows against none.
+// The cost of a datagram is given for its sender, and as the kernel times it in the programs alone.
 // Pods on two nodes are compared with plain routing between two nodes, and the tunnel with
 // programs that only encapsulate.
 // Plain flows on a node with L7 rules are compared with those on a node without, and a sweep of
@@ -24,9 +25,10 @@
 // Speed is a ratio to min_peer (MAC rewrite and bpf_redirect_peer) measured in
 // the same run, growth a ratio to the small case; the median of many short
 // rounds, because a shared machine is slow at times. full_peer is a minimal
-// enforcing program. CRR (connect, request, response) exceeds a pod's rate limit
-// for events, so its median connection has no events. A missed aim is printed, not
-// hidden; it is no failure. The state of the agent and of ptp's host-local is in memory,
+// enforcing program; ct_peer only counts packets in their flows. CRR (connect, request,
+// response) is near a pod's rate limit for events, so only a part of its connections have events.
+// A missed aim is printed, not hidden; it is no failure.
+// The state of the agent and of ptp's host-local is in memory,
 // as /var/run is on a node.
 // ADDs are compared with ptp's one by one and 250 at once, and with Weir's own while 250 pods
 // wait for their move to TCX; the number of samples of all three grows with -adds.

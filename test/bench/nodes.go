@@ -95,7 +95,7 @@ func twoNodes(ctx context.Context, o options, name string, end *teardown, flags 
 		}
 	}
 	pods := l.Record.Pods
-	return bed{name, pods[0].Netns, pods[1].Netns, pods[1].Addresses[0], func() error { return nil }}, nil
+	return bed{name, l.Node(), pods[0].Netns, pods[1].Netns, pods[1].Addresses[0], func() error { return nil }}, nil
 }
 
 // routedBed builds the same links as a lab of two nodes, without any filter. With an object, its
@@ -135,7 +135,7 @@ func routedBed(ctx context.Context, dir, object string, end *teardown) (_ bed, e
 	if object != "" {
 		name = encapsulated
 	}
-	return bed{name, pods[0], pods[1], floorB, func() error { return nil }}, err
+	return bed{name, nodes[0], pods[0], pods[1], floorB, func() error { return nil }}, err
 }
 
 // tunnel attaches the programs of node i of a routedBed.

@@ -18,6 +18,7 @@ import (
 // Names of beds. Those of the floor programs are their names in floor/redir.bpf.c.
 const (
 	baseline  = "min_peer"
+	tracking  = "ct_peer"
 	enforcing = "full_peer"
 	overIPv6  = " IPv6" // behind a name
 )
@@ -28,7 +29,7 @@ const (
 func measurePackets(ctx context.Context, o options, r *report) error {
 	all := timings{}
 	err := o.eachRound(func(round int) error {
-		beds, n, end, err := makeBeds(ctx, o, fmt.Sprint("packets", round))
+		beds, n, end, err := makeBeds(ctx, o, fmt.Sprint("packets", round), baseline, enforcing)
 		if err == nil && round == 0 {
 			err = n.measureVerified(ctx, r)
 		}
@@ -56,11 +57,6 @@ func measurePackets(ctx context.Context, o options, r *report) error {
 		ratio("weir"+overIPv6, baseline+overIPv6, v6, 0)
 		ratio("weir"+overIPv6, "the ratio of IPv4", ratios(v6, v4), 1.01)
 	}
-	more := slices.Clone(all[datagrams]["weir"])
-	for round, bare := range all[datagrams][baseline] {
-		more[round] -= bare
-	}
-	r.add(line{What: "weir " + datagrams.what + ", more than " + baseline, Unit: "ns", Aim: 90}.medianOf(more))
 	return nil
 }
 
@@ -76,17 +72,17 @@ func (t teardown) run() (err error) {
 
 // makeBeds builds a pair of pods for each floor program and one for Weir. The teardown
 // is valid with an error too.
-func makeBeds(ctx context.Context, o options, name string) (beds []bed, n *node, end teardown, err error) {
-	for _, program := range []string{baseline, enforcing} {
+func makeBeds(ctx context.Context, o options, name string, programs ...string) (beds []bed, n *node, end teardown, err error) {
+	for _, program := range programs {
 		f, err := newFloor(filepath.Join(o.state, program), filepath.Join(o.dir, "redir.o"), program)
 		if err != nil {
 			return nil, nil, end, err
 		}
 		end = append(end, f.remove)
 		forget := func() error { return empty(f.coll[0].Maps["ct"]) }
-		beds = append(beds, bed{program, f.a, f.b, floorB, forget})
-		if program == baseline { // the other one knows only IPv4
-			beds = append(beds, bed{program + overIPv6, f.a, f.b, toIPv6(floorB), forget})
+		beds = append(beds, bed{program, f.node, f.a, f.b, floorB, forget})
+		if program == baseline { // the others know only IPv4
+			beds = append(beds, bed{program + overIPv6, f.node, f.a, f.b, toIPv6(floorB), forget})
 		}
 	}
 	n, err = newNode(ctx, o, name, "--ipv4-pool=10.99.0.0/16", "--ipv6-pool=fd00:99::/112")
@@ -121,7 +117,7 @@ func (n *node) newBed(name string, client, server lab.Netns, addr netip.Addr) be
 	if addr.Is6() {
 		name, table = name+overIPv6, ctmap.Name6
 	}
-	return bed{name, client, server, addr, func() error {
+	return bed{name, n.Node(), client, server, addr, func() error {
 		m, err := ebpf.LoadPinnedMap(bpf.Root{Path: n.Record.BPFRoot}.Map(table), nil)
 		if err != nil {
 			return err

@@ -157,7 +157,7 @@ func (n *node) addServiceBeds(ctx context.Context, name string) ([]bed, error) {
 			return nil, errors.Join(fmt.Errorf("the Service got no backend; see %s", n.LogFile()), err)
 		}
 	}
-	return []bed{direct[0], {name, direct[0].client, backend.Netns, clusterIP, n.forgetTranslations}}, n.waitMoved(ctx)
+	return []bed{direct[0], {name, n.Node(), direct[0].client, backend.Netns, clusterIP, n.forgetTranslations}}, n.waitMoved(ctx)
 }
 
 func (n *node) forgetTranslations() error {

@@ -2,6 +2,7 @@
 /* What a veth data plane costs at best; attached by TCX to the ingress of the
  * host side of the source pod's veth.
  * min_peer: write the destination MAC and redirect to a constant interface.
+ * ct_peer: the same, and count the packet in its flow; it enforces nothing.
  * full_peer: the least that an enforcing program can do: endpoint hash, ipcache
  * LPM, LRU conntrack, policy hash on a miss, MACs, TTL, redirect_peer.
  */
@@ -109,6 +110,25 @@ struct {
 	__type(key, struct pol_key);
 	__type(value, __u64);
 } policy SEC(".maps");
+
+SEC("tcx/ingress") int ct_peer(struct __sk_buff *skb)
+{
+	void *d = (void *)(long)skb->data, *e = (void *)(long)skb->data_end;
+	struct iphdr *ip = d + sizeof(struct ethhdr);
+	__u16 *ports = (void *)(ip + 1);
+	if ((void *)(ports + 2) > e || setmac(skb))
+		return TC_ACT_OK;
+	struct ct_key k = {.sa = ip->saddr, .da = ip->daddr, .sp = ports[0], .dp = ports[1], .proto = ip->protocol};
+	struct ct_val *v = bpf_map_lookup_elem(&ct, &k);
+	if (v) {
+		v->packets++;
+		v->bytes += skb->len;
+	} else {
+		struct ct_val nv = {1, skb->len};
+		bpf_map_update_elem(&ct, &k, &nv, BPF_ANY);
+	}
+	return bpf_redirect_peer(target_ifindex, 0);
+}
 
 SEC("tcx/ingress") int full_peer(struct __sk_buff *skb)
 {
