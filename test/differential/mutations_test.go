@@ -93,8 +93,8 @@ var mutations = []mutation{
 		"of equally strong rules the last one gives its number",
 	},
 	{
-		"exact-port", "pkg/maps/policymap/record.go",
-		"return anyPortBits + uint32(k.PortBits)", "return min(anyPortBits+uint32(k.PortBits), exactPortBits-1)",
+		"exact-port", "pkg/maps/policymap/line.go",
+		"return anyPortBits + uint32(l.rest&portBitsMask) - 1", "return min(anyPortBits+uint32(l.rest&portBitsMask)-1, exactPortBits-1)",
 		"a rule for a port also holds for its neighbour",
 	},
 	{
@@ -113,13 +113,13 @@ var mutations = []mutation{
 		"what holds for anybody is taken only where nothing else is",
 	},
 	{
-		"pass-encoding", "pkg/maps/policymap/record.go",
-		"= e.Order, e.Rule, e.Pass", "= e.Order, e.Rule, 0",
+		"pass-encoding", "pkg/maps/policymap/line.go",
+		"uint32(l.rest>>32), uint8(l.rest>>8), 0", "uint32(l.rest>>32), 0, 0",
 		"a pass is a deny",
 	},
 	{
-		"stage-encoding", "pkg/maps/policymap/record.go",
-		"= k.Identity, k.Direction|k.Stage<<1", "= k.Identity, k.Direction|k.Stage<<2",
+		"stage-encoding", "pkg/maps/policymap/line.go",
+		"uint32(l.key>>32), uint8(l.key>>24),", "uint32(l.key>>32), uint8(l.key>>24)&1|uint8(l.key>>24)&^1<<1,",
 		"the lines below a pass are not found",
 	},
 	{

@@ -128,10 +128,12 @@ func sortForDeleting(lines []Line) {
 	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.urgency(), b.urgency()) })
 }
 
+func (l Line) urgency() uint64 { return urgency(uint8(l.key>>24)>>1, l.denies(), l.length()) }
+
 // urgency is greater for a line that must be added earlier.
-func (l Line) urgency() uint64 {
-	u := uint64(uint8(l.key>>24)>>1)<<40 | uint64(l.length())
-	if l.denies() {
+func urgency(stage uint8, denies bool, length uint32) uint64 {
+	u := uint64(stage)<<40 | uint64(length)
+	if denies {
 		u |= 1 << 32
 	}
 	return u

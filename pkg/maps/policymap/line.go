@@ -43,6 +43,7 @@ type Line struct {
 const (
 	portBitsMask = 0x7f
 	denyBit      = 0x80
+	outOfRange   = 17 // as PortBits: a field of the key was too large for its bits
 )
 
 // NewLine makes a line. Acquire and Update refuse it if the key or the entry is malformed.
@@ -55,9 +56,10 @@ func NewLine(k Key, e Entry) Line {
 	if e.Deny {
 		l.rest |= denyBit
 	}
-	if k.Direction <= 1 && k.Stage <= 127 && k.PortBits <= 16 { // else check finds no PortBits
-		l.rest |= uint64(k.PortBits + 1)
+	if k.Direction > 1 || k.Stage > 127 || k.PortBits > 16 {
+		k.PortBits = outOfRange
 	}
+	l.rest |= uint64(k.PortBits + 1)
 	return l
 }
 

@@ -52,15 +52,15 @@ func (s *Slots) repair(number uint32) (mended int, err error) {
 // rewrite writes the lines of a slot that differ. Locked.
 func (s *Slots) rewrite(u *slot) (mended int, err error) {
 	err = s.write(u.number, func(c contents) error {
-		missing, foreign, err := u.compare(c)
+		missing, surplus, err := u.compare(c)
 		if err == nil {
 			err = c.update(split(missing))
 		}
 		if err == nil {
-			err = c.delete(foreign)
+			err = c.delete(surplus)
 		}
 		if err == nil {
-			mended = len(missing) + len(foreign)
+			mended = len(missing) + len(surplus)
 		}
 		return err
 	})
@@ -69,15 +69,14 @@ func (s *Slots) rewrite(u *slot) (mended int, err error) {
 
 // compare returns the lines that a map lacks or has with another entry, and its keys that the
 // table does not have. Both are in the order in which they may be written.
-func (t *table) compare(c contents) (missing []Line, foreign []key, err error) {
+func (t *table) compare(c contents) (missing []Line, surplus []key, err error) {
 	unmet, left := t.filled(), t.count
-	urgency := map[key]uint64{} // of the foreign keys
+	foreign := map[key]uint64{} // with their urgency
 	err = c.each(func(k key, e entry) {
-		l := NewLine(decode(k, e))
-		at := t.find(l)
+		at := t.find(NewLine(decode(k, e)))
 		switch sameKey, sameEntry := t.cells[at].matches(k, e); {
 		case t.cells[at].empty() || !sameKey:
-			urgency[k] = l.urgency()
+			foreign[k] = urgency(k.Direction>>1, e.Deny != 0, k.PrefixLen)
 		case sameEntry && unmet[at]:
 			unmet[at] = false
 			left--
@@ -85,5 +84,5 @@ func (t *table) compare(c contents) (missing []Line, foreign []key, err error) {
 	})
 	missing = t.pick(unmet, left)
 	sortForAdding(missing)
-	return missing, slices.SortedFunc(maps.Keys(urgency), func(a, b key) int { return cmp.Compare(urgency[a], urgency[b]) }), err
+	return missing, slices.SortedFunc(maps.Keys(foreign), func(a, b key) int { return cmp.Compare(foreign[a], foreign[b]) }), err
 }

@@ -160,11 +160,42 @@ func TestForeignAllowsAreRemovedBeforeForeignDenies(t *testing.T) {
 	a.log = nil
 	for deny := range uint8(2) {
 		for _, length := range []uint32{anyPortBits, exactPortBits} {
-			a.slots[n][key{PrefixLen: length, Identity: 70 + uint32(deny), Protocol: 6}] = entry{Deny: deny}
+			a.slots[n][key{PrefixLen: length, Identity: 70 + uint32(deny), Protocol: 6}] = entry{Deny: deny, L7: [2]byte{0, 1}} // without Deny, the programs ignore the set
 		}
 	}
 	a.mu.Unlock()
 	_, err := s.Repair()
 	require.NoError(t, err)
 	require.Equal(t, []string{"delete deny=0 bits=48", "delete deny=0 bits=64", "delete deny=1 bits=48", "delete deny=1 bits=64"}, a.log)
+}
+
+// stuttering is an array whose maps hand out each line twice, as they may during foreign writes.
+type stuttering struct{ array }
+
+type stutteringContents struct{ contents }
+
+func (a stuttering) open(n uint32) (contents, error) {
+	c, err := a.array.open(n)
+	return stutteringContents{c}, err
+}
+
+func (c stutteringContents) each(fn func(key, entry)) error {
+	return c.contents.each(func(k key, e entry) { fn(k, e); fn(k, e) })
+}
+
+func TestALineThatIsReadTwiceDoesNoHarm(t *testing.T) {
+	a := newFake()
+	keys, entries := split(listed(lines(1, 1)))
+	a.slots[1] = map[key]entry{keys[0]: entries[0]}
+	s := fakeSlots(t, stuttering{a}, Limits{})
+	require.NoError(t, s.Adopt(1, "a"))
+	_, err := s.Repair()
+	require.NoError(t, err)
+	n := mustUpdate(t, s, 1, "a", 1, lines(5, 2))
+	mended, err := s.Repair()
+	require.NoError(t, err)
+	require.Zero(t, mended)
+	got, err := s.Dump(n)
+	require.NoError(t, err)
+	require.Equal(t, lines(5, 2), got)
 }

@@ -51,13 +51,13 @@ func (s *Slots) learn(u *slot) error {
 	err := s.write(u.number, func(c contents) error {
 		return c.each(func(k key, e entry) {
 			l := NewLine(decode(k, e))
-			if sameKey, sameEntry := l.matches(k, e); !sameKey || !sameEntry || l.check() != nil {
+			if sameKey, sameEntry := l.matches(k, e); !sameKey || !sameEntry {
 				strange = fmt.Errorf("no agent can have written its line %+v: %+v", k, e)
 			}
 			lines = append(lines, l)
 		})
 	})
-	if err := cmp.Or(err, strange); err != nil {
+	if err := cmp.Or(err, strange, sortAndCheck(lines)); err != nil {
 		return fmt.Errorf("read policy slot %d: %w", u.number, err)
 	}
 	s.remember(u, newTable(lines), hashOf(lines))

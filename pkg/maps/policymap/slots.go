@@ -272,7 +272,7 @@ func (s *Slots) exhausted() error {
 	return &FullError{Policies, len(s.used) + len(s.unclaimed), int(s.scratch()) - 1}
 }
 
-// fill writes lines into a spare slot, which no packet reads yet. Locked.
+// fill sorts lines and writes them into a spare slot, which no packet reads yet. Locked.
 func (s *Slots) fill(lines []Line, hash uint64) (*slot, error) {
 	n := s.spare[len(s.spare)-1]
 	s.spare = s.spare[:len(s.spare)-1]
