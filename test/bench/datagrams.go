@@ -61,6 +61,9 @@ func addRunTimes(ctx context.Context, o options, beds []bed, ns map[string][]flo
 		if err != nil {
 			return fmt.Errorf("read the run time of %s: %w", b.name, err)
 		}
+		if stats.RunCount == 0 {
+			return fmt.Errorf("the kernel has timed no run of the program of %s", b.name)
+		}
 		ns[b.name] = append(ns[b.name], float64(stats.Runtime)/float64(stats.RunCount))
 	}
 	return nil
