@@ -3,8 +3,8 @@
 // # What
 //
 // It reads the settings, passes them to the agent's modules, and has the commands
-// preflight and cleanup, which undoes what agents changed on the node. An agent at rest returns its
-// unused memory to the node (memory.go).
+// preflight and cleanup, which undoes what agents changed on the node. A busy agent collects its garbage
+// rarely, and an agent at rest returns its unused memory to the node (memory.go).
 //
 // # Neighbours
 //

@@ -8,23 +8,35 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weirnet/weir/pkg/wait"
 )
 
-// quietFor is the time without a garbage collection after which the agent returns unused
+// quietFor is the time with little work after which the agent returns unused
 // memory to the node.
 const quietFor = 10 * time.Second
 
+// smallestBurst is how many bytes an agent with a small heap may allocate in that time.
+const smallestBurst = 4 << 20
+
 // spareHeap is how many bytes count as in use besides the agent's own, so that a busy agent
-// collects its garbage less often. Without them, every 20th CNI ADD would wait some milliseconds
-// for a collection, and collections would take a quarter of the CPU time of a large node's start.
+// collects its garbage less often. Each collection delays a CNI ADD by some milliseconds, and
+// without these bytes, collections took a quarter of the CPU time of a large node's start.
 const spareHeap = 32 << 20
+
+// newBallast returns bytes that take no memory of the node.
+func newBallast(size int) []byte {
+	b := make([]byte, size)
+	_ = unix.Madvise(b, unix.MADV_DONTNEED) // the runtime has written zeros, if it had used these pages before
+	return b
+}
 
 // manageHeap makes collections rare while the agent is busy, and returns the memory afterwards.
 func manageHeap(ctx context.Context) {
-	var ballast []byte                             // never written, so it takes no memory of the node
+	var ballast []byte
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 { // GOMEMLIMIT would count the ballast
-		ballast = make([]byte, spareHeap)
+		ballast = newBallast(spareHeap)
 	}
 	giveBack(ctx, func() heap {
 		h := readHeap()
@@ -63,7 +75,8 @@ func giveBack(ctx context.Context, read func() heap, free func()) {
 			return
 		}
 		now := read()
-		quiet := now.collections == last.collections
+		// Because of the ballast, a burst may pass without a collection.
+		quiet := now.collections == last.collections && now.allocated-last.allocated < max(now.live, smallestBurst)
 		// The size of the heap decides what is much, because the time of a collection grows
 		// with it.
 		taken := freed.live + now.allocated - freed.allocated

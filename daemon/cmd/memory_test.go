@@ -1,12 +1,18 @@
 package cmd
 
 import (
+	"bytes"
+	"os"
+	"runtime"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 )
 
 func TestMemoryIsReturnedAtRestIfThereIsMuchToReturn(t *testing.T) {
@@ -28,11 +34,12 @@ func TestMemoryIsReturnedAtRestIfThereIsMuchToReturn(t *testing.T) {
 		synctest.Wait()
 		for _, step := range []struct {
 			name string
-			did  heap // since the step before
+			did  heap // since the step before; sizes in 16 KiB
 			want bool
 		}{
 			{"a burst begins", heap{3, 5000, 1000}, false},
 			{"the burst goes on", heap{1, 1000, 1000}, false},
+			{"the burst goes on between two collections", heap{0, 1000, 1000}, false},
 			{"the burst is over", heap{0, 0, 1000}, true},
 			{"there is a little garbage", heap{0, 200, 1000}, false},
 			{"the garbage has added up", heap{0, 200, 1000}, true},
@@ -40,9 +47,10 @@ func TestMemoryIsReturnedAtRestIfThereIsMuchToReturn(t *testing.T) {
 			{"that left little to return", heap{0, 10, 1000}, false},
 			{"a collection finds that half of the heap is no longer used", heap{1, 10, 500}, false},
 			{"that left much to return", heap{0, 0, 500}, true},
+			{"a tiny heap has a little garbage", heap{0, 20, 10}, true},
 		} {
 			mu.Lock()
-			now, freed = heap{now.collections + step.did.collections, now.allocated + step.did.allocated, step.did.live}, false
+			now, freed = heap{now.collections + step.did.collections, now.allocated + step.did.allocated<<14, step.did.live << 14}, false
 			mu.Unlock()
 			time.Sleep(quietFor)
 			synctest.Wait()
@@ -58,4 +66,15 @@ func TestTheRuntimeHasTheFiguresOfTheHeap(t *testing.T) {
 	require.Greater(t, now.collections, before.collections)
 	require.NotZero(t, now.live)
 	require.NotZero(t, now.allocated)
+}
+
+func TestABallastTakesNoMemoryEvenIfItsPagesWereUsedBefore(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	runtime.KeepAlive(bytes.Repeat([]byte{1}, 2*spareHeap))
+	runtime.GC()
+	ballast := newBallast(spareHeap)
+	resident := make([]byte, spareHeap/os.Getpagesize())
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&ballast[0])), spareHeap, uintptr(unsafe.Pointer(&resident[0])))
+	require.Zero(t, errno)
+	require.Less(t, bytes.Count(resident, []byte{1}), len(resident)/4) // huge pages may reach into it
 }

@@ -125,6 +125,7 @@ func TestB50PodsWithUniqueLabelsLeaveNothing(t *testing.T) {
 		}
 		j.del()
 		now := scrape(t, j.Box)
+		now[heapGoal] -= 2 * spareHeap
 		for _, name := range []string{heapGoal, resident} {
 			samples[name] = append(samples[name], now[name])
 		}
@@ -154,8 +155,9 @@ func TestB50PodsWithUniqueLabelsLeaveNothing(t *testing.T) {
 }
 
 const (
-	heapGoal = "go_memstats_next_gc_bytes" // twice the live heap of the last collection
-	resident = "process_resident_memory_bytes"
+	heapGoal  = "go_memstats_next_gc_bytes" // twice the live heap of the last collection
+	spareHeap = 32 << 20                    // counts as live; see daemon/cmd/memory.go
+	resident  = "process_resident_memory_bytes"
 )
 
 // The plugin waits for an agent that refuses it, so all ADDs and DELs succeed.
