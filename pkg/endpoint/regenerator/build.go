@@ -37,7 +37,7 @@ type work struct {
 	adopted        bool         // see plan.Input
 	refused        error        // why the new programs could not be loaded while the former ones keep running
 	exposed        bool         // the endpoint map has the prefix identities of this build
-	purged         func() error // waits for the purge of old flows; nil if none was started
+	prepared       func() error // waits for the work that must be done before the pod is exposed; nil: there is none
 
 	undo   []func(context.Context) error // of the steps done so far
 	finish []func() error                // once the build has succeeded
@@ -245,6 +245,12 @@ func (w *work) revert(cause error) error {
 func (w *work) onUndo(f func(context.Context) error) { w.undo = append(w.undo, f) }
 
 func (w *work) load(ctx context.Context) error {
+	if w.fresh() {
+		// Meanwhile, the flows of an earlier owner of the addresses are removed, and the link is configured.
+		purged, configured := w.r.cfg.Conntrack.Purge(w.row.Desired().Addrs()), w.r.cfg.Connector.Configure(w.row)
+		w.prepared = func() error { return errors.Join(configured(), purged()) }
+		w.onUndo(func(context.Context) error { _ = w.prepared(); return nil }) // they must not outlive the build
+	}
 	p, err := w.r.cfg.Datapath.Load(ctx, w.row.Desired())
 	if err != nil {
 		return err
@@ -379,9 +385,6 @@ func (w *work) attach(ctx context.Context) error {
 		if err := w.r.cfg.Words.SetMAC(w.row.ID, w.row.MAC); err != nil {
 			return err
 		}
-		// Meanwhile, the flows of an earlier owner of the addresses are removed.
-		w.purged = w.r.cfg.Conntrack.Purge(w.row.Desired().Addrs())
-		w.onUndo(func(context.Context) error { _ = w.purged(); return nil }) // it must not outlive the build
 	}
 	w.onUndo(w.unattach) // also where one of several hooks was attached before the error
 	return w.programs.Attach(ctx)
@@ -411,13 +414,11 @@ func (w *work) unattach(ctx context.Context) error {
 func (w *work) expose(ctx context.Context) error {
 	l := w.row.Desired()
 	fresh := w.fresh()
-	if w.row.Layout == nil && !w.adopted {
-		if err := w.r.cfg.Connector.Configure(w.row); err != nil {
-			return err
-		}
+	if w.row.Layout == nil && w.row.Restored && !w.adopted {
+		w.prepared = w.r.cfg.Connector.Configure(w.row)
 	}
-	if w.purged != nil {
-		if err := w.purged(); err != nil {
+	if w.prepared != nil {
+		if err := w.prepared(); err != nil {
 			return err
 		}
 	}

@@ -80,8 +80,15 @@ type Links struct {
 	IPv4, IPv6 bool // families of the node
 }
 
-// Configure gives the host side its mark and its settings. It lets no packet pass.
-func (c Links) Configure(r *endpoint.Row) error {
+// Configure starts to give the host side its mark and its settings, which let no packet pass.
+// wait returns when it has them.
+func (c Links) Configure(r *endpoint.Row) (wait func() error) {
+	var group errgroup.Group
+	group.Go(func() error { return c.configure(r) })
+	return group.Wait
+}
+
+func (c Links) configure(r *endpoint.Row) error {
 	host, err := link.ByIndex(r.IfIndex)
 	if err == nil {
 		err = mark(host, r)

@@ -401,7 +401,10 @@ func (k *kernel) PrefixIdentity(a netip.Addr) identity.NumericIdentity {
 
 // link and routes
 
-func (k *kernel) Configure(*endpoint.Row) error { return k.do(func() {}, "configure") }
+func (k *kernel) Configure(*endpoint.Row) func() error {
+	err := k.do(func() {}, "configure")
+	return func() error { return err }
+}
 
 func (k *kernel) Connect(_ context.Context, r *endpoint.Row) error {
 	l := r.Desired()

@@ -108,7 +108,7 @@ func TestOrderOfALife(t *testing.T) {
 		e := n.create(1)
 		synctest.Wait() // the last station is left after the state is told
 		require.Equal(t, []string{
-			"load", "slot acquire", "word set", "mac set", "conntrack purge", "attach", "configure", "lxc put", "ipcache publish", "connect",
+			"conntrack purge", "configure", "load", "slot acquire", "word set", "mac set", "attach", "lxc put", "ipcache publish", "connect",
 		}, k.take())
 		var stations []regeneration.Station
 		for _, p := range e.Timeline() {

@@ -91,9 +91,9 @@ type addressBook interface {
 // connector connects the pod to the node and disconnects it, with the host side of the
 // link and the routes. All calls may be repeated; Disconnect accepts that the link is
 // gone. Mark writes on the link what is needed to recognize the endpoint without its
-// record. Configure does this too, and gives the link its settings.
+// record. Configure starts to do this too, and to give the link its settings.
 type connector interface {
-	Configure(r *endpoint.Row) error
+	Configure(r *endpoint.Row) (wait func() error)
 	Connect(ctx context.Context, r *endpoint.Row) error
 	Repair(r *endpoint.Row, notes *upkeep.Result) error
 	Mark(r *endpoint.Row) error

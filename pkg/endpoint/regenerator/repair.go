@@ -71,5 +71,5 @@ func (c Links) raise(r *endpoint.Row) error {
 	if a, err := attach.Query(r.IfIndex); err != nil || a.From == 0 || a.To == 0 {
 		return errors.Join(errors.New("it is kept down, because its programs are missing"), err)
 	}
-	return errors.Join(c.Configure(r), link.SetUp(r.IfIndex))
+	return errors.Join(c.configure(r), link.SetUp(r.IfIndex))
 }
