@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/rtnl"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/version"
 )
@@ -177,6 +178,7 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 		return err
 	}
 	go manageHeap(ctx)
+	rtnl.Keep()
 	begun := startup.New(log)
 	h := startup.Hive(begun, cfg.modules(held.root, bootID(log)))
 	log.Info("Starting", "version", version.String(), "node", cfg.NodeName)

@@ -10,6 +10,8 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 
 const (
@@ -87,7 +89,7 @@ func clsact(ifindex int) *netlink.Clsact {
 
 // addClsact reports whether there was none before.
 func addClsact(ifindex int) (bool, error) {
-	err := netlink.QdiscAdd(clsact(ifindex))
+	err := rtnl.Handle().QdiscAdd(clsact(ifindex))
 	if errors.Is(err, unix.EEXIST) {
 		return false, nil
 	}
@@ -131,7 +133,7 @@ func replace(ifindex int, h hook, p program) error {
 
 // setFilter makes Weir's filter on a hook, or replaces the program of the existing one.
 func setFilter(ifindex int, h hook, p *ebpf.Program, name string) error {
-	return netlink.FilterReplace(&netlink.BpfFilter{
+	return rtnl.Handle().FilterReplace(&netlink.BpfFilter{
 		FilterAttrs: netlink.FilterAttrs{
 			LinkIndex: ifindex, Parent: h.parent, Handle: handle, Priority: priority, Protocol: unix.ETH_P_ALL,
 		},

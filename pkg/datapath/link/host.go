@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/pkg/datapath/rtnl"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -69,7 +70,7 @@ func ByName(name string) (Host, error) {
 
 // ByIndex looks a link up; the error wraps ErrNotFound if there is none.
 func ByIndex(index int) (Host, error) {
-	l, err := netlink.LinkByIndex(index)
+	l, err := rtnl.Handle().LinkByIndex(index)
 	if err != nil {
 		return Host{}, fmt.Errorf("look up link %d: %w", index, found(err))
 	}
@@ -120,7 +121,7 @@ func List() ([]Host, error) {
 
 // SetUp lets packets pass. The host side must be silent, and its programs must be attached.
 func SetUp(index int) error {
-	if err := netlink.LinkSetUp(byIndex(index)); err != nil {
+	if err := rtnl.Handle().LinkSetUp(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d up: %w", index, found(err))
 	}
 	return nil
@@ -144,7 +145,7 @@ func SetMAC(index int, mac types.MAC) error {
 
 // SetSilent switches off neighbour discovery and generated IPv6 addresses on a host side.
 func SetSilent(index int) error {
-	if err := netlink.LinkSetARPOff(byIndex(index)); err != nil {
+	if err := rtnl.Handle().LinkSetARPOff(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d to NOARP: %w", index, found(err))
 	}
 	err := netlink.LinkSetIP6AddrGenMode(byIndex(index), addrGenModeNone)

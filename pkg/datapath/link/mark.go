@@ -5,8 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/vishvananda/netlink"
-
+	"github.com/weirnet/weir/pkg/datapath/rtnl"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -115,7 +114,7 @@ func (m Mark) Over(former Mark) Mark {
 
 // SetMark writes the mark of a host side.
 func SetMark(index int, m Mark) error {
-	if err := netlink.LinkSetAlias(byIndex(index), m.String()); err != nil {
+	if err := rtnl.Handle().LinkSetAlias(byIndex(index), m.String()); err != nil {
 		return fmt.Errorf("mark link %d: %w", index, found(err))
 	}
 	return nil

@@ -9,6 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 
 // Protocol marks our routes.
@@ -33,7 +35,7 @@ type Route struct {
 // The link must be up, or the error wraps unix.ENETDOWN.
 func (t Table) Ensure(addr netip.Addr, ifindex int) error {
 	want := t.route(addr, ifindex)
-	err := netlink.RouteAdd(want)
+	err := rtnl.Handle().RouteAdd(want)
 	if err == nil {
 		return nil
 	}
