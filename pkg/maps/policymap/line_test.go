@@ -36,15 +36,7 @@ func drawPolicy(t *rapid.T, name string) map[Key]Entry {
 		e.Order = e.Order<<1 | b2u(e.Deny)
 		want[k] = e
 	}
-	folded := maps.Clone(want)
-	for k := range want {
-		for o, e := range want {
-			if covers(o, k) && e.Order > folded[k].Order {
-				folded[k] = e
-			}
-		}
-	}
-	return folded
+	return refold(want)
 }
 
 func b2u(b bool) uint64 {
@@ -202,9 +194,11 @@ func TestLinesAreSortedAsTheyCompare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		lines := rapid.SliceOf(rapid.Custom(func(t *rapid.T) Line {
 			k := Key{Identity: rapid.Uint32().Draw(t, "identity"), Direction: rapid.Uint8Max(1).Draw(t, "direction"), Stage: rapid.Uint8Max(127).Draw(t, "stage"),
-				Protocol: rapid.Uint8Min(1).Draw(t, "protocol"), Port: rapid.Uint16().Draw(t, "port"), PortBits: rapid.Uint8Max(16).Draw(t, "bits")}
+				Protocol: rapid.Uint8().Draw(t, "protocol"), Port: rapid.Uint16().Draw(t, "port"), PortBits: rapid.Uint8Max(16).Draw(t, "bits")}
 			if rapid.Bool().Draw(t, "alike") { // but for the length
 				k = Key{Identity: k.Identity % 2 << 24, Protocol: 6, PortBits: k.PortBits}
+			} else if k.Protocol == 0 {
+				k.PortBits = 0
 			}
 			return NewLine(k, Entry{})
 		})).Draw(t, "lines")

@@ -29,7 +29,7 @@ func (t *table) find(l Line) int {
 	const golden = 0x9e3779b97f4a7c15 // spreads consecutive identities evenly (Fibonacci hashing)
 	home, _ := bits.Mul64((bits.RotateLeft64(l.key, 32)^tableSeed)*golden, uint64(len(t.cells)))
 	for i := int(home); ; {
-		if o := &t.cells[i]; o.key == l.key && (o.rest^l.rest)&portBitsMask == 0 || o.empty() { // sameKey, by hand so that find is inlined
+		if o := &t.cells[i]; o.key == l.key && (o.rest^l.rest)&portBitsMask == 0 || o.empty() { // a call of sameKey measured slower
 			return i
 		}
 		if i++; i == len(t.cells) {
