@@ -145,10 +145,11 @@ func SetMAC(index int, mac types.MAC) error {
 
 // SetSilent switches off neighbour discovery and generated IPv6 addresses on a host side.
 func SetSilent(index int) error {
-	if err := rtnl.Handle().LinkSetARPOff(byIndex(index)); err != nil {
+	h := rtnl.Handle()
+	if err := h.LinkSetARPOff(byIndex(index)); err != nil {
 		return fmt.Errorf("set link %d to NOARP: %w", index, found(err))
 	}
-	err := netlink.LinkSetIP6AddrGenMode(byIndex(index), addrGenModeNone)
+	err := h.LinkSetIP6AddrGenMode(byIndex(index), addrGenModeNone)
 	if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6 generates no address either
 		return fmt.Errorf("switch off generated IPv6 addresses on link %d: %w", index, found(err))
 	}
