@@ -73,20 +73,23 @@ static __always_inline void hand_over(struct __sk_buff *skb, __u32 flags, const 
 SEC("tc")
 int weir_from_container(struct __sk_buff *skb)
 {
-	__u32 protocol = skb->protocol;
-	bool own = is_enabled(FAMILY_V4) && opaque(protocol) == bpf_htons(ETH_P_IP) && is_own4(skb, offsetof(struct iphdr, saddr));
+	const __be32 *saddr = frame_start(skb) + ETH_HLEN + offsetof(struct iphdr, saddr);
+	__be32 ipv4 = weir_ipv4;
+	bool own = false;
 
-	if (likely(own))
+	if (is_enabled(FAMILY_V4) && skb->protocol == bpf_htons(ETH_P_IP) && (void *)(saddr + 1) <= frame_end(skb) && ipv4 && *saddr == ipv4)
 		hand_over(skb, 0, CALL_FAST4);
 	/* The gateway's MAC, for ARP and neighbour discovery. */
 	skb->cb[CB_MAC_HEAD] = MAC_HEAD(weir_node_mac);
 	skb->cb[CB_MAC_TAIL] = MAC_TAIL(weir_node_mac);
-	if (is_enabled(FAMILY_V6) && opaque(protocol) == bpf_htons(ETH_P_IPV6) && is_own6(skb, offsetof(struct ipv6hdr, saddr))) {
+	if (is_enabled(FAMILY_V6) && skb->protocol == bpf_htons(ETH_P_IPV6) && is_own6(skb, offsetof(struct ipv6hdr, saddr))) {
 		hand_over(skb, 0, CALL_FAST6);
 		own = true;
-	}
-	if (is_enabled(FAMILY_V4) && protocol == bpf_htons(ETH_P_ARP))
+	} else if (is_enabled(FAMILY_V4) && skb->protocol == bpf_htons(ETH_P_IP)) {
+		own = is_own4(skb, offsetof(struct iphdr, saddr));
+	} else if (is_enabled(FAMILY_V4) && skb->protocol == bpf_htons(ETH_P_ARP)) {
 		own = is_own4(skb, offsetof(struct arp_frame, sender) - ETH_HLEN);
+	}
 	hand_over(skb, own ? 0 : HANDOVER_FOREIGN, CALL_FROM_BODY);
 	return missed_body(skb, DIR_EGRESS);
 }

@@ -8,7 +8,7 @@
 // the node sends to it): entry programs with the endpoint's constants, which jump
 // into weir_from_body and weir_to_body, one pair for all endpoints of a shape.
 // weir_from_fast4 and weir_from_fast6 run before weir_from_body and handle
-// the ordinary packets (lib/fastpath.h), also those of Services (lib/fastlb.h).
+// the ordinary packets (lib/fastpath.h), also SYNs (lib/fastopen.h) and those of Services (lib/fastlb.h).
 // They leave segments for the tunnel to weir_to_tunnel (lib/vxlan.h).
 // lib/admit.h decides whether a packet may pass, for programs of any kind.
 // lib/lb.h translates the addresses of Services.

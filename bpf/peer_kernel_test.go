@@ -2,10 +2,37 @@ package bpf_test
 
 import (
 	"math/rand/v2"
+	"net/netip"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/testutils"
 )
+
+// The fast path guesses a SYN's pod by the last byte of the address.
+func TestAWrongGuessLeadsNoSYNAstray(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		pods := []*endpoint{n.add(30, 3003, 0, "10.0.1.0", "fd00::100"), n.add(31, 3003, 0, "10.0.2.0", "fd00::200")}
+		syn := func(port uint16, to netip.Addr) result {
+			return n.from(a, between(a, a.addr(f), to).tcp(port, 80, "S").frame(t))
+		}
+		for port := range uint16(4) {
+			pod := pods[port%2]
+			n.apply(pod, slotAllow, 1)
+			r := syn(port, pod.addr(f))
+			require.EqualValues(t, actRedirect, r.act)
+			require.Equal(t, pod.mac[:], r.frame[:6])
+		}
+		require.EqualValues(t, actOK, syn(4, mustAddr(pick(a.addr(f), "10.0.3.0", "fd00::300"))).act)
+
+		zero := mustAddr(pick(a.addr(f), "0.0.0.0", "::"))
+		n.hide(pods[1]) // like a pod without an address of this family
+		require.NotEqualValues(t, actRedirect, syn(5, zero).act)
+	})
+}
 
 // An entry of a flow names the ids of its ends, and an id may belong to another pod by
 // now. A packet goes to the pod that has its address, or to the node if none has.
@@ -46,7 +73,8 @@ func TestPacketsFollowTheAddressWhateverIdTheirFlowKnows(t *testing.T) {
 					want = e
 				}
 			}
-			r := n.from(a, between(a, a.addr(f), to.addr(f)).udp(5000, 53, "?").frame(t))
+			p := between(a, a.addr(f), to.addr(f))
+			r := n.from(a, []packet{p.udp(5000, 53, "?"), p.tcp(uint16(10000+round), 80, "S")}[random.IntN(2)].frame(t))
 			switch {
 			case want == nil && r.act != actOK:
 				t.Fatalf("round %d: nobody has %s, verdict %d to %x", round, to.addr(f), r.act, r.frame[:6])

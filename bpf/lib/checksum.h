@@ -75,15 +75,10 @@ static __always_inline __u32 checksum_place(const struct sk_buff___partial *k)
 	return (__u32)k->csum_start + k->csum_offset - k->mac_header;
 }
 
-/* Whether a partial checksum, if the packet has one, goes to that offset of the frame. */
-static __always_inline bool leaves_checksum_at(struct __sk_buff *skb, __u32 offset)
+/* Whether a partial checksum would go to that offset of the frame. True if the kernel does not tell. */
+static __always_inline bool names_checksum_at(struct __sk_buff *skb, __u32 offset)
 {
-	const struct sk_buff___partial *k;
-
-	if (!bpf_cast_to_kern_ctx)
-		return true;
-	k = bpf_cast_to_kern_ctx(skb);
-	return checksum_place(k) == offset || !is_partial(k);
+	return !bpf_cast_to_kern_ctx || checksum_place(bpf_cast_to_kern_ctx(skb)) == offset;
 }
 
 static __always_inline bool writes_over_header(struct __sk_buff *skb, const struct packet *p, const __u8 family)

@@ -11,7 +11,7 @@
 
 /* A variable that keeps a reading: seconds << 32 | the low half of the jiffies at that time.
  * It is one word, because all CPUs write it. */
-#define READING static volatile __u64 __attribute__((section(".data.clock")))
+#define READING HINT __u64
 
 /* Entry programs call this directly, because they have no variables. */
 static __always_inline __u32 read_clock(void)

@@ -16,12 +16,28 @@
 
 /* Hides a value from the optimizer. BPF has no conditional move, so clang would turn
  * arithmetic on a value that it knows to be 0 or 1 into jumps. */
-#define opaque(x)                            \
-	({                                   \
-		__typeof__(x) v_ = (x);      \
-		asm volatile("" : "+r"(v_)); \
-		v_;                          \
+#define opaque(x)                                    \
+	({                                           \
+		__typeof__(x) v_ = (x);              \
+		if (!__builtin_constant_p(v_))       \
+			asm volatile("" : "+r"(v_)); \
+		v_;                                  \
 	})
+
+/* Keeps a variable on the stack, with all that was written to it so far. */
+#define in_memory(pointer) asm volatile("" : : "r"(pointer) : "memory")
+
+/* BPF has no such instruction. A load whose result nobody waits for does the same. */
+#define prefetch(value) ((void)*(const volatile __u8 *)(value))
+
+/* Several fields as one word, in the byte order of a little-endian machine. The verifier wants
+ * the word aligned, except in a frame. */
+typedef __u32 __attribute__((may_alias)) word32;
+typedef __u64 __attribute__((may_alias)) word64;
+
+/* A variable of the bodies, which saves them work. All CPUs write it, and each load of the
+ * bodies begins with zeros. */
+#define HINT static volatile __attribute__((section(".data.hints")))
 
 /* The linear part of the frame. Read by hand: clang takes the fields for 32-bit
  * numbers and may move them in half registers, after which the verifier no

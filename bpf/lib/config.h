@@ -9,7 +9,7 @@
  * compiler never moves a constant to .bss, where it could not be written.
  */
 #pragma once
-#include <linux/types.h>
+#include "common.h"
 #include "shape.h"
 
 #if !defined(ENABLE_IPV4) && !defined(ENABLE_IPV6)
@@ -55,3 +55,13 @@ enum handover {
 #define HANDOVER_FOREIGN     (1u << 0) /* from the pod: source address, of ARP the sender's, is not the endpoint's */
 #define HANDOVER_NOT_FOR_POD (1u << 1) /* to the pod: destination address is not the endpoint's */
 #define HANDOVER_UPLINK      (1u << 7) /* to the pod: the hook is that of an uplink; CB_MAC_* are not set */
+
+/* The id of the endpoint whose entry program has handed the packet over. Read by hand: clang may
+ * keep the address of the field, through which the verifier allows no access. */
+static __always_inline __u32 handed_endpoint(struct __sk_buff *skb)
+{
+	__u32 id;
+
+	asm volatile("%0 = *(u32 *)(%1 + %2)" : "=w"(id) : "r"(skb), "i"(offsetof(struct __sk_buff, cb[CB_ENDPOINT])));
+	return id;
+}

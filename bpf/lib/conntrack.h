@@ -67,6 +67,12 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 	e->packets++;
 	e->bytes += p->length;
 	if (p->protocol == IPPROTO_TCP) {
+		const __u32 open = CT_SEEN_REPLY | CT_ESTABLISHED;
+
+		if (likely(!((p->tcp_flags & (TCP_FIN | TCP_RST)) | ((old ^ open) & (open | CT_CLOSING))))) {
+			e->expires = now + TIMEOUT_ESTABLISHED;
+			return false;
+		}
 		flags |= opaque(~p->tcp_flags & TCP_SYN) * (CT_ESTABLISHED / TCP_SYN);
 		expires = now + TIMEOUT_SYN + opaque(flags / CT_ESTABLISHED & 1) * (TIMEOUT_ESTABLISHED - TIMEOUT_SYN);
 		if (unlikely(opaque((p->tcp_flags & (TCP_FIN | TCP_RST)) | (old & CT_CLOSING)))) {

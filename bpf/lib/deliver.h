@@ -9,12 +9,11 @@
 static __always_inline void lower_ttl(void *frame, const __u8 family)
 {
 	if (family == FAMILY_V4) {
-		struct iphdr *ip = frame + ETH_HLEN;
-		/* RFC 1141: the TTL is the high byte of its word, the sum grows as it falls */
-		__u32 sum = ip->check + bpf_htons(0x0100);
+		/* TTL, protocol and checksum. The sum grows as the TTL falls (RFC 1141). */
+		word32 *word = frame + ETH_HLEN + offsetof(struct iphdr, ttl);
+		__u64 next = (__u64)*word - 1 + (1 << 16);
 
-		ip->check = sum + ((sum + 1) >> 16);
-		ip->ttl--;
+		*word = next + ((next + (1 << 16)) >> 32 << 16);
 	} else {
 		((struct ipv6hdr *)(frame + ETH_HLEN))->hop_limit--;
 	}
@@ -25,11 +24,11 @@ static __always_inline void lower_ttl(void *frame, const __u8 family)
  * network header. */
 static __always_inline int hop_to(struct __sk_buff *skb, void *frame, const __u8 family, const struct endpoint_config *to)
 {
-	struct ethhdr *eth = frame;
+	__u64 source = *(const word64 *)to->node_mac;
 
+	*(word64 *)frame = link_word(to) >> 16 | source << 48;
+	*(word32 *)(frame + 8) = source >> 16;
 	lower_ttl(frame, family);
-	copy_mac(eth->h_dest, to->mac);
-	copy_mac(eth->h_source, to->node_mac);
 	skb->mark = 0;
 	if (unlikely(skb->pkt_type != PACKET_HOST))
 		bpf_skb_change_type(skb, PACKET_HOST);

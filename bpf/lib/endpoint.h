@@ -44,6 +44,12 @@ static __always_inline struct endpoint_config *read_side(struct side *s, __u32 e
 	return config;
 }
 
+/* The endpoint's MAC << 16 | its flags. */
+static __always_inline __u64 link_word(const struct endpoint_config *config)
+{
+	return *(const word64 *)&config->flags;
+}
+
 static __always_inline void copy_mac(void *to, const void *from)
 {
 	__u16 *t = to;

@@ -3,7 +3,7 @@
  * new UDP flows and new flows with affinity take the full path.
  */
 #pragma once
-#include "fastflow.h"
+#include "fastopen.h"
 
 /* One end of a plain frame. to must be zeroed. */
 static __always_inline void plain_end(struct lb_addr *to, const void *frame, const __u8 family, const __u8 protocol, const enum end end)
@@ -108,7 +108,11 @@ static __always_inline bool fast_request(struct __sk_buff *skb, const void *fram
 	f->entry = find_flow(key, family);
 	if (syn)
 		return fast_open(skb, frame, family, key, f, backend) && fast_record(frame, family, table, backend, known);
-	return f->entry && !is_fast_reply(f) && fast_ride(frame, family, protocol, f, backend->addr, CT_SERVICE);
+	if (!f->entry || is_fast_reply(f))
+		return false;
+	if (leads_to_pod(f, CT_SERVICE))
+		return ride_to_pod(frame, family, protocol, f, backend->addr);
+	return ride_out(frame, family, protocol, f, backend->addr, CT_SERVICE);
 }
 
 /* Takes a backend's reply to a pod of this node, and sets its frontend. */
@@ -125,8 +129,8 @@ static __always_inline bool fast_reply(const void *frame, const __u8 family, con
 	if (!flow)
 		return false;
 	*frontend = key.peer = flow->to;
-	return leads_to(fast_find(table, &key, LB_FORWARD), &backend, family) &&
-	       fast_ride(frame, family, protocol, f, plain_daddr(frame, family), CT_SERVICE);
+	return leads_to(fast_find(table, &key, LB_FORWARD), &backend, family) && leads_to_pod(f, CT_SERVICE) &&
+	       ride_to_pod(frame, family, protocol, f, plain_daddr(frame, family));
 }
 
 /* Writes one end into a plain frame, and corrects its checksums (RFC 1624). */
@@ -158,7 +162,7 @@ static __always_inline void set_plain_end(struct __sk_buff *skb, void *frame, co
 		*check = 0xffff;
 }
 
-/* Takes and translates a packet that is not of a direct flow. key and f come from fast_lookup. */
+/* Takes and translates a packet that is not of a direct flow. key and f come from fast_flow. */
 static __always_inline bool fast_service(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol, const bool syn,
 					 union ct_key *key, struct found *f)
 {
@@ -168,6 +172,7 @@ static __always_inline bool fast_service(struct __sk_buff *skb, void *frame, con
 	if (!table || !bpf_cast_to_kern_ctx)
 		return false;
 	f->to = NULL;
+	f->stack = 0;
 	if (!syn && f->entry && (f->entry->flags & CT_SERVICE) && is_fast_reply(f)) {
 		if (!fast_reply(frame, family, protocol, f, table, &to))
 			return false;

@@ -8,23 +8,50 @@
  *
  * Between two packets the kernel runs so much other code that ours is cold. Each
  * instruction counts then, and each jump that is taken counts several times. clang does not
- * move rare code out of the way for BPF, so most conditions here just leave the path.
+ * move rare code out of the way for BPF. So most conditions here just leave the path, and the
+ * two that come back to it do so by goto. The straight way is that of an open flow between two
+ * pods of this node; all other packets take a side way after the lookup of their flow.
  */
 #pragma once
 #include "deliver.h"
 #include "fastflow.h"
 #include "fastlb.h"
 
-static __always_inline bool fast_flow(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol, struct found *f)
+/* Takes a later packet that leaves the node's pods or belongs to a Service. */
+static __always_inline bool fast_later(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol, union ct_key *key,
+				       struct found *f)
 {
-	union ct_key key;
+	return (f->entry && ride_out(frame, family, protocol, f, plain_daddr(frame, family), 0)) ||
+	       fast_service(skb, frame, family, protocol, false, key, f);
+}
 
-	if (!fast_lookup(skb, frame, family, protocol, &key, f))
-		return false;
-	if (protocol != IPPROTO_TCP || likely(!is_syn(plain_tcp_flags(frame, family))))
-		return likely(fast_ride(frame, family, protocol, f, plain_daddr(frame, family), 0)) ||
-		       fast_service(skb, frame, family, protocol, false, &key, f);
-	return fast_open(skb, frame, family, &key, f, NULL) || fast_service(skb, frame, family, protocol, true, &key, f);
+/* A side way is a function of its own, or it would take the registers of the straight way.
+ * It sets f->to or f->stack. */
+#define SIDE_WAY(name, step)                                                                                    \
+	static __noinline bool name##4(struct __sk_buff *skb, void *frame, union ct_key *key, struct found *f) \
+	{                                                                                                      \
+		const __u8 family = FAMILY_V4;                                                                 \
+		return step;                                                                                   \
+	}                                                                                                      \
+	static __noinline bool name##6(struct __sk_buff *skb, void *frame, union ct_key *key, struct found *f) \
+	{                                                                                                      \
+		const __u8 family = FAMILY_V6;                                                                 \
+		return step;                                                                                   \
+	}
+SIDE_WAY(fast_syn, fast_open(skb, frame, family, key, f, NULL))
+SIDE_WAY(fast_service_syn, fast_service(skb, frame, family, IPPROTO_TCP, true, key, f))
+SIDE_WAY(fast_tcp, fast_later(skb, frame, family, IPPROTO_TCP, key, f))
+SIDE_WAY(fast_udp, fast_later(skb, frame, family, IPPROTO_UDP, key, f))
+
+static __always_inline bool take_side_way(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol,
+					  union ct_key *key, struct found *f)
+{
+	if (protocol == IPPROTO_UDP)
+		return (family == FAMILY_V4 ? fast_udp4 : fast_udp6)(skb, frame, key, f);
+	if (!is_syn(plain_tcp_flags(frame, family)))
+		return (family == FAMILY_V4 ? fast_tcp4 : fast_tcp6)(skb, frame, key, f);
+	return (family == FAMILY_V4 ? fast_syn4 : fast_syn6)(skb, frame, key, f) ||
+	       (family == FAMILY_V4 ? fast_service_syn4 : fast_service_syn6)(skb, frame, key, f);
 }
 
 /* A pass through the tunnel's device would make a round trip 2 % longer. */
@@ -40,27 +67,87 @@ static __always_inline int fast_neighbour(struct __sk_buff *skb, const __u8 fami
 	return verdict;
 }
 
-/* Takes a packet whose source address is the pod's own, and sets the verdict. Returns false
+/* Whether a frame is plain, holds its transport header, and has no wrong length. The caller has
+ * checked that it holds the shorter header of UDP. */
+static __always_inline bool is_whole(struct __sk_buff *skb, const void *frame, const __u8 family, const __u8 protocol)
+{
+	const __u32 headers = plain_l4(family) + (protocol == IPPROTO_TCP ? TCP_HEADER : OTHER_HEADER);
+	__u32 length;
+
+	if ((protocol == IPPROTO_TCP && frame + headers > frame_end(skb)) || !is_plain(frame, family))
+		return false;
+	length = ETH_HLEN + plain_length(frame, family);
+	return length >= headers && length <= skb->len;
+}
+
+/* fast_path for one protocol. f has the sender and the time. */
+static __always_inline bool fast_flow(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol, struct found f,
+				     struct metrics_entry *forwarded, int *verdict)
+{
+	union ct_key key;
+
+	if (!is_whole(skb, frame, family, protocol))
+		return false;
+	if (unlikely(!names_checksum_at(skb, plain_l4(family) + checksum_field(family, protocol))))
+		goto other_checksum;
+look_up:
+	f.side = plain_key(&key, frame, family, protocol);
+	f.entry = find_flow(&key, family);
+	if (likely(!(protocol == IPPROTO_TCP && is_syn(plain_tcp_flags(frame, family))) && leads_to_pod(&f, 0))) {
+		if (!ride_to_pod(frame, family, protocol, &f, plain_daddr(frame, family)))
+			return false;
+		count_in(forwarded, plain_length(frame, family));
+		*verdict = hop_to(skb, frame, family, f.to);
+		return true;
+	}
+	struct found rest = f; /* f stays in registers */
+
+	if (!take_side_way(skb, frame, family, protocol, &key, &rest))
+		return false;
+	count_in(forwarded, plain_length(frame, family));
+	if (rest.to)
+		*verdict = hop_to(skb, frame, family, rest.to);
+	else
+		*verdict = rest.stack ? deliver_node(skb) : fast_neighbour(skb, family);
+	return true;
+
+other_checksum:
+	if (is_partial(bpf_cast_to_kern_ctx(skb)))
+		return false;
+	goto look_up;
+}
+
+/* Takes a packet whose source address is the pod's own. Sets the verdict, or returns false
  * if the full path must take it. */
 static __always_inline bool fast_path(struct __sk_buff *skb, const __u8 family, int *verdict)
 {
-	void *frame = frame_start(skb);
+	struct metrics_entry *forwarded = find_counter(0, DIR_EGRESS);
 	struct found f = {};
+	__u64 reading;
 	__u8 protocol;
+	void *frame;
 
-	if (skb->vlan_present || frame + plain_l4(family) > frame_end(skb))
+	if (!forwarded)
+		return false;
+	prefetch(forwarded);
+	reading = without_former[family == FAMILY_V6];
+	f.now = reading >> 32;
+	if (unlikely(!of_this_tick(reading)))
+		goto new_tick;
+check_sender:
+	f.own = lookup_config(handed_endpoint(skb));
+	frame = frame_start(skb);
+	/* A tagged frame always has a vlan_proto, which is quicker to read than vlan_present. */
+	if (skb->vlan_proto || frame + plain_l4(family) + OTHER_HEADER > frame_end(skb) || !is_fast_sender(f.own, frame))
 		return false;
 	protocol = plain_protocol(frame, family);
-	if (likely(protocol == IPPROTO_TCP)) {
-		if (!fast_flow(skb, frame, family, IPPROTO_TCP, &f))
-			return false;
-	} else if (opaque(protocol) != IPPROTO_UDP || !fast_flow(skb, frame, family, IPPROTO_UDP, &f)) {
+	if (likely(protocol == IPPROTO_TCP))
+		return fast_flow(skb, frame, family, IPPROTO_TCP, f, forwarded, verdict);
+	return opaque(protocol) == IPPROTO_UDP && fast_flow(skb, frame, family, IPPROTO_UDP, f, forwarded, verdict);
+
+new_tick:
+	f.now = fast_seconds(family);
+	if (!f.now)
 		return false;
-	}
-	count(0, DIR_EGRESS, plain_length(frame, family));
-	if (f.to)
-		*verdict = hop_to(skb, frame, family, f.to);
-	else
-		*verdict = f.stack ? deliver_node(skb) : fast_neighbour(skb, family);
-	return true;
+	goto check_sender;
 }

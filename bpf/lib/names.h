@@ -7,17 +7,20 @@
 #include "policy.h"
 
 /* The identity of the names of an address; 0: it has none now. */
+static __always_inline __u32 names_of(const __be32 *addr, __u8 family, __u32 now)
+{
+	struct endpoint_key key = { .family = family };
+	const struct names_entry *entry;
+
+	copy_address(key.ip6, addr);
+	entry = bpf_map_lookup_elem(&weir_names, &key);
+	return entry && now < entry->expires ? entry->identity : 0;
+}
+
+/* The same for the responder of the packet's flow. */
 OUT_OF_LINE int find_names(const struct packet *p)
 {
-	const struct names_entry *entry;
-	struct endpoint_key key = {};
-
-	if (!p)
-		return 0;
-	key.family = p->family;
-	copy_address(key.ip6, p->reply ? p->saddr : p->daddr);
-	entry = bpf_map_lookup_elem(&weir_names, &key);
-	return entry && now_seconds() < entry->expires ? entry->identity : 0;
+	return p ? names_of(p->reply ? p->saddr : p->daddr, p->family, now_seconds()) : 0;
 }
 
 /* Pods, nodes and closed addresses keep their identities. */

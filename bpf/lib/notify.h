@@ -6,15 +6,25 @@
 #include "maps.h"
 #include "parse.h"
 
-static __always_inline void count(__u32 reason, __u32 direction, __u32 bytes)
+static __always_inline struct metrics_entry *find_counter(__u32 reason, __u32 direction)
 {
 	__u32 index = reason << 1 | direction;
-	struct metrics_entry *m = bpf_map_lookup_elem(&weir_metrics, &index);
 
-	if (m) {
-		m->packets++;
-		m->bytes += bytes;
-	}
+	return bpf_map_lookup_elem(&weir_metrics, &index);
+}
+
+static __always_inline void count_in(struct metrics_entry *counter, __u32 bytes)
+{
+	counter->packets++;
+	counter->bytes += bytes;
+}
+
+static __always_inline void count(__u32 reason, __u32 direction, __u32 bytes)
+{
+	struct metrics_entry *counter = find_counter(reason, direction);
+
+	if (counter)
+		count_in(counter, bytes);
 }
 
 /* Returns 1 or 0 without a branch, which would double the verifier's paths. */
@@ -80,30 +90,41 @@ static __always_inline void fill_event(struct event *e, struct __sk_buff *skb, c
 /* One pod's shares on two CPUs fill the ring before a late reader comes. So both shares
  * shrink to this while the ring is crowded: its last quarter is for the quiet pods. */
 #define SHARE_CROWDED 128
+#define SHARE_STEP 16 /* events between two checks of the ring */
 
 static __always_inline bool ring_is_crowded(void)
 {
 	return bpf_ringbuf_query(&weir_events, BPF_RB_AVAIL_DATA) > bpf_ringbuf_query(&weir_events, BPF_RB_RING_SIZE) / 4 * 3;
 }
 
-static __always_inline bool has_share(__u32 owner, bool dropped, __u32 direction, __u32 window)
+static __always_inline struct event_share *find_share(__u32 owner, bool dropped)
 {
 	__u32 index = owner << 1 | dropped;
-	struct event_share *s = bpf_map_lookup_elem(&weir_shares, &index);
 
-	if (!s)
-		return true;
+	return bpf_map_lookup_elem(&weir_shares, &index);
+}
+
+/* Whether the share has room for one more event, which is then counted in it. */
+static __always_inline bool take_share(struct event_share *s, bool dropped, __u32 direction, __u32 window)
+{
 	if (s->window < window) { /* two readings of the clock may differ for a tick */
 		s->window = window;
 		s->told = 0;
 	}
-	if (s->told < (dropped ? SHARE_DROPS : SHARE_VERDICTS) && (s->told < SHARE_CROWDED || !ring_is_crowded())) {
+	if (s->told < (dropped ? SHARE_DROPS : SHARE_VERDICTS) && (s->told % SHARE_STEP || s->told < SHARE_CROWDED || !ring_is_crowded())) {
 		s->told++;
 		return true;
 	}
 	s->left_out++;
 	count(DROP_EVENT_LEFT_OUT, direction & 1, 0);
 	return false;
+}
+
+static __always_inline bool has_share(__u32 owner, bool dropped, __u32 direction, __u32 window)
+{
+	struct event_share *s = find_share(owner, dropped);
+
+	return !s || take_share(s, dropped, direction, window);
 }
 
 /* The record is written in the ring, because a program's stack has no room for it. */

@@ -4,6 +4,7 @@
  */
 #pragma once
 #include "address.h"
+#include "flows.h"
 #include "parse.h"
 
 /* Offset of the transport header. */
@@ -47,26 +48,44 @@ static __always_inline bool is_plain(const void *frame, const __u8 family)
 {
 	const struct ipv6hdr *ip6 = frame + ETH_HLEN;
 	const struct iphdr *ip4 = frame + ETH_HLEN;
-	__u8 first = *(const __u8 *)ip4;
 
-	if (family == FAMILY_V4)
-		return first == 0x45 && !(ip4->frag_off & bpf_htons(0x3fff)) && ip4->ttl > 1;
-	return first >> 4 == 6 && ip6->hop_limit > 1;
+	if (family == FAMILY_V4) /* version, header length, "more fragments" and fragment offset */
+		return (*(const word64 *)ip4 & bpf_cpu_to_be64(0xff00000000003fff)) == bpf_cpu_to_be64(0x45ULL << 56) && ip4->ttl > 1;
+	return *(const __u8 *)ip6 >> 4 == 6 && ip6->hop_limit > 1;
 }
 
-/* Fills in the fields of p that an event reports of a TCP segment. */
-static __always_inline void parse_plain_tcp(struct packet *p, const void *frame, const __u8 family)
+/* Does the same as make_key, in wider words than the stack allows that one. It does not sort the
+ * ports of equal addresses, because no flow of a pod has such a key. */
+static __always_inline __u64 plain_key(union ct_key *key, const void *frame, const __u8 family, const __u8 protocol)
 {
-	const __be16 *port = frame + plain_l4(family);
+	const __be32 *saddr = plain_saddr(frame, family), *daddr = plain_daddr(frame, family);
+	const word64 *addr = (const word64 *)saddr;
+	word64 *k = (word64 *)key;
+	__u32 ports;
+	__u64 side;
 
-	for (int i = 0; i < address_words(family); i++) {
-		p->saddr[i] = plain_saddr(frame, family)[i];
-		p->daddr[i] = plain_daddr(frame, family)[i];
+	if (family == FAMILY_V4) {
+		side = opaque((__u64)bpf_ntohl(daddr[0]) - bpf_ntohl(saddr[0])) >> 63;
+		k[0] = addr[0] << 32 * side | addr[0] >> 32 * side; /* swaps the halves if side is 1 */
+	} else {
+		__u64 from = addr[1], to = addr[3], mask;
+
+		if (addr[0] != addr[2]) {
+			from = addr[0];
+			to = addr[2];
+		}
+		from = bpf_be64_to_cpu(from);
+		to = bpf_be64_to_cpu(to);
+		side = opaque((to >> 1) - (from >> 1) - (~to & from & 1)) >> 63; /* to < from */
+		mask = -opaque(side);
+		for (int i = 0; i < 2; i++) {
+			__u64 differ = (addr[i] ^ addr[i + 2]) & mask;
+
+			k[i] = addr[i] ^ differ;
+			k[i + 2] = addr[i + 2] ^ differ;
+		}
 	}
-	p->family = family;
-	p->length = plain_length(frame, family);
-	p->protocol = IPPROTO_TCP;
-	p->sport = port[0];
-	p->dport = port[1];
-	p->tcp_flags = plain_tcp_flags(frame, family);
+	ports = *(const word32 *)(frame + plain_l4(family));
+	k[address_words(family)] = (ports << 16 * side | ports >> 16 * side) | (__u64)protocol << 32;
+	return side;
 }

@@ -35,7 +35,7 @@ func TestTheTemplateIsHarmlessAndNowhereZero(t *testing.T) {
 		t.Run(shape.String(), func(t *testing.T) {
 			spec := realSpec(t, shape)
 			for name := range spec.Maps {
-				if strings.HasPrefix(name, ".bss") || strings.HasPrefix(name, ".data") && name != ".data.clock" { // the bodies keep the time there
+				if strings.HasPrefix(name, ".bss") || strings.HasPrefix(name, ".data") && name != ".data.hints" { // the variables of the bodies
 					t.Errorf("section %s: a variable is not where constants are", name)
 				}
 			}
