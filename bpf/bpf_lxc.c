@@ -53,11 +53,11 @@ static __always_inline bool is_own4(struct __sk_buff *skb, const __u32 offset)
 
 static __always_inline bool is_own6(struct __sk_buff *skb, const __u32 offset)
 {
-	const __be32 *a = reach(skb, ETH_HLEN + offset, 16);
+	const word64 *a = reach(skb, ETH_HLEN + offset, 16);
+	const volatile word64 *own = (const volatile word64 *)weir_ipv6;
+	__u64 high = own[0], low = own[1];
 
-	if ((void *)(a + 4) > frame_end(skb) || !(weir_ipv6[0] | weir_ipv6[1] | weir_ipv6[2] | weir_ipv6[3]))
-		return false;
-	return a[0] == weir_ipv6[0] && a[1] == weir_ipv6[1] && a[2] == weir_ipv6[2] && a[3] == weir_ipv6[3];
+	return (void *)(a + 2) <= frame_end(skb) && (high | low) && a[0] == high && a[1] == low;
 }
 
 /* Returns only if the body is missing. */

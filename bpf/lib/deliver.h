@@ -30,9 +30,9 @@ static __always_inline int hop_to(struct __sk_buff *skb, void *frame, const __u8
 	*(word32 *)(frame + 8) = source >> 16;
 	lower_ttl(frame, family);
 	skb->mark = 0;
+	bpf_redirect_peer(to->ifindex, 0); /* fails only for unknown flags */
 	if (unlikely(skb->pkt_type != PACKET_HOST))
 		bpf_skb_change_type(skb, PACKET_HOST);
-	bpf_redirect_peer(to->ifindex, 0); /* fails only for unknown flags */
 	return TC_ACT_REDIRECT;
 }
 

@@ -12,9 +12,12 @@ static __always_inline struct endpoint_config *lookup_config(__u32 endpoint)
 	return bpf_map_lookup_elem(&weir_epconfig, &endpoint);
 }
 
+/* An IPv6 address on the stack must be aligned to 8. */
 static __always_inline bool has_address(const struct endpoint_config *config, const __be32 *addr, const __u8 family)
 {
-	return same_address(family == FAMILY_V4 ? &config->ip4 : config->ip6, addr, family);
+	const word64 *own = (const word64 *)config->ip6, *other = (const word64 *)addr;
+
+	return family == FAMILY_V4 ? config->ip4 == addr[0] : own[0] == other[0] && own[1] == other[1];
 }
 
 /* One end of a flow, as far as it is an endpoint of this node. */

@@ -68,11 +68,11 @@ static __always_inline __u64 plain_key(union ct_key *key, const void *frame, con
 		side = opaque((__u64)bpf_ntohl(daddr[0]) - bpf_ntohl(saddr[0])) >> 63;
 		k[0] = addr[0] << 32 * side | addr[0] >> 32 * side; /* swaps the halves if side is 1 */
 	} else {
-		__u64 from = addr[1], to = addr[3], mask;
+		__u64 from = addr[0], to = addr[2], mask;
 
-		if (addr[0] != addr[2]) {
-			from = addr[0];
-			to = addr[2];
+		if (likely(from == to)) {
+			from = opaque((__u64)addr[1]);
+			to = addr[3];
 		}
 		from = bpf_be64_to_cpu(from);
 		to = bpf_be64_to_cpu(to);
