@@ -47,7 +47,7 @@ func New(socket, software string, opts ...Option) *Client {
 	}
 	c.api = &gen.Client{
 		Server: "http://localhost" + v1.Base + "/",
-		Client: transport(socket),
+		Client: transport{socket: socket},
 		RequestEditors: []gen.RequestEditorFn{func(_ context.Context, r *http.Request) error {
 			r.Header.Set(v1.VersionHeader, v1.Version)
 			r.Header.Set(v1.SoftwareHeader, software)

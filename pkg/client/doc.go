@@ -15,6 +15,7 @@
 // agent does not run, permission if this user may not open the socket, and
 // version-mismatch if the agent has another major API version. A call that gets the code
 // busy is repeated after the agent's Retry-After, within its time limit; a stream is not.
+// Each call has a connection of its own, except those of a Patient client.
 //
 // # Try it
 //

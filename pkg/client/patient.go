@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -35,9 +36,12 @@ type patience struct {
 // the time wait. If the lock of the run directory shows that no agent runs, it gives up
 // after 5 seconds (or after wait, if that is less). Use it only for requests that may be
 // repeated, because an agent may end in the middle of one. It is for one caller at a
-// time.
+// time, and not for streams. It keeps its connection between two requests: if the agent has
+// closed it meanwhile, that is one more reason to repeat a request.
 func (c *Client) Patient(runDir string, wait time.Duration) *Client {
-	p := *c
+	p, api := *c, *c.api
+	api.Client = transport{socket: c.socket, idle: make(chan net.Conn, 1)}
+	p.api = &api
 	p.patience = &patience{runDir: runDir, starting: wait, absent: min(absentWait, wait)}
 	return &p
 }

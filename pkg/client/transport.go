@@ -9,35 +9,54 @@ import (
 	"net/http"
 )
 
-// transport is the path of a socket. It sends each request over a new connection, on the
-// caller's goroutine. The goroutines and the TLS code of http.Transport cost a CNI ADD 3 % of
-// its time.
-type transport string
+// transport sends each request on the caller's goroutine. The goroutines and the TLS code of
+// http.Transport cost a CNI ADD 3 % of its time.
+type transport struct {
+	socket string
+	idle   chan net.Conn // holds the connection for the next request; nil: each request gets a new one
+}
 
-// Do implements gen.HttpRequestDoer. Closing the answer's body closes the connection.
+// Do implements gen.HttpRequestDoer. Closing the answer's body closes the connection, or keeps it
+// for the next request.
 func (t transport) Do(r *http.Request) (*http.Response, error) {
 	ctx := r.Context()
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", string(t))
+	conn, err := t.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	b := &body{ctx: ctx, conn: conn, stop: context.AfterFunc(ctx, func() { conn.Close() })}
-	_ = r.Write(conn) // the agent may refuse a request before its end; else the next call fails too
+	unsent := r.Write(conn) // the agent may refuse a request before its end; else the next call fails too
 	resp, err := http.ReadResponse(bufio.NewReader(conn), r)
 	if err != nil {
 		b.Close()
 		return nil, cmp.Or(ctx.Err(), err)
 	}
+	if unsent == nil && !resp.Close {
+		b.idle = t.idle
+	}
 	b.text, resp.Body = resp.Body, b
 	return resp, nil
+}
+
+func (t transport) connect(ctx context.Context) (net.Conn, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	select {
+	case conn := <-t.idle:
+		return conn, nil
+	default:
+		return new(net.Dialer).DialContext(ctx, "unix", t.socket)
+	}
 }
 
 // body is the body of an answer, with its connection.
 type body struct {
 	ctx  context.Context
-	text io.Reader
+	text io.ReadCloser
 	conn net.Conn
-	stop func() bool // ends the wait for ctx
+	stop func() bool   // ends the wait for ctx
+	idle chan net.Conn // takes the connection after the answer; nil: it is closed
 }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -49,6 +68,13 @@ func (b *body) Read(p []byte) (int, error) {
 }
 
 func (b *body) Close() error {
-	b.stop()
+	whole := b.idle != nil && b.text.Close() == nil // reads the rest of the answer
+	if b.stop() && whole {
+		select {
+		case b.idle <- b.conn:
+			return nil
+		default:
+		}
+	}
 	return b.conn.Close()
 }
