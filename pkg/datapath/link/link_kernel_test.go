@@ -163,7 +163,7 @@ func TestAPodIsConfiguredOnceAndChecked(t *testing.T) {
 		}
 	}
 	for range 2 {
-		if err := ConfigurePod(t.Context(), p); err != nil {
+		if err := ConfigurePod(t.Context(), handleIn(t, pod), h.PeerIndex, p); err != nil {
 			t.Fatal(err)
 		}
 		if err := CheckPod(t.Context(), p); err != nil {
@@ -204,8 +204,8 @@ func TestAPodIsConfiguredOnceAndChecked(t *testing.T) {
 func TestAPodOfOneFamilyGetsNothingOfTheOther(t *testing.T) {
 	testutils.Kernel(t)
 	pod := testutils.NewNetns(t)
-	create(t, pod)
-	if err := ConfigurePod(t.Context(), Pod{NetNS: pod.FD(), IfName: "eth0", Addrs: []netip.Addr{netip.MustParseAddr("10.7.0.9")}}); err != nil {
+	h := create(t, pod)
+	if err := ConfigurePod(t.Context(), handleIn(t, pod), h.PeerIndex, Pod{NetNS: pod.FD(), IfName: "eth0", Addrs: []netip.Addr{netip.MustParseAddr("10.7.0.9")}}); err != nil {
 		t.Fatal(err)
 	}
 	pod.Do(t, func() {
@@ -219,7 +219,7 @@ func TestAPodOfOneFamilyGetsNothingOfTheOther(t *testing.T) {
 			}
 		}
 	})
-	if err := ConfigurePod(t.Context(), Pod{NetNS: pod.FD(), IfName: "eth1"}); !errors.Is(err, ErrNotFound) {
+	if err := ConfigurePod(t.Context(), handleIn(t, pod), h.PeerIndex+100, Pod{NetNS: pod.FD(), IfName: "eth1"}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("no such interface: %v", err)
 	}
 }
@@ -238,12 +238,17 @@ func TestThePodCanSendAfterAwaitCarrier(t *testing.T) {
 	}
 }
 
-func sendFirstFrame(t *testing.T, pod *testutils.Netns, h Host) {
-	inPod, err := netlink.NewHandleAt(netns.NsHandle(pod.FD()), unix.NETLINK_ROUTE)
+func handleIn(t *testing.T, pod *testutils.Netns) *netlink.Handle {
+	h, err := netlink.NewHandleAt(netns.NsHandle(pod.FD()), unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer inPod.Close()
+	t.Cleanup(h.Close)
+	return h
+}
+
+func sendFirstFrame(t *testing.T, pod *testutils.Netns, h Host) {
+	inPod := handleIn(t, pod)
 	const experimental = 0x88b5 // an EtherType that only this test sends
 	packetSocket := func() int {
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM, int(nl.Swap16(experimental)))
@@ -260,7 +265,7 @@ func sendFirstFrame(t *testing.T, pod *testutils.Netns, h Host) {
 		unix.Sendto(from, []byte{1}, 0, &unix.SockaddrLinklayer{Ifindex: h.PeerIndex, Protocol: nl.Swap16(experimental), Halen: 6})); err != nil {
 		t.Fatal(err)
 	}
-	for err = unix.EINTR; err == unix.EINTR; {
+	for err := error(unix.EINTR); err == unix.EINTR; {
 		_, err = unix.Poll([]unix.PollFd{{Fd: int32(to), Events: unix.POLLIN}}, 10_000)
 	}
 	if _, _, err := unix.Recvfrom(to, make([]byte, 1), unix.MSG_DONTWAIT); err != nil {

@@ -12,7 +12,6 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/types"
@@ -40,25 +39,17 @@ type Pod struct {
 
 // ConfigurePod gives the pod's end its addresses, sets it up and adds the
 // default routes. It may be repeated: what is there already is left alone.
-func ConfigurePod(ctx context.Context, p Pod) error {
-	if err := configurePod(ctx, p); err != nil {
+// h is a handle in the pod's namespace, and index is that of the pod's end.
+func ConfigurePod(ctx context.Context, h *netlink.Handle, index int, p Pod) error {
+	if err := configurePod(ctx, h, byIndex(index), p); err != nil {
 		return fmt.Errorf("configure %s in the pod: %w", p.IfName, err)
 	}
 	return nil
 }
 
-// configurePod uses one socket and the caller's goroutine, because a new goroutine would
+// configurePod sends its requests on the caller's goroutine, because a new goroutine would
 // have to grow its stack to the 64 KiB that a netlink call needs.
-func configurePod(ctx context.Context, p Pod) error {
-	h, err := netlink.NewHandleAt(netns.NsHandle(p.NetNS), unix.NETLINK_ROUTE)
-	if err != nil {
-		return fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	l, err := h.LinkByName(p.IfName)
-	if err != nil {
-		return fmt.Errorf("look up %s: %w", p.IfName, found(err))
-	}
+func configurePod(ctx context.Context, h *netlink.Handle, l netlink.Link, p Pod) error {
 	if err := inNamespace(ctx, p.NetNS, func() error { return setPodSysctls(p.IfName, p.Addrs) }); err != nil {
 		return err
 	}
@@ -68,7 +59,7 @@ func configurePod(ctx context.Context, p Pod) error {
 		}
 	}
 	if err := h.LinkSetUp(l); err != nil {
-		return fmt.Errorf("set %s up: %w", p.IfName, err)
+		return fmt.Errorf("set %s up: %w", p.IfName, found(err))
 	}
 	for _, r := range defaultRoutes(l, p.Addrs) {
 		r.MTU = p.RouteMTU

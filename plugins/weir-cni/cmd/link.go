@@ -87,7 +87,7 @@ func (kernel) create(ctx context.Context, n *podNetns, v veth) (veth, error) {
 // configure gives the pod's end its addresses and routes, and brings it up. It has no
 // carrier until the agent brings the node's end up.
 func (kernel) configure(ctx context.Context, n *podNetns, v veth, addrs []netip.Addr) error {
-	return link.ConfigurePod(ctx, link.Pod{NetNS: n.fd(), IfName: v.podName, Addrs: addrs, RouteMTU: v.routeMTU})
+	return link.ConfigurePod(ctx, n.nl, v.podIndex, link.Pod{NetNS: n.fd(), IfName: v.podName, Addrs: addrs, RouteMTU: v.routeMTU})
 }
 
 // leftover looks for the pair of an earlier ADD of the attachment. found means that
