@@ -1,3 +1,6 @@
+// The plugin ends before the CPU limit of its cgroup could change.
+//go:debug updatemaxprocs=0
+
 package main
 
 import (

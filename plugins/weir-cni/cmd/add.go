@@ -104,16 +104,16 @@ func (a *addition) attach(ctx context.Context) ([]byte, error) {
 	}
 	v = veth{hostName: a.hostName(), podName: a.args.IfName, podMAC: a.conf.mac, mtu: mtu, routeMTU: routeMTU, mark: a.mark()}
 	var lease gen.Lease
-	made := false
-	err = atOnce(func() error {
-		return pass(regeneration.StationLinkBuild, func() (err error) {
-			v, err = a.links.create(ctx, a.netns, v)
-			made = err == nil
-			return err
-		})
-	}, func() error {
+	leased := start(func() error {
 		return pass(regeneration.StationIPAMLease, func() (err error) { lease, addrs, err = a.lease(ctx); return err })
 	})
+	made := false
+	err = pass(regeneration.StationLinkBuild, func() (err error) {
+		v, err = a.links.create(ctx, a.netns, v)
+		made = err == nil
+		return err
+	})
+	err = cmp.Or(err, leased())
 	if made {
 		a.onFailure("link", func(ctx context.Context) error { return a.links.remove(ctx, v.hostName, v.hostIndex) })
 	}
@@ -130,19 +130,16 @@ func (a *addition) attach(ctx context.Context) ([]byte, error) {
 // finish configures the pod's end, and returns the encoded result when the agent reports
 // that the endpoint of exactly this link is ready.
 func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease string) ([]byte, error) {
-	var e client.Attached
 	var res []byte
-	err := atOnce(func() (err error) {
+	configured := start(func() (err error) {
 		if err := a.links.configure(ctx, a.netns, v, addrs); err != nil {
 			return at(regeneration.StationLinkBuild, err)
 		}
 		res, err = a.encode(newResult(a.args.Netns, v, addrs)) // while the agent is still busy
 		return err
-	}, func() (err error) {
-		e, _, err = a.agent.PutEndpoint(ctx, a.request(ctx, v, addrs, lease))
-		return at(regeneration.StationCNIReply, err)
 	})
-	if err != nil {
+	e, _, err := a.agent.PutEndpoint(ctx, a.request(ctx, v, addrs, lease))
+	if err := cmp.Or(configured(), at(regeneration.StationCNIReply, err)); err != nil {
 		return nil, err
 	}
 	switch e.State { // it was ready once, which is enough: it may already be building again
@@ -166,14 +163,15 @@ func pass(station regeneration.Station, work func() error) error {
 	return at(station, fault.Around(fault.Station, string(station), work))
 }
 
-// atOnce runs two independent functions at the same time, one that works on the node
-// and one that calls the agent. It waits for both even if one fails, because undo must
-// know what the agent made.
-func atOnce(node, agent func() error) error {
+// start runs work on another goroutine, which often begins late: the caller should keep the longer
+// of two tasks. It must call wait even if its own task fails, because undo must know what was made.
+func start(work func() error) (wait func() error) {
 	done := make(chan error, 1)
-	go func() { done <- node() }()
-	err := agent() // here, because it takes longer, and a new goroutine often starts only when this one waits
-	return cmp.Or(<-done, err)
+	go func() {
+		growStack(false)
+		done <- work()
+	}()
+	return func() error { return <-done }
 }
 
 // mtu returns the MTUs of the link and of the default routes in bytes. They come from the

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"runtime"
 	"time"
 
 	"github.com/containernetworking/cni/pkg/skel"
@@ -33,6 +34,10 @@ const (
 
 // undoTime is how long cleaning up after a failure may take.
 const undoTime = 10 * time.Second
+
+// catchAfter is how long the plugin runs before it catches signals. That takes three more threads,
+// which a run of the usual length can do without.
+const catchAfter = 25 * time.Millisecond
 
 // versions are the CNI versions that the plugin speaks.
 func versions() version.PluginInfo {
@@ -63,7 +68,9 @@ func Main(version string) int {
 func (p *plugin) main() int {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go prepare(cancel)
+	go prepare()
+	growStack(false)
+	defer time.AfterFunc(catchAfter, func() { catchSignals(cancel) }).Stop()
 	err := skel.PluginMainFuncsWithError(skel.CNIFuncs{
 		Add:    p.verb(ctx, "ADD", p.add),
 		Del:    p.verb(ctx, "DEL", p.del),
@@ -83,15 +90,32 @@ func (p *plugin) main() int {
 	return 1
 }
 
-// prepare does slow work on another CPU while the configuration is read. Afterwards, SIGINT
-// and SIGTERM call cancel. Before, they kill the process, and the runtime's DEL cleans up.
-func prepare(cancel func()) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, unix.SIGTERM)
+// prepare does slow work on another CPU while the configuration is read.
+func prepare() {
 	// encoding/json analyses a type at its first use, which takes longer than the use itself.
 	_, _ = json.Marshal([]any{gen.IPAMRequest{}, gen.Lease{}, gen.EndpointRequest{}, client.Attached{}})
+}
+
+// catchSignals lets SIGINT and SIGTERM call cancel, so that an ADD that waits undoes its steps.
+// Before, they kill the process as SIGKILL does, and the runtime's DEL cleans up.
+func catchSignals(cancel func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, unix.SIGTERM)
 	<-signals
 	cancel()
+}
+
+// growStack makes the stack of the calling goroutine large enough for the netlink library, which
+// has a buffer of 64 KiB on it. The runtime would double the stack several times, and go through
+// all its frames each time; now there are hardly any. Only the size of this function's frame
+// matters, so touch is always false.
+//
+//go:noinline
+func growStack(touch bool) {
+	if touch {
+		var room [100 << 10]byte
+		runtime.KeepAlive(&room)
+	}
 }
 
 // nextStep is the next thing to try for errors with which skel refuses a call before a

@@ -386,18 +386,43 @@ func TestB38AKilledAddIsCleanedUpByDel(t *testing.T) {
 	}
 }
 
-// kill runs ADD and kills it at the step: at one on links it kills itself, at
-// one of the agent the agent does it.
-func (n *node) kill(t *testing.T, step string, rt *libcni.RuntimeConf) {
-	t.Helper()
+func TestAWaitingAddUndoesItsStepsOnSIGTERM(t *testing.T) {
+	testutils.Kernel(t)
+	n := newNode(t)
+	pod := testutils.NewNetns(t)
+	cmd, out := n.addCommand(t, "", runtimeConf("ended", pod))
+	asked, ended := make(chan struct{}), make(chan struct{})
+	defer close(ended)
+	n.onPut = func(string) {
+		close(asked)
+		<-ended
+	}
+	require.NoError(t, cmd.Start())
+	<-asked
+	time.Sleep(40 * catchAfter)
+	require.NoError(t, cmd.Process.Signal(unix.SIGTERM))
+	require.EqualError(t, cmd.Wait(), "exit status 1", out)
+	requireNothing(t, n, pod, "without a DEL")
+}
+
+// addCommand prepares an ADD that kills itself at the step, if that is one on links.
+func (n *node) addCommand(t *testing.T, step string, rt *libcni.RuntimeConf) (*exec.Cmd, *bytes.Buffer) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
+	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, filepath.Join(n.bin, "weir-cni"))
 	cmd.Env = []string{"CNI_COMMAND=ADD", "CNI_CONTAINERID=" + rt.ContainerID, "CNI_NETNS=" + rt.NetNS, "CNI_IFNAME=" + rt.IfName, "CNI_PATH=" + n.bin,
 		"CNI_ARGS=IgnoreUnknown=1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web;K8S_POD_UID=uid-1", envKill + "=" + step}
 	cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"cniVersion":"1.0.0","name":"weir","type":"weir-cni","runDir":%q}`, n.runDir))
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
+	return cmd, &out
+}
+
+// kill runs ADD and kills it at the step: at one on links it kills itself, at
+// one of the agent the agent does it.
+func (n *node) kill(t *testing.T, step string, rt *libcni.RuntimeConf) {
+	t.Helper()
+	cmd, out := n.addCommand(t, step, rt)
 	killed := make(chan struct{})
 	asked := make(chan struct{})
 	switch step {
