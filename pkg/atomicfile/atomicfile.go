@@ -69,11 +69,13 @@ func syncDir(path string, sync func(*os.File) error) error {
 // write lets fill write a temporary file, and then gives that file its name.
 func write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 	temp := path + TempSuffix
-	// A temporary file of a killed writer may have other permissions.
-	if err := os.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	create := func() (*os.File, error) { return os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm) }
+	f, err := create()
+	if errors.Is(err, fs.ErrExist) { // that of a killed writer, which may have other permissions
+		if err = os.Remove(temp); err == nil || errors.Is(err, fs.ErrNotExist) {
+			f, err = create()
+		}
 	}
-	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		return err
 	}
