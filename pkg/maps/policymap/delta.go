@@ -3,19 +3,20 @@ package policymap
 import (
 	"cmp"
 	"fmt"
-	"hash/maphash"
+	"math/bits"
+	"math/rand/v2"
 	"slices"
 )
 
 // sortAndCheck sorts lines by their keys. It refuses a malformed line, and a key that occurs
 // twice.
-func sortAndCheck(lines []Line) error {
+func sortAndCheck(lines []Line, mem *scratch) error {
 	for _, l := range lines {
 		if err := l.check(); err != nil {
 			return err
 		}
 	}
-	sortByKey(lines)
+	sortByKey(lines, mem)
 	for i := 1; i < len(lines); i++ {
 		if lines[i].sameKey(lines[i-1]) {
 			return fmt.Errorf("policy key %+v occurs twice; each key may have only one entry", lines[i].Key())
@@ -27,12 +28,12 @@ func sortAndCheck(lines []Line) error {
 // sortByKey is a radix sort, from the lowest byte of the keys up. For a large policy this takes
 // a fraction of the time of a sort by comparison, because it skips the bytes that are equal in
 // all keys, and most are.
-func sortByKey(lines []Line) {
+func sortByKey(lines []Line, mem *scratch) {
 	var differs uint64
 	for _, l := range lines {
 		differs |= l.key ^ lines[0].key
 	}
-	from, to := lines, make([]Line, len(lines))
+	from, to := lines, resize(&mem.sorting, len(lines))
 	for shift := 0; shift < 64; shift += 8 {
 		if uint8(differs>>shift) != 0 {
 			byDigit(from, to, shift)
@@ -65,16 +66,22 @@ func byDigit(from, to []Line, shift int) {
 }
 
 // hashSeed makes the hashes of two agents differ; none is kept.
-var hashSeed = maphash.MakeSeed()
+var hashSeed = [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()}
 
 // hashOf returns a hash of contents in any order. Equal contents have equal hashes; contents
 // with equal hashes must still be compared. The hash is a sum over all lines, so
 // after a change only the changed lines must be hashed (delta.hash).
 func hashOf(lines []Line) (sum uint64) {
 	for _, l := range lines {
-		sum += maphash.Comparable(hashSeed, l)
+		sum += mix(mix(l.key^hashSeed[0], l.order^hashSeed[1])^hashSeed[2], l.rest^hashSeed[3])
 	}
 	return sum
+}
+
+// mix is the step of wyhash. Package maphash takes ten times as long for a line.
+func mix(a, b uint64) uint64 {
+	high, low := bits.Mul64(a, b)
+	return high ^ low
 }
 
 // delta turns one contents into another. It changes no entry of an existing key.
@@ -120,7 +127,12 @@ func (d delta) oneWay() bool {
 // sortForAdding puts later stages before the lines that pass to them, then denies
 // first and, among equals, long prefixes first.
 func sortForAdding(lines []Line) {
-	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(b.urgency(), a.urgency()) })
+	for i := 1; i < len(lines); i++ {
+		if lines[i].urgency() > lines[i-1].urgency() { // often all are equally urgent
+			slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(b.urgency(), a.urgency()) })
+			return
+		}
+	}
 }
 
 // sortForDeleting is the reverse of sortForAdding.

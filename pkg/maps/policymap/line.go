@@ -79,17 +79,18 @@ func (l Line) Entry() Entry {
 
 // check refuses a malformed line.
 func (l Line) check() error {
-	switch k, e := l.Key(), l.Entry(); {
-	case k.PortBits > 16:
-		return fmt.Errorf("a policy key for identity %d is malformed; its direction must be 0 or 1, its stage at most 127, its port bits at most 16", k.Identity)
-	case bits.TrailingZeros16(k.Port) < 16-int(k.PortBits):
-		return fmt.Errorf("policy key %+v is malformed; the significant bits of a port must be followed by zeros", k)
-	case k.Protocol == 0 && k.PortBits > 0:
-		return fmt.Errorf("policy key %+v has a port without a protocol; add the protocol", k)
-	case e.Pass != 0 && (e.Pass <= k.Stage || !e.Deny):
-		return fmt.Errorf("policy line %+v: %+v is malformed; a line that passes must also have Deny set and name a later stage", k, e)
-	case e.Deny && e.L7 != 0:
-		return fmt.Errorf("policy line %+v: %+v is malformed; a line that denies has no L7 set", k, e)
+	portBits, pass, deny := uint8(l.rest&portBitsMask)-1, uint8(l.rest>>8), l.rest&denyBit != 0 // faster than Key and Entry
+	switch {
+	case portBits > 16:
+		return fmt.Errorf("a policy key for identity %d is malformed; its direction must be 0 or 1, its stage at most 127, its port bits at most 16", l.Key().Identity)
+	case bits.TrailingZeros16(uint16(l.key)) < 16-int(portBits):
+		return fmt.Errorf("policy key %+v is malformed; the significant bits of a port must be followed by zeros", l.Key())
+	case uint8(l.key>>16) == 0 && portBits > 0:
+		return fmt.Errorf("policy key %+v has a port without a protocol; add the protocol", l.Key())
+	case pass != 0 && (pass <= uint8(l.key>>24)>>1 || !deny):
+		return fmt.Errorf("policy line %+v: %+v is malformed; a line that passes must also have Deny set and name a later stage", l.Key(), l.Entry())
+	case deny && l.redirects():
+		return fmt.Errorf("policy line %+v: %+v is malformed; a line that denies has no L7 set", l.Key(), l.Entry())
 	}
 	return nil
 }
@@ -141,9 +142,9 @@ func (l Line) encode(k *key, e *entry) {
 	}
 }
 
-// split encodes lines for a batch.
-func split(lines []Line) ([]key, []entry) {
-	keys, entries := make([]key, len(lines)), make([]entry, len(lines))
+// split encodes lines for a batch. The result lies in mem.
+func split(lines []Line, mem *scratch) ([]key, []entry) {
+	keys, entries := resize(&mem.keys, len(lines)), resize(&mem.entries, len(lines))
 	for i, l := range lines {
 		l.encode(&keys[i], &entries[i])
 	}

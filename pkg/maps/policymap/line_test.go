@@ -87,7 +87,7 @@ func TestADeltaInPlaceNeverAllowsWhatBothPoliciesDeny(t *testing.T) {
 			want = refold(want)
 		}
 		before := newTable(listed(old))
-		d, ok := before.deltaTo(listed(want))
+		d, ok := before.deltaTo(listed(want), new(scratch))
 		if !ok || !d.fitsInPlace(len(old)) {
 			return
 		}
@@ -161,7 +161,7 @@ func TestALineIsTheSameAfterEncodingAndDecoding(t *testing.T) {
 		if err := l.check(); err != nil || l.Key() != k || l.Entry() != e {
 			t.Fatalf("%+v %+v became %+v %+v: %v", k, e, l.Key(), l.Entry(), err)
 		}
-		keys, entries := split([]Line{l})
+		keys, entries := split([]Line{l}, new(scratch))
 		if e.L7 != 0 && (entries[0].Deny == 0 || (delta{adds: []Line{l}}).fitsInPlace(100)) {
 			t.Fatal("a redirect is treated like a plain allow")
 		}
@@ -203,7 +203,7 @@ func TestLinesAreSortedAsTheyCompare(t *testing.T) {
 			return NewLine(k, Entry{})
 		})).Draw(t, "lines")
 		want := slices.SortedFunc(slices.Values(lines), compareKeys)
-		if sortByKey(lines); !slices.Equal(lines, want) {
+		if sortByKey(lines, new(scratch)); !slices.Equal(lines, want) {
 			t.Fatalf("sorted %v, want %v", lines, want)
 		}
 	})

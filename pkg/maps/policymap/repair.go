@@ -54,7 +54,7 @@ func (s *Slots) rewrite(u *slot) (mended int, err error) {
 	err = s.write(u.number, func(c contents) error {
 		missing, surplus, err := u.compare(c)
 		if err == nil {
-			err = c.update(split(missing))
+			err = c.update(split(missing, new(scratch)))
 		}
 		if err == nil {
 			err = c.delete(surplus)

@@ -185,7 +185,7 @@ func (c stutteringContents) each(fn func(key, entry)) error {
 
 func TestALineThatIsReadTwiceDoesNoHarm(t *testing.T) {
 	a := newFake()
-	keys, entries := split(listed(lines(1, 1)))
+	keys, entries := split(listed(lines(1, 1)), new(scratch))
 	a.slots[1] = map[key]entry{keys[0]: entries[0]}
 	s := fakeSlots(t, stuttering{a}, Limits{})
 	require.NoError(t, s.Adopt(1, "a"))

@@ -57,7 +57,7 @@ func (s *Slots) learn(u *slot) error {
 			lines = append(lines, l)
 		})
 	})
-	if err := cmp.Or(err, strange, sortAndCheck(lines)); err != nil {
+	if err := cmp.Or(err, strange, sortAndCheck(lines, new(scratch))); err != nil {
 		return fmt.Errorf("read policy slot %d: %w", u.number, err)
 	}
 	s.remember(u, newTable(lines), hashOf(lines))

@@ -221,7 +221,7 @@ func (s *Slots) Acquire(group string, version uint64, want []Line) (uint32, erro
 		return 0, err
 	}
 	lines := slices.Clone(want)
-	if err := sortAndCheck(lines); err != nil {
+	if err := sortAndCheck(lines, new(scratch)); err != nil {
 		return 0, err
 	}
 	return s.acquire(group, version, lines, hashOf(lines))
@@ -280,7 +280,7 @@ func (s *Slots) fill(lines []Line, hash uint64) (*slot, error) {
 		s.signal()
 	}
 	sortForAdding(lines)
-	err := s.write(n, func(c contents) error { return c.update(split(lines)) })
+	err := s.write(n, func(c contents) error { return c.update(split(lines, new(scratch))) })
 	if err != nil {
 		s.dirty = append(s.dirty, n)
 		s.signal()
@@ -316,7 +316,8 @@ func (s *Slots) Update(number uint32, group string, version uint64, want []Line)
 	if err := s.fits(want); err != nil {
 		return number, err
 	}
-	kept := false
+	kept, mem := false, scratches.Get().(*scratch)
+	defer scratches.Put(mem)
 	err := s.lock.Do(func() error {
 		u, err := s.usedBy(number, group)
 		if err != nil {
@@ -325,12 +326,12 @@ func (s *Slots) Update(number uint32, group string, version uint64, want []Line)
 		if !u.known && s.learn(u) != nil {
 			return nil // a slot that cannot be read is replaced as a whole
 		}
-		switch d, ok := u.deltaTo(want); {
+		switch d, ok := u.deltaTo(want, mem); {
 		case !ok: // Acquire fills another slot, or says what is wrong with the lines
 		case d.empty():
 			kept, u.version = true, max(u.version, version)
 		default:
-			kept, err = s.changeInPlace(u, group, version, want, d)
+			kept, err = s.changeInPlace(u, group, version, want, d, mem)
 		}
 		return err
 	})
@@ -346,7 +347,7 @@ func (s *Slots) Update(number uint32, group string, version uint64, want []Line)
 
 // changeInPlace applies the delta to a slot if the package's rules allow it, and no other
 // slot holds want already. Locked.
-func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line, d delta) (bool, error) {
+func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line, d delta, mem *scratch) (bool, error) {
 	if len(u.users) != 1 || u.users[group] == 0 || version <= u.version {
 		return false, nil
 	}
@@ -355,7 +356,7 @@ func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line
 	}
 	next, hash := u.table, d.hash(u.hash)
 	if other := s.byHash[hash]; other != nil {
-		if rest, ok := other.deltaTo(want); ok && rest.empty() {
+		if rest, ok := other.deltaTo(want, new(scratch)); ok && rest.empty() {
 			return false, nil
 		}
 	}
@@ -365,11 +366,11 @@ func (s *Slots) changeInPlace(u *slot, group string, version uint64, want []Line
 	s.forget(u)
 	next.apply(d) // now, while the cells are in the cache
 	err := s.write(u.number, func(c contents) error {
-		if err := c.update(split(d.adds)); err != nil {
+		if err := c.update(split(d.adds, mem)); err != nil {
 			return err
 		}
 		failure.AddsDone = true
-		keys, _ := split(d.deletes)
+		keys, _ := split(d.deletes, mem)
 		return c.delete(keys)
 	})
 	if err != nil {

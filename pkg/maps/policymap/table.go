@@ -3,13 +3,14 @@ package policymap
 import (
 	"math/bits"
 	"math/rand/v2"
+	"runtime"
 )
 
 // table holds the lines of a slot and finds them by key. With it, Update checks, encodes,
 // sorts and hashes only the lines that have changed. It is no Go map, because Update looks up
 // every line of a large policy, and the cache misses of these lookups are most of its work.
 type table struct {
-	cells []Line // a hash table with linear probing, at most 3/4 full; an empty cell is zero
+	cells []Line // a hash table with linear probing, 1/2 to 3/4 full; an empty cell is zero
 	count int    // of the lines
 }
 
@@ -68,43 +69,76 @@ func (t *table) equal(lines []Line) bool {
 	return len(lines) == t.count
 }
 
+// warm brings the cells into the cache, much faster than lookups would.
+func (t *table) warm() {
+	var sum uint64
+	for i := 0; i < len(t.cells); i += 2 {
+		sum += t.cells[i].rest
+	}
+	runtime.KeepAlive(sum)
+}
+
 // deltaTo returns the additions and removals that turn the table into want. ok is false if
-// there are none that do: a key has another entry, or sortAndCheck refuses want.
-func (t *table) deltaTo(want []Line) (d delta, ok bool) {
-	unmet := t.filled() // this also brings the cells into the cache, much faster than the lookups would
-	d.adds = make([]Line, 0, max(0, len(want)-t.count))
+// there are none that do: a key has another entry, or sortAndCheck refuses want. The additions
+// lie in mem.
+func (t *table) deltaTo(want []Line, mem *scratch) (d delta, ok bool) {
+	t.warm()
+	met, adds := resize(&mem.met, len(t.cells)), resize(&mem.adds, max(0, len(want)-t.count))[:0]
+	clear(met)
 	for _, l := range want {
 		switch at := t.find(l); {
-		case unmet[at] && t.cells[at] == l:
-			unmet[at] = false
 		case t.cells[at].empty():
-			d.adds = append(d.adds, l)
+			adds = append(adds, l)
+		case t.cells[at] == l && !met[at]:
+			met[at] = true
 		default:
 			return delta{}, false
 		}
 	}
-	d.deletes = t.pick(unmet, t.count+len(d.adds)-len(want))
-	sortByKey(d.deletes)
-	return d, sortAndCheck(d.adds) == nil
+	d = delta{adds, make([]Line, 0, t.count+len(adds)-len(want))}
+	for i := 0; len(d.deletes) < cap(d.deletes); i++ {
+		if !met[i] && !t.cells[i].empty() {
+			d.deletes = append(d.deletes, t.cells[i])
+		}
+	}
+	sortByKey(d.deletes, mem)
+	return d, sortAndCheck(d.adds, mem) == nil
 }
 
 // apply changes the table by a result of deltaTo.
 func (t *table) apply(d delta) {
+	for _, l := range d.deletes {
+		t.remove(l)
+	}
 	t.count += len(d.adds) - len(d.deletes)
-	if len(d.deletes) > 0 || 4*t.count >= 3*len(t.cells) {
-		kept := t.filled()
-		for _, l := range d.deletes {
-			kept[t.find(l)] = false
-		}
+	if 4*t.count >= 3*len(t.cells) || 2*t.count+1 < len(t.cells) {
 		old := t.cells
 		t.cells = make([]Line, t.count*5/3+1)
-		for i, l := range old {
-			if kept[i] {
+		for _, l := range old {
+			if !l.empty() {
 				t.cells[t.find(l)] = l
 			}
 		}
 	}
 	for _, l := range d.adds {
 		t.cells[t.find(l)] = l
+	}
+}
+
+// remove empties the cell of a line, and places the lines behind it anew, because the gap would
+// end the search for them.
+func (t *table) remove(l Line) {
+	i := t.find(l)
+	t.cells[i] = Line{}
+	for {
+		if i++; i == len(t.cells) {
+			i = 0
+		}
+		behind := t.cells[i]
+		if behind.empty() {
+			return
+		}
+		t.cells[i] = Line{}
+		t.cells[t.find(behind)] = behind
 	}
 }

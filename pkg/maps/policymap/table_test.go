@@ -27,7 +27,7 @@ func TestATableAgreesWithPlainLists(t *testing.T) {
 	forms := []Key{{}, {Stage: 1}, {Protocol: 6}, {Protocol: 6, PortBits: 3}, {Direction: 1, Protocol: 6, Port: 80, PortBits: 16}}
 	entries := []Entry{{Deny: true}, {Order: 1 << 63, Rule: 1<<32 - 1, L7: 1<<16 - 1}, {Deny: true, Pass: 127}}
 	rapid.Check(t, func(t *rapid.T) {
-		have, before := newTable(nil), []Line(nil)
+		have, before, mem := newTable(nil), []Line(nil), new(scratch)
 		for range 20 {
 			var want []Line
 			for _, n := range rapid.SliceOfDistinct(rapid.IntRange(0, 60), rapid.ID).Draw(t, "keys") {
@@ -40,10 +40,10 @@ func TestATableAgreesWithPlainLists(t *testing.T) {
 				rapid.SampledFrom(spoil).Draw(t, "how")(&k, &e)
 				want[0] = NewLine(k, e)
 			}
-			valid := sortAndCheck(slices.Clone(want)) == nil
+			valid := sortAndCheck(slices.Clone(want), mem) == nil
 			adds, deletes := without(want, before), without(before, want)
 			changes := slices.ContainsFunc(adds, func(l Line) bool { return slices.ContainsFunc(deletes, l.sameKey) })
-			d, ok := have.deltaTo(want)
+			d, ok := have.deltaTo(want, mem)
 			require.Equal(t, valid && !changes, ok)
 			if valid {
 				require.Equal(t, len(adds)+len(deletes) == 0, have.equal(want))
@@ -56,6 +56,22 @@ func TestATableAgreesWithPlainLists(t *testing.T) {
 			before = have.pick(have.filled(), have.count)
 			require.ElementsMatch(t, want, before)
 			require.True(t, have.equal(want))
+		}
+	})
+}
+
+// Small removals leave the other lines in the same cells; all of them must still be found.
+func TestATableFindsItsLinesAfterEachRemoval(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var left []Line
+		for _, id := range rapid.SliceOfNDistinct(rapid.Uint32(), 1, 100, rapid.ID).Draw(t, "identities") {
+			left = append(left, NewLine(Key{Identity: id}, Entry{}), NewLine(Key{Identity: id, Protocol: 6}, Entry{}), NewLine(Key{Identity: id, Protocol: 6, PortBits: 1}, Entry{}))
+		}
+		for have := newTable(left); len(left) > 0; left = left[1:] {
+			have.apply(delta{deletes: left[:1]})
+			require.True(t, have.equal(left[1:]))
+			require.True(t, have.cells[have.find(left[0])].empty())
+			require.LessOrEqual(t, len(have.cells), 2*have.count+1)
 		}
 	})
 }
