@@ -87,7 +87,11 @@ type Endpoint struct {
 	kill  context.CancelFunc
 
 	changing chan struct{} // holds one element while somebody changes settings
-	turns    chan *Turn
+
+	// The right to change the endpoint is in one of these two channels, with a turn, or with the owner.
+	free  chan struct{}
+	ended chan *Turn // a turn after which the owner may have to write the record
+
 	quit     chan struct{}
 	quitOnce sync.Once
 	done     chan struct{} // the owner has ended
@@ -139,7 +143,7 @@ func New(cfg Config, spec Spec) (*Endpoint, error) {
 func newEndpoint(cfg Config, row Row, extra recordExtra) *Endpoint {
 	e := &Endpoint{
 		ID: row.ID, cfg: cfg, log: newLogger(cfg.Logger, row.ID, row.Pod),
-		status: newStatus(), turns: make(chan *Turn), changing: make(chan struct{}, 1),
+		status: newStatus(), free: make(chan struct{}, 1), ended: make(chan *Turn, 1), changing: make(chan struct{}, 1),
 		quit: make(chan struct{}), done: make(chan struct{}),
 	}
 	e.alive, e.kill = context.WithCancel(context.Background())
@@ -219,7 +223,8 @@ func (e *Endpoint) notAlive() error {
 }
 
 // owner is the goroutine that owns the mutable state: it lends it to one turn
-// at a time, and keeps the record on disk equal to the result.
+// at a time, and keeps the record on disk equal to the result. A turn that cannot
+// have changed the record passes the state on without waking the owner.
 func (e *Endpoint) owner() {
 	defer e.workers.Done()
 	defer close(e.done)
@@ -227,16 +232,19 @@ func (e *Endpoint) owner() {
 	again.Stop()
 	defer again.Stop()
 	for {
+		e.free <- struct{}{}
+		var t *Turn
 		select {
-		case t := <-e.turns:
-			<-t.released
-			if e.own.retry || !t.onlyRevisions && recordDiffers(t.old, e.Row()) {
-				e.persist()
-			}
+		case t = <-e.ended:
 		case <-again.C:
-			e.persist()
+			t = e.reclaim()
 		case <-e.quit:
-			return
+			if t = e.reclaim(); t == nil {
+				return
+			}
+		}
+		if t == nil || e.own.retry || recordDiffers(t.old, e.Row()) {
+			e.persist()
 		}
 		if e.own.retry {
 			again.Reset(time.Second)
@@ -244,6 +252,17 @@ func (e *Endpoint) owner() {
 		if e.Row().State.Terminal() {
 			return
 		}
+	}
+}
+
+// reclaim waits until the owner has the mutable state. It returns the turn from which it came,
+// if that may have changed the record.
+func (e *Endpoint) reclaim() *Turn {
+	select {
+	case t := <-e.ended:
+		return t
+	case <-e.free:
+		return nil
 	}
 }
 

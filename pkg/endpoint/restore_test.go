@@ -179,6 +179,31 @@ func TestAFailedWriteIsReportedAndRetried(t *testing.T) {
 	require.Equal(t, app("x"), recs[0].InfoLabels)
 }
 
+// Such a turn does not wake the owner unless a write is due.
+func TestATurnForARevisionRetriesAWriteAndEndsWithClose(t *testing.T) {
+	s := newScene(t, nil)
+	defer s.stop()
+	e := s.endpoint(3)
+	revision := func(t *Turn) { t.Row.NextPolicyRevision++; t.onlyRevisions = true }
+	block := filepath.Join(recordDir(s.cfg.StateDir, 3), recordTemp)
+	require.NoError(t, os.MkdirAll(filepath.Join(block, "full"), 0o750))
+	require.NoError(t, e.Update(func(t *Turn) { t.Row.InfoLabels = app("x") }))
+	require.NoError(t, e.Update(revision))
+	require.NoError(t, os.Rename(block, filepath.Join(t.TempDir(), "block")))
+	require.NoError(t, e.Update(revision))
+	require.NoError(t, e.Update(revision))
+	recs, _, err := ReadAll(s.cfg.StateDir, "")
+	require.NoError(t, err)
+	require.Equal(t, app("x"), recs[0].InfoLabels)
+
+	require.NoError(t, e.Update(func(t *Turn) { t.Row.InfoLabels = app("y") }))
+	e.Close()
+	require.ErrorIs(t, e.Update(revision), ErrNotAlive)
+	recs, _, err = ReadAll(s.cfg.StateDir, "")
+	require.NoError(t, err)
+	require.Equal(t, app("y"), recs[0].InfoLabels)
+}
+
 func TestCreationFailsWithoutARecord(t *testing.T) {
 	s := newScene(t, nil)
 	defer s.stop()

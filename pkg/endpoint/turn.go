@@ -18,8 +18,6 @@ type Turn struct {
 	state regeneration.State
 	after []func() // run by Unlock, once the change is published
 
-	released chan struct{}
-
 	// onlyRevisions means that the turn changed nothing but policy revisions, which are not in
 	// the record. Every change of policy makes such a turn for each endpoint of the node.
 	onlyRevisions bool
@@ -41,10 +39,9 @@ func (e *Endpoint) LockAlive() (*Turn, error) {
 
 // lock does the same as LockAlive, but also for an endpoint that is being deleted.
 func (e *Endpoint) lock() (*Turn, error) {
-	t := &Turn{e: e, released: make(chan struct{})}
 	select {
-	case e.turns <- t: // from now on, the owner only waits for Unlock
-		t.old = e.Row()
+	case <-e.free:
+		t := &Turn{e: e, old: e.Row()}
 		row := *t.old
 		t.Row, t.state = &row, row.State
 		return t, nil
@@ -68,7 +65,11 @@ func (e *Endpoint) Update(f func(*Turn)) error {
 func (t *Turn) Unlock() {
 	t.releaseUnneeded()
 	t.publish()
-	close(t.released)
+	if t.onlyRevisions && !t.e.own.retry {
+		t.e.free <- struct{}{}
+	} else {
+		t.e.ended <- t
+	}
 	for _, f := range t.after {
 		f()
 	}
