@@ -7,9 +7,10 @@
 // endpoint id whose first word names the policy slot and the policy revision,
 // so that a new policy takes effect in one atomic store. Config also holds the flags,
 // the destination MAC of all frames to the pod, and a copy of the pod's addresses, which
-// Map.Put and Map.Delete maintain (Mirror). The copy saves a lookup: for a known flow,
-// the program finds the pod by the id in the flow's entry and only compares the address.
-// For a new flow, it reads the pod's identities from Config too,
+// Map.Put and Map.Delete maintain (Mirror). The copy saves a lookup: the program takes an id
+// from the flow's entry, or guesses one for a SYN, and only compares the address. So an
+// address leaves the copy before it leaves the map or goes to another endpoint.
+// For a new flow, the program reads the pod's identities from Config too,
 // unless they differ between the pod's IPv4 and IPv6 address.
 //
 // # Neighbours

@@ -48,6 +48,20 @@ func (l *Map) mirrored(addr netip.Addr, i Info, put func() error) error {
 	return l.config.setIdentities(i.ID, uint64(i.PrefixIdentity)<<32|uint64(i.Identity))
 }
 
+// hideUnless takes an address from the configuration of the endpoint that has it in the map, unless
+// that is the endpoint id. It comes before the change of the map: programs trust the copy, and
+// after a kill only the map could tell where the copy is.
+func (l *Map) hideUnless(addr netip.Addr, id uint16) error {
+	if l.config == nil {
+		return nil
+	}
+	former, found, err := l.Get(addr)
+	if err != nil || !found || former.ID == id || former.ID >= MaxEndpoints { // another program may have written any id
+		return err
+	}
+	return l.config.hide(addr, former.ID)
+}
+
 func (c *Config) setIdentities(id uint16, both uint64) error {
 	return c.with(id, func() { atomic.StoreUint64(c.identitiesWord(id), both) })
 }

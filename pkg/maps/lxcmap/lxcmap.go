@@ -102,6 +102,9 @@ func (l *Map) Put(addr netip.Addr, i Info) error {
 				return nil
 			}
 		}
+		if err := l.hideUnless(k.addr(), i.ID); err != nil {
+			return err
+		}
 		l.ours[k] = true
 		return l.mirrored(k.addr(), i, func() error { return bpf.Counted(l.m, bpf.OpUpdate, l.m.Put(&k, &v)) })
 	})
@@ -117,21 +120,17 @@ func (l *Map) Delete(addr netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	i, found, err := l.Get(addr)
-	if err != nil {
-		return err
-	}
 	err = l.lock.Do(func() error {
+		if err := l.hideUnless(k.addr(), 0); err != nil {
+			return err
+		}
 		delete(l.ours, k)
 		return bpf.Counted(l.m, bpf.OpDelete, l.m.Delete(&k))
 	})
 	if err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return fmt.Errorf("delete endpoint address %s: %w", addr, err)
 	}
-	if l.config == nil || !found {
-		return nil
-	}
-	return l.config.hide(k.addr(), i.ID)
+	return nil
 }
 
 // Get reads an address; found is false if it is not there.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
@@ -70,6 +72,38 @@ func TestAnEndpointIsFoundByBothAddresses(t *testing.T) {
 	if _, found, err := m.Get(v4); found || err != nil {
 		t.Errorf("deleted, but found=%v err=%v", found, err)
 	}
+}
+
+// Programs deliver to an endpoint whose configuration has the address, without a lookup in the map.
+func TestOnlyTheEndpointInTheMapHasACopyOfItsAddress(t *testing.T) {
+	c, root := newTestConfig(t)
+	defer c.Close()
+	m, err := OpenOrCreate(root)
+	require.NoError(t, err)
+	defer os.Remove(root.Map(Name))
+	defer m.Close()
+	require.NoError(t, m.Mirror(c))
+	for _, addr := range []netip.Addr{netip.MustParseAddr("10.1.0.7"), netip.MustParseAddr("fd00::7")} {
+		has := func(id uint16) bool {
+			copied, err := c.address(id, addr.Is4())
+			require.NoError(t, err)
+			return copied == addr
+		}
+		require.NoError(t, m.Put(addr, Info{ID: 1}))
+		require.NoError(t, m.Put(addr, Info{ID: 2}))
+		require.Equal(t, []bool{false, true}, []bool{has(1), has(2)})
+
+		k, _ := makeKey(addr)
+		require.NoError(t, m.m.Put(&k, &info{ID: MaxEndpoints}))
+		require.NoError(t, m.Put(addr, Info{ID: 2}), "a damaged entry can be repaired")
+	}
+
+	// The frozen map refuses the deletion, as if the agent had been killed before it.
+	require.NoError(t, m.m.Freeze())
+	require.Error(t, m.Delete(netip.MustParseAddr("10.1.0.7")))
+	copied, err := c.address(2, true)
+	require.NoError(t, err)
+	require.True(t, copied.IsUnspecified())
 }
 
 func TestTheKernelSeesOnePolicyWord(t *testing.T) {
