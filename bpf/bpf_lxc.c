@@ -77,6 +77,7 @@ int weir_from_container(struct __sk_buff *skb)
 	__be32 ipv4 = weir_ipv4;
 	bool own = false;
 
+	/* This is is_own4 without its pull, which the fast path could not use and would have to jump over. */
 	if (is_enabled(FAMILY_V4) && skb->protocol == bpf_htons(ETH_P_IP) && (void *)(saddr + 1) <= frame_end(skb) && ipv4 && *saddr == ipv4)
 		hand_over(skb, 0, CALL_FAST4);
 	/* The gateway's MAC, for ARP and neighbour discovery. */

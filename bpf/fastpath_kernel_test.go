@@ -260,6 +260,9 @@ func (h *history) step(number int) (o outcome) {
 		o.sent = h.frame(between(pod, pod.addr(h.f), peer))
 		o.result = h.from(pod, o.sent)
 	}
+	for i := 1; i < len(o.events); i++ {
+		require.Less(h.t, o.events[i-1].Timestamp, o.events[i].Timestamp, "a reader resumes behind the time of its last event")
+	}
 	o.events = withoutTimes(o.events)
 	o.flows, o.backends, o.forwarded = h.settleFlows(), h.translations(), h.counted(drop.Forwarded, egress)
 	o.arrived = h.counted(drop.Forwarded, ingress)

@@ -76,7 +76,7 @@ static __always_inline __u32 checksum_place(const struct sk_buff___partial *k)
 }
 
 /* Whether a partial checksum would go to that offset of the frame. True if the kernel does not tell. */
-static __always_inline bool names_checksum_at(struct __sk_buff *skb, __u32 offset)
+static __always_inline bool checksum_goes_to(struct __sk_buff *skb, __u32 offset)
 {
 	return !bpf_cast_to_kern_ctx || checksum_place(bpf_cast_to_kern_ctx(skb)) == offset;
 }

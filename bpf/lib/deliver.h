@@ -6,6 +6,7 @@
 #include "endpoint.h"
 #include "plain.h"
 
+/* The TTL must be above 0. */
 static __always_inline void lower_ttl(void *frame, const __u8 family)
 {
 	if (family == FAMILY_V4) {

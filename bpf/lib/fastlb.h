@@ -167,7 +167,7 @@ static __always_inline bool fast_service(struct __sk_buff *skb, void *frame, con
 					 union ct_key *key, struct found *f)
 {
 	void *table = lb_table();
-	struct lb_addr to __attribute__((aligned(8)));
+	struct lb_addr to __attribute__((aligned(8))); /* for has_address */
 
 	if (!table || !bpf_cast_to_kern_ctx)
 		return false;

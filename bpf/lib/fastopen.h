@@ -6,6 +6,13 @@
 /* By family and last byte of an address: the id of the local pod that a SYN last went to. */
 HINT __u16 recent_pods[2][256];
 
+/* The agent takes an address from a configuration by writing zeros, for IPv6 in two halves. So a
+ * half that is zero could match a pod which has no such address. */
+static __always_inline bool may_guess(const __be32 *addr, const __u8 family)
+{
+	return addr[0] && (family == FAMILY_V4 || addr[3]);
+}
+
 /* The configuration of the local pod that has the address; NULL: none has it. Sets the pod's id.
  * A right guess saves the lookup. */
 static __always_inline const struct endpoint_config *find_pod(const __be32 *addr, const __u8 family, __u32 *id)
@@ -14,7 +21,7 @@ static __always_inline const struct endpoint_config *find_pod(const __be32 *addr
 	const struct endpoint_config *config = lookup_config(*id = *recent);
 	const struct endpoint_info *info;
 
-	if (likely(config && *id && addr[0] && has_address(config, addr, family))) /* a missing address is all zero */
+	if (likely(config && may_guess(addr, family) && has_address(config, addr, family)))
 		return config;
 	info = lookup_endpoint(addr, family);
 	*id = info ? info->id : 0;
@@ -30,8 +37,8 @@ static __always_inline void tell_allowed(struct event *told, struct event_share 
 {
 	if ((s->settings & CONFIG_QUIET) || !take_share(share, false, direction, now))
 		return;
-	if (!told->timestamp)
-		told->timestamp = bpf_ktime_get_boot_ns();
+	/* The times differ, because a reader resumes behind the time of its last event. */
+	told->timestamp = told->timestamp ? told->timestamp + 1 : bpf_ktime_get_boot_ns();
 	told->direction = direction;
 	told->endpoint = s->endpoint;
 	told->revision = s->word >> 32;

@@ -88,7 +88,7 @@ static __always_inline bool fast_flow(struct __sk_buff *skb, void *frame, const 
 
 	if (!is_whole(skb, frame, family, protocol))
 		return false;
-	if (unlikely(!names_checksum_at(skb, plain_l4(family) + checksum_field(family, protocol))))
+	if (unlikely(!checksum_goes_to(skb, plain_l4(family) + checksum_field(family, protocol))))
 		goto other_checksum;
 look_up:
 	f.side = plain_key(&key, frame, family, protocol);

@@ -15,7 +15,7 @@
 union ct_key {
 	struct ct4_key v4;
 	struct ct6_key v6;
-} __attribute__((aligned(8)));
+} __attribute__((aligned(8))); /* for plain_key */
 
 /* Writes the canonical key. Returns the side, 0 or 1, that the source is. It has no jumps,
  * because the side changes from packet to packet: the borrow of the subtraction

@@ -50,7 +50,7 @@ struct packet {
 #endif
 	__u32 rule;
 	__u32 revision;
-} __attribute__((aligned(8)));
+} __attribute__((aligned(8))); /* for has_address */
 
 #define L7_FROM_PROXY (1u << 0) /* the proxy sent it */
 #define L7_STALE      (1u << 1) /* its flow must be judged again, whatever its revisions are */

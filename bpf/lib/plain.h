@@ -54,7 +54,7 @@ static __always_inline bool is_plain(const void *frame, const __u8 family)
 	return *(const __u8 *)ip6 >> 4 == 6 && ip6->hop_limit > 1;
 }
 
-/* Does the same as make_key, in wider words than the stack allows that one. It does not sort the
+/* Like make_key, but faster, because it reads whole words of the frame. It does not sort the
  * ports of equal addresses, because no flow of a pod has such a key. */
 static __always_inline __u64 plain_key(union ct_key *key, const void *frame, const __u8 family, const __u8 protocol)
 {
