@@ -57,6 +57,7 @@ type body struct {
 	conn net.Conn
 	stop func() bool   // ends the wait for ctx
 	idle chan net.Conn // takes the connection after the answer; nil: it is closed
+	kept bool          // idle has taken it
 }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -68,10 +69,14 @@ func (b *body) Read(p []byte) (int, error) {
 }
 
 func (b *body) Close() error {
+	if b.kept { // closed before; the connection belongs to the next request
+		return nil
+	}
 	whole := b.idle != nil && b.text.Close() == nil // reads the rest of the answer
 	if b.stop() && whole {
 		select {
 		case b.idle <- b.conn:
+			b.kept = true
 			return nil
 		default:
 		}

@@ -14,10 +14,10 @@
 //
 // # Rules
 //
-// One goroutine owns the mutable state of an endpoint. Readers take Row, an immutable
-// snapshot: Spec is the request, Wish what the agent wants in the kernel, Realized what
-// the last build put into the kernel. Writers take their turn through LockAlive, which
-// fails once the endpoint is disconnecting. A turn is short: no call into another
+// One turn at a time may change an endpoint; its owner goroutine writes the record.
+// Readers take Row, an immutable snapshot: Spec is the request, Wish what the agent wants in
+// the kernel, Realized what the last build put into the kernel. Writers take their turn through
+// LockAlive, which fails once the endpoint is disconnecting. A turn is short: no call into another
 // package, no compile, no policy computation happens inside one. A state changes only
 // along regeneration.Allowed. An identity is released only when Wish, kernel and running
 // build no longer use it.

@@ -239,9 +239,10 @@ func (e *Endpoint) owner() {
 		case <-again.C:
 			t = e.reclaim()
 		case <-e.quit:
-			if t = e.reclaim(); t == nil {
-				return
+			if t = e.reclaim(); t != nil && (e.own.retry || recordDiffers(t.old, e.Row())) {
+				e.persist()
 			}
+			return
 		}
 		if t == nil || e.own.retry || recordDiffers(t.old, e.Row()) {
 			e.persist()

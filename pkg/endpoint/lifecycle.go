@@ -89,7 +89,7 @@ func (e *Endpoint) BeginDelete(reason string) {
 	}
 	t.SetState(regeneration.StateDisconnecting, reason)
 	t.Unlock()
-	if t, err := e.lock(); err == nil { // the owner writes the record between two turns
+	if t, err := e.lock(); err == nil { // the owner writes the record before the next turn
 		t.Unlock()
 	}
 }

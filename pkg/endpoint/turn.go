@@ -6,7 +6,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 )
 
-// Turn is the right to change an endpoint, lent by its owner. Keep it short and
+// Turn is the right to change an endpoint; only one exists at a time. Keep it short and
 // end it with Unlock.
 type Turn struct {
 	// Row is a private copy that is published by Unlock. Its State is set
@@ -17,6 +17,8 @@ type Turn struct {
 	old   *Row // as the turn found it
 	state regeneration.State
 	after []func() // run by Unlock, once the change is published
+
+	unlocked bool
 
 	// onlyRevisions means that the turn changed nothing but policy revisions, which are not in
 	// the record. Every change of policy makes such a turn for each endpoint of the node.
@@ -63,6 +65,10 @@ func (e *Endpoint) Update(f func(*Turn)) error {
 
 // Unlock ends the turn. When it returns, Row shows the change.
 func (t *Turn) Unlock() {
+	if t.unlocked { // it would let two turns run at once
+		panic("endpoint: a turn was ended twice")
+	}
+	t.unlocked = true
 	t.releaseUnneeded()
 	t.publish()
 	if t.onlyRevisions && !t.e.own.retry {

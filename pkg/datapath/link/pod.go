@@ -47,8 +47,6 @@ func ConfigurePod(ctx context.Context, h *netlink.Handle, index int, p Pod) erro
 	return nil
 }
 
-// configurePod sends its requests on the caller's goroutine, because a new goroutine would
-// have to grow its stack to the 64 KiB that a netlink call needs.
 func configurePod(ctx context.Context, h *netlink.Handle, l netlink.Link, p Pod) error {
 	if err := inNamespace(ctx, p.NetNS, func() error { return setPodSysctls(p.IfName, p.Addrs) }); err != nil {
 		return err

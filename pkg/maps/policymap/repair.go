@@ -86,3 +86,23 @@ func (t *table) compare(c contents) (missing []Line, surplus []key, err error) {
 	sortForAdding(missing)
 	return missing, slices.SortedFunc(maps.Keys(foreign), func(a, b key) int { return cmp.Compare(foreign[a], foreign[b]) }), err
 }
+
+// filled says for each cell whether it has a line.
+func (t *table) filled() []bool {
+	filled := make([]bool, len(t.cells))
+	for i := range t.cells {
+		filled[i] = !t.cells[i].empty()
+	}
+	return filled
+}
+
+// pick returns the n lines whose places are marked.
+func (t *table) pick(marked []bool, n int) []Line {
+	out := make([]Line, 0, n)
+	for i := 0; len(out) < n; i++ {
+		if marked[i] {
+			out = append(out, t.cells[i])
+		}
+	}
+	return out
+}

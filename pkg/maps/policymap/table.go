@@ -39,26 +39,6 @@ func (t *table) find(l Line) int {
 	}
 }
 
-// filled says for each cell whether it has a line.
-func (t *table) filled() []bool {
-	filled := make([]bool, len(t.cells))
-	for i := range t.cells {
-		filled[i] = !t.cells[i].empty()
-	}
-	return filled
-}
-
-// pick returns the n lines whose places are marked.
-func (t *table) pick(marked []bool, n int) []Line {
-	out := make([]Line, 0, n)
-	for i := 0; len(out) < n; i++ {
-		if marked[i] {
-			out = append(out, t.cells[i])
-		}
-	}
-	return out
-}
-
 // equal reports whether the table has exactly these valid lines, whose keys differ.
 func (t *table) equal(lines []Line) bool {
 	for _, l := range lines {

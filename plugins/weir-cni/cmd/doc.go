@@ -18,8 +18,8 @@
 //
 // The link's end on the node stays down and has no route until the policy is in force;
 // then the agent opens it. An ADD that fails leaves nothing behind; if an ADD is
-// killed, DEL alone cleans up after it. SIGINT and SIGTERM kill it too in its first 25 ms,
-// and make it fail later. DEL succeeds for everything that is gone
+// killed, DEL alone cleans up after it. In the first 25 ms, SIGINT and SIGTERM kill an ADD.
+// After that, they make it undo its steps and fail. DEL succeeds for everything that is gone
 // already, and writes its request to a queue on disk while the agent is down. An error
 // names the station at which the ADD waited.
 //
