@@ -31,7 +31,8 @@ var (
 )
 
 const (
-	scaleRounds = 10                     // repetitions of each change
+	scaleRounds = 30                     // repetitions of each change
+	settleTime  = 10 * time.Second       // after the ADDs of the local pods, for which the agent is not measured
 	idleTime    = 60 * time.Second       // for which an idle agent is measured
 	scaleRound  = 300 * time.Millisecond // the shortest time of a repetition
 )
@@ -132,6 +133,11 @@ func measureWorld(ctx context.Context, o options, w world, r *report) (remotePod
 		if _, err := n.AddPod(ctx, lab.Pod{Namespace: "bench", Name: fmt.Sprintf("p%d", i)}); err != nil {
 			return 0, err
 		}
+	}
+	// The agent's background work is higher for some seconds after many ADDs. An idle share
+	// from that time is too large, and so the costs would come out too small.
+	if !wait.Sleep(ctx, settleTime) {
+		return 0, ctx.Err()
 	}
 	source := filepath.Join(o.state, w.name, "source")
 	pods, err := n.costs(ctx, func(i int) error {
