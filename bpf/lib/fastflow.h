@@ -72,7 +72,8 @@ static __always_inline __u64 is_fast_reply(const struct found *f)
 	__u64 reply = f->side ^ f->entry->flags;
 
 	/* Like opaque, but clang may compute it once. The mask must come last: older verifiers
-	 * forget the range of a value in an XOR of two registers. */
+	 * forget the range of a value in an XOR of two registers. The first asm keeps clang from
+	 * masking before the XOR; the second keeps it from deriving the result again. */
 	asm("" : "+r"(reply));
 	reply &= CT_INITIATOR_1;
 	asm("" : "+r"(reply));

@@ -32,7 +32,7 @@ var (
 
 const (
 	scaleRounds = 30                     // repetitions of each change
-	settleTime  = 10 * time.Second       // after the ADDs of the local pods, for which the agent is not measured
+	settleTime  = 10 * time.Second       // pause between the ADDs of the local pods and the first measurement
 	idleTime    = 60 * time.Second       // for which an idle agent is measured
 	scaleRound  = 300 * time.Millisecond // the shortest time of a repetition
 )

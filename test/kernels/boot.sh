@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
 # boot.sh starts Debian's Linux 6.1 and 6.12 in QEMU, and loads the built-in BPF programs there. See doc.go.
-# It unpacks the kernels outside the tree and installs none. Debian 13 has only 6.12.
+# It unpacks the kernels outside the tree and installs none.
 set -euo pipefail
 cd "$(dirname "$0")"
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/weir-kernels
+# This script changes a kernel, so each version of it has its own cache.
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/weir-kernels/$(sha256sum boot.sh | cut -c1-12)
+releases=(6.12)
+if grep -q '^12\.' /etc/debian_version; then releases+=(6.1); else echo "Linux 6.1: left out, because only Debian 12 has it"; fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -21,16 +24,16 @@ accept_arguments_as_keys() {
 	mv changed vmlinuz
 }
 
-# fetch RELEASE puts the kernel into the cache, if Debian has it.
+# fetch RELEASE puts the kernel into the cache.
 fetch() {
 	local package
-	apt-get update -qq
+	timeout --foreground 5m apt-get update -qq
 	package=$(newest "$1")
-	[ -n "$package" ] || return 0
+	[ -n "$package" ] || { echo "apt knows no Linux $1; this test needs Debian 12 with its security updates, or Debian 13" >&2; exit 1; }
 	echo "unpacking $package into $cache"
 	mkdir -p "$cache" "$work/$1"
 	pushd "$work/$1" >/dev/null
-	apt-get download -qq -o APT::Sandbox::User=root "$package"
+	timeout --foreground 10m apt-get download -qq -o APT::Sandbox::User=root "$package"
 	dpkg-deb --fsys-tarfile ./*.deb | tar -xO --wildcards './boot/vmlinuz-*' >vmlinuz
 	[ "$1" != 6.1 ] || accept_arguments_as_keys
 	mv vmlinuz "$cache/$1.part"
@@ -38,10 +41,13 @@ fetch() {
 	popd >/dev/null
 }
 
-# boot RELEASE [FLAG] prints the output of a machine, and fails unless all programs were loaded.
+# boot RELEASE prints the output of a machine, and fails unless all programs were loaded.
 boot() {
-	timeout 10m qemu-system-x86_64 -accel tcg -cpu max -m 1G -nodefaults -display none -no-reboot -serial "file:$work/$1.log" \
-		-kernel "$cache/$1" -initrd "$work/initrd" -append "console=ttyS0 loglevel=0 panic=-1 mitigations=off -- ${2:-}" || true
+	local flags=
+	[ "$1" != 6.1 ] || flags=-netfilter=false
+	timeout --foreground 10m qemu-system-x86_64 -accel tcg -cpu max -m 1G -nodefaults -display none -no-reboot -serial "file:$work/$1.log" \
+		-kernel "$cache/$1" -initrd "$work/initrd" -append "console=ttyS0 loglevel=1 panic=-1 mitigations=off -- $flags" ||
+		echo "Linux $1: QEMU failed, or did not end in 10 minutes"
 	sed "s/\r//; s/^/Linux $1: /" "$work/$1.log"
 	grep -q '^passed: ' "$work/$1.log" || { echo "Linux $1: FAILED"; return 1; }
 }
@@ -49,11 +55,12 @@ boot() {
 [ "$(dpkg --print-architecture)" = amd64 ] || { echo "this test needs an amd64 machine" >&2; exit 1; }
 CGO_ENABLED=0 "${GO:-go}" build -o "$work/init" .
 (cd "$work" && echo init | busybox cpio -o -H newc >initrd 2>/dev/null)
-for release in 6.1 6.12; do [ -e "$cache/$release" ] || fetch $release; done
-[ -e "$cache/6.12" ] || { echo "apt knows no Linux 6.12; this test needs Debian 12 with its security updates, or Debian 13" >&2; exit 1; }
+for release in "${releases[@]}"; do [ -e "$cache/$release" ] || fetch "$release"; done
 
-if [ -e "$cache/6.1" ]; then boot 6.1 -lacks=bpf_dynptr_from_skb; else echo "Linux 6.1: left out, because apt does not know it"; fi &
-status=0
-boot 6.12 || status=1
-wait $! || status=1
+machines=() status=0
+for release in "${releases[@]}"; do
+	boot "$release" &
+	machines+=($!)
+done
+for machine in "${machines[@]}"; do wait "$machine" || status=1; done
 exit $status

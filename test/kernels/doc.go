@@ -13,8 +13,8 @@
 // # Rules
 //
 // Weir needs Linux 6.6, which Debian does not have. Linux 6.1 stands in for it, with one
-// change that boot.sh describes. The programs of bpf_host.c call a kernel function that
-// 6.1 lacks, so only 6.12 loads them.
+// change that boot.sh describes. Linux 6.1 has no netfilter programs, so only 6.12 loads
+// those of bpf_host.c. Debian 13 has no Linux 6.1; there only 6.12 is tested.
 //
 // # Try it
 //

@@ -9,8 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
@@ -19,69 +17,66 @@ import (
 )
 
 func main() {
-	lacks := flag.String("lacks", "", "a function that the kernel lacks; programs that call it are left out")
+	netfilter := flag.Bool("netfilter", true, "load the netfilter programs too, which need Linux 6.4")
 	flag.Parse()
 	if os.Getpid() != 1 {
 		fmt.Fprintln(os.Stderr, "kernels: this command must be the first process of a machine; run make kernels")
 		os.Exit(2)
 	}
-	if loaded, err := loadAll(*lacks); err != nil {
+	if loaded, err := loadAll(*netfilter); err != nil {
 		fmt.Println(err)
 	} else {
 		fmt.Printf("passed: %d programs were loaded\n", loaded) // boot.sh looks for this line
 	}
+	_ = unix.IoctlSetInt(int(os.Stdout.Fd()), unix.TCSBRK, 1) // tcdrain: the serial port sends the last line
 	fmt.Println(unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF))
 }
 
 // loadAll loads the programs one by one, so that it can name all that are refused.
-func loadAll(lacks string) (loaded int, refused error) {
+func loadAll(netfilter bool) (loaded int, refused error) {
 	for dir, kind := range map[string]string{"/proc": "proc", "/sys": "sysfs"} {
 		if err := errors.Join(os.Mkdir(dir, 0o755), unix.Mount(kind, dir, kind, 0, "")); err != nil {
 			return 0, fmt.Errorf("mount %s: %w", dir, err)
 		}
 	}
-	objects, err := builtinObjects()
-	if err != nil {
-		return 0, err
-	}
-	for _, object := range objects {
+	files, _ := fs.Glob(bpf.Objects, "objects/*.o") // the pattern is valid
+	for _, file := range files {
+		object, err := readObject(file)
+		if err != nil {
+			return 0, fmt.Errorf("%s: %w", file, err)
+		}
 		for _, name := range slices.Sorted(maps.Keys(object.Programs)) {
-			switch err := load(object, name); {
-			case err == nil:
+			if !netfilter && object.Programs[name].Type == ebpf.Netfilter {
+				fmt.Println("left out:", name)
+			} else if err := load(object, name); err != nil {
+				refused = errors.Join(refused, fmt.Errorf("bpf/%s: %w", file, err))
+			} else {
 				loaded++
-			case errors.Is(err, ebpf.ErrNotSupported) && strings.Contains(err.Error(), strconv.Quote(lacks)):
-				fmt.Println("left out:", err)
-			default:
-				refused = errors.Join(refused, err)
 			}
 		}
+	}
+	if loaded == 0 && refused == nil {
+		return 0, errors.New("there are no built-in programs; run make build")
 	}
 	return loaded, refused
 }
 
-func builtinObjects() (objects []*ebpf.CollectionSpec, err error) {
-	files, _ := fs.Glob(bpf.Objects, "objects/*.o") // the pattern is valid
-	if len(files) == 0 {
-		return nil, errors.New("there are no built-in objects; run make build")
+func readObject(file string) (*ebpf.CollectionSpec, error) {
+	data, err := bpf.Objects.ReadFile(file)
+	if err != nil {
+		return nil, err
 	}
-	for _, file := range files {
-		data, err := bpf.Objects.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		object, err := ebpf.LoadCollectionSpecFromReader(bytes.NewReader(data))
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		objects = append(objects, object)
-	}
-	return objects, nil
+	return ebpf.LoadCollectionSpecFromReader(bytes.NewReader(data))
 }
 
+// load loads one program of an object. The error has the last 20 lines of the verifier's log.
 func load(object *ebpf.CollectionSpec, program string) error {
 	one := object.Copy()
 	one.Programs = map[string]*ebpf.ProgramSpec{program: one.Programs[program]}
 	loaded, err := ebpf.NewCollection(one)
+	if verifier := new(ebpf.VerifierError); errors.As(err, &verifier) {
+		return fmt.Errorf("program %s: %-20v", program, verifier)
+	}
 	if err == nil {
 		loaded.Close()
 	}
