@@ -50,7 +50,7 @@ build: ## compile the binaries into bin/ and the built-in data plane objects
 	@$(GO) run ./pkg/datapath/loader/builtin
 	@mkdir -p $(BIN)
 	@$(GO) build $(RACE) -buildvcs=auto -o $(BIN)/weir-agent ./daemon
-	@$(GO) build $(RACE) -buildvcs=auto -o $(BIN)/weir-agent-etcd ./daemon/etcd
+	@ln -sf weir-agent $(BIN)/weir-agent-etcd
 	@$(GO) build $(RACE) -o $(BIN)/weir-proxy ./proxy
 	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
 	@$(GO) build -buildvcs=auto -o $(BIN)/weir ./cli

@@ -40,8 +40,11 @@ const settingsHelp = "Every flag is also a key of the YAML file of --config (mtu
 // failed, 2 wrong usage.
 func Execute(args []string, out, errOut io.Writer) int { return ExecuteWith(nil, args, out, errOut) }
 
-// ExecuteWith is Execute for a program that has the client of etcd.
+// ExecuteWith is Execute with another client of etcd; nil means the built-in one.
 func ExecuteWith(etcd OpenEtcd, args []string, out, errOut io.Writer) int {
+	if etcd == nil {
+		etcd = openEtcd
+	}
 	exit := 0
 	fail := func(code int, err error) {
 		fmt.Fprintf(errOut, "weir-agent: %s\n", err)
@@ -150,9 +153,7 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("the agent loads programs into the kernel: run it as root")
 	}
-	if err := cfg.chooseProgram(etcd); err != nil {
-		return err
-	}
+	cfg.store.openEtcd = etcd
 	log := newLogger(cfg, logTo)
 	if err := prepare(); err != nil {
 		return err

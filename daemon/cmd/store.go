@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"slices"
 
 	"github.com/spf13/pflag"
 
@@ -67,19 +66,6 @@ func (c *Config) sharing() sharingcell.Config {
 		}
 	}
 	return cfg
-}
-
-// chooseProgram replaces this process by weir-agent-etcd if it needs etcd, if only to leave it.
-func (c *Config) chooseProgram(open OpenEtcd) error {
-	switch c.store.openEtcd = open; {
-	case open != nil:
-	case c.store.kind == "etcd":
-		return becomeEtcdAgent()
-	case slices.Contains(c.sharing().Left, "etcd") && c.checkAccess("etcd") == nil:
-		err := becomeEtcdAgent()
-		c.store.openEtcd = func(store.Etcd, string, *slog.Logger) (store.Store, error) { return nil, err }
-	}
-	return nil
 }
 
 func (c *Config) openStore(kind string, log *slog.Logger) (store.Store, ipcache.Source, error) {

@@ -1,19 +1,18 @@
-// Command weir-agent-etcd is weir-agent with the client of etcd.
+// Command etcd is weir-agent, for scripts that build weir-agent-etcd from this path.
 //
 // # What
 //
-// weir-agent replaces itself by this program if identity-store is etcd. The client costs about
-// 1 MiB of memory and 7 MiB of mapped code even if it is not used, so other agents do not link it.
+// The same program as daemon. In bin/, the packages and the image, weir-agent-etcd is a link to weir-agent.
 //
 // # Neighbours
 //
-// It gives pkg/kvstore to daemon/cmd.
+// daemon/cmd.
 //
 // # Rules
 //
-// It must be in the same folder as weir-agent.
+// main only calls daemon/cmd.
 //
 // # Try it
 //
-//	bin/weir lab up examples/shop --nodes 3 --store etcd
+//	go run ./daemon/etcd version
 package main

@@ -34,7 +34,7 @@ func WithFaultPoints(t testing.TB) string {
 	built.Do(func() {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", // "make race" sets GORACE
 			`build() { go build ${GORACE:+-race} -tags faults -o build/faults/$1 $2; }
-			build weir-agent ./daemon; build weir-agent-etcd ./daemon/etcd; build weir-proxy ./proxy; GORACE= CGO_ENABLED=0 build weir-cni ./plugins/weir-cni`)
+			build weir-agent ./daemon; build weir-proxy ./proxy; GORACE= CGO_ENABLED=0 build weir-cni ./plugins/weir-cni`)
 		cmd.Dir = Tree(t, ".")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("building with fault points: %v\n%s", err, out)

@@ -45,7 +45,7 @@ func TestReleaseBinariesHaveNoFaultPoints(t *testing.T) {
 		require.NoError(t, err)
 		return slices.ContainsFunc(symbols, func(s elf.Symbol) bool { return strings.Contains(s.Name, "weir/pkg/fault.") })
 	}
-	for _, name := range []string{"weir-agent", "weir-agent-etcd", "weir-cni", "weir-proxy", "weir", "weir-operator", "weir-relay"} {
+	for _, name := range []string{"weir-agent", "weir-cni", "weir-proxy", "weir", "weir-operator", "weir-relay"} {
 		assert.False(t, hasPoints(box.Binary(t, name)), name)
 	}
 	assert.False(t, hasCode(box.Binary(t, "weir-agent")))
