@@ -85,7 +85,7 @@ func CheckShares(dir, data string) ([]Problem, error) {
 	err = eachSource(dir, func(rel string, n int) {
 		parts := strings.Split(rel, "/")
 		part := parts[0]
-		if part == "pkg" {
+		if part == "pkg" || part == "internal" {
 			part = strings.Join(parts[:2], "/")
 		}
 		lines[part], all = lines[part]+n, all+n

@@ -35,13 +35,13 @@ func ReadWriters(dir string) (map[string]string, error) {
 	return out, nil
 }
 
-// CheckWrites reports files of the agent (pkg and daemon, below dir) that write
+// CheckWrites reports files of the agent (pkg, internal and daemon, below dir) that write
 // otherwise than by atomicfile.WriteSync and are not listed, and those listed that
 // do not.
 func CheckWrites(dir string, listed map[string]string) ([]Problem, error) {
 	var out []Problem
 	used := map[string]bool{}
-	for _, part := range []string{"pkg", "daemon"} {
+	for _, part := range []string{"pkg", "internal", "daemon"} {
 		if _, err := os.Stat(filepath.Join(dir, part)); err != nil {
 			continue
 		}

@@ -1,0 +1,18 @@
+// Command weir tests network policies and talks to the node agent.
+//
+// # What
+//
+// The same program as cli, at a path for which "go install" names it weir.
+//
+// # Neighbours
+//
+// cli/cmd has the commands.
+//
+// # Rules
+//
+// go.mod has no replace or exclude directive: "go install" refuses a module with one.
+//
+// # Try it
+//
+//	go run ./cmd/weir policy table examples/shop
+package main
