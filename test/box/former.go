@@ -5,54 +5,109 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-// Versions that nodes are upgraded from.
+// Versions that nodes are upgraded from. A release is spelled as in releases.txt.
 const (
-	FirstVersion   = "c41cb37" // the first one that was used
-	LastLayout1    = "6aa2fde" // the last one whose maps had layout 1
+	FirstVersion   = "c41cb378" // the first one that was used
+	LastLayout1    = "6aa2fde"  // the last one whose maps had layout 1
 	LastLayout2    = "b6046f6"
 	FirstWithProxy = "349d320"
 )
 
-// FormerBinaries builds agent, plugin and proxy of a former version from the
-// repository's history, once: build/former/COMMIT keeps them. The agent is behind a
-// script that takes the flag out of its arguments that the first version does not know.
-func FormerBinaries(t *testing.T, commit string) (dir string) {
+// Releases returns the released commits, oldest first.
+func Releases(t testing.TB) (commits []string) {
 	t.Helper()
-	repo := filepath.Dir(filepath.Dir(Binary(t, "weir-agent")))
-	dir = filepath.Join(repo, "build", "former", commit)
-	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	lock, err := os.Create(dir + ".lock") // of two tests only one builds
+	path := filepath.Join(checkout(), "test", "compat", "releases.txt")
+	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer lock.Close()
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); len(words) > 0 && !strings.HasPrefix(words[0], "#") {
+			commits = append(commits, words[0])
+		}
+	}
+	if len(commits) == 0 {
+		t.Fatalf("%s names no release", path)
+	}
+	return commits
+}
+
+func checkout() string {
+	_, self, _, _ := runtime.Caller(0)
+	return filepath.Join(filepath.Dir(self), "..", "..")
+}
+
+// lockFormer locks build/former/NAME, so that only one of several tests makes it.
+func lockFormer(t testing.TB, name string) (dir string, unlock func()) {
+	t.Helper()
+	dir = filepath.Join(checkout(), "build", "former", name)
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	lock, err := os.Create(dir + ".lock")
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
+	return dir, func() { _ = lock.Close() }
+}
+
+// runScript runs a script in a folder, with the arguments as $1, $2 and so on.
+func runScript(t testing.TB, dir, script string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "bash", append([]string{"-eo", "pipefail", "-c", script, "bash"}, args...)...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s %q: %v\n%s", script, args, err, out)
+	}
+}
+
+// FormerSource extracts the tree of a commit from the repository's history, once:
+// build/former/COMMIT.src keeps it. All tests share the folder, so none may change it.
+func FormerSource(t testing.TB, commit string) string {
+	t.Helper()
+	dir, unlock := lockFormer(t, commit+".src")
+	defer unlock()
+	if _, err := os.Stat(dir); err == nil {
+		return dir
+	}
+	if out, err := exec.CommandContext(t.Context(), "git", "-C", checkout(), "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
+		t.Fatalf("this clone has no commit %s, from which the upgrade is tried: %v %s; fetch it with: git fetch --unshallow", commit, err, out)
+	}
+	runScript(t, checkout(), `rm -rf "$2.tmp"; mkdir "$2.tmp"; git archive "$1" | tar -x -C "$2.tmp"; mv "$2.tmp" "$2"`, commit, dir)
+	return dir
+}
+
+// FormerBinaries builds agent, plugin and proxy of a former version, and for a release also
+// real/weir, once: build/former/COMMIT keeps them. The agent is behind a
+// script that takes the flag out of its arguments that the first version does not know.
+func FormerBinaries(t *testing.T, commit string) (dir string) {
+	t.Helper()
+	dir, unlock := lockFormer(t, commit)
+	defer unlock()
 	if _, err := os.Stat(filepath.Join(dir, "weir-agent")); err == nil {
 		return dir
 	}
-	source := t.TempDir()
-	do := func(where, script string) {
-		cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
-		cmd.Dir = where
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", script, err, out)
-		}
+	source := FormerSource(t, commit)
+	// Without -buildvcs=false, Go would stamp the commit of the checkout around the folder.
+	runScript(t, source, `go run ./pkg/datapath/loader/builtin >/dev/null
+		rm -rf "$1"; mkdir -p "$1/real"
+		go build -buildvcs=false -o "$1/real/weir-agent" ./daemon
+		CGO_ENABLED=0 go build -buildvcs=false -o "$1/weir-cni" ./plugins/weir-cni
+		[ ! -d proxy ] || go build -buildvcs=false -o "$1/real/weir-proxy" ./proxy`, dir)
+	if slices.Contains(Releases(t), commit) {
+		runScript(t, source, `go build -buildvcs=false -o "$1/real/weir" ./cli`, dir)
 	}
-	if out, err := exec.CommandContext(t.Context(), "git", "-C", repo, "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		t.Fatalf("this clone has no commit %s, from which the upgrade is tried: %v %s; fetch it with: git fetch --unshallow", commit, err, out)
-	}
-	do(repo, fmt.Sprintf("git archive %s | tar -x -C '%s'", commit, source))
-	do(source, fmt.Sprintf("go run ./pkg/datapath/loader/builtin >/dev/null; rm -rf '%[1]s'; mkdir -p '%[1]s/real'; go build -o '%[1]s/real/weir-agent' ./daemon; CGO_ENABLED=0 go build -o '%[1]s/weir-cni' ./plugins/weir-cni", dir))
-	do(source, fmt.Sprintf("[ ! -d proxy ] || go build -o '%s/real/weir-proxy' ./proxy", dir))
 	unknown := ""
 	if commit == FirstVersion {
 		unknown = "--data-dir"
