@@ -59,8 +59,9 @@
 //     it are translated again. A reference to an unknown object is a warning.
 //
 // If only a few files changed, and they hold nothing but pods and policies, a scan merges
-// only these files (few.go). So its cost does not grow with the number of other objects.
-// In all other cases, all files are merged again.
+// only these files (few.go). In all other cases, all files are merged again. Either way the
+// scan walks the list of all files, so its cost grows with their number: with an API server,
+// that is the number of objects.
 //
 // An address in a Pod object is ignored, with a warning, if it belongs to a node
 // or cannot be the address of a single host. The rest of the object counts.
