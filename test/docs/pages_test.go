@@ -68,14 +68,21 @@ func readPage(t *testing.T, name string) page {
 	return newPage(t, name, string(text))
 }
 
+// pages returns the pages whose blocks are tested.
 func pages(t *testing.T) []page {
 	t.Helper()
-	names, err := fs.Glob(os.DirFS(top), "docs/*.md")
-	require.NoError(t, err)
-	require.NotEmpty(t, names)
-	all := []page{readPage(t, "README.md")}
-	for _, name := range names {
-		all = append(all, readPage(t, name))
+	return readPages(t, "README.md", "docs/*.md")
+}
+
+func readPages(t *testing.T, patterns ...string) (all []page) {
+	t.Helper()
+	for _, pattern := range patterns {
+		names, err := fs.Glob(os.DirFS(top), pattern)
+		require.NoError(t, err)
+		require.NotEmpty(t, names, pattern)
+		for _, name := range names {
+			all = append(all, readPage(t, name))
+		}
 	}
 	return all
 }
@@ -146,13 +153,31 @@ func TestEveryBlockHasATest(t *testing.T) {
 	}
 }
 
+// blockOf returns the text of the first block that a test checks.
+func (p page) blockOf(t *testing.T, test string) string {
+	t.Helper()
+	i := slices.IndexFunc(p.blocks, func(b block) bool { return b.use == "test="+test })
+	require.NotEqual(t, -1, i, "%s has no block for %s", p.name, test)
+	return p.blocks[i].text
+}
+
+// test/kube runs the commands of that page on a kubelet.
+func TestTheReadmeInstallsAsTheKubernetesPageDoes(t *testing.T) {
+	want := readPage(t, "docs/kubernetes.md").blockOf(t, "TestTheManifestBesideKubeProxy")
+	assert.Equal(t, want, readPage(t, "README.md").blockOf(t, t.Name()))
+}
+
+func TestTheReadmeLinksToEveryPage(t *testing.T) {
+	links := found(`\]\(([^)]+)\)`, readPage(t, "README.md").text)
+	for _, p := range readPages(t, "docs/*.md") {
+		assert.Contains(t, links, p.name)
+	}
+}
+
 // A test cannot call "make test", so CI itself runs these commands.
 func TestCIRunsTheMakeCommands(t *testing.T) {
 	ci := strings.Split(readPage(t, ".ci/run").text, "\n")
-	blocks := readPage(t, "README.md").blocks
-	i := slices.IndexFunc(blocks, func(b block) bool { return b.use == "test="+t.Name() })
-	require.NotEqual(t, -1, i)
-	for line := range strings.Lines(blocks[i].text) {
+	for line := range strings.Lines(readPage(t, "README.md").blockOf(t, t.Name())) {
 		command, _, _ := strings.Cut(line, "#")
 		assert.Contains(t, ci, "part "+strings.TrimSpace(command))
 	}
@@ -167,9 +192,9 @@ func found(pattern, text string) (all []string) {
 }
 
 func TestLinksAndNamedTestsExist(t *testing.T) {
-	for _, p := range pages(t) {
+	for _, p := range readPages(t, "*.md", "docs/*.md") {
 		for _, test := range found(`\b(Test[A-Z]\w+)`, p.text) {
-			assert.True(t, testFile(test) != "", "%s names %s, which does not exist", p.name, test)
+			assert.True(t, test == "TestMain" || testFile(test) != "", "%s names %s, which does not exist", p.name, test)
 		}
 		for _, step := range found("`(?:\\*|Test\\w+)/([^`]+)`", p.text) {
 			named := func(text string) bool { return strings.Contains(text, `"`+step+`", `) }
