@@ -13,7 +13,6 @@ import (
 
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/source"
@@ -72,7 +71,7 @@ func Prepare(dataDir, stateDir string) *Plan {
 // readIndex does not use lastgood.Open, which renames damaged files.
 func (p *Plan) readIndex() (index lastgood.Index) {
 	path := p.data("sources/index.json")
-	text, err := filesource.ReadFile(path)
+	text, err := readFile(path)
 	_, noCopy := os.Stat(p.state("sources.json"))
 	if errors.Is(err, fs.ErrNotExist) {
 		policies, _ := os.ReadDir(p.data("policies")) // missing after a conversion
@@ -104,7 +103,7 @@ func (p *Plan) addPolicy(id string, version lastgood.Version, keys []string) {
 	}
 	// After an interrupted Apply only the last copy is left.
 	for _, path := range []string{p.data("policies/" + version.Name), p.data("policies.copy/" + version.Name), p.state("policies/" + name)} {
-		if text, err := filesource.ReadFile(path); err == nil && lastgood.Sum(text) == version.Sum {
+		if text, err := readFile(path); err == nil && lastgood.Sum(text) == version.Sum {
 			p.Policies[name] = text
 			p.checkText("the API", text, keys)
 			return
@@ -128,7 +127,7 @@ func (p *Plan) checkFolder(dir string, folder *lastgood.Source, keys []string) {
 		if !slices.ContainsFunc(file.Versions, func(v lastgood.Version) bool { return v.Objects > 0 }) {
 			continue
 		}
-		text, err := filesource.ReadFile(path)
+		text, err := readFile(path)
 		switch {
 		case path != dir && filepath.Dir(path) != filepath.Clean(dir):
 			p.refuse("%s is in a subfolder, which the first release does not read%s; move it to %s", path, policyList(file), dir)
@@ -201,4 +200,12 @@ func (p *Plan) moveIdentities() error {
 		return err
 	}
 	return os.Remove(p.data(cache.FileName))
+}
+
+// readFile refuses a pipe, which would block.
+func readFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	return os.ReadFile(path)
 }
