@@ -1,0 +1,123 @@
+package formats
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Fixture is a test's own copy of what a release stored. Names are relative to its folder.
+type Fixture struct {
+	t             *testing.T
+	original, dir string
+}
+
+var versionOne = regexp.MustCompile(`"version":\s*1,|,\s*"version":\s*1\b`)
+
+// Each runs a test twice for each release: with its files as they are, and without the version number 1.
+func Each(t *testing.T, test func(*testing.T, Fixture)) {
+	_, self, _, _ := runtime.Caller(0)
+	records, err := filepath.Glob(filepath.Join(filepath.Dir(self), "testdata", "*", "lab.json"))
+	require.NoError(t, err)
+	require.NotEmpty(t, records)
+	for _, record := range records {
+		original := filepath.Dir(record)
+		for _, variant := range []string{"", " without versions"} {
+			t.Run(filepath.Base(original)+variant, func(t *testing.T) {
+				f := Fixture{t, original, t.TempDir()}
+				require.NoError(t, os.CopyFS(f.dir, os.DirFS(original)))
+				for _, name := range f.Names(`\.json$`) {
+					if variant != "" {
+						require.NoError(t, os.WriteFile(f.Path(name), versionOne.ReplaceAll(f.Original(name), nil), 0o600))
+					}
+				}
+				test(t, f)
+			})
+		}
+	}
+}
+
+// Path returns the path of a file or folder in the copy.
+func (f Fixture) Path(name string) string { return filepath.Join(f.dir, name) }
+
+// Names returns the files that match a regular expression; at least one.
+func (f Fixture) Names(pattern string) (names []string) {
+	matcher := regexp.MustCompile(pattern)
+	require.NoError(f.t, fs.WalkDir(os.DirFS(f.original), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() && matcher.MatchString(name) {
+			names = append(names, name)
+		}
+		return err
+	}))
+	require.NotEmpty(f.t, names, pattern)
+	return names
+}
+
+// Original returns a file as the release wrote it.
+func (f Fixture) Original(name string) []byte {
+	text, err := os.ReadFile(filepath.Join(f.original, name))
+	require.NoError(f.t, err)
+	return text
+}
+
+// Decode decodes the original of a JSON file.
+func (f Fixture) Decode(name string, into any) {
+	require.NoError(f.t, json.Unmarshal(f.Original(name), into), name)
+}
+
+// RequireRewritten removes a file, and requires that save writes it again with all its original content.
+func (f Fixture) RequireRewritten(name string, save func() error) {
+	f.t.Helper()
+	require.NoError(f.t, os.Remove(f.Path(name)))
+	require.NoError(f.t, save())
+	text, err := os.ReadFile(f.Path(name))
+	require.NoError(f.t, err)
+	RequireWhole(f.t, f.Original(name), json.RawMessage(text))
+}
+
+// RequireWhole requires that the JSON form of a value has all the content of a JSON text. It may have more.
+func RequireWhole(t *testing.T, original []byte, value any) {
+	t.Helper()
+	text, err := json.Marshal(value)
+	require.NoError(t, err)
+	want, have := leaves(t, original), leaves(t, text)
+	require.NotEmpty(t, want, "the sample is empty")
+	for path, leaf := range want {
+		require.Equal(t, leaf, have[path], "the stored field %s", path)
+	}
+}
+
+// leaves returns the strings, numbers and booleans of the first JSON value of a text, by path.
+func leaves(t *testing.T, text []byte) map[string]any {
+	found := map[string]any{}
+	var walk func(string, any)
+	walk = func(path string, value any) {
+		switch value := value.(type) {
+		case nil:
+		case map[string]any:
+			for key, member := range value {
+				walk(path+"."+key, member)
+			}
+		case []any:
+			for i, item := range value {
+				walk(fmt.Sprintf("%s[%d]", path, i), item)
+			}
+		default:
+			found[path] = value
+		}
+	}
+	var value any
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	require.NoError(t, decoder.Decode(&value))
+	walk("", value)
+	return found
+}
