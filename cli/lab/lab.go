@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -125,7 +126,10 @@ func Open(dir string) (*Lab, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the lab's record: %w", err)
 	}
-	l := &Lab{dir: dir}
+	if err := stored.CheckVersion(filepath.Join(dir, "lab.json"), text, 1); err != nil {
+		return nil, fmt.Errorf("%w; use the weir that started the lab", err)
+	}
+	l := &Lab{dir: dir, Record: Record{Version: 1}} // if the file names none
 	if err := json.Unmarshal(text, &l.Record); err != nil {
 		return nil, fmt.Errorf("reading %s/lab.json: %w; take the lab down with: weir lab down", dir, err)
 	}

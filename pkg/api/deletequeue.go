@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -149,10 +150,11 @@ func (q *DeleteQueue) pending(ctx context.Context, tried map[string]bool, res *R
 		case strings.HasPrefix(e.Name(), v1.QueueTemp):
 			os.Remove(path) // its writer died; no writer is alive while the lock is held
 		default:
-			r, damage := readRequest(path)
-			if damage != nil {
+			r, err := readRequest(path)
+			if err != nil {
 				res.Bad++
-				q.log.Error("queued CNI deletion cannot be read; the agent deletes the endpoint when it finds that the interface is missing", "error", damage)
+				q.log.Error("queued CNI deletion cannot be read; the agent deletes the endpoint when it finds that the interface is missing", "error", err)
+				tried[path] = true
 				continue
 			}
 			todo = append(todo, request{path, r})
@@ -179,12 +181,20 @@ func (q *DeleteQueue) bringOut() {
 	os.Remove(bad) // fails while something is left in it
 }
 
-func readRequest(path string) (r v1.QueuedDelete, damage *atomicfile.Damage) {
-	damage = atomicfile.Load(path, func(b []byte) error {
+// readRequest sets a damaged request aside, and leaves that of a newer plugin in its place.
+func readRequest(path string) (r v1.QueuedDelete, err error) {
+	damage := atomicfile.Load(path, func(b []byte) error {
+		if err = stored.CheckVersion(path, b, v1.QueueVersion); err != nil {
+			return nil
+		}
+		r.Version = 1 // if the file names none
 		if err := json.Unmarshal(b, &r); err != nil {
 			return err
 		}
 		return r.Check()
 	})
-	return r, damage
+	if damage != nil {
+		return r, damage
+	}
+	return r, err
 }

@@ -59,17 +59,20 @@ func TestReplayDeletesInOrderAndRemovesFiles(t *testing.T) {
 	require.FileExists(t, failing)
 	aside, err := atomicfile.ListAside(run)
 	require.NoError(t, err)
-	require.Len(t, aside, 6, "also a directory, and what a former agent moved away: %v", aside)
+	require.Len(t, aside, 5, "also a directory, and what a former agent moved away: %v", aside)
 	require.NoDirExists(t, filepath.Join(dir, v1.QueueBadDir))
 	require.NoFileExists(t, filepath.Join(dir, v1.QueueTemp+"123"))
-	for _, word := range []string{"map is busy", "broken.json", "another release"} {
+	for _, word := range []string{"map is busy", "broken.json", "other.json", "another release"} {
 		require.Contains(t, logs.String(), word)
 	}
-	// The next start finds only what failed.
+	// The next start finds only what failed, and the request of the newer release.
 	res, err = q.Drain(t.Context(), func(context.Context, v1.QueuedDelete) error { return nil }, func() {})
 	require.NoError(t, err)
-	require.Equal(t, ReplayResult{Done: 1}, res)
+	require.Equal(t, ReplayResult{Done: 1, Bad: 1}, res)
 	require.NoFileExists(t, failing)
+	newer, err := os.ReadFile(filepath.Join(dir, "other.json"))
+	require.NoError(t, err)
+	require.Equal(t, `{"version":7,"containerId":"x"}`, string(newer))
 }
 
 // N23: a DEL never waits; what it queues while the queue is carried out is carried

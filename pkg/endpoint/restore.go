@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -22,8 +23,8 @@ import (
 	"github.com/weirnet/weir/pkg/types"
 )
 
-// RecordVersion is written into every record. Of a record with a newer version, the known
-// fields are read. New fields do not need a new version.
+// RecordVersion is written into every record. The agent does not start over a record with a
+// newer version. New fields do not need a new version.
 const RecordVersion = 1
 
 const (
@@ -158,6 +159,9 @@ func parseRecord(b []byte, number uint16) (Record, error) {
 		return Record{}, err
 	}
 	rec := f.Record
+	if rec.Version == 0 && stored.Unversioned(b, "created") {
+		rec.Version = 1
+	}
 	switch {
 	case rec.Version < 1:
 		return rec, errors.New("the record has no version")

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 )
 
@@ -56,7 +57,7 @@ func OpenSettings(dir string) (*SettingsBook, *atomicfile.Damage, error) {
 		if err := json.Unmarshal(text, &f); err != nil {
 			return err
 		}
-		if f.Version < 1 {
+		if f.Version < 1 && !stored.Unversioned(text, "pods") {
 			return errors.New("the file has no version")
 		}
 		for _, k := range f.Pods {

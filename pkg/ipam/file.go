@@ -130,12 +130,15 @@ func decode(data []byte) (c contents, err error) {
 	if err := json.Unmarshal(data, &c.extra); err != nil {
 		return c, err
 	}
-	version := 0
+	version := 1 // if the file names none
 	for _, member := range []struct {
 		name string
 		into any
 	}{{"version", &version}, {"next", &c.next}, {"leases", &c.leases}} {
 		raw, ok := c.extra[member.name]
+		if !ok && member.name == "version" {
+			continue
+		}
 		if !ok {
 			return c, fmt.Errorf("member %q is missing", member.name)
 		}

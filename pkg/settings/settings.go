@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 )
 
@@ -54,7 +55,7 @@ func Open(dataDir string, configured map[string]string, log *slog.Logger) *Setti
 		if err := json.Unmarshal(text, &f); err != nil {
 			return err
 		}
-		if f.Version < 1 {
+		if f.Version < 1 && !stored.Unversioned(text, "changes") {
 			return errors.New("the file has no version")
 		}
 		maps.Copy(s.changes, f.Changes)

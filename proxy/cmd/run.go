@@ -95,6 +95,9 @@ func run(ctx context.Context, o options, log *slog.Logger) error {
 
 // start does the steps that may fail before it disturbs a running proxy, as far as it can.
 func (p *proxy) start() error {
+	if err := errors.Join(p.checkVersion(policyFile), p.checkVersion(namesFile)); err != nil {
+		return fmt.Errorf("%w; start the newer weir-proxy, or remove the file", err)
+	}
 	rows, rowsErr := flowmap.Open(p.root)
 	named, namesErr := namesmap.Open(p.root)
 	chosen, chosenErr := proxymap.Open(p.root)

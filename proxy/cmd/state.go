@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/proxy/wire"
@@ -18,6 +19,8 @@ import (
 const (
 	policyFile = "policy.json"
 	namesFile  = "names.json"
+
+	stateVersion = 1 // of both files, which do not name it
 )
 
 // stateFile is the form of both files. Their numbers and times end with the boot.
@@ -45,8 +48,22 @@ func (p *proxy) openState() (lock *os.File, err error) {
 	return nil, errors.Join(fmt.Errorf("lock %s: %w; end the other weir-proxy that hangs in its start", lock.Name(), err), lock.Close())
 }
 
+// checkVersion refuses a state file of a newer proxy.
+func (p *proxy) checkVersion(name string) error {
+	path := filepath.Join(p.stateDir, name)
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil // reading a pipe would block
+	}
+	data, _ := os.ReadFile(path) // load reports damage
+	return stored.CheckVersion(path, data, stateVersion)
+}
+
 // save writes a state file. If that fails, it removes the outdated one.
 func (p *proxy) save(name string, content any) {
+	if err := p.checkVersion(name); err != nil {
+		p.log.Warn("cannot save the state; the next proxy will depend on the agent", "error", err)
+		return
+	}
 	path := filepath.Join(p.stateDir, name)
 	data, err := json.Marshal(stateFile[any]{p.boot, content})
 	if err == nil {
@@ -61,7 +78,17 @@ func (p *proxy) save(name string, content any) {
 // load reads a state file of this boot. It sets a damaged one aside.
 func load[T any](p *proxy, name string) (content T, ok bool) {
 	var file stateFile[T]
-	if damage := atomicfile.LoadShared(filepath.Join(p.stateDir, name), func(data []byte) error { return json.Unmarshal(data, &file) }); damage != nil {
+	var newer error
+	path := filepath.Join(p.stateDir, name)
+	damage := atomicfile.LoadShared(path, func(data []byte) error {
+		if newer = stored.CheckVersion(path, data, stateVersion); newer != nil {
+			return nil
+		}
+		return json.Unmarshal(data, &file)
+	})
+	if newer != nil {
+		p.log.Warn("going on without a state file", "error", newer)
+	} else if damage != nil {
 		p.log.Warn("going on without a state file", "error", damage)
 	} else if file.Boot == p.boot {
 		return file.Content, true

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/fault"
@@ -125,6 +126,9 @@ func (l *Loader) reopenShape(hash string, kind Kind) (*loadedShape, error) {
 	damage := atomicfile.Load(l.recordFile(hash), func(data []byte) error {
 		if err := json.Unmarshal(data, &r); err != nil {
 			return err
+		}
+		if r.Version == 0 && stored.Unversioned(data, "hash") {
+			r.Version = 1
 		}
 		if r.Version < 1 {
 			return errors.New("it has no version")

@@ -114,7 +114,7 @@ func readIndex(path string) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	var f indexFile
+	f := indexFile{Version: 1} // if the file names none
 	if err := json.Unmarshal(text, &f); err != nil {
 		return nil, err
 	}

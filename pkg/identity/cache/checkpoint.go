@@ -230,9 +230,11 @@ func decode(data []byte) (s contents, extra fields, err error) {
 	if err := json.Unmarshal(data, &extra); err != nil {
 		return s, nil, err
 	}
-	version := 0
-	if err := extra.take("version", &version); err != nil {
-		return s, nil, err
+	version := 1 // if the file names none
+	if extra["version"] != nil {
+		if err := extra.take("version", &version); err != nil {
+			return s, nil, err
+		}
 	}
 	if version < 1 {
 		return s, nil, fmt.Errorf("version %d is not known", version)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -94,6 +95,9 @@ func (t *ruleTable) read(text []byte) error {
 	var f rulesFile
 	if err := json.Unmarshal(text, &f); err != nil {
 		return err
+	}
+	if f.Version == 0 && stored.Unversioned(text, "rules") {
+		f.Version = 1
 	}
 	if f.Version != rulesVersion {
 		return fmt.Errorf("the file has version %d, but this agent supports only %d; start the release that wrote it", f.Version, rulesVersion)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -55,6 +56,9 @@ func (t *setTable) read(text []byte) error {
 	var f setsFile
 	if err := json.Unmarshal(text, &f); err != nil {
 		return err
+	}
+	if f.Version == 0 && stored.Unversioned(text, "sets") {
+		f.Version = 1
 	}
 	if f.Version != setsVersion {
 		return fmt.Errorf("the file has version %d, but this agent supports only %d; start the release that wrote it", f.Version, setsVersion)
