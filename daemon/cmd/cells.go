@@ -123,7 +123,12 @@ func (c *Config) hold() (h held, err error) {
 		return h, err
 	}
 	h.locks = append(h.locks, pins)
-	return h, nil
+	data, err := c.lockData()
+	if err != nil {
+		return h, err
+	}
+	h.locks = append(h.locks, data)
+	return h, c.checkVersions()
 }
 
 func (h held) release() {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/weirnet/weir/internal/downgrade"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/route"
@@ -28,6 +29,9 @@ import (
 func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("cleanup reads the node's network settings, so it must run as root, also with --dry-run")
+	}
+	if err := c.checkVersions(); err != nil {
+		return err
 	}
 	if err := c.usePrefixes(k8s.LastPodPrefixes(c.DataDir, newLogger(c, out))); err != nil {
 		return err
@@ -51,6 +55,11 @@ func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 		}
 		defer pins.Close()
 	}
+	dataLock, err := c.lockData()
+	if err != nil {
+		return err
+	}
+	defer dataLock.Close()
 	if c.CNIConfDir != "" { // first, so that the runtime starts no more pods with Weir
 		if err := (api.Conflist{Dir: c.CNIConfDir}).Remove(); err != nil {
 			return fmt.Errorf("cleaning up: %w", err)
@@ -83,7 +92,7 @@ func removeDir(dir string) error {
 // durable lists the files that agents keep in the data directory. Other files there are
 // not removed: the directory may have been given by mistake.
 func (c *Config) durable() []string {
-	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir)
+	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgrade.BackupDir)
 	var found []string
 	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside

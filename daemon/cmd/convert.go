@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/weirnet/weir/internal/downgrade"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/identity/cache"
@@ -18,7 +21,8 @@ func layoutsHelp() string {
 }
 
 // convert prepares the node for an older version: it writes the checkpoint of identities as
-// a whole, and gives the pinned maps a former layout. It refuses while an agent runs.
+// a whole, and gives the pinned maps a former layout. For layout 1 it also moves the state to
+// where the first release reads it. It refuses while an agent runs.
 func convert(c *Config, layout int, out, logTo io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("convert changes maps in the kernel and needs root")
@@ -31,14 +35,35 @@ func convert(c *Config, layout int, out, logTo io.Writer) error {
 		return err
 	}
 	defer held.release()
+	if err := pinned.CheckLayout(held.root); err != nil {
+		return fmt.Errorf("convert: %w", err)
+	}
+	var plan *downgrade.Plan
+	if layout == 1 {
+		if plan, err = c.planFirstRelease(); err != nil {
+			return err
+		}
+	}
 	if pins, err := os.ReadDir(held.root.Map("")); len(pins) == 0 && (err == nil || errors.Is(err, os.ErrNotExist)) {
+		if plan != nil && len(plan.Policies) > 0 {
+			return fmt.Errorf("convert: there are no maps below %s, so nothing was converted, and the first release would not find the policies of the API %v; "+
+				"check --bpf-root, or start this version once", held.root.Path, slices.Sorted(maps.Keys(plan.Policies)))
+		}
 		_, err = fmt.Fprintf(out, "There are no maps below %s, so nothing was converted. If an agent ran with another --bpf-root, run this with its flags.\n", held.root.Path)
 		return err
 	}
 	if err := cache.WriteWhole(c.DataDir, newLogger(c, logTo)); err != nil {
 		return fmt.Errorf("convert the checkpoint of identities: %w", err)
 	}
-	if layout < pinned.Layout && pinned.CheckLayout(held.root) == nil { // Convert refuses a later layout
+	if plan != nil {
+		if err := leaveTCX(); err != nil {
+			return err
+		}
+		if err := c.moveState(plan, out); err != nil {
+			return err
+		}
+	}
+	if layout < pinned.Layout {
 		if err := loader.RemoveFastPath(held.root); err != nil {
 			return fmt.Errorf("convert: %w", err)
 		}

@@ -126,7 +126,9 @@ func commands(etcd OpenEtcd, out, errOut io.Writer, fail func(code int, err erro
 			},
 			Long: "convert --to LAYOUT prepares the node for an older version of weir-agent: it gives the kernel's maps the layout that the older\n" +
 				"version knows, and writes the identity numbers so that it can read them. Stop the agent first, run this with the agent's flags,\n" +
-				"and start the older version. Traffic goes on meanwhile. If convert is interrupted, run it again before that start. " + layoutsHelp()},
+				"and start the older version. Traffic goes on meanwhile. If convert is interrupted, run it again before that start.\n" +
+				"With --to 1 it also moves the policies of the API to state-dir. If the first release would not enforce all that is in force,\n" +
+				"it changes nothing and lists what to change. " + layoutsHelp()},
 		&cobra.Command{Use: "hive", Short: "print the modules and the steps of the start", Run: func(*cobra.Command, []string) {
 			if err := startup.Print(out, (&Config{}).modules(bpf.Root{}, "")); err != nil {
 				fail(1, err)

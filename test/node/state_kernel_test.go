@@ -15,6 +15,7 @@ import (
 
 // Every file of state, damaged in every way (WEIR_SOAK) or in some: the agent starts,
 // nothing is lost, nothing is let through, and what is damaged is told until it is removed.
+// Over the file of a newer version no agent starts.
 func TestN25DamagedStateIsSetAsideToldAndMadeAnew(t *testing.T) {
 	env := testutils.Kernel(t)
 	w := newTown(t, env)
@@ -28,7 +29,13 @@ func TestN25DamagedStateIsSetAsideToldAndMadeAnew(t *testing.T) {
 			}
 			what := strings.TrimPrefix(file, w.Dir()) + " " + how
 			isState := false
-			w.restartWith(what, func() { isState = isJSON(file); damage(t, file, how) })
+			w.restartWith(what, func() {
+				if isState = isJSON(file); isState && how == "newer" {
+					w.refusesNewer(file)
+				} else {
+					damage(t, file, how)
+				}
+			})
 			restarts++
 			if isState && how != "removed" && how != "newer" && !w.told(file) {
 				t.Errorf("%s: it is not told", what)

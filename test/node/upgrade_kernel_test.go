@@ -10,22 +10,41 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
 
-// From the binaries of the former version to those of now, under traffic, back to
-// nothing by the clean-up.
+// From the binaries of each release to those of now, down and up again, under traffic that
+// only policies of the API restrict; then back to nothing by the clean-up.
 func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 	env := testutils.Kernel(t)
-	b, web, client, stranger := twentyOf(t, env.BPFRoot, box.FormerBinaries(t, box.FirstVersion))
+	for _, release := range box.Releases(t) {
+		t.Run(release, func(t *testing.T) { upgradeFrom(t, env, release) })
+	}
+}
+
+func upgradeFrom(t *testing.T, env *testutils.Env, release string) {
+	b, web, client, stranger := twentyOf(t, env.BPFRoot, box.FormerBinaries(t, release))
+	layout, err := pinned.PinnedLayout(bpf.Root{Path: b.Record.BPFRoot})
+	require.NoError(t, err)
+	b.Write("web.yaml", "")
+	awaitPolicies(t, b)
+	applyPolicy(t, b, webOnly+onlyAnswers)
+	awaitPolicies(t, b, "client-ingress", "web", "web-egress")
 	tr := startTraffic(t, b, web, client, stranger)
 	expect(t, b, "under the former version", web, client, stranger)
-	// Identities get other numbers, because every namespace's name is a label now (N05).
+	// Identities of the first release get other numbers, because every namespace's name is a label now (N05).
 	former, identities := factsOf(t, b, func(gen.Endpoint) uint32 { return 0 }), ""
+	if release != box.FirstVersion {
+		identities = facts(t, b)
+	}
 	if err := b.KillAgent(); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +67,10 @@ func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 	}
 	restart(t, b)
 	b.Eventually("all endpoints ready", allReady(t, b, 20))
-	tr.check(t, "over the upgrade")
+	awaitPolicies(t, b, "client-ingress", "web", "web-egress")
+	requireNothingSetAside(t, b)
+	checkAndCount(t, tr, "over the upgrade")
+	downgradeAndReturn(t, b, release, layout, web, client, stranger)
 	if err := b.StopAgent(); err != nil {
 		t.Fatal(err)
 	}
