@@ -37,6 +37,9 @@ func CheckDocs(pkgs []Package, f *Floors) []Problem {
 			out = append(out, Problem{"docs", fmt.Sprintf("%s has no doc.go; say what it is, its neighbours and its rules", rel)})
 			continue
 		}
+		if bytes.Contains(text, []byte("\n// Deprecated: Import ")) {
+			continue
+		}
 		want := headings
 		if floor := f.Floor[rel]; floor == 2 || floor == 3 {
 			want = append([]string{restartHeading}, headings...)
@@ -107,7 +110,7 @@ func eachSource(dir string, fn func(rel string, lines int)) error {
 		}
 		name := d.Name()
 		if d.IsDir() {
-			if path != dir && (strings.HasPrefix(name, ".") || name == "testdata" || name == "gen" || name == "bin" || name == "build") {
+			if path != dir && (strings.HasPrefix(name, ".") || name == "testdata" || name == "gen" || name == "bin" || name == "build" || name == "node_modules") {
 				return filepath.SkipDir
 			}
 			return nil

@@ -57,6 +57,16 @@ func New(socket, software string, opts ...Option) *Client {
 	return c
 }
 
+// Close closes the connection that a patient client keeps. The client stays usable.
+func (c *Client) Close() {
+	t, _ := c.api.Client.(transport)
+	select {
+	case conn := <-t.idle:
+		conn.Close()
+	default:
+	}
+}
+
 // call runs one request with the client's time limit and decodes the answer.
 func call[T any](ctx context.Context, c *Client, what string, do func(context.Context) (*http.Response, error)) (T, int, error) {
 	return callWithin[T](ctx, c, c.timeout, what, do)

@@ -36,6 +36,11 @@ type Change struct {
 	Old    Outcome `json:"old"`
 	New    Outcome `json:"new"`
 
+	// Families spells Family out. Port and Proto repeat Ports if that is a single port.
+	Families []string `json:"families"`
+	Port     *uint16  `json:"port,omitempty"`
+	Proto    string   `json:"proto,omitempty"`
+
 	bits int // length of the widest outside prefix
 }
 
@@ -184,16 +189,22 @@ func (c *collector) changes(clusters []*classifier) []Change {
 		if e.family != families {
 			key := twinKey{e.turn, strings.Join(from, "\n") + "\n\n" + strings.Join(to, "\n")}
 			if i, ok := twins[key]; ok { // the other family changes in the same way
-				out[i].Family = ""
+				out[i].Family, out[i].Families = "", []string{ipv4.String(), ipv6.String()}
 				entries[i].addRules(e.rules)
 				continue
 			}
-			twins[key], change.Family = len(out), e.family.String()
+			twins[key], change.Family, change.Families = len(out), e.family.String(), []string{e.family.String()}
+		} else {
+			change.Families = commonFamilies(e.from, e.to)
 		}
 		out, entries = append(out, change), append(entries, e)
 	}
 	for i, e := range entries {
 		out[i].Old, out[i].New = clusters[0].outcome(e.turn.old, e.rules[0]), clusters[1].outcome(e.turn.now, e.rules[1])
+		if ports := out[i].Ports; ports.size() == 1 {
+			key := ports.ranges[0].first
+			out[i].Port, out[i].Proto = new(uint16(key)), key.proto().String()
+		}
 	}
 	slices.SortStableFunc(out, func(a, b Change) int {
 		return cmp.Or(int(a.Risk-b.Risk), a.bits-b.bits, b.Ports.size()-a.Ports.size(), len(b.From)*len(b.To)-len(a.From)*len(a.To))

@@ -41,6 +41,8 @@ type Table struct {
 	Notes   []string `json:"notes"`  // sentences for the legend
 	// Destinations holds the beginning of each column's name, without the port.
 	Destinations []string `json:"destinations"`
+	// Family is "IPv4/IPv6", in the order of the letters of a cell, or the one family of a lab's table.
+	Family string `json:"family"`
 }
 
 // Row is a source with one cell per column. A cell is a letter, or "./I" (IPv4/IPv6) if
@@ -77,7 +79,7 @@ func (c *Cluster) LabTables(q Query, declared func(name string) []Port) (out []T
 			return nil, err
 		}
 		for _, t := range tables {
-			if t.Title = f.String(); len(t.Rows) > 0 {
+			if t.Title, t.Family = f.String(), f.String(); len(t.Rows) > 0 {
 				out = append(out, t)
 			}
 		}
@@ -130,7 +132,7 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 			t.columns, shown = append(t.columns, columns...), append(shown, to)
 		}
 	}
-	out := Table{Columns: []string{}, Destinations: []string{}, Rows: []Row{}}
+	out := Table{Family: "IPv4/IPv6", Columns: []string{}, Destinations: []string{}, Rows: []Row{}}
 	for _, c := range t.columns {
 		out.Columns = append(out.Columns, strings.TrimSuffix(c.to+":"+c.port, ":"))
 		out.Destinations = append(out.Destinations, c.to)

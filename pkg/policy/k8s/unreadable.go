@@ -12,17 +12,7 @@ import (
 // Unreadable explains an error of the YAML decoder. It returns the line of the mistake,
 // from 1, and a description with the next step.
 func Unreadable(text []byte, err error) (line int, problem string) {
-	what := strings.TrimPrefix(err.Error(), "yaml: ")
-	if rest, ok := strings.CutPrefix(what, "line "); ok {
-		if number, text, ok := strings.Cut(rest, ": "); ok {
-			if n, err := strconv.Atoi(number); err == nil {
-				line, what = n, text
-			}
-		}
-	}
-	if slices.Contains(parserErrors, what) {
-		line++ // the parser counts from 0, the scanner from 1
-	}
+	line, what := splitYAMLError(err)
 	rows := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
 	line = min(max(line, 1), len(rows)) // the decoder names no line for a mistake in the first line, and for a mistake at the end the line after it
 	anchor := unknownAnchor.FindStringSubmatch(what)
@@ -94,3 +84,19 @@ var (
 		"incomplete UTF-8 octet sequence", "invalid Unicode character",
 	}
 )
+
+// splitYAMLError returns the line that an error of the decoder names, or 0, and the rest of its text.
+func splitYAMLError(err error) (line int, what string) {
+	what = strings.TrimPrefix(err.Error(), "yaml: ")
+	if rest, ok := strings.CutPrefix(what, "line "); ok {
+		if number, text, ok := strings.Cut(rest, ": "); ok {
+			if n, err := strconv.Atoi(number); err == nil {
+				line, what = n, text
+			}
+		}
+	}
+	if slices.Contains(parserErrors, what) {
+		line++ // the parser counts from 0, the scanner from 1
+	}
+	return line, what
+}

@@ -1,0 +1,4 @@
+package loader
+
+// Deprecated: Use Handle.
+func (p Program) FD() int { return p.prog.FD() }
