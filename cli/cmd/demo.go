@@ -42,6 +42,7 @@ func (a *app) labDemo(o *labOptions) *cobra.Command {
 	c.Flags().StringVar(&denied, "denied", "ops/scanner shop/api:http", "a denied connection to explain, \"SRC DST:PORT\"")
 	c.Flags().StringVar(&allowed, "allowed", "shop/frontend shop/api:http", "an allowed connection to explain")
 	c.Flags().StringVar(&o.bpffs, "bpffs", "/sys/fs/bpf", "a mounted bpffs")
+	c.Flags().BoolVar(&o.brief, "brief", false, "check the same, but print only one table, and no list of denials")
 	c.Flags().BoolVar(&page, "ui", false, "show the packets in a browser instead, and keep the lab until interrupted")
 	return c
 }
@@ -73,7 +74,9 @@ func (a *app) runDemo(ctx context.Context, o *labOptions, folder, expected strin
 	if err != nil {
 		return err
 	}
-	if left == "" {
+	if left == "" && o.brief {
+		fmt.Fprintln(a.out, "left over: nothing")
+	} else if left == "" {
 		fmt.Fprintf(a.out, "\nleft over: nothing; there are no more links, pins, programs, maps, namespaces and processes than before (%s)\n", before)
 	} else {
 		fmt.Fprintf(a.out, "\nleft over: %s\nthese counts are of the whole machine: if another lab, test or agent started meanwhile, run this again without it\n", left)
@@ -114,15 +117,19 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 		return false, err
 	}
 	fmt.Fprintln(a.out, "== truth table from real packets (. allowed, I denied at ingress, E at egress, B both, - not probed)")
-	if err := p.Write(a.out); err != nil {
-		return false, err
-	}
-	fmt.Fprintln(a.out, "\n== truth table expected")
-	for _, t := range want {
-		if err := t.Write(a.out); err != nil {
+	if o.brief {
+		fmt.Fprint(a.out, briefTables(p.Tables))
+	} else {
+		if err := p.Write(a.out); err != nil {
 			return false, err
 		}
-		fmt.Fprintln(a.out)
+		fmt.Fprintln(a.out, "\n== truth table expected")
+		for _, t := range want {
+			if err := t.Write(a.out); err != nil {
+				return false, err
+			}
+			fmt.Fprintln(a.out)
+		}
 	}
 	diff := lab.Compare(want, p.Tables)
 	for _, d := range diff {
@@ -132,7 +139,7 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 	if differ, err = a.demoRequests(ctx, l, folder); err != nil {
 		return false, err
 	}
-	return differ || len(diff) > 0, a.explainPairs(ctx, l, pairs)
+	return differ || len(diff) > 0, a.explainPairs(ctx, l, pairs, o.brief)
 }
 
 // demoRequests sends the requests of a folder, if it has any, and compares the answers.
@@ -171,7 +178,7 @@ func (a *app) demoRequests(ctx context.Context, l *lab.Lab, folder string) (diff
 }
 
 // explainPairs prints the answer of "weir why" for each pair.
-func (a *app) explainPairs(ctx context.Context, l *lab.Lab, pairs [][2]string) error {
+func (a *app) explainPairs(ctx context.Context, l *lab.Lab, pairs [][2]string, brief bool) error {
 	agent := client.New(l.Socket(), version.String())
 	for _, pair := range pairs {
 		var from, to string
@@ -185,6 +192,9 @@ func (a *app) explainPairs(ctx context.Context, l *lab.Lab, pairs [][2]string) e
 		e, err := agent.Why(ctx, q.from, q.to, q.port, q.proto)
 		if err != nil {
 			return err
+		}
+		if brief {
+			e.Text = briefExplanation(e.Text)
 		}
 		fmt.Fprintf(a.out, "\n== weir why %s\n%s\n", pair[1], e.Text)
 	}

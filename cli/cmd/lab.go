@@ -30,6 +30,7 @@ import (
 
 // labOptions are the flags of the lab commands.
 type labOptions struct {
+	brief                           bool
 	dir, bpffs, binDir, enforcement string
 	nodes                           int
 	routing                         string
@@ -206,9 +207,12 @@ func labBinaries(cfg *lab.Config, dir string) error {
 		dir = filepath.Dir(self)
 	}
 	cfg.Agent, cfg.Plugin = filepath.Join(dir, "weir-agent"), filepath.Join(dir, "weir-cni")
+	if _, err := os.Stat(cfg.Plugin); err != nil && dir == "/usr/bin" {
+		cfg.Plugin = "/usr/lib/cni/weir-cni" // as the packages install it
+	}
 	for _, b := range []string{cfg.Agent, cfg.Plugin} {
 		if _, err := os.Stat(b); err != nil {
-			return fmt.Errorf("%w; build the binaries with: make build", err)
+			return fmt.Errorf("%w; install the package weir, or build the binaries with: make build", err)
 		}
 	}
 	cfg.Server = []string{self, "lab", "serve"}

@@ -164,10 +164,10 @@ CI_MERGE_REQUEST_DIFF_BASE_SHA=$(git rev-parse HEAD)
 git switch -qc change && cp "$EXAMPLES/$CHANGE"/* "$POLICIES" && git commit -qam change
 git switch -q --detach main && git merge -q --no-ff -m merge change
 go() {
-	test "$*" = "install github.com/weirnet/weir/cli@latest"
+	test "$*" = "install github.com/weirnet/weir/cmd/weir@latest"
 	mkdir -p "$GOBIN"
-	printf '%s\n' '#!/bin/sh' '` + envLine + `=$(printf "%s\n" "$@") exec "$SELF"' > "$GOBIN/cli"
-	chmod +x "$GOBIN/cli"
+	printf '%s\n' '#!/bin/sh' '` + envLine + `=$(printf "%s\n" "$@") exec "$SELF"' > "$GOBIN/weir"
+	chmod +x "$GOBIN/weir"
 }
 `
 
