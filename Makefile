@@ -8,15 +8,22 @@ MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacemen
 # A command for xargs -P that prints its output in one piece.
 WHOLE = bash -c 'out=$$($(1) "$$@" 2>&1); code=$$?; printf "== %s\n%s\n" "$$*" "$$out"; exit $$code' -
 CROSS ?= darwin-amd64 windows-amd64
-IMAGE ?= localhost/weir:$(shell sed -n 's/^appVersion: //p' install/chart/Chart.yaml)
-# The only list of the Debian packages that building, testing and the demo need.
-DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev bpftool iproute2 iputils-ping procps nftables iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl ca-certificates git
+PLATFORMS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64
+VERSION ?= $(shell sed -n 's/^appVersion: //p' install/chart/Chart.yaml)
+IMAGE ?= localhost/weir:$(VERSION:v%=%)
+STAMP = -ldflags "-X github.com/weirnet/weir/pkg/version.stamp=$(VERSION:v%=%)"
+# Leaves out Go's line for each module that it downloads.
+QUIET = 2>&1 | sed '/^go: downloading /d' >&2; exit $${PIPESTATUS[0]}
+# The only lists of Debian packages: for building and the demo, for the linters, and for everything.
+BUILD_DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev iproute2 iputils-ping nftables ca-certificates git
+LINT_DEBS := $(if $(shell command -v shellcheck),,shellcheck) $(if $(shell command -v npm),,nodejs npm)
+DEBS := $(BUILD_DEBS) $(LINT_DEBS) bpftool procps iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl
 # Real servers and dig for the tests of the proxy; no package starts a service.
 DEBS += apache2-bin dnsmasq-base bind9-dnsutils
 # The generator of api/hubble, and the browser for the test of the page.
 DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-core
-# The tests of the Debian package and of the image start them; mmdebstrap makes a bare Debian.
-DEBS += systemd runc mmdebstrap
+# The tests of the packages and of the image start them; mmdebstrap makes a bare Debian.
+DEBS += systemd runc mmdebstrap rpm zip
 # The upstream specs of Services need more options than those of busybox.
 DEBS += netcat-openbsd wget
 # make kernels starts older kernels in an emulator.
@@ -25,50 +32,65 @@ DEBS += qemu-system-x86 xz-utils
 .PHONY: package go fresh race kernels
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate
 .PHONY: soak-l7 soak-modes fuzz
+.PHONY: check release bpffs build-debs npm objects node-binaries
 .DEFAULT_GOAL := help
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
 
-deps: debs ## install Go, the missing Debian packages and the Kubernetes programs for tests, mount bpffs
-	@test/kube/programs.sh || echo "going on without the Kubernetes programs" >&2
-	@[ pkg/ui/node_modules/.package-lock.json -nt pkg/ui/package-lock.json ] || (cd pkg/ui && npm ci) || echo "the test of the page needs Node.js 20 with npm" >&2
+deps: debs npm ## install Go, the missing Debian packages and the Kubernetes programs for tests, mount bpffs
+	@test/kube/programs.sh
+	@install/tool.sh nfpm >/dev/null
 
 go:
 	@GO=$(GO) install/go.sh
 
-debs: go
-	@missing=; for p in $(DEBS); do dpkg-query -W -f='$${db:Status-Status}' $$p 2>/dev/null | grep -qx installed || missing="$$missing $$p"; done; \
-	if [ -n "$$missing" ]; then \
-		if [ $$(id -u) != 0 ]; then echo "missing packages:$$missing; run 'make deps' as root" >&2; exit 1; fi; \
-		echo "installing:$$missing"; \
-		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing >/dev/null; \
-	fi
+bpffs:
 	@if [ $$(id -u) = 0 ] && [ "$$(stat -f -c %T /sys/fs/bpf 2>/dev/null)" != bpf_fs ]; then mount -t bpf bpf /sys/fs/bpf; fi
 
-build: ## compile the binaries into bin/ and the built-in data plane objects
-	@$(GO) run ./pkg/datapath/loader/builtin
-	@mkdir -p $(BIN)
-	@$(GO) build $(RACE) -buildvcs=auto -o $(BIN)/weir-agent ./daemon
+build-debs: go
+	@install/debs.sh $(BUILD_DEBS)
+
+debs: go bpffs
+	@install/debs.sh $(DEBS)
+
+npm:
+	@install/debs.sh $(LINT_DEBS)
+	@[ pkg/ui/node_modules/.package-lock.json -nt pkg/ui/package-lock.json ] || (cd pkg/ui && npm ci --no-audit --no-fund)
+
+objects:
+	@echo "compiling the data plane"
+	@out=$$($(GO) run ./pkg/datapath/loader/builtin 2>&1) || { echo "$$out" >&2; exit 1; }
+
+node-binaries: objects
+	@echo "building weir-agent; the first time takes some minutes"
+	@$(GO) build $(RACE) -buildvcs=auto $(STAMP) -o $(BIN)/weir-agent ./daemon $(QUIET)
 	@ln -sf weir-agent $(BIN)/weir-agent-etcd
-	@$(GO) build $(RACE) -o $(BIN)/weir-proxy ./proxy
-	@CGO_ENABLED=0 $(GO) build -ldflags "-s -w" -o $(BIN)/weir-cni ./plugins/weir-cni
-	@$(GO) build -buildvcs=auto -o $(BIN)/weir ./cli
-	@$(GO) build $(RACE) -o $(BIN)/weir-operator ./operator
-	@$(GO) build $(RACE) -o $(BIN)/weir-relay ./relay
+	@echo "building weir-proxy, weir-cni and weir"
+	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-proxy ./proxy $(QUIET)
+	@CGO_ENABLED=0 $(GO) build $(STAMP)" -s -w" -o $(BIN)/weir-cni ./plugins/weir-cni $(QUIET)
+	@$(GO) build -buildvcs=auto $(STAMP) -o $(BIN)/weir ./cmd/weir $(QUIET)
+
+build: node-binaries ## compile the binaries into bin/ and the built-in data plane objects
+	@echo "building weir-operator and weir-relay"
+	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-operator ./operator $(QUIET)
+	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-relay ./relay $(QUIET)
 
 cross: ## compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
-	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cli || exit 1; done
+	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cmd/weir || exit 1; done
 
-demo: debs build ## bring examples/shop up, print its truth table from real packets, try its HTTP and DNS rules, explain two verdicts (root)
-	@$(BIN)/weir lab demo examples/shop
-	@echo; echo "to see these packets in a browser, run as root: bin/weir lab demo examples/shop --ui"
+demo: build-debs bpffs node-binaries ## bring examples/shop up, print its truth table from real packets, try its HTTP and DNS rules, explain two verdicts (root)
+	@$(BIN)/weir lab demo examples/shop --brief
+	@echo "every denial with its rule: bin/weir lab demo examples/shop; add --ui to see the packets in a browser"
 
-lab: build ## bring examples/shop up and leave it running (root); take it down with bin/weir lab down
+lab: node-binaries ## bring examples/shop up and leave it running (root); take it down with bin/weir lab down
 	@$(BIN)/weir lab up examples/shop
 
 test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
+
+check: lint build ## lint, and the tests that need no root
+	@$(GO) run ./test/run -no-root
 
 race: RACE = -race
 race: deps build ## the tests of PACKAGES (default: all) with the race detector; it stays in bin/ until the next build (root)
@@ -76,6 +98,7 @@ race: deps build ## the tests of PACKAGES (default: all) with the race detector;
 
 soak: deps build soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 1h ./test/compat ./test/ops
 	@$(MAKE) fresh
 
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.
@@ -102,9 +125,13 @@ bench: debs build ## measure Weir against the bare redirect in one run (root)
 image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it
 	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir* nft
 
-package: build ## pack the Debian package into build/weir.deb
+package: node-binaries ## pack the Debian package into build/weir.deb
 	@$(GO) run ./test/docs/manual build/manual
-	@install/deb.sh build/weir.deb $(BIN) build/manual
+	@install/package.sh build/weir.deb $(BIN) build/manual
+
+release: build-debs objects ## write weir for PLATFORMS, the Debian and RPM packages, the chart and checksums into build/release; VERSION=1.2.3
+	@install/debs.sh zip
+	@GO=$(GO) install/release.sh "$(VERSION)" build/release $(PLATFORMS)
 
 fresh: debs ## run make demo in bare Debian 12 and 13, as a new user does (root); part of the soak
 	@test/ops/fresh.sh bookworm demo
@@ -119,11 +146,12 @@ kube: debs ## install Kubernetes, and build containerd and the upstream NetworkP
 test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" ./test/kube
 
-lint: ## gofmt, go vet, architecture
+lint: go npm ## gofmt, go vet, architecture; on new files also golangci-lint, shellcheck, ESLint and tsc
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	@$(GO) vet -tags kube ./...
 	@$(GO) vet -tags faults ./pkg/fault
 	@$(GO) test ./pkg/arch
+	@GO=$(GO) test/lint/lint.sh
 
 generate: ## write generated code again
 	@$(GO) generate ./...

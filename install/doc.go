@@ -3,7 +3,8 @@
 // # What
 //
 // chart/ is the Helm chart. weir.yaml is the chart with its default values, for kubectl. image.sh packs the image ("make image").
-// deb.sh packs the Debian package from debian/ ("make package"). go.sh installs Go ("make deps").
+// package.sh packs the Debian or RPM package from nfpm.yaml and debian/ ("make package"), and release.sh all files
+// of a release ("make release"). go.sh, debs.sh and tool.sh install Go, Debian packages and build tools ("make deps").
 //
 // # Neighbours
 //

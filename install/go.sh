@@ -1,25 +1,25 @@
 #!/usr/bin/env bash
-# go.sh makes sure that Go 1.21 or later is there, which fetches the version of go.mod by itself.
-# It installs the distribution's Go if that is new enough. Otherwise it prints the command to type, and fails.
+# go.sh makes sure that "go" can build this module. Go 1.21 and later fetch the version of go.mod by themselves.
+# An older Go, such as that of Debian 12, can still download it as a module and verify its checksum.
 set -euo pipefail
-wanted=$(sed -n 's/^go //p' "$(dirname "$0")/../go.mod")
-new_enough() { [[ $1 =~ (go|:)1\.([0-9]+) ]] && ((BASH_REMATCH[2] >= 21)); }
-usable() { new_enough "$(GOTOOLCHAIN=local "${GO:-go}" version 2>/dev/null)"; }
+cd "$(dirname "$0")/.."
+wanted=$(sed -n 's/^go //p' go.mod)
+usable() { hash -r && problem=$("${GO:-go}" list -m 2>&1); }
+fail() { printf '%s\n' "$problem" "Weir needs Go $wanted. $1" >&2 && exit 1; }
 
 usable && exit
-if [ "$(id -u)" = 0 ]; then
-	install() { echo "installing: $*" && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
-	apt-get update -qq
-	if new_enough "$(LC_ALL=C apt-cache policy golang-go | grep Candidate:)"; then
-		install ca-certificates golang-go
-		usable && exit
-	fi
-	install ca-certificates curl # for the command below
-fi
-cat >&2 <<EOF
-Go 1.21 or later is not in the PATH. Install it with this command as root, then run make again:
+[ "$(id -u)" = 0 ] || fail "Install it, or run 'make go' as root."
+install/debs.sh ca-certificates golang-go
+usable && exit
 
-  mkdir -p /usr/local/go$wanted && curl -fsSL https://go.dev/dl/go$wanted.linux-$(dpkg --print-architecture).tar.gz | tar -xz --strip-components=1 -C /usr/local/go$wanted && ln -sf /usr/local/go$wanted/bin/* /usr/local/bin/
-
-EOF
-exit 1
+root=/usr/local/go$wanted
+echo "installing Go $wanted into $root"
+module=golang.org/toolchain@v0.0.1-go$wanted.linux-$(go env GOHOSTARCH)
+(cd / && go mod download "$module")
+mkdir -p "$root"
+cp -r --no-preserve=mode "$(go env GOMODCACHE)/$module/." "$root"
+# A module has no executable files and no inner go.mod.
+chmod +x "$root"/bin/* "$root"/pkg/tool/*/*
+find "$root" -name _go.mod -exec sh -c 'cp "$0" "${0%_go.mod}go.mod"' {} \;
+ln -sf "$root"/bin/* /usr/local/bin/
+usable || fail "Put $root/bin at the front of PATH."

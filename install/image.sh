@@ -14,6 +14,7 @@ for program in busybox "$@"; do
 	from=$(PATH=$PATH:/usr/sbin:/sbin command -v "${program%=*}") || { echo "${program%=*} is missing; run 'make deps build'" >&2; exit 1; }
 	to=/bin/${from##*/}
 	[[ $program != *=* ]] || to=${program#*=}
+	if [ "$(readlink "$from")" = weir-agent ]; then ln -s weir-agent "$root$to" && continue; fi
 	install -D "$from" "$root$to"
 	for library in $(ldd "$from" 2>/dev/null | grep -o '/[^ ]*'); do install -D "$library" "$root$library"; done
 done

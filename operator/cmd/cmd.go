@@ -78,7 +78,7 @@ func (o *operator) connect() (*rest.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the API server: %w; check --kubeconfig", err)
 	}
-	config.UserAgent, config.QPS, config.Burst = "weir-operator/"+version.Release, 50, 100
+	config.UserAgent, config.QPS, config.Burst = "weir-operator/"+version.String(), 50, 100
 	config.Wrap(o.metrics.countRequests)
 	return config, nil
 }

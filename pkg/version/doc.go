@@ -17,7 +17,10 @@
 //	bin/weir version
 package version
 
-import "runtime/debug"
+import (
+	"runtime/debug"
+	"strings"
+)
 
 // Release is the semantic version of this tree.
 const Release = "0.1.0-dev"
@@ -25,13 +28,27 @@ const Release = "0.1.0-dev"
 // MinKernel is the oldest Linux on which the agent runs.
 const MinKernel = "6.6"
 
+// stamp is set by the linker to the VERSION of make.
+var stamp string
+
+// number returns the stamped version, or the one that "go install" fetched, or Release.
+func number() string {
+	if stamp != "" {
+		return stamp
+	}
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Path == "github.com/weirnet/weir" && info.Main.Sum != "" {
+		return strings.TrimPrefix(info.Main.Version, "v")
+	}
+	return Release
+}
+
 // String returns the release with the source revision behind a plus sign,
 // where the toolchain recorded one.
 func String() string {
 	if commit := recorded("vcs.revision"); len(commit) >= 12 {
-		return Release + "+" + commit[:12]
+		return number() + "+" + commit[:12]
 	}
-	return Release
+	return number()
 }
 
 // Long returns the text of --version: the release, the commit with its date, and MinKernel.
@@ -40,7 +57,7 @@ func Long() string {
 	if recorded("vcs.modified") == "true" {
 		commit += " with changes"
 	}
-	return Release + "\ncommit " + commit + "\ndate   " + recorded("vcs.time") + "\nkernel " + MinKernel + " or later on nodes"
+	return number() + "\ncommit " + commit + "\ndate   " + recorded("vcs.time") + "\nkernel " + MinKernel + " or later on nodes"
 }
 
 // recorded returns a fact about the build, or "unknown".

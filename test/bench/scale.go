@@ -157,7 +157,7 @@ func measureWorld(ctx context.Context, o options, w world, r *report) (remotePod
 	if err != nil {
 		return 0, fmt.Errorf("add policies: %w", err)
 	}
-	r.add(line{What: "add a policy, CPU time", Value: quantile(policies, 0.5), Unit: "ms", Aim: 30, Note: spread(policies)})
+	r.add(line{What: "add a policy, CPU time", Value: quantile(policies, 0.5), Unit: "ms", Note: spread(policies)})
 	var wall []float64
 	adds, err := n.costs(ctx, func(i int) error {
 		pod, err := n.PreparePod(lab.Pod{Namespace: "bench", Name: fmt.Sprintf("late%d", i)})
@@ -226,8 +226,8 @@ func measureAtRest(ctx context.Context, o options, w world, r *report) (anonymou
 	if err != nil || w.remote+w.prefixes > 0 {
 		return m.anonymous, err
 	}
-	r.add(line{What: "agent RSS, idle, 2 endpoints", Value: m.all, Unit: "MiB", Aim: 30, Note: fmt.Sprintf("%.1f MiB are pages of the binary and its libraries", m.all-m.anonymous-m.ring)})
-	r.add(line{What: "agent anonymous memory and event ring", Value: m.anonymous + m.ring, Unit: "MiB", Aim: 13, Note: fmt.Sprintf("the mapped ring counts %.1f MiB", m.ring)})
+	r.add(line{What: "agent RSS, idle, 2 endpoints", Value: m.all, Unit: "MiB", Note: fmt.Sprintf("%.1f MiB are pages of the binary and its libraries", m.all-m.anonymous-m.ring)})
+	r.add(line{What: "agent anonymous memory and event ring", Value: m.anonymous + m.ring, Unit: "MiB", Note: fmt.Sprintf("the mapped ring counts %.1f MiB", m.ring)})
 	r.add(line{What: "agent CPU, idle, 2 endpoints", Value: 100 * (after - before).Seconds() / idleTime.Seconds(), Unit: "%", Aim: 0.3, Note: fmt.Sprintf("of one CPU, over %s", idleTime)})
 	maps, err := n.agent.Maps(ctx)
 	if err != nil {

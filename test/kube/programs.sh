@@ -2,6 +2,7 @@
 # programs.sh [node|services] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
 # folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the upstream NetworkPolicy specs;
 # with "services" those of Services.
+# Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -37,16 +38,36 @@ containerd() {
 	"$go" build -C containerd -buildvcs=false -tags no_btrfs,no_devmapper,no_zfs,no_tracing,nri_no_wasm -ldflags "-s -w" -o "$1/bin/" tool
 }
 
-# Debian 12 has promtool only in the package of the server, which would start a service.
-promtool() (
-	echo "unpacking into $cache: promtool"
+# unpack FOLDER PACKAGE PROGRAM takes a program out of a Debian package, whose installation would start a service.
+unpack() (
+	echo "unpacking into $cache: $3"
 	mkdir -p "$1/bin"
 	cd "$1"
-	download() { apt-get download -qq promtool 2>/dev/null || apt-get download -qq prometheus; }
-	download 2>/dev/null || { apt-get update -qq && download; }
-	dpkg-deb --fsys-tarfile ./*.deb | tar -x -C bin --strip-components=3 ./usr/bin/promtool
+	apt-get download -qq "$2" 2>/dev/null || { apt-get update -qq && apt-get download -qq "$2"; }
+	dpkg-deb --fsys-tarfile ./*.deb | tar -x -C bin --strip-components=3 "./usr/bin/$3"
 	rm ./*.deb
 )
+
+promtool() {
+	local package=promtool # Debian 12 has it only in the package of the server
+	apt-cache show prometheus &>/dev/null || apt-get update -qq
+	apt-cache show $package 2>/dev/null | grep ^Version: >/dev/null || package=prometheus
+	unpack "$1" $package promtool
+}
+
+etcd() {
+	unpack "$1" etcd-server etcd
+	unpack "$1" etcd-client etcdctl
+}
+
+# from_module FOLDER builds the programs of Kubernetes that $commands names.
+from_module() {
+	echo "building ${commands[*]}; the first time takes some minutes"
+	local version
+	version=$("$go" list -C upstream -m -f '{{.Version}}' k8s.io/kubernetes)
+	"$go" build -C upstream -buildvcs=false -ldflags "-s -w -X k8s.io/component-base/version.gitVersion=$version" -o "$1/bin/" \
+		"${commands[@]/#/k8s.io/kubernetes/cmd/}" 2>&1 | sed '/^go: downloading /d' >&2
+}
 
 upstream() {
 	echo "building the upstream NetworkPolicy specs; the first time takes some minutes"
@@ -60,21 +81,20 @@ services() {
 	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/agnhost-services" ./services/agnhost
 }
 
-type -P promtool >/dev/null || cached promtool "$(cat /etc/os-release)"
-if command -v micromamba >/dev/null; then
+installed() { type -P "$@" >/dev/null; }
+
+installed promtool || cached promtool "$(cat /etc/os-release)"
+if installed micromamba; then
 	cached kubernetes "${packages[*]}"
-fi
-needed=(etcd etcdctl kube-apiserver kubectl kube-proxy helm)
-[ "${1:-}" != node ] || needed+=(kube-controller-manager kube-scheduler kubelet)
-missing=
-for program in "${needed[@]}"; do
-	PATH=$cache/bin:$PATH command -v "$program" >/dev/null || missing+=" $program"
-done
-if [ -n "$missing" ]; then
-	echo "The Kubernetes tests need these programs:$missing." >&2
-	echo "Install micromamba and run this again, or put the programs into PATH (tested: ${packages[*]})." >&2
-	echo "Without them, 'go test' skips these tests and 'make test' counts them as failed. Building and the demo do not need them." >&2
-	exit 1
+else
+	installed etcd etcdctl || cached etcd "$(cat /etc/os-release)"
+	commands=(kube-apiserver kubectl kube-proxy)
+	[ "${1:-}" != node ] || commands+=(kube-controller-manager kube-scheduler kubelet)
+	installed "${commands[@]}" || cached from_module "${commands[*]} $(cat upstream/go.sum)"
+	if ! installed helm; then
+		helm=$(../../install/tool.sh helm)
+		ln -sf "$helm" "$cache/bin/"
+	fi
 fi
 if [ "${1:-}" = node ]; then
 	cached containerd "$("$go" version; cat containerd/go.sum)"

@@ -21,13 +21,13 @@ import (
 func TestThePackage(t *testing.T) {
 	former := box.FormerBinaries(t, box.LastLayout2) // before the network is gone: Go may need to fetch modules
 	manual := t.TempDir()
-	inTree(t, `go run ./test/docs/manual "$0"`, manual)
+	inTree(t, `go run ./test/docs/manual "$0"; install/tool.sh nfpm`, manual)
 	testutils.Kernel(t, testutils.Tool("dpkg-deb"), testutils.Tool("systemctl"))
 	m := boot(t)
-	inTree(t, `export DPKG_DEB_COMPRESSOR_TYPE=none
-		install/deb.sh "$0/build/weir.deb" bin "$2"
-		mkdir "$0/former"; ln -s "$PWD"/bin/weir{,-agent-etcd,-proxy} "$1"/{real/weir-agent,weir-cni} "$0/former"
-		VERSION=0.0.1 install/deb.sh "$0/former.deb" "$0/former" "$2"`, m.dir, former, manual)
+	inTree(t, `export COMPRESSION=none
+		install/package.sh "$0/build/weir.deb" bin "$2"
+		mkdir "$0/former"; ln -s "$PWD"/bin/weir{,-proxy} "$1"/{real/weir-agent,weir-cni} "$0/former"
+		VERSION=0.0.1 install/package.sh "$0/former.deb" "$0/former" "$2"`, m.dir, former, manual)
 	page, err := os.ReadFile(box.Tree(t, "docs/operations.md"))
 	require.NoError(t, err)
 	blocks := regexp.MustCompile("(?s)```sh test=TestThePackage\n(.*?)```").FindAllStringSubmatch(string(page), -1)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"sort"
 	"strings"
 	"sync"
@@ -29,7 +30,10 @@ type results struct {
 	failed  []string // packages and tests, in order of failing
 }
 
-var race = flag.Bool("race", false, "run the tests with the race detector")
+var (
+	race   = flag.Bool("race", false, "run the tests with the race detector")
+	noRoot = flag.Bool("no-root", false, "leave out the kernel tests, and let a test skip if a tool is missing")
+)
 
 func main() {
 	flag.Parse()
@@ -52,6 +56,15 @@ func run(patterns []string) error {
 	if err != nil {
 		return fmt.Errorf("go list: %w", err)
 	}
+	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
+	var group errgroup.Group
+	if *noRoot {
+		group.SetLimit(runtime.NumCPU())
+		for p := range strings.FieldsSeq(string(packages)) {
+			group.Go(func() error { return res.test("0", []string{skipFlag(p, callers), p}) })
+		}
+		return report(res, nil, group.Wait())
+	}
 	// test/node takes longer than all other packages together, and it waits half of that
 	// time. So the others run beside it, at a lower priority.
 	byNiceness := map[string][]string{}
@@ -62,12 +75,21 @@ func run(patterns []string) error {
 		}
 		byNiceness[niceness] = append(byNiceness[niceness], p)
 	}
-	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
-	var group errgroup.Group
 	for niceness, packages := range byNiceness {
 		group.Go(func() error { return res.test(niceness, packages) })
 	}
 	return report(res, callers, group.Wait())
+}
+
+// skipFlag returns the flag of "go test" that leaves out those of the tests that belong to a package.
+func skipFlag(pkg string, tests []string) string {
+	var names []string
+	for _, test := range tests {
+		if name, ok := strings.CutPrefix(test, pkg+"."); ok {
+			names = append(names, name)
+		}
+	}
+	return "-skip=^(" + strings.Join(names, "|") + ")$"
 }
 
 // test runs the packages one after the other and prints a line for each.
@@ -77,7 +99,9 @@ func (r *results) test(niceness string, packages []string) error {
 		timeout = "4h"
 	}
 	cmd := exec.Command("nice", append([]string{"-n", niceness, "go", "test", "-json", "-count=1", "-p", "1", "-timeout", timeout, fmt.Sprint("-race=", *race)}, packages...)...)
-	cmd.Env = append(os.Environ(), "WEIR_KERNEL_TESTS=1")
+	if !*noRoot {
+		cmd.Env = append(os.Environ(), "WEIR_KERNEL_TESTS=1")
+	}
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -164,7 +188,9 @@ func report(res *results, callers []string, waitErr error) error {
 	for _, c := range left {
 		fmt.Printf("kernel test not run: %s\n", c)
 	}
-	fmt.Printf("\nkernel tests: %d tests call testutils.Kernel, %d ran, %d did not\n", len(callers), len(ran), len(left))
+	if !*noRoot {
+		fmt.Printf("\nkernel tests: %d tests call testutils.Kernel, %d ran, %d did not\n", len(callers), len(ran), len(left))
+	}
 	fmt.Printf("%d passed, %d failed, %d skipped\n", passed, failed, skipped)
 	switch {
 	case failed > 0 || waitErr != nil:

@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// It reads the commands of cli/cmd and daemon/cmd. install/deb.sh packs its output.
+// It reads the commands of cli/cmd and daemon/cmd. install/package.sh packs its output.
 //
 // # Rules
 //

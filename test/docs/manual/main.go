@@ -38,7 +38,7 @@ func run(args []string) error {
 	errs = append(errs, weir.GenBashCompletionFileV2(bash+"/weir", true), weir.GenZshCompletionFile(zsh+"/_weir"), weir.GenFishCompletionFile(fish+"/weir.fish", true))
 	for _, root := range []*cobra.Command{weir, agent.Root()} {
 		toMarkdown(root)
-		errs = append(errs, doc.GenManTree(root, &doc.GenManHeader{Source: "Weir " + version.Release, Manual: "Weir"}, man))
+		errs = append(errs, doc.GenManTree(root, &doc.GenManHeader{Source: "Weir " + version.String(), Manual: "Weir"}, man))
 	}
 	return errors.Join(errs...)
 }

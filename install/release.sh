@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# release.sh VERSION FOLDER SYSTEM-PROCESSOR... writes the files of a release into FOLDER: an archive with weir for each
+# platform, the Debian and RPM packages for those of Linux, the chart, and SHA256SUMS. "make release" calls it.
+set -euo pipefail
+umask 022
+version=${1#v} out=$(realpath -m "$2")
+shift 2
+number='(0|[1-9][0-9]*)'
+if ! [[ $version =~ ^$number\.$number\.$number(-[0-9A-Za-z]+(\.[0-9A-Za-z]+)*)?$ ]]; then
+	echo "'$version' is not a version; write it as in VERSION=1.2.3 or VERSION=1.2.3-rc.1" >&2
+	exit 2
+fi
+cd "$(dirname "$0")/.."
+go=${GO:-go}
+for platform in "$@"; do
+	"$go" tool dist list | grep -Fx "${platform/-//}" >/dev/null || { echo "Go has no platform '$platform'; write it as in PLATFORMS=linux-arm64" >&2 && exit 2; }
+done
+helm=$(PATH=${WEIR_KUBE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/weir-kube}/bin:$PATH command -v helm || install/tool.sh helm)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+files=$work/files
+mkdir "$files"
+stamp="-X github.com/weirnet/weir/pkg/version.stamp=$version"
+
+# Without cgo, the programs run with any C library.
+build() {
+	CGO_ENABLED=0 GOOS=$system GOARCH=$processor "$go" build -trimpath -buildvcs=auto -ldflags "-s -w $stamp" -o "$bin/$1" "$2"
+}
+
+"$helm" package install/chart --version "$version" --app-version "$version" --destination "$files" >/dev/null
+"$go" run -ldflags "$stamp" ./test/docs/manual "$work/manual"
+for platform in "$@"; do
+	echo "building $version for $platform"
+	system=${platform%-*} processor=${platform#*-} bin=$work/$platform
+	archive=$files/weir_${version}_${system}_$processor
+	install -D -m 644 -t "$bin" LICENSE
+	if [ "$system" = windows ]; then
+		build weir.exe ./cmd/weir
+		zip -qjX "$archive.zip" "$bin"/{weir.exe,LICENSE}
+	else
+		build weir ./cmd/weir
+		tar -czf "$archive.tar.gz" --owner=0 --group=0 -C "$bin" weir LICENSE
+	fi
+	[ "$system" = linux ] || continue
+	build weir-agent ./daemon
+	build weir-proxy ./proxy
+	build weir-cni ./plugins/weir-cni
+	for format in deb rpm; do
+		VERSION=$version ARCH=$processor install/package.sh "$archive.$format" "$bin" "$work/manual"
+	done
+done
+(cd "$files" && sha256sum weir* >SHA256SUMS)
+
+mkdir -p "$out"
+rm -f "$out"/weir_*.{tar.gz,zip,deb,rpm} "$out"/weir-*.tgz
+mv "$files"/* "$out"
+ls -d "$out"/*

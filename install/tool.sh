@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# tool.sh NAME prints the path of a build tool. The first call builds it from its Go module, outside the tree.
+# The tools are not in go.mod, where their requirements would change the libraries of the agent.
+set -euo pipefail
+case $1 in
+golangci-lint) package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 ;;
+nfpm) package=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0 ;;
+helm) package=helm.sh/helm/v4/cmd/helm@v4.3.2 ;;
+*) echo "tool.sh: no tool is named $1; give golangci-lint, nfpm or helm" >&2 && exit 2 ;;
+esac
+cd "$(dirname "$0")/.."
+# "go install" ignores our go.mod, but a linter must be built by the Go whose code it reads.
+go=$("${GO:-go}" env GOROOT)/bin/go
+dir=${XDG_CACHE_HOME:-$HOME/.cache}/weir-tools/$1-${package#*@}-$("$go" env GOVERSION)
+if [ ! -x "$dir/$1" ]; then
+	echo "building $1; the first time takes some minutes" >&2
+	mkdir -p "$dir"
+	GOBIN=$dir GOOS='' GOARCH='' "$go" install -ldflags "-s -w" "$package" 2>&1 | sed '/^go: downloading /d' >&2
+fi
+echo "$dir/$1"

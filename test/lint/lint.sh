@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# lint.sh runs golangci-lint, shellcheck, ESLint and tsc on the files that the baseline did not have, committed or not.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+top=$PWD baseline=0cac2f1c
+git cat-file -e "$baseline^{commit}" || { echo "this clone lacks the commit $baseline; fetch it with: git fetch --unshallow" >&2 && exit 1; }
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+git ls-tree -r --name-only $baseline >"$work/old"
+
+declare -A go_files # by module, one on each line
+scripts=() javascript=() javascript_source=()
+while read -r file; do
+	[ -f "$file" ] || continue
+	case $file in
+	*/testdata/*.go | pkg/ui/page/lib/*) ;; # inputs of tests, and copies of libraries
+	*.go) go_files[$(dirname "$("${GO:-go}" env -C "$(dirname "$file")" GOMOD)")]+=$top/$file$'\n' ;;
+	*.test.js) javascript+=("$file") ;;
+	*.js | *.mjs | *.cjs) javascript+=("$file") javascript_source+=("$file") ;;
+	*.sh) scripts+=("$file") ;;
+	*) if head -n 1 "$file" | grep -qaE '^#!.*\b(ba)?sh\b'; then scripts+=("$file"); fi ;;
+	esac
+done < <(git ls-files --cached --others --exclude-standard | grep -vxFf "$work/old")
+
+# golangci-lint reads whole packages. A patch that adds the new files limits its findings to them.
+lint_go() (
+	linter=$(install/tool.sh golangci-lint) && cd "$1" || exit
+	packages=()
+	while read -r file; do
+		git diff --no-index --no-color --no-ext-diff --src-prefix=a/ --dst-prefix=b/ /dev/null "${file#"$1"/}"
+		packages+=("$(dirname "$file")")
+	done < <(printf %s "${go_files[$1]}") >"$work/patch"
+	"$linter" run --no-config --default=standard --build-tags=kube,soak --new-from-patch="$work/patch" \
+		--max-issues-per-linter=0 --max-same-issues=0 --show-stats=false --allow-serial-runners --timeout=30m "${packages[@]}"
+)
+
+# tsc also checks the files that the new ones import; those findings are left out.
+check_types() {
+	pkg/ui/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --pretty false \
+		--target es2022 --module esnext --moduleResolution bundler "$@" >"$work/types" && return
+	[ -s "$work/types" ] && awk -F '(' 'NR == FNR { old[$0]; next } /^[^ ]/ { show = !($1 in old || $1 ~ "^pkg/ui/page/lib/") }
+		show { print; found = 1 } END { exit found }' "$work/old" "$work/types"
+}
+
+failed=()
+for module in "${!go_files[@]}"; do lint_go "$module" || failed+=(golangci-lint); done
+[ ${#scripts[@]} = 0 ] || shellcheck "${scripts[@]}" || failed+=(shellcheck)
+[ ${#javascript[@]} = 0 ] || pkg/ui/node_modules/.bin/eslint --config pkg/ui/eslint.config.js --max-warnings 0 "${javascript[@]}" || failed+=(eslint)
+[ ${#javascript_source[@]} = 0 ] || check_types "${javascript_source[@]}" || failed+=(tsc)
+[ ${#failed[@]} = 0 ] || { echo "failed: ${failed[*]}" >&2 && exit 1; }
