@@ -1,0 +1,83 @@
+//go:build soak
+
+package compat
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/testutils"
+)
+
+// plantedBreaks are edits of the tree, each with a part of what its check must report.
+var plantedBreaks = []struct{ check, file, old, new, finding string }{
+	{"go", "daemon/cmd/root.go", "ExecuteWith", "executeWith", "ExecuteWith: removed"},
+	{"go", "plugins/weir-cni/cmd/config.go", `"routeMtu"`, `"route-mtu"`, "NetConf.routeMtu"},
+	{"rest", "api/v1/openapi.yaml", "  /why:", "  /because:", "gone: GET /why"},
+	{"protobuf", "api/hubble/peer/peer.proto", "address = 2", "address = 22", "address = 2 "},
+	{"crds", "operator/crds/ciliumcidrgroups.yaml", "externalCIDRs", "cidrs", "CiliumCIDRGroup.spec.externalCIDRs"},
+	{"chart", "install/chart/values.schema.json", `"native", "vxlan"`, `"native"`, `values.routing may be "vxlan"`},
+	{"chart", "install/chart/values.yaml", "masquerade: true", "masquerade: false", "values.masquerade defaults to true"},
+	{"metrics", "docs/metrics.md", "`weir_identities`", "`weir_identity_count`", "gone: weir_identities"},
+	{"commands", "cli/cmd/demo.go", `"demo FOLDER"`, `"show FOLDER"`, "gone: weir lab demo"},
+	{"commands", "proxy/cmd/root.go", `"stay"`, `"remain"`, "gone: weir-proxy --stay"},
+	{"commands", "proxy/cmd/root.go", "10*time.Minute", "9*time.Minute", "--drain (default 10m0s)"},
+	{"settings", "daemon/cmd/config.go", `"socket-group"`, `"api-group"`, "gone: key socket-group"},
+	{"settings", "daemon/cmd/config.go", `(k, "WEIR_")`, `(k, "WEIR_AGENT_")`, "gone: variable WEIR_MTU"},
+	{"offline", "cli/cmd/policy_diff.go", "return errNo", "return nil", "diff examples/shop next -o json exits with 1"},
+	{"offline", "cli/cmd/version.go", `"api"`, `"contract"`, "weir version -o json: $.api"},
+	{"agent", "api/v1/gen/api.gen.go", `json:"lastStation`, `json:"station`, "weir endpoint list -o json: $[].lastStation"},
+}
+
+// copyTree returns a clone with the tree's uncommitted changes.
+func copyTree(t *testing.T) string {
+	dir := t.TempDir()
+	shell(t, "../..", `git clone --quiet --shared --no-checkout . "$0"
+		{ git ls-files --cached --others --exclude-standard; ls bpf/objects/*.o; } | tar --create --ignore-failed-read --files-from - | tar --extract -C "$0"
+		ln -s "$PWD/pkg/ui/node_modules" "$0/pkg/ui/"`, dir)
+	return dir
+}
+
+func TestEachCheckFindsItsPlantedBreaks(t *testing.T) {
+	released, _ := versions(t)
+	dir := copyTree(t)
+	findings := map[string][]string{}
+	for _, b := range plantedBreaks {
+		text := readFile(t, dir, b.file)
+		require.True(t, strings.Contains(text, b.old), "%s lacks %s", b.file, b.old)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, b.file), []byte(strings.ReplaceAll(text, b.old, b.new)), 0o600))
+		findings[b.check] = append(findings[b.check], b.finding)
+	}
+	shell(t, dir, "make build")
+	for name, run := range checks {
+		t.Run(name, func(t *testing.T) {
+			if name == needsRoot {
+				testutils.Kernel(t)
+			}
+			require.NotEmpty(t, findings[name], "plant a break for this check")
+			found := strings.Join(run(t, released, version{dir, filepath.Join(dir, "bin"), released.examples}), "\n")
+			for _, finding := range findings[name] {
+				assert.Contains(t, found, finding)
+			}
+		})
+	}
+}
+
+func TestEachLinterFindsItsPlantedMistakeOnlyInNewFiles(t *testing.T) {
+	out := shell(t, copyTree(t), `
+		printf 'package spell\n\nimport "os"\n\nfunc init() { os.Remove("x") }\n' >pkg/spell/planted_test.go
+		printf '#!/bin/sh\nls $1\n' >install/planted
+		printf 'import "./common.js";\nconst unused = 1;\nexport const twice = (n) => 2 * n;\n' >pkg/ui/page/planted.js
+		echo 'func unusedInAnOldFile() {}' >>pkg/spell/doc.go
+		! test/lint/lint.sh`)
+	assert.Contains(t, out, "failed: golangci-lint shellcheck eslint tsc")
+	for _, finding := range []string{`planted_test.go.*errcheck`, `In install/planted line 2`, `'unused'.*no-unused-vars`, `planted.js.*TS7006`} {
+		assert.Regexp(t, finding, out)
+	}
+	assert.NotRegexp(t, `unusedInAnOldFile|common.js\(`, out)
+}

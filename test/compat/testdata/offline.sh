@@ -1,0 +1,32 @@
+# shellcheck shell=bash
+# Commands that need no agent. Both versions must give the same exit codes and JSON fields.
+export WEIR_SOCKET_PATH=$PWD/none.sock
+mkdir empty
+cp -r examples/shop next
+sed -i 's|203.0.113.0/24|0.0.0.0/0|; s|port: 5432|port: 5433|' next/policies.yaml
+echo '{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: bad}, spec: {podSelektor: {}}}' >bad.yaml
+
+for input in examples/{shop,api,services,ci/red} next bad.yaml empty missing; do
+	for command in validate lint test table; do record weir policy $command "$input" -o json; done
+	record weir policy diff examples/shop "$input" -o json
+	record weir policy fmt --check "$input"
+done
+record weir policy table examples/shop --pod shop/api -o json
+for format in csv markdown dot svg html lab nothing; do record weir policy table examples/shop -o $format; done
+for source in frontend scanner world 203.0.113.0/23 nobody; do record weir policy explain -f examples/shop $source api http -o json; done
+for head in green red missing; do record weir policy ci examples/ci/base examples/ci/$head -o json; done
+record weir policy ci examples/ci/base examples/ci/green --fail-on-diff any
+record weir policy suggest missing
+record weir version -o json
+record weir status -o json
+record weir endpoint list -o json
+record weir sysdump show bad.yaml
+record weir no-such-command
+for program in weir weir-{agent,proxy,operator,relay}; do
+	record "$program" --version
+	record "$program" --no-such-flag
+done
+record weir-agent preflight --mtu=1
+record weir-agent convert --to 0
+record weir-agent hive
+for verb in VERSION ADD; do record env CNI_COMMAND=$verb weir-cni <<<'{"cniVersion": "1.0.0"}'; done
