@@ -73,6 +73,15 @@ func (f Fixture) Decode(name string, into any) {
 	require.NoError(f.t, json.Unmarshal(f.Original(name), into), name)
 }
 
+// BootID returns the id of the boot in which the files were written.
+func (f Fixture) BootID() string {
+	var leases struct {
+		ID string `json:"boot-id"`
+	}
+	f.Decode("run/state/leases.json", &leases)
+	return leases.ID
+}
+
 // RequireRewritten removes a file, and requires that save writes it again with all its original content.
 func (f Fixture) RequireRewritten(name string, save func() error) {
 	f.t.Helper()
@@ -95,7 +104,7 @@ func RequireWhole(t *testing.T, original []byte, value any) {
 	}
 }
 
-// leaves returns the strings, numbers and booleans of the first JSON value of a text, by path.
+// leaves returns the values within the first JSON value of a text, by path.
 func leaves(t *testing.T, text []byte) map[string]any {
 	found := map[string]any{}
 	var walk func(string, any)
@@ -103,6 +112,9 @@ func leaves(t *testing.T, text []byte) map[string]any {
 		switch value := value.(type) {
 		case nil:
 		case map[string]any:
+			if path != "" {
+				found[path] = "an object" // so that an empty one counts
+			}
 			for key, member := range value {
 				walk(path+"."+key, member)
 			}

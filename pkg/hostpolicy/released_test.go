@@ -1,0 +1,19 @@
+package hostpolicy
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/weirnet/weir/test/formats"
+)
+
+func TestReleasedRecordOpensWhole(t *testing.T) {
+	formats.Each(t, func(t *testing.T, f formats.Fixture) {
+		var e Enforcer
+		e.DataDir, e.Log = f.Path("data"), slog.New(slog.DiscardHandler)
+		e.Grace = 100 * 365 * 24 * time.Hour // so that no clock shortens the stored grace
+		e.load()
+		formats.RequireWhole(t, f.Original("data/host-policy.json"), e.record)
+	})
+}

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumNetworkPolicy","metadata":{"namespace":"default","name":"closed","uid":"fc4425a9-da3f-4306-bbed-4146997c2510"},"spec":{"endpointSelector":{},"ingress":[{}]}}
