@@ -30,7 +30,8 @@ func TestN25DamagedStateIsSetAsideToldAndMadeAnew(t *testing.T) {
 			what := strings.TrimPrefix(file, w.Dir()) + " " + how
 			isState := false
 			w.restartWith(what, func() {
-				if isState = isJSON(file); isState && how == "newer" {
+				isState = isJSON(file)
+				if how == "newer" && filepath.Ext(file) == ".json" {
 					w.refusesNewer(file)
 				} else {
 					damage(t, file, how)

@@ -199,8 +199,7 @@ func checkDenied(t *testing.T, tr *traffic, when string) {
 // refusesNewer starts an agent over a file of a newer version, and then puts the present file back.
 func (w *town) refusesNewer(file string) {
 	const newer = `{"version":2,"of-the-future":[1]}`
-	present, err := os.ReadFile(file)
-	require.NoError(w.t, err)
+	present, missing := os.ReadFile(file) // not every lost file is written again
 	require.NoError(w.t, os.WriteFile(file, []byte(newer), 0o600))
 	code, out := runAgentCommand(w.t, w.Box)
 	require.Equal(w.t, 1, code, out)
@@ -208,5 +207,8 @@ func (w *town) refusesNewer(file string) {
 	after, err := os.ReadFile(file)
 	require.NoError(w.t, err)
 	require.Equal(w.t, newer, string(after))
-	require.NoError(w.t, os.WriteFile(file, present, 0o600))
+	require.NoError(w.t, os.Remove(file))
+	if missing == nil {
+		require.NoError(w.t, os.WriteFile(file, present, 0o600))
+	}
 }
