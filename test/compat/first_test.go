@@ -24,7 +24,7 @@ func TestAProgramForTheFirstReleasePrintsTheSame(t *testing.T) {
 
 func TestJSONFieldsOfTheFirstReleaseStandBesideTheNewOnes(t *testing.T) {
 	first, current := versionsSince(t, box.Releases(t)[0])
-	for _, edit := range []string{"s|port: 5432|port: 5433|", "s|203.0.113.0/24|192.0.2.0/24|"} {
+	for _, edit := range []string{"s|port: 5432|port: 5433|", "s|203.0.113.64/26|203.0.113.0/26|"} {
 		changes := func(v version) map[string]bool {
 			var diff struct{ Verdicts []object }
 			require.NoError(t, json.Unmarshal([]byte(shell(t, t.TempDir(), `cp -r "$1/shop" next; sed -i "$2" next/policies.yaml

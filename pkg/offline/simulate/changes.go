@@ -85,8 +85,9 @@ func (f *finding) blame(old, now *profile) {
 // entry is a Change in the making.
 type entry struct {
 	entryKey
-	from, to []*group
-	rules    [2][]int
+	from, to  []*group
+	rules     [2][]int
+	changedIn uint8 // a bit for each family
 }
 
 type entryKey struct {
@@ -153,6 +154,7 @@ func (c *collector) record(from, to *group, found *[families]finding) {
 			e.from = append(e.from, from)
 		}
 		e.addRules(found[f].rules)
+		e.changedIn |= 1 << f
 	}
 }
 
@@ -163,6 +165,7 @@ func (c *collector) finish(to *group) {
 		if i := slices.IndexFunc(similar, func(o *entry) bool { return slices.Equal(o.from, e.from) }); i >= 0 {
 			similar[i].to = append(similar[i].to, to)
 			similar[i].addRules(e.rules)
+			similar[i].changedIn |= e.changedIn
 			continue
 		}
 		e.to = []*group{to}
@@ -189,18 +192,22 @@ func (c *collector) changes(clusters []*classifier) []Change {
 		if e.family != families {
 			key := twinKey{e.turn, strings.Join(from, "\n") + "\n\n" + strings.Join(to, "\n")}
 			if i, ok := twins[key]; ok { // the other family changes in the same way
-				out[i].Family, out[i].Families = "", []string{ipv4.String(), ipv6.String()}
+				out[i].Family = ""
+				entries[i].changedIn |= e.changedIn
 				entries[i].addRules(e.rules)
 				continue
 			}
-			twins[key], change.Family, change.Families = len(out), e.family.String(), []string{e.family.String()}
-		} else {
-			change.Families = commonFamilies(e.from, e.to)
+			twins[key], change.Family = len(out), e.family.String()
 		}
 		out, entries = append(out, change), append(entries, e)
 	}
 	for i, e := range entries {
 		out[i].Old, out[i].New = clusters[0].outcome(e.turn.old, e.rules[0]), clusters[1].outcome(e.turn.now, e.rules[1])
+		for f := range families {
+			if e.changedIn&(1<<f) != 0 {
+				out[i].Families = append(out[i].Families, f.String())
+			}
+		}
 		if ports := out[i].Ports; ports.size() == 1 {
 			key := ports.ranges[0].first
 			out[i].Port, out[i].Proto = new(uint16(key)), key.proto().String()

@@ -291,15 +291,3 @@ func regionName(r Region) string {
 	}
 	return name
 }
-
-// commonFamilies names the families in which both lists have an address.
-func commonFamilies(from, to []*group) []string {
-	names := []string{}
-	for f := range families {
-		has := func(g *group) bool { return g.classes[0][f] != nil || g.classes[1][f] != nil }
-		if slices.ContainsFunc(from, has) && slices.ContainsFunc(to, has) {
-			names = append(names, f.String())
-		}
-	}
-	return names
-}
