@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirnet/weir/test/formats"
+	"github.com/weirnet/weir/internal/formats"
 )
 
 func TestReleasedRecordOpensWhole(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/weirnet/weir/test/formats"
+	"github.com/weirnet/weir/internal/formats"
 )
 
 func TestReleasedRecordsOpenWhole(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 	etcd "go.etcd.io/etcd/client/v3"
 
+	"github.com/weirnet/weir/internal/formats"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/store/storetest"
-	"github.com/weirnet/weir/test/formats"
 )
 
 func TestReleasedKeysOpenWhole(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/test/formats"
+	"github.com/weirnet/weir/internal/formats"
 )
 
 func TestReleasedChangesOpenWhole(t *testing.T) {

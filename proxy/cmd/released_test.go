@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/formats"
 	"github.com/weirnet/weir/pkg/proxy/names"
 	"github.com/weirnet/weir/pkg/proxy/wire"
-	"github.com/weirnet/weir/test/formats"
 )
 
 func TestReleasedStateOpensWhole(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/test/formats"
+	"github.com/weirnet/weir/internal/formats"
 )
 
 func TestReleasedIdentitiesOpenWhole(t *testing.T) {

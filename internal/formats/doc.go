@@ -7,7 +7,7 @@
 // Kubernetes objects. Each gives a copy to a test. After adding a commit to
 // test/compat/releases.txt, write its folder as root:
 //
-//	go test ./test/formats -run TestTheProgramsStore -release COMMIT
+//	go test ./internal/formats -run TestTheProgramsStore -release COMMIT
 //
 // Without -release, that test runs the programs of "make build", and fails if they no longer
 // store a file or a field of the last release.
