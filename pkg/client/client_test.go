@@ -365,6 +365,32 @@ func TestDeletionIsAnsweredOrQueuedButNeverLost(t *testing.T) {
 	require.Empty(t, replay(q))
 }
 
+func TestANewerQueuedRequestIsLeftUntouched(t *testing.T) {
+	dir, r := t.TempDir(), v1.QueuedDelete{Version: 1, ContainerID: "c", Interface: "eth0"}
+	path := filepath.Join(dir, r.FileName())
+	require.NoError(t, os.WriteFile(path, []byte(`{"version":2}`), 0o600))
+	require.ErrorContains(t, enqueue(dir, r), path)
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"version":2}`, string(text))
+}
+
+func TestCloseEndsTheKeptConnection(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "weir.sock")
+	defer serve(t, path)()
+	c := New(path, "test").Patient(t.TempDir(), 0)
+	idle := c.api.Client.(transport).idle
+	for range 2 {
+		_, err := c.DeleteContainer(t.Context(), "c", "eth0")
+		require.NoError(t, err)
+		require.Len(t, idle, 1)
+		conn := <-idle
+		idle <- conn
+		c.Close()
+		require.Error(t, conn.Close(), "it is closed already")
+	}
+}
+
 func TestTheQueueIsBounded(t *testing.T) {
 	run := t.TempDir()
 	dir := filepath.Join(run, v1.QueueDir)

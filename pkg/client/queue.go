@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/wait"
@@ -80,7 +81,7 @@ func enqueue(dir string, r v1.QueuedDelete) error {
 		return err
 	}
 	path := filepath.Join(dir, r.FileName())
-	if _, err := os.Stat(path); err != nil {
+	if queued, err := os.ReadFile(path); err != nil {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
 			return err
@@ -88,6 +89,8 @@ func enqueue(dir string, r v1.QueuedDelete) error {
 		if len(entries) >= v1.QueueEntries {
 			return fmt.Errorf("%w: %d entries in %s; start weir-agent, which carries them out", ErrQueueFull, len(entries), dir)
 		}
+	} else if err := stored.CheckVersion(path, queued, v1.QueueVersion); err != nil {
+		return fmt.Errorf("%w; start weir-agent and try again", err)
 	}
 	text, err := json.Marshal(r)
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Versions that nodes are upgraded from. A release is spelled as in releases.txt.
+// Versions that nodes are upgraded from.
 const (
-	FirstVersion   = "c41cb378" // the first one that was used
-	LastLayout1    = "6aa2fde"  // the last one whose maps had layout 1
+	FirstVersion   = "c41cb37" // the first one that was used
+	LastLayout1    = "6aa2fde" // the last one whose maps had layout 1
 	LastLayout2    = "b6046f6"
 	FirstWithProxy = "349d320"
 )
@@ -109,7 +109,7 @@ func FormerBinaries(t *testing.T, commit string) (dir string) {
 		runScript(t, source, `go build -buildvcs=false -o "$1/real/weir" ./cli`, dir)
 	}
 	unknown := ""
-	if commit == FirstVersion {
+	if strings.HasPrefix(commit, FirstVersion) {
 		unknown = "--data-dir"
 	}
 	script := fmt.Sprintf(`#!/bin/bash

@@ -91,6 +91,9 @@ func readPages(t *testing.T, patterns ...string) (all []page) {
 var sources = sync.OnceValue(func() map[string]string {
 	all := map[string]string{}
 	err := fs.WalkDir(os.DirFS(top), ".", func(path string, _ fs.DirEntry, err error) error {
+		if path == "build" { // it has the source of former versions
+			return fs.SkipDir
+		}
 		if err != nil || filepath.Ext(path) != ".go" {
 			return err
 		}

@@ -42,7 +42,7 @@ func upgradeFrom(t *testing.T, env *testutils.Env, release string) {
 	expect(t, b, "under the former version", web, client, stranger)
 	// Identities of the first release get other numbers, because every namespace's name is a label now (N05).
 	former, identities := factsOf(t, b, func(gen.Endpoint) uint32 { return 0 }), ""
-	if release != box.FirstVersion {
+	if !isFirstRelease(release) {
 		identities = facts(t, b)
 	}
 	if err := b.KillAgent(); err != nil {

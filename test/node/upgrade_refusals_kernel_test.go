@@ -3,6 +3,7 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -42,4 +43,16 @@ func TestANewerFileStopsAllCommandsAndOpensNothing(t *testing.T) {
 	expect(t, b, "after the refusals", web, client, stranger)
 	require.NoError(t, os.Remove(file))
 	restart(t, b)
+}
+
+func TestADowngradeNamesTheSettingsThatTheFirstReleaseLacks(t *testing.T) {
+	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot})
+	require.NoError(t, b.StopAgent())
+	args, before := b.Record.AgentArgs, storedState(t, b)
+	defer func() { b.Record.AgentArgs = args }()
+	b.Record.AgentArgs = slices.Concat(args, []string{"--socket-lb", "--service-cidrs=10.96.0.0/16", "--routing=native", "--identity-store=etcd", "--etcd-endpoints=unix:///none"})
+	code, out := runAgentCommand(t, b, "convert", "--to", "1")
+	require.Equal(t, 1, code, out)
+	require.Regexp(t, `(?s)--socket-lb=false.*--routing=off.*--identity-store=local`, out)
+	require.Equal(t, before, storedState(t, b))
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -61,7 +62,7 @@ func downgradeAndReturn(t *testing.T, b *box.Box, release string, layout int, we
 		awaitPolicies(t, b, policies...)
 	}
 	awaitPolicies(t, b, policies...)
-	if release == box.FirstVersion {
+	if isFirstRelease(release) {
 		require.NoError(t, b.StopAgent())
 		before := storedState(t, b)
 		code, out := convert()
@@ -81,7 +82,7 @@ func downgradeAndReturn(t *testing.T, b *box.Box, release string, layout int, we
 	start(filepath.Join(box.FormerBinaries(t, release), "weir-agent"))
 	awaitPolicies(t, b, policies...)
 	requireNothingSetAside(t, b)
-	if release != box.FirstVersion {
+	if !isFirstRelease(release) {
 		require.Equal(t, numbers, facts(t, b))
 	}
 	expect(t, b, "after the downgrade", web, client, stranger)
@@ -89,7 +90,7 @@ func downgradeAndReturn(t *testing.T, b *box.Box, release string, layout int, we
 	applyPolicy(t, b, openWebPort("changed", 83))
 	deletePolicy("NetworkPolicy", "deleted")
 	requireOpen("after changes under the release", 83)
-	if release == box.FirstVersion {
+	if isFirstRelease(release) {
 		checkDenied(t, tr, "over the downgrade")
 	} else {
 		checkAndCount(t, tr, "over the downgrade")
@@ -212,3 +213,5 @@ func (w *town) refusesNewer(file string) {
 		require.NoError(w.t, os.WriteFile(file, present, 0o600))
 	}
 }
+
+func isFirstRelease(commit string) bool { return strings.HasPrefix(commit, box.FirstVersion) }
