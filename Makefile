@@ -17,7 +17,7 @@ QUIET = 2>&1 | sed '/^go: downloading /d' >&2; exit $${PIPESTATUS[0]}
 # The only lists of Debian packages: for building and the demo, for the linters, and for everything.
 BUILD_DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev iproute2 iputils-ping nftables ca-certificates git
 LINT_DEBS := $(if $(shell command -v shellcheck),,shellcheck) $(if $(shell command -v npm),,nodejs npm)
-DEBS := $(BUILD_DEBS) $(LINT_DEBS) bpftool procps iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun busybox-static libxml2-utils curl
+DEBS := $(BUILD_DEBS) $(LINT_DEBS) bpftool procps iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun libseccomp-dev pkgconf busybox-static libxml2-utils curl
 # Real servers and dig for the tests of the proxy; no package starts a service.
 DEBS += apache2-bin dnsmasq-base bind9-dnsutils
 # The generator of api/hubble, and the browser for the test of the page.

@@ -37,7 +37,9 @@ func TestThePageHasEveryCommandAndNothingOfTheMachine(t *testing.T) {
 	require.NoError(t, err)
 	host, err := os.Hostname()
 	require.NoError(t, err)
-	for _, bad := range []string{home, host, "/somewhere/else", "Auto generated", "help for", "SEE ALSO"} {
+	// Only a path that begins with it counts: a checkout may be /weir, which is a part of /var/run/weir.
+	require.Empty(t, regexp.MustCompile(`\B`+regexp.QuoteMeta(home)).FindString(text), "the page has the path of the checkout")
+	for _, bad := range []string{host, "/somewhere/else", "Auto generated", "help for", "SEE ALSO"} {
 		require.False(t, strings.Contains(text, bad), "the page has %q", bad)
 	}
 	require.Equal(t, 1, strings.Count(text, "| `--socket "), "an inherited flag is repeated")

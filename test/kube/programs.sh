@@ -38,6 +38,12 @@ containerd() {
 	"$go" build -C containerd -buildvcs=false -tags no_btrfs,no_devmapper,no_zfs,no_tracing,nri_no_wasm -ldflags "-s -w" -o "$1/bin/" tool
 }
 
+podman_cni() {
+	echo "building podman with CNI; the first time takes some minutes"
+	"$go" build -C podman -buildvcs=false -tags cni,seccomp,containers_image_openpgp,exclude_graphdriver_btrfs -ldflags "-s -w" -o "$1/bin/" tool 2>&1 |
+		sed '/^go: downloading /d' >&2
+}
+
 # unpack FOLDER PACKAGE PROGRAM takes a program out of a Debian package, whose installation would start a service.
 unpack() (
 	echo "unpacking into $cache: $3"
@@ -84,6 +90,8 @@ services() {
 installed() { type -P "$@" >/dev/null; }
 
 installed promtool || cached promtool "$(cat /etc/os-release)"
+# Distributions build podman 5 and later without CNI.
+[[ $(podman --version) == "podman version 4."* ]] || cached podman_cni "$(cat podman/go.sum)"
 if installed micromamba; then
 	cached kubernetes "${packages[*]}"
 else

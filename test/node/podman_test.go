@@ -20,9 +20,10 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// podman runs Debian's podman inside a node's network namespace, in a mount namespace
+// podman runs podman inside a node's network namespace, in a mount namespace
 // of its own in which nothing is seen of the host's containers, nor left behind there.
 // (What "ip netns exec" makes would hide the bpffs.)
 type podman struct {
@@ -145,7 +146,7 @@ func (p *podman) hold() {
 func (p *podman) try(ctx context.Context, words ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	storage := []string{"--mount=" + p.mounts, "podman", "--root", filepath.Join(p.dir, "root"), "--runroot", filepath.Join(p.dir, "runroot"), "--storage-driver", "vfs"}
+	storage := []string{"--mount=" + p.mounts, apiserver.Program("podman"), "--root", filepath.Join(p.dir, "root"), "--runroot", filepath.Join(p.dir, "runroot"), "--storage-driver", "vfs"}
 	cmd := exec.CommandContext(ctx, "nsenter", append(storage, words...)...)
 	cmd.Env, cmd.WaitDelay = p.env, time.Second
 	var out []byte
