@@ -74,7 +74,7 @@ events_logger = "none"
 		p.write("net.d/"+name+".conflist", string(text))
 	}
 	p.fill("rootfs")
-	p.env = append(os.Environ(), "CONTAINERS_CONF="+filepath.Join(dir, "containers.conf"))
+	p.env = append(os.Environ(), "CONTAINERS_CONF="+filepath.Join(dir, "containers.conf"), "PODMAN_IGNORE_CGROUPSV1_WARNING=1")
 	p.hold()
 	return p
 }
