@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
@@ -65,12 +66,12 @@ func run(patterns []string) error {
 		}
 		return report(res, nil, group.Wait())
 	}
-	// test/node takes longer than all other packages together, and it waits half of that
-	// time. So the others run beside it, at a lower priority.
+	// Tests with real agents wait half of their time. So the packages run in two groups of about
+	// equal length, side by side; that of test/node, which cannot be split, has the higher priority.
 	byNiceness := map[string][]string{}
 	for p := range strings.FieldsSeq(string(packages)) {
 		niceness := "5"
-		if strings.HasSuffix(p, "/test/node") {
+		if _, name, _ := strings.Cut(p, "/test/"); slices.Contains([]string{"node", "ops", "projects", "compat"}, name) {
 			niceness = "0"
 		}
 		byNiceness[niceness] = append(byNiceness[niceness], p)
