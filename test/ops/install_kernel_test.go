@@ -78,7 +78,7 @@ func checkPackages(t *testing.T, base, versionPattern string) {
 	clean := m.state()
 	for _, p := range []struct{ install, remove string }{
 		{"dpkg --no-triggers -i weir.deb", "dpkg --no-triggers --purge weir"},
-		{"rpm --upgrade --replacepkgs --nodeps --force-debian weir.rpm", "rpm --erase --force-debian weir"},
+		{"rpm --upgrade --replacepkgs --nodeps weir.rpm", "rpm --erase weir"},
 	} {
 		m.sh(p.install)
 		assert.Regexp(t, `^weir-agent version `+versionPattern+`\n`, m.sh("weir-agent-etcd version"))
