@@ -36,5 +36,5 @@ overrides:
     depends: [nftables, "${LIBC}"]
     recommends: [containernetworking-plugins, iproute2]
   rpm:
-    depends: [nftables]
+    depends: [nftables, /usr/bin/nsenter]
     recommends: [containernetworking-plugins, iproute]
