@@ -3,17 +3,19 @@
 # platform, the Debian and RPM packages for those of Linux, the chart, and SHA256SUMS. "make release" calls it.
 set -euo pipefail
 umask 022
+[ $# -ge 3 ] || { echo "usage: release.sh VERSION FOLDER SYSTEM-PROCESSOR..." >&2 && exit 2; }
 version=${1#v} out=$(realpath -m "$2")
 shift 2
 number='(0|[1-9][0-9]*)'
-if ! [[ $version =~ ^$number\.$number\.$number(-[0-9A-Za-z]+(\.[0-9A-Za-z]+)*)?$ ]]; then
+word="($number|[0-9]*[A-Za-z][0-9A-Za-z]*)"
+if ! [[ $version =~ ^$number\.$number\.$number(-$word(\.$word)*)?$ ]]; then
 	echo "'$version' is not a version; write it as in VERSION=1.2.3 or VERSION=1.2.3-rc.1" >&2
 	exit 2
 fi
 cd "$(dirname "$0")/.."
 go=${GO:-go}
 for platform in "$@"; do
-	"$go" tool dist list | grep -Fx "${platform/-//}" >/dev/null || { echo "Go has no platform '$platform'; write it as in PLATFORMS=linux-arm64" >&2 && exit 2; }
+	"$go" tool dist list | tr / - | grep -Fx -- "$platform" >/dev/null || { echo "Go has no platform '$platform'; write it as in PLATFORMS=linux-arm64" >&2 && exit 2; }
 done
 helm=$(PATH=${WEIR_KUBE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/weir-kube}/bin:$PATH command -v helm || install/tool.sh helm)
 work=$(mktemp -d)

@@ -65,8 +65,9 @@ func runPreflight(c *Config, out io.Writer) error {
 			fmt.Fprintf(out, line+line, verdict, r.Name, p.Text, "", "", "next: "+p.Next)
 		}
 	}
+	newer := c.checkVersions()
 	if failed > 0 {
-		return fmt.Errorf("preflight: %s must be solved; see the lines with FAIL", spell.Count(failed, "problem"))
+		return errors.Join(fmt.Errorf("preflight: %s must be solved; see the lines with FAIL", spell.Count(failed, "problem")), newer)
 	}
-	return nil
+	return newer
 }

@@ -61,7 +61,7 @@ func (c *Config) checkVersions() error {
 	}
 	if err := errors.Join(newer...); err != nil {
 		return fmt.Errorf("%w\nNothing was changed, and pods keep their programs and policies. "+
-			"Use the newer weir-agent, or run its command convert first; see docs/upgrade.md", err)
+			"Use the newer weir-agent, or run its command convert first; see upgrade.md in the manual", err)
 	}
 	return nil
 }

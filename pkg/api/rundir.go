@@ -33,7 +33,7 @@ func HoldRunDir(dir string) (io.Closer, error) {
 	}
 	f.Close()
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
-		return nil, fmt.Errorf("run directory %s is in use by another agent; stop it, or give this one another --run-dir", dir)
+		return nil, fmt.Errorf("run directory %s is in use by another agent; stop it. To run two agents, give the second another --run-dir", dir)
 	}
 	return nil, fmt.Errorf("lock the run directory %s: %w", path, err)
 }

@@ -56,7 +56,7 @@ func lock(file *os.File, what, flag string) (*Lock, error) {
 	}
 	defer file.Close()
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		return nil, fmt.Errorf("%s is in use by another agent (%s); stop it, or give this one another %s", what, holder(file), flag)
+		return nil, fmt.Errorf("%s is in use by another agent (%s); stop it. To run two agents, give the second another %s", what, holder(file), flag)
 	}
 	return nil, fmt.Errorf("locking the %s: %w", what, err)
 }

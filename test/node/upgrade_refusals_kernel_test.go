@@ -34,7 +34,7 @@ func TestANewerFileStopsAllCommandsAndOpensNothing(t *testing.T) {
 	file := filepath.Join(b.Dir(), "data", "sources", "index.json")
 	require.NoError(t, os.WriteFile(file, []byte(`{"version":2}`), 0o600))
 	before := storedState(t, b)
-	for _, command := range [][]string{nil, {"convert", "--to", "2"}, {"cleanup"}} {
+	for _, command := range [][]string{nil, {"convert", "--to", "2"}, {"cleanup"}, {"preflight"}} {
 		code, out := runAgentCommand(t, b, command...)
 		require.Equal(t, 1, code, out)
 		require.Contains(t, out, file)
