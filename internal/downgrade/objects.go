@@ -34,6 +34,7 @@ func (p *Plan) checkText(origin string, text []byte, keys []string) {
 	}
 	for _, d := range documents {
 		name := path.Join(d.Kind, d.Namespace, d.Name) + " of " + origin
+		var err error
 		switch d.Kind {
 		case k8s.KindTest, api.KindCIDRGroup:
 		case k8s.KindNetworkPolicy, k8s.KindClusterNetworkPolicy, api.KindNamespaced, api.KindClusterwide:
@@ -43,7 +44,6 @@ func (p *Plan) checkText(origin string, text []byte, keys []string) {
 		}
 		if err != nil {
 			p.refuse("%s: %v; change or remove it", name, err)
-			err = nil
 		}
 	}
 }

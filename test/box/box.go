@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -103,8 +102,7 @@ func (b *Box) Close() { b.close() }
 // Binary is the path of one of the project's binaries.
 func Binary(t testing.TB, name string) string {
 	t.Helper()
-	_, self, _, _ := runtime.Caller(0)
-	path := filepath.Join(filepath.Dir(self), "..", "..", "bin", name)
+	path := filepath.Join(checkout(), "bin", name)
 	if _, err := os.Stat(path); err != nil {
 		t.Fatalf("%v; run make build first", err)
 	}

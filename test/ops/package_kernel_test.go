@@ -3,7 +3,6 @@ package ops
 import (
 	"archive/zip"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -28,11 +27,9 @@ func TestThePackage(t *testing.T) {
 		install/package.sh "$0/build/weir.deb" bin "$2"
 		mkdir "$0/former"; ln -s "$PWD"/bin/weir{,-proxy} "$1"/{real/weir-agent,weir-cni} "$0/former"
 		VERSION=0.0.1 install/package.sh "$0/former.deb" "$0/former" "$2"`, m.dir, former, manual)
-	page, err := os.ReadFile(box.Tree(t, "docs/operations.md"))
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```sh test=TestThePackage\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	blocks := fromPage(t, "docs/operations.md", "(?s)```sh test=TestThePackage\n(.*?)```")
 	require.Len(t, blocks, 6)
-	install, upgrade, remove, purge, logs, dump := blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1], blocks[4][1], blocks[5][1]
+	install, upgrade, remove, purge, logs, dump := blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5]
 	step := func(name string, f func(*testing.T)) {
 		ok := t.Run(name, func(t *testing.T) { m.t = t; f(t) })
 		if m.t = t; !ok {
