@@ -177,7 +177,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		if (unlikely(err))
 			return err;
 		if (unlikely(p->lb & LB_HAIRPIN)) {
-			err = judge_hairpin(skb, p, &j.initiator) ?: lb_translate(skb, p, true);
+			err = judge_hairpin(skb, p, &j.initiator) ?: lb_translate(skb, p, true) ?: back_up_hairpin(p);
 			return err ? err : deliver_local(skb, p, family, config);
 		}
 	}

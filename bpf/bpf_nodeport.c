@@ -184,7 +184,7 @@ OUT_OF_LINE int end_translated(const struct nat_key *direct)
 		return 0;
 	if (is_connected(m->flags))
 		return -DROP_SERVICE_COLLISION;
-	m->expires = 0;
+	end_flow(m);
 	return 0;
 }
 
@@ -213,14 +213,13 @@ OUT_OF_LINE int serve(struct __sk_buff *skb, const struct packet *p, const struc
 		return -DROP_INVALID_PACKET;
 	service = bpf_map_lookup_elem(&weir_services, &key->dst);
 	if (known && is_syn(p->tcp_flags) && (known->flags & (NAT_FINS | NAT_RESET | NAT_OF_NODE))) {
-		known->expires = 0; /* the client uses its port again */
+		end_flow(known); /* the client uses its port again */
 		known = NULL;
 	}
 	if (known && (known->flags & NAT_OF_NODE))
 		return 0;
 	if (!service && !(known && is_midstream(p))) { /* open connections outlive their frontend */
-		if (known)
-			known->expires = 0;
+		end_flow(known);
 		return is_midstream(p) ? 0 : end_translated(key);
 	}
 	if (is_forged(skb, &key->src))
@@ -258,7 +257,7 @@ OUT_OF_LINE int guard_own_flow(struct __sk_buff *skb, const struct nat_key *sent
 	if (!sources || ((bpf_ntohs(sent->src.port) < NAT_FIRST_NODE_PORT || addresses_differ(sent->src.addr, sources->node)) &&
 			 !bpf_map_lookup_elem(&weir_services, &sent->src)))
 		return 0;
-	other = bpf_map_lookup_elem(&weir_nat, aim_key(&key, &sent->dst, &sent->src, DIR_INGRESS));
+	other = nat_find(aim_key(&key, &sent->dst, &sent->src, DIR_INGRESS));
 	if (other && !is_over(nat_flags(other))) /* a translated packet gets here if it passes a second device */
 		return skb->ingress_ifindex || same_end(&other->frontend, &sent->src) ? 0 : -DROP_SERVICE_COLLISION;
 	f.client = sent->dst;
@@ -272,9 +271,9 @@ enum { NO_FLOW = 1, UNCHECKED = 2 };
 
 /* Sets *to to the new end of a packet with this key, and notes the packet in its flow. Returns
  * 0, NO_FLOW, or, only with check, UNCHECKED: serve must see the packet first. */
-OUT_OF_LINE int follow_flow(const struct packet *p, const struct nat_key *key, struct lb_addr *to, __u32 check)
+OUT_OF_LINE int follow_flow(const struct packet *p, struct nat_key *key, struct lb_addr *to, __u32 check)
 {
-	struct nat_flow *e = key ? bpf_map_lookup_elem(&weir_nat, key) : NULL, *m = e ? main_entry(e) : NULL;
+	struct nat_flow *e = key ? nat_find(key) : NULL, *m = e ? main_entry(e) : NULL;
 	bool from_client;
 
 	if (!m || !p || !to)
@@ -290,7 +289,8 @@ OUT_OF_LINE int follow_flow(const struct packet *p, const struct nat_key *key, s
 		e->expires = now_seconds() + NAT_TIME_WAIT;
 	if (check && from_client && (!is_midstream(p) || m->checked != now_seconds()))
 		return UNCHECKED;
-	note_packet(m, p, from_client);
+	if (note_packet(m, p, from_client))
+		back_up_nat(m);
 	return 0;
 }
 

@@ -136,7 +136,7 @@ func TestAFlowFindsAPodThatWasAway(t *testing.T) {
 var historySeed = flag.Uint64("history", 0, "the seed of TestTheFastPathChangesNoResult; 0: a random one")
 
 // Two nodes live through the same random history, one of them without the fast path.
-// Verdicts, frames, events, flows, translations and counters must be the same after every packet.
+// Verdicts, frames, events, flows, translations, backups and counters must be the same after every packet.
 func TestTheFastPathChangesNoResult(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
 	both(t, func(t *testing.T, f family) {
@@ -175,6 +175,9 @@ type history struct {
 	services *lbmap.Maps
 	table    *ebpf.Map // of translations
 	fullPath bool      // the node has no fast path
+	// realTimes leaves flows their expiry, so their backups are rarely due. The clock then decides
+	// when, so none is kept.
+	realTimes bool
 }
 
 func newHistory(t *testing.T, f family, seed uint64) *history {
@@ -232,6 +235,7 @@ type outcome struct {
 	result
 	flows     map[string]flow
 	backends  map[string]string
+	backups   []string
 	forwarded uint64
 	arrived   uint64
 	macs      [2][6]byte
@@ -265,6 +269,10 @@ func (h *history) step(number int) (o outcome) {
 	}
 	o.events = withoutTimes(o.events)
 	o.flows, o.backends, o.forwarded = h.settleFlows(), h.translations(), h.counted(drop.Forwarded, egress)
+	if h.realTimes {
+		h.empty(h.backups)
+	}
+	o.backups = slices.Sorted(slices.Values(h.keysOf(h.backups)))
 	o.arrived = h.counted(drop.Forwarded, ingress)
 	o.macs = [2][6]byte{h.learned(pod), h.learned(other)}
 	return o
@@ -283,6 +291,7 @@ func (h *history) fromUplink(pod *endpoint, frame []byte) result {
 // begin takes back all changes, so that many packets find ordinary pods.
 func (h *history) begin() {
 	h.forget()
+	h.realTimes = h.IntN(2) == 0
 	h.setNeighbour(h.f, oneOf[uint32](h, 0, loopback))
 	for _, e := range h.pods {
 		h.revision++
@@ -381,7 +390,9 @@ func (h *history) settleFlows() map[string]flow {
 			continue
 		}
 		long := e.Expires > uint32(bpf.FlowTime().Seconds())+3600
-		e.Expires, e.Opened = expires, min(e.Opened, 1)
+		if e.Opened = min(e.Opened, 1); expires == 0 || !h.realTimes {
+			e.Expires = expires
+		}
 		require.NoError(h.t, m.Put([]byte(key), e))
 		e.Expires = map[bool]uint32{false: 1, true: 2}[long]
 		flows[key] = e

@@ -226,13 +226,13 @@ func TestTCPStatesAndTimeouts(t *testing.T) {
 		}{
 			{"only a SYN", []string{">S"}, 0, 60},
 			{"SYN and its answer", []string{">S", "<SA"}, ctSeenReply, 60},
-			{"established", []string{">S", "<SA", ">A"}, ctSeenReply | ctEstablished, 21600},
-			{"picked up in the middle", []string{">A"}, ctEstablished, 21600},
-			{"half closed", []string{">S", "<SA", ">A", ">FA", "<A"}, ctSeenReply | ctEstablished | ctClosingInit, 21600},
+			{"established", []string{">S", "<SA", ">A"}, ctSeenReply | ctEstablished, 86400},
+			{"picked up in the middle", []string{">A"}, ctEstablished, 86400},
+			{"half closed", []string{">S", "<SA", ">A", ">FA", "<A"}, ctSeenReply | ctEstablished | ctClosingInit, 86400},
 			{"closed", []string{">S", "<SA", ">A", ">FA", "<FA"}, ctSeenReply | ctEstablished | ctClosingInit | ctClosingResp, 10},
 			{"refused", []string{">S", "<RA"}, ctSeenReply | ctEstablished | ctClosingInit | ctClosingResp, 10},
 			{"reset", []string{">S", "<SA", ">A", "<R"}, ctSeenReply | ctEstablished | ctClosingResp, 10},
-			{"a forged reset on a live flow", []string{">S", "<SA", ">A", "<R", ">A"}, ctSeenReply | ctEstablished | ctClosingResp, 21600},
+			{"a forged reset on a live flow", []string{">S", "<SA", ">A", "<R", ">A"}, ctSeenReply | ctEstablished | ctClosingResp, 86400},
 		} {
 			n.forget()
 			for _, s := range c.steps {

@@ -119,6 +119,8 @@ type node struct {
 	spec   *ebpf.CollectionSpec
 	coll   *ebpf.Collection
 	events *ringbuf.Reader
+
+	backups *ebpf.Map
 }
 
 // bodies are the programs of the program array, by slot.
@@ -146,6 +148,7 @@ func newNode(t testing.TB, shape string) *node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { n.events.Close() })
+	n.makeBackups()
 	return n
 }
 
@@ -529,20 +532,8 @@ func (n *node) flows(f family) []flow {
 	return all
 }
 
-// forget empties both conntrack maps.
+// forget empties both conntrack maps, and the backups.
 func (n *node) forget() {
-	n.t.Helper()
-	for _, name := range []string{"weir_ct4", "weir_ct6"} {
-		m := n.coll.Maps[name]
-		var keys [][]byte
-		key, value := make([]byte, m.KeySize()), make([]byte, m.ValueSize())
-		for it := m.Iterate(); it.Next(&key, &value); {
-			keys = append(keys, bytes.Clone(key))
-		}
-		for _, k := range keys {
-			if err := m.Delete(k); err != nil {
-				n.t.Fatal(err)
-			}
-		}
-	}
+	n.empty(n.coll.Maps["weir_ct4"], n.coll.Maps["weir_ct6"], n.backups)
+	n.resetLedger()
 }

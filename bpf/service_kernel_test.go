@@ -151,6 +151,11 @@ func TestServices(t *testing.T) {
 		"SCTP keeps its ports and its CRC":         translatesSCTP,
 		"B23 only ordered tiers stop a hairpin":    judgesHairpins,
 		"a flood of hairpins evicts no other flow": survivesHairpinFloods,
+		"established flows survive their eviction": restoresEstablishedFlows,
+		"so do half-closed ones":                   restoresHalfClosedFlows,
+		"so does an affinity":                      restoresAffinity,
+		"an evicted flow keeps port and policy":    judgesRestoredFlows,
+		"only open flows have backups":             backsUpOnlyOpenFlows,
 	} {
 		t.Run(name, func(t *testing.T) {
 			both(t, func(t *testing.T, f family) {

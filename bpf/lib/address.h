@@ -22,6 +22,25 @@ static __always_inline void copy_address(__be32 *to, const __be32 *from)
 		to[i] = from[i];
 }
 
+/* For both families, and without jumps: the unused words of IPv4 are 0. */
+static __always_inline __u32 addresses_differ(const __be32 *a, const __be32 *b)
+{
+	return opaque((a[0] ^ b[0]) | (a[1] ^ b[1]) | (a[2] ^ b[2]) | (a[3] ^ b[3]));
+}
+
+static __always_inline bool same_end(const struct lb_addr *a, const struct lb_addr *b)
+{
+	return !addresses_differ(a->addr, b->addr) && a->port == b->port;
+}
+
+static __always_inline void fill_end(struct lb_addr *end, const __be32 *addr, __be16 port, __u8 protocol, __u8 family)
+{
+	copy_address(end->addr, addr);
+	end->port = port;
+	end->protocol = protocol;
+	end->family = family;
+}
+
 static __always_inline bool is_multicast(const __be32 *addr, const __u8 family)
 {
 	__u8 first = addr[0] & 0xff;

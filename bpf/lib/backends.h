@@ -1,81 +1,43 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* The table of translations, and the choice of a backend for a new flow. See lb.h. */
+/* The choice of a backend for a new flow. See lb.h. */
 #pragma once
 #include "rewrite.h"
 #include "runs.h"
+#include "translations.h"
 
 #define LB_TRIES 4 /* backends that a flow tries if its tuple is in use */
 
-/* The table of translations; NULL while the node has no Services. */
-static __always_inline void *lb_table(void)
+/* The live entry under a key of flow_backup_key, or else its backup. */
+static __always_inline const struct ct_entry *peek_flow(const struct backup_key *key)
 {
-	__u32 only = 0;
+	const struct ct_entry *e = find_flow((const void *)key, key->kind == BACKUP_CT4 ? FAMILY_V4 : FAMILY_V6);
 
-	return bpf_map_lookup_elem(&weir_svcflows, &only);
-}
-
-/* The translations of pods that are their own backends. No NetworkPolicy can stop a flood
- * of these, so they must not take the room of other flows. */
-static __always_inline void *hairpin_table(void)
-{
-	__u32 only = 0;
-
-	return bpf_map_lookup_elem(&weir_hairpins, &only);
-}
-
-/* The table for a flow of the key's client with a backend. */
-static __always_inline void *table_for(const struct lb_flow_key *key, const struct lb_addr *backend)
-{
-	return addresses_differ(key->client.addr, backend->addr) ? lb_table() : hairpin_table();
-}
-
-static __always_inline struct lb_flow *lb_find(struct lb_flow_key *key, const enum lb_kind kind)
-{
-	void *table = kind == LB_REVERSE ? table_for(key, &key->peer) : lb_table();
-	struct lb_flow *flow;
-
-	key->kind = kind;
-	flow = table ? bpf_map_lookup_elem(table, key) : NULL;
-	if (flow || kind != LB_FORWARD)
-		return flow;
-	table = hairpin_table();
-	return table ? bpf_map_lookup_elem(table, key) : NULL;
-}
-
-static __always_inline int lb_store(struct lb_flow_key *key, const enum lb_kind kind, const struct lb_flow *flow)
-{
-	void *table = kind == LB_REVERSE ? table_for(key, &key->peer) : lb_table();
-
-	key->kind = kind;
-	if (kind == LB_FORWARD && table && !addresses_differ(key->client.addr, flow->to.addr)) {
-		bpf_map_delete_elem(table, key); /* a former backend would hide this one */
-		table = hairpin_table();
-	}
-	return !table || bpf_map_update_elem(table, key, flow, BPF_ANY) ? -DROP_CT_CREATE : 0;
+	if (!e)
+		return find_backup(key, now_seconds());
+	return now_seconds() < e->expires ? e : NULL;
 }
 
 /* The flags of the conntrack entry between two ends; -1: there is none. */
 OUT_OF_LINE int flow_flags(const struct lb_addr *a, const struct lb_addr *b)
 {
 	const struct ct_entry *e;
-	union ct_key key;
+	struct backup_key key __attribute__((aligned(8))) = {};
 
 	if (!a || !b)
 		return -1;
-	if (a->family == FAMILY_V4) {
-		make_key(&key, FAMILY_V4, a->addr, b->addr, a->port, b->port, a->protocol);
-		e = find_flow(&key, FAMILY_V4);
-	} else {
-		make_key(&key, FAMILY_V6, a->addr, b->addr, a->port, b->port, a->protocol);
-		e = find_flow(&key, FAMILY_V6);
-	}
+	if (a->family == FAMILY_V4)
+		make_key((void *)&key, FAMILY_V4, a->addr, b->addr, a->port, b->port, a->protocol);
+	else
+		make_key((void *)&key, FAMILY_V6, a->addr, b->addr, a->port, b->port, a->protocol);
+	key.kind = backup_kind_of(a->family);
+	e = peek_flow(&key);
 #ifdef ENABLE_L7
-	if (!e || now_seconds() >= e->expires) {
-		set_key_leg(&key, a->family, LEG_CLIENT);
-		e = find_flow(&key, a->family);
+	if (!e) {
+		set_key_leg((void *)&key, a->family, LEG_CLIENT);
+		e = peek_flow(&key);
 	}
 #endif
-	return e && now_seconds() < e->expires ? (int)e->flags : -1;
+	return e ? (int)e->flags : -1;
 }
 
 static __always_inline bool is_open(int flags)
@@ -117,17 +79,25 @@ OUT_OF_LINE int store_affinity(struct lb_choice *c)
 	return lb_store(&c->key, LB_AFFINITY, &flow);
 }
 
+/* Sets c->backend to the client's last backend. Returns false if that does not count any more. */
+OUT_OF_LINE int load_affinity(struct lb_choice *c)
+{
+	const struct lb_flow *last = c ? lb_find(&c->key, LB_AFFINITY) : NULL;
+
+	if (!last || now_seconds() > last->used + c->service.affinity)
+		return false;
+	c->backend = last->to;
+	return true;
+}
+
 /* The index of the client's last backend, if that still counts; else index. */
 static __always_inline __u32 with_affinity(struct lb_choice *c, __u32 index)
 {
 	__be16 port = c->key.client.port;
-	const struct lb_flow *last;
 	int found;
 
 	c->key.client.port = 0;
-	last = lb_find(&c->key, LB_AFFINITY);
-	if (last && now_seconds() <= last->used + c->service.affinity) {
-		c->backend = last->to;
+	if (load_affinity(c)) {
 		found = backend_index(c);
 		if (found >= 0)
 			index = found;

@@ -10,12 +10,6 @@
 #include "legs.h"
 #endif
 
-/* Seconds that an idle flow is remembered. */
-#define TIMEOUT_SYN 60            /* TCP, only SYNs seen */
-#define TIMEOUT_ESTABLISHED 21600 /* TCP */
-#define TIMEOUT_CLOSING 10        /* TCP, closed by both ends or reset */
-#define TIMEOUT_OTHER 60          /* everything else */
-
 _Static_assert(CT_CLOSING_RESP == CT_CLOSING_INIT << 1 && CT_ESTABLISHED >= TCP_SYN, "account computes with these bits");
 
 /* The revision that an up-to-date entry holds for this end. A local endpoint
@@ -59,10 +53,10 @@ static __always_inline bool is_outside(const struct packet *p)
 }
 
 /* Counts the packet, and moves the flow's state and time on. reply is 0 or 1. Returns
- * whether the state changed. */
+ * whether the state changed or the backup is due. */
 static __always_inline bool account(struct ct_entry *e, const struct packet *p, __u32 reply, __u32 now)
 {
-	__u32 old = e->flags, flags = old | reply * CT_SEEN_REPLY, expires = now + TIMEOUT_OTHER;
+	__u32 old = e->flags, flags = old | reply * CT_SEEN_REPLY, until = e->expires, expires = now + TIMEOUT_OTHER;
 
 	e->packets++;
 	e->bytes += p->length;
@@ -71,7 +65,7 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 
 		if (likely(!((p->tcp_flags & (TCP_FIN | TCP_RST)) | ((old ^ open) & (open | CT_CLOSING))))) {
 			e->expires = now + TIMEOUT_ESTABLISHED;
-			return false;
+			return is_backup_due(until, now + TIMEOUT_ESTABLISHED);
 		}
 		flags |= opaque(~p->tcp_flags & TCP_SYN) * (CT_ESTABLISHED / TCP_SYN);
 		expires = now + TIMEOUT_SYN + opaque(flags / CT_ESTABLISHED & 1) * (TIMEOUT_ESTABLISHED - TIMEOUT_SYN);
@@ -88,12 +82,12 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 				e->expires = expires;
 			/* Only the new bits, because another CPU may be reopening the entry. */
 			__sync_fetch_and_or(&e->flags, flags & ~old);
-			return flags != old;
+			return flags != old || is_backup_due(until, e->expires);
 		}
 	}
 	e->expires = expires;
 	if (likely(flags == old))
-		return false;
+		return is_backup_due(until, expires);
 	e->flags = flags;
 	return true;
 }
@@ -357,8 +351,10 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 				   e->ingress_revision == (reply ? src_revision : dst_revision))) {
 				bool turned = note_way(e, p, reply);
 
-				if (account(e, p, reply, j->now) || turned)
+				if (account(e, p, reply, j->now) || turned) {
 					share_flow(key, family, e);
+					back_up_flow(key, family, e);
+				}
 				return 0;
 			}
 			p->reply = reply;
@@ -366,7 +362,7 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 				p->origin = e->flags & CT_OUTSIDE ? ORIGIN_OUTSIDE : ORIGIN_HERE;
 				turn(j);
 			}
-			return judge_again(skb, p, key, e, j);
+			return judge_again(skb, p, key, e, j) ?: back_up_flow(key, family, find_flow(key, family));
 		}
 	}
 	if (unlikely(p->quoted)) /* its flow ended meanwhile */

@@ -50,7 +50,8 @@ struct found {
 	struct ct_entry *entry;           /* NULL: the key has none */
 	__u64 side;                       /* of the source in the key */
 	__u32 now;
-	__u32 stack; /* without to: CT_STACK if it goes to the node, 0 if straight to a neighbour */
+	__u16 stack; /* without to: CT_STACK if it goes to the node, 0 if straight to a neighbour */
+	bool due;    /* the flow's backup must be written */
 };
 
 /* The revision that the flow has for one end: 0 is the initiator, 1 the responder. */
@@ -80,13 +81,25 @@ static __always_inline __u64 is_fast_reply(const struct found *f)
 	return reply;
 }
 
-static __always_inline void fast_account(const void *frame, const __u8 family, const __u8 protocol, const struct found *f, __u64 reply)
+static __always_inline void fast_account(const void *frame, const __u8 family, const __u8 protocol, struct found *f, __u64 reply)
 {
 	struct packet p = { .protocol = protocol, .length = plain_length(frame, family) };
 
 	if (protocol == IPPROTO_TCP)
 		p.tcp_flags = plain_tcp_flags(frame, family);
-	account(f->entry, &p, reply, f->now);
+	f->due = account(f->entry, &p, reply, f->now);
+}
+
+/* Whether the packet neither changes the state of f->entry nor makes its backup due. */
+static __always_inline bool is_steady(const void *frame, const __u8 family, const __u8 protocol, const struct found *f)
+{
+	const __u32 open = CT_SEEN_REPLY | CT_ESTABLISHED;
+	const struct ct_entry *e = f->entry;
+
+	if (protocol != IPPROTO_TCP)
+		return !(is_fast_reply(f) * CT_SEEN_REPLY & ~e->flags) && !is_backup_due(e->expires, f->now + TIMEOUT_OTHER);
+	return !(plain_tcp_flags(frame, family) & (TCP_SYN | TCP_FIN | TCP_RST)) && (e->flags & (open | CT_CLOSING)) == open &&
+	       !is_backup_due(e->expires, f->now + TIMEOUT_ESTABLISHED);
 }
 
 /* Whether the flow is alive, and its verdict current for the sender. */

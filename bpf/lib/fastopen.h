@@ -107,6 +107,8 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 		identify_remote(t.daddr, family, ORIGIN_HERE, &t.dst_identity, &t.dst_prefix_identity);
 		f->stack = find_hop(t.daddr, family) ? 0 : CT_STACK;
 	}
+	if (!f->entry && find_flow_backup(key, family, f->now))
+		return false;
 	if (!has_address(f->own, t.saddr, family) || !identify_local(f->own, &t.src_identity, &t.src_prefix_identity))
 		return false;
 

@@ -17,10 +17,12 @@
 #include "fastflow.h"
 #include "fastlb.h"
 
-/* Takes a later packet that leaves the node's pods or belongs to a Service. */
+/* Takes a later packet that changes its flow's state, leaves the node's pods or belongs to a Service. */
 static __always_inline bool fast_later(struct __sk_buff *skb, void *frame, const __u8 family, const __u8 protocol, union ct_key *key,
 				       struct found *f)
 {
+	if (leads_to_pod(f, 0))
+		return ride_to_pod(frame, family, protocol, f, plain_daddr(frame, family));
 	return (f->entry && ride_out(frame, family, protocol, f, plain_daddr(frame, family), 0)) ||
 	       fast_service(skb, frame, family, protocol, false, key, f);
 }
@@ -93,7 +95,7 @@ static __always_inline bool fast_flow(struct __sk_buff *skb, void *frame, const 
 look_up:
 	f.side = plain_key(&key, frame, family, protocol);
 	f.entry = find_flow(&key, family);
-	if (likely(!(protocol == IPPROTO_TCP && is_syn(plain_tcp_flags(frame, family))) && leads_to_pod(&f, 0))) {
+	if (likely(leads_to_pod(&f, 0) && is_steady(frame, family, protocol, &f))) {
 		if (!ride_to_pod(frame, family, protocol, &f, plain_daddr(frame, family)))
 			return false;
 		count_in(forwarded, plain_length(frame, family));
@@ -104,6 +106,8 @@ look_up:
 
 	if (!take_side_way(skb, frame, family, protocol, &key, &rest))
 		return false;
+	if (unlikely(rest.due))
+		back_up_flow(&key, family, rest.entry);
 	count_in(forwarded, plain_length(frame, family));
 	if (rest.to)
 		*verdict = hop_to(skb, frame, family, rest.to);

@@ -11,6 +11,14 @@
 #include <bpf/bpf_endian.h>
 #include "address.h"
 #include "maps.h"
+#include "translations.h"
+
+/* Seconds that an idle flow is remembered. */
+#define TIMEOUT_SYN 60            /* TCP, only SYNs seen */
+#define TIMEOUT_ESTABLISHED 86400 /* TCP */
+#define TIMEOUT_HALF_CLOSED 3600  /* the backup of TCP that one end has closed; the other may have vanished */
+#define TIMEOUT_CLOSING 10        /* TCP, closed by both ends or reset */
+#define TIMEOUT_OTHER 60          /* everything else */
 
 union ct_key {
 	struct ct4_key v4;
@@ -158,6 +166,90 @@ static __always_inline void share_flow(const union ct_key *key, const __u8 famil
 		store_former(key, family, e);
 }
 
+static __always_inline __u32 backup_kind_of(__u8 family)
+{
+	return BACKUP_CT4 + family - FAMILY_V4;
+}
+
+/* to must be zeroed. */
+static __always_inline void flow_backup_key(struct backup_key *to, const union ct_key *key, __u8 family)
+{
+	if (family == FAMILY_V4)
+		__builtin_memcpy(to->key, &key->v4, sizeof(key->v4));
+	else
+		__builtin_memcpy(to->key, &key->v6, sizeof(key->v6));
+	to->kind = backup_kind_of(family);
+}
+
+static __always_inline const struct ct_entry *find_flow_backup(const union ct_key *key, __u8 family, __u32 now)
+{
+	struct backup_key at __attribute__((aligned(8))) = {};
+
+	flow_backup_key(&at, key, family);
+	return find_backup(&at, now);
+}
+
+/* Puts an evicted entry back. Returns whether the flow has a backup. */
+OUT_OF_LINE int restore_flow(const union ct_key *key, __u32 family, __u32 now)
+{
+	const struct ct_entry *e = key ? find_flow_backup(key, family, now) : NULL;
+
+	if (likely(!e))
+		return false;
+	if (family == FAMILY_V4)
+		bpf_map_update_elem(&weir_ct4, &key->v4, e, BPF_NOEXIST);
+	else
+		bpf_map_update_elem(&weir_ct6, &key->v6, e, BPF_NOEXIST);
+	return true;
+}
+
+/* to must be zeroed. */
+static __always_inline void key_end(struct lb_addr *to, const union ct_key *key, __u8 family, __u64 side)
+{
+	side = opaque(side) & 1;
+	if (family == FAMILY_V6) {
+		fill_end(to, key->v6.addr[side], key->v6.port[side], key->v6.protocol, family);
+		return;
+	}
+	to->addr[0] = key->v4.addr[side];
+	to->port = key->v4.port[side];
+	to->protocol = key->v4.protocol;
+	to->family = family;
+}
+
+/* Writes or deletes the backups of a flow, as the state of its entry demands. */
+OUT_OF_LINE int back_up_flow(const union ct_key *key, __u32 family, struct ct_entry *e)
+{
+	struct backup_key at __attribute__((aligned(8))) = {};
+	struct backup b = {};
+	struct ct_entry *copy = (void *)b.value;
+	int refused;
+
+	if (!key || !e || !(e->flags & CT_SEEN_REPLY))
+		return 0;
+	__builtin_memcpy(copy, e, sizeof(*e));
+	flow_backup_key(&at, key, family);
+	key_end(&b.client, key, family, copy->flags);
+	in_memory(&b); /* or clang keeps copies, for which the stack has no room */
+	key_end(&b.server, key, family, ~copy->flags);
+	in_memory(&b);
+	if (b.server.protocol == IPPROTO_TCP ? !(copy->flags & CT_ESTABLISHED) : !outlasts_answer(&b.server))
+		return 0;
+	if (!(copy->flags & CT_CLOSING))
+		b.expires = backup_expiry(copy->expires);
+	else if ((copy->flags & CT_CLOSING) != CT_CLOSING && copy->expires > now_seconds() + TIMEOUT_OTHER) /* no reset */
+		b.expires = backup_expiry(now_seconds() + TIMEOUT_HALF_CLOSED);
+	copy->expires = b.expires;
+	copy->flags &= ~FLOW_UNPROTECTED;
+	set_accounts(&b, &b.client, &b.server);
+	refused = set_backup(&at, &b, true);
+	if (unlikely(refused || (e->flags & FLOW_UNPROTECTED)))
+		mark_unprotected(&e->flags, &b, at.kind, refused);
+	if (!refused && (e->flags & CT_SERVICE))
+		back_up_translations((void *)&at, &b, false);
+	return 0;
+}
+
 /* The flow's entry, unless it has expired. */
 static __always_inline struct ct_entry *find_live(const union ct_key *key, const __u8 family, __u32 now)
 {
@@ -165,7 +257,7 @@ static __always_inline struct ct_entry *find_live(const union ct_key *key, const
 
 	if (likely(e && now < e->expires))
 		return e;
-	if (has_former(family) && take_over(key, family, now))
+	if ((has_former(family) && take_over(key, family, now)) || (!e && restore_flow(key, family, now)))
 		return find_flow(key, family);
 	return NULL;
 }

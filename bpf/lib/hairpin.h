@@ -50,3 +50,32 @@ OUT_OF_LINE int judge_hairpin(struct __sk_buff *skb, struct packet *p, const str
 		reason = judge_side(skb, p, pod, DIR_INGRESS, false, 0);
 	return -reason;
 }
+
+/* Without a conntrack entry, the packets alone say when the translations need backups: from the
+ * first answer to the first FIN or RST. */
+OUT_OF_LINE int back_up_hairpin(const struct packet *p)
+{
+	struct lb_flow_key key = { .kind = LB_REVERSE };
+	__u32 now = now_seconds();
+	struct backup b = {};
+	const void *saved;
+	bool tcp, reply;
+
+	if (!p)
+		return 0;
+	tcp = p->protocol == IPPROTO_TCP;
+	reply = p->lb & LB_REPLY;
+	fill_end(&key.client, p->saddr, reply ? p->dport : p->sport, p->protocol, p->family);
+	fill_end(&key.peer, p->saddr, reply ? p->sport : p->dport, p->protocol, p->family);
+	if (!(p->tcp_flags & (TCP_FIN | TCP_RST)))
+		b.expires = backup_expiry(now + (tcp ? TIMEOUT_ESTABLISHED : TIMEOUT_OTHER));
+	saved = find_backup(&key, now);
+	if (saved ? container_of(saved, struct backup, value)->expires == b.expires :
+		    !reply || !outlasts_answer(&key.peer) || (tcp && !(p->tcp_flags & TCP_SYN)))
+		return 0;
+	b.client = key.client;
+	b.server = key.peer;
+	set_accounts(&b, &key.client, &key.peer);
+	back_up_translations(&key, &b, true);
+	return 0;
+}

@@ -78,13 +78,16 @@ OUT_OF_LINE int row_is_stale(const struct packet *p, const struct ct_entry *e)
 	       (may_switch(p) && !(row->sets[0][0] | row->sets[1][0]));
 }
 
-/* Deletes an entry, also from a former table, from which it would come back. */
+/* Deletes an entry, also from a former table and the backups, from which it would come back. */
 OUT_OF_LINE int forget_flow(const union ct_key *key, __u32 family)
 {
 	void *table = resized_table(family);
+	struct backup_key at = {};
 
 	if (!key)
 		return 0;
+	flow_backup_key(&at, key, family);
+	delete_backup(&at);
 	if (table)
 		bpf_map_delete_elem(table, key);
 	table = former_table(family);
@@ -191,7 +194,7 @@ static __always_inline int inherit_leg(struct packet *p, union ct_key *key, stru
 		if (server && fits_leg(p, server, side, LEG_SERVER))
 			return 0;
 	}
-	client->flags &= opens ? CT_INITIATOR_1 | CT_OUTSIDE : ~(CT_STACK | CT_SERVICE);
+	client->flags &= opens ? CT_INITIATOR_1 | CT_OUTSIDE : ~(CT_STACK | CT_SERVICE | FLOW_UNPROTECTED);
 	client->packets = client->bytes = 0;
 	return store_flow(key, p->family, client) ? -DROP_CT_CREATE : 0;
 }

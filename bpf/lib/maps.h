@@ -201,6 +201,30 @@ struct {
 	__uint(max_entries, 1 << 20); /* bytes */
 } weir_events SEC(".maps");
 
+struct backup_map {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 1); /* the agent chooses the room */
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(key_size, sizeof(struct backup_key));
+	__uint(value_size, sizeof(struct backup));
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY_OF_MAPS);
+	__uint(max_entries, 1);
+	__uint(key_size, sizeof(__u32));
+	__uint(value_size, sizeof(__u32));
+	__array(values, struct backup_map);
+} weir_backups SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__uint(map_flags, BPF_F_MMAPABLE);
+	__type(key, __u32);
+	__type(value, struct ledger);
+} weir_ledger SEC(".maps");
+
 #ifdef ENABLE_L7
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);

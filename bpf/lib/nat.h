@@ -37,11 +37,27 @@ static __always_inline struct nat_key *aim_key(struct nat_key *key, const struct
 	return key;
 }
 
+/* Finds an entry, and restores it if it was evicted. The key changes only during the call. */
+static __always_inline struct nat_flow *nat_find(struct nat_key *key)
+{
+	struct nat_flow *e = bpf_map_lookup_elem(&weir_nat, key);
+
+	if (e)
+		return e;
+	key->hook += BACKUP_NAT;
+	e = find_backup(key, now_seconds());
+	key->hook -= BACKUP_NAT;
+	if (!e)
+		return NULL;
+	bpf_map_update_elem(&weir_nat, key, e, BPF_NOEXIST);
+	return bpf_map_lookup_elem(&weir_nat, key);
+}
+
 static __always_inline struct nat_flow *find_entry(const struct lb_addr *src, const struct lb_addr *dst, __u32 hook)
 {
 	struct nat_key key;
 
-	return bpf_map_lookup_elem(&weir_nat, aim_key(&key, src, dst, hook));
+	return nat_find(aim_key(&key, src, dst, hook));
 }
 
 static __always_inline bool same_flow(const struct nat_flow *a, const struct nat_flow *b)
@@ -90,18 +106,66 @@ static __always_inline __u32 timeout_of(int flags)
 	return flags & NAT_ESTABLISHED ? TIMEOUT_ESTABLISHED : TIMEOUT_OTHER;
 }
 
-/* Notes a packet in the main entry of its flow. Anybody can forge the client's packets, so only
- * the backend's make a flow last. */
-static __always_inline void note_packet(struct nat_flow *m, const struct packet *p, bool from_client)
+static __always_inline int set_nat_backup(struct nat_key *key, const struct lb_addr *src, const struct lb_addr *dst, __u32 hook,
+					  struct backup *b, bool first)
 {
-	__u32 set = 0, clear = 0, expires;
+	return set_backup((void *)aim_key(key, src, dst, BACKUP_NAT + hook), b, first);
+}
+
+/* Writes or deletes the backups of a flow, as the state of its main entry demands. */
+OUT_OF_LINE int back_up_nat(struct nat_flow *m)
+{
+	struct backup b = {};
+	struct nat_flow *f = (void *)b.value;
+	struct nat_key key;
+	int refused;
+
+	if (!m || !(m->flags & (m->client.protocol == IPPROTO_TCP ? NAT_ESTABLISHED : NAT_ANSWERED)) || !outlasts_answer(&m->frontend))
+		return 0;
+	__builtin_memcpy(f, m, sizeof(*m));
+	f->flags &= ~FLOW_UNPROTECTED;
+	f->expires = b.expires = is_over(f->flags) ? 0 : backup_expiry(f->expires);
+	set_accounts(&b, &f->client, &f->backend);
+	refused = set_nat_backup(&key, &f->client, &f->frontend, DIR_INGRESS, &b, true);
+	if (unlikely(refused || (m->flags & FLOW_UNPROTECTED)))
+		mark_unprotected(&m->flags, &b, BACKUP_NAT, refused);
+	if (refused)
+		return 0;
+	f->expires = 0; /* the other entries live by the main one */
+	set_nat_backup(&key, &f->backend, &f->client, DIR_EGRESS, &b, false);
+	if (f->source.family) {
+		set_nat_backup(&key, &f->client, &f->backend, DIR_EGRESS, &b, false);
+		set_nat_backup(&key, &f->backend, &f->source, DIR_INGRESS, &b, false);
+	}
+	return b.expires ? back_up_affinity((void *)aim_key(&key, &f->client, &f->frontend, 0), &b) : 0;
+}
+
+/* Ends the flow of a main entry at once. */
+OUT_OF_LINE int end_flow(struct nat_flow *m)
+{
+	struct nat_key key;
+
+	if (m) {
+		m->expires = 0;
+		delete_backup((void *)aim_key(&key, &m->client, &m->frontend, BACKUP_NAT + DIR_INGRESS));
+	}
+	return 0;
+}
+
+/* Notes a packet in the main entry of its flow, and returns whether its backups are due. Anybody can
+ * forge the client's packets, so a flow lasts only if the backend has answered and sends no reset. */
+static __always_inline bool note_packet(struct nat_flow *m, const struct packet *p, bool from_client)
+{
+	__u32 set = 0, clear = 0, flags = m->flags, until = m->expires, expires;
 
 	if (p->tcp_flags & TCP_RST) {
 		set = NAT_RESET;
-	} else if (p->protocol == IPPROTO_TCP && !from_client) {
-		set = p->tcp_flags & TCP_SYN ? 0 : NAT_ESTABLISHED;
+	} else if (!from_client) {
+		set = NAT_ANSWERED;
 		clear = is_syn(p->tcp_flags) ? ~NAT_OF_NODE : NAT_RESET; /* the node uses its port again */
 	}
+	if (p->protocol == IPPROTO_TCP && !(p->tcp_flags & (TCP_SYN | TCP_RST)) && ((flags | set) & NAT_ANSWERED))
+		set |= NAT_ESTABLISHED;
 	if (p->tcp_flags & TCP_FIN)
 		set |= from_client ? NAT_CLIENT_FIN : NAT_BACKEND_FIN;
 	if (m->flags & clear)
@@ -111,6 +175,9 @@ static __always_inline void note_packet(struct nat_flow *m, const struct packet 
 	expires = now_seconds() + timeout_of(m->flags);
 	if (m->expires != expires)
 		m->expires = expires;
+	if (is_over(flags)) /* its source port may belong to another flow by now */
+		return !is_over(m->flags);
+	return m->flags != flags || is_backup_due(until, expires);
 }
 
 /* Writes an entry of f, unless it is right already. Returns 0 or a negative drop reason. */
@@ -133,7 +200,7 @@ OUT_OF_LINE int reserve_source(const struct nat_flow *f, __u32 patient)
 
 	if (!f)
 		return false;
-	if (!bpf_map_lookup_elem(&weir_nat, aim_key(&key, &f->backend, &f->source, DIR_INGRESS)))
+	if (!nat_find(aim_key(&key, &f->backend, &f->source, DIR_INGRESS)))
 		bpf_map_update_elem(&weir_nat, &key, f, BPF_NOEXIST); /* another CPU may be faster */
 	e = bpf_map_lookup_elem(&weir_nat, &key);
 	if (!e || same_flow(e, f))

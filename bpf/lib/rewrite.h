@@ -10,25 +10,6 @@
 
 enum end { END_SOURCE = 0, END_DESTINATION = 1 };
 
-/* For both families, and without jumps: the unused words of IPv4 are 0. */
-static __always_inline __u32 addresses_differ(const __be32 *a, const __be32 *b)
-{
-	return opaque((a[0] ^ b[0]) | (a[1] ^ b[1]) | (a[2] ^ b[2]) | (a[3] ^ b[3]));
-}
-
-static __always_inline bool same_end(const struct lb_addr *a, const struct lb_addr *b)
-{
-	return !addresses_differ(a->addr, b->addr) && a->port == b->port;
-}
-
-static __always_inline void fill_end(struct lb_addr *end, const __be32 *addr, __be16 port, __u8 protocol, __u8 family)
-{
-	copy_address(end->addr, addr);
-	end->port = port;
-	end->protocol = protocol;
-	end->family = family;
-}
-
 /* ip is the offset of a network header in the frame. */
 static __always_inline long load_address(struct __sk_buff *skb, __u32 ip, __u8 family, __u32 end, __be32 *addr)
 {

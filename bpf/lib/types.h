@@ -168,6 +168,7 @@ struct ct_entry {
 #define CT_STACK         (1u << 7) /* the initiator's last packet passed the node's stack, which may have translated it: so do the answers */
 #define CT_SERVICE       (1u << 8) /* the initiator's last packet went to a frontend: the answers are translated back */
 #define CT_OUTSIDE       (1u << 11) /* the initiator is no local pod, and its packets came here by a device */
+#define FLOW_UNPROTECTED (1u << 12) /* also of a nat_flow: a TCP connection that got no backup; see backup.h */
 /* Bits 9 and 10 are kept for audit. */
 
 /* struct ct_entry of layout 1; programs of agents of then go by a table of these. */
@@ -305,12 +306,13 @@ struct nat_flow {
 	__u32 checked;         /* likewise: when the flow was last compared with its frontend */
 	__u32 flags;           /* NAT_* */
 };
-#define NAT_ESTABLISHED (1u << 0) /* TCP: the backend has sent a segment other than SYN and RST */
+#define NAT_ESTABLISHED (1u << 0) /* TCP: the backend has answered, and a segment other than SYN and RST was seen */
 #define NAT_RESET       (1u << 1) /* until the backend goes on, which shows that it took no such reset */
 #define NAT_CLIENT_FIN  (1u << 2)
 #define NAT_BACKEND_FIN (1u << 3)
 #define NAT_FINS        (NAT_CLIENT_FIN | NAT_BACKEND_FIN)
 #define NAT_OF_NODE     (1u << 4) /* the node's stack began it, and it is not translated */
+#define NAT_ANSWERED    (1u << 5) /* the backend has sent a packet other than RST */
 
 /* weir_natsources: ARRAY. The addresses that backends on other hosts see; 0: there is none. */
 struct nat_sources {
@@ -375,3 +377,5 @@ struct event {
 	__be32 saddr[4];   /* IPv4 in the first word */
 	__be32 daddr[4];
 };
+
+#include "backup_types.h"

@@ -46,18 +46,17 @@ static __always_inline bool is_from_neighbour(struct __sk_buff *skb, const void 
 	return true;
 }
 
-/* Whether a segment other than a SYN belongs to a flow that bypasses the stack. Sets entry, side
- * and time in f. */
-static __always_inline bool is_bypassing(const void *frame, const __u8 family, struct found *f)
+/* Whether a segment other than a SYN belongs to a flow that bypasses the stack. Sets the key, and
+ * entry, side and time in f. */
+static __always_inline bool is_bypassing(const void *frame, const __u8 family, union ct_key *key, struct found *f)
 {
 	const __be16 *port = frame + plain_l4(family);
 	struct ct_entry *e;
-	union ct_key key;
 
-	f->side = make_key(&key, family, plain_saddr(frame, family), plain_daddr(frame, family), port[0], port[1], IPPROTO_TCP);
-	f->entry = e = find_flow(&key, family);
+	f->side = make_key(key, family, plain_saddr(frame, family), plain_daddr(frame, family), port[0], port[1], IPPROTO_TCP);
 	f->now = now_seconds();
-	if (!e || (e->flags & CT_STACK) || f->now >= e->expires)
+	f->entry = e = find_live(key, family, f->now);
+	if (!e || (e->flags & CT_STACK))
 		return false;
 	/* Netfilter has translated the SYN of this answer; the entry belongs to an ended flow. */
 	if (unlikely(plain_tcp_flags(frame, family) & TCP_SYN) && (e->flags & CT_CLOSING)) {
@@ -69,7 +68,7 @@ static __always_inline bool is_bypassing(const void *frame, const __u8 family, s
 
 /* The fast path of the uplink, with the rules of fastpath.h. It counts a segment in its flow, and
  * sets f->to. Returns false if the body of the pod must do it. */
-static __always_inline bool fast_arrive(struct __sk_buff *skb, const void *frame, const __u8 family, struct found *f)
+static __always_inline bool fast_arrive(struct __sk_buff *skb, const void *frame, const __u8 family, const union ct_key *key, struct found *f)
 {
 	struct packet p = { .protocol = IPPROTO_TCP, .tcp_flags = plain_tcp_flags(frame, family), .length = plain_length(frame, family) };
 	const __be32 *daddr = plain_daddr(frame, family);
@@ -82,7 +81,8 @@ static __always_inline bool fast_arrive(struct __sk_buff *skb, const void *frame
 	if (!is_fast_peer(f->to, daddr, family) || !is_current(revision_of(e, reply ^ 1), f->to) || revision_of(e, reply) ||
 	    (e->flags & CT_SERVICE) || !(reply || (e->flags & CT_OUTSIDE)))
 		return false;
-	account(e, &p, reply, f->now);
+	if (unlikely(account(e, &p, reply, f->now)))
+		back_up_flow(key, family, e);
 	count(0, DIR_INGRESS, p.length);
 	return true;
 }
@@ -94,13 +94,14 @@ static __always_inline int from_uplink(struct __sk_buff *skb, const __u8 family)
 	void *frame = reach(skb, 0, headers);
 	const struct endpoint_info *pod;
 	struct found f = {};
+	union ct_key key;
 
 	if (frame + headers > frame_end(skb) || !is_from_neighbour(skb, frame, family))
 		return TC_ACT_UNSPEC;
 	if (likely(!is_syn(plain_tcp_flags(frame, family)))) {
-		if (!is_bypassing(frame, family, &f))
+		if (!is_bypassing(frame, family, &key, &f))
 			return TC_ACT_UNSPEC;
-		if (likely(fast_arrive(skb, frame, family, &f)))
+		if (likely(fast_arrive(skb, frame, family, &key, &f)))
 			return hop_in(skb, frame, family, f.to);
 	}
 	pod = lookup_endpoint(plain_daddr(frame, family), family);

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
@@ -173,10 +174,19 @@ func (l policyLine) cells() []string {
 
 func (a *app) bpfCT(_ *cobra.Command, root bpf.Root) error {
 	var flows []ctmap.Flow
+	backups, err := backupmap.Open(root)
+	if err == nil {
+		defer backups.Close()
+	} else if !errors.Is(err, os.ErrNotExist) { // an older agent makes none
+		return err
+	}
 	for _, f := range []ctmap.Family{ctmap.IPv4, ctmap.IPv6} {
 		m, err := ctmap.Open(root, f)
 		if err != nil {
 			return err
+		}
+		if backups != nil {
+			m.UseBackups(backups.Table(backupmap.Conntrack4 + backupmap.Kind(f-ctmap.IPv4)))
 		}
 		part, err := m.Dump()
 		m.Close()

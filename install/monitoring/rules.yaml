@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot build endpoints. Run weir endpoint list there."
       - alert: WeirMapNearlyFull
-        expr: weir_map_fill_ratio > 0.7
+        expr: weir_map_fill_ratio{map!~"ct4|ct6"} > 0.7
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -72,12 +72,14 @@ type Conditions struct {
 
 	KubeletPods iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
 
-	mu       sync.Mutex       // one look at a time, so that an older result never replaces a newer one
-	first    map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
-	missed   uint64           // packets that found a program missing
-	missedAt time.Time        // when that number last grew
-	ports    portNamesSeen
-	waiting  map[uint16]unready // endpoints that are not ready
+	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
+	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
+	missed    uint64           // packets that found a program missing
+	missedAt  time.Time        // when that number last grew
+	ports     portNamesSeen
+	shortages shortages
+	losses    connectionLosses
+	waiting   map[uint16]unready // endpoints that are not ready
 
 	unmanaged map[endpoint.Pod]time.Time
 }
@@ -138,10 +140,8 @@ func (c *Conditions) look(walk bool) {
 	w.Replace(codePortNames, portWarnings(c.unknownPorts(rows), c.SourceDir)...)
 	w.Replace(codeParsers, c.ports.conflicts...)
 	w.Replace(codeIPCache, ipcacheWarnings(c.Addresses.Problem())...)
-	w.Replace(codeConnections, when(c.Maps.Crowded(), health.Warning{
-		Text: "the conntrack table is full or nearly full: the kernel removes the connections that were unused for longest, and judges their next packet again",
-		Next: "raise conntrack-entries and restart the agent, which interrupts no connection; weir bpf ct shows who fills the table",
-	})...)
+	c.losses.warn(w, c.Maps.Backups.Usage(), time.Now())
+	c.shortages.warn(w, c.counted, time.Now())
 	lost := c.counted(uint8(drop.EventLost))
 	w.Replace(codeEvents, when(lost > 0, health.Warning{
 		Text: fmt.Sprintf("%d events found no room in the ring since the agent started; weir monitor did not show them", lost),

@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -47,7 +48,7 @@ type prefixes interface {
 	Placed() int
 }
 
-// Sources are what the metrics are read from. All but Store are required.
+// Sources are what the metrics are read from. All but Store and Backups are required.
 type Sources struct {
 	Packets     packets
 	Connections connections
@@ -62,6 +63,7 @@ type Sources struct {
 	Repairs     func() map[string]uint64 // by the kind of object
 	Store       func() sharing.Status    // nil: there is no shared store
 	Probes      func() []nodehealth.Probe
+	Backups     func() backupmap.Usage
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -88,6 +90,8 @@ var (
 	exported       = desc("exported_flows_total", "Flows that the exports have written or lost.", "outcome")
 	endsUnknown    = desc("flow_ends_unknown_total", "Connections that the kernel pushed out of a full conntrack table, so that their packets and bytes are not known.")
 	endsUnwatched  = desc("flow_ends_unwatched_total", "Connections of a crowded conntrack table that the agent had no room to watch; they may be pushed out uncounted.")
+	unprotected    = desc("connections_unprotected", "Open TCP connections that may be evicted, because their client or server holds more than its share.")
+	lostOpen       = desc("connections_lost_total", "Open TCP connections that were evicted.")
 	nodeProbes     = desc("node_probes", "Addresses of other nodes by the last result of their probes; see `weir node probes`.", "path", "result")
 	buildInfo      = desc("build_info", "Always 1, with the version of the agent.", "version")
 )
@@ -114,7 +118,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates, nameSelectors, repairs,
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
-		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched, nodeProbes,
+		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched, unprotected, lostOpen, nodeProbes,
 		storeConnected, storeEndpoints, storeIdentities, storeLosses, storeMended, storeShared, storeBehind,
 	} {
 		to <- d
@@ -127,10 +131,16 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	if left, known := c.from.Connections.Flows(); known {
 		gauge(to, conntrack, left[0], "ipv4")
 		gauge(to, conntrack, left[1], "ipv6")
-		gauge(to, mapFill, float64(left[0])/float64(c.from.ConntrackSize), "ct4")
-		gauge(to, mapFill, float64(left[1])/float64(c.from.ConntrackSize), "ct6")
+		gauge(to, mapFill, min(float64(left[0])/float64(c.from.ConntrackSize), 1), "ct4")
+		gauge(to, mapFill, min(float64(left[1])/float64(c.from.ConntrackSize), 1), "ct6")
 	}
 	gauge(to, mapFill, float64(c.from.Prefixes.Placed())/float64(c.from.IPCacheSize), "ipcache")
+	if c.from.Backups != nil {
+		u := c.from.Backups()
+		gauge(to, mapFill, u.Fill, "backups")
+		gauge(to, unprotected, int(u.Unprotected))
+		counter(to, lostOpen, uint64(u.Lost))
+	}
 	c.pools(to)
 	c.store(to)
 	c.probes(to)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	bpfsources "github.com/weirnet/weir/bpf"
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/device"
@@ -88,6 +89,7 @@ func OpenNodePorts(cfg NodePortConfig) (_ *NodePorts, err error) {
 	if p.Maps, err = lbmap.OpenOutside(cfg.Root, cfg.Connections); err != nil {
 		return nil, fmt.Errorf("open the maps of node ports: %w; removing %s resets them", err, cfg.Root.Path)
 	}
+	p.Maps.CountLosses(cfg.Shared.Backups.Table(backupmap.NodePorts))
 	return p, nil
 }
 

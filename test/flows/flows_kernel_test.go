@@ -95,9 +95,9 @@ func (s *site) pushedOut(t *testing.T) {
 		time.Sleep(time.Second)
 		_, value, _ := strings.Cut(s.scrape(t, 9962), "\nweir_flow_ends_unknown_total ")
 		fmt.Sscan(value, &count)
-		status, _ := s.Agent.Status(t.Context())
-		return count >= overfill-tableSize && strings.Contains(fmt.Sprint(status), "IPv4 conntrack table is too small")
+		return count >= overfill-tableSize
 	})
+	require.Contains(t, s.scrape(t, 9962), "\nweir_connections_lost_total 0\n", "none of them was established")
 	t.Logf("%d of %d connections were pushed out", count, overfill)
 	require.Less(t, count, overfill-tableSize/3, "the others are in the table")
 	require.Regexp(t, `t/far:1999 -> .* UDP pushed out of the full conntrack table; egress: `, s.weir(t, 0, "observe --all --type end"))

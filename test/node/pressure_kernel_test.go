@@ -172,7 +172,7 @@ func TestPodsBeyondTheLimitOfRequestsTryAgain(t *testing.T) {
 	settles(t, j.Box, before, "after the DELs")
 }
 
-func TestAFullTableOfConnectionsForgetsIdleOnesAndOpensNothing(t *testing.T) {
+func TestAFullTableOfConnectionsForgetsOldDNSQueriesAndOpensNothing(t *testing.T) {
 	const room = 4096 // each CPU keeps up to 128 entries for itself
 	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot, AgentFlags: []string{fmt.Sprint("--conntrack-entries=", room)}, Files: map[string]string{
 		"pods.yaml": box.PodYAML("x", "client", "", "") + box.PodYAML("x", "server", "", ""),

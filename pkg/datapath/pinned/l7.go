@@ -36,7 +36,7 @@ func (m *Maps) OpenL7(root bpf.Root) (l *L7Maps, err error) {
 		return l, nil
 	}
 	l = &L7Maps{}
-	if l.Rows, err = flowmap.OpenOrCreate(root, m.CT4.Map().MaxEntries()); err != nil {
+	if l.Rows, err = flowmap.OpenOrCreate(root, m.connections); err != nil {
 		return nil, err
 	}
 	if l.Names, err = namesmap.OpenOrCreate(root); err != nil {

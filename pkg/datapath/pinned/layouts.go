@@ -2,9 +2,11 @@ package pinned
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/cilium/ebpf"
 
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/bandwidthmap"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
@@ -70,7 +72,7 @@ func convert(root bpf.Root, s Sizes, formers map[string][]bpf.Layout) (all []bpf
 			specs = append(specs, known[0])
 		}
 	}
-	for _, spec := range append(specs, lbmap.Specs()...) {
+	for _, spec := range slices.Concat(specs, lbmap.Specs(), backupmap.Specs()) {
 		note(bpf.ConvertLayout(spec, root.Map(spec.Name), formers[spec.Name]))
 	}
 	return all, err

@@ -1,6 +1,7 @@
 package pinned
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/bandwidthmap"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
@@ -30,6 +32,23 @@ type Sizes struct {
 	CTEntries      uint32 // of each family
 	EventBytes     uint32
 	Policies       policymap.Limits
+	// Unused is a family that new pods do not get, or 0. Its conntrack table is tiny, unless an
+	// earlier agent has made it: running pods may still have that family.
+	Unused ctmap.Family
+}
+
+// unusedEntries is the room of the conntrack table of an unused family.
+const unusedEntries = 16
+
+func (s Sizes) conntrack(root bpf.Root, f ctmap.Family) uint32 {
+	if f != s.Unused {
+		return s.CTEntries
+	}
+	if m, err := ebpf.LoadPinnedMap(root.Map(ctmap.Specs(f)[0].Name), nil); err == nil {
+		defer m.Close()
+		return m.MaxEntries()
+	}
+	return unusedEntries
 }
 
 // Maps are the maps of an agent, open.
@@ -39,6 +58,7 @@ type Maps struct {
 	Slots     *policymap.Slots
 	IPCache   *ipcachemap.Map
 	CT4, CT6  *ctmap.Map
+	Backups   *backupmap.Map
 	Fragments *ctmap.Fragments
 	Metrics   *metricsmap.Map
 	Events    *eventsmap.Map
@@ -53,9 +73,10 @@ type Maps struct {
 	// OnSweep, if set before the first SweepFlows, gets the result for "ipv4" and for "ipv6".
 	OnSweep func(family string, took time.Duration, err error)
 
-	closers []io.Closer
-	l7      atomic.Pointer[L7Maps]
-	flows   atomic.Pointer[[2]int] // that the last sweep left; nil: there was none yet
+	connections uint32 // Sizes.CTEntries
+	closers     []io.Closer
+	l7          atomic.Pointer[L7Maps]
+	flows       atomic.Pointer[[2]int] // that the last sweep left; nil: there was none yet
 
 	paces   [2]ctmap.Pace
 	swept   time.Duration // bpf.FlowTime of the last sweep
@@ -108,14 +129,21 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.IPCache)
-	if m.CT4, err = ctmap.OpenOrCreate(root, ctmap.IPv4, s.CTEntries); err != nil {
+	if m.CT4, err = ctmap.OpenOrCreate(root, ctmap.IPv4, s.conntrack(root, ctmap.IPv4)); err != nil {
 		return err
 	}
 	m.closers = append(m.closers, m.CT4)
-	if m.CT6, err = ctmap.OpenOrCreate(root, ctmap.IPv6, s.CTEntries); err != nil {
+	if m.CT6, err = ctmap.OpenOrCreate(root, ctmap.IPv6, s.conntrack(root, ctmap.IPv6)); err != nil {
 		return err
 	}
 	m.closers = append(m.closers, m.CT6)
+	m.connections = cmp.Or(s.CTEntries, ctmap.DefaultEntries)
+	if m.Backups, err = backupmap.OpenOrCreate(root, m.connections); err != nil {
+		return err
+	}
+	m.closers = append(m.closers, m.Backups)
+	m.CT4.UseBackups(m.Backups.Table(backupmap.Conntrack4))
+	m.CT6.UseBackups(m.Backups.Table(backupmap.Conntrack6))
 	if m.Fragments, err = ctmap.OpenOrCreateFragments(root); err != nil {
 		return err
 	}
@@ -136,7 +164,7 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Bandwidth)
-	if m.Services, err = lbmap.OpenOrCreate(root, m.CT4.Map().MaxEntries()); err != nil {
+	if m.Services, err = lbmap.OpenOrCreate(root, m.connections); err != nil {
 		return err
 	}
 	m.closers = append(m.closers, m.Services)
@@ -166,6 +194,7 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 	}
 	maps.Copy(all, m.CT4.Shown())
 	maps.Copy(all, m.CT6.Shown())
+	maps.Copy(all, m.Backups.Named())
 	maps.Copy(all, m.Services.Named())
 	maps.Copy(all, m.L7().Named())
 	return all

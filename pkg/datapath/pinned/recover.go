@@ -10,6 +10,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/bandwidthmap"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
@@ -27,7 +28,7 @@ func pins() []string {
 	return []string{
 		lxcmap.Name, lxcmap.ConfigName, policymap.Name, ipcachemap.Name, metricsmap.Name, eventsmap.Name, eventsmap.SharesName, bandwidthmap.Name,
 		ctmap.Name4, ctmap.Name6, ctmap.Resized4, ctmap.Resized6, ctmap.Former4, ctmap.Former6, ctmap.FragmentsName,
-		lbmap.ServicesName, lbmap.BackendsName, lbmap.FlowsName, lbmap.HairpinsName, nodemap.Name, nodemap.TunnelsName,
+		lbmap.ServicesName, lbmap.BackendsName, lbmap.FlowsName, lbmap.HairpinsName, nodemap.Name, nodemap.TunnelsName, backupmap.Name, backupmap.LedgerName,
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
@@ -15,7 +16,7 @@ import (
 // Postponed names the settings whose change has to wait for the next start, because
 // the last agent was killed while it carried out another one.
 func (m *Maps) Postponed(s Sizes) (names []string) {
-	if m.CT4.Map().MaxEntries() != s.CTEntries || m.CT6.Map().MaxEntries() != s.CTEntries {
+	if s.Unused != ctmap.IPv4 && m.CT4.Map().MaxEntries() != s.CTEntries || s.Unused != ctmap.IPv6 && m.CT6.Map().MaxEntries() != s.CTEntries {
 		names = append(names, "conntrack-entries")
 	}
 	if m.IPCache.Map().MaxEntries() != s.IPCacheEntries {
@@ -47,6 +48,7 @@ func (m *Maps) Uses(root bpf.Root) ([]Use, error) {
 		"weir_lxc": lxc, "weir_epconfig": m.Config.MemoryBytes(), "weir_policy": m.Slots.MemoryBytes(), "weir_ipcache": ipcache,
 		"weir_ct4": m.CT4.MemoryBytes() + m.CT4.FormerBytes(), "weir_ct6": m.CT6.MemoryBytes() + m.CT6.FormerBytes(), "weir_frag": m.Fragments.MemoryBytes(),
 		"weir_metrics": metrics, "weir_events": m.Events.MemoryBytes(), "weir_shares": m.Shares.MemoryBytes(), "weir_bandwidth": m.Bandwidth.MemoryBytes(),
+		backupmap.Name: m.Backups.MemoryBytes(),
 	}
 	maps.Copy(sizes, m.Services.MemoryBytes())
 	var out []Use
@@ -81,7 +83,7 @@ func (m *Maps) SweepFlows(gone func(ctmap.Flow)) (failed error) {
 		left[i], m.sweepIn, failed = n, min(m.sweepIn, m.paces[i].Next(s)), errors.Join(failed, err)
 	}
 	m.flows.Store(&left)
-	return failed
+	return errors.Join(failed, m.Backups.Expire(uint32(now.Seconds())))
 }
 
 // NextSweep tells the caller of SweepFlows how long to wait before the next call.

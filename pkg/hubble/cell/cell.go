@@ -65,7 +65,6 @@ func newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Table
 type sources struct {
 	cell.In
 	Log       *slog.Logger
-	Warnings  *health.Registry
 	Maps      *pinned.Maps
 	Proxy     *proxy.Manager
 	Found     *survey.Survey
@@ -96,8 +95,8 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 			putLost(flows, flow.LossProxy, more)
 		}
 	})
-	ends := endings{flows: flows, names: names, warnings: m.Warnings, limit: c.Flows / 4}
-	open4, open6 := ends.observe("IPv4", m.Maps.CT4), ends.observe("IPv6", m.Maps.CT6)
+	ends := endings{flows: flows, names: names, limit: c.Flows / 4}
+	open4, open6 := ends.observe(m.Maps.CT4), ends.observe(m.Maps.CT6)
 	losses := &monitor.Losses{Ring: m.Maps.Metrics, Shares: m.Maps.Shares, File: filepath.Join(c.StateDir, "lost-events.json")}
 	return monitor.NewSource(m.Maps.Events, losses, func(e monitor.Event) {
 		f := names.Flow(e)

@@ -39,6 +39,7 @@ type Map struct {
 	path   string
 	shown  shown // nil maps of one from Open
 
+	backups  backups     // may be nil
 	observer *Observer   // may be nil
 	crowded  atomic.Bool // see Sweep
 
@@ -97,9 +98,9 @@ func (c *Map) Close() error { return errors.Join(c.m.Close(), c.shown.close(), c
 // meanwhile may be missing or come twice.
 func (c *Map) Each(fn func(Flow) bool) error {
 	if c.family == IPv4 {
-		return each[key4](c.m, fn)
+		return each(scan[key4]{table: c.m, backups: c.backups}, fn)
 	}
-	return each[key6](c.m, fn)
+	return each(scan[key6]{table: c.m, backups: c.backups}, fn)
 }
 
 // Dump reads all flows, expired ones too, in no order.
@@ -126,10 +127,13 @@ func (c *Map) Purge(addr netip.Addr) (deleted int, err error) {
 	defer c.takeOver.Unlock()
 	of := func(f *Flow) bool { return f.Initiator.Addr() == addr || f.Responder.Addr() == addr }
 	if c.former != nil { // first, as programs fetch from it what they miss
-		_, _, err = c.sweep(c.former, of, func(Flow) {})
+		_, _, err = c.sweep(c.former, nil, addr, of, func(Flow) {})
 	}
 	if err == nil {
-		deleted, _, err = c.remove(of, func(Flow) {})
+		deleted, _, err = c.remove(addr, of, func(Flow) {})
+	}
+	if err == nil && c.backups != nil {
+		err = c.backups.Purge(addr)
 	}
 	if err != nil {
 		err = fmt.Errorf("forget the connections of %s: %w", addr, err)
@@ -137,11 +141,11 @@ func (c *Map) Purge(addr netip.Addr) (deleted int, err error) {
 	return deleted, err
 }
 
-func (c *Map) sweep(m *ebpf.Map, drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+func (c *Map) sweep(m *ebpf.Map, b backups, of netip.Addr, drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	if c.family == IPv4 {
-		return sweep[key4](m, &c.lock, drop, gone)
+		return sweep(scan[key4]{table: m, backups: b, of: of}, &c.lock, drop, gone)
 	}
-	return sweep[key6](m, &c.lock, drop, gone)
+	return sweep(scan[key6]{table: m, backups: b, of: of}, &c.lock, drop, gone)
 }
 
 // MemoryBytes is the kernel memory of the map, allocated at creation.
@@ -153,8 +157,8 @@ func lruBytes(m *ebpf.Map) uint64 {
 	return uint64(m.MaxEntries()) * (64 + align(m.KeySize()) + align(m.ValueSize()))
 }
 
-func each[K rawKey](m *ebpf.Map, fn func(Flow) bool) error {
-	return chunks(m, func(keys []K, entries []entry) bool {
+func each[K rawKey](s scan[K], fn func(Flow) bool) error {
+	return s.chunks(func(keys []K, entries []entry) bool {
 		var f Flow
 		for i := range keys {
 			if decode(&f, keys[i], &entries[i]); !fn(f) {
@@ -168,20 +172,29 @@ func each[K rawKey](m *ebpf.Map, fn func(Flow) bool) error {
 // sweep deletes after each chunk that it reads, so that little time passes
 // between the judgement and the deletion. A hash is read bucket by bucket, so
 // deletions do not disturb it.
-func sweep[K rawKey](m *ebpf.Map, lock *bpf.UpdateLock, drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+func sweep[K rawKey](s scan[K], lock *bpf.UpdateLock, drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	var victims []K
 	var flows []Flow // of the victims
 	var f Flow
 	var failed error
-	err = chunks(m, func(keys []K, entries []entry) bool {
+	countLost, exposed := func(int) {}, 0
+	if s.backups != nil && !s.of.IsValid() {
+		countLost = s.backups.CountLost()
+	}
+	err = s.chunks(func(keys []K, entries []entry) bool {
 		victims, flows = victims[:0], flows[:0]
 		for i := range keys {
 			if decode(&f, keys[i], &entries[i]); drop(&f) {
 				victims, flows = append(victims, keys[i]), append(flows, f)
+				if failed = s.release(&keys[i], &entries[i]); failed != nil {
+					return false
+				}
+			} else if entries[i].Flags&unprotected != 0 {
+				exposed++
 			}
 		}
 		left += len(keys) - len(victims)
-		failed = lock.Do(func() error { return bpf.Delete(m, victims) })
+		failed = lock.Do(func() error { return bpf.Delete(s.table, victims) })
 		if failed == nil {
 			deleted += len(victims)
 			for _, f := range flows {
@@ -192,6 +205,9 @@ func sweep[K rawKey](m *ebpf.Map, lock *bpf.UpdateLock, drop func(*Flow) bool, g
 	})
 	if failed != nil {
 		err = failed
+	}
+	if err == nil {
+		countLost(exposed)
 	}
 	return deleted, left, err
 }

@@ -6,7 +6,8 @@
 // A Map is one family's LRU hash with one entry per flow. Dump turns entries
 // into flows seen from their initiator, GC deletes what has expired, Purge what
 // belongs to an address, TakeOver ends a change of the map's size. An observer gets the
-// flows that GC and Purge delete. Pace says when the next GC is due.
+// flows that GC and Purge delete. Pace says when the next GC is due. An established flow that the
+// kernel has evicted still counts while it has a backup (internal/backupmap).
 //
 // # Neighbours
 //

@@ -12,7 +12,7 @@ const (
 const restFactor = 50
 
 // Pace adapts the interval between the sweeps of a table to its new flows. Expired entries take
-// room, and a full table pushes out idle connections before them. The zero value is ready.
+// room, and a full table pushes entries out before their end is reported. The zero value is ready.
 type Pace struct {
 	left     int // by the last sweep
 	interval time.Duration

@@ -1,15 +1,16 @@
 package ctmap
 
 import (
+	"net/netip"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// Seconds for which an idle flow is kept (TIMEOUT_* of bpf/lib/conntrack.h).
+// Seconds for which an idle flow is kept (TIMEOUT_* of bpf/lib/flows.h).
 const (
 	timeoutSYN         = 60
-	timeoutEstablished = 21600
+	timeoutEstablished = 86400
 	timeoutClosing     = 10
 	timeoutOther       = 60
 )
@@ -43,10 +44,10 @@ func (c *Map) Observe(o Observer) { c.observer = &o }
 // collect is remove for a GC, which also tells the observer of the flows that stay.
 func (c *Map) collect(expired func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	if c.observer == nil {
-		return c.remove(expired, gone)
+		return c.remove(netip.Addr{}, expired, gone)
 	}
 	began := time.Now()
-	deleted, left, err = c.remove(func(f *Flow) bool {
+	deleted, left, err = c.remove(netip.Addr{}, func(f *Flow) bool {
 		drop := expired(f)
 		c.observer.Found(f, drop)
 		return drop
@@ -57,10 +58,11 @@ func (c *Map) collect(expired func(*Flow) bool, gone func(Flow)) (deleted, left 
 	return deleted, left, err
 }
 
-// remove deletes flows of the present map, and tells the observer.
-func (c *Map) remove(drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
+// remove deletes flows of the present map, and tells the observer. of is valid if drop wants only
+// the flows of that address.
+func (c *Map) remove(of netip.Addr, drop func(*Flow) bool, gone func(Flow)) (deleted, left int, err error) {
 	var r Removed
-	deleted, left, err = c.sweep(c.m, drop, func(f Flow) {
+	deleted, left, err = c.sweep(c.m, c.backups, of, drop, func(f Flow) {
 		gone(f)
 		switch {
 		case c.observer == nil || !c.observer.Wanted(f):
@@ -83,7 +85,7 @@ func (c *Map) remove(drop func(*Flow) bool, gone func(Flow)) (deleted, left int,
 // "purged", and when its last packet passed. Times are seconds of bpf.FlowTime.
 //
 // An entry has one flag for FIN and RST, so a reset is inferred. A half-closed connection that
-// expires looks like one that was reset after six hours, and counts as reset.
+// expires looks like one that was reset after a day, and counts as reset.
 func (f Flow) Ending(now uint32) (how string, last uint32) {
 	const leastToClose = 4 // packets: a SYN and a FIN of each end
 	how, timeout := "expired", uint32(timeoutSYN)

@@ -26,8 +26,8 @@ type Maps struct {
 	dirty       bool             // Sweep may find work
 }
 
-// OpenOrCreate opens the pinned maps or creates them. connections is the room of the table of
-// translations; a table that exists keeps its room.
+// OpenOrCreate opens the pinned maps or creates them. connections is the room of the conntrack
+// table; a table of translations that exists keeps its room.
 func OpenOrCreate(root bpf.Root, connections uint32) (m *Maps, err error) {
 	named := map[string]*ebpf.Map{}
 	for _, spec := range Specs() {
@@ -46,10 +46,14 @@ func OpenOrCreate(root bpf.Root, connections uint32) (m *Maps, err error) {
 	return m, err
 }
 
+// activeFlows is the room of the tables of translations, whose entries are large. It grows more
+// slowly than the conntrack table: idle connections wait in their backups, and ended ones need no room.
+func activeFlows(connections uint32) uint32 { return min(connections, max(connections/4, 65536)) }
+
 // New is OpenOrCreate for open maps, which are given by their names.
 func New(named map[string]*ebpf.Map, connections uint32) (*Maps, error) {
 	m := &Maps{services: named[ServicesName], backends: named[BackendsName], flows: named[FlowsName], hairpins: named[HairpinsName],
-		connections: connections, written: map[addr]service{}, dirty: true}
+		connections: activeFlows(connections), written: map[addr]service{}, dirty: true}
 	var id uint32
 	if m.flows.Lookup(uint32(0), &id) == nil { // an older agent made only this one
 		if err := m.makeTables(); err != nil {

@@ -23,6 +23,8 @@ const (
 
 	maglevSize  = 16381 // MAGLEV_SIZE
 	clientLocal = 1     // CLIENT_LOCAL
+
+	flowUnprotected = 1 << 12 // FLOW_UNPROTECTED
 )
 
 // clientKey is struct client_key.
@@ -55,13 +57,14 @@ type Outside struct {
 
 	allowed map[addr]map[clientKey]uint32 // the content of clients, by frontend
 	tables  map[uint64]bool               // the keys of maglev
+	losses  losses                        // may be nil
 }
 
-// OpenOutside opens or creates the maps below a root of their own. connections is the number of
-// flows to backends on other hosts that fit; a table that exists keeps its room.
+// OpenOutside opens or creates the maps below a root of their own. connections is as for
+// OpenOrCreate.
 func OpenOutside(root bpf.Root, connections uint32) (_ *Outside, err error) {
 	o := &Outside{}
-	if o.Maps, err = OpenOrCreate(root, connections/2); err != nil {
+	if o.Maps, err = OpenOrCreate(root, activeFlows(connections)/2); err != nil {
 		return nil, err
 	}
 	open := func(name string, kind ebpf.MapType, key, value, entries, flags uint32) (one *ebpf.Map) {
@@ -77,7 +80,7 @@ func OpenOutside(root bpf.Root, connections uint32) (_ *Outside, err error) {
 	}
 	o.clients = open(clientsName, ebpf.LPMTrie, 40, 4, 131072, unix.BPF_F_NO_PREALLOC)
 	o.maglev = open(maglevName, ebpf.Hash, 8, 2*maglevSize, 8192, unix.BPF_F_NO_PREALLOC)
-	o.nat = open(natName, ebpf.LRUHash, 44, 92, 4*connections, 0)
+	o.nat = open(natName, ebpf.LRUHash, 44, 92, 4*activeFlows(connections), 0)
 	o.sources = open(sourcesName, ebpf.Array, 4, 32, 2, 0)
 	if err == nil {
 		err = o.read()
@@ -251,18 +254,39 @@ func (o *Outside) SetSources(ipv4 bool, pods, node netip.Addr) error {
 	return nil
 }
 
-// Expire deletes the entries of ended flows, so that they do not push idle connections out of
-// the table. now is that of bpf.FlowTime.
+// losses counts the connections that were evicted without a backup; see backupmap.Table.
+type losses interface {
+	EndUnprotected()
+	CountLost() func(left int)
+}
+
+// CountLosses makes Expire count lost connections. It is for Weir's own programs, which call it
+// before Expire.
+func (o *Outside) CountLosses(l losses) { o.losses = l }
+
+// Expire deletes the entries of ended flows. now is that of bpf.FlowTime.
 func (o *Outside) Expire(now time.Duration) error {
 	seconds := uint32(now / time.Second)
 	var err error
+	countLost, exposed := func(int) {}, 0
+	if o.losses != nil {
+		countLost = o.losses.CountLost()
+	}
 	failed := bpf.Each(o.nat, func(k natKey, e natFlow) {
+		unprotected := o.losses != nil && e.Flags&flowUnprotected != 0 && k == natKey{Src: e.Client, Dst: e.Frontend}
+		if unprotected {
+			exposed++
+		}
 		// Both lookups come late, because a client may have used its port again.
 		var main natFlow
 		if seconds < e.Expires || o.nat.Lookup(&natKey{Src: e.Client, Dst: e.Frontend}, &main) == nil && seconds < main.Expires && main.Backend == e.Backend && main.Source == e.Source {
 			return
 		}
 		if o.nat.Lookup(&k, &main) == nil && main == e {
+			if unprotected {
+				exposed--
+				o.losses.EndUnprotected()
+			}
 			if failed := o.nat.Delete(&k); failed != nil && !errors.Is(failed, ebpf.ErrKeyNotExist) {
 				err = failed
 			}
@@ -271,5 +295,6 @@ func (o *Outside) Expire(now time.Duration) error {
 	if err = errors.Join(err, failed); err != nil {
 		return fmt.Errorf("delete ended flows from %s: %w", natName, err)
 	}
+	countLost(exposed)
 	return nil
 }

@@ -93,8 +93,8 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Packets: m.Maps.Metrics, Connections: m.Maps, Endpoints: m.Endpoints, Policies: m.Policies,
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
-		ConntrackSize: m.Maps.CT4.Map().MaxEntries(), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
-		Repairs: m.Keeper.Repairs, Probes: m.Prober.Probes,
+		ConntrackSize: max(m.Maps.CT4.Map().MaxEntries(), m.Maps.CT6.Map().MaxEntries()), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
+		Repairs: m.Keeper.Repairs, Probes: m.Prober.Probes, Backups: m.Maps.Backups.Usage,
 	}}
 	if m.Sharing != nil {
 		s.From.Store = m.Sharing.Status

@@ -1,0 +1,66 @@
+package conditions
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/health"
+)
+
+const (
+	codePushedOut = "connections-pushed-out"
+	codeDropped   = "allowed-dropped"
+	lossWarnsFor  = 10 * time.Minute
+)
+
+// connectionLosses follows the kernel's count of lost connections.
+type connectionLosses struct {
+	begun       bool
+	settled, at uint32 // the count before the present warning, and now
+	grew        time.Time
+}
+
+// warn sets the warnings of connections that may be evicted, and of those that were.
+func (l *connectionLosses) warn(w *health.Registry, u backupmap.Usage, now time.Time) {
+	if l.begun && u.Lost != l.at {
+		l.grew = now
+	}
+	l.begun, l.at = true, u.Lost
+	if now.Sub(l.grew) > lossWarnsFor {
+		l.settled = u.Lost
+	}
+	cause := fmt.Sprintf("their client or server holds more than its share of the conntrack table, such as %s to %s", u.Client.Addr(), u.Server)
+	const next = "let that client hold fewer connections, or raise conntrack-entries and restart the agent; weir bpf ct lists the connections"
+	w.Replace(codeConnections, when(u.Unprotected > 0, health.Warning{
+		Text: fmt.Sprintf("%d open connections may be evicted while they are idle, because %s", u.Unprotected, cause), Next: next,
+	})...)
+	w.Replace(codePushedOut, when(u.Lost != l.settled, health.Warning{
+		Text: fmt.Sprintf("%d open connections were evicted, because %s", u.Lost-l.settled, cause), Next: next, Breaks: health.BreaksPods,
+	})...)
+}
+
+// shortageReasons are the drops of allowed packets that no other warning covers.
+var shortageReasons = [...]drop.Reason{drop.CTCreate, drop.SnatExhausted}
+
+// shortages follows their counters.
+type shortages [len(shortageReasons)]struct {
+	count uint64
+	grew  time.Time
+}
+
+func (s *shortages) warn(w *health.Registry, counted func(reason uint8) uint64, now time.Time) {
+	var all []health.Warning
+	for i, reason := range shortageReasons {
+		if n := counted(uint8(reason)); n > s[i].count {
+			s[i].count, s[i].grew = n, now
+		}
+		all = append(all, when(now.Sub(s[i].grew) < time.Minute, health.Warning{
+			Subject: reason.String(), Breaks: health.BreaksPods,
+			Text: fmt.Sprintf("allowed packets were dropped within the last minute (%s). %s", reason, reason.Explain()),
+			Next: "weir observe --verdict dropped shows them",
+		})...)
+	}
+	w.Replace(codeDropped, all...)
+}
