@@ -21,7 +21,7 @@ type bed struct {
 	client lab.Netns
 	server lab.Netns
 	addr   netip.Addr   // of the server
-	forget func() error // empties the table of connections
+	forget func() error // replaces the entries of the table of connections
 }
 
 // burst is one of the modes of load/pp.c, which explains them.
@@ -31,8 +31,9 @@ var (
 	roundTrips  = burst{"rr", "RR p50"}
 	freshPorts  = burst{"fresh", "CRR p50, fresh ports"}
 	reusedPorts = burst{"reused", "CRR p50, reused ports"}
+	machineTime = burst{"cpu", "CRR, CPU of the machine"}
 	datagrams   = burst{"udp", "UDP 64 B"}
-	bursts      = []burst{roundTrips, freshPorts, reusedPorts, datagrams} // no port is fresh after reusedPorts
+	bursts      = []burst{roundTrips, freshPorts, reusedPorts, machineTime, datagrams} // no port is fresh after reusedPorts
 )
 
 // timings are nanoseconds by burst and by the name of the bed, one value for each round.
@@ -56,13 +57,13 @@ func timeBeds(ctx context.Context, o options, beds []bed, bursts ...burst) (timi
 	return all, o.eachRound(func(int) error { return all.addRound(ctx, o, beds, bursts...) })
 }
 
-// addRound runs each burst once, with new servers and empty tables of connections.
+// addRound runs each burst once, with new servers and tables that know none of their connections.
 func (t timings) addRound(ctx context.Context, o options, beds []bed, bursts ...burst) error {
 	rand.Shuffle(len(beds), func(i, j int) { beds[i], beds[j] = beds[j], beds[i] })
 	served := map[lab.Netns]bool{}
 	for _, on := range beds {
 		if err := on.forget(); err != nil {
-			return fmt.Errorf("empty the table of connections of %s: %w", on.name, err)
+			return fmt.Errorf("renew the table of connections of %s: %w", on.name, err)
 		}
 		if served[on.server] {
 			continue

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -44,7 +46,7 @@ func measurePackets(ctx context.Context, o options, r *report) error {
 	for _, aim := range []struct {
 		burst
 		toBaseline, toEnforcing float64
-	}{{roundTrips, 1.02, 1}, {freshPorts, 1.05, 1.01}, {reusedPorts, 1.04, 1.01}, {datagrams, 1.087, 0}} {
+	}{{roundTrips, 1.02, 1}, {freshPorts, 1.05, 1.01}, {reusedPorts, 1.04, 1.01}, {machineTime, 0, 0}, {datagrams, 1.087, 0}} {
 		ns := all[aim.burst]
 		ratio := func(name, base string, values []float64, bar float64) {
 			r.add(line{What: name + " " + aim.what, Unit: "x", Baseline: base, Aim: bar}.medianOf(values))
@@ -79,7 +81,7 @@ func makeBeds(ctx context.Context, o options, name string, programs ...string) (
 			return nil, nil, end, err
 		}
 		end = append(end, f.remove)
-		forget := func() error { return empty(f.coll[0].Maps["ct"]) }
+		forget := func() error { return fillTable(f.coll[0].Maps["ct"]) }
 		beds = append(beds, bed{program, f.node, f.a, f.b, floorB, forget})
 		if program == baseline { // the others know only IPv4
 			beds = append(beds, bed{program + overIPv6, f.node, f.a, f.b, toIPv6(floorB), forget})
@@ -123,8 +125,22 @@ func (n *node) newBed(name string, client, server lab.Netns, addr netip.Addr) be
 			return err
 		}
 		defer m.Close()
-		return empty(m)
+		return fillTable(m)
 	}}
+}
+
+// fillTable fills an LRU hash of any layout with entries that no packet has, and deletes all others. In
+// Weir's tables they are unanswered flows that do not expire.
+func fillTable(m *ebpf.Map) error {
+	const expiresAt = 16 // in struct ct_entry
+	key, value := make([]byte, m.KeySize()), make([]byte, max(m.ValueSize(), expiresAt+4))
+	binary.NativeEndian.PutUint32(value[expiresAt:], math.MaxUint32)
+	err := empty(m)
+	for i := uint32(0); i < m.MaxEntries() && err == nil; i++ {
+		binary.NativeEndian.PutUint32(key, i)
+		err = m.Put(key, value[:m.ValueSize()])
+	}
+	return err
 }
 
 // empty deletes all entries of a hash map of any layout.

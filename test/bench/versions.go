@@ -66,7 +66,7 @@ func (v *version) start(ctx context.Context, name string, end *teardown) (err er
 	for n := range restartPods - 2 {
 		pods += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {namespace: bench, name: more-%d, labels: {app: more, set: s%d}}, spec: {containers: []}}\n", n, n%10)
 	}
-	if v.node, err = startNode(ctx, v.options, name, map[string]string{"pods.yaml": pods}, nil, "--ipv4-pool=10.99.0.0/16"); err != nil {
+	if v.node, err = startNode(ctx, v.options, name, map[string]string{"pods.yaml": pods, "policy.yaml": benchPolicy}, nil, "--ipv4-pool=10.99.0.0/16"); err != nil {
 		return err
 	}
 	*end = append(*end, v.close)

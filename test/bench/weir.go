@@ -31,9 +31,16 @@ const benchPods = `{apiVersion: v1, kind: Pod, metadata: {namespace: bench, name
 {apiVersion: v1, kind: Pod, metadata: {namespace: bench, name: server, labels: {app: server}}, spec: {containers: []}}
 `
 
-// newNode starts a node that knows the objects of two pods.
+// benchPolicy isolates both pods in both directions, and allows the ports of load/pp.c.
+const benchPolicy = `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {namespace: bench, name: load}, spec: {
+  podSelector: {matchExpressions: [{key: app, operator: In, values: [client, server]}]},
+  ingress: [{from: [{podSelector: {matchLabels: {app: client}}}], ports: [{port: 6000}, {port: 6001}, {port: 6002, protocol: UDP}]}],
+  egress: [{to: [{podSelector: {matchLabels: {app: server}}}], ports: [{port: 6000}, {port: 6001}, {port: 6002, protocol: UDP}]}]}}
+`
+
+// newNode starts a node that knows the objects of two pods, and their policy.
 func newNode(ctx context.Context, o options, name string, flags ...string) (*node, error) {
-	return startNode(ctx, o, name, map[string]string{"pods.yaml": benchPods}, nil, flags...)
+	return startNode(ctx, o, name, map[string]string{"pods.yaml": benchPods, "policy.yaml": benchPolicy}, nil, flags...)
 }
 
 // startNode starts a lab without pods and follows its events, so that the figures
