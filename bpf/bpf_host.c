@@ -33,7 +33,8 @@ struct host_flow {
 	__u32 rule;
 	__u8 direction; /* of its first packet */
 	__u8 of_agent;
-	__u8 pad[2];
+	__u8 answered;
+	__u8 closing; /* a FIN or RST was seen */
 };
 
 struct {
@@ -155,6 +156,56 @@ static __always_inline bool belongs(const struct host_flow *flow, const struct p
 	return now < flow->expires;
 }
 
+/* Finds a flow, and restores it if it was evicted. */
+static __always_inline struct host_flow *find_host_flow(const struct host_key *key, __u32 now)
+{
+	struct host_flow *flow = bpf_map_lookup_elem(&weir_hostflows, key);
+	struct backup_key at;
+
+	if (likely(flow))
+		return flow;
+	__builtin_memcpy(at.key, key, sizeof(*key));
+	at.kind = BACKUP_HOST;
+	flow = find_backup(&at, now);
+	if (!flow)
+		return NULL;
+	bpf_map_update_elem(&weir_hostflows, key, flow, BPF_NOEXIST);
+	return bpf_map_lookup_elem(&weir_hostflows, key);
+}
+
+OUT_OF_LINE int back_up_host_flow(const struct host_key *key, const struct host_flow *flow)
+{
+	struct backup_key at = { .kind = BACKUP_HOST };
+	struct backup b = {};
+	struct host_flow *copy = (void *)b.value;
+
+	if (!key || !flow)
+		return 0;
+	__builtin_memcpy(at.key, key, sizeof(*key));
+	*copy = *flow;
+	copy->expires = b.expires = copy->closing ? 0 : backup_expiry(copy->expires);
+	fill_end(copy->direction == DIR_EGRESS ? &b.client : &b.server, key->node, key->node_port, key->protocol, key->family);
+	fill_end(copy->direction == DIR_EGRESS ? &b.server : &b.client, key->peer, key->peer_port, key->protocol, key->family);
+	set_accounts(&b, &b.client, &b.server);
+	return outlasts_answer(&b.server) && set_backup(&at, &b, true);
+}
+
+/* Notes a packet that passes with its flow. A flow has a backup from its answer, for TCP from the
+ * end of the handshake, to the first FIN or RST. */
+static __always_inline void renew_host_flow(const struct host_key *key, struct host_flow *flow, const struct packet *p, __u32 now)
+{
+	const struct host_flow before = *flow;
+
+	flow->answered |= flow->direction != p->hook;
+	if (before.closing || (p->tcp_flags & TCP_SYN))
+		return;
+	if (p->tcp_flags & (TCP_FIN | TCP_RST))
+		flow->closing = true;
+	flow->expires = now + (p->protocol == IPPROTO_TCP ? TIMEOUT_ESTABLISHED : TIMEOUT_OTHER);
+	if (flow->answered && (flow->closing || !before.answered || is_backup_due(before.expires, flow->expires)))
+		back_up_host_flow(key, flow);
+}
+
 /* Returns whether a packet may pass. An open TCP connection always may; other flows are judged
  * again when the policy has changed. */
 OUT_OF_LINE int follow(struct packet *p, const struct visit *v)
@@ -173,15 +224,13 @@ OUT_OF_LINE int follow(struct packet *p, const struct visit *v)
 	key.peer_port = out ? p->dport : p->sport;
 	key.protocol = p->protocol;
 	key.family = p->family;
-	known = bpf_map_lookup_elem(&weir_hostflows, &key);
+	known = find_host_flow(&key, v->now);
 	if (known && belongs(known, p, v->now)) {
-		if (p->protocol == IPPROTO_TCP)
-			return true;
-		p->reply = known->direction != p->hook;
-		if (!selected || known->of_agent || known->revision == v->node.word >> 32) {
-			known->expires = v->now + TIMEOUT_OTHER;
+		if (p->protocol == IPPROTO_TCP || !selected || known->of_agent || known->revision == v->node.word >> 32) {
+			renew_host_flow(&key, known, p, v->now);
 			return true;
 		}
+		p->reply = known->direction != p->hook;
 		/* A denied flow keeps its entry while the initiator goes on: see is_denied. */
 		if (!p->reply)
 			known->expires = v->now + TIMEOUT_OTHER;

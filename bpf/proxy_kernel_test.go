@@ -93,7 +93,9 @@ func (s *proxied) evict(name string, chosen func(key []byte) bool) (evicted int)
 	return len(keys)
 }
 
+// evictLeg evicts a leg of a flow that found no room for backups.
 func (s *proxied) evictLeg(leg ctmap.Leg) int {
+	s.empty(s.backups)
 	return s.evict(pick(s.A, ctmap.Name4, ctmap.Name6), func(key []byte) bool { return key[len(key)-3] == byte(leg) })
 }
 

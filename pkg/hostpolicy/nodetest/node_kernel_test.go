@@ -59,6 +59,7 @@ func TestHostPolicyOnOneNode(t *testing.T) {
 	s.driftIsRepaired()
 	s.theProxyKeepsThePodsIdentity()
 	s.aRemovedPodLeavesNoFlows()
+	s.evictedConnectionsGoOn()
 	s.offAndCleanupRemoveThePrograms()
 }
 
@@ -290,6 +291,18 @@ func (s *single) aRemovedPodLeavesNoFlows() {
 	require.NoError(s.t, s.DelPod(s.t.Context(), pod.Key()))
 	s.Eventually("the flows of the pod are gone", func() bool { return known(pod.Addresses) == 0 })
 	require.Equal(s.t, 2, known(s.out.addrs))
+}
+
+// The policy denies new connections of the outside host, and the kernel shows the programs no socket.
+func (s *single) evictedConnectionsGoOn() {
+	require.NoError(s.t, echo(1, s.old...))
+	box.Sh(s.t, s.node.ns, "sysctl -q net.ipv4.tcp_early_demux=0")
+	defer box.Sh(s.t, s.node.ns, "sysctl -q net.ipv4.tcp_early_demux=1")
+	m, err := ebpf.LoadPinnedMap(filepath.Join(s.root, "host", "maps", "weir_hostflows"), nil)
+	require.NoError(s.t, err)
+	defer m.Close()
+	require.NoError(s.t, bpf.Chunks(m, func(keys [][40]byte, _ [][16]byte) bool { require.NoError(s.t, bpf.Delete(m, keys)); return true }))
+	require.NoError(s.t, echo(1, s.old...))
 }
 
 func (s *single) offAndCleanupRemoveThePrograms() {

@@ -44,14 +44,15 @@ func TestFloodsBreakNoIdleConnectionOfOthers(t *testing.T) {
 	env := testutils.Kernel(t, tools...)
 	n := startBusyNode(t, env, 8192)
 	require.EqualValues(t, 8192, n.size)
-	n.survive("short connections of a pod", func() { n.connect(n.noisy, clusterIP(0), 0, 10*n.size, false) })
+	n.survive("short connections of a pod", func() { n.connect(n.noisy, clusterIP(0)[:1], 0, 10*n.size, false) })
 	n.survive("short connections from outside, without an agent", func() {
 		require.NoError(t, n.Boxes[0].StopAgent())
-		n.connect(n.stranger, n.node, nodePortOffset, 10*n.size, false)
+		n.connect(n.stranger, n.node[1:], nodePortOffset, 10*n.size, false)
 		require.NoError(t, n.Boxes[0].StartReady(box.WaitReady))
 	})
-	n.survive("one-packet flows of a pod", func() { n.spray(n.noisy, clusterIP(0), 0, 10*n.size) })
-	n.survive("one-packet flows from outside", func() { n.spray(n.stranger, n.node, nodePortOffset, 10*n.size) })
+	n.survive("one-packet flows of a pod", func() { n.spray(n.noisy, clusterIP(0), 0, 10*n.size, 1) })
+	n.survive("one-packet flows from outside", func() { n.spray(n.stranger, n.node, nodePortOffset, 10*n.size, 1) })
+	n.survive("unanswered flows that LRU takes for busy", func() { n.spray(n.stranger, n.node, nodePortOffset, 4*n.size, 3) })
 	n.survive("short connections of a pod to itself", func() { n.connect(n.db, clusterIP(0), 0, n.size, false) })
 	require.Empty(t, n.warning("connections")+n.warning("connections-pushed-out"), "nothing was lost")
 	require.Zero(t, n.usage().Unprotected)
@@ -59,16 +60,16 @@ func TestFloodsBreakNoIdleConnectionOfOthers(t *testing.T) {
 	before := n.usage().Fill
 	n.survive("more established connections than fit", func() { n.connect(n.noisy, clusterIP(0), 0, 4*n.size, true) })
 	n.idle = n.openIdle(10)
-	n.survive("connections that began beside the greedy pod", func() { n.spray(n.noisy, clusterIP(0), 0, 4*n.size) })
+	n.survive("connections that began beside the greedy pod", func() { n.spray(n.noisy, clusterIP(0), 0, 4*n.size, 3) })
 	require.Eventually(t, func() bool { return n.warning("connections-pushed-out") != "" }, 3*patience, silence, "the next sweep finds the loss")
 	require.Regexp(t, fmt.Sprintf("open connections were evicted.* (%s|%s) to .* breaks pods", n.noisy.addrs[0], n.noisy.addrs[1]), n.warning("connections-pushed-out"))
-	require.NoError(t, n.DelPod(t.Context(), "x/noisy"))
+	require.NoError(t, n.Boxes[0].DelPod(t.Context(), "x/noisy"))
 	require.Less(t, n.usage().Fill, before*1.2, "a deleted pod leaves no backups")
 	n.Close()
 
 	if os.Getenv("WEIR_SOAK") != "" {
 		n = startBusyNode(t, env, 0)
-		n.survive("short connections at the default size", func() { n.connect(n.noisy, clusterIP(0), 0, 10*n.size, false) })
+		n.survive("short connections at the default size", func() { n.connect(n.noisy, clusterIP(0)[:1], 0, 10*n.size, false) })
 	}
 }
 
@@ -246,7 +247,7 @@ func (n *busyNode) idleEntries() (count int) {
 	return count
 }
 
-// connect makes connections to db, one at a time and in both families. Those that it holds are
+// connect makes connections to db, one at a time and to each address in turn. Those that it holds are
 // abandoned without a packet, so they stay open for the node but need no descriptors.
 func (n *busyNode) connect(from end, to pair, offset, count int, hold bool) {
 	var listeners [floodPorts]*net.TCPListener
@@ -284,7 +285,7 @@ func (n *busyNode) connect(from end, to pair, offset, count int, hold bool) {
 }
 
 func floodTarget(to pair, offset, i int) netip.AddrPort {
-	return netip.AddrPortFrom(to[i%2], uint16(offset+floodPort+i/2%floodPorts))
+	return netip.AddrPortFrom(to[i%len(to)], uint16(offset+floodPort+i/2%floodPorts))
 }
 
 func silenceSocket(c *net.TCPConn) (failed error) {
@@ -295,15 +296,15 @@ func silenceSocket(c *net.TCPConn) (failed error) {
 	return errors.Join(err, failed)
 }
 
-// spray sends that many flows of one datagram in each family.
-func (n *busyNode) spray(from end, to pair, offset, count int) {
+// spray sends that many unanswered flows in each family.
+func (n *busyNode) spray(from end, to pair, offset, count, datagrams int) {
 	require.NoError(n.t, from.ns.Do(func() error {
 		for port := range count / floodPorts {
 			c, err := net.ListenUDP("udp", &net.UDPAddr{Port: 1024 + port})
 			if err != nil {
 				return err
 			}
-			for i := 0; i < 2*floodPorts && err == nil; i++ {
+			for i := 0; i < 2*floodPorts*datagrams && err == nil; i++ {
 				_, err = c.WriteToUDPAddrPort(nil, floodTarget(to, offset, i))
 			}
 			if err = errors.Join(err, c.Close()); err != nil {

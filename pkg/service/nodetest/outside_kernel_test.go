@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -22,6 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -403,7 +405,11 @@ func (s *site) ownPorts() {
 }
 
 // evictAll empties the table of outside flows on the first node.
+// evictAll evicts the flows of n1 as if they had no backups.
 func (s *site) evictAll() {
+	backups, err := backupmap.Open(bpf.Root{Path: s.Boxes[0].Record.BPFRoot})
+	require.NoError(s, err)
+	require.NoError(s, errors.Join(backups.Purge(s.client.addrs[0]), backups.Purge(s.client.addrs[1]), backups.Close()))
 	table, err := ebpf.LoadPinnedMap(filepath.Join(s.Boxes[0].Record.BPFRoot, "outside/maps/weir_nat"), nil)
 	require.NoError(s, err)
 	defer table.Close()
