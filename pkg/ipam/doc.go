@@ -22,6 +22,10 @@
 // the pod keeps it, and Conflicts reports it. With an API server as a source, a pod chooses
 // its address only if its namespace allows that.
 //
+// Unless the caller names addresses, a pod gets its former ones back and never those of another
+// live Pod object. An object has the addresses in its status, or without any, those that the
+// history has for its UID. Of the others, the one that has been free for longest goes first.
+//
 // # After a restart
 //
 // New reads leases.json. Restored endpoints call Restore, which makes their leases again
@@ -29,6 +33,8 @@
 // call Allocate before that. A damaged or
 // newer file is set aside with a warning. A lease whose address is in no pool any more
 // stays with its owner until it is released.
+//
+// address-history.json outlives a reboot. Run syncs it after each change, and no lease waits for that.
 //
 // # Try it
 //

@@ -57,11 +57,7 @@ type nextRecord struct {
 	IPv6 netip.Addr `json:"ipv6"`
 }
 
-// save writes all leases. m.mu is held.
-func (m *IPAM) save() error {
-	if m.file == nil {
-		return nil
-	}
+func (m *IPAM) cursors() map[string]nextRecord {
 	next := map[string]nextRecord{}
 	for name, p := range m.pools {
 		var n nextRecord
@@ -73,7 +69,26 @@ func (m *IPAM) save() error {
 		}
 		next[name] = n
 	}
-	data, err := m.file.encode(m.byOwner, next)
+	return next
+}
+
+func (m *IPAM) setCursors(next map[string]nextRecord) {
+	for name, n := range next {
+		if p := m.pools[name]; p != nil && p.v4 != nil {
+			p.v4.SetNext(n.IPv4)
+		}
+		if p := m.pools[name]; p != nil && p.v6 != nil {
+			p.v6.SetNext(n.IPv6)
+		}
+	}
+}
+
+// save writes all leases. m.mu is held.
+func (m *IPAM) save() error {
+	if m.file == nil {
+		return nil
+	}
+	data, err := m.file.encode(m.byOwner, m.cursors())
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", m.file.path, err)
 	}
@@ -177,14 +192,7 @@ func (m *IPAM) load() error {
 	for _, r := range c.leases {
 		m.adopt(r)
 	}
-	for name, n := range c.next {
-		if p := m.pools[name]; p != nil && p.v4 != nil {
-			p.v4.SetNext(n.IPv4)
-		}
-		if p := m.pools[name]; p != nil && p.v6 != nil {
-			p.v6.SetNext(n.IPv6)
-		}
-	}
+	m.setCursors(c.next)
 	return nil
 }
 

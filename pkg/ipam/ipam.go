@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/ipam/pool"
+	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // Errors to be compared with errors.Is. The errors that wrap them name the pool, the
@@ -49,6 +50,7 @@ type PoolConfig struct {
 type Config struct {
 	Logger     *slog.Logger
 	StateDir   string // of leases.json; empty: leases do not survive a restart
+	DataDir    string // of the address history, which Run writes; empty: it does not survive a restart
 	BootID     string // leases of another boot are dropped; empty: all leases are kept
 	Pools      map[string]PoolConfig
 	Default    string           // pool of requests that name none; empty: DefaultPool
@@ -62,7 +64,8 @@ type Config struct {
 // Request asks for addresses.
 type Request struct {
 	Owner      string // container:interface; not empty
-	Pod        string // namespace/name for people; may be empty
+	Pod        string // namespace/name; may be empty
+	PodUID     string // may be empty
 	Pool       string // empty: the default pool
 	IPv4, IPv6 bool   // requested families; neither: all families of the pool
 	Requested  []netip.Addr
@@ -107,12 +110,14 @@ type IPAM struct {
 	now    func() time.Time
 	def    string
 	others func() map[netip.Addr]string
+	tables *tables.Tables // nil: there are no Pod objects
 
 	mu      sync.Mutex // guards all fields below
 	pools   map[string]*pair
 	leases  map[string]*Lease // by id
 	byOwner map[string]*Lease
 	byAddr  map[netip.Addr]*Lease
+	history history
 	asked   time.Time // of the last call of Allocate
 	unsaved bool      // the last write of the file failed
 }
@@ -151,6 +156,10 @@ func New(cfg Config) (*IPAM, error) {
 	}
 	if m.pools[m.def] == nil {
 		return nil, fmt.Errorf("the default pool %s is not configured; configured pools: %s", m.def, m.poolNames())
+	}
+	if cfg.DataDir != "" {
+		m.history = history{path: filepath.Join(cfg.DataDir, HistoryFileName), changed: make(chan struct{}, 1)}
+		m.loadHistory()
 	}
 	if cfg.StateDir == "" {
 		return m, nil
@@ -230,7 +239,7 @@ func (m *IPAM) allocate(r Request) (Lease, error) {
 		return m.again(old, want, r)
 	}
 	l := &Lease{ID: rand.Text(), Owner: r.Owner, Pod: r.Pod, Pool: want.name}
-	if err := m.avoid(want); err != nil {
+	if err := m.steer(&want, r); err != nil {
 		return Lease{}, fmt.Errorf("lease addresses for %s: %w", r.Owner, err)
 	}
 	if err := m.take(l, want); err != nil {
@@ -240,6 +249,7 @@ func (m *IPAM) allocate(r Request) (Lease, error) {
 		l.Expires = m.now().Add(m.expiry)
 	}
 	m.insert(l)
+	m.recordPod(r.Pod, r.PodUID, l.Addrs())
 	if err := m.save(); err != nil {
 		m.drop(l)
 		return Lease{}, fmt.Errorf("lease addresses for %s: %w", r.Owner, err)
@@ -283,23 +293,6 @@ func (m *IPAM) plan(r Request) (plan, error) {
 		}
 	}
 	return p, nil
-}
-
-// avoid keeps addresses of nodes and others out of a new lease.
-func (m *IPAM) avoid(p plan) error {
-	others := m.others()
-	for f, a := range p.request {
-		if whose := others[a]; a.IsValid() && whose != "" && a != p.pair.of(f == 1).Gateway() {
-			return fmt.Errorf("address %s %w by %s", a, ErrInUse, whose)
-		}
-	}
-	addrs := slices.Collect(maps.Keys(others))
-	for f := range p.want {
-		if pool := p.pair.of(f == 1); pool != nil {
-			pool.Avoid(addrs)
-		}
-	}
-	return nil
 }
 
 // Conflicts returns the leased addresses that now belong to a node or to others, each
@@ -456,15 +449,19 @@ func (m *IPAM) expire() []Lease {
 	return gone
 }
 
-// Run expires leases until ctx ends.
+// Run expires leases and stores the history until ctx ends.
 func (m *IPAM) Run(ctx context.Context) error {
 	tick := time.NewTicker(expireEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
+			m.saveHistory()
 			return nil
+		case <-m.history.changed:
+			m.saveHistory()
 		case <-tick.C:
+			m.saveHistory() // after a failure
 			if _, err := m.Expire(); err != nil {
 				m.log.Warn("Cannot remove expired leases from the file", "error", err)
 			}
@@ -518,6 +515,7 @@ func (m *IPAM) drop(l *Lease) {
 	delete(m.byOwner, l.Owner)
 	for _, a := range l.Addrs() {
 		delete(m.byAddr, a)
+		m.touch(a)
 		if p := m.pools[l.Pool]; p != nil {
 			if addrs := p.of(a.Is6()); addrs != nil {
 				addrs.Free(a)

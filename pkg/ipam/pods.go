@@ -31,20 +31,19 @@ type PodLeases struct {
 	// Tenants says that the authors of Pod objects are not trusted with any address.
 	Tenants bool
 
-	tables  *tables.Tables
 	routers atomic.Pointer[[]netip.Addr]
 }
 
 // NewPodLeases opens the leases. It sets Config.Foreign, so that no address of a node in
 // the tables is leased.
 func NewPodLeases(cfg Config, rows *tables.Tables) (*PodLeases, error) {
-	l := &PodLeases{tables: rows, User: func(netip.Addr) uint16 { return 0 }, Own: func() []netip.Addr { return nil }}
+	l := &PodLeases{User: func(netip.Addr) uint16 { return 0 }, Own: func() []netip.Addr { return nil }}
 	cfg.Foreign = l.foreign
 	m, err := New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	l.IPAM = m
+	l.IPAM, m.tables = m, rows
 	return l, nil
 }
 
@@ -77,7 +76,7 @@ func (l *PodLeases) foreign() map[netip.Addr]string {
 func (l *PodLeases) Allocate(ctx context.Context, r Request) (Lease, error) {
 	if r.Pod != "" && len(r.Requested) == 0 {
 		var err error
-		if r.Requested, err = l.annotated(r.Pod); err != nil {
+		if r.Requested, err = l.annotated(r); err != nil {
 			return Lease{}, err
 		}
 	}
@@ -86,8 +85,8 @@ func (l *PodLeases) Allocate(ctx context.Context, r Request) (Lease, error) {
 }
 
 // annotated returns the addresses that a pod's annotation asks for.
-func (l *PodLeases) annotated(key string) ([]netip.Addr, error) {
-	namespace, name, _ := strings.Cut(key, "/")
+func (l *PodLeases) annotated(r Request) ([]netip.Addr, error) {
+	namespace, name, _ := strings.Cut(r.Pod, "/")
 	pod, _, ok := l.tables.Pod(l.tables.DB.ReadTxn(), namespace, name)
 	if !ok || pod.Annotations[addressAnnotation] == "" {
 		return nil, nil
@@ -96,30 +95,28 @@ func (l *PodLeases) annotated(key string) ([]netip.Addr, error) {
 	for _, text := range strings.Split(pod.Annotations[addressAnnotation], ",") {
 		a, err := netip.ParseAddr(strings.TrimSpace(text))
 		if err != nil {
-			return nil, v1.Errorf(v1.CodeInvalid, "correct the annotation", "annotation %s of pod %s: %q is not an IP address", addressAnnotation, key, text)
+			return nil, v1.Errorf(v1.CodeInvalid, "correct the annotation", "annotation %s of pod %s: %q is not an IP address", addressAnnotation, r.Pod, text)
 		}
 		out = append(out, a.Unmap())
 	}
-	if l.Tenants {
-		return out, l.mayChoose(pod, out)
-	}
-	return out, nil
+	return out, l.mayChoose(r, pod, out)
 }
 
 // mayChoose keeps a pod from taking the rights of an address: those that an ipBlock gives it, or those of a former pod,
 // whose labels the address has on other nodes until they see that the pod has ended.
-func (l *PodLeases) mayChoose(pod *workload.Pod, addrs []netip.Addr) error {
+func (l *PodLeases) mayChoose(r Request, pod *workload.Pod, addrs []netip.Addr) error {
 	txn := l.tables.DB.ReadTxn()
-	if ns, _, ok := l.tables.Namespace(txn, pod.Namespace); !ok || ns.Labels[addressLabel] != "true" {
+	if ns, _, ok := l.tables.Namespace(txn, pod.Namespace); l.Tenants && (!ok || ns.Labels[addressLabel] != "true") {
 		return v1.Errorf(v1.CodeInvalid, fmt.Sprintf("remove the annotation, or run: kubectl label namespace %s %s=true", pod.Namespace, addressLabel),
 			"annotation %s of pod %s: pods of this namespace may not choose their addresses", addressAnnotation, pod.Key())
 	}
-	for other := range l.tables.Pods.All(txn) {
-		for _, a := range addrs {
-			if slices.Contains(other.IPs, a) && other.OwnsAddresses() && other.Key() != pod.Key() {
-				return v1.Errorf(v1.CodeConflict, "wait until that pod has ended, or choose another address",
-					"annotation %s of pod %s: another Pod object still has %s", addressAnnotation, pod.Key(), a)
-			}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, others := l.reserved(r)
+	for _, a := range addrs {
+		if slices.Contains(others, a) {
+			return v1.Errorf(v1.CodeConflict, "wait until that pod has ended, or choose another address",
+				"annotation %s of pod %s: another Pod object still has %s", addressAnnotation, pod.Key(), a)
 		}
 	}
 	return nil
@@ -129,7 +126,7 @@ func (l *PodLeases) mayChoose(pod *workload.Pod, addrs []netip.Addr) error {
 func mendable(err error) error {
 	switch {
 	case errors.Is(err, ErrExhausted):
-		return v1.NewError(v1.CodeExhausted, err, "delete pods, or give the node a larger pool")
+		return v1.NewError(v1.CodeExhausted, err, "delete pods and their Pod objects, or give the node a larger pool")
 	case errors.Is(err, ErrInUse), errors.Is(err, ErrConflict):
 		return v1.NewError(v1.CodeConflict, err, "delete the pod of the owner first; GET /v1/ipam shows the leases")
 	case errors.Is(err, ErrNotInPool), errors.Is(err, ErrUnknownPool), errors.Is(err, ErrRequest):

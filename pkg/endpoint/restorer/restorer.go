@@ -166,6 +166,7 @@ func (r *Restorer) leaseOf(e *endpoint.Endpoint) {
 	row := e.Row()
 	gone := func() bool { return r.Endpoints.ByAttachment(row.ContainerID, row.ContainerInterface) != e }
 	r.lease(row.Attachment(), row.Pod.String(), fmt.Sprintf("endpoint %d", row.ID), row.Addrs(), gone)
+	r.Leases.RecordPod(row.Pod.String(), row.Pod.UID, row.Addrs()...)
 }
 
 // lease makes sure that nobody else gets the addresses until gone returns true.

@@ -137,7 +137,7 @@ func (p *Pool) Take(owner string) (netip.Addr, error) {
 	if busy >= p.size {
 		others := ""
 		if n := busy - uint64(len(p.used)); n > 0 {
-			others = fmt.Sprintf(", and %d belong to nodes", n)
+			others = fmt.Sprintf(", and %d belong to nodes or to other Pod objects", n)
 		}
 		return netip.Addr{}, fmt.Errorf("pool %s %w: %d of %d%s", p.name, ErrExhausted, len(p.used), p.size, others)
 	}
