@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/settings"
@@ -94,7 +95,7 @@ func removeDir(dir string) error {
 func (c *Config) durable() []string {
 	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgrade.BackupDir)
 	var found []string
-	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName} {
+	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, ipam.HistoryFileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside
 		found = append(found, files...)
 	}

@@ -29,6 +29,7 @@ func (c *Config) checkVersions() error {
 		dir, pattern string
 		version      int // the newest that this release reads
 	}{
+		{c.DataDir, "address-history.json", 1},
 		{c.DataDir, "api-server/pod-prefixes.json", 1},
 		{c.DataDir, "api-server/store.json", 1},
 		{c.DataDir, "changed-settings.json", 1},

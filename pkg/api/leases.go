@@ -24,7 +24,7 @@ func (l Leases) Allocate(ctx context.Context, r LeaseRequest) (gen.Lease, error)
 		if err := l.AwaitPod(ctx, r.Pod); err != nil {
 			return gen.Lease{}, err
 		}
-		req.Pod = workload.PodKey(r.Pod.Namespace, r.Pod.Name)
+		req.Pod, req.PodUID = workload.PodKey(r.Pod.Namespace, r.Pod.Name), r.Pod.UID
 	}
 	lease, err := l.PodLeases.Allocate(ctx, req)
 	if err != nil {

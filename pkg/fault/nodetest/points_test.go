@@ -35,7 +35,7 @@ func usualSteps() []string {
 	}
 	return append(steps, "ipcache write", "ipcache delete", "ipcache rejudge", "ipcache expel", "append data/identities.json", "rename data/identities.json",
 		"rename run/state/endpoints/*/endpoint.json", "rename run/state/leases.json", "rename run/state/rules.json", "rename run/state/sysctls.json",
-		"rename run/state/lost-events.json",
+		"rename run/state/lost-events.json", "rename data/address-history.json",
 		"rename data/settings/endpoints.json", "rename data/sources/*", "rename data/policies/*", "rename data/policies.copy/*",
 		"rename data/sources/index.json", "rename data/policies.copy/index.json", "rename run/state/sources.json",
 		"rename cni/*-weir.conflist", "rename run/deleteQueue/*", "rename run/state/shapes/*/record.json", "rename pins/shapes/*",

@@ -39,6 +39,7 @@ type Config struct {
 	Name, Cluster string
 	Labels        *labels.Filter // that make identities
 	StateDir      string
+	DataDir       string
 	Boot          string // of the node
 	IPv4, IPv6    upkeep.Pool
 	RouteTable    int
@@ -129,7 +130,7 @@ func newPorts(rows *tables.Tables, ips *ipcache.IPCache, repo *repository.Reposi
 
 func (c Config) newLeases(rows *tables.Tables, source *filesource.Source, log *slog.Logger) (*ipam.PodLeases, error) {
 	l, err := ipam.NewPodLeases(ipam.Config{
-		Logger: log, StateDir: c.StateDir, BootID: c.Boot, Expiration: c.LeaseExpiry,
+		Logger: log, StateDir: c.StateDir, DataDir: c.DataDir, BootID: c.Boot, Expiration: c.LeaseExpiry,
 		Pools: map[string]ipam.PoolConfig{ipam.DefaultPool: {V4: c.IPv4.Prefix, V6: c.IPv6.Prefix, Gateway4: c.IPv4.Gateway, Gateway6: c.IPv6.Gateway}},
 	}, rows)
 	if err == nil {
