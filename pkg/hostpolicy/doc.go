@@ -24,6 +24,7 @@
 // Programs, flows and slot go on until the sources are read. host-policy.json in the data
 // directory holds the end of the grace, and the node's last labels, which count while its Node
 // object is missing. If that file is damaged, or the kernel enforces already, the grace is over.
+// After a reboot, the TCP connections that the policy denies are reset once the programs run.
 //
 // # Try it
 //

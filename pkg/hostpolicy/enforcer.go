@@ -8,11 +8,14 @@ import (
 	"maps"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
@@ -74,7 +77,7 @@ type programs interface {
 	Attach(ctx context.Context, tunnelPort uint16) (changed bool, err error)
 }
 
-// Config of an Enforcer. All fields are required.
+// Config of an Enforcer. All fields but Addresses and Root are required.
 type Config struct {
 	Settings
 	Log      *slog.Logger
@@ -85,12 +88,16 @@ type Config struct {
 	Words    words
 	Slots    slots
 	Programs programs
+
+	Addresses *ipcache.IPCache // nil: connections from before a boot's first agent are not judged
+	Root      bpf.Root         // of Programs
 }
 
 // Enforcer keeps the node's policy in the kernel. It is safe for concurrent use.
 type Enforcer struct {
 	Config
-	again chan struct{} // Run should try again soon
+	again    chan struct{} // Run should try again soon
+	unjudged atomic.Bool   // bootMarker exists
 
 	mu            sync.Mutex
 	running       bool
@@ -125,6 +132,9 @@ func New(cfg Config) (*Enforcer, error) {
 		return nil, err
 	}
 	e.load()
+	if err := e.detectBoot(); err != nil {
+		return nil, err
+	}
 	e.Policies.ObserveNode(e.changed, e.enforced)
 	if slot == 0 {
 		return e, nil
@@ -147,6 +157,7 @@ func (e *Enforcer) Start(ctx context.Context) {
 	e.update()
 	e.mu.Unlock()
 	e.attach(ctx)
+	e.judgeBootConnections(ctx)
 }
 
 // Run follows the node's labels and the grace until ctx ends.
@@ -329,6 +340,7 @@ func (e *Enforcer) Repair(ctx context.Context, _ upkeep.Scope, r *upkeep.Result)
 	if e.attach(ctx) {
 		r.Note(upkeep.Program, "a program of host policy was removed from its hook")
 	}
+	e.judgeBootConnections(ctx)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	slot, _, err1 := e.Words.Policy(lxcmap.NodeID)

@@ -18,7 +18,7 @@ import (
 
 const (
 	firstPriority, secondPriority = 60, 61
-	agentMark                     = 0x0e000000 // MARK_AGENT in bpf/bpf_host.c
+	AgentMark                     = 0x0e000000 // MARK_AGENT in bpf/bpf_host.c
 	dialTimeout                   = 30 * time.Second
 )
 
@@ -111,7 +111,7 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 }
 
 func mark(_, _ string, c syscall.RawConn) (err error) {
-	if failed := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MARK, agentMark) }); failed != nil {
+	if failed := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MARK, AgentMark) }); failed != nil {
 		return failed
 	}
 	return os.NewSyscallError("setsockopt SO_MARK", err)

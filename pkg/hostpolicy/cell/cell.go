@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hostpolicy"
+	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
@@ -47,6 +48,7 @@ type needed struct {
 	Maps      *pinned.Maps
 	Policies  *repository.Repository
 	Tables    *tables.Tables
+	Addresses *ipcache.IPCache
 	Source    *filesource.Source
 }
 
@@ -62,7 +64,7 @@ func (c Config) newEnforcer(m needed) (*hostpolicy.Enforcer, error) {
 	m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { return programs.Close() }})
 	return hostpolicy.New(hostpolicy.Config{
 		Settings: c.Settings, Log: m.Log, Warnings: m.Warnings, Policies: m.Policies, Tables: m.Tables, Lost: m.lost,
-		Words: m.Maps.Config, Slots: m.Maps.Slots, Programs: programs,
+		Words: m.Maps.Config, Slots: m.Maps.Slots, Programs: programs, Addresses: m.Addresses, Root: c.Root,
 	})
 }
 
