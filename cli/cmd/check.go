@@ -68,7 +68,8 @@ func (a *app) checkUnmanaged() *cobra.Command {
 	var restart bool
 	var wait time.Duration
 	c := &cobra.Command{Use: "unmanaged", Short: "list or restart the pods that Weir did not connect", Args: exactArgs(0),
-		Long: "No policy protects a pod that another network plugin connected. This command finds such pods on all nodes. It runs kubectl\n" +
+		Long: "No policy protects a pod that another network plugin connected, and other nodes cannot reach a pod that has an address\n" +
+			"from a former prefix of its node. This command finds such pods on all nodes. It runs kubectl\n" +
 			"with its current context, and needs the rights to list all pods and to exec into the agents' pods.\n" +
 			"--restart evicts the pods, so it respects PodDisruptionBudgets. It leaves out pods that no controller would create again, and\n" +
 			"pods on nodes without a ready agent. Exit code 1 if a pod is left.",

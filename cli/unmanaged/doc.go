@@ -1,4 +1,5 @@
-// Package unmanaged finds and restarts the pods of a cluster that Weir did not connect.
+// Package unmanaged finds and restarts the pods of a cluster that Weir did not connect, or whose
+// addresses are outside their node's prefixes.
 //
 // # What
 //
@@ -10,7 +11,7 @@
 //
 // # Rules
 //
-// A pod is evicted only if the ready agent of its node lacks it, a controller creates it again, and it still has the UID
+// A pod is evicted only if the ready agent of its node lacks it or warns of its address, a controller creates it again, and it still has the UID
 // that was found. The API server checks the PodDisruptionBudgets.
 //
 // # Try it

@@ -16,6 +16,9 @@ import (
 
 const retryEvery = 5 * time.Second
 
+// codeOutsidePool is the agent's warning about a pod with an address of a former prefix.
+const codeOutsidePool = "pod-outside-pool"
+
 // State says whether a pod can be restarted, or was.
 type State string
 
@@ -29,7 +32,7 @@ const (
 	Evicted     State = "evicted"
 )
 
-// Pod is a running pod for which no agent has shown an endpoint.
+// Pod is a running pod for which no agent has shown an endpoint in its node's prefixes.
 type Pod struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -61,6 +64,8 @@ func Find(ctx context.Context, c remote.Cluster) ([]Pod, error) {
 			continue
 		case !slices.ContainsFunc(m.OwnerReferences, func(o remote.Owner) bool { return o.Controller && o.Kind != "Node" }): // a Node owns static pods
 			p.State, p.Reason = Manual, "no controller would create it again"
+		case agent.outside[m.Namespace+"/"+m.Name]:
+			p.Reason = "its address is outside the node's pod prefixes"
 		}
 		out = append(out, p)
 	}
@@ -69,23 +74,26 @@ func Find(ctx context.Context, c remote.Cluster) ([]Pod, error) {
 
 // answer is that of an agent.
 type answer struct {
-	has map[string]bool // by namespace/name
-	err error
+	has, outside map[string]bool // by namespace/name: pods within and outside the node's prefixes
+	err          error
 }
 
 // askAgents returns the answers by node. A starting agent lists no endpoints, so the status comes first.
 func askAgents(ctx context.Context, c remote.Cluster, agents map[string]remote.Object) map[string]*answer {
 	out := map[string]*answer{}
 	for node, a := range c.Run(ctx, agents, func(string) string { return "weir status -o json; weir endpoint list -o json" }) {
-		has, err := podsOf(agents[node].Metadata.Name, a.Text, a.Err)
-		out[node] = &answer{has, err}
+		has, outside, err := podsOf(agents[node].Metadata.Name, a.Text, a.Err)
+		out[node] = &answer{has, outside, err}
 	}
 	return out
 }
 
 // podsOf returns the pods for which an agent has endpoints.
-func podsOf(agent string, text []byte, err error) (map[string]bool, error) {
-	var status struct{ Ready bool }
+func podsOf(agent string, text []byte, err error) (has, outside map[string]bool, _ error) {
+	var status struct {
+		Ready      bool
+		Components []gen.Component
+	}
 	var endpoints []struct{ Pod gen.PodRef }
 	if d := json.NewDecoder(bytes.NewReader(text)); err == nil {
 		if err = d.Decode(&status); err == nil {
@@ -93,16 +101,21 @@ func podsOf(agent string, text []byte, err error) (map[string]bool, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the agent %s does not answer: %w", agent, err)
+		return nil, nil, fmt.Errorf("the agent %s does not answer: %w", agent, err)
 	}
 	if !status.Ready {
-		return nil, fmt.Errorf("the agent %s is still starting", agent)
+		return nil, nil, fmt.Errorf("the agent %s is still starting", agent)
 	}
-	has := map[string]bool{}
+	has, outside = map[string]bool{}, map[string]bool{}
 	for _, e := range endpoints {
 		has[e.Pod.Namespace+"/"+e.Pod.Name] = true
 	}
-	return has, nil
+	for _, c := range status.Components {
+		if c.Name == codeOutsidePool {
+			has[c.Subject], outside[c.Subject] = false, true
+		}
+	}
+	return has, outside, nil
 }
 
 // Restart evicts the restartable pods and sets their states. It tries blocked ones again until patience is over or ctx ends.

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -50,6 +51,7 @@ const (
 	codeMissing     = "programs-missing"
 	codeNoLabels    = "no-labels"
 	codeNotReady    = "not-ready"
+	codeOutsidePool = "pod-outside-pool" // cli/unmanaged reads it
 	codeParsers     = "parser-conflict"
 	codePolicyMap   = "policy-map"
 	codePortNames   = "port-names"
@@ -57,8 +59,8 @@ const (
 )
 
 // Conditions looks at the state of the modules and makes warnings of it. A module that
-// knows when a problem begins and ends sets its warning itself. All fields but SourceDir
-// and KubeletPods are required.
+// knows when a problem begins and ends sets its warning itself. All fields but SourceDir,
+// Pools and KubeletPods are required.
 type Conditions struct {
 	Log       *slog.Logger
 	Warnings  *health.Registry
@@ -71,6 +73,7 @@ type Conditions struct {
 	StateDirs []string // in which damaged state is set aside
 
 	KubeletPods iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
+	Pools       []netip.Prefix          // of this node
 
 	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
@@ -132,6 +135,7 @@ func (c *Conditions) look(walk bool) {
 		w.Replace(code, ws...)
 	}
 	w.Replace(codeNotReady, notReady(rows, c.waiting, time.Now())...)
+	w.Replace(codeOutsidePool, outsidePools(rows, c.Pools)...)
 	if c.KubeletPods != nil {
 		var warnings []health.Warning
 		warnings, c.unmanaged = unmanaged(c.KubeletPods, rows, c.unmanaged, time.Now())

@@ -3,6 +3,8 @@ package conditions
 import (
 	"fmt"
 	"iter"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -38,4 +40,27 @@ func unmanaged(pods iter.Seq[*workload.Pod], rows []*endpoint.Row, before map[en
 		}
 	}
 	return out, after
+}
+
+// outsidePools warns of pods that have kept an address of a former prefix of the node.
+func outsidePools(rows []*endpoint.Row, pools []netip.Prefix) (out []health.Warning) {
+	if len(pools) == 0 {
+		return nil
+	}
+	for _, r := range rows {
+		outside := slices.DeleteFunc(r.Addrs(), func(a netip.Addr) bool {
+			return slices.ContainsFunc(pools, func(p netip.Prefix) bool { return p.Contains(a) })
+		})
+		if len(outside) == 0 || !r.State.Alive() {
+			continue
+		}
+		subject := fmt.Sprintf("endpoint %d", r.ID)
+		if r.Pod.Known() {
+			subject = r.Pod.String()
+		}
+		out = append(out, health.Warning{Subject: subject, Breaks: health.BreaksPods,
+			Text: fmt.Sprintf("%s has the address %s, which is no longer in a pod prefix of this node, so other nodes cannot reach it", r.Who(), outside[0]),
+			Next: "recreate the pod; on Kubernetes: weir check unmanaged --restart"})
+	}
+	return out
 }
