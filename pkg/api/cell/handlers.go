@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"net/netip"
 	"path/filepath"
 
 	"github.com/cilium/hive/cell"
@@ -93,7 +94,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Keeper:     sources{m.Source},
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			Services:   m.Balancer.List,
-			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: m.awaitPod},
+			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)},
 			Names:      m.Names.View,
 			Explainer:  explainer,
 			Events:     events{m.Flows, m.Endpoints},
@@ -123,6 +124,7 @@ type looked struct {
 	Endpoints *endpointmanager.Manager
 	Maps      *pinned.Maps
 	Tables    *tables.Tables
+	Leases    *ipam.PodLeases
 }
 
 func (c Config) newConditions(m looked) *conditions.Conditions {
@@ -140,9 +142,13 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 	if filepath.Dir(c.StateDir) != c.RunDir {   // else it is searched with that one
 		dirs = append(dirs, c.StateDir)
 	}
+	var pools []netip.Prefix
+	for _, p := range m.Leases.Pools() {
+		pools = append(pools, p.V4, p.V6)
+	}
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
-		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods,
+		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools,
 	}
 }
 
