@@ -55,7 +55,8 @@ type Config struct {
 	// only to the label set that the checkpoint or Known has for it.
 	Busy []identity.NumericIdentity
 	// Known holds numbers with their label sets from other sources: records of endpoints
-	// and prefixes in the kernel. The checkpoint wins if it differs.
+	// and prefixes in the kernel. A record wins if the checkpoint gives its number to other
+	// labels; in all other differences the checkpoint wins.
 	Known    identity.IdentityMap
 	Min, Max identity.NumericIdentity // range of the global scope; 0: 256 and 65535
 	LocalMin identity.NumericIdentity // range of the local scope; 0: the whole scope
@@ -107,6 +108,7 @@ func New(cfg Config) (*Cache, error) {
 		byID: map[identity.NumericIdentity]*entry{},
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
+	n.dropContradicted(cfg.Known)
 	for _, id := range slices.Sorted(maps.Keys(cfg.Known)) {
 		if err := c.Hold(id, cfg.Known[id]); err != nil {
 			c.log.Debug("A known identity contradicts the checkpoint and is ignored", "identity", uint32(id), "error", err)

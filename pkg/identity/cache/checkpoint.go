@@ -297,6 +297,26 @@ func (n *numbers) restore(former string) {
 	}
 }
 
+// dropContradicted removes the entries of the checkpoint that give the number of an endpoint to other
+// labels, and those for the endpoint's labels. The policies in the kernel agree with the endpoint. A set that
+// only has another number stays, because it may be moving there.
+func (n *numbers) dropContradicted(known identity.IdentityMap) {
+	var wrong []*number
+	for id, a := range known {
+		if t := n.byID[id]; t != nil && !id.IsLocal() && !t.array.Equal(a) {
+			n.log.Warn("The checkpoint of identities contradicts the record of an endpoint; the record counts", "identity", uint32(id), "file", n.file.path)
+			wrong = append(wrong, t, n.bySet.get(a))
+		}
+	}
+	for _, t := range wrong {
+		if t != nil && n.byID[t.id] == t {
+			delete(n.byID, t.id)
+			n.bySet.remove(t.array)
+			n.busy[t.id], n.file.added = true, -1
+		}
+	}
+}
+
 // read reads the records of a checkpoint. If an added line is damaged, read returns an
 // error but takes all other lines.
 func (n *numbers) read(data []byte) error {

@@ -221,13 +221,21 @@ func TestN25ALostCheckpointKeepsTheNumbersThatAreKnownElsewhere(t *testing.T) {
 		}
 		c := open(t, Config{Dir: dir, Busy: []identity.NumericIdentity{256, 300, 301}, Known: identity.IdentityMap{300: app("a"), 301: app("b")}})
 		require.EqualValues(t, 300, take(t, c, app("a")), name)
-		if name == "in conflict" {
-			require.EqualValues(t, 301, take(t, c, app("z")), "the checkpoint is believed first")
-			require.EqualValues(t, 257, take(t, c, app("b")))
-			continue
-		}
 		require.EqualValues(t, 301, take(t, c, app("b")), name)
-		require.EqualValues(t, 257, take(t, c, app("new")), name)
+		require.EqualValues(t, 257, take(t, c, app("z")), name)
+	}
+}
+
+func TestRecordsCorrectSwappedLabelSetsButUndoNoMove(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, FileName), []byte(`{"version":1,"next":{},"identities":[
+		{"id":300,"labels":"k8s:app=b;"},{"id":301,"labels":"k8s:app=a;"},{"id":303,"labels":"k8s:app=moved;"}]}`), 0o600))
+	for _, known := range []identity.IdentityMap{{300: app("a"), 301: app("b"), 302: app("moved")}, nil} {
+		c := open(t, Config{Dir: dir, Known: known})
+		for name, want := range map[string]int{"a": 300, "b": 301, "moved": 303} {
+			require.EqualValues(t, want, take(t, c, app(name)), name)
+		}
+		c.Close()
 	}
 }
 
