@@ -234,6 +234,12 @@ func ReadAll(stateDir, bootID string) (recs []Record, bad []*BadRecord, err erro
 	return recs, bad, nil
 }
 
+// SetRecordAside renames a readable record that must not be used.
+func SetRecordAside(stateDir string, number uint16, why error) *BadRecord {
+	aside, err := atomicfile.SetAside(filepath.Join(recordDir(stateDir, number), recordName))
+	return &BadRecord{Aside: aside, Err: errors.Join(why, err)}
+}
+
 func recordDir(stateDir string, number uint16) string {
 	return filepath.Join(stateDir, strconv.Itoa(int(number)))
 }

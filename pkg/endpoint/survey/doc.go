@@ -21,7 +21,8 @@
 // more than the mark on the link, and the mark more than the leases and the programs
 // (which may be older). The mark does not have the labels that a runtime gave to a
 // container without a Pod object; only the labels of a Pod object can replace them. State
-// of the kernel that cannot be read is skipped: it never prevents a start.
+// of the kernel that cannot be read is skipped: it never prevents a start. Of several records
+// for one link, the kernel chooses one, and the others are set aside.
 //
 // # After a restart
 //

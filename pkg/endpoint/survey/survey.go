@@ -96,10 +96,11 @@ func Take(cfg Config) (*Survey, error) {
 	if s.Records, s.Bad, err = endpoint.ReadAll(cfg.StateDir, cfg.BootID); err != nil {
 		return nil, err
 	}
+	k := look(cfg)
+	s.setDuplicatesAside(k)
 	for _, b := range s.Bad {
 		cfg.Logger.Error("Endpoint record set aside", "error", b)
 	}
-	k := look(cfg)
 	s.prefixes, s.Unsure = k.prefixes, k.unlisted
 	numbers, links := map[uint16]bool{}, map[int]bool{}
 	for _, r := range s.Records {
