@@ -62,11 +62,15 @@ func (m *IPAM) touch(a netip.Addr) *use {
 func (m *IPAM) RecordPod(pod, uid string, addrs ...netip.Addr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.recordPod(pod, uid, addrs)
+	for _, a := range addrs {
+		if !slices.ContainsFunc(m.history.uses, func(u use) bool { return u.Addr == a && u.UID == uid }) {
+			m.recordPod(pod, uid, a)
+		}
+	}
 }
 
 // recordPod leaves a pod one address of each family, so that the history cannot fill a pool. m.mu is held.
-func (m *IPAM) recordPod(pod, uid string, addrs []netip.Addr) {
+func (m *IPAM) recordPod(pod, uid string, addrs ...netip.Addr) {
 	if uid == "" {
 		pod = "" // the next container with this name may have other labels
 	}

@@ -249,7 +249,7 @@ func (m *IPAM) allocate(r Request) (Lease, error) {
 		l.Expires = m.now().Add(m.expiry)
 	}
 	m.insert(l)
-	m.recordPod(r.Pod, r.PodUID, l.Addrs())
+	m.recordPod(r.Pod, r.PodUID, l.Addrs()...)
 	if err := m.save(); err != nil {
 		m.drop(l)
 		return Lease{}, fmt.Errorf("lease addresses for %s: %w", r.Owner, err)
