@@ -22,6 +22,13 @@ func NoHostAddress(a netip.Addr) string {
 // DefaultGateway returns the node's own address in its pod prefix, unless a setting names another.
 func DefaultGateway(pods netip.Prefix) netip.Addr { return pods.Addr().Next() }
 
+// ReservedGateway returns the address of a pod prefix that other nodes take for its node, so that
+// no pod may have it. A prefix of one or two addresses has none.
+func ReservedGateway(pods netip.Prefix) (a netip.Addr, ok bool) {
+	_, ok = OutsideSource(pods)
+	return DefaultGateway(pods), ok
+}
+
 // OutsideSource returns the address that a node gives to the outside clients which it forwards to
 // the pods of other nodes. It is the network address of its pod prefix: no pod has it, and all nodes have
 // a route to it. A prefix of one or two addresses has none to spare.

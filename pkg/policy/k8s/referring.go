@@ -106,7 +106,13 @@ func (t *translator) nodePeers(s *metav1.LabelSelector, path string) []types.Pee
 		case n.Local:
 			out = append(out, reservedPeers(labels.NameHost)...)
 		default:
-			for _, a := range n.Addresses {
+			addrs := slices.Clone(n.Addresses)
+			for _, p := range n.PodCIDRs {
+				if a, ok := workload.ReservedGateway(p); ok {
+					addrs = append(addrs, a)
+				}
+			}
+			for _, a := range addrs {
 				out = append(out, types.Peer{CIDR: &types.CIDRPeer{Prefix: netip.PrefixFrom(a, a.BitLen()), Pods: true}})
 			}
 		}
