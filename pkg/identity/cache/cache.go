@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/identity"
@@ -79,6 +80,8 @@ type Cache struct {
 	stop   context.CancelFunc
 	leaves sync.WaitGroup
 
+	host atomic.Pointer[labels.LabelArray] // see SetHostLabels
+
 	mu    sync.Mutex // guards all below
 	bySet bySet[*entry]
 	byID  map[identity.NumericIdentity]*entry
@@ -141,7 +144,7 @@ func (c *Cache) Hold(id identity.NumericIdentity, a labels.LabelArray) error {
 
 // Held returns the labels of a number in use, held or reserved; nil: it is not known.
 func (c *Cache) Held(id identity.NumericIdentity) labels.LabelArray {
-	if a, ok := identity.LabelsOfReserved(id); ok {
+	if a, ok := c.labelsOfReserved(id); ok {
 		return a
 	}
 	return c.numbers.labelsOf(id)
@@ -162,7 +165,7 @@ func (c *Cache) LabelsOf(id identity.NumericIdentity) labels.LabelArray {
 
 // LookupByID returns the identity of a number in use, or of a reserved one.
 func (c *Cache) LookupByID(id identity.NumericIdentity) (*identity.Identity, bool) {
-	if a, ok := identity.LabelsOfReserved(id); ok {
+	if a, ok := c.labelsOfReserved(id); ok {
 		return identity.New(id, a), true
 	}
 	c.mu.Lock()
@@ -184,7 +187,8 @@ func (c *Cache) LookupByLabels(a labels.LabelArray) (*identity.Identity, bool) {
 // List returns every identity in use and the reserved ones, in no order.
 func (c *Cache) List() []*identity.Identity {
 	var out []*identity.Identity
-	for id, a := range identity.ReservedIdentities() {
+	for id := range identity.ReservedIdentities() {
+		a, _ := c.labelsOfReserved(id)
 		out = append(out, identity.New(id, a))
 	}
 	c.mu.Lock()
