@@ -46,8 +46,12 @@ const (
 	ReservedIngress       NumericIdentity = 8
 	ReservedWorldIPv4     NumericIdentity = 9
 	ReservedWorldIPv6     NumericIdentity = 10
+	// ReservedForwardedIPv4 and ReservedForwardedIPv6 are the prefix identities of outside clients
+	// whose address another node has replaced. They have no labels.
+	ReservedForwardedIPv4 NumericIdentity = 96
+	ReservedForwardedIPv6 NumericIdentity = 97
 	// ReservedUnknownPod is the identity of an address in the pod prefix of another node while
-	// no pod with the address is known. It has no labels, so no selector matches it.
+	// no pod with the address is known. It has no labels; only a selector for all pods matches it.
 	ReservedUnknownPod NumericIdentity = 98
 	// ReservedClosed is the identity and prefix identity of a closed address: the kernel
 	// has no room or no number for its prefix, so nobody may communicate with it. It has
@@ -70,6 +74,11 @@ func (id NumericIdentity) ClusterID() uint8 {
 // IsReserved reports whether the number is below those given out to label sets
 // and not 0.
 func (id NumericIdentity) IsReserved() bool { return id > 0 && id < MinimalNumericIdentity }
+
+// IsForwarded reports whether the number is the prefix identity of forwarded outside clients.
+func (id NumericIdentity) IsForwarded() bool {
+	return id == ReservedForwardedIPv4 || id == ReservedForwardedIPv6
+}
 
 // IsLocal reports whether the number is valid only on this node.
 func (id NumericIdentity) IsLocal() bool { return id.Scope() != ScopeGlobal }

@@ -29,6 +29,9 @@
 // Its line names an L7 set that holds all those rules, so the plain allows still let every
 // request pass. The local node bypasses redirects for anybody.
 //
+// An unknown pod and a forwarded outside client each stand for many possible peers. They pass only
+// where all of those would.
+//
 // # Try it
 //
 //	go test ./pkg/policy

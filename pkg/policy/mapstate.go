@@ -101,10 +101,6 @@ func (b *builder) put(k types.Key, e types.Entry) {
 	if old, ok := b.state[k]; ok && !e.Beats(old) {
 		return
 	}
-	b.write(k, e)
-}
-
-func (b *builder) write(k types.Key, e types.Entry) {
 	b.state[k] = e
 	b.lens[k.Direction] |= 1 << k.PortBits
 }
@@ -146,9 +142,7 @@ func (b *builder) anybody(d *DirectionPolicy, v view) {
 // identities writes the redirects of all planes, and then the planes of single identities. So
 // the wildcard plane is complete by then, as it is in Update.
 func (b *builder) identities(d *DirectionPolicy, v view) {
-	if u := d.UnknownPod; u != nil {
-		b.write(u.Key, u.Entry)
-	}
+	b.precautions(d, v)
 	if d.Unproxied != nil && v.stage.Holds(types.TierNormal) {
 		b.redirects(d, v)
 	}
@@ -212,6 +206,9 @@ func (b *builder) eachSelected(r *ResolvedRule, emit func(identity.NumericIdenti
 	}
 	if b.only != nil {
 		return
+	}
+	for _, id := range r.planes {
+		emit(id)
 	}
 	for _, peer := range r.Peers {
 		ids, _ := b.index.Matches(peer)

@@ -29,15 +29,14 @@ func (sp *SelectorPolicy) Matching(x *Index, dir types.Direction, id, prefixID i
 func (sp *SelectorPolicy) MatchingIn(earlier []Match, x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, proto wtypes.Proto, dport uint16) []Match {
 	d, out := sp.Direction(dir), earlier[:0]
 	packet := portKey{proto, dport, 16}
+	out = d.appendPrecautions(out, id, packet) // of equal lines, that of the identity wins
 	for i := range d.Rules {
 		r := &d.Rules[i]
 		if k, e, ok := r.match(x, dir, id, prefixID, packet); ok {
 			out = append(out, Match{Ref: r.Ref, Tier: r.Tier, Entry: e, Key: k})
 		}
 	}
-	if u := d.UnknownPod; u != nil && id == u.Key.Identity {
-		out = append(out, *u)
-	}
+	out = d.appendPrecautions(out, prefixID, packet)
 	if n := d.LocalNode; n != nil && id == identity.ReservedHost {
 		out = append(out, Match{Ref: n.Ref, Key: types.Key{Identity: id, Direction: dir},
 			Entry: types.Entry{Precedence: types.ImplicitPrecedence, Rule: n.ID, Verdict: n.Verdict}})
@@ -109,6 +108,9 @@ func (r *ResolvedRule) match(x *Index, dir types.Direction, id, prefixID identit
 // selects reports whether one of the rule's peers, except wildcards, selects the
 // identity.
 func (r *ResolvedRule) selects(x *Index, id identity.NumericIdentity) bool {
+	if slices.Contains(r.planes, id) {
+		return true
+	}
 	k := x.get(id)
 	return k != nil && slices.ContainsFunc(r.Peers, func(p types.Peer) bool { return !IsWildcard(p) && k.matches(p) })
 }

@@ -20,6 +20,7 @@ type Subject struct {
 	// Enforcement is its own mode, if it has one.
 	Enforcement types.Enforcement
 	TunnelPort  uint16 // of a node: the UDP port of the tunnel between nodes; 0: none
+	Cluster     string // the name that all pods have as a label; empty: not known
 }
 
 // ResolvedRule is a rule of the subject with its place among the others.
@@ -28,9 +29,10 @@ type ResolvedRule struct {
 	ID         types.RuleID
 	Rank       uint32 // position in the order of RuleRef.Compare, from 1
 	Precedence types.Precedence
-	ports      []portKey         // numeric ports, and at ingress the subject's named ones
-	named      []types.NamedPort // at egress: the numbers depend on the destination
-	unresolved []types.NamedPort // at ingress: names that the subject does not have
+	ports      []portKey                  // numeric ports, and at ingress the subject's named ones
+	named      []types.NamedPort          // at egress: the numbers depend on the destination
+	unresolved []types.NamedPort          // at ingress: names that the subject does not have
+	planes     []identity.NumericIdentity // of the unidentified peers that it selects
 }
 
 // entry is the line that the rule writes.
@@ -69,10 +71,12 @@ type DirectionPolicy struct {
 	Isolating  []types.Resource // the policies that isolate the subject here, sorted; whatever the mode
 	Default    Default
 	LocalNode  *Default // at ingress with a default deny: allows the local node
-	UnknownPod *Match   // denies unknown pods; see DenyUnknownPods
+	UnknownPod *Match   // the rule that denies unknown pods; it replaces a default deny. See DenyUnknownPods
 	// Unproxied decides where redirects match but the proxy is not used. At ingress it allows
 	// the local node; at egress it denies a conflict of parsers. nil: no rule has an L7 part.
 	Unproxied *Default
+
+	precautions []Match // of the rules that may stop an unidentified peer
 }
 
 // SelectorPolicy is the policy of a subject, independent of the existing identities.
@@ -148,20 +152,6 @@ func Resolve(s Subject, policies []*types.Policy, mode types.Mode, numberOf func
 		d.finish(dir, s, mode, numberOf)
 	}
 	return sp
-}
-
-// DenyUnknownPods returns the policy with a deny for the identity unknown-pod in each
-// direction in which a policy selects the subject. Without it, a pod on another node would
-// escape the rules that deny its labels until they are known. numberOf is as for Resolve.
-func (sp *SelectorPolicy) DenyUnknownPods(numberOf func(types.RuleRef) types.RuleID) *SelectorPolicy {
-	out, ref := *sp, types.RuleRef{Kind: types.KindUnknownPod}
-	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
-		if d := out.Direction(dir); len(d.Rules) > 0 || d.Default.Verdict == types.Deny {
-			d.UnknownPod = &Match{Ref: ref, Tier: types.TierAdmin, Key: types.Key{Identity: identity.ReservedUnknownPod, Direction: dir},
-				Entry: types.Entry{Precedence: types.UnknownPodPrecedence, Rule: numberOf(ref), Verdict: types.Deny}}
-		}
-	}
-	return &out
 }
 
 func (d *DirectionPolicy) finish(dir types.Direction, s Subject, mode types.Mode, numberOf func(types.RuleRef) types.RuleID) {

@@ -26,6 +26,8 @@ type Config struct {
 	Mode        policytypes.Mode
 	Pools       []netip.Prefix // of this node's pods
 	UnknownPods bool           // see repository.Config
+	Cluster     string         // likewise
+	Forwarded   bool           // likewise
 }
 
 // Module holds the identities, the addresses of each, and the policies.
@@ -56,7 +58,7 @@ func (c Config) newIdentities(lc cell.Lifecycle, maps *pinned.Maps, found *surve
 
 func (c Config) newRepository(maps *pinned.Maps, log *slog.Logger) (*repository.Repository, error) {
 	return repository.New(repository.Config{
-		Logger: log, StateDir: c.StateDir, Mode: c.Mode, UnknownPods: c.UnknownPods,
+		Logger: log, StateDir: c.StateDir, Mode: c.Mode, UnknownPods: c.UnknownPods, Cluster: c.Cluster, Forwarded: c.Forwarded,
 		Greatest: func() policytypes.RuleID { return maps.GreatestRule(log) },
 		BusySets: func() map[policytypes.L7SetID]bool { return maps.L7Sets(log) },
 	})

@@ -33,6 +33,11 @@ func (p *Peer) closed() bool {
 	return p.Identity == identity.ReservedClosed || p.PrefixIdentity == identity.ReservedClosed
 }
 
+// unidentified reports whether the end stands for many possible peers.
+func (p *Peer) unidentified() bool {
+	return p.Identity == identity.ReservedUnknownPod || p.PrefixIdentity.IsForwarded()
+}
+
 // HostNetwork returns the Reason for a pod that uses the network of its node, and so has
 // the node's identity.
 func HostNetwork(id identity.NumericIdentity) string {
@@ -96,7 +101,7 @@ type Explanation struct {
 func Explain(x *policy.Index, q Question) Explanation {
 	e := explain(x, q)
 	for _, j := range e.judgements() {
-		if j.Verdict == e.Verdict && !j.closed() && q.From.Identity != identity.ReservedUnknownPod && q.To.Identity != identity.ReservedUnknownPod {
+		if j.Verdict == e.Verdict && !j.closed() && !q.From.unidentified() && !q.To.unidentified() {
 			j.Changes = changes(x, q, e.Verdict, j)
 		}
 	}
@@ -150,6 +155,9 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 		}
 	}
 	for _, m := range matches[1:] {
+		if m.Ref.Kind == types.KindUnknownPod {
+			continue // no rule of a user
+		}
 		if m.Entry.Precedence != types.DefaultPrecedence && (j.Proxy == nil || !m.Entry.Precedence.SameLevel(j.Rule.Entry.Precedence)) {
 			j.Losers = append(j.Losers, Loser{m, lost(j.Rule.Entry, m)})
 		}

@@ -31,6 +31,9 @@ func (e Explanation) String() string {
 	if e.To.Names != nil {
 		fmt.Fprintf(&b, "  the address counts as %s after a lookup through the DNS proxy\n", strings.Join(e.To.Names, " and "))
 	}
+	if e.From.PrefixIdentity.IsForwarded() {
+		fmt.Fprintln(&b, "  the address stands for all outside clients that another node forwards, so it passes only where every outside address would")
+	}
 	e.Egress.write(&b, "egress of "+e.From.Name, e.From)
 	e.Ingress.write(&b, "ingress of "+e.To.Name, e.To)
 	return b.String()

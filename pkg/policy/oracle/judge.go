@@ -41,8 +41,8 @@ func (v Verdict) Allowed() bool {
 func Judge(w *World, policies []*types.Policy, mode types.Mode, c Connection) Verdict {
 	src, dst := w.at(c.Src), w.at(c.Dst)
 	return Verdict{
-		Egress:  judge(policies, mode, types.Egress, src, dst, c, dst),
-		Ingress: judge(policies, mode, types.Ingress, dst, src, c, dst),
+		Egress:  strictest(w.candidates(c.Dst), func(peer end) Judgement { return judge(policies, mode, types.Egress, src, peer, c, peer) }),
+		Ingress: strictest(w.candidates(c.Src), func(peer end) Judgement { return judge(policies, mode, types.Ingress, dst, peer, c, dst) }),
 	}
 }
 

@@ -36,9 +36,15 @@ type Node struct {
 type World struct {
 	Pods  []Pod
 	Nodes []Node
-	// Outside holds extra labels for addresses outside the cluster, for example for an
-	// API server. nil: there are none.
+	// Outside holds extra labels for addresses outside the cluster, for example for a
+	// DNS name. nil: there are none.
 	Outside map[netip.Addr]labels.LabelArray
+	// Unknown holds the pods that may be at the address of an unknown pod, and Forwarded the outside
+	// clients that a translated address may stand for. Such a peer gets the strictest of their verdicts.
+	Unknown   map[netip.Addr][]Pod
+	Forwarded map[netip.Addr][]netip.Addr
+	// APIServers are the endpoints of the Service default/kubernetes.
+	APIServers []netip.Addr
 }
 
 // end is one end of a connection.
@@ -71,11 +77,19 @@ func (w *World) at(a netip.Addr) end {
 			}
 			e.labels = labels.NewLabelArray(labels.Reserved(name))
 		}
+		if w.serves(a) || n.Local && slices.ContainsFunc(n.Addrs, w.serves) {
+			e.labels = e.labels.With(labels.Reserved(labels.NameKubeAPIServer))
+		}
 		return e
 	}
 	e := end{addr: a, labels: labels.NewLabelArray(labels.WorldLabel(a)), outside: true}
 	if more, ok := w.Outside[a]; ok {
 		e.labels = more
 	}
+	if w.serves(a) {
+		e.labels = e.labels.With(labels.Reserved(labels.NameKubeAPIServer))
+	}
 	return e
 }
+
+func (w *World) serves(a netip.Addr) bool { return slices.Contains(w.APIServers, a) }

@@ -35,8 +35,11 @@ type Config struct {
 	// BusySets returns the L7 sets in the kernel. It is called if l7sets.json is missing or
 	// damaged; these numbers are then not given again. Nil: the kernel has none.
 	BusySets func() map[types.L7SetID]bool
-	// UnknownPods says that addresses can have the identity unknown-pod, which policies then deny.
+	// UnknownPods says that addresses can have the identity unknown-pod.
 	UnknownPods bool
+	Cluster     string // see policy.Subject
+	// Forwarded says that other nodes forward outside clients to this one.
+	Forwarded bool
 }
 
 // Repository is safe for concurrent use.
@@ -44,6 +47,8 @@ type Repository struct {
 	log         *slog.Logger
 	mode        types.Mode
 	unknownPods bool
+	cluster     string
+	forwarded   bool
 	rules       *ruleTable
 	sets        *setTable
 	progress    Progress
@@ -94,7 +99,7 @@ func New(cfg Config) (*Repository, error) {
 	if damage != nil {
 		cfg.Logger.Warn("The former L7 sets are lost; their requests may be refused until the endpoints are built again", "error", damage)
 	}
-	r := &Repository{log: cfg.Logger, mode: cfg.Mode, unknownPods: cfg.UnknownPods, rules: rules, sets: sets, needs: needs{}}
+	r := &Repository{log: cfg.Logger, mode: cfg.Mode, unknownPods: cfg.UnknownPods, cluster: cfg.Cluster, forwarded: cfg.Forwarded, rules: rules, sets: sets, needs: needs{}}
 	r.current.Store(&state{revision: 1, index: policy.NewIndex(identity.ReservedIdentities())})
 	return r, nil
 }
@@ -280,6 +285,13 @@ func (r *Repository) UpdatePods(put map[netip.Addr]policy.Pod, gone []netip.Addr
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.change(policy.Events{Pods: r.moving(put), GonePods: gone})
+}
+
+// SetHostLabels replaces the labels of the identity host. It does not wait for the endpoints.
+func (r *Repository) SetHostLabels(a labels.LabelArray) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.change(policy.Events{Added: identity.IdentityMap{identity.ReservedHost: a}})
 }
 
 // Move is the change of a pod from one identity to another that the same rules select.

@@ -18,12 +18,16 @@ type Resolved struct {
 // no change has affected since. It fails only if a rule cannot be compiled, or if the
 // numbers of rules and L7 sets cannot be given or stored.
 func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
+	subject.Cluster = r.cluster
 	for {
 		s, kept, last := r.kept(subject)
 		if kept == nil { // the policies have changed, not only the index
 			sp := policy.Resolve(subject, s.list, r.mode, r.rules.number)
 			if r.unknownPods {
 				sp = sp.DenyUnknownPods(r.rules.number)
+			}
+			if r.forwarded {
+				sp = sp.WithForwardedClients()
 			}
 			if err := r.keepNumbers(sp); err != nil {
 				return Resolved{}, err

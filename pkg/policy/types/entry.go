@@ -95,7 +95,9 @@ const (
 	ImplicitPrecedence Precedence = ClassImplicit
 )
 
-// UnknownPodPrecedence is that of the deny for unknown pods, which beats every rule.
+// UnknownPodPrecedence beats every rule.
+//
+// Deprecated: a deny for unknown pods has the precedence of the rule that causes it.
 const UnknownPodPrecedence = ^Precedence(0)
 
 // Entry is the value of a policy map for a key.

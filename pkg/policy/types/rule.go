@@ -108,7 +108,7 @@ const (
 	// end's prefix; no policy is asked.
 	KindClosed
 	// KindUnknownPod denies because the other end is a pod on another node whose labels are
-	// not known, and a policy selects the pod in this direction.
+	// not known, and the verdict may depend on them.
 	KindUnknownPod
 	// KindParserConflict denies because an HTTP rule and a DNS rule match the same connection.
 	KindParserConflict
