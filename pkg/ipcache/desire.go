@@ -121,8 +121,9 @@ type want struct {
 	own      bool                     // inside the cluster: it has an owner
 	number   identity.NumericIdentity // an existing number; 0: the number of labels is needed
 	labels   labels.LabelArray
-	prefix   labels.LabelArray // labels of the prefix identity, for an address inside the cluster
-	pod      labels.LabelArray // labels whose number must be ready for pods inside this prefix
+	prefix   labels.LabelArray        // labels of the prefix identity, for an address inside the cluster
+	where    identity.NumericIdentity // a reserved prefix identity, instead of prefix
+	pod      labels.LabelArray        // labels whose number must be ready for pods inside this prefix
 	source   Source
 	resource string
 }
@@ -147,10 +148,22 @@ func (c *IPCache) desire(p netip.Prefix) want {
 	if w.number != 0 {
 		w.labels = nil
 	}
-	if b, _, ok := c.pods.longest(p); ok {
+	switch b, _, inBlock := c.pods.longest(p); {
+	case o.metadata.Forwarded:
+		w.where = identity.ForwardedOf(p.Addr())
+	case w.labels.HasWorld():
+		w.prefix = w.labels
+	case inBlock:
 		w.prefix = labels.NewLabelArray(labels.CIDRLabel(b))
 	}
 	return w
+}
+
+// renumbers reports whether the wanted entry names the same peer as an older version's entry, by
+// a number that the policy maps of that version lack.
+func (w want) renumbers(old *realized) bool {
+	was := identity.NumericIdentity(old.kernel.Identity)
+	return w.where != 0 && was == w.number || was == identity.ReservedKubeAPIServer && w.labels.HasReserved(labels.NameKubeAPIServer)
 }
 
 func (c *IPCache) meetsPods(p netip.Prefix) bool {

@@ -21,7 +21,8 @@
 // prefix identity are both the number of {cidr:p, reserved:world-ipv4 or -ipv6};
 // without a match there is no entry, which means world. An address with
 // metadata keeps its identity. Its prefix identity is the number of {cidr:p},
-// where p is its longest match among the prefixes of blocks that also match pods.
+// where p is its longest match among the prefixes of blocks that also match pods. Metadata
+// names the exceptions, which are for an outside API server and for forwarded clients.
 //
 // Of several owners of a prefix the strongest source wins, then the one that
 // was not removed before, then the latest. Only an owner removes its metadata.

@@ -300,6 +300,30 @@ func TestRestartWritesNothingThatIsThereAndPrunesTheRestLater(t *testing.T) {
 	require.Equal(t, []string{"delete 10.0.0.2/32", "changed"}, f.dialogue())
 }
 
+func TestAnUpgradeRenumbersAPIServersAndForwardedClientsAfterTheBuilds(t *testing.T) {
+	server, forwarded := pfx("203.0.113.9/32"), pfx("10.0.1.0/32")
+	c, f := start(t)
+	run(t, c)
+	c.UpsertMetadata(server, SourceKubeAPIServer, "s", Metadata{Identity: identity.ReservedKubeAPIServer})
+	c.UpsertMetadata(forwarded, SourceGenerated, "f", Metadata{Identity: identity.ReservedWorldIPv4})
+	sync1(t, c)
+	c.Stop()
+
+	c = f.restart(t)
+	c.UpsertMetadata(server, SourceKubeAPIServer, "s", Metadata{Labels: identity.OutsideAPIServerLabels(server.Addr())})
+	c.UpsertMetadata(forwarded, SourceGenerated, "f", Metadata{Identity: identity.ReservedWorldIPv4, Forwarded: true})
+	run(t, c)
+	sync1(t, c)
+	require.EqualValues(t, identity.ReservedKubeAPIServer, f.at("203.0.113.9").Identity)
+	require.Zero(t, f.at("10.0.1.0").PrefixIdentity)
+	c.Prune()
+	sync1(t, c)
+	e := c.Lookup(server.Addr())
+	require.True(t, e.Identity.IsLocal())
+	require.Equal(t, e.Identity, e.PrefixIdentity, "only such an address can get DNS names")
+	require.EqualValues(t, identity.ReservedForwardedIPv4, f.at("10.0.1.0").PrefixIdentity)
+}
+
 func TestManyPrefixesCostOneRoundAndAChangeOnlyWhatItConcerns(t *testing.T) {
 	c, f := start(t)
 	p := map[netip.Prefix]bool{}

@@ -37,19 +37,24 @@ func (s Source) String() string {
 	return "source " + strconv.Itoa(int(s))
 }
 
-// Metadata is the information of an owner about a prefix. One of the two fields should be
+// Metadata is the information of an owner about a prefix. Either Identity or Labels should be
 // set.
 type Metadata struct {
 	// Identity is a number that exists: a local endpoint's, host, remote-node.
 	// 0: the identity comes from Labels.
 	Identity identity.NumericIdentity
-	// Labels are identity-relevant labels; the cache allocates their number.
+	// Labels are identity-relevant labels; the cache allocates their number. With a world
+	// label, that number is the prefix identity too.
 	Labels labels.LabelArray
+	// Forwarded says that the address stands for outside clients, so its own place does not count.
+	Forwarded bool
 }
 
 func (m Metadata) empty() bool { return m.Identity == 0 && len(m.Labels) == 0 }
 
-func (m Metadata) equal(o Metadata) bool { return m.Identity == o.Identity && m.Labels.Equal(o.Labels) }
+func (m Metadata) equal(o Metadata) bool {
+	return m.Identity == o.Identity && m.Forwarded == o.Forwarded && m.Labels.Equal(o.Labels)
+}
 
 // Entry is the kernel's entry for a prefix.
 type Entry struct {

@@ -244,8 +244,8 @@ func (c *IPCache) collect() ([]task, uint64) {
 		if t.old, _ = c.realized.get(p); t.old != nil {
 			t.released = t.old.holds
 		}
-		if _, restored := c.leftover[p]; restored && !t.want.exists {
-			continue // not requested yet: Prune decides
+		if _, restored := c.leftover[p]; restored && (!t.want.exists || t.old != nil && t.want.renumbers(t.old)) {
+			continue // not requested yet, or the endpoints must be built first: Prune decides
 		}
 		delete(c.leftover, p)
 		tasks = append(tasks, t)
@@ -264,7 +264,7 @@ func (c *IPCache) number(ctx context.Context, tasks []task) error {
 	for i := range tasks {
 		t := &tasks[i]
 		w := t.want
-		t.next = realized{own: w.own, source: w.source, resource: w.resource}
+		t.next = realized{own: w.own, source: w.source, resource: w.resource, wish: ipcachemap.Entry{PrefixIdentity: uint32(w.where)}}
 		ask := func(set labels.LabelArray, into func(identity.NumericIdentity)) {
 			if len(set) == 0 {
 				return

@@ -37,15 +37,24 @@ func (k *kernelAddresses) close() {
 	_ = k.ns.Close() // a descriptor for reading
 }
 
-// list returns all addresses except loopback ones, sorted.
+// ipvsDevice holds the addresses of Services if kube-proxy runs in the mode IPVS.
+const ipvsDevice = "kube-ipvs0"
+
+// list returns all addresses except loopback ones and those of ipvsDevice, sorted.
 func (k *kernelAddresses) list() ([]netip.Addr, error) {
 	found, err := k.handle.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("list the node's addresses: %w", err)
 	}
+	ipvs := 0
+	if link, err := k.handle.LinkByName(ipvsDevice); err == nil {
+		ipvs = link.Attrs().Index
+	} else if !errors.As(err, &netlink.LinkNotFoundError{}) {
+		return nil, fmt.Errorf("look for the device %s: %w", ipvsDevice, err)
+	}
 	var out []netip.Addr
 	for _, f := range found {
-		if f.IPNet == nil {
+		if f.IPNet == nil || f.LinkIndex == ipvs {
 			continue
 		}
 		a, ok := netip.AddrFromSlice(f.IP)

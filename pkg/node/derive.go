@@ -200,7 +200,7 @@ func (n *Node) sayNodes(txn statedb.ReadTxn, want map[string]said) {
 	}
 	local := n.Addresses()
 	put("node/local", say(ipcache.SourceLocal, host, local))
-	own := map[netip.Addr]bool{}
+	own, others := map[netip.Addr]bool{}, map[netip.Addr]bool{}
 	for _, a := range local {
 		own[a] = true
 	}
@@ -216,12 +216,30 @@ func (n *Node) sayNodes(txn statedb.ReadTxn, want map[string]said) {
 			}
 		default:
 			put("node/"+row.Name, say(ipcache.SourceKubernetes, remote, row.Addresses))
+			for _, a := range row.Addresses {
+				others[a.Unmap()] = true
+			}
 		}
 	}
-	for _, row := range servers { // an API server on this node has the identity host
-		elsewhere := slices.DeleteFunc(slices.Clone(row.Addresses), func(a netip.Addr) bool { return own[a] })
-		put("api-server/"+row.Name, say(ipcache.SourceKubeAPIServer, ipcache.Metadata{Identity: identity.ReservedKubeAPIServer}, elsewhere))
+	serves := false
+	for _, row := range servers {
+		var onNodes []netip.Addr
+		for _, a := range row.Addresses {
+			switch {
+			case own[a]:
+				serves = true
+			case others[a]:
+				onNodes = append(onNodes, a)
+			default:
+				put("api-server/"+a.String(), say(ipcache.SourceKubeAPIServer, ipcache.Metadata{Labels: identity.OutsideAPIServerLabels(a)}, []netip.Addr{a}))
+			}
+		}
+		put("api-server/"+row.Name, say(ipcache.SourceKubeAPIServer, ipcache.Metadata{Identity: identity.ReservedKubeAPIServer}, onNodes))
 	}
+	if serves != n.serves && n.cfg.OnHostLabels != nil {
+		n.cfg.OnHostLabels(identity.HostLabels(serves))
+	}
+	n.serves = serves
 }
 
 // sayPod computes the metadata for a pod's addresses. There is none if the pod has ended

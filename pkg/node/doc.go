@@ -5,8 +5,9 @@
 //
 // It reads the addresses of the node's own network namespace and follows their
 // changes. From them and from the tables of pods, namespaces and nodes it derives
-// identities: addresses of this node are host, addresses of other nodes remote-node, and
-// other endpoints of the service default/kubernetes kube-apiserver. Pods that use a
+// identities: addresses of this node are host, and addresses of other nodes remote-node. The
+// endpoints of the service default/kubernetes get the label kube-apiserver beside those of
+// their node, or of an outside address. Pods that use a
 // node's network count as that node. Pods on other nodes have the identity of their
 // labels; Ports tells the policy their named ports.
 //

@@ -30,7 +30,7 @@ type addresses interface {
 	close()
 }
 
-// Config of a Node. All fields but Cluster, Filter, Former, OnAddresses and OnPods are required.
+// Config of a Node. All fields but Cluster, Filter and the functions are required.
 type Config struct {
 	Logger  *slog.Logger
 	Name    string // of the local node, as in the Node and Pod objects
@@ -47,6 +47,9 @@ type Config struct {
 	// OnPods is called with the former and present addresses of changed pods on other nodes,
 	// after Book has got the change.
 	OnPods func([]netip.Addr)
+	// OnHostLabels is called with the labels of the identity host when an API server comes to this
+	// node or leaves it.
+	OnHostLabels func(labels.LabelArray)
 }
 
 // Node follows the local node and its surroundings.
@@ -63,6 +66,7 @@ type Node struct {
 	keep    bool       // pods keep the keys that their identities have
 	mixed   bool       // some pods may have other identities than cfg.Filter gives
 	started bool       // all rows were told once
+	serves  bool       // an API server has an address of this node
 	changes *tables.Changes
 	told    map[string]*said // by resource
 	nodes   []string         // resources that are updated together
@@ -89,7 +93,7 @@ func newNode(cfg Config, k addresses) *Node {
 func (n *Node) Name() string { return n.cfg.Name }
 
 // Addresses returns the addresses of the node's own namespace, sorted, without
-// loopback.
+// loopback and the Services on kube-ipvs0.
 func (n *Node) Addresses() []netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()

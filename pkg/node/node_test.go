@@ -135,16 +135,16 @@ func TestEverybodyButLocalEndpointsIsTold(t *testing.T) {
 	there := "k8s k8s:app=web, k8s:io.cilium.k8s.namespace.labels.kubernetes.io/metadata.name=a, k8s:io.cilium.k8s.namespace.labels.team=x, k8s:io.cilium.k8s.policy.cluster=c, " +
 		"k8s:io.cilium.k8s.policy.serviceaccount=sa, k8s:io.kubernetes.pod.namespace=a"
 	require.Equal(t, map[string]string{
-		"192.0.2.1/32 node/local":                       "local host",
-		"192.0.2.3/32 api-server/default/kubernetes":    "kube-apiserver kube-apiserver",
-		"198.51.100.9/32 api-server/default/kubernetes": "kube-apiserver kube-apiserver",
-		"fd00:1::1/128 node/local":                      "local host",
-		"203.0.113.1/32 node/n1":                        "local host",
-		"192.0.2.2/32 node/n2":                          "k8s remote-node",
-		"192.0.2.3/32 node/n2":                          "k8s remote-node",
-		"10.0.1.1/32 pod/a/there":                       there,
-		"fd00::1/128 pod/a/there":                       there,
-		"192.0.2.2/32 pod/a/hostthere":                  "k8s remote-node",
+		"192.0.2.1/32 node/local":                    "local host",
+		"192.0.2.3/32 api-server/default/kubernetes": "kube-apiserver kube-apiserver",
+		"198.51.100.9/32 api-server/198.51.100.9":    "kube-apiserver cidr:198.51.100.9/32, reserved:kube-apiserver, reserved:world-ipv4",
+		"fd00:1::1/128 node/local":                   "local host",
+		"203.0.113.1/32 node/n1":                     "local host",
+		"192.0.2.2/32 node/n2":                       "k8s remote-node",
+		"192.0.2.3/32 node/n2":                       "k8s remote-node",
+		"10.0.1.1/32 pod/a/there":                    there,
+		"fd00::1/128 pod/a/there":                    there,
+		"192.0.2.2/32 pod/a/hostthere":               "k8s remote-node",
 	}, b.m)
 	require.Equal(t, addrs("192.0.2.1", "fd00:1::1"), n.Addresses())
 	require.Equal(t, "n1", n.Name())

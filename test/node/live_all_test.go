@@ -36,7 +36,7 @@ const entityYAML = `---
 apiVersion: v1
 kind: Node
 metadata: {name: elsewhere}
-status: {addresses: [{type: InternalIP, address: 192.0.2.2}]}
+status: {addresses: [{type: InternalIP, address: 192.0.2.2}, {type: InternalIP, address: 192.0.2.3}]}
 ---
 apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice

@@ -31,6 +31,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -143,17 +144,24 @@ func (c Config) newKeeper(l *ipam.PodLeases, nodes *cluster.Cluster, warnings *h
 	return upkeep.New(log, warnings, append(c.upkeep(l.SetRouters, nodes), upkeep.AddressConflicts(l, func(a netip.Addr) uint16 { return l.User(a) }))...)
 }
 
-func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, ports *node.Ports, log *slog.Logger) (*node.Node, error) {
+func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, ports *node.Ports, repo *repository.Repository, log *slog.Logger) (*node.Node, error) {
 	former := func(a netip.Addr) labels.LabelArray { return ids.Held(found.IdentityAt(a)) }
 	cfg := node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips}
+	cfg.OnHostLabels = func(a labels.LabelArray) { ids.SetHostLabels(a); repo.SetHostLabels(a) }
+	var gateways []netip.Addr // also if the settings name others
 	if c.Routing.MultiNode {
 		cfg.OnPods = ports.Changed
+		for _, pool := range c.Routing.Pools {
+			if a, ok := workload.ReservedGateway(pool); ok {
+				gateways = append(gateways, a)
+			}
+		}
 	}
 	n, err := node.New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	l.Own = n.Addresses
+	l.Own = func() []netip.Addr { return append(n.Addresses(), gateways...) }
 	lc.Append(cell.Hook{OnStop: func(cell.HookContext) error { n.Stop(); return nil }})
 	return n, nil
 }
