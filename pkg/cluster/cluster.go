@@ -193,23 +193,26 @@ func (s Settings) usable(mtu int) int {
 	return min(max(mtu, 576), 65535)
 }
 
-// tellUnknown gives the pod prefixes of other nodes the identity unknown-pod, and the source
-// of their outside clients that of the world. All have one owner, so the entry of a prefix that
-// moves to another node is not touched.
+// tellUnknown gives the pod prefixes of other nodes the identity unknown-pod, their gateways
+// remote-node, and the source of their outside clients that of the world. All have one owner, so
+// the entry of a prefix that moves to another node is not touched.
 func (c *Cluster) tellUnknown() {
 	const owner = "pod-prefixes"
 	now := map[netip.Prefix]bool{}
-	tell := func(p netip.Prefix, id identity.NumericIdentity) {
+	tell := func(p netip.Prefix, m ipcache.Metadata) {
 		now[p] = true
-		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, ipcache.Metadata{Identity: id})
+		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, m)
 	}
 	for _, p := range paths(c.nodes) {
 		if !p.OfPods() {
 			continue
 		}
-		tell(p.Prefix, identity.ReservedUnknownPod)
+		tell(p.Prefix, ipcache.Metadata{Identity: identity.ReservedUnknownPod})
+		if a, ok := workload.ReservedGateway(p.Prefix); ok {
+			tell(netip.PrefixFrom(a, a.BitLen()), ipcache.Metadata{Identity: identity.ReservedRemoteNode})
+		}
 		if a, ok := workload.OutsideSource(p.Prefix); ok && c.cfg.NodePorts {
-			tell(netip.PrefixFrom(a, a.BitLen()), ipcache.WorldOf(a))
+			tell(netip.PrefixFrom(a, a.BitLen()), ipcache.Metadata{Identity: ipcache.WorldOf(a), Forwarded: true})
 		}
 	}
 	for p := range c.unknown {
