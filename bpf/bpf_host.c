@@ -14,6 +14,8 @@
 
 #define IDENTITY_REMOTE_NODE 6
 #define IDENTITY_KUBE_APISERVER 7
+#define IDENTITY_FORWARDED_IPV4 96
+#define IDENTITY_FORWARDED_IPV6 97
 
 #define MARK_AGENT 0x0e000000 /* of the agent's own sockets; see pkg/datapath/netfilter */
 
@@ -52,6 +54,14 @@ struct {
 	__type(value, __u32);
 } weir_hosttunnel SEC(".maps");
 
+/* The first source port that other nodes give to the outside clients which they forward; 0: none. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u32);
+} weir_hostfwd SEC(".maps");
+
 /* What is known of a packet beside its headers. */
 struct visit {
 	struct side node; /* without CONFIG_HOST in its settings, no policy selects the node */
@@ -74,6 +84,21 @@ static __always_inline struct side read_node(void)
 	return s;
 }
 
+/* An outside client that another node forwards has that node's address, but not its rights. */
+static __always_inline void identify_forwarded(const struct packet *p, __be16 client_port, __u32 *identity, __u32 *prefix_identity)
+{
+	__u32 only = 0, *first;
+
+	if ((*identity != IDENTITY_REMOTE_NODE && *identity != IDENTITY_KUBE_APISERVER) ||
+	    (p->protocol != IPPROTO_TCP && p->protocol != IPPROTO_UDP))
+		return;
+	first = bpf_map_lookup_elem(&weir_hostfwd, &only);
+	if (!first || !*first || bpf_ntohs(client_port) < *first)
+		return;
+	*identity = p->family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
+	*prefix_identity = p->family == FAMILY_V4 ? IDENTITY_FORWARDED_IPV4 : IDENTITY_FORWARDED_IPV6;
+}
+
 OUT_OF_LINE int identify_ends(struct packet *p, const struct visit *v)
 {
 	const struct endpoint_info *pod;
@@ -83,12 +108,16 @@ OUT_OF_LINE int identify_ends(struct packet *p, const struct visit *v)
 	if (p->hook == DIR_EGRESS) {
 		p->src_identity = IDENTITY_HOST;
 		identify_peer(p->daddr, p->family, ORIGIN_HERE, &p->dst_identity, &p->dst_prefix_identity);
+		if (p->reply)
+			identify_forwarded(p, p->dport, &p->dst_identity, &p->dst_prefix_identity);
 		return 0;
 	}
 	pod = lookup_endpoint(p->saddr, p->family);
 	p->origin = pod && pod->ifindex != v->ifindex && !v->from_proxy ? ORIGIN_FORGED : ORIGIN_OUTSIDE;
 	p->dst_identity = IDENTITY_HOST;
 	identify_peer(p->saddr, p->family, p->origin, &p->src_identity, &p->src_prefix_identity);
+	if (!p->reply)
+		identify_forwarded(p, p->sport, &p->src_identity, &p->src_prefix_identity);
 	return 0;
 }
 

@@ -61,14 +61,17 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		c.node(boot).Module(),
 		c.sharing().Module(),
 		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
-		policycell.Config{StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools, UnknownPods: c.cluster.MultiNode}.Module(),
+		policycell.Config{
+			StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools,
+			UnknownPods: c.cluster.MultiNode, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts,
+		}.Module(),
 		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6}.Module(),
 		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
 			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX, PurgeHost: c.host.Mode.Purger(root),
 		}.Module(),
-		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang}.Module(),
+		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang, Forwarded: c.cluster.NodePorts}.Module(),
 		servicecell.Config{
 			Pools:     c.cluster.Pools,
 			Tunnel:    c.host.TunnelPort,

@@ -49,9 +49,11 @@ type Programs struct {
 	StateDir, Clang string                      // as in loader.Config
 	Shared          func() map[string]*ebpf.Map // the maps of the pods' programs
 	Log             *slog.Logger
+	Forwarded       bool // other nodes forward outside clients to this one
 
 	loaded map[string]loader.Program
 	tunnel *ebpf.Map
+	ports  *ebpf.Map // see firstForwardedPort
 	open   []io.Closer
 }
 
@@ -63,7 +65,7 @@ func (p *Programs) Attach(ctx context.Context, tunnelPort uint16) (changed bool,
 		}
 	}
 	dir := linksDir(p.Root.Path)
-	if err := errors.Join(p.tunnel.Put(uint32(0), uint32(tunnelPort)), p.Root.MkdirAll(dir)); err != nil {
+	if err := errors.Join(p.tunnel.Put(uint32(0), uint32(tunnelPort)), p.ports.Put(uint32(0), p.firstForwardedPort()), p.Root.MkdirAll(dir)); err != nil {
 		return false, err
 	}
 	for hook, program := range p.loaded {
@@ -76,7 +78,7 @@ func (p *Programs) Attach(ctx context.Context, tunnelPort uint16) (changed bool,
 func (p *Programs) load(ctx context.Context) error {
 	root, maps := p.Root, p.Shared()
 	root.Path = filepath.Join(root.Path, ownDir)
-	for _, spec := range []ebpf.MapSpec{flowsSpec, tunnelSpec} {
+	for _, spec := range []ebpf.MapSpec{flowsSpec, tunnelSpec, forwardedSpec} {
 		m, err := bpf.OpenOrCreate(&spec, root.Map(spec.Name))
 		if err != nil {
 			return err
@@ -89,7 +91,7 @@ func (p *Programs) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.tunnel, p.open = maps[tunnelSpec.Name], append(p.open, l)
+	p.tunnel, p.ports, p.open = maps[tunnelSpec.Name], maps[forwardedSpec.Name], append(p.open, l)
 	if p.loaded, err = l.Shared(ctx, loader.Host); err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ type Config struct {
 	hostpolicy.Settings
 	Root            bpf.Root
 	StateDir, Clang string // as in loader.Config
+	Forwarded       bool   // as in hostpolicy.Programs
 }
 
 // Module enforces the policies that select this node.
@@ -60,7 +61,7 @@ func (m needed) lost(node labels.LabelArray) error {
 }
 
 func (c Config) newEnforcer(m needed) (*hostpolicy.Enforcer, error) {
-	programs := &hostpolicy.Programs{Root: c.Root, StateDir: c.StateDir, Clang: c.Clang, Shared: m.Maps.Named, Log: m.Log}
+	programs := &hostpolicy.Programs{Root: c.Root, StateDir: c.StateDir, Clang: c.Clang, Shared: m.Maps.Named, Log: m.Log, Forwarded: c.Forwarded}
 	m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { return programs.Close() }})
 	return hostpolicy.New(hostpolicy.Config{
 		Settings: c.Settings, Log: m.Log, Warnings: m.Warnings, Policies: m.Policies, Tables: m.Tables, Lost: m.lost,
