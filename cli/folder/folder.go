@@ -130,6 +130,7 @@ func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 			s.Pods = append(s.Pods, Pod(snap, key))
 		}
 	}
+	s.APIServers = snap.APIServerNodes()
 	for _, h := range snap.Hosts() {
 		node := ""
 		if snap.Nodes[h.Name] != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/pkg/drop"
 	pkgendpoint "github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -93,7 +94,7 @@ func Prefixes(sim *simulate.Cluster, node string) map[netip.Prefix]ipcachemap.En
 	for _, name := range sim.Names() {
 		ends, _ := sim.Ends(name)
 		for _, e := range ends {
-			if e = simulate.Seen(e, node); !e.Labels.HasWorld() {
+			if e = simulate.Seen(e, node); !e.Labels.HasWorld() || e.Labels.HasReserved(labels.NameKubeAPIServer) {
 				out[netip.PrefixFrom(e.Addr, e.Addr.BitLen())] = ipcachemap.Entry{Identity: uint32(e.Identity), PrefixIdentity: uint32(e.Prefix)}
 			}
 		}

@@ -64,7 +64,7 @@ func TestHostsAreNodesAndTheAPIServer(t *testing.T) {
 		got = append(got, fmt.Sprint(h.Name, h.Local, h.Addrs, h.Labels))
 	}
 	want := []string{
-		"n1true [192.0.2.1] reserved:host",
+		"n1true [192.0.2.1] reserved:host, reserved:kube-apiserver",
 		"n2false [fd00:1::2] reserved:remote-node",
 		"kube-apiserverfalse [192.0.2.2] reserved:kube-apiserver, reserved:remote-node",
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -20,21 +21,26 @@ type Host struct {
 }
 
 // Hosts returns the nodes, sorted by name, and the API server. An address that both have
-// belongs to the API server, except an address of this node, which stays with this node.
+// belongs to the API server, except an address of this node, which stays with this node. The
+// addresses of the API server that no node has are a host of their own, with a world label.
 func (s *Snapshot) Hosts() []Host {
 	var out []Host
 	server := Host{Name: labels.NameKubeAPIServer, Labels: labels.NewLabelArray(labels.Reserved(labels.NameKubeAPIServer), labels.Reserved(labels.NameRemoteNode))}
-	server.Addrs = slices.DeleteFunc(slices.Clone(s.APIServer), func(a netip.Addr) bool {
-		for _, n := range s.Nodes {
-			if n.Local && slices.Contains(n.Addresses, a) {
-				return true
-			}
+	outside := Host{Name: server.Name, Labels: labels.NewLabelArray(labels.Reserved(labels.NameKubeAPIServer), labels.Reserved(labels.NameWorld))}
+	nodes, local := s.APIServerNodes(), false
+	for _, a := range s.APIServer {
+		switch n := s.Nodes[nodes[a]]; {
+		case n == nil:
+			outside.Addrs = append(outside.Addrs, a)
+		case n.Local:
+			local = true
+		default:
+			server.Addrs = append(server.Addrs, a)
 		}
-		return false
-	})
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
 		n := s.Nodes[name]
-		h := Host{Name: name, Local: n.Local, Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost)), Addrs: n.Addresses, Subject: types.NodeLabels(n.Labels)}
+		h := Host{Name: name, Local: n.Local, Labels: identity.HostLabels(local), Addrs: n.Addresses, Subject: types.NodeLabels(n.Labels)}
 		if !n.Local {
 			h.Labels = labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))
 			h.Addrs = slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Addr) bool { return slices.Contains(server.Addrs, a) })
@@ -46,6 +52,23 @@ func (s *Snapshot) Hosts() []Host {
 	}
 	if len(server.Addrs) > 0 {
 		out = append(out, server)
+		outside.Name += "-outside"
+	}
+	if len(outside.Addrs) > 0 {
+		out = append(out, outside)
+	}
+	return out
+}
+
+// APIServerNodes returns the name of the node for each address of the API server that a Node has.
+func (s *Snapshot) APIServerNodes() map[netip.Addr]string {
+	out := map[netip.Addr]string{}
+	for name, n := range s.Nodes {
+		for _, a := range n.Addresses {
+			if slices.Contains(s.APIServer, a) {
+				out[a] = name
+			}
+		}
 	}
 	return out
 }

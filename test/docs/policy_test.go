@@ -254,7 +254,9 @@ func oracleWorld(w simulate.World, modes map[string]types.Mode) *oracle.World {
 		out.Pods = append(out.Pods, pod)
 	}
 	for _, h := range w.Hosts {
-		if h.Labels != nil {
+		if h.Labels.HasWorld() {
+			out.APIServers = h.Addrs
+		} else if h.Labels != nil {
 			out.Nodes = append(out.Nodes, oracle.Node{Name: h.Name, Local: h.Labels.HasReserved(labels.NameHost), Addrs: h.Addrs, Labels: h.Labels, Subject: h.Subject})
 		}
 	}

@@ -115,7 +115,8 @@ func newClassifiers(clusters ...*Cluster) []*classifier {
 	defer beside.Wait()
 	judgesNodes := slices.ContainsFunc(clusters, func(c *Cluster) bool { return c.judgesNodes })
 	for _, cluster := range clusters {
-		cluster.judgesNodes = judgesNodes // so that the first host policy shows as a change
+		cluster.judgesNodes = judgesNodes      // so that the first host policy shows as a change
+		cluster.Index = cluster.indexOn(false) // the other host is servingHost
 		c := &classifier{Cluster: cluster, words: words, portNames: portNames, nodes: map[string]bool{},
 			selectors: map[peerList][]int{}, used: map[int]bool{}, matching: map[identity.NumericIdentity][]int{},
 			governing: map[identity.NumericIdentity]int{},
@@ -189,6 +190,9 @@ func (c *classifier) selector(peers ...types.Peer) int {
 	}
 	c.used[n] = true
 	for _, p := range peers {
+		if p.Labels != nil && p.Labels.Matches(identity.HostLabels(true)) {
+			c.matching[servingHost] = append(c.matching[servingHost], n)
+		}
 		ids, _ := c.Index.Matches(p)
 		for _, id := range ids {
 			c.matching[id] = append(c.matching[id], n)
@@ -223,7 +227,11 @@ func (c *classifier) classify(e End) *class {
 		}
 	}
 	traits := c.words.of(string(appendInts(nil, subject[1], bit(e.Identity == identity.ReservedHost))) + node)
-	selectors := sortedSet(slices.Concat([]int{everybody}, c.matching[e.Identity], c.matching[e.Prefix]))
+	who := e.Identity
+	if e.isServingHost() {
+		who = servingHost
+	}
+	selectors := sortedSet(slices.Concat([]int{everybody}, c.matching[who], c.matching[e.Prefix]))
 	var seen [2]*class
 	key := appendInts(appendInts(nil, subject[0], traits), selectors...)
 	if !e.Pod && e.Node != "" {

@@ -52,6 +52,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 	c.nameSelectors = types.NameSelectors(w.Policies)
 	c.judgesNodes = slices.ContainsFunc(w.Policies, func(p *types.Policy) bool { return p.Nodes })
 	ids := identity.ReservedIdentities()
+	ids[identity.ReservedHost] = identity.HostLabels(c.runsAPIServer(""))
 	who := make([]identity.NumericIdentity, len(w.Pods))
 	for i, p := range w.Pods {
 		if i > 0 && p.Labels.Equal(w.Pods[i-1].Labels) {
@@ -105,7 +106,9 @@ func (c *Cluster) add(name string, addrs []netip.Addr, e End) error {
 		if other, taken := c.ends[a]; taken {
 			return fmt.Errorf("%s and %s both have the address %s", other.Name, name, a)
 		}
-		ends[i] = c.locate(a, e)
+		if ends[i] = c.locate(a, e); !e.Pod {
+			ends[i] = c.placeAPIServer(ends[i])
+		}
 		c.ends[a] = &ends[i]
 	}
 	return nil
@@ -254,7 +257,9 @@ func (c *Cluster) Explain(from, to End, proto wtypes.Proto, port uint16) explain
 // replace Index.
 func (c *Cluster) Question(from, to End) explain.Question {
 	c.indexAllPods() // an explanation tries other labels for single pods
-	return explain.Question{From: c.peer(c.seenBy(from, to)), To: c.peer(c.seenBy(to, from)), Policies: c.world.Policies}
+	from, to = c.seenBy(from, to), c.seenBy(to, from)
+	c.Index = c.indexOn(from.isServingHost() || to.isServingHost())
+	return explain.Question{From: c.peer(from), To: c.peer(to), Policies: c.world.Policies}
 }
 
 func (c *Cluster) peer(e End) explain.Peer {

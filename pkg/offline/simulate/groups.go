@@ -197,7 +197,8 @@ func (g *grouping) addEntities() {
 		selected := slices.ContainsFunc(g.clusters, func(c *classifier) bool { return c.matching[id] != nil })
 		present := slices.ContainsFunc(g.clusters[0].world.Hosts, func(h Host) bool {
 			return !slices.ContainsFunc(g.clusters, func(c *classifier) bool {
-				return len(c.byName[h.Name]) == 0 || c.byName[h.Name][0].Identity != id
+				ends := c.byName[h.Name]
+				return len(ends) == 0 || ends[0].Identity != id && (id != identity.ReservedKubeAPIServer || !isAPIServer(ends[0].Labels))
 			})
 		})
 		if !selected || present {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -50,7 +51,7 @@ func (d dice) peer() types.Peer {
 	case 0, 1:
 		return types.Peer{Labels: new(d.selector())}
 	case 2:
-		entity := pick(d, labels.NameWorldIPv4, labels.NameWorldIPv6, labels.NameHost, labels.NameRemoteNode)
+		entity := pick(d, labels.NameWorldIPv4, labels.NameWorldIPv6, labels.NameHost, labels.NameRemoteNode, labels.NameKubeAPIServer)
 		return types.Peer{Labels: new(labels.NewSelector(labels.Requirement{Source: labels.SourceReserved, Key: entity, Operator: labels.Exists}))}
 	}
 	block := &types.CIDRPeer{Prefix: d.prefix(d.oneIn(2)), Pods: d.oneIn(2)}
@@ -108,6 +109,12 @@ func (d dice) world() World {
 		{Name: "n2", Node: "n2", Addrs: addrs("10.0.0.18", "203.0.113.2"), Labels: labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))},
 		{Name: "customer", Addrs: addrs("203.0.113.5", "2001:db8::5")},
 	}}
+	if server := &w.Hosts[d.IntN(3)]; server.Node == "" {
+		w.Hosts = append(w.Hosts, Host{Name: "server", Addrs: addrs("203.0.113.6"), Labels: identity.OutsideAPIServerLabels(addrs("203.0.113.6")[0])})
+	} else {
+		w.APIServers = map[netip.Addr]string{server.Addrs[0]: server.Node, server.Addrs[1]: server.Node}
+		server.Labels = server.Labels.With(labels.Reserved(labels.NameKubeAPIServer))
+	}
 	for i := range 2 + d.IntN(8) {
 		ns := pick(d, "x", "x", "y")
 		w.Pods = append(w.Pods, Pod{Name: fmt.Sprint(ns, "/", i), Labels: podLabels(ns, pick(d, "a", "b", "c")), NamedPorts: d.namedPorts(),
@@ -181,6 +188,11 @@ func (d dice) probe(w World) probe {
 // oracleOf judges probes on the node of their pod.
 func oracleOf(w World) func(probe) oracle.Verdict {
 	o := &oracle.World{Nodes: []oracle.Node{{Addrs: w.Hosts[0].Addrs}, {Addrs: w.Hosts[1].Addrs}}}
+	for _, h := range w.Hosts {
+		if isAPIServer(h.Labels) {
+			o.APIServers = append(o.APIServers, h.Addrs...)
+		}
+	}
 	for _, p := range w.Pods {
 		o.Pods = append(o.Pods, oracle.Pod{Name: p.Name, Labels: p.Labels, Addrs: p.Addrs, NamedPorts: p.NamedPorts})
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/labels"
 )
 
 // Seen is a peer as an agent on a node tells it: a node is the host to its own pods,
@@ -16,7 +15,7 @@ func Seen(peer End, node string) End {
 	if peer.Node != node {
 		return asRemoteNode(peer)
 	}
-	peer.Identity, peer.Labels = identity.ReservedHost, labels.NewLabelArray(labels.Reserved(labels.NameHost))
+	peer.Identity, peer.Labels = identity.ReservedHost, identity.HostLabels(peer.controlPlane)
 	return peer
 }
 
@@ -29,7 +28,10 @@ func (c *Cluster) seenBy(peer, subject End) End {
 }
 
 func asRemoteNode(e End) End {
-	e.Identity, e.Labels = identity.ReservedRemoteNode, labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))
+	if e.Identity = identity.ReservedRemoteNode; e.serves {
+		e.Identity = identity.ReservedKubeAPIServer
+	}
+	e.Labels, _ = identity.LabelsOfReserved(e.Identity)
 	return e
 }
 
@@ -42,7 +44,7 @@ func (c *Cluster) addHostPod(p HostPod) error {
 	}
 	var ends []End
 	for _, a := range p.Addrs {
-		if e, ok := c.ends[a.Unmap()]; ok && !e.Pod && !e.Labels.HasWorld() {
+		if e, ok := c.ends[a.Unmap()]; ok && !e.Pod && (!e.Labels.HasWorld() || isAPIServer(e.Labels)) {
 			ends = append(ends, *e)
 		}
 	}

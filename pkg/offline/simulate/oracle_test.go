@@ -9,6 +9,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 func histories() (n, probes int) {
@@ -182,6 +186,27 @@ func TestATableAnswersAsTheOracleDoes(t *testing.T) {
 			if got == Nothing || (got == Allowed) != v.Allowed() || exact && got != Letter(v.Egress.Verdict, v.Ingress.Verdict) {
 				t.Fatalf("world %d, %+v: %s -> %s is %s, the oracle says %+v", seed, p, table.Rows[row].Name, table.Columns[column], cell, v)
 			}
+		}
+	}
+}
+
+func TestMapStatesAndExplanationsAgreeWithTheOracleWhereverTheAPIServerIs(t *testing.T) {
+	for seed := range 300 {
+		d := newDice(seed)
+		w := d.world()
+		w.Policies[0].Rules[0].Peers = []types.Peer{{Labels: new(labels.Equals(labels.Reserved(labels.NameKubeAPIServer)))}}
+		c, err := New(w, nil)
+		require.NoError(t, err)
+		judge := oracleOf(w)
+		for range 40 {
+			p := d.probe(w)
+			from, to, want := c.End(p.Src), c.End(p.Dst), judge(p).Allowed()
+			egress, ingress, err := c.Decide(from, to, p.Proto, p.Port)
+			require.NoError(t, err)
+			require.Equal(t, want, egress.Verdict == types.Allow && ingress.Verdict == types.Allow, "world %d, %+v", seed, p)
+			q := c.Question(from, to)
+			q.Proto, q.Port, q.Policies = p.Proto, p.Port, nil
+			require.Equal(t, want, explain.Explain(c.Index, q).Verdict == types.Allow, "world %d, %+v", seed, p)
 		}
 	}
 }

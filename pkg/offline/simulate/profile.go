@@ -144,10 +144,14 @@ func (s *ruleSet) judge(peer *class) *profile {
 	}
 	p := &profile{steps: make([]step, 0, len(cuts)+1)}
 	shape := make([]int, 0, 16)
+	index := s.c.Index
+	if peer.Identity == identity.ReservedHost {
+		index = s.c.indexOn(peer.isServingHost())
+	}
 	for r := range cutAt(cuts) {
 		var next step
 		if r.first == otherPorts || singled.overlaps(r) {
-			matches := s.policy.MatchingIn(s.c.matches, s.c.Index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
+			matches := s.policy.MatchingIn(s.c.matches, index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
 			next, s.c.matches = step{r, matches[0].Entry.Verdict, matches[0].Entry.Rule, s.limit(matches)}, matches
 		} else { // like the other ports that no rule names
 			next = p.steps[0]

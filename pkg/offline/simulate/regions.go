@@ -27,7 +27,7 @@ func Regions(within []netip.Prefix, clusters ...*Cluster) []Region {
 	return target.Split(within, blocks, func(a netip.Addr) bool {
 		return slices.ContainsFunc(clusters, func(c *Cluster) bool {
 			e, ok := c.ends[a]
-			return ok && !e.Labels.HasWorld()
+			return ok && (!e.Labels.HasWorld() || isAPIServer(e.Labels))
 		})
 	})
 }

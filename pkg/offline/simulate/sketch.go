@@ -26,7 +26,8 @@ type Sketch struct {
 	Services   map[string]*workload.Service // by namespace/name
 	Ingresses  map[string]*workload.Ingress // by namespace/name
 	Mode       types.Mode
-	Filter     *labels.Filter // of labels that make identities; nil: the default one
+	Filter     *labels.Filter        // of labels that make identities; nil: the default one
+	APIServers map[netip.Addr]string // see World
 }
 
 // SketchedPod is a pod without numbers. One without addresses gets one of each
@@ -89,7 +90,7 @@ func (s Sketch) IdentityFilter() *labels.Filter {
 // World fills in what the sketch leaves open: addresses, and the local node
 // unless there is a host of that name.
 func (s Sketch) World() (World, error) {
-	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog(), Stated: s.stated()}
+	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog(), Stated: s.stated(), APIServers: s.APIServers}
 	s.Filter = s.IdentityFilter() // once for all pods
 	used := map[netip.Addr]bool{}
 	node := Host{Name: NodeName, Node: s.Node, Subject: types.NodeLabels(nil), Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost))}

@@ -15,11 +15,12 @@ func (c *Cluster) MapState(e End) (policy.MapState, error) {
 		return m, nil
 	}
 	sp := c.Policy(e)
-	key := stateKey(sp)
+	controlPlane := c.runsAPIServer(e.Node)
+	key := fmt.Sprint(controlPlane, stateKey(sp))
 	if m, ok = c.shared[key]; !ok {
 		c.selectPeers()
 		var err error
-		if m, err = sp.WithSets(c.numberSet).MapState(c.Index); err != nil {
+		if m, err = sp.WithSets(c.numberSet).MapState(c.indexOn(controlPlane)); err != nil {
 			return m, fmt.Errorf("policy of %s: %w", e.Name, err)
 		}
 		c.shared[key] = m

@@ -19,6 +19,8 @@ type World struct {
 	Mode     types.Mode
 	Catalog  target.Catalog // Services and Ingresses
 	Stated   []netip.Addr   // addresses of pods and nodes that are not made up
+	// APIServers holds the node of each address of the API server that belongs to one.
+	APIServers map[netip.Addr]string
 }
 
 // Pod is a managed pod.
@@ -44,7 +46,7 @@ type HostPod struct {
 type Host struct {
 	Name    string
 	Addrs   []netip.Addr
-	Labels  labels.LabelArray // of a node its reserved labels; nil: outside
+	Labels  labels.LabelArray // of a node or an API server its reserved labels; nil: outside
 	Node    string            // the node that it is; empty: none, or one whose pods do not say that they run there
 	Subject labels.LabelArray // of a node, for host policies; see types.NodeLabels
 }
@@ -62,6 +64,9 @@ type End struct {
 	NamedPorts types.NamedPorts
 	Identity   identity.NumericIdentity // who
 	Prefix     identity.NumericIdentity // where; 0: no policy names a prefix around the address
+
+	serves       bool // the address is that of an API server on Node
+	controlPlane bool // Node runs an API server; not set for pods
 }
 
 // Numbers gives one number per label set, the same one for as long as it lives.
