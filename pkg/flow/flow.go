@@ -80,7 +80,7 @@ func (e *End) Namespace() string {
 }
 
 // Group names the end together with its replicas: namespace/workload, or else the pod, the
-// Service, a DNS name or the identity. All outside addresses without a name are "world".
+// Service, a DNS name or the identity. Outside addresses without a name are "world", except API servers.
 func (e *End) Group() string {
 	_, workload, _ := strings.Cut(e.Workload, "/")
 	switch {
@@ -92,6 +92,8 @@ func (e *End) Group() string {
 		return "svc:" + e.Service
 	case len(e.Names) > 0:
 		return e.Names[0]
+	case e.Labels.HasWorld() && e.Labels.HasReserved(labels.NameKubeAPIServer):
+		return labels.NameKubeAPIServer
 	case e.Labels.HasWorld():
 		return labels.NameWorld
 	case e.Identity.IsReserved() || e.Identity == identity.InvalidIdentity:

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/flow"
 	flowwire "github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
 )
 
 // Selection holds the filters, mask and options of a request. It is for one goroutine.
@@ -117,6 +118,8 @@ func clusterwide(p flow.Peer) flow.Peer {
 	e := *p.End
 	switch {
 	case e.Identity < identity.MinimalNumericIdentity:
+	case e.Labels.HasReserved(labels.NameKubeAPIServer):
+		e.Identity = identity.ReservedKubeAPIServer
 	case e.Labels.HasWorld():
 		e.Identity = identity.ReservedWorld
 	case len(e.Labels) == 0:

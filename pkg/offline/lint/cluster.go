@@ -119,7 +119,9 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 			peers = append(peers, r.Peers...)
 		}
 	}
-	c.Index, _ = c.Index.Apply(policy.Events{Select: peers})
+	// A rule for other nodes does not cover an API server, which may be elsewhere.
+	server := identity.IdentityMap{identity.MaxLocalIdentity: {labels.Reserved(labels.NameKubeAPIServer)}}
+	c.Index, _ = c.Index.Apply(policy.Events{Added: server, Select: peers})
 	ports := map[identity.NumericIdentity]string{}
 	names := map[identity.NumericIdentity]types.NamedPorts{}
 	var subjects []*policy.SelectorPolicy

@@ -55,21 +55,28 @@ func (l *linter) nodesOf(p *types.Policy) (out []labels.LabelArray) {
 
 // lockouts reports the ports that a node needs and p helps to close.
 func (l *linter) lockouts(p part, sp *policy.SelectorPolicy) {
-	closes := func(d *policy.DirectionPolicy, peer identity.NumericIdentity, ports ...uint16) bool {
+	reserved := identity.ReservedIdentities()
+	server := reserved[identity.ReservedKubeAPIServer]
+	for _, h := range l.world.Nodes {
+		if h.Labels.HasWorld() && len(h.Addrs) > 0 {
+			server = identity.OutsideAPIServerLabels(h.Addrs[0])
+		}
+	}
+	closes := func(d *policy.DirectionPolicy, peer labels.LabelArray, ports ...uint16) bool {
 		closed := true
 		for _, port := range ports {
 			closed = closed && slices.Contains(closers(d, peer, port), p.policy.Resource)
 		}
 		return closed
 	}
-	if closes(&sp.Ingress, identity.ReservedWorldIPv4, 22) {
+	if closes(&sp.Ingress, reserved[identity.ReservedWorldIPv4], 22) {
 		l.report(p, LocksOutSSH, p.subjectPath(), "allow port 22 from your own addresses with fromCIDR", "nobody can open an SSH connection to the selected nodes")
 	}
-	if closes(&sp.Egress, identity.ReservedKubeAPIServer, 443, 6443) {
-		l.report(p, LocksOutAPIServer, p.subjectPath(), "allow its port with toEntities: [kube-apiserver]; toCIDR does not match it",
+	if closes(&sp.Egress, server, 443, 6443) {
+		l.report(p, LocksOutAPIServer, p.subjectPath(), "allow its port with toEntities: [kube-apiserver]; toCIDR does not match it on a node",
 			"the kubelet of the selected nodes cannot connect to the API server on port 443 or 6443")
 	}
-	if _, serves := sp.Subject.Labels.Get(labels.SourceNode, controlPlane); serves && closes(&sp.Ingress, identity.ReservedRemoteNode, 443, 6443) {
+	if _, serves := sp.Subject.Labels.Get(labels.SourceNode, controlPlane); serves && closes(&sp.Ingress, reserved[identity.ReservedRemoteNode], 443, 6443) {
 		l.report(p, LocksOutAPIServer, p.subjectPath(), "allow its port with fromEntities: [cluster]",
 			"other nodes cannot connect to the API server on a selected control-plane node")
 	}
@@ -77,10 +84,17 @@ func (l *linter) lockouts(p part, sp *policy.SelectorPolicy) {
 
 // closers returns the policies that keep a peer from a TCP port; none if it may connect. For the
 // world it is enough that anybody may.
-func closers(d *policy.DirectionPolicy, peer identity.NumericIdentity, port uint16) []types.Resource {
-	who, _ := identity.LabelsOfReserved(peer)
-	matches := func(p types.Peer) bool { return policy.IsWildcard(p) || p.Labels != nil && p.Labels.Matches(who) }
-	mayMatch := func(p types.Peer) bool { return who.HasWorld() || matches(p) || p.CIDR != nil && p.CIDR.Pods }
+func closers(d *policy.DirectionPolicy, who labels.LabelArray, port uint16) []types.Resource {
+	at, placed := who.Prefix()
+	matches := func(p types.Peer) bool {
+		if p.CIDR != nil {
+			return p.CIDR.Prefix.Overlaps(at) && !slices.ContainsFunc(p.CIDR.Except, at.Overlaps)
+		}
+		return policy.IsWildcard(p) || p.Labels != nil && p.Labels.Matches(who)
+	}
+	mayMatch := func(p types.Peer) bool {
+		return matches(p) || !placed && (who.HasWorld() || p.CIDR != nil && p.CIDR.Pods)
+	}
 	covers := func(p types.Port) bool {
 		return p.Proto == wtypes.ProtoTCP && p.Name == "" && (p.Port == 0 || p.Port <= port && port <= max(p.Port, p.End))
 	}

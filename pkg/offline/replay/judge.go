@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy"
@@ -45,7 +46,7 @@ func (j *judge) place(ends map[netip.Addr]*end) (err error) {
 	for a, e := range ends {
 		name, addrs := a.String(), []netip.Addr{a}
 		switch {
-		case e.Labels.HasWorld(): // the folder's own prefixes give it its labels
+		case e.Labels.HasWorld() && !e.Labels.HasReserved(labels.NameKubeAPIServer): // the folder's own prefixes give it its labels
 		case e.Namespace() == "":
 			w.Hosts = append(w.Hosts, simulate.Host{Name: name, Addrs: addrs, Labels: e.Labels})
 		default:
@@ -82,6 +83,10 @@ func (j *judge) judge(c connection) (e explain.Explanation, err error) {
 		return e, errPorts
 	}
 	q := j.cluster.Question(from, to)
+	if c.from.forwarded && q.To.Policy != nil {
+		q.From.Identity, _ = identity.LookupReservedByLabels(c.from.Labels)
+		q.From.PrefixIdentity, q.To.Policy = identity.ForwardedOf(c.from.addr), q.To.Policy.WithForwardedClients()
+	}
 	q.Proto, q.Port, q.Policies = c.proto, c.port, nil
 	if q.Request, err = c.request.with(nil); err != nil {
 		return e, errRequest

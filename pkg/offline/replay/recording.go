@@ -28,7 +28,8 @@ type Recording struct {
 // end is a recorded peer without its port.
 type end struct {
 	flow.End
-	addr netip.Addr
+	addr      netip.Addr
+	forwarded bool // addr stands for the outside clients of another node
 }
 
 // connection is all that a policy can see of a connection or a request.
@@ -144,7 +145,7 @@ func (r *Recording) end(p *gen.EventPeer) (*end, error) {
 	if err != nil {
 		return nil, errIncomplete
 	}
-	e := &end{flow.End{Identity: identity.NumericIdentity(p.Identity), Pod: p.Pod, Workload: p.Workload, Names: p.Names}, addr.Unmap().WithZone("")}
+	e := &end{flow.End{Identity: identity.NumericIdentity(p.Identity), Pod: p.Pod, Workload: p.Workload, Names: p.Names}, addr.Unmap().WithZone(""), identity.NumericIdentity(p.PrefixIdentity).IsForwarded()}
 	if e.Labels, err = labels.ParseArray(p.Labels...); err != nil || len(e.Labels) == 0 {
 		return nil, errors.New("the labels of an end are not known")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
@@ -220,6 +221,9 @@ func endOf(p gen.EventPeer) (end, error) {
 		return end{}, fmt.Errorf("%q is not an address, and the labels %v do not belong to a pod", p.IP, p.Labels)
 	}
 	e := end{addr: addr.Unmap()}
+	if identity.NumericIdentity(p.PrefixIdentity).IsForwarded() { // no block matches its address
+		e.entity = labels.NameWorld
+	}
 	for _, name := range entities {
 		if a.HasReserved(name) {
 			e.entity = name
@@ -231,6 +235,6 @@ func endOf(p gen.EventPeer) (end, error) {
 
 // entities are the labels of what is no pod and not outside, the narrower first.
 var entities = []string{
-	labels.NameKubeAPIServer, labels.NameHost, labels.NameRemoteNode, labels.NameHealth, labels.NameIngress,
+	labels.NameHost, labels.NameKubeAPIServer, labels.NameRemoteNode, labels.NameHealth, labels.NameIngress,
 	labels.NameInit, labels.NameUnmanaged,
 }
