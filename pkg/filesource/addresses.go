@@ -19,10 +19,10 @@ const (
 
 // dropForeign removes addresses from objects that cannot own them, and reports each: from
 // every object, addresses that do not belong to a single host; from a Node, those of an
-// earlier Node; from a Pod, those of nodes; from a Pod that uses its node's network, all
-// except its node's. Otherwise the author of one object could give its labels, or the
-// rights of the node, to somebody else. An address that two Pods have is reported but
-// stays with both, because one of them may be about to end.
+// earlier Node; from a Pod, those of nodes and those that podPrefixes refuses; from a Pod that
+// uses its node's network, all except its node's. Otherwise the author of one object could
+// give its labels, or the rights of the node, to somebody else. An address that two Pods have
+// is reported but stays with both, because one of them may be about to end.
 func (s *Snapshot) dropForeign() (problems []source.Problem) {
 	nodes, pods := map[netip.Addr]string{}, map[netip.Addr]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
@@ -57,6 +57,9 @@ func (s *Snapshot) dropForeign() (problems []source.Problem) {
 					why = s.notOfNode(p.Node, nodes[a], pods[a])
 				} else if why == "" && nodes[a] != "" {
 					why = "is an address of node " + nodes[a]
+				}
+				if why == "" && nodes[a] == "" {
+					why = s.prefixes.refusal(p, a)
 				}
 				if why != "" {
 					problems = append(problems, foreign(s.Places[key], fieldPodIPs, a, why, "pod", "Pod "+key))

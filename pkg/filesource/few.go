@@ -88,6 +88,9 @@ func (m *merger) fit(whole *Snapshot, list []changed) bool {
 				if pod, taken := whole.podAt[a]; at[a] || taken && !went["Pod/"+pod] || whole.nodeAt[a] != "" || workload.NoHostAddress(a) != "" || slices.Contains(whole.APIServer, a) {
 					return false
 				}
+				if whole.prefixes.refusal(p, a) != "" {
+					return false
+				}
 				at[a] = true
 			}
 		}

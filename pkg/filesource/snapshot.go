@@ -48,6 +48,7 @@ type Snapshot struct {
 	spacePlaces map[string]Place      // where the namespaces stand
 	podAt       map[netip.Addr]string // the pod that has an address of its own
 	nodeAt      map[netip.Addr]string // the node that has an address
+	prefixes    podPrefixes
 }
 
 // Place says where an object is defined.
@@ -150,6 +151,7 @@ func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
 		}
 	}
 	problems = append(problems, s.contradicted()...)
+	s.prefixes = newPodPrefixes(s.Nodes, references, m.options)
 	problems = append(problems, s.dropForeign()...)
 	s.References = references.all(s.Nodes)
 	servers, taken := s.dropServers(references.addresses[apiServer], references.server)
