@@ -22,6 +22,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -60,7 +61,7 @@ const (
 
 // Conditions looks at the state of the modules and makes warnings of it. A module that
 // knows when a problem begins and ends sets its warning itself. All fields but SourceDir,
-// Pools and KubeletPods are required.
+// Pools and the functions are required.
 type Conditions struct {
 	Log       *slog.Logger
 	Warnings  *health.Registry
@@ -74,6 +75,11 @@ type Conditions struct {
 
 	KubeletPods iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
 	Pools       []netip.Prefix          // of this node
+
+	// SharedServices returns the Services whose clients other nodes may forward, and HostPolicy the
+	// enforced policy of this node, or nil. Both are set, or neither.
+	SharedServices func() []loadbalancer.Service
+	HostPolicy     func() *policy.SelectorPolicy
 
 	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
@@ -127,6 +133,7 @@ func (c *Conditions) look(walk bool) {
 	}
 	w := c.Warnings
 	w.Settle()
+	w.Replace(codeForwarded, c.forwardedClients()...)
 	if walk {
 		w.Replace("set-aside", c.aside()...)
 	}

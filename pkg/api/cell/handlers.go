@@ -29,8 +29,10 @@ import (
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/nodehealth"
+	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/settings"
@@ -125,6 +127,23 @@ type looked struct {
 	Maps      *pinned.Maps
 	Tables    *tables.Tables
 	Leases    *ipam.PodLeases
+	Balancer  *service.Balancer
+	Cluster   *cluster.Cluster
+	Host      *hostpolicy.Enforcer
+}
+
+func (m looked) sharedServices() (out []loadbalancer.Service) {
+	if len(m.Cluster.Nodes()) > 1 {
+		out, _ = m.Balancer.List()
+	}
+	return out
+}
+
+func (m looked) hostPolicy() *policy.SelectorPolicy {
+	if view, err := m.Host.View(); err == nil && !view.Audit { // the enforcer reports a failure
+		return view.Policy
+	}
+	return nil
 }
 
 func (c Config) newConditions(m looked) *conditions.Conditions {
@@ -149,6 +168,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools,
+		SharedServices: m.sharedServices, HostPolicy: m.hostPolicy,
 	}
 }
 
