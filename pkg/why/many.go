@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -178,7 +179,9 @@ func (c cluster) Split(within []netip.Prefix) (outside []target.Region, inside [
 	var blocks []netip.Prefix
 	taken := map[netip.Addr]bool{}
 	for _, e := range c.Addresses.Dump() {
-		if e.Prefix.IsSingleIP() && e.Identity != identity.ReservedClosed && !c.labelsOf(e.Identity).HasWorld() {
+		who := c.labelsOf(e.Identity)
+		ofCluster := !who.HasWorld() || who.HasReserved(labels.NameKubeAPIServer) || e.PrefixIdentity.IsForwarded()
+		if e.Prefix.IsSingleIP() && e.Identity != identity.ReservedClosed && ofCluster {
 			inside, taken[e.Prefix.Addr()] = append(inside, e.Prefix.Addr()), true
 		} else {
 			blocks = append(blocks, e.Prefix)
