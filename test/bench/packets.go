@@ -119,14 +119,16 @@ func (n *node) newBed(name string, client, server lab.Netns, addr netip.Addr) be
 	if addr.Is6() {
 		name, table = name+overIPv6, ctmap.Name6
 	}
-	return bed{name, n.Node(), client, server, addr, func() error {
-		m, err := ebpf.LoadPinnedMap(bpf.Root{Path: n.Record.BPFRoot}.Map(table), nil)
-		if err != nil {
-			return err
-		}
-		defer m.Close()
-		return fillTable(m)
-	}}
+	return bed{name, n.Node(), client, server, addr, func() error { return n.withMap(table, fillTable) }}
+}
+
+func (n *node) withMap(name string, change func(*ebpf.Map) error) error {
+	m, err := ebpf.LoadPinnedMap(bpf.Root{Path: n.Record.BPFRoot}.Map(name), nil)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	return change(m)
 }
 
 // fillTable fills an LRU hash of any layout with entries that no packet has, and deletes all others. In

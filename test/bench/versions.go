@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
@@ -55,7 +56,13 @@ func measureVersions(ctx context.Context, o options, r *report) (err error) {
 	if err := comparePackets(ctx, o, both, r); err != nil {
 		return err
 	}
-	if err := compareAdds(ctx, o, both, r); err != nil {
+	if err := compareAdds(ctx, o, "CNI ADD, full conntrack table", both, r); err != nil {
+		return err
+	}
+	if err := errors.Join(both[0].withMap(ctmap.Name4, empty), both[1].withMap(ctmap.Name4, empty)); err != nil {
+		return err
+	}
+	if err := compareAdds(ctx, o, "CNI ADD", both, r); err != nil {
 		return err
 	}
 	return compareStarts(ctx, both, r)
@@ -94,7 +101,7 @@ func comparePackets(ctx context.Context, o options, both [2]*version, r *report)
 	return nil
 }
 
-func compareAdds(ctx context.Context, o options, both [2]*version, r *report) error {
+func compareAdds(ctx context.Context, o options, what string, both [2]*version, r *report) error {
 	var adds [2][]float64
 	for round := range o.adds {
 		for n := range both {
@@ -106,7 +113,7 @@ func compareAdds(ctx context.Context, o options, both [2]*version, r *report) er
 			adds[i] = append(adds[i], up)
 		}
 	}
-	r.add(nowToBefore("CNI ADD", adds))
+	r.add(nowToBefore(what, adds))
 	return nil
 }
 
