@@ -27,7 +27,7 @@ func parserConflicts(answer repository.Resolved, x *policy.Index) (out []health.
 		}
 		if text := strings.Join(rules, " and "); len(rules) > 1 && !seen[text] {
 			seen[text] = true
-			out = append(out, health.Warning{Subject: text, Text: "connections are denied, because HTTP and DNS rules match the same peer and port: " + text,
+			out = append(out, health.Warning{Subject: text, Breaks: health.BreaksPods, Text: "connections are denied, because HTTP and DNS rules match the same peer and port: " + text,
 				Next: "give the rules different ports or peers; weir policy lint shows them"})
 		}
 	}

@@ -149,7 +149,11 @@ func targets(n cluster.Node) (out []Probe) {
 		if own := (Probe{Node: n.Name, Path: ToNode, Addr: a, from: a}); !slices.Contains(out, own) {
 			out = append(out, own)
 		}
-		out = append(out, Probe{Node: n.Name, Path: ToPods, Addr: workload.DefaultGateway(path.Prefix), from: a})
+		gateway := workload.DefaultGateway(path.Prefix)
+		if listed := slices.IndexFunc(n.Addresses, path.Prefix.Contains); listed >= 0 {
+			gateway = n.Addresses[listed]
+		}
+		out = append(out, Probe{Node: n.Name, Path: ToPods, Addr: gateway, from: a})
 	}
 	return out
 }
@@ -218,8 +222,15 @@ func (p *Prober) ask(ctx context.Context, pinger *probe.Pinger, one Probe) Resul
 // warnings returns one warning for each kind of fault.
 func warnings(probes []Probe) (out []health.Warning) {
 	const named = 3
-	byResult := map[Result][]string{}
-	for _, one := range probes {
+	byResult, breaks, up := map[Result][]string{}, map[Result]health.Breaks{}, map[netip.Addr]bool{}
+	for _, one := range probes { // a node's own address comes before its pods
+		silent := one.Result == Lost || one.Result == OneWay
+		if one.Path == ToNode {
+			up[one.from] = !silent
+		}
+		if one.Result == MTUHole || silent && up[one.from] { // else the node is down, or a firewall drops only probes
+			breaks[one.Result] = health.BreaksPods
+		}
 		byResult[one.Result] = append(byResult[one.Result], fmt.Sprintf("%s (%s)", one.Node, one.Addr))
 	}
 	delete(byResult, OK)
@@ -228,7 +239,8 @@ func warnings(probes []Probe) (out []health.Warning) {
 		if len(all) > named {
 			list += fmt.Sprintf(" and %d more addresses", len(all)-named)
 		}
-		out = append(out, health.Warning{Code: code, Subject: string(result), Text: fmt.Sprintf("probes of %s: %s", list, result.Meaning()), Next: "weir node probes"})
+		out = append(out, health.Warning{Code: code, Subject: string(result), Breaks: breaks[result],
+			Text: fmt.Sprintf("probes of %s: %s", list, result.Meaning()), Next: "weir node probes"})
 	}
 	slices.SortFunc(out, func(a, b health.Warning) int { return cmp.Compare(a.Subject, b.Subject) })
 	return out

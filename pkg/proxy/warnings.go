@@ -45,6 +45,11 @@ var problemTexts = map[wire.Problem]struct{ text, next string }{
 	wire.NamesUntrusted: {"DNS answers allowed nothing because their server is not trusted", "name the server in the DNS rule, and check the settings dns-servers and dns-namespaces"},
 }
 
+// problemBreaks has the problems that have certainly cut allowed traffic.
+var problemBreaks = map[wire.Problem]health.Breaks{
+	wire.Overloaded: health.BreaksPods, wire.OutOfMemory: health.BreaksPods, wire.UnknownFlow: health.BreaksPods, wire.UnknownSet: health.BreaksPods, wire.NamesFull: health.BreaksPods,
+}
+
 // problemWarnings turns the growing counters of one proxy into warnings.
 type problemWarnings struct {
 	warnings *health.Registry
@@ -63,7 +68,7 @@ func (p *problemWarnings) note(counts map[wire.Problem]uint64) {
 		if t := p.timers[problem]; t != nil {
 			t.Stop()
 		}
-		p.warnings.Set(health.Warning{Code: CodeProblem, Subject: string(problem), Next: says.next,
+		p.warnings.Set(health.Warning{Code: CodeProblem, Subject: string(problem), Breaks: problemBreaks[problem], Next: says.next,
 			Text: fmt.Sprintf("%s (%d since the proxy started)", says.text, counts[problem])})
 		p.timers[problem] = time.AfterFunc(problemStands, func() { p.warnings.Clear(CodeProblem, string(problem)) })
 	}
