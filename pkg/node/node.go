@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -58,6 +59,7 @@ type Node struct {
 	kernel addresses
 	stop   context.CancelFunc
 	worker sync.WaitGroup
+	moved  chan struct{} // see AddressesChanged
 
 	mu    sync.Mutex
 	local []netip.Addr // sorted
@@ -86,7 +88,7 @@ func newNode(cfg Config, k addresses) *Node {
 	if cfg.OnAddresses == nil {
 		cfg.OnAddresses = func([]netip.Addr) {}
 	}
-	return &Node{cfg: cfg, kernel: k, told: map[string]*said{}}
+	return &Node{cfg: cfg, kernel: k, moved: make(chan struct{}, 1), told: map[string]*said{}}
 }
 
 // Name returns the local node's name.
@@ -99,6 +101,9 @@ func (n *Node) Addresses() []netip.Addr {
 	defer n.mu.Unlock()
 	return slices.Clone(n.local)
 }
+
+// AddressesChanged returns a channel for one reader, which has a value after Addresses has changed.
+func (n *Node) AddressesChanged() <-chan struct{} { return n.moved }
 
 // Start reads everything once and updates the ipcache, then follows changes until Stop.
 func (n *Node) Start(context.Context) error {
@@ -165,6 +170,7 @@ func (n *Node) run(ctx context.Context, moved <-chan struct{}, more [3]<-chan st
 			} else if now := n.Addresses(); !slices.Equal(before, now) {
 				n.cfg.Logger.Info("Addresses of the node changed", "addresses", now)
 				n.cfg.OnAddresses(now)
+				wait.Signal(n.moved)
 			}
 		}
 		more = n.tell(read)
