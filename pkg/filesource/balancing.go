@@ -117,6 +117,10 @@ func endpointOf(e discoveryv1.Endpoint, namespace string, a netip.Addr) workload
 	return out
 }
 
+func isDraining(n *corev1.Node) bool {
+	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint })
+}
+
 // conditionOf counts a pod without the condition Ready as ready, because nothing probes the
 // pods of a folder.
 func conditionOf(p *corev1.Pod) workload.Condition {

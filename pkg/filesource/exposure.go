@@ -47,6 +47,8 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 	for i, in := range v.Status.LoadBalancer.Ingress {
 		if balanced && in.IP != "" && orZero(in.IPMode) != corev1.LoadBalancerIPModeProxy {
 			add(&e.LoadBalancers, fmt.Sprintf("status.loadBalancer.ingress[%d].ip", i), in.IP)
+		} else if balanced {
+			e.Proxied = true
 		}
 	}
 	for i, text := range spec.LoadBalancerSourceRanges {

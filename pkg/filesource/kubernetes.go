@@ -103,6 +103,9 @@ func parseObject(text []byte, path string, o Options) (*contents, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, s := range c.services {
+		s.FromAPIServer = true
+	}
 	return c, nil
 }
 

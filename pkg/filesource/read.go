@@ -289,7 +289,7 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 	if err := checkNames(d, metav1.NamespaceDefault, n.Name); err != nil {
 		return err
 	}
-	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName}
+	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName, Draining: isDraining(&n)}
 	var external []netip.Addr
 	for i, a := range n.Status.Addresses {
 		if a.Type != corev1.NodeInternalIP && a.Type != corev1.NodeExternalIP {

@@ -32,7 +32,7 @@ func (c *contents) addService(d k8s.Document) error {
 	if err := named(d, &v.ObjectMeta); err != nil {
 		return err
 	}
-	s := &workload.Service{Namespace: v.Namespace, Name: v.Name, Labels: v.Labels, Selector: v.Spec.Selector}
+	s := &workload.Service{Namespace: v.Namespace, Name: v.Name, UID: string(v.UID), Labels: v.Labels, Selector: v.Spec.Selector}
 	if v.Spec.Type == corev1.ServiceTypeExternalName {
 		s.Selector = nil // ignored, as the Kubernetes API says
 		s.ExternalName = v.Spec.ExternalName

@@ -12,6 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // kind says where the server has the objects of a kind, and which of their fields count.
@@ -107,8 +109,7 @@ func (k kind) read(version string, object []byte) (metadata, string, error) {
 }
 
 func readsAnnotation(key string) bool {
-	return strings.HasPrefix(key, "weir.dev/") || key == corev1.AnnotationTopologyMode ||
-		key == "kubernetes.io/ingress-bandwidth" || key == "kubernetes.io/egress-bandwidth"
+	return strings.HasPrefix(key, "weir.dev/") || key == "kubernetes.io/ingress-bandwidth" || key == "kubernetes.io/egress-bandwidth"
 }
 
 // typed decodes an object into a struct that has only the fields that Weir reads. The full type
@@ -127,12 +128,19 @@ type node struct {
 	Spec struct {
 		PodCIDR  string
 		PodCIDRs []string
+		Taints   []struct{ Key string }
 	}
 	Status struct{ Addresses []corev1.NodeAddress }
 }
 
 func trimNode(n *node) fields {
-	return fields{"spec": corev1.NodeSpec{PodCIDR: n.Spec.PodCIDR, PodCIDRs: n.Spec.PodCIDRs}, "status": fields{"addresses": n.Status.Addresses}}
+	spec := corev1.NodeSpec{PodCIDR: n.Spec.PodCIDR, PodCIDRs: n.Spec.PodCIDRs}
+	for _, t := range n.Spec.Taints {
+		if t.Key == workload.ScaleDownTaint {
+			spec.Taints = []corev1.Taint{{Key: t.Key}}
+		}
+	}
+	return fields{"spec": spec, "status": fields{"addresses": n.Status.Addresses}}
 }
 
 type pod struct {

@@ -151,12 +151,13 @@ func (m *Mirror) usePoolPrefixes(nodes map[string]string) {
 		var object map[string]json.RawMessage
 		if json.Unmarshal([]byte(nodes[name]), &object) == nil {
 			var own corev1.NodeSpec
-			if used, pooled := uses[name]; pooled && len(prefixes) == 0 && json.Unmarshal(object["spec"], &own) == nil {
+			_ = json.Unmarshal(object["spec"], &own) // trimNode wrote it
+			if used, pooled := uses[name]; pooled && len(prefixes) == 0 {
 				prefixes = slices.DeleteFunc(v1alpha1.Prefixes(own.PodCIDRs), func(p netip.Prefix) bool {
 					return slices.ContainsFunc(all, p.Overlaps) || len(used) > 0 && !slices.Contains(used, p)
 				})
 			}
-			object["spec"], _ = json.Marshal(corev1.NodeSpec{PodCIDRs: v1alpha1.Texts(prefixes)}) // all these values can be encoded
+			object["spec"], _ = json.Marshal(corev1.NodeSpec{PodCIDRs: v1alpha1.Texts(prefixes), Taints: own.Taints}) // all these values can be encoded
 			merged, _ := json.Marshal(object)
 			nodes[name] = string(merged)
 		}

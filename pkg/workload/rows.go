@@ -96,7 +96,11 @@ type Node struct {
 	PodCIDRs  []netip.Prefix // of its pods, without host bits
 	Local     bool           // the node that this agent runs on
 	APIServer bool           // the row is not a node but the API servers of the cluster
+	Draining  bool           // it is being deleted or scaled down, so load balancers should avoid it
 }
+
+// ScaleDownTaint is the key of the taint by which the cluster autoscaler announces the removal of a node.
+const ScaleDownTaint = "ToBeDeletedByClusterAutoscaler"
 
 // CIDRGroup is a CiliumCIDRGroup: blocks of addresses under one name.
 type CIDRGroup struct {

@@ -21,6 +21,8 @@ type Service struct {
 	Headless        bool   // it has no address of its own: clients connect to the backends directly
 	ExternalName    string // the DNS name for which it is an alias; empty: it is no alias
 	Problem         string // why its ports are not known, with file, line and field; empty: they are
+	UID             string // empty: the source gave none
+	FromAPIServer   bool   // its cluster IPs were allocated by the server, and kube-proxy sees it too
 	Balancing
 }
 
@@ -45,6 +47,7 @@ type Exposure struct {
 	SourceRanges  []netip.Prefix // of the clients that may connect; empty: all may
 	LocalOnly     bool           // externalTrafficPolicy is Local
 	HealthPort    uint16         // healthCheckNodePort; 0: none
+	Proxied       bool           // a load balancer may connect to the node ports from its own addresses
 }
 
 // Key is namespace/name.
