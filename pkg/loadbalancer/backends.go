@@ -12,8 +12,9 @@ import (
 // candidate is an endpoint with its number of one port.
 type candidate struct {
 	workload.ServiceEndpoint
-	port   uint16 // 0: it lacks the port
-	unused string
+	port    uint16 // 0: it lacks the port
+	unused  string
+	refused bool
 }
 
 type candidates []candidate
@@ -30,6 +31,10 @@ func (cs candidates) keep(ok func(candidate) bool, reason string) {
 // some reports whether ok is true for a candidate in use.
 func (cs candidates) some(ok func(candidate) bool) bool {
 	return slices.ContainsFunc(cs, func(c candidate) bool { return c.unused == "" && ok(c) })
+}
+
+func (cs candidates) allRefused() bool {
+	return len(cs) > 0 && !slices.ContainsFunc(cs, func(c candidate) bool { return !c.refused })
 }
 
 // followHints keeps the candidates whose hints have the name. Hints count only if all
@@ -57,13 +62,13 @@ func (p *planner) candidates(s *Service, port workload.ServicePort, ipv4 bool) c
 	})
 	cs = slices.CompactFunc(cs, func(a, b candidate) bool { return a.Addr == b.Addr && a.port == b.port })
 	for i, c := range cs {
-		why := p.badBackend(s, c)
-		if p.Full && p.isTunnel(port.Proto, c.port) && !p.forPods(c.Addr) { // the packets would have a node's source
+		why := p.badBackend(c.Addr)
+		if p.Full && p.isTunnel(port.Proto, c.port) && (p.nodeAt[c.Addr] || !p.forPods(c.Addr)) { // the packets would have a node's source
 			why = "has the port of the tunnel"
 		}
 		if why != "" {
-			cs[i].unused = "refused: it " + why
-			s.Problemf("the backend %s is %s", c.Addr, cs[i].unused)
+			cs[i].unused, cs[i].refused = "refused: it "+why, true
+			s.refusef("the backend %s is %s", c.Addr, cs[i].unused)
 		} else if c.port == 0 {
 			cs[i].unused = fmt.Sprintf("it has no %s port named %q", port.Proto, name)
 		}
@@ -94,24 +99,18 @@ func (p *planner) narrow(all candidates, localOnly bool, field string) Backends 
 }
 
 // badBackend says why a Service may not lead to an address; empty: it may.
-func (p *planner) badBackend(s *Service, c candidate) string {
-	onHost := func(pod *workload.Pod) bool {
-		return pod.HostNetwork && pod.Namespace == s.Namespace && pod.Key() == c.Pod
+func (p *planner) badBackend(a netip.Addr) string {
+	if owner := p.serviceAt[a]; owner != "" {
+		return "is the cluster IP of Service " + owner
 	}
-	switch {
-	case p.serviceAt[c.Addr] != "":
-		return "is the cluster IP of Service " + p.serviceAt[c.Addr]
-	case p.nodeAt[c.Addr] && s.Key() != workload.APIServerService && !slices.ContainsFunc(p.podsAt[c.Addr], onHost):
-		return "is the address of a node, and its targetRef is no hostNetwork pod of the namespace with that address"
-	}
-	return workload.NoHostAddress(c.Addr)
+	return workload.NoHostAddress(a)
 }
 
 // listed returns the endpoints of the slices. Their ports count, not the targetPort.
 func listed(s *Service, port workload.ServicePort) (out candidates) {
 	for _, slice := range s.Slices {
 		if slice.Problem != "" {
-			s.Problemf("%s", slice.Problem)
+			s.refusef("%s", slice.Problem)
 		}
 		number, _ := workload.PortNumber(slice.Ports, port.Name, port.Proto)
 		for _, e := range slice.Endpoints {

@@ -14,8 +14,8 @@
 // # Rules
 //
 // The result does not depend on the order of the input. A cluster IP cannot be the address of
-// a pod or a node, an external IP cannot be one of these or a cluster IP, and a Service cannot lead
-// to a loopback, link-local or multicast address.
+// a pod or a node, and a Service cannot lead to a loopback, link-local or multicast address. An
+// external IP cannot be a cluster IP or a pod's address, and a node's only by Permissions.
 //
 // # Try it
 //

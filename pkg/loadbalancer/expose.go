@@ -64,8 +64,8 @@ func (p *planner) expose(plans []Service) []Service {
 	own := p.portAddresses()
 	for i := range plans {
 		if s := &plans[i]; s.OfPod {
-			wishes = append(wishes, p.hostPorts(s, pods[i-services], own)...)
-		} else if s.Exposure != nil {
+			wishes = append(wishes, p.hostPorts(s, pods[i-services], own.hostPorts)...)
+		} else if s.Exposure != nil && s.Note == "" {
 			wishes = append(wishes, p.exposures(s, own)...)
 		}
 	}
@@ -84,11 +84,16 @@ func (p *planner) grant(wishes []wish) {
 	}
 	for _, w := range wishes {
 		at := w.Frontend.Frontend
-		if p.nodeAt[at.Addr.Addr()] && p.isTunnel(at.Proto, at.Addr.Port()) {
-			w.of.Problemf("%s is refused: it is the port of the tunnel", at)
-		} else if owner := owners[at]; owner.of != w.of {
+		switch owner := owners[at]; {
+		case p.nodeAt[at.Addr.Addr()] && p.isTunnel(at.Proto, at.Addr.Port()):
+			w.of.refusef("%s is refused: it is the port of the tunnel", at)
+		case w.Kind == ExternalIP && p.apiServer[at]: // the agent could never learn that the Service is gone
+			w.of.refusef("%s is refused: it is the port of the API server", at)
+		case w.Kind == HostPort && owner.Kind == LoadBalancer: // some load balancers are made of such host ports
 			w.of.Problemf("%s is refused: it belongs to %s", at, owner.of.Key())
-		} else if owner.Kind == w.Kind && !slices.ContainsFunc(w.of.Frontends, func(f Frontend) bool { return f.Frontend == at }) {
+		case owner.of != w.of:
+			w.of.refusef("%s is refused: it belongs to %s", at, owner.of.Key())
+		case owner.Kind == w.Kind && !slices.ContainsFunc(w.of.Frontends, func(f Frontend) bool { return f.Frontend == at }):
 			w.of.Frontends = append(w.of.Frontends, w.Frontend)
 		}
 	}
@@ -98,14 +103,56 @@ func (p *planner) isTunnel(proto types.Proto, port uint16) bool {
 	return proto == types.ProtoUDP && port == p.Tunnel && port != 0
 }
 
-// portAddresses returns the addresses of node ports and host ports: localhost, and those of the
-// Node object, or else all of the node.
-func (p *planner) portAddresses() []netip.Addr {
-	all := p.Own
-	if i := slices.IndexFunc(p.Nodes, func(n *workload.Node) bool { return n.Name == p.Node && len(n.Addresses) > 0 }); i >= 0 {
-		all = p.Nodes[i].Addresses
+// nodeAddresses are the addresses of this node, by the ports that they serve.
+type nodeAddresses struct {
+	hostPorts, nodePorts []netip.Addr
+	withheld             []netip.Addr // would serve node ports if the administrator permitted it
+}
+
+// portAddresses gives host ports all addresses of the node. Node ports get localhost, those of the
+// Node object and the permitted ones; if the object has none, all are permitted.
+func (p *planner) portAddresses() (out nodeAddresses) {
+	for _, a := range slices.Concat(p.listed, p.Own) {
+		listed := slices.Contains(p.listed, a)
+		if workload.NoHostAddress(a) != "" || p.allocated[a] && !listed || slices.Contains(out.hostPorts, a) {
+			continue
+		}
+		out.hostPorts = append(out.hostPorts, a)
+		switch {
+		case within(p.Pools, a):
+		case listed || len(p.listed) == 0 || within(p.Permit.NodePortAddresses, a):
+			out.nodePorts = append(out.nodePorts, a)
+		default:
+			out.withheld = append(out.withheld, a)
+		}
 	}
-	return append(slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return workload.NoHostAddress(a) != "" || within(p.Pools, a) }), localhost)
+	out.hostPorts, out.nodePorts = append(out.hostPorts, localhost), append(out.nodePorts, localhost)
+	return out
+}
+
+// nodePorts returns the wishes for the node port of w, and tells the Service whom they leave out.
+// The texts name no node, so that all nodes report the same.
+func (p *planner) nodePorts(w wish, own nodeAddresses, port uint16) []wish {
+	if port == 0 {
+		return nil
+	}
+	s, ipv4 := w.of, w.Addr.Addr().Is4()
+	if slices.ContainsFunc(own.withheld, func(a netip.Addr) bool { return a.Is4() == ipv4 }) {
+		appendOnce(&s.Notices, "node ports are refused on the addresses of a node that its Node object lacks; an administrator can add them to the setting nodeport-addresses")
+	}
+	const guarded = "node ports refuse a load balancer that connects from outside loadBalancerSourceRanges; add the network of balancer and nodes to the ranges, " +
+		"or ask an administrator for the setting nodeport-ignore-source-ranges"
+	switch e := s.Exposure; {
+	case len(e.SourceRanges) == 0:
+	case p.Permit.OpenNodePorts:
+		w.Outside = &Outside{w.Outside.Backends, clientsOf(nil, ipv4), e.LocalOnly}
+	// The balancer's addresses are not known, but it usually shares a network with the nodes.
+	case e.Proxied && !slices.ContainsFunc(own.nodePorts, func(a netip.Addr) bool { return within(e.SourceRanges, a) }):
+		s.refusef(guarded)
+	default:
+		appendOnce(&s.Notices, guarded)
+	}
+	return w.on(NodePort, own.nodePorts, ipv4, port)
 }
 
 // on returns the wishes for a port on those addresses that have the family.
@@ -131,14 +178,15 @@ func clientsOf(ranges []netip.Prefix, ipv4 bool) []netip.Prefix {
 }
 
 // exposures returns a Service's wishes for each port and family that has a cluster IP. It sets s.Health.
-func (p *planner) exposures(s *Service, own []netip.Addr) (out []wish) {
+func (p *planner) exposures(s *Service, own nodeAddresses) (out []wish) {
 	e := s.Exposure
-	balancers, external := p.usable(s, LoadBalancer, e.LoadBalancers), p.usable(s, ExternalIP, e.ExternalIPs)
+	further := slices.DeleteFunc(slices.Clone(e.ExternalIPs), func(a netip.Addr) bool { return slices.Contains(e.LoadBalancers, a) })
+	balancers, external := p.usable(s, LoadBalancer, e.LoadBalancers), p.usable(s, ExternalIP, further)
 	ready := 0
 	for _, f := range s.Frontends {
 		i := slices.IndexFunc(s.Ports, func(port workload.ServicePort) bool { return port.Port == f.Addr.Port() && port.Proto == f.Proto })
 		if f.Proto == types.ProtoSCTP {
-			s.Problemf("spec.ports[%d] is only on the cluster IP, because Weir serves no outside clients by SCTP", i)
+			s.refusef("spec.ports[%d] is only on the cluster IP, because Weir serves no outside clients by SCTP", i)
 			continue
 		}
 		ipv4 := f.Addr.Addr().Is4()
@@ -146,8 +194,8 @@ func (p *planner) exposures(s *Service, own []netip.Addr) (out []wish) {
 		f.Backends = p.narrow(cs, false, "")
 		f.Outside = &Outside{p.narrow(cs, e.LocalOnly, "externalTrafficPolicy"), clientsOf(e.SourceRanges, ipv4), e.LocalOnly}
 		w := wish{f, s}
-		wishes := slices.Concat(w.on(NodePort, own, ipv4, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), w.on(ExternalIP, external, ipv4, f.Addr.Port()))
-		if e.NodePorts[i] == 0 && len(e.LoadBalancers)+len(e.ExternalIPs) == 0 {
+		wishes := slices.Concat(p.nodePorts(w, own, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), w.on(ExternalIP, external, ipv4, f.Addr.Port()))
+		if e.NodePorts[i] == 0 && len(e.LoadBalancers)+len(e.ExternalIPs) == 0 && !s.FromAPIServer {
 			s.Problemf("spec.ports[%d] has no nodePort, and Weir assigns none", i)
 		}
 		out = append(out, wishes...)
@@ -160,19 +208,19 @@ func (p *planner) exposures(s *Service, own []netip.Addr) (out []wish) {
 }
 
 // usable returns the addresses that a Service may have beside its cluster IPs. The author of
-// a Service chooses its external IPs, so these must not lead the ports of a node to a pod.
+// a Service chooses its external IPs, so these may lead the ports of a node to a pod only by permission.
 func (p *planner) usable(s *Service, kind Kind, addresses []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool {
 		why := workload.NoHostAddress(a)
-		if within(p.Ranges, a) {
-			why = "is in the agent's service-cidrs"
-		} else if p.nodeAt[a] && kind == ExternalIP {
-			why = "belongs to a node or an API server; use a node port, a host port or a load balancer"
+		if p.forServices(a) {
+			why = "is reserved for cluster IPs"
+		} else if p.nodeAt[a] && kind == ExternalIP && !within(p.Permit.ExternalIPsOnNodes, a) {
+			why = "belongs to a node or an API server; an administrator can add it to the setting external-ips-on-nodes"
 		} else if p.forPods(a) && !p.nodeAt[a] {
 			why = "is an address for pods"
 		}
 		if why != "" {
-			s.Problemf("the address %s is refused: it %s", a, why)
+			s.refusef("the address %s is refused: it %s", a, why)
 		}
 		return why != ""
 	})
@@ -184,13 +232,13 @@ func (p *planner) hostPorts(s *Service, pod *workload.Pod, own []netip.Addr) (ou
 		addresses := own
 		switch {
 		case h.Proto == types.ProtoSCTP:
-			s.Problemf("the hostPort %d has no effect, because Weir serves no outside clients by SCTP", h.Port)
+			s.refusef("the hostPort %d has no effect, because Weir serves no outside clients by SCTP", h.Port)
 			continue
 		case !h.Addr.IsValid() || h.Addr.IsUnspecified():
 		case h.Addr.IsLoopback() || slices.Contains(p.Own, h.Addr) || slices.Contains(own, h.Addr):
 			addresses = []netip.Addr{h.Addr}
 		default:
-			s.Problemf("the hostIP %s is refused: it is no address of this node", h.Addr)
+			s.refusef("the hostIP %s is refused: it is no address of this node", h.Addr)
 			continue
 		}
 		for _, a := range pod.IPs {

@@ -49,6 +49,11 @@ func TestAddressesForOutsideClients(t *testing.T) {
 		c.Tunnel, s.Ports[0].NamedPort = 8472, port
 		s.Slices = []*workload.EndpointSlice{{Ports: []workload.NamedPort{port}, Endpoints: []workload.ServiceEndpoint{{Addr: ip("192.0.2.99")}}}}
 	}
+	apiServer := func(c *Cluster) {
+		c.Permit.ExternalIPsOnNodes = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}
+		c.Services = append(c.Services, &workload.Service{Namespace: "default", Name: "kubernetes", Slices: []*workload.EndpointSlice{{Ports: http(80), Endpoints: endpoints{{Addr: c.Own[0]}}}}})
+	}
+	allocated := func(c *Cluster) { c.Services[0].FromAPIServer, c.Services[0].ClusterIPs = true, ips("10.43.0.1") }
 	for name, c := range map[string]struct {
 		exposure E
 		change   func(*Cluster)
@@ -57,12 +62,18 @@ func TestAddressesForOutsideClients(t *testing.T) {
 		"a node port": {E{NodePorts: []uint16{30080}}, nil, "web 192.0.2.1:30080; web 127.0.0.1:30080"},
 		"the Node object chooses the addresses": {E{NodePorts: []uint16{30080}}, func(c *Cluster) { c.Nodes = []*workload.Node{{Name: "n1", Addresses: ips("192.0.2.9 2001:db8::9")}} },
 			"web 192.0.2.9:30080; web 127.0.0.1:30080"},
-		"no number":                     {E{}, nil, "spec.ports[0] has no nodePort, and Weir assigns none"},
-		"an address of both kinds":      {E{LoadBalancers: ips("192.0.2.7 192.0.2.1"), ExternalIPs: ips("192.0.2.7")}, nil, "web 192.0.2.7:80; web 192.0.2.1:80"},
-		"the address of a node":         {E{ExternalIPs: ips("192.0.2.1")}, nil, "the address 192.0.2.1 is refused: it belongs to a node or an API server; use a node port, a host port or a load balancer"},
-		"the port of the tunnel":        {E{LoadBalancers: ips("192.0.2.1")}, tunnel, "the backend 192.0.2.99 is refused: it has the port of the tunnel; 192.0.2.1:8472/UDP is refused: it is the port of the tunnel"},
+		"no number":                  {E{}, nil, "spec.ports[0] has no nodePort, and Weir assigns none"},
+		"an address of both kinds":   {E{LoadBalancers: ips("192.0.2.7 192.0.2.1"), ExternalIPs: ips("192.0.2.7")}, nil, "web 192.0.2.7:80; web 192.0.2.1:80"},
+		"the address of a node":      {E{ExternalIPs: ips("192.0.2.1")}, nil, "the address 192.0.2.1 is refused: it belongs to a node or an API server; an administrator can add it to the setting external-ips-on-nodes"},
+		"the port of the API server": {E{ExternalIPs: ips("192.0.2.1")}, apiServer, "192.0.2.1:80/TCP is refused: it is the port of the API server"},
+		"a cluster IP of the server": {E{ExternalIPs: ips("10.43.0.1")}, allocated, "the address 10.43.0.1 is refused: it is reserved for cluster IPs"},
+		"a pending load balancer":    {E{}, allocated, ""},
+		"a node as both kinds":       {E{LoadBalancers: ips("192.0.2.1"), ExternalIPs: ips("192.0.2.1")}, nil, "web 192.0.2.1:80"},
+		"the port of the tunnel":     {E{LoadBalancers: ips("192.0.2.1")}, tunnel, "the backend 192.0.2.99 is refused: it has the port of the tunnel; 192.0.2.1:8472/UDP is refused: it is the port of the tunnel"},
+		"the tunnel of a node that has a hostNetwork pod": {E{LoadBalancers: ips("192.0.2.7")}, func(c *Cluster) { tunnel(c); c.Services[0].Slices[0].Endpoints[0].Addr = c.Own[0] },
+			"web 192.0.2.7:8472; the backend 192.0.2.1 is refused: it has the port of the tunnel"},
 		"the address of a pod":          {E{ExternalIPs: ips("10.0.2.1")}, nil, "the address 10.0.2.1 is refused: it is an address for pods"},
-		"a cluster IP":                  {E{ExternalIPs: ips("10.96.0.10")}, nil, "the address 10.96.0.10 is refused: it is in the agent's service-cidrs"},
+		"a cluster IP":                  {E{ExternalIPs: ips("10.96.0.10")}, nil, "the address 10.96.0.10 is refused: it is reserved for cluster IPs"},
 		"the metadata server":           {E{LoadBalancers: ips("169.254.169.254")}, nil, "the address 169.254.169.254 is refused: it is a link-local address"},
 		"the first Service wins":        {E{ExternalIPs: ips("192.0.2.7")}, rival(""), "web 192.0.2.7:80; 192.0.2.7:80/TCP is refused: it belongs to x/web"},
 		"the present owner stays":       {E{ExternalIPs: ips("192.0.2.7")}, rival("x/zoo"), "192.0.2.7:80/TCP is refused: it belongs to x/zoo; zoo 192.0.2.7:80"},

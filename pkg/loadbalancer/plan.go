@@ -13,17 +13,25 @@ import (
 // proxyName is the label by which a Service chooses another implementation than the cluster's own.
 const proxyName = "service.kubernetes.io/service-proxy-name"
 
+// Permissions are the administrator's settings that give the authors of Services more room.
+type Permissions struct {
+	NodePortAddresses  []netip.Prefix // addresses of this node that serve node ports, beside those of its object
+	ExternalIPsOnNodes []netip.Prefix // addresses of nodes that may be external IPs
+	OpenNodePorts      bool           // source ranges do not apply to node ports
+}
+
 // Cluster is the input of Plan.
 type Cluster struct {
 	Node     string         // name of the node that the plan is for
 	Own      []netip.Addr   // its addresses, beside those in Nodes
 	Pools    []netip.Prefix // of its pods, beside the prefixes in Nodes
-	Ranges   []netip.Prefix // of cluster IPs; none: no Service gets a frontend
+	Ranges   []netip.Prefix // of cluster IPs, beside those that an API server has allocated; none: no Service gets a frontend
 	Full     bool           // Weir also serves node ports, load balancers, external IPs and host ports
 	Tunnel   uint16         // its UDP port; 0: there is none
 	Nodes    []*workload.Node
 	Pods     []*workload.Pod // those that run, with their nodes and addresses
 	Services []*workload.Service
+	Permit   Permissions
 
 	// Owns reports whether the Service with this namespace/name has a frontend already; nil: none has.
 	Owns func(service string, f workload.Frontend) bool
@@ -37,6 +45,8 @@ type Service struct {
 	OfPod     bool       // it is no Service, but the host ports of a pod
 	Note      string     // why it needs no frontend; empty: it needs some
 	Problems  []string   // parts that are not in force, each with its reason
+	Refusals  []string   // those of Problems that cut traffic or hide it from policy
+	Notices   []string   // differences from kube-proxy that may be harmless, each with its remedy
 }
 
 // Frontend is one port on one address.
@@ -76,6 +86,9 @@ type planner struct {
 	podsAt    map[netip.Addr][]*workload.Pod
 	podsIn    map[string][]*workload.Pod // by namespace
 	serviceAt map[netip.Addr]string      // the Service that got a cluster IP
+	allocated map[netip.Addr]bool        // cluster IPs from an API server
+	apiServer map[workload.Frontend]bool // its endpoints
+	listed    []netip.Addr               // in the object of this node
 }
 
 // Plan returns the plans of all Services, sorted by namespace and name, and then those of host
@@ -120,7 +133,7 @@ func (p *planner) owns(s Service, a netip.Addr) bool {
 
 func newPlanner(c Cluster) *planner {
 	p := &planner{Cluster: c, zones: map[string]string{}, nodeAt: map[netip.Addr]bool{}, podsAt: map[netip.Addr][]*workload.Pod{},
-		podsIn: map[string][]*workload.Pod{}, serviceAt: map[netip.Addr]string{}}
+		podsIn: map[string][]*workload.Pod{}, serviceAt: map[netip.Addr]string{}, allocated: map[netip.Addr]bool{}, apiServer: map[workload.Frontend]bool{}}
 	for _, a := range c.Own {
 		p.nodeAt[a] = true
 	}
@@ -128,6 +141,9 @@ func newPlanner(c Cluster) *planner {
 	for _, n := range c.Nodes {
 		p.Pools = append(p.Pools, n.PodCIDRs...)
 		p.zones[n.Name] = n.Labels["topology.kubernetes.io/zone"]
+		if n.Name == c.Node {
+			p.listed = n.Addresses
+		}
 		for _, a := range n.Addresses {
 			p.nodeAt[a] = true
 		}
@@ -138,7 +154,28 @@ func newPlanner(c Cluster) *planner {
 			p.podsAt[a] = append(p.podsAt[a], pod)
 		}
 	}
+	for _, s := range c.Services {
+		p.indexService(s)
+	}
 	return p
+}
+
+func (p *planner) indexService(s *workload.Service) {
+	if s.FromAPIServer {
+		for _, a := range s.ClusterIPs {
+			p.allocated[a] = true
+		}
+	}
+	if s.Key() != workload.APIServerService {
+		return
+	}
+	for _, slice := range s.Slices {
+		for _, e := range slice.Endpoints {
+			for _, port := range slice.Ports {
+				p.apiServer[workload.Frontend{Addr: netip.AddrPortFrom(e.Addr, port.Port), Proto: port.Proto}] = true
+			}
+		}
+	}
 }
 
 // badClusterIP says why a Service cannot have an address; empty: it can.
@@ -152,7 +189,7 @@ func (p *planner) badClusterIP(s *workload.Service, a netip.Addr) string {
 		return "belongs to Service " + owner
 	}
 	why := workload.NoHostAddress(a)
-	if why == "" && !within(p.Ranges, a) {
+	if why == "" && !s.FromAPIServer && !within(p.Ranges, a) {
 		return "is outside the agent's service-cidrs"
 	}
 	return why
@@ -160,14 +197,29 @@ func (p *planner) badClusterIP(s *workload.Service, a netip.Addr) string {
 
 func (p *planner) forPods(a netip.Addr) bool { return len(p.podsAt[a]) > 0 || within(p.Pools, a) }
 
+func (p *planner) forServices(a netip.Addr) bool { return p.allocated[a] || within(p.Ranges, a) }
+
+// hasKubeProxy reports whether kube-proxy serves the parts of a Service that get no frontend.
+func (p *planner) hasKubeProxy(s *Service) bool { return s.FromAPIServer && !p.Full }
+
 func within(prefixes []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // Problemf adds a problem, unless the Service has it already.
 func (s *Service) Problemf(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(s.Problems, text) {
-		s.Problems = append(s.Problems, text)
+	appendOnce(&s.Problems, fmt.Sprintf(format, args...))
+}
+
+// refusef adds a problem that is also a refusal.
+func (s *Service) refusef(format string, args ...any) {
+	s.Problemf(format, args...)
+	appendOnce(&s.Refusals, fmt.Sprintf(format, args...))
+}
+
+func appendOnce(list *[]string, text string) {
+	if !slices.Contains(*list, text) {
+		*list = append(*list, text)
 	}
 }
 
@@ -183,12 +235,12 @@ func (p *planner) fill(s *Service) {
 		s.Note = "it has the label " + proxyName + ", so another proxy serves it"
 		return
 	}
-	if s.Exposure != nil && !p.Full {
+	if s.Exposure != nil && !p.Full && !p.hasKubeProxy(s) {
 		s.Problemf("node ports, load balancers and externalIPs need kube-proxy, or --kube-proxy-replacement=full")
 	}
 	switch {
 	case s.Problem != "" || s.Invalid != "":
-		s.Problemf("%s", cmp.Or(s.Problem, s.Invalid))
+		s.refusef("%s", cmp.Or(s.Problem, s.Invalid))
 	case s.ExternalName != "":
 		s.Note = "it is a DNS alias of " + s.ExternalName
 	case s.Headless:
@@ -199,8 +251,10 @@ func (p *planner) fill(s *Service) {
 		s.Problemf("spec.ports is empty")
 	default:
 		for _, a := range s.ClusterIPs {
-			if why := p.badClusterIP(s.Service, a); why != "" {
-				s.Problemf("the cluster IP %s is refused: it %s", a, why)
+			if s.FromAPIServer && slices.Contains(p.Own, a) && !slices.Contains(p.listed, a) {
+				appendOnce(&s.Notices, fmt.Sprintf("a device of the node has the cluster IP %s, as for a DNS cache, so Weir leaves it to the node; egress policies must allow the entity host", a))
+			} else if why := p.badClusterIP(s.Service, a); why != "" {
+				s.refusef("the cluster IP %s is refused: it %s", a, why)
 			} else {
 				p.addFrontends(s, a)
 			}
@@ -211,10 +265,13 @@ func (p *planner) fill(s *Service) {
 func (p *planner) addFrontends(s *Service, a netip.Addr) {
 	for i, port := range s.Ports {
 		at := workload.Frontend{Addr: netip.AddrPortFrom(a, port.Port), Proto: port.Proto}
-		f := Frontend{Frontend: at, Name: port.Name, Backends: p.narrow(p.candidates(s, port, a.Is4()), s.LocalOnly, "internalTrafficPolicy")}
+		cs := p.candidates(s, port, a.Is4())
+		f := Frontend{Frontend: at, Name: port.Name, Backends: p.narrow(cs, s.LocalOnly, "internalTrafficPolicy")}
 		switch {
+		case p.hasKubeProxy(s) && cs.allRefused(): // one refused backend must not hide the others from egress policy
+			s.refusef("%s is left to kube-proxy, so egress policies see that address instead of a backend", at)
 		case port.Proto == types.ProtoSCTP && slices.ContainsFunc(f.Backends.Used(), func(b netip.AddrPort) bool { return b.Port() != port.Port }):
-			s.Problemf("spec.ports[%d] has no effect, because Weir cannot change the port of an SCTP packet; make port and targetPort equal", i)
+			s.refusef("spec.ports[%d] is not balanced by Weir, which cannot change the port of an SCTP packet; make port and targetPort equal", i)
 		case slices.ContainsFunc(s.Frontends, func(f Frontend) bool { return f.Frontend == at }):
 			s.Problemf("spec.ports[%d] repeats an earlier port and has no effect", i)
 		default:

@@ -112,7 +112,7 @@ func TestBackendsOfSlices(t *testing.T) {
 		"hints for others only are void":        {false, endpoints{{Addr: a, ForZones: there}}, "used"},
 		"G26 special addresses are refused": {false, endpoints{{Addr: ip("0.0.0.0")}, {Addr: ip("10.96.0.1")}, {Addr: ip("127.0.0.1")}, {Addr: ip("169.254.169.254")}, {Addr: ip("224.0.0.1")}},
 			"unspecified,cluster IP,loopback,link-local,multicast"},
-		"G26 a node is refused":    {false, endpoints{{Addr: node, Pod: "x/one"}}, "address of a node"},
+		"a node serves":            {false, endpoints{{Addr: node}}, "used"},
 		"a hostNetwork pod serves": {false, endpoints{{Addr: node, Pod: "x/host"}}, "used"},
 	} {
 		in, s := cluster()
@@ -130,6 +130,14 @@ func TestBackendsOfSlices(t *testing.T) {
 		slices.Reverse(s.Slices)
 		require.Equal(t, got, Plan(in)[0].Frontends[0].Backends, name)
 	}
+}
+
+func TestOneRefusedBackendDoesNotHideTheOthersFromPolicy(t *testing.T) {
+	in, s := cluster()
+	s.FromAPIServer, s.Slices = true, []*workload.EndpointSlice{{Ports: http(80), Endpoints: endpoints{{Addr: s.ClusterIPs[0]}}}}
+	require.Empty(t, Plan(in)[0].Frontends)
+	s.Slices[0].Endpoints = append(s.Slices[0].Endpoints, workload.ServiceEndpoint{Addr: ip("10.0.2.1")})
+	require.Len(t, Plan(in)[0].Frontends, 1)
 }
 
 func TestTheAPIServerMayBeANodeAndAClusterIPHasOneOwner(t *testing.T) {

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,7 +24,7 @@ const (
 	// finish with the former backends before these are deleted.
 	pause  = 100 * time.Millisecond
 	retry  = time.Second // after a round that left work
-	resync = time.Minute // the addresses of this node change without an event
+	resync = time.Minute // for work that no event announces, such as a port that has become free
 
 	codeService = "service-incomplete"
 	codeMaps    = "service-maps"
@@ -53,7 +51,7 @@ type outside interface {
 	Set(owner string, f workload.Frontend, e lbmap.Exposed) error
 }
 
-// Config of a Balancer. All fields but Pools, Tunnel, Outside and Written are required.
+// Config of a Balancer. All fields but Pools, Tunnel, Outside, Written, Permit and AddressesChanged are required.
 type Config struct {
 	Node      string // name of this node
 	Pools     []netip.Prefix
@@ -66,6 +64,9 @@ type Config struct {
 	Addresses func() []netip.Addr // of this node
 	Endpoints func() []*endpoint.Row
 	Complete  func() bool // false: the tables may lack objects that were in force
+
+	Permit           loadbalancer.Permissions
+	AddressesChanged <-chan struct{}
 }
 
 // Balancer writes the Services to the kernel. It is safe for concurrent use.
@@ -77,6 +78,8 @@ type Balancer struct {
 	mu     sync.Mutex    // guards the maps and ranges
 	ranges []netip.Prefix
 	plan   atomic.Pointer[[]loadbalancer.Service]
+
+	discovered []netip.Prefix // ranges of the API server; guarded by mu
 }
 
 // New returns a Balancer that does nothing before Run.
@@ -93,6 +96,14 @@ func (b *Balancer) SetRanges(ranges []netip.Prefix) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ranges = ranges
+	wait.Signal(b.again)
+}
+
+// SetDiscoveredRanges gives the ServiceCIDRs of the API server. They add to the ranges, if there are any.
+func (b *Balancer) SetDiscoveredRanges(ranges []netip.Prefix) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.discovered = ranges
 	wait.Signal(b.again)
 }
 
@@ -138,7 +149,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 			err = cmp.Or(side.write(plan, complete), err)
 		}
 		b.mu.Unlock()
-		b.warn(plan)
+		b.cfg.Warnings.Replace(codeService, warningsOf(plan)...)
 		if b.cfg.Written != nil {
 			b.cfg.Written(plan)
 		}
@@ -156,6 +167,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-time.After(wait):
 		case <-b.again:
+		case <-b.cfg.AddressesChanged:
 		case <-changed.services:
 		case <-changed.pods:
 		case <-changed.nodes:
@@ -251,23 +263,7 @@ func (b *Balancer) sweep(err error) bool {
 	if err == nil {
 		b.cfg.Warnings.Clear(codeMaps, "")
 	} else {
-		b.cfg.Warnings.Set(health.Warning{Code: codeMaps, Text: "the Services in the kernel are out of date: " + err.Error(), Next: "weir service list"})
+		b.cfg.Warnings.Set(health.Warning{Code: codeMaps, Breaks: health.BreaksPods, Text: "the Services in the kernel are out of date: " + err.Error(), Next: "weir service list"})
 	}
 	return err == nil
-}
-
-// warn sets one warning for all Services with a cluster IP and a problem. Those without a
-// cluster IP are often in a folder only for its policies.
-func (b *Balancer) warn(plan []loadbalancer.Service) {
-	wrong := slices.DeleteFunc(slices.Clone(plan), func(s loadbalancer.Service) bool { return len(s.Problems) == 0 || !hasClusterIP(s.Service) && !s.OfPod })
-	if len(wrong) == 0 {
-		b.cfg.Warnings.Clear(codeService, "")
-		return
-	}
-	s := wrong[0]
-	w := health.Warning{Code: codeService, Text: "Service " + s.Key() + ": " + s.Problems[0], Next: "weir service get " + s.Key()}
-	if len(wrong) > 1 {
-		w.Text, w.Next = fmt.Sprintf("%d Services have problems; the first is %s", len(wrong), w.Text), "weir service list"
-	}
-	b.cfg.Warnings.Set(w)
 }

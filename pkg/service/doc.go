@@ -2,7 +2,7 @@
 //
 // # What
 //
-// A Balancer plans all Services again when a Service, a pod, a node or an endpoint changes,
+// A Balancer plans all Services again when a Service, a pod, a node, an address or an endpoint changes,
 // and writes the frontends that differ. List returns the last plan. Sockets keeps the hooks
 // through which the node's own processes use the same maps. NodePorts keeps the programs that
 // serve outside clients on the node's devices.

@@ -24,7 +24,10 @@ func (b *Balancer) gather() (loadbalancer.Cluster, changes) {
 	txn := t.DB.ReadTxn()
 	services, servicesChanged := t.Services.AllWatch(txn)
 	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Ranges: b.ranges, Full: b.cfg.Outside != nil, Tunnel: b.cfg.Tunnel,
-		Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns}
+		Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns, Permit: b.cfg.Permit}
+	if len(b.ranges) > 0 {
+		c.Ranges = slices.Concat(b.ranges, b.discovered)
+	}
 	if !c.Full && (len(c.Ranges) == 0 || !slices.ContainsFunc(c.Services, hasClusterIP)) {
 		return c, changes{services: servicesChanged}
 	}
