@@ -916,6 +916,7 @@ components:
         frontends: {type: array, items: {$ref: "#/components/schemas/ServiceFrontend"}}
         sourceRanges: {type: array, items: {type: string}, description: The prefixes of the outside clients that may connect; absent if all may.}
         note: {type: string, description: Why the Service needs no frontends.}
+        notices: {type: array, items: {type: string}, description: "Differences from kube-proxy that may be harmless, each with its remedy."}
         problems: {type: array, items: {type: string}, description: "Parts that are not in force, each with its reason."}
     ServiceFrontend:
       type: object

@@ -87,6 +87,9 @@ func (a *app) printService(s gen.Service) error {
 	for _, p := range s.Problems {
 		fmt.Fprintln(a.out, "problem:", p)
 	}
+	for _, n := range s.Notices {
+		fmt.Fprintln(a.out, "notice:", n)
+	}
 	var lines [][]string
 	for _, f := range s.Frontends {
 		frontend := frontendText(f)

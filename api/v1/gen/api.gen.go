@@ -1283,6 +1283,9 @@ type Service struct {
 	// Note Why the Service needs no frontends.
 	Note string `json:"note,omitempty,omitzero"`
 
+	// Notices Differences from kube-proxy that may be harmless, each with its remedy.
+	Notices []string `json:"notices,omitempty,omitzero"`
+
 	// Problems Parts that are not in force, each with its reason.
 	Problems []string `json:"problems,omitempty,omitzero"`
 
