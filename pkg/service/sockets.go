@@ -37,11 +37,15 @@ type Sockets struct {
 // enabled, Run removes those of a former agent and returns.
 func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.Keeper, warnings *health.Registry, log *slog.Logger) {
 	s.Root.Path, s.StateDir = filepath.Join(s.Root.Path, socketsDir), filepath.Join(s.StateDir, socketsDir)
+	breaks := health.BreaksNothing
+	if s.Enabled {
+		breaks = health.BreaksPods
+	}
 	tell := func(subject, effect, next string, err error) {
 		if err == nil {
 			warnings.Clear(codeSockets, subject)
 		} else if ctx.Err() == nil {
-			warnings.Set(health.Warning{Code: codeSockets, Subject: subject, Text: effect + ": " + err.Error(), Next: next})
+			warnings.Set(health.Warning{Code: codeSockets, Subject: subject, Breaks: breaks, Text: effect + ": " + err.Error(), Next: next})
 		}
 	}
 	if !s.Enabled {
@@ -116,7 +120,7 @@ func (s Sockets) attach(programs map[string]loader.Program, attached map[string]
 		}
 		attached[hook.Name] = true
 	}
-	if !group.IsRoot() {
+	if !group.HoldsNode() {
 		return fmt.Errorf("the cgroup %s holds only some of them", group.Path)
 	}
 	return nil

@@ -42,6 +42,14 @@ func Find(dir string) (Cgroup, error) {
 // cgroup namespace does not.
 func (c Cgroup) IsRoot() bool { return c.id == 1 }
 
+// HoldsNode reports whether the cgroup holds all processes of the node. If the node is itself a
+// container, that is the top of its mounted hierarchy. The top that an ordinary container sees
+// differs in that it has no cgroups below it.
+func (c Cgroup) HoldsNode() bool {
+	var s unix.Statx_t
+	return c.IsRoot() || unix.Statx(unix.AT_FDCWD, c.Path, 0, unix.STATX_NLINK, &s) == nil && s.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 && s.Nlink > 2
+}
+
 // Attach makes the link dir/hook run the program with this id on the cgroup. hook is a name
 // such as connect4. A link that is right stays as it is; one to another cgroup is replaced.
 func (c Cgroup) Attach(dir, hook string, program *ebpf.Program, id uint32) (changed bool, err error) {
