@@ -27,11 +27,12 @@ func (c *Config) serveProbes() (stop func(), err error) {
 		return nil, fmt.Errorf("health-addr: %w; give a free address (in the chart: agent.healthPort)", err)
 	}
 	s := &http.Server{Handler: probes(c.SocketPath), ReadTimeout: probeTimeout, WriteTimeout: 2 * probeTimeout}
+	s.SetKeepAlivesEnabled(false)                   // idle clients would use up the listener
 	go s.Serve(netutil.LimitListener(l, maxProbes)) // if it fails, so do the probes
 	return func() { s.Close() }, nil
 }
 
-// probes asks the agent by its socket, as the CNI plugin does. /healthz needs any status, and /readyz a finished start.
+// probes asks the agent by its socket, as the CNI plugin does. /healthz and /livez need any status, and /readyz a finished start.
 // Warnings do not count: one user's wrong policy must not stop the update of all nodes.
 func probes(socket string) http.Handler {
 	agent := http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true,
@@ -39,7 +40,7 @@ func probes(socket string) http.Handler {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}}}
 	mux := http.NewServeMux()
-	for path, needsReady := range map[string]bool{"/healthz": false, "/readyz": true} {
+	for path, needsReady := range map[string]bool{"/healthz": false, "/livez": false, "/readyz": true} {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
 			var status struct{ Ready bool }
 			answer, err := agent.Get("http://weir/v1/healthz")

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/proxy/socket"
+	"github.com/weirnet/weir/pkg/service/healthcheck"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -40,6 +41,7 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	flags.StringVar(&o.readyFile, "ready-file", "", "file to create when a former proxy is no longer needed")
 	flags.DurationVar(&o.drain, "drain", 10*time.Minute, "time that open connections get after SIGTERM or a hand-over")
 	flags.BoolVar(&o.stay, "stay", false, "after a hand-over, exit only at SIGTERM; for supervisors that restart a process")
+	healthChecks := flags.String("health-checks", "", "only answer the health checks of load balancers, from this file of the agent: STATE-DIR/outside/health-checks.json")
 	showVersion := flags.Bool("version", false, "print the version")
 	err := flags.Parse(args)
 	switch {
@@ -48,6 +50,10 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	case err == nil && *showVersion:
 		fmt.Fprintln(stdout, "weir-proxy", version.String())
 		return 0
+	case err == nil && *healthChecks != "":
+		if flags.NFlag() > 1 || flags.NArg() > 0 {
+			err = errors.New("give --health-checks alone")
+		}
 	case err == nil && (o.socket == "" || o.stateDir == "" || o.root.Path == "" || flags.NArg() > 0):
 		err = errors.New("give --socket, --state-dir and --bpf-root, and no arguments")
 	}
@@ -61,6 +67,10 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	defer stop()
 	stdlog.SetOutput(io.Discard) // net/http would quote the traffic of pods there
 	log := slog.New(slog.NewTextHandler(stderr, nil)).With("pid", os.Getpid())
+	if *healthChecks != "" {
+		healthcheck.Follow(ctx, *healthChecks, log)
+		return 0
+	}
 	switch err = o.awaitAgent(ctx, log); {
 	case err != nil || ctx.Err() != nil:
 	case o.netns != "":
