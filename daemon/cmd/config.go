@@ -88,6 +88,7 @@ type Config struct {
 	Observer            Observer
 
 	services []netip.Prefix
+	exposure exposure
 	cluster  cluster.Settings
 	host     hostpolicy.Settings
 	pool     pools

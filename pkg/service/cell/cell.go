@@ -4,13 +4,17 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"path/filepath"
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/kubeservice"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/service/healthcheck"
@@ -26,6 +30,10 @@ type Config struct {
 	Tunnel    uint16         // its UDP port; 0: there is none
 	Sockets   service.Sockets
 	NodePorts service.NodePortSettings
+
+	Permit     loadbalancer.Permissions
+	HealthPort uint16      // at which load balancers check the node; 0: none
+	Kubernetes *k8s.Client // nil: there is no API server
 }
 
 // Module writes the Services to the kernel.
@@ -41,6 +49,8 @@ func (c Config) Module() startup.Module {
 			startup.Do(startup.Services, func(ctx context.Context, b *service.Balancer) error { b.AwaitFirstRound(ctx); return nil }, startup.Waited),
 			startup.Do("serving outside clients", serveOutside, startup.Services),
 			startup.Loop("keeping socket hooks", c.keepHooks, startup.Waited),
+			startup.Loop("reading ServiceCIDRs", c.discoverRanges, startup.Waited),
+			startup.Loop("writing Events of Services", c.writeEvents, startup.Services),
 		},
 	}
 }
@@ -50,6 +60,29 @@ func followSettings(s *settings.Settings, b *service.Balancer) error {
 		b.SetRanges(ranges)
 		return nil
 	})
+}
+
+type reported struct {
+	cell.In
+	Balancer *service.Balancer
+	Tables   *tables.Tables
+	Node     *node.Node
+	Log      *slog.Logger
+}
+
+func (c Config) discoverRanges(ctx context.Context, m reported) error {
+	if c.Kubernetes != nil {
+		kubeservice.PollCIDRs(ctx, c.Kubernetes, m.Log, m.Balancer.SetDiscoveredRanges)
+	}
+	return nil
+}
+
+func (c Config) writeEvents(ctx context.Context, m reported) error {
+	if c.Kubernetes != nil {
+		nodes := func() int { return m.Tables.Nodes.NumObjects(m.Tables.DB.ReadTxn()) }
+		kubeservice.Recorder{Client: c.Kubernetes, Node: m.Node.Name(), Plan: m.Balancer.List, Nodes: nodes, Log: m.Log}.Run(ctx)
+	}
+	return nil
 }
 
 type hooked struct {
@@ -102,9 +135,16 @@ func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endp
 	cfg := service.Config{
 		Node: m.Node.Name(), Pools: c.Pools, Tunnel: c.Tunnel, Tables: m.Tables, Kernel: m.Maps.Services, Warnings: m.Warnings,
 		Addresses: m.Node.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
+		Permit: c.Permit, AddressesChanged: m.Node.AddressesChanged(),
 	}
 	if ports != nil {
 		checks := healthcheck.New(m.Warnings)
+		// OpenNodePorts removes this folder when the mode ends.
+		checks.File, checks.NodePort = filepath.Join(c.NodePorts.StateDir, "outside", "health-checks.json"), c.HealthPort
+		checks.Draining = func() bool {
+			n, ok := m.Tables.LocalNode(m.Tables.DB.ReadTxn())
+			return ok && n.Draining || !ok && c.Kubernetes != nil
+		}
 		m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { checks.Close(); return nil }})
 		cfg.Outside, cfg.Written = ports.Maps, checks.Update
 	}

@@ -4,7 +4,8 @@
 // # What
 //
 // Two nodes run with --kube-proxy-replacement=full, once with native routing and once with the
-// tunnel. Each check covers TCP and UDP in both families.
+// tunnel. Each check covers TCP and UDP in both families. One more node takes its Services from an
+// API server, in both modes.
 //
 // # Neighbours
 //
