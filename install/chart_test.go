@@ -70,7 +70,8 @@ func TestTheManifestIsCurrent(t *testing.T) {
 func TestWithoutKubeProxyWeirDoesItsWork(t *testing.T) {
 	out := mustRender(t, "{kubeProxy: false, apiServer: {host: 192.0.2.1}, agent: {healthPort: 10256}}")
 	assert.Contains(t, out, "kube-proxy-replacement: full")
-	assert.Contains(t, out, "[::]:10256")
+	assert.NotContains(t, out, "10256", "the probes of the kubelet leave the port to load balancers")
+	assert.Contains(t, out, "--health-checks=")
 	assert.NotContains(t, strings.ReplaceAll(out, "cni-portmap: false", ""), "portmap")
 }
 

@@ -4,8 +4,8 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []            # names of Secrets
 
-# The API server's --service-cluster-ip-range, of both families. Needed with kube-proxy too: egress policies see the pod
-# behind a Service only if its cluster IP is in these prefixes.
+# Prefixes that are reserved for cluster IPs. The agents add those of the API server, so change this only if it overlaps
+# your pods or load balancers.
 serviceCIDRs: [10.96.0.0/12]
 
 # false: the cluster has no kube-proxy, and Weir does its work. Then apiServer.host is required.
@@ -42,7 +42,7 @@ agent:
   nodeSelector: {}
   tolerations: [{operator: Exists}]
   maxUnavailable: 1 # nodes that are updated at the same time
-  healthPort: 9880  # on the node's loopback address; 10256, which load balancers know from kube-proxy, on all addresses
+  healthPort: 9880  # for the kubelet, on the node's loopback address; 10256 is kept for load balancers, and means 9880
   resources: {requests: {cpu: 100m, memory: 128Mi}}
 
 # The proxy for HTTP and DNS rules, on the nodes of the agent.

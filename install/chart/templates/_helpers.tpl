@@ -36,6 +36,11 @@ capabilities: {drop: [ALL]}
 seccompProfile: {type: RuntimeDefault}
 {{- end }}
 
+{{/* 10256 belongs to load balancers. It fails for a node that is scaled down, so the kubelet must not use it. */}}
+{{- define "weir.probePort" -}}
+{{ .Values.agent.healthPort | default 9880 | toString | replace "10256" "9880" }}
+{{- end }}
+
 {{- define "weir.apiServer" -}}
 - {name: KUBERNETES_SERVICE_HOST, value: {{ quote .Values.apiServer.host }}}
 - {name: KUBERNETES_SERVICE_PORT, value: {{ quote .Values.apiServer.port }}}
@@ -56,7 +61,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "in-cluster" true
   "ipam" (.Values.ipam | default "kubernetes")
   "routing" (.Values.routing | default "native")
-  "health-addr" (printf "%s:%v" (ternary "[::]" "127.0.0.1" (eq (toString .Values.agent.healthPort) "10256")) (.Values.agent.healthPort | default 9880))
+  "health-addr" (print "127.0.0.1:" (include "weir.probePort" .))
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
   "node-probe" "1m"

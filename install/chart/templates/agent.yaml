@@ -47,6 +47,6 @@ spec:
         {{- if .Values.metrics.enabled }}
         ports: [{name: metrics, containerPort: {{ .Values.metrics.agentPort }}}]
         {{- end }}
-        readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ .Values.agent.healthPort | default 9880 }}, path: /readyz}, timeoutSeconds: 10, periodSeconds: 5}
-        livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ .Values.agent.healthPort | default 9880 }}, path: /healthz}, timeoutSeconds: 10, periodSeconds: 30, failureThreshold: 10}
+        readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ include "weir.probePort" . }}, path: /readyz}, timeoutSeconds: 10, periodSeconds: 5}
+        livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ include "weir.probePort" . }}, path: /healthz}, timeoutSeconds: 10, periodSeconds: 30, failureThreshold: 10}
       {{- include "weir.volumes" . | nindent 6 }}

@@ -39,6 +39,16 @@ spec:
         volumeMounts:
         - {name: run, mountPath: /run/weir, mountPropagation: HostToContainer}
         - {name: bpf, mountPath: /sys/fs/bpf}
+      {{- if eq (get (include "weir.settings" . | fromYaml) "kube-proxy-replacement") "full" }}
+      - name: health-checks # of load balancers; they too must outlive the agent
+        command: [weir-proxy, --health-checks=/run/weir/state/outside/health-checks.json]
+        {{- include "weir.container" . | nindent 8 }}
+        securityContext:
+          {{- include "weir.unprivileged" . | nindent 10 }}
+          seLinuxOptions: {type: spc_t}
+        resources: {requests: {cpu: 5m, memory: 16Mi}}
+        volumeMounts: [{name: run, mountPath: /run/weir, mountPropagation: HostToContainer, readOnly: true}]
+      {{- end }}
       volumes:
       - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
       - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
