@@ -9,16 +9,15 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
 // PollCIDRs calls set with the prefixes of all ServiceCIDRs when these have changed, until ctx ends.
 // It needs no watch, because the Services of a new prefix work before it is known.
-func PollCIDRs(ctx context.Context, client *k8s.Client, log *slog.Logger, set func([]netip.Prefix)) {
+func PollCIDRs(ctx context.Context, list func(context.Context) ([]networkingv1.ServiceCIDR, error), log *slog.Logger, set func([]netip.Prefix)) {
 	var last []netip.Prefix
 	for again, failing := true, false; again; again = wait.Sleep(ctx, time.Minute) {
-		all, err := k8s.At[networkingv1.ServiceCIDR](client, "/apis/networking.k8s.io/v1/servicecidrs").List(ctx)
+		all, err := list(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
 			log.Info("Cannot read the ServiceCIDRs; the cluster IPs of the API server are balanced all the same", "error", err)
 		}

@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// pkg/service/cell connects both to the balancer. pkg/k8s sends the requests.
+// pkg/service/cell connects both to the balancer, and to pkg/k8s, which sends the requests.
 //
 // # Rules
 //

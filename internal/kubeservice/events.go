@@ -12,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -27,8 +26,8 @@ const (
 
 // Recorder writes Events. All fields are required.
 type Recorder struct {
-	Client *k8s.Client
-	Node   string // name of this node
+	Create func(context.Context, corev1.Event) error // an Event that exists is no error
+	Node   string                                    // name of this node
 	Plan   func() ([]loadbalancer.Service, bool)
 	Nodes  func() int // in the cluster
 	Log    *slog.Logger
@@ -88,10 +87,9 @@ func (r Recorder) Run(ctx context.Context) {
 func (r Recorder) create(ctx context.Context, e event) error {
 	now := metav1.Now()
 	hash := sha256.Sum256(fmt.Append(nil, e.service.UID, e.reason, e.message, now.Truncate(renewEvery).Unix()))
-	_, err := k8s.At[corev1.Event](r.Client, "/api/v1/namespaces/"+e.service.Namespace+"/events").Create(ctx, corev1.Event{
-		ObjectMeta:     metav1.ObjectMeta{Name: fmt.Sprintf("weir-%x", hash[:12])},
+	return r.Create(ctx, corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{Namespace: e.service.Namespace, Name: fmt.Sprintf("weir-%x", hash[:12])},
 		InvolvedObject: e.service, Type: e.severity, Reason: e.reason, Message: e.message,
 		Source: corev1.EventSource{Component: "weir-agent", Host: r.Node}, FirstTimestamp: now, LastTimestamp: now, Count: 1,
 	})
-	return k8s.IgnoreRace(err)
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/cilium/hive/cell"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/weirnet/weir/internal/kubeservice"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
@@ -72,7 +74,8 @@ type reported struct {
 
 func (c Config) discoverRanges(ctx context.Context, m reported) error {
 	if c.Kubernetes != nil {
-		kubeservice.PollCIDRs(ctx, c.Kubernetes, m.Log, m.Balancer.SetDiscoveredRanges)
+		cidrs := k8s.At[networkingv1.ServiceCIDR](c.Kubernetes, "/apis/networking.k8s.io/v1/servicecidrs")
+		kubeservice.PollCIDRs(ctx, cidrs.List, m.Log, m.Balancer.SetDiscoveredRanges)
 	}
 	return nil
 }
@@ -80,9 +83,14 @@ func (c Config) discoverRanges(ctx context.Context, m reported) error {
 func (c Config) writeEvents(ctx context.Context, m reported) error {
 	if c.Kubernetes != nil {
 		nodes := func() int { return m.Tables.Nodes.NumObjects(m.Tables.DB.ReadTxn()) }
-		kubeservice.Recorder{Client: c.Kubernetes, Node: m.Node.Name(), Plan: m.Balancer.List, Nodes: nodes, Log: m.Log}.Run(ctx)
+		kubeservice.Recorder{Create: c.createEvent, Node: m.Node.Name(), Plan: m.Balancer.List, Nodes: nodes, Log: m.Log}.Run(ctx)
 	}
 	return nil
+}
+
+func (c Config) createEvent(ctx context.Context, e corev1.Event) error {
+	_, err := k8s.At[corev1.Event](c.Kubernetes, "/api/v1/namespaces/"+e.Namespace+"/events").Create(ctx, e)
+	return k8s.IgnoreRace(err)
 }
 
 type hooked struct {
