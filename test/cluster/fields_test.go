@@ -31,12 +31,14 @@ func (x *trio) serveName(pod *lab.AttachedPod) {
 			c.Close()
 		}
 	}()
-	socket := udp(x.t, pod.Netns, netip.Addr{}, namePort)
-	go func() {
-		for _, from, err := socket.ReadFrom(make([]byte, 1)); err == nil; _, from, err = socket.ReadFrom(make([]byte, 1)) {
-			socket.WriteTo([]byte(pod.Name), from)
-		}
-	}()
+	for _, a := range pod.Addresses {
+		socket := udp(x.t, pod.Netns, a, namePort)
+		go func() {
+			for _, from, err := socket.ReadFrom(make([]byte, 1)); err == nil; _, from, err = socket.ReadFrom(make([]byte, 1)) {
+				socket.WriteTo([]byte(pod.Name), from)
+			}
+		}()
+	}
 }
 
 // answerers returns the sorted names of the pods that answer new flows, or "refused". It asks
@@ -89,14 +91,15 @@ func (x *trio) fieldsChooseTheBackends() {
 		{"same-zone", "selector: {all: pods}, trafficDistribution: PreferSameZone", nil, "client,near,third far client,near,third"},
 		{"same-node", "selector: {all: pods}, trafficDistribution: PreferSameNode", nil, "client,near far third"},
 		{"missing-hint", "", []string{"near hints: {forNodes: [{name: n1}]}", "far"}, "far,near far,near far,near"},
-		{"g26-node", "", []string{"node", "third"}, "third third third"},
+		{"node", "", []string{"node", "third"}, "node,third node,third node,third"},
 		{"g26-special", "", []string{"loopback", "link-local", "third"}, "third third third"},
 		{"none-ready", "", []string{"near " + down}, "refused refused refused"},
 	}
 	addresses, nodes := map[string][]netip.Addr{"node": lab.NodeSpecs(1)[0].Uplink}, map[string]string{"node": "n1"}
 	addresses["loopback"] = []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()}
-	addresses["link-local"] = []netip.Addr{netip.MustParseAddr("169.254.169.254"), netip.MustParseAddr("fe80::a9fe:a9fe")}
+	addresses["link-local"] = []netip.Addr{netip.MustParseAddr("169.254.0.9"), netip.MustParseAddr("fe80::9")}
 	nodes["loopback"], nodes["link-local"] = "n1", "n1"
+	x.serveName(&lab.AttachedPod{Pod: lab.Pod{Name: "node"}, Netns: x.n1.Node(), Addresses: addresses["node"]})
 	for _, pod := range x.Record.Pods {
 		x.serveName(pod)
 		x.n1.Serve(pod.Netns, lab.Port{Proto: types.ProtoSCTP, Port: namePort})
