@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os/exec"
+	"reflect"
 	"slices"
 
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -14,17 +14,22 @@ import (
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
-// writtenTable is the nftables table as it was written, and as nft listed it afterwards.
-type writtenTable struct{ text, listing string }
+// writtenTable is the nftables table as it was written, and as the kernel listed it afterwards.
+type writtenTable struct {
+	rules   ruleset.Rules
+	listing string
+}
+
+func (t *writtenTable) has(r ruleset.Rules) bool { return t != nil && reflect.DeepEqual(t.rules, r) }
 
 // tableStep maintains the nftables table.
 func (c *Cluster) tableStep() upkeep.Step {
 	return upkeep.Step{Name: "Table " + ruleset.Table, Topic: upkeep.TopicFilter,
-		Due: func() bool { return c.table == nil || c.table.text != c.rules().Text() },
+		Due: func() bool { return !c.table.has(c.rules()) },
 		Ensure: func(ctx context.Context) (upkeep.Result, error) {
 			r, err := c.ensureTable(ctx)
 			if err != nil {
-				err = fmt.Errorf("keep the nftables table %s: %w; install nftables, or start without a tunnel, with --strict-sources=false and --masquerade=off", ruleset.Table, err)
+				err = fmt.Errorf("keep the nftables table %s: %w; load the kernel modules nf_tables, nft_chain_nat and nft_masq, or start without a tunnel, with --strict-sources=false and --masquerade=off", ruleset.Table, err)
 			}
 			return r, err
 		},
@@ -32,16 +37,13 @@ func (c *Cluster) tableStep() upkeep.Step {
 			if found, err := listTable(ctx); len(found) == 0 {
 				return err
 			}
-			return ruleset.Write(ctx, "")
+			return ruleset.Rules{}.Apply(ctx)
 		},
 		List: listTable}
 }
 
 func listTable(ctx context.Context) ([]string, error) {
-	listing, err := ruleset.Read(ctx)
-	if errors.Is(err, exec.ErrNotFound) {
-		return nil, nil
-	}
+	listing, err := ruleset.List(ctx)
 	if listing == "" {
 		return nil, err
 	}
@@ -49,28 +51,28 @@ func listTable(ctx context.Context) ([]string, error) {
 }
 
 func (c *Cluster) ensureTable(ctx context.Context) (r upkeep.Result, err error) {
-	text := c.rules().Text()
-	same := c.table != nil && c.table.text == text
-	if !c.planned || same && text == "" {
+	rules := c.rules()
+	same := c.table.has(rules)
+	if !c.planned || same && rules.Empty() {
 		return r, nil
 	}
-	listing, err := ruleset.Read(ctx)
+	listing, err := ruleset.List(ctx)
 	switch {
-	case text == "" && listing == "": // also after an error: a node without a table does not need nft
-		c.table = &writtenTable{}
+	case rules.Empty() && listing == "": // also after an error: a node without a table does not need nftables
+		c.table = &writtenTable{rules: rules}
 		return r, nil
 	case err != nil || same && listing == c.table.listing:
 		return r, err
 	}
 	c.table = nil
-	if err := ruleset.Write(ctx, text); err != nil {
+	if err := rules.Apply(ctx); err != nil {
 		return r, err
 	}
 	if same {
 		r.Note(upkeep.FilterRules, "the nftables table %s was removed or changed", ruleset.Table)
 	}
-	if listing, err = ruleset.Read(ctx); listing != "" { // otherwise the next check looks again
-		c.table = &writtenTable{text, listing}
+	if listing, err = ruleset.List(ctx); listing != "" { // otherwise the next check looks again
+		c.table = &writtenTable{rules, listing}
 	}
 	return r, err
 }

@@ -3,17 +3,18 @@
 // # What
 //
 // The table drops packets with a forged pod address as their source, and masquerades the
-// packets that pods send to the outside. Rules.Text makes the table, Write puts it in force,
-// and Read shows whether somebody has changed it.
+// packets that pods send to the outside. Rules.Apply puts the table in force, and List shows
+// whether somebody has changed it. Only the deprecated functions of text.go run nft; the tests
+// compare the table with theirs.
 //
 // # Neighbours
 //
-// Called by pkg/cluster. It runs nft, as pkg/datapath/filter does for the tables of others.
+// Called by pkg/cluster. It speaks netlink through internal/nft.
 //
 // # Rules
 //
 //   - Everything happens in the network namespace of the calling thread.
-//   - The table is replaced as a whole, by one transaction.
+//   - All rules are replaced together, by one transaction.
 //   - Only masquerading switches the kernel's connection tracking on.
 //   - No text of a source gets into the table, only parsed addresses and numbers.
 //

@@ -2,23 +2,20 @@ package ruleset
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"net"
+	"errors"
 	"net/netip"
-	"os/exec"
 	"slices"
-	"strings"
-	"time"
 
+	"github.com/google/nftables"
+
+	"github.com/weirnet/weir/internal/nft"
 	"github.com/weirnet/weir/pkg/types"
 )
 
 // Table is the family and name of the table.
 const Table = "inet weir"
 
-// timeout bounds one call of nft.
-const timeout = 20 * time.Second
+var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "weir"}
 
 // Rules is the content of the table.
 type Rules struct {
@@ -52,173 +49,70 @@ type Tunnel struct {
 	Nodes      []netip.Addr // the outer sources that nodes trust
 }
 
-// family has nft's words for an address family.
-type family struct {
-	match, addrType string
-	bits            int
+// Empty reports whether no table is needed.
+func (r Rules) Empty() bool { return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade }
+
+// Apply makes r the content of the table. Empty rules remove the table.
+func (r Rules) Apply(ctx context.Context) error {
+	if !r.Empty() && r.update(ctx) == nil {
+		return nil
+	}
+	// Not every damage can be undone in place, such as a chain on another hook.
+	return nft.Commit(ctx, func(batch *nft.Batch) {
+		batch.DelTable(batch.AddTable(table))
+		if !r.Empty() {
+			batch.AddTable(table)
+			(&builder{Batch: batch}).add(r)
+		}
+	})
 }
 
-var families = []family{{"ip", "ipv4_addr", 32}, {"ip6", "ipv6_addr", 128}}
-
-// Text returns the body of the table in nft's syntax; empty: no table is needed.
-func (r Rules) Text() string {
-	var b strings.Builder
-	if len(r.Guarded) > 0 {
-		r.sources(&b)
-	}
-	if r.Tunnel.Device != "" {
-		r.Tunnel.port(&b)
-	}
-	if r.Masquerade {
-		r.masquerade(&b)
-	}
-	return b.String()
-}
-
-// sources writes the check of source addresses. Its priority is before the kernel's
-// reassembly (-400), so that it sees every fragment. Every packet between nodes passes it
-// twice, so the owners are in one hash set for each mask: a set of intervals is much slower.
-func (r Rules) sources(b *strings.Builder) {
-	prefixSets(b, "guarded", r.Guarded)
-	var accepts strings.Builder
-	if r.Tunnel.Device != "" {
-		r.Tunnel.accept(&accepts)
-	}
-	for _, f := range families {
-		for _, p := range r.Pools {
-			if p.Addr().BitLen() == f.bits {
-				fmt.Fprintf(&accepts, "%s saddr %s iifname \"%s*\" accept\n", f.match, p, r.PodLinks)
+// update keeps the chains on their hooks. Otherwise a packet could pass a new chain just before
+// the commit and the former one just after it, and meet no rule in either.
+func (r Rules) update(ctx context.Context) error {
+	return nft.With(ctx, func(c nft.Conn) error {
+		chains, chainsErr := c.Chains(table)
+		sets, setsErr := c.Sets(table)
+		if err := errors.Join(chainsErr, setsErr); err != nil {
+			return err
+		}
+		return nft.Commit(ctx, func(batch *nft.Batch) {
+			b := builder{Batch: batch}
+			b.FlushTable(b.AddTable(table))
+			for _, s := range sets {
+				if !s.Anonymous {
+					b.DelSet(s)
+				}
 			}
-		}
-		byLength := map[int][]string{}
-		for _, o := range r.Owners {
-			if p := o.Prefix.Masked(); p.Addr().BitLen() == f.bits {
-				byLength[p.Bits()] = append(byLength[p.Bits()], fmt.Sprintf("%s . %s . %d", p.Addr(), o.MAC, o.IfIndex))
+			b.add(r)
+			for _, chain := range chains {
+				if !slices.Contains(b.chains, chain.Name) {
+					b.DelChain(chain)
+				}
 			}
-		}
-		for _, length := range slices.Sorted(maps.Keys(byLength)) {
-			name := fmt.Sprintf("owners_%s_%d", f.match, length)
-			mask, _ := netip.AddrFromSlice(net.CIDRMask(length, f.bits))
-			set(b, name, "type "+f.addrType+" . ether_addr . iface_index", byLength[length])
-			fmt.Fprintf(&accepts, "%s saddr & %s . ether saddr . iif @%s accept\n", f.match, mask, name)
-		}
-	}
-	fmt.Fprintf(b, "chain sources { type filter hook prerouting priority -450\n%siif lo accept\n", &accepts)
-	for _, f := range families {
-		fmt.Fprintf(b, "%[1]s saddr @guarded_%[1]s counter drop comment \"forged pod address\"\n", f.match)
-	}
-	b.WriteString("}\n")
+		})
+	})
 }
 
-// accept passes the packets that the device's program checks. The outer ones come first, because
-// TCP has no others here.
-func (t Tunnel) accept(b *strings.Builder) {
-	for _, f := range families {
-		if i := slices.IndexFunc(t.Local, func(a netip.Addr) bool { return a.BitLen() == f.bits }); i >= 0 {
-			fmt.Fprintf(b, "%s daddr %s udp dport %d accept\n", f.match, t.Local[i], t.Port)
-		}
+// List returns a text that differs after every change of the table; empty: there is no table.
+func List(ctx context.Context) (string, error) {
+	text, err := nft.List(ctx, table, false)
+	if errors.Is(err, nft.ErrUnsupported) {
+		return "", nil
 	}
-	fmt.Fprintf(b, "iifname %q accept\n", t.Device)
-}
-
-// port keeps processes and masqueraded pods from writing an outer header that a node would trust.
-// It runs after all translations. Only a process with CAP_NET_ADMIN or CAP_NET_RAW can set a mark.
-func (t Tunnel) port(b *strings.Builder) {
-	var drops strings.Builder
-	for _, f := range families {
-		var elements []string
-		for _, a := range t.Nodes {
-			if a.BitLen() == f.bits {
-				elements = append(elements, a.String())
-			}
-		}
-		set(b, "nodes_"+f.match, "type "+f.addrType, elements)
-		fmt.Fprintf(&drops, "udp dport %d %s saddr @nodes_%[2]s counter drop comment \"forged tunnel packet\"\n", t.Port, f.match)
-	}
-	fmt.Fprintf(b, "chain tunnel { type filter hook postrouting priority 200\nmeta mark & %#x == %#x accept\n%s}\n", t.Mask, t.Mark, &drops)
-}
-
-// masquerade writes the translation. It runs after that of other programs (srcnat is 100),
-// and skips packets that kube-proxy (0x4000) or portmap (0x2000) has marked for its own.
-// Random ports keep parallel flows from racing for one port. The ports from 61000 stay free
-// for node ports.
-func (r Rules) masquerade(b *strings.Builder) {
-	prefixSets(b, "pools", r.Pools)
-	prefixSets(b, "inside", r.Inside)
-	random, plain := "fully-random", ""
-	if r.Persistent {
-		random, plain = "fully-random,persistent", "persistent"
-	}
-	b.WriteString("chain outside { type nat hook postrouting priority 101\noif lo accept\nmeta mark & 0x6000 != 0 accept\n")
-	for _, f := range families {
-		fmt.Fprintf(b, `%[1]s daddr @inside_%[1]s accept
-%[1]s saddr @pools_%[1]s meta l4proto { tcp, udp } masquerade to :1024-60999 %[2]s
-%[1]s saddr @pools_%[1]s masquerade %[3]s
-`, f.match, random, plain)
-	}
-	b.WriteString("}\n")
-}
-
-// prefixSets writes the sets NAME_ip and NAME_ip6.
-func prefixSets(b *strings.Builder, name string, prefixes []netip.Prefix) {
-	for _, f := range families {
-		var elements []string
-		for _, p := range prefixes {
-			if p.Addr().BitLen() == f.bits {
-				elements = append(elements, p.String())
-			}
-		}
-		set(b, name+"_"+f.match, "type "+f.addrType+"; flags interval; auto-merge", elements)
-	}
-}
-
-func set(b *strings.Builder, name, declaration string, elements []string) {
-	fmt.Fprintf(b, "set %s { %s\n", name, declaration)
-	if len(elements) > 0 {
-		fmt.Fprintf(b, "elements = { %s }\n", strings.Join(elements, ",\n"))
-	}
-	b.WriteString("}\n")
-}
-
-// Write replaces the table by a result of Rules.Text. An empty text removes the table.
-func Write(ctx context.Context, text string) error {
-	script := fmt.Sprintf("add table %[1]s\ndelete table %[1]s\n", Table)
-	if text != "" {
-		script += fmt.Sprintf("table %s {\n%s}\n", Table, text)
-	}
-	_, err := nft(ctx, script, "-f", "-")
-	return err
-}
-
-// Read returns nft's listing of the table, without counters; empty: there is no table. The
-// error wraps exec.ErrNotFound if nft is not installed.
-func Read(ctx context.Context) (string, error) {
-	tables, err := nft(ctx, "", "list tables")
-	if err != nil || !strings.Contains(tables, "table "+Table+"\n") {
+	if err != nil {
 		return "", err
 	}
-	return nft(ctx, "", "--stateless", "list table "+Table)
+	return text, nil
 }
 
 // HasKubeProxy reports whether the node has rules of kube-proxy, in its mode nftables or by
-// iptables-nft. Without nft it finds none.
+// iptables-nft. After an error it finds none.
 func HasKubeProxy(ctx context.Context) bool {
-	chains, _ := nft(ctx, "", "list chains")
-	return strings.Contains(chains, " kube-proxy {") || strings.Contains(chains, "chain KUBE-SERVICES {")
-}
-
-func nft(ctx context.Context, input string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var complaint strings.Builder
-	cmd := exec.CommandContext(ctx, "nft", args...)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &complaint
-	out, err := cmd.Output()
-	if err == nil {
-		return string(out), nil
-	}
-	if line, _, _ := strings.Cut(complaint.String(), "\n"); line != "" {
-		err = fmt.Errorf("%w: %s", err, line)
-	}
-	return "", fmt.Errorf("nft %s: %w", strings.Join(args, " "), err)
+	var chains []*nftables.Chain
+	_ = nft.With(ctx, func(c nft.Conn) (err error) {
+		chains, err = c.Chains(&nftables.Table{})
+		return err
+	})
+	return slices.ContainsFunc(chains, func(c *nftables.Chain) bool { return c.Table.Name == "kube-proxy" || c.Name == "KUBE-SERVICES" })
 }

@@ -1,0 +1,134 @@
+package nft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// elementsPerMessage keeps a list of elements below the 64 KiB of a netlink attribute.
+const elementsPerMessage = 512
+
+// Batch collects the changes of one transaction. The library's Conn only encodes them: in
+// v0.3.0 it cannot send a masquerade that has both ports and flags.
+type Batch struct {
+	*nftables.Conn
+	rules []netlink.Message // they follow the library's messages
+	sets  uint32
+	err   error
+}
+
+// Commit makes all the changes that fill asks for, or none.
+func Commit(ctx context.Context, fill func(*Batch)) error {
+	var messages []netlink.Message
+	b := Batch{Conn: &nftables.Conn{TestDial: func(encoded []netlink.Message) ([]netlink.Message, error) {
+		messages = append(messages, encoded...)
+		return nil, io.EOF // no answers
+	}}}
+	fill(&b)
+	if err := errors.Join(b.err, b.Flush()); err != nil {
+		return fmt.Errorf("encode a change of nftables: %w", err)
+	}
+	if len(messages) > 0 {
+		messages = messages[1 : len(messages)-1] // without the begin and end
+	}
+	if messages = append(messages, b.rules...); len(messages) == 0 {
+		return nil
+	}
+	return With(ctx, func(c Conn) error { return c.send(messages) })
+}
+
+// send asks only for the last acknowledgement. Errors come before it, so the first answer is the result.
+func (c Conn) send(changes []netlink.Message) error {
+	size := 4096
+	for i, m := range changes {
+		changes[i].Header = netlink.Header{Type: m.Header.Type, Flags: m.Header.Flags &^ (netlink.Acknowledge | netlink.Echo)}
+		size += unix.NLMSG_HDRLEN + len(m.Data)
+	}
+	changes[len(changes)-1].Header.Flags |= netlink.Acknowledge
+	mark := func(kind netlink.HeaderType) []netlink.Message {
+		return []netlink.Message{{Header: netlink.Header{Type: kind, Flags: netlink.Request}, Data: []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}}}
+	}
+	// A transaction is one datagram. If its errors overflow the socket, the first one still counts.
+	err := errors.Join(c.socket.SetWriteBuffer(size), c.socket.SetOption(netlink.CapAcknowledge, true), c.socket.SetOption(netlink.NoENOBUFS, true))
+	if err == nil {
+		_, err = c.socket.SendMessages(slices.Concat(mark(unix.NFNL_MSG_BATCH_BEGIN), changes, mark(unix.NFNL_MSG_BATCH_END)))
+	}
+	if err == nil {
+		_, err = c.socket.Receive()
+	}
+	if err != nil {
+		return fmt.Errorf("change nftables: %w", err)
+	}
+	return nil
+}
+
+// Set adds a set of any size, and returns the lookup of the loaded value in it.
+func (b *Batch) Set(s *nftables.Set, elements []nftables.SetElement) Exprs {
+	b.sets++
+	s.ID = b.sets // the library's counter is not safe for concurrent use
+	first := min(len(elements), elementsPerMessage)
+	b.err = errors.Join(b.err, b.AddSet(s, elements[:first]))
+	for more := range slices.Chunk(elements[first:], elementsPerMessage) {
+		b.err = errors.Join(b.err, b.SetAddElements(s, more))
+	}
+	return Exprs{&expr.Lookup{SourceRegister: register, SetName: s.Name, SetID: s.ID}}
+}
+
+// Append adds a rule at the end of a chain. The comment may be empty.
+func (b *Batch) Append(c *nftables.Chain, comment string, parts ...Exprs) {
+	b.rule(netlink.Append, c, comment, parts)
+}
+
+// Insert adds a rule at the beginning of a chain.
+func (b *Batch) Insert(c *nftables.Chain, comment string, parts ...Exprs) {
+	b.rule(0, c, comment, parts)
+}
+
+// Delete removes a rule.
+func (b *Batch) Delete(c *nftables.Chain, handle uint64) {
+	b.err = errors.Join(b.err, b.DelRule(&nftables.Rule{Table: c.Table, Chain: c, Handle: handle}))
+}
+
+func (b *Batch) rule(place netlink.HeaderFlags, c *nftables.Chain, comment string, parts []Exprs) {
+	rule := netlink.NewAttributeEncoder()
+	rule.String(unix.NFTA_RULE_TABLE, c.Table.Name)
+	rule.String(unix.NFTA_RULE_CHAIN, c.Name)
+	rule.Nested(unix.NFTA_RULE_EXPRESSIONS, func(list *netlink.AttributeEncoder) error {
+		for _, e := range slices.Concat(parts...) {
+			list.Do(netlink.Nested|unix.NFTA_LIST_ELEM, func() ([]byte, error) { return encode(byte(c.Table.Family), e) })
+		}
+		return nil
+	})
+	if comment != "" {
+		rule.Bytes(unix.NFTA_RULE_USERDATA, userdata.AppendString(nil, userdata.TypeComment, comment))
+	}
+	attrs, err := rule.Encode()
+	b.rules, b.err = append(b.rules, message(unix.NFT_MSG_NEWRULE, netlink.Create|place, c.Table.Family, attrs)), errors.Join(b.err, err)
+}
+
+// encode is expr.Marshal, but keeps the flags of a masquerade with ports.
+func encode(family byte, e expr.Any) ([]byte, error) {
+	masq, ok := e.(*expr.Masq)
+	if !ok || !masq.ToPorts {
+		return expr.Marshal(family, e)
+	}
+	both := netlink.NewAttributeEncoder()
+	both.String(unix.NFTA_EXPR_NAME, "masq")
+	both.Do(netlink.Nested|unix.NFTA_EXPR_DATA, func() ([]byte, error) {
+		withoutPorts := *masq
+		withoutPorts.ToPorts = false
+		ports, portsErr := expr.MarshalExprData(family, masq)
+		flags, flagsErr := expr.MarshalExprData(family, &withoutPorts)
+		return append(ports, flags...), errors.Join(portsErr, flagsErr)
+	})
+	return both.Encode()
+}

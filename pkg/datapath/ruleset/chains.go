@@ -1,0 +1,141 @@
+package ruleset
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/nft"
+)
+
+// loopback is the index of lo in every namespace.
+const loopback = 1
+
+var (
+	hostOrder = binaryutil.NativeEndian
+	netOrder  = binaryutil.BigEndian
+	count     = nft.Exprs{&expr.Counter{}}
+)
+
+func source(f nft.Family) nft.Exprs      { return f.Address(table, f.Source) }
+func destination(f nft.Family) nft.Exprs { return f.Address(table, f.Destination) }
+
+func udpPort(port uint16) nft.Exprs {
+	return slices.Concat(nft.Meta(expr.MetaKeyL4PROTO).Is(unix.IPPROTO_UDP), nft.Payload(expr.PayloadBaseTransportHeader, 2, 2).Is(netOrder.PutUint16(port)...))
+}
+
+// builder adds the content of the table to a transaction.
+type builder struct {
+	*nft.Batch
+	chains []string
+}
+
+func (b *builder) add(r Rules) {
+	if len(r.Guarded) > 0 {
+		b.sources(r)
+	}
+	if r.Tunnel.Device != "" {
+		b.tunnel(r.Tunnel)
+	}
+	if r.Masquerade {
+		b.masquerade(r)
+	}
+}
+
+func (b *builder) chain(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
+	policy := nftables.ChainPolicyAccept
+	b.chains = append(b.chains, name)
+	return b.AddChain(&nftables.Chain{Table: table, Name: name, Type: kind, Hooknum: hook, Priority: &priority, Policy: &policy})
+}
+
+// sources adds the check of source addresses. Its priority is before the kernel's
+// reassembly (-400), so that it sees every fragment.
+func (b *builder) sources(r Rules) {
+	c := b.chain("sources", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -450)
+	guarded := b.prefixSets("guarded", r.Guarded)
+	// The tunnel's program checks its packets. The outer ones come first, because TCP has no others here.
+	if t := r.Tunnel; t.Device != "" {
+		for _, a := range t.Local {
+			b.Append(c, "", destination(nft.FamilyOf(a)).Is(a.AsSlice()...), udpPort(t.Port), nft.Accept)
+		}
+		b.Append(c, "", nft.Meta(expr.MetaKeyIIFNAME).IsName(t.Device), nft.Accept)
+	}
+	for _, f := range nft.Families {
+		for _, p := range r.Pools {
+			if p.Addr().BitLen() == f.Bits() {
+				b.Append(c, "", source(f).In(p), nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...), nft.Accept)
+			}
+		}
+		b.owners(c, f, r.Owners)
+	}
+	b.Append(c, "", nft.Meta(expr.MetaKeyIIF).Is(hostOrder.PutUint32(loopback)...), nft.Accept)
+	for _, f := range nft.Families {
+		b.Append(c, "forged pod address", source(f), guarded[f], count, nft.Drop)
+	}
+}
+
+// owners accepts the packets that come from the owner of their source. Every packet between nodes
+// passes here twice, so there is one hash set for each mask: a set of intervals is much slower.
+func (b *builder) owners(c *nftables.Chain, f nft.Family, owners []Owner) {
+	byLength := map[int][]nftables.SetElement{}
+	for _, o := range owners {
+		if p := o.Prefix.Masked(); p.Addr().BitLen() == f.Bits() {
+			key := slices.Concat(p.Addr().AsSlice(), o.MAC[:], []byte{0, 0}, hostOrder.PutUint32(uint32(o.IfIndex)))
+			byLength[p.Bits()] = append(byLength[p.Bits()], nftables.SetElement{Key: key})
+		}
+	}
+	// The parts of a key lie in consecutive registers of 4 bytes.
+	afterAddress := unix.NFT_REG32_00 + f.Type.Bytes/4
+	macAndLink := nft.Exprs{
+		&expr.Payload{DestRegister: afterAddress, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6},
+		&expr.Meta{Register: afterAddress + 2, Key: expr.MetaKeyIIF},
+	}
+	ethernet := nft.Meta(expr.MetaKeyIIFTYPE).Is(hostOrder.PutUint16(unix.ARPHRD_ETHER)...)
+	keyType := nftables.MustConcatSetType(f.Type, nftables.TypeEtherAddr, nftables.TypeIFIndex)
+	for _, length := range slices.Sorted(maps.Keys(byLength)) {
+		owned := b.hashSet(fmt.Sprintf("owners_%s_%d", f.Name, length), keyType, byLength[length])
+		b.Append(c, "", ethernet, source(f).And(net.CIDRMask(length, f.Bits())), macAndLink, owned, nft.Accept)
+	}
+}
+
+// tunnel keeps processes and masqueraded pods from writing an outer header that a node would trust.
+// It runs after all translations. Only a process with CAP_NET_ADMIN or CAP_NET_RAW can set a mark.
+func (b *builder) tunnel(t Tunnel) {
+	c := b.chain("tunnel", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 200)
+	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(t.Mask)).Is(hostOrder.PutUint32(t.Mark)...), nft.Accept)
+	for _, f := range nft.Families {
+		var nodes []nftables.SetElement
+		for _, a := range t.Nodes {
+			if a.BitLen() == f.Bits() {
+				nodes = append(nodes, nftables.SetElement{Key: a.AsSlice()})
+			}
+		}
+		b.Append(c, "forged tunnel packet", udpPort(t.Port), source(f), b.hashSet("nodes_"+f.Name, f.Type, nodes), count, nft.Drop)
+	}
+}
+
+// masquerade adds the translation. It runs after that of other programs (srcnat is 100),
+// and skips packets that kube-proxy (0x4000) or portmap (0x2000) has marked for its own.
+// Random ports keep parallel flows from racing for one port. The ports from 61000 stay free
+// for node ports.
+func (b *builder) masquerade(r Rules) {
+	c := b.chain("outside", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 101)
+	pools, inside := b.prefixSets("pools", r.Pools), b.prefixSets("inside", r.Inside)
+	b.Append(c, "", nft.Meta(expr.MetaKeyOIF).Is(hostOrder.PutUint32(loopback)...), nft.Accept)
+	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(0x6000)).IsNot(0, 0, 0, 0), nft.Accept)
+	for _, f := range nft.Families {
+		b.Append(c, "", destination(f), inside[f], nft.Accept)
+		b.Append(c, "", source(f), pools[f], nft.Meta(expr.MetaKeyL4PROTO), b.tcpOrUDP(), nft.Exprs{
+			&expr.Immediate{Register: 1, Data: netOrder.PutUint16(1024)},
+			&expr.Immediate{Register: 2, Data: netOrder.PutUint16(60999)},
+			&expr.Masq{ToPorts: true, RegProtoMin: 1, RegProtoMax: 2, FullyRandom: true, Persistent: r.Persistent},
+		})
+		b.Append(c, "", source(f), pools[f], nft.Exprs{&expr.Masq{Persistent: r.Persistent}})
+	}
+}
