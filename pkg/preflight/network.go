@@ -7,13 +7,13 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/nft"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/filter"
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -72,8 +72,8 @@ func (n Node) forwarding(_ context.Context, r *Result) error {
 }
 
 func (n Node) packetFilter(ctx context.Context, r *Result) error {
-	if _, err := exec.LookPath("nft"); err != nil && n.Nftables {
-		r.fail("masquerade and strict-sources need nft, which is not installed", "apt-get install nftables")
+	if err := nft.With(ctx, func(nft.Conn) error { return nil }); err != nil && n.Nftables {
+		r.fail("masquerade, strict-sources and the tunnel need nftables: "+err.Error(), "modprobe nf_tables, and run this as root")
 	}
 	pools := n.pools()
 	if len(pools) == 0 {
@@ -81,7 +81,7 @@ func (n Node) packetFilter(ctx context.Context, r *Result) error {
 	}
 	s, err := filter.Look(ctx, pools, link.HostPrefix)
 	if s.Unseen != "" {
-		r.warn(s.Unseen, "apt-get install nftables iptables")
+		r.warn(s.Unseen, "apt-get install iptables")
 	}
 	var chains, commands []string
 	for _, rule := range s.Missing {

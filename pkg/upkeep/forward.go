@@ -27,7 +27,7 @@ func Forward(pools []Pool, accept bool) Step {
 				return r, nil
 			}
 			if s.Unseen != "" {
-				r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: "cannot find out whether the node's packet filter drops forwarded packets: " + s.Unseen, Next: "install nftables (or iptables, where it is used)"})
+				r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: "cannot find out whether the node's packet filter drops forwarded packets: " + s.Unseen, Next: "install iptables"})
 			}
 			if accept {
 				made, err := filter.Keep(ctx, s)

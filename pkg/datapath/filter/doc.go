@@ -9,8 +9,8 @@
 //
 // # Neighbours
 //
-// Called by pkg/upkeep. It runs nft and iptables, which must be installed: nft also shows the
-// rules of iptables-nft, and iptables-legacy is run only if the kernel has legacy tables.
+// Called by pkg/upkeep. It reads nftables, and so the rules of iptables-nft, through
+// internal/nft. It runs iptables-legacy only if the kernel has legacy tables.
 //
 // # Rules
 //

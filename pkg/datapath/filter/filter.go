@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/weirnet/weir/internal/nft"
 )
 
 // timeout bounds one look or change.
@@ -55,13 +57,13 @@ type Rule struct {
 	Prefix netip.Prefix
 	To     bool // packets to the prefix, else from it
 
-	handle int // of nft, of a rule that is there
+	handle uint64 // of nft, of a rule that is there
 }
 
 // Command is the command that inserts the rule, for people.
 func (r Rule) Command() string { return strings.Join(r.insert(""), " ") }
 
-// insert is the command that puts the rule first in its chain.
+// insert is the command that puts the rule first in its chain. Only iptables gets the comment.
 func (r Rule) insert(comment string) []string {
 	if !r.Chain.nft() {
 		return append([]string{r.Chain.Tool, "-w", "2", "-I", r.Chain.Name}, r.match(comment)...)
@@ -70,19 +72,23 @@ func (r Rule) insert(comment string) []string {
 	if r.To {
 		field = "daddr"
 	}
-	out := []string{r.Chain.Tool, "insert", "rule", r.Chain.Family, r.Chain.Table, r.Chain.Name, familyOf(r.Prefix), field, r.Prefix.String(), "accept"}
-	if comment != "" {
-		out = append(out, "comment", `"`+comment+`"`)
-	}
-	return out
+	return []string{r.Chain.Tool, "insert", "rule", r.Chain.Family, r.Chain.Table, r.Chain.Name, familyOf(r.Prefix), field, r.Prefix.String(), "accept"}
 }
 
-// remove is the command that takes a rule of ours away.
-func (r Rule) remove() []string {
-	if !r.Chain.nft() {
-		return append([]string{r.Chain.Tool, "-w", "2", "-D", r.Chain.Name}, r.match(comment)...)
+// add puts the rule first in its chain, as one of ours.
+func (r Rule) add(ctx context.Context) error {
+	if r.Chain.nft() {
+		return nft.Commit(ctx, r.insertNft)
 	}
-	return []string{r.Chain.Tool, "delete", "rule", r.Chain.Family, r.Chain.Table, r.Chain.Name, "handle", fmt.Sprint(r.handle)}
+	return run(ctx, r.insert(comment))
+}
+
+// remove takes a rule of ours away.
+func (r Rule) remove(ctx context.Context) error {
+	if r.Chain.nft() {
+		return nft.Commit(ctx, func(b *nft.Batch) { b.Delete(r.Chain.inKernel(), r.handle) })
+	}
+	return run(ctx, append([]string{r.Chain.Tool, "-w", "2", "-D", r.Chain.Name}, r.match(comment)...))
 }
 
 // match is the rule in the words of iptables.
@@ -138,11 +144,11 @@ func Legacy() bool {
 func Keep(ctx context.Context, s State) ([]Rule, error) {
 	var errs []error
 	for _, r := range without(s.Ours, s.Missing) {
-		errs = append(errs, run(ctx, r.remove()))
+		errs = append(errs, r.remove(ctx))
 	}
 	lacking := s.Lacking()
 	for _, r := range lacking {
-		errs = append(errs, run(ctx, r.insert(comment)))
+		errs = append(errs, r.add(ctx))
 	}
 	return lacking, errors.Join(errs...)
 }
@@ -151,7 +157,7 @@ func Keep(ctx context.Context, s State) ([]Rule, error) {
 func Withdraw(ctx context.Context, s State) error {
 	var errs []error
 	for _, r := range s.Ours {
-		errs = append(errs, run(ctx, r.remove()))
+		errs = append(errs, r.remove(ctx))
 	}
 	return errors.Join(errs...)
 }

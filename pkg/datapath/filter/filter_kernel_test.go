@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -32,17 +34,20 @@ func TestN63EveryWayToDropForwardedPacketsIsSeen(t *testing.T) {
 		setUp, accept string // accept: how a person lets pods through
 		missing       int
 	}{
-		"nothing":                      {"true", "true", 0},
-		"iptables":                     {"iptables-nft -P FORWARD DROP", "", 2},
-		"ip6tables":                    {"ip6tables-nft -P FORWARD DROP", "", 2},
-		"iptables-legacy":              {"iptables-legacy -P FORWARD DROP && ip6tables-legacy -P FORWARD DROP", "", 4},
-		"legacy beside nft":            {"iptables-legacy -P FORWARD DROP && iptables-nft -P FORWARD DROP", "", 4},
-		"a table for both families":    {"nft 'table inet fw { chain passing { type filter hook forward priority 0; policy drop; }; }'", "", 4},
-		"the last rule, as firewalld":  {"nft 'table inet firewalld { chain filter_FORWARD { type filter hook forward priority 10; policy accept; ct state established,related accept; jump zones; reject with icmpx admin-prohibited; }; chain zones { }; }'", "", 4},
-		"the last rule, by iptables":   {"iptables-nft -A FORWARD -j REJECT", "", 2},
-		"a person accepts by address":  {"iptables-nft -P FORWARD DROP", "iptables-nft -A FORWARD -s 10.244.0.0/16 -j ACCEPT; iptables-nft -A FORWARD -d 10.244.0.0/16 -j ACCEPT", 2},
-		"a person accepts by the link": {"iptables-nft -P FORWARD DROP", "iptables-nft -A FORWARD -i lxc+ -j ACCEPT; iptables-nft -A FORWARD -o lxc+ -j ACCEPT", 2},
-		"only input drops":             {"iptables-nft -P INPUT DROP", "true", 0},
+		"nothing":                            {"true", "true", 0},
+		"iptables":                           {"iptables-nft -P FORWARD DROP", "", 2},
+		"ip6tables":                          {"ip6tables-nft -P FORWARD DROP", "", 2},
+		"iptables-legacy":                    {"iptables-legacy -P FORWARD DROP && ip6tables-legacy -P FORWARD DROP", "", 4},
+		"legacy beside nft":                  {"iptables-legacy -P FORWARD DROP && iptables-nft -P FORWARD DROP", "", 4},
+		"a table for both families":          {"nft 'table inet fw { chain passing { type filter hook forward priority 0; policy drop; }; }'", "", 4},
+		"the last rule, as firewalld":        {"nft 'table inet firewalld { chain filter_FORWARD { type filter hook forward priority 10; policy accept; ct state established,related accept; jump zones; reject with icmpx admin-prohibited; }; chain zones { }; }'", "", 4},
+		"the last rule, by iptables":         {"iptables-nft -A FORWARD -j REJECT", "", 2},
+		"a person accepts by address":        {"iptables-nft -P FORWARD DROP", "iptables-nft -A FORWARD -s 10.244.0.0/16 -j ACCEPT; iptables-nft -A FORWARD -d 10.244.0.0/16 -j ACCEPT", 2},
+		"a person accepts by the link":       {"iptables-nft -P FORWARD DROP", "iptables-nft -A FORWARD -i lxc+ -j ACCEPT; iptables-nft -A FORWARD -o lxc+ -j ACCEPT", 2},
+		"conditions that Weir does not know": {"nft 'table inet fw { chain c { type filter hook forward priority 0; policy drop; ct original ip daddr 10.0.0.1 accept; rt mtu 1400 accept; limit rate 1/second accept; ip saddr != 10.0.0.0/8 accept; ip saddr 10.0.0.0/8 ip daddr 10.0.0.0/8 accept; iifname lxc accept; }; }'", "", 4},
+		"a drop under such a condition":      {"nft 'table ip fw { chain c { type filter hook forward priority 0; ct original ip daddr 10.0.0.1 drop; }; }'; iptables-nft -A FORWARD -m conntrack --ctstate INVALID -j DROP", "true", 0},
+		"a person accepts in a chain":        {"iptables-nft -P FORWARD DROP", "iptables-nft -N U; iptables-nft -A FORWARD -m comment --comment x -j U; iptables-nft -A U -s 10.240.0.0/13 -j ACCEPT; iptables-nft -A U -d 10.0.0.0/8 -j ACCEPT", 2},
+		"only input drops":                   {"iptables-nft -P INPUT DROP", "true", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("iptables-legacy"))
@@ -63,6 +68,28 @@ func TestN63EveryWayToDropForwardedPacketsIsSeen(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestN63WhatCannotBeSeenIsTold(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("iptables-legacy"))
+	sh(t, "iptables-legacy -P FORWARD DROP; ip6tables-nft -P FORWARD DROP")
+	t.Setenv("PATH", "")
+	s := look(t)
+	require.Contains(t, s.Unseen, "iptables-legacy, but this tool is not installed")
+	require.Len(t, s.Missing, 2, "nftables needs no tool")
+}
+
+func TestOurRulesAreThoseOfNftAndIPTablesCanReadThem(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("iptables-nft"))
+	sh(t, `iptables-nft -P FORWARD DROP; nft 'table inet fw { chain c { type filter hook forward priority 0
+			ip saddr 10.244.0.0/24 accept comment "weir:accept-forward"; reject; }; }'`)
+	made, err := Keep(t.Context(), look(t))
+	require.NoError(t, err)
+	require.Len(t, made, 5)
+	require.Contains(t, sh(t, "iptables-nft -S"), `-A FORWARD -d 10.244.0.0/24 -m comment --comment "weir:accept-forward" -j ACCEPT`)
+	require.Contains(t, sh(t, "nft list table inet fw"), "\tip6 daddr fd00:244::/64 accept comment \"weir:accept-forward\"")
+	require.NoError(t, Withdraw(t.Context(), look(t)))
+	require.NotContains(t, sh(t, "nft list ruleset"), "weir")
 }
 
 func TestN63OurRulesAreMadeMovedAndWithdrawn(t *testing.T) {

@@ -2,9 +2,6 @@ package filter
 
 import (
 	"net/netip"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -13,68 +10,6 @@ var (
 	v6    = netip.MustParsePrefix("fd00:244::/64")
 	pools = []netip.Prefix{v4, v6}
 )
-
-// script writes a fake tool.
-func script(t *testing.T, body string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "tool")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+body+"\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-// fake is a node without nft and without tables.
-func fake(t *testing.T) tools {
-	const missing = "no-such-tool-anywhere"
-	none := [2]string{missing, missing}
-	return tools{nft: missing, iptables: map[string][2]string{"ip": none, "ip6": none}, proc: t.TempDir() + "/", modules: t.TempDir() + "/"}
-}
-
-func mkdir(t *testing.T, path string) {
-	t.Helper()
-	if err := os.MkdirAll(path, 0o755); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func TestN63WhatCannotBeSeenIsTold(t *testing.T) {
-	s, err := fake(t).look(t.Context(), pools, "lxc")
-	if err != nil || s.Unseen != "" {
-		t.Errorf("a kernel without any packet filter: %+v, %v", s, err)
-	}
-	nft := fake(t)
-	mkdir(t, nft.modules+"nf_tables")
-	if s, err = nft.look(t.Context(), pools, "lxc"); err != nil || !strings.Contains(s.Unseen, "nft is not installed") {
-		t.Errorf("nftables without nft: %+v, %v", s, err)
-	}
-	legacy := fake(t)
-	if err := os.WriteFile(legacy.proc+"ip_tables_names", []byte("nat\nfilter\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if s, err = legacy.look(t.Context(), pools, "lxc"); err != nil || !strings.Contains(s.Unseen, "but this tool is not installed") {
-		t.Errorf("legacy tables without their tool: %+v, %v", s, err)
-	}
-	for _, says := range []string{"echo 'not allowed' >&2; exit 1", "echo hello"} {
-		broken := fake(t)
-		broken.nft = script(t, says)
-		if _, err := broken.look(t.Context(), pools, "lxc"); err == nil {
-			t.Errorf("nft that does %q: no error", says)
-		}
-	}
-}
-
-func TestIPTablesIsAskedWithoutNft(t *testing.T) {
-	tool := fake(t)
-	tool.iptables["ip"] = [2]string{"no-such-tool-anywhere", script(t, "echo '-P FORWARD DROP'")}
-	s, err := tool.look(t.Context(), pools, "lxc")
-	if err != nil || len(s.Missing) != 2 || s.Missing[0].Prefix != v4 {
-		t.Fatalf("%+v, %v", s, err)
-	}
-	if got := s.Missing[1].Command(); !strings.HasSuffix(got, "-I FORWARD -d 10.244.0.0/24 -j ACCEPT") {
-		t.Errorf("command %q", got)
-	}
-}
 
 func TestRulesOfIPTablesAreReadAsFarAsTheyAreAboutPods(t *testing.T) {
 	for name, c := range map[string]struct {

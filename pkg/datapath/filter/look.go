@@ -13,17 +13,14 @@ import (
 
 // tools are the commands that are asked; tests put others in their place.
 type tools struct {
-	nft      string
-	iptables map[string][2]string // per family: where legacy tables are, and where there is no nft
+	iptables map[string][2]string // per family: the tool for legacy tables, and its name on older systems
 	proc     string               // with the lists of legacy tables
-	modules  string               // of the kernel, by name
 }
 
 func systemTools() tools {
 	return tools{
-		nft:      "nft",
 		iptables: map[string][2]string{"ip": {"iptables-legacy", "iptables"}, "ip6": {"ip6tables-legacy", "ip6tables"}},
-		proc:     "/proc/thread-self/net/", modules: "/sys/module/",
+		proc:     "/proc/thread-self/net/",
 	}
 }
 
@@ -63,27 +60,23 @@ type seen struct {
 func (t tools) look(ctx context.Context, pools []netip.Prefix, podLinks string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	chains, err := t.nftChains(ctx, podLinks)
-	noNft := errors.Is(err, exec.ErrNotFound)
-	if err != nil && !noNft {
+	chains, err := nftChains(ctx, podLinks)
+	if err != nil {
 		return State{}, err
 	}
 	var s State
 	for _, family := range []string{"ip", "ip6"} {
-		legacy := t.legacy(family)
-		if !legacy && !noNft {
+		if !t.legacy(family) {
 			continue
 		}
-		c, err := t.iptablesChain(ctx, family, legacy, podLinks)
+		c, err := t.iptablesChain(ctx, family, podLinks)
 		switch {
 		case err == nil:
 			chains = append(chains, c)
 		case !errors.Is(err, exec.ErrNotFound):
 			return State{}, err
-		case legacy:
+		default:
 			s.Unseen = fmt.Sprintf("the kernel has tables of %s, but this tool is not installed", t.iptables[family][0])
-		case t.nftLoaded():
-			s.Unseen = "the kernel has nftables, but nft is not installed"
 		}
 	}
 	for _, c := range chains {
@@ -108,16 +101,11 @@ func (t tools) legacy(family string) bool {
 	return err == nil && strings.Contains("\n"+string(names), "\nfilter\n")
 }
 
-func (t tools) nftLoaded() bool {
-	_, err := os.Stat(t.modules + "nf_tables")
-	return err == nil
-}
-
 // iptablesChain reads the chain FORWARD with the first tool that is installed.
-func (t tools) iptablesChain(ctx context.Context, family string, legacy bool, podLinks string) (seen, error) {
+func (t tools) iptablesChain(ctx context.Context, family string, podLinks string) (seen, error) {
 	names := t.iptables[family]
 	tool := names[1]
-	if _, err := exec.LookPath(names[0]); legacy && err == nil {
+	if _, err := exec.LookPath(names[0]); err == nil {
 		tool = names[0]
 	}
 	out, err := exec.CommandContext(ctx, tool, "-w", "2", "-S").Output()
