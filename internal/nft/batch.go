@@ -2,6 +2,7 @@ package nft
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -121,14 +122,22 @@ func encode(family byte, e expr.Any) ([]byte, error) {
 	if !ok || !masq.ToPorts {
 		return expr.Marshal(family, e)
 	}
-	both := netlink.NewAttributeEncoder()
-	both.String(unix.NFTA_EXPR_NAME, "masq")
-	both.Do(netlink.Nested|unix.NFTA_EXPR_DATA, func() ([]byte, error) {
-		withoutPorts := *masq
-		withoutPorts.ToPorts = false
-		ports, portsErr := expr.MarshalExprData(family, masq)
-		flags, flagsErr := expr.MarshalExprData(family, &withoutPorts)
-		return append(ports, flags...), errors.Join(portsErr, flagsErr)
+	flags := uint32(expr.NF_NAT_RANGE_PROTO_SPECIFIED) // without it the kernel ignores the ports
+	for flag, on := range map[uint32]bool{
+		expr.NF_NAT_RANGE_PROTO_RANDOM: masq.Random, expr.NF_NAT_RANGE_PROTO_RANDOM_FULLY: masq.FullyRandom, expr.NF_NAT_RANGE_PERSISTENT: masq.Persistent,
+	} {
+		if on {
+			flags |= flag
+		}
+	}
+	out := netlink.NewAttributeEncoder()
+	out.ByteOrder = binary.BigEndian
+	out.String(unix.NFTA_EXPR_NAME, "masq")
+	out.Nested(unix.NFTA_EXPR_DATA, func(data *netlink.AttributeEncoder) error {
+		data.Uint32(unix.NFTA_MASQ_FLAGS, flags)
+		data.Uint32(unix.NFTA_MASQ_REG_PROTO_MIN, masq.RegProtoMin)
+		data.Uint32(unix.NFTA_MASQ_REG_PROTO_MAX, masq.RegProtoMax)
+		return nil
 	})
-	return both.Encode()
+	return out.Encode()
 }

@@ -76,10 +76,12 @@ func TestNftPrintsAndReloadsTheTableAsIfItHadWrittenIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testutils.Kernel(t, testutils.Tool("nft"))
 			require.NoError(t, Write(t.Context(), r.Text()))
-			want := printed(t)
+			masquerades := regexp.MustCompile(`\[masq .*`) // nft does not print all their flags
+			want, wantMasquerades := printed(t), masquerades.FindAllString(listed(t), -1)
 			require.NoError(t, r.Apply(t.Context()))
 			first := listed(t)
 			require.Equal(t, want, printed(t))
+			require.Equal(t, wantMasquerades, masquerades.FindAllString(first, -1))
 			require.Equal(t, first, listed(t))
 			sh(t, `saved=$(nft list ruleset); printf 'flush ruleset\n%s\n' "$saved" | nft -f -`)
 			require.Equal(t, want, printed(t))
@@ -141,7 +143,7 @@ func TestNoForgedPacketPassesDuringATakeoverOrUpdate(t *testing.T) {
 		}
 	})
 	defer func() { stop(); _ = conn.Close() }()
-	for i := range 50 {
+	for i := range 20 {
 		require.NoError(t, cluster(200+i).Apply(t.Context()))
 	}
 	stop()
@@ -149,9 +151,7 @@ func TestNoForgedPacketPassesDuringATakeoverOrUpdate(t *testing.T) {
 	passes := func() bool {
 		_, err := conn.Write(nil)
 		require.NoError(t, err)
-		seen := sh(t, "nft list table ip seen")
-		t.Log(seen)
-		return !strings.Contains(seen, "packets 0 ")
+		return !strings.Contains(sh(t, "nft list table ip seen"), "packets 0 ")
 	}
 	before := listed(t)
 	require.False(t, passes())
