@@ -3,6 +3,7 @@
 package cmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -19,6 +20,8 @@ func needsLinux(name, short string) *cobra.Command {
 			return fmt.Errorf("%s needs Linux; to check policies on this system, see: weir policy --help", name)
 		}}
 }
+
+func listNftables(context.Context) (string, error) { return "", errors.New("nftables needs Linux") }
 
 func (r *testRun) openKernel() (done func() error, err error) {
 	return nil, errors.New("--kernel needs Linux; leave it out to run the tests without the kernel")

@@ -92,7 +92,11 @@ func (d dump) collect(ctx context.Context, root string) {
 	d.program(ctx, "host/addresses.txt", "ip address")
 	d.program(ctx, "host/routes4.txt", "ip -4 route show table all")
 	d.program(ctx, "host/routes6.txt", "ip -6 route show table all")
-	d.program(ctx, "host/nftables.txt", "nft list ruleset")
+	rules, err := listNftables(ctx)
+	d.Add("host/nftables-netlink.txt", []byte(rules), err)
+	if _, err := exec.LookPath("nft"); err == nil { // its form is easier to read
+		d.program(ctx, "host/nftables.txt", "nft list ruleset")
+	}
 	for _, m := range []string{"metrics", "endpoint", "ipcache", "ct"} {
 		d.weir(ctx, "maps/"+m+".json", "bpf "+m, "--bpf-root", root)
 	}

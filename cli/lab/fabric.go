@@ -7,12 +7,14 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
-	"strings"
 	"time"
 
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/nft"
 )
 
 // The fabric is a bridge with a port for each node, named like the node. Its namespace is
@@ -128,7 +130,7 @@ func ipNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-// Cut makes the fabric drop all frames between two nodes, until Heal. It needs nft.
+// Cut makes the fabric drop all frames between two nodes, until Heal.
 func (l *Lab) Cut(ctx context.Context, a, b string) error {
 	for _, name := range []string{a, b} {
 		if _, err := l.NodeNamed(name); err != nil {
@@ -138,21 +140,22 @@ func (l *Lab) Cut(ctx context.Context, a, b string) error {
 	if a == b {
 		return fmt.Errorf("node %s is named twice; give two nodes", a)
 	}
-	return l.changeCuts(ctx, fmt.Sprintf(`add chain bridge cuts frames { type filter hook forward priority 0; }
-add rule bridge cuts frames iifname { %[1]q, %[2]q } oifname { %[1]q, %[2]q } drop`, a, b))
+	return l.changeCuts(ctx, func(batch *nft.Batch, cuts *nftables.Table) {
+		frames := batch.AddChain(&nftables.Chain{Table: cuts, Name: "frames", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityFilter})
+		from, to := nft.Meta(expr.MetaKeyIIFNAME), nft.Meta(expr.MetaKeyOIFNAME)
+		batch.Append(frames, "", from.IsName(a), to.IsName(b), nft.Drop)
+		batch.Append(frames, "", from.IsName(b), to.IsName(a), nft.Drop)
+	})
 }
 
 // Heal ends all cuts.
-func (l *Lab) Heal(ctx context.Context) error { return l.changeCuts(ctx, "delete table bridge cuts") }
+func (l *Lab) Heal(ctx context.Context) error { return l.changeCuts(ctx, (*nft.Batch).DelTable) }
 
-func (l *Lab) changeCuts(ctx context.Context, script string) error {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
+func (l *Lab) changeCuts(ctx context.Context, change func(*nft.Batch, *nftables.Table)) error {
+	cuts := &nftables.Table{Family: nftables.TableFamilyBridge, Name: "cuts"}
 	return l.Node().Do(func() error {
-		cmd := exec.CommandContext(ctx, "nft", "-f", "-")
-		cmd.Stdin = strings.NewReader("add table bridge cuts\n" + script + "\n")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("changing the fabric's packet filter: %w: %s; this needs nft and a kernel with nftables for bridges", err, strings.TrimSpace(string(out)))
+		if err := nft.Commit(ctx, func(b *nft.Batch) { change(b, b.AddTable(cuts)) }); err != nil {
+			return fmt.Errorf("changing the fabric's packet filter: %w; this needs a kernel with nftables for bridges", err)
 		}
 		return nil
 	})
