@@ -123,7 +123,7 @@ bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) test -run "^$$" -bench Proxy -benchtime 1x ./test/l7
 
 image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it
-	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir* nft
+	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir*
 
 package: node-binaries ## pack the Debian package into build/weir.deb
 	@$(GO) run ./test/docs/manual build/manual

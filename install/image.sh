@@ -24,7 +24,6 @@ install -d -m 1777 "$root/tmp"
 ln -s /run "$root/var/run"
 echo root:x:0:0::/:/bin/sh >"$root/etc/passwd"
 echo root:x:0: >"$root/etc/group"
-printf '%s\n' 'icmp 1' 'tcp 6' 'udp 17' 'ipv6-icmp 58' 'sctp 132' >"$root/etc/protocols" # for nft
 
 pack() { tar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -c "$@"; }
 # store FILE TYPE moves a file to the blobs. It sets $sum, and $blob to the fields of the file's descriptor.

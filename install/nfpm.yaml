@@ -33,8 +33,8 @@ rpm:
   buildhost: localhost
 overrides:
   deb:
-    depends: [nftables, "${LIBC}"]
+    depends: ["${LIBC}"]
     recommends: [containernetworking-plugins, iproute2]
   rpm:
-    depends: [nftables, /usr/bin/nsenter]
+    depends: [/usr/bin/nsenter]
     recommends: [containernetworking-plugins, iproute]

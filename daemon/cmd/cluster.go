@@ -15,15 +15,15 @@ import (
 
 // clusterFlags declares the settings for traffic that leaves the node or goes to a Service.
 func (c *Config) clusterFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects), vxlan (through a tunnel between the nodes; needs nft) or off (a single node)")
+	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects), vxlan (through a tunnel between the nodes) or off (a single node)")
 	fs.Uint16Var(&c.cluster.Tunnel.Port, "tunnel-port", 8472, "with --routing=vxlan, the UDP port of the tunnel, the same on all nodes")
 	fs.StringVar(&c.TunnelUnderlay, "tunnel-underlay", "ipv4", "with --routing=vxlan, the outer family between nodes that both have addresses of both: ipv4 or ipv6")
 	fs.IntVar((*int)(&c.cluster.Tunnel.Table), "tunnel-route-table", 87, "with --routing=vxlan, the routing table for packets from pods to the addresses of other nodes")
 	fs.BoolVar(&c.cluster.DirectRoutes, "auto-direct-node-routes", true, "with --routing=native, keep routes to the pods of the nodes that share a link with this one; false: the network or a routing daemon has the routes")
-	fs.BoolVar(&c.cluster.StrictSources, "strict-sources", true, "with --routing=native, drop packets from the pod prefix of a node on the same link unless they come from that node's MAC (needs nft); set it to false if they pass a router; with vxlan, drop them unless they come through the tunnel")
+	fs.BoolVar(&c.cluster.StrictSources, "strict-sources", true, "with --routing=native, drop packets from the pod prefix of a node on the same link unless they come from that node's MAC; set it to false if they pass a router; with vxlan, drop them unless they come through the tunnel")
 	fs.StringVar(&c.HostRouting, "host-routing", "bpf", "with strict sources and direct routes or a tunnel, the way of TCP between pods of two nodes: bpf (around netfilter, routing rules and IPsec policies, which is faster) or stack (through them)")
 	fs.DurationVar(&c.NodeProbe, "node-probe", 0, "with --routing, how often the paths to other nodes are probed by ICMP and TCP, such as 1m; 0: never")
-	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address; needs nft) or off")
+	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address) or off")
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
 	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; those of an API server are added; empty: Weir balances no Services; weir config set changes it at run time")

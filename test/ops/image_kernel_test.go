@@ -21,7 +21,7 @@ func TestTheImageDrivesPodsUnderRunc(t *testing.T) {
 			r.Paths[path] = path
 		}
 	}
-	r.Load(t, box.Binary(t, "weir"), box.Binary(t, "weir-agent"), box.Binary(t, "weir-cni"), box.Binary(t, "weir-proxy"), "nft")
+	r.Load(t, box.Binary(t, "weir"), box.Binary(t, "weir-agent"), box.Binary(t, "weir-cni"), box.Binary(t, "weir-proxy"))
 	require.Empty(t, m.sh("find rootfs -perm /6000"), "G25: nothing is setuid")
 
 	// A folder replaces the API server; test/kube has a real one.

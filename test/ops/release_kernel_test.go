@@ -20,7 +20,7 @@ func TestAReleaseHasStampedFilesForEachPlatform(t *testing.T) {
 		busybox unzip -o weir_${v}_windows_amd64.zip -d "$0"; built_for "$0/weir.exe" windows_amd64
 		for names in amd64:x86_64 arm64:aarch64; do
 			package=weir_${v}_linux_${names%:*}
-			test "$(dpkg-deb --show --showformat '${Version} ${Architecture} ${Depends}' $package.deb)" = "1.2.3~rc.1 ${names%:*} nftables"
+			test "$(dpkg-deb --show --showformat '${Version} ${Architecture} ${Depends}' $package.deb)" = "1.2.3~rc.1 ${names%:*} "
 			test "$(rpm --query --queryformat '%{VERSION} %{ARCH}' --package $package.rpm)" = "1.2.3~rc.1 ${names#*:}"
 			dpkg-deb --extract $package.deb "$0"
 			for program in "$0"/usr/{bin,lib/cni}/*; do built_for "$program" linux_${names%:*}; done
