@@ -52,7 +52,7 @@ func (v *victim) announced() []row {
 		{upkeep.FilterRules, "ruleset flushed", closed, v.script("nft flush ruleset")},
 		{upkeep.FilterRules, "rule added", closed, v.script("nft insert rule inet weir outside accept")},
 		{upkeep.CNIConfig, "removed", closed, v.script("rm $CNI/10-weir.conflist")},
-		{upkeep.CNIConfig, "changed", closed, v.script("echo >> $CNI/10-weir.conflist")},
+		{upkeep.CNIConfig, "changed", closed, v.script("echo x >> $CNI/10-weir.conflist")},
 		{upkeep.Pin, "all removed", closed, v.unseen("rm -r $PINS/maps $PINS/shapes")},
 		{upkeep.Pin, "of the array removed", closed, v.script("rm $SHAPE/calls")},
 		{upkeep.Pin, "replaced", closed, v.script("mv $PINS/maps/weir_frag $PINS/maps/weir_lxc")},

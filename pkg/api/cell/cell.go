@@ -109,6 +109,9 @@ func (c Config) letIn(ctx context.Context, m kept) error {
 	if c.Conflist.Dir == "" {
 		return nil
 	}
+	if c.Kubernetes {
+		c.Conflist.ReadyBoot, _ = bpf.BootID() // the agent has logged a failure; STATUS then asks it
+	}
 	dirs := func() []string { return []string{c.Conflist.Dir} }
 	return m.Keeper.Add(ctx, upkeep.Step{Name: "CNI configuration", Dirs: dirs, Codes: []string{codeShadowed}, Ensure: func(context.Context) (r upkeep.Result, err error) {
 		former := c.Conflist

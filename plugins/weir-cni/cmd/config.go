@@ -39,6 +39,8 @@ type NetConf struct {
 	TimeoutSeconds int    `json:"timeoutSeconds"` // of a verb; 0: 60
 	// AgentWaitSeconds is how long ADD waits for an agent that is starting; 0: 30.
 	AgentWaitSeconds int `json:"agentWaitSeconds"`
+	// ReadyBoot is the id of the boot in which an agent has set this Kubernetes node up.
+	ReadyBoot string `json:"readyBoot"`
 
 	IPAM       json.RawMessage `json:"ipam"`
 	PrevResult json.RawMessage `json:"prevResult"`
