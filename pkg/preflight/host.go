@@ -257,9 +257,8 @@ func (h host) apparmor(_ context.Context, r *Result) error {
 
 func (h host) kubeProxy(ctx context.Context, r *Result) error {
 	switch mode := h.askProxyMode(ctx); {
-	case mode == "ipvs" || mode == "" && hasLink("kube-ipvs0"):
-		r.warn("kube-proxy runs in the mode ipvs, which makes cluster IPs addresses of the node; Weir was not tested with it",
-			"set the mode nftables or iptables: kubectl -n kube-system edit configmap kube-proxy")
+	case mode == "" && hasLink("kube-ipvs0"):
+		r.Seen = `mode "ipvs"`
 	case mode != "":
 		r.Seen = fmt.Sprintf("mode %q", mode)
 	case h.Kubernetes && h.CgroupRoot == "":

@@ -110,11 +110,11 @@ func TestADaemonOfAnotherNamespaceDoesNotCount(t *testing.T) {
 func TestTheModeOfKubeProxy(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path[1:]) }))
 	defer server.Close()
-	for mode, want := range map[string]int{"iptables": 0, "nftables": 0, "ipvs": 1} {
+	for _, mode := range []string{"iptables", "nftables", "ipvs"} {
 		var r Result
 		require.NoError(t, host{Node: Node{Kubernetes: true}, proxyMode: server.URL + "/" + mode}.kubeProxy(t.Context(), &r))
-		require.Len(t, r.Problems, want)
-		require.Contains(t, fmt.Sprint(r), mode)
+		require.Empty(t, r.Problems)
+		require.Contains(t, r.Seen, mode)
 	}
 }
 
