@@ -136,3 +136,18 @@ func restoresAffinity(s *balanced) {
 		s.segments(s.B, 2+port, ">S")
 	}
 }
+
+// The tables are full of ended flows, each of which was used for longer than a new one.
+func keepsNewFlowsUntilTheirAnswer(s *balanced) {
+	const lifetime = 100
+	for port := range uint16(4000) {
+		s.send(s.p(s.A, s.S).udp(port, 80, "ask"))
+		for _, first := range []uint16{10000, 20000} {
+			s.segments(s.B, first+port, ">S", "<SA")
+			if port >= lifetime {
+				s.segments(s.B, first+port-lifetime, ">R")
+			}
+		}
+		s.becomes(s.p(s.B, s.A).udp(8080, port, "answer"), s.p(s.S, s.A).udp(80, port, "answer"))
+	}
+}

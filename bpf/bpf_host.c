@@ -274,7 +274,7 @@ OUT_OF_LINE int follow(struct packet *p, const struct visit *v)
 			return false;
 	}
 	flow.expires = v->now + TIMEOUT_OTHER;
-	bpf_map_update_elem(&weir_hostflows, &key, &flow, BPF_ANY); /* after a failure the next packet is judged too */
+	lru_update(&weir_hostflows, &key, &flow, BPF_ANY); /* after a failure the next packet is judged too */
 	return true;
 }
 

@@ -104,7 +104,7 @@ static __always_inline bool choose(struct lb_choice *c, __u64 cookie, const bool
 	if (!c->service.count || load_backend(c, bpf_get_prandom_u32() % c->service.count))
 		return false;
 	if (keeps)
-		bpf_map_update_elem(&weir_sockflows, &key, &(struct lb_flow){ c->backend, now }, BPF_ANY);
+		lru_update(&weir_sockflows, &key, &(struct lb_flow){ c->backend, now }, BPF_ANY);
 	return true;
 }
 
@@ -144,12 +144,12 @@ static __always_inline int to_backend(struct bpf_sock_addr *ctx, const __u8 hook
 	}
 	back.peer = c.backend;
 	if (connects) {
-		bpf_map_update_elem(&weir_sockpeers, &back.cookie, &(struct sock_peer){ c.key.peer, c.backend }, BPF_ANY);
+		lru_update(&weir_sockpeers, &back.cookie, &(struct sock_peer){ c.key.peer, c.backend }, BPF_ANY);
 	} else {
 		const struct lb_flow *known = bpf_map_lookup_elem(&weir_sockflows, &back);
 
 		if (!known || !same_peer(&known->to, &c.key.peer))
-			bpf_map_update_elem(&weir_sockflows, &back, &(struct lb_flow){ .to = c.key.peer }, BPF_ANY);
+			lru_update(&weir_sockflows, &back, &(struct lb_flow){ .to = c.key.peer }, BPF_ANY);
 	}
 	write_peer(ctx, hook, &c.backend);
 	return PROCEED;

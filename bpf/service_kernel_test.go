@@ -156,6 +156,7 @@ func TestServices(t *testing.T) {
 		"so does an affinity":                      restoresAffinity,
 		"an evicted flow keeps port and policy":    judgesRestoredFlows,
 		"only open flows have backups":             backsUpOnlyOpenFlows,
+		"a full table keeps its newest flows":      keepsNewFlowsUntilTheirAnswer,
 	} {
 		t.Run(name, func(t *testing.T) {
 			both(t, func(t *testing.T, f family) {

@@ -69,8 +69,8 @@ static __always_inline struct ct_entry *find_flow(const union ct_key *key, const
 static __always_inline long store_flow(const union ct_key *key, const __u8 family, const struct ct_entry *e)
 {
 	if (family == FAMILY_V4)
-		return bpf_map_update_elem(&weir_ct4, &key->v4, e, BPF_ANY);
-	return bpf_map_update_elem(&weir_ct6, &key->v6, e, BPF_ANY);
+		return lru_update(&weir_ct4, &key->v4, e, BPF_ANY);
+	return lru_update(&weir_ct6, &key->v6, e, BPF_ANY);
 }
 
 /* The table that programs loaded before ours go by, if it has another size than ours. */
@@ -137,7 +137,7 @@ OUT_OF_LINE int store_former(const union ct_key *key, __u32 family, const struct
 	if (!key || !e)
 		return 0;
 	if (table)
-		return bpf_map_update_elem(table, key, e, BPF_ANY);
+		return lru_update(table, key, e, BPF_ANY);
 	table = former_table(family);
 	if (!table)
 		return 0;
@@ -151,7 +151,7 @@ OUT_OF_LINE int store_former(const union ct_key *key, __u32 family, const struct
 	former.ingress_revision = e->ingress_revision;
 	former.egress_rule = e->egress_rule;
 	former.ingress_rule = e->ingress_rule;
-	return bpf_map_update_elem(table, key, &former, BPF_ANY);
+	return lru_update(table, key, &former, BPF_ANY);
 }
 
 static __always_inline bool has_former(const __u8 family)

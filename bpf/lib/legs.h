@@ -60,7 +60,7 @@ OUT_OF_LINE int write_row(const struct packet *p, const struct ct_entry *e, cons
 		make_row_key(&key, p, true);
 	else
 		make_row_key(&key, p, false);
-	return bpf_map_update_elem(&weir_rows, &key, &row, BPF_ANY);
+	return lru_update(&weir_rows, &key, &row, BPF_ANY);
 }
 
 /* Whether a packet of the client must be judged although its entry may be current: the row

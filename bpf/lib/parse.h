@@ -310,7 +310,7 @@ OUT_OF_LINE int match_fragment(struct packet *p)
 		entry.dport = p->dport;
 		entry.protocol = p->protocol;
 		entry.icmp_type = p->icmp_type;
-		bpf_map_update_elem(&weir_frag, &key, &entry, BPF_ANY); /* on failure the later ones are dropped */
+		lru_update(&weir_frag, &key, &entry, BPF_ANY); /* on failure the later ones are dropped */
 		return 0;
 	}
 	known = bpf_map_lookup_elem(&weir_frag, &key);

@@ -64,7 +64,7 @@ static __always_inline int lb_store(struct lb_flow_key *key, const enum lb_kind 
 		bpf_map_delete_elem(table, key); /* a former backend would hide this one */
 		table = hairpin_table();
 	}
-	return !table || bpf_map_update_elem(table, key, flow, BPF_ANY) ? -DROP_CT_CREATE : 0;
+	return !table || lru_update(table, key, flow, BPF_ANY) ? -DROP_CT_CREATE : 0;
 }
 
 /* Backs up the affinity of an established flow's client. key has the client and the frontend, b
