@@ -38,7 +38,8 @@ func breaks(released, current surface) (found []string) {
 	}
 	for text, now := range current.demands {
 		before, existed := released.demands[text]
-		if released.offers[now.offer] && (!existed || now.strictness > before.strictness) {
+		_, forbidden := released.demands[strings.TrimSuffix(now.offer, "[]")+" obeys false"] // nothing is stricter
+		if released.offers[now.offer] && !forbidden && (!existed || now.strictness > before.strictness) {
 			found = append(found, "stricter: "+text)
 		}
 	}
@@ -175,6 +176,7 @@ func TestSchemasBreakOnlyWhereACallerWouldNotice(t *testing.T) {
 		"one choice less":               {"enum: [a, b]", "enum: [a]", true, true},
 		"a wider range":                 {"{minimum: 2, maximum: 3}", "{minimum: 1, maximum: 4}", false, false},
 		"a narrower range":              {"maximum: 3", "maximum: 2", true, true},
+		"a forbidden field gets a use":  {"x-kubernetes-validations: [{rule: 'false'}]", "x-kubernetes-validations: [{rule: a}]", false, true},
 		"a new pattern":                 {"{}", "pattern: a", true, false},
 		"a value may become null":       {"{}", "nullable: true", false, true},
 		"another description":           {"description: a", "description: b", false, false},
