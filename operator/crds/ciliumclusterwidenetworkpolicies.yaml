@@ -5,7 +5,7 @@ metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
   labels:
-    weir.net/schema: "3"
+    weir.net/schema: "4"
   name: ciliumclusterwidenetworkpolicies.cilium.io
 spec:
   group: cilium.io
@@ -68,13 +68,16 @@ spec:
                 description: This field is not supported yet; remove it; mutual authentication
                   is not supported yet.
                 nullable: true
+                properties:
+                  mode:
+                    type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
                 - message: not supported yet; remove it; mutual authentication is
                     not supported yet
                   reason: FieldValueForbidden
-                  rule: "false"
+                  rule: has(self.mode) && self.mode == 'disabled'
               description:
                 nullable: true
                 type: string
@@ -87,13 +90,16 @@ spec:
                       description: This field is not supported yet; remove it; mutual
                         authentication is not supported yet.
                       nullable: true
+                      properties:
+                        mode:
+                          type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-validations:
                       - message: not supported yet; remove it; mutual authentication
                           is not supported yet
                         reason: FieldValueForbidden
-                        rule: "false"
+                        rule: has(self.mode) && self.mode == 'disabled'
                     icmps:
                       items:
                         description: ICMPRule is a list of up to MaxICMPFields types
@@ -466,14 +472,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -481,14 +487,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7proto:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -500,7 +506,7 @@ spec:
                                     and DNS, and removing this field allows all traffic
                                     on the port
                                   reason: FieldValueForbidden
-                                  rule: "false"
+                                  rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
@@ -508,13 +514,13 @@ spec:
                               rules for TLS server names are not supported yet.
                             items:
                               type: string
+                              x-kubernetes-validations:
+                              - message: not supported yet; remove it; rules for TLS
+                                  server names are not supported yet
+                                reason: FieldValueForbidden
+                                rule: "false"
                             nullable: true
                             type: array
-                            x-kubernetes-validations:
-                            - message: not supported yet; remove it; rules for TLS
-                                server names are not supported yet
-                              reason: FieldValueForbidden
-                              rule: "false"
                           terminatingTLS:
                             description: This field is not supported yet; remove it;
                               TLS inspection is not supported yet.
@@ -536,19 +542,19 @@ spec:
                       items:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-validations:
+                        - message: not supported yet; write the requirement into every
+                            toEndpoints selector
+                          reason: FieldValueForbidden
+                          rule: "false"
                       nullable: true
                       type: array
-                      x-kubernetes-validations:
-                      - message: not supported yet; write the requirement into every
-                          toEndpoints selector
-                        reason: FieldValueForbidden
-                        rule: "false"
                     toServices:
                       items:
                         description: |-
                           Service selects the backends of services: the pods of a service with a selector, or the
-                          addresses in the endpoint slices of a service without one. Exactly one of the two
-                          fields must be set.
+                          addresses in the endpoint slices of a service without one. If both fields are set, only
+                          the selector counts.
                         nullable: true
                         properties:
                           k8sService:
@@ -614,10 +620,6 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
-                        x-kubernetes-validations:
-                        - message: must select services in one way; give either k8sService
-                            or k8sServiceSelector
-                          rule: has(self.k8sService) != has(self.k8sServiceSelector)
                       nullable: true
                       type: array
                   type: object
@@ -633,13 +635,16 @@ spec:
                       description: This field is not supported yet; remove it; mutual
                         authentication is not supported yet.
                       nullable: true
+                      properties:
+                        mode:
+                          type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-validations:
                       - message: not supported yet; remove it; mutual authentication
                           is not supported yet
                         reason: FieldValueForbidden
-                        rule: "false"
+                        rule: has(self.mode) && self.mode == 'disabled'
                     icmps:
                       items:
                         description: ICMPRule is a list of up to MaxICMPFields types
@@ -1012,14 +1017,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -1027,14 +1032,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7proto:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -1046,7 +1051,7 @@ spec:
                                     and DNS, and removing this field allows all traffic
                                     on the port
                                   reason: FieldValueForbidden
-                                  rule: "false"
+                                  rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
@@ -1054,13 +1059,13 @@ spec:
                               rules for TLS server names are not supported yet.
                             items:
                               type: string
+                              x-kubernetes-validations:
+                              - message: not supported yet; remove it; rules for TLS
+                                  server names are not supported yet
+                                reason: FieldValueForbidden
+                                rule: "false"
                             nullable: true
                             type: array
-                            x-kubernetes-validations:
-                            - message: not supported yet; remove it; rules for TLS
-                                server names are not supported yet
-                              reason: FieldValueForbidden
-                              rule: "false"
                           terminatingTLS:
                             description: This field is not supported yet; remove it;
                               TLS inspection is not supported yet.
@@ -1082,19 +1087,19 @@ spec:
                       items:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-validations:
+                        - message: not supported yet; write the requirement into every
+                            toEndpoints selector
+                          reason: FieldValueForbidden
+                          rule: "false"
                       nullable: true
                       type: array
-                      x-kubernetes-validations:
-                      - message: not supported yet; write the requirement into every
-                          toEndpoints selector
-                        reason: FieldValueForbidden
-                        rule: "false"
                     toServices:
                       items:
                         description: |-
                           Service selects the backends of services: the pods of a service with a selector, or the
-                          addresses in the endpoint slices of a service without one. Exactly one of the two
-                          fields must be set.
+                          addresses in the endpoint slices of a service without one. If both fields are set, only
+                          the selector counts.
                         nullable: true
                         properties:
                           k8sService:
@@ -1160,10 +1165,6 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
-                        x-kubernetes-validations:
-                        - message: must select services in one way; give either k8sService
-                            or k8sServiceSelector
-                          rule: has(self.k8sService) != has(self.k8sServiceSelector)
                       nullable: true
                       type: array
                   type: object
@@ -1233,13 +1234,16 @@ spec:
                       description: This field is not supported yet; remove it; mutual
                         authentication is not supported yet.
                       nullable: true
+                      properties:
+                        mode:
+                          type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-validations:
                       - message: not supported yet; remove it; mutual authentication
                           is not supported yet
                         reason: FieldValueForbidden
-                        rule: "false"
+                        rule: has(self.mode) && self.mode == 'disabled'
                     fromCIDR:
                       items:
                         nullable: true
@@ -1410,13 +1414,13 @@ spec:
                       items:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-validations:
+                        - message: not supported yet; write the requirement into every
+                            fromEndpoints selector
+                          reason: FieldValueForbidden
+                          rule: "false"
                       nullable: true
                       type: array
-                      x-kubernetes-validations:
-                      - message: not supported yet; write the requirement into every
-                          fromEndpoints selector
-                        reason: FieldValueForbidden
-                        rule: "false"
                     icmps:
                       items:
                         description: ICMPRule is a list of up to MaxICMPFields types
@@ -1606,14 +1610,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -1621,14 +1625,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7proto:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -1640,7 +1644,7 @@ spec:
                                     and DNS, and removing this field allows all traffic
                                     on the port
                                   reason: FieldValueForbidden
-                                  rule: "false"
+                                  rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
@@ -1648,13 +1652,13 @@ spec:
                               rules for TLS server names are not supported yet.
                             items:
                               type: string
+                              x-kubernetes-validations:
+                              - message: not supported yet; remove it; rules for TLS
+                                  server names are not supported yet
+                                reason: FieldValueForbidden
+                                rule: "false"
                             nullable: true
                             type: array
-                            x-kubernetes-validations:
-                            - message: not supported yet; remove it; rules for TLS
-                                server names are not supported yet
-                              reason: FieldValueForbidden
-                              rule: "false"
                           terminatingTLS:
                             description: This field is not supported yet; remove it;
                               TLS inspection is not supported yet.
@@ -1683,13 +1687,16 @@ spec:
                       description: This field is not supported yet; remove it; mutual
                         authentication is not supported yet.
                       nullable: true
+                      properties:
+                        mode:
+                          type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-validations:
                       - message: not supported yet; remove it; mutual authentication
                           is not supported yet
                         reason: FieldValueForbidden
-                        rule: "false"
+                        rule: has(self.mode) && self.mode == 'disabled'
                     fromCIDR:
                       items:
                         nullable: true
@@ -1860,13 +1867,13 @@ spec:
                       items:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-validations:
+                        - message: not supported yet; write the requirement into every
+                            fromEndpoints selector
+                          reason: FieldValueForbidden
+                          rule: "false"
                       nullable: true
                       type: array
-                      x-kubernetes-validations:
-                      - message: not supported yet; write the requirement into every
-                          fromEndpoints selector
-                        reason: FieldValueForbidden
-                        rule: "false"
                     icmps:
                       items:
                         description: ICMPRule is a list of up to MaxICMPFields types
@@ -2056,14 +2063,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -2071,14 +2078,14 @@ spec:
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - message: not supported yet; Weir filters only
+                                      HTTP and DNS, and removing this field allows
+                                      all traffic on the port
+                                    reason: FieldValueForbidden
+                                    rule: "false"
                                 nullable: true
                                 type: array
-                                x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               l7proto:
                                 description: This field is not supported yet; Weir
                                   filters only HTTP and DNS, and removing this field
@@ -2090,7 +2097,7 @@ spec:
                                     and DNS, and removing this field allows all traffic
                                     on the port
                                   reason: FieldValueForbidden
-                                  rule: "false"
+                                  rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
@@ -2098,13 +2105,13 @@ spec:
                               rules for TLS server names are not supported yet.
                             items:
                               type: string
+                              x-kubernetes-validations:
+                              - message: not supported yet; remove it; rules for TLS
+                                  server names are not supported yet
+                                reason: FieldValueForbidden
+                                rule: "false"
                             nullable: true
                             type: array
-                            x-kubernetes-validations:
-                            - message: not supported yet; remove it; rules for TLS
-                                server names are not supported yet
-                              reason: FieldValueForbidden
-                              rule: "false"
                           terminatingTLS:
                             description: This field is not supported yet; remove it;
                               TLS inspection is not supported yet.
@@ -2151,7 +2158,7 @@ spec:
                 nullable: true
                 properties:
                   value:
-                    description: Value is up to MaxLogValue printable ASCII characters.
+                    description: Value is up to MaxLogValue printable characters.
                     nullable: true
                     type: string
                 type: object
@@ -2217,13 +2224,16 @@ spec:
                   description: This field is not supported yet; remove it; mutual
                     authentication is not supported yet.
                   nullable: true
+                  properties:
+                    mode:
+                      type: string
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
                   - message: not supported yet; remove it; mutual authentication is
                       not supported yet
                     reason: FieldValueForbidden
-                    rule: "false"
+                    rule: has(self.mode) && self.mode == 'disabled'
                 description:
                   nullable: true
                   type: string
@@ -2236,13 +2246,16 @@ spec:
                         description: This field is not supported yet; remove it; mutual
                           authentication is not supported yet.
                         nullable: true
+                        properties:
+                          mode:
+                            type: string
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-validations:
                         - message: not supported yet; remove it; mutual authentication
                             is not supported yet
                           reason: FieldValueForbidden
-                          rule: "false"
+                          rule: has(self.mode) && self.mode == 'disabled'
                       icmps:
                         items:
                           description: ICMPRule is a list of up to MaxICMPFields types
@@ -2615,14 +2628,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -2630,14 +2643,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7proto:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -2649,7 +2662,7 @@ spec:
                                       HTTP and DNS, and removing this field allows
                                       all traffic on the port
                                     reason: FieldValueForbidden
-                                    rule: "false"
+                                    rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
@@ -2657,13 +2670,13 @@ spec:
                                 it; rules for TLS server names are not supported yet.
                               items:
                                 type: string
+                                x-kubernetes-validations:
+                                - message: not supported yet; remove it; rules for
+                                    TLS server names are not supported yet
+                                  reason: FieldValueForbidden
+                                  rule: "false"
                               nullable: true
                               type: array
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             terminatingTLS:
                               description: This field is not supported yet; remove
                                 it; TLS inspection is not supported yet.
@@ -2685,19 +2698,19 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: not supported yet; write the requirement into
+                              every toEndpoints selector
+                            reason: FieldValueForbidden
+                            rule: "false"
                         nullable: true
                         type: array
-                        x-kubernetes-validations:
-                        - message: not supported yet; write the requirement into every
-                            toEndpoints selector
-                          reason: FieldValueForbidden
-                          rule: "false"
                       toServices:
                         items:
                           description: |-
                             Service selects the backends of services: the pods of a service with a selector, or the
-                            addresses in the endpoint slices of a service without one. Exactly one of the two
-                            fields must be set.
+                            addresses in the endpoint slices of a service without one. If both fields are set, only
+                            the selector counts.
                           nullable: true
                           properties:
                             k8sService:
@@ -2763,10 +2776,6 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
-                          x-kubernetes-validations:
-                          - message: must select services in one way; give either
-                              k8sService or k8sServiceSelector
-                            rule: has(self.k8sService) != has(self.k8sServiceSelector)
                         nullable: true
                         type: array
                     type: object
@@ -2782,13 +2791,16 @@ spec:
                         description: This field is not supported yet; remove it; mutual
                           authentication is not supported yet.
                         nullable: true
+                        properties:
+                          mode:
+                            type: string
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-validations:
                         - message: not supported yet; remove it; mutual authentication
                             is not supported yet
                           reason: FieldValueForbidden
-                          rule: "false"
+                          rule: has(self.mode) && self.mode == 'disabled'
                       icmps:
                         items:
                           description: ICMPRule is a list of up to MaxICMPFields types
@@ -3161,14 +3173,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -3176,14 +3188,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7proto:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -3195,7 +3207,7 @@ spec:
                                       HTTP and DNS, and removing this field allows
                                       all traffic on the port
                                     reason: FieldValueForbidden
-                                    rule: "false"
+                                    rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
@@ -3203,13 +3215,13 @@ spec:
                                 it; rules for TLS server names are not supported yet.
                               items:
                                 type: string
+                                x-kubernetes-validations:
+                                - message: not supported yet; remove it; rules for
+                                    TLS server names are not supported yet
+                                  reason: FieldValueForbidden
+                                  rule: "false"
                               nullable: true
                               type: array
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             terminatingTLS:
                               description: This field is not supported yet; remove
                                 it; TLS inspection is not supported yet.
@@ -3231,19 +3243,19 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: not supported yet; write the requirement into
+                              every toEndpoints selector
+                            reason: FieldValueForbidden
+                            rule: "false"
                         nullable: true
                         type: array
-                        x-kubernetes-validations:
-                        - message: not supported yet; write the requirement into every
-                            toEndpoints selector
-                          reason: FieldValueForbidden
-                          rule: "false"
                       toServices:
                         items:
                           description: |-
                             Service selects the backends of services: the pods of a service with a selector, or the
-                            addresses in the endpoint slices of a service without one. Exactly one of the two
-                            fields must be set.
+                            addresses in the endpoint slices of a service without one. If both fields are set, only
+                            the selector counts.
                           nullable: true
                           properties:
                             k8sService:
@@ -3309,10 +3321,6 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
-                          x-kubernetes-validations:
-                          - message: must select services in one way; give either
-                              k8sService or k8sServiceSelector
-                            rule: has(self.k8sService) != has(self.k8sServiceSelector)
                         nullable: true
                         type: array
                     type: object
@@ -3382,13 +3390,16 @@ spec:
                         description: This field is not supported yet; remove it; mutual
                           authentication is not supported yet.
                         nullable: true
+                        properties:
+                          mode:
+                            type: string
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-validations:
                         - message: not supported yet; remove it; mutual authentication
                             is not supported yet
                           reason: FieldValueForbidden
-                          rule: "false"
+                          rule: has(self.mode) && self.mode == 'disabled'
                       fromCIDR:
                         items:
                           nullable: true
@@ -3559,13 +3570,13 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: not supported yet; write the requirement into
+                              every fromEndpoints selector
+                            reason: FieldValueForbidden
+                            rule: "false"
                         nullable: true
                         type: array
-                        x-kubernetes-validations:
-                        - message: not supported yet; write the requirement into every
-                            fromEndpoints selector
-                          reason: FieldValueForbidden
-                          rule: "false"
                       icmps:
                         items:
                           description: ICMPRule is a list of up to MaxICMPFields types
@@ -3755,14 +3766,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -3770,14 +3781,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7proto:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -3789,7 +3800,7 @@ spec:
                                       HTTP and DNS, and removing this field allows
                                       all traffic on the port
                                     reason: FieldValueForbidden
-                                    rule: "false"
+                                    rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
@@ -3797,13 +3808,13 @@ spec:
                                 it; rules for TLS server names are not supported yet.
                               items:
                                 type: string
+                                x-kubernetes-validations:
+                                - message: not supported yet; remove it; rules for
+                                    TLS server names are not supported yet
+                                  reason: FieldValueForbidden
+                                  rule: "false"
                               nullable: true
                               type: array
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             terminatingTLS:
                               description: This field is not supported yet; remove
                                 it; TLS inspection is not supported yet.
@@ -3833,13 +3844,16 @@ spec:
                         description: This field is not supported yet; remove it; mutual
                           authentication is not supported yet.
                         nullable: true
+                        properties:
+                          mode:
+                            type: string
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-validations:
                         - message: not supported yet; remove it; mutual authentication
                             is not supported yet
                           reason: FieldValueForbidden
-                          rule: "false"
+                          rule: has(self.mode) && self.mode == 'disabled'
                       fromCIDR:
                         items:
                           nullable: true
@@ -4010,13 +4024,13 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: not supported yet; write the requirement into
+                              every fromEndpoints selector
+                            reason: FieldValueForbidden
+                            rule: "false"
                         nullable: true
                         type: array
-                        x-kubernetes-validations:
-                        - message: not supported yet; write the requirement into every
-                            fromEndpoints selector
-                          reason: FieldValueForbidden
-                          rule: "false"
                       icmps:
                         items:
                           description: ICMPRule is a list of up to MaxICMPFields types
@@ -4206,14 +4220,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -4221,14 +4235,14 @@ spec:
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-validations:
+                                    - message: not supported yet; Weir filters only
+                                        HTTP and DNS, and removing this field allows
+                                        all traffic on the port
+                                      reason: FieldValueForbidden
+                                      rule: "false"
                                   nullable: true
                                   type: array
-                                  x-kubernetes-validations:
-                                  - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
-                                    reason: FieldValueForbidden
-                                    rule: "false"
                                 l7proto:
                                   description: This field is not supported yet; Weir
                                     filters only HTTP and DNS, and removing this field
@@ -4240,7 +4254,7 @@ spec:
                                       HTTP and DNS, and removing this field allows
                                       all traffic on the port
                                     reason: FieldValueForbidden
-                                    rule: "false"
+                                    rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
@@ -4248,13 +4262,13 @@ spec:
                                 it; rules for TLS server names are not supported yet.
                               items:
                                 type: string
+                                x-kubernetes-validations:
+                                - message: not supported yet; remove it; rules for
+                                    TLS server names are not supported yet
+                                  reason: FieldValueForbidden
+                                  rule: "false"
                               nullable: true
                               type: array
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             terminatingTLS:
                               description: This field is not supported yet; remove
                                 it; TLS inspection is not supported yet.
@@ -4302,7 +4316,7 @@ spec:
                   nullable: true
                   properties:
                     value:
-                      description: Value is up to MaxLogValue printable ASCII characters.
+                      description: Value is up to MaxLogValue printable characters.
                       nullable: true
                       type: string
                   type: object

@@ -13,8 +13,8 @@
 // # Rules
 //
 // The API server must store a policy as it was written, because a rule that loses a field
-// allows more. So their schemas keep unknown fields and nulls, which the webhook and the
-// agents refuse. The schemas themselves refuse the fields that Weir does not support.
+// allows more. So their schemas keep unknown fields and nulls, for the webhook and the
+// agents to judge. The schemas themselves refuse the fields that Weir does not support.
 //
 // Ensure never replaces a newer schema or the CRD of another project, and it deletes
 // nothing.

@@ -39,7 +39,8 @@ const (
 
 // unsupported has the schemas of the unsupported fields, because a CEL rule needs a type.
 var unsupported = map[string]string{
-	"authentication": aMapping, "listener": aMapping, "originatingTLS": aMapping, "terminatingTLS": aMapping,
+	"authentication": `{type: object, x-kubernetes-preserve-unknown-fields: true, properties: {mode: {type: string}}}`,
+	"listener":       aMapping, "originatingTLS": aMapping, "terminatingTLS": aMapping,
 	"fromGroups": mappings, "fromRequires": mappings, "toGroups": mappings, "toRequires": mappings,
 	"kafka": mappings, "l7": mappings, "l7proto": `{type: string}`, "secret": aMapping,
 	"serverNames": `{type: array, items: {type: string}}`,
@@ -148,11 +149,24 @@ func complete(schema object, t reflect.Type) {
 	}
 }
 
+// refused admits only the values that mean the same as no field, like asksNothing of policy/k8s.
 func refused(name, message string) object {
 	if unsupported[name] == "" {
 		log.Fatalf("the unsupported field %s has no schema; add it to gen.go", name)
 	}
-	return forbid(parse(unsupported[name]), message)
+	schema := forbid(parse(unsupported[name]), message)
+	rules := schema["x-kubernetes-validations"].([]any)
+	switch name {
+	case "authentication":
+		rules[0].(object)["rule"] = "has(self.mode) && self.mode == 'disabled'"
+	case "l7proto":
+		rules[0].(object)["rule"] = "self == ''"
+	case "fromRequires", "toRequires", "serverNames", "kafka", "l7":
+		// Unlike a rule for the size, this takes nothing from the server's budget for CEL.
+		at(schema, "items")["x-kubernetes-validations"] = rules
+		delete(schema, "x-kubernetes-validations")
+	}
+	return schema
 }
 
 func forbid(schema object, message string) object {

@@ -38,9 +38,14 @@ func (k kind) report(ctx context.Context, client dynamic.Interface, o *unstructu
 	c := metav1.Condition{Type: "Valid", Status: metav1.ConditionTrue, Reason: "Accepted", Message: "Weir accepts this object", ObservedGeneration: o.GetGeneration()}
 	if problem := k8s.Check(text); problem != nil {
 		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Refused", problem.Error()
-		if len(c.Message) > maxMessage {
-			c.Message = strings.ToValidUTF8(c.Message[:maxMessage-3], "") + "..."
+		result := ""
+		if form, _ := k8s.FailClosed(text, ""); form != nil {
+			result = "; on nodes without an earlier good version, " + form.String()
 		}
+		if room := maxMessage - len(result); len(c.Message) > room {
+			c.Message = strings.ToValidUTF8(c.Message[:room-3], "") + "..."
+		}
+		c.Message += result
 		err = createEvent(ctx, client, o, c)
 	}
 	if o.GetKind() == k8s.KindNetworkPolicy {

@@ -15,6 +15,8 @@ import (
 // maxReview is the most bytes of a review, which holds two versions of an object.
 const maxReview = 2 * k8s.MaxBytes
 
+const maxWarnings = 20
+
 // Validator answers an AdmissionReview of admission.k8s.io/v1. Any other body gets the status 400.
 // It calls judged with each verdict.
 func Validator(judged func(allowed bool)) http.HandlerFunc {
@@ -38,6 +40,10 @@ func judge(r *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
 	}
 	switch err := k8s.Check(r.Object.Raw); {
 	case err == nil:
+		answer.Warnings = traps(r.Object.Raw)
+	case hasNoEffect(r.Object.Raw) && (r.Operation == admissionv1.Create || hasNoEffect(r.OldObject.Raw)):
+		// Cilium admits it too. After a version with rules, it would leave those in force.
+		answer.Warnings = strings.Split(err.Error(), "\n")
 	case r.Operation == admissionv1.Update && sameRules(r.Object.Raw, r.OldObject.Raw):
 		// A refusal would keep a finalizer from being removed.
 		answer.Warnings = strings.Split(err.Error(), "\n")
@@ -45,6 +51,29 @@ func judge(r *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
 		answer.Allowed, answer.Result = false, &metav1.Status{Code: http.StatusBadRequest, Message: err.Error()}
 	}
 	return answer
+}
+
+func hasNoEffect(object []byte) bool {
+	form, _ := k8s.FailClosed(object, "")
+	return form != nil && form.Empty()
+}
+
+// traps returns warnings about the misleading forms of a valid policy.
+func traps(object []byte) (out []string) {
+	d, err := k8s.FromJSON(object, "")
+	if err != nil {
+		return nil
+	}
+	o, err := d.Policy()
+	if err != nil { // a CIDR group
+		return nil
+	}
+	for _, r := range o.Remarks() {
+		if r.Fix != "" && len(out) < maxWarnings {
+			out = append(out, r.Path+": "+r.Meaning+"; "+r.Fix)
+		}
+	}
+	return out
 }
 
 // sameRules reports whether two objects differ only in metadata and status.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	admissionv1 "k8s.io/api/admission/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 )
 
 func TestOddRequestsAreAnswered(t *testing.T) {
@@ -29,4 +31,16 @@ func TestTheHostComesFromTheClientConfig(t *testing.T) {
 	type m = map[string]any
 	require.Equal(t, "weir.kube-system.svc", hostOf(m{"clientConfig": m{"service": m{"name": "weir", "namespace": "kube-system"}}}))
 	require.Equal(t, "fd00::1", hostOf(m{"clientConfig": m{"url": "https://[fd00::1]:9443/validate"}}))
+}
+
+func TestTrapsAndPoliciesWithoutRulesAreAdmittedWithAWarning(t *testing.T) {
+	policy := func(rules string) runtime.RawExtension {
+		return runtime.RawExtension{Raw: []byte(`{"apiVersion":"cilium.io/v2","kind":"CiliumNetworkPolicy","metadata":{"name":"a"},"spec":{"endpointSelector":{},"ingress":[` + rules + `]}}`)}
+	}
+	for rules, want := range map[string]string{``: "has no rule", `{"icmps":[{}]}`: "matches nothing"} {
+		answer := judge(&admissionv1.AdmissionRequest{Operation: admissionv1.Create, Object: policy(rules)})
+		require.True(t, answer.Allowed)
+		require.Contains(t, strings.Join(answer.Warnings, "\n"), want)
+	}
+	require.False(t, judge(&admissionv1.AdmissionRequest{Operation: admissionv1.Update, Object: policy(``), OldObject: policy(`{}`)}).Allowed, "the former rules would stay in force")
 }

@@ -132,7 +132,7 @@ func TestG05_WhatResolvesToNothingAllowsNobody(t *testing.T) {
 	}})
 	pods := numbered(b, len(cases))
 	ext := hostEnds(b, http80, http81)["ext"]
-	for _, peer := range []string{"toGroups: []", "toRequires: []"} {
+	for _, peer := range []string{"toGroups: []", "toRequires: [{}]"} {
 		_, err := b.Agent.PutPolicy(t.Context(), "groups.yaml", []byte(ciliumYAML("groups", "c0", "egress: [{"+peer+"}]")))
 		if err == nil || !strings.Contains(err.Error(), "not supported yet") {
 			t.Errorf("%s: %v", peer, err)

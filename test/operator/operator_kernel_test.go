@@ -148,8 +148,7 @@ func (c *cluster) schemasRefuseUnsupportedFields() {
 	}
 	for rules, want := range map[string]string{
 		"ingress: [{authentication: {mode: required}}]": "spec.ingress[0].authentication: Forbidden: not supported yet",
-		"egress: [{toPorts: [{serverNames: [a]}]}]":     "spec.egress[0].toPorts[0].serverNames: Forbidden: not supported yet",
-		"egress: [{toServices: [{}]}]":                  "give either k8sService or k8sServiceSelector",
+		"egress: [{toPorts: [{serverNames: [a]}]}]":     "spec.egress[0].toPorts[0].serverNames[0]: Forbidden: not supported yet",
 		"description: nothing":                          "has no rule",
 	} {
 		code, answer := c.Do("POST", policies, policy("p", rules))
@@ -171,6 +170,7 @@ func (c *cluster) storedMistakesAreReported() {
 		c.await("GET", one.path+"/"+one.name, "", `"status":"False","type":"Valid"`, one.want)
 		require.Equal(c.t, 1, strings.Count(c.await("GET", events+one.name, "", one.want), `"reason":"Refused"`))
 	}
+	c.await("GET", policies+"/nothing", "", "enforced in part; default deny: ingress; left out: spec.ingress[0]")
 	c.must("PATCH", policies+"/nothing", "spec: {ingress: [{}]}")
 	c.await("GET", policies+"/nothing", "", `"status":"True","type":"Valid"`, `"observedGeneration":2`)
 }
@@ -223,6 +223,8 @@ func (c *cluster) theWebhookRefusesMistakes() {
 	c.must("PATCH", policies+"/typo", "metadata: {labels: {still: possible}}")
 	_, answer := c.Do("PATCH", policies+"/typo", "spec: {description: still wrong}")
 	require.Contains(c.t, answer, typoText)
+	c.must("POST", policies+dryRun, policy("p", `ingress: null, nodeSelector: null, egress: [{icmps: [{}], toServices: [{}], toRequires: [], authentication: {mode: disabled}},
+  {toPorts: [{}, {ports: [{port: HTTP}, {port: "0", endPort: 9}], serverNames: [], listener: null, rules: {http: [], l7proto: ""}}]}]`))
 	c.must("POST", policies+dryRun, policy("p", `ingress: [{}], description: "\x7f \x85 \uffff \U0001F600 </>"`))
 }
 

@@ -28,6 +28,8 @@ var (
 	NothingLeft       = Code{"WL112", "nothing-left", "The excepts of a block cover all of it."}
 	Contradiction     = Code{"WL113", "contradiction", "A selector contradicts itself and matches nothing."}
 	HostBits          = Code{"WL114", "host-bits", "An address block has host bits set beyond its prefix length; they are ignored."}
+	MisleadingForm    = Code{"WL115", "misleading-form", "A cilium.io policy has a form that does not mean what it seems to, such as a null, an empty list of ports or of requests, or an octal port."}
+	EntityIngress     = Code{"WL116", "entity-ingress", "The entity ingress stands for Cilium's own gateway, so it matches no traffic in Weir."}
 	NoNamespace       = Code{"WL201", "no-namespace", "The selector matches no known namespace."}
 	NoSubject         = Code{"WL202", "no-subject", "The policy selects none of the known pods."}
 	NoPeer            = Code{"WL203", "no-peer", "A peer selects none of the known pods."}
@@ -84,7 +86,7 @@ func Codes() []Code {
 	return []Code{
 		Refused, ExceptOutside, UnknownCode, NotTaken,
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
-		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits,
+		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer,
 		Overridden, Shadowed, RedundantPeer,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,

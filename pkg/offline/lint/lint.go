@@ -188,6 +188,11 @@ func (l *linter) add(o *k8s.Object, opts k8s.Options) {
 		l.refused(o, err)
 		return
 	}
+	for _, r := range o.Remarks() {
+		if r.Fix != "" {
+			l.reportOf(o, MisleadingForm, r.Path, r.Fix, "%s", r.Meaning)
+		}
+	}
 	specs, paths := specsOf(o)
 	for i, p := range tr.Policies {
 		q := part{object: o, policy: p, path: "spec"}

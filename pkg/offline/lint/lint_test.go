@@ -206,11 +206,11 @@ func TestWithoutAWorld(t *testing.T) {
 	for name, specs := range map[string][]string{
 		"a named port beside a range that has almost all": {
 			np + "  podSelector: {}\n  ingress: [{ports: [{port: 9000, endPort: 65535}]}, {ports: [{port: http}]}]\n"},
-		"everybody beside everybody but pods elsewhere": {
-			cnp + "  endpointSelector: {}\n  ingress: [{fromEndpoints: [{}]}, {fromEntities: [world, host, remote-node, kube-apiserver, init, health, unmanaged, ingress]}, {fromEntities: [all]}]\n"},
 	} {
 		require.Empty(t, codes(Run(objects(t, specs...), World{}, k8s.Options{})), name)
 	}
+	all := cnp + "  endpointSelector: {}\n  ingress: [{fromEndpoints: [{}]}, {fromEntities: [world, host, remote-node, kube-apiserver, init, health, unmanaged, ingress]}, {fromEntities: [all]}]\n"
+	require.Equal(t, "WL116", codes(Run(objects(t, all), World{}, k8s.Options{})), "everybody beside everybody but pods elsewhere")
 }
 
 // Where too many kinds of pods could come, a rule is not called shadowed.

@@ -145,6 +145,10 @@ func (l *linter) cilium(p part, s *api.Rule) {
 	}
 	for _, list := range ciliumLists(p.path, s) {
 		l.entities(p, list)
+		if i := slices.Index(list.entities, api.EntityIngress); i >= 0 {
+			l.report(p, EntityIngress, fmt.Sprintf("%s%sEntities[%d]", list.path, list.word, i), "select the pods of your ingress controller with "+list.word+"Endpoints",
+				"the entity ingress stands for Cilium's own gateway, and matches no traffic in Weir")
+		}
 	}
 	l.denyOnly(p, types.Ingress, len(s.Ingress), len(s.IngressDeny), s.EnableDefaultDeny.Ingress)
 	l.denyOnly(p, types.Egress, len(s.Egress), len(s.EgressDeny), s.EnableDefaultDeny.Egress)

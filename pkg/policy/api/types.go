@@ -79,7 +79,7 @@ type DefaultDeny struct {
 
 // Log sets a text that the events of the rule show.
 type Log struct {
-	// Value is up to MaxLogValue printable ASCII characters.
+	// Value is up to MaxLogValue printable characters.
 	Value string `json:"value,omitempty"`
 }
 
@@ -154,10 +154,8 @@ type CIDRRule struct {
 }
 
 // Service selects the backends of services: the pods of a service with a selector, or the
-// addresses in the endpoint slices of a service without one. Exactly one of the two
-// fields must be set.
-//
-// +kubebuilder:validation:XValidation:rule="has(self.k8sService) != has(self.k8sServiceSelector)",message="must select services in one way; give either k8sService or k8sServiceSelector"
+// addresses in the endpoint slices of a service without one. If both fields are set, only
+// the selector counts.
 type Service struct {
 	K8sService         *ServiceName     `json:"k8sService,omitempty"`
 	K8sServiceSelector *ServiceSelector `json:"k8sServiceSelector,omitempty"`

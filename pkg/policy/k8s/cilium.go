@@ -2,9 +2,12 @@ package k8s
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -64,9 +67,11 @@ func (t *translator) ciliumRule(r *api.Rule, path, section string) *types.Policy
 
 // logged sets the text that events of the policy's rules show.
 func (t *translator) logged(p *types.Policy, value, path string) {
-	unprintable := func(r rune) bool { return r < ' ' || r > '~' }
-	if len(value) > api.MaxLogValue || strings.ContainsFunc(value, unprintable) {
-		t.fail(path, "%q is not allowed; use at most %d printable ASCII characters", clip(value), api.MaxLogValue)
+	unprintable := func(r rune) bool { return !unicode.IsGraphic(r) }
+	if utf8.RuneCountInString(value) > api.MaxLogValue || strings.ContainsFunc(value, unprintable) {
+		t.fail(path, "%q is not allowed; use at most %d printable characters", clip(value), api.MaxLogValue)
+	} else if utf8.RuneCountInString(value) < len(value) {
+		t.remark(path, "", "the text is not ASCII")
 	}
 	for i := range p.Rules {
 		p.Rules[i].Ref.Log = value
@@ -132,11 +137,10 @@ func (t *translator) element(p *types.Policy, peers ciliumPeers, ports ciliumPor
 	if r.Peers == nil && r.Ports == nil {
 		r.Peers = []types.Peer{}
 	}
-	parts := t.l7Rules(r, peers, ports.ports, path)
-	if parts == nil || len(r.Ports) > 0 {
+	if r.Ports == nil || len(r.Ports) > 0 {
 		p.Rules = append(p.Rules, r)
 	}
-	p.Rules = append(p.Rules, parts...)
+	p.Rules = append(p.Rules, t.l7Rules(r, peers, ports.ports, path)...)
 }
 
 // ciliumPeers translates the peers of an element: nil if it has no peer list.
@@ -214,10 +218,18 @@ func (t *translator) ciliumSubject(s *metav1.LabelSelector, path string) labels.
 		return labels.NewSelector(rs...)
 	}
 	for _, key := range []string{labels.KeyPodNamespace, "k8s:" + labels.KeyPodNamespace, "any:" + labels.KeyPodNamespace} {
-		if v, ok := s.MatchLabels[key]; ok && v != ns {
-			t.fail(path+".matchLabels["+key+"]", "is %q, but the policy applies only to pods of its own namespace %q; "+
-				"remove this label, or move the policy to the other namespace", clip(v), ns)
+		v, ok := s.MatchLabels[key]
+		if !ok || v == ns {
+			continue
 		}
+		result := "it selects no pod"
+		if strings.HasPrefix(key, "k8s:") { // Cilium overwrites only this spelling
+			own := s.DeepCopy()
+			delete(own.MatchLabels, key)
+			rs, result = t.requirements(own, path, ciliumKey), "this label is ignored"
+		}
+		t.remark(path+".matchLabels["+key+"]", "remove this label, or move the policy to the other namespace",
+			"the policy applies only to pods of its own namespace %q, not of %q, so %s", ns, clip(v), result)
 	}
 	return labels.NewSelector(append(rs, inNamespace(ns))...)
 }
@@ -289,6 +301,9 @@ func (t *translator) ciliumPorts(rules []api.PortRule, path string) []types.Port
 		if !t.listed(len(r.Ports), api.MaxPorts, at, "ports", "toPorts", "port") || hasL7(r) {
 			continue
 		}
+		if r.Rules != nil && (r.Rules.HTTP != nil || r.Rules.DNS != nil) {
+			t.remark(element(path, i)+".rules", "list the allowed requests, or remove rules", "an empty list of requests matches all traffic on the ports")
+		}
 		for j, p := range r.Ports {
 			out = append(out, t.ciliumPort(p, fmt.Sprintf("%s[%d]", at, j))...)
 		}
@@ -301,26 +316,53 @@ func (t *translator) ciliumPorts(rules []api.PortRule, path string) []types.Port
 func (t *translator) listed(n, limit int, path, what, field, every string) bool {
 	switch {
 	case n == 0:
-		t.fail(path, "is empty; list %s, or leave %s out for every %s", what, field, every)
+		t.remark(path, fmt.Sprintf("list %s, or leave %s out for every %s", what, field, every), "a member of %s without %s matches nothing", field, what)
 	case n > limit:
 		t.fail(path, "has %d members, but at most %d are allowed; split it into several members of %s", n, limit, field)
 	}
 	return n <= limit
 }
 
+// portNumber reads a number as Cilium does, where a leading 0 means octal. It also takes the
+// decimal forms that Cilium refuses, such as "+80", because stored policies may have them.
+func (t *translator) portNumber(text, path string) (int64, error) {
+	const fix = "write the port as a plain decimal number"
+	if n, err := strconv.ParseUint(text, 0, 16); err == nil && !strings.ContainsFunc(text, unicode.IsLetter) { // 0x10 is a name
+		if strconv.FormatUint(n, 10) != text {
+			t.remark(path, fix, "%q is port %d, as in Cilium, where a leading 0 means octal", clip(text), n)
+		}
+		return int64(n), nil
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err == nil {
+		t.remark(path, fix, "%q is port %d, but Cilium refuses this spelling", clip(text), n)
+	}
+	return n, err
+}
+
 // ciliumPort translates a port; protocol ANY is three ports.
 func (t *translator) ciliumPort(p api.PortProtocol, path string) []types.Port {
 	port := types.Port{}
-	n, err := strconv.ParseInt(p.Port, 10, 64)
+	n, err := t.portNumber(p.Port, path+".port")
 	switch {
 	case p.Port == "":
 		t.fail(path+".port", `is missing; give a number, a port's name, or "0" for every port`)
 	case err != nil:
-		port.Name = t.portName(p.Port, path+".port")
+		if port.Name = t.portName(strings.ToLower(p.Port), path+".port"); port.Name != p.Port {
+			t.remark(path+".port", "", "the name counts in lower case")
+		}
 		if p.EndPort != 0 {
 			t.fail(path+".endPort", "is %d, but port is the name %q; give a number as port", p.EndPort, clip(p.Port))
 		}
 	case n == 0 && p.EndPort == 0:
+	case n == 0:
+		t.remark(path+".port", "", "the range begins at the lowest port")
+		if p.EndPort != math.MaxUint16 {
+			port.Port, port.End = t.portRange(1, &p.EndPort, path)
+		}
+	case p.EndPort > 0 && int64(p.EndPort) < n:
+		t.remark(path+".endPort", "give the lower number as port", "endPort %d is below the port, so only port %d matches", p.EndPort, n)
+		fallthrough
 	case p.EndPort == 0:
 		port.Port, _ = t.portRange(n, nil, path)
 	default:

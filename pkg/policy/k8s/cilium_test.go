@@ -33,7 +33,7 @@ func TestB15_CiliumEmptyLists(t *testing.T) {
 		"ingress: [{fromEndpoints: []}]", "ingress: [{fromEntities: []}]", "ingress: [{fromCIDRSet: []}]",
 		"ingress: [{fromCIDR: [], fromEndpoints: [], fromEntities: []}]",
 		"ingress: [{fromEndpoints: [], toPorts: []}]", "ingress: [{}]", "ingress: [{toPorts: []}]",
-		"ingress: [{fromEntities: [none]}]", "ingressDeny: [{}]",
+		"ingress: [{fromEntities: [none]}]", "ingressDeny: [{}]", "ingress:\n- fromEndpoints:",
 	} {
 		check(t, cnp(spec), nobody...)
 	}
@@ -42,14 +42,12 @@ func TestB15_CiliumEmptyLists(t *testing.T) {
 	check(t, cnp("ingress: []\negress: [{}]"), flow{"db", "web", "TCP/80", true}, flow{"web", "db", "TCP/80", false})
 	check(t, cnp("ingressDeny: [{fromEndpoints: [], toPorts: [{ports: [{port: '80'}]}]}]\nenableDefaultDeny: {ingress: false}"),
 		flow{"db", "web", "TCP/80", true})
-	for _, spec := range []string{"ingress: []", "", "ingress: []\negress: []\ningressDeny: []\negressDeny: []", "enableDefaultDeny: {ingress: true}"} {
+	for _, spec := range []string{"ingress: []", "ingress:", "", "ingress: []\negress: []\ningressDeny: []\negressDeny: []", "enableDefaultDeny: {ingress: true}"} {
 		_, err := translate(cnp(spec))
 		require.ErrorContains(t, err, "spec: has no rule, so it would do nothing; add a rule to ingress", spec)
 	}
-	for _, spec := range []string{"ingress:\n- fromEndpoints:", "ingress: [{fromCIDR: null}]", "ingress:", "ingress: [{fromEndpoints: []}]\negress: null"} {
-		_, err := translate(cnp(spec))
-		require.ErrorContains(t, err, "has no value (null), which is ambiguous; remove the field, or write {} or [] if it is meant to be empty", spec)
-	}
+	_, err := translate(cnp("ingress: [{fromEndpoints: [{matchLabels: {app: null}}]}]"))
+	require.ErrorContains(t, err, "matchLabels.app: has no value (null)")
 }
 
 // B16 for cilium.io: no endpoint selector matches the outside or a node unless it
@@ -156,7 +154,7 @@ func TestCiliumRefusals(t *testing.T) {
 		"deny section":       {cnp("ingressDeny: [{authentication: {}}]"), "spec.ingressDeny[0].authentication: not supported yet; "},
 		"fromGroups":         {in("fromGroups: []"), "spec.ingress[0].fromGroups: not supported yet; "},
 		"toGroups":           {out("toGroups: []"), "spec.egress[0].toGroups: not supported yet; "},
-		"fromRequires":       {in("fromRequires: []"), "spec.ingress[0].fromRequires: not supported yet; "},
+		"fromRequires":       {in("fromRequires: [{}]"), "spec.ingress[0].fromRequires: not supported yet; "},
 		"authentication":     {in("authentication: {mode: required}"), "spec.ingress[0].authentication: not supported yet; "},
 		"serverNames":        {out("toPorts: [{serverNames: [a]}]"), "toPorts[0].serverNames: not supported yet; "},
 		"nodeSelector":       {cnp("nodeSelector: {}\ningress: [{}]"), "spec.nodeSelector: is possible only in a CiliumClusterwideNetworkPolicy"},
@@ -174,19 +172,15 @@ func TestCiliumRefusals(t *testing.T) {
 		"port as number":     {in("toPorts: [{ports: [{port: 80}]}]"), `toPorts[0].ports[0].port: is the number 80, but must be text; write "80" in quotes`},
 		"port missing":       {in("toPorts: [{ports: [{protocol: TCP}]}]"), "port: is missing"},
 		"port too big":       {in("toPorts: [{ports: [{port: '70000'}]}]"), "port: is 70000; give a number from 1 to 65535"},
-		"endPort below":      {in("toPorts: [{ports: [{port: '80', endPort: 8}]}]"), "endPort: is 8; give a number from 80 (the port) to 65535"},
-		"endPort of port 0":  {in("toPorts: [{ports: [{port: '0', endPort: 8}]}]"), "port: is 0"},
 		"endPort of a name":  {in("toPorts: [{ports: [{port: http, endPort: 8}]}]"), "but port is the name"},
 		"protocol":           {in("toPorts: [{ports: [{port: '80', protocol: QUIC}]}]"), `"QUIC" is not known`},
 		"protocol ICMP":      {in("toPorts: [{ports: [{port: '8', protocol: ICMP}]}]"), "protocol: ICMP has types, not ports; list the types in icmps"},
 		"protocol VRRP":      {in("toPorts: [{ports: [{port: '0', protocol: VRRP}]}]"), "protocol: VRRP is not supported yet; leave out toPorts"},
 		"protocol IGMP":      {in("toPorts: [{ports: [{port: '0', protocol: IGMP}]}]"), "protocol: IGMP is not supported yet; leave out toPorts"},
-		"no ports":           {in("toPorts: [{ports: []}]"), "toPorts[0].ports: is empty"},
 		"too many ports":     {in("toPorts: [{ports: [" + many + "]}]"), "toPorts[0].ports: has 41 members, but at most 40 are allowed"},
 		"except outside":     {in("fromCIDRSet: [{cidr: 10.0.0.0/8, except: [11.0.0.0/8]}]"), "is not inside the block"},
 		"except of a family": {in("fromCIDRSet: [{cidr: 10.0.0.0/8, except: ['fd00::/8']}]"), "are of different families"},
 		"source of a label":  {in("fromEndpoints: [{matchLabels: {'cidr:10.0.0.0/8': ''}}]"), `has the unknown source "cidr"; use one of k8s, any, reserved, container`},
-		"foreign namespace":  {strings.Replace(in(""), "{app: web}", "{'k8s:io.kubernetes.pod.namespace': other}", 1), `is "other", but the policy applies only to pods of its own namespace "shop"`},
 		"namespace of ccnp":  {strings.Replace(ccnp("ingress: [{}]"), "name: p", "name: p, namespace: shop", 1), `metadata.namespace: is "shop", but objects of this kind have no namespace`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,7 +21,8 @@ const KindNetworkPolicy = "NetworkPolicy"
 type Object struct {
 	types.Resource
 	// Value is *networkingv1.NetworkPolicy, *api.CiliumNetworkPolicy,
-	// *api.CiliumClusterwideNetworkPolicy, *npapi.ClusterNetworkPolicy or *AdminPolicy.
+	// *api.CiliumClusterwideNetworkPolicy, *npapi.ClusterNetworkPolicy or *AdminPolicy;
+	// from FailClosed, it is *ClosedForm.
 	Value any
 
 	lines *lines

@@ -21,9 +21,12 @@
 // Nothing is ignored: a field that is unknown or not supported yet, a field that is given
 // twice, a value of the wrong type and a policy without a rule are refused. The error
 // names file, line, object, field, value and the next step. An object is accepted as a
-// whole or not at all. A missing list and an empty one differ (B15); in cilium.io objects
-// null is refused, because it could mean either. A selector matches hosts outside the
+// whole or not at all. A missing list and an empty one differ (B15); a null field counts
+// as missing. Remarks explains such forms. A selector matches hosts outside the
 // cluster, or nodes, only if it names a reserved label (B16).
+//
+// For a refused policy that an API server already holds, FailClosed makes a stand-in. It
+// isolates the same pods, leaves out each refused allow rule, and widens each refused deny.
 //
 // Anchors and merge keys are read; a merge that YAML parsers read differently is refused. A
 // label may be repeated with the same value. Only a struct that embeds Partial skips unknown

@@ -28,7 +28,7 @@ func (t *translator) nodeSubject(r *api.Rule, path string) labels.Selector {
 	}
 	for i, e := range r.Egress {
 		withoutL7("egress", i, e.ToPorts)
-		if e.ToFQDNs != nil {
+		if len(e.ToFQDNs) > 0 {
 			t.fail(fmt.Sprintf("%s.egress[%d].toFQDNs", path, i), "is not supported for nodes; list the addresses in toCIDR")
 		}
 	}

@@ -13,15 +13,26 @@ import (
 // FromJSON makes the document of one object that an API server has sent. It has no line
 // numbers. Unlike Split, it accepts all characters that JSON allows in strings.
 func FromJSON(data []byte, file string) (Document, error) {
-	var object map[string]any
+	object, err := decodeJSON(data, file)
+	if err != nil {
+		return Document{}, err
+	}
+	return jsonDocument(object, file)
+}
+
+func decodeJSON(data []byte, file string) (object fields, err error) {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.UseNumber()
 	if err := dec.Decode(&object); err != nil {
-		return Document{}, &FieldError{File: file, Problem: "is not a JSON object: " + err.Error()}
+		return nil, &FieldError{File: file, Problem: "is not a JSON object: " + err.Error()}
 	}
 	if countValues(object) > maxValues { // a node is 80 times as large as the shortest value
-		return Document{}, &FieldError{File: file, Problem: fmt.Sprintf("has more than %d values; split it", maxValues)}
+		return nil, &FieldError{File: file, Problem: fmt.Sprintf("has more than %d values; split it", maxValues)}
 	}
+	return object, nil
+}
+
+func jsonDocument(object fields, file string) (Document, error) {
 	docs, err := newDocuments(jsonNode(object), file, "", "")
 	if err != nil {
 		return Document{}, err

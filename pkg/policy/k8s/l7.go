@@ -14,7 +14,7 @@ import (
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
-func hasL7(r api.PortRule) bool { return r.Rules != nil && (r.Rules.HTTP != nil || r.Rules.DNS != nil) }
+func hasL7(r api.PortRule) bool { return r.Rules != nil && len(r.Rules.HTTP)+len(r.Rules.DNS) > 0 }
 
 // l7Rules makes a rule of each member of toPorts that has HTTP or DNS rules. element is the
 // rule of the other members.
@@ -29,6 +29,12 @@ func (t *translator) l7Rules(element types.Rule, peers ciliumPeers, members []ap
 		r.Ref.Line = t.object.lines.of(at)
 		r.L7 = t.l7(&r, m.Rules, at+".rules")
 		r.Ports = t.l7Ports(m.Ports, r.L7.Parser, at)
+		if len(m.Ports) == 0 {
+			if r.L7.Parser == types.ParserDNS {
+				t.fail(at+".ports", "is empty, but DNS rules need a port; list port 53")
+			}
+			continue
+		}
 		if r.Direction == types.Ingress && slices.Contains(peers.entities, api.EntityCluster) && !slices.Contains(peers.entities, api.EntityHost) {
 			// Probes of the kubelet pass the proxy only if a rule names the host itself.
 			host := reservedPeers(labels.NameHost)[0].Labels.Key()
@@ -47,10 +53,6 @@ func (t *translator) l7(r *types.Rule, rules *api.L7Rules, path string) *types.L
 		t.fail(path+".dns", "cannot be combined with http; write two members of toPorts with different ports")
 	case rules.DNS != nil && r.Direction == types.Ingress:
 		t.fail(path+".dns", "is possible only at egress; write it in a policy for the clients")
-	case rules.DNS != nil && len(rules.DNS) == 0:
-		t.fail(path+".dns", `is empty; list names, or write [{matchPattern: "*"}] for every name`)
-	case rules.HTTP != nil && len(rules.HTTP) == 0:
-		t.fail(path+".http", "is empty; list requests, or write [{}] for every request")
 	}
 	if rules.DNS != nil {
 		return &types.L7{Parser: types.ParserDNS, DNS: t.nameMatches(rules.DNS, path+".dns")}
@@ -71,7 +73,7 @@ func (t *translator) l7Ports(ports []api.PortProtocol, parser types.Parser, path
 		each := t.ciliumPort(p, at)
 		switch {
 		case len(t.errs) > before || len(each) == 0:
-		case each[0].Port == 0 && each[0].Name == "":
+		case p.Port == "0" || each[0].Port == 0 && each[0].Name == "":
 			t.fail(at+".port", "means every port, but %s rules need a port; give its number or name", parser)
 		case parser == types.ParserHTTP && (len(each) > 1 || each[0].Proto != wtypes.ProtoTCP):
 			t.fail(at+".protocol", "must be TCP for HTTP rules; write protocol: TCP")

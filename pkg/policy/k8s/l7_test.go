@@ -42,9 +42,6 @@ func TestL7Refusals(t *testing.T) {
 	http := func(rule string) string { return in("ingress", tcp, "http: [{"+rule+"}]") }
 	for spec, want := range map[string]string{
 		in("ingressDeny", tcp, "http: [{}]"):                         "p.yaml:6: CiliumNetworkPolicy shop/p: spec.ingressDeny[0].toPorts[0].rules: cannot be used in a deny rule",
-		in("ingress", tcp, "http: []"):                               "http: is empty; list requests, or write [{}]",
-		in("ingress", tcp, "http: null"):                             "rules.http: ",
-		in("egress", tcp, "dns: []"):                                 "dns: is empty",
 		in("ingress", tcp, dns):                                      "dns: is possible only at egress",
 		in("egress", tcp, "http: [{}], "+dns):                        "cannot be combined with http",
 		in("egress", "", dns):                                        "ports: is empty",
@@ -52,10 +49,9 @@ func TestL7Refusals(t *testing.T) {
 		in("egress", "{port: '53', protocol: SCTP}", dns):            "protocol: is SCTP",
 		in("egress", "{port: '80'}", "http: [{}]"):                   "protocol: must be TCP",
 		in("egress", "{port: '80', protocol: ICMP}", "http: [{}]"):   "has types, not ports",
-		in("egress", tcp, "kafka: []"):                               "rules.kafka: not supported yet",
+		in("egress", tcp, "kafka: [{}]"):                             "rules.kafka: not supported yet",
 		in("egress", tcp, "l7proto: x"):                              "rules.l7proto: not supported yet",
-		in("egress", tcp, "l7: []"):                                  "rules.l7: not supported yet",
-		http("path: null"):                                           "http[0].path: ",
+		in("egress", tcp, "l7: [{}]"):                                "rules.l7: not supported yet",
 		http("path: '/(a'"):                                          `path: "/(a" is not a regular expression: missing closing )`,
 		http("path: " + strings.Repeat("a", 6000)):                   "path: the expression compiles to 6002 instructions, but the limit is 5000",
 		http("headers: [':path: /']"):                                "headers[0]: \"\" is not the name of a header",

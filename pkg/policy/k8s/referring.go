@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -43,7 +44,7 @@ func (t *translator) cidrRule(c *api.CIDRRule, path string) []types.Peer {
 		}
 	case "cidrGroupSelector":
 		t.use(api.KindCIDRGroup, "")
-		s := t.objects(c.CIDRGroupSelector, path+".cidrGroupSelector")
+		s := t.objects(c.CIDRGroupSelector, path+".cidrGroupSelector", labels.SourceAny, "cidrgroup")
 		for _, g := range sorted(t.refs.Groups) {
 			if s.Matches(labelArray(g.Labels)) {
 				groups = append(groups, g)
@@ -89,16 +90,23 @@ func without(p netip.Prefix, except []netip.Prefix) *types.CIDRPeer {
 	return b
 }
 
-// objects reads a selector for objects that are not pods.
-func (t *translator) objects(s *metav1.LabelSelector, path string) labels.Selector {
-	return labels.NewSelector(t.requirements(s, path, podKey)...)
+// objects reads a selector for objects that are not pods. In cilium.io, a key may begin with one
+// of the sources.
+func (t *translator) objects(s *metav1.LabelSelector, path string, sources ...string) labels.Selector {
+	return labels.NewSelector(t.requirements(s, path, func(key string) (string, string, string) {
+		if source, name, ok := strings.Cut(key, ":"); ok && isCilium(t.object.Kind) && slices.Contains(sources, source) {
+			t.remark(path, "", "%s is the label %s", clip(key), clip(name))
+			key = name
+		}
+		return podKey(key)
+	})...)
 }
 
 // nodePeers returns peers for the nodes that a selector matches: the local node by its
 // label, other nodes by their addresses, because they all have the same label.
 func (t *translator) nodePeers(s *metav1.LabelSelector, path string) []types.Peer {
 	t.use(KindNode, "")
-	selector := t.objects(s, path)
+	selector := t.objects(s, path, labels.SourceAny, labels.SourceK8s, labels.SourceNode)
 	var out []types.Peer
 	for _, n := range sorted(t.refs.Nodes) {
 		switch {
@@ -123,14 +131,13 @@ func (t *translator) nodePeers(s *metav1.LabelSelector, path string) []types.Pee
 // servicePeers returns the backends of the services that a member of toServices selects.
 func (t *translator) servicePeers(s api.Service, path string) []types.Peer {
 	var out []types.Peer
+	if s.K8sService != nil && s.K8sServiceSelector != nil {
+		t.remark(path, "write two members", "k8sService is ignored beside k8sServiceSelector")
+		s.K8sService = nil
+	}
 	switch {
-	case s.K8sService != nil && s.K8sServiceSelector != nil:
-		t.fail(path, "has both k8sService and k8sServiceSelector; write two members")
-	case s.K8sService != nil:
+	case s.K8sService != nil && s.K8sService.ServiceName != "":
 		name, namespace := s.K8sService.ServiceName, s.K8sService.Namespace
-		if name == "" {
-			t.fail(path+".k8sService.serviceName", "is missing; give the name of a service")
-		}
 		found := t.services(namespace, func(v *workload.Service) bool { return v.Name == name })
 		key, shown := namespace+"/"+name, namespace+"/"+name
 		if namespace == "" {
@@ -145,14 +152,14 @@ func (t *translator) servicePeers(s api.Service, path string) []types.Peer {
 		}
 	case s.K8sServiceSelector != nil && s.K8sServiceSelector.Selector != nil:
 		t.use(KindService, "")
-		selector := t.objects(s.K8sServiceSelector.Selector, path+".k8sServiceSelector.selector")
+		selector := t.objects(s.K8sServiceSelector.Selector, path+".k8sServiceSelector.selector", labels.SourceAny, labels.SourceK8s)
 		for _, v := range t.services(s.K8sServiceSelector.Namespace, func(v *workload.Service) bool { return selector.Matches(labelArray(v.Labels)) }) {
 			out = append(out, t.behind(v)...)
 		}
 	case s.K8sServiceSelector != nil:
 		t.fail(path+".k8sServiceSelector.selector", "is missing; give {} to select every service")
 	default:
-		t.fail(path, "selects no service; give k8sService or k8sServiceSelector")
+		t.remark(path, "give k8sService with a serviceName, or k8sServiceSelector", "the member selects no service")
 	}
 	return out
 }

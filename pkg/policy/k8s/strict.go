@@ -36,7 +36,7 @@ type checker struct {
 	errs      []error
 	left      int  // values that may still be visited
 	text      int  // bytes that they may still have
-	nullError bool // null is refused below spec
+	nullError bool // null is refused as the value of a label below spec
 }
 
 // decode does the work of Decode, and also returns the line of each field.
@@ -108,9 +108,6 @@ func (c *checker) value(n *yaml.Node, t reflect.Type, path string, depth int) an
 		t = nil
 	}
 	if isNull(n) {
-		if c.nullError && strings.HasPrefix(path, "spec") {
-			c.fail(n, path, "has no value (null), which is ambiguous; remove the field, or write {} or [] if it is meant to be empty")
-		}
 		return nil
 	}
 	if t != nil && readsItself(t) {
@@ -200,10 +197,13 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		case t == nil:
 		case t.Kind() == reflect.Map:
 			ft = t.Elem()
+			if c.nullError && isNull(resolved(val)) && strings.HasPrefix(path, "spec") {
+				c.fail(val, field, `has no value (null), which could mean any value or the empty one; give a value, or remove the label`)
+			}
 		case to != nil:
 			ft = to.typ
 		default:
-			c.unknown(key, t, path, field)
+			c.unknown(key, resolved(val), t, path, field)
 			continue
 		}
 		if first, ok := seen[key.Value]; ok {
@@ -239,13 +239,15 @@ func join(path, key string) string {
 func element(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }
 
 // unknown refuses a field that the type does not have.
-func (c *checker) unknown(key *yaml.Node, t reflect.Type, path, field string) {
+func (c *checker) unknown(key, value *yaml.Node, t reflect.Type, path, field string) {
 	if path == "" && key.Value == "status" {
 		return
 	}
 	if u, ok := reflect.Zero(t).Interface().(interface{ Unsupported() map[string]string }); ok {
 		if next, ok := u.Unsupported()[key.Value]; ok {
-			c.fail(key, field, "not supported yet; %s", next)
+			if !asksNothing(key.Value, value) {
+				c.fail(key, field, "not supported yet; %s", next)
+			}
 			return
 		}
 	}
@@ -270,6 +272,23 @@ func (c *checker) unknown(key *yaml.Node, t reflect.Type, path, field string) {
 		return
 	}
 	c.fail(key, field, "is an unknown field; known fields here are %s", strings.Join(known, ", "))
+}
+
+// asksNothing reports whether the value of an unsupported field means the same as no field.
+// operator/crds/gen.go admits the same values.
+func asksNothing(name string, value *yaml.Node) bool {
+	if isNull(value) {
+		return true
+	}
+	switch name {
+	case "authentication":
+		return len(value.Content) == 2 && text(value.Content[0]) == "mode" && text(child(value, "mode")) == "disabled"
+	case "l7proto":
+		return value.Kind == yaml.ScalarNode && value.Value == ""
+	case "fromRequires", "toRequires", "serverNames", "kafka", "l7":
+		return value.Kind == yaml.SequenceNode && len(value.Content) == 0
+	}
+	return false
 }
 
 // parentOf returns the field of the struct t that has a field with the name. It returns ""
@@ -306,7 +325,7 @@ func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int)
 		if t != nil && c.paths {
 			p = element(path, i)
 		}
-		if isNull(item) {
+		if isNull(resolved(item)) {
 			c.fail(item, p, "is null; remove the element, or give it a value")
 			continue
 		}

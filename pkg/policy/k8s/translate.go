@@ -43,12 +43,24 @@ func Translate(o Object, opts Options) ([]*types.Policy, error) {
 // TranslateTraced does the same as Translate. It also returns the references, for callers
 // that must translate again when a referenced object changes.
 func TranslateTraced(o Object, opts Options) (Translation, error) {
-	t := &translator{object: &o, cluster: opts.ClusterName, refs: opts.References, uses: map[Use]bool{}}
+	t := newTranslator(&o, opts)
+	ps := t.policies()
+	if err := errors.Join(t.errs...); err != nil {
+		return Translation{}, err
+	}
+	return Translation{ps, sortedUses(t.uses), t.missing}, nil
+}
+
+func newTranslator(o *Object, opts Options) *translator {
+	t := &translator{object: o, cluster: opts.ClusterName, refs: opts.References, uses: map[Use]bool{}}
 	if t.refs == nil {
 		t.refs = &References{}
 	}
-	var ps []*types.Policy
-	switch v := o.Value.(type) {
+	return t
+}
+
+func (t *translator) policies() (ps []*types.Policy) {
+	switch v := t.object.Value.(type) {
 	case *networkingv1.NetworkPolicy:
 		ps = []*types.Policy{t.networkPolicy(&v.Spec)}
 	case *api.CiliumNetworkPolicy:
@@ -59,13 +71,12 @@ func TranslateTraced(o Object, opts Options) (Translation, error) {
 		ps = []*types.Policy{t.clusterNetworkPolicy(&v.Spec)}
 	case *AdminPolicy:
 		ps = []*types.Policy{t.adminPolicy(v)}
+	case *ClosedForm:
+		ps = t.closedForm(v)
 	default:
-		return Translation{}, fmt.Errorf("translate %s: object of type %T is not a policy", o.Resource, o.Value)
+		t.errs = append(t.errs, fmt.Errorf("translate %s: object of type %T is not a policy", t.object.Resource, v))
 	}
-	if err := errors.Join(t.errs...); err != nil {
-		return Translation{}, err
-	}
-	return Translation{ps, sortedUses(t.uses), t.missing}, nil
+	return ps
 }
 
 // TranslateAll translates the objects that Decode returned, in order.
@@ -89,6 +100,7 @@ type translator struct {
 	refs    *References // never nil
 	uses    map[Use]bool
 	missing []*FieldError
+	remarks []Remark
 	errs    []error
 }
 

@@ -85,3 +85,5 @@ spec:
           matchExpressions: [{key: app, operator: NotIn, values: [web]}]
     - toCIDR:
         - 192.0.2.77/26 # want WL114
+    - icmps: [{}] # want WL115
+    - toEntities: [ingress] # want WL116
