@@ -95,7 +95,8 @@ func (p *Plan) checkPolicy(name string, d k8s.Document, keys []string) error {
 	if err != nil {
 		return err
 	}
-	for _, field := range []string{"nodeSelector", "toFQDNs", "rules"} {
+	for _, field := range []string{"nodeSelector", "toFQDNs", "rules", "authentication", "fromRequires", "toRequires", "fromGroups", "toGroups",
+		"serverNames", "listener", "terminatingTLS", "originatingTLS"} {
 		if hasField([]any{fields.Spec, fields.Specs}, field) {
 			return fmt.Errorf("the first release does not know the field %s", field)
 		}
@@ -107,6 +108,9 @@ func (p *Plan) checkPolicy(name string, d k8s.Document, keys []string) error {
 	translation, err := k8s.TranslateTraced(object, k8s.Options{})
 	if err != nil {
 		return err
+	}
+	if remarks := object.Remarks(); len(remarks) > 0 {
+		return fmt.Errorf("the first release may refuse or misread the form of %s", remarks[0].Path)
 	}
 	var requirements []labels.Requirement
 	for _, policy := range translation.Policies {
