@@ -22,7 +22,8 @@
 //   - After a lost connection all kinds are listed again, and the lists count together. So a
 //     policy that was replaced by one of another kind does not go before the other comes.
 //   - The mirror is in sync once every kind was listed. A kind of policies also counts if the
-//     server refuses it (403, 404); its known objects are then held.
+//     server refuses it (403, 404); its known objects are then held. A forbidden kind that
+//     exists counts only if this node has read it before.
 //   - The store was replaced if kube-system has another UID, or if a resource version went
 //     back. Policies and Nodes that the new store lacks are held for 10 minutes.
 //   - If a list lacks all of more than ten policies, they are held for 30 seconds.

@@ -3,6 +3,7 @@ package k8s
 import (
 	"log/slog"
 	"maps"
+	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
@@ -204,7 +205,7 @@ func (m *Mirror) take(lists ...listing) (replaced bool) {
 	}
 	for _, l := range lists {
 		if l.err != nil {
-			m.fail(l.of, l.err)
+			m.fail(l)
 			continue
 		}
 		l.of.replace(l)
@@ -213,10 +214,13 @@ func (m *Mirror) take(lists ...listing) (replaced bool) {
 	return replaced
 }
 
-// fail notes why a kind cannot be listed.
-func (m *Mirror) fail(r *reflection, err error) {
-	r.unread.set(err)
-	if !r.isPolicy() || !refused(err) {
+// fail notes why a kind cannot be listed. A forbidden kind of policies holds back the start of a
+// node that has never read it, because pods would run without these policies.
+func (m *Mirror) fail(l listing) {
+	r := l.of
+	r.unread.set(l.err)
+	neverRead := r.Version == "" && !r.Replaced && len(r.objects) == 0
+	if !r.isPolicy() || !refused(l.err) || statusOf(l.err) == http.StatusForbidden && neverRead && !l.noCRD {
 		return
 	}
 	r.known = true

@@ -116,6 +116,7 @@ type listing struct {
 	version string // resource version
 	objects map[string]string
 	err     error
+	noCRD   bool // the kind is forbidden, but the server does not have it anyway
 }
 
 // firstList lists a kind at the start of a session. The error ends the session.
@@ -145,6 +146,11 @@ func (m *Mirror) list(ctx context.Context, r *reflection, discover bool) (l list
 		return statusOf(l.err) != http.StatusNotFound
 	}
 	if slices.ContainsFunc(r.versions, found) || !discover {
+		select {
+		case <-m.synced: // only the start needs to know
+		default:
+			l.noCRD = r.isPolicy() && statusOf(l.err) == http.StatusForbidden && m.lacks(ctx, r)
+		}
 		return l
 	}
 	var group metav1.APIGroup
@@ -156,6 +162,17 @@ func (m *Mirror) list(ctx context.Context, r *reflection, discover bool) (l list
 		}
 	}
 	return l
+}
+
+// lacks reports whether discovery, which needs no rights, shows that the server does not have a kind.
+func (m *Mirror) lacks(ctx context.Context, r *reflection) bool {
+	return !slices.ContainsFunc(r.versions, func(version string) bool {
+		var list metav1.APIResourceList
+		if err := m.cfg.Client.get(ctx, oneTimeout, "/apis/"+r.group+"/"+version, nil, func(d *json.Decoder) error { return d.Decode(&list) }); err != nil {
+			return statusOf(err) != http.StatusNotFound
+		}
+		return slices.ContainsFunc(list.APIResources, func(a metav1.APIResource) bool { return a.Name == r.resource })
+	})
 }
 
 // follow watches a kind after its list, and lists it again if the watch cannot go on.
