@@ -11,7 +11,8 @@
 //
 // The API server, which pkg/k8s mirrors, counts as a folder with one file for each object
 // (kubernetes.go). Of these, only policies and CIDR groups are stored on disk. The mirror
-// decides whether a missing object is deleted or held.
+// decides whether a missing object is deleted or held. A refused policy without a good
+// version is enforced in its closed form (closed.go); without one, it stops new pods (refused.go).
 //
 // Load reads files once. With Options.Offline it also derives pods from workloads
 // (derive.go). An agent skips workloads, because only Pod objects are its endpoints.

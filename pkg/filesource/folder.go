@@ -563,7 +563,7 @@ func (f *file) keeps() []string {
 // lastGood returns since when the last good version has been in force; zero: there is
 // none.
 func (f *file) lastGood() time.Time {
-	if len(f.versions) == 0 {
+	if !f.hasGoodVersion() {
 		return time.Time{}
 	}
 	return f.versions[0].Good

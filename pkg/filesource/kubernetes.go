@@ -169,7 +169,7 @@ func (l *look) mirror(old *folder, kinds []source.Kind) *folder {
 // object judges the present text of a stored object.
 func (l *look) object(path, text string, was *file) *file {
 	r := reading{text: text, sum: lastgood.Sum([]byte(text))}
-	f := l.judge(path, was, l.parsed(r, path, was, parseObject))
+	f := l.judgeObject(path, was, l.parsed(r, path, was, parseOrClose))
 	if len(f.versions) > 1 { // the object cannot have moved to another file
 		f.versions = slices.Clone(f.versions[:1])
 	}
@@ -186,16 +186,27 @@ func (l *look) object(path, text string, was *file) *file {
 // wrongObjects returns a warning for each object of the API server that has a mistake.
 func (s *Source) wrongObjects(f *folder) (out []health.Warning) {
 	add := func(path string, problems []source.Problem, inForce bool) {
+		one := orZero(f.files[path])
+		closed := one.closed()
+		if len(problems) == 0 && closed != nil { // it is held
+			problems = closed.problems
+		}
 		if len(problems) == 0 {
 			return
 		}
-		result := "; this node has no good version of the object, so it is not in force"
-		if inForce {
+		result, breaks := "; this node has no good version of the object, so it is not in force", health.BreaksEnforcement
+		switch {
+		case closed != nil && closed.Empty():
+			result, breaks = "; "+closed.String(), health.BreaksNothing
+		case closed != nil:
+			result = "; this node has no good version, so " + closed.String()
+		case inForce:
 			result = "; the last good version of the object stays in force"
-		} else if len(orZero(f.files[path]).subjects) > 0 {
+		}
+		if len(one.subjects) > 0 {
 			result += ", and new pods that it may select are refused"
 		}
-		out = append(out, health.Warning{Subject: path, Breaks: health.BreaksEnforcement, Text: andMore(problems) + result, Next: kubectl("edit", path)})
+		out = append(out, health.Warning{Subject: path, Breaks: breaks, Text: andMore(problems) + result, Next: kubectl("edit", path)})
 	}
 	for path, one := range f.files {
 		add(path, one.problems, len(one.versions) > 0)

@@ -78,7 +78,7 @@ func (s *Source) known(store *lastgood.Store, dir string, x *lastgood.Source, sa
 func (s *Source) readVersions(x *lastgood.File, path string, read func(lastgood.Version) ([]byte, error)) *file {
 	f, parse := &file{state: source.StateGood}, parse
 	if s.mirrors(path) {
-		parse = parseObject
+		parse = parseOrClose
 	}
 	for _, known := range x.Versions {
 		v := version{Version: known}

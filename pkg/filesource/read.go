@@ -32,6 +32,7 @@ type contents struct {
 	lines      map[string]int            // by object id
 	order      []string                  // object ids as they stand
 	skipped    skips
+	closed     *closedForm // set if its only policy is a closed form
 
 	// Only with Options.Offline:
 	templates []*template

@@ -11,7 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
-// refusedObject is a policy or CIDR group of the API server that has a mistake and no good version on this node. Other nodes
+// refusedObject is a policy or CIDR group of the API server that has a mistake, no closed form and no good version on this node. Other nodes
 // may enforce an earlier version, so a pod must not escape it by starting here.
 type refusedObject struct {
 	object   string
@@ -19,7 +19,7 @@ type refusedObject struct {
 }
 
 // Refused returns the kind and name of an object of the API server that may restrict pods with these labels, but has a
-// mistake and no good version on this node. It never waits.
+// mistake, no closed form and no good version on this node. It never waits.
 func (s *Source) Refused(ls labels.LabelArray) (object string, found bool) {
 	if list := s.refused.Load(); list != nil {
 		for _, r := range *list {
@@ -48,7 +48,9 @@ func (s *Source) noteRefused(f *folder) {
 	s.refused.Store(&list)
 }
 
-func (f *file) refused() bool { return len(f.problems) > 0 && len(f.versions) == 0 }
+func (f *file) refused() bool {
+	return len(f.problems) > 0 && !f.hasGoodVersion() && f.read.contents == nil
+}
 
 // subjectsUsing returns the subjects of the policies that may refer to an object.
 func (s *Snapshot) subjectsUsing(kind, name string) (out []labels.Selector) {

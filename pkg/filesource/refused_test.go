@@ -22,8 +22,8 @@ func refusedPods(s *Source) (out string) {
 	return strings.TrimSpace(out)
 }
 
-func TestAPolicyWithoutAGoodVersionKeepsItsSubjectsFromStarting(t *testing.T) {
-	wrong := policyJSON(`{"podSelector":{"matchLabels":{"app":"a"}},"ingress":[{"form":[]}]}`)
+func TestAPolicyWithoutAGoodVersionOrClosedFormKeepsItsSubjectsFromStarting(t *testing.T) {
+	wrong := policyJSON(`{"podSelector":{"matchLabels":{"app":"a"}},"policyTypes":["Both"]}`)
 	m := &fakeMirror{policies: wrong}
 	s, _, _ := startMirrored(t, m, t.TempDir())
 	require.Contains(t, s.cfg.Warnings.List()[0].Text, "new pods that it may select are refused")
@@ -53,7 +53,7 @@ func TestTheSubjectsOfAWrongPolicy(t *testing.T) {
 		{cnp, "spec: {endpointSelector: " + a + "}, specs: [{endpointSelector: {matchLabels: {app: b}}}]", "x/a x/b"},
 		{cnp, "spec: {endpointSelector: {matchLabels: {app: a, controller-uid: u}}}", "x/a"},
 		{cnp, "spec: {endpointSelector: {matchLabel: {app: a}}}", "x/a x/b"},
-		{cnp, "spec: {endpointSelector: {matchLabels: {io.kubernetes.pod.namespace: 'y'}}}", "x/a x/b"},
+		{cnp, "spec: {endpointSelector: {matchLabels: {io.kubernetes.pod.namespace: 'y'}}}", ""},
 		{cnp, "specs: 1", "x/a x/b"},
 		{ccnp, "specs: [{endpointSelector: " + a + "}]", "x/a y/a"},
 		{ccnp, "spec: {nodeSelector: {}}", ""},

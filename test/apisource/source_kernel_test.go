@@ -184,12 +184,12 @@ func (c *cluster) lateCRD() {
 }
 
 func (c *cluster) neverGood() {
-	c.create(cnps, "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: wrong}, spec: {endpointSelector: {matchLabels: {role: vault}}, ingres: [{}]}}")
+	c.create(cnps, "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: wrong}, spec: {endpointSelector: {matchLabels: {role: vault}}}, ingress: [{}]}")
 	c.awaitStatus("new pods that it may select are refused")
 	p := c.prepare(c.n1, "vault", "vault", "")
 	require.ErrorContains(c.t, c.attach(c.n1, p), "CiliumNetworkPolicy default/wrong may restrict the pod")
 	c.run(c.n1, "bystander", "other", "")
-	c.patch(cnps+"/wrong", "spec: {ingres: null, ingress: [{}]}")
+	c.patch(cnps+"/wrong", "{ingress: null, spec: {ingress: [{}]}}")
 	c.await("the pod starts under the corrected policy", func() bool { return c.attach(c.n1, p) == nil })
 	c.n1.Serve(p.Netns, p.Ports...)
 	require.False(c.t, reaches(c.near, p.Addresses[0]))
