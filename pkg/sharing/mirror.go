@@ -85,7 +85,10 @@ func (s *Sharing) apply(c store.Change) {
 		if delete(gone, e.Key()); e.Node != s.cfg.Node {
 			s.put(e)
 		} else if !reflect.DeepEqual(e, s.written[e.Key()]) {
-			differs = true // or the write is still on its way; Publish then finds nothing to do
+			differs = true        // or the write is still on its way; Publish then finds nothing to do
+			if s.written == nil { // the entry is from the last agent, perhaps from the last boot
+				s.markVisible(e)
+			}
 		}
 	}
 	for k := range gone {
@@ -228,6 +231,8 @@ type places struct {
 	owners map[netip.Prefix]string // empty: an address of a node itself
 	bits   []int                   // the lengths of the prefixes, the longest first
 	bound  map[family]bool         // the node has a prefix of this family
+	nodes  map[string]bool         // that have a Node object
+	strict bool                    // Config.RequirePrefixes
 }
 
 type family struct {
@@ -244,7 +249,7 @@ func (p places) allow(node string, a netip.Addr) bool {
 			}
 		}
 	}
-	return !p.bound[family{node, a.Is4()}]
+	return !p.strict && !p.bound[family{node, a.Is4()}]
 }
 
 // anyNode owns a prefix that several Node objects have. pkg/cluster warns of it.
@@ -254,8 +259,9 @@ const anyNode = "*"
 // channel closes at the next change of a node.
 func (s *Sharing) readNodes() <-chan struct{} {
 	nodes, changed := s.cfg.Tables.Nodes.AllWatch(s.cfg.Tables.DB.ReadTxn())
-	now := places{owners: map[netip.Prefix]string{}, bound: map[family]bool{}}
+	now := places{owners: map[netip.Prefix]string{}, bound: map[family]bool{}, nodes: map[string]bool{}, strict: s.cfg.RequirePrefixes}
 	for n := range nodes {
+		now.nodes[n.Name] = true
 		for _, p := range n.PodCIDRs {
 			now.bound[family{n.Name, p.Addr().Is4()}] = true
 			if _, twice := now.owners[p]; twice {
@@ -277,10 +283,12 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	slices.Reverse(now.bits)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if maps.Equal(now.owners, s.places.owners) && maps.Equal(now.bound, s.places.bound) {
+	before := s.places
+	s.places = now
+	if maps.Equal(now.owners, before.owners) && maps.Equal(now.bound, before.bound) {
 		return changed
 	}
-	s.places = now
+	wait.Signal(s.publisher.wake)
 	for resource, r := range maps.Clone(s.remotes) {
 		if s.refuses(r) != s.refused[resource] {
 			s.set(resource, r)

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 	"time"
 
+	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/store"
@@ -18,13 +20,12 @@ import (
 // publish writes the endpoints of the rows if they have changed.
 func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 	want := map[store.Key]store.Endpoint{}
+	s.mu.Lock()
 	for _, r := range rows {
-		if isPod(r) && exposed(r) && len(r.Addrs()) > 0 {
-			e := s.entry(r)
+		if e, ok := s.entry(r); ok {
 			want[e.Key()] = e
 		}
 	}
-	s.mu.Lock()
 	losses := s.losses
 	if s.awaitsClaims(want) {
 		s.behind = len(want)
@@ -34,6 +35,9 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 	unnumbered := s.fillNumbers(want)
 	skip := !s.rewrite && reflect.DeepEqual(want, s.written)
 	s.rewrite = false
+	for _, e := range want { // before the write, which may take effect although it fails
+		s.markVisible(e)
+	}
 	s.mu.Unlock()
 	if skip {
 		return nil
@@ -48,6 +52,10 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 		s.rewrite = true
 		return fmt.Errorf("publish the endpoints: %w", err)
 	}
+	clear(s.visible)
+	for _, e := range want {
+		s.markVisible(e)
+	}
 	if s.written == nil {
 		close(s.published)
 	}
@@ -61,14 +69,59 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 	return nil
 }
 
-// entry returns a row as other nodes see it, without its number.
-func (s *Sharing) entry(r *endpoint.Row) store.Endpoint {
-	e := store.Endpoint{Node: s.cfg.Node, Addresses: r.Addrs(), Set: store.SetName(r.Labels), Pod: r.Pod.String(), UID: r.Pod.UID}
+// markVisible notes that other nodes may read an entry of this node. s.mu is held.
+func (s *Sharing) markVisible(e store.Endpoint) {
+	for _, a := range e.Addresses {
+		if !slices.Contains(s.visible[a], e.Set) {
+			s.visible[a] = append(s.visible[a], e.Set)
+		}
+	}
+}
+
+// AwaitPublished waits a few seconds for the store to have a new endpoint. After that the pod may
+// start unknown to other nodes, but not with the labels of the last pod at its address: that is an error.
+func (s *Sharing) AwaitPublished(ctx context.Context, row func() *endpoint.Row) error {
+	ctx, cancel := context.WithTimeout(ctx, publishWait)
+	defer cancel()
+	for {
+		r := row()
+		s.mu.Lock()
+		e, wanted := s.entry(r)
+		stale := slices.ContainsFunc(e.Addresses, func(a netip.Addr) bool {
+			return slices.ContainsFunc(s.visible[a], func(set string) bool { return set != e.Set })
+		})
+		written, wrote, failure := s.written[e.Key()], s.wrote, cmp.Or(s.publisher.failure, s.claimer.failure, ctx.Err())
+		s.mu.Unlock()
+		switch {
+		case !wanted || !stale && written.Set == e.Set && written.Pod == e.Pod && written.UID == e.UID:
+			return nil
+		case ctx.Err() != nil && stale:
+			return v1.Errorf(v1.CodeNotReady, "weir status shows the state of the store; the runtime will try again",
+				"%s still has other labels for the addresses %v: %v", s.cfg.Store.Status().Name, e.Addresses, failure)
+		case ctx.Err() != nil:
+			s.cfg.Logger.Warn("A pod starts before the shared store has it", "pod", e.Pod, "error", failure)
+			return nil
+		}
+		select {
+		case <-wrote:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// entry returns a row as other nodes see it, without its number; false: it is not published.
+// It leaves out the addresses of prefixes that this node no longer has. s.mu is held.
+func (s *Sharing) entry(r *endpoint.Row) (store.Endpoint, bool) {
+	addrs := slices.DeleteFunc(r.Addrs(), func(a netip.Addr) bool { return !s.own(a) && !s.places.allow(s.cfg.Node, a) })
+	if !isPod(r) || !exposed(r) || len(addrs) == 0 {
+		return store.Endpoint{}, false
+	}
+	e := store.Endpoint{Node: s.cfg.Node, Addresses: addrs, Set: store.SetName(r.Labels), Pod: r.Pod.String(), UID: r.Pod.UID}
 	for name, port := range r.NamedPorts {
 		e.Ports = append(e.Ports, store.Port{Name: name.Name, Proto: name.Proto.String(), Port: port})
 	}
 	slices.SortFunc(e.Ports, func(a, b store.Port) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Proto, b.Proto)) })
-	return e
+	return e, true
 }
 
 // awaitsClaims reports whether the first Publish after a start or a loss must still wait. It waits for

@@ -24,6 +24,7 @@ const (
 	callTimeout = 10 * time.Second // of one call to the store
 	retryAfter  = 500 * time.Millisecond
 	firstList   = 3 * time.Second  // longest wait of the start for the store
+	publishWait = 4 * time.Second  // longest wait of a new pod; a store that is back is read again within 3 s
 	slowAfter   = 30 * time.Second // numbers that differ for longer cause a warning
 )
 
@@ -33,7 +34,7 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Config of a Sharing. All fields but Grace are required.
+// Config of a Sharing. All fields but Grace and RequirePrefixes are required.
 type Config struct {
 	Logger     *slog.Logger
 	Warnings   *health.Registry
@@ -47,6 +48,9 @@ type Config struct {
 	OnPods     func([]netip.Addr) // gets the addresses whose pod has changed, after Book
 	File       string             // keeps the pods of other nodes for the next agent; it ends with the boot
 	Grace      time.Duration      // 0: 30 seconds
+
+	// RequirePrefixes says that every node gets its pod prefixes from the cluster, so one without any has no pods.
+	RequirePrefixes bool
 }
 
 // Sharing connects the node to a store. Its methods may be called from any goroutine.
@@ -75,6 +79,7 @@ type Sharing struct {
 	claimed  map[string]identity.NumericIdentity // by name of the set, since the last loss
 	tried    map[string]labels.LabelArray        // the sets of the last round of claims, while beginning is true
 	written  map[store.Key]store.Endpoint        // by the last Publish
+	visible  map[netip.Addr][]string             // names of the sets that the store may have for the addresses of this node
 	rewrite  bool                                // the store may differ from written
 	behind   int                                 // endpoints that are not in the store as they are
 	wrote    chan struct{}                       // closed after each round of writes
@@ -92,7 +97,7 @@ func New(cfg Config) *Sharing {
 		claimer: writer{wake: make(chan struct{}, 1)}, publisher: writer{wake: make(chan struct{}, 1)},
 		numbers: numbers{byID: map[identity.NumericIdentity]*number{}, byName: map[string]*number{}},
 		remotes: map[string]*remote{}, waiting: map[string]bool{}, refused: map[string]bool{}, former: map[netip.Addr]*remote{}, claimed: map[string]identity.NumericIdentity{},
-		doubted: true, rewrite: true,
+		visible: map[netip.Addr][]string{}, doubted: true, rewrite: true,
 	}
 	cfg.Identities.Share(&s.numbers)
 	cfg.Tables.Published = s.pod

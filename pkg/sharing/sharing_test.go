@@ -42,6 +42,7 @@ type node struct {
 	away      error
 	forged    string                              // name of a set whose claims fail
 	slow      time.Duration                       // added to each claim
+	lag       time.Duration                       // of each Publish
 	full      error                               // of each Publish, although the store answers
 	publishes int                                 // calls
 	stored    map[string]identity.NumericIdentity // by name of the set
@@ -97,6 +98,7 @@ func (s fakeStore) Release(_ context.Context, id identity.NumericIdentity) error
 }
 
 func (s fakeStore) Publish(_ context.Context, all []store.Endpoint) error {
+	time.Sleep(s.lag)
 	var full error
 	away := s.do(func() {
 		s.publishes++
@@ -149,7 +151,7 @@ func (n *node) warnings() (codes []string) {
 func pass(d time.Duration) { time.Sleep(d); synctest.Wait() }
 
 // run runs a test on a node whose clock moves only while everything waits.
-func run(t *testing.T, test func(*testing.T, *node)) {
+func run(t *testing.T, test func(*testing.T, *node), before ...func(*node)) {
 	synctest.Test(t, func(t *testing.T) {
 		rows, err := tables.New(statedb.New())
 		require.NoError(t, err)
@@ -159,6 +161,9 @@ func run(t *testing.T, test func(*testing.T, *node)) {
 		n := &node{stored: map[string]identity.NumericIdentity{}, used: map[identity.NumericIdentity]bool{}, owners: map[netip.Addr]map[string]labels.LabelArray{}}
 		n.Sharing = New(Config{Logger: slog.New(slog.DiscardHandler), Warnings: health.New(), Node: "n0", Pools: []netip.Prefix{netip.MustParsePrefix("10.0.0.200/32")},
 			Store: fakeStore{n}, Tables: rows, Identities: numbers, Book: n, OnPods: func([]netip.Addr) {}, File: t.TempDir() + "/pods"})
+		for _, prepare := range before {
+			prepare(n)
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { n.Run(ctx) })

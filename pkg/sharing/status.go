@@ -51,7 +51,8 @@ func (s *Sharing) Status() Status {
 func (s *Sharing) warn() {
 	now := s.Status()
 	s.mu.Lock()
-	failure, lostAt, example := cmp.Or(s.publisher.failure, s.claimer.failure), s.lostAt, s.example()
+	failure, lostAt := cmp.Or(s.publisher.failure, s.claimer.failure), s.lostAt
+	misplaced, example := s.misplaced()
 	recent := s.replaced || time.Now().Before(s.tellTo) // the writes may take less time than one round of warnings
 	s.mu.Unlock()
 	set := func(stands bool, w health.Warning) {
@@ -69,15 +70,19 @@ func (s *Sharing) warn() {
 		Text: fmt.Sprintf("%s refuses the writes of this node, so other nodes may not know %s: %v", now.Name, spell.Count(now.Unpublished, "pod"), failure)})
 	set(!lostAt.IsZero() || recent, health.Warning{Code: codeLost, Next: "wait 30 seconds; the agent's log has the cause",
 		Text: now.Name + " has lost entries, and the nodes write them again; the former ones stay in force meanwhile"})
-	set(now.Ignored+now.Damaged > 0, health.Warning{Code: codeIgnored, Breaks: health.BreaksPods, Next: "compare the nodes' pools with weir node list, and the versions of their agents",
-		Text: fmt.Sprintf("entries of %s are ignored: %d cannot be read, %d have an address of another node or of none%s", now.Name, now.Damaged, now.Ignored, example)})
+	set(misplaced+now.Damaged > 0, health.Warning{Code: codeIgnored, Breaks: health.BreaksPods, Next: "compare the nodes' pools with weir node list, and the versions of their agents",
+		Text: fmt.Sprintf("entries of %s are ignored: %d cannot be read, %d have an address of another node or of none%s", now.Name, now.Damaged, misplaced, example)})
 }
 
-// example names the first entry that is ignored because of its address. s.mu is held.
-func (s *Sharing) example() string {
-	if len(s.refused) == 0 {
-		return ""
+// misplaced counts the entries that are ignored because of their addresses, and names the first. It leaves
+// out those of nodes that have left the cluster, which only wait to be collected. s.mu is held.
+func (s *Sharing) misplaced() (count int, example string) {
+	resources := slices.DeleteFunc(slices.Collect(maps.Keys(s.refused)), func(resource string) bool {
+		return s.cfg.RequirePrefixes && !s.places.nodes[s.remotes[resource].node.Value()]
+	})
+	if len(resources) == 0 {
+		return 0, ""
 	}
-	r := s.remotes[slices.Min(slices.Collect(maps.Keys(s.refused)))]
-	return fmt.Sprintf(", such as %s from node %s", r.addrs, r.node.Value())
+	r := s.remotes[slices.Min(resources)]
+	return len(resources), fmt.Sprintf(", such as %s from node %s", r.addrs, r.node.Value())
 }

@@ -206,12 +206,14 @@ func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArra
 	return failed
 }
 
-// releaseOthers releases the claimed sets that are neither among sets nor in the last Publish.
+// releaseOthers releases the claimed sets that are neither among sets nor in an entry that the store may have.
 func (s *Sharing) releaseOthers(ctx context.Context, sets map[string]labels.LabelArray) error {
 	s.mu.Lock()
 	claimed := maps.Clone(s.claimed)
-	for _, e := range s.written {
-		delete(claimed, e.Set)
+	for _, names := range s.visible {
+		for _, name := range names {
+			delete(claimed, name)
+		}
 	}
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -35,6 +35,8 @@ type Config struct {
 	Left  []string // the other kinds in Used
 	// Open returns the store of a kind and the source of its entries, without waiting for it.
 	Open func(kind string, log *slog.Logger) (store.Store, ipcache.Source, error)
+
+	RequirePrefixes bool // see sharing.Config
 }
 
 // Module shares identity numbers and the addresses of pods with the other nodes.
@@ -70,7 +72,7 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 		return nil, err
 	}
 	return sharing.New(sharing.Config{
-		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, Store: s, Source: source,
+		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, RequirePrefixes: c.RequirePrefixes, Store: s, Source: source,
 		Tables: m.Tables, Identities: m.Identities, Book: m.Addresses, OnPods: m.Ports.Changed, File: c.File,
 	}), nil
 }
