@@ -193,8 +193,12 @@ func (c Config) newManager(m manager) *endpointmanager.Manager {
 	return out
 }
 
-func newCreator(m *endpointmanager.Manager, r *metadata.Resolver, log *slog.Logger) *creator.Creator {
-	return creator.New(log, m, r)
+func newCreator(m *endpointmanager.Manager, r *metadata.Resolver, s *sharing.Sharing, log *slog.Logger) *creator.Creator {
+	c := creator.New(log, m, r)
+	if s != nil {
+		c.SetPublisher(s)
+	}
+	return c
 }
 
 func newAttachments(c *creator.Creator, m *endpointmanager.Manager, leases *ipam.PodLeases) *creator.Attachments {

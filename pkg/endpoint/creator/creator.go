@@ -24,6 +24,11 @@ type labeller interface {
 	PodNamespace(given string, labels map[string]string) string
 }
 
+// publisher is sharing.
+type publisher interface {
+	AwaitPublished(ctx context.Context, row func() *endpoint.Row) error
+}
+
 // cleanupTimeout bounds how long a failed creation cleans up after itself.
 const cleanupTimeout = 30 * time.Second
 
@@ -32,12 +37,16 @@ type Creator struct {
 	log      *slog.Logger
 	registry registry
 	metadata labeller
+	store    publisher // nil: there is no shared store
 }
 
 // New returns a Creator.
 func New(log *slog.Logger, r registry, m labeller) *Creator {
 	return &Creator{log: log, registry: r, metadata: m}
 }
+
+// SetPublisher makes a request with Wait also wait for the shared store. Call it before Create.
+func (c *Creator) SetPublisher(p publisher) { c.store = p }
 
 // Create makes the endpoint of a request, or returns the one that the same
 // request made before, with created false. With Wait it returns when the
@@ -60,6 +69,9 @@ func (c *Creator) Create(ctx context.Context, req Request) (e *endpoint.Endpoint
 	}
 	if err == nil && req.Wait {
 		err = e.WaitReady(ctx)
+	}
+	if err == nil && req.Wait && c.store != nil {
+		err = c.store.AwaitPublished(ctx, e.Row)
 	}
 	if err == nil {
 		return e, created, nil
