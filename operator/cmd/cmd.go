@@ -31,7 +31,7 @@ const (
 
 type operator struct {
 	kubeconfig, webhookAddr, healthAddr string
-	metricsAddr, flowsSecret            string
+	metricsAddr, flowsSecret, ownerRole string
 	metrics                             metrics
 	crds, ownKinds, taints, elect       bool
 	gcAfter                             time.Duration
@@ -57,6 +57,7 @@ func New() *cobra.Command {
 	f.BoolVar(&o.ownKinds, "own-kinds", false, "look after the kinds of weir.net; agents with identity-store=crd or ipam=cluster-pool need it")
 	f.BoolVar(&o.taints, "taints", false, "remove the taint node.weir.net/agent-not-ready from a Node once its agent is ready")
 	f.BoolVar(&o.elect, "leader-elect", true, "run the controllers of --own-kinds and --taints in only one replica at a time")
+	f.StringVar(&o.ownerRole, "owner-role", "", "with --own-kinds or --taints, a ClusterRole whose deletion also deletes the Lease and all kinds of weir.net but WeirPool; empty: none")
 	f.DurationVar(&o.gcAfter, "gc-after", 5*time.Minute, "how long a Node or Pod must have been gone before its objects are deleted; an unused identity stays 3 times as long, and its number 12 times more")
 	f.StringVar(&o.webhookAddr, "webhook-addr", ":9443", "address of the webhook, whose path is /validate; empty: no webhook")
 	f.StringVar(&o.certificates.Configuration, "webhook-configuration", "weir", "ValidatingWebhookConfiguration whose caBundle is kept up to date")

@@ -21,6 +21,8 @@ import (
 // glance is the time between two looks of a controller at its caches.
 const glance = 500 * time.Millisecond
 
+const leaseName = "weir-operator"
+
 // leaseTimeout is the time for the renewal of the Lease; one call gets half of it.
 const leaseTimeout = 10 * time.Second
 
@@ -34,7 +36,7 @@ func (o *operator) control(ctx context.Context, config *rest.Config) error {
 		return err
 	}
 	host, _ := os.Hostname() // the random part is enough
-	lock, err := resourcelock.NewFromKubeconfig(resourcelock.LeasesResourceLock, o.certificates.Namespace, "weir-operator",
+	lock, err := resourcelock.NewFromKubeconfig(resourcelock.LeasesResourceLock, o.certificates.Namespace, leaseName,
 		resourcelock.ResourceLockConfig{Identity: host + "-" + rand.Text()[:8]}, config, leaseTimeout)
 	if err != nil {
 		return err
@@ -61,6 +63,9 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 			_ = o.keep(ctx, part, every, sync)() // it never fails
 			o.metrics.failures.DeleteLabelValues(part)
 		})
+	}
+	if o.ownerRole != "" {
+		run("owners", period, func(ctx context.Context) error { return o.setOwners(ctx, client) })
 	}
 	if o.taints {
 		run("taints", glance, taints.New(ctx, &group, client, o.certificates.Namespace).Sync)
