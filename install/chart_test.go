@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -20,7 +21,7 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-var update = flag.Bool("update", false, "write weir.yaml")
+var update = flag.Bool("update", false, "write weir.yaml and the names of settings in the schema")
 
 // otherValues takes each branch of the templates that the defaults do not take.
 const otherValues = `
@@ -31,7 +32,7 @@ apiServer: {host: "2001:db8::1"}
 masquerade: false
 ipam: cluster-pool
 identityStore: crd
-operator: {taints: true}
+operator: {taints: true, tolerations: [{key: dedicated, operator: Exists}]}
 metrics: {enabled: true, flows: true}
 relay: {enabled: true, serverSecret: clients}
 proxy: {ownPod: false}
@@ -54,6 +55,31 @@ func mustRender(t *testing.T, values string) string {
 	out, err := render(t, values)
 	require.NoError(t, err, out)
 	return strings.ReplaceAll(out, "\n\n", "\n") // versions of Helm differ in empty lines
+}
+
+// The names come from the page of settings, which a test in daemon/cmd holds equal to the flags.
+func TestTheListOfSettingsInTheSchemaIsCurrent(t *testing.T) {
+	const path, start = "chart/values.schema.json", `  "definitions": `
+	page, err := os.ReadFile("../docs/settings.md")
+	require.NoError(t, err)
+	var names []string
+	fixedByChart := regexp.MustCompile(`-(dir|root|path)$|^health-addr$`)
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(string(page), -1) {
+		if !fixedByChart.MatchString(row[1]) {
+			names = append(names, row[1])
+		}
+	}
+	definitions, err := json.MarshalIndent(map[string]any{"setting": map[string]any{"description": "Written by go generate ./install.", "enum": names}}, "  ", "  ")
+	require.NoError(t, err)
+	have, err := os.ReadFile(path)
+	require.NoError(t, err)
+	head, _, _ := strings.Cut(string(have), start)
+	want := head + start + string(definitions) + "\n}\n"
+	if *update {
+		require.NoError(t, atomicfile.Write(path, []byte(want), 0o644))
+		return
+	}
+	assert.Equal(t, want, string(have), "run go generate ./install")
 }
 
 func TestTheManifestIsCurrent(t *testing.T) {
@@ -83,6 +109,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		"identityStore: etcd":                "set agent.settings.etcd-endpoints",
 		"apiServer: {host: 'master:6443'}":   "host",
 		"agent: {settings: {run-dir: /tmp}}": "run-dir",
+		"agent: {settings: {mut: 1400}}":     "mut",
 	} {
 		out, err := render(t, values)
 		assert.Error(t, err, values)
@@ -105,7 +132,27 @@ func TestOnlyOwnKindsNeedKubernetes131(t *testing.T) {
 }
 
 func TestTheOperatorStartsOnANodeWithoutANetwork(t *testing.T) {
-	assert.Contains(t, mustRender(t, ""), "{key: node.kubernetes.io/network-unavailable, operator: Exists}")
+	out := mustRender(t, "operator: {tolerations: [{key: dedicated}]}")
+	assert.Contains(t, out, "{key: node.kubernetes.io/network-unavailable, operator: Exists}")
+	assert.Contains(t, out, "{key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}")
+	assert.Contains(t, out, `- {"key":"dedicated"}`)
+}
+
+func TestANewInstallationGetsTheStoreCRDWhereItCanWork(t *testing.T) {
+	for option, crd := range map[string]bool{
+		"--set=operator.replicas=2":                 true,
+		"--set=operator.replicas=0":                 false,
+		"--set=identityStore=local":                 false,
+		"--set=agent.settings.identity-store=local": false,
+		"--kube-version=1.30.0":                     false,
+		"--is-upgrade":                              false,
+	} {
+		out, err := render(t, "", option)
+		require.NoError(t, err, out)
+		for _, part := range []string{"identity-store: crd", "--own-kinds", "name: weir-own-node"} {
+			assert.Equal(t, crd, strings.Contains(out, part), "%s: %s", option, part)
+		}
+	}
 }
 
 type schema struct{ Properties map[string]schema }
@@ -122,6 +169,7 @@ func TestTheChartHasAtMostFortyValues(t *testing.T) {
 	require.NoError(t, err)
 	var s schema
 	require.NoError(t, json.Unmarshal(text, &s))
+	delete(s.Properties, "global") // Helm adds it to a subchart; no template reads it
 	assert.LessOrEqual(t, s.values(), 40)
 }
 

@@ -13,12 +13,13 @@
 //
 // # Rules
 //
-// weir.yaml is generated. The chart has at most 40 values, all in its schema; other settings go through agent.settings.
-// The chart has no CRDs: the operator installs them. The agent may write only Weir's own kinds, and by default nothing.
+// weir.yaml and the names of settings in the schema are generated.
+// The chart has at most 40 values, all in its schema; other settings go through agent.settings.
+// The chart has no CRDs: the operator installs them. The agent may write only Events and Weir's own kinds.
 //
 // # Try it
 //
 //	go test ./install
 package install
 
-//go:generate go test -run TestTheManifestIsCurrent . -update
+//go:generate go test -run IsCurrent . -update

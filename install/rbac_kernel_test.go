@@ -29,13 +29,13 @@ func may(t *testing.T, s *apiserver.Server, account, request string) bool {
 	return review.Status.Allowed
 }
 
-func TestG20_TheTokenOfAnAgentChangesNothingAndReadsNoSecret(t *testing.T) {
+func TestG20_TheTokenOfAnAgentChangesOnlyOwnKindsAndReadsNoSecret(t *testing.T) {
 	env := testutils.Kernel(t, apiserver.Needs("helm")...)
 	s := apiserver.Start(t, apiserver.Options{Netns: env.Path()})
 	_, err := s.Kubectl(mustRender(t, otherValues), "apply", "--server-side", "--dry-run=server", "-f", "-") // the server refuses unknown fields
 	require.NoError(t, err)
 	s.Apply(mustRender(t, ""))
-	for _, right := range [][2]string{{"weir", "watch pods"}, {"weir-operator", "create events"}, {"weir-operator", "get secrets weir-operator-webhook"}} {
+	for _, right := range [][2]string{{"weir", "watch pods"}, {"weir", "get weirnodes.weir.net"}, {"weir-operator", "create events"}, {"weir-operator", "get secrets weir-operator-webhook"}} {
 		require.Eventually(t, func() bool { return may(t, s, right[0], right[1]) }, 2*time.Minute, 50*time.Millisecond, "%s", right)
 	}
 
@@ -62,11 +62,24 @@ func TestG20_TheTokenOfAnAgentChangesNothingAndReadsNoSecret(t *testing.T) {
 		return lines
 	}
 	common, own := rights("nobody"), 0
+	var others []string
 	for right := range rights("weir") {
-		if !common[right] {
+		switch {
+		case common[right]:
+		case !strings.HasSuffix(right, "[list watch]"):
+			others = append(others, right)
+		default:
 			own++
 			assert.Regexp(t, `^(pods|namespaces|nodes|services|endpointslices|\w*networkpolicies|ciliumcidrgroups)[\w.]* \[\] \[\] \[list watch\]$`, right)
 		}
 	}
 	assert.Equal(t, 12, own)
+	const crd = "customresourcedefinitions.apiextensions.k8s.io [] "
+	assert.ElementsMatch(t, []string{
+		"weirnodes.weir.net [] [] [get list watch create update]", crd + "[weirnodes.weir.net] [get]",
+		"weiridentities.weir.net [] [] [get list watch create]", crd + "[weiridentities.weir.net] [get]",
+		"weirclaims.weir.net [] [] [get create]", crd + "[weirclaims.weir.net] [get]",
+		"weirendpointslices.weir.net [] [] [list watch create update]", crd + "[weirendpointslices.weir.net] [get]",
+		"servicecidrs.networking.k8s.io [] [] [list]", "events [] [] [create]",
+	}, others)
 }

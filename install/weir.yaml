@@ -27,6 +27,7 @@ data:
     cni-exclusive: true
     cni-portmap: true
     health-addr: 127.0.0.1:9880
+    identity-store: crd
     in-cluster: true
     ipam: kubernetes
     masquerade: nftables
@@ -36,6 +37,20 @@ data:
     service-cidrs:
     - 10.96.0.0/12
 ---
+# Source: weir/templates/own-kinds.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: weir-own-kinds}
+rules:
+- {verbs: [get, list, watch, create, update], apiGroups: [weir.net], resources: [weirnodes]}
+- {verbs: [get, list, watch, create], apiGroups: [weir.net], resources: [weiridentities]}
+- {verbs: [get, create], apiGroups: [weir.net], resources: [weirclaims]}
+- {verbs: [list, watch, create, update], apiGroups: [weir.net], resources: [weirendpointslices]}
+- verbs: [get]
+  apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [weirnodes.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
+---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -43,6 +58,8 @@ metadata: {name: weir}
 rules:
 - {verbs: [list, watch], apiGroups: [""], resources: [pods, namespaces, nodes, services]}
 - {verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices]}
+- {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
+- {verbs: [create], apiGroups: [""], resources: [events]}
 - {verbs: [list, watch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
 - {verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
 - {verbs: [list, watch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
@@ -63,6 +80,27 @@ rules:
   apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [ciliumnetworkpolicies.cilium.io, ciliumclusterwidenetworkpolicies.cilium.io, ciliumcidrgroups.cilium.io]
+- verbs: [get, create, patch]
+  apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [weirnodes.weir.net, weirpools.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
+- {verbs: [list, watch], apiGroups: [weir.net], resources: [weirnodes, weirpools]}
+- {verbs: [list, delete], apiGroups: [weir.net], resources: [weirnodes, weiridentities, weirclaims, weirendpointslices]}
+- {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
+- {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
+- {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
+- {verbs: [list], apiGroups: [""], resources: [nodes, pods]}
+- {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
+- {verbs: [patch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status, ciliumcidrgroups/status]}
+- {verbs: [patch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}
+- {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-operator]}
+---
+# Source: weir/templates/own-kinds.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: weir-own-kinds}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weir-own-kinds}
+subjects: [{kind: ServiceAccount, name: weir, namespace: kube-system}]
 ---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -84,6 +122,8 @@ kind: Role
 metadata: {name: weir-operator, namespace: kube-system}
 rules:
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
+- {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
+- {verbs: [get, update, patch], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
 ---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -112,7 +152,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "24cff1e8055692b72cf3c6ba5bab9cf08d89125d98d86687004b1bd31b69984f" # new settings restart the agents
+        weir.dev/settings: "c35c66abfcd6c9c8312644ff583f76610540ef648a836dfde864407e678ddd45" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false
@@ -146,6 +186,19 @@ spec:
           cp /bin/weir-cni .weir-cni.new
           sync .weir-cni.new
           mv -f .weir-cni.new weir-cni
+      # The mount propagates to the node, so that pinned maps and programs outlive the pod.
+      - name: mount-bpffs
+        image: "localhost/weir:0.1.0-dev"
+        imagePullPolicy: IfNotPresent
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext: {privileged: true}
+        volumeMounts: [{name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}]
+        command:
+        - sh
+        - -ec
+        - |
+          type=$(stat -f -c %t /sys/fs/bpf) bpffs=cafe4a11
+          [ "$type" = $bpffs ] || mount -t bpf -o nosuid,nodev,noexec,mode=700 bpf /sys/fs/bpf
       containers:
       - name: agent
         command: [weir-agent]
@@ -222,7 +275,7 @@ spec:
         startupProbe: {exec: {command: [test, -e, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150}
         volumeMounts:
         - {name: run, mountPath: /run/weir, mountPropagation: HostToContainer}
-        - {name: bpf, mountPath: /sys/fs/bpf}
+        - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: HostToContainer} # the agent's pod may mount it later
       volumes:
       - {name: run, hostPath: {path: /var/run/weir, type: DirectoryOrCreate}}
       - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
@@ -318,6 +371,11 @@ spec:
       nodeSelector: {"kubernetes.io/os":"linux"}
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: node-role.kubernetes.io/master, operator: Exists}
+      - {key: node-role.kubernetes.io/etcd, operator: Exists}
+      - {key: CriticalAddonsOnly, operator: Exists}
+      - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
+      - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
       - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
       - {key: node.kubernetes.io/network-unavailable, operator: Exists}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
@@ -328,6 +386,8 @@ spec:
         - --namespace=kube-system
         - --webhook-addr=:9443
         - --health-addr=127.0.0.1:9881
+        - --own-kinds
+        - --owner-role=weir-operator
         image: "localhost/weir:0.1.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
@@ -357,3 +417,32 @@ webhooks:
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
+---
+# Source: weir/templates/own-kinds.yaml
+# All agents share one account, but the token of each names its node.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: weir-own-node}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [weir.net], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: [weirnodes, weirendpointslices, weirclaims]}]
+  matchConditions:
+  - {name: agents, expression: 'request.userInfo.username == "system:serviceaccount:kube-system:weir"'}
+  variables:
+  - {name: node, expression: 'request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")'}
+  - {name: name, expression: object.metadata.name}
+  validations:
+  - expression: request.kind.kind != "WeirNode" || variables.name == variables.node
+    message: an agent may write only the WeirNode of its own node
+  - expression: >-
+      request.kind.kind != "WeirEndpointSlice" || dyn(object).spec.node == variables.node &&
+      variables.name.startsWith(variables.node + "-") && variables.name.substring(size(variables.node) + 1).matches("^[0-9]+$")
+    message: an agent may write only the WeirEndpointSlices of its own node
+  - expression: request.kind.kind != "WeirClaim" || variables.name.startsWith("identity-")
+    message: an agent may claim only identity numbers
+---
+# Source: weir/templates/own-kinds.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: weir-own-node}
+spec: {policyName: weir-own-node, validationActions: [Deny]}

@@ -27,9 +27,11 @@ hostPolicy: "off"
 # Where the pod prefixes of nodes come from: kubernetes (spec.podCIDRs of the Nodes) or cluster-pool (a WeirPool that you create).
 ipam: kubernetes
 
-# local: each agent numbers its own identities. crd: all agents share their numbers by the API server.
+# How nodes learn each other's pods. crd: the agents publish them in the API server. local: from the status of Pods, which is later.
 # etcd: by the etcd in agent.settings.etcd-endpoints, with ca.crt, tls.crt and tls.key of the Secret weir-etcd.
-identityStore: local
+# Not set: "helm upgrade" keeps the store. A new installation gets crd, or local without an operator or before Kubernetes 1.31.
+# "helm template" and Argo CD cannot see the installed store, so set it there.
+# identityStore: crd
 
 cni:
   binDir: /opt/cni/bin
@@ -56,6 +58,8 @@ operator:
   webhookPort: 9443 # on the node's addresses
   healthPort: 9881  # on the node's loopback address
   nodeSelector: {}
+  # In addition to those for control planes and uninitialized nodes. With crd, the first pods wait until the operator has run.
+  # tolerations: [{key: dedicated, operator: Exists}]
   resources: {requests: {cpu: 10m, memory: 64Mi}}
 
 # The flows of all nodes at one address. Both Secrets hold ca.crt, tls.crt and tls.key.

@@ -53,6 +53,20 @@ cilium.io: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrg
 policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
 {{- end }}
 
+{{/* The value identityStore. If it is not set, an installation keeps its store, and a new one gets crd where that can work. */}}
+{{- define "weir.store" -}}
+{{- if or .Values.identityStore (hasKey .Values.agent.settings "identity-store") }}
+{{- .Values.identityStore | default "local" }}
+{{- else }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "weir" | dig "data" "weir.yaml" "" }}
+{{- if or $installed .Release.IsUpgrade }}
+{{- get (fromYaml $installed) "identity-store" | default "local" }}
+{{- else if and (int .Values.operator.replicas) (semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version) }}crd
+{{- else }}local
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "weir.settings" -}}
 {{- if not (or .Values.kubeProxy .Values.apiServer.host) }}
 {{- fail "without kube-proxy, the agent cannot reach the API server by its cluster IP; set apiServer.host" }}
@@ -77,12 +91,13 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if ne (.Values.hostPolicy | default "off") "off" }}
 {{- $_ := set $settings "host-policy" .Values.hostPolicy }}
 {{- end }}
-{{- if ne (.Values.identityStore | default "local") "local" }}
-{{- $_ := set $settings "identity-store" .Values.identityStore }}
+{{- $store := include "weir.store" . }}
+{{- if ne $store "local" }}
+{{- $_ := set $settings "identity-store" $store }}
 {{- end }}
-{{- if eq .Values.identityStore "etcd" }}
+{{- if eq $store "etcd" }}
 {{- if not (kindIs "slice" (get .Values.agent.settings "etcd-endpoints")) }}
-{{- fail "identityStore is etcd; set agent.settings.etcd-endpoints to a list of URLs" }}
+{{- fail "identityStore is etcd; set agent.settings.etcd-endpoints to a list of URLs, or set another identityStore" }}
 {{- end }}
 {{- end }}
 {{- if get .Values.agent.settings "etcd-endpoints" }}

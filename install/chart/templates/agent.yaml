@@ -39,6 +39,17 @@ spec:
           cp /bin/weir-cni .weir-cni.new
           sync .weir-cni.new
           mv -f .weir-cni.new weir-cni
+      # The mount propagates to the node, so that pinned maps and programs outlive the pod.
+      - name: mount-bpffs
+        {{- include "weir.container" . | nindent 8 }}
+        securityContext: {privileged: true}
+        volumeMounts: [{name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}]
+        command:
+        - sh
+        - -ec
+        - |
+          type=$(stat -f -c %t /sys/fs/bpf) bpffs=cafe4a11
+          [ "$type" = $bpffs ] || mount -t bpf -o nosuid,nodev,noexec,mode=700 bpf /sys/fs/bpf
       containers:
       - name: agent
         command: [weir-agent]

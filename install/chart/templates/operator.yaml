@@ -19,10 +19,18 @@ spec:
       nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") $operator.nodeSelector | toJson }}
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: node-role.kubernetes.io/master, operator: Exists}
+      - {key: node-role.kubernetes.io/etcd, operator: Exists}
+      - {key: CriticalAddonsOnly, operator: Exists}
+      - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
+      - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
       - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
       - {key: node.kubernetes.io/network-unavailable, operator: Exists}
       {{- if $operator.taints }}
       - {key: node.weir.net/agent-not-ready, operator: Exists}
+      {{- end }}
+      {{- range $operator.tolerations }}
+      - {{ toJson . }}
       {{- end }}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
       containers:
@@ -37,6 +45,9 @@ spec:
         {{- end }}
         {{- if $operator.taints }}
         - --taints
+        {{- end }}
+        {{- if or $operator.taints (include "weir.ownKinds" .) }}
+        - --owner-role=weir-operator
         {{- end }}
         {{- if .Values.metrics.enabled }}
         - --metrics-addr=:{{ .Values.metrics.operatorPort }}
@@ -59,7 +70,7 @@ spec:
         {{- end }}
         readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /readyz}, timeoutSeconds: 5}
         livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ $operator.healthPort }}, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
-      {{- if eq .Values.identityStore "etcd" }}
+      {{- if eq (include "weir.store" .) "etcd" }}
       - name: collect-etcd
         command:
         - weir-operator

@@ -38,7 +38,7 @@ spec:
         startupProbe: {exec: {command: [test, -e, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150}
         volumeMounts:
         - {name: run, mountPath: /run/weir, mountPropagation: HostToContainer}
-        - {name: bpf, mountPath: /sys/fs/bpf}
+        - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: HostToContainer} # the agent's pod may mount it later
       {{- if eq (get (include "weir.settings" . | fromYaml) "kube-proxy-replacement") "full" }}
       - name: health-checks # of load balancers; they too must outlive the agent
         command: [weir-proxy, --health-checks=/run/weir/state/outside/health-checks.json]

@@ -5,6 +5,8 @@ metadata: {name: weir}
 rules:
 - {verbs: [list, watch], apiGroups: [""], resources: [pods, namespaces, nodes, services]}
 - {verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices]}
+- {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
+- {verbs: [create], apiGroups: [""], resources: [events]}
 {{- range $group, $kinds := $policies }}
 - {verbs: [list, watch], apiGroups: [{{ $group }}], resources: [{{ join ", " $kinds }}]}
 {{- end }}
@@ -41,6 +43,9 @@ rules:
 - {verbs: [patch], apiGroups: [{{ $group }}], resources: [{{ join "/status, " $kinds }}/status]}
 {{- end }}
 {{- end }}
+{{- if or .Values.operator.taints (include "weir.ownKinds" .) }}
+- {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-operator]}
+{{- end }}
 {{- if .Values.operator.taints }}
 - {verbs: [list, watch, patch], apiGroups: [""], resources: [nodes]}
 - {verbs: [patch], apiGroups: [""], resources: [nodes/status]}
@@ -53,7 +58,7 @@ rules:
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
 {{- if or .Values.operator.taints (include "weir.ownKinds" .) }}
 - {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
-- {verbs: [get, update], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
+- {verbs: [get, update, patch], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
 {{- end }}
 {{- if .Values.operator.taints }}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
