@@ -96,8 +96,8 @@ if installed micromamba; then
 	cached kubernetes "${packages[*]}"
 else
 	installed etcd etcdctl || cached etcd "$(cat /etc/os-release)"
-	commands=(kube-apiserver kubectl kube-proxy)
-	[ "${1:-}" != node ] || commands+=(kube-controller-manager kube-scheduler kubelet)
+	commands=(kube-apiserver kube-controller-manager kubectl kube-proxy)
+	[ "${1:-}" != node ] || commands+=(kube-scheduler kubelet)
 	installed "${commands[@]}" || cached from_module "${commands[*]} $(cat upstream/go.sum)"
 	if ! installed helm; then
 		helm=$(../../install/tool.sh helm)
