@@ -101,12 +101,15 @@ func (c cluster) client(user, node string) *k8s.Client {
 
 // proxy serves the API server without TLS inside a namespace, and returns a kubeconfig for it. It
 // passes each successful write to wrote, which must kill the writer.
-func (c cluster) proxy(netns, user, node string, wrote func(*http.Request)) string {
+func (c cluster) proxy(netns, user, node string, wrote func(*http.Request), before ...func(*http.Request) error) string {
 	var l net.Listener
 	require.NoError(c, lab.Netns(netns).Do(func() (err error) { l, err = net.Listen("tcp", "127.0.0.1:0"); return err }))
 	target, _ := url.Parse(c.URL)
 	transport, err := rest.TransportFor(c.config(user, node))
 	require.NoError(c, err)
+	for _, f := range before {
+		transport = hook{transport, f}
+	}
 	s := &http.Server{Handler: &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }, Transport: transport, FlushInterval: -1, ErrorLog: quiet,
 		ModifyResponse: func(r *http.Response) error {
