@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ type cluster struct {
 	families []string
 	outside  *testutils.Netns
 	reports  string
-	nodes    int
+	nodes    []*node
 	extras
 }
 
@@ -53,6 +54,9 @@ type cluster struct {
 type extras struct {
 	programs string // of the image agnhost, as image.sh takes them; empty: only agnhost
 	evicts   bool   // the kubelets evict pods that use too much of the disk
+	reboots  bool   // the nodes keep images and containers on the disk
+	stays    bool   // Weir is not uninstalled, so its links are no leak
+	images   string // shell words for the archives that the nodes import; empty: Weir's
 }
 
 func startCluster(t *testing.T, families string, kubeProxy bool, more extras) *cluster {
@@ -61,7 +65,7 @@ func startCluster(t *testing.T, families string, kubeProxy bool, more extras) *c
 	node := testutils.Kernel(t, append(needs, testutils.File(tree+"/build/weir-image.tar"))...)
 	reports, err := filepath.Abs(filepath.Join(tree, "build/kube", t.Name()))
 	require.NoError(t, err)
-	c := &cluster{t: t, netns: node.Path(), families: strings.Split(families, ","), outside: testutils.NewNetns(t), reports: reports, nodes: 1, extras: more}
+	c := &cluster{t: t, netns: node.Path(), families: strings.Split(families, ","), outside: testutils.NewNetns(t), reports: reports, extras: more}
 	c.env = append(os.Environ(), "PATH="+filepath.Dir(apiserver.Program("containerd"))+":"+os.Getenv("PATH"), "NO_PROXY=*", "GOGC=400",
 		"OUTSIDE="+c.outside.Path(), "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, fmt.Sprint("KUBE_PROXY=", kubeProxy))
 	c.must(`rm -rf "$REPORTS"; nsenter --net=$OUTSIDE ip link add name wire address 02:00:00:00:00:01 up type bridge mcast_snooping 0`)
@@ -73,66 +77,105 @@ func startCluster(t *testing.T, families string, kubeProxy bool, more extras) *c
 		c.must(fmt.Sprintf("nsenter --net=$OUTSIDE ip addr add %s1%s dev wire", n.prefix, n.link))
 		pods, services = append(pods, n.pods), append(services, n.services)
 	}
-	addrs := c.link(1, c.netns)
-	c.Server = apiserver.Start(t, apiserver.Options{Netns: c.netns, Addr: netip.MustParseAddr(addrs[0]), Controllers: true, Flags: []string{
+	if more.stays {
+		t.Cleanup(func() {
+			c.must(`for link in $(ip -br link | grep -oE '^(lxc|weir)\w+'); do ip link delete $link || true; done`)
+		})
+	}
+	first := c.newNode(c.netns)
+	c.Server = apiserver.Start(t, apiserver.Options{Netns: c.netns, Addr: netip.MustParseAddr(first.addrs[0]), Controllers: true, Flags: []string{
 		"--service-cluster-ip-range=" + strings.Join(services, ","),
 		"--enable-aggregator-routing", // the server runs outside the node's cgroups, so it may have no cluster IPs
 	}})
-	c.env = append(c.env, "KUBECONFIG="+c.Admin, "API_SERVER="+addrs[0], "POD_CIDRS="+strings.Join(pods, ","), "SERVICE_CIDRS="+strings.Join(services, ","))
-	c.env = append(c.env, c.startNode("node1", c.netns, addrs)...)
+	c.env = append(c.env, "KUBECONFIG="+c.Admin, "API_SERVER="+first.addrs[0], "POD_CIDRS="+strings.Join(pods, ","), "SERVICE_CIDRS="+strings.Join(services, ","))
+	c.env = append(c.env, first.env...)
+	c.startNode(first)
 	return c
 }
 
-// link connects the namespace of a node to the outside, and returns its addresses.
-func (c *cluster) link(number int, netns string) (addrs []string) {
-	script := fmt.Sprintf(`node="nsenter --net=%s"; $node ip link add eth0 type veth peer name node%d netns $OUTSIDE
-		nsenter --net=$OUTSIDE ip link set node%[2]d master wire up; $node ip link set eth0 up; $node ip link set lo up`, netns, number)
+// node is a machine of the cluster.
+type node struct {
+	number           int
+	name, dir, netns string
+	addrs, env       []string
+	unlink, stop     func() // they may be called again
+}
+
+// newNode connects the next node to the outside.
+func (c *cluster) newNode(netns string) *node {
+	number := len(c.nodes) + 1
+	n := &node{number: number, name: fmt.Sprint("node", number), dir: c.t.TempDir(), netns: netns}
 	for _, family := range c.families {
-		n := networks[family]
-		addrs = append(addrs, fmt.Sprint(n.prefix, number+1))
-		script += fmt.Sprintf("; $node ip addr add %s%d%s dev eth0; $node ip route add default via %[1]s1", n.prefix, number+1, n.link)
+		n.addrs = append(n.addrs, fmt.Sprint(networks[family].prefix, number+1))
+	}
+	n.env = []string{"NODE=" + n.dir, "NODE_NAME=" + n.name, fmt.Sprint("EVICTS=", c.evicts), fmt.Sprint("DISK=", c.reboots), "NODE_IPS=" + strings.Join(n.addrs, ",")}
+	c.nodes = append(c.nodes, n)
+	c.link(n)
+	return n
+}
+
+func (c *cluster) link(n *node) {
+	script := fmt.Sprintf(`node="nsenter --net=%s"; $node ip link add eth0 address 02:00:00:00:01:%02[2]x type veth peer name node%[2]d netns $OUTSIDE
+		nsenter --net=$OUTSIDE ip link set node%[2]d master wire up; $node ip link set eth0 up; $node ip link set lo up`, n.netns, n.number)
+	for i, family := range c.families {
+		script += fmt.Sprintf("; $node ip addr add %s%s dev eth0; $node ip route add default via %s1", n.addrs[i], networks[family].link, networks[family].prefix)
 	}
 	c.must(script)
-	c.t.Cleanup(func() { c.must("nsenter --net=" + netns + " ip link delete eth0") })
-	return addrs
+	n.unlink = sync.OnceFunc(func() { c.must("nsenter --net=$OUTSIDE ip link delete " + n.name) })
+	c.t.Cleanup(n.unlink)
 }
 
 // addNode starts the next node.
-func (c *cluster) addNode() {
-	c.nodes++
-	netns := testutils.NewNetns(c.t).Path()
-	c.startNode(fmt.Sprint("node", c.nodes), netns, c.link(c.nodes, netns))
-}
+func (c *cluster) addNode() { c.startNode(c.newNode(testutils.NewNetns(c.t).Path())) }
 
-// startNode runs node.sh until the test ends, and then checks that the machine is as before. It returns the node's variables.
-func (c *cluster) startNode(name, netns string, addrs []string) []string {
+// startNode fills the node's folder and boots it. After the test, it checks that the machine is as before.
+func (c *cluster) startNode(n *node) {
 	const machine = `sysctl vm.overcommit_memory vm.panic_on_oom kernel.panic kernel.panic_on_oops kernel.keys kernel.hostname
 		ls -d /sys/fs/cgroup/{,*/}kubepods /run/containerd /var/lib/{kubelet,containerd} /var/log/pods /opt/cni/bin/weir-cni || true`
-	before, dir, logs := c.must(machine), c.t.TempDir(), filepath.Join(c.reports, name)
+	before := c.must(machine)
+	c.t.Cleanup(func() { assert.Equal(c.t, before, c.must(machine)) })
 	c.must(fmt.Sprintf(`NODE=%q; mkdir -p %q; ln -s %[2]q "$NODE/log"
 		cp test/kube/node/* %q %q "$NODE"; cp %q "$NODE/kubelet.kubeconfig"; cp "$KUBECONFIG" "$NODE/admin.kubeconfig"
-		ln -s "$PWD/build/weir-image.tar" "$NODE"
+		ln -sr %s "$NODE"
 		ENTRYPOINT='["/agnhost"]' CMD='["pause"]' install/image.sh %s "$NODE/agnhost.tar" %s`,
-		dir, logs, c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+name, "system:nodes"), agnhost, cmp.Or(c.programs, "agnhost=/agnhost")))
-	env := []string{"NODE=" + dir, "NODE_NAME=" + name, fmt.Sprint("EVICTS=", c.evicts), "NODE_IPS=" + strings.Join(addrs, ",")}
-	node := c.command(context.Background(), `cd "$NODE"; exec nsenter --net=`+netns+` bash node.sh >log/node.log 2>&1`)
-	node.Env = slices.Concat(c.env, env)
-	node.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // it must clean up after Ctrl-C
-	leash, err := node.StdinPipe()
+		n.dir, filepath.Join(c.reports, n.name), c.CAFile, c.KeyFile, c.Kubeconfig("system:node:"+n.name, "system:nodes"),
+		cmp.Or(c.images, "build/weir-image.tar"), agnhost, cmp.Or(c.programs, "agnhost=/agnhost")))
+	c.boot(n)
+	c.eventually("kubectl get serviceaccount/default node/" + n.name)
+}
+
+// boot runs node.sh until the node is stopped or the test ends.
+func (c *cluster) boot(n *node) {
+	logs := filepath.Join(c.reports, n.name)
+	cmd := c.command(context.Background(), `cd "$NODE"; exec nsenter --net=`+n.netns+` bash node.sh >>log/node.log 2>&1`)
+	cmd.Env = slices.Concat(c.env, n.env)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // it must clean up after Ctrl-C
+	leash, err := cmd.StdinPipe()
 	require.NoError(c.t, err)
-	require.NoError(c.t, node.Start())
-	c.t.Cleanup(func() {
-		if c.t.Failed() {
-			out, _ := c.try(`set +e; kubectl get pods -A -o wide; kubectl get events -A --field-selector type=Warning | tail -20
-				tail ` + logs + `/{node,containerd,kubelet}.log; bin/weir status --all-nodes`)
-			c.t.Logf("%s\nthe logs are in %s", out, logs)
-		}
+	require.NoError(c.t, cmd.Start())
+	n.stop = sync.OnceFunc(func() {
 		leash.Close()
-		assert.NoError(c.t, node.Wait(), apiserver.Tail(filepath.Join(logs, "node.log")))
-		assert.Equal(c.t, before, c.must(machine))
+		assert.NoError(c.t, cmd.Wait(), apiserver.Tail(filepath.Join(logs, "node.log")))
 	})
-	c.eventually("kubectl get serviceaccount/default node/" + name)
-	return env
+	c.t.Cleanup(func() {
+		if c.t.Failed() && n == c.nodes[len(c.nodes)-1] && cmd.ProcessState == nil { // once, while all nodes still run
+			out, _ := c.try(`set +e; kubectl get pods -A -o wide; kubectl get events -A --field-selector type=Warning | tail -20
+				tail "$REPORTS"/node*/{node,containerd,kubelet}.log; bin/weir status --all-nodes`)
+			c.t.Logf("%s\nthe logs are in %s", out, c.reports)
+		}
+		n.stop()
+	})
+}
+
+// reboot cuts the power of a node other than node1, so its peers get no last packet, and starts it again. The node loses
+// its processes, cgroups, network namespace, pins and /run. It keeps its disk, its MAC, and the kernel's boot ID and clock.
+func (c *cluster) reboot(n *node) {
+	c.must("nsenter --net=$OUTSIDE ip link set nomaster dev " + n.name)
+	n.stop()
+	n.unlink()
+	n.netns = testutils.NewNetns(c.t).Path()
+	c.link(n)
+	c.boot(n)
 }
 
 // command makes a bash script that runs at the top of the tree, in the node's network namespace.

@@ -51,7 +51,7 @@ func (c *cluster) runSuite(program, focus, skip string, specs int) {
 	cmd := c.command(c.t.Context(), `exec ginkgo --procs="$PROCS" --focus="$FOCUS" --skip="$SKIP" --fail-on-empty --timeout=2h --no-color --silence-skips \
 		--output-dir="$REPORTS" --junit-report=junit.xml "$(command -v "$SUITE")" -- --kubeconfig="$KUBECONFIG" --provider=skeleton \
 		--num-nodes="$NODES" >"$REPORTS/specs.log" 2>&1`)
-	cmd.Env = append(cmd.Env, fmt.Sprint("NODES=", c.nodes), "SUITE="+program, "FOCUS="+focus, "SKIP="+skip, "PROCS="+cmp.Or(os.Getenv("PROCS"), "4"))
+	cmd.Env = append(cmd.Env, fmt.Sprint("NODES=", len(c.nodes)), "SUITE="+program, "FOCUS="+focus, "SKIP="+skip, "PROCS="+cmp.Or(os.Getenv("PROCS"), "4"))
 	assert.NoError(c.t, cmd.Run(), apiserver.Tail(log))
 
 	var report struct {

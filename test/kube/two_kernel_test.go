@@ -25,7 +25,7 @@ func TestTwoKubelets(t *testing.T) {
 // startSeveral starts nodes with Weir in place of kube-proxy.
 func startSeveral(t *testing.T, nodes int, more extras) *cluster {
 	c := startCluster(t, "ipv4,ipv6", false, more)
-	for c.nodes < nodes {
+	for len(c.nodes) < nodes {
 		c.addNode()
 	}
 	c.must(`helm install weir install/chart -n kube-system --set "kubeProxy=false,apiServer.host=$API_SERVER,serviceCIDRs={$SERVICE_CIDRS}" \

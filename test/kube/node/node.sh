@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # node.sh runs a Kubernetes node, and on node1 the controllers, until its standard input is closed. Start it in a network namespace
 # of its own, in a folder with the files beside it, admin.kubeconfig, kubelet.kubeconfig, ca.crt, key.pem and the images
-# (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS, and EVICTS and KUBE_PROXY (true or false).
+# (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS, and DISK, EVICTS and KUBE_PROXY (true or false).
 #
-# The node has its own processes, mounts and cgroups. It writes to this folder only; the logs are in log/.
+# The node has its own processes, mounts and cgroups. It writes to this folder only; the logs are in log/, and run/ is its /run.
+# With DISK, images and containers are in this folder too, so a second start in a new network namespace is a reboot.
 set -euo pipefail
 cgroups=/sys/fs/cgroup
 hierarchies=$(findmnt -rn -t cgroup,cgroup2 -o TARGET,FSTYPE,FS-OPTIONS | grep "^$cgroups")
@@ -19,7 +20,10 @@ outside() {
 		groups+=("$(mktemp -d "$parent/weir-kube-XXXXXX")")
 		if [ "${target##*/}" = cpuset ]; then cp "$parent"/cpuset.{cpus,mems} "${groups[-1]}"; fi
 	done <<<"$hierarchies"
-	unshare --pid --mount-proc --uts --ipc --kill-child bash "$0" join_groups "${groups[@]}"
+	(
+		ln -sfn "/proc/$BASHPID/root/run" run
+		exec unshare --pid --mount-proc --uts --ipc --kill-child bash "$0" join_groups "${groups[@]}"
+	)
 }
 
 join_groups() {
@@ -64,8 +68,8 @@ mount_folders() {
 		mount --bind "root$dir" $dir
 	done
 	mount --bind log /var/log
-	if $EVICTS; then # the kubelet cannot measure a tmpfs
-		mkdir root/var/lib/containerd
+	if $DISK || $EVICTS; then # the kubelet cannot measure a tmpfs
+		mkdir -p root/var/lib/containerd
 		mount --bind root/var/lib/containerd /var/lib/containerd
 	else
 		mount -t tmpfs tmpfs /var/lib/containerd
@@ -80,7 +84,7 @@ mount_folders() {
 	done
 }
 
-start() { "$@" >"log/$1.log" 2>&1 & }
+start() { "$@" >>"log/$1.log" 2>&1 & }
 
 start_controllers() {
 	start kube-scheduler --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0
@@ -103,7 +107,8 @@ inside() {
 	start containerd --config containerd.toml
 	[ "$NODE_NAME" != node1 ] || start_controllers
 	until [ -S /run/containerd/containerd.sock ]; do read -rt 0.2 || [ $? -gt 128 ]; done # ends with the input too
-	for image in *.tar; do ctr --connect-timeout=3m -n k8s.io images import --local "$image"; done
+	[ -e imported ] || for image in *.tar; do ctr --connect-timeout=3m -n k8s.io images import --local "$image"; done
+	touch imported
 	start kubelet --config=kubelet.yaml --kubeconfig=kubelet.kubeconfig --node-ip="$NODE_IPS" --local-storage-capacity-isolation="$EVICTS" \
 		--housekeeping-interval="$($EVICTS && echo 10s || echo 1m)"
 	if $KUBE_PROXY; then # its default size of the conntrack table would hold for the whole machine
