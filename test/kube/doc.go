@@ -13,10 +13,19 @@
 //	ROUTING   of several nodes: vxlan (default) or native
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
 //
+// "make day" runs an ordinary day on two nodes, with and without kube-proxy: CoreDNS, PostgreSQL and nginx under default deny,
+// while pods, Weir, the API server and a node come and go. To extend it, add to the workloads in testdata/day/values.yaml,
+// or to the lists disturbances and checks. Its variables:
+//
+//	FORM      short: three minutes, with small tables; default: 20 minutes, with the chart's defaults
+//	CLUSTER   BesideKubeProxy or WithoutKubeProxy; default: both, side by side
+//	RELEASE   a commit of test/compat/releases.txt, whose chart and programs replace those of the tree
+//	VALUES    more values of the chart, such as routing=vxlan
+//
 // # Neighbours
 //
-// apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs, and containerd/
-// that of the runtime. programs.sh installs the programs into a cache outside the tree.
+// apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs, containerd/
+// that of the runtime, and workloads/ that of CoreDNS and the day's clients. programs.sh installs the programs into a cache outside the tree.
 //
 // # Rules
 //
@@ -26,4 +35,5 @@
 // # Try it
 //
 //	make test-kube FOCUS=default-deny
+//	make day FORM=short CLUSTER=WithoutKubeProxy
 package kube

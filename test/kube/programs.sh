@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # programs.sh [node|services] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
-# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the upstream NetworkPolicy specs;
-# with "services" those of Services.
+# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd, the upstream NetworkPolicy specs and
+# the workloads of "make day"; with "services" the specs of Services.
 # Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
@@ -87,6 +87,31 @@ services() {
 	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/agnhost-services" ./services/agnhost
 }
 
+workloads() {
+	echo "building CoreDNS and the clients of make day"
+	"$go" build -C workloads -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./... 2>&1 | sed '/^go: downloading /d' >&2
+}
+
+# download_servers also gets the libraries that this machine lacks, except those for Perl and for compiling queries.
+download_servers() {
+	local postgresql
+	postgresql=$(apt-cache depends postgresql | grep -oE 'postgresql-[0-9]+$') &&
+		apt-get install --simulate --no-install-recommends nginx "$postgresql" | awk '/^Inst lib/ && $2 !~ /perl|llvm|z3/ { print $2 }' |
+		xargs apt-get download -qq -o APT::Sandbox::User=root nginx "$postgresql"
+}
+
+# servers FOLDER unpacks whole packages, because PostgreSQL needs its data files.
+servers() (
+	echo "unpacking into $cache: PostgreSQL and nginx"
+	umask 022
+	mkdir -p "$1/bin"
+	cd "$1"
+	download_servers 2>/dev/null || { apt-get update -qq && download_servers; }
+	for deb in *.deb; do dpkg-deb --extract "$deb" . && rm "$deb"; done
+	ln -s "usr/lib/$(gcc -print-multiarch)" libraries
+	ln -sr usr/sbin/nginx usr/lib/postgresql/*/bin/{postgres,initdb} bin/
+)
+
 installed() { type -P "$@" >/dev/null; }
 
 installed promtool || cached promtool "$(cat /etc/os-release)"
@@ -107,5 +132,7 @@ fi
 if [ "${1:-}" = node ]; then
 	cached containerd "$("$go" version; cat containerd/go.sum)"
 	cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go upstream/agnhost/*.go)"
+	cached servers "$(cat /etc/os-release)"
+	cached workloads "$("$go" version; cat workloads/go.sum workloads/*/*.go)"
 fi
 [ "${1:-}" != services ] || cached services "$("$go" version; cat upstream/go.{mod,sum} upstream/services/{,*/}*.go)"

@@ -1,0 +1,44 @@
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: files}
+data:
+  db.sh: |
+    echo postgres:x:70:70::/tmp:/bin/sh >>/etc/passwd
+    cd /debian/usr/lib/postgresql/*/bin
+    start-stop-daemon -S -c 70:70 -x "$PWD/initdb" -- -D /tmp/data --no-sync --no-locale --auth=trust
+    echo host all all all trust >/tmp/data/pg_hba.conf
+    exec start-stop-daemon -S -c 70:70 -x "$PWD/postgres" -- -D /tmp/data -h '*' -k /tmp -F -c jit=off
+  web.sh: |
+    mkdir -p /var/lib/nginx
+    exec nginx -e stderr -c /files/nginx.conf
+  nginx.conf: |
+    daemon off;
+    user root;
+    error_log stderr warn;
+    worker_rlimit_nofile 4096;
+    events { worker_connections 4000; }
+    http { access_log off; server { listen 8000-8049; return 200 hello; } }
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: files, namespace: kube-system}
+data:
+  dns.sh: exec coredns -conf /files/Corefile
+  Corefile: |
+    . {
+      errors
+      ready
+      kubernetes cluster.local
+      cache 30
+    }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: coredns}
+rules: [{apiGroups: ["", discovery.k8s.io], resources: [namespaces, services, endpointslices], verbs: [list, watch]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: coredns}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: coredns}
+subjects: [{kind: ServiceAccount, name: default, namespace: kube-system}]
