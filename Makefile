@@ -30,7 +30,7 @@ DEBS += netcat-openbsd wget
 DEBS += qemu-system-x86 xz-utils
 
 .PHONY: package go fresh race kernels
-.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube lint generate
+.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube day lint generate
 .PHONY: soak-l7 soak-modes fuzz
 .PHONY: check release bpffs build-debs npm objects node-binaries
 .DEFAULT_GOAL := help
@@ -140,11 +140,14 @@ fresh: debs ## run make demo in bare Debian 12 and 13, as a new user does (root)
 kernels: debs build ## load all BPF programs on older kernels, in QEMU (root)
 	@GO=$(GO) test/kernels/boot.sh
 
-kube: debs ## install Kubernetes, and build containerd and the upstream NetworkPolicy specs, all outside the tree
+kube: debs ## install Kubernetes, and build containerd, the upstream NetworkPolicy specs and the workloads of make day, all outside the tree
 	@test/kube/programs.sh node
 
 test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip ^TestDay ./test/kube
+
+day: kube image ## 20 minutes of load, rollouts, an upgrade and a reboot on two kubelets; FORM=short takes three (root)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 2h -run "^TestDay$(CLUSTER)" ./test/kube
 
 lint: go npm ## gofmt, go vet, architecture; on new files also golangci-lint, shellcheck, ESLint and tsc
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
