@@ -157,7 +157,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (unlikely(same_address(p->saddr, p->daddr, family)))
 		return -DROP_SELF;
 	if (unlikely(p->fragment)) {
-		err = match_fragment(p);
+		err = match_fragment(p, fragment_edge(skb, p, family));
 		if (err)
 			return err;
 	}
@@ -211,6 +211,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		return deliver_node(skb); /* a pod's own program sees to its limit */
 	if (!to)
 		return deliver_neighbour(skb, family, NULL);
+	if (unlikely(p->ttl <= 1) && !(p->lb & LB_REPLY)) /* the stack sends "time exceeded" to the source, which must be the pod's */
+		return deliver_node(skb);
 	err = within_bandwidth(skb, p, peer, DIR_INGRESS);
 	return unlikely(err) ? err : deliver_local(skb, p, family, to);
 }
@@ -355,7 +357,7 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 		p->origin = ORIGIN_OUTSIDE;
 	}
 	if (unlikely(p->fragment)) {
-		err = match_fragment(p);
+		err = match_fragment(p, fragment_edge(skb, p, family));
 		if (err)
 			return err;
 	}

@@ -29,7 +29,7 @@ static __always_inline int from_proxy(struct __sk_buff *skb, struct packet *p, c
 
 	err = parse_ip(skb, p, family);
 	if (p->fragment && !err)
-		err = match_fragment(p);
+		err = match_fragment(p, fragment_edge(skb, p, family));
 	if (err)
 		return err;
 	if (is_multicast(p->daddr, family)) /* the namespace's own kernel joins groups */

@@ -113,8 +113,8 @@ func TestTTL(t *testing.T) {
 	both(t, func(t *testing.T, f family) {
 		p := between(a, a.addr(f), b.addr(f)).udp(1, 2, "x")
 		p.ttl = 1
-		if r := n.from(a, p.frame(t)); r.act != actShot || r.dropped() != drop.TTL {
-			t.Errorf("TTL 1 to a pod: verdict %d, %v", r.act, r.told())
+		if r := n.from(a, p.frame(t)); r.act != actOK {
+			t.Errorf("TTL 1 to a pod, which the node answers: verdict %d, %v", r.act, r.told())
 		}
 		p.dst = outside(f)
 		if r := n.from(a, p.frame(t)); r.act != actOK {

@@ -151,3 +151,34 @@ func TestFragmentsFromOutside(t *testing.T) {
 		}
 	})
 }
+
+func TestALaterIPv6FragmentCannotCoverTheJudgedHeaders(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	n, a, b := openPair(t)
+	for way, c := range map[string]struct {
+		p    packet
+		send func([]byte) drop.Reason
+	}{
+		"from a pod":   {between(a, a.v6, b.v6), func(frame []byte) drop.Reason { return n.from(a, frame).dropped() }},
+		"from outside": {between(nil, outside(v6), b.v6), func(frame []byte) drop.Reason { return n.to(b, frame).dropped() }},
+	} {
+		tcp, udp := c.p.tcp(1, 2, "S"), c.p.udp(1, 2, string(make([]byte, 100)))
+		tcp.body = udp.body
+		options := append([]byte{17, 2, 1, 20}, make([]byte, 20)...)
+		for headers, whole := range map[int]packet{8: udp, 24: tcp, 32: udp.extended(t, 60, options)} {
+			id := uint16(headers)
+			if got := c.send(fragments(t, whole, id, headers)[0]); got != 0 {
+				t.Fatalf("%s, a first fragment of %d bytes: %s", way, headers, got)
+			}
+			for offset := 8; offset <= headers; offset += 8 {
+				want := drop.InvalidPacket
+				if offset == headers {
+					want = 0
+				}
+				if got := c.send(fragments(t, whole, id, offset)[1]); got != want {
+					t.Errorf("%s, offset %d with %d bytes of headers: %s, want %s", way, offset, headers, got, want)
+				}
+			}
+		}
+	}
+}

@@ -175,6 +175,7 @@ struct extensions {
 	__be32 frag_id;
 	__u8 next;      /* in and out: type of the header at offset */
 	__u8 fragment;
+	__u16 data;     /* out: the offset of a first fragment's data in the frame, or of a later one's in the datagram */
 };
 
 static __always_inline bool is_extension(__u8 next)
@@ -226,11 +227,12 @@ OUT_OF_LINE int skip_extensions(struct __sk_buff *skb, struct extensions *x)
 			__builtin_memcpy(&x->frag_id, h + 4, 4);
 			if (frag & 0xfff8) {
 				x->fragment = FRAGMENT_LATER;
+				x->data = frag & 0xfff8;
 				return 0;
 			}
 			if (frag & 1)
 				x->fragment = FRAGMENT_FIRST;
-			x->offset = offset + 8;
+			x->data = x->offset = offset + 8;
 			break;
 		}
 		x->next = h[0];
@@ -288,9 +290,27 @@ static __always_inline int parse_ip(struct __sk_buff *skb, struct packet *p, con
 	return family == FAMILY_V4 ? parse_ipv4(skb, p) : parse_ipv6(skb, p);
 }
 
+OUT_OF_LINE int fragment_edge6(struct __sk_buff *skb, const struct packet *p)
+{
+	struct extensions x = { .offset = ETH_HLEN + sizeof(struct ipv6hdr) };
+
+	if (!p || bpf_skb_load_bytes(skb, ETH_HLEN + offsetof(struct ipv6hdr, nexthdr), &x.next, 1) || skip_extensions(skb, &x))
+		return 0;
+	if (x.fragment == FRAGMENT_LATER)
+		return x.data;
+	return x.offset - x.data + (p->protocol == IPPROTO_TCP ? TCP_HEADER : OTHER_HEADER);
+}
+
+/* Where the headers of a first fragment end in its datagram, or where a later fragment begins.
+ * It is 0 for IPv4, whose headers have a fixed place that parse_ipv4 guards. */
+static __always_inline __u32 fragment_edge(struct __sk_buff *skb, const struct packet *p, const __u8 family)
+{
+	return family == FAMILY_V4 ? 0 : fragment_edge6(skb, p);
+}
+
 /* Gives a later fragment the ports of the first one. Called when the packet's
  * source is known to be genuine, so that nobody writes into others' datagrams. */
-OUT_OF_LINE int match_fragment(struct packet *p)
+OUT_OF_LINE int match_fragment(struct packet *p, __u32 edge)
 {
 	struct frag_entry entry = {}, *known;
 	struct frag_key key = {};
@@ -310,12 +330,15 @@ OUT_OF_LINE int match_fragment(struct packet *p)
 		entry.dport = p->dport;
 		entry.protocol = p->protocol;
 		entry.icmp_type = p->icmp_type;
+		entry.headers = edge;
 		lru_update(&weir_frag, &key, &entry, BPF_ANY); /* on failure the later ones are dropped */
 		return 0;
 	}
 	known = bpf_map_lookup_elem(&weir_frag, &key);
 	if (!known)
 		return -DROP_FRAG_NOT_FOUND;
+	if (edge < known->headers) /* it would replace what policy has judged (RFC 5722) */
+		return -DROP_INVALID_PACKET;
 	p->sport = known->sport;
 	p->dport = known->dport;
 	p->protocol = known->protocol;

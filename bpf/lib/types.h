@@ -226,7 +226,7 @@ struct frag_entry {
 	__be16 dport;
 	__u8 protocol;
 	__u8 icmp_type;
-	__u8 pad[2];
+	__u16 headers; /* IPv6: the bytes of the fragmented part that policy has read */
 };
 
 /* A frontend, a backend or a client of a Service. */

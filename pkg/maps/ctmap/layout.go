@@ -104,7 +104,7 @@ type fragKey struct {
 type fragEntry struct {
 	Source, Destination [2]byte
 	Protocol, ICMPType  uint8
-	Pad                 [2]byte
+	Headers             uint16
 }
 
 // rawKey is a key of either family.
