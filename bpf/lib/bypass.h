@@ -10,6 +10,7 @@
 #include "clock.h"
 #include "deliver.h"
 #include "flows.h"
+#include "ipsec.h"
 
 #define AF_INET 2
 #define AF_INET6 10
@@ -45,7 +46,7 @@ static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family, __u
 	if (frame + plain_l4(family) > frame_end(skb) || !is_plain(frame, family) || plain_protocol(frame, family) != IPPROTO_TCP)
 		return deliver_node(skb);
 	hop = find_hop(plain_daddr(frame, family), family);
-	if (!hop || bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))
+	if (!hop || has_ipsec(skb) || bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))
 		return deliver_node(skb);
 	lower_ttl(frame, family);
 	if (hop->tunnel) {
@@ -57,9 +58,9 @@ static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family, __u
 	return bpf_redirect_neigh(hop->ifindex, &next, sizeof(next), 0);
 }
 
-/* Sends a pod's packet straight to the neighbour. The stack gets it if the neighbour is gone, or
- * if the packet needs an ICMP error. If the packet goes to the tunnel's device, *tunnel gets the
- * index of that device; tunnel may be NULL. */
+/* Sends a pod's packet straight to the neighbour. The stack gets it if the neighbour is gone, if
+ * the node has IPsec policies, or if the packet needs an ICMP error. If the packet goes to the
+ * tunnel's device, *tunnel gets the index of that device; tunnel may be NULL. */
 OUT_OF_LINE int deliver_neighbour(struct __sk_buff *skb, __u32 family, __u32 *tunnel)
 {
 	return family == FAMILY_V4 ? hop_out(skb, FAMILY_V4, tunnel) : hop_out(skb, FAMILY_V6, tunnel);

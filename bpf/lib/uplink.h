@@ -23,23 +23,54 @@ OUT_OF_LINE int deliver_from_uplink(struct __sk_buff *skb, const struct packet *
 	return p->family == FAMILY_V4 ? hop_in(skb, frame_start(skb), FAMILY_V4, to) : hop_in(skb, frame_start(skb), FAMILY_V6, to);
 }
 
+#define MARK_NEIGHBOUR 0x0d000000 /* as in pkg/cluster: the nftables table accepts the packet's source */
+
+/* Whether a frame comes from the MAC that the kernel has for the neighbour now; if so, it is marked.
+ * weir_nodes and the nftables table learn of a new MAC only from a running agent. */
+OUT_OF_LINE int accept_new_mac(struct __sk_buff *skb, const struct node_hop *hop, __u32 family)
+{
+	struct bpf_fib_lookup fib = { .family = family == FAMILY_V4 ? AF_INET : AF_INET6, .ifindex = skb->ifindex, .tot_len = 1 };
+	const struct ethhdr *eth = frame_start(skb);
+
+	if (!hop || hop->tunnel || (void *)(eth + 1) > frame_end(skb))
+		return false;
+	copy_address(fib.ipv6_dst, hop->via);
+	if (bpf_fib_lookup(skb, &fib, sizeof(fib), 0) != BPF_FIB_LKUP_RET_SUCCESS || fib.ifindex != hop->ifindex ||
+	    addresses_differ(fib.ipv6_dst, hop->via) /* a router */ || !same_mac(eth->h_source, fib.dmac))
+		return false;
+	skb->mark = (skb->mark & ~MARK_MASK) | MARK_NEIGHBOUR;
+	return true;
+}
+
+/* Leaves a frame to the stack, and returns the verdict. */
+static __always_inline int pass_to_stack(struct __sk_buff *skb, const __u8 family)
+{
+	const void *frame = reach(skb, 0, plain_l4(family));
+	const struct node_hop *hop;
+
+	if (frame + plain_l4(family) > frame_end(skb))
+		return TC_ACT_UNSPEC;
+	hop = find_hop(plain_saddr(frame, family), family);
+	if (hop && hop->ifindex == skb->ifindex && unlikely(!same_mac(frame + ETH_ALEN, hop->mac)))
+		accept_new_mac(skb, hop, family);
+	return TC_ACT_UNSPEC;
+}
+
 /* The index of the tunnel's device << 32 | the tick in which weir_nodes has last named it. */
 READING tunnel_reading;
 
-/* Whether a frame is plain TCP from a pod of the neighbour that has sent it. The stack gets a
+/* Whether a plain TCP frame is from a pod of the neighbour that has sent it. The stack gets a
  * frame with a forged source, and the nftables table drops it there. */
 static __always_inline bool is_from_neighbour(struct __sk_buff *skb, const void *frame, const __u8 family)
 {
 	const __u64 here = (__u64)skb->ifindex << 32 | (__u32)bpf_jiffies64();
 	const struct node_hop *hop;
 
-	if (plain_protocol(frame, family) != IPPROTO_TCP || !is_plain(frame, family))
-		return false;
 	/* weir_from_overlay has checked the source, and the flow's entry knows the way. */
 	if (tunnel_reading == here && !is_syn(plain_tcp_flags(frame, family)))
 		return true;
 	hop = find_hop(plain_saddr(frame, family), family);
-	if (!hop || hop->ifindex != skb->ifindex || !same_mac(frame + ETH_ALEN, hop->mac))
+	if (!hop || hop->ifindex != skb->ifindex || (unlikely(!same_mac(frame + ETH_ALEN, hop->mac)) && !accept_new_mac(skb, hop, family)))
 		return false;
 	if (hop->tunnel && tunnel_reading != here)
 		tunnel_reading = here;
@@ -96,7 +127,9 @@ static __always_inline int from_uplink(struct __sk_buff *skb, const __u8 family)
 	struct found f = {};
 	union ct_key key;
 
-	if (frame + headers > frame_end(skb) || !is_from_neighbour(skb, frame, family))
+	if (frame + headers > frame_end(skb) || plain_protocol(frame, family) != IPPROTO_TCP || !is_plain(frame, family))
+		return pass_to_stack(skb, family);
+	if (!is_from_neighbour(skb, frame, family) || has_ipsec(skb))
 		return TC_ACT_UNSPEC;
 	if (likely(!is_syn(plain_tcp_flags(frame, family)))) {
 		if (!is_bypassing(frame, family, &key, &f))

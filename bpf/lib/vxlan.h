@@ -42,32 +42,6 @@ struct {
 	__uint(value_size, sizeof(struct outer_route));
 } outer_routes SEC(".maps");
 
-/* The kernel's fields that lead to the IPsec policies of the namespace. */
-struct netns_xfrm___policies {
-	unsigned int policy_count[6];
-} __attribute__((preserve_access_index));
-struct net___policies {
-	struct netns_xfrm___policies xfrm;
-} __attribute__((preserve_access_index));
-struct net_device___policies {
-	struct {
-		struct net___policies *net;
-	} __attribute__((preserve_access_index)) nd_net;
-} __attribute__((preserve_access_index));
-struct sk_buff___policies {
-	struct net_device___policies *dev;
-} __attribute__((preserve_access_index));
-#define XFRM_POLICY_OUT 1
-
-/* Whether the node has an IPsec policy for outgoing packets. It may demand to encrypt the tunnel. */
-static __always_inline bool has_ipsec(struct __sk_buff *skb)
-{
-	const struct sk_buff___policies *k = bpf_cast_to_kern_ctx(skb);
-	const struct net___policies *net = k->dev->nd_net.net;
-
-	return bpf_core_field_exists(net->xfrm) && net->xfrm.policy_count[XFRM_POLICY_OUT];
-}
-
 /* Asks the kernel for the route of the outer packets, as if the node sent them. The route must
  * use the peer's uplink, have a resolved neighbour, and carry the largest packet of the tunnel. */
 static OUT_OF_LINE void renew_route(struct __sk_buff *skb, const struct tunnel_peer *peer, __u32 device, struct outer_route *route)
@@ -78,7 +52,7 @@ static OUT_OF_LINE void renew_route(struct __sk_buff *skb, const struct tunnel_p
 	__u32 mtu = 0;
 
 	*route = (struct outer_route){ .node = peer->ip4, .tick = bpf_jiffies64(), .id = bpf_get_prandom_u32() };
-	if (!bpf_cast_to_kern_ctx || has_ipsec(skb) || bpf_check_mtu(skb, device, &mtu, 0, 0) < 0)
+	if (bpf_check_mtu(skb, device, &mtu, 0, 0) < 0)
 		return;
 	fib.tot_len = mtu + OUTER_BYTES;
 	if (bpf_fib_lookup(skb, &fib, sizeof(fib), 0) != BPF_FIB_LKUP_RET_SUCCESS || fib.ifindex != peer->uplink || fib.family != AF_INET)
