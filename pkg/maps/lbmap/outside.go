@@ -165,8 +165,12 @@ func (o *Outside) Set(owner string, f workload.Frontend, e Exposed) error {
 			o.tables[run] = true
 		}
 	}
-	return errors.Join(o.Maps.Set(owner, f, e.Backends, e.Affinity), noTable)
+	host := key.withoutPort()
+	return errors.Join(o.Maps.Set(owner, f, e.Backends, e.Affinity), noTable, o.setClients(host, map[clientKey]uint32{{Bits: 160, Frontend: host}: 0}))
 }
+
+// withoutPort returns the key that marks the address of a frontend in the map of clients.
+func (a addr) withoutPort() addr { return addr{Addr: a.Addr, Family: a.Family} }
 
 // setClients adds before it deletes, so a client of both versions loses no packet. It deletes
 // after a failure too.
@@ -205,8 +209,12 @@ func (o *Outside) setClients(frontend addr, want map[clientKey]uint32) (err erro
 // Sweep is like Maps.Sweep. It also deletes the clients and tables that no frontend uses.
 func (o *Outside) Sweep() error {
 	err, used := o.Maps.Sweep(), map[uint64]bool{}
+	hosts := map[addr]bool{}
+	for frontend := range o.written {
+		hosts[frontend.withoutPort()] = true
+	}
 	for frontend := range o.allowed {
-		if _, ok := o.written[frontend]; !ok {
+		if _, ok := o.written[frontend]; !ok && !hosts[frontend] {
 			err = errors.Join(err, o.setClients(frontend, nil))
 		}
 	}
