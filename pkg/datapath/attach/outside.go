@@ -10,11 +10,13 @@ import (
 	"strconv"
 
 	"github.com/cilium/ebpf/link"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
 // SetOutside makes from and to the outermost programs of the devices, and of those of earlier
-// calls that still exist. Only the tunnel's check of the sender runs before from. It returns the
+// calls that still exist and have not become ports of a bridge or bond.
+// Only the tunnel's check of the sender runs before from. It returns the
 // devices on which something was missing or replaced.
 //
 // The programs are attached by links that are pinned in dir. So they go with that directory, and
@@ -22,6 +24,10 @@ import (
 func SetOutside(dir string, devices []int, from, to Uplink) (changed []int, err error) {
 	for _, ifindex := range slices.Compact(slices.Sorted(slices.Values(append(pinnedIn(dir), devices...)))) {
 		pins := filepath.Join(dir, strconv.Itoa(ifindex))
+		if !slices.Contains(devices, ifindex) && isPort(ifindex) { // its packets would be translated twice
+			err = errors.Join(err, removeLinks(pins))
+			continue
+		}
 		made, failed := setLinks(pins, ifindex, from, to)
 		if errors.Is(failed, unix.ENODEV) {
 			made, failed = false, removeLinks(pins)
@@ -31,6 +37,11 @@ func SetOutside(dir string, devices []int, from, to Uplink) (changed []int, err 
 		}
 	}
 	return changed, err
+}
+
+func isPort(ifindex int) bool {
+	l, err := netlink.LinkByIndex(ifindex)
+	return err == nil && l.Attrs().MasterIndex != 0
 }
 
 // RemoveOutside undoes SetOutside.
