@@ -3,7 +3,7 @@
 
 /* Services for clients outside the node: node ports, load balancers, external IPs, host ports.
  *
- * The programs run on the tunnel, and on each Ethernet device with an address or a default route.
+ * The programs run on the tunnel, and on each device with an address or a default route.
  * The ingress hook changes only destinations, and the egress hook only sources. So the node's stack
  * and the programs of pods see an ordinary flow between client and backend.
  *
@@ -14,11 +14,13 @@
 
 #include "lib/drop.h"
 #include "lib/backends.h"
+#include "lib/bridge.h"
 #include "lib/bypass.h"
 #include "lib/nat.h"
 #include "lib/refuse.h"
 
-/* The clients that may use a frontend, with CLIENT_* flags. */
+/* The clients that may use a frontend, with CLIENT_* flags. Each address of a frontend also has
+ * an entry without port and protocol. */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(max_entries, 131072);
@@ -360,6 +362,25 @@ static __always_inline bool read_packet(struct __sk_buff *skb, struct packet *p)
 	return protocol == bpf_htons(ETH_P_IPV6) && !parse_ip(skb, p, FAMILY_V6);
 }
 
+/* Whether the node forwards another host's packet to the address of a frontend, although the
+ * network has led that address here. The node and its pods may send to it, because its other
+ * ports may be served elsewhere. */
+OUT_OF_LINE int would_loop(struct __sk_buff *skb, const struct packet *p)
+{
+	struct client_key key = { .prefixlen = 8 * sizeof(key.frontend) };
+	__u32 identity, prefix_identity;
+
+	if (!p)
+		return false;
+	fill_end(&key.frontend, p->daddr, 0, 0, p->family);
+	if (!bpf_map_lookup_elem(&weir_clients, &key) || is_rewritten(skb, p, END_SOURCE))
+		return false;
+	if (skb->ingress_ifindex == skb->ifindex)
+		return true;
+	identify_remote(p->saddr, p->family, ORIGIN_HERE, &identity, &prefix_identity);
+	return identity != IDENTITY_HOST && !lookup_endpoint(p->saddr, p->family);
+}
+
 /* Drops a packet. Its event names no local pod as the source. */
 OUT_OF_LINE int turn_away(struct __sk_buff *skb, struct packet *p, __u32 reason)
 {
@@ -377,11 +398,11 @@ int weir_from_outside(struct __sk_buff *skb)
 	struct packet p = { .hook = DIR_INGRESS, .direction = DIR_INGRESS, .lb = LB_REQUEST };
 	int err;
 
-	if (skb->pkt_type != PACKET_HOST || !read_packet(skb, &p))
+	if (skb->pkt_type != PACKET_HOST || take_reinjected(skb) || !read_packet(skb, &p))
 		return TC_ACT_UNSPEC;
 	err = translate(skb, &p, DIR_INGRESS);
 	if (likely(!err))
-		return TC_ACT_UNSPEC;
+		return unlikely(is_tracked(skb)) ? reinject_translated(skb, &p) : TC_ACT_UNSPEC;
 	turn_away(skb, &p, -err);
 	if (err == -DROP_NO_SERVICE_BACKEND && !is_multicast(p.saddr, p.family) && !make_refusal(skb, &p))
 		return bpf_redirect(skb->ifindex, 0);
@@ -400,6 +421,8 @@ int weir_to_outside(struct __sk_buff *skb)
 	if (unlikely(is_icmp(p.family, p.protocol)) && p.icmp_type == (p.family == FAMILY_V4 ? ICMP4_REDIRECT : ICMP6_REDIRECT))
 		return TC_ACT_SHOT;
 	err = translate(skb, &p, DIR_EGRESS);
+	if (!err && !skb->sk && would_loop(skb, &p))
+		err = -DROP_UNSERVED_PORT;
 	return unlikely(err) ? turn_away(skb, &p, -err) : TC_ACT_UNSPEC;
 }
 

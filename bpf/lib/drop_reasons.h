@@ -19,6 +19,7 @@
 	X(SOURCE_RANGE, 237, "outside-source-ranges", "The client's address is not in the loadBalancerSourceRanges of the Service. `weir service get` lists them.") \
 	X(NO_LOCAL_BACKEND, 238, "no-local-backend", "The Service has externalTrafficPolicy Local and no backend on this node. Let the load balancer use the Service's healthCheckNodePort.") \
 	X(SNAT_EXHAUSTED, 239, "snat-exhausted", "The node has no free source port, or no address, for one more connection to a backend on another host. Add backends, or use externalTrafficPolicy Local.") \
+	X(UNSERVED_PORT, 245, "unserved-port", "The packet is for a load balancer's address or an external IP, but no Service has its protocol and port there. `weir service list` shows the frontends.") \
 	X(PROXY_DOWN, 233, "proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason.") \
 	X(PROXY_LATE, 234, "proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy.") \
 	X(PROXY_LEG_LOST, 235, "proxy-leg-lost", "The packet belongs to a proxied connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries.") \

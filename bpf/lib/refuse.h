@@ -14,8 +14,10 @@ OUT_OF_LINE int begin_answer(struct __sk_buff *skb, const struct packet *p, __u3
 {
 	__u8 macs[2 * ETH_ALEN];
 
-	if (!p || bpf_skb_change_tail(skb, p->l4 + length, 0) || bpf_skb_load_bytes(skb, 0, macs, sizeof(macs)) ||
-	    bpf_skb_store_bytes(skb, 0, macs + ETH_ALEN, ETH_ALEN, 0) || bpf_skb_store_bytes(skb, ETH_ALEN, macs, ETH_ALEN, 0))
+	if (!p || bpf_skb_change_tail(skb, p->l4 + length, 0))
+		return 1;
+	if (ETH_HLEN > 0 && (bpf_skb_load_bytes(skb, 0, macs, sizeof(macs)) || bpf_skb_store_bytes(skb, 0, macs + ETH_ALEN, ETH_ALEN, 0) ||
+			     bpf_skb_store_bytes(skb, ETH_ALEN, macs, ETH_ALEN, 0)))
 		return 1;
 	if (p->family == FAMILY_V4) {
 		struct iphdr ip = { .version = 4, .ihl = 5, .tot_len = bpf_htons(sizeof(ip) + length), .ttl = ANSWER_TTL, .protocol = protocol };

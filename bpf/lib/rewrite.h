@@ -104,3 +104,15 @@ static __always_inline int set_end(struct __sk_buff *skb, const struct packet *p
 {
 	return (quote ? set_error_end(skb, p, end, to, quote) : set_packet_end(skb, p, end, to)) ? -DROP_INVALID_PACKET : 0;
 }
+
+/* Whether set_end has changed the address of an end, or its TCP or UDP port. */
+static __always_inline bool is_rewritten(struct __sk_buff *skb, const struct packet *p, const enum end end)
+{
+	__be32 addr[4] = {};
+	__be16 port;
+
+	if (!load_address(skb, ETH_HLEN, p->family, end, addr) && addresses_differ(addr, end == END_SOURCE ? p->saddr : p->daddr))
+		return true;
+	return p->fragment != FRAGMENT_LATER && (p->protocol == IPPROTO_TCP || p->protocol == IPPROTO_UDP) &&
+	       !bpf_skb_load_bytes(skb, p->l4 + 2 * end, &port, 2) && port != (end == END_SOURCE ? p->sport : p->dport);
+}

@@ -16,6 +16,7 @@ const (
 	SourceRange       Reason = 237 // outside-source-ranges
 	NoLocalBackend    Reason = 238 // no-local-backend
 	SnatExhausted     Reason = 239 // snat-exhausted
+	UnservedPort      Reason = 245 // unserved-port
 	ProxyDown         Reason = 233 // proxy-down
 	ProxyLate         Reason = 234 // proxy-late
 	ProxyLegLost      Reason = 235 // proxy-leg-lost
@@ -56,6 +57,7 @@ var texts = map[Reason]text{
 	SourceRange:       {"outside-source-ranges", "The client's address is not in the loadBalancerSourceRanges of the Service. `weir service get` lists them."},
 	NoLocalBackend:    {"no-local-backend", "The Service has externalTrafficPolicy Local and no backend on this node. Let the load balancer use the Service's healthCheckNodePort."},
 	SnatExhausted:     {"snat-exhausted", "The node has no free source port, or no address, for one more connection to a backend on another host. Add backends, or use externalTrafficPolicy Local."},
+	UnservedPort:      {"unserved-port", "The packet is for a load balancer's address or an external IP, but no Service has its protocol and port there. `weir service list` shows the frontends."},
 	ProxyDown:         {"proxy-down", "An HTTP or DNS rule needs the proxy, but it is not running, so the connection was refused. `weir status` shows the reason."},
 	ProxyLate:         {"proxy-late", "The connection is older than the HTTP or DNS rule that now applies to it, so it was reset. The client's next connection goes through the proxy."},
 	ProxyLegLost:      {"proxy-leg-lost", "The packet belongs to a proxied connection that has ended or was pushed out of the conntrack table. If this is frequent, raise conntrack-entries."},

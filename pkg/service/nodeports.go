@@ -56,7 +56,8 @@ type NodePortConfig struct {
 	Log    *slog.Logger
 }
 
-func (c NodePortConfig) links() string { return filepath.Join(c.Root.Path, "links") }
+func (c NodePortConfig) links() string   { return filepath.Join(c.Root.Path, "links") }
+func (c NodePortConfig) linksL3() string { return filepath.Join(c.Root.Path, "links-l3") }
 
 // NodePorts keeps the programs of bpf/bpf_nodeport.c on the node's devices. They have a loader of
 // their own, so that all their pins are in one directory.
@@ -66,6 +67,7 @@ type NodePorts struct {
 	cfg      NodePortConfig
 	loader   *loader.Loader
 	programs map[string]loader.Program // nil: not loaded yet
+	l3       map[string]loader.Program // for L3 devices; nil until the node has one
 	devices  []int                     // of the last check
 }
 
@@ -83,7 +85,7 @@ func OpenNodePorts(cfg NodePortConfig) (_ *NodePorts, err error) {
 	}
 	cfg.Root.Path, cfg.StateDir = filepath.Join(cfg.Root.Path, outsideDir), filepath.Join(cfg.StateDir, outsideDir)
 	if !cfg.Enabled {
-		return nil, errors.Join(attach.RemoveOutside(cfg.links()), os.RemoveAll(cfg.Root.Path), os.RemoveAll(cfg.StateDir))
+		return nil, errors.Join(attach.RemoveOutside(cfg.links()), attach.RemoveOutside(cfg.linksL3()), os.RemoveAll(cfg.Root.Path), os.RemoveAll(cfg.StateDir))
 	}
 	p := &NodePorts{cfg: cfg}
 	if p.Maps, err = lbmap.OpenOutside(cfg.Root, cfg.Connections); err != nil {
@@ -132,12 +134,16 @@ func (p *NodePorts) ensure(ctx context.Context, r *upkeep.Result) error {
 	if err != nil {
 		return err
 	}
-	devices, err := outerDevices(addresses)
+	loopback, err := device.LoopbackAddresses()
+	if err != nil {
+		return err
+	}
+	ethernet, l3, err := outerDevices(addresses)
 	if err != nil {
 		return err
 	}
 	for _, pool := range p.cfg.Pools {
-		node := p.ownAddress(addresses, pool.Addr().Is4())
+		node := p.ownAddress(addresses, loopback, pool.Addr().Is4())
 		pods, ok := workload.OutsideSource(pool)
 		if !ok {
 			pods = node
@@ -146,20 +152,35 @@ func (p *NodePorts) ensure(ctx context.Context, r *upkeep.Result) error {
 			return err
 		}
 	}
-	changed, err := attach.SetOutside(p.cfg.links(), devices, p.programs[loader.HookFromOutside], p.programs[loader.HookToOutside])
-	for _, index := range changed {
+	changed, err := attach.SetOutside(p.cfg.links(), ethernet, p.programs[loader.HookFromOutside], p.programs[loader.HookToOutside])
+	changedL3, errL3 := p.attachL3(ctx, l3)
+	for _, index := range slices.Concat(changed, changedL3) {
 		if slices.Contains(p.devices, index) {
 			r.Note(upkeep.Program, "a program of node ports was removed from the device with the index %d", index)
 		}
 	}
-	if err == nil {
-		p.devices = devices
+	if err = errors.Join(err, errL3); err == nil {
+		p.devices = slices.Concat(ethernet, l3)
 	}
 	return err
 }
 
-// ownAddress returns the first address of a family that the Node object has too, or else the first of all.
-func (p *NodePorts) ownAddress(addresses []device.Address, ipv4 bool) (first netip.Addr) {
+// attachL3 is attach.SetOutside for L3 devices. Most nodes have none, and never load their programs.
+func (p *NodePorts) attachL3(ctx context.Context, devices []int) (changed []int, err error) {
+	if len(devices) == 0 {
+		return nil, attach.RemoveOutside(p.cfg.linksL3())
+	}
+	if p.l3 == nil {
+		if p.l3, err = p.loader.Shared(ctx, loader.NodePortsL3); err != nil {
+			return nil, err
+		}
+	}
+	return attach.SetOutside(p.cfg.linksL3(), devices, p.l3[loader.HookFromOutside], p.l3[loader.HookToOutside])
+}
+
+// ownAddress returns the first address of a family that the Node object has too, or else the first
+// that is not on the loopback device.
+func (p *NodePorts) ownAddress(addresses []device.Address, loopback []netip.Addr, ipv4 bool) (first netip.Addr) {
 	t := p.cfg.Tables
 	object, _, known := t.Nodes.Get(t.DB.ReadTxn(), tables.NodeByName.Query(p.cfg.Node))
 	for _, a := range addresses {
@@ -169,6 +190,11 @@ func (p *NodePorts) ownAddress(addresses []device.Address, ipv4 bool) (first net
 			return a.Addr
 		case !first.IsValid():
 			first = a.Addr
+		}
+	}
+	for _, a := range loopback {
+		if known && a.Is4() == ipv4 && slices.Contains(object.Addresses, a) && !slices.ContainsFunc(p.cfg.Pools, func(pool netip.Prefix) bool { return pool.Contains(a) }) {
+			return a
 		}
 	}
 	return first
@@ -195,12 +221,16 @@ func (p *NodePorts) load(ctx context.Context) (err error) {
 	return nil
 }
 
-// outerDevices returns the indexes of the tunnel, and of the Ethernet devices that have an address
-// or a default route.
-func outerDevices(addresses []device.Address) (out []int, _ error) {
+// outerDevices returns the indexes of the devices that have an address or a default route. The
+// tunnel counts as Ethernet.
+func outerDevices(addresses []device.Address) (ethernet, l3 []int, _ error) {
 	add := func(d device.Device) {
-		if (d.Ethernet || d.Name == tunnel.Name) && !strings.HasPrefix(d.Name, link.HostPrefix) {
-			out = append(out, d.Index)
+		switch {
+		case strings.HasPrefix(d.Name, link.HostPrefix):
+		case d.Ethernet || d.Name == tunnel.Name:
+			ethernet = append(ethernet, d.Index)
+		case d.L3:
+			l3 = append(l3, d.Index)
 		}
 	}
 	for _, a := range addresses {
@@ -212,7 +242,7 @@ func outerDevices(addresses []device.Address) (out []int, _ error) {
 			add(d)
 		}
 	}
-	return out, err
+	return ethernet, l3, err
 }
 
 // checkPortRange warns if the node's sockets choose among the ports that forwarded flows get.

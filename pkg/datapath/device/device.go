@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -15,6 +16,7 @@ type Device struct {
 	Name     string
 	Index    int
 	Ethernet bool // it finds its neighbours by ARP or neighbour discovery
+	L3       bool // its frames begin with the IP header, as those of WireGuard and tun do
 }
 
 // Address is an address of the node.
@@ -58,8 +60,26 @@ func Addresses() ([]Address, error) {
 	return out, nil
 }
 
+// LoopbackAddresses returns the global unicast addresses of the loopback device.
+func LoopbackAddresses() (out []netip.Addr, _ error) {
+	lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}} // in every namespace
+	addrs, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list the addresses of the loopback device: %w", err)
+	}
+	for _, a := range addrs {
+		if a.IPNet != nil && a.IP.IsGlobalUnicast() {
+			out = append(out, addrOf(a.IP))
+		}
+	}
+	return out, nil
+}
+
 func deviceOf(l *netlink.LinkAttrs) Device {
-	return Device{l.Name, l.Index, l.EncapType == "ether" && l.RawFlags&unix.IFF_NOARP == 0}
+	return Device{
+		Name: l.Name, Index: l.Index, Ethernet: l.EncapType == "ether" && l.RawFlags&unix.IFF_NOARP == 0,
+		L3: slices.Contains([]string{"none", "ppp", "ipip", "sit", "tunnel6"}, l.EncapType),
+	}
 }
 
 // Find returns the device with a name; false: there is none, or it cannot be read.

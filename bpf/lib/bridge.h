@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* With br_netfilter, netfilter tracks a packet before the ingress hook of a bridge translates it,
+ * and does not look at it again. The answers would then match no connection, and be masqueraded
+ * or dropped as invalid. So the translated packet enters the device a second time, for which
+ * the kernel clears its netfilter state.
+ */
+#pragma once
+#include "rewrite.h"
+
+#define MARK_REINJECTED 0x0c000000
+
+struct sk_buff___tracked {
+	unsigned long _nfct;
+} __attribute__((preserve_access_index));
+
+static __always_inline bool is_tracked(struct __sk_buff *skb)
+{
+	const struct sk_buff___tracked *k;
+
+	if (!bpf_cast_to_kern_ctx)
+		return false;
+	k = bpf_cast_to_kern_ctx(skb);
+	return bpf_core_field_exists(k->_nfct) && k->_nfct;
+}
+
+/* Returns the verdict for a tracked packet on the ingress hook. p has its ends as it arrived. */
+OUT_OF_LINE int reinject_translated(struct __sk_buff *skb, const struct packet *p)
+{
+	__u32 mtu = 0;
+
+	if (!p || !is_rewritten(skb, p, END_DESTINATION))
+		return TC_ACT_UNSPEC;
+	/* The kernel would also forget that it may fragment a datagram that it has reassembled. */
+	if (p->family == FAMILY_V6 && bpf_check_mtu(skb, 0, &mtu, 0, 0))
+		return TC_ACT_UNSPEC;
+	skb->mark = (skb->mark & ~MARK_MASK) | MARK_REINJECTED;
+	return bpf_redirect(skb->ifindex, BPF_F_INGRESS);
+}
+
+/* Whether this is the second pass of a packet. It loses its mark. */
+static __always_inline bool take_reinjected(struct __sk_buff *skb)
+{
+	if (likely((skb->mark & MARK_MASK) != MARK_REINJECTED))
+		return false;
+	skb->mark &= ~MARK_MASK;
+	return true;
+}
