@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -299,6 +300,9 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 		addr, err := netip.ParseAddr(a.Address)
 		if err != nil || addr.Zone() != "" {
 			return problem(d, fmt.Sprintf("status.addresses[%d].address", i), fmt.Sprintf("%q is not an IP address; give one like 192.0.2.1", a.Address))
+		}
+		if !slices.Contains(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: a.Address}) {
+			row.External = append(row.External, addr.Unmap())
 		}
 		if a.Type == corev1.NodeExternalIP && o.ExternalLast {
 			external = append(external, addr.Unmap())

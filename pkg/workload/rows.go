@@ -97,6 +97,7 @@ type Node struct {
 	Local     bool           // the node that this agent runs on
 	APIServer bool           // the row is not a node but the API servers of the cluster
 	Draining  bool           // it is being deleted or scaled down, so load balancers should avoid it
+	External  []netip.Addr   // those of Addresses that are only an ExternalIP
 }
 
 // ScaleDownTaint is the key of the taint by which the cluster autoscaler announces the removal of a node.
