@@ -175,6 +175,9 @@ func (c *Cluster) look() (k surroundings, err error) {
 	if k.addresses, err = device.Addresses(); err == nil {
 		k.defaults, err = route.Defaults()
 	}
+	if err == nil {
+		k.loopback, err = device.LoopbackAddresses()
+	}
 	k.addresses = slices.DeleteFunc(k.addresses, func(a device.Address) bool { return a.Device.Name == tunnel.Name })
 	if err == nil && c.cfg.Tunnel.On {
 		k.peers, err = c.overlay.Peers.Dump()

@@ -59,6 +59,7 @@ func (p *Path) neighbour() (device.Neighbour, bool) {
 // surroundings is the state of the kernel that a plan depends on.
 type surroundings struct {
 	addresses    []device.Address
+	loopback     []netip.Addr // the addresses on lo, which are on no link
 	defaults     []route.Default
 	ours, others map[netip.Prefix]route.Hop
 	peers        map[netip.Prefix]nodemap.Peer // behind the tunnel
@@ -71,7 +72,7 @@ func (k surroundings) ends(own []netip.Addr) []netip.Addr {
 }
 
 func (k surroundings) has(addr netip.Addr) bool {
-	return slices.ContainsFunc(k.addresses, func(a device.Address) bool { return a.Addr == addr })
+	return slices.Contains(k.loopback, addr) || slices.ContainsFunc(k.addresses, func(a device.Address) bool { return a.Addr == addr })
 }
 
 // paths returns the paths of all nodes.

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
@@ -122,8 +123,7 @@ func (c *Cluster) nodeAddresses() (out []netip.Addr) {
 }
 
 // inside returns the destinations that see the addresses of pods. A node without pod
-// prefixes is not among them: it runs no agent, so it has no route back. Nor are the addresses
-// that the tunnel does not reach.
+// prefixes is not among them: it runs no agent, so it has no route back.
 func (c *Cluster) inside() []netip.Prefix {
 	out := slices.Concat(c.cfg.Pools, c.cfg.NonMasquerade)
 	for _, p := range paths(c.nodes) {
@@ -133,10 +133,19 @@ func (c *Cluster) inside() []netip.Prefix {
 	}
 	for _, n := range c.nodes {
 		for _, a := range n.Addresses {
-			if len(n.Paths) > 0 && (!c.cfg.Tunnel.On || n.Local || a == firstOf(n.Addresses, a.Is6())) {
+			if len(n.Paths) > 0 && c.seesPods(n, a) {
 				out = append(out, netip.PrefixFrom(a, a.BitLen()))
 			}
 		}
 	}
 	return out
+}
+
+// seesPods reports whether packets with the sources of pods can reach an address of a node. An
+// external address may be a cloud's NAT, unless it is on a link of this node.
+func (c *Cluster) seesPods(n Node, a netip.Addr) bool {
+	if c.cfg.Tunnel.On && !n.Local {
+		return a == firstOf(n.Addresses, a.Is6())
+	}
+	return !slices.Contains(n.External, a) || slices.ContainsFunc(c.kernel.addresses, func(own device.Address) bool { return own.Network.Contains(a) })
 }
