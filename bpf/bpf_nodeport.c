@@ -402,7 +402,7 @@ int weir_from_outside(struct __sk_buff *skb)
 		return TC_ACT_UNSPEC;
 	err = translate(skb, &p, DIR_INGRESS);
 	if (likely(!err))
-		return unlikely(is_tracked(skb)) ? reinject_translated(skb, &p) : TC_ACT_UNSPEC;
+		return unlikely(passed_br_netfilter(skb)) ? reinject_translated(skb, &p) : TC_ACT_UNSPEC;
 	turn_away(skb, &p, -err);
 	if (err == -DROP_NO_SERVICE_BACKEND && !is_multicast(p.saddr, p.family) && !make_refusal(skb, &p))
 		return bpf_redirect(skb->ifindex, 0);

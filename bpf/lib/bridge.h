@@ -9,21 +9,22 @@
 
 #define MARK_REINJECTED 0x0c000000
 
-struct sk_buff___tracked {
-	unsigned long _nfct;
+struct sk_buff___bridged {
+	__u8 active_extensions;
 } __attribute__((preserve_access_index));
+enum skb_ext_id___bridged { SKB_EXT_BRIDGE_NF___bridged };
 
-static __always_inline bool is_tracked(struct __sk_buff *skb)
+static __always_inline bool passed_br_netfilter(struct __sk_buff *skb)
 {
-	const struct sk_buff___tracked *k;
+	const struct sk_buff___bridged *k;
 
-	if (!bpf_cast_to_kern_ctx)
+	if (!bpf_cast_to_kern_ctx || !bpf_core_enum_value_exists(enum skb_ext_id___bridged, SKB_EXT_BRIDGE_NF___bridged))
 		return false;
 	k = bpf_cast_to_kern_ctx(skb);
-	return bpf_core_field_exists(k->_nfct) && k->_nfct;
+	return k->active_extensions >> bpf_core_enum_value(enum skb_ext_id___bridged, SKB_EXT_BRIDGE_NF___bridged) & 1;
 }
 
-/* Returns the verdict for a tracked packet on the ingress hook. p has its ends as it arrived. */
+/* Returns the verdict for such a packet on the ingress hook. p has its ends as it arrived. */
 OUT_OF_LINE int reinject_translated(struct __sk_buff *skb, const struct packet *p)
 {
 	__u32 mtu = 0;

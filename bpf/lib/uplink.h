@@ -23,7 +23,7 @@ OUT_OF_LINE int deliver_from_uplink(struct __sk_buff *skb, const struct packet *
 	return p->family == FAMILY_V4 ? hop_in(skb, frame_start(skb), FAMILY_V4, to) : hop_in(skb, frame_start(skb), FAMILY_V6, to);
 }
 
-#define MARK_NEIGHBOUR 0x0d000000 /* as in pkg/cluster: the nftables table accepts the packet's source */
+#define MARK_NEIGHBOUR 0x0d000000 /* as in pkg/datapath/ruleset: the nftables table accepts the packet's source */
 
 /* Whether a frame comes from the MAC that the kernel has for the neighbour now; if so, it is marked.
  * weir_nodes and the nftables table learn of a new MAC only from a running agent. */
