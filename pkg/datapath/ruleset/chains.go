@@ -72,9 +72,15 @@ func (b *builder) sources(r Rules) {
 				b.Append(c, "", source(f).In(p), nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...), nft.Accept)
 			}
 		}
+		if r.Learning.EchoTag != 0 { // it may have a pod's address, but the agent has sent the request
+			b.Append(c, "reply to a probe", r.Learning.probe(f, true), nft.Drop)
+		}
 		b.owners(c, f, r.Owners)
 	}
 	b.Append(c, "", nft.Meta(expr.MetaKeyIIF).Is(hostOrder.PutUint32(loopback)...), nft.Accept)
+	if r.Learning.EchoTag != 0 {
+		b.learning(c, r.Learning, guarded)
+	}
 	for _, f := range nft.Families {
 		b.Append(c, "forged pod address", source(f), guarded[f], count, nft.Drop)
 	}
@@ -83,10 +89,14 @@ func (b *builder) sources(r Rules) {
 // owners accepts the packets that come from the owner of their source. Every packet between nodes
 // passes here twice, so there is one hash set for each mask: a set of intervals is much slower.
 func (b *builder) owners(c *nftables.Chain, f nft.Family, owners []Owner) {
-	byLength := map[int][]nftables.SetElement{}
+	byLength, withoutMAC := map[int][]nftables.SetElement{}, map[int][]nftables.SetElement{}
 	for _, o := range owners {
-		if p := o.Prefix.Masked(); p.Addr().BitLen() == f.Bits() {
-			key := slices.Concat(p.Addr().AsSlice(), o.MAC[:], []byte{0, 0}, hostOrder.PutUint32(uint32(o.IfIndex)))
+		switch p, link := o.Prefix.Masked(), hostOrder.PutUint32(uint32(o.IfIndex)); {
+		case p.Addr().BitLen() != f.Bits():
+		case o.MAC.IsZero():
+			withoutMAC[p.Bits()] = append(withoutMAC[p.Bits()], nftables.SetElement{Key: slices.Concat(p.Addr().AsSlice(), link)})
+		default:
+			key := slices.Concat(p.Addr().AsSlice(), o.MAC[:], []byte{0, 0}, link)
 			byLength[p.Bits()] = append(byLength[p.Bits()], nftables.SetElement{Key: key})
 		}
 	}
@@ -101,6 +111,10 @@ func (b *builder) owners(c *nftables.Chain, f nft.Family, owners []Owner) {
 	for _, length := range slices.Sorted(maps.Keys(byLength)) {
 		owned := b.hashSet(fmt.Sprintf("owners_%s_%d", f.Name, length), keyType, byLength[length])
 		b.Append(c, "", ethernet, source(f).And(net.CIDRMask(length, f.Bits())), macAndLink, owned, nft.Accept)
+	}
+	for _, length := range slices.Sorted(maps.Keys(withoutMAC)) {
+		owned := b.hashSet(fmt.Sprintf("owners_%s_%d_l3", f.Name, length), nftables.MustConcatSetType(f.Type, nftables.TypeIFIndex), withoutMAC[length])
+		b.Append(c, "", source(f).And(net.CIDRMask(length, f.Bits())), nft.Exprs{&expr.Meta{Register: afterAddress, Key: expr.MetaKeyIIF}}, owned, nft.Accept)
 	}
 }
 

@@ -25,19 +25,21 @@ type Rules struct {
 	// Guarded sources are dropped unless they come from their Owner or, for Pools, from a
 	// pod's link or the node itself.
 	Guarded []netip.Prefix
-	Owners  []Owner // their prefixes must not overlap
+	Owners  []Owner // their prefixes must be equal or not overlap
 	Tunnel  Tunnel
 
 	Masquerade bool           // packets from Pools get the address of the device that they leave by
 	Persistent bool           // a pod gets the same address for every destination
 	Inside     []netip.Prefix // destinations without masquerading; they may overlap
+
+	Learning Learning
 }
 
 // Owner is the neighbour that may send packets from a prefix.
 type Owner struct {
 	Prefix  netip.Prefix
 	IfIndex int
-	MAC     types.MAC
+	MAC     types.MAC // zero: the link has no MACs
 }
 
 // Tunnel is the node's VXLAN device, whose program checks the inner sources.
