@@ -112,6 +112,9 @@ func (c *Cluster) hops() map[netip.Prefix]nodemap.Hop {
 			out[p.Prefix] = nodemap.Hop{IfIndex: h.IfIndex, Via: h.Via, MAC: tunnel.NeighbourMAC(), Tunnel: true}
 		}
 	}
+	for s := range c.senders { // its packets pass the stack, so those of the other direction must too
+		delete(out, s.Prefix)
+	}
 	return out
 }
 

@@ -71,6 +71,7 @@ type Cluster struct {
 	unknown  map[netip.Prefix]bool          // told to the ipcache
 	routes   map[netip.Prefix]route.Hop     // in the kernel after the last check
 	macs     map[device.Neighbour]types.MAC // the last known ones; zero: it has never answered
+	senders  map[sender]sighting            // nil: not restored yet
 	table    *writtenTable                  // nil: not written yet
 	bypassed *bypassed                      // likewise
 
@@ -105,7 +106,7 @@ func (c *Cluster) RouteMTU() int {
 
 // Steps returns the steps that carry the plan out. They must run in this order.
 func (c *Cluster) Steps() []upkeep.Step {
-	return []upkeep.Step{c.routeStep(), c.tunnelStep(), c.neighbourStep(), c.tableStep(), c.bypassStep()}
+	return []upkeep.Step{c.routeStep(), c.tunnelStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.bypassStep()}
 }
 
 // Watch calls changed once the sources are in sync, and after every change of a node, until

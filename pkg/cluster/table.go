@@ -110,6 +110,9 @@ func (c *Cluster) rules() ruleset.Rules {
 			r.Owners = append(r.Owners, ruleset.Owner{Prefix: p.Prefix, IfIndex: n.IfIndex, MAC: mac})
 		}
 	}
+	if c.cfg.checksMACs() {
+		c.addSenders(&r)
+	}
 	return r
 }
 
