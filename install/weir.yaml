@@ -30,6 +30,7 @@ data:
     identity-store: crd
     in-cluster: true
     ipam: kubernetes
+    keep-local-store: true
     masquerade: nftables
     node-probe: 1m
     proxy: external
@@ -152,7 +153,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "c35c66abfcd6c9c8312644ff583f76610540ef648a836dfde864407e678ddd45" # new settings restart the agents
+        weir.dev/settings: "f7d386c606d5053247c8f113a13d0cb5937f8acab7fa10c9f8c46ea269453d29" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false

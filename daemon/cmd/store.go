@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 
 	"github.com/spf13/pflag"
 
+	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/maps/nodemap"
@@ -18,20 +20,32 @@ import (
 
 // sharedStore holds the settings for a store that all nodes share.
 type sharedStore struct {
-	kind     string
-	etcd     store.Etcd
-	openEtcd OpenEtcd
+	kind      string
+	keepLocal bool
+	etcd      store.Etcd
+	openEtcd  OpenEtcd
 }
 
 func (s *sharedStore) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&s.kind, "identity-store", "local", "where identity numbers and the addresses of other nodes' pods come from: local (this node's own numbers, and Pod objects), etcd, or crd (the API server; needs weir-operator --own-kinds)")
+	fs.BoolVar(&s.keepLocal, "keep-local-store", false, "ignore identity-store on a node that has so far used only the store local; the manifest sets this, so that an upgrade keeps the store")
 	fs.StringSliceVar(&s.etcd.Endpoints, "etcd-endpoints", nil, "with --identity-store=etcd, the URLs of etcd: https://HOST:PORT; on this machine also http://127.0.0.1:PORT or unix:///PATH")
 	fs.StringVar(&s.etcd.Certificates, "etcd-certificates", "", "folder with ca.crt, tls.crt and tls.key for etcd")
 }
 
+// storeKind is the store that this node uses.
+func (c *Config) storeKind() string {
+	if c.store.keepLocal && !(sharing.Used{DataDir: c.DataDir}).Has(c.store.kind) {
+		if _, err := os.Stat(filepath.Join(c.DataDir, cache.FileName)); err == nil {
+			return "local"
+		}
+	}
+	return c.store.kind
+}
+
 func (c *Config) validateStore() error {
-	c.store.etcd.Cluster, c.cluster.Tunnel.Store = c.ClusterName, c.store.kind != "local"
-	if c.store.kind == "crd" {
+	c.store.etcd.Cluster, c.cluster.Tunnel.Store = c.ClusterName, c.storeKind() != "local"
+	if c.storeKind() == "crd" {
 		c.cluster.Tunnel.Kind = nodemap.StoreAPIServer
 	}
 	return c.checkAccess(c.store.kind)
@@ -59,7 +73,7 @@ func (c *Config) sharing() sharingcell.Config {
 	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools, File: filepath.Join(c.StateDir, "remote-pods.json"),
 		Used: sharing.Used{DataDir: c.DataDir}, Open: c.openStore, RequirePrefixes: c.kubernetes.fromCluster()}
 	for _, kind := range []string{"etcd", "crd"} {
-		if kind == c.store.kind {
+		if kind == c.storeKind() {
 			cfg.Kind = kind
 		} else if cfg.Used.Has(kind) {
 			cfg.Left = append(cfg.Left, kind)

@@ -30,7 +30,7 @@ ipam: kubernetes
 # How nodes learn each other's pods. crd: the agents publish them in the API server. local: from the status of Pods, which is later.
 # etcd: by the etcd in agent.settings.etcd-endpoints, with ca.crt, tls.crt and tls.key of the Secret weir-etcd.
 # Not set: "helm upgrade" keeps the store. A new installation gets crd, or local without an operator or before Kubernetes 1.31.
-# "helm template" and Argo CD cannot see the installed store, so set it there.
+# "helm template" and Argo CD cannot see the installed store, so there only new nodes get crd.
 # identityStore: crd
 
 cni:

@@ -95,6 +95,13 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if ne $store "local" }}
 {{- $_ := set $settings "identity-store" $store }}
 {{- end }}
+{{- if and (eq $store "crd") (not .Values.identityStore) (not (hasKey .Values.agent.settings "identity-store")) }}
+{{- /* A rendering that cannot see the cluster may be applied to an installation with local. */}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "weir" | dig "data" "weir.yaml" "" | fromYaml }}
+{{- if or (get $installed "keep-local-store") (not (lookup "v1" "Namespace" "" "kube-system")) }}
+{{- $_ := set $settings "keep-local-store" true }}
+{{- end }}
+{{- end }}
 {{- if eq $store "etcd" }}
 {{- if not (kindIs "slice" (get .Values.agent.settings "etcd-endpoints")) }}
 {{- fail "identityStore is etcd; set agent.settings.etcd-endpoints to a list of URLs, or set another identityStore" }}

@@ -46,7 +46,7 @@ func (c Config) Module() startup.Module {
 		Provide: []any{c.newSharing},
 		Steps: []startup.Step{
 			startup.Do(startup.Store, read, startup.Sources),
-			startup.Do("writing to the shared store", c.write, startup.Endpoints),
+			startup.Do("writing to the shared store", write, startup.Endpoints),
 			startup.Do("leaving former stores", c.leave, startup.Store),
 			startup.Do("moving to shared identity numbers", renumber, startup.Pruned),
 		},
@@ -70,6 +70,9 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 	s, source, err := c.Open(c.Kind, m.Log)
 	if err != nil {
 		return nil, err
+	}
+	if err := c.Used.Add(c.Kind); err != nil { // before the first identity is stored: see keep-local-store
+		m.Log.Warn("A later agent with another store will not remove the pods of this node from this one", "error", err)
 	}
 	return sharing.New(sharing.Config{
 		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, RequirePrefixes: c.RequirePrefixes, Store: s, Source: source,
@@ -121,11 +124,8 @@ func (c Config) leave(_ context.Context, m running) error {
 	return nil
 }
 
-func (c Config) write(_ context.Context, m running) error {
+func write(_ context.Context, m running) error {
 	if m.Sharing != nil {
-		if err := c.Used.Add(c.Kind); err != nil {
-			m.Log.Warn("A later agent with another store will not remove the pods of this node from this one", "error", err)
-		}
 		m.Endpoints.Observe(func(e endpointmanager.Event) { m.Sharing.EndpointChanged(e.Old, e.New) })
 		m.Start.Go("writing to the shared store", func(ctx context.Context) error { m.Sharing.RunWrites(ctx, m.Endpoints.Rows); return nil })
 	}
