@@ -49,7 +49,10 @@ func TestTablesAndClientsGoWithTheirFrontends(t *testing.T) {
 	require.NoError(t, o.Sweep())
 	_, damaged, err := o.Repair() // it reads the kernel
 	require.NoError(t, err)
-	require.Equal(t, []int{0, 1, 1}, []int{damaged, len(o.tables), len(o.allowed)})
+	require.Equal(t, []int{0, 1, 2}, []int{damaged, len(o.tables), len(o.allowed)}, "the frontend and its address have entries")
+	require.NoError(t, o.Delete(o.Frontends()[0]))
+	require.NoError(t, o.Sweep())
+	require.Empty(t, o.allowed)
 }
 
 func TestOnlyEndedFlowsExpire(t *testing.T) {
