@@ -43,7 +43,7 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 		kubectl -n kube-system wait --for=delete pod -l app.kubernetes.io/name=weir --timeout=5m`)
 	c.checkPolicy()
 
-	// An upgrade brings the agent back, and replaces the proxy. VALUES has more values for it, such as identityStore=crd.
+	// An upgrade brings the agent back, and replaces the proxy. VALUES has more values for it, such as identityStore=local.
 	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set "image.pullPolicy=Never${VALUES:+,$VALUES}"
 		kubectl -n kube-system rollout status daemonset/weir daemonset/weir-proxy`)
 	c.checkPolicy()

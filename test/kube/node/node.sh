@@ -76,7 +76,7 @@ mount_folders() {
 	fi
 	umount --lazy /sys
 	mount -t sysfs sysfs /sys
-	mount -t bpf bpf /sys/fs/bpf
+	[ -z "${RELEASE:-}" ] || mount -t bpf bpf /sys/fs/bpf # the present chart mounts it
 	# The kubelet would change these settings for the whole machine.
 	for setting in vm/{overcommit_memory,panic_on_oom} kernel/{panic,panic_on_oops,keys/root_maxkeys,keys/root_maxbytes}; do
 		cat /proc/sys/$setting >"/run/${setting##*/}"
