@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/backupmap"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -68,6 +69,7 @@ func (f fake) sources() Sources {
 		Store: func() sharing.Status {
 			return sharing.Status{Shared: true, Identities: 4, Endpoints: 5, Unpublished: 3, Losses: 2}
 		},
+		Backups: func() backupmap.Usage { return backupmap.Usage{Fill: 0.25, Unprotected: 7, Lost: 2} },
 		Repairs: func() map[string]uint64 { return map[string]uint64{"route": 3} },
 		Pools:   func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
 }
