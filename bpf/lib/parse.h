@@ -292,8 +292,9 @@ static __always_inline int parse_ip(struct __sk_buff *skb, struct packet *p, con
 
 OUT_OF_LINE int fragment_edge6(struct __sk_buff *skb, const struct packet *p)
 {
-	struct extensions x = { .offset = ETH_HLEN + sizeof(struct ipv6hdr) };
+	struct extensions x = {};
 
+	x.offset = ETH_HLEN + sizeof(struct ipv6hdr);
 	if (!p || bpf_skb_load_bytes(skb, ETH_HLEN + offsetof(struct ipv6hdr, nexthdr), &x.next, 1) || skip_extensions(skb, &x))
 		return 0;
 	if (x.fragment == FRAGMENT_LATER)
