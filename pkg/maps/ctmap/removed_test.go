@@ -19,7 +19,7 @@ func TestAnEntryTellsHowAndWhenItsFlowEnded(t *testing.T) {
 		{"reset", 130, Flow{Protocol: 6, Expires: 110, Packets: 2, Established: true, InitiatorClosing: true, ResponderClosing: true}},
 		{"reset", 100, Flow{Protocol: 6, Expires: 110, Packets: 8, Established: true, InitiatorClosing: true}},
 		{"purged", 130, Flow{Protocol: 6, Expires: 86500, Packets: 8, Established: true, InitiatorClosing: true}},
-		{"expired", 21710, Flow{Protocol: 6, Expires: 86500, Established: true}},
+		{"expired", 86510, Flow{Protocol: 6, Expires: 86500, Established: true}},
 		{"expired", 160, Flow{Protocol: 6, Expires: 160}},
 		{"purged", 130, Flow{Protocol: 17, Expires: 160}},
 	} {
