@@ -26,7 +26,7 @@ func TestAnEntryTellsHowAndWhenItsFlowEnded(t *testing.T) {
 		how, at := c.f.Ending(c.now)
 		require.Equal(t, []any{c.how, uint32(last)}, []any{how, at}, "%+v", c.f)
 	}
-	source, err := os.ReadFile("../../../bpf/lib/conntrack.h")
+	source, err := os.ReadFile("../../../bpf/lib/flows.h")
 	require.NoError(t, err)
 	for name, n := range map[string]int{"SYN": timeoutSYN, "ESTABLISHED": timeoutEstablished, "CLOSING": timeoutClosing, "OTHER": timeoutOther} {
 		require.Regexp(t, fmt.Sprintf(`#define TIMEOUT_%s %d\s`, name, n), string(source))
