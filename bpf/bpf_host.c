@@ -87,12 +87,12 @@ static __always_inline struct side read_node(void)
 /* An outside client that another node forwards has that node's address, but not its rights. */
 static __always_inline void identify_forwarded(const struct packet *p, __be16 client_port, __u32 *identity, __u32 *prefix_identity)
 {
-	__u32 only = 0, *first;
+	__u32 *first;
 
 	if ((*identity != IDENTITY_REMOTE_NODE && *identity != IDENTITY_KUBE_APISERVER) ||
 	    (p->protocol != IPPROTO_TCP && p->protocol != IPPROTO_UDP))
 		return;
-	first = bpf_map_lookup_elem(&weir_hostfwd, &only);
+	first = only_element(&weir_hostfwd);
 	if (!first || !*first || bpf_ntohs(client_port) < *first)
 		return;
 	*identity = p->family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
@@ -164,11 +164,11 @@ static __always_inline bool is_control(const struct packet *p)
  * these would push the node's flows out of the table. */
 static __always_inline bool is_tunnel(const struct packet *p)
 {
-	__u32 only = 0, *port, identity, prefix_identity;
+	__u32 *port, identity, prefix_identity;
 
 	if (p->protocol != IPPROTO_UDP)
 		return false;
-	port = bpf_map_lookup_elem(&weir_hosttunnel, &only);
+	port = only_element(&weir_hosttunnel);
 	if (!port || !*port || *port != bpf_ntohs(p->dport))
 		return false;
 	identify_remote(p->hook == DIR_EGRESS ? p->daddr : p->saddr, p->family, ORIGIN_OUTSIDE, &identity, &prefix_identity);
@@ -274,7 +274,7 @@ OUT_OF_LINE int follow(struct packet *p, const struct visit *v)
 			return false;
 	}
 	flow.expires = v->now + TIMEOUT_OTHER;
-	lru_update(&weir_hostflows, &key, &flow, BPF_ANY); /* after a failure the next packet is judged too */
+	lru_update(&weir_hostflows, &key, &flow); /* after a failure the next packet is judged too */
 	return true;
 }
 

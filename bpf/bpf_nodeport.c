@@ -310,7 +310,7 @@ OUT_OF_LINE int follow_fragment(const struct packet *p, struct lb_addr *to)
 	if (p->fragment == FRAGMENT_FIRST) {
 		f.backend = *to;
 		f.expires = now_seconds() + TIMEOUT_CLOSING;
-		lru_update(&weir_nat, &key, &f, BPF_ANY); /* on failure the datagram is lost */
+		lru_update(&weir_nat, &key, &f); /* on failure the datagram is lost */
 		return 0;
 	}
 	first = bpf_map_lookup_elem(&weir_nat, &key);

@@ -41,8 +41,7 @@ struct {
 
 static __always_inline bool of_this_node(void *ctx)
 {
-	__u32 only = 0;
-	const __u64 *netns = bpf_map_lookup_elem(&weir_socknetns, &only);
+	const __u64 *netns = only_element(&weir_socknetns);
 
 	return netns && *netns == bpf_get_netns_cookie(ctx);
 }
@@ -104,7 +103,7 @@ static __always_inline bool choose(struct lb_choice *c, __u64 cookie, const bool
 	if (!c->service.count || load_backend(c, bpf_get_prandom_u32() % c->service.count))
 		return false;
 	if (keeps)
-		lru_update(&weir_sockflows, &key, &(struct lb_flow){ c->backend, now }, BPF_ANY);
+		lru_update(&weir_sockflows, &key, &(struct lb_flow){ c->backend, now });
 	return true;
 }
 
@@ -144,12 +143,12 @@ static __always_inline int to_backend(struct bpf_sock_addr *ctx, const __u8 hook
 	}
 	back.peer = c.backend;
 	if (connects) {
-		lru_update(&weir_sockpeers, &back.cookie, &(struct sock_peer){ c.key.peer, c.backend }, BPF_ANY);
+		lru_update(&weir_sockpeers, &back.cookie, &(struct sock_peer){ c.key.peer, c.backend });
 	} else {
 		const struct lb_flow *known = bpf_map_lookup_elem(&weir_sockflows, &back);
 
 		if (!known || !same_peer(&known->to, &c.key.peer))
-			lru_update(&weir_sockflows, &back, &(struct lb_flow){ .to = c.key.peer }, BPF_ANY);
+			lru_update(&weir_sockflows, &back, &(struct lb_flow){ .to = c.key.peer });
 	}
 	write_peer(ctx, hook, &c.backend);
 	return PROCEED;

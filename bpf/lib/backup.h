@@ -16,17 +16,11 @@
 #include <linux/in.h>
 #include <bpf/bpf_endian.h>
 #include "address.h"
+#include "protocols.h"
 
 #define BACKUP_PERIOD 16 /* seconds; a power of two */
 #define BACKUP_SHARE 4
 #define DNS_PORT 53
-
-static __always_inline void *only_element(void *array)
-{
-	__u32 only = 0;
-
-	return bpf_map_lookup_elem(array, &only);
-}
 
 /* Whether a flow's backup must be written when its time of expiry moves like this. */
 static __always_inline bool is_backup_due(__u32 from, __u32 to)
@@ -45,7 +39,7 @@ static __always_inline bool outlasts_answer(const struct lb_addr *server)
 {
 	if (server->protocol == IPPROTO_UDP)
 		return server->port != bpf_htons(DNS_PORT);
-	return server->protocol != IPPROTO_ICMP && server->protocol != 58; /* ICMPv6 */
+	return server->protocol != IPPROTO_ICMP && server->protocol != IPPROTO_ICMPV6;
 }
 
 /* The value of a live backup, or NULL. key has the layout of struct backup_key. */

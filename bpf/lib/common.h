@@ -39,11 +39,19 @@ typedef __u64 __attribute__((may_alias)) word64;
  * bodies begins with zeros. */
 #define HINT static volatile __attribute__((section(".data.hints")))
 
+/* The value in an array of one element, or NULL. */
+static __always_inline void *only_element(void *array)
+{
+	__u32 only = 0;
+
+	return bpf_map_lookup_elem(array, &only);
+}
+
 /* bpf_map_update_elem for an LRU hash. The lookup marks the entry as used: a busy table would
  * otherwise evict it before all older ones, even before its answer has come. */
-static __always_inline long lru_update(void *table, const void *key, const void *value, const __u64 flags)
+static __always_inline long lru_update(void *table, const void *key, const void *value)
 {
-	return bpf_map_update_elem(table, key, value, flags) ?: !bpf_map_lookup_elem(table, key);
+	return bpf_map_update_elem(table, key, value, BPF_ANY) ?: !bpf_map_lookup_elem(table, key);
 }
 
 /* The linear part of the frame. Read by hand: clang takes the fields for 32-bit

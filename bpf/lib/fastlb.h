@@ -87,12 +87,12 @@ static __always_inline bool fast_record(const void *frame, const __u8 family, vo
 	struct lb_flow flow = { .to = *backend };
 
 	plain_ends(&key, frame, family, IPPROTO_TCP, END_SOURCE);
-	if (!known && lru_update(table, &key, &flow, BPF_ANY))
+	if (!known && lru_update(table, &key, &flow))
 		return false;
 	flow.to = key.peer;
 	key.peer = *backend;
 	key.kind = LB_REVERSE;
-	return (known && leads_to(bpf_map_lookup_elem(table, &key), &flow.to, family)) || !lru_update(table, &key, &flow, BPF_ANY);
+	return (known && leads_to(bpf_map_lookup_elem(table, &key), &flow.to, family)) || !lru_update(table, &key, &flow);
 }
 
 /* Takes a packet to a frontend, and sets its backend. */

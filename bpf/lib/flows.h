@@ -69,28 +69,24 @@ static __always_inline struct ct_entry *find_flow(const union ct_key *key, const
 static __always_inline long store_flow(const union ct_key *key, const __u8 family, const struct ct_entry *e)
 {
 	if (family == FAMILY_V4)
-		return lru_update(&weir_ct4, &key->v4, e, BPF_ANY);
-	return lru_update(&weir_ct6, &key->v6, e, BPF_ANY);
+		return lru_update(&weir_ct4, &key->v4, e);
+	return lru_update(&weir_ct6, &key->v6, e);
 }
 
 /* The table that programs loaded before ours go by, if it has another size than ours. */
 static __always_inline void *resized_table(const __u8 family)
 {
-	__u32 only = 0;
-
 	if (family == FAMILY_V4)
-		return bpf_map_lookup_elem(&weir_resized4, &only);
-	return bpf_map_lookup_elem(&weir_resized6, &only);
+		return only_element(&weir_resized4);
+	return only_element(&weir_resized6);
 }
 
 /* The table that programs loaded before ours go by, if it is one of layout 1. */
 static __always_inline void *former_table(const __u8 family)
 {
-	__u32 only = 0;
-
 	if (family == FAMILY_V4)
-		return bpf_map_lookup_elem(&weir_former4, &only);
-	return bpf_map_lookup_elem(&weir_former6, &only);
+		return only_element(&weir_former4);
+	return only_element(&weir_former6);
 }
 
 /* Takes a live flow of the former table over as it stands: its revisions say whether it
@@ -137,7 +133,7 @@ OUT_OF_LINE int store_former(const union ct_key *key, __u32 family, const struct
 	if (!key || !e)
 		return 0;
 	if (table)
-		return lru_update(table, key, e, BPF_ANY);
+		return lru_update(table, key, e);
 	table = former_table(family);
 	if (!table)
 		return 0;
@@ -151,7 +147,7 @@ OUT_OF_LINE int store_former(const union ct_key *key, __u32 family, const struct
 	former.ingress_revision = e->ingress_revision;
 	former.egress_rule = e->egress_rule;
 	former.ingress_rule = e->ingress_rule;
-	return lru_update(table, key, &former, BPF_ANY);
+	return lru_update(table, key, &former);
 }
 
 static __always_inline bool has_former(const __u8 family)

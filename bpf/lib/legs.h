@@ -60,7 +60,7 @@ OUT_OF_LINE int write_row(const struct packet *p, const struct ct_entry *e, cons
 		make_row_key(&key, p, true);
 	else
 		make_row_key(&key, p, false);
-	return lru_update(&weir_rows, &key, &row, BPF_ANY);
+	return lru_update(&weir_rows, &key, &row);
 }
 
 /* Whether a packet of the client must be judged although its entry may be current: the row

@@ -187,7 +187,7 @@ OUT_OF_LINE int nat_store(const struct nat_key *key, const struct nat_flow *f)
 
 	if (!key || !f)
 		return -DROP_CT_CREATE;
-	return (e && same_flow(e, f)) || !lru_update(&weir_nat, key, f, BPF_ANY) ? 0 : -DROP_CT_CREATE;
+	return (e && same_flow(e, f)) || !lru_update(&weir_nat, key, f) ? 0 : -DROP_CT_CREATE;
 }
 
 /* Reserves f->source for the answers of f->backend, and returns whether it could. A patient
@@ -209,7 +209,7 @@ OUT_OF_LINE int reserve_source(const struct nat_flow *f, __u32 patient)
 	checked = e->checked;
 	if (checked == f->checked || !is_over(nat_flags(e)) || (patient && f->checked < e->expires))
 		return false;
-	return __sync_val_compare_and_swap(&e->checked, checked, f->checked) == checked && !lru_update(&weir_nat, &key, f, BPF_ANY);
+	return __sync_val_compare_and_swap(&e->checked, checked, f->checked) == checked && !lru_update(&weir_nat, &key, f);
 }
 
 /* The same on all nodes. */
@@ -253,7 +253,7 @@ OUT_OF_LINE int nat_record(const struct nat_flow *f, __u32 fresh)
 		return -DROP_CT_CREATE;
 	m = bpf_map_lookup_elem(&weir_nat, aim_key(&key, &f->client, &f->frontend, DIR_INGRESS));
 	if (fresh || !m || !same_flow(m, f))
-		return lru_update(&weir_nat, &key, f, BPF_ANY) ? -DROP_CT_CREATE : 0;
+		return lru_update(&weir_nat, &key, f) ? -DROP_CT_CREATE : 0;
 	m->checked = f->checked;
 	return 0;
 }

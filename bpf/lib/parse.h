@@ -332,7 +332,7 @@ OUT_OF_LINE int match_fragment(struct packet *p, __u32 edge)
 		entry.protocol = p->protocol;
 		entry.icmp_type = p->icmp_type;
 		entry.headers = edge;
-		lru_update(&weir_frag, &key, &entry, BPF_ANY); /* on failure the later ones are dropped */
+		lru_update(&weir_frag, &key, &entry); /* on failure the later ones are dropped */
 		return 0;
 	}
 	known = bpf_map_lookup_elem(&weir_frag, &key);

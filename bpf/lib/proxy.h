@@ -7,7 +7,7 @@
 /* The index of the node's side of the proxy's veth; 0: there is none. */
 static __always_inline __u32 proxy_device(void)
 {
-	__u32 only = 0, *ifindex = bpf_map_lookup_elem(&weir_proxy, &only);
+	__u32 *ifindex = only_element(&weir_proxy);
 
 	return ifindex ? *ifindex : 0;
 }

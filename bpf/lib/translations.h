@@ -8,18 +8,14 @@
 /* The table of translations; NULL while the node has no Services. */
 static __always_inline void *lb_table(void)
 {
-	__u32 only = 0;
-
-	return bpf_map_lookup_elem(&weir_svcflows, &only);
+	return only_element(&weir_svcflows);
 }
 
 /* The translations of pods that are their own backends. No NetworkPolicy can stop a flood
  * of these, so they must not take the room of other flows. */
 static __always_inline void *hairpin_table(void)
 {
-	__u32 only = 0;
-
-	return bpf_map_lookup_elem(&weir_hairpins, &only);
+	return only_element(&weir_hairpins);
 }
 
 /* The table for a flow of the key's client with a backend. */
@@ -64,7 +60,7 @@ static __always_inline int lb_store(struct lb_flow_key *key, const enum lb_kind 
 		bpf_map_delete_elem(table, key); /* a former backend would hide this one */
 		table = hairpin_table();
 	}
-	return !table || lru_update(table, key, flow, BPF_ANY) ? -DROP_CT_CREATE : 0;
+	return !table || lru_update(table, key, flow) ? -DROP_CT_CREATE : 0;
 }
 
 /* Backs up the affinity of an established flow's client. key has the client and the frontend, b

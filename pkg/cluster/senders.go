@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 const (
@@ -91,7 +92,7 @@ func (c *Cluster) probeSenders(drops []ruleset.Drop, neighbours map[netip.Prefix
 		if !ours || local.Is4() != p.Prefix.Addr().Is4() {
 			return false
 		}
-		probes[returnpath.Probe{Local: local, Remote: probeTarget(p.Prefix)}] = p
+		probes[returnpath.Probe{Local: local, Remote: workload.DefaultGateway(p.Prefix)}] = p
 		return true
 	}
 	for _, d := range drops {
@@ -119,7 +120,7 @@ func (c *Cluster) probeSenders(drops []ruleset.Drop, neighbours map[netip.Prefix
 		return nil
 	}
 	p := slices.MinFunc(slices.Collect(maps.Keys(unexplained)), func(a, b *Path) int { return a.Prefix.Compare(b.Prefix) })
-	cause := cmp.Or(err, fmt.Errorf("%s answers no ping", probeTarget(p.Prefix)))
+	cause := cmp.Or(err, fmt.Errorf("%s answers no ping", workload.DefaultGateway(p.Prefix)))
 	return []health.Warning{{Code: codeSources, Breaks: health.BreaksPods,
 		Text: fmt.Sprintf("packets from the pod prefix %s of node %s are dropped, because they come from a MAC or link that cannot be verified: %v", p.Prefix, p.node, cause),
 		Next: "allow pings from pods to that node, or set --strict-sources=false"}}
@@ -141,7 +142,7 @@ func (c *Cluster) expireSenders(neighbours map[netip.Prefix]*Path, now time.Time
 func (c *Cluster) addSenders(r *ruleset.Rules) {
 	r.Learning.EchoTag = returnpath.EchoTag
 	for _, pool := range c.cfg.Pools {
-		if a := probeTarget(pool); c.kernel.has(a) { // with another gateway, a pod may have it
+		if a := workload.DefaultGateway(pool); c.kernel.has(a) { // with another gateway, a pod may have it
 			r.Learning.Targets = append(r.Learning.Targets, a)
 		}
 	}
@@ -152,9 +153,6 @@ func (c *Cluster) addSenders(r *ruleset.Rules) {
 		return cmp.Or(a.Prefix.Compare(b.Prefix), cmp.Compare(a.IfIndex, b.IfIndex), slices.Compare(a.MAC[:], b.MAC[:]))
 	})
 }
-
-// probeTarget returns the default gateway address of a pod prefix.
-func probeTarget(p netip.Prefix) netip.Addr { return p.Addr().Next() }
 
 // randomAddress returns one of the first 256 addresses of a prefix.
 func randomAddress(p netip.Prefix) netip.Addr {

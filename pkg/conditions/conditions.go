@@ -83,8 +83,7 @@ type Conditions struct {
 
 	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
-	missed    uint64           // packets that found a program missing
-	missedAt  time.Time        // when that number last grew
+	missed    dropCounter      // packets that found a program missing
 	ports     portNamesSeen
 	shortages shortages
 	losses    connectionLosses
@@ -158,10 +157,8 @@ func (c *Conditions) look(walk bool) {
 		Text: fmt.Sprintf("%d events found no room in the ring since the agent started; weir monitor did not show them", lost),
 		Next: "raise event-buffer and restart the agent",
 	})...)
-	if n := c.counted(uint8(drop.MissedTailCall)); n > c.missed {
-		c.missed, c.missedAt = n, time.Now()
-	}
-	w.Replace(codeMissing, when(time.Since(c.missedAt) < time.Minute, health.Warning{Breaks: health.BreaksPods,
+	missed := c.missed.update(c.counted(uint8(drop.MissedTailCall)), time.Now())
+	w.Replace(codeMissing, when(missed, health.Warning{Breaks: health.BreaksPods,
 		Text: "packets were dropped within the last minute, because a program was missing from Weir's program array",
 		Next: "the agent restores the programs within policy-check; restart it if this warning stays",
 	})...)

@@ -44,19 +44,28 @@ func (l *connectionLosses) warn(w *health.Registry, u backupmap.Usage, now time.
 // shortageReasons are the drops of allowed packets that no other warning covers.
 var shortageReasons = [...]drop.Reason{drop.CTCreate, drop.SnatExhausted}
 
-// shortages follows their counters.
-type shortages [len(shortageReasons)]struct {
+// dropCounter follows a counter of the data plane.
+type dropCounter struct {
 	count uint64
 	grew  time.Time
 }
 
+// update takes the counter's value, and reports whether it has grown within the last minute.
+func (d *dropCounter) update(count uint64, now time.Time) bool {
+	if count > d.count {
+		d.count, d.grew = count, now
+	}
+	return now.Sub(d.grew) < time.Minute
+}
+
+// shortages follows the counters of shortageReasons.
+type shortages [len(shortageReasons)]dropCounter
+
 func (s *shortages) warn(w *health.Registry, counted func(reason uint8) uint64, now time.Time) {
 	var all []health.Warning
 	for i, reason := range shortageReasons {
-		if n := counted(uint8(reason)); n > s[i].count {
-			s[i].count, s[i].grew = n, now
-		}
-		all = append(all, when(now.Sub(s[i].grew) < time.Minute, health.Warning{
+		recent := s[i].update(counted(uint8(reason)), now)
+		all = append(all, when(recent, health.Warning{
 			Subject: reason.String(), Breaks: health.BreaksPods,
 			Text: fmt.Sprintf("allowed packets were dropped within the last minute (%s). %s", reason, reason.Explain()),
 			Next: "weir observe --verdict dropped shows them",
