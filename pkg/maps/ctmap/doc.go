@@ -45,7 +45,7 @@
 // A flow keeps its revisions, so one that is stale is judged again at its next packet, and
 // a denied one stays denied. A live entry of the new map wins over the former
 // map's. Once an entry is copied, further counts by the former agent's programs
-// are lost. A smaller map is refused if it would be crowded by the live flows.
+// are lost. A smaller map is refused if it would be crowded by the open TCP connections.
 //
 // # Try it
 //

@@ -34,15 +34,20 @@ func shownSpecs(f Family) (resized, former *ebpf.MapSpec) {
 	return array(Resized4, spec(f, 0)), array(Former4, spec1(f))
 }
 
-// fits refuses a smaller map that the live flows would crowd: the kernel forgets
+// shrinkHorizon returns the time beyond which a flow must last to get room in a smaller map. Only
+// open TCP connections do. The other flows have ended, or come with their next packet, from the
+// former map or from their backup.
+func shrinkHorizon() uint32 { return uint32(bpf.FlowTime().Seconds()) + timeoutOther + 1 }
+
+// fits refuses a smaller map that the open connections would crowd: the kernel forgets
 // flows before all room is taken, as each CPU keeps some of it free.
 func fits(f Family, former, m *ebpf.Map) error {
 	if m.MaxEntries() > former.MaxEntries() {
 		return nil
 	}
-	now, live := uint32(bpf.FlowTime().Seconds()), uint32(0)
+	horizon, live := shrinkHorizon(), uint32(0)
 	count := func(f Flow) bool {
-		if f.Expires > now {
+		if f.Expires > horizon {
 			live++
 		}
 		return true
@@ -154,10 +159,14 @@ func bringOver(f Family, former, m *ebpf.Map) (err error) {
 
 func bringOverAll[K rawKey](former, m *ebpf.Map) error {
 	now := uint32(bpf.FlowTime().Seconds())
+	horizon := now
+	if m.MaxEntries() < former.MaxEntries() {
+		horizon = shrinkHorizon()
+	}
 	var failed error
 	err := chunks(former, func(keys []K, entries []entry) bool {
 		for i := range keys {
-			if entries[i].Expires <= now {
+			if entries[i].Expires <= horizon {
 				continue
 			}
 			failed = write(m, &keys[i], entries[i], ebpf.UpdateNoExist)

@@ -186,6 +186,9 @@ func TestASmallerMapTakesWhatFits(t *testing.T) {
 	for i := range 900 {
 		put(t, old, addrPort(1, 1000+i), addrPort(2, 80), 6, entry{Expires: ^uint32(0)})
 		put(t, old, addrPort(1, 1000+i), addrPort(3, 80), 6, entry{}) // expired at boot
+		now := uint32(bpf.FlowTime().Seconds())
+		put(t, old, addrPort(1, 1000+i), addrPort(4, 80), 6, entry{Expires: now + timeoutClosing, Flags: closingInit | closingResp})
+		put(t, old, addrPort(1, 1000+i), addrPort(4, 53), 17, entry{Expires: now + timeoutOther})
 	}
 	_, err := OpenOrCreate(root, IPv4, 1100)
 	if err == nil || !strings.Contains(err.Error(), "holds 900 live flows; give conntrack-entries at least 1200") {
