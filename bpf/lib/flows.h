@@ -16,7 +16,7 @@
 /* Seconds that an idle flow is remembered. */
 #define TIMEOUT_SYN 60            /* TCP, only SYNs seen */
 #define TIMEOUT_ESTABLISHED 86400 /* TCP */
-#define TIMEOUT_HALF_CLOSED 3600  /* the backup of TCP that one end has closed; the other may have vanished */
+#define TIMEOUT_HALF_CLOSED 3600  /* backups and node ports of TCP that one end has closed; the other may have vanished */
 #define TIMEOUT_CLOSING 10        /* TCP, closed by both ends or reset */
 #define TIMEOUT_OTHER 60          /* everything else */
 

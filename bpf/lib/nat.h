@@ -15,7 +15,6 @@
 #include "conntrack.h"
 #include "rewrite.h"
 
-#define NAT_FIN_WAIT 120 /* seconds, after the FIN of only one end */
 #define NAT_TIME_WAIT 60 /* seconds for which a backend may remember the source port of a closed connection */
 
 #define NAT_PORT_TRIES 32
@@ -101,9 +100,9 @@ static __always_inline __u32 timeout_of(int flags)
 {
 	if (is_over(flags))
 		return TIMEOUT_CLOSING;
-	if (flags & NAT_FINS)
-		return NAT_FIN_WAIT;
-	return flags & NAT_ESTABLISHED ? TIMEOUT_ESTABLISHED : TIMEOUT_OTHER;
+	if (!(flags & NAT_ESTABLISHED))
+		return TIMEOUT_OTHER;
+	return flags & NAT_FINS ? TIMEOUT_HALF_CLOSED : TIMEOUT_ESTABLISHED;
 }
 
 static __always_inline int set_nat_backup(struct nat_key *key, const struct lb_addr *src, const struct lb_addr *dst, __u32 hook,

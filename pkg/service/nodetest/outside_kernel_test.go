@@ -64,6 +64,7 @@ func (s *site) check(pattern string) {
 		{"B43 a rolling update with restarts of both agents", s.rollingUpdate},
 		{"T21 ports of the node's own flows, and a full range", s.ownPorts},
 		{"flows that were pushed out of the table", s.eviction},
+		{"a half-closed connection lasts an hour", s.halfClosed},
 		{"HTTP rules and host policy", s.otherPolicies},
 		{"drift", s.drift},
 		{"back to kube-proxy", s.switchOff},
@@ -357,6 +358,7 @@ func (s *site) rollingUpdate() {
 }
 
 func (s *site) ownPorts() {
+	s.evictAll() // an earlier flow to this backend may have the port 61000
 	s.service("", s.stranger)
 	// The node talks to the backend too: from the node port, and from a port that is given to clients.
 	own := ways(s.n1, s.stranger.addrs, targetPort)
@@ -404,7 +406,6 @@ func (s *site) ownPorts() {
 	box.Sh(s, s.n1.ns, "echo 32768 60999 >/proc/sys/net/ipv4/ip_local_port_range")
 }
 
-// evictAll empties the table of outside flows on the first node.
 // evictAll evicts the flows of n1 as if they had no backups.
 func (s *site) evictAll() {
 	backups, err := backupmap.Open(bpf.Root{Path: s.Boxes[0].Record.BPFRoot})
