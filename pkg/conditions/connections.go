@@ -35,6 +35,7 @@ func (l *connectionLosses) warn(w *health.Registry, u backupmap.Usage, now time.
 	const next = "let that client hold fewer connections, or raise conntrack-entries and restart the agent; weir bpf ct lists the connections"
 	w.Replace(codeConnections, when(u.Unprotected > 0, health.Warning{
 		Text: fmt.Sprintf("%d open connections may be evicted while they are idle, because %s", u.Unprotected, cause), Next: next,
+		Breaks: health.BreaksPods, // only the next sweep can tell that some are lost
 	})...)
 	w.Replace(codePushedOut, when(u.Lost != l.settled, health.Warning{
 		Text: fmt.Sprintf("%d open connections were evicted, because %s", u.Lost-l.settled, cause), Next: next, Breaks: health.BreaksPods,

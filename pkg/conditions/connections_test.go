@@ -32,4 +32,7 @@ func TestLostConnectionsAndShortagesBreakPodsForAWhile(t *testing.T) {
 	require.Equal(t, []string{codePushedOut}, look(2*time.Minute, 8, 1))
 	require.Contains(t, w.List()[0].Text, "3 open connections were evicted")
 	require.Empty(t, look(lossWarnsFor, 8, 1))
+
+	losses.warn(w, backupmap.Usage{Lost: 8, Unprotected: 1}, now)
+	require.Equal(t, health.BreaksPods, w.List()[0].Breaks, "also before a sweep has found a loss")
 }
