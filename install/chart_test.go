@@ -149,7 +149,7 @@ func TestANewInstallationGetsTheStoreCRDWhereItCanWork(t *testing.T) {
 	} {
 		out, err := render(t, "", option)
 		require.NoError(t, err, out)
-		for _, part := range []string{"identity-store: crd", "keep-local-store: true", "--own-kinds", "name: weir-own-node"} {
+		for _, part := range []string{"identity-store: crd", "keep-local-store: true", "snat-forwarded-clients: true", "--own-kinds", "name: weir-own-node"} {
 			assert.Equal(t, crd, strings.Contains(out, part), "%s: %s", option, part)
 		}
 	}

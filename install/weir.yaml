@@ -37,6 +37,7 @@ data:
     routing: native
     service-cidrs:
     - 10.96.0.0/12
+    snat-forwarded-clients: true
 ---
 # Source: weir/templates/own-kinds.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -153,7 +154,7 @@ spec:
       labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "f7d386c606d5053247c8f113a13d0cb5937f8acab7fa10c9f8c46ea269453d29" # new settings restart the agents
+        weir.dev/settings: "63e0f3962b4e4c957ac096d567163e0ac4c2f357b671ee3f33645b2854c9b3c5" # new settings restart the agents
     spec:
       hostNetwork: true
       enableServiceLinks: false

@@ -51,7 +51,8 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
 			},
 			Root: root, SocketGroup: c.SocketGroup, Parallel: c.Requests, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log,
-			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
+			SNATForwarded: c.cluster.SNATForwarded,
+			Conflist:      api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
 		}.Module(),
 		sourcecell.Config{
 			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode, ExternalLast: c.cluster.Tunnel.On},
@@ -63,7 +64,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
 		policycell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools,
-			UnknownPods: c.cluster.MultiNode, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts,
+			UnknownPods: c.cluster.MultiNode, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts || c.cluster.KubeProxy,
 		}.Module(),
 		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6}.Module(),
 		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery}.Module(),

@@ -57,6 +57,9 @@ func (c *Config) validateCluster() (err error) {
 		return fmt.Errorf("kube-proxy-replacement: %q is not known; give pods or full", c.Replacement)
 	}
 	c.SocketLB = c.SocketLB || s.NodePorts
+	s.KubeProxy = !s.NodePorts && c.kubernetes.on()
+	// A node that keeps its store is being upgraded, so other nodes may not know that source yet.
+	s.SNATForwarded = s.KubeProxy && c.exposure.snatForwarded && c.storeKind() == c.store.kind
 	for _, p := range []netip.Prefix{c.pool.v4, c.pool.v6} {
 		if p.IsValid() {
 			s.Pools = append(s.Pools, p)

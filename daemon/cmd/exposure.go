@@ -11,6 +11,7 @@ type exposure struct {
 	nodePortAddresses, externalIPs []string
 	permit                         loadbalancer.Permissions
 	healthPort                     uint16
+	snatForwarded                  bool
 }
 
 func (e *exposure) flags(fs *pflag.FlagSet) {
@@ -19,6 +20,7 @@ func (e *exposure) flags(fs *pflag.FlagSet) {
 	fs.BoolVar(&e.permit.OpenNodePorts, "nodeport-ignore-source-ranges", false, full+"do not apply loadBalancerSourceRanges to node ports; for load balancers that connect from their own addresses")
 	fs.StringSliceVar(&e.externalIPs, "external-ips-on-nodes", nil, full+"prefixes of the addresses of nodes that Services may have as externalIPs; their authors can then take over the ports of these addresses")
 	fs.Uint16Var(&e.healthPort, "lb-health-port", 10256, full+"the port at which load balancers check the node, as with kube-proxy; 0: none")
+	fs.BoolVar(&e.snatForwarded, "snat-forwarded-clients", false, "with an API server and kube-proxy, give the clients that kube-proxy masquerades a source that policies take for world, instead of the node's address; all nodes must know this setting; it is ignored where keep-local-store takes effect")
 }
 
 func (e *exposure) validate() (err error) {

@@ -34,6 +34,8 @@ type Settings struct {
 	StrictSources bool // check that their pods' packets come from their MAC, or through the tunnel
 	Bypass        bool // with strict sources: TCP between their pods and local ones does not pass the node's stack
 	NodePorts     bool // other nodes forward outside clients; see workload.OutsideSource
+	KubeProxy     bool // the same may be done by kube-proxy
+	SNATForwarded bool // the clients that this node's kube-proxy masquerades get its workload.OutsideSource
 	Tunnel        TunnelSettings
 
 	Masquerade    bool
@@ -47,8 +49,8 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Cluster is this node's view of all nodes. Nodes, MTU, RouteMTU, SetShared and StartBypass may be
-// called from any goroutine.
+// Cluster is this node's view of all nodes. Nodes, MTU, RouteMTU, SetShared, SetRouted and StartBypass
+// may be called from any goroutine.
 type Cluster struct {
 	cfg      Settings
 	tables   *tables.Tables
@@ -61,6 +63,7 @@ type Cluster struct {
 	overhead atomic.Int64           // of the tunnel, in bytes
 	shared   atomic.Bool            // see SetShared
 	bypass   atomic.Pointer[Bypass] // nil: not started yet
+	routed   atomic.Value           // []netip.Addr; see SetRouted
 
 	// Used by Plan and the steps, which run one at a time.
 	planned  bool
@@ -207,6 +210,7 @@ func (c *Cluster) tellUnknown() {
 		now[p] = true
 		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, m)
 	}
+	forwarded := c.cfg.forwardedSources()
 	for _, p := range paths(c.nodes) {
 		if !p.OfPods() {
 			continue
@@ -215,9 +219,12 @@ func (c *Cluster) tellUnknown() {
 		if a, ok := workload.ReservedGateway(p.Prefix); ok {
 			tell(netip.PrefixFrom(a, a.BitLen()), ipcache.Metadata{Identity: identity.ReservedRemoteNode})
 		}
-		if a, ok := workload.OutsideSource(p.Prefix); ok && c.cfg.NodePorts {
-			tell(netip.PrefixFrom(a, a.BitLen()), ipcache.Metadata{Identity: ipcache.WorldOf(a), Forwarded: true})
+		if a, ok := workload.OutsideSource(p.Prefix); ok && (c.cfg.NodePorts || c.cfg.KubeProxy) {
+			forwarded = append(forwarded, a)
 		}
+	}
+	for _, a := range forwarded {
+		tell(netip.PrefixFrom(a, a.BitLen()), ipcache.Metadata{Identity: ipcache.WorldOf(a), Forwarded: true})
 	}
 	for p := range c.unknown {
 		if !now[p] {

@@ -80,6 +80,7 @@ type Conditions struct {
 	// enforced policy of this node, or nil. Both are set, or neither.
 	SharedServices func() []loadbalancer.Service
 	HostPolicy     func() *policy.SelectorPolicy
+	SNATForwarded  bool // the clients of kube-proxy count as forwarded too
 
 	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason

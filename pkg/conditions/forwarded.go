@@ -17,19 +17,27 @@ import (
 const codeForwarded = "forwarded-clients"
 
 // forwardedClients warns of the Services with a local backend that admits some outside addresses,
-// but must deny the clients whose address another node has replaced.
+// but must deny the clients whose address a node has replaced.
 func (c *Conditions) forwardedClients() (out []health.Warning) {
 	if c.SharedServices == nil {
 		return nil
 	}
-	cuts := func(f loadbalancer.Frontend) bool {
-		return f.Outside != nil && !f.Outside.LocalOnly &&
-			slices.ContainsFunc(f.Outside.Backends.Used(), func(b netip.AddrPort) bool { return c.needsClientAddress(b, f.Proto) })
-	}
 	for _, s := range c.SharedServices() {
-		if !s.OfPod && slices.ContainsFunc(s.Frontends, cuts) {
+		if s.Exposure == nil || s.Exposure.LocalOnly {
+			continue
+		}
+		cuts := func(f loadbalancer.Frontend) bool {
+			var backends []netip.AddrPort
+			if f.Outside != nil {
+				backends = f.Outside.Backends.Used()
+			} else if c.SNATForwarded { // towards a node, kube-proxy's own masquerading stays
+				backends = slices.DeleteFunc(f.Backends.Used(), func(b netip.AddrPort) bool { return c.Endpoints.ByAddr(b.Addr()) == nil })
+			}
+			return slices.ContainsFunc(backends, func(b netip.AddrPort) bool { return c.needsClientAddress(b, f.Proto) })
+		}
+		if slices.ContainsFunc(s.Frontends, cuts) {
 			out = append(out, health.Warning{Subject: s.Key(), Breaks: health.BreaksPods,
-				Text: fmt.Sprintf("Service %s loses the outside clients that other nodes forward, because a backend's policy asks for their addresses", s.Key()),
+				Text: fmt.Sprintf("Service %s loses the outside clients that nodes forward, because a backend's policy asks for their addresses", s.Key()),
 				Next: "set externalTrafficPolicy: Local, or admit all outside addresses and use loadBalancerSourceRanges"})
 		}
 	}

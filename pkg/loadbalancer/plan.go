@@ -47,6 +47,8 @@ type Service struct {
 	Problems  []string   // parts that are not in force, each with its reason
 	Refusals  []string   // those of Problems that cut traffic or hide it from policy
 	Notices   []string   // differences from kube-proxy that may be harmless, each with its remedy
+
+	Routed []netip.Addr // its load balancers and external IPs, if kube-proxy serves them
 }
 
 // Frontend is one port on one address.
@@ -258,6 +260,11 @@ func (p *planner) fill(s *Service) {
 			} else {
 				p.addFrontends(s, a)
 			}
+		}
+		if s.Exposure != nil && p.hasKubeProxy(s) {
+			s.Routed = slices.DeleteFunc(slices.Concat(s.Exposure.LoadBalancers, s.Exposure.ExternalIPs), func(a netip.Addr) bool {
+				return p.nodeAt[a] || p.forPods(a) || p.forServices(a) || workload.NoHostAddress(a) != ""
+			})
 		}
 	}
 }

@@ -95,12 +95,18 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if ne $store "local" }}
 {{- $_ := set $settings "identity-store" $store }}
 {{- end }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "weir" | dig "data" "weir.yaml" "" | fromYaml }}
+{{- $seesCluster := lookup "v1" "Namespace" "" "kube-system" }}
 {{- if and (eq $store "crd") (not .Values.identityStore) (not (hasKey .Values.agent.settings "identity-store")) }}
 {{- /* A rendering that cannot see the cluster may be applied to an installation with local. */}}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "weir" | dig "data" "weir.yaml" "" | fromYaml }}
-{{- if or (get $installed "keep-local-store") (not (lookup "v1" "Namespace" "" "kube-system")) }}
+{{- if or (get $installed "keep-local-store") (not $seesCluster) }}
 {{- $_ := set $settings "keep-local-store" true }}
 {{- end }}
+{{- end }}
+{{- /* An upgrade must not turn this on, because former agents deny that source during the rollout. */}}
+{{- $isNew := and (not $installed) (not .Release.IsUpgrade) (or $seesCluster (get $settings "keep-local-store")) }}
+{{- if and .Values.kubeProxy (or $isNew (get $installed "snat-forwarded-clients")) }}
+{{- $_ := set $settings "snat-forwarded-clients" true }}
 {{- end }}
 {{- if eq $store "etcd" }}
 {{- if not (kindIs "slice" (get .Values.agent.settings "etcd-endpoints")) }}

@@ -31,6 +31,8 @@ type Config struct {
 	Exclusive   bool         // disable the other CNI configurations
 	Kubernetes  bool         // a kubelet starts the pods
 
+	SNATForwarded bool // as in conditions.Conditions
+
 	Log *logging.Log
 }
 

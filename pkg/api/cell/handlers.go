@@ -132,8 +132,8 @@ type looked struct {
 	Host      *hostpolicy.Enforcer
 }
 
-func (m looked) sharedServices() (out []loadbalancer.Service) {
-	if len(m.Cluster.Nodes()) > 1 {
+func (c Config) sharedServices(m looked) (out []loadbalancer.Service) {
+	if c.SNATForwarded || len(m.Cluster.Nodes()) > 1 {
 		out, _ = m.Balancer.List()
 	}
 	return out
@@ -168,7 +168,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools,
-		SharedServices: m.sharedServices, HostPolicy: m.hostPolicy,
+		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, SNATForwarded: c.SNATForwarded,
 	}
 }
 

@@ -46,6 +46,12 @@ func (b *builder) add(r Rules) {
 	if r.Masquerade {
 		b.masquerade(r)
 	}
+	if len(r.KubeProxy.Sources) > 0 {
+		b.forwardedClients(r.KubeProxy)
+	}
+	if len(r.KubeProxy.Routed) > 0 {
+		b.unservedPorts(r)
+	}
 }
 
 func (b *builder) chain(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
@@ -124,13 +130,7 @@ func (b *builder) tunnel(t Tunnel) {
 	c := b.chain("tunnel", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 200)
 	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(t.Mask)).Is(hostOrder.PutUint32(t.Mark)...), nft.Accept)
 	for _, f := range nft.Families {
-		var nodes []nftables.SetElement
-		for _, a := range t.Nodes {
-			if a.BitLen() == f.Bits() {
-				nodes = append(nodes, nftables.SetElement{Key: a.AsSlice()})
-			}
-		}
-		b.Append(c, "forged tunnel packet", udpPort(t.Port), source(f), b.hashSet("nodes_"+f.Name, f.Type, nodes), count, nft.Drop)
+		b.Append(c, "forged tunnel packet", udpPort(t.Port), source(f), b.addressSet("nodes", f, t.Nodes), count, nft.Drop)
 	}
 }
 

@@ -3,7 +3,8 @@
 // # What
 //
 // The table drops packets with a forged pod address as their source, and masquerades the
-// packets that pods send to the outside. Rules.Apply puts the table in force, and List shows
+// packets that pods send to the outside. Beside kube-proxy, it gives forwarded clients a source
+// without rights, and ends routing loops. Rules.Apply puts the table in force, and List shows
 // whether somebody has changed it. Only the deprecated functions of text.go run nft; the tests
 // compare the table with theirs.
 //
@@ -15,7 +16,7 @@
 //
 //   - Everything happens in the network namespace of the calling thread.
 //   - All rules are replaced together, by one transaction.
-//   - Only masquerading switches the kernel's connection tracking on.
+//   - Only the rules that change a source switch the kernel's connection tracking on.
 //   - No text of a source gets into the table, only parsed addresses and numbers.
 //
 // # After a restart

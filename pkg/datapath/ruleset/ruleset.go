@@ -32,7 +32,8 @@ type Rules struct {
 	Persistent bool           // a pod gets the same address for every destination
 	Inside     []netip.Prefix // destinations without masquerading; they may overlap
 
-	Learning Learning
+	Learning  Learning
+	KubeProxy KubeProxy
 }
 
 // Owner is the neighbour that may send packets from a prefix.
@@ -51,8 +52,10 @@ type Tunnel struct {
 	Nodes      []netip.Addr // the outer sources that nodes trust
 }
 
-// Empty reports whether no table is needed.
-func (r Rules) Empty() bool { return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade }
+// Empty reports whether no table is needed. A routing loop alone is no reason to demand nftables.
+func (r Rules) Empty() bool {
+	return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade && len(r.KubeProxy.Sources) == 0
+}
 
 // Apply makes r the content of the table. Empty rules remove the table.
 func (r Rules) Apply(ctx context.Context) error {

@@ -16,6 +16,17 @@ func (b *builder) hashSet(name string, key nftables.SetDatatype, elements []nfta
 	return b.Set(&nftables.Set{Table: table, Name: name, KeyType: key, Size: uint32(len(elements))}, elements)
 }
 
+// addressSet adds the set NAME_ip or NAME_ip6 with the addresses of that family.
+func (b *builder) addressSet(name string, f nft.Family, addresses []netip.Addr) nft.Exprs {
+	var elements []nftables.SetElement
+	for _, a := range addresses {
+		if a.BitLen() == f.Bits() {
+			elements = append(elements, nftables.SetElement{Key: a.AsSlice()})
+		}
+	}
+	return b.hashSet(name+"_"+f.Name, f.Type, elements)
+}
+
 // tcpOrUDP adds a set for one rule. The kernel completes its name.
 func (b *builder) tcpOrUDP() nft.Exprs {
 	return b.Set(&nftables.Set{Table: table, Name: "__set%d", Anonymous: true, Constant: true, KeyType: nftables.TypeInetProto},

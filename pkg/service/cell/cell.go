@@ -5,12 +5,14 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
+	"slices"
 
 	"github.com/cilium/hive/cell"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/weirnet/weir/internal/kubeservice"
+	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
@@ -139,7 +141,16 @@ func serveOutside(ctx context.Context, m struct {
 	return m.Keeper.Add(ctx, m.Ports.Step())
 }
 
-func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endpointmanager.Manager, ports *service.NodePorts) *service.Balancer {
+// routedAddresses returns the outside addresses that kube-proxy serves, sorted and each once.
+func routedAddresses(plan []loadbalancer.Service) (out []netip.Addr) {
+	for _, s := range plan {
+		out = append(out, s.Routed...)
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return slices.Compact(out)
+}
+
+func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endpointmanager.Manager, ports *service.NodePorts, nodes *cluster.Cluster, keeper *upkeep.Keeper) *service.Balancer {
 	cfg := service.Config{
 		Node: m.Node.Name(), Pools: c.Pools, Tunnel: c.Tunnel, Tables: m.Tables, Kernel: m.Maps.Services, Warnings: m.Warnings,
 		Addresses: m.Node.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
@@ -155,6 +166,12 @@ func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endp
 		}
 		m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { checks.Close(); return nil }})
 		cfg.Outside, cfg.Written = ports.Maps, checks.Update
+	} else {
+		cfg.Written = func(plan []loadbalancer.Service) {
+			if nodes.SetRouted(routedAddresses(plan)) {
+				keeper.Wake()
+			}
+		}
 	}
 	b := service.New(cfg)
 	endpoints.Observe(func(endpointmanager.Event) { b.EndpointsChanged() })

@@ -55,12 +55,13 @@ type site struct {
 	edits                                      int
 }
 
-func startSite(t *testing.T, env *testutils.Env, routing string) *site {
+func startSite(t *testing.T, env *testutils.Env, routing string, flags ...string) *site {
 	hosts := []lab.Host{{Name: "client", Addresses: addrs("203.0.113.10", "2001:db8:1::10")}, {Name: "stranger", Addresses: addrs("203.0.113.200", "2001:db8:2::10")}}
 	o := box.Options{BPFRoot: env.BPFRoot, Hosts: hosts, Files: map[string]string{}, AgentFlags: []string{
 		"--routing=" + routing, "--kube-proxy-replacement=full", "--service-cidrs=10.96.0.0/16,fd00:96::/112", "--masquerade=nftables", "--node-check=200ms", "--policy-check=300ms",
 		"--host-policy=enforce", "--host-policy-grace=0",
 	}}
+	o.AgentFlags = append(o.AgentFlags, flags...)
 	var pods []lab.Pod
 	for _, p := range [][2]string{{"near", "n1"}, {"far", "n2"}, {"third", "n2"}} {
 		pods = append(pods, lab.Pod{Namespace: "x", Name: p[0], Node: p[1]})

@@ -86,17 +86,24 @@ func (s *site) setNodes(n1, n2 pair, moreOfN2 string) {
 
 func (s *site) unservedPorts() {
 	s.service("", s.near)
+	s.reach(s.allKinds(s.client), s.near, s.client.addrs)
+	s.requireNoLoop()
+	s.told("unserved-port")
+	s.requireOwnersAnswer()
+}
+
+func (s *site) requireNoLoop() {
 	box.Sh(s, s.Node(), `nft 'table inet loop { counter back {}; chain f { type filter hook forward priority 0;
 		ip daddr 192.0.2.80/31 ip ttl < 63 counter name back; ip6 daddr 2001:db8:80::/64 ip6 hoplimit < 63 counter name back; }; }'`)
-	s.reach(s.allKinds(s.client), s.near, s.client.addrs)
 	for _, to := range []pair{balancer, external} {
 		box.Sh(s, s.client.ns, "for size in 8 3000; do for to in %s %s; do ping -c1 -W0.1 -s$size $to & done; done; wait", to[0], to[1])
 		s.unanswered(ways(s.client, to, servicePort+1))
 	}
 	require.Contains(s, box.Sh(s, s.Node(), "nft list counter inet loop back"), "packets 0 ")
-	s.told("unserved-port")
+}
 
-	// A host that has the address, be it the node or another one, still answers.
+// A host that has a routed address, be it the node or another one, still answers.
+func (s *site) requireOwnersAnswer() {
 	for owner, clients := range map[lab.Netns][]end{s.n1.ns: {s.client}, s.Node(): {s.near, s.n1}} {
 		for _, a := range balancer {
 			box.Sh(s, owner, "ip address add %s dev lo nodad", a)

@@ -1,0 +1,56 @@
+package ruleset
+
+import (
+	"net/netip"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"github.com/weirnet/weir/internal/nft"
+)
+
+// kubeProxyMark is the default bit by which kube-proxy, in each of its modes, marks a packet for masquerading.
+const kubeProxyMark = 0x4000
+
+// KubeProxy holds the rules for the packets that kube-proxy forwards, or leaves alone.
+type KubeProxy struct {
+	// Sources replace the node's address for the clients that kube-proxy masquerades towards Pods.
+	// There is at most one for each family.
+	Sources []netip.Addr
+	Pods    []netip.Prefix // of all nodes
+
+	// Routed addresses are led to this node by the network. A packet of another host that kube-proxy
+	// has not translated would go back and forth, so it is dropped.
+	Routed []netip.Addr
+}
+
+func markedByKubeProxy() nft.Exprs {
+	return nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(kubeProxyMark)).IsNot(0, 0, 0, 0)
+}
+
+// forwardedClients runs just before kube-proxy's masquerading, which then sees no such packet. It
+// clears the mark as kube-proxy does, or the tunnel's outer packet would be masqueraded too.
+func (b *builder) forwardedClients(k KubeProxy) {
+	c := b.chain("forwarded", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 99)
+	pods := b.prefixSets("pods", k.Pods)
+	notOwn := nft.Meta(expr.MetaKeyIIF).IsNot(0, 0, 0, 0)
+	unmark := append(nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(^uint32(kubeProxyMark))),
+		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1})
+	for _, a := range k.Sources {
+		f := nft.FamilyOf(a)
+		b.Append(c, "", markedByKubeProxy(), notOwn, destination(f), pods[f], unmark, nft.Exprs{
+			&expr.Immediate{Register: 1, Data: a.AsSlice()},
+			&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.Proto), RegAddrMin: 1, FullyRandom: true},
+		})
+	}
+}
+
+// unservedPorts lets local pods pass, because other ports of a routed address may be served elsewhere.
+func (b *builder) unservedPorts(r Rules) {
+	c := b.chain("unserved", nftables.ChainTypeFilter, nftables.ChainHookForward, 0)
+	b.Append(c, "", nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...), nft.Accept)
+	b.Append(c, "", markedByKubeProxy(), nft.Accept)
+	for _, f := range nft.Families {
+		b.Append(c, "unserved port", destination(f), b.addressSet("routed", f, r.KubeProxy.Routed), count, nft.Drop)
+	}
+}
