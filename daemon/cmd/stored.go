@@ -37,6 +37,7 @@ func (c *Config) checkVersions() error {
 		{c.DataDir, "identities.json", 1},
 		{c.DataDir, "policies.copy/index.json", 1},
 		{c.DataDir, "settings/endpoints.json", 1},
+		{c.DataDir, "sources/index.journal", 1},
 		{c.DataDir, "sources/index.json", 1},
 		{c.StateDir, "endpoints/*/endpoint.json", 1},
 		{c.StateDir, "l7sets.json", 1},

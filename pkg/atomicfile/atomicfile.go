@@ -45,13 +45,18 @@ func writeSync(path string, data []byte, perm fs.FileMode, sync func(*os.File) e
 
 // AppendSync appends data to an existing file, and returns when the data is on the disk.
 // After an error, the file may end with a part of the data.
-func AppendSync(path string, data []byte) error {
+func AppendSync(path string, data []byte) error { return appendTo(path, data, true) }
+
+// Append is AppendSync without the wait for the disk.
+func Append(path string, data []byte) error { return appendTo(path, data, false) }
+
+func appendTo(path string, data []byte, sync bool) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
 	err = fault.Around(fault.Append, path, func() error { _, err := f.Write(data); return err })
-	if err == nil {
+	if err == nil && sync {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

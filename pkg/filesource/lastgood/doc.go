@@ -25,6 +25,8 @@
 //     API is stored twice, and each copy can restore the other. The second copy is
 //     written after the index; until then it is the version that was in force before.
 //     A mark beside the first copy tells such a difference from damage.
+//   - Amend changes the index by a line in a journal, which names the checksum of the index that it
+//     continues. So a journal never applies to an index that another release has written since.
 //   - A damaged file is set aside. It never prevents a start.
 //
 // # After a restart

@@ -30,6 +30,8 @@ type Index struct {
 	// Keys are the filtered label keys that the policies name, sorted. All identities had
 	// them when the index was written.
 	Keys []string `json:"keys,omitempty"`
+
+	sum string // on disk; empty: it was neither read nor written
 }
 
 // Source is a folder.
@@ -104,7 +106,8 @@ func (x *Index) encode() ([]byte, error) {
 	}
 	// The index replaces a null afterwards, because package json would parse it again, which
 	// takes longer than to encode it.
-	outer, err := json.Marshal(indexFile{Version: indexVersion, Sum: Sum(inner)})
+	x.sum = Sum(inner)
+	outer, err := json.Marshal(indexFile{Version: indexVersion, Sum: x.sum})
 	return bytes.Replace(outer, []byte("null"), inner, 1), err
 }
 
@@ -121,7 +124,7 @@ func readIndex(path string) (*Index, error) {
 	if f.Version < 1 || Sum(f.Index) != f.Sum {
 		return nil, errors.New("its checksum does not fit its content")
 	}
-	x := &Index{}
+	x := &Index{sum: f.Sum}
 	if err := json.Unmarshal(f.Index, x); err != nil {
 		return nil, err
 	}

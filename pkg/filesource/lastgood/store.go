@@ -38,6 +38,9 @@ type Store struct {
 	indexes []string
 	damaged map[string]bool // damaged texts that were already reported
 	pending map[string][]byte
+
+	base       string // the checksum of the index on disk; empty: its journal must not be continued
+	amendments int    // lines of that journal
 }
 
 // Open reads the index and makes missing directories.
@@ -60,6 +63,10 @@ func Open(cfg Config) (*Store, error) {
 	s.lost = index == nil && len(damaged) > 0
 	if s.index, s.asRead = index, true; index == nil {
 		s.index = &Index{}
+	}
+	s.base = s.index.sum
+	if err := s.replayJournal(); err != nil {
+		cfg.Logger.Error("The journal of the index of sources is damaged", "error", err)
 	}
 	return s, nil
 }
@@ -216,7 +223,7 @@ func (s *Store) Forget() {
 // Is reports whether an index has the same content as the last committed one.
 func (s *Store) Is(x *Index) bool {
 	now := *s.index
-	now.Generation = x.Generation
+	now.Generation, now.sum = x.Generation, x.sum
 	switch {
 	case s.lost || s.index.Generation == 0:
 		return false
@@ -243,9 +250,14 @@ func (s *Store) Commit(x *Index) error {
 	next := *x
 	next.Generation = s.index.Generation + 1
 	if err := writeIndex(s.indexes, &next); err != nil {
+		s.base = "" // the disk may have either index
 		return err
 	}
 	s.index, s.asRead, s.lost = &next, false, false
+	s.base, s.amendments = next.sum, 0
+	for _, path := range s.journalPaths() {
+		_ = os.Remove(path) // its lines have another base
+	}
 	for name, text := range s.pending {
 		if err := atomicfile.WriteSync(filepath.Join(s.cfg.Dir, apiCopyDir, name), text, 0o600); err != nil {
 			s.cfg.Logger.Warn("The second copy of a policy cannot be written", "name", name, "error", err)
