@@ -112,7 +112,7 @@ func (c *Cluster) Steps() []upkeep.Step {
 	return []upkeep.Step{c.routeStep(), c.tunnelStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.bypassStep()}
 }
 
-// Watch calls changed once the sources are in sync, and after every change of a node, until
+// Watch calls changed once the sources are in sync, and after every change of a node's network, until
 // ctx ends.
 func (c *Cluster) Watch(ctx context.Context, changed func()) {
 	_, more := c.tables.Synced(c.tables.DB.ReadTxn())
@@ -122,7 +122,7 @@ func (c *Cluster) Watch(ctx context.Context, changed func()) {
 			return
 		case <-more:
 		}
-		_, more = c.tables.Nodes.AllWatch(c.tables.DB.ReadTxn())
+		_, more = c.tables.NodeNetworks(c.tables.DB.ReadTxn())
 		changed()
 	}
 }
@@ -134,7 +134,8 @@ func (c *Cluster) synced() bool {
 
 // outdated reports whether the nodes have changed since the plan was made.
 func (c *Cluster) outdated() bool {
-	return !c.planned || c.partial && c.complete() || c.revision != c.tables.Nodes.Revision(c.tables.DB.ReadTxn())
+	revision, _ := c.tables.NodeNetworks(c.tables.DB.ReadTxn())
+	return !c.planned || c.partial && c.complete() || c.revision != revision
 }
 
 // Plan decides the paths and the MTU, and tells the ipcache the pod prefixes. It does nothing
@@ -163,7 +164,8 @@ func (c *Cluster) Plan() error {
 	}
 	c.mtu.Store(int64(c.cfg.usable(mtu)))
 	c.overhead.Store(int64(c.cfg.Tunnel.overhead(nodes, k.local)))
-	c.planned, c.partial, c.revision, c.nodes, c.kernel = true, partial, c.tables.Nodes.Revision(txn), nodes, k
+	c.revision, _ = c.tables.NodeNetworks(txn)
+	c.planned, c.partial, c.nodes, c.kernel = true, partial, nodes, k
 	c.tellUnknown()
 	return nil
 }

@@ -63,7 +63,7 @@ func (p *planner) candidates(s *Service, port workload.ServicePort, ipv4 bool) c
 	cs = slices.CompactFunc(cs, func(a, b candidate) bool { return a.Addr == b.Addr && a.port == b.port })
 	for i, c := range cs {
 		why := p.badBackend(c.Addr)
-		if p.Full && p.isTunnel(port.Proto, c.port) && (p.nodeAt[c.Addr] || !p.forPods(c.Addr)) { // the packets would have a node's source
+		if p.Full && p.isTunnel(port.Proto, c.port) && (p.nodeAt.has(c.Addr) || !p.forPods(c.Addr)) { // the packets would have a node's source
 			why = "has the port of the tunnel"
 		}
 		if why != "" {
@@ -100,6 +100,7 @@ func (p *planner) narrow(all candidates, localOnly bool, field string) Backends 
 
 // badBackend says why a Service may not lead to an address; empty: it may.
 func (p *planner) badBackend(a netip.Addr) string {
+	p.asked = append(p.asked, a)
 	if owner := p.serviceAt[a]; owner != "" {
 		return "is the cluster IP of Service " + owner
 	}
@@ -122,7 +123,7 @@ func listed(s *Service, port workload.ServicePort) (out candidates) {
 
 // selected returns the endpoints that Kubernetes would write into the slices of a Service.
 func (p *planner) selected(s *Service, port workload.ServicePort) (out candidates) {
-	for _, pod := range p.podsIn[s.Namespace] {
+	for pod := range p.podsIn[s.Namespace] {
 		if !s.Selects(pod.Labels) {
 			continue
 		}

@@ -44,58 +44,39 @@ var localhost = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 // wish is a frontend that a Service asks for.
 type wish struct {
 	Frontend
-	of *Service
+	of    *Service
+	entry *entry // set in Planner.wishes
 }
 
-// expose adds the frontends for outside clients to the plans, and appends the plans of host ports.
-func (p *planner) expose(plans []Service) []Service {
-	var pods []*workload.Pod
-	for _, pod := range p.Pods {
-		if pod.Node == p.Node && len(pod.HostPorts) > 0 {
-			pods = append(pods, pod)
+// winner returns the wish that gets an address and port: by kind, then that of its present owner, then the first.
+func (p *planner) winner(rivals []wish) wish {
+	owns := func(w wish) bool { return p.Owns != nil && p.Owns(w.of.Key(), w.Frontend.Frontend) }
+	return slices.MinFunc(rivals, func(a, b wish) int {
+		switch {
+		case a.Kind != b.Kind:
+			return cmp.Compare(a.Kind, b.Kind)
+		case owns(a) == owns(b):
+			return Compare(a.of, b.of)
+		case owns(a):
+			return -1
 		}
-	}
-	slices.SortFunc(pods, func(a, b *workload.Pod) int { return cmp.Compare(a.Key(), b.Key()) })
-	services := len(plans)
-	for _, pod := range pods {
-		plans = append(plans, Service{Service: &workload.Service{Namespace: pod.Namespace, Name: "pod:" + pod.Name}, OfPod: true})
-	}
-	var wishes []wish
-	own := p.portAddresses()
-	for i := range plans {
-		if s := &plans[i]; s.OfPod {
-			wishes = append(wishes, p.hostPorts(s, pods[i-services], own.hostPorts)...)
-		} else if s.Exposure != nil && s.Note == "" {
-			wishes = append(wishes, p.exposures(s, own)...)
-		}
-	}
-	p.grant(wishes)
-	return plans
+		return 1
+	})
 }
 
-// grant gives each address and port to one Service: by kind, then to its present owner, then to the first.
-func (p *planner) grant(wishes []wish) {
-	owners := map[workload.Frontend]wish{}
-	for _, w := range wishes {
-		at := w.Frontend.Frontend
-		if first, taken := owners[at]; !taken || w.Kind < first.Kind || w.Kind == first.Kind && w.of != first.of && p.Owns != nil && p.Owns(w.of.Key(), at) {
-			owners[at] = w
-		}
-	}
-	for _, w := range wishes {
-		at := w.Frontend.Frontend
-		switch owner := owners[at]; {
-		case p.nodeAt[at.Addr.Addr()] && p.isTunnel(at.Proto, at.Addr.Port()):
-			w.of.refusef("%s is refused: it is the port of the tunnel", at)
-		case w.Kind == ExternalIP && p.apiServer[at]: // the agent could never learn that the Service is gone
-			w.of.refusef("%s is refused: it is the port of the API server", at)
-		case w.Kind == HostPort && owner.Kind == LoadBalancer: // some load balancers are made of such host ports
-			w.of.Problemf("%s is refused: it belongs to %s", at, owner.of.Key())
-		case owner.of != w.of:
-			w.of.refusef("%s is refused: it belongs to %s", at, owner.of.Key())
-		case owner.Kind == w.Kind && !slices.ContainsFunc(w.of.Frontends, func(f Frontend) bool { return f.Frontend == at }):
-			w.of.Frontends = append(w.of.Frontends, w.Frontend)
-		}
+// grantWish adds a frontend to s, which is a copy of the plan that wishes for it, or the reason against it.
+func (p *planner) grantWish(s *Service, w, winner wish) {
+	switch at := w.Frontend.Frontend; {
+	case p.nodeAt.has(at.Addr.Addr()) && p.isTunnel(at.Proto, at.Addr.Port()):
+		s.refusef("%s is refused: it is the port of the tunnel", at)
+	case w.Kind == ExternalIP && p.apiServer[at]: // the agent could never learn that the Service is gone
+		s.refusef("%s is refused: it is the port of the API server", at)
+	case w.Kind == HostPort && winner.Kind == LoadBalancer: // some load balancers are made of such host ports
+		s.Problemf("%s is refused: it belongs to %s", at, winner.of.Key())
+	case winner.of != w.of:
+		s.refusef("%s is refused: it belongs to %s", at, winner.of.Key())
+	case winner.Kind == w.Kind && !slices.ContainsFunc(s.Frontends, func(f Frontend) bool { return f.Frontend == at }):
+		s.Frontends = append(s.Frontends, w.Frontend)
 	}
 }
 
@@ -114,12 +95,12 @@ type nodeAddresses struct {
 func (p *planner) portAddresses() (out nodeAddresses) {
 	for _, a := range slices.Concat(p.listed, p.Own) {
 		listed := slices.Contains(p.listed, a)
-		if workload.NoHostAddress(a) != "" || p.allocated[a] && !listed || slices.Contains(out.hostPorts, a) {
+		if workload.NoHostAddress(a) != "" || p.allocated.has(a) && !listed || slices.Contains(out.hostPorts, a) {
 			continue
 		}
 		out.hostPorts = append(out.hostPorts, a)
 		switch {
-		case within(p.Pools, a):
+		case p.inPools(a):
 		case listed || len(p.listed) == 0 || within(p.Permit.NodePortAddresses, a):
 			out.nodePorts = append(out.nodePorts, a)
 		default:
@@ -193,7 +174,7 @@ func (p *planner) exposures(s *Service, own nodeAddresses) (out []wish) {
 		cs := p.candidates(s, s.Ports[i], ipv4)
 		f.Backends = p.narrow(cs, false, "")
 		f.Outside = &Outside{p.narrow(cs, e.LocalOnly, "externalTrafficPolicy"), clientsOf(e.SourceRanges, ipv4), e.LocalOnly}
-		w := wish{f, s}
+		w := wish{Frontend: f, of: s}
 		wishes := slices.Concat(p.nodePorts(w, own, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), w.on(ExternalIP, external, ipv4, f.Addr.Port()))
 		if e.NodePorts[i] == 0 && len(e.LoadBalancers)+len(e.ExternalIPs) == 0 && !s.FromAPIServer {
 			s.Problemf("spec.ports[%d] has no nodePort, and Weir assigns none", i)
@@ -214,9 +195,9 @@ func (p *planner) usable(s *Service, kind Kind, addresses []netip.Addr) []netip.
 		why := workload.NoHostAddress(a)
 		if p.forServices(a) {
 			why = "is reserved for cluster IPs"
-		} else if p.nodeAt[a] && kind == ExternalIP && !within(p.Permit.ExternalIPsOnNodes, a) {
+		} else if p.nodeAt.has(a) && kind == ExternalIP && !within(p.Permit.ExternalIPsOnNodes, a) {
 			why = "belongs to a node or an API server; an administrator can add it to the setting external-ips-on-nodes"
-		} else if p.forPods(a) && !p.nodeAt[a] {
+		} else if p.forPods(a) && !p.nodeAt.has(a) {
 			why = "is an address for pods"
 		}
 		if why != "" {
@@ -247,7 +228,7 @@ func (p *planner) hostPorts(s *Service, pod *workload.Pod, own []netip.Addr) (ou
 			}
 			backends := Backends{{Addr: netip.AddrPortFrom(a, h.Target), Pod: pod.Key()}}
 			f := Frontend{Frontend: workload.Frontend{Proto: h.Proto}, Backends: backends, Outside: &Outside{Backends: backends, Clients: clientsOf(nil, a.Is4())}}
-			out = append(out, wish{f, s}.on(HostPort, addresses, a.Is4(), h.Port)...)
+			out = append(out, wish{Frontend: f, of: s}.on(HostPort, addresses, a.Is4(), h.Port)...)
 		}
 	}
 	return out

@@ -80,110 +80,46 @@ func (bs Backends) Used() (out []netip.AddrPort) {
 	return out
 }
 
-// planner is a Cluster with indexes.
+// planner is a Cluster with indexes instead of its objects.
 type planner struct {
 	Cluster
 	zones     map[string]string // by node
-	nodeAt    map[netip.Addr]bool
-	podsAt    map[netip.Addr][]*workload.Pod
-	podsIn    map[string][]*workload.Pod // by namespace
-	serviceAt map[netip.Addr]string      // the Service that got a cluster IP
-	allocated map[netip.Addr]bool        // cluster IPs from an API server
-	apiServer map[workload.Frontend]bool // its endpoints
-	listed    []netip.Addr               // in the object of this node
+	nodeAt    counter[netip.Addr]
+	podsAt    counter[netip.Addr]
+	podsIn    map[string]counter[*workload.Pod] // by namespace
+	pools     counter[netip.Prefix]             // of all nodes
+	poolBits  counter[int]                      // their lengths
+	serviceAt map[netip.Addr]string             // the Service that got a cluster IP
+	allocated counter[netip.Addr]               // cluster IPs from an API server
+	apiServer map[workload.Frontend]bool        // its endpoints
+	listed    []netip.Addr                      // in the object of this node
+
+	asked []netip.Addr // the backends that the present plan has checked
 }
 
 // Plan returns the plans of all Services, sorted by namespace and name, and then those of host
 // ports. Of two Services with the same cluster IP, the one that has it already keeps it; otherwise the first one gets it.
 func Plan(c Cluster) []Service {
-	p := newPlanner(c)
-	out := make([]Service, len(c.Services))
-	for i, s := range c.Services {
-		out[i].Service = s
-	}
-	slices.SortFunc(out, func(a, b Service) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
-	})
-	p.assign(out, p.owns)
-	p.assign(out, func(s Service, _ netip.Addr) bool { return s.Problem == "" && s.Invalid == "" && len(s.Ports) > 0 })
-	for i := range out {
-		p.fill(&out[i])
-	}
-	if c.Full {
-		return p.expose(out)
+	changes := NewPlanner(c).Update()
+	slices.SortFunc(changes, func(a, b Change) int { return Compare(a.New, b.New) })
+	out := make([]Service, len(changes))
+	for i, change := range changes {
+		out[i] = *change.New
 	}
 	return out
 }
 
-// assign gives each free cluster IP to the first Service for which may is true.
-func (p *planner) assign(services []Service, may func(Service, netip.Addr) bool) {
-	for _, s := range services {
-		for _, a := range s.ClusterIPs {
-			if p.serviceAt[a] == "" && may(s, a) && p.badClusterIP(s.Service, a) == "" {
-				p.serviceAt[a] = s.Key()
-			}
-		}
-	}
-}
-
 // owns reports whether one of the Service's ports is in force on an address.
-func (p *planner) owns(s Service, a netip.Addr) bool {
+func (p *planner) owns(s *workload.Service, a netip.Addr) bool {
 	return p.Owns != nil && slices.ContainsFunc(s.Ports, func(port workload.ServicePort) bool {
 		return p.Owns(s.Key(), workload.Frontend{Addr: netip.AddrPortFrom(a, port.Port), Proto: port.Proto})
 	})
 }
 
-func newPlanner(c Cluster) *planner {
-	p := &planner{Cluster: c, zones: map[string]string{}, nodeAt: map[netip.Addr]bool{}, podsAt: map[netip.Addr][]*workload.Pod{},
-		podsIn: map[string][]*workload.Pod{}, serviceAt: map[netip.Addr]string{}, allocated: map[netip.Addr]bool{}, apiServer: map[workload.Frontend]bool{}}
-	for _, a := range c.Own {
-		p.nodeAt[a] = true
-	}
-	p.Pools = slices.Clone(c.Pools)
-	for _, n := range c.Nodes {
-		p.Pools = append(p.Pools, n.PodCIDRs...)
-		p.zones[n.Name] = n.Labels["topology.kubernetes.io/zone"]
-		if n.Name == c.Node {
-			p.listed = n.Addresses
-		}
-		for _, a := range n.Addresses {
-			p.nodeAt[a] = true
-		}
-	}
-	for _, pod := range c.Pods {
-		p.podsIn[pod.Namespace] = append(p.podsIn[pod.Namespace], pod)
-		for _, a := range pod.IPs {
-			p.podsAt[a] = append(p.podsAt[a], pod)
-		}
-	}
-	for _, s := range c.Services {
-		p.indexService(s)
-	}
-	return p
-}
-
-func (p *planner) indexService(s *workload.Service) {
-	if s.FromAPIServer {
-		for _, a := range s.ClusterIPs {
-			p.allocated[a] = true
-		}
-	}
-	if s.Key() != workload.APIServerService {
-		return
-	}
-	for _, slice := range s.Slices {
-		for _, e := range slice.Endpoints {
-			for _, port := range slice.Ports {
-				p.apiServer[workload.Frontend{Addr: netip.AddrPortFrom(e.Addr, port.Port), Proto: port.Proto}] = true
-			}
-		}
-	}
-}
-
 // badClusterIP says why a Service cannot have an address; empty: it can.
 func (p *planner) badClusterIP(s *workload.Service, a netip.Addr) string {
 	switch owner := p.serviceAt[a]; {
-	case p.nodeAt[a]:
+	case p.nodeAt.has(a):
 		return "is the address of a node"
 	case p.forPods(a):
 		return "is an address for pods"
@@ -197,9 +133,18 @@ func (p *planner) badClusterIP(s *workload.Service, a netip.Addr) string {
 	return why
 }
 
-func (p *planner) forPods(a netip.Addr) bool { return len(p.podsAt[a]) > 0 || within(p.Pools, a) }
+func (p *planner) inPools(a netip.Addr) bool {
+	for bits := range p.poolBits {
+		if prefix, err := a.Prefix(bits); err == nil && p.pools.has(prefix) {
+			return true
+		}
+	}
+	return false
+}
 
-func (p *planner) forServices(a netip.Addr) bool { return p.allocated[a] || within(p.Ranges, a) }
+func (p *planner) forPods(a netip.Addr) bool { return p.podsAt.has(a) || p.inPools(a) }
+
+func (p *planner) forServices(a netip.Addr) bool { return p.allocated.has(a) || within(p.Ranges, a) }
 
 // hasKubeProxy reports whether kube-proxy serves the parts of a Service that get no frontend.
 func (p *planner) hasKubeProxy(s *Service) bool { return s.FromAPIServer && !p.Full }
@@ -263,7 +208,7 @@ func (p *planner) fill(s *Service) {
 		}
 		if s.Exposure != nil && p.hasKubeProxy(s) {
 			s.Routed = slices.DeleteFunc(slices.Concat(s.Exposure.LoadBalancers, s.Exposure.ExternalIPs), func(a netip.Addr) bool {
-				return p.nodeAt[a] || p.forPods(a) || p.forServices(a) || workload.NoHostAddress(a) != ""
+				return p.nodeAt.has(a) || p.forPods(a) || p.forServices(a) || workload.NoHostAddress(a) != ""
 			})
 		}
 	}

@@ -58,10 +58,10 @@ func (n *Node) tell(moved bool) [3]<-chan struct{} {
 	txn := n.cfg.Tables.DB.ReadTxn()
 	changed := n.changes.Next(txn)
 	want := map[string]said{}
-	for range changed.Nodes {
-		moved = true
+	for range changed.Nodes { // the table keeps deleted rows until they are read
 	}
-	if moved {
+	if revision, _ := n.cfg.Tables.NodeNetworks(txn); moved || revision != n.networks {
+		n.networks = revision
 		n.sayNodes(txn, want)
 	}
 	for namespace := range changed.Namespaces {

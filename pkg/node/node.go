@@ -72,6 +72,8 @@ type Node struct {
 	changes *tables.Changes
 	told    map[string]*said // by resource
 	nodes   []string         // resources that are updated together
+
+	networks uint64 // the revision of Tables.NodeNetworks that nodes is derived from
 }
 
 // New opens the network namespace of the calling thread, which must be the

@@ -5,8 +5,9 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"reflect"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -20,11 +21,9 @@ import (
 )
 
 const (
-	// pause is the least time between two rounds. It batches changes, and it lets packets
-	// finish with the former backends before these are deleted.
-	pause  = 100 * time.Millisecond
-	retry  = time.Second // after a round that left work
-	resync = time.Minute // for work that no event announces, such as a port that has become free
+	grace  = 100 * time.Millisecond // for packets to finish with the former backends, before these are deleted
+	retry  = time.Second            // after a round that left work
+	resync = time.Minute            // for work that no event announces, such as a port that has become free
 
 	codeService = "service-incomplete"
 	codeMaps    = "service-maps"
@@ -51,7 +50,7 @@ type outside interface {
 	Set(owner string, f workload.Frontend, e lbmap.Exposed) error
 }
 
-// Config of a Balancer. All fields but Pools, Tunnel, Outside, Written, Permit and AddressesChanged are required.
+// Config of a Balancer. All fields but Pools, Tunnel, Outside, Written, Exposed, Permit and AddressesChanged are required.
 type Config struct {
 	Node      string // name of this node
 	Pools     []netip.Prefix
@@ -67,6 +66,9 @@ type Config struct {
 
 	Permit           loadbalancer.Permissions
 	AddressesChanged <-chan struct{}
+	// Exposed gets the result of ListExposed after a change of a health check, a routed address or
+	// the own Node. Unlike Written, it costs other changes nothing.
+	Exposed func([]loadbalancer.Service)
 }
 
 // Balancer writes the Services to the kernel. It is safe for concurrent use.
@@ -77,14 +79,20 @@ type Balancer struct {
 	first  chan struct{} // closed after the first round
 	mu     sync.Mutex    // guards the maps and ranges
 	ranges []netip.Prefix
-	plan   atomic.Pointer[[]loadbalancer.Service]
+	plans  plans
 
 	discovered []netip.Prefix // ranges of the API server; guarded by mu
 }
 
 // New returns a Balancer that does nothing before Run.
 func New(cfg Config) *Balancer {
-	return &Balancer{cfg: cfg, kick: make(chan struct{}, 1), again: make(chan struct{}, 1), first: make(chan struct{})}
+	b := &Balancer{cfg: cfg, kick: make(chan struct{}, 1), again: make(chan struct{}, 1), first: make(chan struct{})}
+	for _, side := range b.sides() {
+		if maps, ok := side.frontends.(interface{ SetGrace(time.Duration) }); ok {
+			maps.SetGrace(grace)
+		}
+	}
+	return b
 }
 
 // EndpointsChanged asks for a round. It does not block.
@@ -107,15 +115,6 @@ func (b *Balancer) SetDiscoveredRanges(ranges []netip.Prefix) {
 	wait.Signal(b.again)
 }
 
-// List returns the Services as they were last written, by namespace and name; false before
-// the first round. The caller must not change them.
-func (b *Balancer) List() ([]loadbalancer.Service, bool) {
-	if plan := b.plan.Load(); plan != nil {
-		return *plan, true
-	}
-	return nil, false
-}
-
 // AwaitFirstRound returns when Run has written the Services once, or after 5 s. So the first
 // pod of a new node finds its Services, and many Services do not keep the node from starting.
 func (b *Balancer) AwaitFirstRound(ctx context.Context) {
@@ -131,50 +130,126 @@ func (b *Balancer) Run(ctx context.Context) error {
 	if synced, done := b.cfg.Tables.Synced(b.cfg.Tables.DB.ReadTxn()); !synced {
 		select {
 		case <-ctx.Done():
+			return nil
 		case <-done:
 		}
 	}
-	for ctx.Err() == nil {
-		began := time.Now()
-		complete := b.cfg.Complete() // before the tables, which get found objects first
-		b.mu.Lock()
-		select {
-		case <-b.again: // this round does it
-		default:
+	in, err := newInput(&b.cfg)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	resyncs := time.NewTicker(resync)
+	defer resyncs.Stop()
+	var sweepDue, retryDue <-chan time.Time
+	var sweepAgain bool // there were writes after the sweep was planned
+	for r := (round{whole: true, endpoints: true, exposed: true}); ; {
+		wrote, finished := b.run(in, r)
+		if r.whole {
+			retryDue = nil
 		}
-		cluster, changed := b.gather()
-		plan := loadbalancer.Plan(cluster)
-		var err error
-		for _, side := range b.sides() {
-			err = cmp.Or(side.write(plan, complete), err)
+		if !finished && retryDue == nil {
+			retryDue = time.After(retry)
 		}
-		b.mu.Unlock()
-		b.cfg.Warnings.Replace(codeService, warningsOf(plan)...)
-		if b.cfg.Written != nil {
-			b.cfg.Written(plan)
+		if sweepAgain = sweepAgain || wrote && sweepDue != nil; wrote && sweepDue == nil {
+			sweepDue = time.After(grace)
 		}
-		if b.plan.Swap(&plan) == nil {
-			close(b.first)
-		}
-		if !wait.Sleep(ctx, max(pause, 4*time.Since(began))) { // a large cluster must not take a whole CPU
-			return nil
-		}
-		wait := resync
-		if !b.sweep(err) || !complete {
-			wait = retry
-		}
+		r = round{}
 		select {
 		case <-ctx.Done():
-		case <-time.After(wait):
+			return nil
+		case <-sweepDue:
+			if sweepDue = nil; sweepAgain {
+				sweepDue, sweepAgain = time.After(grace), false
+			}
+			r.sweep = true
+		case <-retryDue:
+			r.whole, r.sweep = true, true
 		case <-b.again:
+			r.whole = true
+		case <-resyncs.C:
+			r.exposed = true
+		case <-b.kick:
+			r.endpoints = true
 		case <-b.cfg.AddressesChanged:
-		case <-changed.services:
-		case <-changed.pods:
-		case <-changed.nodes:
-		case <-changed.endpoints:
+		case <-in.moreServices:
+		case <-in.morePods:
+		case <-in.moreNodes:
 		}
 	}
-	return nil
+}
+
+// round says what to do beside following the tables.
+type round struct {
+	whole     bool // compare all Services with the kernel
+	sweep     bool // delete former backends first
+	endpoints bool // read them
+	exposed   bool // call Config.Exposed
+}
+
+// run does a round. It reports whether backends may have become unused, and whether no work is left.
+func (b *Balancer) run(in *input, r round) (wrote, finished bool) {
+	complete := b.cfg.Complete() // before the tables, which get found objects first
+	b.mu.Lock()
+	var ranges []netip.Prefix
+	if len(b.ranges) > 0 {
+		ranges = slices.Concat(b.ranges, b.discovered)
+	}
+	in.planner.Configure(b.cfg.Addresses(), ranges)
+	ownNode := in.gather(r.endpoints)
+	if r.whole {
+		in.planner.Invalidate()
+	}
+	changes := in.planner.Update()
+	slices.SortFunc(changes, func(x, y loadbalancer.Change) int { // so a full map lacks the same Services on all nodes
+		return loadbalancer.Compare(cmp.Or(x.New, x.Old), cmp.Or(y.New, y.Old))
+	})
+	var err error
+	for _, side := range b.sides() {
+		if r.sweep {
+			err = cmp.Or(side.Sweep(), err)
+		}
+		err = cmp.Or(side.write(changes, r.whole, complete), err)
+	}
+	b.mu.Unlock()
+
+	if err != nil {
+		b.cfg.Warnings.Set(health.Warning{Code: codeMaps, Breaks: health.BreaksPods, Text: "the Services in the kernel are out of date: " + err.Error(), Next: "weir service list"})
+	} else if r.whole {
+		b.cfg.Warnings.Clear(codeMaps, "")
+	}
+	b.publish(changes, r.exposed || ownNode)
+	return r.whole || slices.ContainsFunc(changes, changesFrontends), err == nil && complete
+}
+
+// publish shows the written plans to their readers.
+func (b *Balancer) publish(changes []loadbalancer.Change, exposed bool) {
+	if b.plans.update(changes) {
+		remarks, _ := b.ListRemarks()
+		b.cfg.Warnings.Replace(codeService, warningsOf(remarks)...)
+	}
+	if b.cfg.Written != nil {
+		all, _ := b.List()
+		b.cfg.Written(all)
+	}
+	if b.cfg.Exposed != nil && (exposed || slices.ContainsFunc(changes, changesExposure)) {
+		all, _ := b.ListExposed()
+		b.cfg.Exposed(all)
+	}
+	select {
+	case <-b.first:
+	default:
+		close(b.first)
+	}
+}
+
+func changesFrontends(c loadbalancer.Change) bool {
+	return c.Old != nil && (c.New == nil || !reflect.DeepEqual(c.Old.Frontends, c.New.Frontends))
+}
+
+func changesExposure(c loadbalancer.Change) bool {
+	old, now := cmp.Or(c.Old, &loadbalancer.Service{}), cmp.Or(c.New, &loadbalancer.Service{})
+	return !reflect.DeepEqual(old.Health, now.Health) || !slices.Equal(old.Routed, now.Routed)
 }
 
 // Repair reverts the changes of other programs; it is a step of pkg/upkeep.
@@ -221,15 +296,27 @@ func (b *Balancer) sides() []side {
 	}})
 }
 
-// write brings the maps of one side to the plan, and adds each failure to the problems of its
-// Service. It returns the last error.
-func (k side) write(plan []loadbalancer.Service, complete bool) (last error) {
+// write brings the maps of one side to the changed plans, and adds each failure to the problems of
+// its Service. It returns the last error. whole says that these are all plans.
+func (k side) write(changes []loadbalancer.Change, whole, complete bool) (last error) {
 	left := map[workload.Frontend]bool{}
-	for _, f := range k.Frontends() {
-		left[f] = true
+	if whole || !complete && len(changes) > 0 {
+		for _, f := range k.Frontends() {
+			left[f] = true
+		}
 	}
-	for i := range plan {
-		s := &plan[i]
+	for _, c := range changes {
+		if c.Old == nil || whole || !complete {
+			continue
+		}
+		for _, f := range c.Old.Frontends {
+			if _, set := k.of(c.Old, f); set != nil {
+				left[f.Frontend] = true
+			}
+		}
+	}
+	for _, c := range changes {
+		s := cmp.Or(c.New, &loadbalancer.Service{})
 		for _, f := range s.Frontends {
 			used, set := k.of(s, f)
 			if set == nil {
@@ -251,19 +338,4 @@ func (k side) write(plan []loadbalancer.Service, complete bool) (last error) {
 		last = cmp.Or(k.Delete(f), last)
 	}
 	return last
-}
-
-// sweep ends a round whose writes gave err, and reports whether the round succeeded.
-func (b *Balancer) sweep(err error) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, side := range b.sides() {
-		err = cmp.Or(side.Sweep(), err)
-	}
-	if err == nil {
-		b.cfg.Warnings.Clear(codeMaps, "")
-	} else {
-		b.cfg.Warnings.Set(health.Warning{Code: codeMaps, Breaks: health.BreaksPods, Text: "the Services in the kernel are out of date: " + err.Error(), Next: "weir service list"})
-	}
-	return err == nil
 }

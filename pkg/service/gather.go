@@ -1,62 +1,143 @@
 package service
 
 import (
-	"slices"
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
 
 	"github.com/cilium/statedb"
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
 )
-
-// changes become readable when a part of the input changes. They are nil for parts that do
-// not matter.
-type changes struct {
-	services, pods, nodes, endpoints <-chan struct{}
-}
 
 func hasClusterIP(s *workload.Service) bool { return len(s.ClusterIPs) > 0 }
 
-// gather reads the input of a plan.
-func (b *Balancer) gather() (loadbalancer.Cluster, changes) {
-	t := b.cfg.Tables
-	txn := t.DB.ReadTxn()
-	services, servicesChanged := t.Services.AllWatch(txn)
-	c := loadbalancer.Cluster{Node: b.cfg.Node, Pools: b.cfg.Pools, Ranges: b.ranges, Full: b.cfg.Outside != nil, Tunnel: b.cfg.Tunnel,
-		Services: statedb.Collect(services), Owns: b.cfg.Kernel.Owns, Permit: b.cfg.Permit}
-	if len(b.ranges) > 0 {
-		c.Ranges = slices.Concat(b.ranges, b.discovered)
+// input gives a planner the changes of the tables and of the endpoints.
+type input struct {
+	cfg     *Config
+	planner *loadbalancer.Planner
+
+	services statedb.ChangeIterator[*workload.Service]
+	pods     statedb.ChangeIterator[*workload.Pod]
+	nodes    statedb.ChangeIterator[*workload.Node]
+	// These close when a table has more changes.
+	moreServices, morePods, moreNodes <-chan struct{}
+
+	before    statedb.ReadTxn // has the rows that the planner knows; nil: it knows none
+	local     map[uint16]*workload.Pod
+	localKeys map[string]bool // of the Pod objects that the endpoints may have
+}
+
+func newInput(cfg *Config) (*input, error) {
+	in := &input{cfg: cfg, planner: loadbalancer.NewPlanner(loadbalancer.Cluster{
+		Node: cfg.Node, Pools: cfg.Pools, Full: cfg.Outside != nil, Tunnel: cfg.Tunnel, Owns: cfg.Kernel.Owns, Permit: cfg.Permit,
+	})}
+	t := cfg.Tables
+	txn := t.DB.WriteTxn(t.Services, t.Pods, t.Nodes)
+	defer txn.Commit()
+	var errs [3]error
+	in.services, errs[0] = t.Services.Changes(txn)
+	in.pods, errs[1] = t.Pods.Changes(txn)
+	in.nodes, errs[2] = t.Nodes.Changes(txn)
+	if err := errors.Join(errs[:]...); err != nil {
+		return nil, fmt.Errorf("follow the tables of Services, pods and nodes: %w", err)
 	}
-	if !c.Full && (len(c.Ranges) == 0 || !slices.ContainsFunc(c.Services, hasClusterIP)) {
-		return c, changes{services: servicesChanged}
-	}
-	nodes, nodesChanged := t.Nodes.AllWatch(txn)
-	c.Nodes, c.Own = statedb.Collect(nodes), b.cfg.Addresses()
-	pods, podsChanged := t.Pods.AllWatch(txn)
-	for p := range pods {
-		if !p.Ended() && (p.HostNetwork || p.Node != "" && p.Node != c.Node) {
-			c.Pods = append(c.Pods, p)
+	return in, nil
+}
+
+func (in *input) close() {
+	in.services.Close()
+	in.pods.Close()
+	in.nodes.Close()
+}
+
+// eachChange calls visit with the former and the new version of each changed row; either may be nil.
+func eachChange[T any](before, now statedb.ReadTxn, table statedb.Table[*T], changes statedb.ChangeIterator[*T], key func(*T) statedb.Query[*T], visit func(old, now *T)) <-chan struct{} {
+	batch, more := changes.Next(now)
+	seen := map[*T]bool{} // a row that was deleted and came back is reported twice
+	for change := range batch {
+		var old *T
+		if before != nil {
+			old, _, _ = table.Get(before, key(change.Object))
+		}
+		row, _, _ := table.Get(now, key(change.Object))
+		if old != row && !seen[row] {
+			visit(old, row)
+			seen[row] = row != nil
 		}
 	}
-	for _, row := range b.cfg.Endpoints() {
-		if p := b.podOf(txn, row); row.State.Alive() && (row.Enforces() || row.Restored) && !p.Ended() {
-			c.Pods = append(c.Pods, p)
-		}
+	return more
+}
+
+// gather passes the changes on, and reports whether the own Node is among them. endpoints says that
+// these may have changed.
+func (in *input) gather(endpoints bool) (ownNode bool) {
+	t, txn := in.cfg.Tables, in.cfg.Tables.DB.ReadTxn()
+	in.moreNodes = eachChange(in.before, txn, t.Nodes, in.nodes,
+		func(n *workload.Node) statedb.Query[*workload.Node] { return tables.NodeByName.Query(n.Name) },
+		func(old, now *workload.Node) {
+			in.planner.SetNode(old, now)
+			ownNode = ownNode || cmp.Or(now, old).Name == in.cfg.Node
+		})
+	in.morePods = eachChange(in.before, txn, t.Pods, in.pods,
+		func(p *workload.Pod) statedb.Query[*workload.Pod] { return tables.PodByKey.Query(p.Key()) },
+		func(old, now *workload.Pod) {
+			in.planner.SetPod(in.withoutEndpoint(old), in.withoutEndpoint(now))
+			endpoints = endpoints || in.localKeys[cmp.Or(now, old).Key()]
+		})
+	if endpoints {
+		in.gatherEndpoints(txn)
 	}
-	return c, changes{servicesChanged, podsChanged, nodesChanged, b.kick}
+	in.moreServices = eachChange(in.before, txn, t.Services, in.services,
+		func(s *workload.Service) statedb.Query[*workload.Service] { return tables.ServiceByKey.Query(s.Key()) },
+		func(old, now *workload.Service) { in.planner.SetService(cmp.Or(now, old).Key(), now) })
+	in.before = txn
+	return ownNode
+}
+
+// withoutEndpoint returns a pod if it runs and needs no endpoint of this node, and else nil.
+func (in *input) withoutEndpoint(p *workload.Pod) *workload.Pod {
+	if p == nil || p.Ended() || !p.HostNetwork && (p.Node == "" || p.Node == in.cfg.Node) {
+		return nil
+	}
+	return p
+}
+
+func (in *input) gatherEndpoints(txn statedb.ReadTxn) {
+	former := in.local
+	in.local, in.localKeys = map[uint16]*workload.Pod{}, map[string]bool{}
+	for _, row := range in.cfg.Endpoints() {
+		p := in.podOf(txn, row)
+		if in.localKeys[p.Key()] = true; !row.State.Alive() || !row.Enforces() && !row.Restored || p.Ended() {
+			continue
+		}
+		if old := former[row.ID]; reflect.DeepEqual(old, p) {
+			p = old
+		} else {
+			in.planner.SetPod(old, p)
+		}
+		in.local[row.ID] = p
+		delete(former, row.ID)
+	}
+	for _, old := range former {
+		in.planner.SetPod(old, nil)
+	}
 }
 
 // podOf returns the pod of an endpoint, with the endpoint's addresses. Without a Pod object
 // it has the labels that the container runtime gave.
-func (b *Balancer) podOf(txn statedb.ReadTxn, row *endpoint.Row) *workload.Pod {
+func (in *input) podOf(txn statedb.ReadTxn, row *endpoint.Row) *workload.Pod {
 	p := workload.Pod{Namespace: row.Pod.Namespace, Name: row.Pod.Name}
-	object, _, ok := b.cfg.Tables.Pod(txn, p.Namespace, p.Name)
+	object, _, ok := in.cfg.Tables.Pod(txn, p.Namespace, p.Name)
 	if ok && (object.UID == "" || row.Pod.UID == "" || object.UID == row.Pod.UID) {
 		p = *object
 	} else if !row.PodSeen {
 		p.Labels = workload.LabelsOf(row.RequestLabels)
 	}
-	p.Node, p.IPs = b.cfg.Node, row.Addrs()
+	p.Node, p.IPs = in.cfg.Node, row.Addrs()
 	return &p
 }

@@ -256,9 +256,11 @@ func (p places) allow(node string, a netip.Addr) bool {
 const anyNode = "*"
 
 // readNodes checks all endpoints again if the nodes' addresses or prefixes have changed. The
-// channel closes at the next change of a node.
+// channel closes at the next change of a node's network.
 func (s *Sharing) readNodes() <-chan struct{} {
-	nodes, changed := s.cfg.Tables.Nodes.AllWatch(s.cfg.Tables.DB.ReadTxn())
+	txn := s.cfg.Tables.DB.ReadTxn()
+	nodes := s.cfg.Tables.Nodes.All(txn)
+	_, changed := s.cfg.Tables.NodeNetworks(txn)
 	now := places{owners: map[netip.Prefix]string{}, bound: map[family]bool{}, nodes: map[string]bool{}, strict: s.cfg.RequirePrefixes}
 	for n := range nodes {
 		now.nodes[n.Name] = true

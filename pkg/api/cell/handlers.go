@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
+	"slices"
 
 	"github.com/cilium/hive/cell"
 
@@ -134,7 +135,7 @@ type looked struct {
 
 func (c Config) sharedServices(m looked) (out []loadbalancer.Service) {
 	if c.SNATForwarded || len(m.Cluster.Nodes()) > 1 {
-		out, _ = m.Balancer.List()
+		out, _ = m.Balancer.ListExposed()
 	}
 	return out
 }
@@ -149,13 +150,7 @@ func (m looked) hostPolicy() *policy.SelectorPolicy {
 func (c Config) newConditions(m looked) *conditions.Conditions {
 	var pods iter.Seq[*workload.Pod]
 	if c.Kubernetes {
-		pods = func(yield func(*workload.Pod) bool) {
-			for p := range m.Tables.Pods.All(m.Tables.DB.ReadTxn()) {
-				if p.Node == c.NodeName && !yield(p) {
-					return
-				}
-			}
-		}
+		pods = podsOn(m.Tables, c.NodeName)
 	}
 	dirs := []string{c.RunDir + "/", c.DataDir} // the slash follows a symbolic link
 	if filepath.Dir(c.StateDir) != c.RunDir {   // else it is searched with that one
@@ -169,6 +164,23 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, SNATForwarded: c.SNATForwarded,
+	}
+}
+
+// podsOn returns the Pod objects of a node, for one reader at a time. It searches the table only after a change.
+func podsOn(rows *tables.Tables, node string) iter.Seq[*workload.Pod] {
+	var pods []*workload.Pod
+	var revision uint64
+	return func(yield func(*workload.Pod) bool) {
+		if txn := rows.DB.ReadTxn(); rows.Pods.Revision(txn) != revision {
+			pods, revision = nil, rows.Pods.Revision(txn)
+			for p := range rows.Pods.All(txn) {
+				if p.Node == node {
+					pods = append(pods, p)
+				}
+			}
+		}
+		slices.Values(pods)(yield)
 	}
 }
 

@@ -43,6 +43,9 @@ func (c cluster) Services() []loadbalancer.Service {
 	return plan
 }
 
+// ServiceAt returns the Service in the kernel that has a frontend or backend.
+func (c cluster) ServiceAt(at workload.Frontend) string { return c.balancer.ServiceAt(at) }
+
 // nodeLabels returns a function for the labels of this node. A filter calls it for each flow, so
 // it reads the nodes only after a change.
 func (c Config) nodeLabels(rows *tables.Tables) func() labels.LabelArray {
@@ -62,12 +65,10 @@ func (c Config) nodeLabels(rows *tables.Tables) func() labels.LabelArray {
 			}
 		}
 		var found []labels.Label
-		nodes, next := rows.Nodes.AllWatch(rows.DB.ReadTxn())
-		for n := range nodes {
-			if n.Name == c.Node {
-				for key, value := range n.Labels {
-					found = append(found, labels.New(labels.SourceK8s, key, value))
-				}
+		n, _, next, ok := rows.Nodes.GetWatch(rows.DB.ReadTxn(), tables.NodeByName.Query(c.Node))
+		if ok {
+			for key, value := range n.Labels {
+				found = append(found, labels.New(labels.SourceK8s, key, value))
 			}
 		}
 		known, changed = labels.NewLabelArray(found...), next

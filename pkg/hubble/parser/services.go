@@ -29,21 +29,34 @@ type served struct {
 func (s *services) name(f *flow.Flow) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if plan := s.cluster.Services(); len(plan) > 0 && (len(s.plan) == 0 || &plan[0] != &s.plan[0]) {
-		s.index(plan)
-	}
 	to := &f.Destination
-	key := served{to.End, s.names[workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, to.Port), Proto: f.Protocol}]}
+	key := served{to.End, s.serviceAt(workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, to.Port), Proto: f.Protocol})}
 	if key.service == "" {
 		return
 	}
 	if to.End = s.ends[key]; to.End == nil {
-		if len(s.ends) >= maxCached {
-			clear(s.ends)
+		if s.ends == nil || len(s.ends) >= maxCached {
+			s.ends = map[served]*flow.End{}
 		}
 		to.End = new(*key.end)
 		to.Service, s.ends[key] = key.service, to.End
 	}
+}
+
+// serviceIndex is a cluster that follows the changes of Services itself.
+type serviceIndex interface {
+	// ServiceAt returns namespace/name of the only Service with a frontend or backend, or "".
+	ServiceAt(workload.Frontend) string
+}
+
+func (s *services) serviceAt(at workload.Frontend) string {
+	if index, ok := s.cluster.(serviceIndex); ok {
+		return index.ServiceAt(at)
+	}
+	if plan := s.cluster.Services(); len(plan) > 0 && (len(s.plan) == 0 || &plan[0] != &s.plan[0]) {
+		s.index(plan)
+	}
+	return s.names[at]
 }
 
 func (s *services) index(plan []loadbalancer.Service) {

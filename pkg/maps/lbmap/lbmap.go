@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
@@ -23,7 +24,26 @@ type Maps struct {
 	connections uint32
 	hasTable    bool
 	written     map[addr]service // the content of weir_services
-	dirty       bool             // Sweep may find work
+	dirty       bool             // weir_backends may have runs that are neither in use nor retired
+	retired     map[retiredRun]time.Time
+	grace       time.Duration
+}
+
+// retiredRun is the former run of a frontend.
+type retiredRun struct {
+	frontend addr
+	run      uint64
+	count    uint32
+}
+
+// SetGrace makes Sweep leave the runs that were in use within that time, so that it may be called at any moment.
+func (m *Maps) SetGrace(d time.Duration) { m.grace = d }
+
+// retire notes that a frontend gives its run up.
+func (m *Maps) retire(key addr) {
+	if old, ok := m.written[key]; ok {
+		m.retired[retiredRun{key, old.Run, old.Count}] = time.Now()
+	}
 }
 
 // OpenOrCreate opens the pinned maps or creates them. connections is the room of the conntrack
@@ -53,7 +73,7 @@ func activeFlows(connections uint32) uint32 { return min(connections, max(connec
 // New is OpenOrCreate for open maps, which are given by their names.
 func New(named map[string]*ebpf.Map, connections uint32) (*Maps, error) {
 	m := &Maps{services: named[ServicesName], backends: named[BackendsName], flows: named[FlowsName], hairpins: named[HairpinsName],
-		connections: activeFlows(connections), written: map[addr]service{}, dirty: true}
+		connections: activeFlows(connections), written: map[addr]service{}, dirty: true, retired: map[retiredRun]time.Time{}}
 	var id uint32
 	if m.flows.Lookup(uint32(0), &id) == nil { // an older agent made only this one
 		if err := m.makeTables(); err != nil {
@@ -154,11 +174,10 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	if m.written[key] == want {
 		return nil
 	}
-	m.dirty = true
 	var added []backendKey
 	defer func() {
 		if err != nil { // half a run must not take the room of the frontends that are written next
-			err = errors.Join(err, bpf.Delete(m.backends, added))
+			err, m.dirty = errors.Join(err, bpf.Delete(m.backends, added)), true
 		}
 	}()
 	for i := range run {
@@ -173,6 +192,7 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	if err := bpf.Counted(m.services, bpf.OpUpdate, m.services.Put(&key, &want)); err != nil {
 		return writeError(ServicesName, m.services, err)
 	}
+	m.retire(key)
 	m.written[key] = want
 	return nil
 }
@@ -214,33 +234,43 @@ func (m *Maps) Delete(f workload.Frontend) error {
 	if err := bpf.Counted(m.services, bpf.OpDelete, m.services.Delete(&key)); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return fmt.Errorf("delete %s from %s: %w", f, ServicesName, err)
 	}
+	m.retire(key)
 	delete(m.written, key)
-	m.dirty = true
 	return nil
 }
 
 // Sweep deletes the runs that no frontend uses, and the table of translations if there is no
-// frontend. Packets that began before the last Set or Delete must have had time to finish.
+// frontend. Packets that began before the last Set or Delete must have had time to finish; see SetGrace.
 func (m *Maps) Sweep() error {
-	if !m.dirty {
-		return nil
-	}
 	var unused []backendKey
-	err := bpf.Each(m.backends, func(k backendKey, _ addr) {
-		if m.written[k.Frontend].Run != k.Run {
-			unused = append(unused, k)
+	recent := map[backendKey]bool{} // without the index
+	for r, at := range m.retired {
+		if time.Since(at) < m.grace {
+			recent[backendKey{Run: r.run, Frontend: r.frontend}] = true
+			continue
 		}
-	})
+		delete(m.retired, r)
+		for i := uint32(0); i < r.count && !m.dirty && m.written[r.frontend].Run != r.run; i++ {
+			unused = append(unused, backendKey{r.run, i, r.frontend})
+		}
+	}
+	var err error
+	if m.dirty {
+		err = bpf.Each(m.backends, func(k backendKey, _ addr) {
+			if m.written[k.Frontend].Run != k.Run && !recent[backendKey{Run: k.Run, Frontend: k.Frontend}] {
+				unused = append(unused, k)
+			}
+		})
+	}
 	if err == nil {
 		err = bpf.Delete(m.backends, unused)
 	}
-	if err == nil && m.hasTable && len(m.written) == 0 {
+	if err == nil && m.hasTable && len(m.written)+len(m.retired) == 0 {
 		err = errors.Join(m.flows.Delete(uint32(0)), m.hairpins.Delete(uint32(0)))
 		m.hasTable = false
 	}
-	if err != nil {
+	if m.dirty = err != nil; err != nil {
 		return fmt.Errorf("delete former backends: %w", err)
 	}
-	m.dirty = false
 	return nil
 }

@@ -154,6 +154,7 @@ func (o *Outside) Set(owner string, f workload.Frontend, e Exposed) error {
 		}
 	}
 	if err := o.setClients(key, want); err != nil {
+		o.dirty = true
 		return err
 	}
 	var noTable error
@@ -208,7 +209,13 @@ func (o *Outside) setClients(frontend addr, want map[clientKey]uint32) (err erro
 
 // Sweep is like Maps.Sweep. It also deletes the clients and tables that no frontend uses.
 func (o *Outside) Sweep() error {
+	if !o.dirty && len(o.retired) == 0 {
+		return nil
+	}
 	err, used := o.Maps.Sweep(), map[uint64]bool{}
+	for r := range o.retired {
+		used[r.run] = true
+	}
 	hosts := map[addr]bool{}
 	for frontend := range o.written {
 		hosts[frontend.withoutPort()] = true
@@ -226,10 +233,12 @@ func (o *Outside) Sweep() error {
 			continue
 		}
 		if failed := bpf.Delete(o.maglev, []uint64{run}); failed != nil {
-			return errors.Join(err, writeError(maglevName, o.maglev, failed))
+			err = errors.Join(err, writeError(maglevName, o.maglev, failed))
+			break
 		}
 		delete(o.tables, run)
 	}
+	o.dirty = err != nil
 	return err
 }
 
@@ -239,7 +248,7 @@ func (o *Outside) Repair() (read, damaged int, err error) {
 	allowed, tables := o.allowed, o.tables
 	err = errors.Join(err, o.read())
 	if !maps.EqualFunc(allowed, o.allowed, maps.Equal) || !maps.Equal(tables, o.tables) {
-		damaged++
+		damaged, o.dirty = damaged+1, true
 	}
 	return read + len(allowed) + len(tables), damaged, err
 }

@@ -18,7 +18,7 @@ func (m *Maps) Repair() (read, damaged int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	repaired := func(failure error) { damaged, err = damaged+1, errors.Join(err, failure) }
+	repaired := func(failure error) { damaged, err, m.dirty = damaged+1, errors.Join(err, failure), true }
 	for k := range services {
 		if _, ours := m.written[k]; !ours {
 			repaired(m.services.Delete(&k))

@@ -85,7 +85,7 @@ func (c Config) discoverRanges(ctx context.Context, m reported) error {
 func (c Config) writeEvents(ctx context.Context, m reported) error {
 	if c.Kubernetes != nil {
 		nodes := func() int { return m.Tables.Nodes.NumObjects(m.Tables.DB.ReadTxn()) }
-		kubeservice.Recorder{Create: c.createEvent, Node: m.Node.Name(), Plan: m.Balancer.List, Nodes: nodes, Log: m.Log}.Run(ctx)
+		kubeservice.Recorder{Create: c.createEvent, Node: m.Node.Name(), Plan: m.Balancer.ListRemarks, Nodes: nodes, Log: m.Log}.Run(ctx)
 	}
 	return nil
 }
@@ -165,9 +165,9 @@ func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endp
 			return ok && n.Draining || !ok && c.Kubernetes != nil
 		}
 		m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { checks.Close(); return nil }})
-		cfg.Outside, cfg.Written = ports.Maps, checks.Update
+		cfg.Outside, cfg.Exposed = ports.Maps, checks.Update
 	} else {
-		cfg.Written = func(plan []loadbalancer.Service) {
+		cfg.Exposed = func(plan []loadbalancer.Service) {
 			if nodes.SetRouted(routedAddresses(plan)) {
 				keeper.Wake()
 			}

@@ -3,6 +3,7 @@ package tables
 import (
 	"fmt"
 	"iter"
+	"reflect"
 
 	"github.com/cilium/statedb"
 	"github.com/cilium/statedb/index"
@@ -51,6 +52,7 @@ type Tables struct {
 	namespaces statedb.RWTable[*workload.Namespace]
 	nodes      statedb.RWTable[*workload.Node]
 	services   statedb.RWTable[*workload.Service]
+	networks   statedb.RWTable[*workload.Node] // the nodes as of their last change that NodeNetworks reports
 	synced     []func(statedb.WriteTxn)
 }
 
@@ -73,7 +75,11 @@ func New(db *statedb.DB) (*Tables, error) {
 	if err != nil {
 		return nil, fmt.Errorf("register the table services: %w", err)
 	}
-	t := &Tables{DB: db, Pods: pods, Namespaces: namespaces, Nodes: nodes, Services: services, pods: pods, namespaces: namespaces, nodes: nodes, services: services}
+	networks, err := statedb.NewTable(db, "node-networks", NodeByName)
+	if err != nil {
+		return nil, fmt.Errorf("register the table node-networks: %w", err)
+	}
+	t := &Tables{networks: networks, DB: db, Pods: pods, Namespaces: namespaces, Nodes: nodes, Services: services, pods: pods, namespaces: namespaces, nodes: nodes, services: services}
 	txn := db.WriteTxn(pods, namespaces, nodes, services)
 	defer txn.Commit()
 	t.synced = []func(statedb.WriteTxn){
@@ -112,6 +118,13 @@ func (t *Tables) LocalNode(txn statedb.ReadTxn) (*workload.Node, bool) {
 	return nil, false
 }
 
+// NodeNetworks returns a revision that grows when a node comes, goes, or changes in more than its labels
+// and Draining. The channel closes at the next such change.
+func (t *Tables) NodeNetworks(txn statedb.ReadTxn) (statedb.Revision, <-chan struct{}) {
+	_, changed := t.networks.AllWatch(txn)
+	return t.networks.Revision(txn), changed
+}
+
 // Synced reports whether the source has written all its objects once. The channel closes
 // when it has.
 func (t *Tables) Synced(txn statedb.ReadTxn) (bool, <-chan struct{}) {
@@ -122,7 +135,7 @@ func (t *Tables) Synced(txn statedb.ReadTxn) (bool, <-chan struct{}) {
 // Write opens a transaction over the tables. It holds the writers' lock
 // until Commit or Abort.
 func (t *Tables) Write() *Txn {
-	return &Txn{t: t, txn: t.DB.WriteTxn(t.pods, t.namespaces, t.nodes, t.services)}
+	return &Txn{t: t, txn: t.DB.WriteTxn(t.pods, t.namespaces, t.nodes, t.services, t.networks)}
 }
 
 // Txn is a set of changes that readers see all at once.
@@ -148,10 +161,18 @@ func (w *Txn) DeleteNamespace(name string) bool {
 }
 
 // PutNode inserts or replaces a node.
-func (w *Txn) PutNode(n *workload.Node) { must(w.t.nodes.Insert(w.txn, n)) }
+func (w *Txn) PutNode(n *workload.Node) {
+	must(w.t.nodes.Insert(w.txn, n))
+	network := *n
+	network.Labels, network.Draining = nil, false
+	if old, _, _ := w.t.networks.Get(w.txn, NodeByName.Query(n.Name)); !reflect.DeepEqual(old, &network) {
+		must(w.t.networks.Insert(w.txn, &network))
+	}
+}
 
 // DeleteNode removes a node; false if there was none.
 func (w *Txn) DeleteNode(name string) bool {
+	must(w.t.networks.Delete(w.txn, &workload.Node{Name: name}))
 	return must(w.t.nodes.Delete(w.txn, &workload.Node{Name: name}))
 }
 

@@ -1,0 +1,116 @@
+package service
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// plans holds the Services as they were last written, with the indexes that readers need. It is
+// safe for concurrent use.
+type plans struct {
+	mu      sync.Mutex
+	written bool
+	all     subset
+	exposed subset
+	remarks subset // those with problems or notices
+	// names holds the Services that have a frontend or backend, once for each use.
+	names map[workload.Frontend][]string
+}
+
+// subset is a set of plans, which are sorted only when somebody reads them.
+type subset struct {
+	members map[*loadbalancer.Service]bool
+	sorted  []loadbalancer.Service // nil: it must be made anew
+}
+
+func (s *subset) update(c loadbalancer.Change, belongs func(*loadbalancer.Service) bool) (changed bool) {
+	changed = s.members[c.Old]
+	delete(s.members, c.Old)
+	if c.New != nil && belongs(c.New) {
+		if s.members == nil {
+			s.members = map[*loadbalancer.Service]bool{}
+		}
+		s.members[c.New], changed = true, true
+	}
+	if changed {
+		s.sorted = nil
+	}
+	return changed
+}
+
+// update reports whether a Service with remarks has changed.
+func (p *plans) update(changes []loadbalancer.Change) (remarks bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.written {
+		p.written, p.names = true, map[workload.Frontend][]string{}
+	}
+	for _, c := range changes {
+		p.all.update(c, func(*loadbalancer.Service) bool { return true })
+		p.exposed.update(c, func(s *loadbalancer.Service) bool { return s.Exposure != nil })
+		remarks = p.remarks.update(c, func(s *loadbalancer.Service) bool { return len(s.Problems)+len(s.Notices) > 0 }) || remarks
+		eachAddress(c.New, func(at workload.Frontend, name string) { p.names[at] = append(p.names[at], name) })
+		eachAddress(c.Old, func(at workload.Frontend, name string) {
+			i := slices.Index(p.names[at], name)
+			if p.names[at] = slices.Delete(p.names[at], i, i+1); len(p.names[at]) == 0 {
+				delete(p.names, at)
+			}
+		})
+	}
+	return remarks
+}
+
+// eachAddress visits the frontends and backends of a plan, which may be nil.
+func eachAddress(s *loadbalancer.Service, visit func(at workload.Frontend, name string)) {
+	if s == nil {
+		return
+	}
+	name := s.Key()
+	for _, f := range s.Frontends {
+		visit(f.Frontend, name)
+		for _, b := range f.Backends {
+			visit(workload.Frontend{Addr: b.Addr, Proto: f.Proto}, name)
+		}
+	}
+}
+
+func (p *plans) list(s *subset) ([]loadbalancer.Service, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s.sorted == nil && p.written {
+		s.sorted = make([]loadbalancer.Service, 0, len(s.members))
+		for _, plan := range slices.SortedFunc(maps.Keys(s.members), loadbalancer.Compare) {
+			s.sorted = append(s.sorted, *plan)
+		}
+	}
+	return s.sorted, p.written
+}
+
+// List returns the Services as they were last written, by namespace and name; false before
+// the first round. The caller must not change them.
+func (b *Balancer) List() ([]loadbalancer.Service, bool) { return b.plans.list(&b.plans.all) }
+
+// ListExposed is List for the Services that outside clients may use.
+func (b *Balancer) ListExposed() ([]loadbalancer.Service, bool) {
+	return b.plans.list(&b.plans.exposed)
+}
+
+// ListRemarks is List for the Services with problems or notices.
+func (b *Balancer) ListRemarks() ([]loadbalancer.Service, bool) {
+	return b.plans.list(&b.plans.remarks)
+}
+
+// ServiceAt returns namespace/name of the Service that has a frontend or backend; empty if none or several have it.
+func (b *Balancer) ServiceAt(at workload.Frontend) string {
+	b.plans.mu.Lock()
+	defer b.plans.mu.Unlock()
+	names := b.plans.names[at]
+	if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return name != names[0] }) {
+		return ""
+	}
+	return names[0]
+}
