@@ -15,6 +15,8 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
+
+	table "github.com/weirnet/weir/internal/kinds"
 )
 
 // resync is the time between two checks of an unchanged object. A check renews an expired Event.
@@ -25,15 +27,14 @@ type kind struct {
 	versions        []string // the first one that the API server has is used
 }
 
-var kinds = []kind{
-	{"networking.k8s.io", "networkpolicies", []string{"v1"}},
-	{"cilium.io", "ciliumnetworkpolicies", []string{"v2"}},
-	{"cilium.io", "ciliumclusterwidenetworkpolicies", []string{"v2"}},
-	{"cilium.io", "ciliumcidrgroups", []string{"v2", "v2alpha1"}},
-	{"policy.networking.k8s.io", "clusternetworkpolicies", []string{"v1beta1", "v1alpha2"}},
-	{"policy.networking.k8s.io", "adminnetworkpolicies", []string{"v1alpha1"}},
-	{"policy.networking.k8s.io", "baselineadminnetworkpolicies", []string{"v1alpha1"}},
-}
+var kinds = func() (all []kind) {
+	for _, k := range table.All {
+		if k.Stored {
+			all = append(all, kind{k.Group, k.Resource, k.Versions})
+		}
+	}
+	return all
+}()
 
 // Run reports on all policies until the context ends. It logs failures and tries again. A kind
 // whose CRD is installed later is found within a minute.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/internal/objects"
 )
 
 // Cache lets several calls of Load parse a text only once, whatever the name of its file.
@@ -43,7 +43,7 @@ func (cache *Cache) read(text []byte, file string, o Options) (*contents, error)
 // movedTo returns the contents as if they had been read from another file, with other options.
 func (c *contents) movedTo(file string, o Options) (*contents, error) {
 	out := *c
-	out.objects, out.tests, out.policies, out.skipped = slices.Clone(c.objects), slices.Clone(c.tests), map[string]*translated{}, nil
+	out.objects, out.tests, out.policies, out.skipped = slices.Clone(c.objects), slices.Clone(c.tests), map[string]*objects.Policy{}, nil
 	for i := range out.tests {
 		out.tests[i].File = file
 	}
@@ -60,11 +60,11 @@ func (c *contents) movedTo(file string, o Options) (*contents, error) {
 	for i := range out.objects {
 		obj := &out.objects[i]
 		obj.File = file
-		tr, err := k8s.TranslateTraced(*obj, o.translation(nil))
+		p, err := objects.Translate(*obj, nil, o.conversion())
 		if err != nil {
 			return &out, err
 		}
-		out.policies[obj.ID()] = o.translated(*obj, tr)
+		out.policies[obj.ID()] = p
 	}
 	return &out, nil
 }

@@ -1,43 +1,46 @@
 package filesource
 
 import (
+	"fmt"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 
-	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/workload"
+	"github.com/stretchr/testify/require"
 )
 
 func TestN52ChangesAreListedByFile(t *testing.T) {
-	policy := func(name, file string) []*policytypes.Policy {
-		return []*policytypes.Policy{{Resource: policytypes.Resource{Kind: "NetworkPolicy", Namespace: "x", Name: name, File: file}}}
+	pod := func(name, uid string) string {
+		return fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {namespace: x, name: %s, uid: %s}}\n", name, uid)
 	}
-	pod := func(name, image string) *workload.Pod { return &workload.Pod{Namespace: "x", Name: name, UID: image} }
-	old := &Snapshot{
-		Pods:     map[string]*workload.Pod{"x/a": pod("a", "1"), "x/b": pod("b", "1"), "x/c": pod("c", "1")},
-		Places:   map[string]Place{"x/a": {File: "pods.yaml"}, "x/b": {File: "pods.yaml"}, "x/c": {File: "more.yaml"}},
-		Policies: map[string][]*policytypes.Policy{"1": policy("moves", "p.yaml"), "2": policy("goes", "p.yaml"), "3": policy("stays", "q.yaml")},
+	policy := func(name string) string { return "---\n" + strings.Replace(denyAll, "deny", name, 1) }
+	s, _, _, dir := newSource(t)
+	put(t, dir, "pods.yaml", pod("a", "one")+pod("b", "one"))
+	put(t, dir, "more.yaml", pod("c", "one"))
+	put(t, dir, "p.yaml", policy("moves")+policy("goes"))
+	put(t, dir, "q.yaml", policy("stays"))
+	scan(t, s)
+	got := map[string]Change{}
+	s.cfg.Changed = func(c Change) {
+		file := strings.TrimPrefix(c.File, dir+"/")
+		got[file] = Change{Put: append(got[file].Put, c.Put...), Gone: append(got[file].Gone, c.Gone...)}
 	}
-	now := &Snapshot{
-		Pods:       map[string]*workload.Pod{"x/a": pod("a", "1"), "x/b": pod("b", "2"), "x/d": pod("d", "1")},
-		Places:     map[string]Place{"x/a": {File: "pods.yaml"}, "x/b": {File: "pods.yaml"}, "x/d": {File: "pods.yaml"}},
-		Policies:   map[string][]*policytypes.Policy{"1": policy("moves", "r.yaml"), "3": policy("stays", "q.yaml")},
-		Namespaces: map[string]*workload.Namespace{"x": {Name: "x"}},
-	}
-	want := []Change{
-		{File: "", Put: []string{"Namespace x"}},
-		{File: "more.yaml", Gone: []string{"Pod x/c"}},
-		{File: "p.yaml", Gone: []string{"NetworkPolicy x/goes"}},
-		{File: "pods.yaml", Put: []string{"Pod x/b", "Pod x/d"}},
-		{File: "r.yaml", Put: []string{"NetworkPolicy x/moves"}},
-	}
-	if got := changes(old, now); !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-	if got := changes(now, now); len(got) != 0 {
-		t.Errorf("nothing changed, and told is %+v", got)
-	}
+	put(t, dir, "pods.yaml", pod("a", "one")+pod("b", "two")+pod("d", "one"))
+	put(t, dir, "r.yaml", policy("moves")+"---\n{apiVersion: v1, kind: Namespace, metadata: {name: x}}")
+	remove(t, dir, "more.yaml")
+	remove(t, dir, "p.yaml")
+	later(t, s)
+	require.Equal(t, map[string]Change{
+		"":          {Put: []string{"Namespace x"}},
+		"more.yaml": {Gone: []string{"Pod x/c"}},
+		"p.yaml":    {Gone: []string{"NetworkPolicy x/goes"}},
+		"pods.yaml": {Put: []string{"Pod x/b", "Pod x/d"}},
+		"r.yaml":    {Put: []string{"NetworkPolicy x/moves"}},
+	}, got)
+	clear(got)
+	later(t, s)
+	require.Empty(t, got, "nothing has changed")
 }
 
 func TestN52ASourceTellsOfChangedFilesAndNotOfTheAPI(t *testing.T) {

@@ -4,8 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/weirnet/weir/internal/ingest"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -43,26 +44,41 @@ func filter[T any](list []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !keep(v) })
 }
 
-// describe notes in the index entry what must be known of the contents if their text is
-// lost.
-func (c *contents) describe(v *lastgood.Version) {
-	v.Objects = len(c.order)
-	v.Policies, v.Namespaces = nil, nil
-	v.Named = len(c.groups)+len(c.services)+len(c.slices)+len(c.nodes) > 0
+// list returns the objects in the order of the text, without their file.
+func (c *contents) list() []*objects.Object {
+	values := make(map[string]any, len(c.order))
+	for _, p := range c.pods {
+		values["Pod/"+p.Key()] = p
+	}
 	for _, n := range c.namespaces {
-		v.Namespaces = append(v.Namespaces, n.Name)
+		values["Namespace/"+n.Name] = n
 	}
-	for _, id := range c.order {
-		p, ok := c.policies[id]
-		if !ok {
-			continue
-		}
-		known := lastgood.Policy{ID: id}
-		for _, one := range p.Policies {
-			known.Subjects = append(known.Subjects, append([]labels.Requirement{}, one.Subject.Requirements()...))
-		}
-		v.Policies = append(v.Policies, known)
+	for _, n := range c.nodes {
+		values["Node/"+n.Name] = n
 	}
+	for _, g := range c.groups {
+		values[groupID(g)] = g
+	}
+	for _, s := range c.services {
+		values[serviceID(s)] = s
+	}
+	for _, s := range c.slices {
+		values[sliceID(s)] = s
+	}
+	for _, i := range c.ingresses {
+		values[ingressID(i)] = i
+	}
+	for id, p := range c.policies {
+		values[id] = p
+	}
+	out := make([]*objects.Object, len(c.order))
+	for i, id := range c.order {
+		out[i] = &objects.Object{ID: id, Value: values[id], Line: int32(c.lines[id])}
+		if p, ok := c.tolerated[id]; ok {
+			out[i].Problem = new(p)
+		}
+	}
+	return out
 }
 
 // version is one text of a file from which objects are in force.
@@ -75,7 +91,7 @@ type version struct {
 
 func newVersion(text string, c *contents) version {
 	v := version{contents: c, text: text}
-	c.describe(&v.Version)
+	ingest.Describe(&v.Version, c.list())
 	return v
 }
 

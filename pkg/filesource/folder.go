@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -33,8 +33,6 @@ type file struct {
 	problems  []source.Problem
 	since     time.Time // of the state, unless it is good
 	needsKeys bool      // its new text waits for label keys
-
-	subjects []labels.Selector // of a refused policy of the API server
 }
 
 // reading is the result of reading a file.
@@ -67,16 +65,15 @@ func stampOf(path string) stamp {
 
 // folder is the state of a source.
 type folder struct {
-	path     string
-	mirrored bool                         // it is the API server, not a folder on disk
-	dirs     map[string]lastgood.Identity // zero: not known, because the index is from another boot
-	files    map[string]*file
-	held     map[string]trouble // folders that are held: changes in them do not count
-	flat     bool               // see lastgood.Source
-	unknown  time.Time          // see lastgood.Source
-	missing  string             // why it cannot be read, although it never held anything
-	recipes  []Recipe
-	waiting  []string // files of folders below that wait until the source is accepted
+	path    string
+	dirs    map[string]lastgood.Identity // zero: not known, because the index is from another boot
+	files   map[string]*file
+	held    map[string]trouble // folders that are held: changes in them do not count
+	flat    bool               // see lastgood.Source
+	unknown time.Time          // see lastgood.Source
+	missing string             // why it cannot be read, although it never held anything
+	recipes []Recipe
+	waiting []string // files of folders below that wait until the source is accepted
 }
 
 // trouble says why a folder is held.
@@ -91,10 +88,10 @@ type look struct {
 	options Options
 	accept  bool          // somebody has accepted the present content of the folder
 	upgrade bool          // the first look after an agent that kept no index
-	missing *keysError    // changed files that need these keys wait; may be nil
 	wake    time.Duration // when to look again; 0: no need
 
-	balanced func() map[string]bool // the result of balancedIDs before this look
+	mustWait func(*objects.Object) bool // true: it needs label keys, so its changed file waits; may be nil
+	balanced func() map[string]bool     // the result of balancedIDs before this look
 }
 
 func (l *look) again(after time.Duration) {
@@ -240,11 +237,11 @@ func (l *look) read(path string, old *file) reading {
 	r.text = string(text)
 	r.final = !writing && r.stamp != stamp{} && l.now.Sub(r.seen) >= fewerAfter
 	r.sum = lastgood.Sum(text)
-	return l.parsed(r, path, old, parse)
+	return l.parsed(r, path, old)
 }
 
 // parsed completes a reading that has its text and checksum.
-func (l *look) parsed(r reading, path string, old *file, parse func([]byte, string, Options) (*contents, error)) reading {
+func (l *look) parsed(r reading, path string, old *file) reading {
 	if old != nil && old.read.sum == r.sum {
 		r.contents, r.problems = old.read.contents, old.read.problems
 		return r
@@ -449,7 +446,7 @@ func (l *look) judge(path string, was *file, r reading) *file {
 	case !first && !l.accept && len(r.contents.order) < f.versions[0].count() && l.now.Sub(r.seen) < fewerAfter:
 		l.again(fewerAfter - l.now.Sub(r.seen))
 		return l.state(f, was, lostOr(f, source.StateWaiting))
-	case l.missing != nil && l.missing.concerns(r.contents):
+	case l.mustWait != nil && slices.ContainsFunc(r.contents.list(), l.mustWait):
 		f.needsKeys = true
 		l.again(whileIn)
 		return l.state(f, was, lostOr(f, source.StateWaiting))
@@ -563,7 +560,7 @@ func (f *file) keeps() []string {
 // lastGood returns since when the last good version has been in force; zero: there is
 // none.
 func (f *file) lastGood() time.Time {
-	if !f.hasGoodVersion() {
+	if len(f.versions) == 0 {
 		return time.Time{}
 	}
 	return f.versions[0].Good

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -153,7 +154,7 @@ func TestAPolicyThatWaitsForKeysHoldsBackNoOtherChange(t *testing.T) {
 
 	done := make(chan error, 1)
 	go func() { _, _, _, err := s.Put([]byte(by("slow", "etcd_node")), "slow"); done <- err }()
-	require.Eventually(t, func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.requests == 1 }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { s.mu.Lock(); defer s.mu.Unlock(); return slices.Contains(ids.wanted, "etcd_node") }, time.Minute, time.Millisecond)
 	must(t, os.Remove(filepath.Join(dir, "other.yaml")))
 	_, _, _, err := s.Put([]byte(policyOf("fast")), "fast")
 	must(t, err)

@@ -8,18 +8,26 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/internal/kinds"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
 // readKinds holds the apiVersion of each kind that is read, apart from policies and tests.
-var readKinds = map[string]string{
-	"Pod": "v1", "Namespace": "v1", "Node": "v1", k8s.KindService: "v1", "EndpointSlice": "discovery.k8s.io/v1", api.KindCIDRGroup: api.APIVersion,
-	kindDeployment: "apps/v1", kindStatefulSet: "apps/v1", kindDaemonSet: "apps/v1", kindReplicaSet: "apps/v1",
-	kindJob: "batch/v1", kindCronJob: "batch/v1", kindController: "v1",
-}
+var readKinds = func() map[string]string {
+	read := map[string]string{
+		kindDeployment: "apps/v1", kindStatefulSet: "apps/v1", kindDaemonSet: "apps/v1", kindReplicaSet: "apps/v1",
+		kindJob: "batch/v1", kindCronJob: "batch/v1", kindController: "v1",
+	}
+	for _, k := range kinds.All {
+		if !k.IsPolicy() {
+			read[k.Name] = k.APIVersion(k.Versions[0])
+		}
+	}
+	return read
+}()
 
 // harmlessKinds lists, by API group, well-known kinds that change no verdict.
 var harmlessKinds = map[string][]string{
@@ -94,25 +102,25 @@ func refusal(d k8s.Document, o Options) error {
 	builtIn := !strings.Contains(group, ".") // the group of a custom resource has a dot
 	version, read := readKinds[d.Kind]
 	if read && (builtIn || spell.Near(group, []string{k8s.Document{APIVersion: version}.Group()}) != "") {
-		return problem(d, "apiVersion", fmt.Sprintf("%q is not known for this kind; give %s", d.APIVersion, version))
+		return objects.Problem(d, "apiVersion", fmt.Sprintf("%q is not known for this kind; give %s", d.APIVersion, version))
 	}
 	known := slices.Concat(k8s.Kinds(), []string{k8s.KindTest}, slices.Sorted(maps.Keys(readKinds)), harmlessKinds[group])
 	near := cmp.Or(shortNames[d.Kind], spell.Near(d.Kind, known))
 	switch {
 	case group == "kustomize.config.k8s.io":
-		return problem(d, "kind", "is an input of kustomize, not an object; use the output of: kubectl kustomize "+filepath.Dir(d.File))
+		return objects.Problem(d, "kind", "is an input of kustomize, not an object; use the output of: kubectl kustomize "+filepath.Dir(d.File))
 	case near != "" && near != d.Kind:
-		return problem(d, "kind", fmt.Sprintf("%q is not known; did you mean %s? If not, %s", d.Kind, near, leave))
+		return objects.Problem(d, "kind", fmt.Sprintf("%q is not known; did you mean %s? If not, %s", d.Kind, near, leave))
 	case slices.Contains(policyGroups, group) || strings.Contains(strings.ToLower(d.Kind), "polic"):
-		return problem(d, "kind", fmt.Sprintf("%s (%s) is not supported and may affect traffic; rewrite it as a Kubernetes NetworkPolicy or a CiliumNetworkPolicy if possible, or %s", d.Kind, d.APIVersion, leave))
+		return objects.Problem(d, "kind", fmt.Sprintf("%s (%s) is not supported and may affect traffic; rewrite it as a Kubernetes NetworkPolicy or a CiliumNetworkPolicy if possible, or %s", d.Kind, d.APIVersion, leave))
 	case d.Kind == "Endpoints" && group == "": // a deny rule may refer to its Service
 		if !o.Offline {
-			return problem(d, "kind", "Endpoints (v1) is not supported; write its addresses as an EndpointSlice, or "+leave)
+			return objects.Problem(d, "kind", "Endpoints (v1) is not supported; write its addresses as an EndpointSlice, or "+leave)
 		}
 	case builtIn:
-		return problem(d, "kind", fmt.Sprintf("%q is not a kind of %s; correct kind or apiVersion, or %s", d.Kind, d.APIVersion, leave))
+		return objects.Problem(d, "kind", fmt.Sprintf("%q is not a kind of %s; correct kind or apiVersion, or %s", d.Kind, d.APIVersion, leave))
 	case d.Name == "": // a file that was cut off may end like this
-		return problem(d, "metadata.name", "is missing, and the kind is not known; complete the object, or "+leave)
+		return objects.Problem(d, "metadata.name", "is missing, and the kind is not known; complete the object, or "+leave)
 	}
 	return nil
 }

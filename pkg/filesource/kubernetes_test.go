@@ -107,9 +107,12 @@ func TestAPodOfTheAPIServerWaitsForItsNamespace(t *testing.T) {
 func TestAServiceThatWaitsForKeysHoldsBackNoOtherObject(t *testing.T) {
 	const service = `{"apiVersion":"v1","kind":"Service","metadata":{"namespace":"x","name":"s"},"spec":{"selector":{%q:"a"}}}`
 	m := &fakeMirror{services: map[string]string{"x/s": fmt.Sprintf(service, "app")}}
-	s, repo, _ := startMirrored(t, m, t.TempDir())
-	ids := &fakeIdentities{repo: repo, err: errors.New("no number is free")}
-	s.ids, s.merger.options.Labels = ids, labels.DefaultFilter()
+	s, repo, _, _ := newSource(t)
+	ids := &fakeIdentities{repo: repo}
+	s.ids, s.cfg.Labels, s.cfg.Mirror = ids, labels.DefaultFilter(), m
+	require.NoError(t, s.Restore())
+	scan(t, s)
+	ids.err = errors.New("no number is free")
 	_, _, _, err := s.Put([]byte(`{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: c, namespace: x},
  spec: {endpointSelector: {}, egress: [{toServices: [{k8sService: {serviceName: s, namespace: x}}]}]}}`), "c")
 	require.NoError(t, err)

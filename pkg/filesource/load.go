@@ -58,9 +58,8 @@ func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
 			entries = append(entries, f.entry)
 		}
 	}
-	m := &merger{options: o}
-	j := m.join(entries)
-	snap, more := m.merge(j)
+	j := join(entries, nil)
+	snap, more := merge(j, o)
 	snap.derive(familyOf(j), o.Replicas)
 	snap.Skipped = skippedIn(entries)
 	unknown := unknownKinds(snap.Skipped)

@@ -21,8 +21,8 @@ func TestN05ANamespaceThatContradictsItsNameIsTold(t *testing.T) {
 		told = append(told, p.Text)
 	}
 	require.Equal(t, []string{
-		`kubernetes.io/metadata.name is "" but counts as "empty", because the API server always sets this label to the name; correct or remove the label (Namespace empty)`,
 		`kubernetes.io/metadata.name is "ops" but counts as "shop", because the API server always sets this label to the name; correct or remove the label (Namespace shop)`,
+		`kubernetes.io/metadata.name is "" but counts as "empty", because the API server always sets this label to the name; correct or remove the label (Namespace empty)`,
 	}, told)
 	for _, w := range s.cfg.Warnings.List() {
 		require.Equal(t, "not-taken", w.Code)

@@ -1,10 +1,12 @@
 package filesource
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
@@ -26,18 +28,12 @@ func (s *Source) open() error {
 	}
 	x := store.Index()
 	s.upgrade = store.New() && s.formerAgent()
-	names := s.cfg.Dirs
-	if s.HasMirror() {
-		names = append([]string{source.Kubernetes}, names...)
+	var unknown time.Time
+	if store.Lost() || s.upgrade { // otherwise it is a first install, or a source is new in the configuration
+		unknown = s.started.UTC().Round(0)
 	}
-	for _, dir := range names {
-		known := x.Sources[dir]
-		if known == nil {
-			known = &lastgood.Source{}
-			if store.Lost() || s.upgrade { // otherwise it is a first install, or the folder is new in the configuration
-				known.Flat, known.Unknown = s.upgrade, s.started.UTC().Round(0)
-			}
-		}
+	for _, dir := range s.cfg.Dirs {
+		known := cmp.Or(x.Sources[dir], &lastgood.Source{Flat: s.upgrade, Unknown: unknown})
 		s.folders = append(s.folders, s.known(store, dir, known, x.Boot == s.cfg.Boot))
 	}
 	for id, f := range x.API {
@@ -50,18 +46,13 @@ func (s *Source) open() error {
 	}
 	s.takeOver(store)
 	s.store = store
-	s.assumeKeys(x.Keys)
-	ordered := inOrder(s.entries(s.folders, s.api))
-	for i := range ordered { // nothing was looked at yet
-		ordered[i].firm = true
-	}
-	s.merger.owner = owners(ordered, x.Shared)
+	s.openPipeline(unknown)
 	return nil
 }
 
 // known returns the state of a folder from the index.
 func (s *Source) known(store *lastgood.Store, dir string, x *lastgood.Source, sameBoot bool) *folder {
-	f := &folder{path: dir, mirrored: s.mirrors(dir), dirs: map[string]lastgood.Identity{}, files: map[string]*file{}, flat: x.Flat, unknown: x.Unknown}
+	f := &folder{path: dir, dirs: map[string]lastgood.Identity{}, files: map[string]*file{}, flat: x.Flat, unknown: x.Unknown}
 	for d, id := range x.Dirs {
 		if f.dirs[d] = (lastgood.Identity{}); sameBoot {
 			f.dirs[d] = id
@@ -76,10 +67,7 @@ func (s *Source) known(store *lastgood.Store, dir string, x *lastgood.Source, sa
 // readVersions reads the versions of a file that were in force. Of a text that cannot be
 // read, only the index entry is known.
 func (s *Source) readVersions(x *lastgood.File, path string, read func(lastgood.Version) ([]byte, error)) *file {
-	f, parse := &file{state: source.StateGood}, parse
-	if s.mirrors(path) {
-		parse = parseOrClose
-	}
+	f := &file{state: source.StateGood}
 	for _, known := range x.Versions {
 		v := version{Version: known}
 		text, err := read(known)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -29,7 +30,7 @@ func (s *Source) Check(text []byte, name string) ([]*policytypes.Policy, []sourc
 	var errs []error
 	for _, d := range docs {
 		if !d.IsPolicy() {
-			errs = append(errs, problem(d, "kind", "is not a kind of policy that Weir supports; only policies can be applied"))
+			errs = append(errs, objects.Problem(d, "kind", "is not a kind of policy that Weir supports; only policies can be applied"))
 			continue
 		}
 		if err := c.add(d, s.cfg.Options); err != nil {
@@ -40,17 +41,16 @@ func (s *Source) Check(text []byte, name string) ([]*policytypes.Policy, []sourc
 		return nil, ProblemsOf(err, name)
 	}
 	s.mu.Lock()
-	options := s.cfg.translation(s.current.References)
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	references := &k8s.References{}
+	if s.store != nil {
+		references = s.pipeline.Load().References()
+	}
 	var out []*policytypes.Policy
 	var warnings []source.Problem
 	for _, id := range c.order {
-		tr, err := k8s.TranslateTraced(c.policies[id].object, options)
-		if err != nil {
-			return nil, ProblemsOf(err, name)
-		}
-		out = append(out, tr.Policies...)
-		warnings = append(warnings, warningsOf(tr)...)
+		p, missing := c.policies[id].Resolve(references, s.cfg.conversion())
+		out, warnings = append(out, p.Policies...), append(warnings, missing...)
 	}
 	if len(out) == 0 {
 		return nil, []source.Problem{{File: name, Text: "holds no policy"}}
@@ -67,7 +67,10 @@ func (s *Source) Put(text []byte, name string) (policies []*policytypes.Policy, 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.retryForKeys(func() error { return s.putText(text, name, policies) }); err != nil {
+	if err := s.open(); err != nil {
+		return nil, 0, nil, err
+	}
+	if err := s.pipeline.Load().RetryForKeys(&s.mu, func() error { return s.putText(text, name, policies) }); err != nil {
 		return nil, 0, nil, err
 	}
 	return policies, s.cfg.Policies.Revision(), nil, nil
@@ -75,9 +78,6 @@ func (s *Source) Put(text []byte, name string) (policies []*policytypes.Policy, 
 
 // putText makes one attempt to store and apply a checked text with these policies.
 func (s *Source) putText(text []byte, name string, policies []*policytypes.Policy) error {
-	if err := s.open(); err != nil {
-		return err
-	}
 	for _, p := range policies {
 		id := p.Resource.ID()
 		if file := s.fileOf(id); file != "" && file != s.store.APIPath(id) {
@@ -134,7 +134,7 @@ func (s *Source) keepPolicy(api map[string]*file, d k8s.Document) error {
 
 // fileOf returns the file that a policy in force comes from, or "".
 func (s *Source) fileOf(id string) string {
-	ps := s.current.Policies[id]
+	ps := s.pipeline.Load().Policy(id)
 	if len(ps) == 0 {
 		return ""
 	}

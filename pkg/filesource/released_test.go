@@ -6,6 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/internal/ingest"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -14,21 +16,28 @@ func TestReleasedTextsHaveTheObjectsThatTheirIndexNames(t *testing.T) {
 	formats.Each(t, func(t *testing.T, f formats.Fixture) {
 		var stored struct{ Index lastgood.Index }
 		f.Decode("data/sources/index.json", &stored)
-		check := func(dir string, files map[string]*lastgood.File, read func([]byte, string, Options) (*contents, error)) {
+		check := func(dir string, files map[string]*lastgood.File, read func(text []byte, path string) []*objects.Object) {
 			require.NotEmpty(t, files)
 			for name, file := range files {
 				want, have := file.Versions[0], file.Versions[0]
-				c, err := read(f.Original(dir+want.Name), name, Options{ClusterName: "default"})
-				require.NoError(t, err)
-				c.describe(&have)
+				ingest.Describe(&have, read(f.Original(dir+want.Name), name))
 				require.Equal(t, want, have)
 			}
 		}
-		check("data/policies/", stored.Index.API, parse)
-		check("data/sources/", stored.Index.Sources[source.Kubernetes].Files, parseObject)
+		ofFile := func(text []byte, path string) []*objects.Object {
+			c, err := parse(text, path, Options{ClusterName: "default"})
+			require.NoError(t, err)
+			return c.list()
+		}
+		check("data/policies/", stored.Index.API, ofFile)
+		check("data/sources/", stored.Index.Sources[source.Kubernetes].Files, func(text []byte, path string) []*objects.Object {
+			o, err := objects.DecodeStored(text, path, objects.Options{ClusterName: "default"})
+			require.NoError(t, err)
+			return []*objects.Object{o}
+		})
 		delete(stored.Index.Sources, source.Kubernetes)
 		for _, folder := range stored.Index.Sources {
-			check("data/sources/", folder.Files, parse)
+			check("data/sources/", folder.Files, ofFile)
 		}
 	})
 }

@@ -5,14 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -21,13 +19,10 @@ import (
 // in them must not hold back the policies of the file. Only the uses of these fields fail.
 // breaksServices makes the one exception.
 func (c *contents) tolerate(d k8s.Document, id string, err error) string {
-	if err == nil {
-		return ""
+	p, text := objects.Tolerate(d, err)
+	if p != nil {
+		c.tolerated[id] = *p
 	}
-	p := ProblemsOf(err, d.File)[0]
-	text := p.String()
-	p.Warning, p.NotTaken = true, true
-	c.tolerated[id] = p
 	return text
 }
 
@@ -65,62 +60,6 @@ func (s *Source) balancedIDs() map[string]bool {
 	return ids
 }
 
-func portNumber(d k8s.Document, path string, n int32) (uint16, error) {
-	if n < 1 || n > 65535 {
-		return 0, problem(d, path, fmt.Sprintf("%d is not a port; give 1 to 65535", n))
-	}
-	return uint16(n), nil
-}
-
-// namedPort reads a member of the ports of a Service or an EndpointSlice.
-func namedPort(d k8s.Document, path, name string, protocol corev1.Protocol, number int32) (p workload.NamedPort, err error) {
-	p = workload.NamedPort{Name: name, Proto: types.ProtoTCP}
-	if protocol != "" {
-		if p.Proto, err = types.ParseProto(string(protocol)); err != nil || !p.Proto.HasPorts() {
-			return p, problem(d, path+".protocol", fmt.Sprintf("%q is not known; give TCP, UDP or SCTP", protocol))
-		}
-	}
-	p.Port, err = portNumber(d, path+".port", number)
-	return p, err
-}
-
-func servicePorts(d k8s.Document, ports []corev1.ServicePort) (out []workload.ServicePort, err error) {
-	for i, p := range ports {
-		path := fmt.Sprintf("spec.ports[%d]", i)
-		var port workload.ServicePort
-		if port.NamedPort, err = namedPort(d, path, p.Name, p.Protocol, p.Port); err != nil {
-			return nil, err
-		}
-		switch {
-		case p.TargetPort.StrVal != "":
-			port.Target.Name = p.TargetPort.StrVal
-		case p.TargetPort.IntVal == 0:
-			port.Target.Number = port.Port
-		default:
-			if port.Target.Number, err = portNumber(d, path+".targetPort", p.TargetPort.IntVal); err != nil {
-				return nil, err
-			}
-		}
-		out = append(out, port)
-	}
-	return out, nil
-}
-
-// slicePorts leaves out ports without a number, to which no Service forwards.
-func slicePorts(d k8s.Document, ports []discoveryv1.EndpointPort) (out []workload.NamedPort, err error) {
-	for i, p := range ports {
-		if p.Port == nil {
-			continue
-		}
-		port, err := namedPort(d, fmt.Sprintf("ports[%d]", i), orZero(p.Name), orZero(p.Protocol), *p.Port)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, port)
-	}
-	return out, nil
-}
-
 func orZero[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
@@ -138,7 +77,7 @@ func isIngress(d k8s.Document) bool {
 // addIngress takes every Ingress, also a wrong one (see tolerate).
 func (c *contents) addIngress(d k8s.Document) {
 	meta := metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Name}
-	err := named(d, &meta)
+	err := objects.CheckName(d, &meta)
 	row := &workload.Ingress{Namespace: meta.Namespace, Name: meta.Name}
 	if err == nil {
 		row.Backends, err = ingressBackends(d)
@@ -155,7 +94,7 @@ func (c *contents) addIngress(d k8s.Document) {
 // ingressBackends leaves out backends that are a resource, such as a storage bucket.
 func ingressBackends(d k8s.Document) (out []workload.IngressBackend, err error) {
 	if want := networkingv1.SchemeGroupVersion.String(); d.APIVersion != want {
-		return nil, problem(d, "apiVersion", fmt.Sprintf("%q is not supported for this kind; convert the object to %s", d.APIVersion, want))
+		return nil, objects.Problem(d, "apiVersion", fmt.Sprintf("%q is not supported for this kind; convert the object to %s", d.APIVersion, want))
 	}
 	var v networkingv1.Ingress
 	if err := d.Decode(&v); err != nil {
@@ -166,14 +105,14 @@ func ingressBackends(d k8s.Document) (out []workload.IngressBackend, err error) 
 			return nil
 		}
 		if b.Service == nil || b.Service.Name == "" {
-			return problem(d, path+".service.name", "is missing; give the name of a Service")
+			return objects.Problem(d, path+".service.name", "is missing; give the name of a Service")
 		}
 		one := workload.IngressBackend{Service: b.Service.Name, Port: workload.PortRef{Name: b.Service.Port.Name}}
 		if (one.Port.Name == "") == (b.Service.Port.Number == 0) {
-			return problem(d, path+".service.port", "needs either a name or a number; give one of them")
+			return objects.Problem(d, path+".service.port", "needs either a name or a number; give one of them")
 		}
 		if one.Port.Name == "" {
-			one.Port.Number, err = portNumber(d, path+".service.port.number", b.Service.Port.Number)
+			one.Port.Number, err = objects.PortNumber(d, path+".service.port.number", b.Service.Port.Number)
 		}
 		if !slices.Contains(out, one) {
 			out = append(out, one)
@@ -191,12 +130,4 @@ func ingressBackends(d k8s.Document) (out []workload.IngressBackend, err error) 
 		}
 	}
 	return out, nil
-}
-
-// Services returns the Services and Ingresses in force, by namespace/name. The caller must
-// not change them.
-func (s *Source) Services() (map[string]*workload.Service, map[string]*workload.Ingress) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return orZero(s.current.References).Services, s.current.Ingresses
 }

@@ -1,15 +1,13 @@
 package filesource
 
 import (
-	"errors"
-	"fmt"
 	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -42,13 +40,8 @@ type Snapshot struct {
 	Objects []k8s.Object     // the policies that could be decoded, also those of wrong files
 	Tests   []k8s.Document   // the tests of policies, also those of wrong files
 
-	uses        map[string][]k8s.Use  // of the policies, by resource id
-	keys        map[string][]string   // filtered label keys, of the policies that name some
-	nodePlaces  map[string]Place      // where the nodes stand
-	spacePlaces map[string]Place      // where the namespaces stand
-	podAt       map[netip.Addr]string // the pod that has an address of its own
-	nodeAt      map[netip.Addr]string // the node that has an address
-	prefixes    podPrefixes
+	nodePlaces  map[string]Place // where the nodes stand
+	spacePlaces map[string]Place // where the namespaces stand
 }
 
 // Place says where an object is defined.
@@ -68,55 +61,20 @@ type entry struct {
 	rest bool
 }
 
-// merger merges the files into one snapshot after every change.
-type merger struct {
-	options    Options
-	references *k8s.References             // of the last merge
-	traced     map[string]*translated      // of the last merge: policies that depend on references
-	owner      map[string]string           // the file of each object in the last merge
-	warned     map[string][]source.Problem // warnings about each object in the last merge
-	// files are those of the last merge. It is nil if they contradict each other, or if a
-	// former version of a file still counts; then the next scan must merge all files.
-	files map[string]*contents
-}
-
-// ProblemsOf splits the joined errors of a file into problems.
-func ProblemsOf(err error, name string) []source.Problem {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		var out []source.Problem
-		for _, e := range joined.Unwrap() {
-			out = append(out, ProblemsOf(e, name)...)
-		}
-		return out
-	}
-	var fe *k8s.FieldError
-	if errors.As(err, &fe) {
-		return []source.Problem{problemOf(fe, name)}
-	}
-	return []source.Problem{{File: name, Text: err.Error()}}
-}
-
-func problemOf(fe *k8s.FieldError, name string) source.Problem {
-	text := fe.Problem
-	if fe.Kind != "" {
-		text = fmt.Sprintf("%s (%s)", text, strings.TrimSpace(fe.Kind+" "+fe.Name))
-	}
-	return source.Problem{File: name, Line: fe.Line, Field: fe.Path, Text: text}
-}
-
 // joined holds the files in order, and for each object the file that counts.
 type joined struct {
 	entries []entry
 	owner   map[string]string
 }
 
-func (m *merger) join(entries []entry) joined {
+// join takes the files that counted before, which may be nil.
+func join(entries []entry, before map[string]string) joined {
 	ordered := inOrder(entries)
-	return joined{ordered, owners(ordered, m.owner)}
+	return joined{ordered, owners(ordered, before)}
 }
 
 // merge makes a snapshot of the files. Each object is taken from its owner.
-func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
+func merge(j joined, o Options) (*Snapshot, []source.Problem) {
 	pods := 0
 	for _, e := range j.entries {
 		pods += len(e.contents.pods)
@@ -124,53 +82,49 @@ func (m *merger) merge(j joined) (*Snapshot, []source.Problem) {
 	s := &Snapshot{
 		Pods: make(map[string]*workload.Pod, pods), Namespaces: map[string]*workload.Namespace{}, Nodes: map[string]*workload.Node{},
 		Policies: map[string][]*policytypes.Policy{}, Ports: map[string][]workload.NamedPort{}, Places: make(map[string]Place, pods), nodePlaces: map[string]Place{}, spacePlaces: map[string]Place{},
+		Ingresses: map[string]*workload.Ingress{},
 	}
-	m.owner = j.owner
-	policies, references := map[string]*translated{}, newCollector()
-	s.uses, s.Ingresses = map[string][]k8s.Use{}, map[string]*workload.Ingress{}
-	s.keys = map[string][]string{}
+	policies, references := map[string]*objects.Policy{}, newCollector()
 	var problems []source.Problem
 	for _, e := range j.entries {
 		taken := map[string]bool{}
 		for _, id := range e.contents.order {
-			first := m.owner[id]
+			first := j.owner[id]
 			if first == e.path {
 				continue
 			}
 			taken[id] = true
 			if !e.rest {
-				problems = append(problems, source.Problem{File: e.path, Line: e.contents.lines[id], Text: fmt.Sprintf("%s is also defined in %s, so this definition is ignored; remove one of them", id, first)})
+				problems = append(problems, objects.Duplicate(id, objects.Place{File: e.path, Line: e.contents.lines[id]}, first))
 			}
 		}
 		s.take(e.path, e.contents, taken)
 		problems = append(problems, references.take(e.path, e.contents, taken)...)
 		for id, p := range e.contents.policies {
 			if !taken[id] {
-				policies[id], s.uses[id] = p, p.Uses
+				policies[id] = p
 			}
 		}
 	}
-	problems = append(problems, s.contradicted()...)
-	s.prefixes = newPodPrefixes(s.Nodes, references, m.options)
-	problems = append(problems, s.dropForeign()...)
-	s.References = references.all(s.Nodes)
-	servers, taken := s.dropServers(references.addresses[apiServer], references.server)
-	s.APIServer = servers
-	problems = append(problems, taken...)
-	m.files = nil
-	if len(problems) == 0 && !slices.ContainsFunc(j.entries, func(e entry) bool { return e.rest }) {
-		m.files = map[string]*contents{}
-		for _, e := range j.entries {
-			m.files[e.path] = e.contents
-		}
+	for _, name := range slices.Sorted(maps.Keys(s.Namespaces)) {
+		problems = append(problems, objects.Contradiction(s.Namespaces[name], objects.Place(s.spacePlaces[name]))...)
 	}
-	m.translate(s, policies)
+	problems = append(problems, s.dropForeign(references, o)...)
+	s.References = references.all(s.Nodes)
+	warnings := map[string][]source.Problem{}
+	for id, p := range policies {
+		resolved, missing := p.Resolve(s.References, o.conversion())
+		s.Policies[id], warnings[id] = resolved.Policies, missing
+	}
 	for _, e := range j.entries {
 		for id, p := range e.contents.tolerated {
-			m.warned[id] = append(m.warned[id], p)
+			warnings[id] = append(warnings[id], p)
 		}
 	}
-	return s, slices.Clip(append(problems, m.warnings()...))
+	for _, id := range slices.Sorted(maps.Keys(warnings)) {
+		problems = append(problems, warnings[id]...)
+	}
+	return s, slices.Clip(problems)
 }
 
 // inOrder returns the readable entries, sorted by file name.
@@ -211,36 +165,6 @@ func owners(ordered []entry, before map[string]string) map[string]string {
 		}
 	}
 	return owner
-}
-
-// shared returns the objects that several files hold, each with the file that counts.
-func (j joined) shared() map[string]string {
-	var out map[string]string
-	for _, e := range j.entries {
-		for _, id := range e.contents.order {
-			if j.owner[id] == e.path {
-				continue
-			}
-			if out == nil {
-				out = map[string]string{}
-			}
-			out[id] = j.owner[id]
-		}
-	}
-	return out
-}
-
-// contradicted warns of Namespace objects in which the label with the namespace's name
-// has another value. The API server sets this label, and all pods get the true name
-// (labels.PodLabels).
-func (s *Snapshot) contradicted() (problems []source.Problem) {
-	for _, name := range slices.Sorted(maps.Keys(s.Namespaces)) {
-		if said, ok := s.Namespaces[name].Labels[labels.NamespaceName]; ok && said != name {
-			problems = append(problems, source.Problem{File: s.spacePlaces[name].File, Line: s.spacePlaces[name].Line, Field: "metadata.labels", Warning: true, NotTaken: true,
-				Text: fmt.Sprintf("%s is %q but counts as %q, because the API server always sets this label to the name; correct or remove the label (Namespace %s)", labels.NamespaceName, said, name, name)})
-		}
-	}
-	return problems
 }
 
 // take adds a file's objects, except those that count from another file.

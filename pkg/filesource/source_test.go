@@ -115,8 +115,8 @@ func TestAFolderBecomesRowsAndPolicies(t *testing.T) {
 	if !ok || pod.Labels.Map()["app"] != "a" || len(pod.NamedPorts) != 1 || pod.NamedPorts[0].Port != 80 {
 		t.Fatalf("pod: %+v", pod)
 	}
-	if got := s.current.Ports["x/a"]; len(got) != 2 || got[1].Port != 53 {
-		t.Fatalf("ports: %+v", got)
+	if snap, _, err := Load([]string{dir}, s.cfg.Options); err != nil || len(snap.Ports["x/a"]) != 2 || snap.Ports["x/a"][1].Port != 53 {
+		t.Fatalf("ports: %+v, %v", snap, err)
 	}
 	if n, ok := rows.LocalNode(txn); !ok || len(n.Addresses) != 1 {
 		t.Fatalf("local node: %+v", n)

@@ -7,8 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/ingest"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -18,6 +19,9 @@ func (s *Source) Sources() []source.Folder {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []source.Folder
+	if s.HasMirror() && s.store != nil {
+		out = append(out, s.pipeline.Load().ServerStatus())
+	}
 	for _, f := range s.folders {
 		out = append(out, s.folderStatus(f))
 	}
@@ -54,9 +58,6 @@ func (s *Source) folderStatus(f *folder) source.Folder {
 		t := f.held[dir]
 		out.State, out.Since, out.Text = source.StateHeld, t.since, t.why
 	}
-	if f.mirrored {
-		s.mirrorStatus(&out)
-	}
 	switch {
 	case f.missing != "":
 		out.State, out.Since, out.Text = source.StateNever, time.Time{}, f.missing
@@ -72,10 +73,10 @@ func fileStatus(path string, f *file) source.File {
 		out.Sum = f.versions[0].Sum
 	}
 	if f.needsKeys {
-		out.Text = "waits until the identities of pods have a label that it selects by"
+		out.Text = ingest.WaitsForKeys
 	}
 	if len(f.problems) > 0 {
-		out.Text = andMore(f.problems)
+		out.Text = objects.Summary(f.problems)
 	}
 	for _, v := range f.versions {
 		if v.err != nil && out.Text == "" {
@@ -97,17 +98,18 @@ const (
 	codeNotTaken  = "not-taken"        // a field of another object is ignored
 	codeKind      = "source-kind"      // objects of an unknown kind are skipped
 	codeUnkept    = "source-unkept"    // changes cannot be stored
+	codeKeys      = "identity-labels"  // a change waits for identities
 )
 
 // tell makes the warnings from the results of the last scan.
 func (s *Source) tell() {
-	var held, below, recipes, lost, twice, names, foreign, refused, kinds, unkept []health.Warning
+	pipeline := s.pipeline.Load()
+	if !pipeline.Started() || !pipeline.StatusChanged() {
+		return
+	}
+	var below, recipes, lost, twice, names, foreign, refused, kinds, unkept []health.Warning
+	held := pipeline.ServerWarnings()
 	for _, f := range s.folders {
-		if f.mirrored {
-			s.noteRefused(f)
-			held = append(held, s.wrongObjects(f)...)
-			continue
-		}
 		held = append(held, f.warnings()...)
 		if n := len(f.waiting); n > 0 {
 			below = append(below, health.Warning{Subject: f.path, Breaks: health.BreaksEnforcement, Next: f.command(),
@@ -117,45 +119,43 @@ func (s *Source) tell() {
 			recipes = append(recipes, health.Warning{Subject: r.Dir, Text: r.Dir + " is not read, because its objects must be rendered first", Next: "write its objects into a file of the source: " + r.Command + " > FILE.yaml"})
 		}
 	}
-	if list := s.lost.Load(); list != nil {
-		for _, l := range *list {
-			lost = append(lost, s.lostWarning(l))
-		}
+	for _, l := range pipeline.Lost() {
+		lost = append(lost, s.lostWarning(l))
 	}
-	wrong, odd, ofPods, notTaken := s.wrong(), map[string][]source.Problem{}, map[string][]source.Problem{}, map[string][]source.Problem{}
-	for _, p := range s.problems {
+	odd, ofPods, notTaken := map[string][]source.Problem{}, map[string][]source.Problem{}, map[string][]source.Problem{}
+	for _, p := range pipeline.Problems() {
 		place := fmt.Sprint(p.File, ":", p.Line)
 		switch {
-		case p.Field == fieldPodIPs:
+		case p.Field == objects.FieldPodIPs:
 			ofPods[place] = append(ofPods[place], p)
 		case p.NotTaken:
 			notTaken[place] = append(notTaken[place], p)
 		case p.Warning:
 			odd[p.File] = append(odd[p.File], p)
-		case !slices.Contains(wrong, p):
+		default:
 			twice = append(twice, health.Warning{Subject: place, Breaks: health.BreaksEnforcement, Text: p.String(), Next: s.inspect("validate", p.File)})
 		}
 	}
 	for _, file := range slices.Sorted(maps.Keys(odd)) {
-		names = append(names, health.Warning{Subject: file, Text: andMore(odd[file]), Next: "add the missing object, or remove the reference to it; for details: " + s.inspect("lint", file)})
+		names = append(names, health.Warning{Subject: file, Text: objects.Summary(odd[file]), Next: "add the missing object, or remove the reference to it; for details: " + s.inspect("lint", file)})
 	}
 	for _, place := range slices.Sorted(maps.Keys(ofPods)) {
-		foreign = append(foreign, health.Warning{Subject: place, Breaks: health.BreaksPods, Text: andMore(ofPods[place]), Next: "correct the Pod object; for details: " + s.inspect("validate", ofPods[place][0].File)})
+		foreign = append(foreign, health.Warning{Subject: place, Breaks: health.BreaksPods, Text: objects.Summary(ofPods[place]), Next: "correct the Pod object; for details: " + s.inspect("validate", ofPods[place][0].File)})
 	}
 	for _, place := range slices.Sorted(maps.Keys(notTaken)) {
-		refused = append(refused, health.Warning{Subject: place, Text: andMore(notTaken[place]), Next: "correct the object; for details: " + s.inspect("validate", notTaken[place][0].File)})
+		refused = append(refused, health.Warning{Subject: place, Text: objects.Summary(notTaken[place]), Next: "correct the object; for details: " + s.inspect("validate", notTaken[place][0].File)})
 	}
 	for _, p := range unknownKinds(skippedIn(s.entries(s.folders, nil))) {
-		kinds = append(kinds, health.Warning{Subject: fmt.Sprint(p.File, ":", p.Line), Text: andMore([]source.Problem{p}), Next: "move the objects of this kind out of " + s.around(p.File)})
+		kinds = append(kinds, health.Warning{Subject: fmt.Sprint(p.File, ":", p.Line), Text: objects.Summary([]source.Problem{p}), Next: "move the objects of this kind out of " + s.around(p.File)})
 	}
-	if s.unkept != nil {
-		unkept = []health.Warning{{Breaks: health.BreaksEnforcement, Text: "changes of the sources cannot be stored on disk, so they are not in force: " + s.unkept.Error(), Next: "free space in or repair the directory " + s.cfg.DataDir}}
+	if err := pipeline.Unstored(); err != nil {
+		unkept = []health.Warning{{Breaks: health.BreaksEnforcement, Text: "changes of the sources cannot be stored on disk, so they are not in force: " + err.Error(), Next: "free space in or repair the directory " + s.cfg.DataDir}}
 	}
 	before := s.cfg.Warnings.List()
 	for _, c := range []struct {
 		code string
 		ws   []health.Warning
-	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, s.keyWarnings()}} {
+	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, pipeline.KeyWarnings()}} {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}
@@ -164,8 +164,8 @@ func (s *Source) tell() {
 // inspect returns the command that shows the details of a problem in a file. check is the
 // subcommand of weir policy.
 func (s *Source) inspect(check, file string) string {
-	if s.mirrors(file) {
-		return kubectl("describe", file)
+	if s.isServer(file) {
+		return ingest.Kubectl("describe", file)
 	}
 	return "weir policy " + check + " " + s.around(file)
 }
@@ -209,48 +209,29 @@ func (f *folder) warnings() []health.Warning {
 		one := f.files[path]
 		switch kept := one.keeps(); {
 		case one.state == source.StateLost && len(one.problems) > 0:
-			add(path, one.since, "weir policy validate "+path, fmt.Sprintf("%s; the last good version of the file, from %s, cannot be read either", andMore(one.problems), clock(one.lastGood())))
+			add(path, one.since, "weir policy validate "+path, fmt.Sprintf("%s; the last good version of the file, from %s, cannot be read either", objects.Summary(one.problems), clock(one.lastGood())))
 		case one.state == source.StateBroken:
 			next := "weir policy validate " + path
 			if one.problems[0].Text == holdsNothing {
 				next = "write its objects again, then: " + next + "; to delete its objects: rm " + path
 			}
-			add(path, one.since, next, fmt.Sprintf("%s; since %s the last good version of the file, from %s, stays in force", andMore(one.problems), clock(one.since), clock(one.lastGood())))
+			add(path, one.since, next, fmt.Sprintf("%s; since %s the last good version of the file, from %s, stays in force", objects.Summary(one.problems), clock(one.since), clock(one.lastGood())))
 		case one.state == source.StateNever:
-			add(path, one.since, "weir policy validate "+path, andMore(one.problems)+"; there is no good version of the file, so nothing from it is in force")
+			add(path, one.since, "weir policy validate "+path, objects.Summary(one.problems)+"; there is no good version of the file, so nothing from it is in force")
 		case len(kept) > 0 && (one.state == source.StateGood || one.state == source.StateGone && f.broken()):
 			add(path, one.since, "correct the files that cannot be read; to delete the objects: "+f.command(),
-				fmt.Sprintf("some objects are no longer in %s but stay in force, because they may have moved to a file or folder that cannot be read: %s", path, firstOf(kept)))
+				fmt.Sprintf("some objects are no longer in %s but stay in force, because they may have moved to a file or folder that cannot be read: %s", path, ingest.FirstOf(kept)))
 		}
 	}
 	return out
-}
-
-// andMore prints the first problem and the number of further ones. It leaves out the word
-// "warning", because the text becomes part of a warning.
-func andMore(ps []source.Problem) string {
-	first := ps[0]
-	first.Warning = false
-	if len(ps) < 2 {
-		return first.String()
-	}
-	return fmt.Sprintf("%s (and %d more)", first, len(ps)-1)
-}
-
-// firstOf lists a few of many.
-func firstOf(list []string) string {
-	if len(list) > 5 {
-		return fmt.Sprintf("%s and %d more", strings.Join(list[:5], ", "), len(list)-5)
-	}
-	return strings.Join(list, ", ")
 }
 
 func (s *Source) lostWarning(l Lost) health.Warning {
 	w := health.Warning{Subject: l.Object, Breaks: health.BreaksEnforcement, Since: l.Since}
 	pods := "none"
 	if s.pods != nil {
-		if list := s.pods.Select(func(ls labels.LabelArray) bool { return l.selects(ls) }); len(list) > 0 {
-			pods = firstOf(list)
+		if list := s.pods.Select(ingest.Selects(l)); len(list) > 0 {
+			pods = ingest.FirstOf(list)
 		}
 	}
 	w.Text = fmt.Sprintf("%s; pods that it may select keep their present policy, and new ones are refused; such pods on this node: %s", l, pods)
@@ -260,3 +241,5 @@ func (s *Source) lostWarning(l Lost) health.Warning {
 	}
 	return w
 }
+
+func clock(t time.Time) string { return t.UTC().Format(time.DateTime) + "Z" }

@@ -15,7 +15,7 @@ import (
 // The text is empty if the policy is unknown or its copy cannot be read.
 func (s *Source) PolicyText(id string) (text string, line int) {
 	stored, r := s.storedText(id)
-	if len(stored) > 0 && s.mirrors(r.File) {
+	if len(stored) > 0 && s.isServer(r.File) {
 		written, _ := yaml.JSONToYAML(stored)
 		return string(written), 0
 	}
@@ -39,11 +39,13 @@ func (s *Source) PolicyText(id string) (text string, line int) {
 func (s *Source) storedText(id string) (text []byte, r policytypes.Resource) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current == nil || len(s.current.Policies[id]) == 0 {
+	p := s.pipeline.Load()
+	if p == nil || len(p.Policy(id)) == 0 {
 		return nil, r
 	}
-	r = s.current.Policies[id][0].Resource
-	r.File = s.fileOf(id)
+	if r = p.Policy(id)[0].Resource; s.isServer(r.File) {
+		return p.StoredText(r.File), r
+	}
 	holder, read := s.api[id], s.store.APIText
 	for _, f := range s.folders {
 		if one := f.files[r.File]; one != nil {

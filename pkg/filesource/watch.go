@@ -67,11 +67,19 @@ func (s *Source) Run(ctx context.Context) error {
 	timer := time.NewTimer(settle)
 	defer timer.Stop()
 	w.follow(s.cfg.Dirs)
-	var mirrored <-chan struct{}
-	if s.HasMirror() {
+	s.mu.Lock()
+	p, byEvents := s.pipeline.Load(), s.byEvents
+	s.mu.Unlock()
+	var mirrored, events <-chan struct{}
+	if byEvents {
+		p.GoLive()
+		events = p.Changed()
+	} else if s.HasMirror() {
 		mirrored = s.cfg.Mirror.Changed()
 	}
+	defer s.compact()
 	var first time.Time // time of the oldest change that was not looked at yet
+	var retrying bool   // the timer is set for changes of the API server that are held back
 	soon := func() {
 		if first.IsZero() {
 			first = time.Now()
@@ -89,33 +97,62 @@ func (s *Source) Run(ctx context.Context) error {
 			soon()
 		case <-mirrored:
 			soon()
+		case <-events:
+			if mustRetry := s.followEvents(); mustRetry && !retrying && first.IsZero() {
+				timer.Reset(whileIn)
+				retrying = true
+			}
 		case <-s.kick:
 			soon()
 		case err := <-watcher.Errors:
 			s.cfg.Logger.Warn("watching folders", "error", err)
 			soon()
 		case <-timer.C:
-			first = time.Time{}
-			next := s.look()
+			first, retrying = time.Time{}, false
+			next, mustRetry := s.look()
 			if w.follow(s.cfg.Dirs) {
 				next = settle // files may have come before the watch
 			}
-			timer.Reset(next)
+			if mustRetry || !byEvents || len(s.cfg.Dirs) > 0 {
+				timer.Reset(next)
+				retrying = mustRetry
+			}
 		}
 	}
 }
 
-// look scans once and returns when to do it again.
-func (s *Source) look() time.Duration {
+// look scans once and returns when to do it again, and whether changes are left.
+func (s *Source) look() (next time.Duration, mustRetry bool) {
 	err := s.Scan()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
 		s.cfg.Logger.Error("applying the folders; trying again", "error", err)
-		return min(s.wake, whileIn)
 	}
-	if len(s.problems) > 0 {
-		return min(s.wake, whileIn)
+	p := s.pipeline.Load()
+	if mustRetry = err != nil || p.NeedsRetry(); mustRetry || len(s.wrong()) > 0 {
+		return min(s.wake, whileIn), mustRetry
 	}
-	return s.wake
+	return s.wake, false
+}
+
+// followEvents applies the changes of the API server at once, and reports whether some are left.
+func (s *Source) followEvents() (mustRetry bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.tell()
+	p := s.pipeline.Load()
+	return p.Follow(s.request("", s.api)) != nil || p.NeedsRetry()
+}
+
+// compact leaves a whole index for the next agent, which may be of a former release.
+func (s *Source) compact() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.store == nil {
+		return
+	}
+	if err := s.store.Compact(); err != nil {
+		s.cfg.Logger.Warn("The journal of the sources was not joined with their index", "error", err)
+	}
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -73,18 +73,13 @@ type (
 		} `json:"metadata"`
 		Spec struct {
 			k8s.Partial
-			NodeName           string      `json:"nodeName"`
-			HostNetwork        bool        `json:"hostNetwork"`
-			ServiceAccountName string      `json:"serviceAccountName"`
-			ServiceAccount     string      `json:"serviceAccount"` // the former name of the field
-			InitContainers     []container `json:"initContainers"`
-			Containers         []container `json:"containers"`
+			NodeName           string              `json:"nodeName"`
+			HostNetwork        bool                `json:"hostNetwork"`
+			ServiceAccountName string              `json:"serviceAccountName"`
+			ServiceAccount     string              `json:"serviceAccount"` // the former name of the field
+			InitContainers     []objects.Container `json:"initContainers"`
+			Containers         []objects.Container `json:"containers"`
 		} `json:"spec"`
-	}
-	container struct {
-		k8s.Partial
-		Ports         []corev1.ContainerPort         `json:"ports"`
-		RestartPolicy *corev1.ContainerRestartPolicy `json:"restartPolicy"`
 	}
 )
 
@@ -105,7 +100,7 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 		return err
 	}
 	meta := metav1.ObjectMeta{Namespace: w.Metadata.Namespace, Name: cmp.Or(w.Metadata.Name, strings.TrimRight(w.Metadata.GenerateName, "-."))}
-	if err := named(d, &meta); err != nil {
+	if err := objects.CheckName(d, &meta); err != nil {
 		return err
 	}
 	spec, at := &w.Spec, "spec"
@@ -113,22 +108,22 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 		spec, at = spec.JobTemplate.Spec, "spec.jobTemplate.spec"
 	}
 	if spec == nil || spec.Template == nil {
-		return problem(d, at+".template", "is missing; give the pod template, or, if this is a patch, read the output of kustomize")
+		return objects.Problem(d, at+".template", "is missing; give the pod template, or, if this is a patch, read the output of kustomize")
 	}
 	pod := &spec.Template.Spec
-	ports, err := podPorts(d, at+".template.spec", pod.InitContainers, pod.Containers)
+	ports, err := objects.PodPorts(d, at+".template.spec", pod.InitContainers, pod.Containers)
 	if err != nil {
 		return err
 	}
 	t := &template{ref: ref{d.Kind, meta.Namespace, meta.Name}, ports: ports, replicas: 1,
 		first: max(0, int(spec.Ordinals.Start)), manual: spec.ManualSelector, indexed: spec.CompletionMode == "Indexed",
-		pod: workload.Pod{Namespace: meta.Namespace, Labels: workload.LabelsOf(spec.Template.Metadata.Labels), NamedPorts: withNames(ports),
+		pod: workload.Pod{Namespace: meta.Namespace, Labels: workload.LabelsOf(spec.Template.Metadata.Labels), NamedPorts: objects.WithNames(ports),
 			Node: pod.NodeName, HostNetwork: pod.HostNetwork, ServiceAccount: cmp.Or(pod.ServiceAccountName, pod.ServiceAccount, "default")}}
 	if n := cmp.Or(spec.Replicas, spec.Parallelism); n != nil {
 		t.replicas = int(*n)
 	}
 	if o.Replicas && t.replicas > maxReplicas {
-		return problem(d, at, fmt.Sprintf("asks for %d pods, but at most %d are derived from one workload; leave out --replicas", t.replicas, maxReplicas))
+		return objects.Problem(d, at, fmt.Sprintf("asks for %d pods, but at most %d are derived from one workload; leave out --replicas", t.replicas, maxReplicas))
 	}
 	c.templates = append(c.templates, t)
 	c.noteOwner(t.ref, w.Metadata.OwnerReferences)
@@ -149,17 +144,4 @@ func (c *contents) setParent(of, parent ref) {
 		c.parents = map[ref]ref{}
 	}
 	c.parents[of] = parent
-}
-
-// controllerName names a pod's controller as Kind/name; empty: it has none. The name of a
-// Deployment follows from that of its ReplicaSet.
-func controllerName(pod *metav1.ObjectMeta) string {
-	owner := metav1.GetControllerOfNoCopy(pod)
-	if owner == nil {
-		return ""
-	}
-	if name, ok := strings.CutSuffix(owner.Name, "-"+pod.Labels["pod-template-hash"]); ok && owner.Kind == "ReplicaSet" {
-		return "Deployment/" + name
-	}
-	return owner.Kind + "/" + owner.Name
 }

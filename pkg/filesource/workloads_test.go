@@ -122,11 +122,11 @@ func TestTheNamespaceThatKustomizeGivesAClusterPolicyIsIgnored(t *testing.T) {
 }
 
 func TestTheAgentSkipsWorkloadsAndNeverAPolicy(t *testing.T) {
-	s, repo, _, dir := newSource(t)
+	s, repo, rows, dir := newSource(t)
 	put(t, dir, "a.yaml", denyAll+"---\n"+workloadOf(kindDeployment, "w", "replicas: many,")+"\n---\n"+objectOf("example.com/v1", "Widget"))
 	scan(t, s)
 	require.Len(t, repo.policies, 1)
-	require.Empty(t, s.current.Pods)
+	require.Zero(t, rows.Pods.NumObjects(rows.DB.ReadTxn()))
 	require.Len(t, s.cfg.Warnings.List(), 1)
 	require.Contains(t, s.cfg.Warnings.List()[0].Text, "Widget")
 	for _, text := range []string{

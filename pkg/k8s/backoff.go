@@ -3,6 +3,7 @@ package k8s
 import (
 	"context"
 	"math/rand/v2"
+	"net/http"
 	"time"
 
 	"github.com/weirnet/weir/pkg/wait"
@@ -16,11 +17,19 @@ type backoff struct {
 }
 
 // wait pauses, and reports false if ctx has ended.
-func (b *backoff) wait(ctx context.Context) bool {
+func (b *backoff) wait(ctx context.Context) bool { return b.waitAfter(ctx, nil) }
+
+// waitAfter is wait after an error. If the server is overloaded, the pauses grow to 30 s, and are at
+// least as long as it asks.
+func (b *backoff) waitAfter(ctx context.Context, err error) bool {
 	if time.Since(b.ended) > 2*oneTimeout { // the last attempt worked for a while
 		b.pause = 0
 	}
-	b.pause = min(max(2*b.pause, 200*time.Millisecond), 3*time.Second)
+	limit := 3 * time.Second
+	if status := statusOf(err); isThrottled(status) || status == http.StatusGatewayTimeout {
+		limit = 30 * time.Second
+	}
+	b.pause = min(max(2*b.pause, 200*time.Millisecond), limit)
 	defer func() { b.ended = time.Now() }()
-	return wait.Sleep(ctx, b.pause-rand.N(b.pause/3))
+	return wait.Sleep(ctx, min(retryAfter(err), time.Minute)+b.pause-rand.N(b.pause/3))
 }

@@ -11,8 +11,10 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -26,6 +28,8 @@ const (
 	pageTimeout = time.Minute
 	watchFor    = 5 * time.Minute // a watch is renewed after one to two times this
 )
+
+const pageSize = 500
 
 // Access says how to reach the API server.
 type Access struct {
@@ -96,6 +100,8 @@ func ClientFor(cfg *rest.Config) (c *Client, err error) {
 type statusError struct {
 	Code    int    `json:"code"`
 	Message string `json:"message"`
+
+	retryAfter time.Duration // as the server asks
 }
 
 func (e *statusError) Error() string {
@@ -110,7 +116,30 @@ func statusOf(err error) int {
 	if e, ok := errors.AsType[*statusError](err); ok {
 		return e.Code
 	}
+	if e, ok := errors.AsType[*apierrors.StatusError](err); ok {
+		return int(e.ErrStatus.Code)
+	}
 	return 0
+}
+
+// retryAfter returns the pause that the server has asked for with an error, or 0.
+func retryAfter(err error) time.Duration {
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return e.retryAfter
+	}
+	seconds, _ := apierrors.SuggestsClientDelay(err)
+	return time.Duration(seconds) * time.Second
+}
+
+// observe tells OnRequest of an answer, which is nil if there was none.
+func (c *Client) observe(resp *http.Response) {
+	switch {
+	case c.OnRequest == nil:
+	case resp == nil:
+		c.OnRequest(0)
+	default:
+		c.OnRequest(resp.StatusCode)
+	}
 }
 
 // refused reports whether the server does not have a kind, or forbids to read it.
@@ -148,13 +177,7 @@ func (c *Client) send(ctx context.Context, limit time.Duration, method, path str
 		req.Header.Set("Content-Type", "application/json")
 	}
 	resp, err := c.http.Do(req)
-	if c.OnRequest != nil {
-		status := 0
-		if err == nil {
-			status = resp.StatusCode
-		}
-		c.OnRequest(status)
-	}
+	c.observe(resp)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("no answer within %s", limit)
 	}
@@ -168,7 +191,8 @@ func (c *Client) send(ctx context.Context, limit time.Duration, method, path str
 	if resp.StatusCode/100 != 2 {
 		e := &statusError{}
 		_ = json.NewDecoder(io.LimitReader(resp.Body, 4096)).Decode(e) // the message is optional
-		e.Code = resp.StatusCode
+		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))     // so is this header
+		e.Code, e.retryAfter = resp.StatusCode, time.Duration(seconds)*time.Second
 		return e
 	}
 	return read(json.NewDecoder(resp.Body))
@@ -177,7 +201,7 @@ func (c *Client) send(ctx context.Context, limit time.Duration, method, path str
 // list calls take for all objects at a path, or only for the one with a name. It returns the
 // resource version of the list, which is a consistent read.
 func (c *Client) list(ctx context.Context, path, name string, take func(object []byte) error) (string, error) {
-	query, limit := url.Values{"limit": {"500"}}, pageTimeout
+	query, limit := url.Values{"limit": {fmt.Sprint(pageSize)}}, pageTimeout
 	if name != "" {
 		query, limit = url.Values{"fieldSelector": {"metadata.name=" + name}}, oneTimeout
 	}

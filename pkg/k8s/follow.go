@@ -2,47 +2,84 @@ package k8s
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
 
 	"github.com/weirnet/weir/pkg/wait"
 )
 
-// watchAfter calls take for each change after a resource version, until there is an error. It also
-// ends if the server's store goes back, which a watch does not notice.
-func (r Resource[T]) watchAfter(ctx context.Context, version string, take func(v T, deleted bool)) error {
+// checkEvery is the time between two checks whether the store of a Resource has gone back, which
+// a watch does not notice.
+const checkEvery = 2 * time.Minute
+
+// watchAfter calls take for each change after a resource version. It resumes the watch after a short
+// interruption, of which it tells interrupted, with nil at its end. It fails if a list is needed.
+func (r Resource[T]) watchAfter(ctx context.Context, version string, interrupted func(error), take func(v T, deleted bool)) error {
+	var newest atomic.Value // the version of the last event
+	newest.Store(version)
+	check := func(ctx context.Context) error {
+		seen := newest.Load().(string)
+		now, err := r.c.list(ctx, r.path, "none", func([]byte) error { return nil })
+		if older(now, seen) {
+			return errReplaced
+		}
+		return err
+	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		for after, pause := version, (backoff{}); ; pause.wait(ctx) {
-			err := r.c.watch(ctx, r.path, after, func() {}, func(event string, object []byte) error {
-				v, err := decode[T](object)
-				if after = meta(&v).GetResourceVersion(); err == nil && event != "BOOKMARK" {
-					take(v, event == "DELETED")
-				}
-				return err
-			})
+	g.Go(func() (err error) {
+		var failed trouble
+		opened := func() { failed = trouble{}; interrupted(nil) }
+		for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
 			if err != nil {
+				err = check(ctx)
+			}
+			if err == nil {
+				err = r.c.watch(ctx, r.path, newest.Load().(string), opened, func(event string, object []byte) error {
+					v, err := decode[T](object)
+					if err != nil {
+						return errors.Join(errUndecodable, err)
+					}
+					if newest.Store(meta(&v).GetResourceVersion()); event != "BOOKMARK" {
+						take(v, event == "DELETED")
+					}
+					return nil
+				})
+			}
+			if err == nil {
+				continue
+			}
+			if failed.set(err); !resumable(err) || time.Since(failed.since) > resumeWithin {
 				return err
 			}
+			interrupted(err)
 		}
+		return ctx.Err()
 	})
 	g.Go(func() error {
-		for last := version; wait.Sleep(ctx, 2*probeEvery); {
-			switch now, err := r.c.list(ctx, r.path, "none", func([]byte) error { return nil }); {
-			case disconnected(err):
+		for wait.Sleep(ctx, checkEvery) {
+			if err := check(ctx); errors.Is(err, errReplaced) {
 				return err
-			case older(now, last):
-				return errReplaced
-			case err == nil:
-				last = now
 			}
 		}
 		return ctx.Err()
 	})
 	return g.Wait()
+}
+
+var errUndecodable = errors.New("an object cannot be decoded")
+
+// resumable reports whether the server has only throttled or lost the connection. One that refuses
+// it has stopped, and may come back with a restored store whose version soon passes the former one.
+func resumable(err error) bool {
+	return isThrottled(statusOf(err)) ||
+		statusOf(err) == 0 && !errors.Is(err, errReplaced) && !errors.Is(err, errUndecodable) && !utilnet.IsConnectionRefused(err)
 }
 
 // Cache holds the objects of a resource. It is safe for concurrent use.
@@ -78,7 +115,7 @@ func (r Resource[T]) Cache(ctx context.Context, group *sync.WaitGroup) *Cache[T]
 				c.err = err
 			})
 			if err == nil { // the next list tells of a lasting error
-				_ = r.watchAfter(ctx, version, func(v T, deleted bool) { locked(func() { put(v, deleted) }) })
+				_ = r.watchAfter(ctx, version, func(error) {}, func(v T, deleted bool) { locked(func() { put(v, deleted) }) })
 			}
 		}
 	})

@@ -1,18 +1,25 @@
 package k8s
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/objects"
 	dialects "github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 func trimmed(t *testing.T, name, object string) string {
 	i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name })
 	require.NotEqual(t, -1, i, "the kind %s is not watched", name)
+	if typed := objects.NewTyped(name); typed != nil {
+		require.NoError(t, json.Unmarshal([]byte(object), typed))
+		trim(typed)
+		return kinds[i].encode(typed)
+	}
 	_, text, err := kinds[i].read(kinds[i].versions[0], []byte(object))
 	require.NoError(t, err)
 	return text
@@ -41,6 +48,10 @@ func TestAPodKeepsOnlyTheFieldsThatWeirReads(t *testing.T) {
 func TestUnreadFieldsCannotMakeAnObjectUnreadable(t *testing.T) {
 	const late = `"10000-01-01T22:59:59Z"` // the server prints 9999-12-31T23:59:59-23:00 in this way
 	for _, k := range kinds {
+		late := late
+		if k.isWorkload() { // protobuf has no such limit; test/apisource sends these times
+			late = `"9999-01-01T22:59:59Z"`
+		}
 		text := trimmed(t, k.name, `{"metadata":{"name":"a","managedFields":[{"time":`+late+`}],"ownerReferences":[{"name":"other"},{"name":"boss","controller":true}]},
 			"spec":{"taints":[{"timeAdded":`+late+`}]},"status":{"conditions":[{"lastTransitionTime":`+late+`}]}}`)
 		require.Contains(t, text, "boss")

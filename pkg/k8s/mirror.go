@@ -1,6 +1,7 @@
 package k8s
 
 import (
+	"errors"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -9,8 +10,10 @@ import (
 	"sync"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/wait"
@@ -32,6 +35,9 @@ type Config struct {
 
 	Pools    bool // the pod prefixes of Nodes come from their WeirNodes
 	Versions bool // kinds of policies with a status have a Version
+	// ByKey lets pkg/filesource subscribe to the changes. Kinds then has no pods, Namespaces,
+	// Services and slices, and Changed stays silent about them.
+	ByKey bool
 }
 
 // Mirror holds the objects of an API server. It is safe for concurrent use.
@@ -47,8 +53,14 @@ type Mirror struct {
 	away   trouble // of the connection
 	inSync bool
 
+	sink        objects.Sink // nil: none; it does not change once the mirror runs
+	running     bool
+	session     session       // the last one
+	nextSession chan struct{} // closes when another one begins
+
 	answerTime time.Duration             // of the last probe
 	granted    map[string][]netip.Prefix // to Nodes, from pools
+	pooled     map[string][]netip.Prefix // that the agents of these Nodes say they use
 }
 
 // reflection is the mirror's state of one kind.
@@ -60,6 +72,16 @@ type reflection struct {
 	last    string            // resource version of the list or of the last event; bookmarks do not count
 	known   bool              // the kind does not hold back the start any more
 	unread  trouble
+
+	unsent   bool // the sink lacks a change of objects
+	mustList bool // a watch may not resume
+}
+
+// advance notes the version of an event. One of a replaced store says nothing about the new one.
+func (r *reflection) advance(version string) {
+	if !r.Replaced {
+		r.Version = version
+	}
 }
 
 // trouble is an error that lasts. The zero value means that there is none.
@@ -72,12 +94,19 @@ func (t *trouble) set(err error) {
 	if t.err == nil {
 		t.since = time.Now()
 	}
+	if e, ok := errors.AsType[*apierrors.StatusError](err); ok { // its text lacks the status
+		own := &statusError{Code: statusOf(e)}
+		if !apierrors.IsUnexpectedServerError(e) { // otherwise client-go has made the message up
+			own.Message = e.ErrStatus.Message
+		}
+		err = own
+	}
 	t.err = err
 }
 
 // New reads the record of the last agent, and sends no request.
 func New(cfg Config) *Mirror {
-	m := &Mirror{cfg: cfg, synced: make(chan struct{}), changed: make(chan struct{}, 1), unstored: make(chan struct{}, 1)}
+	m := &Mirror{cfg: cfg, synced: make(chan struct{}), changed: make(chan struct{}, 1), unstored: make(chan struct{}, 1), nextSession: make(chan struct{})}
 	m.record = load[record](cfg.DataDir, recordFile, cfg.Logger)
 	former := m.record.Kinds
 	m.record.Kinds = map[string]*kindRecord{}
@@ -106,6 +135,17 @@ func (m *Mirror) Restore(kind, key string) {
 	}
 }
 
+// Subscribe makes the mirror give all changes to a sink. It is for Weir's own programs, and
+// refuses without Config.ByKey, or once the mirror runs.
+func (m *Mirror) Subscribe(sink objects.Sink) (accepted bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if accepted = m.cfg.ByKey && !m.running; accepted {
+		m.sink = sink
+	}
+	return accepted
+}
+
 // Synced returns a channel that closes when the mirror is in sync for the first time.
 func (m *Mirror) Synced() <-chan struct{} { return m.synced }
 
@@ -120,15 +160,7 @@ func (m *Mirror) Kinds() (out []source.Kind) {
 		if r.name == weirNodes.name {
 			continue
 		}
-		if r.shown == nil {
-			if r.shown = maps.Clone(r.objects); r.name == "Node" && m.cfg.Pools {
-				m.usePoolPrefixes(r.shown)
-			}
-		}
-		k := source.Kind{Name: r.name, Stored: r.isPolicy(), Objects: r.shown}
-		if m.versioned(r) {
-			k.Version = r.last
-		}
+		k := m.show(r)
 		if w, wrong := m.warning(r); wrong {
 			k.Problem, k.Since = w.Text, w.Since
 		} else if !r.known {
@@ -139,13 +171,40 @@ func (m *Mirror) Kinds() (out []source.Kind) {
 	return out
 }
 
+// show returns the objects of a kind for readers.
+func (m *Mirror) show(r *reflection) source.Kind {
+	if r.shown == nil {
+		if r.shown = maps.Clone(r.objects); r.name == "Node" && m.cfg.Pools {
+			m.usePoolPrefixes(r.shown)
+		}
+	}
+	return source.Kind{Name: r.name, Stored: r.isPolicy(), Objects: r.shown, Version: m.versionOf(r)}
+}
+
+// send gives the sink the changed kinds, as one change.
+func (m *Mirror) send() {
+	var changed []source.Kind
+	for _, r := range m.kinds {
+		if r.unsent && m.sink != nil && (r.isPolicy() || r.name == "Node") {
+			changed = append(changed, m.show(r))
+		}
+		r.unsent = false
+	}
+	if len(changed) > 0 {
+		m.sink.ReplaceTexts(changed)
+	}
+}
+
 func (m *Mirror) kind(name string) *reflection {
 	return m.kinds[slices.IndexFunc(m.kinds, func(r *reflection) bool { return r.name == name })]
 }
 
-// versioned reports whether readers need the resource version of a kind.
-func (m *Mirror) versioned(r *reflection) bool {
-	return m.cfg.Versions && (r.group == "cilium.io" || r.group == policyGroup)
+// versionOf returns the resource version of a kind if readers need it, and else "".
+func (m *Mirror) versionOf(r *reflection) string {
+	if m.cfg.Versions && r.info().HasStatus {
+		return r.last
+	}
+	return ""
 }
 
 // Accept gives up all held objects.
@@ -164,6 +223,7 @@ func (m *Mirror) update(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change()
+	m.send()
 	if !m.inSync && !slices.ContainsFunc(m.kinds, func(r *reflection) bool { return !r.known }) {
 		m.inSync = true
 		close(m.synced)
@@ -173,8 +233,8 @@ func (m *Mirror) update(change func()) {
 
 // touch announces a change of the objects of a kind.
 func (m *Mirror) touch(r *reflection) {
-	if r.shown = nil; r.name == weirNodes.name {
-		m.kind("Node").shown = nil
+	if r.shown, r.unsent = nil, true; r.name == weirNodes.name {
+		m.touch(m.kind("Node"))
 	}
 	wait.Signal(m.changed)
 	if r.isPolicy() {
@@ -195,12 +255,14 @@ func (m *Mirror) storeReplaced() {
 	for _, r := range m.kinds {
 		r.Replaced, r.Version = true, ""
 	}
+	if m.session.end != nil {
+		m.session.end(errReplaced)
+	}
 }
 
-// take applies the results of lists as one change, and reports whether they show that the store
-// was replaced.
-func (m *Mirror) take(lists ...listing) (replaced bool) {
-	if replaced = slices.ContainsFunc(lists, func(l listing) bool { return older(l.version, l.of.Version) }); replaced {
+// take applies the results of lists as one change.
+func (m *Mirror) take(lists ...listing) {
+	if slices.ContainsFunc(lists, func(l listing) bool { return older(l.version, l.of.Version) }) {
 		m.storeReplaced()
 	}
 	for _, l := range lists {
@@ -211,7 +273,6 @@ func (m *Mirror) take(lists ...listing) (replaced bool) {
 		l.of.replace(l)
 		m.touch(l.of)
 	}
-	return replaced
 }
 
 // fail notes why a kind cannot be listed. A forbidden kind of policies holds back the start of a
@@ -256,7 +317,7 @@ func (r *reflection) replace(l listing) {
 			missing[key], l.objects[key] = time.Now().Add(hold), text
 		}
 	}
-	r.last = l.version
+	r.last, r.mustList = l.version, false
 	r.objects, r.known, *r.kindRecord = l.objects, true, kindRecord{Version: l.version, Missing: missing}
 }
 
@@ -277,23 +338,35 @@ func (m *Mirror) expire() {
 func (m *Mirror) apply(r *reflection, event string, meta metadata, text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	key := meta.key()
-	r.Version = meta.ResourceVersion
-	if event != "BOOKMARK" && m.versioned(r) {
-		r.last = meta.ResourceVersion
-		wait.Signal(m.changed)
-	}
-	switch {
-	case event == "DELETED":
-		delete(r.objects, key)
-	case (event == "ADDED" || event == "MODIFIED") && (r.objects[key] != text || !r.Missing[key].IsZero()):
-		r.objects[key] = text
-	default:
+	if r.advance(meta.ResourceVersion); event == "BOOKMARK" {
 		return
 	}
-	m.touch(r)
-	if _, held := r.Missing[key]; held {
+	key := meta.key()
+	old, existed := r.objects[key]
+	_, held := r.Missing[key]
+	if r.last = meta.ResourceVersion; event != "DELETED" && old == text && !held && m.versionOf(r) == "" {
+		return
+	}
+	now := &text
+	if r.objects[key] = text; event == "DELETED" {
+		now = nil
+		delete(r.objects, key)
+	}
+	if now == nil || old != text || held {
+		m.touch(r)
+	}
+	wait.Signal(m.changed)
+	if held {
 		delete(r.Missing, key)
 		m.warn()
 	}
+	changesGrants := m.cfg.Pools && !r.isPolicy() && (r.name != "Node" || !existed || now == nil)
+	if m.sink == nil || changesGrants {
+		m.send()
+		return
+	}
+	if r.unsent = false; now != nil && m.cfg.Pools && r.name == "Node" {
+		now = new(m.withPoolPrefixes(key, text))
+	}
+	m.sink.UpdateText(r.name, key, now, m.versionOf(r))
 }

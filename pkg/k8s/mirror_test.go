@@ -56,6 +56,9 @@ func TestTheStartWaitsForEveryKindExceptRefusedPolicies(t *testing.T) {
 			require.Contains(t, f.objects(), "a")
 			f.change(func() { clear(f.status) })
 			require.True(t, f.synced(), c)
+			if c.status == http.StatusNotFound { // a kind that has been missing for a minute is sought every 15 s
+				pass(15 * time.Second)
+			}
 			require.Equal(t, "a", f.objects())
 			require.Empty(t, f.warnings())
 		})

@@ -20,7 +20,7 @@ import (
 
 const (
 	announceEvery = 2 * time.Second  // at most
-	recheckEvery  = 30 * time.Second // whether the WeirNode is still as it was written
+	recheckEvery  = 30 * time.Second // whether the WeirNode is still as it was written; four times this without a pool
 
 	codeUnannounced = "kubernetes-unannounced"
 	codeUngranted   = "kubernetes-ungranted"
@@ -30,18 +30,18 @@ var errTaken = errors.New("delete the pods of this node that have addresses in i
 
 // putNode makes a change to the spec of a WeirNode, which it creates if it is missing.
 func (c *Client) putNode(ctx context.Context, name string, change func(*v1alpha1.NodeSpec)) (n v1alpha1.WeirNode, err error) {
+	nodes := c.Own().Nodes
+	n, err = nodes.Get(ctx, name)
+	was, missing := n.Spec, NotFound(err)
+	if change(&n.Spec); !missing && (err != nil || reflect.DeepEqual(n.Spec, was)) {
+		return n, err
+	}
 	if _, err := c.checkSchema(ctx, "weirnodes"); err != nil {
 		return n, err
 	}
-	nodes := c.Own().Nodes
-	n, err = nodes.Get(ctx, name)
-	was := n.Spec
-	switch change(&n.Spec); {
-	case NotFound(err):
+	if missing {
 		n.Name = name
 		return nodes.Create(ctx, n)
-	case err != nil || reflect.DeepEqual(n.Spec, was):
-		return n, err
 	}
 	return nodes.Update(ctx, n)
 }
@@ -85,9 +85,13 @@ func (c *Client) checkUntaken(ctx context.Context, name string, prefixes []netip
 func (c *Client) Announce(ctx context.Context, name, pool string, prefixes []netip.Prefix, enforced func() map[string]string, warnings *health.Registry) error {
 	var written map[string]string
 	var at time.Time
+	recheck := recheckEvery
+	if pool == "" {
+		recheck *= 4
+	}
 	for ; ctx.Err() == nil; wait.Sleep(ctx, announceEvery) {
 		spec := v1alpha1.NodeSpec{Pool: pool, PodCIDRs: v1alpha1.Texts(prefixes), Policies: enforced()}
-		if maps.Equal(spec.Policies, written) && time.Since(at) < recheckEvery {
+		if maps.Equal(spec.Policies, written) && time.Since(at) < recheck {
 			continue
 		}
 		n, err := c.putNode(ctx, name, func(s *v1alpha1.NodeSpec) { *s = spec })
@@ -146,20 +150,33 @@ func (m *Mirror) usePoolPrefixes(nodes map[string]string) {
 			granted[name] = slices.DeleteFunc(former, func(p netip.Prefix) bool { return slices.ContainsFunc(all, p.Overlaps) })
 		}
 	}
-	m.granted = granted
-	for name, prefixes := range granted {
-		var object map[string]json.RawMessage
-		if json.Unmarshal([]byte(nodes[name]), &object) == nil {
-			var own corev1.NodeSpec
-			_ = json.Unmarshal(object["spec"], &own) // trimNode wrote it
-			if used, pooled := uses[name]; pooled && len(prefixes) == 0 {
-				prefixes = slices.DeleteFunc(v1alpha1.Prefixes(own.PodCIDRs), func(p netip.Prefix) bool {
-					return slices.ContainsFunc(all, p.Overlaps) || len(used) > 0 && !slices.Contains(used, p)
-				})
-			}
-			object["spec"], _ = json.Marshal(corev1.NodeSpec{PodCIDRs: v1alpha1.Texts(prefixes), Taints: own.Taints}) // all these values can be encoded
-			merged, _ := json.Marshal(object)
-			nodes[name] = string(merged)
+	m.granted, m.pooled = granted, uses
+	for name := range granted {
+		if text, exists := nodes[name]; exists {
+			nodes[name] = m.withPoolPrefixes(name, text)
 		}
 	}
+}
+
+// withPoolPrefixes returns the text of a Node under the grants that usePoolPrefixes has found.
+func (m *Mirror) withPoolPrefixes(name, text string) string {
+	var object map[string]json.RawMessage
+	prefixes, known := m.granted[name]
+	if !known || json.Unmarshal([]byte(text), &object) != nil {
+		return text
+	}
+	var own corev1.NodeSpec
+	_ = json.Unmarshal(object["spec"], &own) // trim wrote it
+	if used, pooled := m.pooled[name]; pooled && len(prefixes) == 0 {
+		var taken []netip.Prefix
+		for other := range m.pooled {
+			taken = append(taken, m.granted[other]...)
+		}
+		prefixes = slices.DeleteFunc(v1alpha1.Prefixes(own.PodCIDRs), func(p netip.Prefix) bool {
+			return slices.ContainsFunc(taken, p.Overlaps) || len(used) > 0 && !slices.Contains(used, p)
+		})
+	}
+	object["spec"], _ = json.Marshal(corev1.NodeSpec{PodCIDRs: v1alpha1.Texts(prefixes), Taints: own.Taints}) // all these values can be encoded
+	merged, _ := json.Marshal(object)
+	return string(merged)
 }

@@ -43,7 +43,7 @@ func (m *Mirror) storeRecords(ctx context.Context) {
 		if err := save(m.cfg.DataDir, recordFile, text); err != nil {
 			m.cfg.Logger.Warn("The identity of the API server's store cannot be written; trying again", "error", err)
 			wait.Signal(m.unstored)
-			wait.Sleep(ctx, probeEvery)
+			wait.Sleep(ctx, oneTimeout)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
+	"k8s.io/klog/v2"
 
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -19,42 +20,90 @@ import (
 const (
 	// probeEvery is the time between two checks of the store. A watch notices neither a
 	// replaced store nor a connection whose packets are dropped.
-	probeEvery = 10 * time.Second
+	probeEvery = 20 * time.Second
 	// listAttempts limits how long one failing kind holds back the lists of the others. A
 	// server that has just started needs a moment for custom resources.
 	listAttempts = 5
-	// discoverEvery is the time between two searches for unknown versions of a missing kind.
+	// discoverEvery is the longest time between two searches for the missing kinds.
 	discoverEvery = time.Minute
+	// resumeWithin is the longest outage after which watches resume. In a longer one, a store could
+	// be restored and pass its former resource version unnoticed.
+	resumeWithin = 2 * time.Minute
 )
 
 var errReplaced = errors.New("its store was replaced")
 
 // Run follows the API server until ctx ends. Failures become warnings, and are retried.
 func (m *Mirror) Run(ctx context.Context) {
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	writer.Go(func() { m.storeRecords(ctx) })
+	ctx = klog.NewContext(ctx, klog.Logger{}) // client-go would log what the warnings say
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { m.storeRecords(ctx) })
+	m.update(func() { m.running = true })
+	for _, r := range m.kinds {
+		if r.isWorkload() {
+			workers.Go(func() { m.followWorkloads(ctx, r) })
+		}
+	}
 	for pause := (backoff{}); ; {
-		err := m.session(ctx)
+		err := m.runSession(ctx)
 		utilnet.CloseIdleConnectionsFor(m.cfg.Client.http.Transport) // they may be dead
 		if ctx.Err() == nil {
 			m.update(func() { m.away.set(err) })
 		}
-		if !pause.wait(ctx) {
+		if !pause.waitAfter(ctx, err) {
 			return
 		}
 	}
 }
 
-// session lists all kinds and watches them, until the connection fails or the store is replaced.
-func (m *Mirror) session(ctx context.Context) error {
+// session is a time in which the server answers and keeps its store. All watches end with it.
+type session struct {
+	ctx context.Context
+	end context.CancelCauseFunc
+}
+
+// awaitSession returns a session that has not ended.
+func (m *Mirror) awaitSession(ctx context.Context) (session, error) {
+	for {
+		m.mu.Lock()
+		s, next := m.session, m.nextSession
+		m.mu.Unlock()
+		if s.ctx != nil && s.ctx.Err() == nil {
+			return s, nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return session{}, ctx.Err()
+		}
+	}
+}
+
+// runSession runs a session until the connection fails or the store is replaced.
+func (m *Mirror) runSession(ctx context.Context) error {
 	// The probe comes first because a starting server forbids everything for a moment.
 	if err := m.probe(ctx); err != nil && !errors.Is(err, errReplaced) {
 		return err
 	}
-	lists := make([]listing, len(m.kinds))
+	ctx, end := context.WithCancelCause(ctx)
+	m.update(func() {
+		for _, r := range m.kinds {
+			r.mustList = r.mustList || m.away.err != nil && time.Since(m.away.since) > resumeWithin
+		}
+		close(m.nextSession)
+		m.session, m.nextSession = session{ctx, end}, make(chan struct{})
+	})
+	end(m.followJointly(ctx))
+	return context.Cause(ctx)
+}
+
+// followJointly lists all kinds but the workloads as one change, and watches them.
+func (m *Mirror) followJointly(ctx context.Context) error {
+	joint := slices.DeleteFunc(slices.Clone(m.kinds), (*reflection).isWorkload)
+	lists := make([]listing, len(joint))
 	g, listCtx := errgroup.WithContext(ctx)
-	for i, r := range m.kinds {
+	for i, r := range joint {
 		g.Go(func() (err error) {
 			lists[i], err = m.firstList(listCtx, r)
 			return err
@@ -68,14 +117,17 @@ func (m *Mirror) session(ctx context.Context) error {
 		m.take(lists...)
 	})
 	g, ctx = errgroup.WithContext(ctx)
+	missing := make(chan *reflection, len(lists))
+	follow := func(l listing) { g.Go(func() error { return m.follow(ctx, l, missing) }) }
 	for _, l := range lists {
-		g.Go(func() error { return m.follow(ctx, l) })
+		follow(l)
 	}
+	g.Go(func() error { return m.search(ctx, missing, follow) })
 	g.Go(func() error {
 		for wait.Sleep(ctx, probeEvery) {
 			if err := m.probe(ctx); err == nil {
 				m.update(m.expire)
-			} else if statusOf(err) != http.StatusTooManyRequests && !refused(err) { // these do not stop the watches
+			} else if !isThrottled(statusOf(err)) && !refused(err) { // these do not stop the watches
 				return err
 			}
 		}
@@ -123,45 +175,97 @@ type listing struct {
 func (m *Mirror) firstList(ctx context.Context, r *reflection) (listing, error) {
 	var pause backoff
 	for attempt := 1; ; attempt++ {
-		l := m.list(ctx, r, true)
+		l := m.list(ctx, r, r.versions)
+		if NotFound(l.err) {
+			l = m.list(ctx, r, slices.DeleteFunc(r.served(m.discover(ctx, r.group)), func(v string) bool { return slices.Contains(r.versions, v) }))
+		}
 		if disconnected(l.err) {
 			return l, l.err
 		}
-		if l.err == nil || refused(l.err) || attempt == listAttempts || !pause.wait(ctx) {
+		if l.err == nil || refused(l.err) || attempt == listAttempts || !pause.waitAfter(ctx, l.err) {
 			return l, nil
 		}
 	}
 }
 
-// list reads all objects of a kind. With discover it also tries versions that Weir does not
-// know, so that such policies are refused by name instead of being overlooked.
-func (m *Mirror) list(ctx context.Context, r *reflection, discover bool) (l listing) {
-	found := func(served string) bool {
-		l = listing{of: r, served: served, objects: map[string]string{}}
-		l.version, l.err = m.cfg.Client.list(ctx, r.path(served), "", func(object []byte) error {
-			meta, text, err := r.read(served, object)
+// list reads all objects of a kind, in the first of the versions that the server has.
+func (m *Mirror) list(ctx context.Context, r *reflection, versions []string) listing {
+	l := listing{of: r, err: &statusError{Code: http.StatusNotFound}}
+	for i := 0; i < len(versions) && NotFound(l.err); i++ {
+		l.served, l.objects = versions[i], map[string]string{}
+		l.version, l.err = m.cfg.Client.list(ctx, r.path(l.served), "", func(object []byte) error {
+			meta, text, err := r.read(l.served, object)
 			l.objects[meta.key()] = text
 			return err
 		})
-		return statusOf(l.err) != http.StatusNotFound
 	}
-	if slices.ContainsFunc(r.versions, found) || !discover {
-		select {
-		case <-m.synced: // only the start needs to know
-		default:
-			l.noCRD = r.isPolicy() && statusOf(l.err) == http.StatusForbidden && m.lacks(ctx, r)
-		}
-		return l
-	}
-	var group metav1.APIGroup
-	// After a failure the kind counts as missing until the next search.
-	_ = m.cfg.Client.get(ctx, oneTimeout, "/apis/"+r.group, nil, func(d *json.Decoder) error { return d.Decode(&group) })
-	for _, v := range group.Versions {
-		if !slices.Contains(r.versions, v.Version) && found(v.Version) {
-			break
-		}
+	select {
+	case <-m.synced: // only the start needs to know
+	default:
+		l.noCRD = r.isPolicy() && statusOf(l.err) == http.StatusForbidden && m.lacks(ctx, r)
 	}
 	return l
+}
+
+// discover returns an API group. It has no versions if the server lacks it, and is nil if that is not known.
+func (m *Mirror) discover(ctx context.Context, name string) *metav1.APIGroup {
+	var group metav1.APIGroup
+	if err := m.cfg.Client.get(ctx, oneTimeout, "/apis/"+name, nil, func(d *json.Decoder) error { return d.Decode(&group) }); err != nil && !NotFound(err) {
+		return nil
+	}
+	return &group
+}
+
+// served returns the versions in which the server may have the kind. Those that Weir does not know
+// come last; their policies are refused by name instead of being overlooked.
+func (k kind) served(group *metav1.APIGroup) []string {
+	out := slices.Clone(k.versions)
+	if group == nil {
+		return out
+	}
+	out = slices.DeleteFunc(out, func(known string) bool {
+		return !slices.ContainsFunc(group.Versions, func(v metav1.GroupVersionForDiscovery) bool { return v.Version == known })
+	})
+	for _, v := range group.Versions {
+		if !slices.Contains(out, v.Version) {
+			out = append(out, v.Version)
+		}
+	}
+	return out
+}
+
+// search looks for the kinds that have no CRD, with one request for each group. The pause is a
+// quarter of the time for which they have been missing, because CRDs often come just after the agent.
+func (m *Mirror) search(ctx context.Context, missing <-chan *reflection, found func(listing)) error {
+	var sought []*reflection
+	var since time.Time
+	for {
+		var due <-chan time.Time
+		if len(sought) > 0 {
+			due = time.After(min(max(time.Since(since)/4, time.Second), discoverEvery))
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case r := <-missing:
+			sought, since = append(sought, r), time.Now()
+			continue
+		case <-due:
+		}
+		groups := map[string]*metav1.APIGroup{}
+		sought = slices.DeleteFunc(sought, func(r *reflection) bool {
+			if _, asked := groups[r.group]; !asked {
+				groups[r.group] = m.discover(ctx, r.group)
+			}
+			l := m.list(ctx, r, r.served(groups[r.group]))
+			if NotFound(l.err) || disconnected(l.err) { // the probe notices the latter
+				return false
+			}
+			m.update(func() { m.take(l) })
+			found(l)
+			return true
+		})
+	}
 }
 
 // lacks reports whether discovery, which needs no rights, shows that the server does not have a kind.
@@ -175,42 +279,41 @@ func (m *Mirror) lacks(ctx context.Context, r *reflection) bool {
 	})
 }
 
-// follow watches a kind after its list, and lists it again if the watch cannot go on.
-func (m *Mirror) follow(ctx context.Context, l listing) (err error) {
-	var pause backoff
-	for r, searched := l.of, time.Now(); err == nil; {
+// follow watches a kind after its list, and lists it again if the watch cannot go on. It hands a
+// kind without a CRD over to search.
+func (m *Mirror) follow(ctx context.Context, l listing, missing chan<- *reflection) error {
+	r := l.of
+	for pause := (backoff{}); !NotFound(l.err); {
 		if l.err == nil {
-			if err := m.watch(ctx, l); disconnected(err) {
-				return err
-			} else if statusOf(err) != http.StatusGone { // an expired resource version is normal
-				m.update(func() { r.unread.set(err) })
+			if l.err = m.watch(ctx, l); disconnected(l.err) {
+				return l.err
+			} else if statusOf(l.err) != http.StatusGone { // an expired resource version is normal
+				m.update(func() { r.unread.set(l.err) })
 			}
 		}
-		if !pause.wait(ctx) {
+		if !pause.waitAfter(ctx, l.err) {
 			return ctx.Err()
 		}
-		discover := time.Since(searched) > discoverEvery
-		if discover {
-			searched = time.Now()
+		versions := r.versions
+		if l.served != "" && !slices.Contains(versions, l.served) {
+			versions = append(slices.Clone(versions), l.served)
 		}
-		if l = m.list(ctx, r, discover); disconnected(l.err) {
+		if l = m.list(ctx, r, versions); disconnected(l.err) {
 			return l.err
 		}
-		m.update(func() {
-			if m.take(l) {
-				err = errReplaced
-			}
-		})
+		m.update(func() { m.take(l) })
 	}
-	return err
+	missing <- r
+	return nil
 }
 
 // watch applies the changes after a list, until there is an error.
 func (m *Mirror) watch(ctx context.Context, l listing) error {
 	r, after := l.of, l.version
 	opened := func() { m.update(func() { r.unread = trouble{} }) }
-	for pause := (backoff{}); ; pause.wait(ctx) {
-		err := m.cfg.Client.watch(ctx, r.path(l.served), after, opened, func(event string, object []byte) error {
+	var err error
+	for pause := (backoff{}); ; pause.waitAfter(ctx, err) {
+		err = m.cfg.Client.watch(ctx, r.path(l.served), after, opened, func(event string, object []byte) error {
 			if observe := m.cfg.Client.OnEvent; observe != nil {
 				observe(r.name, event)
 			}
@@ -221,7 +324,9 @@ func (m *Mirror) watch(ctx context.Context, l listing) error {
 			}
 			return err
 		})
-		if err != nil {
+		if isThrottled(statusOf(err)) {
+			m.update(func() { r.unread.set(err) })
+		} else if err != nil {
 			return err
 		}
 	}

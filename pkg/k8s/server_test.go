@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	table "github.com/weirnet/weir/internal/kinds"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/wait"
@@ -40,6 +41,9 @@ type server struct {
 	bodies  map[string]string // fixed answers
 	watches map[string]*io.PipeWriter
 	down    bool
+
+	streams  bool     // it has streaming lists
+	requests []string // "list PATH", "stream PATH", "watch PATH" or "get PATH"
 }
 
 func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -53,9 +57,17 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	answer := func(code int, body string) (*http.Response, error) {
-		return &http.Response{StatusCode: code, Body: io.NopCloser(strings.NewReader(body))}, nil
+		header := http.Header{"Content-Type": {"application/json"}}
+		if code == http.StatusTooManyRequests {
+			header.Set("Retry-After", "8")
+		}
+		return &http.Response{StatusCode: code, Header: header, Body: io.NopCloser(strings.NewReader(body))}, nil
 	}
+	s.requests = append(s.requests, verbOf(path, query)+" "+path)
 	names, served := s.names[path]
+	if strings.Contains(path, "/namespaces/kube-system/") {
+		served = true
+	}
 	var item, next string
 	switch page, _ := strconv.Atoi(query.Get("continue")); {
 	case s.down:
@@ -64,21 +76,81 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 		return answer(http.StatusOK, s.bodies[path])
 	case s.status[path] != 0:
 		return answer(s.status[path], "")
+	case strings.Count(path, "/") == 2 && s.versionsOf(path) != "":
+		return answer(http.StatusOK, `{"versions":[`+s.versionsOf(path)+`]}`)
 	case !served:
 		return answer(http.StatusNotFound, "")
+	case query.Has("sendInitialEvents") && !s.streams:
+		return answer(http.StatusUnprocessableEntity, "")
 	case query.Has("watch"):
 		body, events := io.Pipe()
 		context.AfterFunc(r.Context(), func() { events.CloseWithError(r.Context().Err()) })
 		seconds, _ := strconv.Atoi(query.Get("timeoutSeconds"))
 		time.AfterFunc(time.Duration(seconds)*time.Second, func() { events.Close() })
 		s.watches[path] = events
-		return &http.Response{StatusCode: http.StatusOK, Body: body}, nil
+		var initial string
+		if query.Has("sendInitialEvents") {
+			for _, name := range names {
+				initial += eventText(path, "ADDED", s.object(name))
+			}
+			initial += eventText(path, "BOOKMARK", fmt.Sprintf(`{"metadata":{"resourceVersion":"%d","annotations":{"k8s.io/initial-events-end":"true"}}}`, s.version))
+		}
+		resp, _ := answer(http.StatusOK, "")
+		resp.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(strings.NewReader(initial), body), body}
+		return resp, nil
 	case query.Get("fieldSelector") == "metadata.name=kube-system":
 		item = fmt.Sprintf(`{"metadata":{"uid":%q}}`, s.uid)
-	case page < len(names): // one object on each page
+	case page < len(names) && !query.Has("fieldSelector"): // one object on each page
 		item, next = s.object(names[page]), strconv.Itoa(page+1)
 	}
-	return answer(http.StatusOK, fmt.Sprintf(`{"metadata":{"resourceVersion":"%d","continue":%q},"items":[%s]}`, s.version, next, item))
+	return answer(http.StatusOK, withKind(path, "List", fmt.Sprintf(`{"metadata":{"resourceVersion":"%d","continue":%q},"items":[%s]}`, s.version, next, item)))
+}
+
+func (*server) CloseIdleConnections() {}
+
+func verbOf(path string, query url.Values) string {
+	switch {
+	case query.Has("sendInitialEvents"):
+		return "stream"
+	case query.Has("watch"):
+		return "watch"
+	case query.Has("fieldSelector"), strings.Count(path, "/") == 2:
+		return "get"
+	}
+	return "list"
+}
+
+// versionsOf returns the answer of discovery for the path of a group.
+func (s *server) versionsOf(group string) string {
+	var out []string
+	for path := range s.names {
+		if rest, ok := strings.CutPrefix(path, group+"/"); ok {
+			out = append(out, fmt.Sprintf(`{"version":%q}`, strings.Split(rest, "/")[0]))
+		}
+	}
+	return strings.Join(out, ",")
+}
+
+// withKind adds what client-go needs to decode a workload, or with the suffix their list.
+func withKind(path, suffix, object string) string {
+	for _, k := range table.All {
+		if !k.Stored && k.Path("v1") == path {
+			return fmt.Sprintf(`{"apiVersion":%q,"kind":%q,`, k.APIVersion("v1"), k.Name+suffix) + object[1:]
+		}
+	}
+	return object
+}
+
+func eventText(path, event, object string) string {
+	if event == "ERROR" {
+		object = `{"apiVersion":"v1","kind":"Status","status":"Failure",` + object[1:]
+	} else {
+		object = withKind(path, "", object)
+	}
+	return fmt.Sprintf(`{"type":%q,"object":%s}`, event, object)
 }
 
 func (s *server) object(name string) string {
@@ -141,10 +213,14 @@ func (f *fixture) change(edit func()) {
 }
 
 // cut breaks the connection. It is for the function of change.
-func (f *fixture) cut() { f.watches[pods].CloseWithError(io.ErrUnexpectedEOF) }
+func (f *fixture) cut() {
+	for _, w := range f.watches {
+		w.CloseWithError(io.ErrUnexpectedEOF)
+	}
+}
 
 func (f *fixture) event(path, event, object string) {
-	f.change(func() { fmt.Fprintf(f.watches[path], `{"type":%q,"object":%s}`, event, object) })
+	f.change(func() { fmt.Fprint(f.watches[path], eventText(path, event, object)) })
 }
 
 // objects prints the keys of all objects, those of held ones in brackets.

@@ -1,6 +1,7 @@
 package k8s
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,8 +70,9 @@ func (s *Store) Status() store.Status {
 
 // Run implements store.Store.
 func (s *Store) Run(ctx context.Context, m store.Mirror) {
-	for pause := (backoff{}); ctx.Err() == nil; pause.wait(ctx) {
-		if err := s.session(ctx, m); statusOf(err) != http.StatusGone { // an expired resource version is normal
+	var err error
+	for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
+		if err = s.session(ctx, m); statusOf(err) != http.StatusGone { // an expired resource version is normal
 			s.mu.Lock()
 			s.problem.set(err)
 			s.mu.Unlock()
@@ -117,6 +119,18 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 			m.Lost(false)
 		}
 	}
+	var broken [2]error // of the two watches
+	interrupted := func(i int) func(error) {
+		return func(err error) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if broken[i] = err; cmp.Or(broken[:]...) == nil {
+				s.problem = trouble{}
+			} else {
+				s.problem.set(cmp.Or(broken[:]...))
+			}
+		}
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if wait.Sleep(ctx, time.Until(doubtTo)) {
@@ -125,7 +139,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 		return nil
 	})
 	g.Go(func() error {
-		return own.Identities.watchAfter(ctx, identitiesAt, func(o v1alpha1.WeirIdentity, deleted bool) {
+		return own.Identities.watchAfter(ctx, identitiesAt, interrupted(0), func(o v1alpha1.WeirIdentity, deleted bool) {
 			report(o.ResourceVersion, func(c *store.Change) bool {
 				s.takeIdentity(c, o, deleted)
 				return false // the mirror claims a number again if it still uses it
@@ -133,7 +147,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 		})
 	})
 	g.Go(func() error {
-		return own.Slices.watchAfter(ctx, slicesAt, func(o v1alpha1.WeirEndpointSlice, deleted bool) {
+		return own.Slices.watchAfter(ctx, slicesAt, interrupted(1), func(o v1alpha1.WeirEndpointSlice, deleted bool) {
 			report(o.ResourceVersion, func(c *store.Change) bool {
 				s.takeSlice(c, o, deleted)
 				return o.Spec.Node == s.node && s.slicesDiffer()

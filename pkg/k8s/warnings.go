@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	table "github.com/weirnet/weir/internal/kinds"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
@@ -59,7 +60,7 @@ func (m *Mirror) slow() []health.Warning {
 func (m *Mirror) missingCRDs() []health.Warning {
 	var names []string
 	for _, r := range m.kinds {
-		if r.group == "cilium.io" && r.absent() {
+		if r.group == table.CiliumGroup && r.absent() {
 			names = append(names, r.qualified())
 		}
 	}
@@ -115,6 +116,8 @@ func (r *reflection) whyUnread() (text, next string) {
 	switch {
 	case !r.known:
 		return text + "; the start waits for them, and running pods keep their policies", next
+	case r.isWorkload():
+		return text + "; the last known state stays in force", next
 	case len(r.objects) == 0:
 		return text + "; no object of this kind is in force", next
 	case r.isPolicy() && refused(r.unread.err):

@@ -15,7 +15,7 @@ import (
 const podWait = 5 * time.Second
 
 // awaitPod lets a pod of a kubelet wait for its object, so that its labels and annotations
-// count from the first packet. Other runtimes give no UID.
+// count from the first packet, and for the policies that came before it. Other runtimes give no UID.
 func (m asked) awaitPod(ctx context.Context, pod gen.PodRef) error {
 	if !m.Source.HasMirror() || pod.UID == "" {
 		return nil
@@ -25,7 +25,7 @@ func (m asked) awaitPod(ctx context.Context, pod gen.PodRef) error {
 	for {
 		p, changed, ok := m.Tables.Pod(m.Tables.DB.ReadTxn(), pod.Namespace, pod.Name)
 		if ok && (p.UID == pod.UID || p.UID == "") {
-			return nil
+			break
 		}
 		select {
 		case <-changed:
@@ -34,6 +34,10 @@ func (m asked) awaitPod(ctx context.Context, pod gen.PodRef) error {
 				"the API server has not sent Pod %s/%s with UID %s, so its labels are not known", pod.Namespace, pod.Name, pod.UID)
 		}
 	}
+	if err := m.Source.AwaitPolicies(ctx); err != nil {
+		return v1.Errorf(v1.CodeNotReady, "check the disk of data-dir", "pod %s/%s waits: %v", pod.Namespace, pod.Name, err)
+	}
+	return nil
 }
 
 // ServeStatus answers requests for the status, and no others, until ctx ends. It is for an agent

@@ -128,6 +128,10 @@ func admission(s *filesource.Source) func(endpoint.Pod, labels.LabelArray) error
 			return v1.Errorf(v1.CodeNotReady, "correct or delete the object; weir policy status shows the mistake",
 				"pod %s is refused at %s: %s may restrict the pod, but has a mistake", pod, regeneration.StationAPIAccept, object)
 		}
+		if object, is := s.Unstored(ls); is {
+			return v1.Errorf(v1.CodeNotReady, "free space in data-dir; weir status shows the error",
+				"pod %s is refused at %s: %s may restrict the pod, but cannot be stored", pod, regeneration.StationAPIAccept, object)
+		}
 		lost, is := s.Lost(ls)
 		if !is {
 			return nil

@@ -138,10 +138,12 @@ func (t *translator) servicePeers(s api.Service, path string) []types.Peer {
 	switch {
 	case s.K8sService != nil && s.K8sService.ServiceName != "":
 		name, namespace := s.K8sService.ServiceName, s.K8sService.Namespace
-		found := t.services(namespace, func(v *workload.Service) bool { return v.Name == name })
 		key, shown := namespace+"/"+name, namespace+"/"+name
+		var found []*workload.Service
 		if namespace == "" {
-			key, shown = "", name
+			key, shown, found = "", name, t.services("", func(v *workload.Service) bool { return v.Name == name })
+		} else if v := t.refs.Services[key]; v != nil {
+			found = append(found, v)
 		}
 		t.use(KindService, key)
 		if len(found) == 0 {

@@ -1,4 +1,4 @@
-package filesource
+package objects
 
 import (
 	"fmt"
@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
-	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -30,13 +29,13 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 		if p.NodePort == 0 || !hasNodePorts(spec) {
 			continue
 		}
-		if e.NodePorts[i], err = portNumber(d, fmt.Sprintf("spec.ports[%d].nodePort", i), p.NodePort); err != nil {
+		if e.NodePorts[i], err = PortNumber(d, fmt.Sprintf("spec.ports[%d].nodePort", i), p.NodePort); err != nil {
 			return nil, err
 		}
 	}
 	add := func(to *[]netip.Addr, field, text string) {
 		if a, ok := plainAddr(text); !ok && err == nil {
-			err = problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or remove it", text))
+			err = Problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or remove it", text))
 		} else if !slices.Contains(*to, a) {
 			*to = append(*to, a)
 		}
@@ -54,7 +53,7 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 	for i, text := range spec.LoadBalancerSourceRanges {
 		p, wrong := netip.ParsePrefix(strings.TrimSpace(text)) // the API allows spaces
 		if wrong != nil {
-			return nil, problem(d, fmt.Sprintf("spec.loadBalancerSourceRanges[%d]", i), fmt.Sprintf("%q is not a prefix; give one like 192.0.2.0/24", text))
+			return nil, Problem(d, fmt.Sprintf("spec.loadBalancerSourceRanges[%d]", i), fmt.Sprintf("%q is not a prefix; give one like 192.0.2.0/24", text))
 		}
 		e.SourceRanges = append(e.SourceRanges, p.Masked())
 	}
@@ -63,31 +62,14 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 	case corev1.ServiceExternalTrafficPolicyLocal:
 		e.LocalOnly = true
 	default:
-		return nil, problem(d, "spec.externalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
+		return nil, Problem(d, "spec.externalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
 	}
 	if spec.HealthCheckNodePort != 0 && err == nil {
-		e.HealthPort, err = portNumber(d, "spec.healthCheckNodePort", spec.HealthCheckNodePort)
+		e.HealthPort, err = PortNumber(d, "spec.healthCheckNodePort", spec.HealthCheckNodePort)
 	}
 	return e, err
 }
 
 func hasNodePorts(spec *corev1.ServiceSpec) bool {
 	return spec.Type == corev1.ServiceTypeNodePort || spec.Type == corev1.ServiceTypeLoadBalancer
-}
-
-// hostPortsOf leaves out the host ports that a kubelet would refuse. podPorts has checked the other fields.
-func hostPortsOf(containers []corev1.Container) (out []workload.HostPort) {
-	for _, c := range containers {
-		for _, p := range c.Ports {
-			h := workload.HostPort{Proto: types.ProtoTCP, Port: uint16(p.HostPort), Target: uint16(p.ContainerPort)}
-			if p.Protocol != "" {
-				h.Proto, _ = types.ParseProto(string(p.Protocol))
-			}
-			var ok bool
-			if h.Addr, ok = plainAddr(p.HostIP); (ok || p.HostIP == "") && p.HostPort > 0 && p.HostPort <= 65535 {
-				out = append(out, h)
-			}
-		}
-	}
-	return out
 }

@@ -1,4 +1,4 @@
-package filesource
+package objects
 
 import (
 	"strings"

@@ -1,4 +1,4 @@
-package filesource
+package objects
 
 import (
 	"cmp"
@@ -28,18 +28,18 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 	case corev1.ServiceAffinityClientIP:
 		seconds := *cmp.Or(orZero(orZero(spec.SessionAffinityConfig).ClientIP).TimeoutSeconds, new(corev1.DefaultClientIPServiceAffinitySeconds))
 		if seconds < 1 || seconds > maxAffinity {
-			return b, problem(d, "spec.sessionAffinityConfig.clientIP.timeoutSeconds", fmt.Sprintf("%d is out of range; give 1 to %d", seconds, maxAffinity))
+			return b, Problem(d, "spec.sessionAffinityConfig.clientIP.timeoutSeconds", fmt.Sprintf("%d is out of range; give 1 to %d", seconds, maxAffinity))
 		}
 		b.AffinitySeconds = uint32(seconds)
 	default:
-		return b, problem(d, "spec.sessionAffinity", fmt.Sprintf("%q is not known; give ClientIP or None", spec.SessionAffinity))
+		return b, Problem(d, "spec.sessionAffinity", fmt.Sprintf("%q is not known; give ClientIP or None", spec.SessionAffinity))
 	}
 	switch policy := orZero(spec.InternalTrafficPolicy); policy {
 	case "", corev1.ServiceInternalTrafficPolicyCluster:
 	case corev1.ServiceInternalTrafficPolicyLocal:
 		b.LocalOnly = true
 	default:
-		return b, problem(d, "spec.internalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
+		return b, Problem(d, "spec.internalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
 	}
 	switch prefer := orZero(spec.TrafficDistribution); prefer {
 	case "":
@@ -62,7 +62,7 @@ func clusterIPs(d k8s.Document, spec *corev1.ServiceSpec) (out []netip.Addr, err
 	if len(texts) == 0 {
 		field, texts = "spec.clusterIP", []string{spec.ClusterIP}
 	} else if spec.ClusterIP != "" && spec.ClusterIP != texts[0] {
-		return nil, problem(d, field, "does not begin with spec.clusterIP; make them equal, or give only one of the two")
+		return nil, Problem(d, field, "does not begin with spec.clusterIP; make them equal, or give only one of the two")
 	}
 	for _, text := range texts {
 		if text == "" || text == corev1.ClusterIPNone {
@@ -70,10 +70,10 @@ func clusterIPs(d k8s.Document, spec *corev1.ServiceSpec) (out []netip.Addr, err
 		}
 		a, ok := plainAddr(text)
 		if !ok {
-			return nil, problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or None", text))
+			return nil, Problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or None", text))
 		}
 		if slices.ContainsFunc(out, func(b netip.Addr) bool { return a.Is4() == b.Is4() }) {
-			return nil, problem(d, field, "has two addresses of one family; remove one")
+			return nil, Problem(d, field, "has two addresses of one family; remove one")
 		}
 		out = append(out, a)
 	}
@@ -115,22 +115,4 @@ func endpointOf(e discoveryv1.Endpoint, namespace string, a netip.Addr) workload
 		out.ForNodes = append(out.ForNodes, n.Name)
 	}
 	return out
-}
-
-func isDraining(n *corev1.Node) bool {
-	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint })
-}
-
-// conditionOf counts a pod without the condition Ready as ready, because nothing probes the
-// pods of a folder.
-func conditionOf(p *corev1.Pod) workload.Condition {
-	for _, c := range p.Status.Conditions {
-		if c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue {
-			return workload.NotReady
-		}
-	}
-	if p.DeletionTimestamp != nil {
-		return workload.Terminating
-	}
-	return workload.Ready
 }

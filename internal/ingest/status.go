@@ -1,0 +1,174 @@
+package ingest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+// WaitsForKeys is the text of a file or object in that state.
+const WaitsForKeys = "waits until the identities of pods have a label that it selects by"
+
+// FirstOf lists a few of many.
+func FirstOf(list []string) string {
+	if len(list) > 5 {
+		return fmt.Sprintf("%s and %d more", strings.Join(list[:5], ", "), len(list)-5)
+	}
+	return strings.Join(list, ", ")
+}
+
+// Kubectl returns the command that applies a verb to the object at a path of the API server.
+func Kubectl(verb, path string) string {
+	kind, name := ObjectAt(path)
+	if namespace, rest, ok := strings.Cut(name, "/"); ok {
+		name = rest + " -n " + namespace
+	}
+	return fmt.Sprintf("kubectl %s %s %s", verb, strings.ToLower(kind), name)
+}
+
+// StatusChanged reports whether a problem or warning may have changed since the last call.
+func (p *Pipeline) StatusChanged() bool {
+	w := p.workloads
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	changed := false
+	for _, flag := range []*bool{&p.newStatus, &p.policies.problems.changed, &w.problems.changed, &w.unreadable.changed} {
+		changed, *flag = changed || *flag, false
+	}
+	return changed
+}
+
+// Problems returns those of the objects in force, by their places.
+func (p *Pipeline) Problems() []source.Problem {
+	p.workloads.mu.Lock()
+	all := append(p.workloads.problems.list(), p.policies.problems.list()...)
+	p.workloads.mu.Unlock()
+	slices.SortStableFunc(all, func(a, b source.Problem) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line)) })
+	return all
+}
+
+// ServerProblems returns the mistakes in the policies and groups of the API server.
+func (p *Pipeline) ServerProblems() (out []source.Problem) {
+	for _, path := range slices.Sorted(maps.Keys(p.server.troubled)) {
+		if v := p.server.troubled[path].refused; v != nil {
+			out = append(out, v.problems...)
+		}
+	}
+	return out
+}
+
+// Unstored returns the reason why changes cannot be stored, or nil.
+func (p *Pipeline) Unstored() error { return p.unstored }
+
+// KeyWarnings tells of a change that waits for label keys.
+func (p *Pipeline) KeyWarnings() []health.Warning {
+	if p.waiting == nil || errors.Is(p.waiting.cause, errStarting) {
+		return nil
+	}
+	return []health.Warning{{Breaks: health.BreaksEnforcement, Text: "a change of the sources is not in force: " + p.waiting.Error(),
+		Next: "remove the cause, or the selector; weir policy lint finds it (WL404)"}}
+}
+
+// eachUnreadable calls visit for the unstored objects of the API server that have a mistake.
+func (w *workloads) eachUnreadable(visit func(path string, problems []source.Problem, inForce bool)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, problems := range w.unreadable.byID {
+		visit(source.Kubernetes+"/"+id, problems, w.serverObject(id) != nil)
+	}
+}
+
+// ServerWarnings returns a warning for each object of the API server that has a mistake.
+func (p *Pipeline) ServerWarnings() (out []health.Warning) {
+	add := func(path string, problems []source.Problem, result string, breaks health.Breaks) {
+		out = append(out, health.Warning{Subject: path, Breaks: breaks, Text: objects.Summary(problems) + "; " + result, Next: Kubectl("edit", path)})
+	}
+	lastGood := func(exists bool) string {
+		if exists {
+			return "the last good version of the object stays in force"
+		}
+		return "this node has no good version of the object, so it is not in force"
+	}
+	for path, s := range p.server.troubled {
+		wrong, stops := s.refused, ""
+		if len(s.subjects) > 0 {
+			stops = ", and new pods that it may select are refused"
+		}
+		switch {
+		case s.inForce != nil && s.inForce.closed != nil:
+			add(path, cmp.Or(wrong, s.inForce).problems, "this node has no good version, so "+s.inForce.closed.String()+stops, health.BreaksEnforcement)
+		case wrong == nil:
+		case s.inForce == nil && wrong.closed != nil:
+			add(path, wrong.problems, wrong.closed.String(), health.BreaksNothing)
+		default:
+			add(path, wrong.problems, lastGood(s.inForce != nil)+stops, health.BreaksEnforcement)
+		}
+	}
+	p.workloads.eachUnreadable(func(path string, problems []source.Problem, inForce bool) {
+		add(path, problems, lastGood(inForce), health.BreaksEnforcement)
+	})
+	return out
+}
+
+// ServerStatus has a line for each kind, each stored object, and each other object with a mistake.
+func (p *Pipeline) ServerStatus() source.Folder {
+	out := source.Folder{Path: source.Kubernetes, State: source.StateGood}
+	for _, path := range slices.Sorted(maps.Keys(p.server.all)) {
+		f := p.server.all[path].status(path)
+		if out.Files = append(out.Files, f); f.State != source.StateGood {
+			if out.State = source.StateBroken; out.Since.IsZero() || f.Since.Before(out.Since) {
+				out.Since = f.Since
+			}
+		}
+	}
+	p.workloads.eachUnreadable(func(path string, problems []source.Problem, inForce bool) {
+		f := source.File{Path: path, State: source.StateNever, Text: objects.Summary(problems)}
+		if inForce {
+			f.State = source.StateBroken
+		}
+		out.State, out.Files = source.StateBroken, append(out.Files, f)
+	})
+	var problems []string
+	for _, k := range p.cfg.Kinds() {
+		f := source.File{Path: source.Kubernetes + "/" + k.Name, State: source.StateGood}
+		if k.Problem != "" {
+			f.State, f.Since = source.StateHeld, k.Since
+			out.State, out.Since, problems = source.StateHeld, k.Since, append(problems, k.Problem)
+		}
+		out.Files = append(out.Files, f)
+	}
+	out.Text = strings.Join(slices.Compact(problems), "\n")
+	slices.SortFunc(out.Files, func(a, b source.File) int { return strings.Compare(a.Path, b.Path) })
+	if !p.server.unknown.IsZero() {
+		out.State, out.Since, out.Text = source.StateLost, p.server.unknown, "it is not known which of its objects were in force"
+	}
+	return out
+}
+
+func (s *storedObject) status(path string) source.File {
+	out := source.File{Path: path, State: s.state, Since: s.since}
+	if s.inForce != nil {
+		out.Sum = s.inForce.Sum
+	}
+	if s.hasGoodVersion() {
+		out.LastGood = s.inForce.Good
+	}
+	switch {
+	case s.refused != nil:
+		out.Text = objects.Summary(s.refused.problems)
+	case s.state == source.StateGone && !s.isLost():
+		out.Kept = []string{s.inForce.object.ID}
+	case s.waits:
+		out.Text = WaitsForKeys
+	case s.isLost():
+		out.Text = s.inForce.err.Error()
+	}
+	return out
+}

@@ -1,0 +1,88 @@
+package objects
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Namespace returns the row of a namespace.
+func Namespace(d k8s.Document, n *corev1.Namespace) (*workload.Namespace, error) {
+	return &workload.Namespace{Name: n.Name, Labels: n.Labels}, checkNames(d, n.Name, n.Name)
+}
+
+// Contradiction warns if the label with a namespace's name has another value. The API server sets
+// this label, and all pods get the true name (labels.PodLabels).
+func Contradiction(n *workload.Namespace, at Place) []source.Problem {
+	written, ok := n.Labels[labels.NamespaceName]
+	if !ok || written == n.Name {
+		return nil
+	}
+	return []source.Problem{{File: at.File, Line: at.Line, Field: "metadata.labels", Warning: true, NotTaken: true,
+		Text: fmt.Sprintf("%s is %q but counts as %q, because the API server always sets this label to the name; correct or remove the label (Namespace %[3]s)", labels.NamespaceName, written, n.Name)}}
+}
+
+// Node returns the row of a node, and its tolerated mistake or nil.
+func Node(d k8s.Document, n *corev1.Node, o Options) (*workload.Node, *source.Problem, error) {
+	if err := checkNames(d, metav1.NamespaceDefault, n.Name); err != nil {
+		return nil, nil, err
+	}
+	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName, Draining: isDraining(n)}
+	var external []netip.Addr
+	for i, a := range n.Status.Addresses {
+		if a.Type != corev1.NodeInternalIP && a.Type != corev1.NodeExternalIP {
+			continue
+		}
+		addr, err := netip.ParseAddr(a.Address)
+		if err != nil || addr.Zone() != "" {
+			return nil, nil, Problem(d, fmt.Sprintf("status.addresses[%d].address", i), fmt.Sprintf("%q is not an IP address; give one like 192.0.2.1", a.Address))
+		}
+		if !slices.Contains(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: a.Address}) {
+			row.External = append(row.External, addr.Unmap())
+		}
+		if a.Type == corev1.NodeExternalIP && o.ExternalLast {
+			external = append(external, addr.Unmap())
+		} else {
+			row.Addresses = append(row.Addresses, addr.Unmap())
+		}
+	}
+	row.Addresses = append(row.Addresses, external...)
+	var err error
+	if row.PodCIDRs, err = podCIDRs(d, n.Spec); err != nil && !o.NoRouting {
+		return nil, nil, err
+	}
+	tolerated, _ := Tolerate(d, err)
+	return row, tolerated, nil
+}
+
+// podCIDRs reads spec.podCIDRs, or spec.podCIDR if the list is empty.
+func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err error) {
+	texts := spec.PodCIDRs
+	if len(texts) == 0 && spec.PodCIDR != "" {
+		texts = []string{spec.PodCIDR}
+	}
+	for i, text := range texts {
+		p, err := netip.ParsePrefix(text)
+		if p = p.Masked(); err != nil || p.Addr().Is4In6() || !p.Addr().IsGlobalUnicast() {
+			field := "spec.podCIDR"
+			if len(spec.PodCIDRs) > 0 {
+				field = fmt.Sprintf("spec.podCIDRs[%d]", i)
+			}
+			return nil, Problem(d, field, fmt.Sprintf("%q is not a prefix that pods can have; give one such as 10.244.1.0/24", text))
+		}
+		out = append(out, p)
+	}
+	return out, nil
+}
+
+func isDraining(n *corev1.Node) bool {
+	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint })
+}

@@ -1,0 +1,95 @@
+package objects
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+// Problem returns the error for a mistake in a field.
+func Problem(d k8s.Document, path, text string) error {
+	return &k8s.FieldError{File: d.File, Line: d.LineOf(path), Kind: d.Kind, Namespace: d.Namespace, Name: d.Name, Path: path, Problem: text}
+}
+
+// ProblemsOf splits the joined errors of a file into problems.
+func ProblemsOf(err error, name string) []source.Problem {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		var out []source.Problem
+		for _, e := range joined.Unwrap() {
+			out = append(out, ProblemsOf(e, name)...)
+		}
+		return out
+	}
+	var fe *k8s.FieldError
+	if errors.As(err, &fe) {
+		return []source.Problem{problemOf(fe, name)}
+	}
+	return []source.Problem{{File: name, Text: err.Error()}}
+}
+
+func problemOf(fe *k8s.FieldError, name string) source.Problem {
+	text := fe.Problem
+	if fe.Kind != "" {
+		text = fmt.Sprintf("%s (%s)", text, strings.TrimSpace(fe.Kind+" "+fe.Name))
+	}
+	return source.Problem{File: name, Line: fe.Line, Field: fe.Path, Text: text}
+}
+
+// Tolerate turns an error into a warning, and also returns its text. Both are empty for nil.
+func Tolerate(d k8s.Document, err error) (warning *source.Problem, text string) {
+	if err == nil {
+		return nil, ""
+	}
+	p := ProblemsOf(err, d.File)[0]
+	text = p.String()
+	p.Warning, p.NotTaken = true, true
+	return &p, text
+}
+
+// Duplicate is the problem of a definition that does not count.
+func Duplicate(id string, at Place, owner string) source.Problem {
+	return source.Problem{File: at.File, Line: at.Line, Text: fmt.Sprintf("%s is also defined in %s, so this definition is ignored; remove one of them", id, owner)}
+}
+
+// Summary prints the first problem and the number of further ones. It leaves out the word
+// "warning", because the text becomes part of a warning.
+func Summary(ps []source.Problem) string {
+	first := ps[0]
+	first.Warning = false
+	if len(ps) < 2 {
+		return first.String()
+	}
+	return fmt.Sprintf("%s (and %d more)", first, len(ps)-1)
+}
+
+// CheckName checks name and namespace of a namespaced object. An empty namespace becomes
+// the default one.
+func CheckName(d k8s.Document, m *metav1.ObjectMeta) error {
+	if m.Namespace == "" {
+		m.Namespace = cmp.Or(d.DefaultNamespace, metav1.NamespaceDefault)
+	}
+	return checkNames(d, m.Namespace, m.Name)
+}
+
+func checkNames(d k8s.Document, namespace, name string) error {
+	if name == "" {
+		return Problem(d, "metadata.name", "is missing; give the object a name")
+	}
+	if !k8s.ValidNamespace(namespace) {
+		field := "metadata.namespace"
+		if d.Kind == "Namespace" {
+			field = "metadata.name"
+		}
+		return Problem(d, field, fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", namespace))
+	}
+	if !k8s.ValidName(name) {
+		return Problem(d, "metadata.name", fmt.Sprintf("%q is not a valid object name; use at most 253 characters of a-z, 0-9, - and .", name))
+	}
+	return nil
+}

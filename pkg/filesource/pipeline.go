@@ -1,0 +1,155 @@
+package filesource
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/weirnet/weir/internal/ingest"
+	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Mirror holds the objects of a Kubernetes API server; see pkg/k8s.
+type Mirror interface {
+	// Restore names an object of which a version is in force.
+	Restore(kind, key string)
+	// Kinds returns all objects. Namespaces come before pods.
+	Kinds() []source.Kind
+	// Changed has a value after objects have changed.
+	Changed() <-chan struct{}
+	// Accept gives up the objects that are source.Held.
+	Accept()
+}
+
+// subscriber is a Mirror that can give its changes by key. Each scan compares all objects of another one.
+type subscriber interface {
+	Subscribe(objects.Sink) (accepted bool)
+}
+
+// Lost is an object that is known to be in force, but can be read neither from its source
+// nor from the last good version.
+type Lost = ingest.Lost
+
+// openPipeline gives the pipeline the stored versions of the folders. unknown is as in ingest.Config.
+func (s *Source) openPipeline(unknown time.Time) {
+	cfg := ingest.Config{
+		Options: s.cfg.conversion(), Store: s.store, Tables: s.cfg.Tables, Repository: s.cfg.Policies, Logger: s.cfg.Logger,
+		Now: func() time.Time { return s.now() }, Boot: s.cfg.Boot, Folders: s.cfg.Dirs, Identities: s.ids, Unknown: unknown,
+		BuildAgain: func(selected func(labels.LabelArray) bool) {
+			if s.pods != nil {
+				s.pods.BuildAgain(selected)
+			}
+		},
+		Trail: func(c Change) { // the API itself reports the changes that come through it
+			if s.cfg.Changed != nil && (c.File == "" || !s.isOwn(c.File)) {
+				s.cfg.Changed(c)
+			}
+		},
+	}
+	if s.HasMirror() {
+		cfg.Kinds = s.cfg.Mirror.Kinds
+	}
+	entries := s.entries(s.folders, s.api)
+	for i := range entries { // nothing was looked at yet
+		entries[i].firm = true
+	}
+	stored := s.batch(s.folders, s.api, entries)
+	s.inForce = byPath(entries)
+	s.pipeline.Store(ingest.Open(cfg, stored))
+}
+
+// Restore reads the stored versions, and tells the mirror which of its objects are in force.
+// Call it before the mirror runs, and call Scan only once the mirror is in sync.
+func (s *Source) Restore() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.open(); err != nil || !s.HasMirror() {
+		return err
+	}
+	p := s.pipeline.Load()
+	for _, path := range p.StoredPaths() {
+		s.cfg.Mirror.Restore(ingest.ObjectAt(path))
+	}
+	if m, ok := s.cfg.Mirror.(subscriber); ok {
+		s.byEvents = m.Subscribe(p)
+	}
+	return nil
+}
+
+// HasMirror reports whether a Kubernetes API server is one of the sources.
+func (s *Source) HasMirror() bool { return s.cfg.Mirror != nil }
+
+// isServer reports whether a path stands for the API server or for one of its objects.
+func (s *Source) isServer(path string) bool {
+	return s.HasMirror() && (path == source.Kubernetes || below(path, source.Kubernetes))
+}
+
+// Versions returns, by kind, the resource version up to which all changes of the API server are in
+// the repository. The map must not be changed.
+func (s *Source) Versions() map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.store == nil || len(s.pipeline.Load().Versions()) == 0 {
+		return nil
+	}
+	return s.pipeline.Load().Versions()
+}
+
+// Services returns the Services and Ingresses in force, by namespace/name. The caller must
+// not change them.
+func (s *Source) Services() (map[string]*workload.Service, map[string]*workload.Ingress) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.store == nil {
+		return nil, nil
+	}
+	return s.pipeline.Load().Services()
+}
+
+// Complete reports whether the sources were read and no object of a folder is lost.
+func (s *Source) Complete() bool {
+	p := s.pipeline.Load()
+	return p != nil && p.Complete()
+}
+
+// Lost returns an object that cannot be read and may select pods with these labels.
+// It never waits.
+func (s *Source) Lost(ls labels.LabelArray) (Lost, bool) {
+	if p := s.pipeline.Load(); p != nil {
+		list := p.Lost()
+		if i := slices.IndexFunc(list, func(l Lost) bool { return ingest.Selects(l)(ls) }); i >= 0 {
+			return list[i], true
+		}
+	}
+	return Lost{}, false
+}
+
+// Refused returns the kind and name of an object of the API server that may restrict pods with these labels, but has a
+// mistake, no closed form and no good version on this node. It never waits.
+func (s *Source) Refused(ls labels.LabelArray) (object string, found bool) {
+	return s.blocker(ls, false)
+}
+
+// Unstored is like Refused, for an object whose present version cannot be written to the disk.
+func (s *Source) Unstored(ls labels.LabelArray) (object string, found bool) {
+	return s.blocker(ls, true)
+}
+
+func (s *Source) blocker(ls labels.LabelArray, unstored bool) (string, bool) {
+	if p := s.pipeline.Load(); p != nil {
+		return p.Blocker(ls, unstored)
+	}
+	return "", false
+}
+
+// AwaitPolicies returns when the policies that the API server has sent so far are in force, or are
+// known to be held back. Pods do not wait for the disk, so their rows can be ahead of them.
+func (s *Source) AwaitPolicies(ctx context.Context) error {
+	if p := s.pipeline.Load(); p != nil {
+		return p.AwaitPolicies(ctx)
+	}
+	return nil
+}
