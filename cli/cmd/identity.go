@@ -49,12 +49,16 @@ func (a *app) identities(ids []gen.Identity) error {
 
 func (a *app) ip() *cobra.Command {
 	var addr string
+	var id uint32
 	list := &cobra.Command{Use: "list", Short: "list prefixes with their identities", Args: exactArgs(0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			agent := a.agent()
 			params := gen.ListIPsParams{}
 			if addr != "" {
 				params.IP = &addr
+			}
+			if c.Flags().Changed("identity") {
+				params.Identity = &id
 			}
 			entries, err := agent.IPs(c.Context(), params)
 			if err != nil {
@@ -73,5 +77,6 @@ func (a *app) ip() *cobra.Command {
 			})
 		}}
 	list.Flags().StringVar(&addr, "address", "", "only the entry that applies to this address")
+	list.Flags().Uint32Var(&id, "identity", 0, "only the prefixes with this identity or prefix identity, by its `NUMBER`")
 	return group("ip", "list the identities of addresses", list)
 }

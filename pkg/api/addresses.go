@@ -34,6 +34,15 @@ func (a Addresses) IPs() []IPEntry {
 	return out
 }
 
+// IPsOf lists the prefixes with an identity or prefix identity.
+func (a Addresses) IPsOf(id identity.NumericIdentity) []IPEntry {
+	var out []IPEntry
+	for _, e := range a.IPCache.LookupByIdentity(id) {
+		out = append(out, a.entry(e))
+	}
+	return out
+}
+
 // LookupIP resolves one address; false: no entry covers it.
 func (a Addresses) LookupIP(addr netip.Addr) (IPEntry, bool) {
 	e := a.IPCache.Lookup(addr)

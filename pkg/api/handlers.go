@@ -125,6 +125,8 @@ func (h *Handlers) ListIPs(_ context.Context, r gen.ListIPsRequestObject) (gen.L
 			return nil, v1.Errorf(v1.CodeNotFound, "weir ip list shows the prefixes", "no prefix in the ipcache contains %s", addr)
 		}
 		entries = []IPEntry{e}
+	} else if ips, ok := h.src.IPs.(identityIPSource); ok && r.Params.Identity != nil {
+		entries = ips.IPsOf(identity.NumericIdentity(*r.Params.Identity))
 	} else {
 		entries = slices.Clone(h.src.IPs.IPs())
 	}

@@ -104,6 +104,11 @@ type ipSource interface {
 	LookupIP(addr netip.Addr) (IPEntry, bool)
 }
 
+// identityIPSource is an ipSource that need not list all prefixes to find those of an identity.
+type identityIPSource interface {
+	IPsOf(id identity.NumericIdentity) []IPEntry
+}
+
 // IPEntry is one line of the ipcache.
 type IPEntry struct {
 	Prefix         netip.Prefix

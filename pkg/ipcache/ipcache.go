@@ -338,3 +338,16 @@ func (c *IPCache) Refused() error {
 	defer c.mu.Unlock()
 	return c.refusedError()
 }
+
+// LookupByIdentity returns the kernel's entries that have an identity, or have it as their prefix
+// identity. It walks all prefixes, because only people ask, and an index would cost memory for each.
+func (c *IPCache) LookupByIdentity(id identity.NumericIdentity) (out []Entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.realized.all(func(p netip.Prefix, r *realized) {
+		if e := r.entry(p); r.in && (e.Identity == id || e.PrefixIdentity == id) {
+			out = append(out, e)
+		}
+	})
+	return out
+}

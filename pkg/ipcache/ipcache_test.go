@@ -424,3 +424,25 @@ func TestB54_WhatIsClosedMeanwhileIsNotTakenForAStrangers(t *testing.T) {
 	require.Len(t, f.kernel, 1)
 	require.Contains(t, f.kernel, pfx("10.0.0.0/25"))
 }
+
+func TestPrefixesAreFoundByTheirIdentity(t *testing.T) {
+	c, _ := start(t)
+	c.setPolicyPrefixes(map[netip.Prefix]bool{pfx("10.0.0.0/24"): true})
+	for address, app := range map[string]string{"10.0.0.1/32": "a", "10.0.0.2/32": "b", "fd00::1/128": "a"} {
+		c.UpsertMetadata(pfx(address), SourceKubernetes, "pod/"+app, pod(app))
+	}
+	run(t, c)
+	sync1(t, c)
+	prefixesOf := func(id identity.NumericIdentity) (out []string) {
+		for _, e := range c.LookupByIdentity(id) {
+			out = append(out, e.Prefix.String())
+		}
+		return out
+	}
+	a := c.Lookup(netip.MustParseAddr("10.0.0.1"))
+	require.ElementsMatch(t, []string{"10.0.0.1/32", "fd00::1/128"}, prefixesOf(a.Identity))
+	require.Subset(t, prefixesOf(a.PrefixIdentity), []string{"10.0.0.1/32", "10.0.0.2/32"})
+	c.RemoveMetadata(pfx("10.0.0.1/32"), "pod/a")
+	sync1(t, c)
+	require.Equal(t, []string{"fd00::1/128"}, prefixesOf(a.Identity))
+}
