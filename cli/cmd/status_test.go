@@ -23,16 +23,13 @@ func (f *fakeAgent) Status(context.Context) gen.Status           { return *f.sta
 func (f *fakeAgent) Config(context.Context) gen.Config           { return gen.Config{} }
 func (f *fakeAgent) Maps(context.Context) ([]gen.MapInfo, error) { return nil, nil }
 
-// endpointHandlers has another name than api.Handlers, so that both can be embedded.
-type endpointHandlers = endpointapi.Handlers
-
 // serve starts an API with these sources and returns its socket and how to stop it.
 func serve(t *testing.T, socket string, src api.Sources) (stop func()) {
 	t.Helper()
 	s := api.NewServer(api.Config{Path: socket, Logger: slog.New(slog.DiscardHandler), Software: "test", Handlers: struct {
 		*api.Handlers
-		*endpointHandlers
-	}{api.NewHandlers(src, "test"), endpointapi.NewHandlers(nil, nil, nil)}})
+		*endpointapi.EndpointAPI
+	}{api.NewHandlers(src, "test"), endpointapi.NewEndpointAPI(nil, nil, nil)}})
 	require.NoError(t, s.Listen())
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})

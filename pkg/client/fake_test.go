@@ -36,11 +36,9 @@ import (
 // fake is every source of the agent's handlers with one of everything.
 type fake struct{ made bool }
 
-type endpointHandlers = endpointapi.Handlers
-
 type joined struct {
 	*api.Handlers
-	*endpointHandlers
+	*endpointapi.EndpointAPI
 }
 
 func newHandlers(t *testing.T) gen.StrictServerInterface {
@@ -55,7 +53,7 @@ func newHandlers(t *testing.T) gen.StrictServerInterface {
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}
 	}
-	return joined{api.NewHandlers(src, "9.9"), endpointapi.NewHandlers(f, f, f)}
+	return joined{api.NewHandlers(src, "9.9"), endpointapi.NewEndpointAPI(f, f, f)}
 }
 
 var (

@@ -45,12 +45,10 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-type endpointHandlers = endpointapi.Handlers
-
 // handlers joins both sets of operations.
 type handlers struct {
 	*api.Handlers
-	*endpointHandlers
+	*endpointapi.EndpointAPI
 }
 
 type asked struct {
@@ -86,7 +84,7 @@ func (c Config) newExplainer(m asked) why.Explainer {
 func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 	pods := explainer.Pods
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
-	endpoints := endpointapi.NewHandlers(shown, shown, shown)
+	endpoints := endpointapi.NewEndpointAPI(shown, shown, shown)
 	endpoints.Absent = pods.Absent
 	return handlers{
 		api.NewHandlers(api.Sources{

@@ -67,7 +67,7 @@ func (f *fake) DeleteContainer(_ context.Context, containerID, ifName string, _ 
 	return 0, f.problems
 }
 
-func handlers(f *fake) *Handlers { return NewHandlers(f, f, f) }
+func handlers(f *fake) *EndpointAPI { return NewEndpointAPI(f, f, f) }
 
 // good is a request that passes; each bad case changes one thing.
 func good() gen.EndpointRequest {
@@ -253,7 +253,7 @@ func TestUnknownEndpointsAreNotFoundAndBadReferencesInvalid(t *testing.T) {
 }
 
 func TestN64AnEndpointThatIsNotThereIsRefusedWithTheReason(t *testing.T) {
-	h := NewHandlers(&fake{}, &fake{}, &fake{})
+	h := NewEndpointAPI(&fake{}, &fake{}, &fake{})
 	h.Absent = func(ref id.Ref) string { return map[string]string{"ops/exporter": "it has reasons"}[ref.Text] }
 	_, err := h.GetEndpoint(t.Context(), gen.GetEndpointRequestObject{ID: "pod-name:ops/exporter"})
 	require.ErrorContains(t, err, "no endpoint matches pod-name:ops/exporter: it has reasons")

@@ -2,7 +2,7 @@
 //
 // # What
 //
-// Handlers reads requests into plain values, calls the endpoint manager and the creator,
+// EndpointAPI reads requests into plain values, calls the endpoint manager and the creator,
 // and turns their answers into the form of the spec.
 //
 // # Neighbours

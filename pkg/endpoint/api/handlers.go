@@ -55,8 +55,8 @@ type writer interface {
 	DeleteContainer(ctx context.Context, containerID, ifName string, only creator.Only) (deleted int, problems []error)
 }
 
-// Handlers answers the operations below /endpoint.
-type Handlers struct {
+// EndpointAPI answers the operations below /endpoint.
+type EndpointAPI struct {
 	read    reader
 	history historian
 	write   writer
@@ -65,13 +65,13 @@ type Handlers struct {
 	Absent func(ref id.Ref) string
 }
 
-// NewHandlers makes handlers over the parts of the agent that know endpoints.
-func NewHandlers(r reader, h historian, w writer) *Handlers {
-	return &Handlers{read: r, history: h, write: w}
+// NewEndpointAPI makes handlers over the parts of the agent that know endpoints.
+func NewEndpointAPI(r reader, h historian, w writer) *EndpointAPI {
+	return &EndpointAPI{read: r, history: h, write: w}
 }
 
 // ListEndpoints answers with the endpoints by id that pass both filters.
-func (h *Handlers) ListEndpoints(_ context.Context, r gen.ListEndpointsRequestObject) (gen.ListEndpointsResponseObject, error) {
+func (h *EndpointAPI) ListEndpoints(_ context.Context, r gen.ListEndpointsRequestObject) (gen.ListEndpointsResponseObject, error) {
 	var want []labels.Requirement
 	for _, text := range r.Params.Label {
 		l, err := labels.Parse(text)
@@ -110,7 +110,7 @@ func (h *Handlers) ListEndpoints(_ context.Context, r gen.ListEndpointsRequestOb
 }
 
 // GetEndpoint answers with one endpoint.
-func (h *Handlers) GetEndpoint(_ context.Context, r gen.GetEndpointRequestObject) (gen.GetEndpointResponseObject, error) {
+func (h *EndpointAPI) GetEndpoint(_ context.Context, r gen.GetEndpointRequestObject) (gen.GetEndpointResponseObject, error) {
 	e, err := find(h, r.ID, h.read.Endpoint)
 	if err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (h *Handlers) GetEndpoint(_ context.Context, r gen.GetEndpointRequestObject
 }
 
 // GetEndpointLog answers with the endpoint's log.
-func (h *Handlers) GetEndpointLog(_ context.Context, r gen.GetEndpointLogRequestObject) (gen.GetEndpointLogResponseObject, error) {
+func (h *EndpointAPI) GetEndpointLog(_ context.Context, r gen.GetEndpointLogRequestObject) (gen.GetEndpointLogResponseObject, error) {
 	entries, err := find(h, r.ID, h.history.Log)
 	if err != nil {
 		return nil, err
@@ -128,7 +128,7 @@ func (h *Handlers) GetEndpointLog(_ context.Context, r gen.GetEndpointLogRequest
 }
 
 // GetEndpointTimeline answers with the stations passed.
-func (h *Handlers) GetEndpointTimeline(_ context.Context, r gen.GetEndpointTimelineRequestObject) (gen.GetEndpointTimelineResponseObject, error) {
+func (h *EndpointAPI) GetEndpointTimeline(_ context.Context, r gen.GetEndpointTimelineRequestObject) (gen.GetEndpointTimelineResponseObject, error) {
 	stations, err := find(h, r.ID, h.history.Timeline)
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (h *Handlers) GetEndpointTimeline(_ context.Context, r gen.GetEndpointTimel
 }
 
 // GetEndpointCounters answers with the packets and bytes that each rule allowed.
-func (h *Handlers) GetEndpointCounters(_ context.Context, r gen.GetEndpointCountersRequestObject) (gen.GetEndpointCountersResponseObject, error) {
+func (h *EndpointAPI) GetEndpointCounters(_ context.Context, r gen.GetEndpointCountersRequestObject) (gen.GetEndpointCountersResponseObject, error) {
 	var failed error
 	out, err := find(h, r.ID, func(ref id.Ref) (c []gen.RuleCounter, found bool) {
 		c, found, failed = h.history.Counters(ref)
@@ -150,7 +150,7 @@ func (h *Handlers) GetEndpointCounters(_ context.Context, r gen.GetEndpointCount
 }
 
 // GetEndpointHealthz answers with the endpoint's health.
-func (h *Handlers) GetEndpointHealthz(ctx context.Context, r gen.GetEndpointHealthzRequestObject) (gen.GetEndpointHealthzResponseObject, error) {
+func (h *EndpointAPI) GetEndpointHealthz(ctx context.Context, r gen.GetEndpointHealthzRequestObject) (gen.GetEndpointHealthzResponseObject, error) {
 	health, err := find(h, r.ID, func(ref id.Ref) (gen.EndpointHealth, bool) { return h.history.Health(ctx, ref) })
 	if err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func (h *Handlers) GetEndpointHealthz(ctx context.Context, r gen.GetEndpointHeal
 }
 
 // PatchEndpoint changes settings of an endpoint.
-func (h *Handlers) PatchEndpoint(ctx context.Context, r gen.PatchEndpointRequestObject) (gen.PatchEndpointResponseObject, error) {
+func (h *EndpointAPI) PatchEndpoint(ctx context.Context, r gen.PatchEndpointRequestObject) (gen.PatchEndpointResponseObject, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTime)
 	defer cancel()
 	var failed error
@@ -174,7 +174,7 @@ func (h *Handlers) PatchEndpoint(ctx context.Context, r gen.PatchEndpointRequest
 }
 
 // PutEndpoint creates an endpoint, or returns the one that the same request made.
-func (h *Handlers) PutEndpoint(ctx context.Context, r gen.PutEndpointRequestObject) (gen.PutEndpointResponseObject, error) {
+func (h *EndpointAPI) PutEndpoint(ctx context.Context, r gen.PutEndpointRequestObject) (gen.PutEndpointResponseObject, error) {
 	ref, err := parse(r.ID)
 	if err != nil {
 		return nil, err
@@ -200,7 +200,7 @@ func (h *Handlers) PutEndpoint(ctx context.Context, r gen.PutEndpointRequestObje
 }
 
 // DeleteEndpoint removes one endpoint.
-func (h *Handlers) DeleteEndpoint(ctx context.Context, r gen.DeleteEndpointRequestObject) (gen.DeleteEndpointResponseObject, error) {
+func (h *EndpointAPI) DeleteEndpoint(ctx context.Context, r gen.DeleteEndpointRequestObject) (gen.DeleteEndpointResponseObject, error) {
 	ref, err := parse(r.ID)
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (h *Handlers) DeleteEndpoint(ctx context.Context, r gen.DeleteEndpointReque
 }
 
 // DeleteEndpoints removes a container's endpoints; none is a success.
-func (h *Handlers) DeleteEndpoints(ctx context.Context, r gen.DeleteEndpointsRequestObject) (gen.DeleteEndpointsResponseObject, error) {
+func (h *EndpointAPI) DeleteEndpoints(ctx context.Context, r gen.DeleteEndpointsRequestObject) (gen.DeleteEndpointsResponseObject, error) {
 	if r.Params.ContainerID == "" {
 		return nil, creator.Invalid("container-id", "is empty")
 	}
@@ -232,7 +232,7 @@ func (h *Handlers) DeleteEndpoints(ctx context.Context, r gen.DeleteEndpointsReq
 // howFar adds the last station passed and the next one to an error of Create. It takes
 // them from the error itself, or from the endpoint's timeline if the endpoint still
 // exists.
-func (h *Handlers) howFar(ref id.Ref, r Request, err error) error {
+func (h *EndpointAPI) howFar(ref id.Ref, r Request, err error) error {
 	var e *v1.Error
 	if !errors.As(err, &e) {
 		code, next := v1.CodeInternal, "look at weir endpoint log and the agent's log"
@@ -292,7 +292,7 @@ func parse(text string) (id.Ref, error) {
 	return ref, nil
 }
 
-func find[T any](h *Handlers, text string, get func(id.Ref) (T, bool)) (T, error) {
+func find[T any](h *EndpointAPI, text string, get func(id.Ref) (T, bool)) (T, error) {
 	var zero T
 	ref, err := parse(text)
 	if err != nil {
@@ -305,7 +305,7 @@ func find[T any](h *Handlers, text string, get func(id.Ref) (T, bool)) (T, error
 	return v, nil
 }
 
-func (h *Handlers) notFound(ref id.Ref) error {
+func (h *EndpointAPI) notFound(ref id.Ref) error {
 	if h.Absent != nil {
 		if why := h.Absent(ref); why != "" {
 			return v1.Errorf(v1.CodeNotFound, "weir endpoint list shows the endpoints of this node", "no endpoint matches %s: %s", ref, why)

@@ -89,9 +89,6 @@ type fakeAgent struct {
 	stop      func()
 }
 
-// endpointHandlers has another name than api.Handlers, so that both can be embedded.
-type endpointHandlers = endpointapi.Handlers
-
 func newAgent(t *testing.T) *fakeAgent {
 	f := &fakeAgent{t: t, runDir: filepath.Join(t.TempDir(), "run"), leases: map[string]gen.Lease{}, endpoints: map[string]gen.Endpoint{},
 		health: gen.EndpointHealth{Overall: gen.StateOk, Bpf: gen.StateOk, Policy: gen.StateOk, Connected: true}, ready: true, state: gen.EndpointReady, families: "46"}
@@ -104,8 +101,8 @@ func newAgent(t *testing.T) *fakeAgent {
 func (f *fakeAgent) start() {
 	server := api.NewServer(api.Config{Path: f.socket(), Logger: slog.New(slog.DiscardHandler), Software: "test", Handlers: struct {
 		*api.Handlers
-		*endpointHandlers
-	}{api.NewHandlers(api.Sources{Status: f, IPAM: (*fakeIPAM)(f)}, "test"), endpointapi.NewHandlers(f, f, f)}})
+		*endpointapi.EndpointAPI
+	}{api.NewHandlers(api.Sources{Status: f, IPAM: (*fakeIPAM)(f)}, "test"), endpointapi.NewEndpointAPI(f, f, f)}})
 	require.NoError(f.t, server.Listen())
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
