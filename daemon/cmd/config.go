@@ -142,6 +142,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	c.proxy.flags(fs)
 	fs.StringSliceVar(&c.LabelFilter, "labels", nil, "prefixes of the labels that make identities; \"!\" before a prefix excludes its labels (default: the built-in list)")
 	fs.IntVar(&c.Parallel, "regenerations-in-parallel", max(2, runtime.NumCPU()), "endpoints that may be built at the same time")
+	fs.IntVar(&c.Parallel, "endpoint-max-regenerations-in-parallel", c.Parallel, "another name of regenerations-in-parallel")
 	fs.IntVar(&c.Requests, "requests-in-parallel", api.DefaultParallel, "API requests of one kind, such as ADD, that may run at the same time; more are told to try again")
 	fs.StringVar(&c.Clang, "clang", "clang-19", "compiler for program variants (shapes) that are not built in")
 	fs.IntVar(&c.RouteTable, "route-table", 254, "routing table for the routes to pods")
@@ -184,13 +185,13 @@ func Load(args []string, environ []string) (*Config, error) {
 		return nil, fmt.Errorf("argument %q is not expected; settings are flags, see weir-agent --help", fs.Arg(0))
 	}
 	byFlag := map[string]bool{}
-	fs.Visit(func(f *pflag.Flag) { byFlag[f.Name] = true })
+	fs.Visit(func(f *pflag.Flag) { byFlag[mainName(f.Name)] = true })
 	set := func(name, value, from string) error {
 		f := fs.Lookup(name)
 		if f == nil {
 			return fmt.Errorf("%s: setting %q is not known; the most similar one is %q", from, name, nearest(name, fs))
 		}
-		if byFlag[name] {
+		if byFlag[mainName(name)] {
 			return nil
 		}
 		if err := replace(f, value); err != nil {
@@ -225,6 +226,14 @@ func Load(args []string, environ []string) (*Config, error) {
 		}
 	})
 	return c, err
+}
+
+// mainName returns the same name for both names of a setting.
+func mainName(name string) string {
+	if name == "endpoint-max-regenerations-in-parallel" {
+		return "regenerations-in-parallel"
+	}
+	return name
 }
 
 // notSettings are variables with the prefix that belong to tests and tools.

@@ -33,6 +33,18 @@ func TestFlagsWinOverEnvironmentWinsOverFile(t *testing.T) {
 	}
 }
 
+func TestBothNamesOfParallelRegenerationsAreOneSetting(t *testing.T) {
+	const long, short = "endpoint-max-regenerations-in-parallel", "regenerations-in-parallel"
+	for _, names := range [][2]string{{long, short}, {short, long}} {
+		file := write(t, names[0]+": 7\n")
+		for want, args := range map[int][]string{7: nil, 9: {"--" + names[1] + "=9"}} {
+			if c, err := Load(append(args, "--config", file), nil); err != nil || c.Parallel != want {
+				t.Errorf("%s in the file, flags %v: want %d; got %+v, %v", names[0], args, want, c, err)
+			}
+		}
+	}
+}
+
 func TestBadSettingsAreRefusedByName(t *testing.T) {
 	for _, tt := range []struct{ name, file, args, env, want string }{
 		{"an unknown key names the nearest", "cluster-nam: x\n", "", "", `setting "cluster-nam" is not known; the most similar one is "cluster-name"`},

@@ -65,6 +65,8 @@ func ExecuteWith(etcd OpenEtcd, args []string, out, errOut io.Writer) int {
 var machineDefaults = map[string]string{
 	"node-name":                 "the host name",
 	"regenerations-in-parallel": "the number of CPUs, at least 2",
+
+	"endpoint-max-regenerations-in-parallel": "the number of CPUs, at least 2",
 }
 
 // Root returns the commands with the settings as flags, for the manual pages. They cannot be run.
