@@ -35,10 +35,6 @@ const (
 // undoTime is how long cleaning up after a failure may take.
 const undoTime = 10 * time.Second
 
-// catchAfter is how long the plugin runs before it catches signals. That takes three more threads,
-// which a run of the usual length can do without.
-const catchAfter = 25 * time.Millisecond
-
 // versions are the CNI versions that the plugin speaks.
 func versions() version.PluginInfo {
 	return version.PluginSupports("0.3.1", "0.4.0", "1.0.0", "1.1.0")
@@ -66,11 +62,10 @@ func Main(version string) int {
 }
 
 func (p *plugin) main() int {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
 	go prepare()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, unix.SIGTERM) // so that an ADD undoes its steps
+	defer stop()
 	growStack(false)
-	defer time.AfterFunc(catchAfter, func() { catchSignals(cancel) }).Stop()
 	err := skel.PluginMainFuncsWithError(skel.CNIFuncs{
 		Add:    p.verb(ctx, "ADD", p.add),
 		Del:    p.verb(ctx, "DEL", p.del),
@@ -94,15 +89,6 @@ func (p *plugin) main() int {
 func prepare() {
 	// encoding/json analyses a type at its first use, which takes longer than the use itself.
 	_, _ = json.Marshal([]any{gen.IPAMRequest{}, gen.Lease{}, gen.EndpointRequest{}, client.Attached{}})
-}
-
-// catchSignals lets SIGINT and SIGTERM call cancel, so that an ADD that waits undoes its steps.
-// Before, they kill the process as SIGKILL does, and the runtime's DEL cleans up.
-func catchSignals(cancel func()) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, unix.SIGTERM)
-	<-signals
-	cancel()
 }
 
 // growStack makes the stack of the calling goroutine large enough for the netlink library, which

@@ -399,7 +399,6 @@ func TestAWaitingAddUndoesItsStepsOnSIGTERM(t *testing.T) {
 	}
 	require.NoError(t, cmd.Start())
 	<-asked
-	time.Sleep(40 * catchAfter)
 	require.NoError(t, cmd.Process.Signal(unix.SIGTERM))
 	require.EqualError(t, cmd.Wait(), "exit status 1", out)
 	requireNothing(t, n, pod, "without a DEL")
