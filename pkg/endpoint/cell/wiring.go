@@ -162,5 +162,5 @@ func (r resolver) Resolve(_ context.Context, row *endpoint.Row) (regenerator.Res
 	if err != nil {
 		return regenerator.Resolved{}, err // without a revision, changes wait for the next attempt
 	}
-	return regenerator.Resolved{Entries: answer.State, Revision: answer.Revision, Version: answer.Revision, Names: endpoint.NameSelectors(answer.Policy)}, nil
+	return regenerator.Resolved{Entries: answer.State, Revision: answer.Revision, Version: answer.Revision, Derived: answer.Derived, Names: endpoint.NameSelectors(answer.Policy)}, nil
 }

@@ -11,9 +11,6 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/maps/policymap"
-	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
@@ -29,15 +26,12 @@ type work struct {
 	resolved Resolved
 	prefixes [2]identity.NumericIdentity
 
-	slot, revision uint32
-	group          string // under which the slot is held
-	degraded       string
-	flags          lxcmap.Flags // that the kernel had before
-	programs       Programs
-	adopted        bool         // see plan.Input
-	refused        error        // why the new programs could not be loaded while the former ones keep running
-	exposed        bool         // the endpoint map has the prefix identities of this build
-	prepared       func() error // waits for the work that must be done before the pod is exposed; nil: there is none
+	maps     *endpoint.MapWriter
+	programs Programs
+	adopted  bool         // see plan.Input
+	refused  error        // why the new programs could not be loaded while the former ones keep running
+	exposed  bool         // the endpoint map has the prefix identities of this build
+	prepared func() error // waits for the work that must be done before the pod is exposed; nil: there is none
 
 	undo   []func(context.Context) error // of the steps done so far
 	finish []func() error                // once the build has succeeded
@@ -60,8 +54,8 @@ func (w *work) run(ctx context.Context) (endpoint.Realized, error) {
 		}
 	}
 	out = endpoint.Realized{
-		Layout: new(w.row.Desired()), PrefixIdentities: w.row.PrefixIdentities, Slot: w.slot, SlotGroup: w.group, KernelRevision: w.revision, KernelSettings: w.row.Settings,
-		RealizedPolicy: w.resolved.Entries, PolicyRevision: w.resolved.Revision, Degraded: w.degraded,
+		Layout: new(w.row.Desired()), PrefixIdentities: w.row.PrefixIdentities, Slot: w.maps.Slot, SlotGroup: w.maps.Group, KernelRevision: w.maps.Revision, KernelSettings: w.row.Settings,
+		RealizedPolicy: w.resolved.Entries, PolicyRevision: w.resolved.Revision, Degraded: w.maps.Degraded,
 	}
 	if w.refused != nil {
 		out.Refused = w.refused.Error()
@@ -75,7 +69,7 @@ func (w *work) run(ctx context.Context) (endpoint.Realized, error) {
 			out.KernelSettings.Enforcement = w.row.KernelSettings.Enforcement
 		}
 	}
-	if w.slot == 0 {
+	if w.maps.Slot == 0 {
 		out.RealizedPolicy = nil
 	}
 	return out, nil
@@ -107,16 +101,15 @@ func (w *work) plan() (steps []plan.Step, err error) {
 			w.prefixes[i] = w.r.cfg.Addresses.PrefixIdentity(a)
 		}
 	}
-	if w.flags, err = w.r.cfg.Words.Flags(w.row.ID); err != nil {
+	if w.maps, err = w.e.NewMapWriter(w.row, w.r.cfg.Slots, w.r.cfg.Words, w.r.cfg.Endpoints); err != nil {
 		return nil, err
 	}
-	w.slot, w.group, w.revision = w.row.Slot, w.row.SlotGroup, w.row.KernelRevision
 	w.adopted = w.row.Restored && w.r.cfg.Datapath.Current(w.row.Desired())
 	return plan.Build(plan.Input{
 		Level: w.level, Realized: w.row.Layout, Desired: w.row.Desired(), Adopted: w.adopted,
 		PolicyDiffers:         w.policyDiffers(),
 		PrefixIdentityDiffers: w.row.PrefixIdentities != w.prefixes,
-		Redirects:             len(w.r.derive(w.resolved.Entries).sets()),
+		Redirects:             len(w.resolved.derive().sets()),
 		Names:                 len(w.resolved.Names),
 	}), nil
 }
@@ -126,9 +119,9 @@ func (w *work) plan() (steps []plan.Step, err error) {
 // others may change it later.
 func (w *work) policyDiffers() bool {
 	if w.resolved.Keep != "" {
-		return w.flagsDiffer()
+		return w.maps.FlagsDiffer()
 	}
-	return w.flagsDiffer() || w.row.Degraded != "" || w.row.SlotGroup != w.row.PolicyGroup() || !maps.Equal(w.row.RealizedPolicy, w.resolved.Entries)
+	return w.maps.FlagsDiffer() || w.row.Degraded != "" || w.row.SlotGroup != w.row.PolicyGroup() || !maps.Equal(w.row.RealizedPolicy, w.resolved.Entries)
 }
 
 // mayKeep refuses a build if the policy is not known and the kernel has no policy for
@@ -213,7 +206,7 @@ func (w *work) pass(ctx context.Context, s plan.Step) error {
 func (w *work) do(ctx context.Context, station regeneration.Station) (err error) {
 	switch station {
 	case regeneration.StationRedirect:
-		err = w.r.cfg.Redirects.Prepare(ctx, w.r.derive(w.resolved.Entries).sets())
+		err = w.r.cfg.Redirects.Prepare(ctx, w.resolved.derive().sets())
 	case regeneration.StationFQDN:
 		w.e.RefreshNames(ctx, w.r.cfg.Names, w.resolved.Names)
 	case regeneration.StationLoad:
@@ -260,124 +253,24 @@ func (w *work) load(ctx context.Context) error {
 	return nil
 }
 
-// swap puts the policy into force by one store. Before it returns, the slot is
-// complete; after it, live flows are judged again.
+// swap puts the policy into force. A small change may be written in place into the slot in force,
+// but not in a build with steps after the swap: they could fail, and then the old policy is needed again.
 func (w *work) swap() error {
+	w.onUndo(func(context.Context) error { return w.maps.UndoPolicy() })
 	if w.resolved.Keep != "" {
-		return w.keep()
+		return w.maps.WriteFlags()
 	}
-	old := w.slot
-	slot, fresh, err := w.fill(old)
-	if errors.Is(err, policymap.ErrFull) {
-		slot, fresh, err = w.fillPart(old, err)
-	}
+	inPlace := w.programs == nil && !w.adopted && w.refused == nil && w.row.PrefixIdentities == w.prefixes
+	written, err := w.maps.WritePolicy(w.resolved.Entries, w.resolved.derive().lines(), w.resolved.Version, inPlace)
 	if err != nil {
 		return err
 	}
-	revision := w.r.cfg.Words.NextRevision()
-	if w.flagsDiffer() {
-		err = w.r.cfg.Words.SetFlags(w.row.ID, w.row.Settings.Flags())
-	}
-	if err == nil {
-		err = w.r.cfg.Words.SetPolicy(w.row.ID, slot, revision)
-	}
-	if err != nil {
-		// A change in place already counts for the whole group; the retry gives this
-		// endpoint its revision.
-		w.e.DoubtPolicy()
-		return errors.Join(err, w.flagsBack(), w.releaseIf(fresh, slot, w.row.PolicyGroup()))
-	}
-	w.slot, w.revision, w.group = slot, revision, w.row.PolicyGroup()
-	w.onUndo(func(context.Context) error { return w.swapBack(old, slot, fresh) })
-	w.finish = append(w.finish, func() error { return w.releaseIf(fresh, old, w.row.SlotGroup) })
+	w.resolved.Entries, w.resolved.Derived = written, nil
+	w.finish = append(w.finish, w.maps.ReleaseFormerSlot)
 	if w.row.Enforces() && w.row.KernelSettings.Enforcement != w.row.Enforcement {
 		w.finish = append(w.finish, func() error { return w.r.cfg.Connector.Mark(w.row) })
 	}
 	return nil
-}
-
-// keep leaves slot and revision as they are; only the flags may change.
-func (w *work) keep() error {
-	if !w.flagsDiffer() {
-		return nil
-	}
-	w.onUndo(func(context.Context) error { return w.flagsBack() })
-	return w.r.cfg.Words.SetFlags(w.row.ID, w.row.Settings.Flags())
-}
-
-// fill returns a slot with the wanted policy. Fresh means that the endpoint now holds
-// this slot in addition to the old one; both may be the same slot, held twice. A small
-// change may be written in place into the slot in force, but not in a build with steps
-// after the swap: they could fail, and then the old policy is needed again.
-func (w *work) fill(old uint32) (slot uint32, fresh bool, err error) {
-	want, group := w.r.derive(w.resolved.Entries).lines(), w.row.PolicyGroup()
-	if old != 0 && group == w.row.SlotGroup && w.programs == nil && !w.adopted && w.refused == nil && w.row.PrefixIdentities == w.prefixes {
-		slot, err = w.r.cfg.Slots.Update(old, group, w.resolved.Version, want)
-		if err != nil {
-			w.e.DoubtPolicy()
-		}
-		return slot, slot != old, err
-	}
-	slot, err = w.r.cfg.Slots.Acquire(group, w.resolved.Version, want)
-	return slot, true, err
-}
-
-// fillPart does the work of fill for a policy that does not fit. It writes the entries
-// that deny first. If not even these fit, it returns slot 0, which denies everything.
-func (w *work) fillPart(old uint32, cause error) (slot uint32, fresh bool, err error) {
-	var full *policymap.FullError
-	if errors.As(cause, &full) && full.What == policymap.Lines {
-		fits, left := policy.MapState(w.resolved.Entries).Fit(full.Limit)
-		w.resolved.Entries = fits
-		if fits != nil {
-			w.degraded = fmt.Sprintf("the policy map is full; %d entries that allow traffic are left out: %v", left, cause)
-			slot, fresh, cause = w.fill(old)
-		}
-	}
-	switch {
-	case errors.Is(cause, policymap.ErrFull):
-		slot, fresh = 0, old != 0
-		w.degraded = fmt.Sprintf("the policy map is full; everything is denied: %v", cause)
-	case cause != nil:
-		return 0, false, cause
-	}
-	w.e.Note(endpoint.TopicPolicy, endpoint.SeverityFailure, "%s", w.degraded)
-	return slot, fresh, nil
-}
-
-// flagsDiffer reports whether the settings ask for other flags than the kernel had.
-func (w *work) flagsDiffer() bool { return w.flags != w.row.Settings.Flags() }
-
-// flagsBack restores the flags from before the build, so that a failed build does not let
-// denied traffic through.
-func (w *work) flagsBack() error {
-	if !w.flagsDiffer() {
-		return nil
-	}
-	return w.r.cfg.Words.SetFlags(w.row.ID, w.flags)
-}
-
-func (w *work) swapBack(old, slot uint32, fresh bool) error {
-	if err := w.flagsBack(); err != nil {
-		return err
-	}
-	var err error
-	if w.row.Built() || w.row.Restored {
-		err = w.r.cfg.Words.SetPolicy(w.row.ID, old, w.r.cfg.Words.NextRevision())
-	} else {
-		err = w.r.cfg.Words.Clear(w.row.ID)
-	}
-	if err != nil {
-		return err // a slot that the kernel still uses must stay
-	}
-	return w.releaseIf(fresh, slot, w.row.PolicyGroup())
-}
-
-func (w *work) releaseIf(fresh bool, slot uint32, group string) error {
-	if !fresh {
-		return nil
-	}
-	return w.r.release(slot, group)
 }
 
 func (w *work) attach(ctx context.Context) error {
@@ -423,12 +316,10 @@ func (w *work) expose(ctx context.Context) error {
 		}
 	}
 	w.onUndo(func(ctx context.Context) error { return w.unexpose(ctx, fresh) })
-	for _, a := range l.Addrs() {
-		if err := w.r.cfg.Endpoints.Put(a, endpoint.KernelInfo(l, w.prefixOf(a))); err != nil {
-			return fmt.Errorf("writing the endpoint map entry of %s: %w", a, err)
-		}
-		w.r.cfg.Addresses.Publish(a, owner(l.ID), l.Identity)
+	if err := w.maps.WriteAddresses(l, w.prefixes); err != nil {
+		return err
 	}
+	w.publishToIPCache(l)
 	var err error
 	if w.adopted {
 		err = w.r.cfg.Connector.Repair(w.row, &upkeep.Result{}) // not reported: the ADD may have been interrupted
@@ -445,14 +336,8 @@ func (w *work) expose(ctx context.Context) error {
 func (w *work) unexpose(ctx context.Context, fresh bool) error {
 	l := w.row.Desired()
 	if old := w.row.Layout; old != nil {
-		var err error
-		for i, a := range []netip.Addr{old.IPv4, old.IPv6} {
-			if a.IsValid() {
-				err = errors.Join(err, w.r.cfg.Endpoints.Put(a, endpoint.KernelInfo(*old, w.row.PrefixIdentities[i])))
-				w.r.cfg.Addresses.Publish(a, owner(old.ID), old.Identity)
-			}
-		}
-		return err
+		defer w.publishToIPCache(*old)
+		return w.maps.WriteAddresses(*old, w.row.PrefixIdentities)
 	}
 	if !fresh {
 		return nil // restored: traffic goes on
@@ -465,9 +350,8 @@ func (w *work) unexpose(ctx context.Context, fresh bool) error {
 	return err
 }
 
-func (w *work) prefixOf(a netip.Addr) identity.NumericIdentity {
-	if a == w.row.IPv4 {
-		return w.prefixes[0]
+func (w *work) publishToIPCache(l plan.Layout) {
+	for _, a := range l.Addrs() {
+		w.r.cfg.Addresses.Publish(a, owner(l.ID), l.Identity)
 	}
-	return w.prefixes[1]
 }

@@ -1,21 +1,11 @@
 package regenerator
 
 import (
-	"reflect"
 	"sync"
-	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/maps/policymap"
-	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
-)
-
-// The endpoints of a group get the same map state and are built at about the same time. So
-// the values that follow from a large state are kept for a moment.
-const (
-	largeState = 256 // entries
-	derivedFor = 100 * time.Millisecond
 )
 
 // derived holds the values that follow from a map state. Each is computed at its first use.
@@ -24,20 +14,13 @@ type derived struct {
 	sets  func() []types.L7SetID
 }
 
-// derive returns the values of a map state. It knows a state by its address: states never
-// change, and the address as a key keeps the state alive.
-func (r *Regenerator) derive(state policy.MapState) derived {
-	d := derived{
-		lines: sync.OnceValue(func() []policymap.Line { return endpoint.KernelLines(state) }),
-		sets:  sync.OnceValue(func() []types.L7SetID { return endpoint.L7Sets(state) }),
+func (r Resolved) derive() *derived {
+	d := &derived{
+		lines: sync.OnceValue(func() []policymap.Line { return endpoint.KernelLines(r.Entries) }),
+		sets:  sync.OnceValue(func() []types.L7SetID { return endpoint.L7Sets(r.Entries) }),
 	}
-	if len(state) < largeState {
+	if r.Derived == nil || r.Derived.CompareAndSwap(nil, d) {
 		return d
 	}
-	key := reflect.ValueOf(state).UnsafePointer()
-	kept, known := r.recent.LoadOrStore(key, d)
-	if !known {
-		time.AfterFunc(derivedFor, func() { r.recent.Delete(key) })
-	}
-	return kept.(derived)
+	return r.Derived.Load().(*derived)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -28,6 +29,8 @@ type Resolved struct {
 	// the slot, revision and identity that it has. An endpoint that is not in the kernel
 	// is not added.
 	Keep string
+	// Derived keeps the values that follow from Entries, for all endpoints with these entries. It may be nil.
+	Derived *atomic.Value
 }
 
 // policyResolver is policy/repository.

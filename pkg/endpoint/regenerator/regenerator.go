@@ -18,9 +18,8 @@ const undoTimeout = 30 * time.Second
 
 // Regenerator consumes the build queue.
 type Regenerator struct {
-	cfg    Config
-	recent sync.Map                        // the results of derive, by the address of their map state
-	holds  [lxcmap.MaxEndpoints]sync.Mutex // see hold
+	cfg   Config
+	holds [lxcmap.MaxEndpoints]sync.Mutex // see hold
 
 	mu      sync.Mutex
 	retries map[*endpoint.Endpoint]*retry

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
@@ -18,6 +19,7 @@ const manyChanged = 1024
 type answer struct {
 	policy   *policy.SelectorPolicy // without a revision
 	state    policy.MapState        // nil: not made yet
+	derived  *atomic.Value          // of state; see Resolved
 	revision uint64                 // revision for which the state was made
 	// changed holds the identities whose selection by the rules has changed since, with
 	// the revision of the change; more says that other things changed too.
@@ -47,10 +49,10 @@ func (a *answer) note(delta policy.Delta, named bool, revision uint64) {
 // noted here.
 func (a answer) at(x *policy.Index) (policy.MapState, error) {
 	switch {
+	case a.isCurrent():
+		return a.state, nil
 	case a.state == nil || a.renewed > a.revision:
 		return a.policy.MapState(x)
-	case len(a.changed) == 0:
-		return a.state, nil
 	}
 	ids := make(map[identity.NumericIdentity]bool, len(a.changed))
 	for id := range a.changed {
@@ -59,12 +61,17 @@ func (a answer) at(x *policy.Index) (policy.MapState, error) {
 	return a.policy.Update(a.state, x, ids), nil
 }
 
+// isCurrent reports whether at returns the cached state.
+func (a answer) isCurrent() bool {
+	return a.state != nil && a.renewed <= a.revision && len(a.changed) == 0
+}
+
 // put caches a state unless a newer one is cached, and drops the changes up to it.
-func (a *answer) put(state policy.MapState, revision uint64) {
+func (a *answer) put(state policy.MapState, derived *atomic.Value, revision uint64) {
 	if a.state != nil && revision < a.revision {
 		return
 	}
-	a.state, a.revision = state, revision
+	a.state, a.derived, a.revision = state, derived, revision
 	maps.DeleteFunc(a.changed, func(_ identity.NumericIdentity, at uint64) bool { return at <= revision })
 }
 

@@ -2,6 +2,7 @@ package repository
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -12,6 +13,8 @@ type Resolved struct {
 	Policy   *policy.SelectorPolicy
 	State    policy.MapState // shared, not to be changed
 	Revision uint64          // revision of the repository for which it was computed
+	// Derived is for the caller to keep what it computes from State. Results with the same State share it.
+	Derived *atomic.Value
 }
 
 // Resolve computes the policy of a subject. It reuses the parts of an earlier answer that
@@ -39,8 +42,11 @@ func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 		if err != nil {
 			return Resolved{}, fmt.Errorf("resolving the policy of identity %d: %w", subject.Identity, err)
 		}
-		r.put(kept, state, s.revision)
-		return Resolved{last.policy.At(s.revision), state, s.revision}, nil
+		if !last.isCurrent() {
+			last.derived = &atomic.Value{}
+		}
+		r.put(kept, state, last.derived, s.revision)
+		return Resolved{last.policy.At(s.revision), state, s.revision, last.derived}, nil
 	}
 }
 
@@ -56,10 +62,10 @@ func (r *Repository) kept(subject policy.Subject) (s *state, kept *answer, last 
 	return s, kept, last
 }
 
-func (r *Repository) put(kept *answer, state policy.MapState, revision uint64) {
+func (r *Repository) put(kept *answer, state policy.MapState, derived *atomic.Value, revision uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	kept.put(state, revision)
+	kept.put(state, derived, revision)
 }
 
 // keepNumbers writes the rule numbers of an answer to disk before anybody sees them.
