@@ -1,5 +1,7 @@
 // Package xds translates HTTP rules into the configuration of a stock Envoy.
 //
+// Deprecated: No program of Weir uses it, and no Envoy has run with its result.
+//
 // # What
 //
 // Snapshot makes one transparent listener with an RBAC filter for each set of rules, and one
