@@ -40,7 +40,9 @@ func manageHeap(ctx context.Context) {
 	}
 	giveBack(ctx, func() heap {
 		h := readHeap()
-		h.live -= min(h.live, uint64(len(ballast)))
+		if h.live -= min(h.live, uint64(len(ballast))); h.live > 2*spareHeap {
+			ballast = nil // such a heap is collected rarely anyway, and the ballast would only add garbage
+		}
 		return h
 	}, freeHeap)
 	runtime.KeepAlive(ballast)

@@ -29,12 +29,15 @@ type kindRecord struct {
 	Missing  map[string]time.Time `json:"missing,omitempty"`         // held objects that the server lacks, with their deadlines
 }
 
+// recordPause follows each write of the record, so that many changes of policies share one.
+const recordPause = time.Second
+
 // storeRecords writes the record after changes of policies, until ctx ends.
 func (m *Mirror) storeRecords(ctx context.Context) {
-	for {
+	for ctx.Err() == nil || len(m.unstored) > 0 {
 		select {
 		case <-ctx.Done():
-			return
+			continue
 		case <-m.unstored:
 		}
 		m.mu.Lock()
@@ -42,9 +45,11 @@ func (m *Mirror) storeRecords(ctx context.Context) {
 		m.mu.Unlock()
 		if err := save(m.cfg.DataDir, recordFile, text); err != nil {
 			m.cfg.Logger.Warn("The identity of the API server's store cannot be written; trying again", "error", err)
-			wait.Signal(m.unstored)
-			wait.Sleep(ctx, oneTimeout)
+			if wait.Sleep(ctx, oneTimeout) {
+				wait.Signal(m.unstored)
+			}
 		}
+		wait.Sleep(ctx, recordPause)
 	}
 }
 

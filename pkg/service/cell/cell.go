@@ -174,6 +174,17 @@ func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endp
 		}
 	}
 	b := service.New(cfg)
-	endpoints.Observe(func(endpointmanager.Event) { b.EndpointsChanged() })
+	endpoints.Observe(func(e endpointmanager.Event) {
+		if concernsBackends(e) {
+			b.EndpointsChanged()
+		}
+	})
 	return b
+}
+
+// concernsBackends is false for most events, such as that of each new revision of the policies.
+func concernsBackends(e endpointmanager.Event) bool {
+	old, now := e.Old, e.New
+	return old == nil || old.State != now.State || old.Enforces() != now.Enforces() || old.Restored != now.Restored ||
+		old.PodSeen != now.PodSeen || old.Pod != now.Pod || e.Kind == endpointmanager.EventDeleted
 }
