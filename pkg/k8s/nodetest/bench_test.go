@@ -1,0 +1,183 @@
+package nodetest
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+// numbers makes each change of a kind differ from those before.
+var numbers sync.Map
+
+func (ch change) next(c *cluster) error {
+	n, _ := numbers.LoadOrStore(fmt.Sprint(ch.name, c.pods), new(atomic.Int64))
+	return ch.make(c, int(n.(*atomic.Int64).Add(1)-1))
+}
+
+func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
+
+// BenchmarkChanges measures single changes as a cluster grows. It has fixed counts; run it with -benchtime=1x.
+func BenchmarkChanges(b *testing.B) {
+	c := startCluster(b)
+	releases := box.Releases(b)
+	release := releases[len(releases)-1]
+	for _, pods := range []int{500, 5000, 20_000} {
+		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
+			c.grow(b, pods, false)
+			b.Run("weir", func(b *testing.B) { c.startNode(b, "").measureChanges(b, 200, 25*time.Millisecond) })
+			if pods == 5000 {
+				b.Run(release, func(b *testing.B) {
+					c.startNode(b, box.FormerBinaries(b, release)).measureChanges(b, 12, 700*time.Millisecond)
+				})
+				b.Run("kube-proxy", c.measureKubeProxy)
+			}
+			if pods == 20_000 {
+				b.Run("churn", func(b *testing.B) { c.startNode(b, "").measureChurn(b, 5*time.Minute) })
+			}
+		})
+	}
+}
+
+// BenchmarkSizing measures an agent with the store crd, as the chart installs it, up to Kubernetes' limit.
+func BenchmarkSizing(b *testing.B) {
+	c := startCluster(b)
+	_, err := c.api.Kubectl("", "create", "--filename="+box.Tree(b, "operator/crds"))
+	require.NoError(b, err)
+	for _, pods := range []int{500, 5000, 20_000, 150_000} {
+		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
+			c.grow(b, pods, true)
+			n := c.startNode(b, "", "--identity-store=crd")
+			awaitIdle(b, n.Record.AgentPID)
+			require.NoError(b, n.StopAgent())
+			n.start()
+			awaitIdle(b, n.Record.AgentPID)
+			b.ReportMetric(cpuTime(b, n.Record.AgentPID).Seconds(), "start-cpu-s")
+			n.measureChurn(b, 30*time.Second)
+			status, err := n.Agent.Status(b.Context())
+			require.NoError(b, err)
+			b.Log(status.Components)
+		})
+	}
+}
+
+// cpuPerChange returns the CPU time that a process needs for a change, beyond that while it is idle.
+func cpuPerChange(b *testing.B, pid int, idleShare float64, count int, gap time.Duration, change func()) float64 {
+	before, begun := cpuTime(b, pid), time.Now()
+	for range count {
+		change()
+		time.Sleep(gap)
+	}
+	time.Sleep(time.Second) // for work that the process puts off
+	return (milliseconds(cpuTime(b, pid)-before) - idleShare*milliseconds(time.Since(begun))) / float64(count)
+}
+
+// idleShare returns the share of a core that an idle process uses.
+func idleShare(b *testing.B, pid int) float64 {
+	const length = 10 * time.Second
+	awaitIdle(b, pid)
+	before := cpuTime(b, pid)
+	time.Sleep(length)
+	share := float64(cpuTime(b, pid)-before) / float64(length)
+	b.ReportMetric(100*share, "idle-%")
+	return share
+}
+
+func medianOf(count int, gap time.Duration, measure func() time.Duration) float64 {
+	times := make([]time.Duration, count)
+	for i := range times {
+		time.Sleep(gap)
+		times[i] = measure()
+	}
+	slices.Sort(times)
+	return milliseconds(times[count/2])
+}
+
+// keepChanging makes changes at a rate until stop is called, which returns their number.
+func (c *cluster) keepChanging(b *testing.B, perSecond int, mix ...change) (stop func() int64) {
+	var workers sync.WaitGroup
+	var count atomic.Int64
+	var stopped atomic.Bool
+	begun := time.Now()
+	for range 4 {
+		workers.Go(func() {
+			for !stopped.Load() {
+				n := count.Add(1)
+				time.Sleep(time.Until(begun.Add(time.Duration(n) * time.Second / time.Duration(perSecond))))
+				if !assert.NoError(b, mix[n%int64(len(mix))].next(c)) {
+					return
+				}
+			}
+		})
+	}
+	stop = sync.OnceValue(func() int64 {
+		stopped.Store(true)
+		workers.Wait()
+		return count.Load()
+	})
+	b.Cleanup(func() { stop() })
+	return stop
+}
+
+// measureChanges leaves a gap between two changes, so that the agent cannot join them.
+func (n *node) measureChanges(b *testing.B, count int, gap time.Duration) {
+	pid := n.Record.AgentPID
+	time.Sleep(5 * time.Second) // the agent moves the programs of new pods to TCX
+	idle := idleShare(b, pid)
+	for _, ch := range []change{podChange, sliceChange, nodeChange, policyChange, joinChange} {
+		b.ReportMetric(cpuPerChange(b, pid, idle, count, gap, func() { require.NoError(b, ch.next(n.cluster)) }), ch.name+"-cpu-ms")
+	}
+	gap = max(gap, 200*time.Millisecond)
+	b.ReportMetric(medianOf(15, gap, n.changeVerdict), "verdict-ms")
+	stop := n.cluster.keepChanging(b, 30, podChange)
+	b.ReportMetric(medianOf(15, gap, n.changeVerdict), "busy-verdict-ms")
+	stop()
+	n.allowAll()
+	b.ReportMetric(medianOf(15, gap, n.changeBackend), "backend-ms")
+	b.ReportMetric(float64(procField(b, pid, "status", "VmRSS:", 0))/1024, "rss-MiB")
+}
+
+// measureKubeProxy uses a node whose agent has attached the pods and has then stopped.
+func (c *cluster) measureKubeProxy(b *testing.B) {
+	n := c.startNode(b, "", "--service-cidrs=")
+	n.allowAll()
+	require.NoError(b, n.StopAgent())
+	// Its default size of the conntrack table would hold for the whole machine.
+	proxy := exec.Command("nsenter", fmt.Sprint("--net=", n.Node()), apiserver.Program("kube-proxy"), "--kubeconfig="+c.api.Admin,
+		"--hostname-override=box", "--proxy-mode=nftables", "--conntrack-max-per-core=0")
+	apiserver.Run(b, proxy, filepath.Join(b.TempDir(), "kube-proxy.log"))
+	n.changeBackend()
+	const gap = 1200 * time.Millisecond // it would put off a change that comes within a second of the last
+	pid := proxy.Process.Pid
+	b.ReportMetric(cpuPerChange(b, pid, idleShare(b, pid), 15, gap, func() { require.NoError(b, sliceChange.next(c)) }), "slice-cpu-ms")
+	b.ReportMetric(medianOf(15, gap, n.changeBackend), "backend-ms")
+}
+
+// measureChurn makes 100 changes a second. A backlog would show in the time that one more needs.
+func (n *node) measureChurn(b *testing.B, length time.Duration) {
+	pid := n.Record.AgentPID
+	n.allowAll()
+	awaitIdle(b, pid)
+	before, begun := cpuTime(b, pid), time.Now()
+	stop := n.cluster.keepChanging(b, 100, slices.Concat(slices.Repeat([]change{podChange, podChange, sliceChange}, 6), []change{nodeChange, policyChange})...)
+	const parts, probes = 5, 15
+	for part := range parts {
+		b.ReportMetric(medianOf(probes, length/parts/probes, n.changeBackend), fmt.Sprint("backend-ms-part", part+1))
+	}
+	changes, took := stop(), time.Since(begun)
+	b.ReportMetric(float64(changes)/took.Seconds(), "changes/s")
+	b.ReportMetric(100*float64(cpuTime(b, pid)-before)/float64(took), "core-%")
+	b.ReportMetric(milliseconds(n.changeVerdict()), "last-verdict-ms")
+	b.ReportMetric(float64(procField(b, pid, "status", "VmRSS:", 0))/1024, "rss-MiB")
+	b.ReportMetric(float64(procField(b, pid, "status", "VmHWM:", 0))/1024, "peak-rss-MiB")
+}
