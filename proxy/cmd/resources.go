@@ -12,10 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
-const (
-	defaultMemory = 2 << 30 // bytes, unless GOMEMLIMIT is set
-	maxBallast    = 8 << 20 // untouched bytes that keep a small heap from being collected many times a second
-)
+const defaultMemory = 2 << 30 // bytes, unless GOMEMLIMIT is set
 
 // adaptThreads runs the proxy on as few threads as its load needs, unless GOMAXPROCS is set.
 // With a spare thread, every hand-off between the goroutines of a request wakes another CPU.
@@ -67,9 +64,7 @@ func (p *proxy) limitMemory() {
 		metrics.Read(live)
 		return live[0].Value.Uint64()+live[1].Value.Uint64() > limit/4*3
 	}
-	ballast := make([]byte, min(maxBallast, limit/64))
 	for range time.Tick(tick) {
-		runtime.KeepAlive(ballast)
 		if p.connections.Used() == 0 || !exceeded() {
 			continue
 		}
