@@ -69,6 +69,7 @@ type Config struct {
 	CTEntries,
 	PolicyEntries,
 	IPCacheEntries,
+	BackendEntries,
 	EventBytes uint32
 	FlowExport          string
 	FlowMetricsAddr     string
@@ -156,6 +157,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.BoolVar(&c.AllowPoolOverlap, "allow-pool-overlap", false, "start even if a pool contains the network of the default gateway's link; addresses of the node, its router and known nodes are not leased")
 	fs.BoolVar(&c.AcceptForward, "accept-forward", false, "if a forward chain of the packet filter drops by default, keep rules in it that accept packets from and to the pools; cleanup removes them")
 	fs.BoolVar(&c.TCX, "tcx", true, "attach the programs of pods by TCX, which is faster, when no pods are being added or deleted (needs Linux 6.6); false: attach them by cls_bpf")
+	fs.Uint32Var(&c.BackendEntries, "backend-entries", 131072, "backends of all Services, counted for each port and address; a change applies at the next boot of the node")
 	fs.Uint32Var(&c.IPCacheEntries, "ipcache-entries", 512000, "prefixes in the ipcache map; may be changed at any restart")
 	fs.Uint32Var(&c.EventBytes, "event-buffer", eventsmap.DefaultBytes, "bytes of the event ring, a power of two; may be changed at any restart")
 	fs.StringVar(&c.FlowExport, "flow-export", "", "YAML file with a list of exports of flows to files; it is read again when it changes")
@@ -364,6 +366,9 @@ func (c *Config) validate() error {
 	}
 	if least := min(c.connections(), c.PolicyEntries, c.IPCacheEntries); least < 16 {
 		return fmt.Errorf("conntrack-entries, policy-entries, ipcache-entries: %d is too few; give at least 16", least)
+	}
+	if c.BackendEntries < 16 || c.BackendEntries > 1<<24 {
+		return fmt.Errorf("backend-entries: %d is outside 16 to %d", c.BackendEntries, 1<<24)
 	}
 	if c.PolicyEntries > policymap.MaxEntries {
 		return fmt.Errorf("policy-entries: %d is more than the %d that a policy map can hold", c.PolicyEntries, policymap.MaxEntries)

@@ -41,7 +41,7 @@ func (c *Config) connections() uint32 {
 
 // mapSizes are the sizes of the kernel's maps.
 func (c *Config) mapSizes() pinned.Sizes {
-	s := pinned.Sizes{IPCacheEntries: c.IPCacheEntries, CTEntries: c.connections(), EventBytes: c.EventBytes, Policies: policymap.Limits{Entries: int(c.PolicyEntries)}}
+	s := pinned.Sizes{IPCacheEntries: c.IPCacheEntries, CTEntries: c.connections(), BackendEntries: c.BackendEntries, EventBytes: c.EventBytes, Policies: policymap.Limits{Entries: int(c.PolicyEntries)}}
 	switch {
 	case !c.pool.v6.IsValid():
 		s.Unused = ctmap.IPv6

@@ -144,12 +144,13 @@ func (b *Balancer) Run(ctx context.Context) error {
 	var sweepDue, retryDue <-chan time.Time
 	var sweepAgain bool // there were writes after the sweep was planned
 	for r := (round{whole: true, endpoints: true, exposed: true}); ; {
+		begun := time.Now()
 		wrote, finished := b.run(in, r)
 		if r.whole {
 			retryDue = nil
 		}
 		if !finished && retryDue == nil {
-			retryDue = time.After(retry)
+			retryDue = time.After(min(max(retry, 100*time.Since(begun)), resync)) // a full map must not keep a large cluster's agents busy
 		}
 		if sweepAgain = sweepAgain || wrote && sweepDue != nil; wrote && sweepDue == nil {
 			sweepDue = time.After(grace)

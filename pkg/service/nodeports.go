@@ -42,6 +42,7 @@ const (
 type NodePortSettings struct {
 	Enabled         bool
 	Connections     uint32 // see lbmap.OpenOutside
+	BackendEntries  uint32 // see lbmap.ReserveBackends
 	Root            bpf.Root
 	StateDir, Clang string // as in loader.Config
 }
@@ -88,7 +89,10 @@ func OpenNodePorts(cfg NodePortConfig) (_ *NodePorts, err error) {
 		return nil, errors.Join(attach.RemoveOutside(cfg.links()), attach.RemoveOutside(cfg.linksL3()), os.RemoveAll(cfg.Root.Path), os.RemoveAll(cfg.StateDir))
 	}
 	p := &NodePorts{cfg: cfg}
-	if p.Maps, err = lbmap.OpenOutside(cfg.Root, cfg.Connections); err != nil {
+	if err = lbmap.ReserveBackends(cfg.Root, cfg.BackendEntries); err == nil {
+		p.Maps, err = lbmap.OpenOutside(cfg.Root, cfg.Connections)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("open the maps of node ports: %w; removing %s resets them", err, cfg.Root.Path)
 	}
 	p.Maps.CountLosses(cfg.Shared.Backups.Table(backupmap.NodePorts))

@@ -30,6 +30,7 @@ import (
 type Sizes struct {
 	IPCacheEntries uint32
 	CTEntries      uint32 // of each family
+	BackendEntries uint32 // of a map that does not exist yet
 	EventBytes     uint32
 	Policies       policymap.Limits
 	// Unused is a family that new pods do not get, or 0. Its conntrack table is tiny, unless an
@@ -164,6 +165,9 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Bandwidth)
+	if err = lbmap.ReserveBackends(root, s.BackendEntries); err != nil {
+		return err
+	}
 	if m.Services, err = lbmap.OpenOrCreate(root, m.connections); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ const (
 
 const (
 	maxFrontends = 32768
-	maxBackends  = 131072  // of all frontends
+	maxBackends  = 131072  // of all frontends, by default
 	maxRun       = 1 << 16 // LB_INDEX_BITS
 )
 
@@ -70,8 +70,12 @@ func tableSpec(entries uint32) *ebpf.MapSpec {
 func Specs() []*ebpf.MapSpec {
 	return []*ebpf.MapSpec{
 		{Name: ServicesName, Type: ebpf.Hash, KeySize: 20, ValueSize: 24, MaxEntries: maxFrontends, Flags: unix.BPF_F_NO_PREALLOC},
-		{Name: BackendsName, Type: ebpf.Hash, KeySize: 32, ValueSize: 20, MaxEntries: maxBackends, Flags: unix.BPF_F_NO_PREALLOC},
+		backendsSpec(maxBackends),
 		{Name: FlowsName, Type: ebpf.ArrayOfMaps, KeySize: 4, ValueSize: 4, MaxEntries: 1, InnerMap: tableSpec(1)},
 		{Name: HairpinsName, Type: ebpf.ArrayOfMaps, KeySize: 4, ValueSize: 4, MaxEntries: 1, InnerMap: tableSpec(1)},
 	}
+}
+
+func backendsSpec(entries uint32) *ebpf.MapSpec {
+	return &ebpf.MapSpec{Name: BackendsName, Type: ebpf.Hash, KeySize: 32, ValueSize: 20, MaxEntries: entries, Flags: unix.BPF_F_NO_PREALLOC}
 }

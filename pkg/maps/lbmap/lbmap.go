@@ -1,6 +1,7 @@
 package lbmap
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -51,7 +52,12 @@ func (m *Maps) retire(key addr) {
 func OpenOrCreate(root bpf.Root, connections uint32) (m *Maps, err error) {
 	named := map[string]*ebpf.Map{}
 	for _, spec := range Specs() {
-		if named[spec.Name], err = bpf.OpenOrCreate(spec, root.Map(spec.Name)); err != nil {
+		if spec.Name == BackendsName {
+			named[spec.Name], err = openBackends(root, spec.MaxEntries)
+		} else {
+			named[spec.Name], err = bpf.OpenOrCreate(spec, root.Map(spec.Name))
+		}
+		if err != nil {
 			break
 		}
 	}
@@ -64,6 +70,23 @@ func OpenOrCreate(root bpf.Root, connections uint32) (m *Maps, err error) {
 		}
 	}
 	return m, err
+}
+
+// ReserveBackends creates weir_backends with room for a number of entries, before OpenOrCreate
+// does with the default. A map that exists keeps its room.
+func ReserveBackends(root bpf.Root, entries uint32) error {
+	m, err := openBackends(root, cmp.Or(entries, maxBackends))
+	if err != nil {
+		return err
+	}
+	return m.Close()
+}
+
+func openBackends(root bpf.Root, entries uint32) (*ebpf.Map, error) {
+	if m, err := bpf.Open(backendsSpec(0), root.Map(BackendsName)); err == nil {
+		return m, nil
+	}
+	return bpf.OpenOrCreate(backendsSpec(entries), root.Map(BackendsName))
 }
 
 // activeFlows is the room of the tables of translations, whose entries are large. It grows more
@@ -177,7 +200,8 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	var added []backendKey
 	defer func() {
 		if err != nil { // half a run must not take the room of the frontends that are written next
-			err, m.dirty = errors.Join(err, bpf.Delete(m.backends, added)), true
+			left := bpf.Delete(m.backends, added)
+			err, m.dirty = errors.Join(err, left), m.dirty || left != nil
 		}
 	}()
 	for i := range run {
@@ -198,7 +222,9 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 }
 
 func writeError(name string, m *ebpf.Map, err error) error {
-	if errors.Is(err, unix.E2BIG) {
+	if errors.Is(err, unix.E2BIG) && name == BackendsName {
+		return fmt.Errorf("%s is full with %d entries; raise backend-entries and reboot the node", name, m.MaxEntries())
+	} else if errors.Is(err, unix.E2BIG) {
 		return fmt.Errorf("%s is full with %d entries; use fewer Services, ports or backends", name, m.MaxEntries())
 	}
 	return fmt.Errorf("write %s: %w", name, err)
