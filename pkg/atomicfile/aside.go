@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -39,25 +40,30 @@ func SetAside(path string) (Aside, error) {
 func ListAside(dirs ...string) ([]Aside, error) {
 	var out []Aside
 	var errs []error
+	var walk func(dir string)
+	walk = func(dir string) { // not filepath.WalkDir: a folder can have a file for each policy of a cluster
+		f, err := os.Open(dir)
+		var entries []fs.DirEntry
+		if err == nil {
+			entries, err = f.ReadDir(-1)
+			f.Close()
+		}
+		if !errors.Is(err, fs.ErrNotExist) { // it may have been deleted meanwhile
+			errs = append(errs, err)
+		}
+		for _, e := range entries {
+			if _, ok := parseAside(e.Name()); ok {
+				a, _ := parseAside(filepath.Join(dir, e.Name()))
+				out = append(out, a)
+			} else if e.IsDir() {
+				walk(filepath.Join(dir, e.Name()))
+			}
+		}
+	}
 	for _, dir := range dirs {
-		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err != nil {
-				if errors.Is(err, fs.ErrNotExist) {
-					return nil // or it was deleted meanwhile
-				}
-				return err
-			}
-			a, ok := parseAside(path)
-			if !ok {
-				return nil
-			}
-			out = append(out, a)
-			if d.IsDir() {
-				return filepath.SkipDir
-			}
-			return nil
-		})
-		errs = append(errs, err)
+		first := len(out)
+		walk(dir)
+		slices.SortFunc(out[first:], func(a, b Aside) int { return strings.Compare(a.Path, b.Path) })
 	}
 	return out, errors.Join(errs...)
 }
@@ -74,9 +80,9 @@ func parseAside(path string) (Aside, bool) {
 		return Aside{Path: path, Of: dir + of}, true
 	}
 	of, when, ok := strings.Cut(name, asideMark)
-	since, err := time.Parse(asideTime, when)
-	if !ok || of == "" || err != nil {
+	if !ok || of == "" {
 		return Aside{}, false
 	}
-	return Aside{Path: path, Of: dir + of, Since: since}, true
+	since, err := time.Parse(asideTime, when)
+	return Aside{Path: path, Of: dir + of, Since: since}, err == nil
 }
