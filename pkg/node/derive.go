@@ -65,6 +65,9 @@ func (n *Node) tell(moved bool) [3]<-chan struct{} {
 		n.sayNodes(txn, want)
 	}
 	for namespace := range changed.Namespaces {
+		if !n.started { // all pods count as changed
+			continue
+		}
 		for pod := range n.cfg.Tables.PodsOf(txn, namespace.Name) {
 			want[podResource+pod.Key()] = n.sayPod(txn, pod)
 		}
