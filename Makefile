@@ -121,6 +121,7 @@ bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
 	@$(GO) test -p 1 -run "^$$" -bench "DecodeAndFilter|Replay" ./pkg/hubble/ring ./cli/cmd
 	@$(GO) test -run "^$$" -bench Proxy -benchtime 1x ./test/l7
+	@$(GO) test -run "^$$" -bench Changes -benchtime 1x -timeout 1h ./pkg/k8s/nodetest
 
 image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it
 	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir*

@@ -1,18 +1,14 @@
-// Package filesource puts the objects of all sources in force: folders of Kubernetes YAML,
-// policies put through the API, and the objects of a Kubernetes API server.
+// Package filesource reads folders of Kubernetes YAML and the policies put through the API.
 //
 // # What
 //
 // It reads objects from the files of one or more folders: Pod, Namespace, Node, the
 // policy kinds, and the kinds that policies refer to (Service, EndpointSlice,
-// CiliumCIDRGroup). It watches the folders, and writes the changes to the tables of
-// pkg/workload and to the policy repository. The agent and the commands without an agent
-// find the files of a folder with Look.
+// CiliumCIDRGroup). It watches the folders, and gives the changed files to internal/ingest,
+// which puts them in force. The agent and the commands without an agent find the files of a
+// folder with Look.
 //
-// The API server, which pkg/k8s mirrors, counts as a folder with one file for each object
-// (kubernetes.go). Of these, only policies and CIDR groups are stored on disk. The mirror
-// decides whether a missing object is deleted or held. A refused policy without a good
-// version is enforced in its closed form (closed.go); without one, it stops new pods (refused.go).
+// A Source owns that pipeline, and connects a Mirror of an API server to it (pipeline.go).
 //
 // Load reads files once. With Options.Offline it also derives pods from workloads
 // (derive.go). An agent skips workloads, because only Pod objects are its endpoints.
@@ -28,10 +24,10 @@
 //   - A file that cannot be read changes nothing. A file is one unit: if a part of it is
 //     wrong, the whole file stays at its last good version, also after a restart. Other
 //     files are not affected. A file that held objects and now holds none is wrong.
-//   - Changes are written to disk before they come into force (Source.put). Changes that
+//   - Changes are written to disk before they come into force. Changes that
 //     cannot be written do not come into force.
 //   - If a policy names a label key that the filter leaves out, its file waits until
-//     all identities have the key, and is stored only then (keys.go). Meanwhile the file
+//     all identities have the key, and is stored only then. Meanwhile the file
 //     counts as broken, and files that were deleted within a second of it stay in force.
 //   - A missing file counts as deleted only if its folder is still the same one (same
 //     device and inode; after a reboot: it still holds other files from before). A folder
@@ -59,10 +55,7 @@
 //   - When an object changes that policies refer to, exactly the policies that depend on
 //     it are translated again. A reference to an unknown object is a warning.
 //
-// If only a few files changed, and they hold nothing but pods and policies, a scan merges
-// only these files (few.go). In all other cases, all files are merged again. Either way the
-// scan walks the list of all files, so its cost grows with their number: with an API server,
-// that is the number of objects.
+// A scan looks at every file of the folders, but reads and applies only those that have changed.
 //
 // An address in a Pod object is ignored, with a warning, if it belongs to a node
 // or cannot be the address of a single host. The rest of the object counts.

@@ -173,7 +173,9 @@ func TestWorkloadsFollowWhilePoliciesCannotBeStored(t *testing.T) {
 	m.set(t, "{apiVersion: v1, kind: Node, metadata: {name: n2}}", true)
 	require.Equal(t, 1, rows.Nodes.NumObjects(rows.DB.ReadTxn()))
 	require.Empty(t, repo.policies)
-	inNamespace := func(name string) labels.LabelArray { return labels.PodLabels(labels.Pod{Namespace: name, Cluster: "default"}) }
+	inNamespace := func(name string) labels.LabelArray {
+		return labels.PodLabels(labels.Pod{Namespace: name, Cluster: "default"})
+	}
 	object, refused := s.Unstored(inNamespace("x"))
 	require.True(t, refused, "a new pod must not escape the policy")
 	require.Equal(t, "NetworkPolicy x/k", object)

@@ -3,24 +3,25 @@
 //
 // # What
 //
-// A Mirror lists and watches each kind, and holds the JSON of every object, trimmed to the
-// fields that Weir reads. PodPrefixes finds the pools of this node, and Announce keeps its
+// A Mirror lists and watches each kind, and passes each change on by its key. PodPrefixes finds the pools of this node, and Announce keeps its
 // WeirNode. A Store shares identities and endpoints with the other nodes. They and the operator
 // read and write objects by a Resource.
 //
-// Of client-go it uses only credentials and transport. The reflector of that library links the
-// clients of all kinds, and cannot apply the lists of several kinds as one change.
+// Workloads come as protobuf through the reflector of client-go (reflector.go). That cannot apply the
+// lists of several kinds as one change, so the kinds of policies have lists and watches of our own (reflect.go).
 //
 // # Neighbours
 //
-// pkg/filesource takes the objects, translates them like those of a folder, and is the only
-// writer of tables and policies. Warnings go to pkg/health.
+// internal/ingest takes the changes, and is the only writer of tables and policies.
+// Warnings go to pkg/health.
 //
 // # Rules
 //
 //   - A failure deletes nothing. Only a watch event or a complete list does.
-//   - After a lost connection all kinds are listed again, and the lists count together. So a
-//     policy that was replaced by one of another kind does not go before the other comes.
+//   - After a lost connection the kinds of policies are listed again, and the lists count together.
+//     So a policy that was replaced by one of another kind does not go before the other comes.
+//   - Watches of workloads resume without a list, unless the store was replaced, their version
+//     has expired, or the server was away for more than two minutes.
 //   - The mirror is in sync once every kind was listed. A kind of policies also counts if the
 //     server refuses it (403, 404); its known objects are then held. A forbidden kind that
 //     exists counts only if this node has read it before.
@@ -36,7 +37,7 @@
 // # After a restart
 //
 // DATA-DIR/api-server has the identity of the store, the deadlines of held policies, and the
-// pod prefixes. The policies themselves are stored by pkg/filesource.
+// pod prefixes. The policies themselves are stored by internal/ingest.
 //
 // # Try it
 //

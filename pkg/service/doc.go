@@ -2,8 +2,8 @@
 //
 // # What
 //
-// A Balancer plans all Services again when a Service, a pod, a node, an address or an endpoint changes,
-// and writes the frontends that differ. List returns the last plan. Sockets keeps the hooks
+// A Balancer gives the changes of Services, pods, nodes, addresses and endpoints to a planner, and
+// writes the frontends that differ. List returns the last plan. Sockets keeps the hooks
 // through which the node's own processes use the same maps. NodePorts keeps the programs that
 // serve outside clients on the node's devices.
 //
@@ -15,8 +15,7 @@
 // # Rules
 //
 // A pod of this node is a backend only while it has an endpoint with a policy in force. A
-// frontend that cannot be written stays as it was, causes a warning, and is tried again. While
-// no Service has a cluster IP and outside clients are not served, changes of pods and endpoints cause no work.
+// frontend that cannot be written stays as it was, causes a warning, and is tried again.
 //
 // # After a restart
 //

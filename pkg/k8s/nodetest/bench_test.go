@@ -35,10 +35,10 @@ func BenchmarkChanges(b *testing.B) {
 	for _, pods := range []int{500, 5000, 20_000} {
 		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
 			c.grow(b, pods, false)
-			b.Run("weir", func(b *testing.B) { c.startNode(b, "").measureChanges(b, 200, 25*time.Millisecond) })
+			b.Run("weir", func(b *testing.B) { c.startNode(b, "").measureChanges(b, 100, 25*time.Millisecond) })
 			if pods == 5000 {
 				b.Run(release, func(b *testing.B) {
-					c.startNode(b, box.FormerBinaries(b, release)).measureChanges(b, 12, 700*time.Millisecond)
+					c.startNode(b, box.FormerBinaries(b, release)).measureChanges(b, 9, 600*time.Millisecond)
 				})
 				b.Run("kube-proxy", c.measureKubeProxy)
 			}
@@ -57,40 +57,32 @@ func BenchmarkSizing(b *testing.B) {
 	for _, pods := range []int{500, 5000, 20_000, 150_000} {
 		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
 			c.grow(b, pods, true)
-			n := c.startNode(b, "", "--identity-store=crd")
-			awaitIdle(b, n.Record.AgentPID)
-			require.NoError(b, n.StopAgent())
-			n.start()
-			awaitIdle(b, n.Record.AgentPID)
-			b.ReportMetric(cpuTime(b, n.Record.AgentPID).Seconds(), "start-cpu-s")
-			n.measureChurn(b, 30*time.Second)
-			status, err := n.Agent.Status(b.Context())
-			require.NoError(b, err)
-			b.Log(status.Components)
+			c.measureSize(b)
 		})
 	}
 }
 
-// cpuPerChange returns the CPU time that a process needs for a change, beyond that while it is idle.
-func cpuPerChange(b *testing.B, pid int, idleShare float64, count int, gap time.Duration, change func()) float64 {
-	before, begun := cpuTime(b, pid), time.Now()
-	for range count {
-		change()
-		time.Sleep(gap)
-	}
-	time.Sleep(time.Second) // for work that the process puts off
-	return (milliseconds(cpuTime(b, pid)-before) - idleShare*milliseconds(time.Since(begun))) / float64(count)
+func (c *cluster) measureSize(b *testing.B) {
+	n := c.startNode(b, "", "--identity-store=crd", fmt.Sprint("--backend-entries=", max(131072, 2*c.pods)))
+	awaitIdle(b, n.Record.AgentPID)
+	b.ReportMetric(cpuTime(b, n.Record.AgentPID).Seconds(), "start-cpu-s")
+	time.Sleep(25 * time.Second) // the agent returns unused memory
+	b.ReportMetric(float64(procField(b, n.Record.AgentPID, "status", "VmRSS:", 0))/1024, "idle-rss-MiB")
+	n.measureChurn(b, 30*time.Second)
+	status, err := n.Agent.Status(b.Context())
+	require.NoError(b, err)
+	b.Log(status.Components)
 }
 
-// idleShare returns the share of a core that an idle process uses.
-func idleShare(b *testing.B, pid int) float64 {
-	const length = 10 * time.Second
-	awaitIdle(b, pid)
-	before := cpuTime(b, pid)
-	time.Sleep(length)
-	share := float64(cpuTime(b, pid)-before) / float64(length)
-	b.ReportMetric(100*share, "idle-%")
-	return share
+// cpuPerChange returns the median CPU time of a process from one change to the next. That leaves
+// out the collection of garbage, which measureChurn includes.
+func (c *cluster) cpuPerChange(b *testing.B, pid int, ch change, count int, gap time.Duration) float64 {
+	return medianOf(count, 0, func() time.Duration {
+		before := cpuTime(b, pid)
+		require.NoError(b, ch.next(c))
+		time.Sleep(gap)
+		return cpuTime(b, pid) - before
+	})
 }
 
 func medianOf(count int, gap time.Duration, measure func() time.Duration) float64 {
@@ -132,10 +124,14 @@ func (c *cluster) keepChanging(b *testing.B, perSecond int, mix ...change) (stop
 // measureChanges leaves a gap between two changes, so that the agent cannot join them.
 func (n *node) measureChanges(b *testing.B, count int, gap time.Duration) {
 	pid := n.Record.AgentPID
-	time.Sleep(5 * time.Second) // the agent moves the programs of new pods to TCX
-	idle := idleShare(b, pid)
+	const idle = 10 * time.Second
+	time.Sleep(25 * time.Second) // the agent moves the programs of new pods to TCX, and returns unused memory
+	before := cpuTime(b, pid)
+	time.Sleep(idle)
+	b.ReportMetric(100*float64(cpuTime(b, pid)-before)/float64(idle), "idle-%")
+	b.ReportMetric(float64(procField(b, pid, "status", "VmRSS:", 0))/1024, "idle-rss-MiB")
 	for _, ch := range []change{podChange, sliceChange, nodeChange, policyChange, joinChange} {
-		b.ReportMetric(cpuPerChange(b, pid, idle, count, gap, func() { require.NoError(b, ch.next(n.cluster)) }), ch.name+"-cpu-ms")
+		b.ReportMetric(n.cluster.cpuPerChange(b, pid, ch, count, gap), ch.name+"-cpu-ms")
 	}
 	gap = max(gap, 200*time.Millisecond)
 	b.ReportMetric(medianOf(15, gap, n.changeVerdict), "verdict-ms")
@@ -144,7 +140,6 @@ func (n *node) measureChanges(b *testing.B, count int, gap time.Duration) {
 	stop()
 	n.allowAll()
 	b.ReportMetric(medianOf(15, gap, n.changeBackend), "backend-ms")
-	b.ReportMetric(float64(procField(b, pid, "status", "VmRSS:", 0))/1024, "rss-MiB")
 }
 
 // measureKubeProxy uses a node whose agent has attached the pods and has then stopped.
@@ -158,8 +153,8 @@ func (c *cluster) measureKubeProxy(b *testing.B) {
 	apiserver.Run(b, proxy, filepath.Join(b.TempDir(), "kube-proxy.log"))
 	n.changeBackend()
 	const gap = 1200 * time.Millisecond // it would put off a change that comes within a second of the last
-	pid := proxy.Process.Pid
-	b.ReportMetric(cpuPerChange(b, pid, idleShare(b, pid), 15, gap, func() { require.NoError(b, sliceChange.next(c)) }), "slice-cpu-ms")
+	awaitIdle(b, proxy.Process.Pid)
+	b.ReportMetric(c.cpuPerChange(b, proxy.Process.Pid, sliceChange, 15, gap), "slice-cpu-ms")
 	b.ReportMetric(medianOf(15, gap, n.changeBackend), "backend-ms")
 }
 
@@ -177,7 +172,6 @@ func (n *node) measureChurn(b *testing.B, length time.Duration) {
 	changes, took := stop(), time.Since(begun)
 	b.ReportMetric(float64(changes)/took.Seconds(), "changes/s")
 	b.ReportMetric(100*float64(cpuTime(b, pid)-before)/float64(took), "core-%")
-	b.ReportMetric(milliseconds(n.changeVerdict()), "last-verdict-ms")
 	b.ReportMetric(float64(procField(b, pid, "status", "VmRSS:", 0))/1024, "rss-MiB")
 	b.ReportMetric(float64(procField(b, pid, "status", "VmHWM:", 0))/1024, "peak-rss-MiB")
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,14 +18,17 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 const (
-	patience   = 2 * time.Minute
+	patience   = 5 * time.Minute
 	serverAddr = "127.0.0.1:6443"
 )
+
+var served = lab.Port{Proto: types.ProtoTCP, Port: 80}
 
 // node is the Node "box" with its agent and pods.
 type node struct {
@@ -33,6 +37,7 @@ type node struct {
 	cluster        *cluster
 	client, server *lab.AttachedPod
 	port           uint16 // the last one that a probe has used
+	restricted     bool   // the policy is known to allow only that port
 
 	paused      sync.RWMutex // while it is locked, the API server seems silent
 	connections sync.Map     // of the agent to the API server
@@ -41,14 +46,19 @@ type node struct {
 // startNode starts an agent that reads only the API server. binaries is as in box.Options.
 func (c *cluster) startNode(t testing.TB, binaries string, flags ...string) *node {
 	n := &node{t: t, cluster: c, port: 10000, Box: box.Start(t, box.Options{BPFRoot: c.env.BPFRoot, Binaries: binaries, IPv4: ownPods.String(), IPv6: "none",
-		Files: map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}})} // a box starts from a folder
+		AgentFlags: slices.DeleteFunc(slices.Clone(flags), func(f string) bool { return !strings.Contains(f, "-entries=") }), // the first agent makes the maps
+		Files:      map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}})}                  // a box starts from a folder
 	box.Sh(t, n.Node(), "ip link add up0 type veth peer name up1 && ip address add %s/16 dev up0 && ip link set up0 up && ip link set up1 up", ownAddress)
 	n.forward()
 	require.NoError(t, n.KillAgent())
 	n.Record.AgentArgs = append(append(n.Record.AgentArgs, "--source-dir=", "--kubeconfig="+c.api.Admin, "--routing=native", "--service-cidrs="+apiserver.ServiceCIDRs), flags...)
-	n.start()
+	require.NoError(t, n.StartAgent())
+	require.Eventually(t, func() bool {
+		s, err := n.Agent.Status(t.Context())
+		return err == nil && s.Ready
+	}, patience, 500*time.Millisecond)
 	for name := range localApps() {
-		switch p := n.Add(lab.Pod{Namespace: "default", Name: name}); name {
+		switch p := n.Add(lab.Pod{Namespace: "default", Name: name, Ports: []lab.Port{served}}); name {
 		case "client":
 			n.client = p
 		case "server":
@@ -56,15 +66,6 @@ func (c *cluster) startNode(t testing.TB, binaries string, flags ...string) *nod
 		}
 	}
 	return n
-}
-
-// start starts the agent and waits until it is ready.
-func (n *node) start() {
-	require.NoError(n.t, n.StartAgent())
-	require.Eventually(n.t, func() bool {
-		s, err := n.Agent.Status(n.t.Context())
-		return err == nil && s.Ready
-	}, patience, 50*time.Millisecond)
 }
 
 // forward connects the loopback of the node to the API server.
@@ -149,11 +150,17 @@ func (n *node) untilDelivered(to func(port uint16) netip.AddrPort, path string, 
 
 // changeVerdict lets the policy allow only a new port.
 func (n *node) changeVerdict() time.Duration {
+	if !n.restricted { // a datagram to the new port would arrive before the change
+		n.restricted = true
+		n.changeVerdict()
+		n.Eventually("other ports are closed", func() bool { return n.Try(n.client.Netns, netip.Addr{}, n.server.Addresses[0], served) != nil })
+	}
 	return n.untilDelivered(func(port uint16) netip.AddrPort { return netip.AddrPortFrom(n.server.Addresses[0], port) }, localPolicy,
 		func(port uint16) string { return "{spec: {" + ingressFrom("client", int(port)) + "}}" })
 }
 
 func (n *node) allowAll() {
+	n.restricted = false
 	n.untilDelivered(func(port uint16) netip.AddrPort { return netip.AddrPortFrom(n.server.Addresses[0], port) }, localPolicy,
 		func(uint16) string { return "spec: {ingress: [{}]}" })
 }

@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cilium/ebpf"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -24,7 +26,11 @@ func TestAnAgentFollowsItsAPIServerThroughOutagesAndAFullDisk(t *testing.T) {
 	require.NoError(t, unix.Mount("tmpfs", dataDir, "tmpfs", 0, "size=2m,mode=700"))
 	t.Cleanup(func() { require.NoError(t, unix.Unmount(dataDir, unix.MNT_DETACH)) })
 	c.grow(t, 200, false)
-	n := c.startNode(t, "", "--data-dir="+dataDir)
+	n := c.startNode(t, "", "--data-dir="+dataDir, "--backend-entries=200000")
+	backends, err := ebpf.LoadPinnedMap(filepath.Join(n.Record.BPFRoot, "maps", lbmap.BackendsName), nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 200000, backends.MaxEntries())
+	require.NoError(t, backends.Close())
 	n.changeVerdict()
 	n.allowAll()
 	n.changeBackend()

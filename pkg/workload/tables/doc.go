@@ -3,11 +3,11 @@
 // # What
 //
 // Four statedb tables of the rows of package workload, and a transaction over them for
-// the writer.
+// the writer. NodeNetworks tells readers of the changes of nodes that concern addresses.
 //
 // # Neighbours
 //
-// Written by filesource. Read and followed by endpoint/metadata, node, service and the
+// Written by internal/ingest. Read and followed by endpoint/metadata, node, service and the
 // feeders of ipcache.
 //
 // # Rules
