@@ -137,7 +137,7 @@ func (so *storedObjects) restore(path string, known lastgood.Version, store *las
 func (so *storedObjects) judge(mustWait func(*objects.Object) bool, accept bool, now time.Time) map[string]*storedObject {
 	next := map[string]*storedObject{}
 	former := func(path string) *storedObject {
-		if was := so.all[path]; was != nil && !(accept && was.isLost()) {
+		if was := so.all[path]; was != nil && (!accept || !was.isLost()) {
 			return was
 		}
 		return &storedObject{}
