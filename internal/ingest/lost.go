@@ -37,13 +37,10 @@ type LostVersion struct {
 	Source, File string // as in Lost
 }
 
-// selects reports whether the object may select pods with these labels.
-func (l Lost) selects(ls labels.LabelArray) bool {
+// Selects reports whether the object may select pods with these labels.
+func (l Lost) Selects(ls labels.LabelArray) bool {
 	return l.all || slices.ContainsFunc(l.subjects, func(s labels.Selector) bool { return s.Matches(ls) })
 }
-
-// Selects is the test for the pods that a lost object may select.
-func Selects(l Lost) func(labels.LabelArray) bool { return l.selects }
 
 // Lost returns the lost objects. It never waits.
 func (p *Pipeline) Lost() []Lost {
@@ -119,7 +116,7 @@ func (p *Pipeline) endRecovery(found, lost []Lost) {
 	p.complete.Store(complete)
 	if len(found) > 0 {
 		p.cfg.BuildAgain(func(ls labels.LabelArray) bool {
-			return slices.ContainsFunc(found, func(l Lost) bool { return l.selects(ls) })
+			return slices.ContainsFunc(found, func(l Lost) bool { return l.Selects(ls) })
 		})
 	}
 }

@@ -2,7 +2,6 @@ package filesource
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/weirnet/weir/internal/ingest"
@@ -31,7 +30,10 @@ type subscriber interface {
 
 // Lost is an object that is known to be in force, but can be read neither from its source
 // nor from the last good version.
-type Lost = ingest.Lost
+type Lost ingest.Lost
+
+// String says which object cannot be read, and since when.
+func (l Lost) String() string { return ingest.Lost(l).String() }
 
 // openPipeline gives the pipeline the stored versions of the folders. unknown is as in ingest.Config.
 func (s *Source) openPipeline(unknown time.Time) {
@@ -43,9 +45,9 @@ func (s *Source) openPipeline(unknown time.Time) {
 				s.pods.BuildAgain(selected)
 			}
 		},
-		Trail: func(c Change) { // the API itself reports the changes that come through it
+		Trail: func(c ingest.Change) { // the API itself reports the changes that come through it
 			if s.cfg.Changed != nil && (c.File == "" || !s.isOwn(c.File)) {
-				s.cfg.Changed(c)
+				s.cfg.Changed(Change(c))
 			}
 		},
 	}
@@ -119,9 +121,10 @@ func (s *Source) Complete() bool {
 // It never waits.
 func (s *Source) Lost(ls labels.LabelArray) (Lost, bool) {
 	if p := s.pipeline.Load(); p != nil {
-		list := p.Lost()
-		if i := slices.IndexFunc(list, func(l Lost) bool { return ingest.Selects(l)(ls) }); i >= 0 {
-			return list[i], true
+		for _, l := range p.Lost() {
+			if l.Selects(ls) {
+				return Lost(l), true
+			}
 		}
 	}
 	return Lost{}, false

@@ -54,7 +54,7 @@ type Endpoints interface {
 }
 
 // Change lists the objects in force that one look at the folders changed, for one file.
-type Change = ingest.Change
+type Change ingest.Change
 
 // Source reads the folders, and owns the pipeline that puts their objects in force.
 type Source struct {

@@ -226,11 +226,11 @@ func (f *folder) warnings() []health.Warning {
 	return out
 }
 
-func (s *Source) lostWarning(l Lost) health.Warning {
+func (s *Source) lostWarning(l ingest.Lost) health.Warning {
 	w := health.Warning{Subject: l.Object, Breaks: health.BreaksEnforcement, Since: l.Since}
 	pods := "none"
 	if s.pods != nil {
-		if list := s.pods.Select(ingest.Selects(l)); len(list) > 0 {
+		if list := s.pods.Select(l.Selects); len(list) > 0 {
 			pods = ingest.FirstOf(list)
 		}
 	}

@@ -345,7 +345,7 @@ func (c *IPCache) LookupByIdentity(id identity.NumericIdentity) (out []Entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.realized.all(func(p netip.Prefix, r *realized) {
-		if e := r.entry(p); r.in && (e.Identity == id || e.PrefixIdentity == id) {
+		if e := r.entry(p); r.in && id != 0 && (e.Identity == id || e.PrefixIdentity == id) {
 			out = append(out, e)
 		}
 	})

@@ -442,6 +442,7 @@ func TestPrefixesAreFoundByTheirIdentity(t *testing.T) {
 	a := c.Lookup(netip.MustParseAddr("10.0.0.1"))
 	require.ElementsMatch(t, []string{"10.0.0.1/32", "fd00::1/128"}, prefixesOf(a.Identity))
 	require.Subset(t, prefixesOf(a.PrefixIdentity), []string{"10.0.0.1/32", "10.0.0.2/32"})
+	require.Empty(t, prefixesOf(0), "0 stands for no prefix identity")
 	c.RemoveMetadata(pfx("10.0.0.1/32"), "pod/a")
 	sync1(t, c)
 	require.Equal(t, []string{"fd00::1/128"}, prefixesOf(a.Identity))

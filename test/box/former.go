@@ -91,7 +91,10 @@ func FormerSource(t testing.TB, commit string) string {
 // FormerBinaries builds agent, plugin and proxy of a former version, and for a release also
 // real/weir, once: build/former/COMMIT keeps them. The agent is behind a
 // script that takes the flag out of its arguments that the first version does not know.
-func FormerBinaries(t testing.TB, commit string) (dir string) {
+func FormerBinaries(t *testing.T, commit string) (dir string) { return BuildFormer(t, commit) }
+
+// BuildFormer is FormerBinaries for benchmarks too.
+func BuildFormer(t testing.TB, commit string) (dir string) {
 	t.Helper()
 	dir, unlock := lockFormer(t, commit)
 	defer unlock()

@@ -73,6 +73,9 @@ func convert(root bpf.Root, s Sizes, formers map[string][]bpf.Layout) (all []bpf
 		}
 	}
 	for _, spec := range slices.Concat(specs, lbmap.Specs(), backupmap.Specs()) {
+		if spec.Name == lbmap.BackendsName {
+			spec.MaxEntries = 0 // its room is a setting
+		}
 		note(bpf.ConvertLayout(spec, root.Map(spec.Name), formers[spec.Name]))
 	}
 	return all, err

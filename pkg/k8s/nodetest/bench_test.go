@@ -38,7 +38,7 @@ func BenchmarkChanges(b *testing.B) {
 			b.Run("weir", func(b *testing.B) { c.startNode(b, "").measureChanges(b, 100, 25*time.Millisecond) })
 			if pods == 5000 {
 				b.Run(release, func(b *testing.B) {
-					c.startNode(b, box.FormerBinaries(b, release)).measureChanges(b, 9, 600*time.Millisecond)
+					c.startNode(b, box.BuildFormer(b, release)).measureChanges(b, 9, 600*time.Millisecond)
 				})
 				b.Run("kube-proxy", c.measureKubeProxy)
 			}
