@@ -111,16 +111,17 @@ var stages = []stage{
 		start: startOtherNode, setup: []string{"publish 192.0.2.1"}, end: []string{"publish none"}, scenes: [][]string{
 			{"publish 192.0.2.2", "publish 192.0.2.1"},
 		}},
-	{name: "API server", steps: []string{"rename data/api-server/store.json", "rename " + storedPrefixes}, start: startKubernetes, scenes: [][]string{
-		{"policy kube a ingress b 1002", "unpolicy kube"},
-		{"down forget-prefixes"},
-	}},
+	{name: "API server", steps: []string{"rename data/api-server/store.json", "rename " + storedPrefixes,
+		"rename data/sources/index.journal", "append data/sources/index.journal", "rename data/policies.copy/index.journal", "append data/policies.copy/index.journal"},
+		start: startKubernetes, scenes: [][]string{ // a journal begins after each start
+			{"down forget-prefixes", "policy kube a ingress b 1002", "unpolicy kube", "policy kube a ingress b 1002", "unpolicy kube"},
+		}},
 }
 
 var often = regexp.MustCompile(`station (policy.swap|attach|expose)|ipcache `).MatchString
 
 // short chooses the points at which "make test" kills; it only reaches the others.
-var short = regexp.MustCompile(`after (station [^rf]|station ready|ipcache |undo (link|record))|before rename .*(endpoint|leases|identities|sources/index|names|host-policy|remote-pods|store).json`).MatchString
+var short = regexp.MustCompile(`after (station [^rf]|station ready|ipcache |undo (link|record)|append data/sources)|before rename .*(endpoint|leases|identities|sources/index|names|host-policy|remote-pods|store).json`).MatchString
 
 // lastRound returns the number of a point's last round. The number is the seed of the round.
 func lastRound(point string) int {
