@@ -34,9 +34,8 @@ func shownSpecs(f Family) (resized, former *ebpf.MapSpec) {
 	return array(Resized4, spec(f, 0)), array(Former4, spec1(f))
 }
 
-// shrinkHorizon returns the time beyond which a flow must last to get room in a smaller map. Only
-// open TCP connections do. The other flows have ended, or come with their next packet, from the
-// former map or from their backup.
+// shrinkHorizon returns the time beyond which a flow must last to get room in a map that is too
+// small for all. Only open TCP connections do. Answered flows come back from their backups.
 func shrinkHorizon() uint32 { return uint32(bpf.FlowTime().Seconds()) + timeoutOther + 1 }
 
 // fits refuses a smaller map that the open connections would crowd: the kernel forgets
@@ -45,20 +44,24 @@ func fits(f Family, former, m *ebpf.Map) error {
 	if m.MaxEntries() > former.MaxEntries() {
 		return nil
 	}
-	horizon, live := shrinkHorizon(), uint32(0)
-	count := func(f Flow) bool {
-		if f.Expires > horizon {
-			live++
-		}
-		return true
-	}
-	if err := (&Map{m: former, family: f}).Each(count); err != nil {
-		return err
-	}
-	if least := live + live/3; m.MaxEntries() < least {
+	live, err := countLasting(f, former, shrinkHorizon())
+	if least := roomFor(live); err == nil && m.MaxEntries() < least {
 		return fmt.Errorf("it holds %d live flows; give conntrack-entries at least %d", live, least)
 	}
-	return nil
+	return err
+}
+
+func roomFor(flows uint32) uint32 { return flows + flows/3 }
+
+// countLasting returns the number of flows that expire after a time.
+func countLasting(f Family, m *ebpf.Map, after uint32) (count uint32, err error) {
+	err = (&Map{m: m, family: f}).Each(func(f Flow) bool {
+		if f.Expires > after {
+			count++
+		}
+		return true
+	})
+	return count, err
 }
 
 // openShown opens the arrays that show the programs the former map, and shows it, or none.
@@ -146,10 +149,16 @@ func (c *Map) TakeOver() error {
 // bringOver does for each live flow what the programs do at its next packet: an
 // entry of the other map is the better one, unless it has expired.
 func bringOver(f Family, former, m *ebpf.Map) (err error) {
+	horizon := uint32(bpf.FlowTime().Seconds())
+	if m.MaxEntries() < former.MaxEntries() {
+		if live, err := countLasting(f, former, horizon); err != nil || m.MaxEntries() < roomFor(live) {
+			horizon = shrinkHorizon()
+		}
+	}
 	if f == IPv4 {
-		err = bringOverAll[key4](former, m)
+		err = bringOverAll[key4](former, m, horizon)
 	} else {
-		err = bringOverAll[key6](former, m)
+		err = bringOverAll[key6](former, m, horizon)
 	}
 	if err != nil {
 		return fmt.Errorf("bring the flows of %s over: %w", former, err)
@@ -157,12 +166,8 @@ func bringOver(f Family, former, m *ebpf.Map) (err error) {
 	return nil
 }
 
-func bringOverAll[K rawKey](former, m *ebpf.Map) error {
+func bringOverAll[K rawKey](former, m *ebpf.Map, horizon uint32) error {
 	now := uint32(bpf.FlowTime().Seconds())
-	horizon := now
-	if m.MaxEntries() < former.MaxEntries() {
-		horizon = shrinkHorizon()
-	}
 	var failed error
 	err := chunks(former, func(keys []K, entries []entry) bool {
 		for i := range keys {
