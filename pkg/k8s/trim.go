@@ -47,7 +47,10 @@ func trim(object runtime.Object) {
 }
 
 func trimMeta(m *metav1.ObjectMeta) metav1.ObjectMeta {
-	out := metav1.ObjectMeta{Namespace: m.Namespace, Name: m.Name, Labels: m.Labels, DeletionTimestamp: m.DeletionTimestamp}
+	out := metav1.ObjectMeta{Namespace: m.Namespace, Name: m.Name, Labels: m.Labels}
+	if m.DeletionTimestamp != nil {
+		out.DeletionTimestamp = new(metav1.Unix(1, 0)) // only its presence counts; the zero time would be encoded as null
+	}
 	out.UID, out.Annotations, out.OwnerReferences = trimmedFields(m.UID, m.Annotations, m.OwnerReferences)
 	return out
 }

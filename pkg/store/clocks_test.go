@@ -27,7 +27,7 @@ func TestNoCodeComparesTheClocksOfTwoMachines(t *testing.T) {
 	require.Regexp(t, stored, "Since time.Time `json:\"since\"`")
 
 	top, files := os.DirFS("../.."), 0
-	for _, part := range []string{"pkg", "daemon", "operator"} {
+	for _, part := range []string{"pkg", "internal", "daemon", "operator"} {
 		require.NoError(t, fs.WalkDir(top, part, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
 				return err

@@ -144,9 +144,10 @@ func (n *node) measureChanges(b *testing.B, count int, gap time.Duration) {
 
 // measureKubeProxy uses a node whose agent has attached the pods and has then stopped.
 func (c *cluster) measureKubeProxy(b *testing.B) {
-	n := c.startNode(b, "", "--service-cidrs=")
+	n := c.startNode(b, "", noServices)
 	n.allowAll()
 	require.NoError(b, n.StopAgent())
+	defer func() { require.NoError(b, n.StartAgent()) }() // for the end of the box
 	// Its default size of the conntrack table would hold for the whole machine.
 	proxy := exec.Command("nsenter", fmt.Sprint("--net=", n.Node()), apiserver.Program("kube-proxy"), "--kubeconfig="+c.api.Admin,
 		"--hostname-override=box", "--proxy-mode=nftables", "--conntrack-max-per-core=0")

@@ -26,6 +26,7 @@ import (
 const (
 	patience   = 5 * time.Minute
 	serverAddr = "127.0.0.1:6443"
+	noServices = "--service-cidrs="
 )
 
 var served = lab.Port{Proto: types.ProtoTCP, Port: 80}
@@ -51,7 +52,10 @@ func (c *cluster) startNode(t testing.TB, binaries string, flags ...string) *nod
 	box.Sh(t, n.Node(), "ip link add up0 type veth peer name up1 && ip address add %s/16 dev up0 && ip link set up0 up && ip link set up1 up", ownAddress)
 	n.forward()
 	require.NoError(t, n.KillAgent())
-	n.Record.AgentArgs = append(append(n.Record.AgentArgs, "--source-dir=", "--kubeconfig="+c.api.Admin, "--routing=native", "--service-cidrs="+apiserver.ServiceCIDRs), flags...)
+	n.Record.AgentArgs = append(append(n.Record.AgentArgs, "--source-dir=", "--kubeconfig="+c.api.Admin, "--routing=native"), flags...)
+	if !slices.Contains(flags, noServices) {
+		n.Record.AgentArgs = append(n.Record.AgentArgs, "--service-cidrs="+apiserver.ServiceCIDRs)
+	}
 	require.NoError(t, n.StartAgent())
 	require.Eventually(t, func() bool {
 		s, err := n.Agent.Status(t.Context())
