@@ -45,7 +45,7 @@ agent:
   tolerations: [{operator: Exists}]
   maxUnavailable: 1 # nodes that are updated at the same time
   healthPort: 9880  # for the kubelet, on the node's loopback address; 10256 is kept for load balancers, and means 9880
-  resources: {requests: {cpu: 100m, memory: 128Mi}}
+  resources: {requests: {cpu: 100m, memory: 128Mi}} # for up to 5,000 pods in the cluster; see Sizing in docs/cluster.md
 
 # The proxy for HTTP and DNS rules, on the nodes of the agent.
 proxy:

@@ -17,14 +17,6 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// numbers makes each change of a kind differ from those before.
-var numbers sync.Map
-
-func (ch change) next(c *cluster) error {
-	n, _ := numbers.LoadOrStore(fmt.Sprint(ch.name, c.pods), new(atomic.Int64))
-	return ch.make(c, int(n.(*atomic.Int64).Add(1)-1))
-}
-
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 // BenchmarkChanges measures single changes as a cluster grows. It has fixed counts; run it with -benchtime=1x.

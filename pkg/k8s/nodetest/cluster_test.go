@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,11 +38,14 @@ type cluster struct {
 	env  *testutils.Env
 	api  *apiserver.Server
 	pods int
+
+	mu     sync.Mutex
+	counts map[string]int // see count
 }
 
 func startCluster(t testing.TB) *cluster {
 	env := testutils.Kernel(t, apiserver.Needs("ip", "nft", "kube-proxy")...)
-	c := &cluster{env: env, api: apiserver.Start(t, apiserver.Options{Netns: env.Path()})}
+	c := &cluster{env: env, counts: map[string]int{}, api: apiserver.Start(t, apiserver.Options{Netns: env.Path()})}
 	c.must(t, http.MethodPost, nodes, nodeObject("box", ownAddress, ownPods))
 	for name, app := range localApps() {
 		c.must(t, http.MethodPost, "/api/v1/namespaces/default/pods", fmt.Sprintf("{metadata: {name: %s, labels: {app: %s}}, spec: {nodeName: box, containers: [{name: c, image: i}]}}", name, app))
@@ -117,17 +121,30 @@ type change struct {
 	make func(c *cluster, n int) error
 }
 
-// target spreads the changes over count objects. An object changes back in the next pass.
-func target(n, count int) (index int, away bool) { return n % count, n/count%2 == 0 }
+func (ch change) next(c *cluster) error { return ch.make(c, c.count(ch.name)) }
+
+// count returns how often it was called with this key before.
+func (c *cluster) count(key string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.counts[key]++
+	return c.counts[key] - 1
+}
+
+// target spreads the changes of a kind over the apps. Each second change of an object undoes the last.
+func (c *cluster) target(kind string, n int) (app int, away bool) {
+	app = n % (c.pods / podsOfApp)
+	return app, c.count(fmt.Sprint(kind, app))%2 == 0
+}
 
 var (
 	podChange = change{"pod", func(c *cluster, n int) error {
-		app, away := target(n, c.pods/podsOfApp)
+		app, away := c.target("pod", n)
 		label := map[bool]int{true: app ^ 1, false: app}[away]
 		return c.do(http.MethodPatch, "/api/v1/namespaces/"+namespaceOf(app)+"/pods/"+podName(app*podsOfApp), fmt.Sprintf("metadata: {labels: {app: app-%d}}", label))
 	}}
 	sliceChange = change{"slice", func(c *cluster, n int) error {
-		app, away := target(n, c.pods/podsOfApp)
+		app, away := c.target("slice", n)
 		return c.do(http.MethodPatch, fmt.Sprintf("/apis/discovery.k8s.io/v1/namespaces/%s/endpointslices/app-%d", namespaceOf(app), app), "{"+endpointsOf(app, !away)+"}")
 	}}
 	nodeChange = change{"node", func(c *cluster, n int) error {
