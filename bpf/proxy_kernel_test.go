@@ -136,6 +136,7 @@ func TestRedirects(t *testing.T) {
 		"ICMP errors reach the proxy":             redirectsErrors,
 		"the proxy's answers get the frontend":    proxiesServices,
 		"a flow outlives its name but no rule":    followsNames,
+		"the names of one pod":                    followsNamesOfOnePod,
 	} {
 		t.Run(name, func(t *testing.T) {
 			both(t, func(t *testing.T, f family) {

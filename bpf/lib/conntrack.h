@@ -208,6 +208,7 @@ OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, union ct_key 
 	err = place_flow(p, key, &e, j);
 	if (err)
 		return err;
+	prolong_names(p, j->initiator.endpoint, j->now);
 	if (ended) /* it may be of another leg */
 		ended = find_flow(key, p->family);
 #endif

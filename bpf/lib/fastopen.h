@@ -101,7 +101,7 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 		if (peer || (!backend && is_for_service(frame, family, IPPROTO_TCP)))
 			return false;
 #ifdef ENABLE_L7
-		if (names_of(t.daddr, family, f->now))
+		if (names_of(t.daddr, family, f->own, handed_endpoint(skb), f->now))
 			return false;
 #endif
 		identify_remote(t.daddr, family, ORIGIN_HERE, &t.dst_identity, &t.dst_prefix_identity);

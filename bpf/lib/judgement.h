@@ -61,7 +61,7 @@ OUT_OF_LINE int judge(struct __sk_buff *skb, struct packet *p, struct judgement 
 	identify(p);
 #ifdef ENABLE_L7
 	if (j->initiator.endpoint)
-		name_responder(p, j->initiator.word);
+		name_responder(p, &j->initiator);
 	if (p->leg == LEG_CLIENT) /* its row needs the sets of both ends */
 		j->egress_stale = j->ingress_stale = true;
 #endif

@@ -115,7 +115,7 @@ OUT_OF_LINE int is_stray_answer(struct packet *p, const struct judgement *j)
 	if (j->initiator.endpoint)
 		judge_direction(p, j->initiator.word, j->initiator.endpoint, DIR_INGRESS);
 	if (j->responder.endpoint && !has_sets(p)) {
-		name_responder(p, j->responder.word);
+		name_responder(p, &j->responder);
 		judge_direction(p, j->responder.word, j->responder.endpoint, DIR_EGRESS);
 	}
 	p->l7 &= ~L7_TRIAL;

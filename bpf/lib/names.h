@@ -4,23 +4,69 @@
  */
 #pragma once
 #include "clock.h"
+#include "endpoint.h"
 #include "policy.h"
 
-/* The identity of the names of an address; 0: it has none now. */
-static __always_inline __u32 names_of(const __be32 *addr, __u8 family, __u32 now)
+/* The keys of both maps share their room on the stack, and their address. */
+union name_key {
+	struct pod_name_key pod;
+	struct endpoint_key node;
+};
+
+/* The entry of an address for a pod; NULL: none counts now. */
+static __always_inline struct pod_name *find_pod_name(union name_key *key, const __be32 *addr, __u8 family,
+						      const struct endpoint_config *pod, __u32 endpoint, __u32 now)
 {
-	struct endpoint_key key = { .family = family };
+	struct pod_name *entry;
+
+	copy_address(key->pod.addr, addr);
+	key->pod.ifindex = pod->ifindex;
+	key->pod.endpoint = endpoint;
+	key->pod.family = family;
+	entry = bpf_map_lookup_elem(&weir_podnames, &key->pod);
+	return entry && (now < entry->expires || now < entry->used_until) ? entry : NULL;
+}
+
+/* The identity of the names that an address has for a pod; 0: it has none now. weir_names counts
+ * for all pods. It has only the answers from before an upgrade, or those of an older proxy. */
+static __always_inline __u32 names_of(const __be32 *addr, __u8 family, const struct endpoint_config *pod, __u32 endpoint,
+				      __u32 now)
+{
+	union name_key key;
+	const struct pod_name *own = find_pod_name(&key, addr, family, pod, endpoint, now);
 	const struct names_entry *entry;
 
-	copy_address(key.ip6, addr);
-	entry = bpf_map_lookup_elem(&weir_names, &key);
+	if (own)
+		return own->identity;
+	key.node.family = family;
+	__builtin_memset(key.node.pad, 0, sizeof(key.node.pad));
+	entry = bpf_map_lookup_elem(&weir_names, &key.node);
 	return entry && now < entry->expires ? entry->identity : 0;
 }
 
-/* The same for the responder of the packet's flow. */
-OUT_OF_LINE int find_names(const struct packet *p)
+/* The same for the responder of the packet's flow, whose initiator is the endpoint. */
+OUT_OF_LINE int find_names(const struct packet *p, __u32 endpoint)
 {
-	return p ? names_of(p->reply ? p->saddr : p->daddr, p->family, now_seconds()) : 0;
+	const struct endpoint_config *pod = lookup_config(endpoint);
+
+	return p && pod ? names_of(p->reply ? p->saddr : p->daddr, p->family, pod, endpoint, now_seconds()) : 0;
+}
+
+/* Keeps the destination of a new, allowed flow open for its pod. If the entry's memory passes
+ * to another one meanwhile, that one counts as used once. */
+OUT_OF_LINE int prolong_names(const struct packet *p, __u32 endpoint, __u32 now)
+{
+	const struct endpoint_config *pod;
+	struct pod_name *entry;
+	union name_key key;
+
+	if (!p || !p->named)
+		return 0;
+	pod = lookup_config(endpoint);
+	entry = pod ? find_pod_name(&key, p->daddr, p->family, pod, endpoint, now) : NULL;
+	if (entry && entry->used_until < now + entry->idle)
+		entry->used_until = now + entry->idle;
+	return 0;
 }
 
 /* Pods, nodes and closed addresses keep their identities. */
@@ -31,9 +77,9 @@ static __always_inline bool may_have_names(__u32 identity, __u32 prefix_identity
 }
 
 /* Gives the responder the identity of its names; its prefix identity stays. p->named is the
- * identity that the flow has had so far. That one stays while the initiator's policy (word)
+ * identity that the flow has had so far. That one stays while the initiator's policy
  * allows it, so a flow outlives its DNS answer but not its rule. */
-static __always_inline void name_responder(struct packet *p, __u64 word)
+static __always_inline void name_responder(struct packet *p, const struct side *initiator)
 {
 	__u32 *identity = p->reply ? &p->src_identity : &p->dst_identity, unnamed = *identity;
 	int denied;
@@ -45,11 +91,11 @@ static __always_inline void name_responder(struct packet *p, __u64 word)
 	if (p->named) {
 		*identity = p->named;
 		p->l7 |= L7_TRIAL;
-		denied = judge_direction(p, word, 0, DIR_EGRESS);
+		denied = judge_direction(p, initiator->word, 0, DIR_EGRESS);
 		p->l7 &= ~L7_TRIAL;
 		if (!denied)
 			return;
 	}
-	p->named = find_names(p);
+	p->named = find_names(p, initiator->endpoint);
 	*identity = p->named ?: unnamed;
 }

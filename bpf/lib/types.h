@@ -379,3 +379,4 @@ struct event {
 };
 
 #include "backup_types.h"
+#include "names_types.h"

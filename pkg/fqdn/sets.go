@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -51,15 +52,28 @@ func foreseen(selectors []types.NameMatch, known []wire.Name) map[string][]types
 		add(s)
 		add(append(types.Selecting(patterns, s.Example()), s)...)
 	}
-	byAddr := map[netip.Addr][]types.NameMatch{}
+	type view struct {
+		client string // empty: a pod that shares all answers
+		addr   netip.Addr
+	}
+	sets, namespaces := map[view][]types.NameMatch{}, map[view]string{}
 	for _, n := range known {
-		byAddr[n.Addr] = append(byAddr[n.Addr], types.Selecting(patterns, n.Name)...)
+		found := types.Selecting(patterns, n.Name)
 		if i, exact := slices.BinarySearch(selectors, types.NameMatch(n.Name)); exact && !selectors[i].IsPattern() {
-			byAddr[n.Addr] = append(byAddr[n.Addr], selectors[i])
+			found = append(found, selectors[i])
+		}
+		for _, v := range []view{{"", n.Addr}, {n.Client, n.Addr}} {
+			sets[v] = append(sets[v], found...)
+			namespaces[v], _, _ = strings.Cut(n.Client, "/")
 		}
 	}
-	for _, set := range byAddr {
-		add(set...)
+	// The order is fixed, so that a namespace at its limit gets the same sets each time.
+	added := map[string]int{}
+	for _, v := range slices.SortedFunc(maps.Keys(sets), func(a, b view) int { return cmp.Or(a.addr.Compare(b.addr), cmp.Compare(a.client, b.client)) }) {
+		if namespace, before := namespaces[v], len(out); namespace == "" || added[namespace] < maxLearned/4 {
+			add(sets[v]...)
+			added[namespace] += len(out) - before
+		}
 	}
 	return out
 }

@@ -43,17 +43,23 @@ func (m *Manager) View(ctx context.Context) (v View, err error) {
 	if err != nil {
 		return v, fmt.Errorf("asking the DNS proxy for its names: %w", err)
 	}
-	addresses, seen := map[types.NameMatch]int{}, map[netip.Addr]bool{}
+	type selected struct {
+		by   types.NameMatch
+		addr netip.Addr
+	}
+	addresses, seen := map[types.NameMatch]int{}, map[selected]bool{}
 	for _, n := range names {
 		r := Record{n, m.SelectorsOf(identity.NumericIdentity(n.Identity))}
-		if v.Records = append(v.Records, r); seen[n.Addr] {
-			continue
-		}
+		v.Records = append(v.Records, r)
 		for _, s := range r.Selectors {
-			addresses[s], seen[n.Addr] = addresses[s]+1, true
+			if key := (selected{s, n.Addr}); !seen[key] {
+				addresses[s], seen[key] = addresses[s]+1, true
+			}
 		}
 	}
-	slices.SortFunc(v.Records, func(a, b Record) int { return cmp.Or(cmp.Compare(a.Name.Name, b.Name.Name), a.Addr.Compare(b.Addr)) })
+	slices.SortFunc(v.Records, func(a, b Record) int {
+		return cmp.Or(cmp.Compare(a.Name.Name, b.Name.Name), a.Addr.Compare(b.Addr), cmp.Compare(a.Client, b.Client), a.Server.Compare(b.Server))
+	})
 	ids := map[types.NameMatch][]identity.NumericIdentity{}
 	for _, set := range m.Sets() {
 		for _, s := range set.Selectors {

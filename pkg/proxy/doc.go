@@ -6,7 +6,7 @@
 // The Manager does nothing until an endpoint has an L7 set. Then Host loads the programs
 // that redirect, makes the proxy's network and starts the process. The Manager sends the
 // whole policy on each connection and after each change. It starts a dead proxy again, and
-// stops one that has had no set and no connection for ten minutes.
+// stops one that has had no set, connection or learned address for ten minutes.
 //
 // # Neighbours
 //

@@ -3,11 +3,16 @@ package proxy
 import (
 	"context"
 	"net/netip"
+	"time"
 
+	"github.com/weirnet/weir/internal/podnamesmap"
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/maps/lxcmap"
+	"github.com/weirnet/weir/pkg/maps/namesmap"
 )
 
 // Host is the proxy's place on this node: its process, its network and its programs.
@@ -44,13 +49,42 @@ func (h Host) SetUp(ctx context.Context) error {
 	return maps.Proxy.SetDevice(device)
 }
 
-// Lookup returns the identity that the kernel has for the DNS names of an address.
+// Lookup returns the identity that the kernel has for the DNS names of an address: for all
+// pods, or else for any one.
 func (h Host) Lookup(a netip.Addr) (identity.NumericIdentity, bool) {
 	if h.Maps.L7() == nil {
 		return 0, false
 	}
 	e, found := h.Maps.L7().Names.Get(a)
-	return identity.NumericIdentity(e.Identity), found
+	if found {
+		return identity.NumericIdentity(e.Identity), true
+	}
+	for endpoint := range uint16(lxcmap.MaxEndpoints) {
+		if h.Maps.Config.IfIndex(endpoint) == 0 {
+			continue
+		}
+		if id, expired := h.LookupFor(endpoint, a); id != 0 && expired.IsZero() {
+			return id, true
+		}
+	}
+	return 0, false
+}
+
+// LookupFor returns the identity of the DNS names that an address has for a pod, or 0. If
+// expired is not zero, the address lost that identity then.
+func (h Host) LookupFor(endpoint uint16, a netip.Addr) (id identity.NumericIdentity, expired time.Time) {
+	maps := h.Maps.L7()
+	if maps == nil {
+		return 0, expired
+	}
+	own, found := maps.PodNames.Get(podnamesmap.NewKey(endpoint, h.Maps.Config.IfIndex(endpoint), a))
+	if own.End() <= namesmap.Now() {
+		if e, nodeWide := maps.Names.Get(a); nodeWide || !found {
+			return identity.NumericIdentity(e.Identity), expired
+		}
+		expired = time.Now().Add(time.Duration(own.End())*time.Second - bpf.FlowTime()).Truncate(time.Second)
+	}
+	return identity.NumericIdentity(own.Identity), expired
 }
 
 // NamesInUse returns the identities of DNS names that an address or a flow has in the kernel.

@@ -38,7 +38,7 @@ type names interface {
 	Want(ctx context.Context, selectors []types.NameMatch) (types.NameSet, error)
 }
 
-// Config of a Manager. All fields are required.
+// Config of a Manager. All fields but the last two are required.
 type Config struct {
 	Logger   *slog.Logger
 	Warnings *health.Registry
@@ -47,6 +47,12 @@ type Config struct {
 	Names    names
 	DNS      wire.DNSConfig
 	LogQuery bool // see wire.Policy
+
+	// Trust judges the proxy's DNS servers, or returns nil if it cannot yet. Without it, DNS
+	// answers count for all pods.
+	Trust func([]wire.Resolver) *wire.Trust
+	// ClearPodNames empties weir_podnames. Trust needs it.
+	ClearPodNames func() error
 }
 
 // Manager keeps a proxy running and up to date. It is safe for concurrent use.
@@ -55,6 +61,7 @@ type Manager struct {
 	onAccess  func([]wire.Access)
 	onProblem []func(wire.Problem, uint64)
 	wake      chan struct{}
+	trustWake chan struct{}
 	settingUp sync.Mutex // one Host.SetUp at a time
 
 	mu      sync.Mutex
@@ -74,7 +81,7 @@ var errSilent = fmt.Errorf("the proxy has not answered for %s", patience)
 
 // New returns a Manager that does nothing before Run.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, onAccess: func([]wire.Access) {}, wake: make(chan struct{}, 1), changed: make(chan struct{})}
+	return &Manager{cfg: cfg, onAccess: func([]wire.Access) {}, wake: make(chan struct{}, 1), trustWake: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
 // OnAccess sets the receiver of access records, which must not block. Call it before Run.
@@ -183,6 +190,7 @@ func (m *Manager) Run(ctx context.Context) {
 		needed := len(m.cfg.Sets()) > 0
 		if !needed && !adopt {
 			m.update(func() { m.failure, m.known, m.named = nil, nil, nil })
+			m.closeUnattended()
 			select {
 			case <-m.wake:
 			case <-ctx.Done():
@@ -236,7 +244,8 @@ func (m *Manager) serve(ctx context.Context, start bool) error {
 			return context.Cause(s.ctx)
 		case <-m.wake:
 		case <-check.C: // the next send drops released sets, and notices a stuck proxy
-			if len(m.cfg.Sets()) > 0 || s.connections.Load() > 0 {
+			m.RefreshTrust() // the identity of a DNS server may have gone
+			if len(m.cfg.Sets()) > 0 || s.connections.Load()+s.addresses.Load() > 0 {
 				used = time.Now()
 			} else if time.Since(used) >= idleFor {
 				return m.cfg.Host.Stop()
@@ -254,12 +263,16 @@ func (m *Manager) send(s *session) error {
 	request := m.asked
 	m.mu.Unlock()
 	policy := wire.Policy{Revision: request, Sets: m.cfg.Sets(), NameSets: m.cfg.Names.Sets(), DNS: m.cfg.DNS, LogQuery: m.cfg.LogQuery}
+	policy.PerPod = m.cfg.Trust != nil
 	reply, err := s.call(s.ctx, wire.Message{Policy: &policy})
 	if err != nil {
 		return err
 	}
 	if reply.Ack == nil {
 		return errors.New("the proxy's answer to the policy is no acknowledgement")
+	}
+	if err := m.startTrust(s); err != nil {
+		return err
 	}
 	m.update(func() {
 		m.settled, m.failure = request, nil

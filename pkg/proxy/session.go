@@ -28,9 +28,14 @@ type session struct {
 	end     context.CancelCauseFunc
 	workers errgroup.Group
 
+	perPod      bool // see wire.Hello
+	trusting    bool // startTrust has run
+	trustWorker sync.WaitGroup
+
 	lastID      atomic.Uint64
 	replies     sync.Map     // of chan wire.Message, by the id of the request
 	connections atomic.Int64 // of the proxy's clients
+	addresses   atomic.Int64 // that DNS answers keep open
 }
 
 // open reads the proxy's greeting and begins to receive its messages.
@@ -53,6 +58,7 @@ func (m *Manager) open(ctx context.Context, conn net.Conn) (*session, error) {
 		return nil, context.Cause(s.ctx)
 	}
 	m.cfg.Logger.Info("Connected to the proxy", "pid", first.Hello.PID, "version", first.Hello.Version)
+	s.perPod = first.Hello.PerPod
 	s.workers.SetLimit(1 + maxWants)
 	s.workers.Go(func() error { m.receive(s); return nil })
 	return s, nil
@@ -61,6 +67,7 @@ func (m *Manager) open(ctx context.Context, conn net.Conn) (*session, error) {
 func (s *session) close() {
 	s.end(errEnded)
 	s.workers.Wait()
+	s.trustWorker.Wait()
 }
 
 // call sends a request and waits for its reply.
@@ -95,12 +102,15 @@ func (m *Manager) receive(s *session) {
 			m.onAccess(message.Log)
 		case message.Status != nil:
 			s.connections.Store(int64(message.Status.Connections))
+			s.addresses.Store(int64(message.Status.Addresses))
 			for problem, n := range message.Status.Problems {
 				for _, receive := range m.onProblem {
 					receive(problem, n-min(n, problems.counts[problem]))
 				}
 			}
 			problems.note(message.Status.Problems)
+		case message.WantTrust:
+			m.RefreshTrust()
 		case message.Want != nil: // it waits for builds, which may wait for a reply
 			s.workers.TryGo(func() error { m.want(s.ctx, message.Want); return nil })
 		default:

@@ -24,11 +24,11 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 	defer c.Close()
 	defer context.AfterFunc(p.active, func() { c.Close() })()
 	defer p.agent.CompareAndSwap(c, nil)
-	reply := wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, PID: os.Getpid(), Version: version.String(), Build: p.build}}
+	reply := wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, PID: os.Getpid(), Version: version.String(), Build: p.build, PerPod: true}}
 	for c.Send(reply) == nil {
 		m, err := c.Receive()
 		reply = wire.Message{ID: m.ID}
-		switch {
+		switch pods := p.pods.Load(); {
 		case err != nil:
 			return
 		case m.Policy != nil:
@@ -37,7 +37,20 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 				return
 			}
 		case m.ListNames:
-			reply.Names = p.names.List()
+			reply.Names = p.listNames()
+		case m.ListResolvers && pods != nil:
+			reply.Resolvers = pods.Resolvers()
+		case m.ListExpired && pods != nil:
+			reply.Names = pods.Expired()
+		case m.Trust != nil:
+			if !p.whileActive(func() { reply.Ack = ackOf(p.setTrust(*m.Trust)) }) {
+				return
+			}
+		case m.Clean != "":
+			if !p.whileActive(func() { reply.Cleaned, err = p.clean(m.Clean) }) {
+				return
+			}
+			reply.Ack = ackOf(err)
 		case m.HandOver:
 			if err := p.retire(conn); err != nil {
 				p.log.Warn("a hand-over failed; this proxy goes on", "error", err)
@@ -54,6 +67,13 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 	}
 }
 
+func ackOf(err error) *wire.Ack {
+	if err != nil {
+		return &wire.Ack{Error: err.Error()}
+	}
+	return &wire.Ack{}
+}
+
 func (p *proxy) apply(policy wire.Policy) *wire.Ack {
 	p.applying.Lock()
 	defer p.applying.Unlock()
@@ -66,15 +86,14 @@ func (p *proxy) apply(policy wire.Policy) *wire.Ack {
 		ack.Error = err.Error()
 		return ack
 	}
-	p.save(policyFile, policy) // first, so that the next proxy knows every number in weir_names
-	p.names.SetPolicy(policy.NameSets, policy.DNS.MinTTL)
+	p.setNamePolicy(policy)
 	return ack
 }
 
 // want implements names.Config.Want.
 func (p *proxy) want(selectors []types.NameMatch) bool {
 	if p.agent.Load() == nil {
-		return false
+		return time.Since(p.started) < reconnectTime // the next sweep asks again
 	}
 	select {
 	case p.wants <- selectors:
@@ -91,6 +110,7 @@ func (p *proxy) report() {
 	var toldTo *wire.Conn
 	logs, statuses := time.Tick(tick), time.Tick(time.Second)
 	const maxEarly = 8 // sends between two ticks, so that a busy proxy still sends batches
+	wantsTrust := p.wantsTrust
 	for early := 0; ; {
 		answered := p.guard.Answered()
 		if early >= maxEarly {
@@ -103,13 +123,18 @@ func (p *proxy) report() {
 			if c := p.agent.Load(); c != nil {
 				_ = c.Send(wire.Message{Want: selectors}) // the next sweep asks again
 			}
+		case <-wantsTrust:
+			wantsTrust = nil // until the next tick
+			if c := p.agent.Load(); c != nil {
+				_ = c.Send(wire.Message{WantTrust: true}) // each new connection brings a Trust
+			}
 		case <-answered:
 			early++
 			if c := p.agent.Load(); c != nil {
 				p.sendLog(c.Send)
 			}
 		case <-logs:
-			early = 0
+			early, wantsTrust = 0, p.wantsTrust
 			if c := p.agent.Load(); c != nil {
 				p.sendLog(c.Send)
 			}

@@ -139,7 +139,7 @@ func (p *proxy) forward(m wire.Message) error {
 
 // Learn implements dns.Names. A retired proxy leaves the work to the active one.
 func (p *proxy) Learn(a wire.Answer) (hold func()) {
-	if p.whileActive(func() { hold = p.names.Learn(a) }) {
+	if p.whileActive(func() { hold = p.learn(a) }) {
 		return hold
 	}
 	return func() {

@@ -11,7 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/weirnet/weir/internal/podnames"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
+	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -28,7 +30,8 @@ const (
 	maxRequests    = 65536
 	maxQueries     = 16384
 	headerTimeout  = time.Minute
-	holdLimit      = 100 * time.Millisecond
+	holdLimit      = 4 * time.Second // resolvers wait for 5
+	reconnectTime  = time.Second     // within which the agent finds a new proxy
 	saveInterval   = 10 * time.Second
 	tick           = 100 * time.Millisecond
 )
@@ -58,6 +61,16 @@ type proxy struct {
 	deactivate func()
 	applying   sync.Mutex     // one policy at a time
 	saved      []names.Record // as in the file
+
+	// See answers.go.
+	pods       atomic.Pointer[podTable] // nil: answers count for all pods
+	switching  sync.RWMutex             // read-locked to learn, and locked to change pods
+	saving     sync.Mutex               // guards saved, and the files of answers
+	policy     wire.Policy              // as stored; applying guards it and the next two
+	unopened   *podnames.State          // waits for the agent, because no policy was stored
+	endpoints  *lxcmap.Config
+	wantsTrust chan struct{}
+	started    time.Time
 }
 
 func run(ctx context.Context, o options, log *slog.Logger) error {
@@ -68,7 +81,7 @@ func run(ctx context.Context, o options, log *slog.Logger) error {
 	}
 	connections, queries := int(min(maxConnections, files.Cur/3)), int(min(maxQueries, files.Cur/6))
 	p := &proxy{
-		options: o, log: log, wants: make(chan []types.NameMatch, 1024),
+		options: o, log: log, wants: make(chan []types.NameMatch, 1024), wantsTrust: make(chan struct{}, 1),
 		connections: guard.NewQuota(connections), queries: guard.NewQuota(queries),
 	}
 	p.active, p.deactivate = context.WithCancel(context.Background())
@@ -95,7 +108,7 @@ func run(ctx context.Context, o options, log *slog.Logger) error {
 
 // start does the steps that may fail before it disturbs a running proxy, as far as it can.
 func (p *proxy) start() error {
-	if err := errors.Join(p.checkVersion(policyFile), p.checkVersion(namesFile)); err != nil {
+	if err := errors.Join(p.checkVersion(policyFile), p.checkVersion(namesFile), p.checkVersion(answersFile)); err != nil {
 		return fmt.Errorf("%w; start the newer weir-proxy, or remove the file", err)
 	}
 	rows, rowsErr := flowmap.Open(p.root)
@@ -120,13 +133,9 @@ func (p *proxy) start() error {
 	if err := p.openSockets(); err != nil {
 		return err
 	}
-	p.saved, _ = load[[]names.Record](p, namesFile)
-	p.names, err = names.New(names.Config{Kernel: named, Now: namesmap.Now, Want: p.want, Count: p.guard.Count, Hold: holdLimit}, p.saved)
-	if err != nil {
-		return fmt.Errorf("read the learned addresses: %w", err)
-	}
-	if policy, ok := p.loadPolicy(); ok {
-		p.names.SetPolicy(policy.NameSets, policy.DNS.MinTTL)
+	p.started = time.Now()
+	if err := p.loadAnswers(named); err != nil {
+		return err
 	}
 	for _, l := range p.listeners {
 		if err := p.serveListener(l, chosen); err != nil {
@@ -154,7 +163,7 @@ func (p *proxy) maintain() {
 	for {
 		select {
 		case <-sweep:
-			p.whileActive(func() { p.addresses.Store(int64(p.names.Sweep())) })
+			p.whileActive(p.sweepNames)
 		case <-save:
 			p.whileActive(p.saveNames)
 		case <-p.active.Done():

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"time"
 
@@ -17,13 +16,14 @@ import (
 )
 
 const (
-	policyFile = "policy.json"
-	namesFile  = "names.json"
+	policyFile  = "policy.json"
+	namesFile   = "names.json"
+	answersFile = "answers.json"
 
-	stateVersion = 1 // of both files, which do not name it
+	stateVersion = 1 // of all files, which do not name it
 )
 
-// stateFile is the form of both files. Their numbers and times end with the boot.
+// stateFile is the form of all files. Their numbers and times end with the boot.
 type stateFile[T any] struct {
 	Boot    string `json:"boot"`
 	Content T      `json:"content"`
@@ -94,13 +94,6 @@ func load[T any](p *proxy, name string) (content T, ok bool) {
 		return file.Content, true
 	}
 	return content, false
-}
-
-func (p *proxy) saveNames() {
-	if records := p.names.Records(); !slices.Equal(records, p.saved) {
-		p.save(namesFile, records)
-		p.saved = records
-	}
 }
 
 // loadPolicy puts the sets of the stored policy in force.

@@ -41,7 +41,7 @@ func (l *namesLab) hostileAnswers(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, answer, buffer[:n])
 	}
-	pass(1, 0, record(other, 4))
+	pass(2, 0, record(other, 4)+strings.Replace(record(asked, 4), string(site(17, 0).AsSlice()), string(site(18, 0).AsSlice()), 1))
 	pass(0, 1, record(asked, 4))
 	pass(0, 0, record(asked, 4))
 	pass(0xffff, 0, record(loop, 4))

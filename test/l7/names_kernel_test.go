@@ -16,8 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -258,18 +256,20 @@ func (l *namesLab) rotation(t *testing.T) {
 	}
 	requireAlive(t, flows[1:]...) // for the first, the proxy will connect only after the expiry
 
-	names, err := namesmap.Open(bpf.Root{Path: l.Record.BPFRoot})
-	require.NoError(t, err)
-	defer names.Close()
-	until(t, "the addresses have left the map", func() bool {
-		all, err := names.Dump()
+	used := map[netip.Addr]bool{}
+	for _, c := range flows {
+		used[netip.MustParseAddrPort(c.RemoteAddr().String()).Addr()] = true
+	}
+	until(t, "the addresses without a flow have expired", func() bool {
+		open := openAddresses(t, l.Box)
 		for n := range 200 {
-			if _, found := all[site(sitesRotating+n, 0)]; found {
+			if addr := site(sitesRotating+n, 0); !used[addr] && open[addr] > 0 {
 				return false
 			}
 		}
-		return err == nil
+		return true
 	})
+	cleanNames(t, l.Box, "rotating.ok.test")
 	requireOnly(t, l.client, netip.MustParseAddrPort(flows[0].RemoteAddr().String()).Addr())
 	l.apply(strings.Replace(nameRules, "5303", "5304", 1)) // the flows are judged again
 	requireAlive(t, flows...)

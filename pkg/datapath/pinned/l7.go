@@ -6,6 +6,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/weirnet/weir/internal/podnamesmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
@@ -21,10 +22,12 @@ type L7Maps struct {
 	Rows  *flowmap.Map
 	Names *namesmap.Map
 	Proxy *proxymap.Map
+
+	PodNames *podnamesmap.Map
 }
 
 func l7Pins() []string {
-	return []string{flowmap.Name, namesmap.Name, proxymap.DeviceName, proxymap.ListenersName}
+	return []string{flowmap.Name, namesmap.Name, podnamesmap.Name, proxymap.DeviceName, proxymap.ListenersName}
 }
 
 // L7 returns those maps, or nil if the node has none.
@@ -42,10 +45,13 @@ func (m *Maps) OpenL7(root bpf.Root) (l *L7Maps, err error) {
 	if l.Names, err = namesmap.OpenOrCreate(root); err != nil {
 		return nil, errors.Join(err, l.Rows.Close())
 	}
-	if l.Proxy, err = proxymap.OpenOrCreate(root); err != nil { // last: the proxy waits for it
+	if l.PodNames, err = podnamesmap.OpenOrCreate(root); err != nil {
 		return nil, errors.Join(err, l.Rows.Close(), l.Names.Close())
 	}
-	m.closers = append(m.closers, l.Rows, l.Names, l.Proxy)
+	if l.Proxy, err = proxymap.OpenOrCreate(root); err != nil { // last: the proxy waits for it
+		return nil, errors.Join(err, l.Rows.Close(), l.Names.Close(), l.PodNames.Close())
+	}
+	m.closers = append(m.closers, l.Rows, l.Names, l.PodNames, l.Proxy)
 	m.l7.Store(l)
 	return l, nil
 }
@@ -57,6 +63,7 @@ func (l *L7Maps) Named() map[string]*ebpf.Map {
 	}
 	all := l.Proxy.Named()
 	all[flowmap.Name], all[namesmap.Name] = l.Rows.Map(), l.Names.Map()
+	all[podnamesmap.Name] = l.PodNames.Map()
 	return all
 }
 
@@ -84,6 +91,9 @@ func (m *Maps) NamesInUse() (map[identity.NumericIdentity]bool, error) {
 	for _, e := range addresses {
 		used[identity.NumericIdentity(e.Identity)] = true
 	}
+	err = errors.Join(err, bpf.Each(m.L7().PodNames.Map(), func(_ podnamesmap.Key, e podnamesmap.Entry) {
+		used[identity.NumericIdentity(e.Identity)] = true
+	}))
 	note := func(f ctmap.Flow) bool { used[identity.NumericIdentity(f.Named)] = true; return true }
 	err = errors.Join(err, m.CT4.Each(note), m.CT6.Each(note))
 	delete(used, 0)

@@ -119,3 +119,10 @@ func (c *Config) hide(addr netip.Addr, id uint16) error {
 		atomic.StoreUint64(c.word(id, 40), 0)
 	})
 }
+
+// IfIndex returns the host side of an endpoint's veth; 0 if the endpoint is not exposed.
+func (c *Config) IfIndex(id uint16) uint32 {
+	var b [8]byte
+	_ = c.with(id, func() { binary.NativeEndian.PutUint64(b[:], atomic.LoadUint64(c.word(id, 24))) })
+	return binary.NativeEndian.Uint32(b[:])
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/dnstrust"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
@@ -32,12 +33,13 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "proxy", Does: "the proxy for HTTP and DNS rules",
-		Provide: []any{c.newManager, func(m *proxy.Manager) (endpoint.Redirector, endpoint.NameRefresher) { return m, m }},
+		Provide: []any{c.newJudge, c.newManager, func(m *proxy.Manager) (endpoint.Redirector, endpoint.NameRefresher) { return m, m }},
 		Invoke: []any{c.addRepair, func(n *fqdn.Manager, m *proxy.Manager, maps *pinned.Maps) {
 			n.Connect(names{m, proxy.Host{Maps: maps}})
 		}},
 		Steps: []startup.Step{
 			startup.Loop("running the proxy", func(ctx context.Context, m *proxy.Manager) error { m.Run(ctx); return nil }, startup.Datapath, startup.Names),
+			startup.Do("judging DNS servers", startJudge, startup.Endpoints),
 			startup.Repeat("releasing unused L7 sets", time.Minute, prune, startup.Waited),
 		},
 	}
@@ -58,11 +60,13 @@ type needs struct {
 	Cluster  *cluster.Cluster
 	Policies *repository.Repository
 	Names    *fqdn.Manager
+	Judge    *dnstrust.Judge
 }
 
 func (c Config) newManager(m needs) *proxy.Manager {
 	return proxy.New(proxy.Config{
 		Logger: m.Log, Warnings: m.Warnings, Sets: m.Policies.L7Sets, Names: m.Names, DNS: c.DNS, LogQuery: c.LogQuery,
+		Trust: m.Judge.Trust, ClearPodNames: func() error { return m.Maps.L7().PodNames.Clear() },
 		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU},
 	})
 }

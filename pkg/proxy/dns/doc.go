@@ -8,14 +8,14 @@
 //
 // # Neighbours
 //
-// proxy/cmd receives the traffic; pkg/proxy/guard has the rules; pkg/proxy/names learns.
+// proxy/cmd receives the traffic; pkg/proxy/guard has the rules; internal/podnames learns.
 //
 // # Rules
 //
 // Messages are forwarded byte for byte. Anything but a query with one question is dropped
 // and never answered. Only an answer with the id and the question of an open query teaches,
-// only from a trusted server, and only by records on the question's CNAME chain. An answer
-// that is held delays no other.
+// only from a trusted server, and only for the question, its CNAME chain and the SRV targets in
+// its domain. An answer that is held delays no other.
 //
 // # Try it
 //

@@ -61,12 +61,13 @@ func errorAnswer(query []byte, rcode int) []byte {
 	return answer
 }
 
-// parseAnswer returns the addresses at the end of the CNAME chain that starts at name.
-func parseAnswer(name string, data []byte) (wire.Answer, error) {
-	a := wire.Answer{Names: []string{name}}
+// parseAnswer returns the addresses at the end of the CNAME chain that starts at name. If there
+// are none, others has the result of offChain.
+func parseAnswer(name string, data []byte) (a wire.Answer, others []wire.Answer, err error) {
+	a = wire.Answer{Names: []string{name}}
 	var m dns.Msg
 	if err := m.Unpack(data); err != nil || m.Rcode != dns.RcodeSuccess || m.Opcode != dns.OpcodeQuery {
-		return a, err
+		return a, nil, err
 	}
 	least := uint32(math.MaxInt32)
 	use := func(r dns.RR) {
@@ -110,7 +111,10 @@ func parseAnswer(name string, data []byte) (wire.Answer, error) {
 		name = types.CanonicalName(alias.Target)
 		a.Names = append(a.Names, name)
 	}
-	return a, nil
+	if len(a.Addrs) == 0 {
+		others = offChain(a.Names[0], &m)
+	}
+	return a, others, nil
 }
 
 func hints(r *dns.SVCB) (ips []net.IP) {

@@ -47,9 +47,9 @@ var answers = map[string][2]string{
 
 func TestOnlyRecordsOnTheChainTeach(t *testing.T) {
 	for name, c := range answers {
-		a, err := parseAnswer("a", response(t, 1, "a.", c[0]))
+		a, _, err := parseAnswer("a", response(t, 1, "a.", c[0]))
 		require.NoError(t, err, name)
-		require.Equal(t, c[1], fmt.Sprint(a), name)
+		require.Equal(t, c[1], fmt.Sprintf("{%v %v %v}", a.Names, a.Addrs, a.TTL), name)
 	}
 }
 
@@ -60,9 +60,18 @@ func FuzzMessage(f *testing.F) {
 	for _, c := range answers {
 		f.Add(response(f, 1, "a.", c[0]))
 	}
+	for _, c := range offChainCases {
+		f.Add(c.pack(f))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		h := parseHead(data)
-		a, err := parseAnswer(h.question.Name, data)
+		a, others, err := parseAnswer(h.question.Name, data)
+		require.True(t, len(others) <= maxTargets && (others == nil || err == nil && a.Addrs == nil))
+		for _, other := range others { // no answer teaches a name of another domain
+			name, asked := other.Names[0]+".", h.question.Name+"."
+			require.NotEmpty(t, other.Addrs)
+			require.True(t, name == asked || dns.CompareDomainName(name, asked) >= max(1, dns.CountLabel(asked)-2), "%s for %s", name, asked)
+		}
 		require.True(t, len(a.Names) <= maxChain+1 && (err == nil || a.Addrs == nil))
 		if !h.isQuery() {
 			return

@@ -94,18 +94,18 @@ func (s *Server) admit(q *query, sides []guard.Side, err error) bool {
 		d := l7.MatchDNS(q.question.Name, sides[i].Sets[:]...)
 		if !sides[i].Decide(d) {
 			rcode := dns.RcodeRefused
-			if settings.NameError {
+			if settings.NameError || fromSearchList(q.question.Name, sides[i].Sets[:]...) {
 				rcode = dns.RcodeNameError
 			}
 			s.finish(q, errorAnswer(q.echo, rcode), wire.DNS{RCode: rcode}, "")
 			return false
 		}
-		q.trusted = mayTeach(q.tuple.Server.Addr(), identity.NumericIdentity(sides[i].Access.DestinationIdentity), d, settings)
+		q.trusted = !sides[i].Access.Ingress && mayTeach(q.tuple.Server.Addr(), identity.NumericIdentity(sides[i].Access.DestinationIdentity), d, settings)
 	}
 	return true
 }
 
-// mayTeach reports whether the answers of a server count for toFQDNs. They count for all pods of the node.
+// mayTeach reports whether the answers of a server count for the toFQDNs of the pod that asked.
 func mayTeach(server netip.Addr, id identity.NumericIdentity, d l7.Decision, settings wire.DNSConfig) bool {
 	node := id == identity.ReservedHost || id == identity.ReservedRemoteNode || id == identity.ReservedKubeAPIServer || id.Scope() == identity.ScopeRemoteNode
 	pod := id.Scope() == identity.ScopeGlobal && id > identity.ReservedClosed
@@ -122,20 +122,30 @@ func mayTeach(server netip.Addr, id identity.NumericIdentity, d l7.Decision, set
 // that must be held is sent by a goroutine of held.
 func (s *Server) answer(q *query, h head, data []byte, held *sync.WaitGroup) {
 	record := wire.DNS{RCode: int(data[3] & 0xf)}
-	a, err := parseAnswer(q.question.Name, data)
+	a, others, err := parseAnswer(q.question.Name, data)
 	if err != nil {
 		s.config.Guard.Count(wire.DNSMalformed)
 	}
-	record.CNAMEs, record.TTL = a.Names[1:], a.TTL
+	record.CNAMEs = a.Names[1:]
+	if len(others) == 1 && others[0].Names[0] == q.question.Name {
+		a, others = others[0], nil
+	}
+	record.TTL = a.TTL
 	record.Addrs = slices.Clone(a.Addrs[:min(len(a.Addrs), maxLoggedAddrs)])
 	switch {
-	case len(a.Addrs) == 0 || h.end == 0:
+	case len(a.Addrs)+len(others) == 0 || h.end == 0:
 	case q.trusted:
 		start := time.Now()
-		if hold := s.config.Names.Learn(a); hold != nil {
+		holds := s.learn(q, a, nil)
+		for _, other := range others {
+			holds = s.learn(q, other, holds)
+		}
+		if holds != nil {
 			data := slices.Clone(data)
 			held.Go(func() {
-				hold()
+				for _, hold := range holds {
+					hold()
+				}
 				record.Held = time.Since(start)
 				s.finish(q, data, record, "")
 			})
@@ -146,6 +156,19 @@ func (s *Server) answer(q *query, h head, data []byte, held *sync.WaitGroup) {
 		s.config.Guard.Count(wire.NamesUntrusted)
 	}
 	s.finish(q, data, record, "")
+}
+
+// learn passes an answer to the table, and appends the function that waits for its addresses.
+func (s *Server) learn(q *query, a wire.Answer, holds []func()) []func() {
+	if len(a.Addrs) == 0 {
+		return holds
+	}
+	client := &q.sides[0].Access
+	a.Endpoint, a.Server, a.ServerIdentity = client.Endpoint, q.tuple.Server, client.DestinationIdentity
+	if hold := s.config.Names.Learn(a); hold != nil {
+		return append(holds, hold)
+	}
+	return holds
 }
 
 // unreachable answers SERVFAIL, so that the client tries its next server at once.

@@ -19,6 +19,12 @@ type Message struct {
 	Policy    *Policy `json:"policy,omitempty"`    // the reply has Ack
 	ListNames bool    `json:"listNames,omitempty"` // the reply has Names, which may be empty
 
+	// From the agent, if Hello has PerPod.
+	ListResolvers bool            `json:"listResolvers,omitempty"` // the reply has Resolvers
+	Trust         *Trust          `json:"trust,omitempty"`         // the reply has Ack
+	ListExpired   bool            `json:"listExpired,omitempty"`   // the reply has Names
+	Clean         types.NameMatch `json:"clean,omitempty"`         // the reply has Ack and Cleaned
+
 	// From the proxy.
 	Hello  *Hello   `json:"hello,omitempty"`
 	Ack    *Ack     `json:"ack,omitempty"`
@@ -27,6 +33,10 @@ type Message struct {
 	Status *Status  `json:"status,omitempty"` // at most once a second, when it has changed
 	// Want asks for a Policy that has a NameSet with exactly these selectors.
 	Want []types.NameMatch `json:"want,omitempty"`
+
+	WantTrust bool       `json:"wantTrust,omitempty"` // asks for ListResolvers and Trust
+	Resolvers []Resolver `json:"resolvers,omitempty"`
+	Cleaned   int        `json:"cleaned,omitempty"` // addresses
 
 	// Between two proxies.
 	HandOver bool    `json:"handOver,omitempty"` // a new proxy asks for the sockets
@@ -39,6 +49,8 @@ type Hello struct {
 	PID      int    `json:"pid"` // in the proxy's own pid namespace
 	Version  string `json:"version"`
 	Build    string `json:"build,omitempty"` // the value of --build
+	// PerPod says that the proxy can keep DNS answers for each pod.
+	PerPod bool `json:"perPod,omitempty"`
 }
 
 // Policy is the whole configuration of the proxy. It replaces the one before.
@@ -49,6 +61,8 @@ type Policy struct {
 	DNS      DNSConfig                     `json:"dns"`
 	// LogQuery keeps the query string in the path of an Access.
 	LogQuery bool `json:"logQuery,omitempty"`
+	// PerPod says that the agent sends Trust. Without it, DNS answers count for all pods.
+	PerPod bool `json:"perPod,omitempty"`
 }
 
 // DNSConfig holds the agent's settings for DNS.
@@ -73,7 +87,7 @@ type Ack struct {
 // Status holds the proxy's gauges, and its problems since it started.
 type Status struct {
 	Connections int `json:"connections"` // open TCP connections of clients
-	Addresses   int `json:"addresses"`   // in weir_names
+	Addresses   int `json:"addresses"`   // in weir_names and weir_podnames
 	// Problems counts events by Problem.
 	Problems map[Problem]uint64 `json:"problems,omitempty"`
 }
@@ -103,6 +117,10 @@ type Name struct {
 	TTL      time.Duration `json:"ttl"`                // as the server gave it
 	Seen     time.Time     `json:"seen"`
 	Expires  time.Time     `json:"expires"`
+
+	// Both are unknown for an answer that counts for all pods.
+	Server netip.AddrPort `json:"server,omitzero"`
+	Client string         `json:"client,omitempty"` // the pod that asked: namespace/name
 }
 
 // Answer is the part of a DNS answer that teaches addresses.
@@ -110,4 +128,8 @@ type Answer struct {
 	Names []string     `json:"names"` // the question, then the targets of its CNAME chain
 	Addrs []netip.Addr `json:"addrs"`
 	TTL   uint32       `json:"ttl"` // seconds; the least of the records
+
+	Endpoint       uint16         `json:"endpoint,omitempty"` // that asked; 0: not known
+	Server         netip.AddrPort `json:"server,omitzero"`
+	ServerIdentity uint32         `json:"serverIdentity,omitempty"`
 }
