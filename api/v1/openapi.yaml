@@ -462,6 +462,8 @@ paths:
         - {name: host, in: query, description: "The host of that request.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: header, in: query, description: "Its headers, each as Name: value.", schema: {type: array, items: {type: string}}}
         - {name: dns, in: query, description: "The name of a DNS query to judge.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: serverName, in: query, description: "The server name of a TLS ClientHello to judge, or - for one without a name.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: ech, in: query, description: "That ClientHello is encrypted.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
       responses:
         "200":
           description: The verdict and its reasons.
@@ -846,7 +848,7 @@ components:
         verdict: {$ref: "#/components/schemas/Verdict"}
         peers: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: false, description: "Absent: anybody. Empty: nobody."}
         ports: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: false, description: "Absent: every port. Empty: none."}
-        requests: {type: string, description: "The HTTP requests or DNS queries that the rule allows. Absent: all traffic."}
+        requests: {type: string, description: "The HTTP requests, DNS queries or TLS server names that the rule allows. Absent: all traffic."}
     PolicyList:
       type: object
       required: [revision, policies]
@@ -1081,7 +1083,7 @@ components:
       properties:
         verdict: {$ref: "#/components/schemas/Verdict"}
         rule: {$ref: "#/components/schemas/Rule"}
-        proxy: {type: string, description: "HTTP or DNS if the connection passes the proxy. The rule is then the one that sends it there."}
+        proxy: {type: string, description: "HTTP, DNS or TLS if the connection passes the proxy. The rule is then the one that sends it there."}
         requests: {type: array, items: {$ref: "#/components/schemas/AllowedRequests"}, description: The rules by which the proxy judges.}
         refusal: {type: string, description: Why the proxy refuses the request of the question.}
         losers: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: "Rules that also match but did not decide, strongest first."}
@@ -1141,7 +1143,7 @@ components:
       type: object
       required: [protocol]
       properties:
-        protocol: {type: string, description: "DNS, or a version of HTTP such as HTTP/1.1."}
+        protocol: {type: string, description: "DNS, TLS, or a version of HTTP such as HTTP/1.1."}
         latencyNs: {type: integer, format: int64}
         method: {type: string}
         host: {type: string}
@@ -1152,6 +1154,9 @@ components:
         rcode: {type: integer, description: Absent if 0.}
         addresses: {type: array, items: {type: string}}
         ttl: {type: integer, format: uint32, description: Seconds.}
+        serverName: {type: string, description: The name in a TLS ClientHello.}
+        ech: {type: boolean, description: "The ClientHello is encrypted, or pretends to be; serverName is its outer name."}
+        reason: {type: string, description: "Why the proxy refused the request, or why it got no answer."}
     AgentChange:
       type: object
       required: [kind]

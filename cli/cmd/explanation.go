@@ -24,6 +24,8 @@ func requestFlags(r *client.Request, c *cobra.Command) *cobra.Command {
 	c.Flags().StringVar(&r.Host, "host", "", "host of the HTTP request")
 	c.Flags().StringArrayVar(&r.Headers, "header", nil, "header of the HTTP request, as 'Name: value'; may be repeated")
 	c.Flags().StringVar(&r.DNS, "dns", "", "judge a DNS query for this name")
+	c.Flags().StringVar(&r.ServerName, "server-name", "", "judge a TLS connection that asks for this name; - for none")
+	c.Flags().BoolVar(&r.ECH, "ech", false, "the ClientHello of the TLS connection is encrypted")
 	return c
 }
 

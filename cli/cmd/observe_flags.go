@@ -46,6 +46,9 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 	fl.Func("http-path", "the path of an HTTP request matches this `PATTERN`, in which * is any text", func(v string) error {
 		return c.add("http-path", filter.Filter{"http_path": {filter.Glob(v)}})
 	})
+	fl.Func("server-name", "the server name of a TLS connection matches this `PATTERN`, in which * is any text", func(v string) error {
+		return c.add("server-name", filter.Filter{"server_name": {"(?i)" + filter.Glob(v)}})
+	})
 	fl.Func("dns", "a DNS query asks for, or an end has, a name that matches this `PATTERN`", func(v string) error {
 		return c.add("dns", filter.Filter{"fqdn": {v}, "dns_query": {"(?i)" + filter.Glob(strings.TrimSuffix(v, ".")+".")}})
 	})

@@ -94,6 +94,8 @@ func flowDetails(e gen.Event) string {
 		return what + " " + endDetails(e.Closed)
 	case r.Protocol == "DNS":
 		what = fmt.Sprintf("DNS %s %s %s", r.QueryType, r.Query, cmp.Or(strings.Join(r.Addresses, ","), fmt.Sprint("rcode ", r.Rcode)))
+	case r.Protocol == "TLS":
+		what = "TLS " + (&flow.TLS{ServerName: r.ServerName, ECH: r.Ech}).String()
 	case r.Protocol != "":
 		what = fmt.Sprintf("%s %s %s%s %d", r.Protocol, r.Method, r.Host, r.Path, r.Status)
 	case isICMP(what):
@@ -109,6 +111,9 @@ func flowDetails(e gen.Event) string {
 	}
 	says := map[string]string{"forwarded": "allowed", "redirected": "sent to the proxy", "audit": "denied (audit mode)"}[e.Outcome]
 	what = fmt.Sprintf("%s %s %s", what, e.Direction, cmp.Or(says, "denied"))
+	if e.L7.Reason != "" {
+		what += " (" + e.L7.Reason + ")"
+	}
 	if why := cmp.Or(e.Rule.Text, e.Reason); why != "" {
 		what += ": " + why
 	}

@@ -60,7 +60,7 @@ func (a *app) policyExplain() *cobra.Command {
 	c := o.flags(&cobra.Command{Use: "explain [-f FOLDER] FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), folderNeedsFlag, atMostArgs(3)),
 		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), hosts, \"node\", or addresses. PORT is a number\n" +
 			"or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP. NAME:PORT works too.\n" +
-			"If a policy has toFQDNs, TO may be a DNS name. Unless an outside host has that name, it gets addresses that no CIDR rule singles out.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
+			"If a policy has toFQDNs or serverNames, TO may be a DNS name. Unless an outside host has that name, it gets addresses that no CIDR rule singles out.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
 		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)\n" +
 			"  weir policy explain -f examples/api web api http --http /admin   # denied by the proxy (exit 1)",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -78,7 +78,10 @@ func (a *app) policyExplain() *cobra.Command {
 			} else if !target.HasBackends(q.To) && strings.Count(q.To, ":") == 1 { // as in weir why and the columns of a table
 				q.To, q.Port, _ = strings.Cut(q.To, ":")
 			}
-			if q.Request, err = explain.ParseRequest(r.HTTP, r.Host, r.Headers, r.DNS); err != nil {
+			if q.Request, err = explain.ParseRequest(r.HTTP, r.Host, r.Headers, r.DNS); err == nil {
+				q.Request, err = explain.WithServerName(q.Request, r.ServerName, r.ECH)
+			}
+			if err != nil {
 				return usageError{err.Error()}
 			}
 			cluster.AssumeName(q.To)

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow/filter"
+	"github.com/weirnet/weir/pkg/policy/explain"
 )
 
 // withLast adds --last to weir why.
@@ -40,7 +41,11 @@ func (a *app) withLast(c *cobra.Command) *cobra.Command {
 		if isICMP(e.Proto) {
 			port = uint16(e.IcmpType)
 		}
-		for flag, value := range map[string]string{"http": strings.TrimSpace(e.L7.Method + " " + e.L7.Path), "host": e.L7.Host, "dns": e.L7.Query} {
+		if e.L7.Protocol == "TLS" {
+			e.L7.ServerName = cmp.Or(e.L7.ServerName, explain.NoServerName)
+		}
+		for flag, value := range map[string]string{"http": strings.TrimSpace(e.L7.Method + " " + e.L7.Path), "host": e.L7.Host, "dns": e.L7.Query,
+			"server-name": e.L7.ServerName, "ech": fmt.Sprint(e.L7.Ech)} {
 			if err := c.Flags().Set(flag, printable(value)); err != nil {
 				return err
 			}

@@ -5,7 +5,7 @@ metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
   labels:
-    weir.net/schema: "5"
+    weir.net/schema: "6"
   name: ciliumnetworkpolicies.cilium.io
 spec:
   group: cilium.io
@@ -467,58 +467,54 @@ spec:
                                 type: array
                               kafka:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7proto:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 nullable: true
                                 type: string
                                 x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
+                                - message: not supported yet; Weir filters only HTTP,
+                                    DNS and TLS server names, and removing this field
+                                    allows all traffic on the port
                                   reason: FieldValueForbidden
                                   rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
-                            description: This field is not supported yet; remove it;
-                              rules for TLS server names are not supported yet.
+                            description: ServerNames limits an allow rule to TLS connections
+                              that ask for one of these names or patterns.
                             items:
+                              nullable: true
                               type: string
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             nullable: true
                             type: array
                           terminatingTLS:
@@ -1012,58 +1008,54 @@ spec:
                                 type: array
                               kafka:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7proto:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 nullable: true
                                 type: string
                                 x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
+                                - message: not supported yet; Weir filters only HTTP,
+                                    DNS and TLS server names, and removing this field
+                                    allows all traffic on the port
                                   reason: FieldValueForbidden
                                   rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
-                            description: This field is not supported yet; remove it;
-                              rules for TLS server names are not supported yet.
+                            description: ServerNames limits an allow rule to TLS connections
+                              that ask for one of these names or patterns.
                             items:
+                              nullable: true
                               type: string
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             nullable: true
                             type: array
                           terminatingTLS:
@@ -1605,58 +1597,54 @@ spec:
                                 type: array
                               kafka:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7proto:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 nullable: true
                                 type: string
                                 x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
+                                - message: not supported yet; Weir filters only HTTP,
+                                    DNS and TLS server names, and removing this field
+                                    allows all traffic on the port
                                   reason: FieldValueForbidden
                                   rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
-                            description: This field is not supported yet; remove it;
-                              rules for TLS server names are not supported yet.
+                            description: ServerNames limits an allow rule to TLS connections
+                              that ask for one of these names or patterns.
                             items:
+                              nullable: true
                               type: string
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             nullable: true
                             type: array
                           terminatingTLS:
@@ -2058,58 +2046,54 @@ spec:
                                 type: array
                               kafka:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 items:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: "false"
                                 nullable: true
                                 type: array
                               l7proto:
                                 description: This field is not supported yet; Weir
-                                  filters only HTTP and DNS, and removing this field
-                                  allows all traffic on the port.
+                                  filters only HTTP, DNS and TLS server names, and
+                                  removing this field allows all traffic on the port.
                                 nullable: true
                                 type: string
                                 x-kubernetes-validations:
-                                - message: not supported yet; Weir filters only HTTP
-                                    and DNS, and removing this field allows all traffic
-                                    on the port
+                                - message: not supported yet; Weir filters only HTTP,
+                                    DNS and TLS server names, and removing this field
+                                    allows all traffic on the port
                                   reason: FieldValueForbidden
                                   rule: self == ''
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           serverNames:
-                            description: This field is not supported yet; remove it;
-                              rules for TLS server names are not supported yet.
+                            description: ServerNames limits an allow rule to TLS connections
+                              that ask for one of these names or patterns.
                             items:
+                              nullable: true
                               type: string
-                              x-kubernetes-validations:
-                              - message: not supported yet; remove it; rules for TLS
-                                  server names are not supported yet
-                                reason: FieldValueForbidden
-                                rule: "false"
                             nullable: true
                             type: array
                           terminatingTLS:
@@ -2628,58 +2612,57 @@ spec:
                                   type: array
                                 kafka:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7proto:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   nullable: true
                                   type: string
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
-                              description: This field is not supported yet; remove
-                                it; rules for TLS server names are not supported yet.
+                              description: ServerNames limits an allow rule to TLS
+                                connections that ask for one of these names or patterns.
                               items:
+                                nullable: true
                                 type: string
-                                x-kubernetes-validations:
-                                - message: not supported yet; remove it; rules for
-                                    TLS server names are not supported yet
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               nullable: true
                               type: array
                             terminatingTLS:
@@ -3173,58 +3156,57 @@ spec:
                                   type: array
                                 kafka:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7proto:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   nullable: true
                                   type: string
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
-                              description: This field is not supported yet; remove
-                                it; rules for TLS server names are not supported yet.
+                              description: ServerNames limits an allow rule to TLS
+                                connections that ask for one of these names or patterns.
                               items:
+                                nullable: true
                                 type: string
-                                x-kubernetes-validations:
-                                - message: not supported yet; remove it; rules for
-                                    TLS server names are not supported yet
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               nullable: true
                               type: array
                             terminatingTLS:
@@ -3766,58 +3748,57 @@ spec:
                                   type: array
                                 kafka:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7proto:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   nullable: true
                                   type: string
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
-                              description: This field is not supported yet; remove
-                                it; rules for TLS server names are not supported yet.
+                              description: ServerNames limits an allow rule to TLS
+                                connections that ask for one of these names or patterns.
                               items:
+                                nullable: true
                                 type: string
-                                x-kubernetes-validations:
-                                - message: not supported yet; remove it; rules for
-                                    TLS server names are not supported yet
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               nullable: true
                               type: array
                             terminatingTLS:
@@ -4220,58 +4201,57 @@ spec:
                                   type: array
                                 kafka:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   items:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-validations:
                                     - message: not supported yet; Weir filters only
-                                        HTTP and DNS, and removing this field allows
-                                        all traffic on the port
+                                        HTTP, DNS and TLS server names, and removing
+                                        this field allows all traffic on the port
                                       reason: FieldValueForbidden
                                       rule: "false"
                                   nullable: true
                                   type: array
                                 l7proto:
                                   description: This field is not supported yet; Weir
-                                    filters only HTTP and DNS, and removing this field
-                                    allows all traffic on the port.
+                                    filters only HTTP, DNS and TLS server names, and
+                                    removing this field allows all traffic on the
+                                    port.
                                   nullable: true
                                   type: string
                                   x-kubernetes-validations:
                                   - message: not supported yet; Weir filters only
-                                      HTTP and DNS, and removing this field allows
-                                      all traffic on the port
+                                      HTTP, DNS and TLS server names, and removing
+                                      this field allows all traffic on the port
                                     reason: FieldValueForbidden
                                     rule: self == ''
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             serverNames:
-                              description: This field is not supported yet; remove
-                                it; rules for TLS server names are not supported yet.
+                              description: ServerNames limits an allow rule to TLS
+                                connections that ask for one of these names or patterns.
                               items:
+                                nullable: true
                                 type: string
-                                x-kubernetes-validations:
-                                - message: not supported yet; remove it; rules for
-                                    TLS server names are not supported yet
-                                  reason: FieldValueForbidden
-                                  rule: "false"
                               nullable: true
                               type: array
                             terminatingTLS:

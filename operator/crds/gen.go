@@ -43,7 +43,6 @@ var unsupported = map[string]string{
 	"listener":       aMapping, "originatingTLS": aMapping, "terminatingTLS": aMapping,
 	"fromGroups": mappings, "fromRequires": mappings, "toGroups": mappings, "toRequires": mappings,
 	"kafka": mappings, "l7": mappings, "l7proto": `{type: string}`, "secret": aMapping,
-	"serverNames": `{type: array, items: {type: string}}`,
 }
 
 const status = `
@@ -161,7 +160,7 @@ func refused(name, message string) object {
 		rules[0].(object)["rule"] = "has(self.mode) && self.mode == 'disabled'"
 	case "l7proto":
 		rules[0].(object)["rule"] = "self == ''"
-	case "fromRequires", "toRequires", "serverNames", "kafka", "l7":
+	case "fromRequires", "toRequires", "kafka", "l7":
 		// Unlike a rule for the size, this takes nothing from the server's budget for CEL.
 		at(schema, "items")["x-kubernetes-validations"] = rules
 		delete(schema, "x-kubernetes-validations")

@@ -178,6 +178,9 @@ func question(p gen.GetWhyParams) (q why.Question, err error) {
 	if q.Request, err = explain.ParseRequest(value(p.HTTP), value(p.Host), p.Header, value(p.DNS)); err != nil {
 		return q, v1.NewError(v1.CodeInvalid, err, "")
 	}
+	if q.Request, err = explain.WithServerName(q.Request, value(p.ServerName), p.Ech != nil && *p.Ech); err != nil {
+		return q, v1.NewError(v1.CodeInvalid, err, "")
+	}
 	proto := wiretypes.ProtoTCP
 	if text := value(p.Proto); text != "" {
 		if proto, err = wiretypes.ParseProto(text); err != nil {

@@ -218,18 +218,23 @@ func (c *Client) Why(ctx context.Context, from, to, port, proto string) (gen.Exp
 	return c.WhyRequest(ctx, from, to, port, proto, Request{})
 }
 
-// Request is an HTTP request ("GET /path"; headers as "Name: value") or the name of a DNS
-// query. The zero value is none.
+// Request is an HTTP request ("GET /path"; headers as "Name: value"), the name of a DNS
+// query, or a TLS ClientHello. The zero value is none.
 type Request struct {
 	HTTP, Host string
 	Headers    []string
 	DNS        string
+	ServerName string // "-": the ClientHello has none
+	ECH        bool   // the ClientHello is encrypted
 }
 
 // WhyRequest is like Why, for a request on the connection.
 func (c *Client) WhyRequest(ctx context.Context, from, to, port, proto string, r Request) (gen.Explanation, error) {
 	p := &gen.GetWhyParams{From: from, To: to, Port: optional(port), Proto: optional(proto),
-		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS)}
+		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS), ServerName: optional(r.ServerName)}
+	if r.ECH {
+		p.Ech = &r.ECH
+	}
 	v, _, err := call[gen.Explanation](ctx, c, "explain a connection", func(ctx context.Context) (*http.Response, error) { return c.api.GetWhy(ctx, p) })
 	return v, err
 }

@@ -56,6 +56,7 @@ const (
 	codeParsers     = "parser-conflict"
 	codePolicyMap   = "policy-map"
 	codePortNames   = "port-names"
+	codeOldProxy    = "proxy-outdated"
 	codeUnmanaged   = "pod-unmanaged"
 )
 
@@ -81,6 +82,8 @@ type Conditions struct {
 	SharedServices func() []loadbalancer.Service
 	HostPolicy     func() *policy.SelectorPolicy
 	SNATForwarded  bool // the clients of kube-proxy count as forwarded too
+
+	OutdatedProxy func() []health.Warning // about rules that the running proxy does not know
 
 	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
@@ -150,6 +153,9 @@ func (c *Conditions) look(walk bool) {
 	}
 	w.Replace(codePortNames, portWarnings(c.unknownPorts(rows), c.SourceDir)...)
 	w.Replace(codeParsers, c.ports.conflicts...)
+	if c.OutdatedProxy != nil {
+		w.Replace(codeOldProxy, c.OutdatedProxy()...)
+	}
 	w.Replace(codeIPCache, ipcacheWarnings(c.Addresses.Problem())...)
 	c.losses.warn(w, c.Maps.Backups.Usage(), time.Now())
 	c.shortages.warn(w, c.counted, time.Now())

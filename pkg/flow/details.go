@@ -72,10 +72,12 @@ type Rule struct {
 	Ref *policytypes.RuleRef // nil: not known
 }
 
-// L7 is a request together with its response. Exactly one of HTTP and DNS is set.
+// L7 is a request together with its response. Exactly one of HTTP, DNS and TLS is set.
 type L7 struct {
 	HTTP    *HTTP
 	DNS     *DNS
+	TLS     *TLS
+	Reason  string // why the proxy refused it, or why it got no answer
 	Latency time.Duration
 	Audit   bool // it was denied, but let through
 }
@@ -89,6 +91,23 @@ type HTTP struct {
 
 // URL prints http://host/path.
 func (h *HTTP) URL() string { return "http://" + h.Host + h.Path }
+
+// TLS is the ClientHello of a connection.
+type TLS struct {
+	ServerName string // empty: there was none
+	ECH        bool   // it is encrypted, or pretends to be; ServerName is the outer name
+}
+
+// String prints "example.com", "example.com (ECH)" or "(no name)".
+func (t *TLS) String() string {
+	switch {
+	case t.ServerName == "":
+		return "(no name)"
+	case t.ECH:
+		return t.ServerName + " (ECH)"
+	}
+	return t.ServerName
+}
 
 // DNS is a DNS query.
 type DNS struct {

@@ -213,6 +213,9 @@ func (m *Flows) countRequest(f *flow.Flow, add adder) {
 			add(m.latency, f.L7.Latency.Seconds(), method, reporter)
 		}
 	}
+	if f.L7.TLS != nil {
+		add(m.requests, 1, f.Outcome(), "tls")
+	}
 	if d := f.L7.DNS; d != nil {
 		kind := oneOf(queryTypes, d.Type)
 		add(m.requests, 1, f.Outcome(), "dns")

@@ -34,6 +34,7 @@ func busy() *Server {
 		{Type: flow.Ended, Protocol: types.ProtoTCP, Closed: &flow.Closed{Bytes: 900}},
 		{Type: flow.Request, Verdict: policytypes.Allow, L7: &flow.L7{Latency: time.Second, HTTP: &flow.HTTP{Method: "BREW", Protocol: "HTTP/1.1", Status: 418}}},
 		{Type: flow.Request, L7: &flow.L7{DNS: &flow.DNS{Type: "AAAA", RCode: 5, Addrs: []netip.Addr{netip.IPv6Loopback()}}}},
+		{Type: flow.Request, L7: &flow.L7{TLS: &flow.TLS{ServerName: "a.test"}}},
 	} {
 		f.Source, f.Destination = world, world
 		s.Flows.count(&f)
@@ -64,6 +65,7 @@ func TestFlowsAndAliasesAreServed(t *testing.T) {
 	for line := range strings.Lines(`weir_policy_verdicts_total{direction="ingress",policy="NetworkPolicy/shop/web",verdict="allow"} 1
 weir_policy_verdicts_total{direction="ingress",policy="NetworkPolicy/shop/web",verdict="deny"} 1
 weir_flow_bytes_total{protocol="TCP"} 900
+weir_l7_requests_total{outcome="dropped",protocol="tls"} 1
 weir_endpoint_builds_total{outcome="fail"} 1
 weir_endpoint_builds_total{outcome="success"} 1
 cilium_endpoint 3

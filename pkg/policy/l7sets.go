@@ -32,6 +32,30 @@ func unproxied(dir types.Direction, numberOf func(types.RuleRef) types.RuleID) *
 	return d
 }
 
+// noteParsers sets Conflict and hasDNSRule.
+func (d *DirectionPolicy) noteParsers(numberOf func(types.RuleRef) types.RuleID) {
+	var first types.Parser
+	for i := range d.Rules {
+		l := d.Rules[i].L7
+		if l == nil {
+			continue
+		}
+		first, d.hasDNSRule = cmp.Or(first, l.Parser), d.hasDNSRule || l.Parser == types.ParserDNS
+		if l.Parser != first && d.Conflict == nil {
+			ref := types.RuleRef{Kind: types.KindParserConflict}
+			d.Conflict = &Default{Verdict: types.Deny, Ref: ref, ID: numberOf(ref)}
+		}
+	}
+}
+
+// NeedsLookup reports whether the server names of a rule hold for an outside address only after a
+// DNS answer with it. Rules for the API server are exempt: its name resolves to a Service.
+func (d *DirectionPolicy) NeedsLookup(r *ResolvedRule) bool {
+	return d.hasDNSRule && r.L7 != nil && r.L7.Parser == types.ParserTLS && slices.ContainsFunc(peersOf(&r.Rule), func(p types.Peer) bool {
+		return p.Labels == nil || p.Labels.Matches(nil) || !p.Labels.Matches(labels.LabelArray{labels.Reserved(labels.NameKubeAPIServer)})
+	})
+}
+
 // unproxiedEntry returns the line that replaces a redirect by the rules, if there is one.
 // The rules are those of a set, strongest first; id is the peer.
 func (d *DirectionPolicy) unproxiedEntry(x *Index, id identity.NumericIdentity, rules []*ResolvedRule) (types.Entry, bool) {
@@ -39,12 +63,28 @@ func (d *DirectionPolicy) unproxiedEntry(x *Index, id identity.NumericIdentity, 
 		return slices.ContainsFunc(rules, func(r *ResolvedRule) bool { return r.L7 != nil && f(r) })
 	}
 	first := rules[0]
-	e := types.Entry{Precedence: first.Precedence, Rule: d.Unproxied.ID, Verdict: d.Unproxied.Verdict} // rank 0 beats the rules
-	if first.Direction == types.Egress {
-		e.Precedence = e.Precedence.WithClass(types.ClassConflict)
-		return e, some(func(r *ResolvedRule) bool { return r.L7.Parser != first.L7.Parser })
+	var by *Default
+	switch {
+	case first.Direction == types.Ingress && id == identity.ReservedHost && some((*ResolvedRule).anybody) && !some(func(r *ResolvedRule) bool { return r.selects(x, id) }):
+		by = d.Unproxied
+	case some(func(r *ResolvedRule) bool { return r.L7.Parser != first.L7.Parser }):
+		by = d.Conflict
+	default:
+		return types.Entry{}, false
 	}
-	return e, id == identity.ReservedHost && some((*ResolvedRule).anybody) && !some(func(r *ResolvedRule) bool { return r.selects(x, id) })
+	e := types.Entry{Precedence: first.Precedence, Rule: by.ID, Verdict: by.Verdict} // rank 0 beats the rules
+	if d.Conflict != nil {                                                           // also for the bypass, which a conflict of rules for anybody must not beat
+		e.Precedence = e.Precedence.WithClass(types.ClassConflict)
+	}
+	return e, true
+}
+
+// inOwnPlane gives a bypass its usual class back, so that narrower rules which name the node still count.
+func inOwnPlane(e types.Entry) types.Entry {
+	if e.Verdict == types.Allow && e.Precedence.Class() == types.ClassConflict {
+		e.Precedence = e.Precedence.WithClass(types.ClassRedirect)
+	}
+	return e
 }
 
 // withUnproxied puts Unproxied before the matches if it decides.
@@ -58,6 +98,9 @@ func (d *DirectionPolicy) withUnproxied(x *Index, id identity.NumericIdentity, m
 		return matches
 	}
 	m := Match{Ref: d.Unproxied.Ref, Entry: e, Key: matches[0].Key}
+	if e.Verdict == types.Deny {
+		m.Ref = d.Conflict.Ref
+	}
 	return slices.Insert(slices.DeleteFunc(matches, func(o Match) bool { return o.Ref.Kind == m.Ref.Kind }), 0, m)
 }
 
@@ -85,6 +128,7 @@ func (d *DirectionPolicy) L7Set(rules []*ResolvedRule) types.L7Set {
 		rule := types.L7Rule{ID: r.ID, Everything: r.L7 == nil, AnyServer: dns && slices.ContainsFunc(peersOf(&r.Rule), anyServer)}
 		if r.L7 != nil {
 			rule.HTTP, rule.DNS = r.L7.HTTP, r.L7.DNS
+			rule.ServerNames, rule.DenyECH, rule.NeedsLookup = r.L7.ServerNames, r.L7.DenyECH, d.NeedsLookup(r)
 		}
 		if dns {
 			rule.ServerNamespace = onlyNamespace(peersOf(&r.Rule))

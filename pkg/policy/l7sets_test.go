@@ -23,10 +23,11 @@ import (
 type proxy struct {
 	numbers map[string]types.L7SetID
 	sets    map[types.L7SetID]*l7.Set
+	server  l7.Hello // without a name
 }
 
 func newProxy() *proxy {
-	return &proxy{map[string]types.L7SetID{}, map[types.L7SetID]*l7.Set{types.L7Everything: l7.Everything}}
+	return &proxy{map[string]types.L7SetID{}, map[types.L7SetID]*l7.Set{types.L7Everything: l7.Everything}, l7.Hello{}}
 }
 
 func (p *proxy) number(s types.L7Set) types.L7SetID {
@@ -39,10 +40,15 @@ func (p *proxy) number(s types.L7Set) types.L7SetID {
 }
 
 // passing lists the requests that pass. Rule n allows the path /n or the name x.n.
-func passing(http func(method, path string) bool, dns func(string) bool) (out []string) {
+func passing(http func(method, path string) bool, dns func(string) bool, tls func(name string, encrypted bool) bool) (out []string) {
 	for _, n := range []string{"0", "1", "2", "3", "4"} {
 		if http("GET", "/"+n) {
 			out = append(out, "/"+n)
+		}
+		for _, encrypted := range []bool{false, true} {
+			if tls("x."+n, encrypted) {
+				out = append(out, fmt.Sprint("TLS ", n, encrypted))
+			}
 		}
 		if dns("x." + n) {
 			out = append(out, "x."+n)
@@ -63,7 +69,12 @@ func (p *proxy) outcome(v types.Verdict, ids [2]types.L7SetID) []string {
 	return passing(func(method, path string) bool {
 		return l7.MatchHTTP(l7.Request{Method: method, Target: path}, a, b).Allowed
 	},
-		func(name string) bool { return l7.MatchDNS(name, a, b).Allowed })
+		func(name string) bool { return l7.MatchDNS(name, a, b).Allowed },
+		func(name string, encrypted bool) bool {
+			h := p.server
+			h.ServerName, h.Encrypted = name, encrypted
+			return l7.MatchTLS(h, a, b).Allowed
+		})
 }
 
 // genL7Policy makes rules that overlap often, in all three planes.
@@ -72,16 +83,19 @@ func genL7Policy(t *rapid.T) *types.Policy {
 	p.IsolatesEgress = p.IsolatesIngress
 	peers := [][]types.Peer{nil, {{Labels: &selectors[1]}}, {{Labels: &selectors[6]}}, {{Labels: &selectors[6]}, {Entity: types.EntityAll}},
 		{types.NameMatch("a.test").Peer()}, {{CIDR: &types.CIDRPeer{Prefix: prefix("0.0.0.0/0"), Pods: true}}}, {genPeer(t), genPeer(t)}}
+	usual := rapid.SampledFrom([]string{"http", "tls"}).Draw(t, "usual")
 	for i := range rapid.IntRange(3, 8).Draw(t, "rules") {
 		port := rapid.SampledFrom([]types.Port{{Port: 80}, {Port: 80, End: 81}, {Port: 64, End: 9000}, {Name: "http"}}).Draw(t, "port")
 		port.Proto = wtypes.ProtoTCP
 		r := types.Rule{Verdict: types.Allow, Ports: []types.Port{port}, Peers: rapid.SampledFrom(peers).Draw(t, "peers"),
 			Priority: rapid.SampledFrom([]uint16{0, 0, 0, 0, 7}).Draw(t, "priority")}
-		kind := rapid.SampledFrom([]string{"http", "http", "plain", "http", "dns"}).Draw(t, "kind")
+		kind := rapid.SampledFrom([]string{usual, usual, "plain", usual, "dns"}).Draw(t, "kind")
 		for _, r.Direction = range []types.Direction{types.Ingress, types.Egress} {
 			r.Ref = types.RuleRef{Resource: p.Resource, Section: r.Direction.String(), Index: i}
 			if kind == "dns" && r.Direction == types.Egress {
 				r.L7 = &types.L7{Parser: types.ParserDNS, DNS: []types.NameMatch{types.NameMatch(fmt.Sprint("*.", i%4))}}
+			} else if kind == "tls" {
+				r.L7 = &types.L7{Parser: types.ParserTLS, ServerNames: []types.NameMatch{types.NameMatch(fmt.Sprint("*.", i%4))}, DenyECH: i%3 == 0}
 			} else if kind != "plain" {
 				r.L7 = &types.L7{Parser: types.ParserHTTP, HTTP: []types.HTTPMatch{{Path: fmt.Sprint("/", i%4)}}}
 			}
@@ -98,7 +112,8 @@ func TestRequestsPassAsTheOracleSays(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(genWorld(t, false), append(genPolicies(t), genL7Policy(t)), genMode(t))
 		named := addr("203.0.113.10")
-		names := types.NameLabels(named, []types.NameMatch{"a.test"})
+		lookedUp := []types.NameMatch{"*.0", "*.1", "a.test"}
+		names := types.NameLabels(named, lookedUp)
 		c.world.Outside = map[netip.Addr]labels.LabelArray{named: names}
 		px, subject := newProxy(), c.world.Pods[0]
 		sp := c.resolve(subject).WithSets(px.number)
@@ -109,8 +124,10 @@ func TestRequestsPassAsTheOracleSays(t *testing.T) {
 		cut, _ := ms.Fit(rapid.IntRange(len(ms)/2, len(ms)).Draw(t, "room"))
 		for _, peer := range c.addrs() {
 			id, where := c.locate(peer)
+			who, _ := c.index.Labels(id)
+			px.server = l7.Hello{Outside: who.HasWorld()}
 			if peer == named {
-				id = c.number(names)
+				id, px.server.LookedUp = c.number(names), lookedUp
 			}
 			for _, p := range probes[:6] {
 				for dir, j := range map[types.Direction]oracle.Judgement{
@@ -119,9 +136,9 @@ func TestRequestsPassAsTheOracleSays(t *testing.T) {
 				} {
 					want := []string{j.Verdict.String()}
 					if j.Proxy != nil {
-						key := fmt.Sprint(j.Proxy.L7, j.Proxy.Open)
+						key := fmt.Sprintf("%#v", *j.Proxy)
 						if oracleSays[key] == nil {
-							oracleSays[key] = passing(j.Proxy.AllowsHTTP, j.Proxy.AllowsDNS)
+							oracleSays[key] = passing(j.Proxy.AllowsHTTP, j.Proxy.AllowsDNS, j.Proxy.AllowsTLS)
 						}
 						want = oracleSays[key]
 					}

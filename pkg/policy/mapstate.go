@@ -253,12 +253,12 @@ func (b *builder) outdoneAbove(k types.Key, e types.Entry) bool {
 			continue
 		}
 		k.PortBits, k.Port = uint8(n), k.Port&portMask(uint8(n))
-		if o, ok := b.state[k]; ok && !e.Beats(o) {
+		if o, ok := b.state[k]; ok && !e.Beats(inOwnPlane(o)) {
 			return true
 		}
 	}
 	o, ok := b.state[types.Key{Identity: k.Identity, Direction: k.Direction, Stage: k.Stage}]
-	return ok && !e.Beats(o)
+	return ok && !e.Beats(inOwnPlane(o))
 }
 
 // fold removes every line for which its plane has a wider and stronger line. Afterwards

@@ -75,8 +75,11 @@ type DirectionPolicy struct {
 	// Unproxied decides where redirects match but the proxy is not used. At ingress it allows
 	// the local node; at egress it denies a conflict of parsers. nil: no rule has an L7 part.
 	Unproxied *Default
+	// Conflict denies where rules with different parsers match. nil: all have the same parser.
+	Conflict *Default
 
 	precautions []Match // of the rules that may stop an unidentified peer
+	hasDNSRule  bool
 }
 
 // SelectorPolicy is the policy of a subject, independent of the existing identities.
@@ -175,6 +178,7 @@ func (d *DirectionPolicy) finish(dir types.Direction, s Subject, mode types.Mode
 		r.Precedence = types.MakePrecedence(r.Tier, r.Priority, class)
 		r.resolvePorts(dir, s.NamedPorts)
 	}
+	d.noteParsers(numberOf)
 	slices.SortFunc(d.Isolating, types.Resource.Compare)
 	d.Isolating = slices.CompactFunc(d.Isolating, func(a, b types.Resource) bool { return a.Compare(b) == 0 })
 	d.Default = DefaultOf(mode, s.Labels, d.Isolating)
@@ -244,8 +248,8 @@ func (r *ResolvedRule) validate() error {
 	if r.Verdict == types.Pass && !r.Tier.Ordered() {
 		return fmt.Errorf("rule %s: it passes to the next tier, but after tier %s there is none", r.Ref, r.Tier)
 	}
-	if r.L7 != nil && (r.Verdict != types.Allow || r.Tier.Ordered() || r.Direction == types.Ingress && r.L7.Parser != types.ParserHTTP) {
-		return fmt.Errorf("rule %s: only an allow of tier %s can have HTTP rules, and DNS rules only at egress", r.Ref, types.TierNormal)
+	if r.L7 != nil && (r.Verdict != types.Allow || r.Tier.Ordered() || r.Direction == types.Ingress && r.L7.Parser == types.ParserDNS) {
+		return fmt.Errorf("rule %s: only an allow of tier %s can have HTTP or TLS rules, and DNS rules only at egress", r.Ref, types.TierNormal)
 	}
 	for i, p := range r.Peers {
 		set := 0

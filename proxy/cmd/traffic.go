@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/weirnet/weir/internal/tlsproxy"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
@@ -15,6 +16,11 @@ import (
 	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
+
+// helloMemory allows 128 MiB of incomplete ClientHellos.
+var helloMemory = guard.NewQuota(128 << 20 / tlsproxy.MemoryUnit)
+
+const helloTimeout = 10 * time.Second
 
 func readRow(rows *flowmap.Map, t guard.Tuple) (guard.Row, bool) {
 	protocol := uint8(syscall.IPPROTO_TCP)
@@ -75,6 +81,8 @@ func (p *proxy) admit(conn net.Conn) {
 		switch flow := p.guard.Flow(t); p.parserOf(flow) {
 		case types.ParserHTTP:
 			p.http.Serve(c, flow, done)
+		case types.ParserTLS:
+			tlsproxy.Server{Guard: p.guard, Dial: socket.Dial, Memory: helloMemory, HelloTimeout: helloTimeout}.Serve(c, flow, done)
 		case types.ParserDNS:
 			p.dns.ServeTCP(socket.Quick(c), flow)
 			done()
@@ -93,8 +101,8 @@ func (p *proxy) parserOf(flow *guard.Flow) types.Parser {
 		return types.ParserNone
 	case len(sides) == 0 && flow.Server.Port() == 53: // the rule became a plain allow during the handshake
 		return types.ParserDNS
-	case len(sides) == 0:
-		return types.ParserHTTP
+	case len(sides) == 0: // without rules, this one passes any protocol
+		return types.ParserTLS
 	}
 	var sets []*l7.Set
 	for _, s := range sides {
@@ -103,7 +111,7 @@ func (p *proxy) parserOf(flow *guard.Flow) types.Parser {
 	parser := l7.ParserOf(sets...)
 	if parser == types.ParserNone {
 		a := sides[0].Access
-		a.HTTP, a.Reason = &wire.HTTP{}, "both HTTP rules and DNS rules apply to this connection"
+		a.HTTP, a.Reason = &wire.HTTP{}, "rules for two of HTTP, DNS and TLS apply to this connection"
 		p.guard.Log(a)
 	}
 	return parser

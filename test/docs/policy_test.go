@@ -147,11 +147,13 @@ var line = regexp.MustCompile(`^(\S+) -> (\S+) (\S+): (allow|deny)$`)
 // requestLine also fits a line with a request, or with a DNS name as its destination.
 var requestLine = regexp.MustCompile(`^(\S+) -> (\S+) (\S+)(?: (\S+) (\S+))?: (allow|deny)$`)
 
-// explained returns the output of "weir policy explain". verb is an HTTP method, "query" or empty.
+// explained returns the output of "weir policy explain". verb is an HTTP method, "query", "tls" or empty.
 func explained(dir string, connection []string, verb, object string) string {
 	args := append([]string{"policy", "explain", "--node", simulate.NodeName, "-f", dir}, connection...)
 	if verb == "query" {
 		args = append(args, "--dns", object)
+	} else if verb == "tls" {
+		args = append(args, "--server-name", object)
 	} else if verb != "" {
 		args = append(args, "--http", verb+" "+object)
 	}

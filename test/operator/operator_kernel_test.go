@@ -148,7 +148,7 @@ func (c *cluster) schemasRefuseUnsupportedFields() {
 	}
 	for rules, want := range map[string]string{
 		"ingress: [{authentication: {mode: required}}]": "spec.ingress[0].authentication: Forbidden: not supported yet",
-		"egress: [{toPorts: [{serverNames: [a]}]}]":     "spec.egress[0].toPorts[0].serverNames[0]: Forbidden: not supported yet",
+		"egress: [{toPorts: [{rules: {l7: [{}]}}]}]":    "spec.egress[0].toPorts[0].rules.l7[0]: Forbidden: not supported yet",
 		"description: nothing":                          "has no rule",
 	} {
 		code, answer := c.Do("POST", policies, policy("p", rules))

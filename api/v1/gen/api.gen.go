@@ -516,7 +516,7 @@ type DirectionVerdict struct {
 	// Losers Rules that also match but did not decide, strongest first.
 	Losers []Rule `json:"losers,omitempty,omitzero"`
 
-	// Proxy HTTP or DNS if the connection passes the proxy. The rule is then the one that sends it there.
+	// Proxy HTTP, DNS or TLS if the connection passes the proxy. The rule is then the one that sends it there.
 	Proxy string `json:"proxy,omitempty,omitzero"`
 
 	// Refusal Why the proxy refuses the request of the question.
@@ -892,12 +892,15 @@ type FlowPair struct {
 // FlowRequest defines model for FlowRequest.
 type FlowRequest struct {
 	Addresses []string `json:"addresses,omitempty,omitzero"`
-	Host      string   `json:"host,omitempty,omitzero"`
-	LatencyNs int64    `json:"latencyNs,omitempty,omitzero"`
-	Method    string   `json:"method,omitempty,omitzero"`
-	Path      string   `json:"path,omitempty,omitzero"`
 
-	// Protocol DNS, or a version of HTTP such as HTTP/1.1.
+	// Ech The ClientHello is encrypted, or pretends to be; serverName is its outer name.
+	Ech       bool   `json:"ech,omitempty,omitzero"`
+	Host      string `json:"host,omitempty,omitzero"`
+	LatencyNs int64  `json:"latencyNs,omitempty,omitzero"`
+	Method    string `json:"method,omitempty,omitzero"`
+	Path      string `json:"path,omitempty,omitzero"`
+
+	// Protocol DNS, TLS, or a version of HTTP such as HTTP/1.1.
 	Protocol string `json:"protocol"`
 
 	// Query The name in a DNS query.
@@ -905,8 +908,14 @@ type FlowRequest struct {
 	QueryType string `json:"queryType,omitempty,omitzero"`
 
 	// Rcode Absent if 0.
-	Rcode  int `json:"rcode,omitempty,omitzero"`
-	Status int `json:"status,omitempty,omitzero"`
+	Rcode int `json:"rcode,omitempty,omitzero"`
+
+	// Reason Why the proxy refused the request, or why it got no answer.
+	Reason string `json:"reason,omitempty,omitzero"`
+
+	// ServerName The name in a TLS ClientHello.
+	ServerName string `json:"serverName,omitempty,omitzero"`
+	Status     int    `json:"status,omitempty,omitzero"`
 
 	// TTL Seconds.
 	TTL uint32 `json:"ttl,omitempty,omitzero"`
@@ -1184,7 +1193,7 @@ type PolicyRule struct {
 	// Ports Absent: every port. Empty: none.
 	Ports *[]string `json:"ports,omitempty"`
 
-	// Requests The HTTP requests or DNS queries that the rule allows. Absent: all traffic.
+	// Requests The HTTP requests, DNS queries or TLS server names that the rule allows. Absent: all traffic.
 	Requests string  `json:"requests,omitempty,omitzero"`
 	Section  string  `json:"section"`
 	Verdict  Verdict `json:"verdict"`
@@ -1594,6 +1603,12 @@ type GetWhyParams struct {
 
 	// DNS The name of a DNS query to judge.
 	DNS *string `form:"dns,omitempty" json:"dns,omitempty"`
+
+	// ServerName The server name of a TLS ClientHello to judge, or - for one without a name.
+	ServerName *string `form:"serverName,omitempty" json:"serverName,omitempty"`
+
+	// Ech That ClientHello is encrypted.
+	Ech *bool `form:"ech,omitempty" json:"ech,omitempty"`
 }
 
 // PatchConfigJSONRequestBody defines body for PatchConfig for application/json ContentType.
@@ -4521,6 +4536,30 @@ func NewGetWhyRequest(server string, params *GetWhyParams) (*http.Request, error
 		if params.DNS != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "dns", *params.DNS, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.ServerName != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "serverName", *params.ServerName, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Ech != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ech", *params.Ech, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -10177,6 +10216,32 @@ func (siw *ServerInterfaceWrapper) GetWhy(w http.ResponseWriter, r *http.Request
 			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "dns"})
 		} else {
 			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "dns", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "serverName" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "serverName", r.URL.Query(), &params.ServerName, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "serverName"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "serverName", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "ech" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "ech", r.URL.Query(), &params.Ech, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "ech"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "ech", Err: err})
 		}
 		return
 	}

@@ -35,6 +35,7 @@ import (
 	"github.com/weirnet/weir/pkg/nodehealth"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/source"
@@ -118,6 +119,7 @@ func (m asked) state() api.State {
 
 type looked struct {
 	cell.In
+	Proxy     *proxy.Manager
 	Log       *slog.Logger
 	Warnings  *health.Registry
 	Policies  *repository.Repository
@@ -162,6 +164,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, SNATForwarded: c.SNATForwarded,
+		OutdatedProxy: m.Proxy.OutdatedWarnings,
 	}
 }
 

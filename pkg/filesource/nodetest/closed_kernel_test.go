@@ -27,7 +27,7 @@ const (
 	crd      = `{metadata: {name: ciliumnetworkpolicies.cilium.io}, spec: {group: cilium.io, scope: Namespaced, names: {kind: CiliumNetworkPolicy, plural: ciliumnetworkpolicies},
   versions: [{name: v2, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}`
 	// Only port 80 stays open.
-	partial = `egress: [{toPorts: [{ports: [{port: "81"}], serverNames: [a.test]}]}, {toPorts: [{ports: [{port: "80"}, {port: "82"}]}]},
+	partial = `egress: [{toPorts: [{ports: [{port: "81"}], listener: {name: a}}]}, {toPorts: [{ports: [{port: "80"}, {port: "82"}]}]},
   {toEndpoints: [{}], authentication: {mode: required}}], egressDeny: [{toGroups: [{aws: {}}], toPorts: [{ports: [{port: "82"}]}]}]`
 )
 

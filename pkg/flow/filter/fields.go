@@ -51,6 +51,8 @@ var fields = sync.OnceValue(func() map[string]field {
 		"http_path": search(isHTTP, func(f *flow.Flow) string { path, _, _ := strings.Cut(f.L7.HTTP.Path, "?"); return path }),
 		"http_url":  search(isHTTP, func(f *flow.Flow) string { return f.L7.HTTP.URL() }),
 		"dns_query": search(isDNS, func(f *flow.Flow) string { return f.L7.DNS.Query + "." }),
+
+		"server_name": search(isTLS, func(f *flow.Flow) string { return f.L7.TLS.ServerName }),
 	}
 	addPeerFields(all)
 	return all
@@ -58,6 +60,7 @@ var fields = sync.OnceValue(func() map[string]field {
 
 func isHTTP(f *flow.Flow) bool { return f.L7 != nil && f.L7.HTTP != nil }
 func isDNS(f *flow.Flow) bool  { return f.L7 != nil && f.L7.DNS != nil }
+func isTLS(f *flow.Flow) bool  { return f.L7 != nil && f.L7.TLS != nil }
 
 // word is a field that takes one of some words, in any case.
 func word(words string, match func(f *flow.Flow, word string) bool) field {
@@ -144,6 +147,8 @@ func protocol(v string) (test, error) {
 		return isHTTP, nil
 	case "dns":
 		return isDNS, nil
+	case "tls":
+		return isTLS, nil
 	case "icmp":
 		return func(f *flow.Flow) bool { return f.Protocol.IsICMP() }, nil
 	case "icmpv4":

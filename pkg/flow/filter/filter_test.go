@@ -28,7 +28,7 @@ func dropped() *flow.Flow {
 			Labels: labels.PodLabels(labels.Pod{Namespace: "shop", Cluster: "eu", Labels: map[string]string{"app": "web"}}),
 		}},
 		Destination: flow.Peer{End: &flow.End{Identity: 2}},
-		L7:          &flow.L7{HTTP: &flow.HTTP{Method: "GET", Host: "db", Path: "/private/x?q", Status: 403}, DNS: &flow.DNS{Query: "a.example.com"}},
+		L7:          &flow.L7{HTTP: &flow.HTTP{Method: "GET", Host: "db", Path: "/private/x?q", Status: 403}, DNS: &flow.DNS{Query: "a.example.com"}, TLS: &flow.TLS{ServerName: "b.example.com"}},
 	}
 }
 
@@ -44,7 +44,7 @@ var cases = map[string][3]string{
 	"node_labels":       {"zone=a|!app", "zone=b|app", "zone in a"},
 	"event_type":        {"1|1:133|0", "5|1:181", "x|1:"},
 	"drop_reason_desc":  {"133|POLICY_DENIED|policy-default-deny", "POLICY_DENY|0", "256|bad"},
-	"protocol":          {"tcp|6|http|dns", "udp|icmp|icmpv4|any", "quic"},
+	"protocol":          {"tcp|6|http|dns|tls", "udp|icmp|icmpv4|any", "quic"},
 	"tcp_flags":         {"SYN|syn,ack", "SYN,FIN|NS", "XMAS"},
 	"node_name":         {"node-1|eu/|*/node-*", "node|us/node-1", "\xff"},
 	"uuid":              {"01234567-89ab-8cde-800f-00000000001a", "11234567-89ab-8cde-800f-00000000001a|x", ""},
@@ -57,6 +57,7 @@ var cases = map[string][3]string{
 	"http_path":         {"^/private|x$", "^/x", "("},
 	"http_url":          {"^http://db/pri", "^/private", "("},
 	"dns_query":         {`example\.com\.$`, "^example", "("},
+	"server_name":       {`^b\.example`, "^a", "("},
 	"ip":                {"10.0.0.1|0.0.0.0/0", "10.0.0.2|::/0", "10.0.0"},
 	"port":              {"4000", "81", "http"},
 	"identity":          {"1001", "0", "x"},

@@ -76,7 +76,10 @@ func named(p gen.EventPeer, e *flow.End) gen.EventPeer {
 }
 
 func request(r *flow.L7) gen.FlowRequest {
-	out := gen.FlowRequest{LatencyNs: r.Latency.Nanoseconds()}
+	out := gen.FlowRequest{LatencyNs: r.Latency.Nanoseconds(), Reason: r.Reason}
+	if t := r.TLS; t != nil {
+		out.Protocol, out.ServerName, out.Ech = "TLS", t.ServerName, t.ECH
+	}
 	if h := r.HTTP; h != nil {
 		out.Protocol, out.Method, out.Host, out.Path, out.Status = cmp.Or(h.Protocol, "HTTP"), h.Method, h.Host, h.Path, h.Status
 	}

@@ -29,15 +29,17 @@ func (p *Parser) Access(a wire.Access) flow.Flow {
 	case wire.Denied, wire.Audit:
 		e.Reason = drop.Policy
 	default:
-		e.Reason, e.Rule = drop.InvalidPacket, 0
+		e.Reason = drop.InvalidPacket
 	}
 	f := p.Flow(e)
-	f.L7 = &flow.L7{Latency: a.Latency, Audit: a.Verdict == wire.Audit}
+	f.L7 = &flow.L7{Latency: a.Latency, Audit: a.Verdict == wire.Audit, Reason: a.Reason}
 	if d := a.DNS; d != nil {
 		f.L7.DNS = &flow.DNS{Query: d.Name, Type: d.Type, RCode: d.RCode, Addrs: d.Addrs, TTL: d.TTL}
 		p.names.learn(f.Source.End, f.L7.DNS, a.Time)
 	} else if h := a.HTTP; h != nil {
 		f.L7.HTTP = &flow.HTTP{Method: h.Method, Host: h.Host, Path: h.Path, Protocol: h.Protocol, Status: h.Status}
+	} else if t := a.TLS; t != nil {
+		f.L7.TLS = &flow.TLS{ServerName: t.ServerName, ECH: t.ECH}
 	}
 	return f
 }

@@ -198,6 +198,8 @@ func summary(f *flow.Flow) string {
 	case f.L7 != nil && f.L7.HTTP != nil:
 		h := f.L7.HTTP
 		return strings.TrimSuffix(fmt.Sprintf("%s %s %s %d", h.Protocol, h.Method, h.URL(), h.Status), " 0")
+	case f.L7 != nil && f.L7.TLS != nil:
+		return strings.TrimSuffix(fmt.Sprintf("TLS %s: %s", f.L7.TLS, f.L7.Reason), ": ")
 	case f.L7 != nil && f.L7.DNS != nil:
 		return fmt.Sprintf("DNS Query %s. %s", f.L7.DNS.Query, f.L7.DNS.Type)
 	case f.Protocol == types.ProtoTCP:

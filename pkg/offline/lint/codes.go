@@ -49,12 +49,16 @@ var (
 	ReleaseLabel  = Code{"WL403", "release-label", "A selector depends on the value of a label that changes with a release, a run or a replica."}
 	IdentityCost  = Code{"WL404", "identity-cost", "A selector names a label that identities leave out, so the label counts and makes more identities."}
 
-	ParserConflict  = Code{"WL501", "parser-conflict", "An HTTP rule and a DNS rule match the same peer and port, so the connection is denied."}
-	L7Opened        = Code{"WL502", "l7-opened", "HTTP or DNS rules refuse nothing, because another rule or the default allows all traffic on the port."}
-	NameWithoutDNS  = Code{"WL503", "name-without-dns", "No DNS rule lets the pods look up a name of toFQDNs, so its addresses are not learned."}
+	ParserConflict  = Code{"WL501", "parser-conflict", "Rules for two of HTTP, DNS and TLS match the same connection, so it is denied."}
+	L7Opened        = Code{"WL502", "l7-opened", "HTTP, DNS or TLS rules refuse nothing, because another rule or the default allows all traffic on the port."}
+	NameWithoutDNS  = Code{"WL503", "name-without-dns", "No DNS rule lets the pods look up a name of toFQDNs or serverNames, so its addresses are not learned."}
 	DNSBypass       = Code{"WL504", "dns-bypass", "Pods with DNS rules can reach a resolver without the proxy: plain DNS, DNS over TLS (853) or over HTTPS."}
 	NeverMatches    = Code{"WL505", "never-matches", "The expression for a method, path or host matches no usual request, or is written like a shell pattern."}
 	HostWithoutPort = Code{"WL506", "host-without-port", "A host rule has no port, although clients send one; Weir ignores the port, other implementations may not."}
+
+	ServerNameUnchecked = Code{"WL507", "server-name-unchecked", "Pods with serverNames have no DNS rule, so they can claim an allowed name at any outside address of the rule."}
+	QUICBypass          = Code{"WL508", "quic-bypass", "UDP port 443 is open beside serverNames on TCP port 443, so HTTP/3 reaches every name."}
+	SearchDomains       = Code{"WL509", "search-domains", "DNS rules for the cluster's resolver refuse the search domains of Kubernetes, so the pods resolve no Service."}
 
 	LocksOutSSH       = Code{"WL601", "locks-out-ssh", "Host policies let nobody connect to port 22 of a node."}
 	LocksOutAPIServer = Code{"WL602", "locks-out-api-server", "Host policies keep a node's kubelet from the API server, or other nodes from an API server on the node."}
@@ -75,7 +79,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case Refused, ExceptOutside:
 		return Error
-	case OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort:
+	case OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains:
 		return Note
 	}
 	return Warning
@@ -90,7 +94,7 @@ func Codes() []Code {
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer,
 		Overridden, Shadowed, RedundantPeer,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
-		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort,
+		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort, ServerNameUnchecked, QUICBypass, SearchDomains,
 		LocksOutSSH, LocksOutAPIServer,
 	}
 }

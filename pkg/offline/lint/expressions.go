@@ -64,4 +64,9 @@ func wrongPath(expr string) (reason, fix string) {
 }
 
 // l7Path is the field that holds the L7 part of a rule.
-func (p part) l7Path(r *types.Rule) string { return p.rulePath(r) + r.Ref.PartPath() + ".rules" }
+func (p part) l7Path(r *types.Rule) string {
+	if isTLS(r) {
+		return p.rulePath(r) + r.Ref.PartPath() + ".serverNames"
+	}
+	return p.rulePath(r) + r.Ref.PartPath() + ".rules"
+}

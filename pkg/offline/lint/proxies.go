@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
@@ -13,11 +14,14 @@ import (
 
 // effect holds the findings about a rule with an L7 part or names, over all subjects and peers.
 type effect struct {
-	limits    bool                     // the proxy refuses some request of some peer
-	openedBy  string                   // a rule beside it that allows every request
-	conflict  string                   // a DNS rule that meets this HTTP rule
-	bypass    string                   // a way around this DNS rule
-	unlearned map[types.NameMatch]bool // names that some subject cannot look up
+	limits     bool                     // the proxy refuses some request of some peer
+	openedBy   string                   // a rule beside it that allows every request
+	conflict   *policy.ResolvedRule     // a rule with another parser that meets this one
+	bypass     string                   // a way around this DNS rule
+	unlearned  map[types.NameMatch]bool // names that some subject cannot look up
+	unchecked  bool                     // some subject of this TLS rule has no DNS rule
+	quic       string                   // a rule that opens UDP port 443 beside this TLS rule
+	noServices bool                     // some subject of this DNS rule may look up no name of the cluster
 }
 
 // effects are by RuleRef.Key.
@@ -31,7 +35,7 @@ func (all effects) of(r types.RuleRef) *effect {
 	return all[key]
 }
 
-// proxies checks HTTP, DNS and name rules against the other rules of the same pods.
+// proxies checks HTTP, DNS, TLS and name rules against the other rules of the same pods.
 func (l *linter) proxies(c *cluster) {
 	if !c.SelectsNames() && !slices.ContainsFunc(c.subjects, (*policy.SelectorPolicy).HasL7) {
 		return
@@ -41,9 +45,12 @@ func (l *linter) proxies(c *cluster) {
 		all.direction(c, sp, types.Ingress)
 		all.names(c, sp, all.direction(c, sp, types.Egress))
 	}
+	all.conflictsBetweenEnds(c)
 	for _, p := range l.parts {
 		for _, r := range p.rules {
 			l.reportEffect(p, r, all.of(r.Ref))
+			l.reportServerNames(p, r, all.of(r.Ref))
+			l.reportSearchDomains(p, r, all.of(r.Ref))
 		}
 	}
 }
@@ -56,8 +63,8 @@ func (l *linter) reportEffect(p part, r *types.Rule, e *effect) {
 		}
 	}
 	switch {
-	case e.conflict != "":
-		l.report(p, ParserConflict, p.l7Path(r), "give the two rules different ports or peers", "%s has DNS rules for the same peer and port, so such connections are denied", e.conflict)
+	case e.conflict != nil:
+		l.report(p, ParserConflict, p.l7Path(r), "give the two rules different ports or peers", "%s has %s rules for the same peer and port, so such connections are denied", e.conflict.Ref, e.conflict.L7.Parser)
 	case r.L7 == nil || !restricts(r.L7):
 	case !e.limits && e.openedBy != "":
 		l.report(p, L7Opened, p.l7Path(r), "isolate the pods, and allow the port for these peers only with such rules",
@@ -69,7 +76,7 @@ func (l *linter) reportEffect(p part, r *types.Rule, e *effect) {
 
 // restricts reports whether the author means to refuse some request.
 func restricts(l *types.L7) bool {
-	return !slices.Contains(l.DNS, types.AnyName) && !slices.ContainsFunc(l.HTTP, func(m types.HTTPMatch) bool {
+	return !slices.Contains(l.DNS, types.AnyName) && !slices.Contains(l.ServerNames, types.AnyName) && !slices.ContainsFunc(l.HTTP, func(m types.HTTPMatch) bool {
 		return m.Method+m.Path+m.Host == "" && !slices.ContainsFunc(m.Headers, func(h types.HeaderMatch) bool { return h.Mismatch == types.MismatchDeny })
 	})
 }
@@ -82,7 +89,12 @@ func (all effects) direction(c *cluster, sp *policy.SelectorPolicy, dir types.Di
 		return false
 	}
 	packets := packetsOf(d, dir, sp.Subject.NamedPorts, c)
-	for _, peer := range peersOf(c, d, dir) {
+	peers := peersOf(c, d, dir)
+	if hasTLS(d) { // the local node may stand for all other peers, although it bypasses the proxy
+		peers = append(peers, peerIDs{id: identity.ReservedRemoteNode})
+	}
+	for _, peer := range peers {
+		all.quic(c, sp, dir, peer.id, peer.where)
 		for _, q := range packets {
 			matches := sp.Matching(c.Index, dir, peer.id, peer.where, q.proto, q.port)
 			if matches[0].Ref.Kind == types.KindParserConflict {
@@ -108,8 +120,9 @@ func isDNS(r *policy.ResolvedRule) bool { return r.L7 != nil && r.L7.Parser == t
 
 func (all effects) conflict(rules []*policy.ResolvedRule) {
 	for _, r := range rules {
-		if r.L7 != nil && !isDNS(r) {
-			all.of(r.Ref).conflict = rules[slices.IndexFunc(rules, isDNS)].Ref.String()
+		other := func(o *policy.ResolvedRule) bool { return r.L7 != nil && o.L7 != nil && o.L7.Parser > r.L7.Parser }
+		if i := slices.IndexFunc(rules, other); i >= 0 {
+			all.of(r.Ref).conflict = rules[i]
 		}
 	}
 }
@@ -123,14 +136,22 @@ func (all effects) names(c *cluster, sp *policy.SelectorPolicy, openDNS bool) {
 			lookups, e.bypass = append(lookups, r.L7.DNS...), cmp.Or(e.bypass, bypass(c, sp))
 		}
 	}
+	if openDNS {
+		return
+	}
+	all.serverNames(sp, lookups)
+	all.searchDomains(sp, lookups)
 	for i := range sp.Egress.Rules {
 		for _, peer := range sp.Egress.Rules[i].Peers {
-			overlaps := func(m types.NameMatch) bool { return m.Matches(peer.Name.Example()) || peer.Name.Matches(m.Example()) }
-			if peer.Name != "" && !openDNS && !slices.ContainsFunc(lookups, overlaps) {
+			if peer.Name != "" && !canLookUp(lookups, peer.Name) {
 				all.of(sp.Egress.Rules[i].Ref).unlearned[peer.Name] = true
 			}
 		}
 	}
+}
+
+func canLookUp(lookups []types.NameMatch, name types.NameMatch) bool {
+	return slices.ContainsFunc(lookups, func(m types.NameMatch) bool { return m.Matches(name.Example()) || name.Matches(m.Example()) })
 }
 
 // publicResolvers answer on the ports 53, 853 and 443.

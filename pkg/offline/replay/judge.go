@@ -145,6 +145,9 @@ func (j *judge) headersMatter(q explain.Question, r request, rules []policy.Reso
 
 // with returns the request with headers that match; nil for a plain connection.
 func (q request) with(headers []types.HeaderMatch) (*explain.Request, error) {
+	if q.serverName != "" {
+		return explain.WithServerName(nil, q.serverName, q.ech)
+	}
 	var lines []string
 	for _, h := range headers {
 		lines = append(lines, h.Name+": "+cmp.Or(h.Value, "any"))

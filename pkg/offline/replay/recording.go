@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -41,7 +42,10 @@ type connection struct {
 }
 
 // request is zero for a plain connection.
-type request struct{ method, host, path, query string }
+type request struct {
+	method, host, path, query, serverName string
+	ech                                   bool
+}
 
 type sighting struct {
 	connection
@@ -106,7 +110,10 @@ func (r *Recording) connection(e *gen.Event) (c connection, err error) {
 	if e.Reason != "" && e.Reason != drop.Policy.String() && e.Reason != drop.PolicyDeny.String() {
 		return c, errors.New("dropped for another reason than policy: " + e.Reason)
 	}
-	c.port, c.request = e.Destination.Port, request{e.L7.Method, e.L7.Host, e.L7.Path, e.L7.Query}
+	c.port, c.request = e.Destination.Port, request{e.L7.Method, e.L7.Host, e.L7.Path, e.L7.Query, e.L7.ServerName, e.L7.Ech}
+	if e.L7.Protocol == "TLS" {
+		c.request.serverName = cmp.Or(e.L7.ServerName, explain.NoServerName)
+	}
 	switch c.proto, err = types.ParseProto(e.Proto); {
 	case err != nil || c.proto.HasPorts() && c.port == 0:
 		return c, errIncomplete

@@ -88,8 +88,11 @@ func (r *Recording) Diff(old, now simulate.Sketch) (Result, error) {
 	return out, nil
 }
 
-// String prints "GET host/path" or "DNS name"; empty for no request.
+// String prints "GET host/path", "DNS name" or "TLS name"; empty for no request.
 func (q request) String() string {
+	if q.serverName != "" {
+		return "TLS " + q.serverName
+	}
 	if q.query != "" {
 		return "DNS " + q.query
 	}

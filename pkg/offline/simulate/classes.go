@@ -96,6 +96,7 @@ type classifier struct {
 	governing map[identity.NumericIdentity]int // equal for pods that the same policies select
 	ruleSets  map[[2]int][2]*ruleSet           // by governing and named ports
 	classes   map[string]*class
+	hasTLS    bool                 // such rules tell outside servers from others
 	hasL7     bool                 // a rule has an L7 part
 	matches   []policy.Match       // memory for judge
 	last      [families]classified // the next pod is often a replica
@@ -131,6 +132,7 @@ func newClassifiers(clusters ...*Cluster) []*classifier {
 			for j := range p.Rules {
 				c.selectorsOf(p.Rules[j].Peers)
 				c.hasL7 = c.hasL7 || p.Rules[j].L7 != nil
+				c.hasTLS = c.hasTLS || p.Rules[j].L7 != nil && p.Rules[j].L7.Parser == types.ParserTLS
 				for _, name := range namesOf(p.Rules[j].Ports) {
 					portNames[name] = cmp.Or(portNames[name], len(portNames)+1)
 				}
@@ -226,7 +228,7 @@ func (c *classifier) classify(e End) *class {
 			subject[0] = -c.words.of(e.Subject.Key())
 		}
 	}
-	traits := c.words.of(string(appendInts(nil, subject[1], bit(e.Identity == identity.ReservedHost))) + node)
+	traits := c.words.of(string(appendInts(nil, subject[1], bit(e.Identity == identity.ReservedHost), bit(c.hasTLS && e.Labels.HasWorld()))) + node)
 	who := e.Identity
 	if e.isServingHost() {
 		who = servingHost

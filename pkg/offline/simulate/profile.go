@@ -21,6 +21,8 @@ type ruleSet struct {
 	profiles  map[string]*profile
 	lastKey   string // the next peer usually has the same one
 	last      *profile
+
+	needsLookup bool // a TLS rule tells outside servers from others
 }
 
 // selectorUse is a selector with the ports of one rule that uses it.
@@ -51,6 +53,7 @@ func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 		meaning = appendInts(appendInts(meaning, int(r.Precedence), int(r.Verdict), bit(r.Ports == nil), len(r.Ports)), selectors...)
 		if r.L7 != nil { // the class of the precedence announces this part
 			meaning = appendInts(meaning, c.words.of(r.L7.String()), bit(namesHost(&r.Rule)))
+			s.needsLookup = s.needsLookup || d.NeedsLookup(r)
 		}
 		for _, p := range r.Ports {
 			meaning = appendInts(meaning, int(p.Proto), int(p.Port), int(p.End), bit(p.ICMPType), c.words.of(p.Name))
@@ -103,7 +106,7 @@ func (c *class) profile(dir types.Direction, peer *class) *profile {
 	} else if peer.seen[0] != nil && c.Node != "" {
 		peer = peer.seen[bit(peer.Node == c.Node)]
 	}
-	key := append(make([]byte, 0, 64), byte(bit(peer.Identity == identity.ReservedHost)))
+	key := append(make([]byte, 0, 64), byte(bit(peer.Identity == identity.ReservedHost)), byte(bit(s.needsLookup && peer.Labels.HasWorld())))
 	rest := peer.selectors
 	for i := range s.selectors {
 		use := &s.selectors[i]
@@ -152,7 +155,7 @@ func (s *ruleSet) judge(peer *class) *profile {
 		var next step
 		if r.first == otherPorts || singled.overlaps(r) {
 			matches := s.policy.MatchingIn(s.c.matches, index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
-			next, s.c.matches = step{r, matches[0].Entry.Verdict, matches[0].Entry.Rule, s.limit(matches)}, matches
+			next, s.c.matches = step{r, matches[0].Entry.Verdict, matches[0].Entry.Rule, s.limit(matches, peer.Labels.HasWorld())}, matches
 		} else { // like the other ports that no rule names
 			next = p.steps[0]
 			next.portRange = r

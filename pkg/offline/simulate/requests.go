@@ -28,7 +28,7 @@ func requestsOf(l *types.L7) []string {
 }
 
 // limit returns nil unless the proxy refuses some requests of a connection.
-func (s *ruleSet) limit(matches []policy.Match) *limit {
+func (s *ruleSet) limit(matches []policy.Match, outside bool) *limit {
 	d := s.policy.Direction(s.dir)
 	rules := d.Proxied(matches)
 	if rules == nil || d.Default.Verdict == types.Allow {
@@ -40,6 +40,11 @@ func (s *ruleSet) limit(matches []policy.Match) *limit {
 			return nil
 		}
 		l.requests, l.rules = append(l.requests, requestsOf(r.L7)...), append(l.rules, int(r.ID))
+		if !outside || !d.NeedsLookup(r) { // so the loss of the last DNS rule counts as an opening
+			for _, name := range r.L7.ServerNames {
+				l.requests = append(l.requests, string(name)+" without a lookup")
+			}
+		}
 	}
 	l.requests = slices.Compact(slices.Sorted(slices.Values(l.requests)))
 	l.number = s.c.words.of(strings.Join(l.requests, "\n"))

@@ -15,7 +15,7 @@ import (
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
-// requests holds what passed the proxy: "METHOD PATH" for HTTP, a name for DNS. nil means
+// requests holds what passed the proxy: "METHOD PATH" for HTTP, a name for DNS, tlsPrefix and a name for TLS. nil means
 // that the proxy saw nothing; empty means that it refused everything.
 type requests map[string]bool
 
@@ -41,6 +41,8 @@ func (r *recorded) request(e gen.Event, f flow, dir types.Direction) bool {
 	}
 	name, err := types.ParseNameMatch(e.L7.Query)
 	switch {
+	case e.L7.Protocol == "TLS" && f.port.proto == wtypes.ProtoTCP:
+		r.requests[key][tlsPrefix+e.L7.ServerName] = true
 	case l7.IsToken(e.L7.Method) && f.port.proto == wtypes.ProtoTCP:
 		path, _, _ := strings.Cut(e.L7.Path, "?")
 		r.requests[key][e.L7.Method+" "+strings.ToValidUTF8(path, "")] = true

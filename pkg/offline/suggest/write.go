@@ -215,8 +215,8 @@ func (m *maker) ciliumParts(s subject, r rule) []portLists {
 	for _, p := range r.ports {
 		if !p.proto.IsICMP() {
 			if seen := r.requests[p]; seen != nil {
-				to.ports = append(to.ports, api.PortRule{Rules: m.l7Rules(s, p, seen)})
-			} else if n := len(to.ports); n == 0 || to.ports[n-1].Rules != nil || len(to.ports[n-1].Ports) == api.MaxPorts {
+				to.ports = append(to.ports, m.portRule(s, p, seen))
+			} else if n := len(to.ports); n == 0 || to.ports[n-1].Rules != nil || to.ports[n-1].ServerNames != nil || len(to.ports[n-1].Ports) == api.MaxPorts {
 				to.ports = append(to.ports, api.PortRule{})
 			}
 			last := &to.ports[len(to.ports)-1]

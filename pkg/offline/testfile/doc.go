@@ -32,6 +32,7 @@
 // every connection that package target finds, so a mixed answer always fails.
 //
 // An expectation with http: {method, path, host, headers} or dns: NAME is about that request.
+// serverName: NAME ("-" for none), with an optional ech: true, is about a TLS connection.
 // names: [{name, addresses}] lists the answers of DNS servers; to may be such a name.
 //
 // Read reads, Run asks a simulate.Cluster, Report is printed as a table, JUnit

@@ -89,7 +89,9 @@ type expect struct {
 		Host    string   `json:"host"`
 		Headers []string `json:"headers"`
 	} `json:"http"`
-	DNS string `json:"dns"`
+	DNS        string `json:"dns"`
+	ServerName string `json:"serverName"`
+	ECH        bool   `json:"ech"`
 }
 
 type port struct {
@@ -235,7 +237,7 @@ func (r *reader) expectation(e expect, at string) Expectation {
 	return one
 }
 
-// request reads the fields http and dns; nil if there is neither.
+// request reads the fields http, dns, serverName and ech; nil if there is none.
 func (r *reader) request(e expect, at string) *explain.Request {
 	var line, host string
 	var headers []string
@@ -244,6 +246,10 @@ func (r *reader) request(e expect, at string) *explain.Request {
 		field, line, host, headers = ".http", cmp.Or(h.Method, "GET")+" "+cmp.Or(h.Path, "/"), h.Host, h.Headers
 	}
 	request, err := explain.ParseRequest(line, host, headers, e.DNS)
+	if err == nil {
+		field = ".serverName"
+		request, err = explain.WithServerName(request, e.ServerName, e.ECH)
+	}
 	if err != nil {
 		r.fail(at+field, "%s", err)
 	}

@@ -202,6 +202,8 @@ type PortRule struct {
 	Ports []PortProtocol `json:"ports,omitzero"`
 	// Rules limits an allow rule to some requests on these ports.
 	Rules *L7Rules `json:"rules,omitempty"`
+	// ServerNames limits an allow rule to TLS connections that ask for one of these names or patterns.
+	ServerNames []string `json:"serverNames,omitzero"`
 }
 
 // MaxPorts is the most ports that one PortRule may list.

@@ -38,14 +38,13 @@ func (PortRule) Unsupported() map[string]string {
 	return map[string]string{
 		"terminatingTLS": "remove it; TLS inspection is not supported yet",
 		"originatingTLS": "remove it; TLS inspection is not supported yet",
-		"serverNames":    "remove it; rules for TLS server names are not supported yet",
 		"listener":       "remove it; redirection to a listener is not supported yet",
 	}
 }
 
 // Unsupported lists fields that Weir refuses, each with an alternative.
 func (L7Rules) Unsupported() map[string]string {
-	const next = "Weir filters only HTTP and DNS, and removing this field allows all traffic on the port"
+	const next = "Weir filters only HTTP, DNS and TLS server names, and removing this field allows all traffic on the port"
 	return map[string]string{"kafka": next, "l7proto": next, "l7": next}
 }
 

@@ -150,7 +150,8 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 	j := &Judgement{Direction: dir, Verdict: matches[0].Entry.Verdict, Rule: matches[0], Isolating: subject.Policy.Direction(dir).Isolating}
 	d := subject.Policy.Direction(dir)
 	if rules := d.Proxied(matches); rules != nil {
-		if j.Proxy = proxied(d, rules, q.Request); j.Proxy.Refusal != "" {
+		server, _ := x.Labels(q.To.Identity)
+		if j.Proxy = proxied(d, rules, q.Request, server); j.Proxy.Refusal != "" {
 			j.Verdict = types.Deny
 		}
 	}
@@ -172,8 +173,8 @@ func lost(won types.Entry, m policy.Match) string {
 		return "skipped, because a stronger rule of the same tier passed to the next tier"
 	case m.Entry.Verdict == types.Pass && m.Entry.Beats(won):
 		return "passed to the next tier"
-	case won.Precedence == m.Entry.Precedence && won.Rank == 0:
-		return "because the local node bypasses HTTP rules for anybody"
+	case won.Verdict == types.Allow && won.Rank == 0 && won.Precedence.SameLevel(m.Entry.Precedence) && m.Entry.Precedence.Class() == types.ClassRedirect:
+		return "because the local node bypasses HTTP and TLS rules for anybody"
 	case won.Precedence == m.Entry.Precedence:
 		return "because it comes later in the order of policies and rules"
 	case won.Verdict == types.Deny && m.Entry.Verdict == types.Allow:

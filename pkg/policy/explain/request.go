@@ -8,15 +8,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// Request is an HTTP request or a DNS query on a connection. ParseRequest makes it.
+// Request is an HTTP request, a DNS query or a TLS ClientHello. ParseRequest and WithServerName make it.
 type Request struct {
 	parser               types.Parser
-	name                 string // of a query
+	name                 string // of a query, or of the TLS server
+	encrypted            bool   // the ClientHello has the extension ECH
 	method, target, host string
 	headers              textproto.MIMEHeader
 }
@@ -64,6 +66,9 @@ func (r *Request) String() string {
 	if r.parser == types.ParserDNS {
 		return "query for " + r.name
 	}
+	if r.parser == types.ParserTLS {
+		return r.helloText()
+	}
 	s := r.method + " " + r.host + r.target
 	if len(r.headers) > 0 {
 		s += " with " + strings.Join(slices.Sorted(maps.Keys(r.headers)), ", ")
@@ -98,7 +103,7 @@ type ProxyRule struct {
 }
 
 // proxied judges a request, which may be nil, by a result of DirectionPolicy.Proxied.
-func proxied(d *policy.DirectionPolicy, rules []*policy.ResolvedRule, r *Request) *Proxied {
+func proxied(d *policy.DirectionPolicy, rules []*policy.ResolvedRule, r *Request, server labels.LabelArray) *Proxied {
 	set := d.L7Set(rules)
 	p := &Proxied{Parser: set.Parser}
 	for i := range set.Rules {
@@ -109,12 +114,15 @@ func proxied(d *policy.DirectionPolicy, rules []*policy.ResolvedRule, r *Request
 				rule.Requests = strings.Join(rules[i].L7.Requests(), ", ")
 			}
 		}
+		if set.Rules[i].NeedsLookup && server.HasWorld() {
+			rule.Requests += " (at addresses from DNS answers)"
+		}
 		p.Rules = append(p.Rules, rule)
 	}
 	if r == nil {
 		return p
 	}
-	switch decision, err := r.match(set); {
+	switch decision, err := r.match(set, server); {
 	case err != nil:
 		p.Refusal = err.Error()
 	case !decision.Allowed:
@@ -125,11 +133,13 @@ func proxied(d *policy.DirectionPolicy, rules []*policy.ResolvedRule, r *Request
 	return p
 }
 
-func (r *Request) match(s types.L7Set) (l7.Decision, error) {
+func (r *Request) match(s types.L7Set, server labels.LabelArray) (l7.Decision, error) {
 	set, err := l7.Compile(s)
 	switch {
 	case err != nil:
 		return l7.Decision{}, err
+	case s.Parser == types.ParserTLS:
+		return r.matchTLS(set, server)
 	case r.parser != s.Parser:
 		return l7.Decision{}, fmt.Errorf("the proxy accepts only %s on this port", s.Parser)
 	case r.parser == types.ParserDNS:

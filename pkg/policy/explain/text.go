@@ -36,6 +36,9 @@ func (e Explanation) String() string {
 	}
 	e.Egress.write(&b, "egress of "+e.From.Name, e.From)
 	e.Ingress.write(&b, "ingress of "+e.To.Name, e.To)
+	if e.Egress != nil && e.Ingress != nil && e.Egress.Proxy != nil && e.Ingress.Proxy != nil && e.Egress.Proxy.Parser != e.Ingress.Proxy.Parser {
+		fmt.Fprintf(&b, "  the source has %s rules and the destination %s rules, and no traffic matches both\n", e.Egress.Proxy.Parser, e.Ingress.Proxy.Parser)
+	}
 	return b.String()
 }
 

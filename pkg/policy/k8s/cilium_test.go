@@ -156,7 +156,6 @@ func TestCiliumRefusals(t *testing.T) {
 		"toGroups":           {out("toGroups: []"), "spec.egress[0].toGroups: not supported yet; "},
 		"fromRequires":       {in("fromRequires: [{}]"), "spec.ingress[0].fromRequires: not supported yet; "},
 		"authentication":     {in("authentication: {mode: required}"), "spec.ingress[0].authentication: not supported yet; "},
-		"serverNames":        {out("toPorts: [{serverNames: [a]}]"), "toPorts[0].serverNames: not supported yet; "},
 		"nodeSelector":       {cnp("nodeSelector: {}\ningress: [{}]"), "spec.nodeSelector: is possible only in a CiliumClusterwideNetworkPolicy"},
 		"both selectors":     {cnp("nodeSelector: {}\ningress: [{}]"), "spec.nodeSelector: cannot be combined with endpointSelector"},
 		"HTTP for nodes":     {cnp("nodeSelector: {}\ningress: [{toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [{}]}}]}]"), "toPorts[0].rules: HTTP and DNS rules are not supported for nodes"},

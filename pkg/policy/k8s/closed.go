@@ -37,7 +37,8 @@ func FailClosed(object []byte, file string) (*ClosedForm, Object) {
 	}
 	metadata, _ := whole["metadata"].(fields)
 	c := &closer{file: file, header: pick(whole, "apiVersion", "kind")}
-	c.header["metadata"] = pick(metadata, "name", "namespace")
+	annotations, _ := metadata["annotations"].(fields)
+	c.header["metadata"] = with(pick(metadata, "name", "namespace"), "annotations", pick(annotations, echAnnotation))
 	o, err := c.decode(nil)
 	specs, isList := whole["specs"].([]any)
 	if err != nil || whole["specs"] != nil && (!isList || !isCilium(o.Kind)) || len(omit(whole, "apiVersion", "kind", "metadata", "status", "spec", "specs")) > 0 {

@@ -37,7 +37,7 @@ func TestTheClosedFormKeepsWhatCanBeEnforced(t *testing.T) {
 	const db, at80, open = "toEndpoints: [{matchLabels: {app: db}}]", "toPorts: [{ports: [{port: '80'}]}]", "\nenableDefaultDeny: {egress: false}"
 	// The verdicts are those from web to db and to the outside, each at 80 and 81, then from db to web.
 	for _, c := range []struct{ text, verdicts, says string }{
-		{cnp("egress: [{toPorts: [{ports: [{port: '80'}], serverNames: [a]}]}, {" + db + "}]"), "++--+", "default deny: egress; left out: spec.egress[0]"},
+		{cnp("egress: [{toPorts: [{ports: [{port: '80'}], listener: {name: a}}]}, {" + db + "}]"), "++--+", "default deny: egress; left out: spec.egress[0]"},
 		{cnp("egress: [{toPorts: [{ports: [{port: '80'}], listener: {}}, {ports: [{port: '81'}]}]}]"), "----+", "left out"},
 		{cnp("egress: [{toGroups: [{}]}]" + open), "+++++", "in part; left out"},
 		{cnp("egress: [{toGroups: [{}]}]\nenableDefaultDeny: {ingress: true}"), "-----", "ingress, egress"},

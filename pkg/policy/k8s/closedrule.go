@@ -109,7 +109,7 @@ func withoutConditions(rule fields, word string) fields {
 	for i, value := range members {
 		member, _ := value.(fields)
 		if ports, _ := member["ports"].([]any); len(ports) > 0 {
-			members[i] = omit(member, append(slices.Collect(maps.Keys(api.PortRule{}.Unsupported())), "rules")...)
+			members[i] = omit(member, append(slices.Collect(maps.Keys(api.PortRule{}.Unsupported())), "rules", "serverNames")...)
 			out["toPorts"] = members
 		}
 	}

@@ -19,7 +19,10 @@ func (t *translator) nodeSubject(r *api.Rule, path string) labels.Selector {
 		t.fail(at, "cannot be combined with endpointSelector; write two members of specs")
 	}
 	withoutL7 := func(section string, index int, ports []api.PortRule) {
-		if i := slices.IndexFunc(ports, hasL7); i >= 0 {
+		if i := slices.IndexFunc(ports, hasServerNames); i >= 0 {
+			t.fail(fmt.Sprintf("%s.%s[%d].toPorts[%d].serverNames", path, section, index, i), "is not supported for nodes; remove it, which allows all traffic on the port")
+		}
+		if i := slices.IndexFunc(ports, hasRequests); i >= 0 {
 			t.fail(fmt.Sprintf("%s.%s[%d].toPorts[%d].rules", path, section, index, i), "HTTP and DNS rules are not supported for nodes; remove them, which allows all traffic on the port")
 		}
 	}

@@ -14,9 +14,13 @@ import (
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
-func hasL7(r api.PortRule) bool { return r.Rules != nil && len(r.Rules.HTTP)+len(r.Rules.DNS) > 0 }
+func hasL7(r api.PortRule) bool { return hasRequests(r) || hasServerNames(r) }
 
-// l7Rules makes a rule of each member of toPorts that has HTTP or DNS rules. element is the
+func hasRequests(r api.PortRule) bool {
+	return r.Rules != nil && len(r.Rules.HTTP)+len(r.Rules.DNS) > 0
+}
+
+// l7Rules makes a rule of each member of toPorts that has HTTP, DNS or TLS rules. element is the
 // rule of the other members.
 func (t *translator) l7Rules(element types.Rule, peers ciliumPeers, members []api.PortRule, path string) (out []types.Rule) {
 	for i, m := range members {
@@ -27,8 +31,12 @@ func (t *translator) l7Rules(element types.Rule, peers ciliumPeers, members []ap
 		r.Ref.Part = i + 1
 		at := path + r.Ref.PartPath()
 		r.Ref.Line = t.object.lines.of(at)
-		r.L7 = t.l7(&r, m.Rules, at+".rules")
-		r.Ports = t.l7Ports(m.Ports, r.L7.Parser, at)
+		if hasServerNames(m) {
+			r.L7, r.Ports = t.serverNames(&r, m, at+".serverNames"), t.tlsPorts(m.Ports, at+".ports")
+		} else {
+			r.L7 = t.l7(&r, m.Rules, at+".rules")
+			r.Ports = t.l7Ports(m.Ports, r.L7.Parser, at)
+		}
 		if len(m.Ports) == 0 {
 			if r.L7.Parser == types.ParserDNS {
 				t.fail(at+".ports", "is empty, but DNS rules need a port; list port 53")

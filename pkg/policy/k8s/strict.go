@@ -285,7 +285,7 @@ func asksNothing(name string, value *yaml.Node) bool {
 		return len(value.Content) == 2 && text(value.Content[0]) == "mode" && text(child(value, "mode")) == "disabled"
 	case "l7proto":
 		return value.Kind == yaml.ScalarNode && value.Value == ""
-	case "fromRequires", "toRequires", "serverNames", "kafka", "l7":
+	case "fromRequires", "toRequires", "kafka", "l7":
 		return value.Kind == yaml.SequenceNode && len(value.Content) == 0
 	}
 	return false

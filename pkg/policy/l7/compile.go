@@ -47,7 +47,7 @@ func (e *RuleError) Unwrap() error { return e.Err }
 
 // Compile prepares a set for matching. The error is a *RuleError, unless the parser is unknown.
 func Compile(s types.L7Set) (*Set, error) {
-	if s.Parser != types.ParserHTTP && s.Parser != types.ParserDNS {
+	if s.Parser != types.ParserHTTP && s.Parser != types.ParserDNS && s.Parser != types.ParserTLS {
 		return nil, fmt.Errorf("parser %d is not known", s.Parser)
 	}
 	out := &Set{parser: s.Parser, rules: make([]rule, len(s.Rules))}

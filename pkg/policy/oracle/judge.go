@@ -64,6 +64,7 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 	}
 	var isolating []types.Resource
 	var matching []*types.Rule
+	hasDNSRule := false
 	best := map[types.Tier]*types.Rule{}
 	for _, p := range policies {
 		if p.Nodes || !p.Subject.Matches(subject.labels) {
@@ -74,6 +75,7 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 		}
 		for i := range p.Rules {
 			r := &p.Rules[i]
+			hasDNSRule = hasDNSRule || r.Direction == dir && r.L7 != nil && r.L7.Parser == types.ParserDNS
 			if r.Direction != dir || !peersMatch(r.Peers, peer) || !portsMatch(r.Ports, c, dst) {
 				continue
 			}
@@ -87,7 +89,7 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 	for _, tier := range []types.Tier{types.TierAdmin, types.TierNormal, types.TierBaseline} {
 		if r := best[tier]; r != nil && r.Verdict != types.Pass {
 			if r.L7 != nil {
-				return redirect(r, matching, peer, len(isolating) == 0 && mode != types.ModeAlways && !isInit)
+				return redirect(r, matching, peer, len(isolating) == 0 && mode != types.ModeAlways && !isInit, hasDNSRule)
 			}
 			return Judgement{Judged: true, Verdict: r.Verdict, Ref: r.Ref}
 		}

@@ -12,21 +12,23 @@ import (
 type Proxy struct {
 	types.L7
 	Open bool // every request of the Parser passes
+
+	echNames []types.NameMatch // those of ServerNames that also match an encrypted ClientHello
 }
 
 // redirect judges a connection whose strongest rule has an L7 part. open says that the
 // direction allows by default.
-func redirect(best *types.Rule, matching []*types.Rule, peer end, open bool) Judgement {
-	p := &Proxy{types.L7{Parser: best.L7.Parser}, open}
-	var forAnybody, namesPeer bool
+func redirect(best *types.Rule, matching []*types.Rule, peer end, open, hasDNSRule bool) Judgement {
+	p := &Proxy{L7: types.L7{Parser: best.L7.Parser}, Open: open}
+	var forAnybody, namesPeer, conflict bool
 	for _, r := range matching {
 		switch {
 		case r.Tier != best.Tier || r.Priority != best.Priority:
 		case r.L7 == nil:
 			p.Open = true
-		case r.L7.Parser != p.Parser:
-			return Judgement{Judged: true, Ref: types.RuleRef{Kind: types.KindParserConflict}}
 		default:
+			conflict = conflict || r.L7.Parser != p.Parser
+			p.addServerNames(r, peer, hasDNSRule)
 			p.HTTP, p.DNS = append(p.HTTP, r.L7.HTTP...), append(p.DNS, r.L7.DNS...)
 			forAnybody = forAnybody || r.Peers == nil
 			for _, s := range r.Peers {
@@ -37,6 +39,9 @@ func redirect(best *types.Rule, matching []*types.Rule, peer end, open bool) Jud
 	}
 	if best.Direction == types.Ingress && peer.local && forAnybody && !namesPeer {
 		return allow(types.KindLocalNode)
+	}
+	if conflict {
+		return Judgement{Judged: true, Ref: types.RuleRef{Kind: types.KindParserConflict}}
 	}
 	return Judgement{Judged: true, Verdict: types.Allow, Ref: best.Ref, Proxy: p}
 }
@@ -51,10 +56,14 @@ func (p *Proxy) AllowsHTTP(method, path string) bool {
 
 // AllowsDNS judges a query for a name in lower case without a final dot.
 func (p *Proxy) AllowsDNS(name string) bool {
+	return p.Parser == types.ParserDNS && (p.Open || anyMatches(p.DNS, name))
+}
+
+func anyMatches(patterns []types.NameMatch, name string) bool {
 	expression := strings.NewReplacer("**.", `([-\w]+\.)+`, "*", `[-\w]*`, ".", `\.`)
-	return p.Parser == types.ParserDNS && (p.Open || slices.ContainsFunc(p.DNS, func(m types.NameMatch) bool {
+	return slices.ContainsFunc(patterns, func(m types.NameMatch) bool {
 		return m == "*" || whole(expression.Replace(string(m)), name)
-	}))
+	})
 }
 
 func whole(expr, text string) bool {

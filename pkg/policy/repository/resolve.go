@@ -111,6 +111,9 @@ func ruleIDs(sp *policy.SelectorPolicy) []types.RuleID {
 		if d.UnknownPod != nil {
 			out = append(out, d.UnknownPod.Entry.Rule)
 		}
+		if d.Conflict != nil {
+			out = append(out, d.Conflict.ID)
+		}
 		if d.Unproxied != nil {
 			out = append(out, d.Unproxied.ID)
 		}

@@ -15,25 +15,31 @@ const (
 	ParserNone Parser = iota
 	ParserHTTP
 	ParserDNS
+	ParserTLS
 )
 
-// String prints "HTTP", "DNS" or "none".
+// String prints "HTTP", "DNS", "TLS" or "none".
 func (p Parser) String() string {
 	switch p {
 	case ParserHTTP:
 		return "HTTP"
 	case ParserDNS:
 		return "DNS"
+	case ParserTLS:
+		return "TLS"
 	}
 	return "none"
 }
 
-// L7 limits a Rule to the requests that match an element of HTTP or DNS. Only the list of
+// L7 limits a Rule to the requests that match an element of HTTP, DNS or ServerNames. Only the list of
 // the Parser is set.
 type L7 struct {
 	Parser Parser
 	HTTP   []HTTPMatch
 	DNS    []NameMatch
+
+	ServerNames []NameMatch
+	DenyECH     bool // ServerNames match no encrypted ClientHello
 }
 
 // String prints "HTTP GET /a, POST /b" or "DNS *.example.com". Different values print differently.
@@ -45,6 +51,12 @@ func (l L7) Requests() (parts []string) {
 		parts = append(parts, m.String())
 	}
 	for _, m := range l.DNS {
+		parts = append(parts, string(m))
+	}
+	for _, m := range l.ServerNames {
+		if l.DenyECH {
+			m += " without ECH"
+		}
 		parts = append(parts, string(m))
 	}
 	return parts
@@ -139,6 +151,12 @@ type L7Rule struct {
 	AnyServer bool `json:"anyServer,omitempty"`
 	// ServerNamespace is set if the rule selects only DNS servers in this namespace.
 	ServerNamespace string `json:"serverNamespace,omitempty"`
+
+	ServerNames []NameMatch `json:"serverNames,omitempty"`
+	DenyECH     bool        `json:"denyECH,omitempty"`
+	// NeedsLookup lets an element of ServerNames match an outside server only if a DNS answer
+	// gave its address for a name which that element selects.
+	NeedsLookup bool `json:"needsLookup,omitempty"`
 }
 
 // Key is equal for sets with equal content, and for no others.

@@ -111,11 +111,14 @@ type NameSet struct {
 	IPv6      identity.NumericIdentity `json:"ipv6"`
 }
 
-// NameSelectors returns the names and patterns among the peers of the policies, sorted and
-// each once; nil if there are none.
+// NameSelectors returns the names and patterns among the peers of the policies and their server names
+// at egress, sorted and each once; nil if there are none.
 func NameSelectors(policies []*Policy) (out []NameMatch) {
 	for _, p := range policies {
 		for i := range p.Rules {
+			if r := &p.Rules[i]; r.L7 != nil && r.Direction == Egress {
+				out = append(out, r.L7.ServerNames...)
+			}
 			for _, peer := range p.Rules[i].Peers {
 				if peer.Name != "" {
 					out = append(out, peer.Name)

@@ -110,7 +110,7 @@ const (
 	// KindUnknownPod denies because the other end is a pod on another node whose labels are
 	// not known, and the verdict may depend on them.
 	KindUnknownPod
-	// KindParserConflict denies because an HTTP rule and a DNS rule match the same connection.
+	// KindParserConflict denies because rules with different parsers match the same connection.
 	KindParserConflict
 	// KindHostBuiltIn allows traffic that a node needs, whatever its host policies say.
 	KindHostBuiltIn
@@ -252,7 +252,7 @@ func (r RuleRef) String() string {
 	case KindUnknownPod:
 		return "the rule for unknown pods: the other end is in the pod prefix of another node, but no Pod object has its address"
 	case KindParserConflict:
-		return "a conflict: an HTTP rule and a DNS rule match the same peer and port"
+		return "a conflict: rules for two of HTTP, DNS and TLS match the same peer and port"
 	case KindHostBuiltIn:
 		return "the built-in host rule " + strconv.Quote(r.Name)
 	case KindClosed:

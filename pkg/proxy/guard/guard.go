@@ -30,11 +30,16 @@ type policy struct {
 	wire.Policy
 	compiled map[types.L7SetID]*l7.Set
 	replaced chan struct{}
+	names    selectorIndex
 }
 
 // New returns a Guard without sets. lookup reads a flow from the kernel, if it is there.
 func New(lookup func(Tuple) (Row, bool)) *Guard {
-	g := &Guard{lookup: lookup, answered: make(chan struct{}, 1), problems: map[wire.Problem]uint64{}}
+	g := &Guard{answered: make(chan struct{}, 1), problems: map[wire.Problem]uint64{}}
+	g.lookup = func(t Tuple) (Row, bool) {
+		row, found := lookup(t)
+		return g.policy.Load().withoutOpenTLS(row), found
+	}
 	g.policy.Store(&policy{replaced: make(chan struct{})})
 	return g
 }
@@ -53,7 +58,7 @@ func (g *Guard) SetPolicy(p wire.Policy) error {
 		}
 		compiled[id] = c
 	}
-	g.policy.Store(&policy{p, compiled, make(chan struct{})})
+	g.policy.Store(&policy{p, compiled, make(chan struct{}), indexSelectors(old.NameSets, p.NameSets)})
 	close(old.replaced)
 	return nil
 }

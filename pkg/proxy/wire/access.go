@@ -32,11 +32,18 @@ type Access struct {
 	// Rule allowed the request. For other verdicts it is the first rule that was tried.
 	Rule    types.RuleID `json:"rule,omitempty"`
 	Verdict Verdict      `json:"verdict"`
-	// Reason explains an Error, or why a forwarded request got no answer.
+	// Reason explains an Error or a denial, or why a forwarded request got no answer.
 	Reason  string        `json:"reason,omitempty"`
 	Latency time.Duration `json:"latency,omitempty"` // until the head of the answer
-	HTTP    *HTTP         `json:"http,omitempty"`    // exactly one of HTTP and DNS is set
+	HTTP    *HTTP         `json:"http,omitempty"`    // exactly one of HTTP, DNS and TLS is set
 	DNS     *DNS          `json:"dns,omitempty"`
+	TLS     *TLS          `json:"tls,omitempty"`
+}
+
+// TLS describes the ClientHello of a connection. It is empty if there was none.
+type TLS struct {
+	ServerName string `json:"serverName,omitempty"` // lower case, at most 253 bytes
+	ECH        bool   `json:"ech,omitempty"`        // it is encrypted, or pretends to be
 }
 
 // HTTP describes a request and its answer. Only Status is set if the request was unreadable.

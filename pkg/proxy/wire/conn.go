@@ -14,7 +14,7 @@ const sendTimeout = 5 * time.Second
 type Conn struct {
 	net.Conn
 	decoder *json.Decoder
-	packs   atomic.Bool // the peer has the same packing
+	packing atomic.Int64 // of the peer
 }
 
 // envelope is a Message on the socket.
@@ -31,7 +31,7 @@ func NewConn(c net.Conn) *Conn { return &Conn{Conn: c, decoder: json.NewDecoder(
 // because a part of the message may have been written.
 func (c *Conn) Send(m Message) error {
 	e := envelope{Message: m, Packing: packing}
-	if len(m.Log) > 0 && c.packs.Load() {
+	if len(m.Log) > 0 && c.packing.Load() == packing {
 		e.Log, e.Packed = nil, pack(m.Log)
 	}
 	line, err := json.Marshal(e)
@@ -51,9 +51,12 @@ func (c *Conn) Send(m Message) error {
 func (c *Conn) Receive() (Message, error) {
 	var e envelope
 	err := c.decoder.Decode(&e)
-	c.packs.Store(e.Packing == packing)
+	c.packing.Store(int64(e.Packing))
 	if err == nil && e.Packed != nil {
 		e.Log, err = unpack(e.Packed)
 	}
 	return e.Message, err
 }
+
+// PeerKnowsTLS reports whether the sender of the last message has TLS rules. They came with packing 2.
+func (c *Conn) PeerKnowsTLS() bool { return c.packing.Load() >= 2 }

@@ -9,7 +9,7 @@ import (
 
 // packing is the version of the binary form of access records. Raise it with each change of
 // packAccess. As JSON, the record of a DNS query costs a quarter of all the work for it.
-const packing = 1
+const packing = 2
 
 // packer appends values to data, or takes them from it, so that one function describes the
 // layout for both directions.
@@ -61,6 +61,10 @@ func packAccess(p *packer, a *Access) {
 		list(p, &d.Addrs, short)
 		number(p, &d.TTL)
 		number(p, &d.Held)
+	}
+	if t := optional(p, &a.TLS); t != nil {
+		text(p, &t.ServerName)
+		flag(p, &t.ECH)
 	}
 }
 

@@ -16,10 +16,11 @@ var fullLog = []Access{{}, {
 	time.Unix(1, 2).UTC(), netip.MustParseAddrPort("10.0.0.1:3"), netip.MustParseAddrPort("[fd00::1]:4"), true, 5, 1 << 31, 7, true, 8, Audit, "why", 9,
 	&HTTP{"HTTP/2.0", "GET", "host", "/ä", 200, []string{"a", ""}},
 	&DNS{"name", "A", -1, []string{"alias"}, []netip.Addr{netip.IPv6Loopback()}, 10, time.Hour},
+	&TLS{"server", true},
 }}
 
 func TestRecordsArePackedOnlyForAPeerWithTheSamePacking(t *testing.T) {
-	for greeting, field := range map[string]string{`{}`: `"log"`, `{"packing":999}`: `"log"`, `{"packing":1}`: `"packed"`} {
+	for greeting, field := range map[string]string{`{}`: `"log"`, `{"packing":999}`: `"log"`, `{"packing":1}`: `"log"`, `{"packing":2}`: `"packed"`} {
 		ours, peer := net.Pipe()
 		c := NewConn(ours)
 		go io.WriteString(peer, greeting)

@@ -17,6 +17,7 @@ export function traffic({ l7, closed }) {
   if (closed?.how == "pushed-out") return "pushed out of the full conntrack table";
   if (closed) return `${closed.how}, ${count(closed.packets, "packet")}, ${count(closed.bytes, "byte")}`;
   if (!l7) return "";
+  if (l7.protocol == "TLS") return `TLS ${l7.serverName ?? "(no name)"}${l7.ech ? " (ECH)" : ""}`;
   return l7.protocol == "DNS" ? `DNS ${l7.queryType ?? ""} ${l7.query ?? "."}` : `${l7.method ?? ""} ${l7.host ?? ""}${l7.path ?? ""} ${l7.status ?? ""}`;
 }
 

@@ -26,7 +26,7 @@ function Rule({ rule, event: e }) {
   const [p] = rule.policies;
   const verb = e.closed ? "Decided" : e.outcome == "dropped" || e.outcome == "audit" ? "Denied" : "Allowed";
   const name = `${rule.section}[${rule.index}]`;
-  const unmatched = verb == "Denied" && e.l7 && (e.l7.protocol == "DNS" ? "DNS" : "HTTP"); // such rules only allow
+  const unmatched = verb == "Denied" && e.l7 && e.reason != "invalid-packet" && (["DNS", "TLS"].includes(e.l7.protocol) ? e.l7.protocol : "HTTP"); // such rules only allow
   if (rule.kind == "policy") return html`
     <h3>${unmatched ? `Denied, because no ${unmatched} rule of ${name} matches` : `${verb} by the rule ${name}`}</h3>
     <div class="card"><${PolicyLink} policy=${p} /><${Place} file=${p.file} line=${rule.line || p.line} /><${Yaml} policy=${p} line=${rule.line} /></div>`;
@@ -54,6 +54,7 @@ export function Verdict({ uuid }) {
   return html`<${Panel} of="flow" title="${peer(e.source)} → ${peer(e.destination)}">
     <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${time(e.time)} · node ${e.node}</span></p>
     ${traffic(e) && html`<p>${traffic(e)}</p>`}
+    ${e.l7?.reason && html`<p>The proxy reports: ${e.l7.reason}</p>`}
     ${e.reply && html`<p>The dropped packet was a reply in a connection that was already open.</p>`}
     ${e.outcome == "audit" && html`<p class="notice">The endpoint is in audit mode, so the traffic was let through.</p>`}
     ${data.verdictNow && data.verdictNow != e.verdict && html`<p class="notice">The present policies ${data.verdictNow} this connection at ${e.direction}.</p>`}

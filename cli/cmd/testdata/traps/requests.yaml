@@ -36,3 +36,37 @@ spec:
         - matchName: example.com # want WL503
     - toCIDR: [9.9.9.9/32]
       toPorts: [{ports: [{port: "853"}]}]
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: browser, namespace: tls, labels: {app: browser}}
+spec: {containers: [{name: c, image: i}]}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: alpine, namespace: tls, labels: {app: alpine}}
+spec: {containers: [{name: c, image: i}]}
+---
+apiVersion: v1
+kind: Namespace
+metadata: {name: tls, labels: {kubernetes.io/metadata.name: tls}}
+---
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {name: names, namespace: tls}
+specs:
+  - endpointSelector: {matchLabels: {app: browser}}
+    egress:
+      - toCIDR: [172.30.0.0/24]
+        toPorts:
+          - ports: [{port: "443"}]
+            serverNames: [example.com] # want WL507
+  - endpointSelector: {matchLabels: {app: alpine}}
+    egress:
+      - toEntities: [cluster]
+        toPorts:
+          - ports: [{port: "53"}]
+            rules: {dns: [{matchName: example.com}]} # want WL509
+          - ports: [{port: "443", protocol: UDP}]
+          - ports: [{port: "443"}]
+            serverNames: [example.com] # want WL508
