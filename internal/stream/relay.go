@@ -34,9 +34,8 @@ func (r *Relay) Run() {
 			r.Close()
 			return
 		}
-		if r.From.Forward(r.To, len(r.From.Buffered())) != nil {
-			return // the other direction passes on the peer's last bytes, and then ends the tunnel
-		}
+		// After a failure, the other direction passes on the peer's last bytes and ends the tunnel.
+		_ = r.From.Forward(r.To, len(r.From.Buffered()))
 	}
 }
 

@@ -65,14 +65,20 @@ func MatchDNS(name string, sets ...*Set) (d Decision) {
 }
 
 // MatchHTTP judges a request by the sets of one direction; nil sets are skipped.
-func MatchHTTP(req Request, sets ...*Set) (d Decision) {
+// It judges only this form of the request; see Received for one that is forwarded as it is.
+func MatchHTTP(req Request, sets ...*Set) Decision {
+	return matchHTTP(req, sets, func(*httpMatch) bool { return true })
+}
+
+// matchHTTP leaves out the elements of rules that are not eligible.
+func matchHTTP(req Request, sets []*Set, eligible func(*httpMatch) bool) (d Decision) {
 	eachRule(sets, types.ParserHTTP, func(r *rule) {
 		if r.Everything {
 			d.allow(r)
 		}
 		for i := range r.http {
 			m := &r.http[i]
-			if d.Rule != 0 && !m.acts || !m.matches(req) {
+			if d.Rule != 0 && !m.acts || !eligible(m) || !m.matches(req) {
 				continue
 			}
 			d.allow(r)

@@ -101,7 +101,7 @@ var ambiguous = []string{"%2F", "%5C", "%252F", "%255C", "%252E", "/.;", "/..;",
 func cleanPath(p string) (string, error) {
 	if strings.ContainsFunc(p, func(c rune) bool { return c != '/' && !unreserved(c) }) {
 		var err error
-		if p, err = canonicalEscapes(p); err != nil {
+		if p, err = canonicalEscapes(p, true); err != nil {
 			return "", err
 		}
 		upper := strings.ToUpper(p)
@@ -118,9 +118,9 @@ func cleanPath(p string) (string, error) {
 	return clean, nil
 }
 
-// canonicalEscapes decodes unreserved characters, writes other escapes in upper case, and
-// escapes the bytes that a path may not contain (RFC 3986, 6.2.2).
-func canonicalEscapes(p string) (string, error) {
+// canonicalEscapes decodes unreserved characters on request, writes other escapes in upper case,
+// and escapes the bytes that a path may not contain (RFC 3986, 6.2.2).
+func canonicalEscapes(p string, decode bool) (string, error) {
 	out := make([]byte, 0, len(p))
 	for i := 0; i < len(p); i++ {
 		c, escaped := p[i], p[i] == '%'
@@ -133,7 +133,7 @@ func canonicalEscapes(p string) (string, error) {
 		switch {
 		case c < ' ' || c == 0x7f:
 			return "", errors.New("the path has an escaped control character")
-		case unreserved(rune(c)), !escaped && strings.IndexByte("/!$&'()*+,;=:@[]", c) >= 0:
+		case unreserved(rune(c)) && (decode || !escaped), !escaped && strings.IndexByte("/!$&'()*+,;=:@[]", c) >= 0:
 			out = append(out, c)
 		default:
 			const digits = "0123456789ABCDEF"

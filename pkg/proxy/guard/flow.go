@@ -53,6 +53,9 @@ type Side struct {
 	audit  bool
 }
 
+// Audits reports whether this end lets denied requests pass.
+func (s *Side) Audits() bool { return s.audit }
+
 // Decide writes a decision into the record, and reports whether the request passes.
 func (s *Side) Decide(d l7.Decision) bool {
 	switch {

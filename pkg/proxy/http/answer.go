@@ -1,95 +1,104 @@
 package http
 
 import (
+	"cmp"
+	"errors"
 	"io"
-	"maps"
 	"net/http"
-	"strings"
-	"sync"
-	"time"
+
+	"github.com/weirnet/weir/internal/http1"
+	"github.com/weirnet/weir/internal/stream"
 )
 
-var buffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
-
-// grpcStatus maps the proxy's own answers to PERMISSION_DENIED and UNAVAILABLE.
-var grpcStatus = map[int]string{http.StatusForbidden: "7", http.StatusServiceUnavailable: "14"}
-
-// refuse answers in the place of the server.
-func refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
-	h := w.Header()
-	h.Set("Server", "weir-proxy")
-	if r.ProtoMajor == 1 && (r.ContentLength != 0 || status != http.StatusForbidden) {
-		h.Set("Connection", "close")
-		// net/http reads the rest of the upload, which may never come.
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(time.Second))
+// readAnswers reads an HTTP/1 server until it ends, or until the connection is parked.
+func (c *conn) readAnswers() {
+	for resume := c.readAnswers; ; {
+		err := c.upstream.Await(resume)
+		if errors.Is(err, stream.ErrParked) {
+			return
+		}
+		if err == nil && !skipEmptyLines(c.upstream) {
+			continue
+		}
+		e := c.nextExchange()
+		if e == nil {
+			return
+		}
+		// Surplus bytes must not become the answer to the next request.
+		open := c.forwardAnswer(e) && (c.tunnel != nil || !skipEmptyLines(c.upstream))
+		if !open {
+			c.finish()
+		}
+		e.releaseBody(false)
+		e.release()
+		c.turn.Unlock()
+		if !open {
+			return
+		}
+		if c.tunnel != nil {
+			c.tunnel.toClient.Run()
+			return
+		}
 	}
-	if code := grpcStatus[status]; code != "" && r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
-		h.Set("Content-Type", "application/grpc")
-		h.Set("Grpc-Status", code)
-		h.Set("Grpc-Message", text)
-		return
-	}
-	http.Error(w, text, status)
 }
 
-// relay passes an answer to the client, each part as soon as it arrives.
-func relay(w http.ResponseWriter, answer *http.Response) {
-	h := w.Header()
-	h["Content-Type"], h["Date"] = nil, nil // otherwise net/http invents them
-	dropHopHeaders(answer.Header)
-	maps.Copy(h, answer.Header)
-	w.WriteHeader(answer.StatusCode)
-	flusher := w.(http.Flusher)
-	if answer.ContentLength < 0 { // a stream, whose first bytes may be far away
-		flusher.Flush()
+// forwardAnswer forwards the interim answers and the final one. It reports whether the connection goes on.
+func (c *conn) forwardAnswer(e *exchange) bool {
+	silent := len(c.upstream.Buffered()) == 0
+	answer, length, err := c.readFinalHead(e)
+	switch failure := e.failure.Load(); {
+	case err == nil:
+	case c.ctx.Err() != nil:
+		e.log(http.StatusServiceUnavailable, "the client left before the answer")
+		return false
+	case failure == nil && silent && !e.isFirst:
+		// The server closed an idle connection at this moment. Clients that see the same try again.
+		e.log(http.StatusServiceUnavailable, "the server closed the connection")
+		return false
+	default:
+		c.refuse(e, cmp.Or(failure, noAnswer(err)))
+		return false
 	}
-	buffer := buffers.Get().(*[32 << 10]byte)
+	isLast := e.isLast || c.server.draining.Load() || e.restricted && answer.Status >= 300 && !e.uploaded.Load()
+	if answer.Tunnel {
+		if c.tunnel, isLast = e.newTunnel(&answer), false; c.tunnel == nil {
+			c.refuse(e, &refusal{http.StatusBadGateway, "the server switched to a protocol that was not requested"})
+			return false
+		}
+	}
+	if isLast {
+		head := answer.Head.With("Connection", "close")
+		c.upstream.Replace(length, string(head))
+		length = len(head)
+	}
+	e.releaseBody(answer.Status < 300)
+	e.log(answer.Status, "")
+	switch err = forwardMessage(c.upstream, c.client, length, answer.Body, func() {}); {
+	case errors.Is(err, io.EOF): // the server may still be reading
+		c.client.CloseWrite()
+		e.upload.Wait()
+	case err != nil:
+		c.abort()
+	case isLast && answer.Status < 300:
+		e.upload.Wait()
+	}
+	return err == nil && !isLast
+}
+
+// readFinalHead forwards interim answers. The head that it returns is at the start of the unread bytes.
+func (c *conn) readFinalHead(e *exchange) (answer http1.Response, length int, err error) {
 	for {
-		n, err := answer.Body.Read(buffer[:])
-		if n > 0 {
-			if _, err := w.Write(buffer[:n]); err != nil {
-				panic(http.ErrAbortHandler) // HTTP/2 may still read the buffer, so it is not reused
-			}
+		if length, err = readHead(c.upstream, maxAnswerHead); err == nil {
+			answer, err = http1.ParseResponse(c.upstream.Buffered()[:length], e.request.Method)
 		}
-		if err == io.EOF {
-			break
+		if err != nil || answer.Status >= http.StatusOK || answer.Tunnel {
+			return answer, length, err
 		}
-		flusher.Flush()
-		if err != nil {
-			panic(http.ErrAbortHandler) // the client must see that the answer is incomplete
+		if answer.Status == http.StatusContinue {
+			e.releaseBody(true)
 		}
-	}
-	if answer.ProtoMajor == 1 && answer.ContentLength > 0 {
-		flusher.Flush() // the client need not wait for the clean-up
-	}
-	buffers.Put(buffer)
-	for name, values := range answer.Trailer {
-		h[http.TrailerPrefix+name] = values
-	}
-}
-
-// tunnel completes a WebSocket handshake, and copies bytes until both sides have finished.
-func tunnel(w http.ResponseWriter, h http.Header, server io.ReadWriteCloser) {
-	client, buffered, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		panic(http.ErrAbortHandler)
-	}
-	defer client.Close()
-	buffered.WriteString("HTTP/1.1 101 Switching Protocols\r\n")
-	h.Write(buffered)
-	buffered.WriteString("\r\n")
-	if buffered.Flush() != nil {
-		return
-	}
-	pipe := func(to io.Writer, from io.Reader) {
-		_, err := io.Copy(to, from)
-		if half, ok := to.(interface{ CloseWrite() error }); err != nil || !ok || half.CloseWrite() != nil {
-			client.Close()
-			server.Close()
+		if err = c.upstream.Forward(c.client, length); err != nil {
+			return answer, length, err
 		}
 	}
-	var both sync.WaitGroup
-	both.Go(func() { pipe(server, buffered.Reader) })
-	pipe(client, server)
-	both.Wait()
 }

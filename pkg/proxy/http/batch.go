@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/proxy/socket"
@@ -24,7 +23,6 @@ var pingAck = []byte{0, 0, 8, 6, 1, 0, 0, 0, 0}
 // packet of its own, which makes five or more for one gRPC call.
 type batcher struct {
 	*socket.Conn
-	http2 atomic.Bool // never cleared
 
 	mu      sync.Mutex
 	pending []byte
@@ -33,9 +31,6 @@ type batcher struct {
 }
 
 func (b *batcher) Write(p []byte) (int, error) {
-	if !b.http2.Load() {
-		return b.Conn.Write(p)
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.pending)+len(p) > maxBatch {
@@ -76,9 +71,7 @@ func (b *batcher) flushLocked() {
 }
 
 func (b *batcher) Close() error {
-	if b.http2.Load() {
-		defer time.AfterFunc(lastWrite, func() { b.Conn.Close() }).Stop()
-		b.flush()
-	}
+	defer time.AfterFunc(lastWrite, func() { b.Conn.Close() }).Stop()
+	b.flush()
 	return b.Conn.Close()
 }

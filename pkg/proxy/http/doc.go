@@ -1,4 +1,4 @@
-// Package http is the HTTP side of weir-proxy: HTTP/1.1, WebSocket, and HTTP/2 without TLS,
+// Package http is the HTTP side of weir-proxy: HTTP/1 with its tunnels, and HTTP/2 without TLS,
 // which carries gRPC.
 //
 // # What
@@ -12,14 +12,13 @@
 //
 // # Rules
 //
-// A request is parsed and written anew, so the server sees only the request that was matched.
-// Two clients never share a connection to a server, and a client learns when its server closes.
-// Bodies are streamed. An allowed request has no time limit. Only an accepted WebSocket
-// handshake turns a connection into a tunnel.
+// In HTTP/1, internal/http1 checks each message, and its bytes are forwarded. The server gets no
+// byte of a request before it has answered the former one, so bytes become a tunnel only after the
+// server has agreed. A client has one connection to its server, and sees how that ends; no request
+// is repeated. Bodies are streamed. An allowed request has no time limit.
 //
-// httputil.ReverseProxy is not used: it changes headers and queries, and may split gRPC's
-// answer of headers alone into two frames, which clients refuse. net/http parses and writes all
-// messages, but HTTP/1 requests bypass its Transport, for speed and memory.
+// net/http reads and writes HTTP/2. httputil.ReverseProxy is not used: it changes headers and
+// queries, and may split gRPC's answer of headers alone into two frames, which clients refuse.
 //
 // # Try it
 //

@@ -1,200 +1,206 @@
 package http
 
 import (
-	"bufio"
-	"context"
+	"bytes"
 	"errors"
+	"fmt"
 	"io"
-	"math"
+	"net"
 	"net/http"
-	"os"
-	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/weirnet/weir/internal/http1"
+	"github.com/weirnet/weir/internal/stream"
 )
 
-const (
-	continueWait = time.Second            // for a server that ignores Expect: 100-continue
-	uploadWait   = 50 * time.Millisecond  // for the end of an upload whose answer is complete
-	watchAfter   = 100 * time.Millisecond // of idleness, until a goroutine waits for the server's close
-)
+const http2Head = "PRI * HTTP/2.0\r\n\r\n"
 
-var (
-	readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
-	writers = sync.Pool{New: func() any { return bufio.NewWriter(nil) }}
+var errHeadTooLong = &http1.Error{Status: http.StatusRequestHeaderFieldsTooLarge, Reason: "the head of the request exceeds 64 KiB"}
 
-	repeatable = []string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}
-)
+// readRequests reads the client until it ends, or until the connection is parked or changes its protocol.
+func (c *conn) readRequests() {
+	for resume := c.readRequests; ; {
+		if err := c.client.Await(resume); err != nil {
+			if !errors.Is(err, stream.ErrParked) {
+				c.clientEnded(err)
+			}
+			return
+		}
+		if c.discards {
+			c.keepLingering()
+			c.client.Discard(len(c.client.Buffered()))
+			continue
+		}
+		c.turn.Lock()
+		switch {
+		case c.tunnel != nil:
+			c.tunnel.toServer.Run()
+			return
+		case c.keepLingering(), !skipEmptyLines(c.client):
+			c.client.Discard(len(c.client.Buffered()))
+			c.turn.Unlock()
+			continue
+		}
+		length, err := c.readRequestHead()
+		if !c.isHTTP1 && string(c.client.Buffered()[:length]) == http2Head {
+			c.serveHTTP2()
+			return
+		}
+		c.isHTTP1 = true
+		c.serveRequest(length, err)
+	}
+}
 
-// roundTrip1 sends an HTTP/1 request from the calling goroutine; http.Transport would pass it
-// through two more. The caller must close the body of the answer before the next call.
-func (c *conn) roundTrip1(r *http.Request) (answer *http.Response, err error) {
-	server := c.idle.take()
-	reused := server != nil
-	if !reused {
-		if server, err = c.dial(r.Context()); err != nil {
-			return nil, err
+// clientEnded passes on a reset or a half-close. A request in progress is still answered.
+func (c *conn) clientEnded(err error) {
+	c.setTimeout(0)
+	if !errors.Is(err, io.EOF) {
+		c.abort()
+		return
+	}
+	if c.turn.TryLock() && c.tunnel == nil {
+		c.close()
+		return
+	}
+	c.upstream.CloseWrite()
+	c.client.OnHangup(c.close)
+}
+
+// skipEmptyLines drops the line ends that some programs send after a body, and reports whether bytes are left.
+func skipEmptyLines(from *stream.Conn) bool {
+	rest := bytes.TrimLeft(from.Buffered(), "\r\n")
+	from.Discard(len(from.Buffered()) - len(rest))
+	return len(rest) > 0
+}
+
+// readHead waits until the unread bytes begin with a complete head, and returns its length.
+func readHead(from *stream.Conn, limit int) (int, error) {
+	for searched := 0; ; {
+		p := from.Buffered()
+		if length := http1.HeadLength(p[:min(len(p), limit)], searched); length > 0 {
+			return length, nil
+		}
+		if searched = len(p); searched >= limit {
+			return 0, errHeadTooLong
+		}
+		if err := from.Fill(); err != nil {
+			return 0, err
 		}
 	}
-	e := &exchange{upstream: server, idle: &c.idle, limit: io.LimitedReader{R: server, N: maxAnswerHead}, in: readers.Get().(*bufio.Reader)}
-	e.in.Reset(&e.limit)
-	e.keep = context.AfterFunc(r.Context(), func() { server.Close() })
-	if answer, err = e.run(r); err == nil {
-		return answer, nil
-	}
-	e.Close()
-	if reused && e.limit.N == maxAnswerHead && r.Body == nil && slices.Contains(repeatable, r.Method) {
-		return c.roundTrip1(r) // the server closed the idle connection at this moment
-	}
-	return nil, err
 }
 
-// exchange is one request on a connection to the server. It is also the body of the answer,
-// and after status 101 the connection itself.
-type exchange struct {
-	*upstream
-	idle  *idle
-	limit io.LimitedReader // of the answer's head
-	in    *bufio.Reader
-	keep  func() bool // false if the client has left, which closes the connection
-
-	body                io.Reader
-	uploaded            chan bool // whether the whole request was sent; nil without a body
-	keepAlive, complete bool      // of the answer
+func (c *conn) readRequestHead() (int, error) {
+	defer c.setTimeout(0)
+	p := c.client.Buffered()
+	if !httpguts.IsTokenRune(rune(p[0])) { // such as TLS, whose client would wait in vain
+		return 0, http1.ErrNotHTTP
+	}
+	if http1.HeadLength(p, 0) == 0 {
+		c.setTimeout(c.server.config.HeaderTimeout)
+	}
+	return readHead(c.client, maxHeaderBytes)
 }
 
-func (e *exchange) run(r *http.Request) (*http.Response, error) {
-	upload, _ := r.Body.(*body)
-	if upload != nil {
-		e.startUpload(r, upload)
-	} else if err := e.send(r); err != nil {
-		return nil, err
+// serveRequest takes the results of readRequestHead, and the turn.
+func (c *conn) serveRequest(length int, err error) {
+	e := new(exchange)
+	r := &e.request
+	if err == nil {
+		*r, err = http1.ParseRequest(c.client.Buffered()[:length])
 	}
-	for {
-		answer, err := http.ReadResponse(e.in, r)
+	invalid, isInvalid := errors.AsType[*http1.Error](err)
+	if err != nil && !isInvalid {
+		c.close()
+		c.turn.Unlock()
+		return
+	}
+	refused := e.start(c, r.Proto, r.Method, r.Target, r.Host)
+	if isInvalid {
+		refused = &refusal{invalid.Status, invalid.Reason}
+	}
+	if refused == nil {
+		refused = e.admit()
+	}
+	if refused == nil {
+		e.uploaded.Store(r.Body.Done())
+		e.upload.Add(1)
+		if err = c.begin(e); err == nil {
+			c.client.Replace(length, string(r.Head))
+			c.discards = !c.forwardRequest(e)
+			return
+		}
+		refused = noAnswer(err)
+	}
+	c.client.Discard(length)
+	if !errors.Is(err, net.ErrClosed) {
+		c.refuse(e, refused)
+	}
+	if c.upstream == nil {
+		c.setTimeout(idleTimeout)
+	}
+	e.release()
+	c.turn.Unlock()
+}
+
+// forwardRequest sends the head at the start of the unread bytes, and then the body. It reports
+// whether it has sent all of it.
+func (c *conn) forwardRequest(e *exchange) bool {
+	defer e.upload.Done()
+	head := len(e.request.Head)
+	if e.wanted != nil {
+		_ = c.client.Forward(c.upstream, head) // readAnswers notices a failure
+		head = 0
+		select {
+		case wanted := <-e.wanted:
+			if !wanted {
+				return false
+			}
+		case <-time.After(continueWait):
+		}
+	}
+	err := forwardMessage(c.client, c.upstream, head, e.request.Body, func() { e.uploaded.Store(true) })
+	if invalid, ok := errors.AsType[*http1.Error](err); ok {
+		e.failure.Store(&refusal{invalid.Status, invalid.Reason})
+		c.upstream.Close() // readAnswers tells the client
+	}
+	return err == nil
+}
+
+// forwardMessage forwards head unread bytes and the body that follows. It calls complete before it
+// sends the last byte.
+func forwardMessage(from, to *stream.Conn, head int, body http1.Body, complete func()) error {
+	for ; ; head = 0 {
+		n, err := body.Scan(from.Buffered()[head:])
 		if err != nil {
-			upload.decide(false)
-			return nil, err
+			return err
 		}
-		switch status := answer.StatusCode; {
-		case status == http.StatusSwitchingProtocols:
-			e.body = e.in
-			e.keep() // the client of a tunnel may close its half
-		case status == http.StatusContinue:
-			upload.decide(true)
-			continue
-		case status/100 == 1:
-			continue
-		default:
-			e.body, e.keepAlive = answer.Body, !answer.Close && !r.Close
+		if body.Done() {
+			complete()
 		}
-		upload.decide(e.keepAlive)
-		e.limit.N, answer.Body = math.MaxInt64, e
-		return answer, nil
-	}
-}
-
-// startUpload sends a request in the background, because the server may answer before its end.
-func (e *exchange) startUpload(r *http.Request, upload *body) {
-	if httpguts.HeaderValuesContainsToken(r.Header["Expect"], "100-continue") {
-		upload.wanted = make(chan bool, 1)
-	}
-	e.uploaded = make(chan bool, 1)
-	go func() {
-		e.uploaded <- e.send(r) == nil
-		if upload.broken.Load() {
-			e.upstream.Close() // the server would wait for the rest
+		if err := from.Forward(to, head+n); err != nil || body.Done() {
+			return err
 		}
-	}()
-}
-
-func (e *exchange) send(r *http.Request) error {
-	out := writers.Get().(*bufio.Writer)
-	defer writers.Put(out)
-	out.Reset(unbuffered{e.upstream})
-	if err := r.Write(out); err != nil {
-		return err
-	}
-	return out.Flush()
-}
-
-// unbuffered makes a bufio.Writer pass on each part of a body at once.
-type unbuffered struct{ io.Writer }
-
-func (u unbuffered) ReadFrom(r io.Reader) (int64, error) { return io.Copy(u.Writer, r) }
-
-func (e *exchange) Read(p []byte) (int, error) {
-	n, err := e.body.Read(p)
-	e.complete = err == io.EOF
-	return n, err
-}
-
-// Close keeps the connection only if exactly one whole request and one whole answer have passed.
-func (e *exchange) Close() error {
-	if !e.keep() || !e.keepAlive || !e.complete || e.in.Buffered() > 0 || !e.sentAll() {
-		return e.upstream.Close()
-	}
-	readers.Put(e.in)
-	e.idle.put(e.upstream)
-	return nil
-}
-
-func (e *exchange) sentAll() bool {
-	if e.uploaded == nil {
-		return true
-	}
-	select {
-	case all := <-e.uploaded:
-		return all
-	case <-time.After(uploadWait):
-		return false
+		if err := from.Fill(); err != nil {
+			return err
+		}
 	}
 }
 
-// idle holds the connection to the server between two requests.
-type idle struct {
-	server  *upstream
-	timer   *time.Timer // starts watch
-	watched sync.WaitGroup
-}
-
-func (i *idle) put(server *upstream) {
-	i.server = server
-	i.watched.Add(1)
-	if i.timer == nil {
-		i.timer = time.AfterFunc(watchAfter, i.watch)
-	} else {
-		i.timer.Reset(watchAfter)
+// refuse answers in the place of the server. Only a denied request without a body leaves the connection open.
+func (c *conn) refuse(e *exchange, refused *refusal) {
+	e.log(refused.status, refused.reason)
+	r, text := &e.request, refused.text()+"\n"
+	head := http1.Head(fmt.Sprintf("HTTP/1.1 %d %s\r\nServer: weir-proxy\r\nContent-Type: text/plain; charset=utf-8\r\n"+
+		"X-Content-Type-Options: nosniff\r\nContent-Length: %d\r\n\r\n", refused.status, http.StatusText(refused.status), len(text)))
+	if refused.status != http.StatusForbidden || !r.Body.Done() || r.Method == http.MethodConnect ||
+		r.Proto != "HTTP/1.1" || r.Connection.Has("close") || c.server.draining.Load() {
+		head = head.With("Connection", "close")
+		defer c.finish()
 	}
-}
-
-// watch ends both connections when the server closes, or when it sends without a request.
-func (i *idle) watch() {
-	defer i.watched.Done()
-	if _, err := i.server.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		i.server.client.dismiss()
-		i.server.Close()
+	if r.Method == http.MethodHead {
+		text = ""
 	}
-}
-
-// take returns the connection, or nil if there is none that can carry a request.
-func (i *idle) take() *upstream {
-	server := i.server
-	if server == nil {
-		return nil
-	}
-	if i.timer.Stop() {
-		i.watched.Done()
-	} else {
-		_ = server.SetReadDeadline(time.Unix(1, 0)) // these fail only if watch has closed it
-		i.watched.Wait()
-		_ = server.SetReadDeadline(time.Time{})
-	}
-	if i.server = nil; !server.Silent() {
-		server.Close()
-		return nil
-	}
-	return server
+	_ = c.client.Send([]byte(string(head) + text)) // readRequests notices a failure
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // peer is a client or a server whose bytes the test writes.
@@ -23,6 +25,11 @@ const emptyAnswer = "HTTP/1.1 200 OK~Content-Length: 0~~"
 
 // playBoth returns a client that has sent text, and a function that accepts at the server.
 func playBoth(t *testing.T, text string) (peer, func() peer) {
+	_, client, accept := playUnder(t, public, text)
+	return client, accept
+}
+
+func playUnder(t *testing.T, rule types.HTTPMatch, text string) (*rig, peer, func() peer) {
 	wrap := func(c net.Conn, err error) peer {
 		require.NoError(t, err)
 		t.Cleanup(func() { c.Close() })
@@ -31,7 +38,9 @@ func playBoth(t *testing.T, text string) (peer, func() peer) {
 	}
 	l := listen(t).(*net.TCPListener)
 	l.SetDeadline(time.Now().Add(patience))
-	return wrap(newRig(t, l.Addr().String()).send(expand(text)), nil), func() peer { return wrap(l.Accept()) }
+	r := newRig(t, l.Addr().String())
+	r.rules(rule)
+	return r, wrap(r.send(expand(text)), nil), func() peer { return wrap(l.Accept()) }
 }
 
 func (p peer) say(text string) peer { io.WriteString(p, expand(text)); return p }
@@ -57,10 +66,10 @@ func (p peer) awaitClose() {
 func TestAnIdleConnectionToTheServerIsReusedAndItsEndReachesTheClient(t *testing.T) {
 	client, accept := playBoth(t, "GET /public/a$H~")
 	server := accept()
-	for _, pause := range []time.Duration{0, watchAfter, 2 * watchAfter} {
+	for _, pause := range []time.Duration{0, 50 * time.Millisecond, 200 * time.Millisecond} {
 		server.awaitRequest().say("HTTP/1.1 103 Early Hints~~" + emptyAnswer)
 		time.Sleep(pause)
-		client.awaitStatus(200).say("GET /public/a$H~")
+		client.awaitStatus(103).awaitStatus(200).say("GET /public/a$H~")
 	}
 	server.awaitRequest().say(emptyAnswer).CloseWrite()
 	server.awaitClose()
@@ -70,16 +79,16 @@ func TestAnIdleConnectionToTheServerIsReusedAndItsEndReachesTheClient(t *testing
 func TestASurplusAnswerNeverAnswersTheNextRequest(t *testing.T) {
 	client, accept := playBoth(t, "GET /public/a$H~GET /public/b$H~")
 	accept().awaitRequest().say(emptyAnswer + "HTTP/1.1 418 Surplus~~").awaitClose()
-	accept().awaitRequest().say(emptyAnswer)
-	client.awaitStatus(200).awaitStatus(200)
+	client.awaitStatus(200).awaitClose()
 }
 
-func TestOnlyASafeRequestIsRepeated(t *testing.T) {
-	client, accept := playBoth(t, "GET /public/a$H~GET /public/b$H~POST /public/c$H~")
-	for range 2 {
+// Clients repeat a request after such an end, but not after status 503.
+func TestAClientSeesItsServerCloseAUsedConnectionWithoutAnAnswer(t *testing.T) {
+	for _, method := range []string{"GET", "POST"} {
+		client, accept := playBoth(t, "GET /public/a$H~"+method+" /public/b$H~")
 		accept().awaitRequest().say(emptyAnswer).awaitRequest().Close()
+		client.awaitStatus(200).awaitClose()
 	}
-	client.awaitStatus(200).awaitStatus(200).awaitStatus(503)
 }
 
 func TestAnUnfinishedUploadIsStreamedAndItsConnectionIsNotReused(t *testing.T) {

@@ -114,14 +114,14 @@ type client struct {
 	t testing.TB
 }
 
-// http1 replaces the client of net/http, which closes its connection if the machine delays one
+// plainClient replaces the client of net/http, which closes its connection if the machine delays one
 // of its goroutines by 50 ms.
-type http1 struct {
+type plainClient struct {
 	out io.Writer
 	in  *bufio.Reader
 }
 
-func (c http1) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c plainClient) RoundTrip(r *http.Request) (*http.Response, error) {
 	body := r.Body
 	held, release := io.Pipe()
 	if r.Header.Get("Expect") != "" {
@@ -142,7 +142,7 @@ func connect(t testing.TB, addr string, http2 bool) client {
 		c, err := net.Dial("tcp", addr)
 		require.NoError(t, err)
 		t.Cleanup(func() { c.Close() })
-		return client{http1{c, bufio.NewReader(c)}, c, t}
+		return client{plainClient{c, bufio.NewReader(c)}, c, t}
 	}
 	transport := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true, ExpectContinueTimeout: patience}
 	transport.Protocols.SetUnencryptedHTTP2(true)

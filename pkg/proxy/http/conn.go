@@ -1,0 +1,142 @@
+package http
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirnet/weir/internal/stream"
+	"github.com/weirnet/weir/pkg/proxy/guard"
+)
+
+// lingerTimeout is the silence of a client after which a finished connection is closed. Closing
+// it during an upload would reset it, and the client might never read its last answer.
+const lingerTimeout = time.Second
+
+// conn is the connection of a client. In HTTP/1 it has at most one connection to the server,
+// and the two end together. readRequests reads the client, and readAnswers the server.
+type conn struct {
+	server   *Server
+	flow     *guard.Flow
+	client   *stream.Conn
+	ctx      context.Context // ends with the connection
+	cancel   func()
+	done     func()
+	requests atomic.Int32 // in progress
+
+	// These belong to readRequests.
+	timeout  *time.Timer // closes the connection; nil: no limit
+	isHTTP1  bool        // the first request has been read
+	discards bool        // a body was given up, so the bytes that follow are no request
+
+	// turn is locked from the start of an exchange to the end of its answer, so a pipelined request
+	// waits. Its holder may write to the client, and sets tunnel.
+	turn   sync.Mutex
+	tunnel *tunnel
+
+	mu       sync.Mutex
+	upstream *stream.Conn // set once, before readAnswers starts
+	current  *exchange    // nil: the server owes no answer
+	linger   *time.Timer  // not nil after finish
+	closed   bool
+}
+
+// setTimeout replaces the time after which the connection is closed; 0 means never.
+func (c *conn) setTimeout(d time.Duration) {
+	if c.timeout != nil {
+		c.timeout.Stop()
+	}
+	if c.timeout = nil; d > 0 {
+		c.timeout = time.AfterFunc(d, c.close)
+	}
+}
+
+// begin leaves the answer of an exchange, and the turn, to readAnswers. It returns net.ErrClosed
+// if the connection has ended.
+func (c *conn) begin(e *exchange) error {
+	upstream := c.upstream
+	if e.isFirst = upstream == nil; e.isFirst {
+		dialled, err := c.server.config.Dial(c.ctx, "tcp", c.flow.Client, c.flow.Server)
+		if err != nil {
+			return err
+		}
+		upstream = stream.New(dialled.(*net.TCPConn))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed || c.linger != nil {
+		upstream.Close()
+		return net.ErrClosed
+	}
+	if c.current = e; e.isFirst {
+		c.upstream = upstream
+		go c.readAnswers()
+	}
+	return nil
+}
+
+// nextExchange returns the exchange that waits for an answer. Without one, the server has closed
+// or spoken out of turn, and the connection is finished before a request can follow.
+func (c *conn) nextExchange() *exchange {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.current
+	if c.current = nil; e == nil {
+		c.finishLocked()
+	}
+	return e
+}
+
+// finish ends the connection after the last answer, and gives the client time to read that.
+func (c *conn) finish() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.finishLocked()
+}
+
+func (c *conn) finishLocked() {
+	if c.closed || c.linger != nil {
+		return
+	}
+	c.linger = time.AfterFunc(lingerTimeout, c.close)
+	c.client.CloseWrite()
+	if c.upstream != nil {
+		c.upstream.Close()
+	}
+}
+
+// keepLingering reports whether the connection is finished, and if so, gives the client more time.
+func (c *conn) keepLingering() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.linger != nil {
+		c.linger.Reset(lingerTimeout)
+	}
+	return c.closed || c.linger != nil
+}
+
+func (c *conn) close() { c.end((*stream.Conn).Close) }
+
+// abort resets the connection, so that nobody can take a part of a message for the whole.
+func (c *conn) abort() { c.end((*stream.Conn).Reset) }
+
+func (c *conn) end(closeSocket func(*stream.Conn)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return
+	}
+	c.closed = true
+	closeSocket(c.client)
+	if c.upstream != nil {
+		closeSocket(c.upstream)
+	}
+	if c.linger != nil {
+		c.linger.Stop()
+	}
+	c.server.conns.Delete(c)
+	c.cancel()
+	c.done()
+}
