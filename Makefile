@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := $(CURDIR)/bin
-FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7
+FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/http1
 FUZZTIME ?= 2m
 MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.
@@ -18,8 +18,8 @@ QUIET = 2>&1 | sed '/^go: downloading /d' >&2; exit $${PIPESTATUS[0]}
 BUILD_DEBS := clang-19 llvm-19 libbpf-dev linux-libc-dev gcc libc6-dev iproute2 iputils-ping nftables ca-certificates git
 LINT_DEBS := $(if $(shell command -v shellcheck),,shellcheck) $(if $(shell command -v npm),,nodejs npm)
 DEBS := $(BUILD_DEBS) $(LINT_DEBS) bpftool procps iptables iperf3 ethtool tcpdump containernetworking-plugins podman crun libseccomp-dev pkgconf busybox-static libxml2-utils curl
-# Real servers and dig for the tests of the proxy; no package starts a service.
-DEBS += apache2-bin dnsmasq-base bind9-dnsutils
+# Real servers and clients for the tests of the proxy; no package starts a service.
+DEBS += apache2-bin dnsmasq-base bind9-dnsutils python3-boto3
 # The generator of api/hubble, and the browser for the test of the page.
 DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-core
 # The tests of the packages and of the image start them; mmdebstrap makes a bare Debian.
@@ -120,7 +120,7 @@ fuzz: ## run each fuzz target of the packages FUZZ (default: HTTP and DNS) for F
 bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
 	@$(GO) test -p 1 -run "^$$" -bench "DecodeAndFilter|Replay" ./pkg/hubble/ring ./cli/cmd
-	@$(GO) test -run "^$$" -bench Proxy -benchtime 1x ./test/l7
+	@PATH=$$PATH:$$(test/l7/servers.sh) $(GO) test -run "^$$" -bench "Proxy|Peers" -benchtime 1x ./test/l7
 	@$(GO) test -run "^$$" -bench Changes -benchtime 1x -timeout 1h ./pkg/k8s/nodetest
 
 image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it

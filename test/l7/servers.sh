@@ -3,7 +3,7 @@
 # It unpacks their Debian packages outside the tree. Installing them would enable their services.
 set -euo pipefail
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/weir-servers
-declare -A packages=([knotd]=knot [unbound]=unbound [named]=bind9 [dnsperf]=dnsperf [nginx]=nginx [haproxy]=haproxy)
+declare -A packages=([knotd]=knot [unbound]=unbound [named]=bind9 [dnsperf]=dnsperf [nginx]=nginx [haproxy]=haproxy [dnsdist]=dnsdist [wrk]=wrk)
 
 download() {
 	local needed

@@ -113,13 +113,12 @@ func (l *namesLab) compareSpeed(b *testing.B) {
 		name, network string
 		port          uint16
 		client        speedClient
-		aim           float64
 	}{
-		{"HTTP", "tcp", speedHTTP, speedOfHTTP, 2.0},
-		{"gRPC", "tcp", speedGRPC, speedOfGRPC, 2.5},
-		{"DNS-UDP", "udp", speedDNS, speedOfDNS, 1.8},
-		{"DNS-TCP", "tcp", speedDNS, speedOfDNS, 1.8},
-		{"dnsmasq", "udp", 53, speedOfDNS, 1.8},
+		{"HTTP", "tcp", speedHTTP, speedOfHTTP},
+		{"gRPC", "tcp", speedGRPC, speedOfGRPC},
+		{"DNS-UDP", "udp", speedDNS, speedOfDNS},
+		{"DNS-TCP", "tcp", speedDNS, speedOfDNS},
+		{"dnsmasq", "udp", 53, speedOfDNS},
 	} {
 		open := func(b *testing.B, pod int) func() error {
 			return row.client(b, connect(b, pods[pod].Netns, row.network, at(l.dns, 0, row.port)))
@@ -136,7 +135,6 @@ func (l *namesLab) compareSpeed(b *testing.B) {
 			direct := reportTimes(b, "direct", times[0])
 			b.ReportMetric(reportTimes(b, "proxy", times[1])/direct, "x-direct")
 			b.ReportMetric(reportTimes(b, "relay", times[2])/direct, "x-direct-of-relay")
-			b.ReportMetric(row.aim, "x-direct-aim")
 		})
 		b.Run("40-clients/"+row.name, func(b *testing.B) {
 			var failed atomic.Int64
@@ -189,5 +187,4 @@ func (l *namesLab) measureQueryRate(b *testing.B) {
 		b.ReportMetric(total/time.Since(start).Seconds(), name+"/s")
 	}
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(20_000, "proxy/s-aim")
 }
