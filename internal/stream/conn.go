@@ -21,8 +21,8 @@ const (
 	// maxRawWrite is the longest write that bypasses the scheduler. An ordinary system call wakes
 	// the runtime's monitor thread, which is dear for a short message but must preempt a bulk transfer.
 	maxRawWrite = 4096
-	// parkInterval is not renewed by traffic, so a busy connection parks once in each and sets no other timer.
-	parkInterval = 50 * time.Millisecond
+	// A connection parks after a whole interval without bytes. Traffic does not move the timer.
+	parkInterval = 25 * time.Millisecond
 )
 
 // ErrParked tells the caller of Await to return, because another goroutine will go on in its place.
@@ -99,11 +99,13 @@ func (c *Conn) Await(resume func()) error {
 	if len(c.unread) > 0 {
 		return nil
 	}
-	if !c.hasDeadline {
-		c.hasDeadline = c.tcp.SetReadDeadline(time.Now().Add(parkInterval)) == nil
-	}
-	if err := c.read(); !errors.Is(err, os.ErrDeadlineExceeded) {
-		return err
+	for whole := false; !whole; {
+		if whole = !c.hasDeadline; whole {
+			c.hasDeadline = c.tcp.SetReadDeadline(time.Now().Add(parkInterval)) == nil
+		}
+		if err := c.read(); !errors.Is(err, os.ErrDeadlineExceeded) {
+			return err
+		}
 	}
 	if shared.park(c, unix.EPOLLIN, resume) != nil {
 		return c.read()

@@ -13,6 +13,7 @@ import (
 type session struct {
 	server *Server
 	conn   *socket.Conn
+	opened time.Time
 	held   sync.WaitGroup
 
 	mu      sync.Mutex

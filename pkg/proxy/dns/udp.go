@@ -18,6 +18,9 @@ import (
 // a port for one lookup.
 const linger = 100 * time.Millisecond
 
+// maxShared keeps the answers of a shared session within the buffer of its socket.
+const maxShared = 4
+
 // ServeUDP handles one datagram of a client. It neither blocks nor keeps data.
 func (s *Server) ServeUDP(client, server netip.AddrPort, data []byte) {
 	t := guard.Tuple{Client: client, Server: server, UDP: true}
@@ -48,7 +51,9 @@ func (s *Server) forwardUDP(q *query, data []byte) {
 	}
 }
 
-// joinSession adds a query to the session of its flow, which it opens if necessary.
+// joinSession adds a query to the session of its flow, which it opens if necessary. A resolver
+// walks its search list with a new port for each name, and a socket costs as much as all other work
+// for a query. So the latest session between two addresses is also listed under the client port 0.
 func (s *Server) joinSession(q *query) (*session, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,23 +61,39 @@ func (s *Server) joinSession(q *query) (*session, error) {
 	if u := s.udp[t]; u != nil && u.add(q) {
 		return u, nil
 	}
+	anyPort := t
+	anyPort.Client = netip.AddrPortFrom(t.Client.Addr(), 0)
+	if u := s.udp[anyPort]; u != nil && u.mayShare(q) && u.add(q) {
+		return u, nil
+	}
 	conn, err := s.config.Dial(context.Background(), "udp", t.Client, t.Server)
 	if err != nil {
 		return nil, err
 	}
-	u := &session{server: s, conn: socket.Quick(conn)}
+	u := &session{server: s, conn: socket.Quick(conn), opened: time.Now()}
 	u.add(q)
-	s.udp[t] = u
+	s.udp[t], s.udp[anyPort] = u, u
 	go func() {
 		u.readUDP()
 		u.end(s.unreachable)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.udp[t] == u {
-			delete(s.udp, t)
+		for _, key := range []guard.Tuple{t, anyPort} {
+			if s.udp[key] == u {
+				delete(s.udp, key)
+			}
 		}
 	}()
 	return u, nil
+}
+
+// mayShare reports whether a query from another port of the client may use this session. Only a
+// young one is shared, so that its port stays as hard to guess as those of the client.
+func (s *session) mayShare(q *query) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.opened) < linger && len(s.waiting) < maxShared &&
+		!slices.ContainsFunc(s.waiting, func(other *query) bool { return other.id == q.id })
 }
 
 // readUDP receives answers until the session is idle or the socket fails.
