@@ -215,7 +215,23 @@ func (h host) firewalld(files tree, r *Result) error {
 			warn(pool.String(), pool.String())
 		}
 	}
-	return nil
+	return h.firewalldReversePath(files, r)
+}
+
+var lenientReversePath = regexp.MustCompile(`(?im)^\s*IPv6_rpfilter\s*=\s*(no|false|loose)`)
+
+// firewalldReversePath warns because the proxy's packets enter by its own link, with the addresses of pods.
+func (h host) firewalldReversePath(files tree, r *Result) error {
+	const path = "/etc/firewalld/firewalld.conf"
+	if !slices.ContainsFunc(h.pools(), func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+		return nil
+	}
+	text, err := files.read(path)
+	if err == nil && !lenientReversePath.MatchString(text) {
+		r.warn("firewalld's strict IPv6_rpfilter drops IPv6 connections under HTTP, DNS and TLS rules that leave the node",
+			"set IPv6_rpfilter=loose in "+path+", or =no if firewalld does not know that value, then run firewall-cmd --reload")
+	}
+	return err
 }
 
 func (h host) nftablesService(files tree, r *Result) error {

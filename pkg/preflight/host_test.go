@@ -123,3 +123,16 @@ func TestKernelReleasesAreComparedAsNumbers(t *testing.T) {
 		require.Equal(t, want, older(release, "6.6"), release)
 	}
 }
+
+func TestFirewalldsStrictReversePathFilterIsNamedForIPv6Pools(t *testing.T) {
+	n := Node{Pools: []upkeep.Pool{{Prefix: netip.MustParsePrefix("fd00:1::/64")}}}
+	for setting, want := range map[string]int{"": 1, "#IPv6_rpfilter=no": 1, "IPv6_rpfilter=strict": 1, "IPv6_rpfilter=no": 0, "IPv6_rpfilter=loose": 0} {
+		root := fakeHost(t, "firewalld", "node", files{
+			"etc/firewalld/zones/trusted.xml": `<zone><source address="fd00:1::/64"/></zone>`, "etc/firewalld/firewalld.conf": setting})
+		var found []health.Warning
+		for _, r := range run(t.Context(), n.host(root).checks()) {
+			found = append(found, r.Problems...)
+		}
+		require.Len(t, found, want, setting)
+	}
+}

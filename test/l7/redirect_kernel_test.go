@@ -178,6 +178,7 @@ func (w *world) hostileNodes(t *testing.T) {
 nft -f - <<END
 table inet hostile {
 	chain early { type filter hook prerouting priority 0; meta l4proto { tcp, udp } ct state invalid drop; meta mark set 0x0f000f00; }
+	chain loose { type filter hook prerouting priority 10; meta nfproto ipv6 meta l4proto { tcp, udp } fib saddr . mark oif missing drop; }
 	chain passing { type filter hook forward priority 0; ct state invalid drop; }
 	chain services { type nat hook prerouting priority -100; ip daddr %s dnat to %s; ip6 daddr %s dnat to %s; }
 	chain leaving { type nat hook postrouting priority 100; ip daddr %s masquerade; ip6 daddr %s masquerade; }
