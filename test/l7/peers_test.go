@@ -62,6 +62,10 @@ func BenchmarkPeers(b *testing.B) {
 		{"HTTP-p50-us-new-connection", 9, ask("http new", speedHTTP)},
 		{"DNS-p50-us-one-socket", 9, ask("dns keep", 53)},
 		{"DNS-p50-us-new-socket", 9, ask("dns new", 53)},
+		{"DNS-p50-us-single-lookup", 31, func(c contestant, b *testing.B) float64 {
+			time.Sleep(150 * time.Millisecond) // until the proxy has no socket to share
+			return numberIn(b, `(\S+)`, sh(b, c.client.Netns, "%s dns new %s 53 1", client, c.address))
+		}},
 		{"DNS-queries-per-CPU-second-new-socket", 9, func(c contestant, b *testing.B) float64 {
 			before := cpuSeconds(b, c.dnsPIDs)
 			ask("dns new", 53)(c, b)

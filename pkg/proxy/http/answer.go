@@ -24,10 +24,12 @@ func (c *conn) readAnswers() {
 		if e == nil {
 			return
 		}
-		// Surplus bytes must not become the answer to the next request.
-		open := c.forwardAnswer(e) && (c.tunnel != nil || !skipEmptyLines(c.upstream))
+		open := c.forwardAnswer(e)
 		if !open {
 			c.finish()
+		} else if c.tunnel == nil && skipEmptyLines(c.upstream) {
+			open = false
+			c.dropUpstream(e)
 		}
 		e.releaseBody(false)
 		e.release()

@@ -16,7 +16,7 @@ import (
 const lingerTimeout = time.Second
 
 // conn is the connection of a client. In HTTP/1 it has at most one connection to the server,
-// and the two end together. readRequests reads the client, and readAnswers the server.
+// whose end it shares. readRequests reads the client, and readAnswers the server.
 type conn struct {
 	server   *Server
 	flow     *guard.Flow
@@ -36,11 +36,12 @@ type conn struct {
 	turn   sync.Mutex
 	tunnel *tunnel
 
-	mu       sync.Mutex
-	upstream *stream.Conn // set once, before readAnswers starts
-	current  *exchange    // nil: the server owes no answer
-	linger   *time.Timer  // not nil after finish
-	closed   bool
+	mu         sync.Mutex
+	upstream   *stream.Conn // changed only with the turn, and never during an upload
+	current    *exchange    // nil: the server owes no answer
+	linger     *time.Timer  // not nil after finish
+	halfClosed bool         // by the client
+	closed     bool
 }
 
 // setTimeout replaces the time after which the connection is closed; 0 means never.
@@ -87,6 +88,33 @@ func (c *conn) nextExchange() *exchange {
 		c.finishLocked()
 	}
 	return e
+}
+
+// dropUpstream closes a connection on which the server has sent more than its answer, so that those
+// bytes never answer the next request. That gets another connection.
+func (c *conn) dropUpstream(e *exchange) {
+	if !e.uploaded.Load() {
+		c.finish()
+		return
+	}
+	e.upload.Wait()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.upstream.Close()
+	if c.upstream = nil; c.halfClosed || c.discards {
+		c.finishLocked()
+	}
+}
+
+// forwardHalfClose tells the server that the client will send no more.
+func (c *conn) forwardHalfClose() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.halfClosed = true; c.upstream == nil {
+		c.finishLocked()
+	} else {
+		c.upstream.CloseWrite()
+	}
 }
 
 // finish ends the connection after the last answer, and gives the client time to read that.

@@ -64,7 +64,7 @@ func (c *conn) clientEnded(err error) {
 		c.close()
 		return
 	}
-	c.upstream.CloseWrite()
+	c.forwardHalfClose()
 	c.client.OnHangup(c.close)
 }
 
@@ -129,6 +129,7 @@ func (c *conn) serveRequest(length int, err error) {
 		if err = c.begin(e); err == nil {
 			c.client.Replace(length, string(r.Head))
 			c.discards = !c.forwardRequest(e)
+			e.upload.Done()
 			return
 		}
 		refused = noAnswer(err)
@@ -147,7 +148,6 @@ func (c *conn) serveRequest(length int, err error) {
 // forwardRequest sends the head at the start of the unread bytes, and then the body. It reports
 // whether it has sent all of it.
 func (c *conn) forwardRequest(e *exchange) bool {
-	defer e.upload.Done()
 	head := len(e.request.Head)
 	if e.wanted != nil {
 		_ = c.client.Forward(c.upstream, head) // readAnswers notices a failure

@@ -79,7 +79,8 @@ func TestAnIdleConnectionToTheServerIsReusedAndItsEndReachesTheClient(t *testing
 func TestASurplusAnswerNeverAnswersTheNextRequest(t *testing.T) {
 	client, accept := playBoth(t, "GET /public/a$H~GET /public/b$H~")
 	accept().awaitRequest().say(emptyAnswer + "HTTP/1.1 418 Surplus~~").awaitClose()
-	client.awaitStatus(200).awaitClose()
+	accept().awaitRequest().say(emptyAnswer)
+	client.awaitStatus(200).awaitStatus(200)
 }
 
 // Clients repeat a request after such an end, but not after status 503.
