@@ -31,6 +31,8 @@ var checks = []struct {
 	{"a postStart hook reaches its database", flows("login")},
 	{"no connection between surviving pods breaks", flows("http|session|dns|udp")},
 	{"no denied packet arrives", flows("denied-udp|denied-tcp|serve")},
+	{"allowed requests and TLS names pass the proxy", flows("keep-alive|tls")},
+	{"denied requests and TLS names do not", flows("denied-http|denied-tls")},
 }
 
 // servedByNode2 matches the flows that may fail while node2 is down.

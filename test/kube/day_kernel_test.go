@@ -5,6 +5,11 @@ package kube
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,7 +35,7 @@ var forms = map[string]struct {
 	values string
 }{
 	"":      {20 * time.Minute, 3, ""},
-	"short": {90 * time.Second, 1, "agent.settings.conntrack-entries=8192"},
+	"short": {90 * time.Second, 1, "agent.settings.conntrack-entries=8192,agent.settings.dns-min-ttl=45s"},
 }
 
 type step struct {
@@ -67,6 +72,8 @@ func runDay(t *testing.T, kubeProxy bool) {
 	d.deploy("servers")
 	d.deploy("idle")
 	d.awaitIdleClients("idle")
+	d.serveOutside()
+	d.deploy("gateway")
 	d.deploy("clients")
 
 	defer d.check() // also if a disturbance ends the test
@@ -127,6 +134,21 @@ func startDay(t *testing.T, kubeProxy bool, values string) *day {
 	}
 	require.NotZero(t, d.tableSize, "the agent has no map weir_ct4: %s", out)
 	return d
+}
+
+// serveOutside answers HTTP and TLS on the router, which has the addresses of example.test.
+func (d *day) serveOutside() {
+	for port, start := range map[string]func(*httptest.Server){"80": (*httptest.Server).Start, "443": (*httptest.Server).StartTLS} {
+		server := &httptest.Server{Config: &http.Server{
+			Handler:  http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }),
+			ErrorLog: log.New(io.Discard, "", 0), // the clients report failures
+		}}
+		var err error
+		d.outside.Do(d.t, func() { server.Listener, err = net.Listen("tcp", "192.0.2.1:"+port) })
+		require.NoError(d.t, err)
+		start(server)
+		d.t.Cleanup(server.Close)
+	}
 }
 
 // deploy starts the workloads of a stage.

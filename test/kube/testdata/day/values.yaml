@@ -13,6 +13,8 @@ workloads:
 - {stage: servers, name: echo1, role: echo, node: node1, flows: [serve datagrams 7000]}
 - {stage: servers, name: echo2, role: echo, node: node2, flows: [serve datagrams 7000]}
 
+- {stage: gateway, name: gateway, role: gateway, node: node1, ready: {tcpSocket: {port: 8000}}}
+
 - {stage: idle, name: pool, role: client, node: node1, flows: [pool db 20]}
 - {stage: idle, name: listener, role: client, node: node1, flows: [listen db 5]}
 
@@ -22,6 +24,9 @@ workloads:
 - {stage: clients, name: stranger1, role: stranger, node: node1, flows: [denied-udp echo1 20, denied-udp echo2 20, denied-tcp db 5]}
 - {stage: clients, name: stranger2, role: stranger, node: node2, flows: [denied-udp echo1 20, denied-udp echo2 20, denied-tcp db 5]}
 - {stage: clients, name: confined, role: confined, node: node2, flows: [denied-udp echo1 20, denied-udp echo2 20]}
+- {stage: clients, name: partner1, role: partner, node: node1, flows: &proxied [http gateway 5, keep-alive gateway 5, denied-http gateway 2,
+    tls secure.example.test 2, denied-tls secure.example.test 2, dns db 2]}
+- {stage: clients, name: partner2, role: partner, node: node2, flows: *proxied}
 
 - {stage: hook, name: hooked, role: client, node: node2, hook: [login db 1], flows: [session db 5]}
 
@@ -31,6 +36,7 @@ services:
 - {name: db, selector: {role: db}, port: 5432}
 - {name: web, selector: {role: web}, port: 8000, count: 50}
 - {name: web1, selector: {app: web1}, port: 8000, count: 50}
+- {name: gateway, selector: {role: gateway}, port: 8000, count: 50}
 - {name: echo1, selector: {app: echo1}, port: 7000, protocol: UDP}
 - {name: echo2, selector: {app: echo2}, port: 7000, protocol: UDP}
 

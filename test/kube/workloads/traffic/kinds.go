@@ -17,12 +17,16 @@ import (
 
 var kinds = map[string]func(*flow){
 	// NUMBER is the attempts a second.
-	"http":       shortConnections,
-	"dns":        lookups,
-	"session":    session,
-	"udp":        allowedDatagrams,
-	"denied-udp": deniedDatagrams,
-	"denied-tcp": deniedConnections,
+	"http":        shortConnections,
+	"dns":         lookups,
+	"session":     session,
+	"udp":         allowedDatagrams,
+	"denied-udp":  deniedDatagrams,
+	"denied-tcp":  deniedConnections,
+	"keep-alive":  keepAlive,
+	"denied-http": deniedRequests,
+	"tls":         allowedHandshakes,
+	"denied-tls":  deniedHandshakes,
 	// NUMBER is the connections.
 	"login":  login,
 	"pool":   pool,

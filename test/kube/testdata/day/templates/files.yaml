@@ -18,6 +18,10 @@ data:
     worker_rlimit_nofile 4096;
     events { worker_connections 4000; }
     http { access_log off; server { listen 8000-8049; return 200 hello; } }
+  gateway.sh: |
+    mkdir -p /var/lib/nginx
+    sed 's|return 200 hello;|location / { proxy_pass http://rates.example.test; }|' /files/nginx.conf >/tmp/nginx.conf
+    exec nginx -e stderr -c /tmp/nginx.conf
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -30,6 +34,12 @@ data:
       ready
       kubernetes cluster.local
       cache 30
+    }
+    example.test {
+      hosts {
+        192.0.2.1 rates.example.test secure.example.test
+        ttl 5
+      }
     }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
