@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := $(CURDIR)/bin
-FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/http1
+FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/http1 ./internal/tlsproxy
 FUZZTIME ?= 2m
 MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.
@@ -112,7 +112,7 @@ soak-modes: deps build ## the tests of HTTP and DNS rules and of flows again: wi
 	@set -e; for mode in $(MODES); do echo "== $$mode"; \
 		env WEIR_KERNEL_TESTS=1 $$mode $(GO) test -count=1 -v -p 1 -timeout 1h -run '^(TestRedirect|TestFlowsOfALab)$$' ./test/l7 ./test/flows; done
 
-fuzz: ## run each fuzz target of the packages FUZZ (default: HTTP and DNS) for FUZZTIME (2m), one on each core
+fuzz: ## run each fuzz target of the packages FUZZ (default: HTTP, DNS and TLS) for FUZZTIME (2m), one on each core
 	@set -eo pipefail; for dir in $$($(GO) list -f '{{.Dir}}' $(FUZZ)); do \
 		find $$dir -maxdepth 1 -name '*_test.go' -exec sed -nE "s|^func (Fuzz\w*).*|-fuzz ^\1$$ $$dir|p" {} +; done | \
 		xargs -r -P $$(nproc) -L 1 $(call WHOLE,$(GO) test -run - -parallel 1 -fuzztime $(FUZZTIME) -fuzzminimizetime 100x)

@@ -5,8 +5,6 @@ package stream
 import (
 	"errors"
 	"io"
-	"net"
-	"sync"
 )
 
 // Relay is one direction of a tunnel. The other direction needs a Relay too.
@@ -37,30 +35,4 @@ func (r *Relay) Run() {
 		// After a failure, the other direction passes on the peer's last bytes and ends the tunnel.
 		_ = r.From.Forward(r.To, len(r.From.Buffered()))
 	}
-}
-
-// Join copies in both directions until both have ended or a connection is closed, and closes both.
-func Join(a, b *net.TCPConn) {
-	pipe := func(from, to *Conn) {
-		err := from.Fill()
-		for err == nil {
-			if from.Forward(to, len(from.Buffered())) != nil {
-				return
-			}
-			err = from.Fill()
-		}
-		if errors.Is(err, io.EOF) {
-			to.CloseWrite()
-			return
-		}
-		from.Reset()
-		to.Reset()
-	}
-	x, y := New(a), New(b)
-	var other sync.WaitGroup
-	other.Go(func() { pipe(x, y) })
-	pipe(y, x)
-	other.Wait()
-	x.Close()
-	y.Close()
 }

@@ -43,7 +43,7 @@ func ParseRequest(http, host string, headers []string, dns string) (*Request, er
 	if len(words) == 1 {
 		words = []string{"GET", words[0]}
 	}
-	if len(words) != 2 || !l7.IsToken(words[0]) || !strings.HasPrefix(words[1], "/") {
+	if len(words) != 2 || !l7.IsToken(words[0]) || !strings.HasPrefix(words[1], "/") && words[0] != "CONNECT" {
 		return nil, fmt.Errorf(`%q is not an HTTP request; give a method and a path, as in "GET /index.html"`, http)
 	}
 	r := &Request{parser: types.ParserHTTP, method: words[0], target: words[1], host: host, headers: textproto.MIMEHeader{}}
@@ -145,11 +145,11 @@ func (r *Request) match(s types.L7Set, server labels.LabelArray) (l7.Decision, e
 	case r.parser == types.ParserDNS:
 		return l7.MatchDNS(r.name, set), nil
 	}
-	normal, err := l7.NewRequest(r.method, r.target, r.host, r.headers)
-	if err != nil {
-		return l7.Decision{}, err
+	d, reason := l7.Receive(r.method, r.target, r.host, r.headers).Match(set)
+	if reason != "" {
+		return d, errors.New(reason)
 	}
-	return l7.MatchHTTP(normal, set), nil
+	return d, nil
 }
 
 func (p *Proxied) write(b *strings.Builder, where string) {
