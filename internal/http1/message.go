@@ -115,6 +115,8 @@ func (r *Request) readRequestLine() error {
 	switch {
 	case strings.ContainsFunc(target, func(c rune) bool { return c < ' ' || c == 0x7f }):
 		return malformed("the path has a control character")
+	case method == http.MethodConnect && target[0] != '/' && strings.ContainsAny(target, "/?#"):
+		return malformed("the target of CONNECT is not a host with a port")
 	case target[0] != '/' && target != "*" && method != http.MethodConnect && !absoluteTarget.MatchString(target):
 		return malformed("the path does not start with /")
 	}

@@ -21,7 +21,7 @@ func (l *linter) expressions(p part) {
 			if start := literalStart(m.Method); start != strings.ToUpper(start) || start != "" && !l7.IsToken(start) {
 				l.report(p, NeverMatches, at+"method", "write methods in capitals, and several as GET|POST", "no usual method matches %q", m.Method)
 			}
-			if reason, fix := wrongPath(m.Path); reason != "" {
+			if reason, fix := wrongPath(m.Path); reason != "" && (reason != otherReadings || !allowsEachReading(r.L7.HTTP, m.Path)) {
 				l.report(p, NeverMatches, at+"path", fix, "%q %s", m.Path, reason)
 			}
 			otherPort := slices.IndexFunc(r.Ports, func(p types.Port) bool { return p.Name == "" && p.Port != 80 })
@@ -45,6 +45,21 @@ func literalStart(expr string) string {
 	return start
 }
 
+const otherReadings = "allows nothing, because a path must match in escaped form, and also with //, dot segments and %2F resolved"
+
+// allowsEachReading reports whether the elements together allow a path that begins as expr does.
+func allowsEachReading(elements []types.HTTPMatch, expr string) bool {
+	var paths types.L7Rule
+	for _, m := range elements {
+		paths.HTTP = append(paths.HTTP, types.HTTPMatch{Path: m.Path})
+	}
+	set, err := l7.Compile(types.L7Set{Parser: types.ParserHTTP, Rules: []types.L7Rule{paths}})
+	return err == nil && slices.ContainsFunc([]string{"", "xx"}, func(rest string) bool {
+		d, _ := l7.Receive("GET", literalStart(expr)+rest, "", nil).Match(set)
+		return d.Allowed
+	})
+}
+
 // wrongPath says why an expression does not match the paths that its author means; "" if it may.
 func wrongPath(expr string) (reason, fix string) {
 	start := literalStart(expr)
@@ -58,7 +73,7 @@ func wrongPath(expr string) (reason, fix string) {
 	}
 	start += "xx" // the expression may continue a final dot or escape
 	if r, err := l7.NewRequest("GET", start, "", nil); !strings.Contains(start[max(0, len(start)-4):], "%") && (err != nil || r.Target != start) {
-		return "matches nothing, because paths are normalised before the match", "write the path without //, dot segments and %2F, and escape spaces and letters outside ASCII"
+		return otherReadings, "allow each reading, as in /a(%2F|/)b, and escape spaces and letters outside ASCII"
 	}
 	return "", ""
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 func TestPathsThatCannotMatch(t *testing.T) {
@@ -14,4 +16,10 @@ func TestPathsThatCannotMatch(t *testing.T) {
 		reason, _ := wrongPath(expr)
 		require.Equal(t, wrong, reason != "", expr)
 	}
+}
+
+func TestAnotherElementCanAllowTheOtherReadingOfAPath(t *testing.T) {
+	elements := []types.HTTPMatch{{Path: "/a%2Fb/.+"}, {Path: "/a/b/.+"}}
+	require.True(t, allowsEachReading(elements, elements[0].Path))
+	require.False(t, allowsEachReading(elements[:1], elements[0].Path))
 }

@@ -152,6 +152,9 @@ func (q request) with(headers []types.HeaderMatch) (*explain.Request, error) {
 	for _, h := range headers {
 		lines = append(lines, h.Name+": "+cmp.Or(h.Value, "any"))
 	}
+	if q.method == "CONNECT" {
+		q.path = cmp.Or(q.path, q.host)
+	}
 	return explain.ParseRequest(strings.TrimSpace(q.method+" "+q.path), q.host, lines, q.query)
 }
 

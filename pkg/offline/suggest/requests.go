@@ -45,6 +45,9 @@ func (r *recorded) request(e gen.Event, f flow, dir types.Direction) bool {
 		r.requests[key][tlsPrefix+e.L7.ServerName] = true
 	case l7.IsToken(e.L7.Method) && f.port.proto == wtypes.ProtoTCP:
 		path, _, _ := strings.Cut(e.L7.Path, "?")
+		if e.L7.Method == "CONNECT" && path == "" {
+			path = e.L7.Host
+		}
 		r.requests[key][e.L7.Method+" "+strings.ToValidUTF8(path, "")] = true
 	case err == nil && !name.IsPattern() && dir == types.Egress && (f.port.proto == wtypes.ProtoTCP || f.port.proto == wtypes.ProtoUDP):
 		r.requests[key][string(name)] = true
@@ -104,7 +107,7 @@ func (m *maker) l7Rules(s subject, p port, seen requests) *api.L7Rules {
 	for _, r := range slices.Sorted(maps.Keys(seen)) {
 		tooMuch = tooMuch || len(r) > maxRequestBytes
 		if method, path, isHTTP := strings.Cut(r, " "); isHTTP {
-			out.HTTP = append(out.HTTP, api.HTTPRule{Method: regexp.QuoteMeta(method), Path: regexp.QuoteMeta(path) + `(\?.*)?`})
+			out.HTTP = append(out.HTTP, m.httpRules(s, method, path)...)
 		} else if r == string(types.AnyName) {
 			out.DNS = append(out.DNS, api.FQDNSelector{MatchPattern: r})
 		} else {
@@ -119,4 +122,24 @@ func (m *maker) l7Rules(s subject, p port, seen requests) *api.L7Rules {
 		return &api.L7Rules{DNS: []api.FQDNSelector{{MatchPattern: string(types.AnyName)}}}
 	}
 	return &api.L7Rules{HTTP: []api.HTTPRule{{}}}
+}
+
+// httpRules allows one request, in each way that servers may read it.
+func (m *maker) httpRules(s subject, method, target string) (rules []api.HTTPRule) {
+	request := l7.Receive(method, target, "", nil)
+	if request.Target == "" && request.Host != "" {
+		return []api.HTTPRule{{Method: method, Host: regexp.QuoteMeta(request.Host)}}
+	}
+	paths, err := request.Readings()
+	if len(paths) > 1 {
+		m.note("%s/%s: servers read some recorded paths in different ways, so each reading is listed; check that you want all of them", s.namespace, s.name)
+	}
+	if err != nil { // only a rule for any path would allow it, and one odd request must not cause that
+		paths = []string{target}
+		m.note("%s/%s: a recorded request stays denied, because %s", s.namespace, s.name, err)
+	}
+	for _, path := range paths {
+		rules = append(rules, api.HTTPRule{Method: regexp.QuoteMeta(method), Path: regexp.QuoteMeta(path) + `(\?.*)?`})
+	}
+	return rules
 }

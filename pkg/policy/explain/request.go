@@ -70,6 +70,9 @@ func (r *Request) String() string {
 		return r.helloText()
 	}
 	s := r.method + " " + r.host + r.target
+	if !strings.HasPrefix(r.target, "/") { // CONNECT
+		s = r.method + " " + r.target
+	}
 	if len(r.headers) > 0 {
 		s += " with " + strings.Join(slices.Sorted(maps.Keys(r.headers)), ", ")
 	}

@@ -23,13 +23,15 @@ type Received struct {
 // Receive takes the target of the request line or :path, and the Host header or :authority.
 func Receive(method, target, host string, h Headers) Received {
 	r := Received{Request{Method: method, Target: target, Host: host, Headers: h}, host}
-	if strings.HasPrefix(target, "/") {
-		return r
-	}
-	if _, rest, absolute := strings.Cut(target, "://"); method == "CONNECT" {
+	switch {
+	case strings.HasPrefix(target, "/"):
+	case method == "CONNECT":
 		r.Host, r.Target = cmp.Or(target, host), ""
-	} else if end := strings.IndexAny(rest+"/", "/?"); absolute && end > 0 {
-		r.Host, r.Target = rest[:end], "/"+strings.TrimPrefix(rest[end:], "/")
+	default:
+		_, rest, _ := strings.Cut(target, "://")
+		if end := strings.IndexAny(rest+"/", "/?"); end > 0 {
+			r.Host, r.Target = rest[:end], "/"+strings.TrimPrefix(rest[end:], "/")
+		}
 	}
 	return r
 }
@@ -49,6 +51,17 @@ func (r Received) Match(sets ...*Set) (d Decision, reason string) {
 	return d, reason
 }
 
+// Readings returns the paths that the rules must allow. After an error, only a rule for any path can.
+func (r Received) Readings() ([]string, error) {
+	if err := r.checkTarget(); err != nil {
+		return nil, err
+	}
+	if path := r.Path(); path != "*" && !isPlain(path) {
+		return readingsOf(path, len(r.Target)-len(path))
+	}
+	return []string{r.Path()}, nil
+}
+
 // MayUpgrade reports whether an allowed request may also turn its connection into another
 // protocol, which no rule can read: a rule must allow every request, or demand the Upgrade header.
 func (r Received) MayUpgrade(sets ...*Set) bool {
@@ -66,9 +79,9 @@ func (r Received) matchReadings(sets []*Set, eligible func(*httpMatch) bool) (al
 	if r.hostHeader == "" || r.hostHeader == r.Host || r.Method == "CONNECT" && strings.HasPrefix(r.Host, r.hostHeader+":") {
 		hosts = hosts[:1]
 	}
-	err := r.checkTarget()
-	if err == nil && r.Target != "*" && !isPlain(paths[0]) && hasElement(sets, (*httpMatch).readsPath) {
-		paths, err = readingsOf(paths[0], len(query))
+	var err error
+	if hasElement(sets, (*httpMatch).readsPath) {
+		paths, err = r.Readings()
 	}
 	if err != nil {
 		paths, query, reason = []string{"/"}, "", err.Error()

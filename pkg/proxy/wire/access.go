@@ -51,7 +51,7 @@ type HTTP struct {
 	Protocol string `json:"protocol,omitempty"` // "HTTP/1.1", "HTTP/2.0"
 	Method   string `json:"method,omitempty"`
 	Host     string `json:"host,omitempty"`
-	Path     string `json:"path,omitempty"` // normalised, at most 1,024 bytes; has the query only with Policy.LogQuery
+	Path     string `json:"path,omitempty"` // as sent, at most 1,024 bytes; has the query only with Policy.LogQuery
 	Status   int    `json:"status"`
 	// Mismatches names the headers for which a mismatch action ran.
 	Mismatches []string `json:"mismatches,omitempty"`
