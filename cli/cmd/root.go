@@ -111,7 +111,11 @@ func (a *app) root() *cobra.Command {
 		}
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
-	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.withLast(a.why()), a.ui(), a.lab(), a.checkCluster(), a.config(), a.log(), a.sysdump(), a.version())
+	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.withLast(a.why()), a.ui(), a.lab(), a.checkCluster(), a.config(), a.log(), a.sysdump(), a.version(), a.dialStdio())
+	addContextAlias(root)
+	if asPlugin() {
+		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl weir"}
+	}
 	return root
 }
 

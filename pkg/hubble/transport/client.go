@@ -22,6 +22,12 @@ type Target struct {
 	Address      string       // unix://PATH or HOST:PORT
 	Certificates Certificates // empty: no TLS; not used for a unix socket
 	ServerName   string       // in the server's certificate; empty: HOST
+	Dialer       Dialer       // if set, it makes the connections, and Address is only a name for messages
+}
+
+// Dialer makes connections that need no TLS. Its values must be comparable.
+type Dialer interface {
+	Dial(ctx context.Context) (net.Conn, error)
 }
 
 // Split returns network and address for package net.
@@ -39,6 +45,9 @@ func (t Target) Split() (network, address string, err error) {
 func (t Target) TLS() bool { return t.Certificates != "" && !strings.HasPrefix(t.Address, "unix://") }
 
 func (t Target) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	if t.Dialer != nil {
+		return t.Dialer.Dial(ctx)
+	}
 	network, address, err := t.Split()
 	if err != nil {
 		return nil, err

@@ -1,0 +1,148 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/weirnet/weir/internal/clusterflows"
+	"github.com/weirnet/weir/internal/kubeclient"
+	"github.com/weirnet/weir/pkg/hubble/transport"
+)
+
+// liveHelp ends the help of the commands that can ask the agents of a cluster.
+const liveHelp = "With --live, as kubectl weir, or on a machine that has a kubeconfig and no agent, the command asks the agents of the\n" +
+	"cluster through its API server; see docs/kubectl.md."
+
+// nodeFolders exist on a node, also while its agent is down.
+var nodeFolders = []string{filepath.Dir(defaultSocket), "/var/lib/weir"}
+
+// liveCluster holds the flags that choose a cluster of the kubeconfig.
+type liveCluster struct {
+	options        kubeclient.Options
+	live           bool
+	agentNamespace string
+	command        *cobra.Command
+}
+
+// flags adds the flags for reading objects.
+func (l *liveCluster) flags(c *cobra.Command) *cobra.Command {
+	l.command = c
+	fl, o := c.Flags(), &l.options
+	fl.BoolVar(&l.live, "live", false, "use the cluster of the kubeconfig; kubectl's flags imply it")
+	kubeconfigFlags(fl, o)
+	fl.StringVar(&o.User, "user", "", "`NAME` of a user of the kubeconfig")
+	fl.StringVar(&o.Token, "token", "", "bearer `TOKEN` for the API server")
+	fl.StringVar(&o.As, "as", "", "`USER` to impersonate")
+	fl.StringArrayVar(&o.AsGroups, "as-group", nil, "`GROUP` to impersonate; may be repeated")
+	fl.DurationVar(&o.Timeout, "request-timeout", kubeclient.DefaultTimeout, "time limit of a request to the API server")
+	return c
+}
+
+func kubeconfigFlags(fl *pflag.FlagSet, o *kubeclient.Options) {
+	fl.StringVar(&o.Kubeconfig, "kubeconfig", "", "the kubeconfig `FILE` (default: KUBECONFIG, or ~/.kube/config)")
+	fl.StringVar(&o.Context, "kube-context", "", "`NAME` of a context of the kubeconfig (default: the current one)")
+}
+
+// agentFlags adds the flags for reading objects and for asking agents.
+func (l *liveCluster) agentFlags(c *cobra.Command) *cobra.Command {
+	c.Flags().StringVar(&l.agentNamespace, "agent-namespace", kubeclient.DefaultNamespace, "namespace of the agents' pods; if the default has none, all are searched")
+	c.Long += "\n\n" + liveHelp
+	return l.flags(c)
+}
+
+// addContextAlias gives kubectl's --context to the commands in which the name has no other meaning.
+func addContextAlias(c *cobra.Command) {
+	if f := c.Flags().Lookup("kube-context"); f != nil && c.Flags().Lookup("context") == nil {
+		c.Flags().Var(f.Value, "context", "the same as --kube-context `NAME`")
+	}
+	for _, sub := range c.Commands() {
+		addContextAlias(sub)
+	}
+}
+
+// asPlugin reports whether the program runs as "kubectl weir".
+func asPlugin() bool { return strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") }
+
+// chosen reports whether a flag asks for a cluster.
+func (l *liveCluster) chosen() bool {
+	o := l.options
+	return l.live || o.Kubeconfig+o.Context+o.User+o.Token+o.As != "" || len(o.AsGroups) > 0
+}
+
+// wanted reports whether a command asks the agents of a cluster. Without a flag, a node never does, so that its scripts
+// notice when its own agent is down.
+func (l *liveCluster) wanted() (bool, error) {
+	fl := l.command.Flags()
+	direct := fl.Changed("socket") || fl.Changed("server")
+	switch {
+	case l.chosen() && direct:
+		return false, usageError{"--socket and --server name one agent or relay, but --live and kubectl's flags name a cluster; give only one of them"}
+	case l.chosen():
+		return true, nil
+	case direct || fl.Changed("live"):
+		return false, nil
+	case asPlugin():
+		return true, nil
+	case os.Getenv("WEIR_SOCKET_PATH") != "" || slices.ContainsFunc(nodeFolders, fileExists):
+		return false, nil
+	}
+	kube, err := kubeclient.New(l.options)
+	if errors.Is(err, kubeclient.ErrNoConfig) {
+		return false, nil
+	}
+	if err == nil {
+		l.command.PrintErrf("weir: no agent runs here; asking the cluster of the context %q\n", kube.Context)
+	}
+	return err == nil, err
+}
+
+// liveObjects are the objects of a cluster that decide verdicts.
+type liveObjects struct {
+	name   string // for messages
+	text   []byte // YAML documents
+	unread []kubeclient.Unread
+}
+
+// objects reads a cluster, which needs no Weir.
+func (l *liveCluster) objects(ctx context.Context) (liveObjects, error) {
+	kube, err := kubeclient.New(l.options)
+	if err != nil {
+		return liveObjects{}, err
+	}
+	text, unread, err := kube.Objects(ctx)
+	if err != nil {
+		return liveObjects{}, fmt.Errorf("read the cluster: %w", err)
+	}
+	return liveObjects{"cluster " + kube.Context, text, unread}, nil
+}
+
+// agents finds Weir's pods.
+func (l *liveCluster) agents(ctx context.Context) (*kubeclient.Client, kubeclient.Installation, error) {
+	kube, err := kubeclient.New(l.options)
+	if err != nil {
+		return nil, kubeclient.Installation{}, err
+	}
+	namespace := ""
+	if l.command.Flags().Changed("agent-namespace") {
+		namespace = l.agentNamespace
+	}
+	pods, err := kube.Find(ctx, namespace)
+	return kube, pods, err
+}
+
+// flows returns a client for the flows of all nodes, which works until ctx ends.
+func (l *liveCluster) flows(ctx context.Context) (*transport.Client, error) {
+	kube, pods, err := l.agents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return clusterflows.Open(ctx, kube, pods)
+}

@@ -1,0 +1,164 @@
+package kubeclient
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	_ "k8s.io/client-go/plugin/pkg/client/auth/oidc" // as kubectl has it
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+	"k8s.io/klog/v2"
+
+	"github.com/weirnet/weir/pkg/version"
+)
+
+// DefaultTimeout limits a request, and the start of a stream.
+const DefaultTimeout = 30 * time.Second
+
+const maxPage = 256 << 20 // bytes
+
+// ErrNoConfig means that no kubeconfig names a cluster.
+var ErrNoConfig = errors.New("no kubeconfig names a cluster; give --kubeconfig FILE, or set KUBECONFIG")
+
+// Options are kubectl's flags. Zero values mean the defaults.
+type Options struct {
+	Kubeconfig, Context, User, Token, As string
+	AsGroups                             []string
+	Timeout                              time.Duration
+}
+
+// Client talks to one API server. It is safe for concurrent use.
+type Client struct {
+	Context   string // its name in the kubeconfig
+	Namespace string // of the context
+
+	config  *rest.Config
+	base    *url.URL
+	http    *http.Client
+	timeout time.Duration
+}
+
+// silenceKlog keeps client-go from logging the end of each stream as an error.
+var silenceKlog = sync.OnceFunc(func() { klog.SetLogger(klog.New(nil)) })
+
+// New reads the kubeconfig as kubectl does. It sends nothing.
+func New(o Options) (*Client, error) {
+	silenceKlog()
+	rules := clientcmd.NewDefaultClientConfigLoadingRules()
+	rules.ExplicitPath, rules.MigrationRules = o.Kubeconfig, nil
+	file, err := rules.Load()
+	if err != nil {
+		return nil, fmt.Errorf("read the kubeconfig: %w; check --kubeconfig and KUBECONFIG", err)
+	}
+	if len(file.Clusters) == 0 {
+		return nil, ErrNoConfig
+	}
+	c := &Client{Context: cmp.Or(o.Context, file.CurrentContext), timeout: cmp.Or(o.Timeout, DefaultTimeout)}
+	chosen := file.Contexts[c.Context]
+	if chosen == nil {
+		return nil, fmt.Errorf("the kubeconfig has no context %q; give --kube-context with a name from: kubectl config get-contexts", c.Context)
+	}
+	c.Namespace = cmp.Or(chosen.Namespace, "default")
+	c.config, err = clientcmd.NewNonInteractiveClientConfig(*file, c.Context, &clientcmd.ConfigOverrides{
+		Context:  clientcmdapi.Context{AuthInfo: o.User},
+		AuthInfo: clientcmdapi.AuthInfo{Token: o.Token, Impersonate: o.As, ImpersonateGroups: o.AsGroups},
+	}, rules).ClientConfig()
+	if err == nil {
+		c.config.UserAgent = "weir/" + version.String()
+		c.base, _, err = rest.DefaultServerUrlFor(c.config)
+	}
+	if err == nil {
+		c.http, err = rest.HTTPClientFor(c.config)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("use the context %q of the kubeconfig: %w; check it with: kubectl config view", c.Context, err)
+	}
+	return c, nil
+}
+
+func (c *Client) url(path string, query url.Values) *url.URL {
+	u := c.base.JoinPath(path)
+	u.Path, u.RawQuery = "/"+strings.TrimPrefix(u.Path, "/"), query.Encode()
+	return u
+}
+
+// get decodes the answer to a GET. A refusal is an *apierrors.StatusError.
+func (c *Client) get(ctx context.Context, path string, query url.Values, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url(path, query).String(), nil)
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Accept", "application/json")
+	response, err := c.http.Do(request)
+	if err != nil {
+		return fmt.Errorf("the API server of the context %q does not answer: %w; check that this works: kubectl version", c.Context, err)
+	}
+	defer response.Body.Close()
+	body := json.NewDecoder(io.LimitReader(response.Body, maxPage))
+	body.UseNumber()
+	if response.StatusCode == http.StatusOK {
+		return body.Decode(into)
+	}
+	status := metav1.Status{Code: int32(response.StatusCode), Message: response.Status}
+	_ = body.Decode(&status) // a proxy may answer with other text
+	return &apierrors.StatusError{ErrStatus: status}
+}
+
+// list calls each with the items of a collection, page by page.
+func list[T any](ctx context.Context, c *Client, path, selector string, each func(T)) error {
+	query := url.Values{"limit": {"500"}, "labelSelector": {selector}}
+	for {
+		var page struct {
+			Metadata struct{ Continue string }
+			Items    []T
+		}
+		if err := c.get(ctx, path, query, &page); err != nil {
+			return err
+		}
+		for _, item := range page.Items {
+			each(item)
+		}
+		if page.Metadata.Continue == "" {
+			return nil
+		}
+		query.Set("continue", page.Metadata.Continue)
+	}
+}
+
+// right is a permission of RBAC. An empty namespace means the whole cluster.
+type right struct{ verb, resource, namespace string }
+
+// explain adds the next step to the refusal of a request that needs the right.
+func (r right) explain(err error) error {
+	where := "in the whole cluster"
+	if r.namespace != "" {
+		where = "in the namespace " + r.namespace
+	}
+	switch {
+	case apierrors.IsForbidden(err):
+		return fmt.Errorf("you need the right to %s %s %s (%w); ask the cluster's administrator for it", r.verb, r.resource, where, err)
+	case apierrors.IsUnauthorized(err):
+		return fmt.Errorf("the API server does not accept your credentials (%w); log in again", err)
+	}
+	return err
+}
+
+// IsForbidden reports whether an error is about a missing right.
+func IsForbidden(err error) bool { return apierrors.IsForbidden(err) }
+
+// Timeout returns the time limit of a request.
+func (c *Client) Timeout() time.Duration { return c.timeout }

@@ -1,0 +1,20 @@
+// Package kubeclient reaches a cluster with a user's kubeconfig. Everything passes the API server, so its authentication,
+// RBAC and audit log apply, and nothing listens on the user's machine.
+//
+// # What
+//
+// A Client lists objects, runs commands in the agents' pods, and turns an exec or a port-forward into a net.Conn.
+//
+// # Neighbours
+//
+// cli/cmd and internal/clusterflows call it. In an agent's pod, "weir dial-stdio" is the other end of a connection.
+//
+// # Rules
+//
+// Only a kubeconfig chooses the server: there is no fallback to a service account or to localhost. Each request and the
+// start of each stream have a time limit. A refusal names the missing right.
+//
+// # Try it
+//
+//	weir status --live
+package kubeclient

@@ -1,0 +1,108 @@
+package kubeclient
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// DefaultNamespace is where the manifest installs Weir.
+const DefaultNamespace = "kube-system"
+
+const (
+	nameLabel      = "app.kubernetes.io/name"
+	agentContainer = "agent"
+)
+
+// Pod is the pod of an agent or a relay.
+type Pod struct {
+	Namespace, Name string
+	Ready           bool
+}
+
+// Installation has the pods of Weir in a cluster.
+type Installation struct {
+	Namespace string
+	Agents    map[string]Pod // by node
+	Relay     Pod            // not Ready if there is none that a port-forward can use
+}
+
+// Agent returns the pod of a node's agent.
+func (in Installation) Agent(node string) (Pod, error) {
+	pod, found := in.Agents[node]
+	if !found {
+		return pod, fmt.Errorf("no agent runs on the node %s; see kubectl -n %s get pods -o wide", node, in.Namespace)
+	}
+	return pod, nil
+}
+
+// Find returns an installation with at least one agent. Without a namespace it tries DefaultNamespace, and then all others.
+func (c *Client) Find(ctx context.Context, namespace string) (Installation, error) {
+	first := cmp.Or(namespace, DefaultNamespace)
+	found, err := c.installations(ctx, first)
+	if len(found) == 0 && namespace == "" && (err == nil || IsForbidden(err)) {
+		found, _ = c.installations(ctx, "") // few users may list all pods, and the flag does without that
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1: // anybody who may create pods can give them the label
+		return Installation{}, fmt.Errorf("the namespaces %s and %s both have agents; choose one with --agent-namespace", found[0].Namespace, found[1].Namespace)
+	case err != nil:
+		return Installation{}, fmt.Errorf("find the agents: %w", err)
+	}
+	return Installation{}, fmt.Errorf("the context %q has no agent of Weir in the namespace %s; give --agent-namespace, or use weir policy explain --live, which needs no agent", c.Context, first)
+}
+
+func (c *Client) installations(ctx context.Context, namespace string) ([]Installation, error) {
+	path := "/api/v1/pods"
+	if namespace != "" {
+		path = "/api/v1/namespaces/" + namespace + "/pods"
+	}
+	var found []Installation
+	err := list(ctx, c, path, nameLabel+" in (weir,weir-relay)", func(p corev1.Pod) {
+		i := slices.IndexFunc(found, func(in Installation) bool { return in.Namespace == p.Namespace })
+		if i < 0 {
+			i, found = len(found), append(found, Installation{Namespace: p.Namespace, Agents: map[string]Pod{}})
+		}
+		found[i].add(p)
+	})
+	if err != nil {
+		return nil, right{"list", "pods", namespace}.explain(err)
+	}
+	return slices.DeleteFunc(found, func(in Installation) bool { return len(in.Agents) == 0 }), nil
+}
+
+func (in *Installation) add(p corev1.Pod) {
+	ready := slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
+	pod := Pod{p.Namespace, p.Name, ready && p.DeletionTimestamp == nil}
+	switch {
+	case p.Labels[nameLabel] == "weir-relay":
+		if pod.Ready && !slices.ContainsFunc(p.Spec.Containers, needsClientCertificate) {
+			in.Relay = pod
+		}
+	case p.Spec.NodeName != "" && !in.Agents[p.Spec.NodeName].Ready:
+		in.Agents[p.Spec.NodeName] = pod
+	}
+}
+
+func needsClientCertificate(relay corev1.Container) bool {
+	return slices.ContainsFunc(slices.Concat(relay.Command, relay.Args), func(word string) bool { return strings.HasPrefix(word, "--listen-tls-dir") })
+}
+
+// Nodes returns the names of the nodes that are not being deleted.
+func (c *Client) Nodes(ctx context.Context) (names []string, err error) {
+	err = list(ctx, c, "/api/v1/nodes", "", func(n metav1.PartialObjectMetadata) {
+		if n.DeletionTimestamp == nil {
+			names = append(names, n.Name)
+		}
+	})
+	return names, right{"list", "nodes", ""}.explain(err)
+}
