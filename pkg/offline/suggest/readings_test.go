@@ -12,7 +12,7 @@ import (
 func TestSuggestedRulesAllowTunnelsAndPathsWithSeveralReadings(t *testing.T) {
 	for target, method := range map[string]string{"/@acme%2fpkg": "GET", "/a//b;v=1": "PUT", "example.test:443": "CONNECT"} {
 		var rule types.L7Rule
-		for _, r := range (&maker{notes: map[string]bool{}}).httpRules(subject{}, method, target) {
+		for _, r := range (&maker{noted: map[string]bool{}}).httpRules(subject{}, method, target) {
 			rule.HTTP = append(rule.HTTP, types.HTTPMatch{Method: r.Method, Path: r.Path, Host: r.Host})
 		}
 		set, err := l7.Compile(types.L7Set{Parser: types.ParserHTTP, Rules: []types.L7Rule{rule}})
