@@ -12,11 +12,11 @@
 //
 // # Neighbours
 //
-// pkg/proxy/http, pkg/proxy/dns and pkg/proxy/names do the work; pkg/proxy is the agent's side.
+// pkg/proxy/http, pkg/proxy/dns and internal/podnames do the work; pkg/proxy is the agent's side.
 //
 // # Rules
 //
-// Only one proxy writes weir_names and the state directory. A policy is stored before it is
+// Only one proxy writes the maps of names and the state directory. A policy is stored before it is
 // acknowledged. No request waits for the agent, except for a set or a number that is on its way.
 //
 // # Try it

@@ -6,6 +6,9 @@
 // its own expiry. The identity of that set of selectors goes into the kernel's map. The table
 // also remembers the latest names, for listings and for selectors that arrive later.
 //
+// Its addresses count for all pods. It learns only for an older agent or from an older proxy;
+// otherwise internal/podnames does.
+//
 // # Neighbours
 //
 // pkg/proxy/dns calls Learn. The agent (pkg/fqdn) numbers the sets of selectors; proxy/cmd
