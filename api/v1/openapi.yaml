@@ -481,6 +481,17 @@ paths:
           description: Selectors and addresses, sorted.
           content: {application/json: {schema: {$ref: "#/components/schemas/FQDNs"}}}
         default: {$ref: "#/components/responses/Error"}
+    delete:
+      tags: [policy]
+      operationId: deleteFQDN
+      summary: Forget DNS answers, which closes their addresses for new connections.
+      parameters:
+        - {name: match, in: query, required: true, description: "A name or a pattern; * means all.", schema: {type: string}}
+      responses:
+        "200":
+          description: The answers are forgotten.
+          content: {application/json: {schema: {$ref: "#/components/schemas/FQDNCleaned"}}}
+        default: {$ref: "#/components/responses/Error"}
 
   /ipam:
     get:
@@ -1075,7 +1086,14 @@ components:
         selectors: {type: array, items: {type: string}, description: "That select the address, by this name or another."}
         ttl: {type: integer, description: "Seconds, as the server gave them."}
         seen: {type: string, format: date-time, description: Time of the last answer.}
-        expires: {type: string, format: date-time, description: "End of the TTL or of the minimum TTL, whichever is later. Open connections outlive it."}
+        expires: {type: string, format: date-time, description: "End of the TTL or of the minimum TTL, whichever is later. Use prolongs it, and open connections outlive it."}
+        server: {type: string, description: Address and port of the DNS server. Absent for an answer that counts for all pods.}
+        askedBy: {type: string, description: The pod that asked. Absent with server.}
+    FQDNCleaned:
+      type: object
+      required: [addresses]
+      properties:
+        addresses: {type: integer, description: The number of addresses in the forgotten answers.}
     DirectionVerdict:
       type: object
       required: [verdict, rule]
@@ -1128,6 +1146,7 @@ components:
         workload: {type: string, description: "The pod's controller as Kind/name."}
         service: {type: string, description: namespace/name of the Service through which the client reached this end.}
         names: {type: array, items: {type: string}, description: DNS names that the client resolved to the address.}
+        answerExpired: {type: string, format: date-time, description: End of the DNS answer that would have allowed a denied connection to the address.}
     FlowEnd:
       type: object
       required: [how, ended, packets, bytes]

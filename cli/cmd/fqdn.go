@@ -11,8 +11,8 @@ import (
 )
 
 func (a *app) fqdn() *cobra.Command {
-	const columns = "TTL is the server's. An address stays for at least the minimum TTL, so EXPIRES may be later; open connections outlive it.\n" +
-		"SELECTORS match this or another name of the address."
+	const columns = "TTL is the server's. An address stays for at least dns-min-ttl after its answer or its last use, so EXPIRES may be later; open connections outlive it.\n" +
+		"SELECTORS match this or another name of the address. SERVER gave the answer to the pod ASKED-BY."
 	list := &cobra.Command{Use: "list", Short: "list the names and patterns of toFQDNs, with the number of their addresses", Args: exactArgs(0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			names, err := a.agent().FQDNs(c.Context(), "")
@@ -24,7 +24,10 @@ func (a *app) fqdn() *cobra.Command {
 	get := &cobra.Command{Use: "get NAME|PATTERN|ADDRESS", Short: "show the addresses of a name, or the names of an address", Args: exactArgs(1),
 		Long: columns + " Exit code 1 if nothing is known.", RunE: a.showNames}
 	cache := &cobra.Command{Use: "cache", Short: "list all addresses that the DNS proxy has learned", Args: exactArgs(0), Long: columns, RunE: a.showNames}
-	return group("fqdn", "show the DNS names of policies and their addresses", list, get, cache)
+	clean := &cobra.Command{Use: "clean [NAME|PATTERN]", Short: "forget the DNS answers for a name, or all", Args: atMostArgs(1), RunE: a.cleanNames,
+		Long: "Their addresses accept no new connection until a pod looks the name up again, unless they have another allowed name.\n" +
+			"Open connections go on. Restart the clients that resolve only once."}
+	return group("fqdn", "show the DNS names of policies and their addresses", list, get, cache, clean)
 }
 
 func (a *app) printNameSelectors(selectors []gen.FQDNSelector) error {
@@ -47,11 +50,26 @@ func (a *app) showNames(c *cobra.Command, args []string) error {
 	var lines [][]string
 	for _, n := range names.Addresses {
 		lines = append(lines, []string{n.Name, n.Address, fmt.Sprintf("%ds", n.TTL), time.Since(n.Seen).Round(time.Second).String(),
-			max(0, time.Until(n.Expires)).Round(time.Second).String(), or(strings.Join(n.Selectors, ","))})
+			max(0, time.Until(n.Expires)).Round(time.Second).String(), or(strings.Join(n.Selectors, ",")), or(n.Server), or(n.AskedBy)})
 	}
-	err = a.show(names.Addresses, func() error { return a.rows("NAME ADDRESS TTL AGE EXPIRES SELECTORS", lines) })
+	err = a.show(names.Addresses, func() error { return a.rows("NAME ADDRESS TTL AGE EXPIRES SELECTORS SERVER ASKED-BY", lines) })
 	if err == nil && len(args) > 0 && len(lines) == 0 {
 		return errNo
 	}
 	return err
+}
+
+func (a *app) cleanNames(c *cobra.Command, args []string) error {
+	match := "*"
+	if len(args) > 0 {
+		match = args[0]
+	}
+	cleaned, err := a.agent().CleanFQDNs(c.Context(), match)
+	if err != nil {
+		return err
+	}
+	return a.show(cleaned, func() error {
+		_, err := fmt.Fprintln(a.out, "forgotten addresses:", cleaned.Addresses)
+		return err
+	})
 }

@@ -162,7 +162,7 @@ func eventLine(e gen.Event) string {
 	if e.Rule.Log != "" {
 		line += fmt.Sprintf(" log %q", e.Rule.Log)
 	}
-	return line
+	return line + expiryDetails(e)
 }
 
 func eventPeer(p gen.EventPeer) string {

@@ -120,7 +120,14 @@ func flowDetails(e gen.Event) string {
 	if e.Rule.Log != "" {
 		what += fmt.Sprintf(" log %q", e.Rule.Log)
 	}
-	return what
+	return what + expiryDetails(e)
+}
+
+func expiryDetails(e gen.Event) string {
+	if e.Destination.AnswerExpired.IsZero() {
+		return ""
+	}
+	return "; " + flow.ExpiryText(e.Destination.AnswerExpired)
 }
 
 func endDetails(c gen.FlowEnd) string {

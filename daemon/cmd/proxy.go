@@ -27,8 +27,8 @@ func (p *proxySettings) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&p.binary, "proxy", "", "path of weir-proxy, which is started for the first HTTP or DNS rule; external: somebody else runs it (default: beside weir-agent)")
 	fs.StringSliceVar(&p.servers, "dns-servers", nil, "addresses of outside DNS servers whose answers count for toFQDNs even if the DNS rule allows any server (default: those of /etc/resolv.conf)")
 	fs.StringSliceVar(&p.dns.Namespaces, "dns-namespaces", nil, "namespaces of trusted DNS servers, such as kube-system; if set, only their pods, nodes and dns-servers give addresses for toFQDNs")
-	fs.DurationVar(&p.dns.MinTTL, "dns-min-ttl", 5*time.Minute, "least time for which toFQDNs allows new connections to an address of a DNS answer")
-	fs.BoolVar(&p.dns.NameError, "dns-name-error", false, "answer a forbidden DNS query with NXDOMAIN instead of REFUSED")
+	fs.DurationVar(&p.dns.MinTTL, "dns-min-ttl", 5*time.Minute, "least time for which toFQDNs allows new connections to an address, after its DNS answer or its last use")
+	fs.BoolVar(&p.dns.NameError, "dns-name-error", false, "answer every forbidden DNS query with NXDOMAIN instead of REFUSED, not only those from a search list")
 	fs.BoolVar(&p.logQuery, "l7-query", false, "keep the query strings of HTTP requests in flows; they may hold passwords and tokens")
 }
 

@@ -38,10 +38,32 @@ func (h *Handlers) GetFQDN(ctx context.Context, r gen.GetFQDNRequestObject) (gen
 			continue
 		}
 		one := gen.FQDNAddress{Name: n.Name.Name, Address: n.Addr.String(), Identity: n.Identity, TTL: int(n.TTL.Seconds()), Seen: n.Seen, Expires: n.Expires}
+		if n.Server.IsValid() {
+			one.Server, one.AskedBy = n.Server.String(), n.Client
+		}
 		for _, s := range n.Selectors {
 			one.Selectors = append(one.Selectors, string(s))
 		}
 		out.Addresses = append(out.Addresses, one)
 	}
 	return out, nil
+}
+
+// DeleteFQDN forgets DNS answers.
+func (h *Handlers) DeleteFQDN(ctx context.Context, r gen.DeleteFQDNRequestObject) (gen.DeleteFQDNResponseObject, error) {
+	if h.src.CleanNames == nil {
+		return nil, notReady("DNS names")
+	}
+	if addr, err := netip.ParseAddr(r.Params.Match); err == nil {
+		return nil, v1.Errorf(v1.CodeInvalid, "give one of its names; weir fqdn get ADDRESS lists them", "%q is an address", addr)
+	}
+	match, err := types.ParseNameMatch(r.Params.Match)
+	if err != nil {
+		return nil, v1.Errorf(v1.CodeInvalid, "give a name, or a pattern such as *.example.com", "%q is not a DNS name: %s", r.Params.Match, err)
+	}
+	addresses, err := h.src.CleanNames(ctx, match)
+	if err != nil {
+		return nil, v1.NewError(v1.CodeNotReady, err, "weir status shows the state of the proxy")
+	}
+	return gen.DeleteFQDN200JSONResponse{Addresses: addresses}, nil
 }

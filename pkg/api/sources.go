@@ -33,6 +33,7 @@ type Sources struct {
 	IPs        ipSource
 	Services   func() (list []loadbalancer.Service, ready bool)
 	Names      func(context.Context) (fqdn.View, error)
+	CleanNames func(context.Context, types.NameMatch) (addresses int, err error)
 	IPAM       leaseKeeper
 	Explainer  explainer
 	Events     eventSource

@@ -160,6 +160,8 @@ func asked(c *Change, request any) {
 		c.Action, c.What = "endpoint delete", "endpoint "+q.ID
 	case gen.DeleteEndpointsRequestObject:
 		c.Action, c.What = "endpoint delete", strings.TrimSpace("container "+q.Params.ContainerID+" "+value(q.Params.Interface))
+	case gen.DeleteFQDNRequestObject:
+		c.Action, c.What = "fqdn clean", q.Params.Match
 	case gen.AcceptSourceRequestObject:
 		c.Action, c.What = "source accept", q.Params.Path
 	case gen.PatchConfigRequestObject:

@@ -247,6 +247,13 @@ func (c *Client) FQDNs(ctx context.Context, match string) (gen.FQDNs, error) {
 	return v, err
 }
 
+// CleanFQDNs forgets the DNS answers for a name or a pattern; * means all.
+func (c *Client) CleanFQDNs(ctx context.Context, match string) (gen.FQDNCleaned, error) {
+	p := &gen.DeleteFQDNParams{Match: match}
+	v, _, err := call[gen.FQDNCleaned](ctx, c, "forget DNS answers", func(ctx context.Context) (*http.Response, error) { return c.api.DeleteFQDN(ctx, p) })
+	return v, err
+}
+
 // IPAM asks for pools and leases.
 func (c *Client) IPAM(ctx context.Context) (gen.IPAMStatus, error) {
 	v, _, err := call[gen.IPAMStatus](ctx, c, "list the address pools", func(ctx context.Context) (*http.Response, error) { return c.api.GetIPAM(ctx) })

@@ -45,7 +45,7 @@ func newHandlers(t *testing.T) gen.StrictServerInterface {
 	f := &fake{}
 	flags := settings.Open(t.TempDir(), map[string]string{"mtu": "1400", "deny-response": "none"}, slog.New(slog.DiscardHandler))
 	require.NoError(t, settings.Follow(flags, "deny-response", settings.ParseDenyResponse, func(bool) error { return nil }))
-	src := api.Sources{Services: services, Names: names, Log: logging.New(), Settings: flags,
+	src := api.Sources{Services: services, Names: names, CleanNames: cleanNames, Log: logging.New(), Settings: flags,
 		Status: f, Identities: f, Policies: f, Editor: fakeEditor{}, Keeper: fakeKeeper{}, IPs: f, IPAM: fakeIPAM{}, Explainer: f, Flows: history(), Events: f}
 	src.Probes = func() []nodehealth.Probe {
 		return []nodehealth.Probe{{Node: "n2", Path: nodehealth.ToPods, Addr: netip.MustParseAddr("10.0.2.1"), Result: nodehealth.Lost}}

@@ -58,6 +58,9 @@ type End struct {
 	Workload string            // the pod's controller as Kind/name, such as Deployment/web; empty: none
 	Service  string            // namespace/name of the Service through which the client reached this end
 	Names    []string          // DNS names that the client resolved to this address, without the final dot
+
+	// AnswerExpired is the end of the DNS answer that would have allowed a denied connection to this end.
+	AnswerExpired time.Time
 }
 
 // Device is a network device of the node; zero: none.

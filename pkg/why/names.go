@@ -1,25 +1,40 @@
 package why
 
 import (
+	"context"
 	"net/netip"
+	"slices"
 
+	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
 )
 
-// withNames gives an outside address the identity of its DNS names, as the data plane does.
+// withNames gives an outside address the identity of the DNS names that it has for the source, as
+// the data plane does.
 func (x Explainer) withNames(e target.End) target.End {
 	if !e.Labels.HasWorld() {
 		return e
 	}
-	id, named := x.Names.Lookup(e.Addr)
-	if !named {
+	id, expired := x.Names.LookupFor(x.source.Endpoint, e.Addr)
+	if !expired.IsZero() {
+		e.Unnamed = flow.ExpiryText(expired)
+		return e
+	}
+	if id == 0 {
+		if _, named := x.Names.Lookup(e.Addr); named {
+			e.Unnamed = "the DNS answers for this address count only for other pods; weir fqdn get " + e.Addr.String() + " shows who asked which server"
+		}
 		return e
 	}
 	e.Identity, e.Labels = id, x.labelsOf(id)
+	selectors := x.Names.SelectorsOf(id)
 	view, _ := x.learned() // the verdict is right without the names
 	for _, r := range view.Records {
-		if r.Addr == e.Addr && len(e.Names) < maxNames {
+		if r.Addr != e.Addr || len(e.Names) >= maxNames || slices.Contains(e.Names, r.Name.Name) {
+			continue
+		}
+		if r.Client == "" || r.Client == x.source.Name || types.Selecting(selectors, r.Name.Name) != nil {
 			e.Names = append(e.Names, r.Name.Name)
 		}
 	}
@@ -29,7 +44,8 @@ func (x Explainer) withNames(e target.End) target.End {
 // maxNames is the most names of one address in an explanation.
 const maxNames = 5
 
-// addrsOf returns the addresses that the proxy has learned for a name.
+// addrsOf returns the addresses that the proxy has learned for a name, or else those that have
+// expired for the source.
 func (x Explainer) addrsOf(name string) (out []netip.Addr, err error) {
 	view, err := x.learned()
 	for _, r := range view.Records {
@@ -37,5 +53,13 @@ func (x Explainer) addrsOf(name string) (out []netip.Addr, err error) {
 			out = append(out, r.Addr)
 		}
 	}
-	return out, err
+	if out == nil && err == nil {
+		expired, _ := x.Names.Expired(context.Background()) // without them the name is unknown
+		for _, n := range expired {
+			if n.Name == types.CanonicalName(name) && n.Client == x.source.Name {
+				out = append(out, n.Addr)
+			}
+		}
+	}
+	return slices.Compact(out), err
 }

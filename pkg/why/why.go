@@ -54,6 +54,7 @@ type Explainer struct {
 	Host      *hostpolicy.Enforcer
 
 	learned func() (fqdn.View, error) // asks the proxy at most once for a question
+	source  target.End                // of the question, if it is one end
 }
 
 // Explain judges a question. The result has a single answer unless it is about many ends.
@@ -61,6 +62,9 @@ type Explainer struct {
 func (x Explainer) Explain(q Question) (target.Result, error) {
 	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
 	q.From, q.To = x.thisNode(q.From, q.To), x.thisNode(q.To, q.From)
+	if q.From.Many == "" {
+		x.source, _ = x.find(q.From) // the error comes again below
+	}
 	if q.From.Many != "" || q.To.Many != "" {
 		return x.explainMany(q)
 	}

@@ -269,7 +269,7 @@ func (l *namesLab) rotation(t *testing.T) {
 		}
 		return true
 	})
-	cleanNames(t, l.Box, "rotating.ok.test")
+	l.weir(t, "fqdn clean rotating.ok.test", 0)
 	requireOnly(t, l.client, netip.MustParseAddrPort(flows[0].RemoteAddr().String()).Addr())
 	l.apply(strings.Replace(nameRules, "5303", "5304", 1)) // the flows are judged again
 	requireAlive(t, flows...)

@@ -1,10 +1,10 @@
 package l7
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -16,8 +16,6 @@ import (
 	"github.com/weirnet/weir/internal/podnamesmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
-	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -40,6 +38,7 @@ spec:
     toPorts:
     - ports: [{port: "81", protocol: TCP}]
     - {ports: [{port: "80", protocol: TCP}], rules: {http: [{}]}}
+  - {toEntities: [world], toPorts: [{ports: [{port: "443", protocol: TCP}], serverNames: ["n*.ok.test"]}]}
 `, namespace, app)
 	for _, p := range peers {
 		text += fmt.Sprintf("  - {%s, %s}\n", p, okQueries)
@@ -66,6 +65,7 @@ func TestTrustedNames(t *testing.T) {
 	routeSites(t, l.Box)
 	serve(t, l.Record.Hosts[0].Netns, 80, 81)
 	serveZone(t, l.Record.Hosts[0].Netns)
+	serveTLS(t, l.Record.Hosts[0].Netns, 443)
 	l.client, l.wide, l.tenant = l.addPod("a", "web", "app=web"), l.addPod("a", "wide", "app=wide"), l.addPod("b", "web", "app=web")
 	l.dns, l.tenantDNS = l.addPod("kube-system", "dns", "app=dns"), l.addPod("b", "dns", "app=dns")
 	serveZone(t, l.dns.Netns)
@@ -150,6 +150,15 @@ func requireOpen(t *testing.T, from *lab.AttachedPod, all ...netip.Addr) {
 	}
 }
 
+// helloTo makes a TLS request with the name of site n.
+func helloTo(from *lab.AttachedPod, addr netip.Addr, n int) error {
+	c, err := dial(from.Netns, "tcp", netip.AddrPortFrom(addr, 443))
+	if err != nil {
+		return err
+	}
+	return errors.Join(askTLS(tlsClient(c, siteName(n))), c.Close())
+}
+
 func requireClosed(t *testing.T, from *lab.AttachedPod, all ...netip.Addr) {
 	t.Helper()
 	for _, addr := range all {
@@ -174,18 +183,6 @@ func openAddresses(t *testing.T, b *box.Box) map[netip.Addr]int {
 		}
 	}
 	return open
-}
-
-func cleanNames(t *testing.T, b *box.Box, match types.NameMatch) {
-	conn, err := net.Dial("unix", filepath.Join(b.Dir(), "run", "proxy.sock"))
-	require.NoError(t, err)
-	defer conn.Close()
-	c := wire.NewConn(conn)
-	require.NoError(t, c.Send(wire.Message{Clean: match}))
-	for range 2 {
-		_, err = c.Receive()
-		require.NoError(t, err)
-	}
 }
 
 // awaitVerdicts returns when the agent has judged all earlier answers: a new pod gets a copy then.
@@ -223,6 +220,11 @@ func (l *tenantsLab) tenantResolver(t *testing.T) {
 	requireClosed(t, l.client, planted...)
 	requireClosed(t, l.wide, planted...)
 	requireOpen(t, l.wide, site(1, 1))
+	require.Regexp(t, `n3.ok.test .* 203.0.113.10:5353 +b/web`, l.weir(t, "fqdn cache", 0))
+	require.Contains(t, l.weir(t, "why a/web n2.ok.test:81", 1), "only for other pods")
+	l.weir(t, "why b/web n2.ok.test:81", 0)
+	require.Error(t, helloTo(l.client, planted[0], 2))
+	require.NoError(t, helloTo(l.tenant, planted[0], 2))
 }
 
 func (l *tenantsLab) clusterResolver(t *testing.T) {
@@ -299,15 +301,17 @@ func (l *tenantsLab) clean(t *testing.T) {
 		all = append(all, askSite(t, l.client, l.dns.Addresses[0], 60+n))
 	}
 	connect(t, l.client.Netns, "tcp", netip.AddrPortFrom(all[1], 81))
-	cleanNames(t, l.Box, "n60.ok.test") // the file has the second name now
-	cleanNames(t, l.Box, "n61.ok.test")
+	require.Contains(t, l.weir(t, "fqdn clean a..b", 2), "not a DNS name")
+	require.Contains(t, l.weir(t, "fqdn clean "+all[0].String(), 2), "is an address")
+	require.Contains(t, l.weir(t, "fqdn clean N60.ok.test.", 0), "addresses: 1") // the file has the second name now
+	l.weir(t, "fqdn clean n61.*.test", 0)
 	requireClosed(t, l.client, all[:2]...)
 	l.killBoth(t)
 	l.awaitVerdicts(t, 64)
 	requireClosed(t, l.client, all[:2]...)
 	requireClosed(t, l.tenant, all[0])
 	requireOpen(t, l.client, all[2])
-	cleanNames(t, l.Box, "*")
+	l.weir(t, "fqdn clean", 0)
 	require.Empty(t, openAddresses(t, l.Box))
 }
 
@@ -323,17 +327,31 @@ func (l *tenantsLab) restartWithNamespaces(t *testing.T) {
 func (l *tenantsLab) inUse(t *testing.T) {
 	require.NoError(t, l.KillAgent())
 	ask := func(n int) netip.Addr { return askSite(t, l.client, l.dns.Addresses[0], n) }
-	short, proxied, long := ask(80), ask(81), ask(82)
+	short, proxied, long, byServerName := ask(80), ask(81), ask(82), ask(83)
 	connect(t, l.client.Netns, "tcp", netip.AddrPortFrom(long, 81))
 	unused := ask(84)
 	until(t, "the unused address expires", func() bool {
 		requireOpen(t, l.client, short)
 		require.NoError(t, http1.once(l.client.Netns, netip.AddrPortFrom(proxied, 80), "ok"))
+		require.NoError(t, helloTo(l.client, byServerName, 83))
 		return !isOpen(t, l.Box, unused)
 	})
-	requireOpen(t, l.client, short, proxied, long)
+	requireOpen(t, l.client, short, proxied, long, byServerName)
 	requireClosed(t, l.tenant, short, long)
 	require.NoError(t, l.StartReady(box.WaitReady))
 	requireClosed(t, l.client, unused)
+	require.Nil(t, tryBriefly(l.client, netip.AddrPortFrom(unused, 82)))
+	require.Error(t, helloTo(l.client, unused, 84))
+	const expired = `answer for this address expired at 20.* dns-min-ttl`
+	var flows string
+	until(t, "the flows have the three denials", func() bool {
+		flows = l.weir(t, "observe --verdict deny --to "+unused.String(), anyCode)
+		return strings.Contains(flows, ":82 ") && strings.Contains(flows, ":443 ")
+	})
+	require.Regexp(t, ":81 .*"+expired, flows)
+	require.Regexp(t, ":443 .*"+expired, flows)
+	require.NotRegexp(t, ":82 .*"+expired, flows, "no answer opens this port")
+	require.Regexp(t, expired, l.weir(t, "why a/web "+unused.String()+":81", 1))
 	l.awaitClosed(t, short)
+	require.Regexp(t, expired, l.weir(t, "why a/web n84.ok.test:81", 1))
 }

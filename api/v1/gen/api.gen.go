@@ -759,6 +759,9 @@ type Event struct {
 
 // EventPeer defines model for EventPeer.
 type EventPeer struct {
+	// AnswerExpired End of the DNS answer that would have allowed a denied connection to the address.
+	AnswerExpired time.Time `json:"answerExpired,omitempty,omitzero"`
+
 	// Endpoint Absent if the end is not on this node. Only in GET /flow, like the following fields.
 	Endpoint uint16   `json:"endpoint,omitempty,omitzero"`
 	Identity uint32   `json:"identity"`
@@ -813,7 +816,10 @@ type Explanation struct {
 type FQDNAddress struct {
 	Address string `json:"address"`
 
-	// Expires End of the TTL or of the minimum TTL, whichever is later. Open connections outlive it.
+	// AskedBy The pod that asked. Absent with server.
+	AskedBy string `json:"askedBy,omitempty,omitzero"`
+
+	// Expires End of the TTL or of the minimum TTL, whichever is later. Use prolongs it, and open connections outlive it.
 	Expires time.Time `json:"expires"`
 
 	// Identity Absent if the kernel does not have the address.
@@ -826,8 +832,17 @@ type FQDNAddress struct {
 	// Selectors That select the address, by this name or another.
 	Selectors []string `json:"selectors,omitempty,omitzero"`
 
+	// Server Address and port of the DNS server. Absent for an answer that counts for all pods.
+	Server string `json:"server,omitempty,omitzero"`
+
 	// TTL Seconds, as the server gave them.
 	TTL int `json:"ttl"`
+}
+
+// FQDNCleaned defines model for FQDNCleaned.
+type FQDNCleaned struct {
+	// Addresses The number of addresses in the forgotten answers.
+	Addresses int `json:"addresses"`
 }
 
 // FQDNSelector defines model for FQDNSelector.
@@ -1504,6 +1519,12 @@ type GetFlowStatsParams struct {
 	Since *time.Time `form:"since,omitempty" json:"since,omitempty"`
 }
 
+// DeleteFQDNParams defines parameters for DeleteFQDN.
+type DeleteFQDNParams struct {
+	// Match A name or a pattern; * means all.
+	Match string `form:"match" json:"match"`
+}
+
 // GetFQDNParams defines parameters for GetFQDN.
 type GetFQDNParams struct {
 	// Match Limits the addresses to those of a name or a pattern, or to one address.
@@ -1807,6 +1828,11 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
 	GetFlowStats(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteFQDN Forget DNS answers, which closes their addresses for new connections.
+	//
+	// Corresponds with DELETE /fqdn (the `DeleteFQDN` operationId).
+	DeleteFQDN(ctx context.Context, params *DeleteFQDNParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetFQDN The name selectors of the policies, and the addresses that the DNS proxy has learned.
 	//
@@ -2228,6 +2254,21 @@ func (c *Client) GetFlows(ctx context.Context, params *GetFlowsParams, reqEditor
 // Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
 func (c *Client) GetFlowStats(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetFlowStatsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteFQDN Forget DNS answers, which closes their addresses for new connections.
+//
+// Corresponds with DELETE /fqdn (the `DeleteFQDN` operationId).
+func (c *Client) DeleteFQDN(ctx context.Context, params *DeleteFQDNParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteFQDNRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -3349,6 +3390,56 @@ func NewGetFlowStatsRequest(server string, params *GetFlowStatsParams) (*http.Re
 	}
 
 	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewDeleteFQDNRequest constructs an http.Request for the DeleteFQDN method
+func NewDeleteFQDNRequest(server string, params *DeleteFQDNParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/fqdn")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "match", params.Match, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -4762,6 +4853,13 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /flow/stats (the `GetFlowStats` operationId).
 	GetFlowStatsWithResponse(ctx context.Context, params *GetFlowStatsParams, reqEditors ...RequestEditorFn) (*GetFlowStatsResponse, error)
 
+	// DeleteFQDNWithResponse Forget DNS answers, which closes their addresses for new connections.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /fqdn (the `DeleteFQDN` operationId).
+	DeleteFQDNWithResponse(ctx context.Context, params *DeleteFQDNParams, reqEditors ...RequestEditorFn) (*DeleteFQDNResponse, error)
+
 	// GetFQDNWithResponse The name selectors of the policies, and the addresses that the DNS proxy has learned.
 	//
 	// Returns a wrapper object for the known response body format(s).
@@ -5652,6 +5750,54 @@ func (r GetFlowStatsResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetFlowStatsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteFQDNResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *FQDNCleaned
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r DeleteFQDNResponse) GetJSON200() *FQDNCleaned {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r DeleteFQDNResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteFQDNResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteFQDNResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteFQDNResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteFQDNResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -7080,6 +7226,19 @@ func (c *ClientWithResponses) GetFlowStatsWithResponse(ctx context.Context, para
 	return ParseGetFlowStatsResponse(rsp)
 }
 
+// DeleteFQDNWithResponse Forget DNS answers, which closes their addresses for new connections.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /fqdn (the `DeleteFQDN` operationId).
+func (c *ClientWithResponses) DeleteFQDNWithResponse(ctx context.Context, params *DeleteFQDNParams, reqEditors ...RequestEditorFn) (*DeleteFQDNResponse, error) {
+	rsp, err := c.DeleteFQDN(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteFQDNResponse(rsp)
+}
+
 // GetFQDNWithResponse The name selectors of the policies, and the addresses that the DNS proxy has learned.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -7892,6 +8051,39 @@ func ParseGetFlowStatsResponse(rsp *http.Response) (*GetFlowStatsResponse, error
 	switch {
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
 		var dest FlowStats
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteFQDNResponse parses an HTTP response from a DeleteFQDNWithResponse call
+func ParseDeleteFQDNResponse(rsp *http.Response) (*DeleteFQDNResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteFQDNResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest FQDNCleaned
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
@@ -8771,6 +8963,9 @@ type ServerInterface interface {
 	// GetFlowStats A summary of the flows in the history.
 	// (GET /flow/stats)
 	GetFlowStats(w http.ResponseWriter, r *http.Request, params GetFlowStatsParams)
+	// DeleteFQDN Forget DNS answers, which closes their addresses for new connections.
+	// (DELETE /fqdn)
+	DeleteFQDN(w http.ResponseWriter, r *http.Request, params DeleteFQDNParams)
 	// GetFQDN The name selectors of the policies, and the addresses that the DNS proxy has learned.
 	// (GET /fqdn)
 	GetFQDN(w http.ResponseWriter, r *http.Request, params GetFQDNParams)
@@ -9373,6 +9568,39 @@ func (siw *ServerInterfaceWrapper) GetFlowStats(w http.ResponseWriter, r *http.R
 
 	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		siw.Handler.GetFlowStats(w, r, params)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// DeleteFQDN operation middleware
+func (siw *ServerInterfaceWrapper) DeleteFQDN(w http.ResponseWriter, r *http.Request) {
+
+	var err error
+	_ = err
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params DeleteFQDNParams
+
+	// ------------- Required query parameter "match" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "match", r.URL.Query(), &params.Match, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "match"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "match", Err: err})
+		}
+		return
+	}
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.DeleteFQDN(w, r, params)
 	}))
 
 	for _, middleware := range siw.HandlerMiddlewares {
@@ -10413,6 +10641,7 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ip", wrapper.ListIPs)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/cluster/nodes", wrapper.ListNodes)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/why", wrapper.GetWhy)
+	m.HandleFunc(http.MethodDelete+" "+options.BaseURL+"/fqdn", wrapper.DeleteFQDN)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/fqdn", wrapper.GetFQDN)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ipam", wrapper.GetIPAM)
 	m.HandleFunc(http.MethodPost+" "+options.BaseURL+"/ipam", wrapper.PostIPAM)
@@ -11034,6 +11263,45 @@ type GetFlowStatsdefaultJSONResponse struct {
 }
 
 func (response GetFlowStatsdefaultJSONResponse) VisitGetFlowStatsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteFQDNRequestObject struct {
+	Params DeleteFQDNParams
+}
+
+type DeleteFQDNResponseObject interface {
+	VisitDeleteFQDNResponse(w http.ResponseWriter) error
+}
+
+type DeleteFQDN200JSONResponse FQDNCleaned
+
+func (response DeleteFQDN200JSONResponse) VisitDeleteFQDNResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteFQDNdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response DeleteFQDNdefaultJSONResponse) VisitDeleteFQDNResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
@@ -12088,6 +12356,9 @@ type StrictServerInterface interface {
 	// GetFlowStats A summary of the flows in the history.
 	// (GET /flow/stats)
 	GetFlowStats(ctx context.Context, request GetFlowStatsRequestObject) (GetFlowStatsResponseObject, error)
+	// DeleteFQDN Forget DNS answers, which closes their addresses for new connections.
+	// (DELETE /fqdn)
+	DeleteFQDN(ctx context.Context, request DeleteFQDNRequestObject) (DeleteFQDNResponseObject, error)
 	// GetFQDN The name selectors of the policies, and the addresses that the DNS proxy has learned.
 	// (GET /fqdn)
 	GetFQDN(ctx context.Context, request GetFQDNRequestObject) (GetFQDNResponseObject, error)
@@ -12602,6 +12873,32 @@ func (sh *strictHandler) GetFlowStats(w http.ResponseWriter, r *http.Request, pa
 		sh.options.ResponseErrorHandlerFunc(w, r, err)
 	} else if validResponse, ok := response.(GetFlowStatsResponseObject); ok {
 		if err := validResponse.VisitGetFlowStatsResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// DeleteFQDN operation middleware
+func (sh *strictHandler) DeleteFQDN(w http.ResponseWriter, r *http.Request, params DeleteFQDNParams) {
+	var request DeleteFQDNRequestObject
+
+	request.Params = params
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteFQDN(ctx, request.(DeleteFQDNRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteFQDN")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(DeleteFQDNResponseObject); ok {
+		if err := validResponse.VisitDeleteFQDNResponse(w); err != nil {
 			sh.options.ResponseErrorHandlerFunc(w, r, err)
 		}
 	} else if response != nil {

@@ -98,6 +98,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Services:   m.Balancer.List,
 			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)},
 			Names:      m.Names.View,
+			CleanNames: m.Names.Clean,
 			Explainer:  explainer,
 			Events:     events{m.Flows, m.Endpoints},
 			Flows:      m.Flows,

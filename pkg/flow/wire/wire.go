@@ -64,6 +64,7 @@ func rule(r flow.Rule) gen.Rule {
 
 func peer(p flow.Peer) gen.EventPeer {
 	out := gen.EventPeer{Port: p.Port, Identity: uint32(p.Identity), PrefixIdentity: uint32(p.PrefixIdentity), Labels: p.Labels.Strings(), Pod: p.Pod}
+	out.AnswerExpired = p.AnswerExpired
 	if p.Addr.IsValid() {
 		out.IP = p.Addr.String()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hubble/export"
 	"github.com/weirnet/weir/pkg/hubble/parser"
@@ -67,6 +68,7 @@ type sources struct {
 	Log       *slog.Logger
 	Maps      *pinned.Maps
 	Proxy     *proxy.Manager
+	Names     *fqdn.Manager
 	Found     *survey.Survey
 	Endpoints *endpointmanager.Manager
 	Policies  *repository.Repository
@@ -87,7 +89,9 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 	})
 	m.Proxy.OnAccess(func(records []wire.Access) {
 		for _, a := range records {
-			flows.Put(names.Access(a))
+			f := names.Access(a)
+			m.noteExpiry(&f)
+			flows.Put(f)
 		}
 	})
 	m.Proxy.OnProblem(func(p wire.Problem, more uint64) {
@@ -100,6 +104,7 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 	losses := &monitor.Losses{Ring: m.Maps.Metrics, Shares: m.Maps.Shares, File: filepath.Join(c.StateDir, "lost-events.json")}
 	return monitor.NewSource(m.Maps.Events, losses, func(e monitor.Event) {
 		f := names.Flow(e)
+		m.noteExpiry(&f)
 		switch {
 		case f.Endpoint == 0: // the flows of host policy are in neither table
 		case f.Source.Addr.Is4():

@@ -26,6 +26,8 @@ type Peer struct {
 	Addr netip.Addr
 	// Names are the DNS names from which an outside address has its Identity.
 	Names []string
+	// Unnamed says why an outside address lacks the names that it had, or has for other pods.
+	Unnamed string
 }
 
 // closed reports whether the data plane denies the end without asking a policy.

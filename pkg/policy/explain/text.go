@@ -31,6 +31,9 @@ func (e Explanation) String() string {
 	if e.To.Names != nil {
 		fmt.Fprintf(&b, "  the address counts as %s after a lookup through the DNS proxy\n", strings.Join(e.To.Names, " and "))
 	}
+	if e.To.Unnamed != "" && e.Verdict == types.Deny {
+		fmt.Fprintf(&b, "  %s\n", e.To.Unnamed)
+	}
 	if e.From.PrefixIdentity.IsForwarded() {
 		fmt.Fprintln(&b, "  the address stands for all outside clients that another node forwards, so it passes only where every outside address would")
 	}

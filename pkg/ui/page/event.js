@@ -22,7 +22,8 @@ export function traffic({ l7, closed }) {
 }
 
 // cause names the rule or the drop reason in a few words.
-export function cause({ rule, reason }) {
+export function cause({ rule, reason, destination }) {
+  if (destination?.answerExpired) return `DNS answer expired at ${time(destination.answerExpired)} (dns-min-ttl)`;
   if (rule?.policy) return `${fullName(rule.policy)} ${rule.section}[${rule.index}]`;
   if (rule?.isolating) return `default deny by ${rule.isolating.map(fullName).join(", ")}`;
   return rule?.text ?? reason ?? "";
