@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -67,7 +68,13 @@ func runScript(t testing.TB, dir, script string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "bash", append([]string{"-eo", "pipefail", "-c", script, "bash"}, args...)...)
 	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
+	// The thread of a kernel test is in a namespace from which Go cannot download modules.
+	var otherThread sync.WaitGroup
+	var out []byte
+	var err error
+	otherThread.Go(func() { out, err = cmd.CombinedOutput() })
+	otherThread.Wait()
+	if err != nil {
 		t.Fatalf("%s %q: %v\n%s", script, args, err, out)
 	}
 }
