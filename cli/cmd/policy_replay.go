@@ -11,8 +11,8 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-const replayHelp = "With --replay it compares only recorded connections and requests: those of weir observe -o json, weir monitor -o json or\n" +
-	"an export. Their ends have the recorded labels and addresses, so pods that are gone count too.\n"
+const replayHelp = "With --replay it compares only recorded connections and requests: those of weir observe -o json, weir monitor -o json,\n" +
+	"hubble observe -o jsonpb or an export. Their ends have the recorded labels and addresses, so pods that are gone count too.\n"
 
 func (a *app) replay(file string, stdin io.Reader, old, now *folder.Folder) error {
 	a.progress.step("reading flows")

@@ -92,8 +92,8 @@ func (r *Recording) Add(e *gen.Event, line int) {
 	}
 	use := socket{s, e.Source.Port}
 	first, known := r.last[use]
-	if known && (e.Type == gen.EventEnd || first.direction != e.Direction && e.Time.Sub(first.at).Abs() < time.Second) {
-		return // the end, or the second verdict, of a counted connection
+	if known && (e.Type == gen.EventEnd || e.Type == gen.EventL7 && e.Reply || first.direction != e.Direction && e.Time.Sub(first.at).Abs() < time.Second) {
+		return // the end, the answer or the second verdict, of a counted connection
 	}
 	r.last[use] = verdict{e.Time, e.Direction}
 	s.count++

@@ -1,0 +1,154 @@
+package recorded
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	flowpb "github.com/weirnet/weir/api/hubble/flow"
+	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// The event types of Hubble that are about a verdict. Most others are traces of packets.
+const (
+	typeDrop    = 1
+	typeVerdict = 5
+)
+
+// maxSockets bounds the memory for finding repeats. Beyond it a connection may count twice.
+const maxSockets = 1 << 18
+
+// hubble chooses those flows of Hubble that stand for a connection or a request.
+type hubble struct {
+	seen    map[socket]time.Time
+	unclear int // packets that may be replies
+}
+
+// socket is equal for the packets of a connection that have the same fate.
+type socket struct {
+	from, to, proto, reason string
+	fromPort, toPort        uint16
+	icmpType                uint8
+	direction               gen.Direction
+}
+
+func (h *hubble) warnings(name string) []string {
+	if h.unclear == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: left out %s without is_reply, for which it is not known who opened the connection", name, spell.Count(h.unclear, "flow"))}
+}
+
+func unmarshal(text []byte, m proto.Message) error {
+	err := protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text, m)
+	if err == nil {
+		return nil
+	}
+	// protojson tells a position, and often no field.
+	var line, column int
+	_, position, _ := strings.Cut(err.Error(), "(line ")
+	if n, _ := fmt.Sscanf(position, "%d:%d", &line, &column); n < 2 {
+		return fmt.Errorf("in a flow of Hubble: %w", err)
+	}
+	_, cause, _ := strings.Cut(position, "): ")
+	if strings.Contains(cause, "Timestamp") {
+		cause = "it must be " + timeForm
+	}
+	return fmt.Errorf("the field %q of Hubble's JSON is wrong: %s", fieldAt(text, line, column), cause)
+}
+
+// fieldAt returns the path of the value that begins at a line and column, both from 1.
+func fieldAt(text []byte, line, column int) string {
+	rest := text
+	for range line - 1 {
+		_, rest, _ = bytes.Cut(rest, []byte{'\n'})
+	}
+	for range column - 1 {
+		_, size := utf8.DecodeRune(rest)
+		rest = rest[size:]
+	}
+	d := jsontext.NewDecoder(bytes.NewReader(text), lenient)
+	for err := error(nil); err == nil && d.InputOffset() <= int64(len(text)-len(rest)); {
+		_, err = d.ReadToken()
+	}
+	return fieldName(d.StackPointer())
+}
+
+func (h *hubble) response(text []byte, e *gen.Event) (bool, error) {
+	var r observerpb.GetFlowsResponse
+	switch err := unmarshal(text, &r); {
+	case err != nil:
+		return false, err
+	case r.GetLostEvents() != nil:
+		*e = gen.Event{Type: gen.EventLost, Time: r.Time.AsTime(), Lost: r.GetLostEvents().NumEventsLost}
+		return true, nil
+	case r.GetFlow() == nil:
+		return false, nil
+	}
+	return h.flow(r.GetFlow(), e)
+}
+
+// bareFlow reads a flow without the response around it, as older clients print it.
+func (h *hubble) bareFlow(text []byte, e *gen.Event) (bool, error) {
+	var f flowpb.Flow
+	if err := unmarshal(text, &f); err != nil {
+		return false, err
+	}
+	return h.flow(&f, e)
+}
+
+func (h *hubble) flow(f *flowpb.Flow, e *gen.Event) (bool, error) {
+	switch f.Verdict {
+	case flowpb.Verdict_VERDICT_UNKNOWN:
+		if f.L4 == nil {
+			return false, nil
+		}
+		return false, errors.New(`in a flow of Hubble: the field "verdict" must be a word such as FORWARDED or DROPPED`)
+	case flowpb.Verdict_TRACED, flowpb.Verdict_TRANSLATED, flowpb.Verdict_ERROR:
+		return false, nil
+	}
+	*e = convert(f)
+	flags := f.L4.GetTCP().GetFlags()
+	switch {
+	case f.L7.GetType() == flowpb.L7FlowType_RESPONSE: // only a DNS answer tells more than its request
+		e.Source, e.Destination, e.Direction, e.Reply = e.Destination, e.Source, gen.DirectionEgress, true
+		return len(e.L7.Addresses) > 0, nil
+	case f.IsReply.GetValue() || f.Reply || flags.GetSYN() && flags.GetACK():
+		return false, nil
+	case e.Type == gen.EventL7:
+		return true, nil
+	case f.EventType.GetType() == typeVerdict || e.Verdict == gen.VerdictDeny:
+		return !h.repeats(e, true), nil
+	case strings.HasPrefix(f.TraceObservationPoint.String(), "FROM_"): // before policy and Services
+		return false, nil
+	case strings.HasPrefix(e.Proto, "ICMP"): // other types than an echo request answer something
+		return (e.IcmpType == 8 || e.IcmpType == 128) && !h.repeats(e, false), nil
+	case f.IsReply == nil && !flags.GetSYN():
+		h.unclear++
+		return false, nil
+	}
+	return !h.repeats(e, flags.GetSYN()), nil
+}
+
+// repeats reports whether the connection of an event has had one. A packet that opens a
+// connection may have several records too, but only at the same moment.
+func (h *hubble) repeats(e *gen.Event, opens bool) bool {
+	if h.seen == nil || len(h.seen) >= maxSockets {
+		h.seen = map[socket]time.Time{}
+	}
+	key := socket{e.Source.IP, e.Destination.IP, e.Proto, e.Reason, e.Source.Port, e.Destination.Port, e.IcmpType, e.Direction}
+	if last, known := h.seen[key]; known && (!opens || e.Time.Sub(last).Abs() < 100*time.Millisecond) {
+		return true
+	}
+	h.seen[key] = e.Time
+	return false
+}
