@@ -184,6 +184,10 @@ const (
 	Midstream                   // a TCP segment without SYN
 )
 
+// Overruled marks both flows of a packet that one end allowed and the other end dropped. The
+// agent sets it, not the kernel.
+const Overruled Flags = 1 << 7
+
 // Has reports whether a flag is set.
 func (f Flags) Has(flag Flags) bool { return f&flag != 0 }
 

@@ -176,7 +176,11 @@ func (s *site) denials(t *testing.T) {
 			}
 		}
 	}
-	s.newest(t, "--verdict deny"+of(send(t, s.web, s.api.Addresses[0], 68)))
+	for _, pods := range [][2]*lab.AttachedPod{{s.api, s.web}, {s.web, s.api}} {
+		dropped := of(send(t, pods[0], pods[1].Addresses[0], 68))
+		s.newest(t, "--verdict deny"+dropped)
+		require.Empty(t, s.weir(t, 0, "observe --all --verdict allow"+dropped), "t/web allows the packet, but it did not pass")
+	}
 	require.Regexp(t, `(?s)-> t/api:68 UDP ingress denied.*in force now.*default deny`, s.weir(t, 1, "why --last DENIED"))
 }
 
@@ -190,6 +194,10 @@ func (s *site) summaries(t *testing.T) {
 
 	require.Regexp(t, `^t/web -> t/api 80/TCP: allow becomes deny .*\n  old ingress allow: .*p.yaml:7\)\n  new ingress deny`,
 		s.replay(t, policies, strings.Replace(policies, `"80"`, `"81"`, 1)))
+
+	hubble := t.TempDir() + "/hubble.json"
+	require.NoError(t, os.WriteFile(hubble, []byte(s.weir(t, 0, "observe --all -o jsonpb")), 0o600))
+	require.Regexp(t, `^t/web -> t/api 80/TCP: allow becomes deny`, s.weir(t, 1, "policy diff --replay "+hubble+folders(t, policies, strings.Replace(policies, `"80"`, `"81"`, 1))))
 }
 
 // replay judges the exported flows with two versions of policies, which must differ for them.

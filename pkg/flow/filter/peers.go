@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 )
 
@@ -79,7 +80,9 @@ func port(v string) (peerTest, error) {
 
 func identityNumber(v string) (peerTest, error) {
 	n, err := number(v, math.MaxUint32)
-	return func(p *flow.Peer) bool { return uint64(p.Identity) == n }, err
+	return func(p *flow.Peer) bool {
+		return uint64(p.Identity) == n || n == uint64(identity.ReservedWorld) && p.Labels.HasWorld()
+	}, err
 }
 
 func dnsName(v string) (peerTest, error) {
@@ -101,7 +104,13 @@ func workload(v string) (peerTest, error) {
 
 func peerLabels(v string) (peerTest, error) {
 	s, err := selector(v)
-	return func(p *flow.Peer) bool { return s.Matches(p.Labels) }, err
+	asksForWorld := strings.Contains(v, labels.NameWorld)
+	return func(p *flow.Peer) bool {
+		if asksForWorld && p.Labels.HasWorld() { // with two families, an address has only world-ipv4 or world-ipv6
+			return s.Matches(p.Labels.With(labels.Reserved(labels.NameWorld)))
+		}
+		return s.Matches(p.Labels)
+	}, err
 }
 
 // requirement matches the first requirement of a selector. Its groups are: "!", source,

@@ -51,7 +51,7 @@ func (s *Summary) Add(f *flow.Flow) {
 		if p.Why = f.Reason.String(); f.Ref != nil {
 			p.Why = f.Ref.String()
 		}
-		if f.Type == flow.Drop && f.Reason.IsPolicy() && !counts(f) && f.TCPFlags&ack == 0 {
+		if f.Type == flow.Drop && f.Reason.IsPolicy() && !counts(f) && f.TCPFlags&ack == 0 && !f.Flags.Has(flow.Overruled) {
 			s.talkers.of(f).unused++
 		}
 	case !dropped && f.L7 == nil && counts(f):

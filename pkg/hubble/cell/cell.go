@@ -42,9 +42,10 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "hubble", Does: "flows with their names",
-		Provide: []any{c.newRing, newParser, c.newEvents, c.newExporter},
+		Provide: []any{c.newRing, newParser, newPodsKnown, c.newEvents, c.newExporter},
 		Steps: []startup.Step{
-			startup.Loop("reading events", func(ctx context.Context, s *monitor.Source) error { return s.Run(ctx) }),
+			startup.Loop("reading events", readEvents),
+			startup.Do("naming the events that have waited", announcePods, startup.Addresses),
 			startup.Loop("naming pods of other nodes", c.followPods),
 			startup.Loop("exporting flows", func(ctx context.Context, e *export.Exporter) error { e.Run(ctx); return nil }),
 		},
@@ -102,6 +103,7 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 	ends := endings{flows: flows, names: names, limit: c.Flows / 4}
 	open4, open6 := ends.observe(m.Maps.CT4), ends.observe(m.Maps.CT6)
 	losses := &monitor.Losses{Ring: m.Maps.Metrics, Shares: m.Maps.Shares, File: filepath.Join(c.StateDir, "lost-events.json")}
+	packets := &pairs{put: flows.Put}
 	return monitor.NewSource(m.Maps.Events, losses, func(e monitor.Event) {
 		f := names.Flow(e)
 		m.noteExpiry(&f)
@@ -112,6 +114,6 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 		default:
 			open6.Judged(&f)
 		}
-		flows.Put(f)
+		packets.add(&f)
 	}, m.Log)
 }

@@ -28,7 +28,7 @@
 // # After a restart
 //
 // Nothing is kept. An event that waited in the kernel gets the names of local pods from
-// their records; it may lack workloads, Services and the pods of other nodes.
+// their records, and those of other pods from the present objects; it may lack Services.
 //
 // # Try it
 //

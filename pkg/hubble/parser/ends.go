@@ -3,6 +3,7 @@ package parser
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -132,6 +133,11 @@ func (e *ends) podEnd(t *tenant, id identity.NumericIdentity) *flow.End {
 			}
 		}
 		return end
+	}
+	if namespace, name, named := strings.Cut(t.pod, "/"); named && t.workload == "" { // it may not be restored yet
+		if pod := e.cluster.Pod(namespace, name); pod != nil {
+			t.workload = pod.Workload
+		}
 	}
 	end := &flow.End{Identity: id, Labels: e.identities.Held(id), Pod: t.pod, Workload: t.workload, Endpoint: t.endpoint, Device: t.device}
 	t.ends = append(t.ends[max(0, len(t.ends)-maxPodEnds+1):], end)

@@ -26,6 +26,8 @@ type Query struct {
 	From         uint64                // with Follow: begin with the flow that has this Seq, or else the oldest one; it wins over the other beginnings
 	Since, Until time.Time             // both inclusive; zero: no limit
 	Follow       bool                  // go on with new flows
+
+	overruled bool // also select the verdicts that allowed a packet which the other end dropped
 }
 
 // Cursor reads the flows of a query in order. It is for one goroutine, and need not be closed.
@@ -61,9 +63,9 @@ func (r *Ring) Open(q Query) *Cursor {
 
 // Follow calls flush once no later flow can be missed, then emit for every wanted flow, and
 // flush again whenever it has caught up. When ctx ends, it still emits the flows so far. It
-// returns only the errors of the two functions.
+// returns only the errors of the two functions. Unlike Open, it includes overruled verdicts.
 func (r *Ring) Follow(ctx context.Context, wanted func(*flow.Flow) bool, flush func() error, emit func(flow.Flow) error) error {
-	c := r.Open(Query{Wanted: wanted, Follow: true})
+	c := r.Open(Query{Wanted: wanted, Follow: true, overruled: true})
 	if err := flush(); err != nil {
 		return err
 	}
@@ -86,6 +88,9 @@ func (c *Cursor) Stop() uint64 {
 func (q Query) match(now time.Time) func(*flow.Flow) bool {
 	timed := !q.Since.IsZero() || !q.Until.IsZero()
 	return func(f *flow.Flow) bool {
+		if f.Type == flow.Verdict && f.Flags.Has(flow.Overruled) && !q.overruled {
+			return false
+		}
 		if timed && f.Loss != flow.LossReader {
 			if t := byClockOf(now, f.Time); t.Before(q.Since) || !q.Until.IsZero() && t.After(q.Until) {
 				return false

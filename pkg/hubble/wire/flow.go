@@ -44,7 +44,7 @@ func message(f *flow.Flow) *flowpb.Flow {
 		Time: timestamppb.New(f.Time), Uuid: f.UUID(), NodeName: f.Origin.String(), Type: flowpb.FlowType_L3_L4,
 		Verdict:   flowpb.Verdict(flowpb.Verdict_value[strings.ToUpper(f.Outcome())]),
 		EventType: &flowpb.CiliumEventType{Type: int32(f.Type), SubType: int32(f.Reason)},
-		IP:        addresses(f), L4: layer4(f), Summary: Printable(summary(f) + expiry(f)),
+		IP:        addresses(f), L4: layer4(f), Summary: Printable(summary(f) + result(f) + expiry(f)),
 		Source: end(f.Source.End), SourceNames: printable(f.Source.Names), SourceService: service(f.Source.End),
 		Destination: end(f.Destination.End), DestinationNames: printable(f.Destination.Names), DestinationService: service(f.Destination.End),
 		TrafficDirection: flowpb.TrafficDirection_INGRESS, PolicyMatchType: uint32(f.Match),

@@ -1,0 +1,40 @@
+package cell
+
+import (
+	"context"
+	"time"
+
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/pkg/monitor"
+)
+
+// namesWait bounds the wait for names, so that an agent without its API server still reports drops.
+const namesWait = 15 * time.Second
+
+// podsKnown is closed once the agent knows the pods at the addresses of other nodes.
+type podsKnown chan struct{}
+
+func newPodsKnown() podsKnown { return make(podsKnown) }
+
+func announcePods(_ context.Context, known podsKnown) error {
+	close(known)
+	return nil
+}
+
+type reading struct {
+	cell.In
+	Events *monitor.Source
+	Known  podsKnown
+}
+
+// readEvents leaves the events in the kernel until their pods can be named, because a flow gets its names only once.
+func readEvents(ctx context.Context, m reading) error {
+	select {
+	case <-m.Known:
+	case <-time.After(namesWait):
+	case <-ctx.Done():
+		return nil
+	}
+	return m.Events.Run(ctx)
+}
