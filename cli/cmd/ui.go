@@ -37,14 +37,16 @@ type uiOptions struct {
 
 func (a *app) ui() *cobra.Command {
 	o := uiOptions{cluster: clusterName, enforcement: "default"}
-	c := &cobra.Command{Use: "ui", Short: "show flows, policies and endpoints in a browser", Args: exactArgs(0),
+	sources := &uiSources{}
+	c := &cobra.Command{Use: "ui [FOLDER]", Short: "show flows, or the table of a folder, in a browser", Args: atMostArgs(1),
 		Long: "Serves a page on 127.0.0.1 and prints its address, which contains a secret. The page shows the flows of the node's agent,\n" +
-			"or with --server those of a relay. It changes nothing. docs/hubble.md has the details.",
-		RunE: func(c *cobra.Command, _ []string) error { return a.serveUI(c.Context(), o) }}
+			"or with --server those of a relay. With FOLDER it needs no agent, and shows who can reach whom, as weir policy table\n" +
+			"does. It changes nothing. docs/ui.md has the details.",
+		RunE: func(c *cobra.Command, args []string) error { return a.runUI(c.Context(), o, sources, args) }}
 	o.addFlags(c.Flags())
 	c.Flags().Uint16Var(&o.port, "port", 0, "port of the page; 0: any free one")
 	c.Flags().StringVarP(&o.folder, "folder", "f", "", "policies and pods on which the page tries changes (default: the agent's source-dir)")
-	return c
+	return sources.flags(c)
 }
 
 // serveUI serves the page until ctx ends.
@@ -65,11 +67,16 @@ func (a *app) serveUI(ctx context.Context, o uiOptions) error {
 	if _, err := source.GetStatus(ctx, &flowv1.GetStatusRequest{}); err != nil {
 		return serverError(source, err)
 	}
-	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", o.port))
+	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o.port)
+}
+
+// servePage gives a page its secret, and serves it until ctx ends.
+func (a *app) servePage(ctx context.Context, page *ui.Page, port uint16) error {
+	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
 	if err != nil {
 		return fmt.Errorf("%w; give another --port", err)
 	}
-	page := &ui.Page{Secret: rand.Text(), Source: source, Filters: parseFilters, Diff: o.diff}
+	page.Secret = rand.Text()
 	s := &http.Server{Handler: page.Handler(), ReadHeaderTimeout: time.Minute}
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	fmt.Fprintf(a.out, "open http://%s/%s/ in a browser; end with Ctrl-C\n", l.Addr(), page.Secret)

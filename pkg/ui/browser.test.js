@@ -47,8 +47,9 @@ const steps = {
     await page.goto(shop);
     await see(".status", "default/lab");
     await see(".namespace", "ops");
+    await click(".namespace", "shop");
     await see('[aria-label="shop/frontend → shop/api 9000/TCP allowed"]');
-    await see('[aria-label="ops/scanner → shop/api 9000/TCP denied"]');
+    await see('[aria-label="shop/frontend → shop/api 9001/TCP denied"]');
     await audit("map");
   },
 
@@ -56,15 +57,17 @@ const steps = {
     await click(".denials a", "shop/db → ops/console");
     await see("aside", "shop/db is isolated at egress");
     await see(".card", new RegExp(`NetworkPolicy shop/default-deny.*policies.yaml:${lineOf("  name: default-deny") - 3}YAML`));
+    await see(".remedy pre", /name: allow-db-to-console.*port: 8443/s);
     await click(".denials a", "world → shop/db");
     await see("aside .badge", "denied");
     await see(".card", new RegExp(`NetworkPolicy shop/db.*policies.yaml:${lineOf("  name: db") - 3}YAML`));
-    await click('[aria-label="ops/scanner → shop/api 9000/TCP denied"]');
+    await click(".denials a", "ops/scanner → shop/api 9000/TCP");
     await see("aside h3", "Denied by the rule ingressDeny[0]");
     await see(".card", "CiliumNetworkPolicy shop/operators");
     await see(".place", `policies.yaml:${lineOf("  ingressDeny:") + 1}`);
     await see("mark", "app: scanner");
     await see("aside h3", "It would be allowed");
+    await see(".remedy", "will not help");
   },
 
   async "trap 8: the panel of an audit says denied, and names the policy"() {
@@ -79,6 +82,7 @@ const steps = {
     await see("aside .badge", "denied");
     await see("aside", /GET \S*\/admin 403/);
     await see("aside h3", "no HTTP rule of egress[1] matches");
+    await see(".remedy pre", /matchName: rates.example.com.*path: \/admin/s);
     await audit("request");
   },
 
@@ -91,13 +95,13 @@ const steps = {
   },
 
   async "the address holds the state"() {
-    await click('[aria-label="ops/scanner → shop/api 9000/TCP denied"]');
+    await click(".denials a", "ops/scanner → shop/api 9000/TCP");
     await filter("--from ops/ --to shop/");
     await page.waitForURL(/filter=/);
     await page.reload();
     await see("mark", "app: scanner");
-    await see(".workload", "scanner");
-    assert.equal(await page.locator(".workload").count(), 5);
+    await see(".namespace", "console, scanner");
+    assert.equal(await page.locator(".node").count(), 4);
     await audit("verdict");
   },
 
@@ -141,7 +145,7 @@ const steps = {
     await filter("--label 'app in (api)' --not --type end --proto tcp");
     await see("[role=row]", "default deny by shop/");
     for (const row of await page.locator("[role=rowgroup] > :not(.gap)").allTextContents()) assert.match(row, /shop\/api/);
-    for (let i = 0; i < 5; i++) await page.keyboard.press("Tab");
+    for (let i = 0; i < 4; i++) await page.keyboard.press("Tab");
     for (const row of [0, 1]) {
       await page.keyboard.press("ArrowDown");
       await see(`#row-${row}.selected`);
@@ -180,8 +184,9 @@ const steps = {
 
   async "the map shows loops, many ports and missing nodes"() {
     await page.goto(flood);
-    await see('[aria-label="x/p → x/p 1/TCP audit"]');
-    await see(".map text", "+2");
+    await click(".namespace", "x");
+    await click(".port.audit", "5×");
+    await see(".connections", /Show all.*x\/p → x\/p 1\/TCP \(audit\)/);
     await see(".notice", "no answer from far");
   },
 

@@ -3,12 +3,14 @@
 // # What
 //
 // The folder page holds the page as it is served: JavaScript modules without a build step.
-// Page passes its questions to an agent or a relay.
+// Page passes its questions to an agent, a relay or a folder. The map is never scaled: graph.js
+// sums connections up to one of three levels, places.js gives each card a place that it keeps,
+// and drawing.js draws them.
 //
 // # Neighbours
 //
 // cli/cmd gives it the parser of filters and the comparison of policies. test/hubble runs
-// browser.test.js in Chromium.
+// browser.test.js and map.test.js in Chromium.
 //
 // # Rules
 //

@@ -32,7 +32,7 @@ const (
 	history     = 1000    // flows with which the table starts
 )
 
-// Page is the server of the page. All fields are required.
+// Page is the server of the page. It needs Secret, and either Folder or all other fields.
 type Page struct {
 	Secret string // the first segment of all paths
 	Source *transport.Client
@@ -41,6 +41,8 @@ type Page struct {
 	// Diff describes the effect of replacing the policy kind/namespace/name by a draft in
 	// YAML. An empty draft deletes the policy.
 	Diff func(id string, draft []byte) (string, error)
+	// Folder is shown instead of flows.
+	Folder folder
 }
 
 // Handler serves the page at /SECRET/.
@@ -48,9 +50,13 @@ func (p *Page) Handler() http.Handler {
 	static, _ := fs.Sub(files, "page") // the name is valid
 	mux := http.NewServeMux()
 	mux.Handle("GET /", http.FileServerFS(static))
-	mux.HandleFunc("GET /api/{question}", p.answer)
-	mux.HandleFunc("GET /api/stream", p.stream)
-	mux.HandleFunc("POST /api/diff", p.diff)
+	mux.HandleFunc("GET /api/table", p.table)
+	mux.HandleFunc("GET /api/flow", p.explain)
+	if p.Folder == nil {
+		mux.HandleFunc("GET /api/{question}", p.answer)
+		mux.HandleFunc("GET /api/stream", p.stream)
+		mux.HandleFunc("POST /api/diff", p.diff)
+	}
 	inner := http.StripPrefix("/"+p.Secret, mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -70,7 +76,7 @@ func (p *Page) Handler() http.Handler {
 func (p *Page) answer(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
-	m, err := p.ask(ctx, r.PathValue("question"), r.FormValue("q"))
+	m, err := p.ask(ctx, r)
 	var text []byte
 	if err == nil {
 		text, err = protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
@@ -78,12 +84,13 @@ func (p *Page) answer(w http.ResponseWriter, r *http.Request) {
 	reply(w, "application/json", text, err)
 }
 
-func (p *Page) ask(ctx context.Context, question, argument string) (proto.Message, error) {
+func (p *Page) ask(ctx context.Context, r *http.Request) (proto.Message, error) {
+	question, argument := r.PathValue("question"), r.FormValue("q")
 	switch question {
 	case "status":
 		return p.Source.GetStatus(ctx, &flowv1.GetStatusRequest{})
-	case "flow":
-		return p.Source.Explain(ctx, &flowv1.ExplainRequest{Uuid: argument})
+	case "namespaces":
+		return p.Source.GetNamespaces(ctx, &observerpb.GetNamespacesRequest{})
 	case "policies":
 		return p.Source.ListPolicies(ctx, &flowv1.ListPoliciesRequest{Detail: argument})
 	case "endpoints":
@@ -93,7 +100,11 @@ func (p *Page) ask(ctx context.Context, question, argument string) (proto.Messag
 		if err != nil {
 			return nil, err
 		}
-		return p.Source.GetMap(ctx, &flowv1.GetMapRequest{Filters: filters})
+		begin, err := since(r)
+		if err != nil {
+			return nil, err
+		}
+		return p.Source.GetMap(ctx, &flowv1.GetMapRequest{Filters: filters, Since: begin})
 	}
 	return nil, fmt.Errorf("%q is not a question of the page", question)
 }
@@ -113,12 +124,14 @@ func reply(w http.ResponseWriter, contentType string, body []byte, err error) {
 // stream follows flows as lines of JSON: events of GET /flow, and notices of the type "node".
 func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	filters, err := p.Filters(r.FormValue("q"))
+	begin, badTime := since(r)
+	err = errors.Join(err, badTime)
 	begun := false
 	if err == nil {
 		out, lines := http.NewResponseController(w), newBatches(w)
 		defer lines.flush()
 		w.Header().Set("Content-Type", "application/x-ndjson")
-		q := &observerpb.GetFlowsRequest{Number: history, Follow: true, Weir: &flowv1.StreamOptions{Filters: filters, Events: true}}
+		q := &observerpb.GetFlowsRequest{Number: history, Follow: true, Since: begin, Whitelist: menuFilters(r), Weir: &flowv1.StreamOptions{Filters: filters, Events: true}}
 		err = p.Source.EachFlow(r.Context(), q, func() { begun = true; out.Flush() }, func(m *observerpb.GetFlowsResponse) error {
 			if status := m.GetNodeStatus(); status != nil {
 				return json.NewEncoder(lines).Encode(map[string]any{"type": "node", "time": m.Time.AsTime(), "text": wire.NodeNotice(status)})

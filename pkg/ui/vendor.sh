@@ -7,5 +7,4 @@ copy() { sed -e 's|from"preact"|from"./preact.js"|' -e '/^\/\/# sourceMappingURL
 copy preact/dist/preact.module.js preact.js
 copy preact/hooks/dist/hooks.module.js hooks.js
 copy htm/dist/htm.module.js htm.js
-copy @dagrejs/dagre/dist/dagre.esm.js dagre.js
-(cd node_modules && tail -n +1 preact/LICENSE htm/LICENSE @dagrejs/*/LICENSE) >page/lib/LICENSES.txt
+(cd node_modules && tail -n +1 preact/LICENSE htm/LICENSE) >page/lib/LICENSES.txt

@@ -21,6 +21,13 @@ const closeC = `apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: closed, namespace: t}
 spec: {podSelector: {matchLabels: {pod: c}}}
+---
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {name: out, namespace: t}
+spec:
+  endpointSelector: {matchLabels: {pod: a}}
+  egress: [{toEndpoints: [{matchLabels: {pod: b}}]}]
 `
 
 func TestStep8TheRelayOverThreeNodes(t *testing.T) {
@@ -93,6 +100,11 @@ func TestStep8TheRelayOverThreeNodes(t *testing.T) {
 	require.Regexp(t, `t/a.*t/b.*policy.swap.*t/c`, ask("endpoints?q=t/b"))
 	require.Contains(t, ask("diff", "-d", "x"), "weir policy diff OLD NEW")
 
+	// The packet never reaches the node of c, but the remedy has both ends.
+	followed.await(`t/c:1008 .*egress denied`, send(0, 2, 1008))
+	require.NoError(t, json.Unmarshal([]byte(run(t, n1.Node(), weir, "observe", viaRelay, "--last=1", "--port=1008", "-ojson")), &denied))
+	require.Regexp(t, `name: allow-a-to-c.*---.*name: allow-c-from-a`, ask("flow?q="+denied.UUID))
+
 	began := time.Now()
 	followed.await(`t/a:1006 .*ingress allowed`, send(2, 0, 1006))
 	usual, killed := time.Since(began), time.Now()
@@ -105,7 +117,7 @@ func TestStep8TheRelayOverThreeNodes(t *testing.T) {
 	require.Regexp(t, `default/n2", *"state": *"unavailable`, ask("status"))
 	send(0, 1, 1007)() // its verdict waits in the kernel of n2
 	require.NoError(t, n2.StartReady(box.WaitReady))
-	followed.await(`(?s)node default/n2 is connected.*t/b:1007 UDP ingress allowed`)
+	followed.await(`(?s)node default/n2 is connected.*t/a:\d+ -> t/b:1007 UDP ingress allowed`)
 	followed.await(`t/b:1005 .*ingress allowed`, send(0, 1, 1005))
 	require.NoError(t, followed.stop())
 }

@@ -436,6 +436,7 @@ func (x *NodeStatus) GetSummary() string {
 type GetMapRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Filters       *Filters               `protobuf:"bytes,1,opt,name=filters,proto3" json:"filters,omitempty"`
+	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"` // not set: the whole history
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -477,11 +478,20 @@ func (x *GetMapRequest) GetFilters() *Filters {
 	return nil
 }
 
+func (x *GetMapRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
 type GetMapResponse struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	Edges            []*Edge                `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`                                    // at most 500: first those with denials, then the busiest
-	OmittedFlows     uint64                 `protobuf:"varint,2,opt,name=omitted_flows,json=omittedFlows,proto3" json:"omitted_flows,omitempty"` // those of further edges
-	UnavailableNodes []string               `protobuf:"bytes,3,rep,name=unavailable_nodes,json=unavailableNodes,proto3" json:"unavailable_nodes,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// First those with denials, then the busiest; at most 20,000. After the first 500, a pair of
+	// workloads that has 8 edges gets no more.
+	Edges            []*Edge  `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`
+	OmittedFlows     uint64   `protobuf:"varint,2,opt,name=omitted_flows,json=omittedFlows,proto3" json:"omitted_flows,omitempty"` // those of further edges
+	UnavailableNodes []string `protobuf:"bytes,3,rep,name=unavailable_nodes,json=unavailableNodes,proto3" json:"unavailable_nodes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -743,6 +753,7 @@ type ExplainResponse struct {
 	Now           string                 `protobuf:"bytes,4,opt,name=now,proto3" json:"now,omitempty"`                                 // the answer of "weir why" on the flow's node with the present policies, or why there is none
 	VerdictNow    string                 `protobuf:"bytes,5,opt,name=verdict_now,json=verdictNow,proto3" json:"verdict_now,omitempty"` // allow or deny, in the flow's direction; empty: not known
 	Changes       []string               `protobuf:"bytes,6,rep,name=changes,proto3" json:"changes,omitempty"`                         // the smallest changes that would reverse verdict_now
+	Judgements    []*Judgement           `protobuf:"bytes,7,rep,name=judgements,proto3" json:"judgements,omitempty"`                   // of each end that can be judged again, also a pod of another node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -819,6 +830,82 @@ func (x *ExplainResponse) GetChanges() []string {
 	return nil
 }
 
+func (x *ExplainResponse) GetJudgements() []*Judgement {
+	if x != nil {
+		return x.Judgements
+	}
+	return nil
+}
+
+// Judgement is the verdict of one end of a connection under the present policies.
+type Judgement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Direction     string                 `protobuf:"bytes,1,opt,name=direction,proto3" json:"direction,omitempty"` // egress or ingress
+	Denied        bool                   `protobuf:"varint,2,opt,name=denied,proto3" json:"denied,omitempty"`
+	Rule          *Rule                  `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`          // without policies
+	Baseline      bool                   `protobuf:"varint,4,opt,name=baseline,proto3" json:"baseline,omitempty"` // the rule is in the tier Baseline, so an ordinary policy overrides it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Judgement) Reset() {
+	*x = Judgement{}
+	mi := &file_flow_v1_flows_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Judgement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Judgement) ProtoMessage() {}
+
+func (x *Judgement) ProtoReflect() protoreflect.Message {
+	mi := &file_flow_v1_flows_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
+func (*Judgement) Descriptor() ([]byte, []int) {
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Judgement) GetDirection() string {
+	if x != nil {
+		return x.Direction
+	}
+	return ""
+}
+
+func (x *Judgement) GetDenied() bool {
+	if x != nil {
+		return x.Denied
+	}
+	return false
+}
+
+func (x *Judgement) GetRule() *Rule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+func (x *Judgement) GetBaseline() bool {
+	if x != nil {
+		return x.Baseline
+	}
+	return false
+}
+
 type Rule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // RuleKind of api/v1/openapi.yaml, such as policy or default-deny
@@ -833,7 +920,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_flow_v1_flows_proto_msgTypes[14]
+	mi := &file_flow_v1_flows_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +932,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[14]
+	mi := &file_flow_v1_flows_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +945,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{14}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Rule) GetKind() string {
@@ -921,7 +1008,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_flow_v1_flows_proto_msgTypes[15]
+	mi := &file_flow_v1_flows_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -933,7 +1020,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[15]
+	mi := &file_flow_v1_flows_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -946,7 +1033,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{15}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Policy) GetId() string {
@@ -1028,7 +1115,7 @@ type ListPoliciesRequest struct {
 
 func (x *ListPoliciesRequest) Reset() {
 	*x = ListPoliciesRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[16]
+	mi := &file_flow_v1_flows_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1127,7 @@ func (x *ListPoliciesRequest) String() string {
 func (*ListPoliciesRequest) ProtoMessage() {}
 
 func (x *ListPoliciesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[16]
+	mi := &file_flow_v1_flows_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1140,7 @@ func (x *ListPoliciesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoliciesRequest.ProtoReflect.Descriptor instead.
 func (*ListPoliciesRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{16}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListPoliciesRequest) GetDetail() string {
@@ -1073,7 +1160,7 @@ type ListPoliciesResponse struct {
 
 func (x *ListPoliciesResponse) Reset() {
 	*x = ListPoliciesResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	mi := &file_flow_v1_flows_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1172,7 @@ func (x *ListPoliciesResponse) String() string {
 func (*ListPoliciesResponse) ProtoMessage() {}
 
 func (x *ListPoliciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	mi := &file_flow_v1_flows_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1185,7 @@ func (x *ListPoliciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoliciesResponse.ProtoReflect.Descriptor instead.
 func (*ListPoliciesResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{17}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListPoliciesResponse) GetPolicies() []*Policy {
@@ -1124,7 +1211,7 @@ type ListEndpointsRequest struct {
 
 func (x *ListEndpointsRequest) Reset() {
 	*x = ListEndpointsRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	mi := &file_flow_v1_flows_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1223,7 @@ func (x *ListEndpointsRequest) String() string {
 func (*ListEndpointsRequest) ProtoMessage() {}
 
 func (x *ListEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	mi := &file_flow_v1_flows_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1236,7 @@ func (x *ListEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*ListEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{18}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListEndpointsRequest) GetDetail() string {
@@ -1169,7 +1256,7 @@ type ListEndpointsResponse struct {
 
 func (x *ListEndpointsResponse) Reset() {
 	*x = ListEndpointsResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[19]
+	mi := &file_flow_v1_flows_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1268,7 @@ func (x *ListEndpointsResponse) String() string {
 func (*ListEndpointsResponse) ProtoMessage() {}
 
 func (x *ListEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[19]
+	mi := &file_flow_v1_flows_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1281,7 @@ func (x *ListEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*ListEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{19}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListEndpointsResponse) GetEndpoints() []*Endpoint {
@@ -1227,7 +1314,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_flow_v1_flows_proto_msgTypes[20]
+	mi := &file_flow_v1_flows_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1326,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[20]
+	mi := &file_flow_v1_flows_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1339,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{20}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Endpoint) GetName() string {
@@ -1325,7 +1412,7 @@ type Station struct {
 
 func (x *Station) Reset() {
 	*x = Station{}
-	mi := &file_flow_v1_flows_proto_msgTypes[21]
+	mi := &file_flow_v1_flows_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1424,7 @@ func (x *Station) String() string {
 func (*Station) ProtoMessage() {}
 
 func (x *Station) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[21]
+	mi := &file_flow_v1_flows_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1437,7 @@ func (x *Station) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Station.ProtoReflect.Descriptor instead.
 func (*Station) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{21}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Station) GetName() string {
@@ -1418,9 +1505,10 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
-	"\asummary\x18\x03 \x01(\tR\asummary\"@\n" +
+	"\asummary\x18\x03 \x01(\tR\asummary\"r\n" +
 	"\rGetMapRequest\x12/\n" +
-	"\afilters\x18\x01 \x01(\v2\x15.weir.flow.v1.FiltersR\afilters\"\x8c\x01\n" +
+	"\afilters\x18\x01 \x01(\v2\x15.weir.flow.v1.FiltersR\afilters\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\x8c\x01\n" +
 	"\x0eGetMapResponse\x12(\n" +
 	"\x05edges\x18\x01 \x03(\v2\x12.weir.flow.v1.EdgeR\x05edges\x12#\n" +
 	"\romitted_flows\x18\x02 \x01(\x04R\fomittedFlows\x12+\n" +
@@ -1438,7 +1526,7 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\x04flow\x18\a \x01(\tR\x04flow\x12.\n" +
 	"\x04time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"$\n" +
 	"\x0eExplainRequest\x12\x12\n" +
-	"\x04uuid\x18\x01 \x01(\tR\x04uuid\"\xb6\x01\n" +
+	"\x04uuid\x18\x01 \x01(\tR\x04uuid\"\xef\x01\n" +
 	"\x0fExplainResponse\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12(\n" +
 	"\x05rules\x18\x02 \x03(\v2\x12.weir.flow.v1.RuleR\x05rules\x12\x16\n" +
@@ -1446,7 +1534,15 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\x03now\x18\x04 \x01(\tR\x03now\x12\x1f\n" +
 	"\vverdict_now\x18\x05 \x01(\tR\n" +
 	"verdictNow\x12\x18\n" +
-	"\achanges\x18\x06 \x03(\tR\achanges\"\xa4\x01\n" +
+	"\achanges\x18\x06 \x03(\tR\achanges\x127\n" +
+	"\n" +
+	"judgements\x18\a \x03(\v2\x17.weir.flow.v1.JudgementR\n" +
+	"judgements\"\x85\x01\n" +
+	"\tJudgement\x12\x1c\n" +
+	"\tdirection\x18\x01 \x01(\tR\tdirection\x12\x16\n" +
+	"\x06denied\x18\x02 \x01(\bR\x06denied\x12&\n" +
+	"\x04rule\x18\x03 \x01(\v2\x12.weir.flow.v1.RuleR\x04rule\x12\x1a\n" +
+	"\bbaseline\x18\x04 \x01(\bR\bbaseline\"\xa4\x01\n" +
 	"\x04Rule\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x18\n" +
@@ -1510,7 +1606,7 @@ func file_flow_v1_flows_proto_rawDescGZIP() []byte {
 	return file_flow_v1_flows_proto_rawDescData
 }
 
-var file_flow_v1_flows_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_flow_v1_flows_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_flow_v1_flows_proto_goTypes = []any{
 	(*Filters)(nil),               // 0: weir.flow.v1.Filters
 	(*Filter)(nil),                // 1: weir.flow.v1.Filter
@@ -1526,51 +1622,55 @@ var file_flow_v1_flows_proto_goTypes = []any{
 	(*Edge)(nil),                  // 11: weir.flow.v1.Edge
 	(*ExplainRequest)(nil),        // 12: weir.flow.v1.ExplainRequest
 	(*ExplainResponse)(nil),       // 13: weir.flow.v1.ExplainResponse
-	(*Rule)(nil),                  // 14: weir.flow.v1.Rule
-	(*Policy)(nil),                // 15: weir.flow.v1.Policy
-	(*ListPoliciesRequest)(nil),   // 16: weir.flow.v1.ListPoliciesRequest
-	(*ListPoliciesResponse)(nil),  // 17: weir.flow.v1.ListPoliciesResponse
-	(*ListEndpointsRequest)(nil),  // 18: weir.flow.v1.ListEndpointsRequest
-	(*ListEndpointsResponse)(nil), // 19: weir.flow.v1.ListEndpointsResponse
-	(*Endpoint)(nil),              // 20: weir.flow.v1.Endpoint
-	(*Station)(nil),               // 21: weir.flow.v1.Station
-	nil,                           // 22: weir.flow.v1.Filter.FieldsEntry
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*Judgement)(nil),             // 14: weir.flow.v1.Judgement
+	(*Rule)(nil),                  // 15: weir.flow.v1.Rule
+	(*Policy)(nil),                // 16: weir.flow.v1.Policy
+	(*ListPoliciesRequest)(nil),   // 17: weir.flow.v1.ListPoliciesRequest
+	(*ListPoliciesResponse)(nil),  // 18: weir.flow.v1.ListPoliciesResponse
+	(*ListEndpointsRequest)(nil),  // 19: weir.flow.v1.ListEndpointsRequest
+	(*ListEndpointsResponse)(nil), // 20: weir.flow.v1.ListEndpointsResponse
+	(*Endpoint)(nil),              // 21: weir.flow.v1.Endpoint
+	(*Station)(nil),               // 22: weir.flow.v1.Station
+	nil,                           // 23: weir.flow.v1.Filter.FieldsEntry
+	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
 }
 var file_flow_v1_flows_proto_depIdxs = []int32{
 	1,  // 0: weir.flow.v1.Filters.allow:type_name -> weir.flow.v1.Filter
 	1,  // 1: weir.flow.v1.Filters.deny:type_name -> weir.flow.v1.Filter
-	22, // 2: weir.flow.v1.Filter.fields:type_name -> weir.flow.v1.Filter.FieldsEntry
+	23, // 2: weir.flow.v1.Filter.fields:type_name -> weir.flow.v1.Filter.FieldsEntry
 	0,  // 3: weir.flow.v1.StreamOptions.filters:type_name -> weir.flow.v1.Filters
 	4,  // 4: weir.flow.v1.StreamOptions.resume:type_name -> weir.flow.v1.Position
 	7,  // 5: weir.flow.v1.GetStatusResponse.nodes:type_name -> weir.flow.v1.NodeStatus
 	0,  // 6: weir.flow.v1.GetMapRequest.filters:type_name -> weir.flow.v1.Filters
-	11, // 7: weir.flow.v1.GetMapResponse.edges:type_name -> weir.flow.v1.Edge
-	10, // 8: weir.flow.v1.Edge.source:type_name -> weir.flow.v1.Workload
-	10, // 9: weir.flow.v1.Edge.destination:type_name -> weir.flow.v1.Workload
-	23, // 10: weir.flow.v1.Edge.time:type_name -> google.protobuf.Timestamp
-	14, // 11: weir.flow.v1.ExplainResponse.rules:type_name -> weir.flow.v1.Rule
-	15, // 12: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
-	15, // 13: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
-	20, // 14: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
-	21, // 15: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
-	23, // 16: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
-	2,  // 17: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
-	5,  // 18: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
-	8,  // 19: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
-	12, // 20: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
-	16, // 21: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
-	18, // 22: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
-	6,  // 23: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
-	9,  // 24: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
-	13, // 25: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
-	17, // 26: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
-	19, // 27: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
-	23, // [23:28] is the sub-list for method output_type
-	18, // [18:23] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	24, // 7: weir.flow.v1.GetMapRequest.since:type_name -> google.protobuf.Timestamp
+	11, // 8: weir.flow.v1.GetMapResponse.edges:type_name -> weir.flow.v1.Edge
+	10, // 9: weir.flow.v1.Edge.source:type_name -> weir.flow.v1.Workload
+	10, // 10: weir.flow.v1.Edge.destination:type_name -> weir.flow.v1.Workload
+	24, // 11: weir.flow.v1.Edge.time:type_name -> google.protobuf.Timestamp
+	15, // 12: weir.flow.v1.ExplainResponse.rules:type_name -> weir.flow.v1.Rule
+	14, // 13: weir.flow.v1.ExplainResponse.judgements:type_name -> weir.flow.v1.Judgement
+	15, // 14: weir.flow.v1.Judgement.rule:type_name -> weir.flow.v1.Rule
+	16, // 15: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
+	16, // 16: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
+	21, // 17: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
+	22, // 18: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
+	24, // 19: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
+	2,  // 20: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
+	5,  // 21: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
+	8,  // 22: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
+	12, // 23: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
+	17, // 24: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
+	19, // 25: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
+	6,  // 26: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
+	9,  // 27: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
+	13, // 28: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
+	18, // 29: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
+	20, // 30: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
+	26, // [26:31] is the sub-list for method output_type
+	21, // [21:26] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_flow_v1_flows_proto_init() }
@@ -1584,7 +1684,7 @@ func file_flow_v1_flows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flow_v1_flows_proto_rawDesc), len(file_flow_v1_flows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -11,7 +11,6 @@ import (
 	"connectrpc.com/connect"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/flow/filter"
 	"github.com/weirnet/weir/pkg/hubble/ring"
@@ -55,7 +54,7 @@ func (s *Server) Explain(ctx context.Context, r *flowv1.ExplainRequest) (*flowv1
 }
 
 func (s *Server) rule(ref *policytypes.RuleRef) *flowv1.Rule {
-	m := &flowv1.Rule{Kind: string(v1.RuleModel(0, *ref).Kind), Text: wire.Printable(ref.String()), Section: ref.Section, Index: uint32(ref.Index), Line: uint32(ref.Line)}
+	m := wire.Rule(*ref)
 	if ref.Kind == policytypes.KindPolicy {
 		p := s.policy(ref.Resource, true)
 		if !s.inPlace(ref) {
@@ -100,6 +99,7 @@ func (s *Server) judgeAgain(f *flow.Flow, out *flowv1.ExplainResponse) {
 	}
 	e := result.Answers[0].Explanation
 	out.Now = strings.ToValidUTF8(e.String(), "?")
+	out.Judgements = wire.Judgements(s.withDestination(result.Answers[0]))
 	j := e.Ingress
 	if f.Direction == policytypes.Egress {
 		j = e.Egress

@@ -30,7 +30,11 @@ func (s *Server) GetMap(ctx context.Context, r *flowv1.GetMapRequest) (*flowv1.G
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
 	edges, out := wire.Map{}, &flowv1.GetMapResponse{}
-	err = s.Flows.Open(ring.Query{Wanted: wanted}).Each(ctx, func(f *flow.Flow) error { edges.AddFlow(f); return nil }, nil)
+	q := ring.Query{Wanted: wanted}
+	if r.Since != nil {
+		q.Since = r.Since.AsTime()
+	}
+	err = s.Flows.Open(q).Each(ctx, func(f *flow.Flow) error { edges.AddFlow(f); return nil }, nil)
 	edges.Fill(out)
 	return out, err
 }

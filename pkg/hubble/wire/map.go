@@ -10,18 +10,25 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
 )
 
-// maxEdges bounds a response, which a port scan would otherwise make as long as the history.
-const maxEdges = 500
+// These bound a response, which a port scan would otherwise make as long as the history.
+const (
+	maxEdges  = 20_000
+	freeEdges = 500 // the first ones, to which pairEdges does not apply
+	pairEdges = 8   // of one pair of workloads
+)
 
 // Map holds edges by the namespaces and names of their ends and by their port.
 type Map map[[5]string]*flowv1.Edge
 
 // AddFlow counts a verdict, a drop by policy or a request, and ignores other flows.
 func (m Map) AddFlow(f *flow.Flow) {
-	if !f.OfConnection() || f.Type == flow.Ended {
+	// A policy also drops the connections with an end that it cannot identify.
+	unidentified := (f.Reason == drop.IdentityUnknown || f.Reason == drop.PrefixClosed) && !f.Flags.Has(flow.Reply)
+	if !f.OfConnection() && !unidentified || f.Type == flow.Ended {
 		return
 	}
 	e := &flowv1.Edge{Source: group(f.Source.End), Destination: group(f.Destination.End), Port: f.Protocol.String(), Flow: f.UUID(), Time: timestamppb.New(f.Time)}
@@ -74,8 +81,15 @@ func (m Map) Fill(r *flowv1.GetMapResponse) {
 	edges := slices.SortedFunc(maps.Values(m), func(a, b *flowv1.Edge) int {
 		return cmp.Or(severity(b)-severity(a), cmp.Compare(flows(b), flows(a)), cmp.Compare(a.Flow, b.Flow))
 	})
-	r.Edges = edges[:min(len(edges), maxEdges)]
-	for _, e := range edges[len(r.Edges):] {
-		r.OmittedFlows += flows(e)
+	r.Edges = nil
+	ports := map[[4]string]int{}
+	for _, e := range edges {
+		pair := [4]string{e.Source.GetNamespace(), e.Source.GetName(), e.Destination.GetNamespace(), e.Destination.GetName()}
+		ports[pair]++
+		if n := len(r.Edges); n < freeEdges || n < maxEdges && ports[pair] <= pairEdges {
+			r.Edges = append(r.Edges, e)
+		} else {
+			r.OmittedFlows += flows(e)
+		}
 	}
 }

@@ -1,14 +1,21 @@
 // The frame of the page: header, filter and the choice of the view.
 import { render } from "./lib/preact.js";
 import { useState } from "./lib/hooks.js";
-import { count, html, link, state, useAnswer, viewLink } from "./common.js";
+import { call, count, html, link, Pending, state, useAnswer, viewLink } from "./common.js";
 import { Endpoints } from "./endpoints.js";
+import { FolderView } from "./folder.js";
 import { MapView } from "./map.js";
+import { Menus } from "./menus.js";
 import { Policies } from "./policies.js";
 import { FlowTable } from "./table.js";
 import { Verdict } from "./verdict.js";
 
-const views = { map: "Map", flows: "Flows", policies: "Policies", endpoints: "Endpoints" };
+document.documentElement.style.colorScheme = localStorage.theme ?? "";
+render(html`<${Pending} />`, document.body);
+
+// folder is null if the page shows flows.
+const folder = await call("table").then((r) => r.json(), (e) => ({ error: e.message }));
+const views = folder ? { table: "Table", map: "Map" } : { map: "Map", flows: "Flows", policies: "Policies", endpoints: "Endpoints" };
 
 function Status() {
   const { data, error } = useAnswer("status", "", 3000);
@@ -20,20 +27,19 @@ function Status() {
   return html`<p role="status" class="status ${error || unwell.length ? "denied" : "allowed"}" title=${text}>${text}</p>`;
 }
 
-function Filter({ filter }) {
+function Filter({ filter, now }) {
+  const { data } = useAnswer("namespaces", "", 10_000);
   const [typed, type] = useState({});
   const text = typed.over == filter ? typed.text : filter;
   const apply = (next) => {
     type({});
     location.hash = link({ filter: next.trim() });
   };
-  const deny = "--verdict deny";
-  const only = filter.includes(deny);
   return html`<form class="bar" role="search" onSubmit=${(e) => (e.preventDefault(), apply(text))}>
+    <${Menus} now=${now} namespaces=${data?.namespaces.map((n) => n.namespace) ?? []} live />
     <input aria-label="Filter" value=${text} onInput=${(e) => type({ over: filter, text: e.target.value })} spellcheck=${false}
-      placeholder="Filter, such as --namespace shop --not --port 53 (the flags of weir observe)" />
+      placeholder="Filter, such as --label app=web --not --port 53 (the flags of weir observe)" />
     <button>Filter</button>
-    <button type="button" aria-pressed=${only} onClick=${() => apply(only ? filter.replace(deny, "") : `${filter} ${deny}`)}>Only denied</button>
     ${filter && html`<button type="button" onClick=${() => apply("")}>Clear</button>`}
   </form>`;
 }
@@ -44,28 +50,38 @@ function switchTheme() {
   root.colorScheme = localStorage.theme = dark ? "light" : "dark";
 }
 
-function View({ view, filter = "", flow, policy, endpoint }) {
-  if (view == "policies") return html`<${Policies} id=${policy} />`;
-  if (view == "endpoints") return html`<${Endpoints} name=${endpoint} />`;
+function View({ view, now }) {
+  const { filter = "", namespace = "", verdict = "", since = "", flow } = now;
+  const panel = flow && html`<${Verdict} key=${flow} uuid=${flow} />`;
+  if (folder?.error) return html`<main><${Pending} error=${folder.error} /></main>`;
+  if (folder) return html`<${FolderView} folder=${folder} view=${view} now=${now} />${panel}`;
+  if (view == "policies") return html`<${Policies} id=${now.policy} />`;
+  if (view == "endpoints") return html`<${Endpoints} name=${now.endpoint} />`;
+  const query = new URLSearchParams({ q: filter, namespace, verdict, since });
   return html`
-    <main><${Filter} filter=${filter} /><${view == "flows" ? FlowTable : MapView} key=${filter} filter=${filter} flow=${flow} /></main>
-    ${flow && html`<${Verdict} key=${flow} uuid=${flow} />`}`;
+    <main>
+      <${Filter} filter=${filter} now=${now} />
+      ${view == "flows" ? html`<${FlowTable} key=${String(query)} filter=${query} flow=${flow} />` : html`<${MapView} key="${since} ${filter}" now=${now} />`}
+    </main>
+    ${panel}`;
 }
+
+// With both verdicts, the map of a folder has an arrow between any two cards.
+const tabLink = (view) => viewLink(view, folder && { verdict: view == "map" ? "allowed" : "" });
 
 function show() {
   const now = state();
-  const view = Object.hasOwn(views, now.view) ? now.view : "map";
+  const view = Object.hasOwn(views, now.view) ? now.view : Object.keys(views)[0];
   document.title = `${views[view]} · Weir`;
   render(html`
     <header>
       <h1><img src="icon.svg" alt="" />Weir</h1>
-      <nav>${Object.entries(views).map(([v, name]) => html`<a href=${viewLink(v)} aria-current=${v == view ? "page" : null}>${name}</a>`)}</nav>
-      <${Status} />
+      <nav>${Object.entries(views).map(([v, name]) => html`<a href=${tabLink(v)} aria-current=${v == view ? "page" : null}>${name}</a>`)}</nav>
+      ${folder ? html`<p class="status muted">${folder.path}</p>` : html`<${Status} />`}
       <button onClick=${switchTheme}>Theme</button>
     </header>
-    <div class="columns"><${View} view=${view} filter=${now.filter} flow=${now.flow} policy=${now.policy} endpoint=${now.endpoint} /></div>`, document.body);
+    <div class="columns"><${View} view=${view} now=${now} /></div>`, document.body);
 }
 
-document.documentElement.style.colorScheme = localStorage.theme ?? "";
 addEventListener("hashchange", show);
 show();

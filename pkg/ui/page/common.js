@@ -5,20 +5,22 @@ import htm from "./lib/htm.js";
 
 export const html = htm.bind(h);
 
-// The state of the page is the fragment of its address: view, filter, flow, policy, endpoint.
+// The state of the page is the fragment of its address: view; the choices filter, namespace, workload, verdict
+// and since; and the selections arrow, edge, flow, policy and endpoint.
 export const state = () => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 
 // link returns the address of the present state with changes. An empty value removes its key.
 export const link = (changes) => "#" + new URLSearchParams(Object.entries({ ...state(), ...changes }).filter(([, v]) => v));
 
 // viewLink returns the address of a view in which only the given things are selected.
-export const viewLink = (view, selected) => link({ view, flow: "", policy: "", endpoint: "", ...selected });
+export const viewLink = (view, selected) => link({ view, flow: "", edge: "", arrow: "", policy: "", endpoint: "", ...selected });
 
 export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
-// call returns the response of the server, or throws its message.
+// call returns the response of the server, or throws its message. The argument is a text or URLSearchParams.
 export async function call(question, argument, options) {
-  const response = await fetch(`api/${question}?q=${encodeURIComponent(argument ?? "")}`, options).catch(() => {
+  const query = argument instanceof URLSearchParams ? argument : new URLSearchParams({ q: argument ?? "" });
+  const response = await fetch(`api/${question}?${query}`, options).catch(() => {
     throw new Error("weir ui does not answer; start it again and open the address that it prints");
   });
   if (!response.ok) throw new Error((await response.text()).trim());
@@ -42,7 +44,7 @@ export function useAnswer(question, argument, every) {
       } while (every && !end.signal.aborted);
     })();
     return () => end.abort();
-  }, [question, argument]);
+  }, [question, String(argument)]);
   return answer;
 }
 

@@ -24,7 +24,7 @@ const State = ({ state }) => html`<span class="badge ${state == "ready" ? "allow
 const Endpoint = ({ endpoint: e }) => html`
   <p><${State} state=${e.state} /> endpoint ${e.id} on ${e.node}</p>
   ${e.reason && html`<p class="notice">${e.reason}</p>`}
-  <p><a href=${viewLink("flows", { filter: e.addresses.map((a) => `--ip ${a}`).join(" ") })}>Show its flows</a></p>
+  <p><a href=${viewLink("flows", { namespace: "", verdict: "", filter: e.addresses.map((a) => `--ip ${a}`).join(" ") })}>Show its flows</a></p>
   <h3>From CNI ADD to the first packet</h3><${Timeline} stations=${e.stations} />
   <h3>Labels</h3><${Chips} items=${e.labels} />`;
 

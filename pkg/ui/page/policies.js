@@ -25,7 +25,7 @@ function Policy({ policy: p }) {
   const pods = p.pods.slice(0, most).map((name) => html`<a href=${viewLink("endpoints", { endpoint: name })}>${name}</a>`);
   return html`
     <p class="place">${place(p.file, p.line)}</p>
-    <p><a href=${viewLink("flows", { filter: `--policy ${p.id}` })}>Show the flows that it decided</a></p>
+    <p><a href=${viewLink("flows", { namespace: "", verdict: "", filter: `--policy ${p.id}` })}>Show the flows that it decided</a></p>
     <h3>Selects ${count(p.pods.length, "pod")}</h3>
     <${Chips} items=${p.pods.length > most ? [...pods, "…"] : pods} />
     ${p.yaml && html`<${Draft} key=${p.yaml} policy=${p} />`}`;

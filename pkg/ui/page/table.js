@@ -49,13 +49,13 @@ function useStream(filter) {
       end.abort();
       clearInterval(timer);
     };
-  }, [filter]);
+  }, [String(filter)]);
   return shown;
 }
 
 function Row({ event: e, index, selected, choose }) {
   const cells = e.source
-    ? [html`<${Outcome} event=${e} />`, peer(e.source), peer(e.destination), port(e), [traffic(e) || e.direction, cause(e)].filter(Boolean).join(": ")]
+    ? [html`<${Outcome} event=${e} />`, peer(e.source), peer(e.destination), port(e), [traffic(e) || e.direction, e.l7?.reason, cause(e)].filter(Boolean).join(": ")]
     : [notice(e)];
   return html`<div role="row" id="row-${index}" aria-rowindex=${index + 2} aria-selected=${selected} onMouseDown=${choose}
     class=${e.source ? (selected ? "selected" : "") : "gap"} style=${{ top: `${index * rowHeight}px` }}>
@@ -75,7 +75,7 @@ export function FlowTable({ filter, flow }) {
 
   const choose = (e) => {
     pause(paused ?? live);
-    if (e.source) location.hash = link({ flow: e.uuid });
+    if (e.source) location.hash = link({ flow: e.uuid, edge: "" });
   };
   const onKeyDown = (key) => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[key.key];

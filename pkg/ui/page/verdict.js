@@ -1,10 +1,11 @@
 // The panel that explains one flow.
 import { Chips, fullName, html, Panel, Pending, place, useAnswer, viewLink } from "./common.js";
 import { Outcome, peer, port, time, traffic } from "./event.js";
+import { Remedy } from "./remedy.js";
 
 // Yaml shows a policy. If a rule begins at line, it shows the part around the rule and marks the rule.
 function Yaml({ policy: { yaml, yamlLine }, line }) {
-  if (!yaml) return html`<p class="muted">Its text is not available here; it may have been deleted.</p>`;
+  if (!yaml) return html`<p class="muted">Its text is not available here.</p>`;
   const lines = yaml.trimEnd().split("\n");
   const indent = (text) => text.search(/[^\s]/);
   const start = yamlLine && lines[line - yamlLine] ? line - yamlLine : -1;
@@ -15,7 +16,8 @@ function Yaml({ policy: { yaml, yamlLine }, line }) {
     <${i >= start && i < end ? "mark" : "span"} data-line=${yamlLine ? yamlLine + i : ""}>${text + "\n"}<//>`)}</pre>`;
 }
 
-const PolicyLink = ({ policy: p }) => html`<a href=${viewLink("policies", { policy: p.id })}>${p.kind} ${fullName(p)}</a>`;
+// The policies of a folder have no id, and no view of their own.
+const PolicyLink = ({ policy: p }) => !p.id ? html`<b>${p.kind} ${fullName(p)}</b>` : html`<a href=${viewLink("policies", { policy: p.id })}>${p.kind} ${fullName(p)}</a>`;
 
 function Place({ file, line }) {
   const name = file.split("/").pop();
@@ -42,7 +44,7 @@ function Rule({ rule, event: e }) {
 
 const End = ({ title, end }) => html`
   <h3>${title}</h3>
-  <p>${end.pod && html`<a href=${viewLink("endpoints", { endpoint: end.pod })}>${end.pod}</a>${" · "}`}
+  <p>${end.pod && !end.ip ? end.pod + " " : end.pod && html`<a href=${viewLink("endpoints", { endpoint: end.pod })}>${end.pod}</a>${" · "}`}
     ${[end.ip, end.port && `port ${end.port}`, end.service && `Service ${end.service}`, ...(end.names ?? [])].filter(Boolean).join(" · ")}</p>
   <${Chips} items=${end.labels ?? []} />`;
 
@@ -52,7 +54,7 @@ export function Verdict({ uuid }) {
   const e = JSON.parse(data.event);
   const denies = data.verdictNow == "deny";
   return html`<${Panel} of="flow" title="${peer(e.source)} → ${peer(e.destination)}">
-    <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${time(e.time)} · node ${e.node}</span></p>
+    <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${e.node ? `${time(e.time)} · node ${e.node}` : "one connection of this cell"}</span></p>
     ${traffic(e) && html`<p>${traffic(e)}</p>`}
     ${e.l7?.reason && html`<p>The proxy reports: ${e.l7.reason}</p>`}
     ${e.reply && html`<p>The dropped packet was a reply in a connection that was already open.</p>`}
@@ -60,7 +62,8 @@ export function Verdict({ uuid }) {
     ${data.verdictNow && data.verdictNow != e.verdict && html`<p class="notice">The present policies ${data.verdictNow} this connection at ${e.direction}.</p>`}
     ${data.advice && html`<h3>Dropped: ${e.reason}</h3><p>${data.advice}</p>`}
     ${data.rules.map((rule) => html`<${Rule} rule=${rule} event=${e} />`)}
-    ${data.changes.length > 0 && html`<h3>It would be ${denies ? "allowed" : "denied"} at ${e.direction}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
+    <${Remedy} ...${data.remedy} />
+    ${data.changes.length > 0 && html`<h3>It would ${data.remedy.yaml && "also "}be ${denies ? "allowed" : "denied"} at ${e.direction}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
     ${data.now && html`<details><summary>All matching rules, with the present policies</summary><pre>${data.now}</pre></details>`}
     <${End} title="Source" end=${e.source} /><${End} title="Destination" end=${e.destination} />
   <//>`;

@@ -22,6 +22,7 @@ import (
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/hubble/server"
 	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/startup"
@@ -84,6 +85,7 @@ type agent struct {
 	m modules
 }
 
+func (a agent) Index() *policy.Index               { return a.m.Policies.Index() }
 func (a agent) Endpoints() []*endpoint.Row         { return a.m.Endpoints.Rows() }
 func (a agent) PolicyText(id string) (string, int) { return a.m.Source.PolicyText(id) }
 

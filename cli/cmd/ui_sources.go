@@ -1,0 +1,58 @@
+package cmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/internal/folderview"
+	"github.com/weirnet/weir/pkg/ui"
+)
+
+// uiSources are the sources of weir ui besides an agent or a relay.
+type uiSources struct {
+	live  liveCluster
+	files offline
+}
+
+// flags adds those of a cluster, and those of weir policy table that choose how a folder is read.
+func (s *uiSources) flags(c *cobra.Command) *cobra.Command {
+	s.live.agentFlags(c)
+	s.files.flags(&cobra.Command{}).Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name != "context" && c.Flags().Lookup(f.Name) == nil { // here --context is kubectl's
+			f.Usage = "with FOLDER: " + f.Usage
+			c.Flags().AddFlag(f)
+		}
+	})
+	s.files.command = c
+	return c
+}
+
+// runUI chooses the source of the page.
+func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []string) error {
+	if len(args) > 0 {
+		if o.Address != "" || o.folder != "" || s.live.chosen() {
+			return usageError{"FOLDER is shown without an agent; leave out --server, --folder and the flags of a cluster"}
+		}
+		view := &folderview.View{Read: func() (*folder.Folder, error) { return s.files.read(args[0]) }}
+		if _, err := view.Table(); err != nil {
+			return err
+		}
+		return a.servePage(ctx, &ui.Page{Folder: view}, o.port)
+	}
+	wanted, err := s.live.wanted()
+	if err != nil {
+		return err
+	}
+	if !wanted {
+		return a.serveUI(ctx, o)
+	}
+	source, err := s.live.flows(ctx)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o.port)
+}

@@ -1,0 +1,100 @@
+package remedy
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"sigs.k8s.io/yaml"
+
+	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/offline/format"
+	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Remedy is empty if no policy denies the connection.
+type Remedy struct {
+	YAML      string   `json:"yaml,omitempty"`
+	Obstacles []string `json:"obstacles,omitempty"` // why no added policy helps; there is no YAML then
+	Notes     []string `json:"notes,omitempty"`     // about the YAML
+}
+
+// For returns the remedy for an explained flow.
+func For(x *flowv1.ExplainResponse) (r Remedy, err error) {
+	var e gen.Event
+	if err := json.Unmarshal([]byte(x.Event), &e); err != nil {
+		return r, fmt.Errorf("reading the flow: %w", err)
+	}
+	if e.Reason != drop.Policy.String() && e.Reason != drop.PolicyDeny.String() {
+		return r, nil
+	}
+	var documents [][]byte
+	ends := judgements(x, e)
+	for _, j := range ends {
+		if !j.Denied {
+			continue
+		}
+		text, notes, err := allow(e, j)
+		if err != nil {
+			r.Obstacles = append(r.Obstacles, fmt.Sprintf("At %s, %s.", j.Direction, err))
+		}
+		documents, r.Notes = append(documents, text), append(r.Notes, notes...)
+	}
+	if r.Obstacles != nil && len(x.Judgements) == 0 && e.Rule.Policy.Kind == "ClusterNetworkPolicy" {
+		r.Obstacles = append(r.Obstacles, "The flow does not tell the tier of that rule. If it is the tier Baseline, an ordinary policy does override it.")
+	}
+	if r.Obstacles != nil || documents == nil {
+		return Remedy{Obstacles: r.Obstacles}, nil
+	}
+	if len(ends) == 1 && e.Direction == gen.DirectionEgress && e.Destination.Pod != "" && e.L7.Protocol != "DNS" {
+		r.Notes = append(r.Notes, "the destination was not asked, and may deny this too")
+	}
+	if e.L7.Ech {
+		r.Notes = append(r.Notes, "the ClientHello was encrypted, so it stays refused if a policy denies ECH")
+	}
+	text, err := format.Format(bytes.Join(documents, []byte("---\n")))
+	return Remedy{YAML: string(text), Notes: slices.Compact(r.Notes)}, err
+}
+
+// judgements returns the present verdicts. The recorded one stands in for a missing one.
+func judgements(x *flowv1.ExplainResponse, e gen.Event) []*flowv1.Judgement {
+	if slices.ContainsFunc(x.Judgements, func(j *flowv1.Judgement) bool { return j.Direction == string(e.Direction) }) {
+		return x.Judgements
+	}
+	recorded := &flowv1.Judgement{Direction: string(e.Direction), Denied: x.VerdictNow != "allow", Rule: &flowv1.Rule{Kind: string(e.Rule.Kind), Text: e.Rule.Text}}
+	recorded.Baseline = e.Rule.Policy.Kind == "BaselineAdminNetworkPolicy"
+	return append(slices.Clone(x.Judgements), recorded)
+}
+
+// allow returns the policy for one end that denies, or the reason why there is none.
+func allow(e gen.Event, j *flowv1.Judgement) (text []byte, notes []string, err error) {
+	switch kind := gen.RuleKind(j.Rule.GetKind()); {
+	case !e.Destination.AnswerExpired.IsZero():
+		return nil, nil, errors.New("a rule allows the name, but its DNS answer has expired; let the client look it up again, or raise dns-min-ttl")
+	case kind == gen.RuleDefaultDeny, kind == gen.RuleModeAlways, kind == gen.RuleEndpointAlways:
+	case kind == gen.RulePolicy && e.Type == gen.EventL7: // rules for requests only allow
+	case kind == gen.RulePolicy && j.Baseline:
+		notes = []string{"it overrides the Baseline rule " + j.Rule.Text}
+	case kind == gen.RulePolicy:
+		return nil, nil, fmt.Errorf("the deny rule %s decides; narrow or remove that rule", j.Rule.Text)
+	case kind == "":
+		return nil, nil, errors.New("the rule that decided is not known any more; choose a newer flow")
+	default:
+		return nil, nil, fmt.Errorf("no missing rule is the cause: %s", j.Rule.Text)
+	}
+	dir := types.Egress
+	if j.Direction == string(gen.DirectionIngress) {
+		dir = types.Ingress
+	}
+	suggested, err := suggest.Allow(e, dir, !j.Baseline)
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err = yaml.Marshal(suggested.Objects[0].Value)
+	return text, append(notes, suggested.Notes...), err
+}

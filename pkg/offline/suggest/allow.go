@@ -1,0 +1,96 @@
+package suggest
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"net/netip"
+	"strings"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Allow returns one policy that allows the connection or request of an event in a direction,
+// whatever the event's verdict was. Unless the pod is isolated already, the policy is one that
+// does not isolate it. Allow does not know whether a deny rule would win.
+func Allow(e gen.Event, dir types.Direction, isolated bool) (Result, error) {
+	f, err := flowOf(e)
+	if err != nil {
+		return Result{}, err
+	}
+	if f.port.number == 0 && f.port.proto.HasPorts() {
+		return Result{}, errors.New("no policy can name the port 0")
+	}
+	m := &maker{opts: Options{MaxAddresses: 1}, names: map[string]bool{}, noted: map[string]bool{},
+		recorded: &recorded{requests: map[leg]requests{}, answers: map[string]map[netip.Addr]map[string]bool{}}}
+	f.from, f.to = f.from.workload(m.opts.ignored()), f.to.workload(m.opts.ignored())
+	if f.to.outside() && len(e.Destination.Names) > 0 && f.port.number != 53 {
+		f.to.name = e.Destination.Names[0]
+		if e.Type != gen.EventL7 {
+			m.note("toFQDNs opens an address only after the pod has looked the name up through a DNS rule")
+		}
+	}
+	if e.Type == gen.EventL7 {
+		e.Verdict = gen.VerdictAllow
+		m.request(e, f, dir)
+		if f.requests = m.requests[leg{f.key(), dir}]; len(f.requests) == 0 {
+			return Result{}, errors.New("no rule can name this request")
+		}
+	}
+	s := subject{judged: map[types.Direction]bool{dir: true}}
+	own, peer, word := f.from, f.to, "to"
+	if dir == types.Ingress {
+		own, peer, word, s.ingress = f.to, f.from, "from", []flow{f}
+	} else {
+		s.egress = []flow{f}
+	}
+	if !own.isPod() {
+		return Result{}, errors.New("this end is not a pod; if it is a node, add a rule to its host policy")
+	}
+	for _, p := range []end{own, peer} {
+		if p.isPod() && len(p.labels) == 0 {
+			m.note("a pod has no labels, so the selector matches all pods of %s", p.namespace)
+		}
+	}
+	// The checksum keeps the policy of one denial from replacing that of another.
+	sum := crc32.ChecksumIEEE(fmt.Append(nil, own.key(), m.peerKey(peer), f.port, f.requests))
+	s.group, s.name, m.cluster = own.group(), fmt.Sprintf("allow-%s-%s-%s-%06x", m.shortName(own), word, m.shortName(peer), sum>>8), own.cluster
+	err = m.addition(s, isolated && len(own.labels) > 0)
+	return m.result, err
+}
+
+// addition makes the policy of a subject whose pods have other policies too.
+func (m *maker) addition(s subject, mayIsolate bool) error {
+	in, out := m.rules(s, types.Ingress), m.rules(s, types.Egress)
+	var v any
+	if mayIsolate && !m.needsCilium(in) && !m.needsCilium(out) {
+		v = m.networkPolicy(s, in, out)
+	} else {
+		p := m.ciliumPolicy(s, in, out)
+		if !mayIsolate {
+			p.Spec.EnableDefaultDeny = api.DefaultDeny{Ingress: new(false), Egress: new(false)}
+		}
+		v = p
+	}
+	obj, err := k8s.NewObject(v)
+	if err == nil {
+		_, err = k8s.Translate(obj, k8s.Options{ClusterName: m.cluster})
+	}
+	m.result.Objects = []k8s.Object{obj}
+	return err
+}
+
+// shortName names an end within the name of a policy.
+func (m *maker) shortName(e end) string {
+	name := e.name
+	if e.isPod() {
+		clear(m.names)
+		name = strings.TrimPrefix(m.name(e.group()), "suggested-")
+	} else if name == "" {
+		name = describe(e)
+	}
+	return clean(name[:min(len(name), 24)])
+}

@@ -1,0 +1,199 @@
+// Drives the map of large clusters, and the page of a folder, in Chromium; test/hubble starts it.
+// Arguments: the browser, and a JSON file with the sites. SCREENSHOTS names a folder for pictures.
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+const { small, large, tangle, folder } = JSON.parse(readFileSync(process.argv[3], "utf8"));
+const browser = await chromium.launch({ executablePath: process.argv[2], args: ["--no-proxy-server", "--disable-gpu"] });
+const page = await browser.newPage({ viewport: { width: 1440, height: 900 }, permissions: ["clipboard-read", "clipboard-write"] });
+page.setDefaultTimeout(Number(process.env.TIMEOUT ?? 120_000));
+const faults = [];
+page.on("pageerror", (e) => faults.push(e.stack));
+
+const find = (selector, hasText) => page.locator(selector, { hasText }).first();
+const see = (selector, text) => find(selector, text).waitFor();
+const click = (selector, text) => find(selector, text).click();
+const choose = (menu, label) => find(`select[aria-label=${menu}]`).selectOption({ label });
+const positions = () => page.$$eval(".node", (cards) => cards.map((c) => `${c.title} ${c.getBoundingClientRect().x} ${c.getBoundingClientRect().y}`));
+
+async function enter(title) {
+  await click(`.node[title="${title}"]`);
+  await see(".trail", title);
+}
+
+// measure returns the size of the smallest text on the screen, and throws if parts of the map are covered or cut off.
+await page.addInitScript(() => (window.measure = () => {
+  const frame = document.querySelector(".map");
+  if (frame && frame.scrollWidth > frame.clientWidth) throw new Error(`the map is too wide at ${location.hash}`);
+  const boxes = [...document.querySelectorAll(".node, .port")].map((e) => e.getBoundingClientRect());
+  const overlap = (a, b) => a != b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+  if (boxes.some((a) => boxes.some((b) => overlap(a, b)))) throw new Error(`cards or labels overlap at ${location.hash}`);
+  const texts = [...document.querySelectorAll("body *")].filter((e) => e.firstChild?.nodeType == Node.TEXT_NODE && e.getBoundingClientRect().height > 0);
+  return Math.min(...texts.map((e) => (parseFloat(getComputedStyle(e).fontSize) * e.getBoundingClientRect().height) / e.offsetHeight));
+}));
+
+async function look(name) {
+  if (process.env.SCREENSHOTS) {
+    await page.mouse.move(0, 0);
+    await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
+  }
+  assert.ok((await page.evaluate(() => window.measure())) >= 10, name);
+}
+
+// crawl runs in the page. It clicks each namespace, and each workload that still has a pair without a link.
+// The third click would be on that link.
+async function crawl(pairs) {
+  const missing = new Set(pairs);
+  const all = (selector) => [...document.querySelectorAll(selector)];
+  const follow = (a) => new Promise((done) => (addEventListener("hashchange", done, { once: true }), a.click()));
+  let smallest = window.measure();
+  const enter = async (kind, title) => {
+    await follow(all(`.${kind}[title="${title}"]`)[0]);
+    for (const a of all('.connections a[href*="flow="]')) missing.delete(a.title);
+    smallest = Math.min(smallest, window.measure());
+  };
+  for (const namespace of all(".namespace").map((card) => card.title)) {
+    await enter("namespace", namespace);
+    for (const workload of all(".workload").map((card) => card.title)) {
+      if (![...missing].some((pair) => pair.startsWith(`${namespace}/${workload} `))) continue;
+      await enter("workload", workload);
+      await follow(all(".trail a")[1]);
+    }
+    await follow(all(".trail a")[0]);
+  }
+  return { missing: [...missing], smallest };
+}
+
+async function reachAll(site, workloads) {
+  assert.equal(new Set(site.pairs.flatMap((pair) => pair.split(" → "))).size, workloads);
+  await page.goto(site.url);
+  await see(".namespace");
+  await look(`${workloads}-namespaces`);
+  const { missing, smallest } = await page.evaluate(crawl, site.pairs);
+  console.log(`  ${new Set(site.pairs).size} pairs; the smallest text has ${smallest.toFixed(1)} px`);
+  assert.deepEqual(missing, []);
+  assert.ok(smallest >= 10);
+  await enter("shop");
+  await look(`${workloads}-shop`);
+}
+
+const steps = {
+  async "pairs that cross many namespaces are drawn"() {
+    await reachAll(tangle, 20);
+    for (const namespace of new Set(tangle.pairs.map((pair) => pair.split("/")[0]))) {
+      await choose("Namespace", namespace);
+      await see(".trail", namespace);
+      assert.equal(await page.locator(".arrow").count(), tangle.pairs.filter((pair) => pair.includes(`${namespace}/`)).length);
+    }
+  },
+
+  async "600 workloads are legible, and each pair is within three clicks"() {
+    await reachAll(large, 600);
+    await click(".trail a");
+    await find('.node[title="team-9"]').hover();
+    await find(".arrow.denied").waitFor({ state: "attached" });
+    await choose("Namespace", "batch");
+    await see(".trail", "batch");
+    await look("600-batch");
+    await enter("nightly-report-generator-118");
+    await click(".port", "5432");
+    await see("aside h2", "batch/nightly-report-generator-118-0 → data/db-0");
+  },
+
+  async "so are 60 workloads"() {
+    await reachAll(small, 60);
+  },
+
+  async "new flows and the panel move no card"() {
+    const before = await positions();
+    await click('.port[title="data/cron → shop/db 5432/TCP denied"]');
+    await see(".remedy pre", /kind: NetworkPolicy.*app: db.*metadata.name: data.*5432/s);
+    await look("60-denial");
+    await page.route("**/api/map*", async (call) => {
+      const json = await (await call.fetch()).json();
+      for (const name of ["aa", "ab", "zz"]) json.edges.unshift({ ...json.edges[0], source: { namespace: "shop", name }, destination: { namespace: "shop", name: "cron" } });
+      await call.fulfill({ json });
+    });
+    await see(".workload", "zz");
+    assert.deepEqual((await positions()).filter((p) => !/^(aa|ab|zz) /.test(p)), before);
+    await look("60-grown");
+    await page.unrouteAll({ behavior: "wait" });
+  },
+
+  async "the menus narrow the map, and the address holds them"() {
+    await enter("db");
+    await see(".connections", "shop/cron → shop/db");
+    await look("60-workload");
+    await choose("Time", "Last hour");
+    await see(".connections h2", "4 connections, 1 denied");
+    await choose("Verdict", "Denied");
+    await see(".connections h2", "1 connection, 1 denied");
+    await page.reload();
+    await see(".trail", "shop › db");
+    assert.deepEqual(await page.$$eval("select", (menus) => menus.map((m) => m.value)), ["shop", "denied", "1h"]);
+    await page.goBack();
+    await see(".connections h2", "4 connections, 1 denied");
+  },
+
+  async "the menus narrow the flows, and a ClientHello has its name and reason"() {
+    await choose("Verdict", "Denied");
+    await see(".connections h2", "1 connection");
+    await click("nav a", "Flows");
+    await see(".tally", /^2 events/);
+    await click("[role=row]", /TLS cards.example.com.*no rule allows the server name/);
+    await see("aside", "The proxy reports: no rule allows the server name");
+    await see(".remedy pre", /serverNames:\s+- cards.example.com/);
+    await look("tls");
+  },
+
+  async "a folder has a table, in which a deny rule gets no policy"() {
+    await page.goto(folder.url);
+    await click('.cell[title="ops/scanner → shop/api 9000/TCP denied at ingress"]');
+    await see("mark", "app: scanner");
+    await see(".remedy", /will not help.*ingressDeny\[0\]/);
+    assert.equal(await page.locator(".remedy pre").count(), 0);
+  },
+
+  async "the copied policies allow their cell and no other"() {
+    const open = await page.locator("a.cell.allowed").count();
+    await click('.cell[title="shop/frontend → shop/db 5432/TCP denied at both"]');
+    await click(".remedy button", "Copy");
+    await see(".remedy button", "Copied");
+    await look("folder-table");
+    await page.evaluate(axe.source);
+    assert.deepEqual(await page.evaluate(async () => (await window.axe.run({ exclude: ["tbody tr + tr"] }, { preload: false })).violations.map((v) => v.id)), []);
+    writeFileSync(`${folder.path}/copied.yaml`, await page.evaluate(() => navigator.clipboard.readText()));
+    await page.reload();
+    await see('.cell.chosen[title="shop/frontend → shop/db 5432/TCP allowed"]');
+    assert.equal(await page.locator("a.cell.allowed").count(), open + 1);
+  },
+
+  async "a folder has a map"() {
+    await click("nav a", "Map");
+    await enter("shop");
+    await look("folder-map");
+    await click(".connections a", "shop/api → shop/db 5432");
+    await see("aside h3", "Allowed by the rule");
+  },
+
+  async "a folder that has become wrong shows its problem"() {
+    writeFileSync(`${folder.path}/copied.yaml`, readFileSync(`${folder.path}/copied.yaml`, "utf8").replace("policyTypes", "policyTipes"));
+    await page.reload();
+    await see(".problem, .unread", "policyTipes");
+  },
+};
+
+try {
+  for (const [name, step] of Object.entries(steps)) {
+    console.log(name);
+    await step();
+  }
+  assert.deepEqual(faults, []);
+} catch (e) {
+  console.log(faults, await page.locator("body").innerText());
+  throw e;
+} finally {
+  await browser.close();
+}

@@ -1,0 +1,45 @@
+package ui
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	flowpb "github.com/weirnet/weir/api/hubble/flow"
+)
+
+// outside is the page's namespace for all ends that have none.
+const outside = "(outside)"
+
+// since returns the beginning of the time that a request has chosen; nil: the whole history.
+func since(r *http.Request) (*timestamppb.Timestamp, error) {
+	text := r.FormValue("since")
+	if text == "" {
+		return nil, nil
+	}
+	age, err := time.ParseDuration(text)
+	if err != nil || age <= 0 {
+		return nil, fmt.Errorf("%q is not an age such as 5m; choose a time in the menu", text)
+	}
+	return timestamppb.New(time.Now().Add(-age)), nil
+}
+
+// menuFilters selects the namespace and the verdict of a request. They are filters of the
+// Observer API, so that a flow must pass them as well as the typed filter.
+func menuFilters(r *http.Request) []*flowpb.FlowFilter {
+	verdicts := map[string][]flowpb.Verdict{
+		"allowed": {flowpb.Verdict_FORWARDED, flowpb.Verdict_REDIRECTED}, "denied": {flowpb.Verdict_DROPPED}, "audit": {flowpb.Verdict_AUDIT},
+	}[r.FormValue("verdict")]
+	const key = "k8s:io.kubernetes.pod.namespace"
+	var selector []string
+	switch namespace := r.FormValue("namespace"); namespace {
+	case "":
+	case outside:
+		selector = []string{"!" + key}
+	default:
+		selector = []string{key + "=" + namespace}
+	}
+	return []*flowpb.FlowFilter{{Verdict: verdicts, SourceLabel: selector}, {Verdict: verdicts, DestinationLabel: selector}}
+}
