@@ -140,7 +140,7 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 	cfg := lab.Config{
 		Dir: o.dir, SourceDir: dir, NodeName: labNode,
 		Ready:   func(socket string) error { return client.WaitReady(ctx, socket, version.String()) },
-		BPFRoot: filepath.Join(o.bpffs, "weir-lab"+strings.ReplaceAll(o.dir, "/", "-")),
+		BPFRoot: filepath.Join(o.bpffs, "weir-lab"+strings.NewReplacer("/", "-", ".", "_").Replace(o.dir)), // bpffs refuses dots
 	}
 	if cfg.Nodes, err = o.nodeSpecs(); err != nil {
 		return nil, nil, err
