@@ -464,6 +464,7 @@ paths:
         - {name: dns, in: query, description: "The name of a DNS query to judge.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: serverName, in: query, description: "The server name of a TLS ClientHello to judge, or - for one without a name.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: ech, in: query, description: "That ClientHello is encrypted.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
+        - {name: each, in: query, description: "Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
       responses:
         "200":
           description: The verdict and its reasons.
@@ -1041,6 +1042,7 @@ components:
         prefixIdentity: {type: integer, format: uint32}
         labels: {type: array, items: {type: string}}
         hostNetwork: {type: boolean, description: "The pod is in the network of its node, so identity and address are those of the node. No policy selects the pod."}
+        judgedOn: {type: string, description: "The other node that enforces the policy of this end. Its verdict is missing from the explanation."}
     Explanation:
       type: object
       required: [from, to, port, proto, verdict, text]
@@ -1049,7 +1051,7 @@ components:
         to: {$ref: "#/components/schemas/Peer"}
         port: {type: integer, format: uint16}
         proto: {type: string}
-        verdict: {type: string, pattern: "^(allow|deny|mixed)$", x-go-type: Verdict, description: "allow or deny; mixed if the verdicts of the parts differ."}
+        verdict: {type: string, pattern: "^(allow|deny|mixed|unknown)$", x-go-type: Verdict, description: "allow or deny; mixed if only some parts are denied; unknown if nothing denies here, but another node judges an end."}
         parts: {type: array, items: {$ref: "#/components/schemas/Explanation"}, description: "Present if an end stands for many (a Service, Ingress, outside host, CIDR or world). Each part explains the first of a set of connections that the same rules decide. The whole then has no egress and ingress, and has the port of its first part."}
         connections: {type: array, items: {type: string}, description: "In a part: all its connections, for people."}
         notes: {type: array, items: {type: string}, description: "Remarks on how the backends were found."}
@@ -1104,6 +1106,8 @@ components:
         proxy: {type: string, description: "HTTP, DNS or TLS if the connection passes the proxy. The rule is then the one that sends it there."}
         requests: {type: array, items: {$ref: "#/components/schemas/AllowedRequests"}, description: The rules by which the proxy judges.}
         refusal: {type: string, description: Why the proxy refuses the request of the question.}
+        changesHeaders: {type: boolean, description: "At egress, if another node judges the destination: the proxy acts on the headers of the request."}
+        headers: {type: array, items: {type: string}, description: "With changesHeaders: those that the destination gets, each as Name: value."}
         losers: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: "Rules that also match but did not decide, strongest first."}
         isolating: {type: array, items: {$ref: "#/components/schemas/PolicyRef"}, description: Policies that isolate the pod in this direction.}
         changes: {type: array, items: {$ref: "#/components/schemas/VerdictChange"}, description: "The smallest changes that would reverse the verdict of the direction, at most one of each kind."}

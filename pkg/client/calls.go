@@ -230,7 +230,16 @@ type Request struct {
 
 // WhyRequest is like Why, for a request on the connection.
 func (c *Client) WhyRequest(ctx context.Context, from, to, port, proto string, r Request) (gen.Explanation, error) {
-	p := &gen.GetWhyParams{From: from, To: to, Port: optional(port), Proto: optional(proto),
+	return c.why(ctx, from, to, port, proto, r, nil)
+}
+
+// WhyEach is like WhyRequest, but each connection of a question about many ends is a part of its own.
+func (c *Client) WhyEach(ctx context.Context, from, to, port, proto string, r Request) (gen.Explanation, error) {
+	return c.why(ctx, from, to, port, proto, r, new(true))
+}
+
+func (c *Client) why(ctx context.Context, from, to, port, proto string, r Request, each *bool) (gen.Explanation, error) {
+	p := &gen.GetWhyParams{Each: each, From: from, To: to, Port: optional(port), Proto: optional(proto),
 		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS), ServerName: optional(r.ServerName)}
 	if r.ECH {
 		p.Ech = &r.ECH

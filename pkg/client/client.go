@@ -57,6 +57,14 @@ func New(socket, software string, opts ...Option) *Client {
 	return c
 }
 
+// Over makes a client that sends its requests over conn, one at a time. name stands for the socket in messages.
+func Over(conn net.Conn, name, software string, opts ...Option) *Client {
+	c, idle := New(name, software, opts...), make(chan net.Conn, 1)
+	idle <- conn
+	c.api.Client = transport{idle: idle, single: true}
+	return c
+}
+
 // Close closes the connection that a patient client keeps. The client stays usable.
 func (c *Client) Close() {
 	t, _ := c.api.Client.(transport)

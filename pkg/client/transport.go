@@ -14,6 +14,7 @@ import (
 type transport struct {
 	socket string
 	idle   chan net.Conn // holds the connection for the next request; nil: each request gets a new one
+	single bool          // there is no other connection than that in idle
 }
 
 // Do implements gen.HttpRequestDoer. Closing the answer's body closes the connection, or keeps it
@@ -46,8 +47,11 @@ func (t transport) connect(ctx context.Context) (net.Conn, error) {
 	case conn := <-t.idle:
 		return conn, nil
 	default:
-		return new(net.Dialer).DialContext(ctx, "unix", t.socket)
 	}
+	if t.single {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return new(net.Dialer).DialContext(ctx, "unix", t.socket)
 }
 
 // body is the body of an answer, with its connection.

@@ -32,6 +32,7 @@ type End struct {
 	Network  string                 // the node whose network a hostNetwork pod uses; empty for other ends
 	LookedUp string                 // the name by which the end was asked for, which may be a DNS name
 	Replicas bool                   // it stands for all pods of a workload, so a connection to itself is judged
+	JudgedOn string                 // the other node whose agent enforces the end's policy; empty: none
 }
 
 // Cluster is a folder or a running agent, as Ask needs it.
@@ -121,7 +122,7 @@ func Ask(c Cluster, q Question) (Result, error) {
 	if len(a.Answers) == 0 {
 		return Result{}, fmt.Errorf("%s and %s have no addresses of the same family", q.From, q.To)
 	}
-	if !slices.ContainsFunc(a.Answers, Answer.Judged) {
+	if !slices.ContainsFunc(a.Answers, Answer.Judged) && !slices.ContainsFunc(a.Answers, Answer.partial) {
 		return Result{}, unjudged(q, sources[0], destinations[0])
 	}
 	if a.many {

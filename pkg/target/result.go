@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/whytext"
 	"github.com/weirnet/weir/pkg/policy/explain"
 )
 
@@ -28,6 +29,21 @@ type Answer struct {
 // Judged reports whether a policy is asked at one of the ends. If not, the connection is allowed.
 func (a Answer) Judged() bool { return a.Explanation.Egress != nil || a.Explanation.Ingress != nil }
 
+// partial reports whether another node judges one of the ends.
+func (a Answer) partial() bool { return a.From.JudgedOn != "" || a.To.JudgedOn != "" }
+
+// Verdict returns "allow" or "deny", or "unknown" if the connection depends on another node's verdict.
+func (a Answer) Verdict() string {
+	verdict := a.Explanation.Verdict.String()
+	if verdict == whytext.Allow && a.partial() {
+		return whytext.Unknown
+	}
+	return verdict
+}
+
+// Text prints the explanation with that verdict.
+func (a Answer) Text() string { return whytext.WithVerdict(a.Explanation.String(), a.Verdict()) }
+
 // deciders is equal for answers that have the same verdict for the same reasons.
 func (a Answer) deciders() string {
 	side := func(j *explain.Judgement, p explain.Peer) string {
@@ -40,7 +56,7 @@ func (a Answer) deciders() string {
 		return fmt.Sprint(j.Verdict, j.Rule.Ref.Key(), p.Audit)
 	}
 	e := a.Explanation
-	return side(e.Egress, e.From) + "\x00" + side(e.Ingress, e.To)
+	return side(e.Egress, e.From) + "\x00" + side(e.Ingress, e.To) + a.Verdict()
 }
 
 // Result holds the answers to a question.
@@ -58,13 +74,13 @@ func (r Result) Many() bool { return r.From != "" }
 // Mixed is the verdict of a Result of which some connections are allowed and some denied.
 const Mixed = "mixed"
 
-// Verdict returns "allow" or "deny" if all answers agree, and otherwise Mixed.
+// Verdict returns that of the answers if all agree. Otherwise it is Mixed if one is "deny", and else "unknown".
 func (r Result) Verdict() string {
-	first := r.Answers[0].Explanation.Verdict
-	if slices.ContainsFunc(r.Answers, func(a Answer) bool { return a.Explanation.Verdict != first }) {
-		return Mixed
+	verdicts := make([]string, len(r.Answers))
+	for i, a := range r.Answers {
+		verdicts[i] = a.Verdict()
 	}
-	return first.String()
+	return whytext.Overall(verdicts)
 }
 
 // Part is a set of connections that the same rules decide.
@@ -75,35 +91,16 @@ type Part struct {
 
 // Parts groups the answers, in the order of their first connections.
 func (r Result) Parts() []Part {
-	var parts []Part
-	partOf := make([]int, len(r.Answers))
-	byDeciders, first, differs := map[string]int{}, map[string]int{}, map[string]bool{}
+	connections := make([]whytext.Connection, len(r.Answers))
 	for i, a := range r.Answers {
-		key := a.deciders()
-		if _, ok := byDeciders[key]; !ok {
-			byDeciders[key] = len(parts)
-			parts = append(parts, Part{Answer: a})
-		}
-		partOf[i] = byDeciders[key]
-		if j, ok := first[a.Connection]; !ok {
-			first[a.Connection] = i
-		} else if partOf[j] != partOf[i] {
-			differs[a.Connection] = true
-		}
+		connections[i] = whytext.Connection{Name: a.Connection, Family: a.Family, Deciders: a.deciders()}
 	}
-	for i, a := range r.Answers {
-		p := &parts[partOf[i]]
-		if differs[a.Connection] {
-			p.Connections = append(p.Connections, a.Connection+" ("+a.Family+")")
-		} else if first[a.Connection] == i {
-			p.Connections = append(p.Connections, a.Connection)
-		}
+	var parts []Part
+	for _, p := range whytext.Group(connections) {
+		parts = append(parts, Part{r.Answers[p.First], p.Names})
 	}
 	return parts
 }
-
-// maxListed is the number of connections of a part that String lists.
-const maxListed = 10
 
 // String prints the result for people. For many ends it prints the verdict of the whole,
 // the connections of each part, and then the explanation of one connection of each part.
@@ -111,32 +108,15 @@ func (r Result) String() string {
 	var b strings.Builder
 	if !r.Many() {
 		for _, a := range r.Answers {
-			if text := a.Explanation.String(); text != b.String() {
+			if text := a.Text(); text != b.String() {
 				b.WriteString(text)
 			}
 		}
 		return b.String()
 	}
-	fmt.Fprintf(&b, "%s -> %s: %s\n", r.From, r.To, r.Verdict())
-	parts := r.Parts()
-	for _, p := range parts {
-		for _, c := range p.Connections[:min(len(p.Connections), maxListed)] {
-			fmt.Fprintf(&b, "  %-5s  %s\n", p.Explanation.Verdict, c)
-		}
-		if more := len(p.Connections) - maxListed; more > 0 {
-			fmt.Fprintf(&b, "  %-5s  and %d more, which -o json lists\n", p.Explanation.Verdict, more)
-		}
+	var parts []whytext.Explained
+	for _, p := range r.Parts() {
+		parts = append(parts, whytext.Explained{Verdict: p.Verdict(), Text: p.Text(), Names: p.Connections})
 	}
-	for _, n := range r.Notes {
-		fmt.Fprintf(&b, "  note: %s\n", n)
-	}
-	for _, p := range parts {
-		b.WriteString("\n")
-		text := p.Explanation.String()
-		if len(p.Connections) > 1 || !strings.HasPrefix(text, p.Connections[0]) {
-			b.WriteString("for example ")
-		}
-		b.WriteString(text)
-	}
-	return b.String()
+	return whytext.Summary(r.From+" -> "+r.To, r.Verdict(), parts, r.Notes)
 }

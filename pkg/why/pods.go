@@ -101,6 +101,8 @@ func (x Explainer) asPod(out target.End, p *workload.Pod) target.End {
 	if p.HostNetwork {
 		out.Reason = explain.HostNetwork(out.Identity)
 		out.Network = cmp.Or(p.Node, x.Pods.Node, "this node")
+	} else if !x.Pods.here(p) {
+		out.JudgedOn = p.Node
 	}
 	for _, np := range p.NamedPorts {
 		out.Ports[policytypes.NamedPort{Name: np.Name, Proto: np.Proto}] = np.Port

@@ -131,6 +131,7 @@ func portByName(name string, proto types.Proto, to target.End) (uint16, error) {
 // end finds a side. If it is this node, it gets the node's host policy.
 func (x Explainer) end(s Side) (target.End, error) {
 	out, err := x.find(s)
+	out.JudgedOn = x.judgedOn(out)
 	if err != nil || out.Identity != identity.ReservedHost {
 		return out, err
 	}

@@ -86,7 +86,7 @@ func TestNamedPortsOfOtherNodesSurviveARestart(t *testing.T) {
 	p.InForce(1)
 	p.n1.Eventually("n1 knows the port", func() bool {
 		e, err := p.n1.Agent.Why(t.Context(), "t/a", "t/b", "514", "UDP")
-		return err == nil && e.Verdict == gen.VerdictAllow
+		return err == nil && e.Egress.Verdict == gen.VerdictAllow
 	})
 	p.InForce(1)
 	client := udp(t, p.a.Netns, p.a.Addresses[0], 0)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -15,12 +16,22 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 )
+
+// whyOfOneEnd asks an agent about a connection that it allows, and whose other end is on another node.
+func whyOfOneEnd(t *testing.T, socket, from, to string) string {
+	t.Helper()
+	cmd := exec.Command(box.Binary(t, "weir"), "--socket", socket, "why", from, to)
+	out, _ := cmd.CombinedOutput()
+	require.Equal(t, 2, cmd.ProcessState.ExitCode(), "%s", out)
+	return string(out)
+}
 
 // The commands of docs/cluster.md, with the results that they must have.
 func TestTheShopOnThreeNodes(t *testing.T) {
 	env := testutils.Kernel(t, tools...)
-	dir, err := os.MkdirTemp("/run", "weir-shop-")
+	dir, err := os.MkdirTemp("/run", "weir-shop.") // with a dot, as from mktemp
 	require.NoError(t, err)
 	run := func(args ...string) string { return weir(t, append([]string{"lab", "--dir", dir}, args...)...) }
 	down := sync.OnceValue(func() string { return run("down") })
@@ -46,7 +57,6 @@ func TestTheShopOnThreeNodes(t *testing.T) {
 	}
 	require.Regexp(t, `n3 .* 10\.77\.3\.0/24 +direct +198\.19\.0\.3 `, ask("node", "list"))
 	for question, answer := range map[string]string{
-		"shop/frontend shop/api:http":     "shop/frontend -> shop/api 9000/TCP: allow",
 		"fd00:77:2::3 shop/frontend:http": "ops/scanner -> shop/frontend 8080/TCP: deny",
 		"198.19.0.3 shop/frontend:http":   "node:n3 -> shop/frontend 8080/TCP: deny",
 		"node:n1 shop/frontend:http":      "node:n1 -> shop/frontend 8080/TCP: allow",
@@ -56,6 +66,7 @@ func TestTheShopOnThreeNodes(t *testing.T) {
 	} {
 		require.Contains(t, ask(strings.Fields("why "+question)...), answer)
 	}
+	require.Contains(t, whyOfOneEnd(t, l.Nodes()[0].Socket(), "shop/frontend", "shop/api:http"), "shop/frontend -> shop/api 9000/TCP: unknown\n  egress of shop/frontend: allow")
 
 	// A cut ends the traffic between its two nodes. Without its agent, n3 passes and drops
 	// the same packets as before.

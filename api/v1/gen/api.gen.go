@@ -510,6 +510,12 @@ type DirectionVerdict struct {
 	// Changes The smallest changes that would reverse the verdict of the direction, at most one of each kind.
 	Changes []VerdictChange `json:"changes,omitempty,omitzero"`
 
+	// ChangesHeaders At egress, if another node judges the destination: the proxy acts on the headers of the request.
+	ChangesHeaders bool `json:"changesHeaders,omitempty,omitzero"`
+
+	// Headers With changesHeaders: those that the destination gets, each as Name: value.
+	Headers []string `json:"headers,omitempty,omitzero"`
+
 	// Isolating Policies that isolate the pod in this direction.
 	Isolating []PolicyRef `json:"isolating,omitempty,omitzero"`
 
@@ -808,7 +814,7 @@ type Explanation struct {
 	Text string `json:"text"`
 	To   Peer   `json:"to"`
 
-	// Verdict allow or deny; mixed if the verdicts of the parts differ.
+	// Verdict allow or deny; mixed if only some parts are denied; unknown if nothing denies here, but another node judges an end.
 	Verdict Verdict `json:"verdict"`
 }
 
@@ -1138,9 +1144,12 @@ type Peer struct {
 	Endpoint uint16 `json:"endpoint,omitempty,omitzero"`
 
 	// HostNetwork The pod is in the network of its node, so identity and address are those of the node. No policy selects the pod.
-	HostNetwork bool     `json:"hostNetwork,omitempty,omitzero"`
-	Identity    uint32   `json:"identity"`
-	Labels      []string `json:"labels,omitempty,omitzero"`
+	HostNetwork bool   `json:"hostNetwork,omitempty,omitzero"`
+	Identity    uint32 `json:"identity"`
+
+	// JudgedOn The other node that enforces the policy of this end. Its verdict is missing from the explanation.
+	JudgedOn string   `json:"judgedOn,omitempty,omitzero"`
+	Labels   []string `json:"labels,omitempty,omitzero"`
 
 	// Name namespace/name of a pod, or the address.
 	Name           string `json:"name"`
@@ -1630,6 +1639,9 @@ type GetWhyParams struct {
 
 	// Ech That ClientHello is encrypted.
 	Ech *bool `form:"ech,omitempty" json:"ech,omitempty"`
+
+	// Each Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line.
+	Each *bool `form:"each,omitempty" json:"each,omitempty"`
 }
 
 // PatchConfigJSONRequestBody defines body for PatchConfig for application/json ContentType.
@@ -4651,6 +4663,18 @@ func NewGetWhyRequest(server string, params *GetWhyParams) (*http.Request, error
 		if params.Ech != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ech", *params.Ech, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Each != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "each", *params.Each, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -10470,6 +10494,19 @@ func (siw *ServerInterfaceWrapper) GetWhy(w http.ResponseWriter, r *http.Request
 			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "ech"})
 		} else {
 			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "ech", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "each" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "each", r.URL.Query(), &params.Each, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "each"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "each", Err: err})
 		}
 		return
 	}

@@ -14,16 +14,7 @@ import (
 // parts. Any other gives one for each family, or a single one if the families agree.
 func Explanations(r target.Result) []gen.Explanation {
 	if r.Many() {
-		to, _, _ := strings.Cut(r.To, " ")
-		first := r.Answers[0].Explanation
-		whole := gen.Explanation{From: gen.Peer{Name: r.From}, To: gen.Peer{Name: to}, Port: first.Port, Proto: first.Proto.String(),
-			Verdict: gen.Verdict(r.Verdict()), Notes: r.Notes, Text: r.String()}
-		for _, p := range r.Parts() {
-			part := answerModel(p.Answer)
-			part.Connections = p.Connections
-			whole.Parts = append(whole.Parts, part)
-		}
-		return []gen.Explanation{whole}
+		return []gen.Explanation{wholeModel(r, r.Parts(), r.String())}
 	}
 	var out []gen.Explanation
 	for _, a := range r.Answers {
@@ -39,14 +30,40 @@ func Explanations(r target.Result) []gen.Explanation {
 	return out
 }
 
+// Ungrouped converts a result about many ends with one part for each connection, and only the first line of the text.
+func Ungrouped(r target.Result) gen.Explanation {
+	var parts []target.Part
+	for _, a := range r.Answers {
+		parts = append(parts, target.Part{Answer: a, Connections: []string{a.Connection}})
+	}
+	return wholeModel(r, parts, r.From+" -> "+r.To+": "+r.Verdict()+"\n")
+}
+
+func wholeModel(r target.Result, parts []target.Part, text string) gen.Explanation {
+	to, _, _ := strings.Cut(r.To, " ")
+	first := r.Answers[0].Explanation
+	whole := gen.Explanation{From: gen.Peer{Name: r.From}, To: gen.Peer{Name: to}, Port: first.Port, Proto: first.Proto.String(),
+		Verdict: gen.Verdict(r.Verdict()), Notes: r.Notes, Text: text}
+	for _, p := range parts {
+		part := answerModel(p.Answer)
+		part.Connections = p.Connections
+		whole.Parts = append(whole.Parts, part)
+	}
+	return whole
+}
+
 func answerModel(a target.Answer) gen.Explanation {
 	e := a.Explanation
-	return gen.Explanation{From: endModel(a.From), To: endModel(a.To), Port: e.Port, Proto: e.Proto.String(), Text: e.String(),
-		Verdict: gen.Verdict(e.Verdict.String()), Egress: judgementModel(e.Egress), Ingress: judgementModel(e.Ingress)}
+	out := gen.Explanation{From: endModel(a.From), To: endModel(a.To), Port: e.Port, Proto: e.Proto.String(), Text: a.Text(),
+		Verdict: gen.Verdict(a.Verdict()), Egress: judgementModel(e.Egress), Ingress: judgementModel(e.Ingress)}
+	if out.Egress != nil && a.To.JudgedOn != "" {
+		out.Egress.Headers, out.Egress.ChangesHeaders = e.ForwardedHeaders()
+	}
+	return out
 }
 
 func endModel(e target.End) gen.Peer {
-	out := gen.Peer{Name: e.Name, Endpoint: e.Endpoint, Identity: uint32(e.Identity), PrefixIdentity: uint32(e.PrefixIdentity), Labels: e.Labels.Strings(), HostNetwork: e.Network != ""}
+	out := gen.Peer{Name: e.Name, Endpoint: e.Endpoint, Identity: uint32(e.Identity), PrefixIdentity: uint32(e.PrefixIdentity), Labels: e.Labels.Strings(), HostNetwork: e.Network != "", JudgedOn: e.JudgedOn}
 	if e.Addr.IsValid() {
 		out.Address = e.Addr.String()
 	}
