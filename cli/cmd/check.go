@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/weirnet/weir/cli/connectivity"
 	"github.com/weirnet/weir/cli/remote"
 	"github.com/weirnet/weir/cli/unmanaged"
+	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -18,9 +20,16 @@ func (a *app) checkCluster() *cobra.Command {
 	return group("check", "check a Kubernetes cluster", a.checkConnectivity(), a.checkUnmanaged())
 }
 
-// useKubectl makes a cluster that of kubectl's current context, with a flag for the agents' namespace.
+// useKubectl makes a cluster that of kubectl, with flags for the context and the agents' namespace.
 func useKubectl(c *cobra.Command, cluster *remote.Cluster) {
-	cluster.Kubectl = remote.Kubectl
+	var o kubeclient.Options
+	kubeconfigFlags(c.Flags(), &o)
+	cluster.Kubectl = func(ctx context.Context, stdin string, args ...string) ([]byte, error) {
+		if o.Kubeconfig+o.Context != "" { // an empty value is kubectl's default
+			args = append([]string{"--kubeconfig=" + o.Kubeconfig, "--context=" + o.Context}, args...)
+		}
+		return remote.Kubectl(ctx, stdin, args...)
+	}
 	c.Flags().StringVar(&cluster.Namespace, "agent-namespace", "kube-system", "namespace of the agents' pods")
 }
 

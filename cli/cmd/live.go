@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/internal/clusterflows"
 	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/hubble/transport"
@@ -23,6 +25,8 @@ const liveHelp = "With --live, as kubectl weir, or on a machine that has a kubec
 
 // nodeFolders exist on a node, also while its agent is down.
 var nodeFolders = []string{filepath.Dir(defaultSocket), "/var/lib/weir"}
+
+func onNode() bool { return slices.ContainsFunc(nodeFolders, fileExists) }
 
 // liveCluster holds the flags that choose a cluster of the kubeconfig.
 type liveCluster struct {
@@ -91,7 +95,7 @@ func (l *liveCluster) wanted() (bool, error) {
 		return false, nil
 	case asPlugin():
 		return true, nil
-	case os.Getenv("WEIR_SOCKET_PATH") != "" || slices.ContainsFunc(nodeFolders, fileExists):
+	case os.Getenv("WEIR_SOCKET_PATH") != "" || onNode():
 		return false, nil
 	}
 	kube, err := kubeclient.New(l.options)
@@ -100,8 +104,23 @@ func (l *liveCluster) wanted() (bool, error) {
 	}
 	if err == nil {
 		l.command.PrintErrf("weir: no agent runs here; asking the cluster of the context %q\n", kube.Context)
+		l.live = true
 	}
 	return err == nil, err
+}
+
+// withClusterHint adds the other ways to an agent to the error about a missing socket.
+func withClusterHint(c *cobra.Command, err error) error {
+	fl := c.Flags()
+	switch {
+	case v1.CodeOf(err) != v1.CodeUnreachable || !errors.Is(err, fs.ErrNotExist) || fl.Lookup("live") == nil || fl.Changed("socket") || onNode():
+		return err
+	case fl.Lookup("server") != nil:
+		return fmt.Errorf("%w; for a cluster, give --live or --kubeconfig, or a relay with --server", err)
+	case fl.Lookup("all-nodes") != nil:
+		return fmt.Errorf("%w; for a cluster, give --all-nodes or --kubeconfig", err)
+	}
+	return fmt.Errorf("%w; for a cluster, give --live or --kubeconfig", err)
 }
 
 // liveObjects are the objects of a cluster that decide verdicts.

@@ -11,6 +11,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/flow/filter"
+	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
@@ -31,6 +32,7 @@ func (a *app) observe() *cobra.Command {
 		q                 flowQuery
 		conditions        flowConditions
 		server            flowServer
+		live              liveCluster
 		all, printFilters bool
 	)
 	c := &cobra.Command{Use: "observe", Short: "print recent flows, and follow new ones", Args: exactArgs(0),
@@ -51,6 +53,7 @@ func (a *app) observe() *cobra.Command {
 	fl.BoolVar(&printFilters, "print-filters", false, "print the filters as JSON, for the API or an export, instead of flows")
 	conditions.addFlags(fl)
 	server.addFlags(fl)
+	live.agentFlags(c)
 	c.MarkFlagsMutuallyExclusive("last", "first", "all")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if q.allow, q.deny, err = conditions.filters(); err != nil {
@@ -74,10 +77,22 @@ func (a *app) observe() *cobra.Command {
 		if !fl.Changed("output") {
 			a.format = "compact"
 		}
-		if server.Address != "" || a.format == "jsonpb" {
-			return a.observeServer(c.Context(), server, q)
+		var source *transport.Client
+		wanted, err := live.wanted()
+		switch {
+		case err != nil:
+		case wanted:
+			source, err = live.flows(c.Context())
+		case server.Address != "" || a.format == "jsonpb":
+			source, err = server.client(a.socket)
+		default:
+			return a.readFlows(c.Context(), q, a.flowPrinter())
 		}
-		return a.readFlows(c.Context(), q, a.flowPrinter())
+		if err != nil {
+			return err
+		}
+		defer source.Close()
+		return a.observeServer(c.Context(), source, q)
 	}
 	return c
 }

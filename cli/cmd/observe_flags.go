@@ -21,8 +21,8 @@ type flowConditions struct {
 func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 	c.wanted, c.deny = map[string]filter.Filter{}, []filter.Filter{}
 	fl.BoolFunc("not", "exclude the flows that match the next flag", func(string) error { c.negate = true; return nil })
+	fl.FuncP("namespace", "n", "either end is in this `NAMESPACE`", func(v string) error { return c.add("namespace", filter.Filter{"namespace": {v}}) })
 	for _, f := range [][3]string{
-		{"namespace", "namespace", "either end is in this `NAMESPACE`"},
 		{"label", "label", "either end matches this label `SELECTOR`"},
 		{"ip", "ip", "either end has this `ADDRESS`, or is in this CIDR"},
 		{"port", "port", "either end has this `PORT`"},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/pflag"
@@ -30,7 +29,7 @@ func (s *flowServer) addFlags(fl *pflag.FlagSet) {
 
 // client returns a client of --server, or else of the agent with this REST socket.
 func (s flowServer) client(socket string) (*transport.Client, error) {
-	s.Address = cmp.Or(s.Address, "unix://"+filepath.Join(filepath.Dir(socket), "hubble.sock"))
+	s.Address = cmp.Or(s.Address, "unix://"+flowsSocket(socket))
 	if _, _, err := s.Split(); err != nil {
 		return nil, usageError{"--server: " + err.Error()}
 	}
@@ -42,20 +41,17 @@ func serverError(c *transport.Client, err error) error {
 	if connect.IsWireError(err) {
 		return fmt.Errorf("%s: %w", c.Address, err)
 	}
+	if c.Dialer != nil {
+		return fmt.Errorf("cannot read flows from %s: %w; see weir status --live, and try again", c.Address, err)
+	}
 	return fmt.Errorf("cannot read flows from %s: %w; check that the agent or relay runs, and the flags --server and --tls-dir", c.Address, err)
 }
 
-// observeServer prints the flows of a query by gRPC. Notices about nodes go to the standard
-// error, except with -o jsonpb.
-func (a *app) observeServer(ctx context.Context, s flowServer, q flowQuery) error {
-	c, err := s.client(a.socket)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+// request returns the query for gRPC. With events, the flows come in Weir's JSON form.
+func (q flowQuery) request(events bool) *observerpb.GetFlowsRequest {
 	r := &observerpb.GetFlowsRequest{
 		Number: uint64(q.last + q.first), First: q.first > 0, Follow: q.follow,
-		Weir: &flowv1.StreamOptions{Filters: wire.Filters(q.allow, q.deny), Events: a.format != "jsonpb"},
+		Weir: &flowv1.StreamOptions{Filters: wire.Filters(q.allow, q.deny), Events: events},
 	}
 	if !q.since.IsZero() {
 		r.Since = timestamppb.New(q.since)
@@ -63,9 +59,15 @@ func (a *app) observeServer(ctx context.Context, s flowServer, q flowQuery) erro
 	if !q.until.IsZero() {
 		r.Until = timestamppb.New(q.until)
 	}
+	return r
+}
+
+// observeServer prints the flows of a query by gRPC. Notices about nodes go to the standard
+// error, except with -o jsonpb.
+func (a *app) observeServer(ctx context.Context, c *transport.Client, q flowQuery) error {
 	emit := a.flowPrinter()
 	var unprinted error
-	err = c.EachFlow(ctx, r, nil, func(m *observerpb.GetFlowsResponse) error {
+	err := c.EachFlow(ctx, q.request(a.format != "jsonpb"), nil, func(m *observerpb.GetFlowsResponse) error {
 		unprinted = a.printResponse(m, emit)
 		return unprinted
 	})

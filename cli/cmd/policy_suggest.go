@@ -2,16 +2,22 @@ package cmd
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/flow/filter"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -19,7 +25,7 @@ func (a *app) policySuggest() *cobra.Command {
 	var o suggest.Options
 	c := &cobra.Command{Use: "suggest [FILE]", Short: "suggest the narrowest policies that allow recorded flows",
 		Long: "FILE holds events of weir observe -o json, weir monitor -o json or an export; - or no FILE is the standard input.\n" +
-			"With --history or --since the events come from the agent instead, which keeps only its newest flows. The command\n" +
+			"With --history, --since or --live the events come from the agent instead, which keeps only its newest flows. The command\n" +
 			"prints policies as YAML. They apply to the pods and directions for which there are events, and allow only the recorded\n" +
 			"connections that passed, so record until everything that has to work has happened. If a rule had to be wider than the\n" +
 			"recorded connections, a comment at the top says so.\n" +
@@ -43,15 +49,23 @@ func (a *app) policySuggest() *cobra.Command {
 	var since time.Time
 	history := c.Flags().Bool("history", false, "read the flows in the agent's history instead of a file")
 	c.Flags().Func("since", "read the agent's history since `TIME`: an age such as 5m, or a time in RFC 3339", setTime(&since))
+	namespace := c.Flags().StringP("namespace", "n", "", "suggest only policies for the pods of this `NAMESPACE`")
+	var live liveCluster
+	live.agentFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var events []gen.Event
+		noInput := len(args) == 0 && term.IsTerminal(int(os.Stdin.Fd()))
 		switch {
-		case !*history && since.IsZero():
+		case !*history && since.IsZero() && !live.chosen() && !(noInput && asPlugin()):
 			err = a.readRecorded(append(args, "-")[0], c.InOrStdin(), func(e *gen.Event, _ int) { events = append(events, *e) })
 		case len(args) > 0:
-			return usageError{"--history and --since read from the agent; leave out FILE"}
+			return usageError{"--history, --since and --live read from the agent; leave out FILE"}
 		default:
-			events, err = a.collectFlows(c.Context(), flowQuery{since: since, deny: []filter.Filter{{"type": {"end", "agent"}}}})
+			var complete bool
+			events, complete, err = a.history(c.Context(), &live, flowQuery{since: since, deny: []filter.Filter{{"type": {"end", "agent"}}}})
+			if err == nil && !complete {
+				return errors.New("the flows of a node are missing, so the policies could cut its pods off; to go on without them: weir observe --live --all -o json | weir policy suggest")
+			}
 			if len(events) > 0 {
 				fmt.Fprintf(a.errOut, "weir: the oldest flow is from %s; connections that began earlier are missing\n", events[0].Time.Local().Format(time.DateTime))
 			}
@@ -59,15 +73,27 @@ func (a *app) policySuggest() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.runSuggest(events, o)
+		return a.runSuggest(events, o, *namespace)
 	}
 	return c
 }
 
-func (a *app) runSuggest(events []gen.Event, o suggest.Options) error {
+func (a *app) runSuggest(events []gen.Event, o suggest.Options, namespace string) error {
+	if namespace != "" {
+		inside := func(pod string) bool { return strings.HasPrefix(pod, namespace+"/") }
+		events = slices.DeleteFunc(events, func(e gen.Event) bool {
+			return e.Source.IP != "" && !inside(e.Source.Pod) && !inside(e.Destination.Pod)
+		})
+	}
 	r, err := suggest.From(events, o)
 	if err != nil {
 		return err
+	}
+	if namespace != "" {
+		r.Objects = slices.DeleteFunc(r.Objects, func(p k8s.Object) bool { return p.Resource.Namespace != namespace })
+		if len(r.Objects) == 0 {
+			return fmt.Errorf("no event is about a pod of the namespace %s, so there is nothing to suggest; check --namespace", namespace)
+		}
 	}
 	if len(r.Objects) == 0 {
 		return fmt.Errorf("none of the %d events is about a pod, so there is nothing to suggest; record with weir monitor -o json while the pods work", len(events))

@@ -64,7 +64,8 @@ func Execute(args []string, out, errOut io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(errOut)
-	err, gone := withoutPipe(root.ExecuteContext(ctx))
+	command, err := root.ExecuteContextC(ctx)
+	err, gone := withoutPipe(err)
 	a.progress.stop()
 	var exit exitError
 	switch {
@@ -75,7 +76,7 @@ func Execute(args []string, out, errOut io.Writer) int {
 	case errors.As(err, &exit):
 		return int(exit)
 	}
-	fmt.Fprintf(errOut, "weir: %s\n", err)
+	fmt.Fprintf(errOut, "weir: %s\n", withClusterHint(command, err))
 	return exitFailed
 }
 
@@ -83,7 +84,7 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "weir",
 		Short:         "Inspect and test the network policy of pods",
-		Long:          "weir queries the node's agent, reads its maps, tests policies without an agent, and runs labs.\n\nExit codes: 0 success, 1 the answer is \"no\", 2 no answer: wrong usage, no agent, or another failure.",
+		Long:          "weir queries the node's agent or those of a cluster, reads the node's maps, tests policies without an agent, and runs labs.\n\nExit codes: 0 success, 1 the answer is \"no\", 2 no answer: wrong usage, no agent, or another failure.",
 		Version:       version.Long(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -111,7 +112,7 @@ func (a *app) root() *cobra.Command {
 		}
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
-	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.withLast(a.why()), a.ui(), a.lab(), a.checkCluster(), a.config(), a.log(), a.sysdump(), a.version(), a.dialStdio())
+	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.why(), a.ui(), a.lab(), a.checkCluster(), a.config(), a.log(), a.sysdump(), a.version(), a.dialStdio())
 	addContextAlias(root)
 	if asPlugin() {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl weir"}

@@ -3,7 +3,9 @@ package cmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/remote"
+	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -24,22 +27,35 @@ const (
 
 func (a *app) status() *cobra.Command {
 	var all, allNodes bool
-	var cluster remote.Cluster
+	var live liveCluster
 	var wait time.Duration
 	c := &cobra.Command{Use: "status", Short: "say whether the agent is well, and list its warnings",
 		Long: "Prints the overall state first, then each warning with its effect, its beginning, and the next command to run. A warning\n" +
 			"breaks enforcement (a policy is not enforced as written), pods (the network of a pod is missing, incomplete or wrong), or\n" +
 			"nothing. Exit codes: 0 no warning breaks anything; 1 a warning breaks something; 2 no agent answers, or it is still\n" +
 			"starting (with --wait: when the time is over).\n" +
-			"--all-nodes asks the agents of a Kubernetes cluster by kubectl exec. Its exit code is the highest of all nodes.",
-		Args: exactArgs(0), RunE: func(c *cobra.Command, _ []string) error {
-			if allNodes {
-				return a.runStatusOfNodes(c.Context(), cluster, all)
+			"For a cluster, the exit code is the highest of all nodes.",
+		Args: exactArgs(0), RunE: func(c *cobra.Command, _ []string) (err error) {
+			wanted := allNodes
+			if !allNodes && (wait == 0 || live.chosen() || asPlugin()) { // --wait alone may be for a node's first agent
+				if wanted, err = live.wanted(); err != nil {
+					return err
+				}
 			}
-			return a.runStatus(c, all, wait)
+			if !wanted {
+				return a.runStatus(c, all, wait)
+			}
+			nodes, err := live.awaitStatuses(c.Context(), wait)
+			if errors.Is(err, kubeclient.ErrNoConfig) && !live.chosen() && allNodes && os.Getenv("KUBERNETES_SERVICE_HOST") != "" {
+				nodes, err = remote.Cluster{Namespace: live.agentNamespace, Kubectl: remote.Kubectl}.Statuses(c.Context()) // with the pod's service account
+			}
+			if err != nil {
+				return err
+			}
+			return a.showStatusOfNodes(nodes, all)
 		}}
-	c.Flags().BoolVar(&allNodes, "all-nodes", false, "ask the agents of all nodes, with the current context of kubectl")
-	useKubectl(c, &cluster)
+	c.Flags().BoolVar(&allNodes, "all-nodes", false, "ask the agents of all nodes, as --live does")
+	live.agentFlags(c)
 	c.Flags().BoolVar(&all, "all", false, fmt.Sprintf("list every warning, even if there are more than %d of one kind", fewAlike))
 	c.Flags().DurationVar(&wait, "wait", 0, "wait until the agent is ready, at most this long, such as 30s")
 	c.MarkFlagsMutuallyExclusive("all-nodes", "wait")
@@ -60,16 +76,12 @@ func (a *app) runStatus(c *cobra.Command, all bool, wait time.Duration) error {
 	return cmp.Or(err, exitOf(&s))
 }
 
-func (a *app) runStatusOfNodes(ctx context.Context, cluster remote.Cluster, all bool) error {
-	nodes, err := cluster.Statuses(ctx)
-	if err != nil {
-		return err
-	}
+func (a *app) showStatusOfNodes(nodes []remote.NodeStatus, all bool) error {
 	var statuses []*gen.Status
 	for _, n := range nodes {
 		statuses = append(statuses, n.Status)
 	}
-	err = a.show(nodes, func() error {
+	err := a.show(nodes, func() error {
 		for _, n := range nodes {
 			if s := n.Status; s == nil {
 				fmt.Fprintf(a.out, "== %s: unknown: %s\n", n.Node, n.Problem)

@@ -30,13 +30,25 @@ const (
 func (a *app) sysdump() *cobra.Command {
 	var file, root string
 	var redact bool
-	c := &cobra.Command{Use: "sysdump", Short: "collect the state of this node in one archive, for a bug report", Args: noCommand,
-		Long: "Writes a ZIP file of at most 20 MB with the status, settings, tables, maps, logs and versions. It also works while the\n" +
+	var nodes []string
+	var live liveCluster
+	c := &cobra.Command{Use: "sysdump", Short: "collect the state of this node or of a cluster in one archive, for a bug report", Args: noCommand,
+		Long: "Writes a ZIP file of at most 20 MB a node with the status, settings, tables, maps, logs and versions. It also works while the\n" +
 			"agent is down; the archive then says which parts are missing. Run it as root, or the maps are missing.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			d := dump{sysdump.New(redact), a}
-			d.collect(c.Context(), root)
-			data, err := d.Close()
+			var data []byte
+			wanted, err := live.wanted()
+			switch {
+			case err != nil:
+			case wanted:
+				data, err = a.dumpCluster(c.Context(), &live, nodes, redact)
+			case len(nodes) > 0:
+				err = usageError{"--node chooses among the nodes of a cluster; add --live"}
+			default:
+				d := dump{sysdump.New(redact), a}
+				d.collect(c.Context(), root)
+				data, err = d.Close()
+			}
 			if err = errors.Join(err, c.Context().Err()); err != nil {
 				return err
 			}
@@ -50,8 +62,9 @@ func (a *app) sysdump() *cobra.Command {
 	c.Flags().StringVarP(&file, "file", "f", "weir-sysdump.zip", "the archive; - is standard output")
 	c.Flags().BoolVar(&redact, "redact", false, "replace names, labels, addresses and free text by aliases; numbers, states and times stay")
 	c.Flags().StringVar(&root, "bpf-root", "/sys/fs/bpf/weir", "the directory of the maps, if the agent does not answer")
+	c.Flags().StringSliceVar(&nodes, "node", nil, "of a cluster, collect only the nodes with these `NAMES`")
 	c.AddCommand(a.sysdumpShow())
-	return c
+	return live.agentFlags(c)
 }
 
 // dump collects the parts of an archive.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 	"unicode"
 
@@ -62,22 +63,35 @@ func readPart(z *zip.ReadCloser, name string) ([]byte, error) {
 func dumpSummary(z *zip.ReadCloser) ([]byte, error) {
 	var out bytes.Buffer
 	a := &app{out: &out}
-	versions, _ := readPart(z, "versions.txt") // the list is useful without them
-	fmt.Fprintf(&out, "%s\n%s\n", z.Comment, versions)
-	var s gen.Status
-	if text, err := readPart(z, "status.json"); err != nil || json.Unmarshal(text, &s) != nil {
-		fmt.Fprintln(&out, "The archive has no status of the agent.")
-	} else {
-		fmt.Fprintf(&out, "status: %s\nendpoints: %d, ready %d, degraded %d\n", s.Verdict, s.Endpoints.Total, s.Endpoints.Ready, s.Endpoints.Degraded)
+	fmt.Fprintln(&out, z.Comment)
+	nodes, _ := fs.ReadDir(z, "nodes") // only the archive of a cluster has them
+	for _, n := range nodes {
+		fmt.Fprintf(&out, "== %s\n", n.Name())
+		a.printDumpedNode(z, "nodes/"+n.Name()+"/")
 	}
-	for _, p := range s.Components {
-		a.printWarning(p, z.File[0].Modified)
+	if len(nodes) == 0 {
+		a.printDumpedNode(z, "")
 	}
-	fmt.Fprintln(&out)
 	var lines [][]string
 	for _, f := range z.File {
 		lines = append(lines, []string{f.Name, fmt.Sprint(f.UncompressedSize64), or(f.Comment)})
 	}
 	err := a.rows("PART BYTES PROBLEM", lines)
 	return out.Bytes(), err
+}
+
+// printDumpedNode prints the versions and the status in a folder of the archive.
+func (a *app) printDumpedNode(z *zip.ReadCloser, folder string) {
+	versions, _ := readPart(z, folder+"versions.txt") // the list is useful without them
+	fmt.Fprintf(a.out, "%s\n", versions)
+	var s gen.Status
+	if text, err := readPart(z, folder+"status.json"); err != nil || json.Unmarshal(text, &s) != nil {
+		fmt.Fprintln(a.out, "The archive has no status of the agent.")
+	} else {
+		fmt.Fprintf(a.out, "status: %s\nendpoints: %d, ready %d, degraded %d\n", s.Verdict, s.Endpoints.Total, s.Endpoints.Ready, s.Endpoints.Degraded)
+	}
+	for _, p := range s.Components {
+		a.printWarning(p, z.File[0].Modified)
+	}
+	fmt.Fprintln(a.out)
 }

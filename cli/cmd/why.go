@@ -1,40 +1,69 @@
 package cmd
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/whytext"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/target"
 )
 
+// whyOptions are the flags of weir why.
+type whyOptions struct {
+	request   client.Request
+	namespace namespaceFlag
+	live      liveCluster
+}
+
 func (a *app) why() *cobra.Command {
-	var r client.Request
-	return requestFlags(&r, &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
+	var o whyOptions
+	c := requestFlags(&o.request, &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
 		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address or CIDR with a port as\n" +
 			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so you get the answer for the node.\n" +
-			"A node is node:NAME; this node is also just node. The agent judges only the ends on its own node; for the other end, ask the agent of that node.\n" +
+			"A node is node:NAME; this node is also just node.\n" +
 			"DST may be a DNS name, which stands for the addresses that the DNS proxy has learned for it.\n" +
 			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; another\n" +
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
 			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +
-			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.\n\n" + manyHelp,
+			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.\n" +
+			"One agent judges only the ends on its own node. If these allow, and the other end's node was not asked or does not answer,\n" +
+			"the verdict is \"unknown\" and the exit code is 2.\n\n" + manyHelp,
 		Example: "  weir why shop/frontend shop/api:http\n  weir why 203.0.113.7 shop/db:5432/TCP   # denied (exit 1)",
-		Args:    exactArgs(2), RunE: func(c *cobra.Command, args []string) error { return a.runWhy(c, args, r) }})
+		Args:    exactArgs(2), RunE: func(c *cobra.Command, args []string) error { return a.runWhy(c, args, &o) }})
+	c.Flags().VarP(&o.namespace, "namespace", "n", "namespace of pods and Services that are given without one (default for a cluster: that of the context)")
+	return a.withLast(o.live.agentFlags(c), &o.live)
 }
 
-func (a *app) runWhy(c *cobra.Command, args []string, r client.Request) error {
+func (a *app) runWhy(c *cobra.Command, args []string, o *whyOptions) error {
 	q, err := parseWhy(args[0], args[1])
 	if err != nil {
 		return err
 	}
-	e, err := a.agent().WhyRequest(c.Context(), q.from, q.to, q.port, q.proto, r)
+	q.from, q.to = inNamespace(q.from, string(o.namespace)), inNamespace(q.to, string(o.namespace))
+	var e gen.Explanation
+	wanted, err := o.live.wanted()
+	switch {
+	case err != nil:
+	case wanted:
+		e, err = o.live.why(c.Context(), q, o.request)
+	default:
+		e, err = a.agent().WhyRequest(c.Context(), q.from, q.to, q.port, q.proto, o.request)
+	}
 	if err != nil {
 		return err
 	}
-	return a.showExplanations(c, e)
+	switch err := a.showExplanations(c, e); {
+	case e.Verdict != whytext.Unknown || !errors.Is(err, errNo):
+		return err
+	case wanted:
+		return errors.New("an end was not judged, so the verdict is unknown; see weir status --live")
+	}
+	return errors.New("an end is judged on another node, so the verdict is unknown; ask the agent there too, or both at once with weir why --live on a machine with a kubeconfig")
 }
 
 // whyQuestion is the command line taken apart; empty fields were not given.

@@ -14,7 +14,7 @@ import (
 )
 
 // withLast adds --last to weir why.
-func (a *app) withLast(c *cobra.Command) *cobra.Command {
+func (a *app) withLast(c *cobra.Command, live *liveCluster) *cobra.Command {
 	last := c.Flags().String("last", "", "instead of SRC and DST, explain the newest flow of the history with this `VERDICT`: DENIED or ALLOWED")
 	check, run := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, args []string) error {
@@ -30,7 +30,7 @@ func (a *app) withLast(c *cobra.Command) *cobra.Command {
 		if *last == "" {
 			return run(c, args)
 		}
-		e, err := a.lastFlow(c, strings.ToLower(*last))
+		e, err := a.lastFlow(c, live, strings.ToLower(*last))
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (a *app) withLast(c *cobra.Command) *cobra.Command {
 }
 
 // lastFlow returns the newest flow that a policy has "denied" or "allowed".
-func (a *app) lastFlow(c *cobra.Command, verdict string) (gen.Event, error) {
+func (a *app) lastFlow(c *cobra.Command, live *liveCluster, verdict string) (gen.Event, error) {
 	f, known := map[string]filter.Filter{
 		"allowed": {"type": {"verdict", "l7"}, "verdict": {"allow"}},
 		"denied": {"type": {"drop", "audit", "l7"}, "drop_reason_desc": {
@@ -66,7 +66,7 @@ func (a *app) lastFlow(c *cobra.Command, verdict string) (gen.Event, error) {
 	if !known {
 		return gen.Event{}, usageError{fmt.Sprintf("--last %q is not known; give DENIED or ALLOWED", verdict)}
 	}
-	events, err := a.collectFlows(c.Context(), flowQuery{allow: []filter.Filter{f}, last: 1})
+	events, _, err := a.history(c.Context(), live, flowQuery{allow: []filter.Filter{f}, last: 1})
 	if len(events) == 0 {
 		return gen.Event{}, cmp.Or(err, fmt.Errorf("the history has no flow that a policy has %s; weir observe --type drop shows drops for other reasons", verdict))
 	}

@@ -6,8 +6,8 @@
 //
 // # Neighbours
 //
-// "weir status --all-nodes" and the packages of "weir check" call it. It runs kubectl, so it has the user's rights, and
-// weir links no Kubernetes client.
+// The packages of "weir check" call it, and "weir status --all-nodes" in a pod, where there is no kubeconfig for
+// internal/kubeclient. It runs kubectl, so it has the user's rights.
 //
 // # Rules
 //
@@ -19,5 +19,5 @@
 //
 // # Try it
 //
-//	weir status --all-nodes
+//	weir check unmanaged
 package remote

@@ -1,6 +1,7 @@
 package kubeclient
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -94,28 +95,40 @@ func (c *Client) url(path string, query url.Values) *url.URL {
 	return u
 }
 
-// get decodes the answer to a GET. A refusal is an *apierrors.StatusError.
-func (c *Client) get(ctx context.Context, path string, query url.Values, into any) error {
+// read returns the answer to a GET. A refusal is an *apierrors.StatusError.
+func (c *Client) read(ctx context.Context, path string, query url.Values) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url(path, query).String(), nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	request.Header.Set("Accept", "application/json")
+	request.Header.Set("Accept", "application/json, */*")
 	response, err := c.http.Do(request)
 	if err != nil {
-		return fmt.Errorf("the API server of the context %q does not answer: %w; check that this works: kubectl version", c.Context, err)
+		return nil, fmt.Errorf("the API server of the context %q does not answer: %w; check that this works: kubectl version", c.Context, err)
 	}
 	defer response.Body.Close()
-	body := json.NewDecoder(io.LimitReader(response.Body, maxPage))
-	body.UseNumber()
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxPage))
 	if response.StatusCode == http.StatusOK {
-		return body.Decode(into)
+		return body, err
 	}
 	status := metav1.Status{Code: int32(response.StatusCode), Message: response.Status}
-	_ = body.Decode(&status) // a proxy may answer with other text
-	return &apierrors.StatusError{ErrStatus: status}
+	_ = json.Unmarshal(body, &status) // a proxy may answer with other text
+	return nil, &apierrors.StatusError{ErrStatus: status}
+}
+
+func (c *Client) get(ctx context.Context, path string, query url.Values, into any) error {
+	body, err := c.read(ctx, path, query)
+	if err != nil {
+		return err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.UseNumber()
+	if err := decoder.Decode(into); err != nil {
+		return fmt.Errorf("the answer for %s is not that of an API server: %w; check the server of the context %q", path, err, c.Context)
+	}
+	return nil
 }
 
 // list calls each with the items of a collection, page by page.
@@ -149,7 +162,7 @@ func (r right) explain(err error) error {
 		where = "in the namespace " + r.namespace
 	}
 	switch {
-	case apierrors.IsForbidden(err):
+	case IsForbidden(err):
 		return fmt.Errorf("you need the right to %s %s %s (%w); ask the cluster's administrator for it", r.verb, r.resource, where, err)
 	case apierrors.IsUnauthorized(err):
 		return fmt.Errorf("the API server does not accept your credentials (%w); log in again", err)
@@ -157,8 +170,10 @@ func (r right) explain(err error) error {
 	return err
 }
 
-// IsForbidden reports whether an error is about a missing right.
-func IsForbidden(err error) bool { return apierrors.IsForbidden(err) }
+// IsForbidden reports whether an error is about a missing right. Of a refused stream, client-go keeps only the text.
+func IsForbidden(err error) bool {
+	return apierrors.IsForbidden(err) || err != nil && strings.Contains(err.Error(), " is forbidden: ")
+}
 
 // Timeout returns the time limit of a request.
 func (c *Client) Timeout() time.Duration { return c.timeout }

@@ -3,7 +3,9 @@ package kubeclient
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -36,7 +38,7 @@ type Installation struct {
 func (in Installation) Agent(node string) (Pod, error) {
 	pod, found := in.Agents[node]
 	if !found {
-		return pod, fmt.Errorf("no agent runs on the node %s; see kubectl -n %s get pods -o wide", node, in.Namespace)
+		return pod, fmt.Errorf("no agent runs on the node %s; see kubectl -n %s get pods -o wide, or set --agent-namespace", node, in.Namespace)
 	}
 	return pod, nil
 }
@@ -51,13 +53,18 @@ func (c *Client) Find(ctx context.Context, namespace string) (Installation, erro
 	switch {
 	case len(found) == 1:
 		return found[0], nil
-	case len(found) > 1: // anybody who may create pods can give them the label
+	case len(found) > 1:
 		return Installation{}, fmt.Errorf("the namespaces %s and %s both have agents; choose one with --agent-namespace", found[0].Namespace, found[1].Namespace)
 	case err != nil:
 		return Installation{}, fmt.Errorf("find the agents: %w", err)
 	}
-	return Installation{}, fmt.Errorf("the context %q has no agent of Weir in the namespace %s; give --agent-namespace, or use weir policy explain --live, which needs no agent", c.Context, first)
+	return Installation{Namespace: first}, fmt.Errorf("%w in the namespace %s of the context %q; give --agent-namespace, or use weir policy explain --live, which needs no agent", errNotInstalled, first, c.Context)
 }
+
+var errNotInstalled = errors.New("no agent of Weir runs")
+
+// IsNotInstalled reports whether Find has seen no agent.
+func IsNotInstalled(err error) bool { return errors.Is(err, errNotInstalled) }
 
 func (c *Client) installations(ctx context.Context, namespace string) ([]Installation, error) {
 	path := "/api/v1/pods"
@@ -88,7 +95,7 @@ func (in *Installation) add(p corev1.Pod) {
 		if pod.Ready && !slices.ContainsFunc(p.Spec.Containers, needsClientCertificate) {
 			in.Relay = pod
 		}
-	case p.Spec.NodeName != "" && !in.Agents[p.Spec.NodeName].Ready:
+	case p.Spec.HostNetwork && p.Spec.NodeName != "" && !in.Agents[p.Spec.NodeName].Ready: // ordinary users may not use the host's network
 		in.Agents[p.Spec.NodeName] = pod
 	}
 }
@@ -105,4 +112,10 @@ func (c *Client) Nodes(ctx context.Context) (names []string, err error) {
 		}
 	})
 	return names, right{"list", "nodes", ""}.explain(err)
+}
+
+// Log returns the end of an agent's log; between two starts, that of the last one.
+func (c *Client) Log(ctx context.Context, pod Pod) ([]byte, error) {
+	text, err := c.read(ctx, pod.path("log"), url.Values{"container": {agentContainer}, "tailLines": {"5000"}})
+	return text, right{"get", "pods/log", pod.Namespace}.explain(err)
 }

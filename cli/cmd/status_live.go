@@ -1,0 +1,80 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/remote"
+	"github.com/weirnet/weir/internal/kubeclient"
+	"github.com/weirnet/weir/pkg/wait"
+)
+
+const (
+	execsAtOnce    = 16
+	liveStatusPoll = 2 * time.Second
+)
+
+// awaitStatuses asks once, or until all agents are ready or the time is over.
+func (l *liveCluster) awaitStatuses(ctx context.Context, limit time.Duration) ([]remote.NodeStatus, error) {
+	for deadline := time.Now().Add(limit); ; {
+		nodes, err := l.statuses(ctx)
+		ready := err == nil && !slices.ContainsFunc(nodes, func(n remote.NodeStatus) bool { return n.Status == nil || !n.Status.Ready })
+		if ready || kubeclient.IsForbidden(err) || time.Now().After(deadline) || !wait.Sleep(ctx, liveStatusPoll) {
+			return nodes, err
+		}
+	}
+}
+
+// statuses returns a status or a problem for each node.
+func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error) {
+	kube, pods, err := l.agents(ctx)
+	if err != nil && !kubeclient.IsNotInstalled(err) {
+		return nil, err
+	}
+	names, unlisted := kube.Nodes(ctx)
+	switch {
+	case err != nil && len(names) == 0:
+		return nil, err
+	case kubeclient.IsForbidden(unlisted):
+		l.command.PrintErrln("warning: nodes without an agent are not shown:", unlisted)
+		names = slices.Sorted(maps.Keys(pods.Agents))
+	case unlisted != nil:
+		return nil, unlisted
+	}
+	nodes := make([]remote.NodeStatus, len(names))
+	var calls errgroup.Group
+	calls.SetLimit(execsAtOnce)
+	for i, name := range names {
+		calls.Go(func() error {
+			status, err := agentStatus(ctx, kube, pods, name)
+			nodes[i] = remote.NodeStatus{Node: name, Status: status}
+			if err != nil {
+				nodes[i].Problem = printable(err.Error())
+			}
+			return ctx.Err()
+		})
+	}
+	return nodes, calls.Wait()
+}
+
+// agentStatus runs a command that all releases have.
+func agentStatus(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installation, node string) (*gen.Status, error) {
+	pod, err := pods.Agent(node)
+	if err != nil {
+		return nil, err
+	}
+	text, err := kube.Run(ctx, pod, "status", "--output=json")
+	var status gen.Status
+	if json.Unmarshal(text, &status) != nil || status.Verdict == "" { // warnings also change the exit code
+		return nil, cmp.Or(err, fmt.Errorf("pod %s/%s printed no status; see its log", pod.Namespace, pod.Name))
+	}
+	return &status, nil
+}

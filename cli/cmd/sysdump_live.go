@@ -1,0 +1,123 @@
+package cmd
+
+import (
+	"archive/zip"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirnet/weir/cli/sysdump"
+	"github.com/weirnet/weir/internal/kubeclient"
+)
+
+const (
+	nodeDumpTimeout = endpointsTimeout + 4*partTimeout
+	maxClusterDump  = 1 << 30 // bytes, in memory
+)
+
+// dumpCluster returns one archive with the parts of each node below nodes/NAME. No nodes mean all.
+func (a *app) dumpCluster(ctx context.Context, live *liveCluster, nodes []string, redact bool) ([]byte, error) {
+	kube, pods, err := live.agents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(nodes) == 0 {
+		nodes = slices.Collect(maps.Keys(pods.Agents))
+	}
+	slices.Sort(nodes)
+	var file bytes.Buffer
+	var mu sync.Mutex // for file, archive and a.errOut
+	archive := zip.NewWriter(&file)
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(execsAtOnce)
+	for i, node := range slices.Compact(nodes) {
+		folder := "nodes/" + node + "/"
+		if redact {
+			folder = fmt.Sprintf("nodes/%d/", i+1)
+		}
+		calls.Go(func() error {
+			pod, err := pods.Agent(node)
+			if err != nil {
+				return err
+			}
+			parts, problem := dumpAgent(ctx, kube, pod, redact)
+			if kubeclient.IsForbidden(problem) || ctx.Err() != nil {
+				return problem
+			}
+			if problem != nil {
+				if parts, err = dumpLogs(ctx, kube, pod, redact, problem); err != nil {
+					return err
+				}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if problem != nil {
+				fmt.Fprintf(a.errOut, "warning: collecting only the logs of the node %s: %s\n", node, printable(problem.Error()))
+			}
+			if file.Len() > maxClusterDump {
+				return errors.New("the archive would exceed 1 GiB; choose some nodes with --node")
+			}
+			return copyParts(archive, folder, parts)
+		})
+	}
+	comment := sysdump.Mark + " of a cluster, " + time.Now().UTC().Format(time.RFC3339)
+	if redact {
+		comment += ", redacted with other aliases on each node"
+	}
+	err = errors.Join(calls.Wait(), archive.SetComment(comment), archive.Close())
+	return file.Bytes(), err
+}
+
+func dumpAgent(ctx context.Context, kube *kubeclient.Client, pod kubeclient.Pod, redact bool) (*zip.Reader, error) {
+	ctx, cancel := context.WithTimeout(ctx, nodeDumpTimeout)
+	defer cancel()
+	data, err := kube.Run(ctx, pod, "sysdump", "--file=-", fmt.Sprint("--redact=", redact))
+	if err != nil {
+		return nil, err
+	}
+	return zip.NewReader(bytes.NewReader(data), int64(len(data)))
+}
+
+// dumpLogs stands in for the archive of a pod in which no command runs, such as one that keeps crashing.
+func dumpLogs(ctx context.Context, kube *kubeclient.Client, pod kubeclient.Pod, redact bool, problem error) (*zip.Reader, error) {
+	archive := sysdump.New(redact)
+	archive.Add("status.json", nil, problem)
+	log, err := kube.Log(ctx, pod)
+	archive.Add("logs/agent.log", log, err)
+	data, err := archive.Close()
+	if err != nil {
+		return nil, err
+	}
+	return zip.NewReader(bytes.NewReader(data), int64(len(data)))
+}
+
+// copyParts adds parts below a folder, without unpacking them.
+func copyParts(to *zip.Writer, folder string, from *zip.Reader) error {
+	for _, part := range from.File {
+		header := part.FileHeader
+		if header.Name = folder + part.Name; !fs.ValidPath(header.Name) {
+			return fmt.Errorf("the part %q has an invalid name; leave its node out with --node", header.Name)
+		}
+		r, err := part.OpenRaw()
+		if err != nil {
+			return err
+		}
+		w, err := to.CreateRaw(&header)
+		if err != nil {
+			return err
+		}
+		if _, err := io.Copy(w, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}

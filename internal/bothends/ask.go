@@ -1,0 +1,155 @@
+package bothends
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/target"
+)
+
+const (
+	maxConnections = 10_000 // each may cost two round trips
+	nodesAtOnce    = 16
+	firstTries     = 3 // nodes
+)
+
+// Question has the arguments of GET /why.
+type Question struct {
+	From, To, Port, Proto string
+	Request               client.Request
+}
+
+// Cluster gives access to the agents.
+type Cluster struct {
+	Nodes []string // at least one; the healthy ones first
+	// Agent is called often, and concurrently for different nodes.
+	Agent func(node string) (*client.Client, error)
+}
+
+// Explain returns the same form as one agent does.
+func (c Cluster) Explain(ctx context.Context, q Question) (gen.Explanation, error) {
+	agent, err := c.leader(ctx, q)
+	if err != nil {
+		return gen.Explanation{}, err
+	}
+	whole, err := agent.WhyEach(ctx, q.From, q.To, q.Port, q.Proto, q.Request)
+	if err != nil {
+		return whole, err
+	}
+	connections := whole.Parts
+	if len(connections) == 0 {
+		connections = []gen.Explanation{whole}
+	}
+	if len(connections) > maxConnections {
+		return whole, fmt.Errorf("%s and %s stand for more than %d connections; give a pod or a smaller CIDR", q.From, q.To, maxConnections)
+	}
+	c.complete(ctx, connections, egress, q.Request) // first, because its proxy may change the headers
+	c.complete(ctx, connections, ingress, q.Request)
+	for i := range connections {
+		conclude(&connections[i])
+	}
+	if len(whole.Parts) == 0 {
+		return connections[0], ctx.Err()
+	}
+	return regroup(whole), ctx.Err()
+}
+
+// leader returns the agent of the source, or else that of the destination, or else any.
+func (c Cluster) leader(ctx context.Context, q Question) (*client.Client, error) {
+	first, err := c.anyAgent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var owners []*client.Client
+	for _, end := range []string{q.From, q.To} {
+		if !isSingle(end) {
+			continue
+		}
+		e, err := first.Why(ctx, end, end, "1", "") // only to learn the end's node
+		switch {
+		case v1.CodeOf(err) == v1.CodeNotFound && strings.Contains(end, "/"):
+			return nil, fmt.Errorf("the cluster has no running pod %s that Weir has connected; see kubectl get pods -A, and weir check unmanaged", end)
+		case err != nil: // the whole question repeats it
+		case e.Egress != nil:
+			owners = append(owners, first)
+		case e.From.JudgedOn != "":
+			owner, err := c.Agent(e.From.JudgedOn)
+			if err == nil { // otherwise the other end may still deny
+				owners = append(owners, owner)
+			}
+		}
+	}
+	return append(owners, first)[0], nil
+}
+
+func (c Cluster) anyAgent(ctx context.Context) (agent *client.Client, err error) {
+	for _, node := range c.Nodes[:min(len(c.Nodes), firstTries)] {
+		if agent, err = c.Agent(node); err == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	return agent, err
+}
+
+// isSingle reports whether an end is a pod, a node or an address.
+func isSingle(end string) bool {
+	first, _, slash := strings.Cut(end, "/")
+	if _, err := netip.ParseAddr(first); err == nil {
+		return !slash
+	}
+	return !target.HasBackends(end) && (slash || strings.HasPrefix(end, "node:"))
+}
+
+// complete fills in one direction of the connections, where another node judges it.
+func (c Cluster) complete(ctx context.Context, connections []gen.Explanation, d direction, r client.Request) {
+	byNode := map[string][]*gen.Explanation{}
+	for i := range connections {
+		if node := d.end(&connections[i]).JudgedOn; node != "" {
+			byNode[node] = append(byNode[node], &connections[i])
+		}
+	}
+	var calls errgroup.Group
+	calls.SetLimit(nodesAtOnce)
+	for node, open := range byNode {
+		calls.Go(func() error {
+			agent, lost := c.Agent(node)
+			for _, e := range open {
+				err := lost
+				if err == nil {
+					err = askOwner(ctx, agent, e, d, r)
+				}
+				if code := v1.CodeOf(err); code == v1.CodeTimeout || code == v1.CodeUnreachable {
+					lost = err
+				}
+				if err != nil {
+					d.leaveOpen(e, err)
+				}
+			}
+			return nil
+		})
+	}
+	_ = calls.Wait() // the explanations have the errors
+}
+
+func askOwner(ctx context.Context, owner *client.Client, e *gen.Explanation, d direction, r client.Request) error {
+	if d == ingress && e.Egress != nil && e.Egress.ChangesHeaders {
+		r.Headers = e.Egress.Headers
+	}
+	port := fmt.Sprint(e.Port)
+	if e.Port == 0 && !strings.HasPrefix(e.Proto, "ICMP") { // a protocol without ports
+		port = ""
+	}
+	theirs, err := owner.WhyRequest(ctx, cmp.Or(e.From.Address, e.From.Name), cmp.Or(e.To.Address, e.To.Name), port, e.Proto, r)
+	if err != nil {
+		return err
+	}
+	return d.adopt(e, &theirs)
+}

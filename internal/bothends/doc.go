@@ -1,0 +1,20 @@
+// Package bothends judges a connection between nodes. An agent knows what is in force only for its own pods, so each
+// direction is taken from the agent that enforces it.
+//
+// # What
+//
+// Explain asks the source's agent for the connections of a question, because only that one knows the source's DNS answers.
+// It then asks the other end's agent about each connection by its addresses, as a packet would arrive there.
+//
+// # Neighbours
+//
+// "weir why" calls it with clients from internal/kubeclient. pkg/why answers on the nodes.
+//
+// # Rules
+//
+// A connection is denied if one end denies it, and allowed only if no end is left unjudged.
+//
+// # Try it
+//
+//	weir why --live shop/frontend svc:shop/api
+package bothends

@@ -1,0 +1,105 @@
+package laptop
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os/exec"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/streaming/pkg/httpstream"
+	"k8s.io/streaming/pkg/httpstream/spdy"
+)
+
+// kubelet serves exec, port-forward and logs for the pods of all nodes.
+type kubelet struct {
+	weir, relaySocket string
+	sockets           sync.Map     // of the agents, by the names of running pods
+	running           atomic.Int32 // commands
+}
+
+func (k *kubelet) handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/exec/{namespace}/{pod}/agent", k.exec)
+	mux.HandleFunc("/portForward/{namespace}/relay", k.forward)
+	mux.HandleFunc("/containerLogs/{namespace}/{pod}/agent", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, "weir-agent: last words")
+	})
+	return mux
+}
+
+// upgrade calls serve with a number of streams by their types, and then waits for the client to leave.
+func upgrade(w http.ResponseWriter, r *http.Request, protocol string, count int, serve func(map[string]httpstream.Stream)) {
+	if _, err := httpstream.Handshake(r, w, []string{protocol}); err != nil {
+		return
+	}
+	opened := make(chan httpstream.Stream, count)
+	conn := spdy.NewResponseUpgrader().UpgradeResponse(w, r, func(s httpstream.Stream, _ <-chan struct{}) error {
+		opened <- s
+		return nil
+	})
+	if conn == nil {
+		return
+	}
+	defer conn.Close()
+	streams := map[string]httpstream.Stream{}
+	for range count {
+		select {
+		case s := <-opened:
+			streams[s.Headers().Get(corev1.StreamType)] = s
+		case <-conn.CloseChan():
+			return
+		}
+	}
+	serve(streams)
+	for _, s := range streams {
+		_ = s.Close()
+	}
+	<-conn.CloseChan()
+}
+
+// exec, like a container runtime, does not end the command when the client leaves.
+func (k *kubelet) exec(w http.ResponseWriter, r *http.Request) {
+	socket, runs := k.sockets.Load(r.PathValue("pod"))
+	if !runs {
+		http.Error(w, "container not found", http.StatusNotFound)
+		return
+	}
+	query := r.URL.Query()
+	upgrade(w, r, "v4.channel.k8s.io", 3+len(query["input"]), func(streams map[string]httpstream.Stream) {
+		k.running.Add(1)
+		defer k.running.Add(-1)
+		cmd := exec.Command(k.weir, query["command"][1:]...)
+		cmd.Env = []string{fmt.Sprint("WEIR_SOCKET_PATH=", socket)}
+		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = streams["stdout"], streams["stderr"], time.Minute
+		if stdin := streams["stdin"]; stdin != nil {
+			pipe, _ := cmd.StdinPipe()
+			go func() {
+				_, _ = io.Copy(pipe, stdin)
+				_ = pipe.Close()
+			}()
+		}
+		status := `{"status": "Success"}`
+		if cmd.Run() != nil {
+			status = fmt.Sprintf(`{"status": "Failure", "reason": "NonZeroExitCode", "details": {"causes": [{"reason": "ExitCode", "message": "%d"}]}}`, cmd.ProcessState.ExitCode())
+		}
+		fmt.Fprint(streams["error"], status)
+	})
+}
+
+func (k *kubelet) forward(w http.ResponseWriter, r *http.Request) {
+	upgrade(w, r, "portforward.k8s.io", 2, func(streams map[string]httpstream.Stream) {
+		relay, err := net.Dial("unix", k.relaySocket)
+		if err != nil {
+			fmt.Fprint(streams["error"], err)
+			return
+		}
+		defer relay.Close()
+		go func() { _, _ = io.Copy(streams["data"], relay) }()
+		_, _ = io.Copy(relay, streams["data"])
+	})
+}
