@@ -33,6 +33,8 @@ var checks = []struct {
 	{"no denied packet arrives", flows("denied-udp|denied-tcp|serve")},
 	{"allowed requests and TLS names pass the proxy", flows("keep-alive|tls")},
 	{"denied requests and TLS names do not", flows("denied-http|denied-tls")},
+	{"from a laptop, why agrees with real packets for every pair", (*day).checkWhy},
+	{"from a laptop, each command works", (*day).checkLaptopCommands},
 }
 
 // servedByNode2 matches the flows that may fail while node2 is down.

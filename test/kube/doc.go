@@ -14,7 +14,8 @@
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
 //
 // "make day" runs an ordinary day on two nodes, with and without kube-proxy: CoreDNS, PostgreSQL and nginx under default deny
-// and under HTTP, DNS and TLS rules, while pods, Weir, the API server and a node come and go. To extend it, add to the workloads in testdata/day/values.yaml,
+// and under HTTP, DNS and TLS rules, while pods, Weir, the API server and a node come and go. At the end, weir asks the cluster
+// from outside the nodes. To extend it, add to the workloads in testdata/day/values.yaml,
 // or to the lists disturbances and checks. Its variables:
 //
 //	FORM      short: three minutes, with small tables; default: 20 minutes, with the chart's defaults
