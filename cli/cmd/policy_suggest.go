@@ -24,7 +24,8 @@ import (
 func (a *app) policySuggest() *cobra.Command {
 	var o suggest.Options
 	c := &cobra.Command{Use: "suggest [FILE]", Short: "suggest the narrowest policies that allow recorded flows",
-		Long: "FILE holds events of weir observe -o json, weir monitor -o json or an export; - or no FILE is the standard input.\n" +
+		Long: "FILE holds events of weir observe -o json, weir monitor -o json, an export or hubble observe -o jsonpb;\n" +
+			"- or no FILE is the standard input.\n" +
 			"With --history, --since or --live the events come from the agent instead, which keeps only its newest flows. The command\n" +
 			"prints policies as YAML. They apply to the pods and directions for which there are events, and allow only the recorded\n" +
 			"connections that passed, so record until everything that has to work has happened. If a rule had to be wider than the\n" +
