@@ -14,6 +14,7 @@ import (
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/clusterflows"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/hubble/wire"
 )
@@ -41,7 +42,7 @@ func serverError(c *transport.Client, err error) error {
 	if connect.IsWireError(err) {
 		return fmt.Errorf("%s: %w", c.Address, err)
 	}
-	if c.Dialer != nil {
+	if c.Address == clusterflows.Address {
 		return fmt.Errorf("cannot read flows from %s: %w; see weir status --live, and try again", c.Address, err)
 	}
 	return fmt.Errorf("cannot read flows from %s: %w; check that the agent or relay runs, and the flags --server and --tls-dir", c.Address, err)

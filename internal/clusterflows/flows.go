@@ -22,24 +22,31 @@ const (
 	redialInterval  = 3 * time.Second  // spares the API server, since a relay retries twice a second
 )
 
+// Address names the clients of Open in messages.
+const Address = "the cluster"
+
+type dialFunc = func() (net.Conn, error)
+
 // source follows the pods of an installation.
 type source struct {
 	ctx    context.Context // ends all connections
 	kube   *kubeclient.Client
 	pods   atomic.Pointer[kubeclient.Installation]
 	merger *relay.Relay
-	agents map[string]transport.Target // by node; only setPods uses it
 }
 
 // Open returns a client for the flows of all nodes, which works until ctx ends. It fails if no node answers.
 func Open(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installation) (*transport.Client, error) {
 	s := &source{ctx: ctx, kube: kube, merger: relay.New(kube.Timeout())}
+	s.merger.NewClient = func(node transport.Target) *transport.Client {
+		return transport.NewClientOver(node.Address, paced(func() (net.Conn, error) { return s.dialAgent(node.Address) }))
+	}
 	s.setPods(pods)
 	go s.refresh(pods.Namespace)
 
 	var relayErr error
 	if pods.Relay.Ready {
-		client, err := s.connect(&dialer{dial: s.dialRelay})
+		client, err := s.connect(paced(s.dialRelay))
 		if err == nil {
 			return client, nil
 		}
@@ -49,7 +56,7 @@ func Open(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installa
 	go func() {
 		_ = transport.Serve(ctx, listener, "", transport.Handler(s.merger), slog.New(slog.DiscardHandler))
 	}() // it ends only with ctx
-	client, err := s.connect(listener)
+	client, err := s.connect(listener.dial)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("no agent answers: %w", err), relayErr)
 	}
@@ -57,10 +64,10 @@ func Open(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installa
 }
 
 // connect returns the client of a relay that reaches at least one node.
-func (s *source) connect(d transport.Dialer) (*transport.Client, error) {
+func (s *source) connect(dial dialFunc) (*transport.Client, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, 2*s.kube.Timeout())
 	defer cancel()
-	client := transport.NewClient(transport.Target{Address: "the context " + s.kube.Context, Dialer: d})
+	client := transport.NewClientOver(Address, dial)
 	status, err := client.GetStatus(ctx, &flowv1.GetStatusRequest{})
 	nodes := status.GetNodes()
 	if len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n *flowv1.NodeStatus) bool { return n.State != "unavailable" }) {
@@ -88,13 +95,8 @@ func (s *source) setPods(pods kubeclient.Installation) {
 	s.pods.Store(&pods)
 	agents := map[string]transport.Target{}
 	for node := range pods.Agents {
-		target, known := s.agents[node]
-		if !known {
-			target = transport.Target{Address: node, Dialer: &dialer{dial: func() (net.Conn, error) { return s.dialAgent(node) }}}
-		}
-		agents[node] = target
+		agents[node] = transport.Target{Address: node}
 	}
-	s.agents = agents
 	s.merger.Set(agents)
 }
 
@@ -114,24 +116,21 @@ func (s *source) dialRelay() (net.Conn, error) {
 	return s.kube.DialRelay(s.ctx, pod)
 }
 
-// dialer repeats its last error for redialInterval.
-type dialer struct {
-	dial func() (net.Conn, error)
-	last atomic.Pointer[failure]
-}
-
-type failure struct {
-	time time.Time
-	err  error
-}
-
-func (d *dialer) Dial(context.Context) (net.Conn, error) {
-	if last := d.last.Load(); last != nil && time.Since(last.time) < redialInterval {
-		return nil, last.err
+// paced repeats the last error of dial for redialInterval.
+func paced(dial dialFunc) dialFunc {
+	type failure struct {
+		time time.Time
+		err  error
 	}
-	conn, err := d.dial()
-	if err != nil {
-		d.last.Store(&failure{time.Now(), err})
+	var last atomic.Pointer[failure]
+	return func() (net.Conn, error) {
+		if f := last.Load(); f != nil && time.Since(f.time) < redialInterval {
+			return nil, f.err
+		}
+		conn, err := dial()
+		if err != nil {
+			last.Store(&failure{time.Now(), err})
+		}
+		return conn, err
 	}
-	return conn, err
 }

@@ -17,7 +17,7 @@ func newPipeListener(ctx context.Context) *pipeListener {
 	return &pipeListener{make(chan net.Conn), ctx.Done(), cancel}
 }
 
-func (l *pipeListener) Dial(context.Context) (net.Conn, error) {
+func (l *pipeListener) dial() (net.Conn, error) {
 	client, server := net.Pipe()
 	select {
 	case l.conns <- server:

@@ -27,6 +27,9 @@ const retry = 500 * time.Millisecond
 type Relay struct {
 	observerpb.UnimplementedObserverHandler // debug events
 
+	// NewClient makes the client of a node. It may be replaced before the first Set.
+	NewClient func(transport.Target) *transport.Client
+
 	timeout time.Duration
 
 	mu    sync.Mutex
@@ -44,7 +47,7 @@ type node struct {
 
 // New returns a relay without nodes. It waits for the answer of a node up to timeout.
 func New(timeout time.Duration) *Relay {
-	return &Relay{timeout: timeout, nodes: map[string]*node{}, added: make(chan struct{})}
+	return &Relay{NewClient: transport.NewClient, timeout: timeout, nodes: map[string]*node{}, added: make(chan struct{})}
 }
 
 // Set replaces the nodes, which are given by name. Streams of unchanged nodes go on.
@@ -60,7 +63,7 @@ func (r *Relay) Set(targets map[string]transport.Target) {
 	}
 	for name, t := range targets {
 		if r.nodes[name] == nil {
-			n := &node{Client: transport.NewClient(t), name: name}
+			n := &node{Client: r.NewClient(t), name: name}
 			n.life, n.end = context.WithCancel(context.Background())
 			r.nodes[name] = n
 			close(r.added)

@@ -22,12 +22,6 @@ type Target struct {
 	Address      string       // unix://PATH or HOST:PORT
 	Certificates Certificates // empty: no TLS; not used for a unix socket
 	ServerName   string       // in the server's certificate; empty: HOST
-	Dialer       Dialer       // if set, it makes the connections, and Address is only a name for messages
-}
-
-// Dialer makes connections that need no TLS. Its values must be comparable.
-type Dialer interface {
-	Dial(ctx context.Context) (net.Conn, error)
 }
 
 // Split returns network and address for package net.
@@ -45,9 +39,6 @@ func (t Target) Split() (network, address string, err error) {
 func (t Target) TLS() bool { return t.Certificates != "" && !strings.HasPrefix(t.Address, "unix://") }
 
 func (t Target) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	if t.Dialer != nil {
-		return t.Dialer.Dial(ctx)
-	}
 	network, address, err := t.Split()
 	if err != nil {
 		return nil, err
@@ -74,9 +65,16 @@ type Client struct {
 }
 
 // NewClient returns a client, which connects at its first call.
-func NewClient(t Target) *Client {
+func NewClient(t Target) *Client { return newClient(t, t.dial) }
+
+// NewClientOver returns a client whose connections come from dial, and need no TLS. name is its Address in messages.
+func NewClientOver(name string, dial func() (net.Conn, error)) *Client {
+	return newClient(Target{Address: name}, func(context.Context, string, string) (net.Conn, error) { return dial() })
+}
+
+func newClient(t Target, dial func(ctx context.Context, network, address string) (net.Conn, error)) *Client {
 	h := &http.Client{Transport: &http.Transport{
-		Protocols: http2Only(), DialContext: t.dial, DialTLSContext: t.dial, IdleConnTimeout: time.Minute, ResponseHeaderTimeout: time.Minute,
+		Protocols: http2Only(), DialContext: dial, DialTLSContext: dial, IdleConnTimeout: time.Minute, ResponseHeaderTimeout: time.Minute,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 15 * time.Second, MaxReceiveBufferPerStream: 256 << 10},
 	}}
 	base := "http://weir"
