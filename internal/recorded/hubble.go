@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -29,8 +30,10 @@ const maxSockets = 1 << 18
 
 // hubble chooses those flows of Hubble that stand for a connection or a request.
 type hubble struct {
-	seen    map[socket]time.Time
-	unclear int // packets that may be replies
+	seen       map[socket]time.Time
+	unclear    int                 // packets that may be replies
+	labels     map[string][]string // by pod
+	unlabelled int                 // flows of pods without labels
 }
 
 // socket is equal for the packets of a connection that have the same fate.
@@ -41,11 +44,29 @@ type socket struct {
 	direction               gen.Direction
 }
 
-func (h *hubble) warnings(name string) []string {
-	if h.unclear == 0 {
-		return nil
+func (h *hubble) warnings(name string) (out []string) {
+	if h.unclear > 0 {
+		out = append(out, fmt.Sprintf("%s: left out %s without is_reply, for which it is not known who opened the connection", name, spell.Count(h.unclear, "flow")))
 	}
-	return []string{fmt.Sprintf("%s: left out %s without is_reply, for which it is not known who opened the connection", name, spell.Count(h.unclear, "flow"))}
+	if h.unlabelled > 0 {
+		out = append(out, fmt.Sprintf("%s: left out %s of pods whose labels were not recorded", name, spell.Count(h.unlabelled, "flow")))
+	}
+	return out
+}
+
+// label gives a pod the labels of its earlier flows if it has none, or those of the world, as
+// in some records of Cilium's proxy. It reports whether the end has its labels now.
+func (h *hubble) label(p *gen.EventPeer) bool {
+	isWorld := func(label string) bool { return strings.HasPrefix(label, "reserved:world") }
+	switch {
+	case p.Pod == "":
+		return true
+	case len(p.Labels) == 0 || slices.ContainsFunc(p.Labels, isWorld):
+		p.Labels = h.labels[p.Pod]
+	default:
+		h.labels[p.Pod] = p.Labels
+	}
+	return p.Labels != nil
 }
 
 func unmarshal(text []byte, m proto.Message) error {
@@ -117,6 +138,10 @@ func (h *hubble) flow(f *flowpb.Flow, e *gen.Event) (bool, error) {
 		return false, nil
 	}
 	*e = convert(f)
+	if from, to := h.label(&e.Source), h.label(&e.Destination); !from || !to {
+		h.unlabelled++
+		return false, nil
+	}
 	flags := f.L4.GetTCP().GetFlags()
 	switch {
 	case f.L7.GetType() == flowpb.L7FlowType_RESPONSE: // only a DNS answer tells more than its request
@@ -142,8 +167,8 @@ func (h *hubble) flow(f *flowpb.Flow, e *gen.Event) (bool, error) {
 // repeats reports whether the connection of an event has had one. A packet that opens a
 // connection may have several records too, but only at the same moment.
 func (h *hubble) repeats(e *gen.Event, opens bool) bool {
-	if h.seen == nil || len(h.seen) >= maxSockets {
-		h.seen = map[socket]time.Time{}
+	if len(h.seen) >= maxSockets {
+		clear(h.seen)
 	}
 	key := socket{e.Source.IP, e.Destination.IP, e.Proto, e.Reason, e.Source.Port, e.Destination.Port, e.IcmpType, e.Direction}
 	if last, known := h.seen[key]; known && (!opens || e.Time.Sub(last).Abs() < 100*time.Millisecond) {

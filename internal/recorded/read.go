@@ -32,31 +32,39 @@ var lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.Allo
 func Read(name string, from io.Reader, each func(e *gen.Event, line int)) (warnings []string, err error) {
 	in := &input{from: transform.NewReader(from, unicode.BOMOverride(transform.Nop))}
 	in.decoder = jsontext.NewDecoder(in, lenient)
-	var (
-		e gen.Event
-		h hubble
-	)
+	var e gen.Event
+	h := hubble{seen: map[socket]time.Time{}, labels: map[string][]string{}}
 	for first := true; ; first = false {
 		text, line, err := in.next()
 		switch {
 		case in.err != nil:
 			return nil, fmt.Errorf("%s:%d: %w", name, line, in.err)
 		case err == io.EOF:
-			return h.warnings(name), nil
+			return append(warnings, h.warnings(name)...), nil
 		case errors.Is(err, io.ErrUnexpectedEOF) && !first: // its writer was killed
-			return append(h.warnings(name), fmt.Sprintf("%s:%d: the last line is unfinished, and was left out", name, line)), nil
+			return append(slices.Concat(warnings, h.warnings(name)), fmt.Sprintf("%s:%d: the last line is unfinished, and was left out", name, line)), nil
 		case err != nil || text.Kind() != '{':
-			return nil, fmt.Errorf("%s:%d: the line is not a JSON event; %s", name, line, howToRecord)
+			return nil, fmt.Errorf("%s:%d: the line is not a JSON event%s; %s", name, line, syntaxCause(err), howToRecord)
 		}
 		e = gen.Event{}
 		wanted, err := decode(text, &e, &h)
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", name, line, err)
 		}
+		if wanted && e.Type == "" && warnings == nil {
+			warnings = []string{fmt.Sprintf(`%s:%d: the object has neither the field "type" nor "flow"; %s`, name, line, howToRecord)}
+		}
 		if wanted {
 			each(&e, line)
 		}
 	}
+}
+
+func syntaxCause(err error) string {
+	if wrong, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return fmt.Sprintf(" (%v)", wrong.Err)
+	}
+	return ""
 }
 
 // decode tells the formats apart by their fields, and reports whether a record makes an event.
@@ -80,7 +88,7 @@ func decode(text jsontext.Value, e *gen.Event, h *hubble) (bool, error) {
 	case err != nil:
 		return false, wrongField(err)
 	}
-	return false, errors.New(`the object has neither the field "type" nor "flow"; ` + howToRecord)
+	return true, nil
 }
 
 // checkWords refuses values that would silently change what an event means.

@@ -54,6 +54,18 @@ func TestThePacketsOfHubbleBecomeConnections(t *testing.T) {
 	}
 }
 
+func TestAPodThatHubbleCallsWorldKeepsItsLabels(t *testing.T) {
+	to := func(from int, label string) string {
+		return packet("FORWARDED", from, 80, "SYN", `"destination":{"namespace":"t","pod_name":"db","labels":["`+label+`"]}`)
+	}
+	var got []string
+	text := to(1, "reserved:world") + to(2, "k8s:app=db") + to(3, "reserved:world")
+	warnings, err := Read("f", strings.NewReader(text), func(e *gen.Event, _ int) { got = append(got, e.Destination.Labels[0]) })
+	require.NoError(t, err)
+	require.Equal(t, []string{"k8s:app=db", "k8s:app=db"}, got)
+	require.Equal(t, []string{"f: left out 1 flow of pods whose labels were not recorded"}, warnings)
+}
+
 const event = `{"type":"drop"}`
 
 func TestFilesOfOtherToolsAreRead(t *testing.T) {
