@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/internal/folderview"
 	"github.com/weirnet/weir/pkg/ui"
 )
@@ -30,13 +29,25 @@ func (s *uiSources) flags(c *cobra.Command) *cobra.Command {
 	return c
 }
 
+func (s *uiSources) readFolder(path string) (folderview.Input, error) {
+	f, err := s.files.read(path)
+	if err != nil {
+		return folderview.Input{}, err
+	}
+	in := folderview.Input{Path: f.Path, Sketch: f.Sketch}
+	for _, p := range f.Unread {
+		in.Unread = append(in.Unread, p.String())
+	}
+	return in, nil
+}
+
 // runUI chooses the source of the page.
 func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []string) error {
 	if len(args) > 0 {
 		if o.Address != "" || o.folder != "" || s.live.chosen() {
 			return usageError{"FOLDER is shown without an agent; leave out --server, --folder and the flags of a cluster"}
 		}
-		view := &folderview.View{Read: func() (*folder.Folder, error) { return s.files.read(args[0]) }}
+		view := &folderview.View{Read: func() (folderview.Input, error) { return s.readFolder(args[0]) }}
 		if _, err := view.Table(); err != nil {
 			return err
 		}

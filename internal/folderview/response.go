@@ -6,13 +6,15 @@ import (
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/pkg/drop"
-	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/hubble/wire"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
 )
+
+// maxFile is the size of the largest file of which a panel shows a part.
+const maxFile = 16 << 20
 
 // response describes a connection by its flow: that of the first end that denies it, or else
 // that of the last end at which a rule allows it.
@@ -63,7 +65,7 @@ func (v *View) peer(p explain.Peer) flow.Peer {
 // policyWithText adds the document that begins at the policy's line, if that is in a file.
 func policyWithText(r types.Resource) *flowv1.Policy {
 	p := &flowv1.Policy{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name, File: wire.Printable(r.File), Line: uint32(r.Line)}
-	if info, err := os.Stat(r.File); err != nil || !info.Mode().IsRegular() || info.Size() > filesource.MaxOfflineBytes || r.Line < 1 {
+	if info, err := os.Stat(r.File); err != nil || !info.Mode().IsRegular() || info.Size() > maxFile || r.Line < 1 {
 		return p
 	}
 	text, err := os.ReadFile(r.File)

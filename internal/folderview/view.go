@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/policy/explain"
@@ -16,9 +15,16 @@ import (
 	"github.com/weirnet/weir/pkg/target"
 )
 
+// Input is a folder that has been read.
+type Input struct {
+	Path   string
+	Sketch simulate.Sketch
+	Unread []string // what was left out or made up
+}
+
 // View is safe for concurrent use.
 type View struct {
-	Read func() (*folder.Folder, error)
+	Read func() (Input, error)
 
 	mu      sync.Mutex
 	cluster *simulate.Cluster // of the last Table that succeeded, like table
@@ -33,7 +39,11 @@ func (v *View) Table() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := f.Cluster()
+	world, err := f.Sketch.World()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Path, err)
+	}
+	cluster, err := simulate.New(world, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -42,11 +52,7 @@ func (v *View) Table() (any, error) {
 		return nil, fmt.Errorf("%w (flags of weir policy table)", err)
 	}
 	v.cluster, v.table = cluster, tables[0]
-	unread := []string{}
-	for _, p := range f.Unread {
-		unread = append(unread, p.String())
-	}
-	return map[string]any{"path": f.Path, "table": v.table, "unread": unread}, nil
+	return map[string]any{"path": f.Path, "table": v.table, "unread": append([]string{}, f.Unread...)}, nil
 }
 
 // Explain explains the cell "ROW>COLUMN" of the last table.

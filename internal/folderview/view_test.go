@@ -19,10 +19,10 @@ import (
 func open(t *testing.T, path, more string) *View {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(dir+"/more.yaml", []byte(more), 0o600))
-	v := &View{Read: func() (*folder.Folder, error) {
-		return folder.Read(path, filesource.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, types.ModeDefault, dir)
-	}}
-	_, err := v.Table()
+	f, err := folder.Read(path, filesource.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, types.ModeDefault, dir)
+	require.NoError(t, err)
+	v := &View{Read: func() (Input, error) { return Input{Sketch: f.Sketch}, nil }}
+	_, err = v.Table()
 	require.NoError(t, err)
 	return v
 }

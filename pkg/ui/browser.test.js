@@ -48,8 +48,11 @@ const steps = {
     await see(".status", "default/lab");
     await see(".namespace", "ops");
     await click(".namespace", "shop");
+    await click(".workload", "frontend");
     await see('[aria-label="shop/frontend → shop/api 9000/TCP allowed"]');
     await see('[aria-label="shop/frontend → shop/api 9001/TCP denied"]');
+    await click(".trail a", "shop");
+    await see(".namespace", "ops");
     await audit("map");
   },
 

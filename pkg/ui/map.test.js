@@ -8,7 +8,7 @@ import { chromium } from "playwright-core";
 const { small, large, tangle, folder } = JSON.parse(readFileSync(process.argv[3], "utf8"));
 const browser = await chromium.launch({ executablePath: process.argv[2], args: ["--no-proxy-server", "--disable-gpu"] });
 const page = await browser.newPage({ viewport: { width: 1440, height: 900 }, permissions: ["clipboard-read", "clipboard-write"] });
-page.setDefaultTimeout(Number(process.env.TIMEOUT ?? 120_000));
+page.setDefaultTimeout(120_000);
 const faults = [];
 page.on("pageerror", (e) => faults.push(e.stack));
 

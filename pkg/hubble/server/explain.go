@@ -98,7 +98,7 @@ func (s *Server) judgeAgain(f *flow.Flow, out *flowv1.ExplainResponse) {
 		return
 	}
 	e := result.Answers[0].Explanation
-	out.Now = strings.ToValidUTF8(e.String(), "?")
+	out.Now = strings.ToValidUTF8(result.Answers[0].Text(), "?")
 	out.Judgements = wire.Judgements(s.withDestination(result.Answers[0]))
 	j := e.Ingress
 	if f.Direction == policytypes.Egress {

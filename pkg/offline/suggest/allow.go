@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -31,6 +32,12 @@ func Allow(e gen.Event, dir types.Direction, isolated bool) (Result, error) {
 		f.to.name = e.Destination.Names[0]
 		if e.Type != gen.EventL7 {
 			m.note("toFQDNs opens an address only after the pod has looked the name up through a DNS rule")
+		}
+	}
+	if path, _, _ := strings.Cut(e.L7.Path, "?"); path != "" {
+		request := l7.Receive(e.L7.Method, path, "", nil)
+		if _, err := request.Readings(); err != nil {
+			return Result{}, fmt.Errorf("only a rule for any path would allow the request, because %w", err)
 		}
 	}
 	if e.Type == gen.EventL7 {
@@ -59,6 +66,9 @@ func Allow(e gen.Event, dir types.Direction, isolated bool) (Result, error) {
 	sum := crc32.ChecksumIEEE(fmt.Append(nil, own.key(), m.peerKey(peer), f.port, f.requests))
 	s.group, s.name, m.cluster = own.group(), fmt.Sprintf("allow-%s-%s-%s-%06x", m.shortName(own), word, m.shortName(peer), sum>>8), own.cluster
 	err = m.addition(s, isolated && len(own.labels) > 0)
+	for i, note := range m.result.Notes {
+		m.result.Notes[i] = strings.TrimPrefix(note, s.namespace+"/"+s.name+": ")
+	}
 	return m.result, err
 }
 

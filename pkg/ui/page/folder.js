@@ -74,7 +74,7 @@ export function FolderView({ folder: { table, unread }, view, now }) {
       <${Menus} now=${now} namespaces=${table.rows.map((r) => endOf(r.name).namespace)} />
     </div>
     ${unread.length > 0 && html`<details class="notice unread">
-      <summary>The input was not read whole: ${count(unread.length, "warning")}</summary><ul>${unread.map((text) => html`<li>${text}</li>`)}</ul>
+      <summary>Parts of the input were not read, or are made up: ${count(unread.length, "note")}</summary><ul>${unread.map((text) => html`<li>${text}</li>`)}</ul>
     </details>`}
     ${view == "map" ? html`<${Levels} edges=${edges ?? []} now=${now} empty=${empty} />` : html`<div class="scroll tables">
       ${blocks.map((block) => html`<${Matrix} key=${block.title + now.verdict} block=${block} now=${now} />`)}

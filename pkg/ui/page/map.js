@@ -10,7 +10,7 @@ import { isCrowded } from "./places.js";
 const layouts = new Map();
 
 // drawingWidth leaves room for the list or the panel; see --side in style.css.
-const drawingWidth = () => Math.max(840, Math.floor(innerWidth - Math.min(680, Math.max(400, 0.35 * innerWidth))) - 50);
+const drawingWidth = () => Math.max(780, Math.floor(innerWidth - Math.min(680, Math.max(400, 0.35 * innerWidth))) - 50);
 
 const Trail = ({ namespace, workload }) => html`<h2 class="trail">
   ${namespace ? html`<a href=${scopeLink({})}>All namespaces</a> › ` : "All namespaces"}

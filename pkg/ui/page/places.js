@@ -3,7 +3,7 @@
 /**
  * @typedef {import("./graph.js").Graph} Graph
  * @typedef {{x: number, y: number}} Point
- * @typedef {Map<string, Point>} Places the middles of cards, by id; also of cards that have left
+ * @typedef {Map<string, Point>} Places the middles of cards, by id
  * @typedef {(graph: Graph, places: Places, width: number) => void} Placer
  */
 
@@ -112,17 +112,23 @@ function around({ cards }, places, width) {
   columns.forEach((column, i) => {
     const x = left + (i * (width - 2 * left)) / 2;
     const taken = [...places.values()].filter((p) => p.x == x).map((p) => p.y);
-    let y = taken.length ? Math.max(...taken) : top + row * (Math.max(0, rows - column.length) / 2 - 1);
-    for (const { id } of column) if (!places.has(id)) places.set(id, { x, y: (y += row) });
+    let y = top + (taken.length ? (taken[0] - top) % row : (row * Math.max(0, rows - column.length)) / 2);
+    for (const { id } of column.filter((c) => !places.has(c.id))) {
+      while (taken.includes(y)) y += row;
+      places.set(id, { x, y });
+      y += row;
+    }
   });
 }
 
 /**
- * Adds a place for each card that has none.
+ * Adds a place for each card that has none. Only then does it free those of cards that have left, such as ended Jobs.
  * @type {(graph: Graph, places: Places, width: number, ofWorkload: boolean) => void}
  */
 export function place(graph, places, width, ofWorkload) {
   if (graph.cards.every((c) => places.has(c.id))) return;
+  const present = new Set(graph.cards.map((c) => c.id));
+  for (const id of places.keys()) if (!present.has(id)) places.delete(id);
   const placer = ofWorkload ? around : isCrowded(graph) ? byName : byArrows;
   placer(graph, places, width);
 }

@@ -63,7 +63,7 @@ export function Verdict({ uuid }) {
     ${data.advice && html`<h3>Dropped: ${e.reason}</h3><p>${data.advice}</p>`}
     ${data.rules.map((rule) => html`<${Rule} rule=${rule} event=${e} />`)}
     <${Remedy} ...${data.remedy} />
-    ${data.changes.length > 0 && html`<h3>It would ${data.remedy.yaml && "also "}be ${denies ? "allowed" : "denied"} at ${e.direction}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
+    ${data.changes.length > 0 && html`<h3>It would ${data.remedy.yaml ? "also " : ""}be ${denies ? "allowed" : "denied"} at ${e.direction}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
     ${data.now && html`<details><summary>All matching rules, with the present policies</summary><pre>${data.now}</pre></details>`}
     <${End} title="Source" end=${e.source} /><${End} title="Destination" end=${e.destination} />
   <//>`;
