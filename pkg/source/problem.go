@@ -3,6 +3,8 @@ package source
 import (
 	"fmt"
 	"slices"
+
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Problem is a mistake that a person must correct.
@@ -29,7 +31,7 @@ func (p Problem) String() string {
 	if p.Field != "" {
 		s += ": " + p.Field
 	}
-	return s + ": " + p.Text
+	return spell.Printable(s + ": " + p.Text)
 }
 
 // Errors returns the problems that are not warnings.

@@ -62,11 +62,30 @@ func read(text []byte) ([]*yaml.Node, error) {
 			line, problem := k8s.Unreadable(text, err)
 			return nil, &k8s.FieldError{Line: line, Problem: problem}
 		}
+		if deep := below(n, maxDepth); deep != nil {
+			return nil, &k8s.FieldError{Line: deep.Line, Problem: fmt.Sprintf("is nested more than %d levels deep; flatten it, or leave the file out", maxDepth)}
+		}
 		empty := len(n.Content) == 0 || n.Content[0].Kind == yaml.ScalarNode && n.Content[0].Tag == "!!null"
 		if !empty {
 			out = append(out, n)
 		}
 	}
+}
+
+// maxDepth limits the nesting, because indentation makes the output grow with its square.
+const maxDepth = 100
+
+// below returns a node that lies the number of levels below n, or nil.
+func below(n *yaml.Node, levels int) *yaml.Node {
+	if levels == 0 {
+		return n
+	}
+	for _, child := range n.Content {
+		if found := below(child, levels-1); found != nil {
+			return found
+		}
+	}
+	return nil
 }
 
 func write(docs []*yaml.Node) ([]byte, error) {

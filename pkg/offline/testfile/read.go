@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
@@ -146,7 +147,7 @@ func Read(d k8s.Document) (*File, error) {
 	if r.lineOf, err = d.DecodeLined(&doc); err != nil {
 		return nil, err
 	}
-	f := &File{Name: doc.Metadata.Name, Path: d.File, Namespaces: map[string]map[string]string{}}
+	f := &File{Name: spell.Printable(doc.Metadata.Name), Path: d.File, Namespaces: map[string]map[string]string{}}
 	if f.Name == "" {
 		r.fail("metadata.name", "is missing; give the test a name")
 	}
@@ -161,7 +162,7 @@ func Read(d k8s.Document) (*File, error) {
 		if p.Namespace == "" || p.Name == "" || strings.Contains(p.Namespace+p.Name, "/") {
 			r.fail(at, "needs a namespace and a name")
 		}
-		f.Pods = append(f.Pods, simulate.SketchedPod{Namespace: p.Namespace, Name: p.Name, ServiceAccount: p.ServiceAccount,
+		f.Pods = append(f.Pods, simulate.SketchedPod{Namespace: spell.Printable(p.Namespace), Name: spell.Printable(p.Name), ServiceAccount: p.ServiceAccount,
 			Labels: p.Labels, Addrs: r.addrs(p.Addresses, at), Ports: r.ports(p.Ports, at)})
 	}
 	for i, h := range doc.Outside {
@@ -169,7 +170,7 @@ func Read(d k8s.Document) (*File, error) {
 		if h.Name == "" || len(h.Addresses) == 0 {
 			r.fail(at, "needs a name and addresses")
 		}
-		f.Hosts = append(f.Hosts, simulate.SketchedHost{Host: simulate.Host{Name: h.Name, Addrs: r.addrs(h.Addresses, at)}})
+		f.Hosts = append(f.Hosts, simulate.SketchedHost{Host: simulate.Host{Name: spell.Printable(h.Name), Addrs: r.addrs(h.Addresses, at)}})
 	}
 	f.Names = map[string][]netip.Addr{}
 	for i, n := range doc.Names {

@@ -42,7 +42,7 @@ func (a Asked) Name() string {
 	} else if a.Rule != "" {
 		name += " by " + a.Rule
 	}
-	return name
+	return spell.Printable(name)
 }
 
 // Sketch adds what the test brings to a world.

@@ -54,7 +54,7 @@ func Split(data []byte, file string) (docs []Document, err error) {
 func EachDocument(data []byte, file string, take func(Document)) error {
 	var errs []error
 	aliases := newExpansion(len(data))
-	dec := yaml.NewDecoder(bytes.NewReader(data))
+	dec := yaml.NewDecoder(bytes.NewReader(JSONAsYAML(data)))
 	for {
 		var root yaml.Node
 		err := dec.Decode(&root)
@@ -83,6 +83,9 @@ func EachDocument(data []byte, file string, take func(Document)) error {
 	}
 	return errors.Join(errs...)
 }
+
+// FromNode does the same as Split for a document that is parsed already, and has no aliases.
+func FromNode(n *yaml.Node, file string) ([]Document, error) { return newDocuments(n, file, "", "") }
 
 // newDocuments makes the documents of a YAML node. If the node is an item of a list, at
 // is its path in the list and list is the list's kind. A list inside a list is refused.

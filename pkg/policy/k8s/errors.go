@@ -3,6 +3,8 @@ package k8s
 import (
 	"fmt"
 	"strings"
+
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // FieldError says which field of which object was refused, why, and what to do.
@@ -34,5 +36,5 @@ func (e *FieldError) Error() string {
 	if e.Path != "" {
 		parts = append(parts, e.Path)
 	}
-	return strings.Join(append(parts, e.Problem), ": ")
+	return spell.Printable(strings.Join(append(parts, e.Problem), ": "))
 }
