@@ -1,0 +1,189 @@
+package repo
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/gobwas/glob"
+	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v3/pkg/strvals"
+	"sigs.k8s.io/kustomize/api/types"
+)
+
+// argoSource is a source of an Application.
+type argoSource struct {
+	RepoURL, Path, Chart, Ref string
+	Plugin                    *struct{}
+	Directory                 struct {
+		Recurse          bool
+		Include, Exclude string
+	}
+	Kustomize struct {
+		overlay
+		Namespace                                   string
+		CommonLabels                                map[string]string
+		LabelWithoutSelector, LabelIncludeTemplates bool
+	}
+	Helm struct {
+		ReleaseName, Values     string
+		ValueFiles              []string
+		ValuesObject            map[string]any
+		IgnoreMissingValueFiles bool
+		FileParameters          []struct{}
+		Parameters              []struct {
+			Name, Value string
+			ForceString bool
+		}
+	}
+}
+
+func (c *cluster) application(o *object) (out []*object, err error) {
+	var spec struct {
+		Source      argoSource
+		Sources     []argoSource
+		Destination struct{ Server, Name, Namespace string }
+	}
+	if err := decode(field(o.node, "spec"), &spec); err != nil {
+		return nil, err
+	}
+	if len(spec.Sources) == 0 {
+		spec.Sources = []argoSource{spec.Source}
+	}
+	to := spec.Destination
+	for _, s := range spec.Sources {
+		objects, failed := c.renderSource(o, s, to.Namespace)
+		out, err = append(out, objects...), errors.Join(err, failed)
+	}
+	for _, built := range out {
+		built.defaultNS = to.Namespace
+	}
+	if labels := field(o.node, "spec", "syncPolicy", "managedNamespaceMetadata", "labels"); len(labels.Content) > 0 {
+		namespace, failed := generated(o, fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: %q, labels: {}}}", to.Namespace))
+		if failed != nil {
+			return nil, failed
+		}
+		addMissing(field(namespace[0].node, "metadata", "labels"), labels)
+		out = append(out, namespace...)
+	}
+	if strings.HasPrefix(to.Server, "https://kubernetes.default.svc") {
+		to.Server = inCluster
+	}
+	return c.deployedTo(cmp.Or(to.Name, to.Server), out), err
+}
+
+func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*object, error) {
+	switch {
+	case s.Chart != "":
+		c.gap(Remote, o.file, o.node.Line, "chart "+s.Chart)
+		return nil, nil
+	case s.Ref != "" && s.Path == "": // it only holds values
+		return nil, nil
+	case s.RepoURL == "":
+		return nil, errors.New("it has no source with a repoURL")
+	}
+	dir, err := c.locate(o, s.RepoURL, s.Path)
+	if dir == "" {
+		return nil, err
+	}
+	if s.Plugin != nil {
+		c.fail(o.file, o.node.Line, fmt.Errorf("the plugin of Application %s is not run, so its folder is read without it", o.name()))
+	}
+	for _, name := range []string{".argocd-source.yaml", ".argocd-source-" + o.name() + ".yaml"} {
+		for _, override := range c.source(filepath.Join(dir, name)) {
+			if err := decode(override.node, &s); err != nil {
+				return nil, fmt.Errorf("%s: %w", name, err)
+			}
+		}
+	}
+	objects, err := c.renderFolder(o, s, dir, namespace)
+	if err != nil {
+		c.fail(dir, 0, err)
+	}
+	return objects, nil
+}
+
+func (c *cluster) renderFolder(o *object, s argoSource, dir, namespace string) ([]*object, error) {
+	switch v := s.Kustomize; {
+	case kustomizationIn(dir) != "":
+		return c.kustomize(dir, func(_ *build, k *types.Kustomization) {
+			v.apply(k, v.Namespace, types.Label{Pairs: v.CommonLabels, IncludeSelectors: !v.LabelWithoutSelector, IncludeTemplates: v.LabelIncludeTemplates})
+		})
+	case isChart(dir):
+		values, err := c.argoValues(o, s, dir)
+		if err != nil {
+			return nil, err
+		}
+		return c.helm(dir, release{cmp.Or(s.Helm.ReleaseName, o.name()), namespace, values})
+	}
+	return c.argoDirectory(s, dir)
+}
+
+func (c *cluster) argoValues(o *object, s argoSource, dir string) (values map[string]any, err error) {
+	if len(s.Helm.FileParameters) > 0 {
+		return nil, errors.New("helm.fileParameters is not supported")
+	}
+	for _, name := range s.Helm.ValueFiles {
+		base := dir
+		if strings.HasPrefix(name, "$") || strings.HasPrefix(name, "/") { // from the top of a source
+			_, name, _ = strings.Cut(name, "/")
+			base, _ = c.baseOf(o, name)
+		}
+		if s.Helm.IgnoreMissingValueFiles && !remoteBase.MatchString(name) && !exists(filepath.Join(base, name)) {
+			continue
+		}
+		more, err := c.readValues(base, name)
+		if err != nil {
+			return nil, err
+		}
+		values = mergeValues(values, more)
+	}
+	inline := s.Helm.ValuesObject
+	if inline == nil {
+		inline, err = chartutil.ReadValues([]byte(s.Helm.Values))
+	}
+	values = mergeValues(values, inline)
+	for _, p := range s.Helm.Parameters {
+		set := strvals.ParseInto
+		if p.ForceString {
+			set = strvals.ParseIntoString
+		}
+		if !strings.HasPrefix(p.Value, "{") {
+			p.Value = strings.NewReplacer(`\,`, `\,`, ",", `\,`).Replace(p.Value)
+		}
+		err = errors.Join(err, set(p.Name+"="+p.Value, values))
+	}
+	return values, err
+}
+
+func (c *cluster) argoDirectory(s argoSource, dir string) (out []*object, err error) {
+	include, err := glob.Compile(cmp.Or(s.Directory.Include, "*"))
+	if err != nil {
+		return nil, fmt.Errorf("directory.include: %w", err)
+	}
+	exclude, err := glob.Compile(s.Directory.Exclude)
+	if err != nil {
+		return nil, fmt.Errorf("directory.exclude: %w", err)
+	}
+	err = filepath.WalkDir(dir, func(file string, e fs.DirEntry, err error) error {
+		switch name := relative(dir, file); {
+		case err != nil:
+			return err
+		case e.IsDir() && file != dir && (!s.Directory.Recurse || e.Name() == ".git"):
+			return fs.SkipDir
+		case e.IsDir() || !include.Match(name) || exclude.Match(name):
+		case filepath.Ext(file) == ".jsonnet":
+			c.fail(file, 0, errors.New("the file is Jsonnet, which is not rendered"))
+		case isManifest(file):
+			objects, err := c.readPlain(file)
+			if out = append(out, objects...); err != nil {
+				c.fail(file, 0, err)
+			}
+		}
+		return nil
+	})
+	return out, err
+}

@@ -1,0 +1,203 @@
+package repo
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// cluster collects what some roots deploy. A deployer is an object of Flux or Argo CD that
+// stands for further objects.
+type cluster struct {
+	*tree
+	objects      []*object
+	gaps         []Gap
+	visited      map[string]bool      // files, and the folders of kustomizations and charts
+	byName       map[string][]*object // by kind/name
+	pending      []*object            // deployers
+	seen         map[string]bool      // deployers, by identity
+	destinations map[string]bool
+	followed     bool   // a deployer led to a local path
+	ownURL       string // under which the deployers know this repository
+}
+
+const (
+	maxDeployers = 5000
+	inCluster    = "in-cluster" // Argo CD's name for the cluster that it runs in
+)
+
+func (t *tree) deploy(roots ...*root) *cluster {
+	c := &cluster{tree: t, visited: map[string]bool{}, byName: map[string][]*object{}, seen: map[string]bool{}, destinations: map[string]bool{}}
+	for _, r := range roots {
+		for _, path := range r.paths {
+			objects, err := c.renderRoot(path, r.plain)
+			if err != nil {
+				c.fail(path, 0, err)
+			}
+			for _, o := range objects {
+				o.bootstrap = true
+			}
+			c.add(objects)
+		}
+	}
+	for n := 0; len(c.pending) > 0; n++ {
+		i := c.nextDeployer()
+		o := c.pending[i]
+		c.pending = slices.Delete(c.pending, i, i+1)
+		if n == maxDeployers {
+			c.fail(o.file, o.node.Line, fmt.Errorf("more than %d objects of Flux or Argo CD deploy each other, probably in a cycle", maxDeployers))
+			break
+		}
+		objects, err := c.follower(o)(o)
+		if err != nil {
+			c.fail(o.file, o.node.Line, fmt.Errorf("%s %s: %w", o.kind(), o.name(), err))
+		}
+		c.supersede(o, objects)
+		c.add(objects)
+	}
+	return c
+}
+
+// supersede removes the objects of a root that a deployer renders again, with its patches and variables.
+func (c *cluster) supersede(deployer *object, objects []*object) {
+	files := map[string]bool{}
+	for _, o := range objects {
+		files[o.file] = true
+	}
+	if !files[deployer.file] || strings.HasSuffix(deployer.kind(), "Set") {
+		return // it does not deploy its own root
+	}
+	outdated := func(o *object) bool { return o.bootstrap && files[o.file] }
+	for _, o := range c.pending {
+		if outdated(o) {
+			delete(c.seen, deployerID(o))
+		}
+	}
+	c.objects, c.pending = slices.DeleteFunc(c.objects, outdated), slices.DeleteFunc(c.pending, outdated)
+}
+
+// deployerID is equal if a deployer deploys itself, as many do.
+func deployerID(o *object) string { return o.id("") + o.file + o.text("spec", "path") }
+
+func (c *cluster) renderRoot(path string, plain bool) ([]*object, error) {
+	switch {
+	case plain:
+		return c.readPlain(path)
+	case kustomizationIn(path) != "":
+		return c.kustomize(path, nil)
+	}
+	return c.helm(path, release{})
+}
+
+// readPlain returns the documents of a file. One that is no YAML belongs to another program,
+// unless it speaks of policies.
+func (c *cluster) readPlain(file string) ([]*object, error) {
+	c.visited[file] = true
+	text, err := c.read(file)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := parse(text, file)
+	if err != nil && !mentionsPolicy(text) && !contains(text, k8s.KindTest, "apiVersion") && !errors.Is(err, errOversize) {
+		return nil, nil
+	}
+	return objects, err
+}
+
+// follower returns the function that renders a deployer, or nil for another object.
+func (c *cluster) follower(o *object) func(*object) ([]*object, error) {
+	return c.followerOf(o.group(), o.kind())
+}
+
+// Deploys reports whether objects of a kind stand for further objects, which Read would follow.
+func Deploys(apiVersion, kind string) bool {
+	return new(cluster).followerOf(k8s.Document{APIVersion: apiVersion}.Group(), kind) != nil
+}
+
+func (c *cluster) followerOf(group, kind string) func(*object) ([]*object, error) {
+	switch group + "/" + kind {
+	case "kustomize.toolkit.fluxcd.io/Kustomization":
+		return c.fluxKustomization
+	case "helm.toolkit.fluxcd.io/HelmRelease":
+		return c.helmRelease
+	case "fluxcd.controlplane.io/ResourceSet":
+		return resourceSet
+	case "argoproj.io/Application":
+		return c.application
+	case "argoproj.io/ApplicationSet":
+		return c.applicationSet
+	}
+	return nil
+}
+
+func (c *cluster) add(objects []*object) {
+	for _, o := range objects {
+		if c.excluded(o.file) {
+			continue
+		}
+		fillVariables(o.node, c.Vars)
+		if c.follower(o) == nil || slices.Contains(c.SkipKinds, o.kind()) {
+			key := o.kind() + "/" + o.name()
+			c.objects, c.byName[key] = append(c.objects, o), append(c.byName[key], o)
+			continue
+		}
+		if id := deployerID(o); !c.seen[id] {
+			c.seen[id], c.pending = true, append(c.pending, o)
+		}
+	}
+}
+
+// find returns an object that is deployed so far, or nil.
+func (c *cluster) find(kind, namespace, name string) *object {
+	for _, o := range slices.Backward(c.byName[kind+"/"+name]) {
+		if o.namespace() == namespace || o.namespace() == "" || namespace == "" {
+			return o
+		}
+	}
+	return nil
+}
+
+// fail records that a file or folder cannot be read.
+func (c *cluster) fail(path string, line int, err error) {
+	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), c.dir, c.shown(c.dir))), " ")
+	if path != c.dir {
+		text += "; to go on without it, give --exclude " + relative(c.dir, path)
+	} else {
+		text += "; correct it"
+	}
+	c.gap(Failed, path, line, text)
+}
+
+func (c *cluster) gap(cause Cause, path string, line int, text string) {
+	if !c.excluded(path) {
+		c.gaps = append(c.gaps, Gap{cause, c.shown(path), line, spell.Printable(text)})
+	}
+}
+
+// deployedTo returns the objects that count for the chosen cluster. Of another cluster these
+// are the deployers, which may lead to the chosen one, and their settings.
+func (c *cluster) deployedTo(destination string, objects []*object) []*object {
+	destination = cmp.Or(destination, inCluster)
+	c.destinations[destination] = c.destinations[destination] || slices.ContainsFunc(objects, func(o *object) bool { return o.isPolicy() || o.isWorkload() })
+	if c.Destination == "" || c.Destination == destination {
+		return objects
+	}
+	return slices.DeleteFunc(objects, func(o *object) bool {
+		return c.follower(o) == nil && !slices.Contains([]string{"ConfigMap", "Secret", "GitRepository"}, o.kind())
+	})
+}
+
+func (c *cluster) checkDestination() error {
+	_, known := c.destinations[c.Destination]
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.destinations)), func(name string) bool { return !c.destinations[name] })
+	if known || len(names) == 0 || c.Destination == "" && len(names) == 1 {
+		return nil
+	}
+	return fmt.Errorf("%s deploys to %s; choose one with --destination", c.shown(c.dir), spell.Printable(strings.Join(names, ", ")))
+}

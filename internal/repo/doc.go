@@ -1,0 +1,23 @@
+// Package repo turns a repository into the objects that it would put into a cluster. It uses
+// the libraries of kustomize and Helm, so the objects are those that these programs print.
+//
+// # What
+//
+// Read lists the files (scan.go) and finds the roots: the kustomizations, charts and folders
+// that nothing else uses (roots.go). It renders each root, and follows the objects of Flux and
+// Argo CD to local paths (cluster.go). Checkout writes a git revision into a folder.
+//
+// # Neighbours
+//
+// cli/cmd calls it, and gives the documents to pkg/filesource. The agent must not link it.
+//
+// # Rules
+//
+// Nothing is fetched, and no program of the repository is run. Every file is read by
+// tree.read, which stays inside the repository. Whatever could hold a policy and is left out
+// becomes a Gap.
+//
+// # Try it
+//
+//	bin/weir policy table test/projects/testdata/loki
+package repo

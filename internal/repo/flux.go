@@ -1,0 +1,234 @@
+package repo
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v3/pkg/strvals"
+	"sigs.k8s.io/kustomize/api/types"
+)
+
+// reference names a source, a ConfigMap or a Secret.
+type reference struct {
+	Kind, Namespace, Name string
+	ValuesKey, TargetPath string
+	Optional              bool
+}
+
+// nextDeployer prefers the pending deployer that misses the fewest of its settings and
+// sources, because another deployer may still bring them.
+func (c *cluster) nextDeployer() (best int) {
+	if i := slices.IndexFunc(c.pending, c.deploysItself); i >= 0 {
+		return i // it may patch the others
+	}
+	fewest := -1
+	for i, o := range c.pending {
+		spec, missing := field(o.node, "spec"), 0
+		refs := slices.Concat(field(spec, "postBuild", "substituteFrom").Content, field(spec, "valuesFrom").Content,
+			[]*yaml.Node{field(spec, "sourceRef"), field(spec, "chart", "spec", "sourceRef")})
+		for _, ref := range refs {
+			if name := field(ref, "name").Value; name != "" && c.find(field(ref, "kind").Value, cmp.Or(field(ref, "namespace").Value, o.namespace()), name) == nil {
+				missing++
+				if strings.HasSuffix(field(ref, "kind").Value, "Repository") && name != "flux-system" {
+					missing += 100 // without its URL, another repository would be taken for this one
+				}
+			}
+		}
+		if missing == 0 {
+			return i
+		}
+		if fewest < 0 || missing < fewest {
+			best, fewest = i, missing
+		}
+	}
+	return best
+}
+
+func (c *cluster) deploysItself(o *object) bool {
+	path := o.text("spec", "path")
+	if !o.bootstrap || path == "" {
+		return false
+	}
+	return strings.Contains("/"+relative(c.top, o.file), "/"+strings.Trim(path, "./")+"/")
+}
+
+// sourceURL returns "" for a source that is taken to be this repository: that of Flux's
+// bootstrap, and one that the repository does not define.
+func (c *cluster) sourceURL(o *object, ref reference) string {
+	if bootstrap := c.find("GitRepository", "", "flux-system"); bootstrap != nil {
+		c.ownURL = canonicalURL(bootstrap.text("spec", "url"))
+	}
+	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, o.namespace()), ref.Name); source != nil && ref.Name != "flux-system" {
+		return cmp.Or(source.text("spec", "url"), source.text("spec", "endpoint"))
+	}
+	return ""
+}
+
+// data returns the entries of a ConfigMap or Secret. An encrypted one has the value ${KEY}.
+func (c *cluster) data(namespace string, ref reference) map[string]string {
+	out := map[string]string{}
+	o := c.find(ref.Kind, namespace, ref.Name)
+	if o == nil {
+		return out
+	}
+	for _, section := range []string{"data", "stringData"} {
+		for key, value := range stringMap(field(o.node, section)) {
+			if strings.HasPrefix(value, "ENC[") {
+				value = "${" + key + "}"
+			} else if plain, err := base64.StdEncoding.DecodeString(value); err == nil && ref.Kind == "Secret" && section == "data" {
+				value = string(plain)
+			}
+			out[key] = value
+		}
+	}
+	return out
+}
+
+func stringMap(n *yaml.Node) map[string]string {
+	out := map[string]string{}
+	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
+		out[n.Content[i].Value] = n.Content[i+1].Value
+	}
+	return out
+}
+
+// overlay is what Flux and Argo CD add to a kustomization.
+type overlay struct {
+	NamePrefix, NameSuffix string
+	Patches                []types.Patch
+	Components             []string
+}
+
+func (v overlay) apply(k *types.Kustomization, namespace string, labels types.Label) {
+	k.Namespace, k.NamePrefix, k.NameSuffix = cmp.Or(namespace, k.Namespace), cmp.Or(v.NamePrefix, k.NamePrefix), cmp.Or(v.NameSuffix, k.NameSuffix)
+	k.Patches, k.Components = append(k.Patches, v.Patches...), append(k.Components, v.Components...)
+	if len(labels.Pairs) > 0 {
+		k.Labels = append(k.Labels, labels)
+	}
+}
+
+func (c *cluster) fluxKustomization(o *object) ([]*object, error) {
+	var spec struct {
+		overlay
+		Path, TargetNamespace string
+		SourceRef             reference
+		PostBuild             *struct{ SubstituteFrom []reference }
+	}
+	if err := decode(field(o.node, "spec"), &spec); err != nil {
+		return nil, err
+	}
+	dir, err := c.locate(o, c.sourceURL(o, spec.SourceRef), spec.Path)
+	if dir == "" {
+		return nil, err
+	}
+	objects, err := c.kustomize(dir, func(_ *build, k *types.Kustomization) {
+		spec.apply(k, spec.TargetNamespace, types.Label{Pairs: stringMap(field(o.node, "spec", "commonMetadata", "labels"))})
+	})
+	if err != nil {
+		c.fail(dir, 0, err)
+	}
+	if spec.PostBuild != nil {
+		c.postBuild(o, spec.PostBuild.SubstituteFrom, objects)
+	}
+	return c.deployedTo(o.text("spec", "kubeConfig", "secretRef", "name"), objects), nil
+}
+
+// postBuild substitutes the variables of a Flux Kustomization in its objects.
+func (c *cluster) postBuild(o *object, from []reference, objects []*object) {
+	const switchKey = "kustomize.toolkit.fluxcd.io/substitute"
+	vars := map[string]string{}
+	for _, ref := range from {
+		maps.Copy(vars, c.data(o.namespace(), ref))
+	}
+	maps.Copy(vars, stringMap(field(o.node, "spec", "postBuild", "substitute")))
+	maps.Copy(vars, c.Vars)
+	for name, value := range vars {
+		vars[name] = strings.ReplaceAll(value, "\n", "")
+	}
+	for _, built := range objects {
+		if built.text("metadata", "labels", switchKey) != "disabled" && built.text("metadata", "annotations", switchKey) != "disabled" {
+			substitute(built.node, vars)
+		}
+	}
+}
+
+func (c *cluster) helmRelease(o *object) ([]*object, error) {
+	if o.text("spec", "chart", "spec", "sourceRef", "kind") != "GitRepository" {
+		c.gap(Remote, o.file, o.node.Line, "HelmRelease "+o.name())
+		return nil, nil
+	}
+	var spec struct {
+		ReleaseName, TargetNamespace string
+		Chart                        struct {
+			Spec struct {
+				Chart       string
+				SourceRef   reference
+				ValuesFiles []string
+			}
+		}
+		Values        map[string]any
+		ValuesFrom    []reference
+		PostRenderers []struct{ Kustomize overlay }
+	}
+	if err := decode(field(o.node, "spec"), &spec); err != nil {
+		return nil, err
+	}
+	chart := spec.Chart.Spec
+	dir, err := c.locate(o, c.sourceURL(o, chart.SourceRef), chart.Chart)
+	if dir == "" {
+		return nil, err
+	}
+	base, _ := c.baseOf(o, chart.Chart)
+	defaults, err := c.readValues(base, chart.ValuesFiles...)
+	if err != nil {
+		return nil, err
+	}
+	values, err := c.releaseValues(o, spec.ValuesFrom, spec.Values)
+	if err != nil {
+		return nil, err
+	}
+	name := cmp.Or(spec.ReleaseName, strings.TrimPrefix(spec.TargetNamespace+"-"+o.name(), "-"))
+	namespace := cmp.Or(spec.TargetNamespace, o.namespace())
+	objects, err := c.helm(dir, release{name, namespace, mergeValues(defaults, values)})
+	for i := 0; err == nil && i < len(spec.PostRenderers); i++ {
+		objects, err = c.kustomize(dir, func(b *build, k *types.Kustomization) {
+			*k = types.Kustomization{Resources: []string{b.addVirtual(dir, objects)}, Patches: spec.PostRenderers[i].Kustomize.Patches}
+		})
+	}
+	for _, built := range objects {
+		built.defaultNS = namespace
+	}
+	return c.deployedTo(o.text("spec", "kubeConfig", "secretRef", "name"), objects), err
+}
+
+// releaseValues merges in Flux's order: whole files, the inline values, then single values.
+func (c *cluster) releaseValues(o *object, from []reference, inline map[string]any) (map[string]any, error) {
+	var layers []map[string]any
+	single := map[string]any{}
+	for _, ref := range from {
+		key := cmp.Or(ref.ValuesKey, "values.yaml")
+		text, found := c.data(o.namespace(), ref)[key]
+		var values map[string]any
+		var err error
+		switch {
+		case !found && ref.Optional:
+		case !found || text == "${"+key+"}":
+			c.gap(Remote, o.file, o.node.Line, fmt.Sprintf("values in %s %s", ref.Kind, ref.Name))
+		case ref.TargetPath != "":
+			err = strvals.ParseInto(ref.TargetPath+"="+text, single)
+		default:
+			values, err = chartutil.ReadValues([]byte(text))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the key %s of %s %s holds no valid values", key, ref.Kind, ref.Name) // err may quote a secret
+		}
+		layers = append(layers, values)
+	}
+	return mergeValues(append(layers, inline, single)...), nil
+}

@@ -1,0 +1,118 @@
+package repo
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	gitTimeout       = time.Minute
+	maxRevisionBytes = 1 << 20
+)
+
+// ErrNoRevision means that git does not know a revision.
+var ErrNoRevision = errors.New("no git revision")
+
+// git runs a command that only reads. A partial clone must not fetch what it lacks.
+func git(ctx context.Context, dir, input string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
+	defer cancel()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, "git", args...)
+	cmd.Dir, cmd.Stdin, cmd.Stderr = dir, strings.NewReader(input), &stderr
+	cmd.Env = append(os.Environ(), "GIT_NO_LAZY_FETCH=1", "GIT_ALLOW_PROTOCOL=none")
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("git %s: %s (%w)", args[0], strings.TrimSpace(stderr.String()), err)
+	}
+	return out, nil
+}
+
+// blob is a file of a revision.
+type blob struct {
+	mode, id, path string
+	size           int
+}
+
+// Checkout writes a revision of the repository around dir into an empty folder, and returns
+// the place of dir in it. Unlike git checkout and git archive, it runs no hook or filter, and
+// no attribute can hide a file.
+func Checkout(ctx context.Context, dir, revision, into string) (string, error) {
+	out, err := git(ctx, dir, "", "rev-parse", "--show-prefix", "--verify", "--end-of-options", revision+"^{tree}")
+	lines := strings.Split(string(out), "\n")
+	if err != nil || len(lines) < 2 {
+		return "", fmt.Errorf("%w: %w", ErrNoRevision, err)
+	}
+	blobs, err := listBlobs(ctx, dir, lines[1])
+	if err != nil {
+		return "", err
+	}
+	var ids strings.Builder
+	for _, b := range blobs {
+		ids.WriteString(b.id + "\n")
+	}
+	contents, err := git(ctx, dir, ids.String(), "cat-file", "--batch", "--buffer")
+	if err != nil {
+		return "", err
+	}
+	root, err := os.OpenRoot(into)
+	if err != nil {
+		return "", err
+	}
+	defer root.Close()
+	// This file marks the top, and tells isOwn the remotes. Git fails if there are none.
+	remotes, _ := git(ctx, dir, "", "config", "--get-regexp", `^remote\..*\.url$`)
+	if err := (blob{path: ".git/config"}).write(root, bytes.ReplaceAll(remotes, []byte(".url "), []byte("\nurl = "))); err != nil {
+		return "", err
+	}
+	for _, b := range blobs {
+		header, rest, _ := bytes.Cut(contents, []byte("\n"))
+		if string(header) != fmt.Sprint(b.id, " blob ", b.size) || len(rest) <= b.size {
+			return "", fmt.Errorf("git lacks the content of %q; fetch the revision in full", b.path)
+		}
+		if err := b.write(root, rest[:b.size]); err != nil {
+			return "", err
+		}
+		contents = rest[b.size+1:]
+	}
+	return filepath.Join(into, lines[0]), nil
+}
+
+func listBlobs(ctx context.Context, dir, tree string) (out []blob, err error) {
+	listing, err := git(ctx, dir, "", "ls-tree", "-r", "-z", "--long", "--full-tree", tree)
+	total := 0
+	for entry := range strings.SplitSeq(string(listing), "\x00") {
+		head, path, _ := strings.Cut(entry, "\t")
+		fields := strings.Fields(head)
+		if len(fields) != 4 || fields[1] != "blob" {
+			continue
+		}
+		size, _ := strconv.Atoi(fields[3]) // Checkout notices a blob that git lacks
+		if size > maxFileBytes && !isManifest(path) {
+			continue
+		}
+		if total += size; total > maxRevisionBytes {
+			return nil, fmt.Errorf("the revision has more than %d MiB; check it out with git worktree, and give that folder", maxRevisionBytes>>20)
+		}
+		out = append(out, blob{fields[0], fields[2], path, size})
+	}
+	return out, err
+}
+
+func (b blob) write(root *os.Root, content []byte) error {
+	if err := root.MkdirAll(filepath.Dir(b.path), 0o700); err != nil {
+		return err
+	}
+	if b.mode == "120000" {
+		return root.Symlink(string(content), b.path)
+	}
+	return root.WriteFile(b.path, content, 0o600)
+}

@@ -1,0 +1,73 @@
+package repo
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	urlDecoration = regexp.MustCompile(`^\w+://([^@/]*@)?|^[^@/]*@|(\.git)?/*$`)
+	gitRemote     = regexp.MustCompile(`(?m)^\s*url = (\w+(://|@)\S+)`)
+)
+
+// canonicalURL is equal for the HTTPS and the SSH address of a repository.
+func canonicalURL(url string) string {
+	return strings.ToLower(strings.ReplaceAll(urlDecoration.ReplaceAllString(url, ""), ":", "/"))
+}
+
+// isOwn reports whether a URL means this repository. A fork has another owner, so only the
+// names of git's remotes are compared. Without remotes, the first plausible URL is taken.
+func (c *cluster) isOwn(url string, plausible bool) bool {
+	if url == "" {
+		return true
+	}
+	if url = canonicalURL(url); c.ownURL == "" {
+		config, _ := c.read(filepath.Join(c.top, ".git", "config")) // a copy of a repository has none
+		remotes := gitRemote.FindAllStringSubmatch(string(config), -1)
+		if len(remotes) == 0 && plausible || slices.ContainsFunc(remotes, func(m []string) bool { return path.Base(canonicalURL(m[1])) == path.Base(url) }) {
+			c.ownURL = url
+		}
+	}
+	return url == c.ownURL
+}
+
+// baseOf returns the folder from which a path of a deployer starts: the given one, or else the highest above the
+// deployer that has the path. An artifact may be made from a subfolder of the repository.
+func (c *cluster) baseOf(o *object, pattern string) (base string, found bool) {
+	base = c.top
+	for up := filepath.Dir(o.file); inside(c.top, up); up = filepath.Dir(up) {
+		if names, _ := filepath.Glob(filepath.Join(up, pattern)); len(names) > 0 || exists(filepath.Join(up, pattern)) {
+			if base, found = up, true; up == c.dir {
+				break
+			}
+		}
+	}
+	return base, found
+}
+
+// locate returns the folder that a deployer names; "" if it is remote or excluded.
+func (c *cluster) locate(o *object, url, name string) (string, error) {
+	base, found := c.baseOf(o, name)
+	dir := filepath.Join(base, name)
+	if !c.isOwn(url, found && dir != base) {
+		c.gap(Remote, o.file, o.node.Line, o.kind()+" "+o.name())
+		return "", nil
+	}
+	if c.excluded(dir) {
+		return "", nil
+	}
+	dir, err := c.resolve(dir)
+	if err != nil {
+		return "", err
+	}
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) == 0 {
+		return "", fmt.Errorf("%s is no folder with files; if it is a submodule, check it out", c.shown(dir))
+	}
+	c.followed = true
+	return dir, nil
+}

@@ -1,0 +1,109 @@
+package repo
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"log"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+)
+
+// Options holds the user's choices. Roots and Exclude are relative to the folder that is read.
+type Options struct {
+	Roots       []string
+	Exclude     []string // paths or patterns
+	SkipKinds   []string
+	Vars        map[string]string
+	ValueFiles  []string // for every chart
+	Set         []string // for every chart, as in helm --set
+	Namespace   string   // of a chart that nothing gives one
+	Destination string   // the cluster, if Argo CD or Flux deploy to several
+	// FileName returns the name of a file for messages. Its argument begins like the path given to Read.
+	FileName func(path string) string
+}
+
+// Cause says why something was left out.
+type Cause int
+
+// The causes of gaps.
+const (
+	Failed Cause = iota // it may hold a policy, and cannot be read
+	Remote              // it may hold a policy, and is not in the repository
+	Unused              // the chosen roots do not deploy it
+)
+
+// Gap is a part of the input that was left out.
+type Gap struct {
+	Cause Cause
+	File  string
+	Line  int
+	Text  string // for Remote only the name of what is missing
+}
+
+// Result is what a repository deploys.
+type Result struct {
+	Documents []k8s.Document
+	Gaps      []Gap
+}
+
+const renderTimeout = 2 * time.Minute
+
+// libraries guards their global state: the schema of kustomize, and the standard logger, to which
+// both write remarks with unescaped text of the repository.
+var libraries sync.Mutex
+
+// Read renders a folder or a file. The result is nil for plain objects that need no rendering
+// and no options; the caller then reads them as an agent would.
+func Read(path string, o Options) (*Result, error) {
+	t, err := openTree(path, o)
+	if err != nil {
+		return nil, err
+	}
+	var result *Result
+	done := make(chan error, 1)
+	go func() { // neither kustomize nor a template can be cancelled
+		var err error
+		result, err = t.render()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-time.After(renderTimeout):
+		return nil, fmt.Errorf("rendering %s takes more than %s; look for an endless template, or choose a part with --root", o.FileName(path), renderTimeout)
+	}
+}
+
+func (t *tree) render() (*Result, error) {
+	tailored := len(t.Roots)+len(t.Exclude)+len(t.Vars) > 0
+	if text, _ := t.read(t.dir); !isDir(t.dir) && (!tailored || len(bytes.TrimSpace(text)) == 0) {
+		return nil, nil
+	}
+	all := t.scan(t.dir)
+	if !tailored && all.plain() {
+		return nil, nil
+	}
+	libraries.Lock()
+	defer libraries.Unlock()
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(io.Discard)
+	c, err := t.choose(all)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.checkDestination(); err != nil {
+		return nil, err
+	}
+	c.addUnvisited(all)
+	r := &Result{Documents: c.documents()}
+	slices.SortFunc(c.gaps, func(a, b Gap) int {
+		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Text, b.Text))
+	})
+	r.Gaps = slices.Compact(c.gaps)
+	return r, nil
+}

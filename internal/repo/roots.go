@@ -1,0 +1,256 @@
+package repo
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// root is a kustomization, a chart, or the plain files of a folder.
+type root struct {
+	dir      string
+	plain    bool
+	paths    []string        // the plain files, or dir
+	named    map[string]bool // paths, and all that their kustomizations name
+	policies bool            // one of the named files may hold one
+	rank     int             // roots that probably use others have a lower one
+	cluster  *cluster        // the root, rendered alone
+}
+
+// Ranks after 0, which is that of a root with deployers and "cluster" in its path.
+const (
+	rankDeployer = iota + 1
+	rankOrdinary
+	rankBase
+)
+
+// candidates returns all that may be a root. The order saves work: what an earlier one uses
+// is not rendered again.
+func (t *tree) candidates(v *inventory) []*root {
+	var all []*root
+	refs, named := map[string][]string{}, map[string]bool{}
+	managed := map[string]bool{} // folders in which a kustomization says which files count
+	for _, dir := range v.kustomizations {
+		paths, component := t.references(dir)
+		refs[dir], managed[dir] = paths, true
+		for _, p := range paths {
+			named[p] = true
+			if inside(dir, filepath.Dir(p)) && isManifest(p) {
+				managed[filepath.Dir(p)] = true
+			}
+		}
+		if !component || dir == v.dir {
+			all = append(all, &root{dir: dir, paths: []string{dir}})
+		}
+	}
+	for _, dir := range v.charts {
+		all = append(all, &root{dir: dir, paths: []string{dir}})
+	}
+	all = append(all, t.plainRoots(v.dir, slices.DeleteFunc(slices.Clone(v.files), func(f string) bool { return named[f] || managed[filepath.Dir(f)] }))...)
+	for _, r := range all {
+		r.named = map[string]bool{}
+		deploys := false
+		for queue := slices.Clone(r.paths); len(queue) > 0; queue = queue[1:] {
+			if p := queue[0]; !r.named[p] {
+				r.named[p], deploys, queue = true, deploys || v.deployers[p], append(queue, refs[p]...)
+				r.policies = r.policies || v.policies[p]
+			}
+		}
+		switch {
+		case named[r.dir]: // it is a root only in a cycle
+			r.rank = rankBase
+		case !deploys:
+			r.rank = rankOrdinary
+		case !strings.Contains(relative(t.top, r.dir), "cluster"):
+			r.rank = rankDeployer
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *root) int { return cmp.Or(a.rank-b.rank, depth(a.dir)-depth(b.dir)) })
+	return all
+}
+
+func depth(name string) int { return strings.Count(name, string(filepath.Separator)) }
+
+// plainRoots groups files by the highest folder below top that holds objects itself.
+func (t *tree) plainRoots(top string, files []string) (out []*root) {
+	slices.SortStableFunc(files, func(a, b string) int { return depth(a) - depth(b) })
+	groups := map[string]*root{}
+	for _, file := range files {
+		if text, err := t.read(file); err == nil && !contains(text, "apiVersion", "kind") && !mentionsPolicy(text) {
+			continue
+		}
+		dir := filepath.Dir(file)
+		for up := dir; up != top && inside(top, up); up = filepath.Dir(up) {
+			if groups[up] != nil {
+				dir = up
+			}
+		}
+		if groups[dir] == nil {
+			groups[dir] = &root{dir: dir, plain: true}
+			out = append(out, groups[dir])
+		}
+		groups[dir].paths = append(groups[dir].paths, file)
+	}
+	return out
+}
+
+// roots renders the candidates, and keeps those that no other uses.
+func (t *tree) roots(v *inventory) (kept []*root) {
+	used := map[string]bool{}
+	undecided := false // the user must choose, so only the roots with policies are worth counting
+	for _, r := range t.candidates(v) {
+		if r.paths = slices.DeleteFunc(r.paths, func(p string) bool { return used[p] }); len(r.paths) == 0 {
+			continue
+		}
+		undecided = undecided || r.rank >= rankOrdinary && t.conflict(kept) != ""
+		if undecided && r.dir != v.dir && !isChart(r.dir) && !r.policies {
+			r.cluster = t.deploy()
+		} else {
+			r.cluster = t.deploy(r)
+		}
+		maps.Copy(used, r.named)
+		maps.Copy(used, r.cluster.visited)
+		for _, earlier := range kept {
+			before := len(earlier.paths)
+			earlier.paths = slices.DeleteFunc(earlier.paths, func(p string) bool { return r.cluster.visited[p] })
+			if len(earlier.paths) < before {
+				earlier.cluster = t.deploy(earlier)
+			}
+		}
+		kept = append(kept, t.splitAlternatives(r)...)
+	}
+	return slices.DeleteFunc(kept, func(r *root) bool { return len(r.paths) == 0 })
+}
+
+// splitAlternatives makes a root of each plain file if the files mostly repeat each other, as
+// install.yaml and install-ha.yaml do.
+func (t *tree) splitAlternatives(r *root) (out []*root) {
+	decides := func(o *object) bool { return o.isPolicy() || o.isWorkload() }
+	all := len(slices.DeleteFunc(slices.Clone(r.cluster.objects), func(o *object) bool { return !decides(o) }))
+	if !r.plain || r.cluster.followed || len(r.paths) < 2 || 2*all <= 3*r.count(decides) {
+		return []*root{r}
+	}
+	for _, file := range r.paths {
+		one := &root{dir: file, plain: true, paths: []string{file}}
+		one.cluster, out = t.deploy(one), append(out, one)
+	}
+	return out
+}
+
+// choose renders the roots that the user named, or else all, if they make one cluster.
+func (t *tree) choose(all *inventory) (*cluster, error) {
+	var chosen []*root
+	for _, name := range t.Roots {
+		dir, err := t.resolve(filepath.Join(t.dir, name))
+		if err != nil {
+			return nil, fmt.Errorf("--root: %w; give a path from %s", err, t.shown(t.dir))
+		}
+		if kustomizationIn(dir) != "" || isChart(dir) {
+			chosen = append(chosen, &root{dir: dir, paths: []string{dir}})
+			continue
+		}
+		below := t.roots(t.scan(dir))
+		if own := slices.IndexFunc(below, func(r *root) bool { return r.dir == dir }); own >= 0 && t.conflict(below) != "" {
+			below = below[own : own+1]
+		}
+		if why := t.conflict(below); why != "" {
+			return nil, t.ask(below, why)
+		}
+		if len(below) == 0 {
+			return nil, fmt.Errorf("--root: %s holds no objects; give a kustomization, a chart or a folder of YAML", t.shown(dir))
+		}
+		chosen = append(chosen, below...)
+	}
+	if len(t.Roots) == 0 {
+		chosen = t.roots(all)
+		if why := cmp.Or(t.conflict(chosen), t.undeployed(chosen)); why != "" {
+			return nil, t.ask(chosen, why)
+		}
+	}
+	return t.together(chosen), nil
+}
+
+// together joins roots. Those with objects of Flux or Argo CD are rendered again, because one
+// may hold the variables of another.
+func (t *tree) together(roots []*root) *cluster {
+	if len(roots) == 1 && roots[0].cluster != nil {
+		return roots[0].cluster
+	}
+	if slices.ContainsFunc(roots, func(r *root) bool { return r.cluster == nil || len(r.cluster.destinations) > 0 }) {
+		return t.deploy(roots...)
+	}
+	c := t.deploy()
+	for _, r := range roots {
+		c.objects, c.gaps = append(c.objects, r.cluster.objects...), append(c.gaps, r.cluster.gaps...)
+		maps.Copy(c.visited, r.cluster.visited)
+	}
+	return c
+}
+
+// conflict names a policy or workload that two roots define, or returns "".
+func (t *tree) conflict(roots []*root) string {
+	owners := map[string]*root{}
+	for _, r := range roots {
+		for _, o := range r.cluster.objects {
+			if !o.isPolicy() && !o.isWorkload() {
+				continue
+			}
+			id := o.id(t.Namespace)
+			if other := owners[id]; other != nil && other != r {
+				return fmt.Sprintf("%s and %s both define %s %s", relative(t.dir, other.dir), relative(t.dir, r.dir), o.kind(), o.name())
+			}
+			owners[id] = r
+		}
+	}
+	return ""
+}
+
+// undeployed names a root that a cluster of Flux or Argo CD leaves out, or returns "".
+func (t *tree) undeployed(roots []*root) string {
+	first := slices.IndexFunc(roots, func(r *root) bool { return r.cluster.followed })
+	for i, r := range roots {
+		if first >= 0 && i != first && (r.cluster.followed || r.count((*object).isPolicy)+r.count((*object).isWorkload) > 0) {
+			return fmt.Sprintf("%s does not deploy %s", relative(t.dir, roots[first].dir), relative(t.dir, r.dir))
+		}
+	}
+	return ""
+}
+
+func (r *root) count(is func(*object) bool) int {
+	ids := map[string]bool{}
+	for _, o := range r.cluster.objects {
+		if is(o) {
+			ids[o.id("")] = true
+		}
+	}
+	return len(ids)
+}
+
+// ask returns the error that lists the roots, those with the most policies first.
+func (t *tree) ask(roots []*root, why string) error {
+	const listed = 20
+	slices.SortStableFunc(roots, func(a, b *root) int {
+		return cmp.Or(b.count((*object).isPolicy)-a.count((*object).isPolicy), b.count((*object).isWorkload)-a.count((*object).isWorkload))
+	})
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(w, "%s holds several overlays or clusters (%s); choose one, or join several with commas:", t.shown(t.dir), spell.Printable(why))
+	for _, r := range roots[:min(listed, len(roots))] {
+		fmt.Fprintf(w, "\n  --root %s\t%s", spell.Printable(relative(t.dir, r.dir)), spell.Count(r.count((*object).isPolicy), "policy"))
+		if slices.ContainsFunc(r.cluster.gaps, func(g Gap) bool { return g.Cause == Failed }) {
+			fmt.Fprint(w, ", not read in full")
+		}
+	}
+	if len(roots) > listed {
+		fmt.Fprintf(w, "\n  and %d more", len(roots)-listed)
+	}
+	_ = w.Flush() // a Builder does not fail
+	return errors.New(text.String())
+}

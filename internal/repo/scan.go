@@ -1,0 +1,136 @@
+package repo
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"sigs.k8s.io/kustomize/api/konfig"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+)
+
+// inventory is what lies below a folder. Its maps come from a search of the texts, so they may
+// name too many files.
+type inventory struct {
+	dir                        string
+	kustomizations, charts     []string // folders
+	submodules                 []string // that are not checked out
+	files                      []string // other YAML and JSON, and folders that cannot be listed
+	deployers, policies, tests map[string]bool
+}
+
+var deployerKind = regexp.MustCompile(`kind"?: *["']?(Kustomization|HelmRelease|Application|ApplicationSet|ResourceSet)\b`)
+
+func (t *tree) scan(dir string) *inventory {
+	v := &inventory{dir: dir, deployers: map[string]bool{}, policies: map[string]bool{}, tests: map[string]bool{}}
+	_ = filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error { // the function returns no error
+		switch {
+		case err != nil:
+			v.files = append(v.files, name) // reading it reports the gap
+		case name != dir && (e.Name()[0] == '.' || t.excluded(name) || e.Name() == "lab" && exists(filepath.Join(name, "outside.yaml"))):
+			if e.IsDir() {
+				return fs.SkipDir
+			}
+		case e.IsDir() && kustomizationIn(name) != "":
+			v.kustomizations = append(v.kustomizations, name)
+		case e.IsDir() && isChart(name):
+			if !v.inChart(name) {
+				v.charts = append(v.charts, name)
+			}
+		case !e.IsDir() && (name == dir || isManifest(name) && !isKustomization(name) && !isDir(name)):
+			text, _ := t.read(name) // reported if the file is needed
+			v.addFile(name, text)
+		}
+		return nil
+	})
+	modules, _ := t.read(filepath.Join(t.top, ".gitmodules")) // most repositories have none
+	for _, m := range submodulePath.FindAllSubmatch(modules, -1) {
+		name := filepath.Join(t.top, string(m[1]))
+		if entries, _ := os.ReadDir(name); len(entries) == 0 && inside(dir, name) {
+			v.submodules = append(v.submodules, name)
+		}
+	}
+	return v
+}
+
+var submodulePath = regexp.MustCompile(`(?m)^\s*path = (.*\S)`)
+
+func (v *inventory) addFile(name string, text []byte) {
+	if contains(text, k8s.KindTest) {
+		v.tests[name] = true
+	}
+	v.policies[name] = mentionsPolicy(text)
+	if v.inChart(name) {
+		return
+	}
+	v.files = append(v.files, name)
+	if contains(text, "fluxcd.", "argoproj.io/") && deployerKind.Match(ascii(text)) {
+		v.deployers[name] = true
+	}
+}
+
+func (v *inventory) inChart(name string) bool {
+	return len(v.charts) > 0 && inside(v.charts[len(v.charts)-1], name)
+}
+
+// plain reports whether the folder is one that an agent could read. The top of a git
+// repository is not, because it has files for other programs.
+func (v *inventory) plain() bool {
+	return len(v.kustomizations)+len(v.charts)+len(v.deployers)+len(v.submodules) == 0 && (len(v.files) == 0 || !exists(filepath.Join(v.dir, ".git")))
+}
+
+// ascii makes the words of a UTF-16 text searchable.
+func ascii(text []byte) []byte {
+	if bytes.IndexByte(text, 0) < 0 {
+		return text
+	}
+	return bytes.ReplaceAll(text, []byte{0}, nil)
+}
+
+func contains(text []byte, words ...string) bool {
+	text = ascii(text)
+	return slices.ContainsFunc(words, func(w string) bool { return bytes.Contains(text, []byte(w)) })
+}
+
+func mentionsPolicy(text []byte) bool {
+	return contains(text, "NetworkPolicy", "CIDRGroup", "podSelector", "endpointSelector")
+}
+
+func isManifest(name string) bool {
+	return slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name))
+}
+
+func isChart(dir string) bool { return exists(filepath.Join(dir, "Chart.yaml")) }
+
+func isKustomization(name string) bool {
+	return slices.Contains(konfig.RecognizedKustomizationFileNames(), filepath.Base(name))
+}
+
+// kustomizationIn returns the kustomization file of a folder, or "".
+func kustomizationIn(dir string) string {
+	for _, name := range konfig.RecognizedKustomizationFileNames() {
+		if file := filepath.Join(dir, name); exists(file) && !isDir(file) {
+			return file
+		}
+	}
+	return ""
+}
+
+// references returns the paths that a kustomization names, without building it.
+func (t *tree) references(dir string) (paths []string, component bool) {
+	for _, o := range t.source(kustomizationIn(dir)) {
+		component = o.kind() == "Component"
+		eachScalar(o.node, "", func(key string, n *yaml.Node) {
+			if isFileField(key) || slices.Contains([]string{"resources", "bases", "components", "generators", "transformers", "valuesFile"}, key) {
+				paths = append(paths, filepath.Join(dir, n.Value[strings.Index(n.Value, "=")+1:]))
+			}
+		})
+	}
+	return paths, component
+}

@@ -1,0 +1,106 @@
+package repo
+
+import (
+	"fmt"
+	"hash/crc32"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/fluxcd/pkg/envsubst"
+	"go.yaml.in/yaml/v3"
+)
+
+// variable matches ${NAME} and ${NAME:=default}.
+var variable = regexp.MustCompile(`\$\{([A-Za-z_]\w*)(:?[=-][^{}]*)?\}`)
+
+// Fill replaces the variables of a text that have a value.
+func Fill(text string, vars map[string]string) string {
+	return variable.ReplaceAllStringFunc(text, func(use string) string {
+		if value, ok := vars[variable.FindStringSubmatch(use)[1]]; ok {
+			return value
+		}
+		return use
+	})
+}
+
+func fillVariables(n *yaml.Node, vars map[string]string) {
+	if len(vars) > 0 {
+		eachScalar(n, "", func(_ string, n *yaml.Node) { setScalar(n, Fill(n.Value, vars)) })
+	}
+}
+
+// substitute does what Flux does after a build, but keeps a variable without value or default:
+// the cluster may have a value that the repository lacks.
+func substitute(n *yaml.Node, vars map[string]string) {
+	eachScalar(n, "", func(_ string, n *yaml.Node) {
+		if !strings.Contains(n.Value, "${") {
+			return
+		}
+		text, err := envsubst.Eval(n.Value, func(name string) (string, bool) {
+			value, ok := vars[name]
+			if ok || slices.ContainsFunc([]string{":=", ":-", "=", "-"}, func(op string) bool { return strings.Contains(n.Value, "${"+name+op) }) {
+				return value, ok
+			}
+			return "${" + name + "}", true
+		})
+		if err == nil { // otherwise the text stays, and the reader refuses it in a field that counts
+			n.Style = 0 // Flux prints the object without needless quotes first
+			setScalar(n, text)
+		}
+	})
+}
+
+// setScalar replaces a text. Without quotes, a variable may stand for a number or a list.
+func setScalar(n *yaml.Node, text string) {
+	if text == n.Value {
+		return
+	}
+	if n.Style == 0 && strings.HasPrefix(n.Value, "${") && !strings.Contains(n.Value, "\n") {
+		if docs, err := parse([]byte(text), ""); err == nil && len(docs) == 1 {
+			setLine(docs[0].node, n.Line)
+			*n = *docs[0].node
+			return
+		}
+	}
+	n.Value, n.Tag, n.Style = text, "!!str", yaml.DoubleQuotedStyle
+}
+
+var addressField = regexp.MustCompile(`(?i:cidrs?)$|IPs?$|^(except|networks|addresses|loadBalancerSourceRanges)$`)
+
+// fillStandIns makes up values for the variables that are left, so that the rest of an object
+// can be judged. It returns their names. A variable gets the same value in every object.
+func fillStandIns(o *object) (missing []string) {
+	fill := func(key string, n *yaml.Node) {
+		if key == "description" || !strings.Contains(n.Value, "${") {
+			return
+		}
+		before := len(missing)
+		text := variable.ReplaceAllStringFunc(n.Value, func(use string) string {
+			m := variable.FindStringSubmatch(use)
+			if m[2] != "" {
+				return strings.TrimPrefix(m[2], ":")[1:]
+			}
+			missing = append(missing, m[1])
+			return "var-" + strings.Trim(strings.ToLower(strings.ReplaceAll(m[1], "_", "-")), "-")
+		})
+		switch sum := crc32.ChecksumIEEE([]byte(n.Value)); {
+		case len(missing) == before:
+		case addressField.MatchString(key): // from the block for benchmarks, RFC 2544
+			if text = fmt.Sprintf("198.18.%d.%d", sum>>8&0xff, sum&0xff); !strings.Contains(key, "IP") && key != "addresses" {
+				text += "/32"
+			}
+		case key == "replicas":
+			text, n.Style = "1", 0
+		case key == "port" || strings.HasSuffix(key, "Port"):
+			if text, n.Style = fmt.Sprint(30000+sum%2000), 0; o.group() == "cilium.io" && key == "port" {
+				n.Style = yaml.DoubleQuotedStyle
+			}
+		}
+		setScalar(n, text)
+	}
+	for _, path := range []string{"metadata.name", "metadata.namespace", "metadata.labels", "spec", "specs", "endpoints", "ports"} {
+		eachScalar(field(o.node, strings.Split(path, ".")...), "", fill)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(missing)))
+}
