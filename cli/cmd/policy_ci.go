@@ -52,8 +52,9 @@ type ciRun struct {
 	offline
 	junit, sarif, markdown, failOnDiff string
 
-	base, head string
-	folder     *folder.Folder // HEAD, once it is known to be valid
+	args   []string       // BASE and HEAD
+	head   string         // its path
+	folder *folder.Folder // HEAD, once it is known to be valid
 }
 
 func (a *app) policyCI() *cobra.Command {
@@ -62,10 +63,11 @@ func (a *app) policyCI() *cobra.Command {
 		Long: "BASE and HEAD are folders or files: the objects before and after a change. The command validates, lints and tests HEAD,\n" +
 			"and compares it with BASE. Exit code 1 if HEAD is not valid, lint has a finding or a test fails; 2 if a step could not do\n" +
 			"its work. Differences are shown, but fail the run only with --fail-on-diff. The reports are also written if the run fails.\n" +
-			"docs/ci.md has jobs for GitHub Actions and GitLab.\n\n" + offlineHelp,
+			"docs/ci.md has jobs for GitHub Actions and GitLab.\n" + revisionHelp + "\n\n" + offlineHelp,
 		Example: "  weir policy ci examples/ci/base examples/ci/green --junit weir.xml --sarif weir.sarif --markdown weir.md",
 		RunE: func(c *cobra.Command, args []string) error {
-			r.base, r.head = args[0], args[1]
+			r.args = args
+			defer r.removeCheckouts()
 			return a.runCI(c.Context(), r)
 		}})
 	c.Flags().StringVar(&r.junit, "junit", "", "write every step and expectation as JUnit XML to this `FILE`; - is the standard output")
@@ -120,15 +122,18 @@ func (r *ciRun) steps(ctx context.Context, begin func(step string)) (out []ciSte
 	return out
 }
 
-func (r *ciRun) validate(context.Context) (ciStep, error) {
+func (r *ciRun) validate(ctx context.Context) (_ ciStep, err error) {
+	if r.head, err = r.side(ctx, r.args[1], r.args[0], false); err != nil {
+		return ciStep{}, err
+	}
 	snap, problems, err := r.load([]string{r.head})
 	if err != nil {
 		return ciStep{}, err
 	}
-	problems = append(problems, folder.CheckTests(snap)...)
+	problems = slices.Concat(problems, folder.CheckTests(snap), warningsOf(snap.Gaps))
 	var remarks []remark
 	for _, p := range problems {
-		one := remark{"validate", lint.Error, cmp.Or(p.File, r.head), p.Line, strings.TrimPrefix(p.Field+": "+p.Text, ": ")}
+		one := remark{"validate", lint.Error, cmp.Or(p.File, r.fileName(r.head)), p.Line, spell.Printable(strings.TrimPrefix(p.Field+": "+p.Text, ": "))}
 		if p.Warning {
 			one.Level = lint.Note
 		}
@@ -136,17 +141,13 @@ func (r *ciRun) validate(context.Context) (ciStep, error) {
 	}
 	wrong := len(source.Errors(problems))
 	if wrong == 0 {
-		r.folder, err = r.read(r.head)
+		r.folder, err = r.readSide(r.head)
 	}
 	return newStep(wrong > 0, counts(len(snap.Policies), len(snap.Pods), wrong, "problem"), remarks), err
 }
 
 func (r *ciRun) lint(context.Context) (ciStep, error) {
-	sets, err := fileSets([]string{r.head})
-	if err != nil {
-		return ciStep{}, err
-	}
-	found, leftOut, _, _, err := lintSet(&r.input, sets[0])
+	found, leftOut, _, _, err := lintSet(&r.input, []string{r.head})
 	remarks, wrong := lintRemarks(found), 0
 	for _, one := range remarks {
 		if one.Level != lint.Note {
@@ -154,7 +155,7 @@ func (r *ciRun) lint(context.Context) (ciStep, error) {
 		}
 	}
 	for _, text := range leftOut {
-		remarks = append(remarks, remark{"lint", lint.Note, r.head, 0, text})
+		remarks = append(remarks, remark{"lint", lint.Note, r.fileName(r.head), 0, text})
 	}
 	return newStep(wrong > 0, spell.Count(wrong, "finding")+", "+spell.Count(len(remarks)-wrong, "note"), remarks), err
 }
@@ -178,16 +179,28 @@ func (r *ciRun) test(ctx context.Context) (ciStep, error) {
 	return s, nil
 }
 
-func (r *ciRun) diff(context.Context) (ciStep, error) {
-	base, err := r.read(r.base)
+func (r *ciRun) diff(ctx context.Context) (ciStep, error) {
+	var base *folder.Folder
+	path, err := r.side(ctx, r.args[0], r.args[1], true)
+	if err == nil {
+		base, err = r.readSide(path)
+	}
 	if err != nil {
 		return ciStep{}, fmt.Errorf("BASE: %w", err)
+	}
+	if head := r.folder.Sketch; len(head.Policies)+len(head.Pods)+len(head.HostPods)+len(head.Namespaces)+len(r.folder.Skipped)+len(r.folder.Gaps) == 0 && len(base.Sketch.Pods) > 0 {
+		return ciStep{}, errors.New("HEAD holds no objects; check the command that wrote its files")
+	}
+	r.tell(addressWarning(r.folder, "", ""))
+	var remarks []remark
+	for _, p := range inferPods(base, r.folder) {
+		remarks = append(remarks, remark{"validate", lint.Note, p.File, p.Line, p.Text})
 	}
 	d, err := diffFolders(base, r.folder, scope{})
 	if err != nil {
 		return ciStep{}, err
 	}
-	s := newStep(r.failOnDiff == "any" && !d.Empty() || r.failOnDiff == "opens" && d.Opens(), render.DiffHeadline(d), nil)
+	s := newStep(r.failOnDiff == "any" && !d.Empty() || r.failOnDiff == "opens" && d.Opens(), render.DiffHeadline(d), remarks)
 	s.Diff = &d
 	return s, nil
 }

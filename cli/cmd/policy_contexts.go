@@ -17,6 +17,7 @@ import (
 type contexts struct {
 	names, paths []string
 	current      []string // the path of the context that is being judged, if there is one
+	alone        bool     // they stand in for the command's path
 }
 
 func (x *contexts) String() string { return strings.Join(x.names, ",") }
@@ -26,7 +27,7 @@ func (x *contexts) Set(text string) error {
 	name, path, _ := strings.Cut(text, "=")
 	switch {
 	case name == "" || path == "":
-		return errors.New("give NAME=FOLDER, such as prod=clusters/prod (weir reads no kubeconfig)")
+		return errors.New("give NAME=FOLDER, such as prod=clusters/prod (for a context of the kubeconfig, give --kube-context)")
 	case slices.Contains(x.names, name):
 		return errors.New("another context has this name, so choose a different one")
 	}
@@ -59,10 +60,11 @@ func (a *app) withContexts(parent *cobra.Command) *cobra.Command {
 				return run(c, args)
 			}
 			return a.eachContext(c, x, func() error {
-				if alone(args) {
+				if x.alone = alone(args); x.alone {
 					return run(c, x.current)
 				}
 				if f := c.Flags().Lookup("folder"); f != nil && !f.Changed {
+					x.alone = true
 					if err := f.Value.Set(x.current[0]); err != nil {
 						return err
 					}

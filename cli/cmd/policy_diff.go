@@ -2,7 +2,8 @@ package cmd
 
 import (
 	"cmp"
-	"fmt"
+	"context"
+	"slices"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -10,18 +11,26 @@ import (
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/source"
 )
 
 func (a *app) policyDiff() *cobra.Command {
 	o, s := &offline{}, &scope{}
 	var recorded string
-	c := s.flags(o.flags(&cobra.Command{Use: "diff OLD NEW", Short: "compare the verdicts of two folders of policies, without an agent", Args: exactArgs(2),
+	c := s.flags(o.flags(&cobra.Command{Use: "diff OLD NEW", Short: "compare the verdicts of two folders of policies, without an agent",
+		Args: func(c *cobra.Command, args []string) error {
+			if !o.usesLive(len(args) == 1) {
+				return exactArgs(2)(c, args)
+			}
+			if len(args) != 1 {
+				return usageError{"the cluster is OLD, so give only NEW: weir policy diff --live FOLDER"}
+			}
+			return nil
+		},
 		Long: "Compares all ports between the pods and hosts that are in both folders, the new pods, and all outside addresses. It\n" +
 			"prints the connections whose verdict changes, with the rules; the pods that become isolated or stop being isolated; and\n" +
 			"the Services and Ingresses whose backends change. The most dangerous changes come first, and a summary in Markdown comes\n" +
 			"last. -o markdown prints a comment for a pull request; -o json has the lists of pods in full.\n" +
-			replayHelp + "Exit code 1 if there is a difference.\n\n" + offlineHelp,
+			replayHelp + "Exit code 1 if there is a difference.\n" + revisionHelp + "\n\n" + offlineHelp,
 		Example:     "  weir policy diff examples/shop examples/shop\n  weir policy diff examples/shop examples/shop --to world -o markdown",
 		Annotations: map[string]string{moreFormats: "markdown"},
 		RunE: func(c *cobra.Command, args []string) error {
@@ -29,21 +38,16 @@ func (a *app) policyDiff() *cobra.Command {
 				return usageError{"--replay has no Markdown; give -o table or -o json"}
 			}
 			defer collectLess()()
-			var folders [2]*folder.Folder
-			for i, path := range args {
-				a.progress.step("reading " + [...]string{"OLD", "NEW"}[i])
-				var err error
-				if folders[i], err = o.read(path); err != nil {
-					return err
-				}
-				if wrong := source.Errors(folders[i].Unread); len(wrong) > 0 {
-					return fmt.Errorf("correct %s first, because it may hold a policy", wrong[0].File)
-				}
+			defer o.removeCheckouts()
+			folders, err := o.readSides(c.Context(), args, a.progress.step)
+			if err != nil {
+				return err
 			}
 			if recorded != "" {
 				return a.replay(recorded, c.InOrStdin(), folders[0], folders[1])
 			}
 			a.progress.step("comparing")
+			o.tell(slices.Concat(inferPods(folders[:]...), addressWarning(folders[1], "", "")))
 			d, err := diffFolders(folders[0], folders[1], *s)
 			if err != nil {
 				return err
@@ -61,7 +65,31 @@ func (a *app) policyDiff() *cobra.Command {
 	for _, narrowing := range []string{"pod", "to", "port"} {
 		c.MarkFlagsMutuallyExclusive("replay", narrowing)
 	}
-	return c
+	return o.liveFlags(c)
+}
+
+// readSides reads OLD and NEW. With one argument, these are the cluster without and with it.
+func (o *offline) readSides(ctx context.Context, args []string, begin func(step string)) (folders [2]*folder.Folder, err error) {
+	var path string
+	var below []string
+	begin("reading OLD")
+	if len(args) == 1 {
+		path, err = o.readLive()
+		args, below = []string{".", args[0]}, []string{path}
+	} else {
+		path, err = o.side(ctx, args[0], args[1], true)
+	}
+	if err == nil {
+		folders[0], err = o.readSide(path)
+	}
+	if err != nil {
+		return folders, err
+	}
+	begin("reading NEW")
+	if path, err = o.side(ctx, args[1], args[0], false); err == nil {
+		folders[1], err = o.readSide(path, below...)
+	}
+	return folders, err
 }
 
 func diffFolders(old, now *folder.Folder, s scope) (simulate.Difference, error) {

@@ -1,65 +1,55 @@
 package cmd
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
 )
 
-// policyPathHelp says how commands that read files without an agent read a PATH.
+// policyPathHelp says how fmt reads a PATH.
 const policyPathHelp = "PATH is a file, a folder, or - for the standard input. A folder is read as the agent reads it, with its subfolders, except\n" +
 	"hidden ones, links to folders, and folders with a kustomization.yaml or Chart.yaml."
 
 // clusterName is the name of the cluster if no agent gives one.
 const clusterName = "default"
 
-// fileSet is files that are read together, as the agent would read them.
-type fileSet struct {
-	path  string // the folder, or the first file
-	files []string
-	given []string // the folder, or the files
-}
-
-// fileSets finds the YAML files of the paths: the files given are one set,
-// and each folder is one.
-func fileSets(paths []string) ([]fileSet, error) {
-	var single fileSet
-	var out []fileSet
+// fileSets groups the paths that are read together: the files given are one set, and each
+// folder is one.
+func fileSets(paths []string) (out [][]string, err error) {
+	var files []string
 	for _, p := range paths {
-		if p == filesource.Stdin {
-			single.files = append(single.files, p)
-			continue
-		}
-		info, err := filesource.Stat(p)
-		if err != nil {
+		if _, err := filesource.Stat(p); err != nil && p != filesource.Stdin {
 			return nil, err
 		}
-		if !info.IsDir() {
-			single.files = append(single.files, p)
-			continue
+		if isFolder(p) {
+			out = append(out, []string{p})
+		} else {
+			files = append(files, p)
 		}
-		files, err := filesource.Files(p)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, fileSet{p, files, []string{p}})
 	}
-	if len(single.files) > 0 {
-		single.path, single.given = single.files[0], single.files
-		out = append(out, single)
+	if len(files) > 0 {
+		out = append(out, files)
 	}
 	return out, nil
 }
 
+func isFolder(path string) bool {
+	info, err := filesource.Stat(path)
+	return err == nil && info.IsDir() && path != filesource.Stdin
+}
+
 // lintWorld turns a snapshot of files into the pods, namespaces and nodes that lint
 // knows.
-func lintWorld(s *filesource.Snapshot) lint.World {
-	var w lint.World
-	sketch := folder.Sketch(s, clusterName)
+func lintWorld(s *filesource.Snapshot, cluster string) lint.World {
+	w := lint.World{Partial: s.Partial}
+	sketch := folder.Sketch(s, cluster)
 	sketch.Filter = sketch.IdentityFilter()
 	for _, p := range sketch.Pods {
 		w.Pods = append(w.Pods, sketch.Pod(p))
@@ -87,17 +77,22 @@ func lintWorld(s *filesource.Snapshot) lint.World {
 }
 
 // lintSet lints the files of one set.
-func lintSet(in *input, set fileSet) (found []lint.Finding, leftOut []string, policies, pods int, err error) {
+func lintSet(in *input, set []string) (found []lint.Finding, leftOut []string, policies, pods int, err error) {
 	defer collectLess()()
-	snap, problems, err := in.load(set.given)
+	snap, problems, err := in.load(set)
 	if err != nil {
 		return nil, nil, 0, 0, err
 	}
 	in.tell(snap.Unread)
+	in.tell(warningsOf(snap.Gaps))
+	for _, p := range source.Errors(snap.Gaps) {
+		reason, fix, _ := strings.Cut(strings.TrimPrefix(p.Text, "not read: "), "; ")
+		found = append(found, lint.Finding{Code: lint.NotRead, File: p.File, Line: p.Line, Reason: reason, Fix: cmp.Or(fix, "correct it")})
+	}
 	objects := snap.Objects
 	// Objects that filesource refuses are reported once, as its problems. Of its warnings
 	// only those about ignored fields are taken over: lint finds the others itself.
-	o := k8s.Options{ClusterName: clusterName, References: snap.References}
+	o := k8s.Options{ClusterName: cmp.Or(in.cluster, clusterName), References: snap.References}
 	for _, p := range problems {
 		if !p.Warning {
 			found = append(found, lint.Problem(p.File, p.Line, p.Field, p.Text))
@@ -105,8 +100,17 @@ func lintSet(in *input, set fileSet) (found []lint.Finding, leftOut []string, po
 			found = append(found, lint.Unheeded(p.File, p.Line, p.Field, p.Text))
 		}
 	}
-	more, leftOut := lint.Check(objects, lintWorld(snap), o)
+	more, leftOut := lint.Check(objects, lintWorld(snap, o.ClusterName), o)
 	found = append(found, slices.DeleteFunc(more, func(f lint.Finding) bool { return f.Code.Severity() == lint.Error })...)
 	slices.SortStableFunc(found, lint.Compare)
+	seen := map[lint.Finding]bool{}
+	found = slices.DeleteFunc(found, func(f lint.Finding) bool { // a base may be deployed to many namespaces
+		if f.Line > 0 {
+			f.Resource.Namespace = ""
+		}
+		again := seen[f]
+		seen[f] = true
+		return again
+	})
 	return found, leftOut, len(objects), len(snap.Pods), nil
 }

@@ -52,7 +52,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 		}
 		out, err := format.Format(text)
 		if err != nil {
-			fmt.Fprintln(a.errOut, filesource.ProblemsOf(err, name)[0])
+			fmt.Fprintln(a.errOut, filesource.ProblemsOf(err, printableName(name))[0])
 			no = true
 			continue
 		}
@@ -60,7 +60,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 		case check:
 			if !bytes.Equal(text, out) {
 				no = true
-				fmt.Fprintln(a.out, name)
+				fmt.Fprintln(a.out, printableName(name))
 			}
 		case write && name != "-":
 			if bytes.Equal(text, out) {
@@ -73,7 +73,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 			} else if err != nil {
 				return err
 			}
-			fmt.Fprintln(a.out, name)
+			fmt.Fprintln(a.out, printableName(name))
 		default:
 			if i < len(files)-1 && !bytes.HasSuffix(out, []byte("\n")) {
 				out = append(out, '\n')
@@ -107,7 +107,13 @@ func fmtFiles(paths []string) ([]string, error) {
 		return nil, err
 	}
 	for _, s := range sets {
-		for _, name := range s.files {
+		names := s
+		if isFolder(s[0]) {
+			if names, err = filesource.Files(s[0]); err != nil {
+				return nil, err
+			}
+		}
+		for _, name := range names {
 			if filepath.Ext(name) != ".json" {
 				files = append(files, name)
 			}
@@ -130,7 +136,7 @@ func replaceFile(name string, text []byte) (err error) {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}
 	if info.Links > 1 {
-		return fmt.Errorf("%s: %w", name, errLinked)
+		return fmt.Errorf("%s: %w", printableName(name), errLinked)
 	}
 	// The leading dot keeps agents from reading it.
 	tmp, err := os.CreateTemp(filepath.Dir(target), "."+filepath.Base(target)+".*")

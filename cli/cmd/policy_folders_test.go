@@ -3,6 +3,7 @@ package cmd
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,25 +19,18 @@ func write(t *testing.T, path, text string) {
 
 func TestN59AFolderWithoutYAMLIsNotValid(t *testing.T) {
 	dir := t.TempDir()
-	for _, what := range []string{"nothing", "a folder without YAML", "a hidden folder", "a recipe"} {
+	for _, what := range []string{"nothing", "a folder without YAML", "a hidden folder"} {
 		switch what {
 		case "a folder without YAML":
 			write(t, filepath.Join(dir, "below", "notes.txt"), "x")
 		case "a hidden folder":
 			write(t, filepath.Join(dir, ".hidden", "a.yaml"), oneDeny)
-		case "a recipe":
-			write(t, filepath.Join(dir, "kust", "kustomization.yaml"), "resources: [a.yaml]\n")
-			write(t, filepath.Join(dir, "kust", "a.yaml"), oneDeny)
 		}
 		for _, verb := range []string{"validate", "lint"} {
 			code, _, errOut := runWeir(t, "policy", verb, dir)
 			require.Equal(t, exitFailed, code, "%s: %s: %s", verb, what, errOut)
 			require.Contains(t, errOut, dir, what)
-			if what == "a recipe" {
-				require.Contains(t, errOut, "kubectl kustomize "+dir+"/kust | weir policy validate -", verb)
-			} else {
-				require.Contains(t, errOut, "hold no YAML", verb)
-			}
+			require.Contains(t, errOut, "hold no YAML", verb)
 		}
 	}
 }
@@ -44,14 +38,13 @@ func TestN59AFolderWithoutYAMLIsNotValid(t *testing.T) {
 func TestN59FoldersBelowAreReadByAllCommands(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "team", "a.yaml"), oneDeny)
-	write(t, filepath.Join(dir, "chart", "Chart.yaml"), "name: c\n")
+	write(t, filepath.Join(dir, "chart", "Chart.yaml"), "name: c\nversion: 1.0.0\n")
+	write(t, filepath.Join(dir, "chart", "templates", "a.yaml"), strings.Replace(oneDeny, "deny", "{{ .Chart.Name }}", 1))
 	code, out, errOut := runWeir(t, "policy", "validate", dir)
 	require.Equal(t, exitOK, code, errOut)
-	require.Contains(t, out, "1 polic")
-	require.Contains(t, out, dir+"/chart: warning: is not read")
-	require.Contains(t, out, "helm template "+dir+"/chart")
+	require.Contains(t, out, "2 policies")
 	_, out, _ = runWeir(t, "policy", "lint", dir)
-	require.Contains(t, out, "1 policy")
+	require.Contains(t, out, "2 policies")
 }
 
 func TestDiffGivesNoAnswerIfAFileOfTestsMayHideAPolicy(t *testing.T) {

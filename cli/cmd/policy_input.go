@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/internal/repo"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -22,15 +24,23 @@ import (
 
 // input holds the flags that say how the commands without an agent read objects.
 type input struct {
-	namespace namespaceFlag
-	replicas  bool
-	skipKinds []string
-	contexts  contexts
+	namespace  namespaceFlag
+	replicas   bool
+	cluster    string // its name
+	skipKinds  []string
+	contexts   contexts
+	repo       repo.Options
+	skipRemote bool
+	live       *liveCluster // nil for a command that reads no cluster
 
 	command *cobra.Command
 	cache   *filesource.Cache // nil for a command that reads each text once
 	texts   sync.Map          // of the streams that have been read, by path
 	told    map[string]bool   // warnings that have been printed
+
+	rendered  sync.Map // the results of render, by path
+	rereads   bool     // the command reads a path several times, and wants the same objects
+	checkouts []checkout
 }
 
 // flags adds them to a command.
@@ -40,6 +50,7 @@ func (in *input) flags(c *cobra.Command) *cobra.Command {
 	c.Flags().BoolVar(&in.replicas, "replicas", false, "derive as many pods from a workload as it has replicas, instead of one")
 	c.Flags().StringSliceVar(&in.skipKinds, "skip-kind", nil, "skip the objects of an unsupported `KIND`, such as PodSecurityPolicy, instead of refusing them")
 	c.Flags().Var(&in.contexts, "context", "also read the objects of a cluster, given as `NAME=FOLDER`; if repeated, the command runs once for each")
+	in.repoFlags(c)
 	return c
 }
 
@@ -60,14 +71,15 @@ func (n *namespaceFlag) Set(name string) error {
 // options adds the flags to the options of the reader.
 func (in *input) options(o filesource.Options) filesource.Options {
 	o.Offline, o.Namespace, o.Replicas, o.SkipKinds, o.Stream = true, string(in.namespace), in.replicas, in.skipKinds, in.stream
-	o.Cache = in.cache
+	o.Cache, o.Render, o.FileName = in.cache, in.render, in.fileName
 	return o
 }
 
 // load reads folders, files and "-" together.
 func (in *input) load(paths []string) (*filesource.Snapshot, []source.Problem, error) {
 	defer collectLess()()
-	return folder.Load(slices.Concat(paths, in.contexts.current), in.options(filesource.Options{ClusterName: clusterName}))
+	in.rereads = true
+	return folder.Load(slices.Concat(paths, in.contexts.current), in.options(filesource.Options{ClusterName: cmp.Or(in.cluster, clusterName)}))
 }
 
 // collectLess makes the garbage collector run less often until restore is called. The YAML
@@ -101,6 +113,9 @@ func (in *input) stream(path string) ([]byte, error) {
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, fmt.Errorf("%s is empty; check the command that writes into the pipe", name)
 	}
+	if len(in.repo.Vars) > 0 {
+		text = []byte(repo.Fill(string(text), in.repo.Vars))
+	}
 	in.texts.Store(path, text)
 	return text, nil
 }
@@ -108,8 +123,12 @@ func (in *input) stream(path string) ([]byte, error) {
 // tell prints each warning once, on the standard error.
 func (in *input) tell(warnings []source.Problem) {
 	for _, w := range warnings {
-		if !in.told[w.Text] {
-			in.told[w.Text] = true
+		key := w.Text
+		if !w.Warning {
+			key = w.String()
+		}
+		if !in.told[key] {
+			in.told[key] = true
 			in.command.PrintErrln(w)
 		}
 	}
@@ -129,7 +148,7 @@ func readSummary(snap *filesource.Snapshot) (text string) {
 	var kinds []string
 	for _, s := range snap.Skipped {
 		skipped += s.Count
-		kinds = append(kinds, fmt.Sprint(s.Count, " ", s.Kind))
+		kinds = append(kinds, fmt.Sprint(s.Count, " ", spell.Printable(s.Kind)))
 	}
 	if skipped > 0 {
 		text += spell.Count(skipped, "object") + " skipped: " + strings.Join(kinds, ", ") + "\n"

@@ -14,14 +14,21 @@ func (a *app) policyLint() *cobra.Command {
 	in := &input{}
 	c := &cobra.Command{Use: "lint PATH...", Short: "find probable mistakes and dead rules in policies, without an agent",
 		Long: "Finds parts of policies that are valid but probably a mistake: commonly misunderstood fields, rules that match nothing, and\n" +
-			"rules that never decide because others do. It also reads the pods, namespaces and nodes beside the policies.\n\n" + policyPathHelp + "\n\n" +
+			"rules that never decide because others do. It also reads the pods, namespaces and nodes beside the policies.\n\n" +
+			"PATH is a file, a folder, or - for the standard input.\n" + repoHelp + "\n\n" +
 			"Each finding has a code, which docs/lint.md explains. To silence codes for an object, list them in its annotation\n" +
 			lint.IgnoreAnnotation + ". Exit code 1 if there is a finding. Notes, such as those about public address ranges, do not count.",
 		Example: "  weir policy lint examples/shop\n  weir policy lint --format sarif policies > lint.sarif",
-		Args:    atLeastArgs(1)}
+		Args: func(c *cobra.Command, args []string) error {
+			if in.usesLive(len(args) == 0) {
+				return nil
+			}
+			return atLeastArgs(1)(c, args)
+		}}
+	c.Flags().StringVar(&in.cluster, "cluster-name", clusterName, "name of the cluster, a label of every pod")
 	c.Flags().StringVar(&format, "format", "", "text, json or sarif (default text, json with -o json)")
 	c.RunE = func(_ *cobra.Command, args []string) error { return a.runLint(in, args, format) }
-	return in.flags(c)
+	return in.liveFlags(in.flags(c))
 }
 
 // lintReport is the answer as JSON.
@@ -54,6 +61,10 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 		return usageError{fmt.Sprintf("--format %q is not known; give text, json or sarif", format)}
 	}
 	sets, err := fileSets(paths)
+	if err == nil && in.usesLive(len(paths) == 0) {
+		paths, err = in.withLive(paths)
+		sets = [][]string{paths}
+	}
 	if err != nil {
 		return err
 	}
@@ -65,8 +76,8 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 			return err
 		}
 		for _, text := range leftOut {
-			report.LeftOut = append(report.LeftOut, s.path+": "+text)
-			fmt.Fprintf(a.errOut, "%s: %s\n", s.path, text)
+			report.LeftOut = append(report.LeftOut, in.fileName(s[0])+": "+text)
+			fmt.Fprintf(a.errOut, "%s: %s\n", in.fileName(s[0]), text)
 		}
 		found = append(found, fs...)
 		report.Policies += policies
@@ -77,7 +88,7 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 		if f.Resource.Name != "" {
 			one.Object = f.Resource.String()
 		}
-		if f.Code.Severity() == lint.Note {
+		if f.Severity() == lint.Note {
 			report.Notes = append(report.Notes, one)
 		} else {
 			report.Findings = append(report.Findings, one)
@@ -90,6 +101,9 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 		err = writeSARIF(a.out, sarifRun("weir policy lint", lintRemarks(found)))
 	default:
 		for _, f := range found {
+			if f.Line == 0 && f.Resource.Name != "" { // the place alone does not find it
+				f.File += ": " + f.Resource.String()
+			}
 			fmt.Fprintln(a.out, f)
 		}
 		last := counts(report.Policies, report.Pods, len(report.Findings), "finding")

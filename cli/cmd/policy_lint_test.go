@@ -37,7 +37,7 @@ func wantedIn(t *testing.T, dir string) []string {
 		text, err := os.ReadFile(name)
 		require.NoError(t, err)
 		for i, line := range strings.Split(string(text), "\n") {
-			if m := wanted.FindStringSubmatch(line); m != nil {
+			for _, m := range wanted.FindAllStringSubmatch(line, -1) {
 				out = append(out, fmt.Sprintf("%s:%d: %s", name, i+1, m[1]))
 			}
 		}
@@ -55,9 +55,9 @@ func lintJSON(t *testing.T, wantCode int, path string) []lintFinding {
 }
 
 func TestLintFindsEveryTrapOnceAndNothingElse(t *testing.T) {
-	want := wantedIn(t, "testdata/traps")
+	want := append(wantedIn(t, "testdata/traps"), wantedIn(t, "testdata/unread")...)
 	var got, codes []string
-	for _, f := range lintJSON(t, exitNo, "testdata/traps") {
+	for _, f := range append(lintJSON(t, exitNo, "testdata/traps"), lintJSON(t, exitNo, "testdata/unread")...) {
 		got = append(got, fmt.Sprintf("%s:%d: %s", f.File, f.Line, f.Code))
 		codes = append(codes, f.Code)
 		require.NotEmpty(t, f.Reason)

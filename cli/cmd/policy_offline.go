@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,8 @@ import (
 // offline is the flags of commands that judge folders without an agent.
 type offline struct {
 	input
-	enforcement, cluster, node string
+	enforcement, node string
+	podCIDRs          []string
 }
 
 // flags adds them to a command.
@@ -29,28 +31,49 @@ func (o *offline) flags(c *cobra.Command) *cobra.Command {
 	c.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	c.Flags().StringVar(&o.cluster, "cluster-name", clusterName, "name of the cluster, a label of every pod")
 	c.Flags().StringVar(&o.node, "node", "", "name of the Node object that is the local node")
+	c.Flags().StringSliceVar(&o.podCIDRs, "pod-cidr", nil, "`PREFIX` for the pods without an address (default: the podCIDRs of the Nodes)")
 	return o.input.flags(c)
 }
 
 const offlineHelp = "The command needs no agent and no root. It reads a folder with its subfolders, a file, or - for the standard input.\n" +
-	"Each workload (Deployment, Job ...) counts as one pod with its name. Pods without an address get one from 10.77.0.0/16\n" +
-	"and fd00:77::/64; the first address of each belongs to the local node, which is called \"node\". A pod with hostNetwork\n" +
-	"counts as its node (spec.nodeName, or --node), so no policy selects it. FOLDER/lab/outside.yaml may name outside hosts."
+	"Each workload (Deployment, Job ...) counts as one pod with its name. Pods without an address get one from --pod-cidr, their Node, or\n" +
+	"10.77.0.0/16 and fd00:77::/64; the first address of each belongs to the local node, which is called \"node\". A pod with hostNetwork\n" +
+	"counts as its node (spec.nodeName, or --node), so no policy selects it. FOLDER/lab/outside.yaml may name outside hosts.\n" + repoHelp
 
-// read reads a folder, a file or "-".
-func (o *offline) read(path string) (*folder.Folder, error) { return o.readWith(folder.Read, path) }
+// read reads a folder, a file or "-" for a command that is no gate, and says what was left out.
+func (o *offline) read(path string, more ...string) (*folder.Folder, error) {
+	f, err := o.readWith(folder.Read, path, more...)
+	if err != nil {
+		return nil, err
+	}
+	f.Partial = f.Partial || len(f.Sketch.Pods)+len(f.Sketch.HostPods) == 0
+	f.Gaps = append(f.Gaps, inferPods(f)...)
+	o.tell(f.Gaps)
+	return f, nil
+}
 
-func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...string) (*folder.Folder, error), path string) (*folder.Folder, error) {
+// readArgs reads the path, if there is one, and the cluster, if it is asked for.
+func (o *offline) readArgs(args []string) (*folder.Folder, error) {
+	paths, err := o.withLive(args)
+	if err != nil {
+		return nil, err
+	}
+	return o.read(paths[0], paths[1:]...)
+}
+
+func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...string) (*folder.Folder, error), path string, more ...string) (*folder.Folder, error) {
 	mode, err := types.ParseMode(o.enforcement)
 	if err != nil {
 		return nil, usageError{"--policy-enforcement: " + err.Error()}
 	}
 	defer collectLess()()
-	f, err := read(path, o.options(filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}), mode, o.contexts.current...)
-	if err == nil {
-		o.tell(f.Unread)
+	f, err := read(path, o.options(filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}), mode, slices.Concat(more, o.contexts.current)...)
+	if err != nil {
+		return nil, err
 	}
-	return f, err
+	o.tell(f.Unread)
+	o.tell(warningsOf(f.Gaps))
+	return f, o.applyPodCIDRs(f)
 }
 
 func (a *app) policyExplain() *cobra.Command {
@@ -64,7 +87,11 @@ func (a *app) policyExplain() *cobra.Command {
 		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)\n" +
 			"  weir policy explain -f examples/api web api http --http /admin   # denied by the proxy (exit 1)",
 		RunE: func(c *cobra.Command, args []string) error {
-			f, err := o.read(dir)
+			var given []string
+			if c.Flags().Changed("folder") || dir != "." {
+				given = []string{dir}
+			}
+			f, err := o.readArgs(given)
 			if err != nil {
 				return err
 			}
@@ -84,6 +111,8 @@ func (a *app) policyExplain() *cobra.Command {
 			if err != nil {
 				return usageError{err.Error()}
 			}
+			q.From, q.To = orInferred(cluster, q.From), orInferred(cluster, q.To)
+			o.tell(addressWarning(f, fullName(cluster, q.From), fullName(cluster, q.To)))
 			cluster.AssumeName(q.To)
 			result, err := testfile.Ask(cluster, q)
 			if err != nil {
@@ -93,7 +122,7 @@ func (a *app) policyExplain() *cobra.Command {
 		}})
 	c.Flags().StringVarP(&dir, "folder", "f", ".", "folder or file to read, or - for the standard input")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
-	return requestFlags(&r, c)
+	return requestFlags(&r, o.liveFlags(c))
 }
 
 // folderNeedsFlag catches a folder that is given as for the other commands, without -f.

@@ -3,12 +3,14 @@ package cmd
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/target"
 )
 
@@ -18,7 +20,7 @@ var tableFormats = map[string]func(io.Writer, []simulate.Table) error{
 
 func (a *app) policyTable() *cobra.Command {
 	o, s := &offline{}, &scope{}
-	return s.flags(o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "show who can reach whom, without an agent", Args: atMostArgs(1),
+	return s.flags(o.liveFlags(o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "show who can reach whom, without an agent", Args: atMostArgs(1),
 		Long: "Shows who reaches whom: \".\" allowed, I denied at ingress, E denied at egress, B denied at both, \"-\" does not apply. A cell\n" +
 			"such as ./I differs between IPv4 and IPv6. Pods of a namespace that the policies treat alike share a row. Outside\n" +
 			"addresses are \"world\", apart from the blocks that get other verdicts. The columns are the declared ports; a destination\n" +
@@ -32,7 +34,7 @@ func (a *app) policyTable() *cobra.Command {
 			defer collectLess()()
 			a.progress.step("reading")
 			o.cache = nil
-			f, err := o.read(folderArg(args))
+			f, err := o.readArgs(args)
 			if err != nil {
 				return err
 			}
@@ -56,8 +58,23 @@ func (a *app) policyTable() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			o.tell(addressWarning(f, "", ""))
+			for i := range tables {
+				tables[i].Notes = append(slices.Clip(tables[i].Notes), gapNotes(f.Gaps, a.format != "table")...)
+			}
 			return a.show(tables, func() error { return tableFormats[a.format](a.out, tables) })
-		}}))
+		}})))
+}
+
+// gapNotes returns lines for the legend. A terminal has shown the gaps already, so it gets a reminder.
+func gapNotes(gaps []source.Problem, inFull bool) (notes []string) {
+	if len(gaps) > 0 && !inFull {
+		return []string{"parts of the input were not read or are made up; the standard error lists them"}
+	}
+	for _, p := range gaps {
+		notes = append(notes, p.String())
+	}
+	return notes
 }
 
 // scope holds the flags that limit a table or a difference.
@@ -106,7 +123,7 @@ func namedIn(name string, clusters []*simulate.Cluster) (full string, err error)
 		return "", nil
 	}
 	for _, c := range clusters {
-		if full, err = testfile.Named(c, name); err == nil {
+		if full, err = testfile.Named(c, orInferred(c, name)); err == nil {
 			break
 		}
 	}

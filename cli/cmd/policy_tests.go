@@ -137,6 +137,10 @@ func (r *testRun) path(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	if err := requireRead(f.Gaps); err != nil {
+		return err
+	}
+	r.tell(addressWarning(f, "", ""))
 	if len(f.Tests)+len(f.Broken) == 0 {
 		return fmt.Errorf("%s holds no test; write one of kind PolicyTest (weir policy test --help has an example), or, if the tests are elsewhere, run: weir policy test TESTS --context app=%[1]s", path)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/owenrumney/go-sarif/v3/pkg/report/v210/sarif"
 
 	"github.com/weirnet/weir/pkg/offline/lint"
+	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -24,7 +25,7 @@ type remark struct {
 
 func lintRemarks(found []lint.Finding) (out []remark) {
 	for _, f := range found {
-		out = append(out, remark{f.Code.ID, f.Code.Severity(), f.File, f.Line, f.Reason + "; " + f.Fix})
+		out = append(out, remark{f.Code.ID, f.Severity(), f.File, f.Line, spell.Printable(f.Reason + "; " + f.Fix)})
 	}
 	return out
 }

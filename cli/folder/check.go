@@ -7,9 +7,16 @@ import (
 )
 
 // Load does the same as filesource.Load, but fails for a folder that holds no YAML or must
-// be rendered first.
+// be rendered and is not.
 func Load(paths []string, o filesource.Options) (*filesource.Snapshot, []source.Problem, error) {
 	for _, path := range paths {
+		if o.Render != nil {
+			if r, err := o.Render(path); err != nil {
+				return nil, nil, err
+			} else if r != nil {
+				continue
+			}
+		}
 		if isFolder(path) {
 			if _, err := filesource.Files(path); err != nil {
 				return nil, nil, err

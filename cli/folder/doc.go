@@ -15,7 +15,8 @@
 // # Rules
 //
 // This needs no agent and no root. If an agent would refuse an object, Read fails:
-// verdicts from a part of the folder would be wrong.
+// verdicts from a part of the folder would be wrong. A rendered object that is refused is
+// listed in Gaps instead, which the caller must show.
 //
 // # Try it
 //

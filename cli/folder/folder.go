@@ -23,6 +23,10 @@ type Folder struct {
 	Tests  []*testfile.File
 	Broken []Broken         // tests that cannot be read
 	Unread []source.Problem // objects, files and subfolders that were left out
+	// Gaps tells what was left out of a repository or a cluster. Unless it is a warning, that may hold a policy.
+	Gaps    []source.Problem
+	Skipped []filesource.Skipped
+	Partial bool // pods may be missing
 
 	references *k8s.References // with which its policies were translated
 }
@@ -44,7 +48,19 @@ func ReadTests(path string, o filesource.Options, mode policytypes.Mode, more ..
 	if filesource.IsStream(path) || isFolder(path) {
 		return Read(path, o, mode, more...)
 	}
-	return read(append([]string{filepath.Dir(path), path}, more...), o, mode, func(file string) bool { return filepath.Clean(file) == filepath.Clean(path) })
+	name := path
+	if o.FileName != nil {
+		name = o.FileName(path)
+	}
+	if render := o.Render; render != nil { // the file is a part of its folder
+		o.Render = func(p string) (*filesource.Rendered, error) {
+			if p == path {
+				return nil, nil
+			}
+			return render(p)
+		}
+	}
+	return read(append([]string{filepath.Dir(path), path}, more...), o, mode, func(file string) bool { return filepath.Clean(file) == filepath.Clean(name) })
 }
 
 // read reads paths together, and the tests of the files that are wanted.
@@ -54,7 +70,10 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 	if err != nil {
 		return nil, err
 	}
-	f := &Folder{Path: paths[0], Unread: snap.Unread, references: snap.References}
+	f := &Folder{Path: paths[0], Unread: snap.Unread, references: snap.References, Gaps: slices.Clone(snap.Gaps), Skipped: snap.Skipped, Partial: snap.Partial}
+	if o.FileName != nil {
+		f.Path = o.FileName(f.Path)
+	}
 	if f.Path == filesource.Stdin {
 		f.Path = "the standard input"
 	}
@@ -75,6 +94,9 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 		if isTest && wanted(p.File) && !slices.ContainsFunc(snap.Objects, func(o k8s.Object) bool { return o.File == p.File }) {
 			f.Broken = append(f.Broken, Broken{p.File, errors.New(p.String())})
 			f.Unread = append(f.Unread, p)
+		} else if slices.Contains(snap.Refused, p) {
+			p.Field, p.Text = "", "not read: "+strings.TrimPrefix(p.Field+": "+p.Text, ": ")
+			f.Gaps = append(f.Gaps, p)
 		} else {
 			errs = append(errs, errors.New(p.String()))
 		}
@@ -128,6 +150,11 @@ func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 	for _, key := range snap.PodOrder {
 		if snap.Pods[key].OwnsAddresses() {
 			s.Pods = append(s.Pods, Pod(snap, key))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(snap.Nodes)) {
+		for _, prefix := range snap.Nodes[name].PodCIDRs {
+			s.PodRanges = append(s.PodRanges, simulate.PodRange{Node: name, Prefix: prefix})
 		}
 	}
 	s.APIServers = snap.APIServerNodes()

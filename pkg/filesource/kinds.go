@@ -33,7 +33,7 @@ var readKinds = func() map[string]string {
 var harmlessKinds = map[string][]string{
 	"": {"ConfigMap", "Secret", "ServiceAccount", "PersistentVolume", "PersistentVolumeClaim", "LimitRange", "ResourceQuota",
 		"Event", "PodTemplate", "Binding", "ComponentStatus"},
-	"admissionregistration.k8s.io": {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"},
+	"admissionregistration.k8s.io": {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding", "MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"},
 	"apiextensions.k8s.io":         {"CustomResourceDefinition"},
 	"apiregistration.k8s.io":       {"APIService"},
 	"apps":                         {"ControllerRevision"},
@@ -48,11 +48,11 @@ var harmlessKinds = map[string][]string{
 	"extensions":                   {"Ingress"},
 	"external-secrets.io":          {"ExternalSecret", "SecretStore", "ClusterSecretStore"},
 	"flowcontrol.apiserver.k8s.io": {"FlowSchema", "PriorityLevelConfiguration"},
-	"gateway.networking.k8s.io":    {"GatewayClass", "Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute", "ReferenceGrant"},
+	"gateway.networking.k8s.io":    {"GatewayClass", "Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute", "ReferenceGrant", "BackendTLSPolicy"},
 	"keda.sh":                      {"ScaledObject", "TriggerAuthentication"},
 	"monitoring.coreos.com":        {"ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule", "ScrapeConfig", "AlertmanagerConfig"},
 	"networking.istio.io":          {"Gateway", "VirtualService", "DestinationRule", "ServiceEntry"},
-	"networking.k8s.io":            {"Ingress", "IngressClass"},
+	"networking.k8s.io":            {"Ingress", "IngressClass", "IPAddress"},
 	"node.k8s.io":                  {"RuntimeClass"},
 	"policy":                       {"PodDisruptionBudget"},
 	"rbac.authorization.k8s.io":    {"Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"},
@@ -61,7 +61,14 @@ var harmlessKinds = map[string][]string{
 	"scheduling.k8s.io":            {"PriorityClass"},
 	"snapshot.storage.k8s.io":      {"VolumeSnapshot", "VolumeSnapshotClass", "VolumeSnapshotContent"},
 	"storage.k8s.io":               {"StorageClass", "CSIDriver", "CSINode", "CSIStorageCapacity", "VolumeAttachment", "VolumeAttributesClass"},
+
+	"cilium.io": {"CiliumLoadBalancerIPPool", "CiliumL2AnnouncementPolicy", "CiliumBGPPeeringPolicy", "CiliumBGPClusterConfig", "CiliumBGPPeerConfig",
+		"CiliumBGPAdvertisement", "CiliumBGPNodeConfigOverride", "CiliumPodIPPool", "CiliumNodeConfig", "CiliumGatewayClassConfig", "TracingPolicy", "TracingPolicyNamespaced"},
 }
+
+// harmlessGroups are API groups of which no kind creates pods or changes a verdict, although many are called policies.
+var harmlessGroups = []string{"audit.k8s.io", "kyverno.io", "policies.kyverno.io", "policy.cert-manager.io", "policy.sigstore.dev", "metallb.io",
+	"image.toolkit.fluxcd.io", "notification.toolkit.fluxcd.io", "source.toolkit.fluxcd.io"}
 
 // policyGroups are the API groups whose objects may allow or deny traffic.
 var policyGroups = []string{"networking.k8s.io", "policy.networking.k8s.io", "cilium.io", "crd.projectcalico.org", "projectcalico.org", "crd.antrea.io"}
@@ -80,14 +87,27 @@ type Skipped struct {
 // skip counts an object that is not read, or refuses it if skipping could hide a policy or
 // a typing mistake.
 func (c *contents) skip(d k8s.Document, o Options) error {
-	harmless := isWorkload(d) || slices.Contains(harmlessKinds[d.Group()], d.Kind) || slices.Contains(o.SkipKinds, d.Kind)
-	if !harmless {
+	harmless := isWorkload(d) || slices.Contains(harmlessKinds[d.Group()], d.Kind) || inHarmlessGroup(d, o) || slices.Contains(o.SkipKinds, d.Kind)
+	if !harmless && (!o.rendered || mayDecideVerdicts(d)) {
 		if err := refusal(d, o); err != nil {
 			return err
 		}
 	}
 	c.skipped.add(Skipped{d.Kind, d.APIVersion, 1, Place{d.File, d.Line}, !harmless})
 	return nil
+}
+
+// inHarmlessGroup excepts the rules of Kyverno that make policies. For rendered objects, Options.Render reports them.
+func inHarmlessGroup(d k8s.Document, o Options) bool {
+	if !slices.Contains(harmlessGroups, d.Group()) || mayDecideVerdicts(d) {
+		return false
+	}
+	if o.rendered {
+		return true
+	}
+	text, err := d.Text()
+	lower := strings.ToLower(string(text))
+	return err == nil && (!strings.Contains(lower, "networkpolic") || !strings.Contains(lower, "generate") && !strings.Contains(lower, "mutat"))
 }
 
 // refusal says why an object of an unknown kind must not be skipped; nil if it may.

@@ -161,9 +161,13 @@ func identify(dir string) (lastgood.Identity, error) {
 // ReadFile reads a file of objects. It refuses pipes and devices: reading them may never
 // end, and a second reader, such as lint or the tests, would find nothing.
 func ReadFile(name string) ([]byte, error) {
+	tooLong := refuse(name, fmt.Errorf("has more than %d bytes; split it into several files", MaxOfflineBytes))
+	if info, err := os.Stat(name); err == nil && info.Size() > MaxOfflineBytes {
+		return nil, tooLong
+	}
 	text, _, err := readFile(name, MaxOfflineBytes, func(*os.File) bool { return false })
 	if len(text) > MaxOfflineBytes {
-		return nil, refuse(name, fmt.Errorf("has more than %d bytes; split it into several files", MaxOfflineBytes))
+		return nil, tooLong
 	}
 	return text, err
 }

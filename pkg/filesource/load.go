@@ -1,6 +1,7 @@
 package filesource
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -34,11 +36,45 @@ func IsStream(path string) bool {
 // Load reads folders, files or streams once. Wrong files are left out and reported. The error
 // says that a path cannot be read at all.
 func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
+	var plain []string
+	var rendered []loaded
+	var all Rendered
+	for i, path := range paths {
+		r, err := o.render(path)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case r == nil:
+			plain = append(plain, path)
+		case !slices.Contains(paths[:i], path):
+			rendered, all.Gaps, all.Partial = append(rendered, r.load(o)...), append(all.Gaps, r.Gaps...), all.Partial || r.Partial
+		}
+	}
+	snap, problems, err := loadWith(plain, rendered, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	snap.Gaps, snap.Partial = all.Gaps, all.Partial || slices.ContainsFunc(snap.Skipped, Skipped.mayCreatePods)
+	for i, p := range problems {
+		if o.Render != nil && !p.Warning && strings.Contains(p.Text, "${") && !slices.Contains(snap.Refused, p) {
+			problems[i].Text += "; give a variable its value with --var NAME=VALUE"
+		}
+	}
+	return snap, problems, nil
+}
+
+// loadWith reads the files of paths, and joins them with the rendered ones.
+func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source.Problem, error) {
 	names, problems, err := listAll(paths, o)
 	if err != nil {
 		return nil, nil, err
 	}
 	recipes := filter(problems, func(p source.Problem) bool { return p.Warning })
+	isRendered := map[string]bool{}
+	for _, f := range rendered {
+		isRendered[f.path] = true
+	}
+	names = filter(names, func(name string) bool { return !isRendered[o.fileName(filepath.Clean(name))] })
 	files := make([]loaded, len(names))
 	var g errgroup.Group
 	g.SetLimit(runtime.GOMAXPROCS(0))
@@ -52,19 +88,28 @@ func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
 		return nil, nil, err
 	}
 	var entries []entry
+	files = append(files, rendered...)
 	for _, f := range files {
 		problems = append(problems, f.problems...)
-		if len(source.Errors(f.problems)) == 0 {
+		if f.rendered || len(source.Errors(f.problems)) == 0 {
 			entries = append(entries, f.entry)
 		}
 	}
 	j := join(entries, nil)
+	applyToLive(j)
 	snap, more := merge(j, o)
 	snap.derive(familyOf(j), o.Replicas)
 	snap.Skipped = skippedIn(entries)
 	unknown := unknownKinds(snap.Skipped)
+	if len(rendered) > 0 {
+		unknown = summarizeUnknown(snap.Skipped)
+	}
+	snap.Refused = filter(slices.Concat(problems, more), func(p source.Problem) bool { return !p.Warning && isRendered[p.File] })
 	snap.Unread = append(recipes, unknown...)
 	for _, f := range files {
+		if f.rest { // of a cluster
+			f.contents.objects = filter(f.contents.objects, func(p k8s.Object) bool { return j.owner[p.ID()] == f.path })
+		}
 		snap.Objects, snap.Tests = append(snap.Objects, f.contents.objects...), append(snap.Tests, f.contents.tests...)
 	}
 	return snap, slices.Concat(problems, more, unknown), nil
@@ -117,12 +162,13 @@ func listAll(paths []string, o Options) (names []string, problems []source.Probl
 type loaded struct {
 	entry
 	problems []source.Problem
+	rendered bool
 }
 
 // loadFile reads a file. Only a file that was given by name may be a stream, or longer than
 // an agent allows.
 func loadFile(name string, byName bool, o Options) (f loaded, err error) {
-	f.entry = entry{path: name, contents: newContents()}
+	f.entry = entry{path: o.fileName(name), contents: newContents()}
 	var text []byte
 	if o.streamed = byName && o.Stream != nil && IsStream(name); o.streamed {
 		if name == Stdin {
@@ -132,8 +178,11 @@ func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 			return f, err
 		}
 	} else if text, err = ReadFile(name); len(text) > k8s.MaxBytes {
-		f.problems = []source.Problem{{File: name, Warning: o.Offline && byName,
+		f.problems = []source.Problem{{File: f.path, Warning: o.Offline && byName,
 			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; split it into several files, or pipe it into the command", len(text), k8s.MaxBytes)}}
+	}
+	if err == nil && o.Offline && byName && len(bytes.TrimSpace(text)) == 0 {
+		return f, fmt.Errorf("%s is empty; check the command that wrote it, or give an empty folder for no objects", f.path)
 	}
 	if err == nil {
 		f.contents, err = o.Cache.read(text, f.path, o)

@@ -40,6 +40,13 @@ type Snapshot struct {
 	Objects []k8s.Object     // the policies that could be decoded, also those of wrong files
 	Tests   []k8s.Document   // the tests of policies, also those of wrong files
 
+	// Gaps tells what Options.Render left out. Unless it is a warning, that may hold a policy.
+	Gaps []source.Problem
+	// Refused holds those errors of Load that are about rendered objects.
+	Refused []source.Problem
+	// Partial means that objects which may create pods were not read.
+	Partial bool
+
 	nodePlaces  map[string]Place // where the nodes stand
 	spacePlaces map[string]Place // where the namespaces stand
 }

@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// cli/cmd has the commands. The module in helm/ renders the charts with Helm's engine.
+// cli/cmd has the commands. internal/repo renders the charts.
 //
 // # Rules
 //

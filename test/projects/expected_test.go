@@ -9,7 +9,9 @@ type project struct {
 	services map[string]bool
 	// lint has all findings, without the notes: "CODE POLICY".
 	lint []string
-	edit edit
+	// notes has some of the notes, in the same form.
+	notes []string
+	edit  edit
 	// changes has every verdict that the edit changes, with the new verdict.
 	changes []string
 }
@@ -54,9 +56,10 @@ var projects = []project{{
 	},
 	services: map[string]bool{"grafana svc:node-exporter https": true, "world svc:grafana 3000": false},
 	// The pods of Prometheus are not in the folder.
-	lint:    []string{"WL202 prometheus", "WL203 prometheus", "WL203 grafana", "WL203 node-exporter", "WL206 node-exporter", "WL401 prometheus-adapter"},
+	notes:   []string{"WL202 prometheus", "WL203 prometheus", "WL203 grafana", "WL203 node-exporter"},
+	lint:    []string{"WL206 node-exporter", "WL401 prometheus-adapter"},
 	edit:    edit{"grafana.yaml", "name: prometheus\n", "name: prometheus-adapter\n"},
-	changes: []string{"prometheus-adapter -> grafana 3000/TCP: allow"},
+	changes: []string{"prometheus-adapter -> grafana 3000/TCP: allow", "prometheus-kube-prometheus~ -> grafana 3000/TCP: deny"},
 }, {
 	name: "argo-cd",
 	cells: []string{
@@ -68,7 +71,8 @@ var projects = []project{{
 		"argocd-redis argocd-repo-server:8081/TCP B",
 	},
 	services: map[string]bool{"world svc:argocd-server 443": true, "argocd-redis svc:argocd-server 443": false},
-	lint:     []string{"WL108 repo-server", "WL401 server"},
+	notes:    []string{"WL108 repo-server"},
+	lint:     []string{"WL401 server"},
 	edit:     edit{"install.yaml", "- port: 8084", "- port: 8084\n    - port: 8081"},
 	changes:  []string{"argocd-dex-server -> argocd-repo-server 8081/TCP: allow", "argocd-repo-server -> argocd-repo-server 8081/TCP: allow"}, // redis may still not send
 }, {
@@ -81,7 +85,7 @@ var projects = []project{{
 		"world notification-controller:9292/TCP I",
 	},
 	services: map[string]bool{"notification-controller svc:source-controller 80": true, "tenant svc:source-controller 80": false},
-	lint:     []string{"WL108 allow-scraping", "WL108 allow-webhooks"},
+	notes:    []string{"WL108 allow-scraping", "WL108 allow-webhooks"},
 	edit:     edit{"flux-system/gotk-components.yaml", "- port: 8080", "- port: http"},
 	changes:  []string{"tenant -> source-controller 8080/TCP: deny", "tenant -> source-controller 9090/TCP: allow"},
 }, {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,24 +17,26 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/cli/cmd"
+	"github.com/weirnet/weir/internal/repo"
 )
 
 func TestPublicProjects(t *testing.T) {
 	folders, err := os.ReadDir("testdata")
 	require.NoError(t, err)
 	require.Len(t, projects, len(folders), "a folder has no expectations")
-	helm := filepath.Join(t.TempDir(), "helm")
-	out, err := exec.Command("go", "build", "-C", "helm", "-buildvcs=false", "-ldflags=-w", "-o", helm).CombinedOutput()
-	require.NoError(t, err, "building the renderer of charts: %s", out)
 
 	for _, p := range projects {
 		t.Run(p.name, func(t *testing.T) {
-			dir := p.folder(t, helm)
+			dir := p.folder(t)
 			policy(t, true, "validate", dir)
 			t.Run("table", func(t *testing.T) { assert.Subset(t, cells(t, dir), p.cells) })
-			t.Run("lint", func(t *testing.T) { assert.ElementsMatch(t, p.lint, findings(t, dir, len(p.lint) == 0)) })
-			t.Run("diff", func(t *testing.T) { assert.ElementsMatch(t, p.changes, changes(t, dir, p.folder(t, helm, p.edit))) })
-			t.Run("fmt", func(t *testing.T) { formatLosesNothing(t, dir, p.folder(t, helm)) })
+			t.Run("lint", func(t *testing.T) {
+				found, notes := findings(t, dir, len(p.lint) == 0)
+				assert.ElementsMatch(t, p.lint, found)
+				assert.Subset(t, notes, p.notes)
+			})
+			t.Run("diff", func(t *testing.T) { assert.ElementsMatch(t, p.changes, changes(t, dir, p.folder(t, p.edit))) })
+			t.Run("fmt", func(t *testing.T) { formatLosesNothing(t, p.rendered(t), p.rendered(t)) })
 			for question, allowed := range p.services {
 				policy(t, allowed, append([]string{"explain", "-f", dir}, strings.Fields(question)...)...)
 			}
@@ -43,10 +44,18 @@ func TestPublicProjects(t *testing.T) {
 	}
 }
 
-// folder returns a new copy of the project with the edits. A chart is rendered, as the release "demo".
-func (p project) folder(t *testing.T, helm string, edits ...edit) string {
+// application deploys a chart as the release "demo", into the namespace of its name.
+const application = `apiVersion: argoproj.io/v1alpha1
+kind: Application
+metadata: {name: demo}
+spec: {source: {repoURL: "https://git.example/charts", path: %s}, destination: {namespace: %[1]s}}
+`
+
+// folder returns a new copy of the project with the edits.
+func (p project) folder(t *testing.T, edits ...edit) string {
 	t.Helper()
-	dir := t.TempDir()
+	top := t.TempDir()
+	dir := filepath.Join(top, p.name)
 	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", p.name))))
 	texts := files(t, dir)
 	for _, e := range edits {
@@ -56,11 +65,26 @@ func (p project) folder(t *testing.T, helm string, edits ...edit) string {
 	if texts["Chart.yaml"] == "" {
 		return dir
 	}
-	out, err := exec.Command(helm, "demo", dir, p.name).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	require.Contains(t, string(out), "---\n# Source: "+p.name+"/templates/")
+	require.NoError(t, os.WriteFile(filepath.Join(top, "application.yaml"), fmt.Appendf(nil, application, p.name), 0o600))
+	return top
+}
+
+// rendered returns a folder of plain files for fmt: the project, or what Helm prints for its chart.
+func (p project) rendered(t *testing.T) string {
+	dir := p.folder(t)
+	if files(t, dir)["application.yaml"] == "" {
+		return dir
+	}
+	result, err := repo.Read(dir, repo.Options{FileName: filepath.Base})
+	require.NoError(t, err)
+	var all []byte
+	for _, d := range result.Documents {
+		text, err := d.Text()
+		require.NoError(t, err)
+		all = fmt.Appendf(all, "---\n# Source: %s\n%s", d.File, text)
+	}
 	dir = t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "rendered.yaml"), out, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "rendered.yaml"), all, 0o600))
 	return dir
 }
 
@@ -129,15 +153,18 @@ func cells(t *testing.T, dir string) (all []string) {
 	return all
 }
 
-func findings(t *testing.T, dir string, clean bool) (all []string) {
+func findings(t *testing.T, dir string, clean bool) (all, notes []string) {
 	var report struct {
-		Findings []struct{ Code, Object string }
+		Findings, Notes []struct{ Code, Object string }
 	}
 	require.NoError(t, json.Unmarshal(policy(t, clean, "lint", dir, "-o", "json"), &report))
 	for _, f := range report.Findings {
 		all = append(all, f.Code+" "+short(f.Object))
 	}
-	return all
+	for _, f := range report.Notes {
+		notes = append(notes, f.Code+" "+short(f.Object))
+	}
+	return all, notes
 }
 
 func changes(t *testing.T, old, now string) (all []string) {

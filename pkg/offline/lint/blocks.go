@@ -2,6 +2,7 @@ package lint
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/pkg/labels"
@@ -51,6 +52,10 @@ func (l *linter) blocks(p part) {
 				l.report(p, NothingLeft, p.peerPath(r, i), "remove an except, or the block", "the excepts cover the whole block %s, so it matches nobody", c.Prefix)
 				continue
 			}
+			if c.Pods && c.Prefix.Bits() == 0 && p.object.HasField("spec.podSelector") && !slices.ContainsFunc(c.Except, mayHoldPods) && !slices.ContainsFunc(r.Peers, isEveryPod) {
+				l.report(p, BlockOfPods, p.peerPath(r, i), "if you mean only addresses outside the cluster, list the pod prefixes under except",
+					"the ipBlock %s also matches every pod, which it does not in Cilium", c.Prefix)
+			}
 			if who, n := l.inhabitants(c); n > 0 && !c.Pods {
 				l.dead[r.Ref.Key()] = true
 				l.report(p, CIDROfPods, p.peerPath(r, i), "select pods by their labels and nodes by entities",
@@ -58,6 +63,14 @@ func (l *linter) blocks(p part) {
 			}
 		}
 	}
+}
+
+func isEveryPod(p types.Peer) bool {
+	return p.Labels != nil && len(podPart(*p.Labels)) == 0 && labels.NewSelector(namespacePart(*p.Labels)...).Matches(labels.PodLabels(labels.Pod{Namespace: madeUp}))
+}
+
+func mayHoldPods(p netip.Prefix) bool {
+	return !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast() && slices.ContainsFunc(private, p.Overlaps)
 }
 
 // covered reports whether the excepts leave nothing of the block.

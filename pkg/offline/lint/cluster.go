@@ -204,6 +204,7 @@ func (l *linter) madeUpPods() (pods []simulate.Pod, unsure map[string]bool, crow
 	ports := l.freePorts(unsure)
 	seen := map[string]bool{}
 	add := func(a labels.LabelArray) {
+		a = l.completed(a)
 		if !seen[a.Key()] {
 			seen[a.Key()] = true
 			pods = append(pods, simulate.Pod{Name: fmt.Sprintf("made-up/%d", len(pods)), Labels: a, NamedPorts: ports})

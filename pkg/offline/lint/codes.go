@@ -13,6 +13,7 @@ var (
 	ExceptOutside = Code{"WL002", "except-outside", "An except does not lie inside its block, so the object is refused."}
 	UnknownCode   = Code{"WL003", "unknown-code", "The annotation weir/lint-ignore has a code that does not exist."}
 	NotTaken      = Code{"WL004", "not-taken", "A field has an impossible value and is ignored; the rest of the object counts."}
+	NotRead       = Code{"WL005", "not-read", "A part of the input that may hold a policy was not read."}
 
 	EmptyRuleList     = Code{"WL101", "empty-rule-list", "An empty list of rules in a cilium.io policy has no effect; in a NetworkPolicy it denies everything."}
 	EmptyPeers        = Code{"WL102", "empty-peers", "An empty list of peers in a cilium.io policy matches nobody; in a NetworkPolicy it matches everybody."}
@@ -30,6 +31,7 @@ var (
 	HostBits          = Code{"WL114", "host-bits", "An address block has host bits set beyond its prefix length; they are ignored."}
 	MisleadingForm    = Code{"WL115", "misleading-form", "A cilium.io policy has a form that does not mean what it seems to, such as a null, an empty list of ports or of requests, or an octal port."}
 	EntityIngress     = Code{"WL116", "entity-ingress", "The entity ingress stands for Cilium's own gateway, so it matches no traffic in Weir."}
+	BlockOfPods       = Code{"WL117", "block-of-pods", "An ipBlock for the whole internet also matches the pods of the cluster; in Cilium it does not."}
 	NoNamespace       = Code{"WL201", "no-namespace", "The selector matches no known namespace."}
 	NoSubject         = Code{"WL202", "no-subject", "The policy selects none of the known pods."}
 	NoPeer            = Code{"WL203", "no-peer", "A peer selects none of the known pods."}
@@ -74,12 +76,12 @@ const (
 	Note    Severity = "note"
 )
 
-// Severity returns the severity of all findings with this code.
+// Severity returns the severity of findings with this code, unless they are unsure.
 func (c Code) Severity() Severity {
 	switch c {
-	case Refused, ExceptOutside:
+	case Refused, ExceptOutside, NotRead:
 		return Error
-	case OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains:
+	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains:
 		return Note
 	}
 	return Warning
@@ -88,9 +90,9 @@ func (c Code) Severity() Severity {
 // Codes returns all codes, in order.
 func Codes() []Code {
 	return []Code{
-		Refused, ExceptOutside, UnknownCode, NotTaken,
+		Refused, ExceptOutside, UnknownCode, NotTaken, NotRead,
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
-		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress,
+		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer,
 		Overridden, Shadowed, RedundantPeer,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,

@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // IgnoreAnnotation lists, with commas, codes not to report of an object.
@@ -28,6 +29,7 @@ type World struct {
 	HostPods   []simulate.Pod  // of the host network
 	Nodes      []simulate.Host // with their addresses
 	Namespaces []Namespace     // all that are known; empty: unknown
+	Partial    bool            // objects that may create pods and namespaces were not read
 }
 
 // Namespace is a Namespace object, or a namespace of pods without one.
@@ -48,6 +50,7 @@ type Finding struct {
 	Field    string // path in the object; empty: the whole
 	Reason   string // what happens
 	Fix      string // what to do
+	Unsure   bool   // objects that were not read may refute it
 }
 
 // String prints "file:line: WL101 reason; fix".
@@ -57,10 +60,10 @@ func (f Finding) String() string {
 		place += fmt.Sprintf(":%d", f.Line)
 	}
 	name := f.Code.Name
-	if f.Code.Severity() == Note {
+	if f.Severity() == Note {
 		name += " (note)"
 	}
-	return fmt.Sprintf("%s: %s %s: %s; %s", place, f.Code.ID, name, f.Reason, f.Fix)
+	return spell.Printable(fmt.Sprintf("%s: %s %s: %s; %s", place, f.Code.ID, name, f.Reason, f.Fix))
 }
 
 // Run checks the objects against themselves, each other and the world. Findings
@@ -77,7 +80,7 @@ func Check(objects []k8s.Object, w World, opts k8s.Options) (found []Finding, le
 }
 
 func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linter {
-	l := &linter{world: w, most: most, known: newKnown(w), dead: map[string]bool{}, unseen: map[string]bool{}, fields: map[field]bool{}, idle: map[*types.Rule]bool{}}
+	l := &linter{world: w, cluster: opts.ClusterName, typos: map[string]bool{}, most: most, known: newKnown(w), dead: map[string]bool{}, unseen: map[string]bool{}, fields: map[field]bool{}, idle: map[*types.Rule]bool{}}
 	for i := range objects {
 		l.add(&objects[i], opts)
 	}
@@ -97,6 +100,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 		l.exposure(p)
 		l.labelKeys(p)
 	}
+	l.doubtAbsences()
 	slices.SortStableFunc(l.found, Compare)
 	l.found = slices.Compact(l.found) // the parts of a rule share their peers
 	return l
@@ -129,6 +133,8 @@ func Unheeded(file string, line int, field, text string) Finding {
 // linter collects findings.
 type linter struct {
 	world   World
+	cluster string          // its name
+	typos   map[string]bool // reasons of findings that are probably misspellings
 	known   *known
 	parts   []part
 	found   []Finding

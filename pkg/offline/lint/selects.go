@@ -29,7 +29,11 @@ func (l *linter) selects(p part) {
 		return
 	}
 	for _, m := range p.missing {
-		l.report(p, NoReference, m.Path, "correct the name, or create the missing object", "%s: %s", m.Path, m.Problem)
+		if strings.Contains(m.Problem, " Service default/kubernetes,") { // every cluster has this Service
+			continue
+		}
+		why, fix, _ := strings.Cut(m.Problem, "; ")
+		l.report(p, NoReference, m.Path, cmp.Or(fix, "correct the name, or create the missing object"), "%s: %s", m.Path, why)
 	}
 	if !p.misses(p.subjectPath()) {
 		l.subject(p)
@@ -77,7 +81,7 @@ func (l *linter) subject(p part) {
 			"the selected pods use the network of their node, so the policy does not apply to them")
 		return
 	}
-	l.report(p, NoSubject, field, l.relabel(s), "%s, so the policy selects no pod", l.lacking(s))
+	l.reportUnmatched(p, NoSubject, field, s, "the policy selects no pod")
 }
 
 // peer reports a label selector that nothing known matches.
@@ -116,7 +120,7 @@ func (l *linter) peer(p part, r *types.Rule, i int, s labels.Selector) {
 			return
 		}
 	}
-	l.report(p, NoPeer, p.peerPath(r, i), l.relabel(s), "%s, so the peer matches nobody", l.lacking(s))
+	l.reportUnmatched(p, NoPeer, p.peerPath(r, i), s, "the peer matches nobody")
 }
 
 // hostPodOf names the first pod of the host network that the selector matches.

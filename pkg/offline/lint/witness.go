@@ -141,3 +141,18 @@ func sourceOf(rs []labels.Requirement) string {
 	}
 	return labels.SourceK8s
 }
+
+// completed gives a witness the labels that every real pod has: the name of its cluster, and
+// that of its namespace in both forms.
+func (l *linter) completed(a labels.LabelArray) labels.LabelArray {
+	namespace, _ := a.Get(labels.SourceK8s, labels.KeyPodNamespace)
+	if name, ok := a.Get(labels.SourceK8s, labels.KeyNamespaceName); ok && namespace == "" {
+		namespace = name
+	}
+	for key, value := range map[string]string{labels.KeyCluster: l.cluster, labels.KeyPodNamespace: namespace, labels.KeyNamespaceName: namespace} {
+		if _, ok := a.Get(labels.SourceK8s, key); !ok && value != "" {
+			a = a.With(labels.New(labels.SourceK8s, key, value))
+		}
+	}
+	return a
+}

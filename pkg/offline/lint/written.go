@@ -135,7 +135,10 @@ func (l *linter) cilium(p part, s *api.Rule) {
 				"%s: [] matches nobody, so the element has no effect", e.emptyList)
 		}
 		deny := e.section == types.SectionIngressDeny || e.section == types.SectionEgressDeny
-		if e.empty && (deny || e.of > 1) {
+		// Alone in its direction, {} is a common way to turn on default deny for a namespace.
+		isolates := e.section == types.SectionIngressDeny && len(s.Ingress) == 0 && s.EnableDefaultDeny.Ingress == nil ||
+			e.section == types.SectionEgressDeny && len(s.Egress) == 0 && s.EnableDefaultDeny.Egress == nil
+		if e.empty && (deny && (!isolates || len(podPart(p.policy.Subject)) > 0) || e.of > 1) {
 			fix := "remove the element, or give it peers or ports"
 			if deny {
 				fix = "write an element with entities [all] to deny everybody"

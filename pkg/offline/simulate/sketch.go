@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -28,6 +29,7 @@ type Sketch struct {
 	Mode       types.Mode
 	Filter     *labels.Filter        // of labels that make identities; nil: the default one
 	APIServers map[netip.Addr]string // see World
+	PodRanges  []PodRange            // for pods without addresses; a family without one has the pool of a lab
 }
 
 // SketchedPod is a pod without numbers. One without addresses gets one of each
@@ -129,11 +131,15 @@ func (s Sketch) World() (World, error) {
 	}
 	w.Pods = slices.Grow(w.Pods, len(s.Pods))
 	var pod Pod
+	ranges := rangeAllocator{s.PodRanges, used, map[netip.Prefix]netip.Addr{}}
 	for i, p := range s.Pods {
 		if len(p.Addrs) == 0 {
 			var err error
 			if p.Addrs, err = pool.take(); err != nil {
 				return w, err
+			}
+			for j, a := range p.Addrs {
+				p.Addrs[j] = ranges.replace(a, cmp.Or(p.Node, s.Node))
 			}
 		}
 		if i > 0 && p.isReplicaOf(s.Pods[i-1]) { // they share labels and ports

@@ -14,7 +14,7 @@ spec:
   podSelector: {matchLabels: {app.kubernetes.io/version: "1.2"}} # want WL403
   policyTypes: [Ingress, Egress]
   ingress:
-    - from: [{ipBlock: {cidr: 0.0.0.0/0}}] # want WL401
+    - from: [{ipBlock: {cidr: 0.0.0.0/0}}] # want WL401 # want WL117
   egress:
     - to: [{ipBlock: {cidr: 203.0.113.0/24}}] # want WL402
     - to: [{podSelector: {matchExpressions: [{key: pod-template-hash, operator: Exists}]}}] # want WL404

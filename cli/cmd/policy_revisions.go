@@ -1,0 +1,82 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/weirnet/weir/internal/repo"
+	"github.com/weirnet/weir/pkg/filesource"
+)
+
+const revisionHelp = "Either side may be a git revision: REV:PATH, with PATH from the current folder, or REV alone for the path of the other side."
+
+// checkout is a temporary folder with a git revision.
+type checkout struct {
+	dir   string
+	label string // replaces dir in the names of files
+}
+
+func isPath(arg string) bool {
+	_, err := os.Lstat(arg)
+	return err == nil || arg == filesource.Stdin
+}
+
+// side returns the path for an argument of diff or ci, and checks it out if it is a revision.
+// Files of the new side keep their plain names, which code scanning needs. The caller must call
+// removeCheckouts.
+func (in *input) side(ctx context.Context, arg, other string, old bool) (string, error) {
+	if isPath(arg) {
+		return arg, nil
+	}
+	revision, path, explicit := strings.Cut(arg, ":")
+	from := "."
+	switch info, err := os.Stat(other); {
+	case explicit:
+	case err != nil:
+		_, path, _ = strings.Cut(other, ":")
+	case info.IsDir():
+		from = other
+	case info.Mode().IsRegular():
+		from, path = filepath.Dir(other), filepath.Base(other)
+	}
+	c := checkout{}
+	if old {
+		c.label = revision + ":"
+	}
+	var err error
+	if c.dir, err = os.MkdirTemp("", "weir-revision-"); err != nil {
+		return "", err
+	}
+	in.checkouts = append(in.checkouts, c)
+	dir, err := repo.Checkout(ctx, from, revision, c.dir)
+	if errors.Is(err, repo.ErrNoRevision) {
+		_, missing := filesource.Stat(arg)
+		return "", fmt.Errorf("%w\nit is also %w", missing, err)
+	} else if err != nil {
+		return "", fmt.Errorf("reading the revision %s: %w", revision, err)
+	}
+	path = filepath.Join(dir, path)
+	switch {
+	case !strings.HasPrefix(path, c.dir):
+		return "", fmt.Errorf("%s leaves the repository; give a path inside it", arg)
+	case isPath(path):
+		return path, nil
+	case old && !explicit: // the change adds the first policies
+		in.rendered.Store(path, &filesource.Rendered{})
+		return path, nil
+	}
+	return "", fmt.Errorf("the revision %s has no %s; correct the path", revision, strings.TrimPrefix(in.fileName(path), c.label))
+}
+
+func (in *input) removeCheckouts() {
+	for _, c := range in.checkouts {
+		if err := os.RemoveAll(c.dir); err != nil {
+			in.command.PrintErrln("weir:", err)
+		}
+	}
+	in.checkouts = nil
+}

@@ -1,0 +1,45 @@
+package lint
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// Severity returns the severity of the code, or Note for an unsure finding.
+func (f Finding) Severity() Severity {
+	if f.Unsure {
+		return Note
+	}
+	return f.Code.Severity()
+}
+
+// absences are the codes that say that something does not exist.
+var absences = []Code{NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, NoReference, NoNamespaceObject}
+
+// doubtAbsences marks the findings that objects outside a partial world could refute.
+func (l *linter) doubtAbsences() {
+	for i := range l.found {
+		f := &l.found[i]
+		f.Unsure = l.world.Partial && slices.Contains(absences, f.Code) && !l.typos[f.Reason]
+	}
+}
+
+// isTypo reports whether a value differs from a known one only by a slip of one letter. Short
+// names and numbered ones often differ that little on purpose.
+func isTypo(value string, known []string) bool {
+	return len(value) >= 5 && slices.ContainsFunc(known, func(k string) bool {
+		return spell.Distance(value, k) == 1 && value[:2] == k[:2] && !strings.ContainsAny(value+k, "0123456789") && value[len(value)-2] != '-'
+	})
+}
+
+// reportUnmatched reports a selector that matches no known pod.
+func (l *linter) reportUnmatched(p part, c Code, path string, s labels.Selector, effect string) {
+	reason := l.lacking(s) + ", so " + effect
+	if r, ok := l.unmet(s); ok && l.world.Partial && len(r.Values) == 1 {
+		l.typos[reason] = isTypo(r.Values[0], l.valuesOf(r.Key))
+	}
+	l.report(p, c, path, l.relabel(s), "%s", reason)
+}
