@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -100,8 +101,13 @@ func (o *operator) run(ctx context.Context) error {
 	o.log.Info("starting", "version", version.String())
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { status.Run(ctx, client, o.log); return nil })
+	var triedCRDs atomic.Bool // a refusal must not keep the webhook out of its Service
 	if o.crds {
-		g.Go(o.keep(ctx, "CRDs", period, func(ctx context.Context) error { return crds.Ensure(ctx, client, "cilium.io") }))
+		g.Go(o.keep(ctx, "CRDs", period, func(ctx context.Context) error {
+			err := crds.Ensure(ctx, client, "cilium.io")
+			triedCRDs.CompareAndSwap(false, ctx.Err() == nil)
+			return err
+		}))
 	}
 	if o.crds && o.ownKinds {
 		g.Go(o.keep(ctx, "own-CRDs", period, func(ctx context.Context) error { return crds.Ensure(ctx, client, v1alpha1.Group) }))
@@ -127,6 +133,8 @@ func (o *operator) run(ctx context.Context) error {
 		mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 			if _, err := o.certificates.Get(nil); err != nil && o.webhookAddr != "" {
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			} else if o.crds && !triedCRDs.Load() {
+				http.Error(w, "the CRDs of policies are still being installed", http.StatusServiceUnavailable)
 			}
 		})
 		g.Go(o.serve(ctx, "--health-addr", &http.Server{Addr: o.healthAddr, Handler: mux}))

@@ -73,6 +73,7 @@ func runDay(t *testing.T, kubeProxy bool) {
 	d.deploy("idle")
 	d.awaitIdleClients("idle")
 	d.serveOutside()
+	d.must("kubectl wait --for=condition=Enforced --timeout=2m ciliumnetworkpolicy/proxied") // nginx looks its server up only once
 	d.deploy("gateway")
 	d.deploy("clients")
 
