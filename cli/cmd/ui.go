@@ -32,6 +32,7 @@ type uiOptions struct {
 	flowServer
 	port                       uint16
 	folder                     string
+	fragment                   string // of the printed address
 	node, cluster, enforcement string // with which the folder is read
 }
 
@@ -67,19 +68,19 @@ func (a *app) serveUI(ctx context.Context, o uiOptions) error {
 	if _, err := source.GetStatus(ctx, &flowv1.GetStatusRequest{}); err != nil {
 		return serverError(source, err)
 	}
-	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o.port)
+	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o)
 }
 
 // servePage gives a page its secret, and serves it until ctx ends.
-func (a *app) servePage(ctx context.Context, page *ui.Page, port uint16) error {
-	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+func (a *app) servePage(ctx context.Context, page *ui.Page, o uiOptions) error {
+	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", o.port))
 	if err != nil {
 		return fmt.Errorf("%w; give another --port", err)
 	}
 	page.Secret = rand.Text()
 	s := &http.Server{Handler: page.Handler(), ReadHeaderTimeout: time.Minute}
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	fmt.Fprintf(a.out, "open http://%s/%s/ in a browser; end with Ctrl-C\n", l.Addr(), page.Secret)
+	fmt.Fprintf(a.out, "open http://%s/%s/%s in a browser; end with Ctrl-C\n", l.Addr(), page.Secret, o.fragment)
 	if err := s.Serve(l); ctx.Err() == nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -12,8 +13,9 @@ import (
 
 // uiSources are the sources of weir ui besides an agent or a relay.
 type uiSources struct {
-	live  liveCluster
-	files offline
+	live      liveCluster
+	files     offline
+	fileFlags []*pflag.Flag
 }
 
 // flags adds those of a cluster, and those of weir policy table that choose how a folder is read.
@@ -23,19 +25,22 @@ func (s *uiSources) flags(c *cobra.Command) *cobra.Command {
 		if f.Name != "context" && c.Flags().Lookup(f.Name) == nil { // here --context is kubectl's
 			f.Usage = "with FOLDER: " + f.Usage
 			c.Flags().AddFlag(f)
+			s.fileFlags = append(s.fileFlags, f)
 		}
 	})
+	c.Flags().Lookup("namespace").Usage += "; without: if given, the page opens with it"
 	s.files.command = c
 	return c
 }
 
 func (s *uiSources) readFolder(path string) (folderview.Input, error) {
+	s.files.rendered.Clear() // the files may have changed
 	f, err := s.files.read(path)
 	if err != nil {
 		return folderview.Input{}, err
 	}
 	in := folderview.Input{Path: f.Path, Sketch: f.Sketch}
-	for _, p := range f.Unread {
+	for _, p := range slices.Concat(f.Gaps, f.Unread, addressWarning(f, "", "")) {
 		in.Unread = append(in.Unread, p.String())
 	}
 	return in, nil
@@ -51,7 +56,14 @@ func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []strin
 		if _, err := view.Table(); err != nil {
 			return err
 		}
-		return a.servePage(ctx, &ui.Page{Folder: view}, o.port)
+		return a.servePage(ctx, &ui.Page{Folder: view}, o)
+	}
+	for _, f := range s.fileFlags {
+		if f.Changed && f.Name == "namespace" {
+			o.fragment = "#namespace=" + f.Value.String()
+		} else if f.Changed {
+			return usageError{"--" + f.Name + " says how a folder is read; give FOLDER, or leave the flag out"}
+		}
 	}
 	wanted, err := s.live.wanted()
 	if err != nil {
@@ -65,5 +77,5 @@ func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []strin
 		return err
 	}
 	defer source.Close()
-	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o.port)
+	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o)
 }

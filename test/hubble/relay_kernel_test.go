@@ -91,7 +91,9 @@ func TestStep8TheRelayOverThreeNodes(t *testing.T) {
 	require.Equal(t, first(), first("--server=198.19.0.1:4244", "--tls-dir="+certs))
 	require.Contains(t, first("-ojsonpb"), `"pod_name":"a"`)
 
-	page := background(t, n1.Node(), "weir", "ui", viaRelay).url()
+	ui := background(t, n1.Node(), "weir", "ui", viaRelay, "-n", "t")
+	ui.await("/#namespace=t ")
+	page := ui.url()
 	ask := func(question string, flags ...string) string {
 		return run(t, n1.Node(), "curl", append(flags, "-sS", "--noproxy", "*", page+"api/"+question)...)
 	}
