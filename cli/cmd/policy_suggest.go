@@ -80,6 +80,10 @@ func (a *app) policySuggest() *cobra.Command {
 }
 
 func (a *app) runSuggest(events []gen.Event, o suggest.Options, namespace string) error {
+	// A frame that the node cannot parse, such as IPv6 on a node without it, has no addresses.
+	events = slices.DeleteFunc(events, func(e gen.Event) bool {
+		return e.Type == gen.EventDrop && e.Source.IP == "" && e.Destination.IP == "" && (len(e.Source.Labels) == 0 || len(e.Destination.Labels) == 0)
+	})
 	if namespace != "" {
 		inside := func(pod string) bool { return strings.HasPrefix(pod, namespace+"/") }
 		events = slices.DeleteFunc(events, func(e gen.Event) bool {

@@ -112,3 +112,14 @@ func TestSuggestWarnsIfAPolicyAllowsNothing(t *testing.T) {
 		require.Equal(t, e.Verdict == gen.VerdictDeny, strings.Contains(errOut, "shop/suggested-frontend allows nothing"), errOut)
 	}
 }
+
+func TestSuggestSkipsDroppedFramesWithoutAddresses(t *testing.T) {
+	const pod = `"labels": ["k8s:app=web", "k8s:io.kubernetes.pod.namespace=shop"]`
+	file := filepath.Join(t.TempDir(), "flows.jsonl")
+	require.NoError(t, os.WriteFile(file, []byte(`{"type": "drop", "verdict": "deny", "direction": "egress", "proto": "0", "reason": "unknown-l3", "source": {`+pod+`}}
+{"type": "verdict", "verdict": "allow", "direction": "egress", "proto": "TCP", "source": {"ip": "10.0.0.2", `+pod+`}, "destination": {"ip": "203.0.113.1", "port": 443}}
+`), 0o600))
+	code, out, errOut := runWeir(t, "policy", "suggest", file)
+	require.Equal(t, exitOK, code, errOut)
+	require.Contains(t, out, "203.0.113.1")
+}
