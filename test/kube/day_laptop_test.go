@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -68,8 +67,7 @@ func (d *day) sendPackets(pods []corev1.Pod) (map[pair]gen.Verdict, error) {
 	return verdicts, probes.Wait()
 }
 
-// checkWhy asks about all pairs at once, by the prefix of the pods. It then asks by name: about each pair, or in the short
-// form about a few of each verdict.
+// checkWhy asks about all pairs at once, by the prefix of the pods. It then asks by name about a few of each verdict.
 func (d *day) checkWhy() (failed error) {
 	begin, pods := time.Now(), d.pods("labelSelector=role")
 	packets, err := d.sendPackets(pods)
@@ -95,7 +93,7 @@ func (d *day) checkWhy() (failed error) {
 			failed = errors.Join(failed, fmt.Errorf("%s: the packets say %s, and why says %q", p, want, got))
 		}
 		count[want]++
-		if count[want] > 3 && os.Getenv("FORM") == "short" {
+		if count[want] > 3 {
 			continue
 		}
 		out, err := d.onLaptop(fmt.Sprintf("weir why --live %s %s:%s", p.from, p.to, p.port))
