@@ -97,7 +97,7 @@ func TestLiveObjectsTellUnreadKindsFromAbsentOnes(t *testing.T) {
 		if !allowed {
 			w.WriteHeader(http.StatusForbidden)
 		}
-		fmt.Fprint(w, answer)
+		_, _ = fmt.Fprint(w, answer)
 	})
 	objects, err := live.objects(t.Context())
 	require.NoError(t, err)

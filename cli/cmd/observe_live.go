@@ -31,7 +31,7 @@ func (a *app) history(ctx context.Context, live *liveCluster, q flowQuery) (even
 	err = source.EachFlow(ctx, q.request(true), nil, func(m *observerpb.GetFlowsResponse) error {
 		if status := m.GetNodeStatus(); status != nil {
 			complete = false
-			fmt.Fprintln(a.errOut, "weir:", wire.NodeNotice(status))
+			_, _ = fmt.Fprintln(a.errOut, "weir:", wire.NodeNotice(status))
 			return nil
 		}
 		events = append(events, gen.Event{})

@@ -61,7 +61,7 @@ func (a *app) dumpCluster(ctx context.Context, live *liveCluster, nodes []string
 			mu.Lock()
 			defer mu.Unlock()
 			if problem != nil {
-				fmt.Fprintf(a.errOut, "warning: collecting only the logs of the node %s: %s\n", node, printable(problem.Error()))
+				_, _ = fmt.Fprintf(a.errOut, "warning: collecting only the logs of the node %s: %s\n", node, printable(problem.Error()))
 			}
 			if file.Len() > maxClusterDump {
 				return errors.New("the archive would exceed 1 GiB; choose some nodes with --node")

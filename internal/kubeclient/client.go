@@ -108,7 +108,7 @@ func (c *Client) read(ctx context.Context, path string, query url.Values) ([]byt
 	if err != nil {
 		return nil, fmt.Errorf("the API server of the context %q does not answer: %w; check that this works: kubectl version", c.Context, err)
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxPage))
 	if response.StatusCode == http.StatusOK {
 		return body, err

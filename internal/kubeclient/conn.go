@@ -38,7 +38,7 @@ func (c *Client) dial(ctx context.Context, pod Pod, carry func(ctx context.Conte
 		_ = conn.SetReadDeadline(time.Time{})
 		return conn, nil
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	select {
 	case err := <-ended:
 		if err != nil {

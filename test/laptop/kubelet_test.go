@@ -27,7 +27,7 @@ func (k *kubelet) handler() http.Handler {
 	mux.HandleFunc("/exec/{namespace}/{pod}/agent", k.exec)
 	mux.HandleFunc("/portForward/{namespace}/relay", k.forward)
 	mux.HandleFunc("/containerLogs/{namespace}/{pod}/agent", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintln(w, "weir-agent: last words")
+		_, _ = fmt.Fprintln(w, "weir-agent: last words")
 	})
 	return mux
 }
@@ -45,7 +45,7 @@ func upgrade(w http.ResponseWriter, r *http.Request, protocol string, count int,
 	if conn == nil {
 		return
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	streams := map[string]httpstream.Stream{}
 	for range count {
 		select {
@@ -87,7 +87,7 @@ func (k *kubelet) exec(w http.ResponseWriter, r *http.Request) {
 		if cmd.Run() != nil {
 			status = fmt.Sprintf(`{"status": "Failure", "reason": "NonZeroExitCode", "details": {"causes": [{"reason": "ExitCode", "message": "%d"}]}}`, cmd.ProcessState.ExitCode())
 		}
-		fmt.Fprint(streams["error"], status)
+		_, _ = fmt.Fprint(streams["error"], status)
 	})
 }
 
@@ -95,10 +95,10 @@ func (k *kubelet) forward(w http.ResponseWriter, r *http.Request) {
 	upgrade(w, r, "portforward.k8s.io", 2, func(streams map[string]httpstream.Stream) {
 		relay, err := net.Dial("unix", k.relaySocket)
 		if err != nil {
-			fmt.Fprint(streams["error"], err)
+			_, _ = fmt.Fprint(streams["error"], err)
 			return
 		}
-		defer relay.Close()
+		defer func() { _ = relay.Close() }()
 		go func() { _, _ = io.Copy(streams["data"], relay) }()
 		_, _ = io.Copy(relay, streams["data"])
 	})

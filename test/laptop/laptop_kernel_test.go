@@ -104,6 +104,7 @@ func (s *scene) allNodesAnswer(t *testing.T) {
 func (s *scene) missingRightsAreNamed(t *testing.T) {
 	const asAnn = " --as ann --agent-namespace network"
 	s.run(t, 2, "weir status"+asAnn, "the right to list pods in the namespace network")
+	s.run(t, 2, "weir policy lint --as ann", "cannot list .*networkpolicies", "the right to list namespaces in the whole cluster")
 	s.grant(t, "ann", "list", "pods")
 	for _, command := range []string{"status", "observe", "why shop/api shop/db:80", "sysdump", "policy suggest"} {
 		s.run(t, 2, "weir "+command+asAnn, "the right to create pods/exec in the namespace network")

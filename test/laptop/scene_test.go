@@ -52,7 +52,7 @@ func newScene(t *testing.T, env *testutils.Env) *scene {
 	files := map[string]string{"shop.yaml": "---" + shop}
 	var pods []lab.Pod
 	for i, p := range []struct{ name, tier string }{{"frontend", "front"}, {"db", "back"}, {"api", "back"}, {"batch", "jobs"}} {
-		text := fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: shop, labels: {app: %[1]s, tier: %s}},
+		text := fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: shop, labels: {pod: %[1]s, app: %[1]s, tier: %s}},
   spec: {nodeName: n%d, containers: [{name: c, image: c, ports: [{name: http, containerPort: 80}]}]}}`, p.name, p.tier, i%2+1)
 		s.create(t, "namespaces/shop/pods", text)
 		files[p.name+".yaml"] = box.PodYAML("shop", p.name, "app="+p.name+",tier="+p.tier, "http=80")
