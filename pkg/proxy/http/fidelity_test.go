@@ -292,3 +292,17 @@ func TestTheRecordOfARefusalHasPathRuleAndTheSentenceThatTheClientGot(t *testing
 		require.NotContains(t, record.Reason, "secret")
 	}
 }
+
+func TestADeniedUploadInHTTP2EndsWithItsStatusAndNoReset(t *testing.T) {
+	addr := newRig(t, "127.0.0.1:1").addr
+	body, upload := io.Pipe()
+	sent := make(chan error)
+	go func() {
+		_, err := upload.Write(make([]byte, 8*streamWindow))
+		_ = upload.Close()
+		sent <- err
+	}()
+	start := time.Now()
+	require.Equal(t, 403, connect(t, addr, true).do("PUT", "/private", nil, body).StatusCode)
+	require.True(t, <-sent == nil || time.Since(start) >= lingerTimeout, "the upload was cut short")
+}

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/weirnet/weir/pkg/policy/l7"
 )
@@ -129,6 +130,11 @@ func refuseStream(w http.ResponseWriter, r *http.Request, refused *refusal) {
 		h.Set("Grpc-Status", code)
 		h.Set("Grpc-Message", strings.ReplaceAll(refused.text(), "%", "%25"))
 		return
+	}
+	// An answer during an upload resets the stream, and some clients report that instead of the status.
+	if refused.status == http.StatusForbidden { // otherwise the transport may be reading the body
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(lingerTimeout))
+		_, _ = io.Copy(io.Discard, r.Body)
 	}
 	http.Error(w, refused.text(), refused.status)
 }
