@@ -89,6 +89,7 @@ type recorded struct {
 	cluster  string                              // of the pods judged
 	requests map[leg]requests
 	answers  map[string]map[netip.Addr]map[string]bool // by group, the names that it got an address for
+	upgraded int                                       // requests after which their connection changed its protocol
 	skipped  int                                       // events that are no verdicts, or of port 0
 	audited  int                                       // events of what passed because its endpoint only audits
 }

@@ -45,6 +45,9 @@ func (r *recorded) request(e gen.Event, f flow, dir types.Direction) bool {
 		r.requests[key][tlsPrefix+e.L7.ServerName] = true
 	case l7.IsToken(e.L7.Method) && f.port.proto == wtypes.ProtoTCP:
 		path, _, _ := strings.Cut(e.L7.Path, "?")
+		if e.L7.Status == 101 {
+			r.upgraded++
+		}
 		if e.L7.Method == "CONNECT" && path == "" {
 			path = e.L7.Host
 		}
@@ -102,12 +105,16 @@ func (m *maker) proxied(flows []flow, dir types.Direction) (out []flow) {
 
 // l7Rules writes requests as rules. Events have no query, so every query is allowed.
 func (m *maker) l7Rules(s subject, p port, seen requests) *api.L7Rules {
-	out := &api.L7Rules{}
+	out, listed := &api.L7Rules{}, map[[3]string]bool{}
 	tooMuch := len(seen) > maxRequests
 	for _, r := range slices.Sorted(maps.Keys(seen)) {
 		tooMuch = tooMuch || len(r) > maxRequestBytes
 		if method, path, isHTTP := strings.Cut(r, " "); isHTTP {
-			out.HTTP = append(out.HTTP, m.httpRules(s, method, path)...)
+			for _, rule := range m.httpRules(s, method, path) {
+				if key := [3]string{rule.Method, rule.Path, rule.Host}; !listed[key] {
+					listed[key], out.HTTP = true, append(out.HTTP, rule)
+				}
+			}
 		} else if r == string(types.AnyName) {
 			out.DNS = append(out.DNS, api.FQDNSelector{MatchPattern: r})
 		} else {
@@ -135,8 +142,8 @@ func (m *maker) httpRules(s subject, method, target string) (rules []api.HTTPRul
 		m.note("%s/%s: servers read some recorded paths in different ways, so each reading is listed; check that you want all of them", s.namespace, s.name)
 	}
 	if err != nil { // only a rule for any path would allow it, and one odd request must not cause that
-		paths = []string{target}
-		m.note("%s/%s: a recorded request stays denied, because %s", s.namespace, s.name, err)
+		paths = []string{target} // a rule that never matches, because an empty list would allow all
+		m.note("%s/%s: %.80q stays denied, because %s", s.namespace, s.name, target, err)
 	}
 	for _, path := range paths {
 		rules = append(rules, api.HTTPRule{Method: regexp.QuoteMeta(method), Path: regexp.QuoteMeta(path) + `(\?.*)?`})

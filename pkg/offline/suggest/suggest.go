@@ -68,6 +68,9 @@ func From(events []gen.Event, o Options) (Result, error) {
 	if r.audited > 0 {
 		m.note("connections that passed only because of audit mode are allowed, unless the other end denied them (%s)", spell.Count(r.audited, "event"))
 	}
+	if r.upgraded > 0 {
+		m.note("requests after an upgrade, such as Java's to h2c, have no flows; unless these were WebSockets, record again under the rule {path: /.*} (%s)", spell.Count(r.upgraded, "upgrade"))
+	}
 	if r.skipped > 0 {
 		m.note("events without a verdict, or with port 0, which no policy can name, are ignored (%s)", spell.Count(r.skipped, "event"))
 	}
