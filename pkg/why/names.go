@@ -44,13 +44,19 @@ func (x Explainer) withNames(e target.End) target.End {
 // maxNames is the most names of one address in an explanation.
 const maxNames = 5
 
-// addrsOf returns the addresses that the proxy has learned for a name, or else those that have
-// expired for the source.
+// addrsOf returns the addresses of a name that are open for the source, or else those that have
+// expired for it, or else those of other pods.
 func (x Explainer) addrsOf(name string) (out []netip.Addr, err error) {
 	view, err := x.learned()
+	var ofOthers []netip.Addr
 	for _, r := range view.Records {
-		if r.Name.Name == types.CanonicalName(name) {
+		if r.Name.Name != types.CanonicalName(name) {
+			continue
+		}
+		if id, expired := x.Names.LookupFor(x.source.Endpoint, r.Addr); id != 0 && expired.IsZero() {
 			out = append(out, r.Addr)
+		} else {
+			ofOthers = append(ofOthers, r.Addr)
 		}
 	}
 	if out == nil && err == nil {
@@ -60,6 +66,9 @@ func (x Explainer) addrsOf(name string) (out []netip.Addr, err error) {
 				out = append(out, n.Addr)
 			}
 		}
+	}
+	if out == nil {
+		out = ofOthers
 	}
 	return slices.Compact(out), err
 }

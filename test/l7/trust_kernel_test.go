@@ -225,6 +225,9 @@ func (l *tenantsLab) tenantResolver(t *testing.T) {
 	l.weir(t, "why b/web n2.ok.test:81", 0)
 	require.Error(t, helloTo(l.client, planted[0], 2))
 	require.NoError(t, helloTo(l.tenant, planted[0], 2))
+	_, err := resolve(l.client, "udp", at(l.dns, 0, 5353), siteName(2), 1)
+	require.NoError(t, err)
+	require.NotContains(t, l.weir(t, "why a/web n2.ok.test:81", 0), planted[0].String())
 }
 
 func (l *tenantsLab) clusterResolver(t *testing.T) {
@@ -354,4 +357,5 @@ func (l *tenantsLab) inUse(t *testing.T) {
 	require.Regexp(t, expired, l.weir(t, "why a/web "+unused.String()+":81", 1))
 	l.awaitClosed(t, short)
 	require.Regexp(t, expired, l.weir(t, "why a/web n84.ok.test:81", 1))
+	require.NotContains(t, l.weir(t, "why a/web n84.ok.test:81", 1), "would be allowed")
 }

@@ -103,7 +103,8 @@ type Explanation struct {
 func Explain(x *policy.Index, q Question) Explanation {
 	e := explain(x, q)
 	for _, j := range e.judgements() {
-		if j.Verdict == e.Verdict && !j.closed() && !q.From.unidentified() && !q.To.unidentified() {
+		needsLookup := e.Verdict == types.Deny && q.To.Unnamed != "" // rather than another policy
+		if j.Verdict == e.Verdict && !needsLookup && !j.closed() && !q.From.unidentified() && !q.To.unidentified() {
 			j.Changes = changes(x, q, e.Verdict, j)
 		}
 	}
