@@ -96,6 +96,9 @@ func lintSet(in *input, set []string) (found []lint.Finding, leftOut []string, p
 	for _, p := range problems {
 		if !p.Warning {
 			found = append(found, lint.Problem(p.File, p.Line, p.Field, p.Text))
+			if slices.Contains(snap.Refused, p) {
+				found[len(found)-1].Fix = "until then the object does not count here"
+			}
 		} else if p.NotTaken {
 			found = append(found, lint.Unheeded(p.File, p.Line, p.Field, p.Text))
 		}

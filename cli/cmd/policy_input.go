@@ -2,7 +2,6 @@ package cmd
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -39,7 +38,7 @@ type input struct {
 	told    map[string]bool   // warnings that have been printed
 
 	rendered  sync.Map // the results of render, by path
-	rereads   bool     // the command reads a path several times, and wants the same objects
+	named     bool     // the name of the cluster has been used
 	checkouts []checkout
 }
 
@@ -78,8 +77,11 @@ func (in *input) options(o filesource.Options) filesource.Options {
 // load reads folders, files and "-" together.
 func (in *input) load(paths []string) (*filesource.Snapshot, []source.Problem, error) {
 	defer collectLess()()
-	in.rereads = true
-	return folder.Load(slices.Concat(paths, in.contexts.current), in.options(filesource.Options{ClusterName: cmp.Or(in.cluster, clusterName)}))
+	name, err := in.clusterNameOf(paths[0])
+	if err != nil {
+		return nil, nil, err
+	}
+	return folder.Load(slices.Concat(paths, in.contexts.current), in.options(filesource.Options{ClusterName: name}))
 }
 
 // collectLess makes the garbage collector run less often until restore is called. The YAML

@@ -42,6 +42,7 @@ const offlineHelp = "The command needs no agent and no root. It reads a folder w
 
 // read reads a folder, a file or "-" for a command that is no gate, and says what was left out.
 func (o *offline) read(path string, more ...string) (*folder.Folder, error) {
+	defer o.rendered.Clear() // weir ui reads the folder again
 	f, err := o.readWith(folder.Read, path, more...)
 	if err != nil {
 		return nil, err
@@ -67,7 +68,11 @@ func (o *offline) readWith(read func(string, filesource.Options, types.Mode, ...
 		return nil, usageError{"--policy-enforcement: " + err.Error()}
 	}
 	defer collectLess()()
-	f, err := read(path, o.options(filesource.Options{ClusterName: o.cluster, NodeName: o.node, Labels: labels.DefaultFilter()}), mode, slices.Concat(more, o.contexts.current)...)
+	name, err := o.clusterNameOf(path)
+	if err != nil {
+		return nil, err
+	}
+	f, err := read(path, o.options(filesource.Options{ClusterName: name, NodeName: o.node, Labels: labels.DefaultFilter()}), mode, slices.Concat(more, o.contexts.current)...)
 	if err != nil {
 		return nil, err
 	}

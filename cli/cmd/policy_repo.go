@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -70,12 +71,28 @@ func (in *input) render(path string) (*filesource.Rendered, error) {
 	}
 	var out *filesource.Rendered
 	if result != nil {
+		in.adoptClusterName(result.Cluster, path)
 		out = &filesource.Rendered{Documents: result.Documents, Gaps: in.describeGaps(result.Gaps), Partial: slices.ContainsFunc(result.Gaps, func(g repo.Gap) bool { return g.Cause != repo.Unused })}
 	}
-	if in.rereads {
-		in.rendered.Store(path, out)
-	}
+	in.rendered.Store(path, out)
 	return out, nil
+}
+
+// adoptClusterName takes the name from the first repository that is read, so that both sides of a diff have the same.
+func (in *input) adoptClusterName(name, path string) {
+	if name != "" && name != clusterName && !in.named && !in.command.Flags().Changed("cluster-name") {
+		in.cluster = name
+		in.tell([]source.Problem{{File: in.fileName(path), Warning: true, Text: fmt.Sprintf("the cluster is taken to be called %q, as in its policies; the agents need this cluster-name too", name)}})
+	}
+}
+
+// clusterNameOf returns the name of the cluster, for which it must render the path.
+func (in *input) clusterNameOf(path string) (name string, err error) {
+	if isFolder(path) {
+		_, err = in.render(path)
+	}
+	in.named = true
+	return cmp.Or(in.cluster, clusterName), err
 }
 
 // describeGaps gives each failure a line, and sums up what is remote or unused.

@@ -97,6 +97,12 @@ func TestAFileOfTestsIsRunAgainstItsKustomization(t *testing.T) {
 	policySays(t, "test ./app/a_test.yaml", exitOK, "1 expectation passed")
 }
 
+func TestARepositoryTellsTheNameOfItsCluster(t *testing.T) {
+	inRepository(t, "kustomization.yaml", "resources: [a.yaml]", "a.yaml", webAndDB+strings.Replace(webPolicy("ingress: [{}]"), "app: web", "io.cilium.k8s.policy.cluster: home", 1))
+	policySays(t, "explain db web 1", exitNo, `called "home"`)
+	policySays(t, "explain db web 1 --cluster-name other", exitOK)
+}
+
 func TestKindsAndFilesOfOtherProgramsAreSkipped(t *testing.T) {
 	object := func(version, kind string) string {
 		return fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: x}}\n---\n", version, kind)
@@ -149,7 +155,8 @@ func TestLintDoesNotTakeTheUnseenForAbsent(t *testing.T) {
 		code       int
 	}{
 		{webPolicy(names) + dns, "0 findings", exitOK},
-		{webPolicy(names), "WL503", exitNo},
+		{remoteRelease + webPolicy(names), "WL503", exitNo},
+		{remoteRelease + webPolicy(names) + strings.Replace(dns, "io.cilium.k8s.policy.cluster", "dns", 1), "WL503 name-without-dns (note)", exitOK},
 		{webPolicy(fmt.Sprintf(service, "kubernetes")), "0 findings", exitOK},
 		{webPolicy(fmt.Sprintf(service, "gone")), "nobody; add the object, or correct the name\n", exitNo},
 		{remoteRelease + appNamed("tool") + dbPolicy(ingressFromWeb), "WL202 no-subject (note)", exitOK},

@@ -133,6 +133,11 @@ func (r *testRun) path(ctx context.Context, path string) error {
 		}
 		return err
 	}
+	if !isFolder(path) && !filesource.IsStream(path) {
+		if _, err := r.clusterNameOf(filepath.Dir(path)); err != nil {
+			return err
+		}
+	}
 	f, err := r.readWith(folder.ReadTests, path)
 	if err != nil {
 		return err

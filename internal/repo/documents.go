@@ -40,7 +40,7 @@ func (c *cluster) addUnvisited(all *inventory) {
 // documents returns each Kubernetes object once. Two different policies or workloads of one
 // name both stay, so that their reader reports them.
 func (c *cluster) documents() (out []k8s.Document) {
-	first := map[string]*object{}
+	kept := map[string][]*object{}
 	for _, o := range c.objects {
 		if !c.isObject(o) {
 			continue
@@ -49,16 +49,17 @@ func (c *cluster) documents() (out []k8s.Document) {
 			c.gap(Failed, o.file, o.node.Line, fmt.Sprintf("the repository has no value for %s, so %s %s is judged with a made-up one; give --var %s=VALUE",
 				strings.Join(missing, ", "), o.kind(), o.name(), missing[0]))
 		}
-		switch other := first[o.id(c.Namespace)]; {
-		case other == nil || o.kind() == k8s.KindTest || o.name() == "":
-			first[o.id(c.Namespace)] = o
+		id := o.id(c.Namespace)
+		switch others := kept[id]; {
+		case len(others) == 0 || o.kind() == k8s.KindTest || o.name() == "":
 		case o.kind() == "Namespace":
-			addMissing(field(other.node, "metadata"), field(o.node, "metadata"))
-			addMissing(field(other.node, "metadata", "labels"), field(o.node, "metadata", "labels"))
+			addMissing(field(others[0].node, "metadata"), field(o.node, "metadata"))
+			addMissing(field(others[0].node, "metadata", "labels"), field(o.node, "metadata", "labels"))
 			continue
-		case sameField(o, other, "spec") && sameField(o, other, "specs"):
+		case slices.ContainsFunc(others, func(other *object) bool { return sameField(o, other, "spec") && sameField(o, other, "specs") }):
 			continue
 		}
+		kept[id] = append(kept[id], o)
 		docs, err := k8s.FromNode(o.node, c.shown(o.file))
 		if err != nil {
 			c.fail(o.file, o.node.Line, err)

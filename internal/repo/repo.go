@@ -49,6 +49,7 @@ type Gap struct {
 type Result struct {
 	Documents []k8s.Document
 	Gaps      []Gap
+	Cluster   string // its name, if the policies tell it
 }
 
 const renderTimeout = 2 * time.Minute
@@ -100,7 +101,7 @@ func (t *tree) render() (*Result, error) {
 		return nil, err
 	}
 	c.addUnvisited(all)
-	r := &Result{Documents: c.documents()}
+	r := &Result{Documents: c.documents(), Cluster: c.name()}
 	slices.SortFunc(c.gaps, func(a, b Gap) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Text, b.Text))
 	})

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -23,8 +24,20 @@ var absences = []Code{NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPor
 func (l *linter) doubtAbsences() {
 	for i := range l.found {
 		f := &l.found[i]
-		f.Unsure = l.world.Partial && slices.Contains(absences, f.Code) && !l.typos[f.Reason]
+		f.Unsure = f.Unsure || l.world.Partial && slices.Contains(absences, f.Code) && !l.typos[f.Reason]
 	}
+}
+
+// mayLookUp reports whether unknown pods of a policy may have a label that gives them a DNS rule for a name.
+func (l *linter) mayLookUp(p part, name types.NameMatch) bool {
+	own := p.policy.Subject
+	if len(podPart(own)) > 0 && l.known.pods.any(own) {
+		return false
+	}
+	return slices.ContainsFunc(l.parts, func(other part) bool {
+		return slices.ContainsFunc(other.rules, func(r *types.Rule) bool { return r.L7 != nil && canLookUp(r.L7.DNS, name) }) &&
+			contradiction(labels.NewSelector(append(own.Requirements(), other.policy.Subject.Requirements()...)...)) == ""
+	})
 }
 
 // isTypo reports whether a value differs from a known one only by a slip of one letter. Short

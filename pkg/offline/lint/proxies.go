@@ -58,8 +58,12 @@ func (l *linter) proxies(c *cluster) {
 func (l *linter) reportEffect(p part, r *types.Rule, e *effect) {
 	for i, peer := range r.Peers {
 		if e.unlearned[peer.Name] {
+			before := len(l.found)
 			l.report(p, NameWithoutDNS, p.peerPath(r, i), "allow port 53 of the resolver with rules.dns that match the name",
 				"no DNS rule lets the pods look up %s, so the proxy does not learn its addresses from them", peer.Name)
+			if len(l.found) > before {
+				l.found[before].Unsure = l.world.Partial && l.mayLookUp(p, peer.Name)
+			}
 		}
 	}
 	switch {
