@@ -201,6 +201,7 @@ func TestDeepAndHugeFilesAreRefused(t *testing.T) {
 func TestDiffAndCITakeRevisions(t *testing.T) {
 	inRepository(t, ".gitattributes", "*.yaml export-ignore\n", "base/kustomization.yaml", "resources: [pods.yaml, db.yaml]", "base/pods.yaml", webAndDB,
 		"base/db.yaml", dbPolicy(ingressFromWeb), "prod/kustomization.yaml", "resources: [../base]")
+	write(t, "picture.png", strings.Repeat("\x00\n", 2<<20))
 	commit := func() {
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", "git init -q && git add . && git -c user.name=a -c user.email=a@example.org commit -qm a").CombinedOutput()
 		require.NoError(t, err, "%s", out)

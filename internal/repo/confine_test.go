@@ -61,6 +61,7 @@ func TestCyclesEscapesAndOversizeInputAreRefused(t *testing.T) {
 		"cycle of charts":  {files{"Chart.yaml": chartYAML + "dependencies: [{name: c, repository: 'file://.'}]"}, cycle},
 		"cycle of links":   {files{"Chart.yaml": chartYAML, "templates/up": "-> .."}, cycle},
 		"endless template": {files{"Chart.yaml": chartYAML, "templates/a.yaml": `{{ define "a" }}{{ include "a" . }}{{ end }}{{ include "a" . }}`}, "nested reference"},
+		"empty file":       {files{"kustomization.yaml": ""}, "is empty"},
 		"file outside":     {files{"kustomization.yaml": "resources: [../out/p.yaml]"}, leaves},
 		"base outside":     {files{"kustomization.yaml": "resources: [link]", "link": "-> ../out"}, leaves},
 		"template outside": {files{"Chart.yaml": chartYAML, "templates/p.yaml": "-> ../../out/p.yaml"}, leaves},

@@ -15,7 +15,7 @@ import (
 
 const (
 	gitTimeout       = time.Minute
-	maxRevisionBytes = 1 << 20
+	maxRevisionBytes = 1 << 30
 )
 
 // ErrNoRevision means that git does not know a revision.

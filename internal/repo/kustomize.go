@@ -137,8 +137,8 @@ func (b *build) kustomization(file string, text []byte, generated bool) ([]byte,
 	var err error
 	if generated {
 		k.Resources, err = b.listResources(dir)
-	} else {
-		err = k.Unmarshal(text)
+	} else if err = k.Unmarshal(text); err == nil && (len(text) == 0 || dir != b.dir || b.edit == nil) { // Flux accepts one without resources
+		err = k.CheckEmpty()
 	}
 	if err != nil {
 		return nil, err

@@ -36,8 +36,8 @@ func (c *cluster) isOwn(url string, plausible bool) bool {
 	return url == c.ownURL
 }
 
-// baseOf returns the folder from which a path of a deployer starts: the given one, or else the highest above the
-// deployer that has the path. An artifact may be made from a subfolder of the repository.
+// baseOf returns the folder from which a path of a deployer starts: the given one, or else the
+// highest above the deployer that has the path. An artifact may be made from a subfolder.
 func (c *cluster) baseOf(o *object, pattern string) (base string, found bool) {
 	base = c.top
 	for up := filepath.Dir(o.file); inside(c.top, up); up = filepath.Dir(up) {
