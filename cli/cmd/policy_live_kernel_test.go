@@ -35,7 +35,7 @@ metadata: {name: default}
 // forwardTo lets the goroutines of a command, which are outside the test's namespace, reach the server.
 func forwardTo(ctx context.Context, front net.Listener, s *apiserver.Server) {
 	pipe := func(to, from net.Conn) {
-		defer to.Close()
+		defer func() { _ = to.Close() }()
 		_, _ = io.Copy(to, from)
 	}
 	for {
@@ -53,7 +53,7 @@ func forwardTo(ctx context.Context, front net.Listener, s *apiserver.Server) {
 func TestPolicyCommandsReadAClusterWithoutWeir(t *testing.T) {
 	front, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	defer front.Close()
+	defer func() { _ = front.Close() }()
 	env := testutils.Kernel(t, apiserver.Needs()...)
 	s := apiserver.Start(t, apiserver.Options{Netns: env.Path()})
 	go forwardTo(t.Context(), front, s)

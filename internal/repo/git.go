@@ -67,7 +67,7 @@ func Checkout(ctx context.Context, dir, revision, into string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	// This file marks the top, and tells isOwn the remotes. Git fails if there are none.
 	remotes, _ := git(ctx, dir, "", "config", "--get-regexp", `^remote\..*\.url$`)
 	if err := (blob{path: ".git/config"}).write(root, bytes.ReplaceAll(remotes, []byte(".url "), []byte("\nurl = "))); err != nil {

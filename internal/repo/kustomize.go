@@ -144,7 +144,8 @@ func (b *build) kustomization(file string, text []byte, generated bool) ([]byte,
 		return nil, err
 	}
 	k.FixKustomization()
-	if k.CommonLabels != nil { // the same, without a warning from the library
+	//nolint:staticcheck // the new form of the old field avoids a warning from the library
+	if k.CommonLabels != nil {
 		k.Labels, k.CommonLabels = append(k.Labels, types.Label{Pairs: k.CommonLabels, IncludeSelectors: true}), nil
 	}
 	if dir == b.dir && b.edit != nil {

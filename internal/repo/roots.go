@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -240,17 +239,19 @@ func (t *tree) ask(roots []*root, why string) error {
 		return cmp.Or(b.count((*object).isPolicy)-a.count((*object).isPolicy), b.count((*object).isWorkload)-a.count((*object).isWorkload))
 	})
 	var text strings.Builder
-	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "%s holds several overlays or clusters (%s); choose one, or join several with commas:", t.shown(t.dir), spell.Printable(why))
-	for _, r := range roots[:min(listed, len(roots))] {
-		fmt.Fprintf(w, "\n  --root %s\t%s", spell.Printable(relative(t.dir, r.dir)), spell.Count(r.count((*object).isPolicy), "policy"))
+	shown, width := roots[:min(listed, len(roots))], 0
+	for _, r := range shown {
+		width = max(width, len(relative(t.dir, r.dir)))
+	}
+	fmt.Fprintf(&text, "%s holds several overlays or clusters (%s); choose one, or join several with commas:", t.shown(t.dir), spell.Printable(why))
+	for _, r := range shown {
+		fmt.Fprintf(&text, "\n  --root %-*s  %s", width, spell.Printable(relative(t.dir, r.dir)), spell.Count(r.count((*object).isPolicy), "policy"))
 		if slices.ContainsFunc(r.cluster.gaps, func(g Gap) bool { return g.Cause == Failed }) {
-			fmt.Fprint(w, ", not read in full")
+			text.WriteString(", not read in full")
 		}
 	}
 	if len(roots) > listed {
-		fmt.Fprintf(w, "\n  and %d more", len(roots)-listed)
+		fmt.Fprintf(&text, "\n  and %d more", len(roots)-listed)
 	}
-	_ = w.Flush() // a Builder does not fail
 	return errors.New(text.String())
 }
