@@ -26,7 +26,7 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 		{"label", "label", "either end matches this label `SELECTOR`"},
 		{"ip", "ip", "either end has this `ADDRESS`, or is in this CIDR"},
 		{"port", "port", "either end has this `PORT`"},
-		{"proto", "protocol", "the `PROTOCOL`: tcp, udp, sctp, icmp, http, dns or a number"},
+		{"proto", "protocol", "the `PROTOCOL`: tcp, udp, sctp, icmp, http, dns, tls or a number"},
 		{"verdict", "verdict", "the `VERDICT`: allow or deny, or the outcome: forwarded, redirected, dropped or audit"},
 		{"type", "type", "the `TYPE`: verdict, drop, audit, end, l7, agent or lost"},
 		{"policy", "policy", "the policy `[KIND/][NAMESPACE/]NAME` decided, by a rule or by default deny"},
