@@ -37,9 +37,10 @@ type input struct {
 	texts   sync.Map          // of the streams that have been read, by path
 	told    map[string]bool   // warnings that have been printed
 
-	rendered  sync.Map // the results of render, by path
-	named     bool     // the name of the cluster has been used
-	checkouts []checkout
+	rendered   sync.Map // the results of render, by path
+	named      bool     // the name of the cluster has been used
+	checkouts  []checkout
+	valueFiles map[string][]string // the own copies of --values, by the path of a side
 }
 
 // flags adds them to a command.

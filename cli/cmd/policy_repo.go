@@ -65,6 +65,9 @@ func (in *input) render(path string) (*filesource.Rendered, error) {
 	if slices.Contains(in.contexts.paths, path) && !in.contexts.alone {
 		o.Roots = nil
 	}
+	if own, ok := in.valueFiles[path]; ok {
+		o.ValueFiles = own
+	}
 	result, err := repo.Read(path, o)
 	if err != nil {
 		return nil, err

@@ -223,3 +223,25 @@ func TestDiffAndCITakeRevisions(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, left)
 }
+
+func TestEachSideOfAComparisonReadsItsOwnValues(t *testing.T) {
+	inRepository(t, "db/Chart.yaml", "{apiVersion: v2, name: db, version: 1.0.0}", "db/templates/pods.yaml", webAndDB,
+		"db/templates/policy.yaml", dbPolicy("ingress: {{ toJson .Values.rules }}"), "env/prod.yaml", "rules: []")
+	base := t.TempDir()
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", `cp -r db env "$0" && git init -q && git add . && git -c user.name=a -c user.email=a@example.org commit -qm a`, base).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	for rules, want := range map[string]int{"rules: []": exitOK, "rules: [{}]": exitNo} {
+		write(t, "env/prod.yaml", rules)
+		for _, sides := range []string{"HEAD db", "HEAD .", base + "/db db"} {
+			policySays(t, "diff "+sides+" --values env/prod.yaml", want)
+		}
+	}
+	write(t, "env/new.yaml", "rules: []")
+	policySays(t, "diff HEAD db --values env/new.yaml", exitOK, "which has no such file")
+}
+
+func TestExcludingTheRootPassesNoGate(t *testing.T) {
+	inRepository(t, "prod/kustomization.yaml", "resources: [gone.yaml]")
+	policySays(t, "ci . . --root prod", exitFailed, "correct it")
+	policySays(t, "ci . . --root prod --exclude prod", exitFailed, "leaves nothing of the root")
+}

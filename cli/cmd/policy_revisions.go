@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/internal/repo"
 	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/source"
 )
 
 const revisionHelp = "Either side may be a git revision: REV:PATH, with PATH from the current folder, or REV alone for the path of the other side."
@@ -30,6 +32,9 @@ func isPath(arg string) bool {
 // removeCheckouts.
 func (in *input) side(ctx context.Context, arg, other string, old bool) (string, error) {
 	if isPath(arg) {
+		if old && isFolder(arg) && isFolder(other) {
+			in.useOwnValues(arg, other, arg)
+		}
 		return arg, nil
 	}
 	revision, path, explicit := strings.Cut(arg, ":")
@@ -64,12 +69,33 @@ func (in *input) side(ctx context.Context, arg, other string, old bool) (string,
 	case !strings.HasPrefix(path, c.dir):
 		return "", fmt.Errorf("%s leaves the repository; give a path inside it", arg)
 	case isPath(path):
+		in.useOwnValues(path, from, dir)
 		return path, nil
 	case old && !explicit: // the change adds the first policies
 		in.rendered.Store(path, &filesource.Rendered{})
 		return path, nil
 	}
 	return "", fmt.Errorf("the revision %s has no %s; correct the path", revision, strings.TrimPrefix(in.fileName(path), c.label))
+}
+
+// useOwnValues lets a side read its own copies of the files of --values, or a change of those would
+// go unseen. The folder counterpart is to that side what folder is to the given files.
+func (in *input) useOwnValues(side, folder, counterpart string) {
+	files := slices.Clone(in.repo.ValueFiles)
+	folder, _ = filepath.Abs(folder) // without a current folder, Rel fails or the copy is missing
+	for i, file := range files {
+		absolute, _ := filepath.Abs(file)
+		relative, err := filepath.Rel(folder, absolute)
+		if own := filepath.Join(counterpart, relative); err == nil && isPath(own) {
+			files[i] = own
+		} else {
+			in.tell([]source.Problem{{File: in.fileName(file), Warning: true, Text: "these values also count for " + in.fileName(side) + ", which has no such file"}})
+		}
+	}
+	if in.valueFiles == nil {
+		in.valueFiles = map[string][]string{}
+	}
+	in.valueFiles[side] = files
 }
 
 func (in *input) removeCheckouts() {

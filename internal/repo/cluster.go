@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -166,7 +167,7 @@ func (c *cluster) find(kind, namespace, name string) *object {
 // fail records that a file or folder cannot be read.
 func (c *cluster) fail(path string, line int, err error) {
 	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), c.dir, c.shown(c.dir))), " ")
-	if path != c.dir {
+	if path != c.dir && !slices.ContainsFunc(c.Roots, func(root string) bool { return filepath.Join(c.dir, root) == path }) {
 		text += "; to go on without it, give --exclude " + relative(c.dir, path)
 	} else {
 		text += "; correct it"

@@ -151,6 +151,9 @@ func (t *tree) choose(all *inventory) (*cluster, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--root: %w; give a path from %s", err, t.shown(t.dir))
 		}
+		if t.excluded(dir) {
+			return nil, fmt.Errorf("--exclude leaves nothing of the root %s; remove one of the two flags", t.shown(dir))
+		}
 		if kustomizationIn(dir) != "" || isChart(dir) {
 			chosen = append(chosen, &root{dir: dir, paths: []string{dir}})
 			continue
