@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/clusterflows"
+	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 )

@@ -14,7 +14,7 @@ import (
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/clusterflows"
+	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/hubble/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/bothends"
+	"github.com/weirnet/weir/cli/internal/bothends"
 	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/target"

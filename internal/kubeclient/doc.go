@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// cli/cmd and internal/clusterflows call it. In an agent's pod, "weir dial-stdio" is the other end of a connection.
+// cli/cmd and cli/internal/clusterflows call it. In an agent's pod, "weir dial-stdio" is the other end of a connection.
 //
 // # Rules
 //

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// pkg/target and internal/bothends call it.
+// pkg/target and cli/internal/bothends call it.
 //
 // # Rules
 //
