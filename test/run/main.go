@@ -71,7 +71,7 @@ func run(patterns []string) error {
 	byNiceness := map[string][]string{}
 	for p := range strings.FieldsSeq(string(packages)) {
 		niceness := "5"
-		if _, name, _ := strings.Cut(p, "/test/"); slices.Contains([]string{"node", "ops", "projects", "compat"}, name) {
+		if _, name, _ := strings.Cut(p, "/test/"); slices.Contains([]string{"node", "ops", "projects", "compat", "cluster"}, name) {
 			niceness = "0"
 		}
 		byNiceness[niceness] = append(byNiceness[niceness], p)
