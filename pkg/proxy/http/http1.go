@@ -97,9 +97,10 @@ func (c *conn) readRequestHead() (int, error) {
 	if !httpguts.IsTokenRune(rune(p[0])) { // such as TLS, whose client would wait in vain
 		return 0, http1.ErrNotHTTP
 	}
-	if http1.HeadLength(p, 0) == 0 {
-		c.setTimeout(c.server.config.HeaderTimeout)
+	if length := http1.HeadLength(p[:min(len(p), maxHeaderBytes)], 0); length > 0 {
+		return length, nil
 	}
+	c.setTimeout(c.server.config.HeaderTimeout)
 	return readHead(c.client, maxHeaderBytes)
 }
 
