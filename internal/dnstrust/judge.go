@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/weirnet/weir/internal/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
@@ -84,7 +85,7 @@ func (j *Judge) serversOf(r *wire.Resolver) (servers []server) {
 	if r.Labels == "" && !r.Gone {
 		r.Labels = current.Key()
 	}
-	r.Gone = r.Gone || isPod(id) && (current == nil || r.Labels != current.Key())
+	r.Gone = r.Gone || peerkind.IsPod(id) && (current == nil || r.Labels != current.Key())
 	remembered, _ := labels.ParseKey(r.Labels) // without labels no selector matches
 	for _, addr := range r.Addrs {
 		now, prefixID := j.Locate(addr)
@@ -95,12 +96,12 @@ func (j *Judge) serversOf(r *wire.Resolver) (servers []server) {
 			}
 			servers = append(servers, server{netip.AddrPortFrom(addr, r.Port), id, prefixID, policy.NewIndex(known)})
 		}
-		if !isPod(id) { // a pod's address may belong to another pod by now
+		if !peerkind.IsPod(id) { // a pod's address may belong to another pod by now
 			add(now, j.Labels(now))
 		}
 		// The identity of a prefix changes with the policies, so only the present one counts.
 		ofPrefix := slices.ContainsFunc(remembered, func(l labels.Label) bool { return l.Source == labels.SourceCIDR })
-		if isPod(id) || id != now && !ofPrefix {
+		if peerkind.IsPod(id) || id != now && !ofPrefix {
 			add(id, remembered)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
@@ -33,14 +34,6 @@ type server struct {
 	index        *policy.Index // has only these two identities
 }
 
-func isPod(id identity.NumericIdentity) bool {
-	return id.Scope() == identity.ScopeGlobal && id > identity.ReservedClosed
-}
-
-func (s server) isNode() bool {
-	return s.id == identity.ReservedHost || s.id == identity.ReservedRemoteNode || s.id == identity.ReservedKubeAPIServer || s.id.Scope() == identity.ScopeRemoteNode
-}
-
 func (s server) namespace() string {
 	ls, _ := s.index.Labels(s.id)
 	namespace, _ := ls.Get(labels.SourceK8s, labels.KeyPodNamespace)
@@ -49,11 +42,11 @@ func (s server) namespace() string {
 
 // levelFor returns the highest level that a rule of the policy gives.
 func (s server) levelFor(p *policy.SelectorPolicy, settings wire.DNSConfig) (best level) {
-	configured := slices.Contains(settings.Servers, s.addr.Addr()) || isPod(s.id) && slices.Contains(settings.Namespaces, s.namespace())
-	if len(settings.Namespaces) > 0 && !configured && !s.isNode() {
+	configured := slices.Contains(settings.Servers, s.addr.Addr()) || peerkind.IsPod(s.id) && slices.Contains(settings.Namespaces, s.namespace())
+	if len(settings.Namespaces) > 0 && !configured && !peerkind.IsNode(s.id) {
 		return none
 	}
-	ofCluster := configured || isPod(s.id) && s.namespace() == clusterNamespace
+	ofCluster := configured || peerkind.IsPod(s.id) && s.namespace() == clusterNamespace
 	index := s.withNamedPorts(p)
 	for _, proto := range []wtypes.Proto{wtypes.ProtoUDP, wtypes.ProtoTCP} {
 		matches := p.Matching(index, types.Egress, s.id, s.prefixID, proto, s.addr.Port())
@@ -81,7 +74,7 @@ func (s server) withNamedPorts(p *policy.SelectorPolicy) *policy.Index {
 			}
 		}
 	}
-	if len(ports) == 0 || !isPod(s.id) {
+	if len(ports) == 0 || !peerkind.IsPod(s.id) {
 		return s.index
 	}
 	index, _ := s.index.Apply(policy.Events{Pods: map[netip.Addr]policy.Pod{s.addr.Addr(): {Identity: s.id, NamedPorts: ports}}})
@@ -101,7 +94,7 @@ func (s server) levelOfRule(r *types.Rule, ofCluster bool) level {
 	switch {
 	case ofCluster && (forDNS || usualPort), forDNS && s.namedBy(r):
 		return shared
-	case ofCluster || isPod(s.id) || s.isNode() || len(r.Peers) > 0 && !slices.ContainsFunc(r.Peers, selectsWorld):
+	case ofCluster || peerkind.IsPod(s.id) || peerkind.IsNode(s.id) || len(r.Peers) > 0 && !slices.ContainsFunc(r.Peers, selectsWorld):
 		return own
 	}
 	return none
@@ -117,10 +110,10 @@ func (s server) namedBy(r *types.Rule) bool {
 			return false
 		case p.CIDR != nil:
 			return p.CIDR.Prefix.IsSingleIP()
-		case s.isNode(): // but not as a part of the entity cluster
+		case peerkind.IsNode(s.id): // but not as a part of the entity cluster
 			return !slices.ContainsFunc(r.Peers, func(p types.Peer) bool { return selectsReserved(p, identity.ReservedInit) })
 		}
-		return isPod(s.id) && slices.ContainsFunc(p.Labels.Requirements(), func(q labels.Requirement) bool {
+		return peerkind.IsPod(s.id) && slices.ContainsFunc(p.Labels.Requirements(), func(q labels.Requirement) bool {
 			return q.Operator == labels.In && (q.Key == labels.KeyPodNamespace || q.Key == labels.KeyNamespaceName)
 		})
 	})

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
@@ -28,7 +29,7 @@ type serverKey struct {
 }
 
 func keyOfServer(addr netip.Addr, port uint16, id uint32) serverKey {
-	if n := identity.NumericIdentity(id); n.Scope() == identity.ScopeGlobal && n > identity.ReservedClosed {
+	if peerkind.IsPod(identity.NumericIdentity(id)) {
 		return serverKey{identity: id, port: port}
 	}
 	return serverKey{addr: addr, port: port}

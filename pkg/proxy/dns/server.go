@@ -10,6 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/weirnet/weir/internal/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/proxy/guard"
@@ -107,8 +108,7 @@ func (s *Server) admit(q *query, sides []guard.Side, err error) bool {
 
 // mayTeach reports whether the answers of a server count for the toFQDNs of the pod that asked.
 func mayTeach(server netip.Addr, id identity.NumericIdentity, d l7.Decision, settings wire.DNSConfig) bool {
-	node := id == identity.ReservedHost || id == identity.ReservedRemoteNode || id == identity.ReservedKubeAPIServer || id.Scope() == identity.ScopeRemoteNode
-	pod := id.Scope() == identity.ScopeGlobal && id > identity.ReservedClosed
+	node, pod := peerkind.IsNode(id), peerkind.IsPod(id)
 	switch {
 	case node || slices.Contains(settings.Servers, server):
 		return true
