@@ -196,7 +196,6 @@ func SendProbes(ctx context.Context, results []Result, opt ProbeOptions) error {
 	if opt.Parallel == 0 {
 		opt.Parallel = 48
 	}
-	ports := newPorts()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(opt.Parallel)
 	for i := range results {
@@ -204,7 +203,7 @@ func SendProbes(ctx context.Context, results []Result, opt ProbeOptions) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			results[i].probe(ctx, opt, ports)
+			results[i].probe(ctx, opt, sourcePorts)
 			return nil
 		})
 	}
@@ -253,6 +252,10 @@ type ports struct {
 	mu   sync.Mutex
 	last uint16
 }
+
+// sourcePorts serves all runs of the process. A probe that repeats a flow of an earlier run is no
+// new flow to the programs, which then report only the first of its denials.
+var sourcePorts = newPorts()
 
 func newPorts() *ports {
 	var b [2]byte
