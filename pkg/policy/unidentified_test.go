@@ -66,8 +66,9 @@ func TestUnknownPodsAndForwardedClientsPassOnlyWhereEveryCandidateWould(t *testi
 		subject := oracle.Pod{Labels: podLabels("x", "a"), Addrs: []netip.Addr{addr("10.0.0.1")}}
 		c := newCluster(&oracle.World{Pods: []oracle.Pod{subject, {Labels: podLabels("z", "z"), Addrs: []netip.Addr{unknown}}}}, genWidePolicies(t), genMode(t))
 		_, where := c.locate(unknown)
+		px := newProxy()
 		sp := policy.Resolve(policy.Subject{Labels: subject.Labels, Cluster: "default"}, c.policies, c.mode, c.numberOf).
-			DenyUnknownPods(c.numberOf).WithForwardedClients().WithSets(newProxy().number)
+			DenyUnknownPods(c.numberOf).WithForwardedClients().WithSets(px.number)
 		state := fromScratch(t, sp, c.index)
 		require.Equal(t, state, sp.Update(state, c.index, map[identity.NumericIdentity]bool{c.number(subject.Labels): true}))
 		for _, p := range probes {
@@ -80,7 +81,7 @@ func TestUnknownPodsAndForwardedClientsPassOnlyWhereEveryCandidateWould(t *testi
 				}
 				switch {
 				case want.Verdict == types.Deny:
-					require.True(t, got.Verdict == types.Deny || got.L7[1] != 0 && dir == types.Egress, about...)
+					require.Equal(t, []string{"deny"}, px.outcome(got.Verdict, got.L7), about...)
 				case want.Proxy != nil:
 					require.True(t, got.Verdict == types.Deny || got.L7[0] != 0, about...)
 				case want.Ref.Compare(types.RuleRef{}) != 0 && !slices.ContainsFunc(sp.Direction(dir).Rules, needsCaution):
