@@ -100,8 +100,10 @@ func (r *results) test(niceness string, packages []string) error {
 		timeout = "4h"
 	}
 	cmd := exec.Command("nice", append([]string{"-n", niceness, "go", "test", "-json", "-count=1", "-p", "1", "-timeout", timeout, fmt.Sprint("-race=", *race)}, packages...)...)
+	// A run is repeatable; the soak tries new seeds. A seed of the environment comes later, and wins.
+	cmd.Env = append([]string{"RAPID_SEED=1"}, os.Environ()...)
 	if !*noRoot {
-		cmd.Env = append(os.Environ(), "WEIR_KERNEL_TESTS=1")
+		cmd.Env = append(cmd.Env, "WEIR_KERNEL_TESTS=1")
 	}
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
