@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
 	"sigs.k8s.io/kustomize/api/krusty"
 	"sigs.k8s.io/kustomize/api/types"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
@@ -70,6 +71,7 @@ func (b *build) run() (out []*object, err error) {
 			return nil, err
 		}
 		o := &object{node: clone(r.YNode()), file: b.dir}
+		refold(o.node)
 		if origin != nil {
 			o.file = filepath.Join(b.dir, cmp.Or(origin.Path, origin.ConfiguredIn))
 		}
@@ -82,6 +84,19 @@ func (b *build) run() (out []*object, err error) {
 		o.file, out = from.file, append(out, o)
 	}
 	return out, nil
+}
+
+// refold gives folded texts the value that kustomize deploys: its printer adds a line break before an indented line.
+func refold(root *yaml.Node) {
+	eachScalar(root, "", func(_ string, n *yaml.Node) {
+		if n.Style&yaml.FoldedStyle == 0 {
+			return
+		}
+		var printed string
+		if text, err := yaml.Marshal(n); err == nil && yaml.Unmarshal(text, &printed) == nil {
+			n.Value, n.Style = printed, yaml.DoubleQuotedStyle
+		}
+	})
 }
 
 // innermost drops the part of an error in which kustomize lists every base on its way.

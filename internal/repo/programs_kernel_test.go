@@ -41,9 +41,10 @@ func TestObjectsEqualThoseOfKubectlAndHelm(t *testing.T) {
 		"base/kustomization.yaml": "{resources: [all.yaml], commonLabels: {team: a}, configMapGenerator: [{name: c, literals: [a=b]}]}",
 		"base/all.yaml": manifest("networking.k8s.io/v1", "NetworkPolicy", "p", "spec: {podSelector: &s {matchLabels: {app: a}}, ingress: [{from: [{podSelector: *s}]}]}") +
 			manifest("apps/v1", "Deployment", "d", "spec: {template: {spec: {containers: [{name: a, image: a, envFrom: [{configMapRef: {name: c}}]}]}}}"),
-		"part/kustomization.yaml": "{kind: Component, resources: [p.yaml]}", "part/p.yaml": policy("q"),
-		"prod/patch.yaml":  manifest("apps/v1", "Deployment", "d", "spec: {template: {spec: {containers: [{name: a, ports: [{containerPort: 80}]}]}}}"),
-		"prod/suffix.yaml": manifest("builtin", "SuffixTransformer", "s", "suffix: -s\nfieldSpecs: [{path: metadata/name}]"),
+		"part/kustomization.yaml": "{kind: Component, resources: [p.yaml]}",
+		"part/p.yaml":             policy("q") + manifest("v1", "Secret", "folded", "stringData:\n  a: >-\n    one\n      two\n    three"),
+		"prod/patch.yaml":         manifest("apps/v1", "Deployment", "d", "spec: {template: {spec: {containers: [{name: a, ports: [{containerPort: 80}]}]}}}"),
+		"prod/suffix.yaml":        manifest("builtin", "SuffixTransformer", "s", "suffix: -s\nfieldSpecs: [{path: metadata/name}]"),
 		"prod/kustomization.yaml": `{namespace: shop, namePrefix: x-, bases: [../base], components: [../part], patches: [{path: patch.yaml}], transformers: [suffix.yaml],
   replacements: [{source: {kind: ConfigMap, fieldPath: data.a}, targets: [{select: {name: p}, fieldPaths: [spec.podSelector.matchLabels.app]}]}]}`,
 	})
