@@ -35,7 +35,9 @@ func (r *Rendered) load(o Options) (files []loaded) {
 		o.Namespace = cmp.Or(d.DefaultNamespace, namespace)
 		d, _ = d.WithoutStrayNamespace()
 		if err := f.contents.add(d, o); err != nil {
-			f.problems = append(f.problems, ProblemsOf(err, d.File)...)
+			// The copies of a template have the same problems. Objects without lines are no copies.
+			repeated := func(p source.Problem) bool { return p.Line > 0 && slices.Contains(f.problems, p) }
+			f.problems = append(f.problems, slices.DeleteFunc(ProblemsOf(err, d.File), repeated)...)
 		}
 	}
 	return files

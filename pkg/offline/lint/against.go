@@ -44,6 +44,7 @@ func (l *linter) against() {
 	if l.asked = w.asked; w.over {
 		l.leftOut = append(l.leftOut, "there are too many kinds of pods and packets to say which rules are shadowed (WL301, WL302); lint fewer namespaces at a time")
 	}
+	needed := l.neededSources(w)
 	for _, p := range l.parts {
 		for _, r := range p.rules {
 			f := w.rules[r.Ref.Key()]
@@ -51,7 +52,7 @@ func (l *linter) against() {
 				continue
 			}
 			switch {
-			case f.matched && !f.decided && !unsure[r.Ref.Key()] && !w.over:
+			case f.matched && !f.decided && !unsure[r.Ref.Key()] && !w.over && !needed[p.sourceOf(r)]:
 				l.shadowed(p, r, f)
 			case len(f.undone) > 0:
 				l.report(p, ExceptIsNoDeny, p.rulePath(r), "deny it with a separate rule (ingressDeny, egressDeny), or exclude it from the other rule too",
@@ -59,6 +60,24 @@ func (l *linter) against() {
 			}
 		}
 	}
+}
+
+// sourceOf is equal for the copies of a rule that a template or a base gives to several namespaces.
+func (p part) sourceOf(r *types.Rule) string {
+	return fmt.Sprintln(p.object.File, p.object.Line, p.object.Name, p.rulePath(r), r.Ref.PartPath())
+}
+
+// neededSources returns the rules of which some copy decides a packet, so that nobody may remove them.
+func (l *linter) neededSources(w *watch) map[string]bool {
+	out := map[string]bool{}
+	for _, p := range l.parts {
+		for _, r := range p.rules {
+			if p.object.Line > 0 && !w.open(r) && !l.dead[r.Ref.Key()] {
+				out[p.sourceOf(r)] = true
+			}
+		}
+	}
+	return out
 }
 
 func (l *linter) shadowed(p part, r *types.Rule, f *fate) {
