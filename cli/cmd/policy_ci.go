@@ -74,6 +74,7 @@ func (a *app) policyCI() *cobra.Command {
 	c.Flags().StringVar(&r.sarif, "sarif", "", "write problems, findings and failed tests as SARIF to this `FILE`; - is the standard output")
 	c.Flags().StringVar(&r.markdown, "markdown", "", "write a summary for a pull request to this `FILE`; - is the standard output")
 	c.Flags().StringVar(&r.failOnDiff, "fail-on-diff", "never", "when a difference fails the run: never, opens (something is newly allowed), or any")
+	r.revisionFlags(c)
 	return c
 }
 
@@ -191,9 +192,13 @@ func (r *ciRun) diff(ctx context.Context) (ciStep, error) {
 	if head := r.folder.Sketch; len(head.Policies)+len(head.Pods)+len(head.HostPods)+len(head.Namespaces)+len(r.folder.Skipped)+len(r.folder.Gaps) == 0 && len(base.Sketch.Pods) > 0 {
 		return ciStep{}, errors.New("HEAD holds no objects; check the command that wrote its files")
 	}
+	warnings, err := r.checkRevisions(path, r.head)
+	if err != nil {
+		return ciStep{}, err
+	}
 	r.tell(addressWarning(r.folder, "", ""))
 	var remarks []remark
-	for _, p := range inferPods(base, r.folder) {
+	for _, p := range append(warnings, inferPods(base, r.folder)...) {
 		remarks = append(remarks, remark{"validate", lint.Note, p.File, p.Line, p.Text})
 	}
 	d, err := diffFolders(base, r.folder, scope{})

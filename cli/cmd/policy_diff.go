@@ -65,6 +65,7 @@ func (a *app) policyDiff() *cobra.Command {
 	for _, narrowing := range []string{"pod", "to", "port"} {
 		c.MarkFlagsMutuallyExclusive("replay", narrowing)
 	}
+	o.revisionFlags(c)
 	return o.liveFlags(c)
 }
 
@@ -86,9 +87,15 @@ func (o *offline) readSides(ctx context.Context, args []string, begin func(step 
 		return folders, err
 	}
 	begin("reading NEW")
-	if path, err = o.side(ctx, args[1], args[0], false); err == nil {
-		folders[1], err = o.readSide(path, below...)
+	newPath, err := o.side(ctx, args[1], args[0], false)
+	if err == nil {
+		folders[1], err = o.readSide(newPath, below...)
 	}
+	if err != nil {
+		return folders, err
+	}
+	warnings, err := o.checkRevisions(path, newPath)
+	o.tell(warnings)
 	return folders, err
 }
 

@@ -23,24 +23,26 @@ import (
 
 // input holds the flags that say how the commands without an agent read objects.
 type input struct {
-	namespace  namespaceFlag
-	replicas   bool
-	cluster    string // its name
-	skipKinds  []string
-	contexts   contexts
-	repo       repo.Options
-	skipRemote bool
-	live       *liveCluster // nil for a command that reads no cluster
+	namespace     namespaceFlag
+	replicas      bool
+	cluster       string // its name
+	skipKinds     []string
+	contexts      contexts
+	repo          repo.Options
+	skipRemote    bool
+	skipRevisions bool
+	live          *liveCluster // nil for a command that reads no cluster
 
 	command *cobra.Command
 	cache   *filesource.Cache // nil for a command that reads each text once
 	texts   sync.Map          // of the streams that have been read, by path
 	told    map[string]bool   // warnings that have been printed
 
-	rendered   sync.Map // the results of render, by path
-	named      bool     // the name of the cluster has been used
-	checkouts  []checkout
-	valueFiles map[string][]string // the own copies of --values, by the path of a side
+	rendered     sync.Map // the results of render, by path
+	repositories sync.Map // the results of repo.Read, by path
+	named        bool     // the name of the cluster has been used
+	checkouts    []checkout
+	valueFiles   map[string][]string // the own copies of --values, by the path of a side
 }
 
 // flags adds them to a command.

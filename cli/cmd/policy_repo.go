@@ -74,6 +74,7 @@ func (in *input) render(path string) (*filesource.Rendered, error) {
 	}
 	var out *filesource.Rendered
 	if result != nil {
+		in.repositories.Store(path, result)
 		in.adoptClusterName(result.Cluster, path)
 		out = &filesource.Rendered{Documents: result.Documents, Gaps: in.describeGaps(result.Gaps), Partial: slices.ContainsFunc(result.Gaps, func(g repo.Gap) bool { return g.Cause != repo.Unused })}
 	}

@@ -245,3 +245,38 @@ func TestExcludingTheRootPassesNoGate(t *testing.T) {
 	policySays(t, "ci . . --root prod", exitFailed, "correct it")
 	policySays(t, "ci . . --root prod --exclude prod", exitFailed, "leaves nothing of the root")
 }
+
+func TestNoGatePassesAMoveToAnotherRevision(t *testing.T) {
+	const application = "{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: %s}, spec: {source: {repoURL: 'https://git.example/own', path: app, targetRevision: REV}}}"
+	for name, deployer := range map[string]string{
+		"Argo CD": fmt.Sprintf(application, "a"),
+		"renamed": fmt.Sprintf(application, "REV"),
+		"Flux": "{apiVersion: source.toolkit.fluxcd.io/v1, kind: GitRepository, metadata: {name: flux-system}, spec: {url: 'https://git.example/own', ref: {branch: REV}}}\n---\n" +
+			"{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, metadata: {name: a}, spec: {path: app, sourceRef: {kind: GitRepository, name: flux-system}}}",
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRepository(t)
+			for side, revision := range map[string]string{"base": "main", "same": "main", "head": "trial"} {
+				write(t, side+"/app/all.yaml", webAndDB+dbPolicy(ingressFromWeb))
+				write(t, side+"/cluster/all.yaml", strings.ReplaceAll(deployer, "REV", revision))
+			}
+			for _, gate := range []string{"diff", "ci"} {
+				policySays(t, gate+" base same", exitOK)
+				policySays(t, gate+" base head --skip-remote", exitFailed, "head/cluster/all.yaml", "revision trial", "--skip-revisions")
+				policySays(t, gate+" base head --skip-revisions", exitOK, "revision trial")
+			}
+		})
+	}
+}
+
+func TestARuleForSeveralNamespacesIsJudgedAsOne(t *testing.T) {
+	wider := strings.Replace(dbPolicy("ingress: [{}]"), "name: db", "name: all", 1)
+	inRepository(t, "base/kustomization.yaml", "resources: [all.yaml]", "base/all.yaml", webAndDB+dbPolicy(ingressFromWeb),
+		"a/kustomization.yaml", "{namespace: a, resources: [../base, wider.yaml]}", "a/wider.yaml", wider,
+		"b/kustomization.yaml", "{namespace: b, resources: [../base]}")
+	policySays(t, "lint a", exitNo, "WL302")
+	_, out, _ := runWeir(t, "policy", "lint", ".")
+	require.NotContains(t, out, "WL302", "namespace b needs the rule")
+	write(t, "base/all.yaml", webAndDB+webPolicy("ingress: []"))
+	require.Equal(t, 1, strings.Count(policySays(t, "validate .", exitNo), "has no rule"))
+}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/weirnet/weir/internal/repo"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/source"
@@ -96,6 +98,28 @@ func (in *input) useOwnValues(side, folder, counterpart string) {
 		in.valueFiles = map[string][]string{}
 	}
 	in.valueFiles[side] = files
+}
+
+func (in *input) revisionFlags(c *cobra.Command) {
+	c.Flags().BoolVar(&in.skipRevisions, "skip-revisions", false, "accept that Flux or Argo CD move to another branch or tag, which is not read")
+}
+
+// checkRevisions fails if the new side makes Flux or Argo CD deploy another revision. With
+// --skip-revisions it returns warnings instead.
+func (in *input) checkRevisions(oldPath, newPath string) (warnings []source.Problem, err error) {
+	old, _ := in.repositories.Load(oldPath)
+	now, _ := in.repositories.Load(newPath)
+	if old == nil || now == nil {
+		return nil, nil
+	}
+	problems := in.describeGaps(now.(*repo.Result).ChangedRevisions(old.(*repo.Result)))
+	for i := range problems {
+		problems[i].Warning = in.skipRevisions
+		if !in.skipRevisions {
+			problems[i].Text += ", then give --skip-revisions"
+		}
+	}
+	return warningsOf(problems), requireRead(problems)
 }
 
 func (in *input) removeCheckouts() {

@@ -17,6 +17,7 @@ import (
 // argoSource is a source of an Application.
 type argoSource struct {
 	RepoURL, Path, Chart, Ref string
+	TargetRevision            any // YAML takes 1.2 for a number
 	Plugin                    *struct{}
 	Directory                 struct {
 		Recurse          bool
@@ -39,6 +40,13 @@ type argoSource struct {
 			ForceString bool
 		}
 	}
+}
+
+func (s argoSource) revision() string {
+	if s.TargetRevision == nil {
+		return ""
+	}
+	return fmt.Sprint(s.TargetRevision)
 }
 
 func (c *cluster) application(o *object) (out []*object, err error) {
@@ -81,6 +89,7 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 		c.gap(Remote, o.file, o.node.Line, "chart "+s.Chart)
 		return nil, nil
 	case s.Ref != "" && s.Path == "": // it only holds values
+		c.noteRevision(o, "$"+s.Ref, s.revision())
 		return nil, nil
 	case s.RepoURL == "":
 		return nil, errors.New("it has no source with a repoURL")
@@ -89,6 +98,7 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 	if dir == "" {
 		return nil, err
 	}
+	c.noteRevision(o, s.Path, s.revision())
 	if s.Plugin != nil {
 		c.fail(o.file, o.node.Line, fmt.Errorf("the plugin of Application %s is not run, so its folder is read without it", o.name()))
 	}

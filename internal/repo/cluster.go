@@ -24,6 +24,7 @@ type cluster struct {
 	pending      []*object            // deployers
 	seen         map[string]bool      // deployers, by identity
 	destinations map[string]bool
+	revisions    map[string]followedRevision
 	followed     bool   // a deployer led to a local path
 	ownURL       string // under which the deployers know this repository
 }
@@ -34,7 +35,8 @@ const (
 )
 
 func (t *tree) deploy(roots ...*root) *cluster {
-	c := &cluster{tree: t, visited: map[string]bool{}, byName: map[string][]*object{}, seen: map[string]bool{}, destinations: map[string]bool{}}
+	c := &cluster{tree: t, visited: map[string]bool{}, byName: map[string][]*object{}, seen: map[string]bool{},
+		destinations: map[string]bool{}, revisions: map[string]followedRevision{}}
 	for _, r := range roots {
 		for _, path := range r.paths {
 			objects, err := c.renderRoot(path, r.plain)

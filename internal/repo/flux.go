@@ -127,6 +127,7 @@ func (c *cluster) fluxKustomization(o *object) ([]*object, error) {
 	if dir == "" {
 		return nil, err
 	}
+	c.noteSourceRevision(o, spec.SourceRef)
 	objects, err := c.kustomize(dir, func(_ *build, k *types.Kustomization) {
 		spec.apply(k, spec.TargetNamespace, types.Label{Pairs: stringMap(field(o.node, "spec", "commonMetadata", "labels"))})
 	})
@@ -184,6 +185,7 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 	if dir == "" {
 		return nil, err
 	}
+	c.noteSourceRevision(o, chart.SourceRef)
 	base, _ := c.baseOf(o, chart.Chart)
 	defaults, err := c.readValues(base, chart.ValuesFiles...)
 	if err != nil {

@@ -34,12 +34,16 @@ func (o *object) isWorkload() bool {
 	return slices.Contains([]string{"Pod", "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Job", "CronJob"}, o.kind())
 }
 
-func (o *object) id(defaultNS string) string {
-	namespace := cmp.Or(o.namespace(), defaultNS)
+// scope returns the namespace that the object gets; "" for a Namespace or a cluster-wide policy.
+func (o *object) scope(defaultNS string) string {
 	if o.kind() == "Namespace" || o.isPolicy() && o.kind() != "NetworkPolicy" && o.kind() != "CiliumNetworkPolicy" {
-		namespace = ""
+		return ""
 	}
-	return strings.Join([]string{o.group(), o.kind(), namespace, cmp.Or(o.name(), o.text("metadata", "generateName"))}, "/")
+	return cmp.Or(o.namespace(), defaultNS)
+}
+
+func (o *object) id(defaultNS string) string {
+	return strings.Join([]string{o.group(), o.kind(), o.scope(defaultNS), cmp.Or(o.name(), o.text("metadata", "generateName"))}, "/")
 }
 
 // field returns the node at a path of keys, or an empty node.

@@ -50,6 +50,7 @@ type Result struct {
 	Documents []k8s.Document
 	Gaps      []Gap
 	Cluster   string // its name, if the policies tell it
+	revisions map[string]followedRevision
 }
 
 const renderTimeout = 2 * time.Minute
@@ -100,8 +101,9 @@ func (t *tree) render() (*Result, error) {
 	if err := c.checkDestination(); err != nil {
 		return nil, err
 	}
+	c.applyKyverno()
 	c.addUnvisited(all)
-	r := &Result{Documents: c.documents(), Cluster: c.name()}
+	r := &Result{Documents: c.documents(), Cluster: c.name(), revisions: c.revisions}
 	slices.SortFunc(c.gaps, func(a, b Gap) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Text, b.Text))
 	})

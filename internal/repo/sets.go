@@ -227,6 +227,7 @@ func (c *cluster) generateFromGit(set *object, n *yaml.Node) (out []parameters, 
 		c.gap(Remote, set.file, set.node.Line, "ApplicationSet "+set.name())
 		return nil, nil
 	}
+	c.noteRevision(set, first, field(n, "revision").Value)
 	add := func(dir, file string, content parameters) {
 		p := parameters{"path": parameters{"path": dir, "segments": strings.Split(dir, "/"), "basename": path.Base(dir),
 			"basenameNormalized": normalize(path.Base(dir)), "filename": file, "filenameNormalized": normalize(file)}}
