@@ -55,6 +55,7 @@ type extras struct {
 	programs string // of the image agnhost, as image.sh takes them; empty: only agnhost
 	evicts   bool   // the kubelets evict pods that use too much of the disk
 	reboots  bool   // the nodes keep images and containers on the disk
+	drops    bool   // denied packets get no answer, as by default, which makes probes slow
 	stays    bool   // Weir is not uninstalled, so its links are no leak
 	images   string // shell words for the archives that the nodes import; empty: Weir's
 }

@@ -13,6 +13,11 @@
 //	ROUTING   of several nodes: vxlan (default) or native
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
 //
+// "make conformance" runs the 30 tests of network-policy-api for ClusterNetworkPolicy on two nodes without kube-proxy, over IPv4.
+// Tests and manifests are unchanged, but a verdict may take a minute instead of ten seconds. If the kernel lacks SCTP, the pods imitate
+// its handshake on raw sockets. The output then says so, and the run shows no conformance for SCTP. FOCUS is a regular expression for
+// the names of the tests, and ROUTING is as above.
+//
 // "make day" runs an ordinary day on two nodes, with and without kube-proxy: CoreDNS, PostgreSQL and nginx under default deny
 // and under HTTP, DNS and TLS rules, while pods, Weir, the API server and a node come and go. At the end, weir asks the cluster
 // from outside the nodes. To extend it, add to the workloads in testdata/day/values.yaml,

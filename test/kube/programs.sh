@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# programs.sh [node|services] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# programs.sh [node|services|conformance] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
 # folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd, the upstream NetworkPolicy specs and
-# the workloads of "make day"; with "services" the specs of Services.
+# the workloads of "make day"; with "services" the specs of Services; with "conformance" the suite of network-policy-api.
 # Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
@@ -87,6 +87,13 @@ services() {
 	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/agnhost-services" ./services/agnhost
 }
 
+conformance() {
+	echo "building the conformance suite of network-policy-api"
+	"$go" test -C upstream -c -vet=off -ldflags "-s -w" -o "$1/bin/conformance.test" ./conformance
+	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/agnhost-conformance" ./conformance/agnhost
+	cp "$("$go" list -C upstream -m -f '{{.Dir}}' sigs.k8s.io/network-policy-api)"/config/crd/experimental/*_clusternetworkpolicies.yaml "$1/crd.yaml"
+}
+
 workloads() {
 	echo "building CoreDNS and the clients of make day"
 	"$go" build -C workloads -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./... 2>&1 | sed '/^go: downloading /d' >&2
@@ -136,3 +143,4 @@ if [ "${1:-}" = node ]; then
 	cached workloads "$("$go" version; cat workloads/go.sum workloads/*/*.go)"
 fi
 [ "${1:-}" != services ] || cached services "$("$go" version; cat upstream/go.{mod,sum} upstream/services/{,*/}*.go)"
+[ "${1:-}" != conformance ] || cached conformance "$("$go" version; cat upstream/go.{mod,sum} upstream/conformance/{,*/}*.go)"

@@ -28,8 +28,12 @@ func startSeveral(t *testing.T, nodes int, more extras) *cluster {
 	for len(c.nodes) < nodes {
 		c.addNode()
 	}
+	values := "routing=" + cmp.Or(os.Getenv("ROUTING"), "vxlan")
+	if !more.drops {
+		values += ",agent.settings.deny-response=reject"
+	}
 	c.must(`helm install weir install/chart -n kube-system --set "kubeProxy=false,apiServer.host=$API_SERVER,serviceCIDRs={$SERVICE_CIDRS}" \
-		--set agent.settings.deny-response=reject,routing=` + cmp.Or(os.Getenv("ROUTING"), "vxlan") + `
+		--set ` + values + `
 		kubectl -n kube-system rollout status daemonset/weir`)
 	c.eventually("bin/weir status --all-nodes")
 	return c
