@@ -4,7 +4,8 @@
 //
 // chart/ is the Helm chart. weir.yaml is the chart with its default values, for kubectl. image.sh packs the image ("make image").
 // package.sh packs the Debian or RPM package from nfpm.yaml and debian/ ("make package"), and release.sh all files
-// of a release ("make release"). go.sh, debs.sh and tool.sh install Go, Debian packages and build tools ("make deps").
+// of a release ("make release"), from the clean tree of source.sh and the Debian files of pinned.sh. oci/ writes the archives of both images.
+// go.sh, debs.sh and tool.sh install Go, Debian packages and build tools ("make deps").
 //
 // # Neighbours
 //

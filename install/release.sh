@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # release.sh VERSION FOLDER SYSTEM-PROCESSOR... writes the files of a release into FOLDER: an archive with weir for each
-# platform, the Debian and RPM packages for those of Linux, the chart, and SHA256SUMS. "make release" calls it.
+# platform, the Debian and RPM packages for those of Linux, one image for linux-amd64 and linux-arm64, the chart, and SHA256SUMS.
+# "make release" calls it. The programs and the image are the same on any machine.
 set -euo pipefail
 umask 022
 [ $# -ge 3 ] || { echo "usage: release.sh VERSION FOLDER SYSTEM-PROCESSOR..." >&2 && exit 2; }
@@ -14,6 +15,12 @@ if ! [[ $version =~ ^$number\.$number\.$number(-$word(\.$word)*)?$ ]]; then
 fi
 cd "$(dirname "$0")/.."
 go=${GO:-go}
+# Of Go's settings, only those stay that say where modules and caches are.
+settings=$("$go" env | grep -E '^GO(AUTH|CACHE|INSECURE|MODCACHE|NOPROXY|NOSUMDB|PATH|PROXY|SUMDB|TMPDIR)=' | sed 's/^/export /')
+unset "${!GO@}"
+eval "$settings"
+GOTOOLCHAIN=go$(sed -n 's/^go //p' go.mod)
+export GO=$go GOENV=off GOWORK=off GOTOOLCHAIN
 for platform in "$@"; do
 	"$go" tool dist list | tr / - | grep -Fx -- "$platform" >/dev/null || { echo "Go has no platform '$platform'; write it as in PLATFORMS=linux-arm64" >&2 && exit 2; }
 done
@@ -26,9 +33,22 @@ stamp="-X github.com/weirnet/weir/pkg/version.stamp=$version"
 
 # Without cgo, the programs run with any C library.
 build() {
-	CGO_ENABLED=0 GOOS=$system GOARCH=$processor "$go" build -trimpath -buildvcs=auto -ldflags "-s -w $stamp" -o "$bin/$1" "$2"
+	CGO_ENABLED=0 GOOS=$system GOARCH=$processor "$go" build -C "$work/source" -trimpath -buildvcs=true -ldflags "-s -w $stamp" -o "$bin/$1" "$2"
 }
 
+# stage_image collects the files of the image for one processor.
+stage_image() {
+	local root=$work/image/$processor debian
+	debian=$(install/pinned.sh)/$processor
+	build weir-operator ./operator
+	build weir-relay ./relay
+	install -D -t "$root/bin" "$bin"/weir* "$debian/bin/busybox"
+	ln -s weir-agent "$root/bin/weir-agent-etcd"
+	install -D -m 644 "$work/source/LICENSE" "$root/usr/share/doc/weir/copyright"
+	install -D -m 644 {"$debian","$root"}/usr/share/doc/busybox-static/copyright
+}
+
+install/source.sh "$work/source"
 "$helm" package install/chart --version "$version" --app-version "$version" --destination "$files" >/dev/null
 "$go" run -ldflags "$stamp" ./test/docs/manual "$work/manual"
 for platform in "$@"; do
@@ -50,10 +70,16 @@ for platform in "$@"; do
 	for format in deb rpm; do
 		VERSION=$version ARCH=$processor install/package.sh "$archive.$format" "$bin" "$work/manual"
 	done
+	case $processor in amd64 | arm64) stage_image ;; esac
 done
+if [ -d "$work/image" ]; then
+	parts=()
+	for root in "$work"/image/*; do parts+=("${root##*/}=$root"); done
+	"$go" run -C install/oci . -gzip "localhost/weir:$version" "$files/weir_${version}_image.tar" "${parts[@]}"
+fi
 (cd "$files" && sha256sum weir* >SHA256SUMS)
 
 mkdir -p "$out"
-rm -f "$out"/weir_*.{tar.gz,zip,deb,rpm} "$out"/weir-*.tgz
+rm -f "$out"/weir_*.{tar,tar.gz,zip,deb,rpm} "$out"/weir-*.tgz
 mv "$files"/* "$out"
 ls -d "$out"/*

@@ -12,7 +12,7 @@ import (
 func TestAReleaseHasStampedFilesForEachPlatform(t *testing.T) {
 	inTree(t, `make release VERSION=v1.2.3-rc.1
 		set -x; cd build/release; v=1.2.3-rc.1
-		sha256sum --check SHA256SUMS; test "$(wc -l <SHA256SUMS)" = 10
+		sha256sum --check SHA256SUMS; test "$(wc -l <SHA256SUMS)" = 11
 		built_for() { go version -m "$1" | tr -d '\n' | grep "GOARCH=${2#*_}.*GOOS=${2%_*}" >/dev/null; grep -qF $v "$1"; }
 		for platform in {linux,darwin}_{amd64,arm64}; do
 			tar -xf weir_${v}_$platform.tar.gz -C "$0"; built_for "$0/weir" $platform
