@@ -30,7 +30,7 @@ DEBS += netcat-openbsd wget
 DEBS += qemu-system-x86 xz-utils
 
 .PHONY: package go fresh race kernels
-.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube day lint generate
+.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube conformance day lint generate
 .PHONY: soak-l7 soak-modes fuzz
 .PHONY: check release bpffs build-debs npm objects node-binaries
 .DEFAULT_GOAL := help
@@ -41,6 +41,7 @@ help: ## list the targets
 deps: debs npm ## install Go, the missing Debian packages and the Kubernetes programs for tests, mount bpffs
 	@test/kube/programs.sh
 	@install/tool.sh nfpm >/dev/null
+	@$(GO) build -C install/oci -o /dev/null . $(QUIET)
 
 go:
 	@GO=$(GO) install/go.sh
@@ -96,9 +97,10 @@ race: RACE = -race
 race: deps build ## the tests of PACKAGES (default: all) with the race detector; it stays in bin/ until the next build (root)
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
-soak: deps build soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
+soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
+	@$(MAKE) conformance
 	@$(MAKE) fresh
 
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.
@@ -130,7 +132,7 @@ package: node-binaries ## pack the Debian package into build/weir.deb
 	@$(GO) run ./test/docs/manual build/manual
 	@install/package.sh build/weir.deb $(BIN) build/manual
 
-release: build-debs objects ## write weir for PLATFORMS, the Debian and RPM packages, the chart and checksums into build/release; VERSION=1.2.3
+release: build-debs ## write weir for PLATFORMS, the Debian and RPM packages, the image, the chart and checksums into build/release; VERSION=1.2.3
 	@install/debs.sh zip
 	@GO=$(GO) install/release.sh "$(VERSION)" build/release $(PLATFORMS)
 
@@ -145,7 +147,10 @@ kube: debs ## install Kubernetes, and build containerd, the upstream NetworkPoli
 	@test/kube/programs.sh node
 
 test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip ^TestDay ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestConformance)" ./test/kube
+
+conformance: kube image ## run the conformance suite of network-policy-api on two kubelets; 25 minutes, part of the soak (root)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestConformance ./test/kube
 
 day: kube image ## 20 minutes of load, rollouts, an upgrade and a reboot on two kubelets; FORM=short takes three (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 2h -run "^TestDay$(CLUSTER)" ./test/kube
