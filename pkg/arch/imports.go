@@ -16,7 +16,7 @@ type Problem struct {
 func (p Problem) String() string { return p.Rule + ": " + p.Text }
 
 // openNeighbours may be imported by other packages of floor 2.
-var openNeighbours = map[string]bool{"pkg/bpf": true, "bpf": true, "pkg/atomicfile": true, "pkg/datapath/rtnl": true, "internal/nft": true}
+var openNeighbours = map[string]bool{"pkg/bpf": true, "bpf": true, "pkg/atomicfile": true, "pkg/datapath/rtnl": true, "internal/nft": true, "internal/linux": true}
 
 // CheckImports applies the import rule to packages of one module.
 func CheckImports(pkgs []Package, f *Floors) []Problem {
@@ -74,7 +74,7 @@ func (f *Floors) judge(from string, floor int, to string, toFloor int) (rule, te
 		if openNeighbours[to] {
 			return "", ""
 		}
-		return "neighbour", "on floor 2 only pkg/bpf, bpf, pkg/atomicfile, pkg/datapath/rtnl and internal/nft may be imported by a neighbour"
+		return "neighbour", "on floor 2 only pkg/bpf, bpf, pkg/atomicfile, pkg/datapath/rtnl, internal/nft and internal/linux may be imported by a neighbour"
 	case floor == 4:
 		return "neighbour", "doors do not import each other; the house joins them"
 	case floor == 5:

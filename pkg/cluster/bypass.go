@@ -48,7 +48,9 @@ func (c *Cluster) bypassStep() upkeep.Step {
 			}
 			return r, err
 		},
-		Undo: func(context.Context) error { return removeUplinks(nil, nil) },
+		Undo: func(context.Context) error {
+			return errors.Join(removeUplinks(nil, nil), attach.RemoveOutsideFilters())
+		},
 		List: func(context.Context) (out []string, err error) {
 			found, err := attachedUplinks()
 			for _, name := range found {

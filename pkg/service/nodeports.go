@@ -86,7 +86,8 @@ func OpenNodePorts(cfg NodePortConfig) (_ *NodePorts, err error) {
 	}
 	cfg.Root.Path, cfg.StateDir = filepath.Join(cfg.Root.Path, outsideDir), filepath.Join(cfg.StateDir, outsideDir)
 	if !cfg.Enabled {
-		return nil, errors.Join(attach.RemoveOutside(cfg.links()), attach.RemoveOutside(cfg.linksL3()), os.RemoveAll(cfg.Root.Path), os.RemoveAll(cfg.StateDir))
+		return nil, errors.Join(attach.RemoveOutside(cfg.links()), attach.RemoveOutside(cfg.linksL3()), attach.RemoveOutsideFilters(),
+			os.RemoveAll(cfg.Root.Path), os.RemoveAll(cfg.StateDir))
 	}
 	p := &NodePorts{cfg: cfg}
 	if err = lbmap.ReserveBackends(cfg.Root, cfg.BackendEntries); err == nil {
@@ -124,7 +125,7 @@ func (p *NodePorts) Step() upkeep.Step {
 	return upkeep.Step{Name: "Programs of node ports", Codes: []string{codePortRange}, Ensure: func(ctx context.Context) (r upkeep.Result, err error) {
 		r.Warnings = checkPortRange()
 		if err = p.ensure(ctx, &r); err != nil {
-			err = fmt.Errorf("serve outside clients: %w; on a kernel before 6.6, set --kube-proxy-replacement=pods", err)
+			err = fmt.Errorf("serve outside clients: %w; to leave them to kube-proxy, set --kube-proxy-replacement=pods", err)
 		}
 		return r, err
 	}}

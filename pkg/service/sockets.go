@@ -65,7 +65,7 @@ func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.K
 				tell("sockets", "UDP sockets of this node still send to removed backends", "restart their processes, which ss -unp lists", err)
 			}
 		})
-		tell("hooks", effect, "use Linux 6.6 or later, or set --socket-lb=false", err)
+		tell("hooks", effect, "run weir-agent preflight, or set --socket-lb=false", err)
 	}
 }
 

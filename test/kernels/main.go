@@ -14,10 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/bpf"
+	"github.com/weirnet/weir/internal/linux"
 )
 
 func main() {
-	netfilter := flag.Bool("netfilter", true, "load the netfilter programs too, which need Linux 6.4")
+	netfilter := flag.Bool("netfilter", true, "the kernel has netfilter programs, as from Linux 6.4 on")
 	flag.Parse()
 	if os.Getpid() != 1 {
 		fmt.Fprintln(os.Stderr, "kernels: this command must be the first process of a machine; run make kernels")
@@ -39,12 +40,19 @@ func loadAll(netfilter bool) (loaded int, refused error) {
 			return 0, fmt.Errorf("mount %s: %w", dir, err)
 		}
 	}
+	if missing := linux.Missing(); len(missing) > 0 {
+		return 0, fmt.Errorf("the probes miss %q", missing)
+	}
+	if linux.HasNetfilterPrograms() != netfilter {
+		return 0, errors.New("the probe of netfilter programs is wrong")
+	}
 	files, _ := fs.Glob(bpf.Objects, "objects/*.o") // the pattern is valid
 	for _, file := range files {
 		object, err := readObject(file)
 		if err != nil {
 			return 0, fmt.Errorf("%s: %w", file, err)
 		}
+		linux.Adapt(object)
 		for _, name := range slices.Sorted(maps.Keys(object.Programs)) {
 			if !netfilter && object.Programs[name].Type == ebpf.Netfilter {
 				fmt.Println("left out:", name)

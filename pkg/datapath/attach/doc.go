@@ -9,7 +9,8 @@
 // cls_bpf, by a filter (direct action, handle 1, priority 1) of a clsact qdisc, and TCX,
 // from Linux 6.6 on. For a device without a program of Weir, Attach uses cls_bpf; Move
 // can change this later. SetUplink is for a device of the node itself, SetOverlay for its tunnel.
-// SetOutside adds the programs of node ports to both.
+// SetOutside adds the programs of node ports to both. These three use TCX, or on a kernel
+// without it filters with the priorities 1 to 3 (clsbpf.go).
 //
 // # Neighbours
 //

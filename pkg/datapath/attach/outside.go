@@ -20,17 +20,18 @@ import (
 // devices on which something was missing or replaced.
 //
 // The programs are attached by links that are pinned in dir. So they go with that directory, and
-// no version of the agent takes them for other programs of Weir.
+// no version of the agent takes them for other programs of Weir. Without TCX they are filters, and
+// dir only lists their devices; see RemoveOutsideFilters.
 func SetOutside(dir string, devices []int, from, to Uplink) (changed []int, err error) {
 	for _, ifindex := range slices.Compact(slices.Sorted(slices.Values(append(pinnedIn(dir), devices...)))) {
 		pins := filepath.Join(dir, strconv.Itoa(ifindex))
 		if !slices.Contains(devices, ifindex) && isPort(ifindex) { // its packets would be translated twice
-			err = errors.Join(err, removeLinks(pins))
+			err = errors.Join(err, removeLinks(pins, ifindex))
 			continue
 		}
 		made, failed := setLinks(pins, ifindex, from, to)
 		if errors.Is(failed, unix.ENODEV) {
-			made, failed = false, removeLinks(pins)
+			made, failed = false, removeLinks(pins, ifindex)
 		}
 		if err = errors.Join(err, failed); made {
 			changed = append(changed, ifindex)
@@ -47,7 +48,7 @@ func isPort(ifindex int) bool {
 // RemoveOutside undoes SetOutside.
 func RemoveOutside(dir string) (err error) {
 	for _, ifindex := range pinnedIn(dir) {
-		err = errors.Join(err, removeLinks(filepath.Join(dir, strconv.Itoa(ifindex))))
+		err = errors.Join(err, removeLinks(filepath.Join(dir, strconv.Itoa(ifindex)), ifindex))
 	}
 	return err
 }
@@ -63,7 +64,12 @@ func pinnedIn(dir string) (devices []int) {
 }
 
 // removeLinks detaches before it unpins, because the kernel would detach only some time later.
-func removeLinks(dir string) (err error) {
+func removeLinks(dir string, ifindex int) (err error) {
+	if !hasTCX() {
+		if err := removeOutsideFilters(ifindex); err != nil {
+			return err
+		}
+	}
 	for _, h := range hooks() {
 		if l, missing := link.LoadPinnedLink(filepath.Join(dir, h.name), nil); missing == nil {
 			err = errors.Join(err, l.Detach(), l.Close())
@@ -89,6 +95,9 @@ func setLinks(dir string, ifindex int, from, to Uplink) (changed bool, err error
 }
 
 func setLink(pin string, ifindex int, h hook, p Uplink) (changed bool, err error) {
+	if !hasTCX() {
+		return nodeFilter{ifindex, h, priorityOutside}.set(p)
+	}
 	if old, err := link.LoadPinnedLink(pin, nil); err == nil {
 		defer old.Close()
 		info, err := old.Info()

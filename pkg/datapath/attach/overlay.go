@@ -17,10 +17,10 @@ func isOverlay(name string) bool {
 func SetOverlay(ifindex int, from, to Uplink) (changed bool, err error) {
 	in, out := ingress(), egress()
 	in.overlay, out.overlay = true, true
-	if changed, err = setOnTCX(ifindex, in, from, link.Head()); err != nil {
+	if changed, err = setOnNode(ifindex, in, from, link.Head()); err != nil {
 		return false, err
 	}
-	other, err := setOnTCX(ifindex, out, to, link.Tail())
+	other, err := setOnNode(ifindex, out, to, link.Tail())
 	return changed || other, err
 }
 
@@ -28,6 +28,5 @@ func SetOverlay(ifindex int, from, to Uplink) (changed bool, err error) {
 func FromOverlay(ifindex int) ([]ebpf.ProgramID, error) {
 	in := ingress()
 	in.overlay = true
-	ours, _, err := onTCX(ifindex, in)
-	return ours, err
+	return onNode(ifindex, in)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/weirnet/weir/internal/linux"
 	"github.com/weirnet/weir/pkg/atomicfile"
 )
 
@@ -288,7 +289,7 @@ func readVerified(dir, object string) ([]byte, error) {
 	return data, nil
 }
 
-// parseObject reads the ELF and checks that the programs are in it.
+// parseObject reads the ELF, checks that the programs are in it, and adapts them to the kernel.
 func parseObject(name string, data []byte, kind Kind) (*ebpf.CollectionSpec, error) {
 	spec, err := ebpf.LoadCollectionSpecFromReader(bytes.NewReader(data))
 	if err != nil {
@@ -302,5 +303,6 @@ func parseObject(name string, data []byte, kind Kind) (*ebpf.CollectionSpec, err
 	if kind.hasEntries() && spec.Maps[callsMap] == nil {
 		return nil, fmt.Errorf("read %s: map %s is missing: agent and BPF sources are of different versions", name, callsMap)
 	}
+	linux.Adapt(spec)
 	return spec, nil
 }
