@@ -932,6 +932,13 @@ components:
         note: {type: string, description: Why the Service needs no frontends.}
         notices: {type: array, items: {type: string}, description: "Differences from kube-proxy that may be harmless, each with its remedy."}
         problems: {type: array, items: {type: string}, description: "Parts that are not in force, each with its reason."}
+        announcements: {type: array, items: {$ref: "#/components/schemas/ServiceAnnouncement"}, description: "One for each load balancer address, if the agent has an announce-table."}
+    ServiceAnnouncement:
+      type: object
+      required: [address]
+      properties:
+        address: {type: string}
+        withheld: {type: string, description: Why the table has no route to the address. It is absent if the table has one.}
     ServiceFrontend:
       type: object
       required: [address, proto]

@@ -84,6 +84,13 @@ func (a *app) printService(s gen.Service) error {
 	if s.Note != "" {
 		fmt.Fprintln(a.out, "not balanced:", s.Note)
 	}
+	for _, an := range s.Announcements {
+		if an.Withheld == "" {
+			fmt.Fprintln(a.out, "announced:", an.Address)
+		} else {
+			fmt.Fprintf(a.out, "not announced: %s, because %s\n", an.Address, an.Withheld)
+		}
+	}
 	for _, p := range s.Problems {
 		fmt.Fprintln(a.out, "problem:", p)
 	}

@@ -79,6 +79,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Sockets:   service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 			NodePorts: service.NodePortSettings{Enabled: c.cluster.NodePorts, Connections: c.connections(), BackendEntries: c.BackendEntries, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 			Permit:    c.exposure.permit, HealthPort: c.balancerHealthPort(), Kubernetes: c.kubernetes.client,
+			AnnounceTable: c.exposure.announceTable,
 		}.Module(),
 	}
 }

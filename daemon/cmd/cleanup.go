@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/downgrade"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -66,7 +67,7 @@ func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 			return fmt.Errorf("cleaning up: %w", err)
 		}
 	}
-	errs := []error{hostpolicy.Detach(c.BPFRoot), upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
+	errs := []error{announce.WithdrawAll(), hostpolicy.Detach(c.BPFRoot), upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err) // the pins stay, because programs may still need them
 	}
@@ -121,6 +122,11 @@ func listCleanUp(c *Config, data []string, out io.Writer) error {
 	for _, r := range routes {
 		fmt.Fprintf(out, "route to %s\n", r.Addr)
 	}
+	announced, failed := route.Blackholes()
+	for _, r := range announced {
+		fmt.Fprintln(out, r)
+	}
+	err = errors.Join(err, failed)
 	kept, failed := upkeep.New(nil, nil, c.node("").Upkeep()...).List(context.Background())
 	for _, what := range append(kept, c.proxyProcess().List()...) {
 		fmt.Fprintln(out, what)

@@ -69,7 +69,7 @@ func (c *Config) validateCluster() (err error) {
 		return err
 	}
 	c.services, err = parsePrefixes("service-cidrs", c.ServiceCIDRs)
-	return errors.Join(err, c.exposure.validate())
+	return errors.Join(err, c.exposure.validate(), c.validateAnnounceTable())
 }
 
 func (c *Config) validateTunnel() error {

@@ -72,6 +72,10 @@ func TestBadSettingsAreRefusedByName(t *testing.T) {
 		{"a socket path that is too long", "", "--socket-path=/" + strings.Repeat("x", 120), "", "107"},
 		{"metrics at a port of nowhere", "", "--prometheus-serve-addr=:9962", "", "prometheus-serve-addr"},
 		{"metrics at no port", "", "--prometheus-serve-addr=0", "", "prometheus-serve-addr"},
+		{"announcements in the main table", "", "--announce-table=254", "", "announce-table: 254 is reserved"},
+		{"announcements in the table of pods", "route-table: 9", "--announce-table=9", "", "is the route-table"},
+		{"announcements in the table of the tunnel", "announce-table: 87", "", "", "is the tunnel-route-table"},
+		{"a table that would wrap around to main", "", "--announce-table=4294967550", "", "is not a table"},
 		{"a log level", "", "--log-level=loud", "", "log-level"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -1,8 +1,13 @@
 package cmd
 
 import (
-	"github.com/spf13/pflag"
+	"fmt"
+	"math"
 
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 )
 
@@ -12,6 +17,7 @@ type exposure struct {
 	permit                         loadbalancer.Permissions
 	healthPort                     uint16
 	snatForwarded                  bool
+	announceTable                  route.Table
 }
 
 func (e *exposure) flags(fs *pflag.FlagSet) {
@@ -20,6 +26,7 @@ func (e *exposure) flags(fs *pflag.FlagSet) {
 	fs.BoolVar(&e.permit.OpenNodePorts, "nodeport-ignore-source-ranges", false, full+"do not apply loadBalancerSourceRanges to node ports; for load balancers that connect from their own addresses")
 	fs.StringSliceVar(&e.externalIPs, "external-ips-on-nodes", nil, full+"prefixes of the addresses of nodes that Services may have as externalIPs; their authors can then take over the ports of these addresses")
 	fs.Uint16Var(&e.healthPort, "lb-health-port", 10256, full+"the port at which load balancers check the node, as with kube-proxy; 0: none")
+	fs.IntVar((*int)(&e.announceTable), "announce-table", 0, "routing table that gets a route for each load balancer address that this node can serve, for a routing daemon to announce; 0: none")
 	fs.BoolVar(&e.snatForwarded, "snat-forwarded-clients", false, "with an API server and kube-proxy, give the clients that kube-proxy masquerades a source that policies take for world, instead of the node's address; all nodes must know this setting; it is ignored where keep-local-store takes effect")
 }
 
@@ -29,6 +36,26 @@ func (e *exposure) validate() (err error) {
 	}
 	e.permit.ExternalIPsOnNodes, err = parsePrefixes("external-ips-on-nodes", e.externalIPs)
 	return err
+}
+
+// validateAnnounceTable refuses the tables by which packets are routed.
+func (c *Config) validateAnnounceTable() error {
+	var why string
+	switch t := c.exposure.announceTable; {
+	case t == 0:
+		return nil
+	case t < 0 || t > math.MaxUint32:
+		why = "is not a table"
+	case t >= unix.RT_TABLE_COMPAT && t <= unix.RT_TABLE_LOCAL:
+		why = "is reserved by the kernel"
+	case t == c.cluster.Table:
+		why = "is the route-table"
+	case t == c.cluster.Tunnel.Table:
+		why = "is the tunnel-route-table"
+	default:
+		return nil
+	}
+	return fmt.Errorf("announce-table: %d %s; give an unused table, such as 179, or 0 for none", c.exposure.announceTable, why)
 }
 
 // balancerHealthPort is 0 if health-addr has the port, and so answers the load balancers too.

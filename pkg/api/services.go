@@ -25,7 +25,7 @@ func (h *Handlers) ListServices(context.Context, gen.ListServicesRequestObject) 
 	}
 	out := gen.ListServices200JSONResponse{}
 	for _, s := range list {
-		out = append(out, serviceModel(s))
+		out = append(out, h.serviceModel(s))
 	}
 	return out, nil
 }
@@ -38,13 +38,13 @@ func (h *Handlers) GetService(_ context.Context, r gen.GetServiceRequestObject) 
 	}
 	for _, s := range list {
 		if s.Namespace == r.Namespace && s.Name == r.Name {
-			return gen.GetService200JSONResponse(serviceModel(s)), nil
+			return gen.GetService200JSONResponse(h.serviceModel(s)), nil
 		}
 	}
 	return nil, v1.Errorf(v1.CodeNotFound, "list them with: weir service list", "there is no Service %q", r.Namespace+"/"+r.Name)
 }
 
-func serviceModel(s loadbalancer.Service) gen.Service {
+func (h *Handlers) serviceModel(s loadbalancer.Service) gen.Service {
 	out := gen.Service{Namespace: s.Namespace, Name: s.Name, AffinitySeconds: s.AffinitySeconds, Note: s.Note, Notices: s.Notices, Problems: s.Problems}
 	for _, f := range s.Frontends {
 		front := gen.ServiceFrontend{Name: f.Name, Address: f.Addr.String(), Proto: f.Proto.String(), Kind: f.Kind.String(), Backends: backendModels(f.Backends)}
@@ -52,6 +52,9 @@ func serviceModel(s loadbalancer.Service) gen.Service {
 			front.OutsideBackends = backendModels(f.Outside.Backends)
 		}
 		out.Frontends = append(out.Frontends, front)
+	}
+	for _, a := range s.Announcements {
+		out.Announcements = append(out.Announcements, gen.ServiceAnnouncement{Address: a.Addr.String(), Withheld: h.src.Withheld(a.Addr)})
 	}
 	if s.Exposure != nil {
 		for _, p := range s.Exposure.SourceRanges {

@@ -32,6 +32,7 @@ type Sources struct {
 	Keeper     sourceKeeper
 	IPs        ipSource
 	Services   func() (list []loadbalancer.Service, ready bool)
+	Withheld   func(netip.Addr) string // why an address in the Announcements of Services has no route
 	Names      func(context.Context) (fqdn.View, error)
 	CleanNames func(context.Context, types.NameMatch) (addresses int, err error)
 	IPAM       leaseKeeper

@@ -32,6 +32,7 @@ type Cluster struct {
 	Pods     []*workload.Pod // those that run, with their nodes and addresses
 	Services []*workload.Service
 	Permit   Permissions
+	Announce bool // plans get Announcements
 
 	// Owns reports whether the Service with this namespace/name has a frontend already; nil: none has.
 	Owns func(service string, f workload.Frontend) bool
@@ -49,6 +50,8 @@ type Service struct {
 	Notices   []string   // differences from kube-proxy that may be harmless, each with its remedy
 
 	Routed []netip.Addr // its load balancers and external IPs, if kube-proxy serves them
+
+	Announcements []Announcement // one for each load balancer address
 }
 
 // Frontend is one port on one address.

@@ -371,5 +371,10 @@ func (p *Planner) grant(e *entry) *Service {
 	if contested {
 		p.contested[e] = true
 	}
+	if p.Announce && s.Exposure != nil {
+		for _, a := range s.Exposure.LoadBalancers {
+			s.Announcements = append(s.Announcements, p.announcement(&s, a))
+		}
+	}
 	return &s
 }

@@ -75,7 +75,7 @@ func TestPlansByChangeEqualAFreshPlanAfterEveryStep(t *testing.T) {
 	for seed := range uint64(100) {
 		d := dice{rand.New(rand.NewPCG(seed, 2))}
 		owners := map[workload.Frontend]string{} // as the kernel has them
-		c := Cluster{Node: "n1", Own: ips("192.0.2.1"), Ranges: []netip.Prefix{netip.MustParsePrefix("10.96.0.0/12")}, Full: seed%2 == 0,
+		c := Cluster{Node: "n1", Own: ips("192.0.2.1"), Ranges: []netip.Prefix{netip.MustParsePrefix("10.96.0.0/12")}, Full: seed%2 == 0, Announce: true,
 			Owns: func(service string, f workload.Frontend) bool { return owners[f] == service }}
 		planner, plans := NewPlanner(c), map[*Service]bool{}
 		nodes, pods, services := map[string]*workload.Node{}, map[string]*workload.Pod{}, map[string]*workload.Service{}

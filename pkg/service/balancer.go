@@ -50,7 +50,7 @@ type outside interface {
 	Set(owner string, f workload.Frontend, e lbmap.Exposed) error
 }
 
-// Config of a Balancer. All fields but Pools, Tunnel, Outside, Written, Exposed, Permit and AddressesChanged are required.
+// Config of a Balancer. All fields but Pools, Tunnel, Outside, Written, Exposed, Announce, Permit and AddressesChanged are required.
 type Config struct {
 	Node      string // name of this node
 	Pools     []netip.Prefix
@@ -69,6 +69,8 @@ type Config struct {
 	// Exposed gets the result of ListExposed after a change of a health check, a routed address or
 	// the own Node. Unlike Written, it costs other changes nothing.
 	Exposed func([]loadbalancer.Service)
+	// Announce gets the changed plans of each round after their frontends were written, and the result of Complete.
+	Announce func(changes []loadbalancer.Change, complete bool)
 }
 
 // Balancer writes the Services to the kernel. It is safe for concurrent use.
@@ -219,6 +221,9 @@ func (b *Balancer) run(in *input, r round) (wrote, finished bool) {
 	} else if r.whole {
 		b.cfg.Warnings.Clear(codeMaps, "")
 	}
+	if b.cfg.Announce != nil {
+		b.cfg.Announce(changes, complete)
+	}
 	b.publish(changes, r.exposed || ownNode)
 	return r.whole || slices.ContainsFunc(changes, changesFrontends), err == nil && complete
 }
@@ -297,6 +302,14 @@ func (b *Balancer) sides() []side {
 	}})
 }
 
+func markUnwritten(s *loadbalancer.Service, addr netip.Addr) {
+	for i, a := range s.Announcements {
+		if a.Addr == addr {
+			s.Announcements[i].Unwritten = true
+		}
+	}
+}
+
 // write brings the maps of one side to the changed plans, and adds each failure to the problems of
 // its Service. It returns the last error. whole says that these are all plans.
 func (k side) write(changes []loadbalancer.Change, whole, complete bool) (last error) {
@@ -327,6 +340,7 @@ func (k side) write(changes []loadbalancer.Change, whole, complete bool) (last e
 				s.Problemf("%s stays as it was, because objects of the sources are lost", f.Frontend)
 			} else if err := set(); err != nil {
 				s.Problemf("%s stays as it was: %v", f.Frontend, err)
+				markUnwritten(s, f.Addr.Addr())
 				last = err
 			}
 			delete(left, f.Frontend)

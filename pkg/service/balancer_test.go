@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -99,4 +100,16 @@ func TestT10NothingGoesBeforeAllIsKnownAndFailuresAreRetried(t *testing.T) {
 		after("switched on", func(*tables.Txn) {}, counts{web: 2}, false)
 		after("deleted", func(w *tables.Txn) { w.DeleteService("x", "web") }, counts{}, false)
 	})
+}
+
+func TestAFailedWriteMarksTheAnnouncementOfItsAddress(t *testing.T) {
+	failing, other := netip.MustParseAddrPort("192.0.2.1:80"), netip.MustParseAddr("192.0.2.2")
+	plan := &loadbalancer.Service{
+		Service:       &workload.Service{},
+		Frontends:     []loadbalancer.Frontend{{Frontend: workload.Frontend{Addr: failing}}},
+		Announcements: []loadbalancer.Announcement{{Addr: failing.Addr()}, {Addr: other}},
+	}
+	b := New(Config{Kernel: &fakeNode{err: errors.New("full")}})
+	require.Error(t, b.sides()[0].write([]loadbalancer.Change{{New: plan}}, true, true))
+	require.Equal(t, []loadbalancer.Announcement{{Addr: failing.Addr(), Unwritten: true}, {Addr: other}}, plan.Announcements)
 }

@@ -1308,10 +1308,13 @@ type RuleCounter struct {
 // Service defines model for Service.
 type Service struct {
 	// AffinitySeconds How long a client keeps its backend after its last new connection.
-	AffinitySeconds uint32            `json:"affinitySeconds,omitempty,omitzero"`
-	Frontends       []ServiceFrontend `json:"frontends,omitempty,omitzero"`
-	Name            string            `json:"name"`
-	Namespace       string            `json:"namespace"`
+	AffinitySeconds uint32 `json:"affinitySeconds,omitempty,omitzero"`
+
+	// Announcements One for each load balancer address, if the agent has an announce-table.
+	Announcements []ServiceAnnouncement `json:"announcements,omitempty,omitzero"`
+	Frontends     []ServiceFrontend     `json:"frontends,omitempty,omitzero"`
+	Name          string                `json:"name"`
+	Namespace     string                `json:"namespace"`
 
 	// Note Why the Service needs no frontends.
 	Note string `json:"note,omitempty,omitzero"`
@@ -1324,6 +1327,14 @@ type Service struct {
 
 	// SourceRanges The prefixes of the outside clients that may connect; absent if all may.
 	SourceRanges []string `json:"sourceRanges,omitempty,omitzero"`
+}
+
+// ServiceAnnouncement defines model for ServiceAnnouncement.
+type ServiceAnnouncement struct {
+	Address string `json:"address"`
+
+	// Withheld Why the table has no route to the address. It is absent if the table has one.
+	Withheld string `json:"withheld,omitempty,omitzero"`
 }
 
 // ServiceBackend defines model for ServiceBackend.

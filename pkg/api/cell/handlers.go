@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/conditions"
@@ -67,6 +68,7 @@ type asked struct {
 	Endpoints   *endpointmanager.Manager
 	Attachments *creator.Attachments
 	Balancer    *service.Balancer
+	Announcer   *announce.Announcer
 	Counters    *counters.Counters
 	Maps        *pinned.Maps
 	Flows       *ring.Ring
@@ -96,6 +98,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Keeper:     sources{m.Source},
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			Services:   m.Balancer.List,
+			Withheld:   m.Announcer.Withheld,
 			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)},
 			Names:      m.Names.View,
 			CleanNames: m.Names.Clean,

@@ -11,9 +11,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/kubeservice"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
@@ -38,20 +40,24 @@ type Config struct {
 	Permit     loadbalancer.Permissions
 	HealthPort uint16      // at which load balancers check the node; 0: none
 	Kubernetes *k8s.Client // nil: there is no API server
+
+	AnnounceTable route.Table // gets a route for each served load balancer address; 0: none
 }
 
 // Module writes the Services to the kernel.
 func (c Config) Module() startup.Module {
+	const outside = "serving outside clients"
 	return startup.Module{
 		ID: "service", Does: "frontends and backends of Services",
-		Provide: []any{c.newBalancer, c.newNodePorts},
+		Provide: []any{c.newBalancer, c.newNodePorts, c.newAnnouncer},
 		Invoke: []any{followSettings, func(k *upkeep.Keeper, b *service.Balancer) {
 			k.AddRepairs(upkeep.Step{Name: "Maps of Services", Repair: b.Repair})
 		}},
 		Steps: []startup.Step{
 			startup.Loop("writing Services", func(ctx context.Context, b *service.Balancer) error { return b.Run(ctx) }, startup.Waited),
 			startup.Do(startup.Services, func(ctx context.Context, b *service.Balancer) error { b.AwaitFirstRound(ctx); return nil }, startup.Waited),
-			startup.Do("serving outside clients", serveOutside, startup.Services),
+			startup.Do(outside, serveOutside, startup.Services),
+			startup.Do("announcing load balancer addresses", c.startAnnouncing, outside),
 			startup.Loop("keeping socket hooks", c.keepHooks, startup.Waited),
 			startup.Loop("reading ServiceCIDRs", c.discoverRanges, startup.Waited),
 			startup.Loop("writing Events of Services", c.writeEvents, startup.Services),
@@ -116,6 +122,7 @@ type needed struct {
 	Tables    *tables.Tables
 	Maps      *pinned.Maps
 	Node      *node.Node
+	Announcer *announce.Announcer
 }
 
 func (c Config) newNodePorts(m needed) (*service.NodePorts, error) {
@@ -160,10 +167,7 @@ func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endp
 		checks := healthcheck.New(m.Warnings)
 		// OpenNodePorts removes this folder when the mode ends.
 		checks.File, checks.NodePort = filepath.Join(c.NodePorts.StateDir, "outside", "health-checks.json"), c.HealthPort
-		checks.Draining = func() bool {
-			n, ok := m.Tables.LocalNode(m.Tables.DB.ReadTxn())
-			return ok && n.Draining || !ok && c.Kubernetes != nil
-		}
+		checks.Draining = func() bool { return c.draining(m.Tables) }
 		m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { checks.Close(); return nil }})
 		cfg.Outside, cfg.Exposed = ports.Maps, checks.Update
 	} else {
@@ -171,6 +175,11 @@ func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endp
 			if nodes.SetRouted(routedAddresses(plan)) {
 				keeper.Wake()
 			}
+		}
+	}
+	if c.AnnounceTable != 0 {
+		cfg.Announce = func(changes []loadbalancer.Change, complete bool) {
+			m.Announcer.Update(changes, announce.Node{Excluded: c.exclusion(m.Tables), ObjectsLost: !complete})
 		}
 	}
 	b := service.New(cfg)

@@ -3,7 +3,7 @@
 // # What
 //
 // The module "service": the Balancer, socket hooks and node ports of pkg/service, the health
-// checks of load balancers, and their steps.
+// checks and announced addresses of load balancers, and their steps.
 //
 // # Neighbours
 //
