@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# programs.sh [node|services|conformance] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# programs.sh [node|services|conformance|metallb] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
 # folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd, the upstream NetworkPolicy specs and
 # the workloads of "make day"; with "services" the specs of Services; with "conformance" the suite of network-policy-api.
+# It also installs BIRD, and with "metallb" the controller and the speaker of MetalLB.
 # Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
@@ -50,7 +51,7 @@ unpack() (
 	mkdir -p "$1/bin"
 	cd "$1"
 	apt-get download -qq "$2" 2>/dev/null || { apt-get update -qq && apt-get download -qq "$2"; }
-	dpkg-deb --fsys-tarfile ./*.deb | tar -x -C bin --strip-components=3 "./usr/bin/$3"
+	dpkg-deb --fsys-tarfile ./*.deb | tar -x -C bin --strip-components=3 --wildcards "./usr/*bin/$3"
 	rm ./*.deb
 )
 
@@ -64,6 +65,17 @@ promtool() {
 etcd() {
 	unpack "$1" etcd-server etcd
 	unpack "$1" etcd-client etcdctl
+}
+
+bird() {
+	unpack "$1" bird2 bird
+	apt-cache depends bird2 | awk '/Depends: lib/ { print $2 }' | xargs ../../install/debs.sh
+}
+
+metallb() {
+	echo "building MetalLB; the first time takes some minutes"
+	"$go" build -C metallb -buildvcs=false -ldflags "-s -w" -o "$1/bin/" tool 2>&1 | sed '/^go: downloading /d' >&2
+	for program in controller speaker; do mv "$1/bin/"{,metallb-}$program; done
 }
 
 # from_module FOLDER builds the programs of Kubernetes that $commands names.
@@ -122,6 +134,8 @@ servers() (
 installed() { type -P "$@" >/dev/null; }
 
 installed promtool || cached promtool "$(cat /etc/os-release)"
+installed bird || cached bird "$(cat /etc/os-release)"
+[ "${1:-}" != metallb ] || cached metallb "$("$go" version; cat metallb/go.sum)"
 # Distributions build podman 5 and later without CNI.
 [[ $(podman --version) == "podman version 4."* ]] || cached podman_cni "$(cat podman/go.sum)"
 if installed micromamba; then

@@ -20,13 +20,8 @@ import (
 // The real kube-proxy runs on n1. Nodes and Services are in the API server, pods and policies in the folder.
 func TestOutsideClientsOfKubeProxy(t *testing.T) {
 	env := testutils.Kernel(t, slices.Concat(apiserver.Needs("kube-proxy"), tools, []testutils.Need{testutils.Tool("ping")})...)
-	k := &kubeSite{site: startSite(t, env, "native", "--kube-proxy-replacement=pods", "--socket-lb=false")}
-	k.node, k.api = k.Boxes[0], apiserver.Start(t, apiserver.Options{Netns: string(k.Node()), Addr: router[0]})
-	for _, n := range lab.NodeSpecs(2) {
-		k.request(http.MethodPost, apiNodes, "{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
-			n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1])
-	}
-	k.node.Remove(lab.NodesFile)
+	k := &kubeSite{site: startSite(t, env, "native", "--kube-proxy-replacement=pods", "--socket-lb=false", "--announce-table=179")}
+	k.startAPIServer()
 	// Its default size of the conntrack table would hold for the whole machine.
 	proxy := apiserver.Run(t, exec.CommandContext(t.Context(), "nsenter", fmt.Sprint("--net=", k.n1.ns), apiserver.Program("kube-proxy"), "--kubeconfig="+k.api.Admin,
 		"--hostname-override=n1", "--proxy-mode=nftables", "--conntrack-max-per-core=0"), filepath.Join(t.TempDir(), "kube-proxy.log"))
@@ -47,6 +42,49 @@ func TestOutsideClientsOfKubeProxy(t *testing.T) {
 	run("nor at a pod of this node", func() { k.clientIsWorld(k.near) })
 	k.restartAll("--routing=vxlan")
 	run("nor through the tunnel", func() { k.clientIsWorld(k.far) })
+	run("announcements follow the API server, and stay without it", k.announcements)
+}
+
+// startAPIServer starts one on the router, and moves the Nodes there.
+func (k *kubeSite) startAPIServer() {
+	k.node, k.api = k.Boxes[0], apiserver.Start(k.T, apiserver.Options{Netns: string(k.Node()), Addr: router[0]})
+	for _, n := range lab.NodeSpecs(2) {
+		k.request(http.MethodPost, apiNodes, "{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
+			n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1])
+	}
+	k.node.Remove(lab.NodesFile)
+}
+
+// moveBackend makes a pod the only backend of the present Service.
+func (k *kubeSite) moveBackend(to end) {
+	for i, family := range []string{"-4", "-6"} {
+		k.request(http.MethodPatch, apiSlices+"/"+k.name+family, "endpoints: [{addresses: [%q], nodeName: %s}]", to.addrs[i], to.node)
+	}
+}
+
+// labelNode sets the label that excludes a node from load balancers; null removes it.
+func (k *kubeSite) labelNode(name, value string) {
+	k.request(http.MethodPatch, apiNodes+"/"+name, "metadata: {labels: {node.kubernetes.io/exclude-from-external-load-balancers: %s}}", value)
+}
+
+func (k *kubeSite) announcements() {
+	k.awaitAnnounced(k.n1, balancer)
+	k.labelNode("n1", `""`)
+	k.awaitAnnounced(k.n1, nil)
+	k.labelNode("n1", "null")
+	k.awaitAnnounced(k.n1, balancer)
+
+	k.moveBackend(k.near)
+	k.request(http.MethodPatch, apiServices+"/"+k.name, "spec: {%s}", localPolicy)
+	k.awaitAnnounced(k.n2, nil)
+	k.request(http.MethodPatch, apiServices+"/"+k.name+"/status", "status: {loadBalancer: {ingress: [{ip: %q}, {ip: %q, ipMode: Proxy}]}}", balancer[0], balancer[1])
+	k.awaitAnnounced(k.n1, balancer[:1])
+
+	k.api.Stop()
+	require.NoError(k, k.node.KillAgent())
+	require.NoError(k, k.node.StartAgent())
+	k.until("the agent misses the server", func() bool { return strings.Contains(k.weir(0, "status"), "kubernetes-away") })
+	k.awaitAnnounced(k.n1, balancer[:1])
 }
 
 func (k *kubeSite) restartAll(flags ...string) {
