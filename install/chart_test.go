@@ -37,7 +37,7 @@ metrics: {enabled: true, flows: true}
 relay: {enabled: true, serverSecret: clients}
 proxy: {ownPod: false}
 cni: {portmap: false}
-agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive: false, conntrack-entries: 2000000}}
+agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive: false, conntrack-entries: 2000000, announce-table: 179}}
 `
 
 const etcdValues = `{identityStore: etcd, agent: {settings: {etcd-endpoints: ["https://192.0.2.1:2379", "https://192.0.2.2:2379"]}}}`
@@ -173,15 +173,31 @@ func TestTheChartHasAtMostFortyValues(t *testing.T) {
 	assert.LessOrEqual(t, s.values(), 40)
 }
 
+func agentConfig(t *testing.T, values string) *agent.Config {
+	_, configMap, _ := strings.Cut(mustRender(t, values), "kind: ConfigMap\n")
+	var object struct{ Data map[string]string }
+	require.NoError(t, yaml.Unmarshal([]byte(configMap), &object))
+	file := filepath.Join(t.TempDir(), "weir.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(object.Data["weir.yaml"]), 0o600))
+	c, err := agent.Load(nil, []string{"WEIR_CONFIG=" + file, "WEIR_NODE_NAME=n1"})
+	require.NoError(t, err)
+	return c
+}
+
+func TestTheValuesOfEachDistributionRender(t *testing.T) {
+	for name, want := range map[string]string{
+		"k3s": "vxlan pods 10.43.0.0/16", "rke2": "vxlan pods 10.43.0.0/16", "kind": "native pods 10.96.0.0/12", "talos": "vxlan full 10.96.0.0/12",
+	} {
+		values, err := os.ReadFile("values/" + name + ".yaml")
+		require.NoError(t, err)
+		c := agentConfig(t, string(values))
+		assert.Equal(t, strings.Fields(want), append([]string{c.Routing, c.Replacement}, c.ServiceCIDRs...), name)
+	}
+}
+
 func TestTheAgentAcceptsTheSettingsOfTheChart(t *testing.T) {
 	for values, defaults := range map[string]bool{"": true, otherValues: false, etcdValues: true} {
-		_, configMap, _ := strings.Cut(mustRender(t, values), "kind: ConfigMap\n")
-		var object struct{ Data map[string]string }
-		require.NoError(t, yaml.Unmarshal([]byte(configMap), &object))
-		file := filepath.Join(t.TempDir(), "weir.yaml")
-		require.NoError(t, os.WriteFile(file, []byte(object.Data["weir.yaml"]), 0o600))
-		c, err := agent.Load(nil, []string{"WEIR_CONFIG=" + file, "WEIR_NODE_NAME=n1"})
-		require.NoError(t, err)
+		c := agentConfig(t, values)
 		assert.Equal(t, defaults, c.CNIExclusive)
 		assert.Equal(t, defaults, c.CNIPortmap)
 		assert.Equal(t, defaults, c.MetricsAddr == "")
