@@ -27,7 +27,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
 	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; those of an API server are added; empty: Weir balances no Services; weir config set changes it at run time")
-	fs.StringVar(&c.Replacement, "kube-proxy-replacement", "pods", "the clients for which Weir balances Services: pods (only the cluster IPs; kube-proxy may do the rest) or full (also node ports, load balancers, external IPs and host ports; it turns --socket-lb on and needs Linux 6.6)")
+	fs.StringVar(&c.Replacement, "kube-proxy-replacement", "pods", "the clients for which Weir balances Services: pods (only the cluster IPs; kube-proxy may do the rest) or full (also node ports, load balancers, external IPs and host ports; it turns --socket-lb on)")
 	c.exposure.flags(fs)
 	fs.BoolVar(&c.SocketLB, "socket-lb", false, "balance Services for the node's own processes and hostNetwork pods too, by hooks on their sockets; not needed beside kube-proxy")
 	fs.StringVar(&c.CgroupRoot, "cgroup-root", "/sys/fs/cgroup", "with --socket-lb, the root of the host's cgroup v2 hierarchy, or the folder that has it as unified")
