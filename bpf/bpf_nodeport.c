@@ -204,16 +204,16 @@ OUT_OF_LINE int is_forged(struct __sk_buff *skb, const struct lb_addr *client)
 }
 
 /* Opens the flow of a packet to a frontend, or checks it against the frontend and restores its
- * entries. known is the flow's main entry, or NULL. Returns 0 or a negative drop reason. */
-OUT_OF_LINE int serve(struct __sk_buff *skb, const struct packet *p, const struct nat_key *key, struct nat_flow *known)
+ * entries. known is the flow's main entry, service the frontend; both may be NULL. Returns 0 or a
+ * negative drop reason. */
+OUT_OF_LINE int serve(struct __sk_buff *skb, const struct packet *p, const struct nat_key *key, struct nat_flow *known,
+		      const struct lb_service *service)
 {
-	const struct lb_service *service;
 	struct nat_flow f = {};
 	int client = 0, err = 0;
 
 	if (!p || !key)
 		return -DROP_INVALID_PACKET;
-	service = bpf_map_lookup_elem(&weir_services, &key->dst);
 	if (known && is_syn(p->tcp_flags) && (known->flags & (NAT_FINS | NAT_RESET | NAT_OF_NODE))) {
 		end_flow(known); /* the client uses its port again */
 		known = NULL;
@@ -336,7 +336,8 @@ static __always_inline int translate(struct __sk_buff *skb, struct packet *p, co
 		return 0;
 	ret = follow_flow(p, &key, &to, hook == DIR_INGRESS);
 	if (ret && !quote && hook == DIR_INGRESS) {
-		ret = serve(skb, p, &key, ret == UNCHECKED ? bpf_map_lookup_elem(&weir_nat, &key) : NULL);
+		ret = serve(skb, p, &key, ret == UNCHECKED ? bpf_map_lookup_elem(&weir_nat, &key) : NULL,
+			    bpf_map_lookup_elem(&weir_services, &key.dst));
 		if (ret)
 			return ret;
 		ret = follow_flow(p, &key, &to, false);

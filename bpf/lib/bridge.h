@@ -17,11 +17,18 @@ enum skb_ext_id___bridged { SKB_EXT_BRIDGE_NF___bridged };
 static __always_inline bool passed_br_netfilter(struct __sk_buff *skb)
 {
 	const struct sk_buff___bridged *k;
+	__u8 extensions;
 
-	if (!bpf_cast_to_kern_ctx || !bpf_core_enum_value_exists(enum skb_ext_id___bridged, SKB_EXT_BRIDGE_NF___bridged))
+	if (!bpf_core_enum_value_exists(enum skb_ext_id___bridged, SKB_EXT_BRIDGE_NF___bridged))
 		return false;
-	k = bpf_cast_to_kern_ctx(skb);
-	return k->active_extensions >> bpf_core_enum_value(enum skb_ext_id___bridged, SKB_EXT_BRIDGE_NF___bridged) & 1;
+	if (bpf_cast_to_kern_ctx) {
+		k = bpf_cast_to_kern_ctx(skb);
+		extensions = k->active_extensions;
+	} else { /* Linux 6.1: the context is the sk_buff itself, so a helper can read it */
+		k = (void *)skb;
+		extensions = BPF_CORE_READ(k, active_extensions);
+	}
+	return extensions >> bpf_core_enum_value(enum skb_ext_id___bridged, SKB_EXT_BRIDGE_NF___bridged) & 1;
 }
 
 /* Returns the verdict for such a packet on the ingress hook. p has its ends as it arrived. */
