@@ -12,9 +12,9 @@
 //
 // # Rules
 //
-// Weir needs Linux 6.6, which Debian does not have. Linux 6.1 stands in for it, with one
-// change that boot.sh describes. Linux 6.1 has no netfilter programs, so only 6.12 loads
-// those of bpf_host.c. Debian 13 has no Linux 6.1; there only 6.12 is tested.
+// The kernels are unchanged, and the objects are adapted as in the agent. Linux 6.1 has no
+// netfilter programs, so only 6.12 loads those of bpf_host.c. A program fails from 600,000
+// verified instructions on: the kernel allows a million, and its patch releases count differently.
 //
 // # Try it
 //

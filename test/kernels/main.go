@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/btf"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/bpf"
@@ -46,6 +47,7 @@ func loadAll(netfilter bool) (loaded int, refused error) {
 	if linux.HasNetfilterPrograms() != netfilter {
 		return 0, errors.New("the probe of netfilter programs is wrong")
 	}
+	types := btf.NewCache()
 	files, _ := fs.Glob(bpf.Objects, "objects/*.o") // the pattern is valid
 	for _, file := range files {
 		object, err := readObject(file)
@@ -56,7 +58,7 @@ func loadAll(netfilter bool) (loaded int, refused error) {
 		for _, name := range slices.Sorted(maps.Keys(object.Programs)) {
 			if !netfilter && object.Programs[name].Type == ebpf.Netfilter {
 				fmt.Println("left out:", name)
-			} else if err := load(object, name); err != nil {
+			} else if err := load(object, name, types); err != nil {
 				refused = errors.Join(refused, fmt.Errorf("bpf/%s: %w", file, err))
 			} else {
 				loaded++
@@ -77,16 +79,26 @@ func readObject(file string) (*ebpf.CollectionSpec, error) {
 	return ebpf.LoadCollectionSpecFromReader(bytes.NewReader(data))
 }
 
-// load loads one program of an object. The error has the last 20 lines of the verifier's log.
-func load(object *ebpf.CollectionSpec, program string) error {
-	one := object.Copy()
-	one.Programs = map[string]*ebpf.ProgramSpec{program: one.Programs[program]}
-	loaded, err := ebpf.NewCollection(one)
+// load loads one program of an object. It asks only for statistics and the cause of a refusal,
+// because a full log takes minutes under emulation.
+func load(object *ebpf.CollectionSpec, program string, types *btf.Cache) error {
+	const mostVerified = 600_000
+	one := *object
+	one.Programs = map[string]*ebpf.ProgramSpec{program: object.Programs[program]}
+	loaded, err := ebpf.NewCollectionWithOptions(&one, ebpf.CollectionOptions{Cache: types, Programs: ebpf.ProgramOptions{LogLevel: ebpf.LogLevelStats}})
 	if verifier := new(ebpf.VerifierError); errors.As(err, &verifier) {
 		return fmt.Errorf("program %s: %-20v", program, verifier)
 	}
-	if err == nil {
-		loaded.Close()
+	if err != nil {
+		return err
 	}
-	return err
+	defer loaded.Close()
+	info, err := loaded.Programs[program].Info()
+	if err != nil {
+		return err
+	}
+	if verified, _ := info.VerifiedInstructions(); verified >= mostVerified {
+		return fmt.Errorf("program %s takes %d verified instructions; let fewer functions use an argument as a map's key or value", program, verified)
+	}
+	return nil
 }
