@@ -31,6 +31,9 @@
 #include "lib/refuse.h"
 #include "lib/uplink.h"
 #include "lib/vxlan.h"
+#ifdef CHAINED
+#include "lib/chained.h"
+#endif
 
 /* Drops and counts a packet whose body is not in the program array. It sends no event:
  * the kernel verifies the entry programs at every CNI ADD, and an event doubles that time.
@@ -38,6 +41,10 @@
 static __always_inline int missed_body(struct __sk_buff *skb, __u8 hook)
 {
 	count(DROP_MISSED_TAIL_CALL, hook, skb->len - ETH_HLEN);
+#ifdef CHAINED
+	if (has_flag(handed_endpoint(skb), CONFIG_AUDIT))
+		return TC_ACT_UNSPEC;
+#endif
 	return TC_ACT_SHOT;
 }
 
@@ -77,6 +84,11 @@ int weir_from_container(struct __sk_buff *skb)
 	__be32 ipv4 = weir_ipv4;
 	bool own = false;
 
+#ifdef CHAINED
+	skb->tc_index = weir_endpoint_id;
+	if (take_reinjected(skb))
+		return TC_ACT_UNSPEC;
+#endif
 	/* This is is_own4 without its pull, which the fast path could not use and would have to jump over. */
 	if (is_enabled(FAMILY_V4) && skb->protocol == bpf_htons(ETH_P_IP) && (void *)(saddr + 1) <= frame_end(skb) && ipv4 && *saddr == ipv4)
 		hand_over(skb, 0, CALL_FAST4);
@@ -128,6 +140,10 @@ static __always_inline int finish_or_refuse(struct __sk_buff *skb, struct packet
 {
 	int verdict = finish(skb, p, ret);
 
+#ifdef CHAINED
+	if (likely(verdict == TC_ACT_OK))
+		return TC_ACT_UNSPEC; /* the filters of the other plugin run too */
+#endif
 #ifdef ENABLE_L7
 	if (unlikely(ret == -DROP_PROXY_DOWN || ret == -DROP_PROXY_LATE))
 		return refuse_for_proxy(skb, p);
@@ -149,7 +165,11 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (unlikely(err))
 		return err;
 	if (family == FAMILY_V6 && unlikely(is_link_icmp6(p)))
+#ifdef CHAINED
+		return check_nd(skb, p);
+#else
 		return answer_nd(skb, p);
+#endif
 	if (unlikely(flags & HANDOVER_FOREIGN))
 		return -DROP_INVALID_SOURCE;
 	if (unlikely(is_multicast(p->daddr, family)))
@@ -174,6 +194,10 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 
 	if (lb_table()) {
 		err = lb_select(skb, p, family);
+#ifdef CHAINED
+		if (unlikely(err) && (j.initiator.settings & CONFIG_AUDIT))
+			err = p->lb = 0; /* kube-proxy gets it */
+#endif
 		if (unlikely(err))
 			return err;
 		if (unlikely(p->lb & LB_HAIRPIN)) {
@@ -203,6 +227,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (p->leg != LEG_DIRECT && !err)
 		return lb_translate(skb, p, false) ?: deliver_proxy(skb, p);
 #endif
+	if (IS_CHAINED) /* the other plugin delivers it */
+		return err ?: lb_translate(skb, p, false);
 	if (p->lb && !err)
 		err = lb_translate(skb, p, to && !p->stack);
 	if (unlikely(err))
@@ -231,7 +257,11 @@ int weir_from_body(struct __sk_buff *skb)
 	p.src_identity = p.owner_identity; /* for drops before the addresses are read */
 	if (unlikely(!config))
 		ret = -DROP_NO_CONFIG;
+#ifdef CHAINED
+	else if (unlikely(!has_pod_mac(skb, config, ETH_ALEN))) /* a bridge would learn the MAC */
+#else
 	else if (unlikely(!note_mac(skb, config, !(flags & HANDOVER_FOREIGN))))
+#endif
 		ret = -DROP_INVALID_SOURCE;
 	else if (unlikely(skb->vlan_present || protocol == bpf_htons(ETH_P_8021Q) || protocol == bpf_htons(ETH_P_8021AD)))
 		ret = -DROP_VLAN;
@@ -239,11 +269,19 @@ int weir_from_body(struct __sk_buff *skb)
 	else if (protocol == bpf_htons(ETH_P_IP))
 		ret = from_ip(skb, &p, FAMILY_V4, flags);
 	else if (protocol == bpf_htons(ETH_P_ARP))
+#ifdef CHAINED
+		ret = check_arp(skb, flags);
+#else
 		ret = answer_arp(skb);
+#endif
 #endif
 #ifdef ENABLE_IPV6
 	else if (protocol == bpf_htons(ETH_P_IPV6))
 		ret = from_ip(skb, &p, FAMILY_V6, flags);
+#endif
+#ifdef CHAINED
+	if (unlikely(ret < 0))
+		ret = review_drop(skb, &p, -ret);
 #endif
 	return reject_denied(skb, &p, ret, finish_or_refuse(skb, &p, ret, DROP_NO_SERVICE_BACKEND));
 }
@@ -287,6 +325,9 @@ int weir_to_tunnel(struct __sk_buff *skb)
  * node says to routers on every link of its own is no fault, and ends here. */
 static __always_inline int pass_nd(struct __sk_buff *skb, const struct packet *p)
 {
+#ifdef CHAINED
+	return receive_nd(p);
+#endif
 	if (!skb->ingress_ifindex && is_for_routers(p))
 		return TC_ACT_SHOT;
 	if (p->fragment || p->ttl != 255 ||
@@ -304,9 +345,15 @@ static __always_inline bool made_here(struct __sk_buff *skb, const struct packet
 	return !skb->ingress_ifindex && (likely(!p->fragment) || skb->sk);
 }
 
-/* Whether a packet with a pod's address may enter the node's stack by that device. */
-static __always_inline bool may_speak_for(__u32 device, const struct endpoint_info *pod)
+/* Whether a packet with a pod's address may enter the node's stack by the way that it came. */
+static __always_inline bool may_speak_for(struct __sk_buff *skb, const struct endpoint_info *pod)
 {
+	__u32 device = skb->ingress_ifindex;
+
+#ifdef CHAINED
+	if (skb->tc_index == pod->id)
+		return true;
+#endif
 #ifdef ENABLE_L7
 	if (device && device == proxy_device())
 		return true;
@@ -317,7 +364,7 @@ static __always_inline bool may_speak_for(__u32 device, const struct endpoint_in
 /* Read anew each time, so that the verifier need not follow two paths through a body. */
 static __always_inline bool is_from_uplink(const volatile struct __sk_buff *skb)
 {
-	return skb->cb[CB_FLAGS] & HANDOVER_UPLINK;
+	return !IS_CHAINED && (skb->cb[CB_FLAGS] & HANDOVER_UPLINK);
 }
 
 static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const __u8 family, __u32 flags)
@@ -347,7 +394,7 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	/* A pod of this node whose packet came through the node's stack. */
 	from = lookup_endpoint(p->saddr, family);
 	if (from) {
-		if (unlikely(!may_speak_for(skb->ingress_ifindex, from))) {
+		if (unlikely(!may_speak_for(skb, from))) {
 			p->origin = ORIGIN_FORGED;
 			return -DROP_FORGED_POD;
 		}
@@ -364,6 +411,9 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	if (family == FAMILY_V4 && unlikely(is_forbidden_icmp4(p)))
 		return -DROP_FORBIDDEN_ICMP4;
 	e = find_packet(p, family, &key, &j);
+#ifdef CHAINED
+	follow_first_hook(p, e, &j);
+#endif
 	err = admit(skb, p, family, &key, e, &j);
 #ifdef ENABLE_L7
 	if (p->leg != LEG_DIRECT && !err) /* the proxy answers through the stack, so a SYN goes there first */
@@ -398,7 +448,8 @@ int weir_to_body(struct __sk_buff *skb)
 	struct packet p = {};
 	int ret = -DROP_UNKNOWN_L3;
 
-	address_frame(skb);
+	if (!IS_CHAINED)
+		address_frame(skb);
 	open_packet(skb, &p, DIR_INGRESS);
 	if (unlikely(skb->vlan_present || protocol == bpf_htons(ETH_P_8021Q) || protocol == bpf_htons(ETH_P_8021AD)))
 		ret = -DROP_VLAN;
@@ -412,6 +463,10 @@ int weir_to_body(struct __sk_buff *skb)
 	else if (protocol == bpf_htons(ETH_P_IPV6))
 		ret = to_ip(skb, &p, FAMILY_V6, flags);
 #endif
+#ifdef CHAINED
+	if (unlikely(ret < 0))
+		ret = review_drop(skb, &p, -ret);
+#endif
 	return finish_or_refuse(skb, &p, ret, 0);
 }
 
@@ -422,7 +477,7 @@ int weir_from_netdev(struct __sk_buff *skb)
 {
 	__be16 protocol = skb->protocol;
 
-	if (skb->pkt_type != PACKET_HOST || skb->vlan_present)
+	if (IS_CHAINED || skb->pkt_type != PACKET_HOST || skb->vlan_present)
 		return TC_ACT_UNSPEC;
 	if (is_enabled(FAMILY_V4) && protocol == bpf_htons(ETH_P_IP))
 		return from_uplink(skb, FAMILY_V4);

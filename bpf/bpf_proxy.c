@@ -47,7 +47,11 @@ static __always_inline int from_proxy(struct __sk_buff *skb, struct packet *p, c
 		return err;
 	/* The stack must undo its translation of a flow between two local pods. */
 	if (!peer || (source && p->stack))
+#ifdef CHAINED
+		return send_as_pod(skb, lookup_config(source));
+#else
 		return deliver_node(skb);
+#endif
 	err = within_bandwidth(skb, p, peer, DIR_INGRESS);
 	if ((p->lb & LB_REPLY) && !err)
 		err = lb_turn_back(skb, p);

@@ -675,6 +675,7 @@ components:
         network: {type: string, maxLength: 1024, pattern: '^[^\x00-\x1f\x7f]*$', description: Name of the CNI network.}
         interface: {$ref: "#/components/schemas/Interface"}
         addressing: {$ref: "#/components/schemas/Addressing"}
+        chained: {type: boolean, description: The link and the addresses belong to another plugin. It must equal the setting chained of the agent.}
         leaseId:
           type: string
           maxLength: 64

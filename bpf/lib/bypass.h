@@ -20,6 +20,9 @@ static __always_inline const struct node_hop *find_hop(const __be32 *addr, const
 {
 	struct ipcache_key key = { .prefixlen = family == FAMILY_V4 ? 64 : 160, .family = family };
 
+#ifdef CHAINED
+	return NULL;
+#endif
 	for (int i = 0; i < address_words(family); i++)
 		key.ip6[i] = addr[i];
 	return bpf_map_lookup_elem(&weir_nodes, &key);

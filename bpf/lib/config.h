@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* Choices of the shape (defines in shape.h: ENABLE_IPV4, ENABLE_IPV6, DEBUG)
+/* Choices of the shape (defines in shape.h: ENABLE_IPV4, ENABLE_IPV6, CHAINED, DEBUG)
  * and every load-time constant.
  *
  * Constants exist only in the entry programs; the loader writes an endpoint's
@@ -22,6 +22,12 @@
 #define is_enabled(family) ((family) == FAMILY_V4)
 #else
 #define is_enabled(family) 1
+#endif
+
+#ifdef CHAINED /* see chained.h */
+#define IS_CHAINED 1
+#else
+#define IS_CHAINED 0
 #endif
 
 #define CONSTANT volatile const __attribute__((section(".rodata.config"), aligned(8), used))

@@ -58,8 +58,13 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 {
 	__u32 old = e->flags, flags = old | reply * CT_SEEN_REPLY, until = e->expires, expires = now + TIMEOUT_OTHER;
 
+#ifdef CHAINED
+	e->packets += 1 - p->counted;
+	e->bytes += (1 - p->counted) * p->length;
+#else
 	e->packets++;
 	e->bytes += p->length;
+#endif
 	if (p->protocol == IPPROTO_TCP) {
 		const __u32 open = CT_SEEN_REPLY | CT_ESTABLISHED;
 

@@ -174,6 +174,8 @@ static __always_inline bool fast_service(struct __sk_buff *skb, void *frame, con
 	f->to = NULL;
 	f->stack = 0;
 	if (!syn && f->entry && (f->entry->flags & CT_SERVICE) && is_fast_reply(f)) {
+		if (IS_CHAINED) /* the client's hook translates it */
+			return leads_to_pod(f, CT_SERVICE) && ride_to_pod(frame, family, protocol, f, plain_daddr(frame, family));
 		if (!fast_reply(frame, family, protocol, f, table, &to))
 			return false;
 		set_plain_end(skb, frame, family, protocol, END_SOURCE, &to);

@@ -99,7 +99,7 @@ look_up:
 		if (!ride_to_pod(frame, family, protocol, &f, plain_daddr(frame, family)))
 			return false;
 		count_in(forwarded, plain_length(frame, family));
-		*verdict = hop_to(skb, frame, family, f.to);
+		*verdict = IS_CHAINED ? TC_ACT_UNSPEC : hop_to(skb, frame, family, f.to);
 		return true;
 	}
 	struct found rest = f; /* f stays in registers */
@@ -109,7 +109,9 @@ look_up:
 	if (unlikely(rest.due))
 		back_up_flow(&key, family, rest.entry);
 	count_in(forwarded, plain_length(frame, family));
-	if (rest.to)
+	if (IS_CHAINED)
+		*verdict = TC_ACT_UNSPEC;
+	else if (rest.to)
 		*verdict = hop_to(skb, frame, family, rest.to);
 	else
 		*verdict = rest.stack ? deliver_node(skb) : fast_neighbour(skb, family);

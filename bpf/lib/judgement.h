@@ -32,8 +32,12 @@ static __always_inline int judge_side(struct __sk_buff *skb, struct packet *p, c
 	__u32 type = EVENT_VERDICT, told = 0;
 
 	if (reason) {
+#ifdef CHAINED
+		if (!(side->settings & CONFIG_AUDIT))
+#else
 		/* Audit never lets a packet through for which no rule was found. */
 		if (!p->rule || !(side->settings & CONFIG_AUDIT))
+#endif
 			return reason;
 		type = EVENT_AUDIT;
 		told = reason;

@@ -82,6 +82,8 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 		c.backend = flow->to;
 	else if (p->protocol == IPPROTO_TCP && continues_flow(p) && flow_flags(&c.key.client, &c.key.peer) >= 0)
 		return 0; /* the connection is older than the frontend; the node's stack may translate it */
+	else if (IS_CHAINED && continues_flow(p))
+		return 0; /* kube-proxy has translated its beginning */
 	else if (p->fragment == FRAGMENT_LATER)
 		return -DROP_FRAG_NOT_FOUND;
 	p->lb = LB_REQUEST;

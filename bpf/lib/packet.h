@@ -48,6 +48,9 @@ struct packet {
 	__u16 sets[2][2]; /* by direction; 0: no redirect */
 	__u32 named;      /* as in the conntrack entry */
 #endif
+#ifdef CHAINED
+	__u8 counted; /* the sender's hook has counted it in its flow */
+#endif
 	__u32 rule;
 	__u32 revision;
 } __attribute__((aligned(8))); /* for has_address */

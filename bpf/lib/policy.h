@@ -4,6 +4,9 @@
 #include "identity.h"
 #include "maps.h"
 #include "parse.h"
+#ifdef CHAINED
+#include "audit.h"
+#endif
 
 #define POLICY_FULL_PREFIX 64 /* identity 32, direction 8, protocol 8, port 16 */
 #define POLICY_CLASS_DEFAULT 0 /* low byte of a precedence: no rule of a user */
@@ -129,6 +132,10 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 			return 0;
 #ifdef ENABLE_L7
 		if (entry->l7) {
+#ifdef CHAINED
+			if (!wants_proxy(p, endpoint))
+				return 0;
+#endif
 			p->sets[direction & 1][0] = bpf_ntohs(entry->l7);
 			p->sets[direction & 1][1] = added_set(map, &key, identity, entry) ?: added_set(map, &key, prefix_identity, entry);
 			return 0;

@@ -32,13 +32,13 @@ import (
 // modules lists the modules of an agent with this configuration. boot is the id of this
 // boot.
 func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
-	ipv4, ipv6 := c.pool.v4.IsValid(), c.pool.v6.IsValid()
+	ipv4, ipv6 := c.pool.v4.IsValid() || c.chained.On, c.pool.v6.IsValid() || c.chained.On
 	var dirs []string
 	if c.SourceDir != "" {
 		dirs = []string{c.SourceDir}
 	}
 	mode, _ := policytypes.ParseMode(c.Enforcement) // validated
-	return []startup.Module{
+	return append([]startup.Module{
 		{ID: "health", Does: "the warnings of this node", Provide: []any{health.New},
 			Steps: []startup.Step{startup.Loop("checking the other software of the host", c.preflight().Watch, startup.Runtime)}},
 		hubblecell.Config{Cluster: c.ClusterName, Node: c.NodeName, StateDir: c.StateDir, Flows: c.FlowBuffer, Exports: c.FlowExport}.Module(),
@@ -51,8 +51,8 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
 			},
 			Root: root, SocketGroup: c.SocketGroup, Parallel: c.Requests, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log,
-			SNATForwarded: c.cluster.SNATForwarded,
-			Conflist:      api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
+			SNATForwarded: c.cluster.SNATForwarded, Chained: c.chained.On,
+			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
 		}.Module(),
 		sourcecell.Config{
 			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode, ExternalLast: c.cluster.Tunnel.On},
@@ -63,14 +63,14 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		c.sharing().Module(),
 		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
 		policycell.Config{
-			StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.cluster.Pools,
-			UnknownPods: c.cluster.MultiNode, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts || c.cluster.KubeProxy,
+			StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.localPodPrefixes(),
+			UnknownPods: c.cluster.MultiNode || c.chained.On || len(c.podCIDRs) > 0, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts || c.cluster.KubeProxy,
 		}.Module(),
-		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6}.Module(),
-		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery}.Module(),
+		datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, Sizes: c.mapSizes(), IPv4: ipv4, IPv6: ipv6, Chained: c.chained.On}.Module(),
+		proxycell.Config{Process: c.proxyProcess(), DNS: c.proxy.dns, LogQuery: c.proxy.logQuery, MTU: c.foreignMTU()}.Module(),
 		endpointcell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
-			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX, PurgeHost: c.host.Mode.Purger(root),
+			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX, PurgeHost: c.host.Mode.Purger(root), Chained: c.chained,
 		}.Module(),
 		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang, Forwarded: c.cluster.NodePorts}.Module(),
 		servicecell.Config{
@@ -81,7 +81,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Permit:    c.exposure.permit, HealthPort: c.balancerHealthPort(), Kubernetes: c.kubernetes.client,
 			AnnounceTable: c.exposure.announceTable,
 		}.Module(),
-	}
+	}, c.chainedModules(root)...)
 }
 
 func (c *Config) openSettings(log *slog.Logger) *settings.Settings {
@@ -94,7 +94,7 @@ func (c *Config) node(boot string) nodecell.Config {
 		Name: c.NodeName, Cluster: c.ClusterName, Labels: c.identity, StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot,
 		IPv4: upkeep.Pool{Setting: "ipv4-pool", Prefix: c.pool.v4, Gateway: c.pool.gw4}, IPv6: upkeep.Pool{Setting: "ipv6-pool", Prefix: c.pool.v6, Gateway: c.pool.gw6},
 		RouteTable: c.RouteTable, LeaseExpiry: c.LeaseExpiry, Check: c.NodeCheck, DatapathCheck: c.PolicyCheck, AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
-		Routing: c.cluster, Probe: c.NodeProbe,
+		Routing: c.cluster, Probe: c.NodeProbe, Chained: c.chained.On,
 	}
 }
 

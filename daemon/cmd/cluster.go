@@ -26,6 +26,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Masquerade, "masquerade", "off", "nftables (packets from pods to the outside of the cluster get the node's address) or off")
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
+	fs.StringSliceVar(&c.podCIDRs, "pod-cidrs", nil, "prefixes of all pods of the cluster, beside spec.podCIDRs of the Node objects; an address in them that no known pod has is unknown-pod, not world")
 	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; those of an API server are added; empty: Weir balances no Services; weir config set changes it at run time")
 	fs.StringVar(&c.Replacement, "kube-proxy-replacement", "pods", "the clients for which Weir balances Services: pods (only the cluster IPs; kube-proxy may do the rest) or full (also node ports, load balancers, external IPs and host ports; it turns --socket-lb on)")
 	c.exposure.flags(fs)
@@ -66,6 +67,9 @@ func (c *Config) validateCluster() (err error) {
 		}
 	}
 	if s.NonMasquerade, err = parsePrefixes("non-masquerade-cidrs", c.NonMasquerade); err != nil {
+		return err
+	}
+	if s.PodCIDRs, err = parsePrefixes("pod-cidrs", c.podCIDRs); err != nil {
 		return err
 	}
 	c.services, err = parsePrefixes("service-cidrs", c.ServiceCIDRs)

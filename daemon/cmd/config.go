@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	"sigs.k8s.io/yaml"
 
+	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
@@ -89,6 +90,8 @@ type Config struct {
 	Observer            Observer
 
 	services []netip.Prefix
+	podCIDRs []string
+	chained  chained.Settings
 	exposure exposure
 	cluster  cluster.Settings
 	host     hostpolicy.Settings
@@ -135,6 +138,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.IPv6Pool, "ipv6-pool", "", "IPv6 prefix of this node's pods; empty: no IPv6")
 	fs.StringVar(&c.IPv6Gateway, "ipv6-gateway", "", "address of the node in the IPv6 pool (default: the first one)")
 	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing the least MTU of the node's uplinks, otherwise 1500); a tunnel subtracts its headers from the pods' default routes")
+	c.chainedFlags(fs)
 	c.clusterFlags(fs)
 	c.store.flags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
@@ -219,7 +223,7 @@ func Load(args []string, environ []string) (*Config, error) {
 			return nil, err
 		}
 	}
-	err := errors.Join(c.validate(), c.openLog())
+	err := errors.Join(c.validateChained(fs), c.validate(), c.openLog())
 	c.values = map[string]string{}
 	fs.VisitAll(func(f *pflag.Flag) {
 		c.values[f.Name] = f.Value.String()
@@ -420,6 +424,9 @@ func parseListen(to *netip.AddrPort, setting, text string, usual int) error {
 }
 
 func (c *Config) validatePools() (err error) {
+	if c.chained.On {
+		return nil
+	}
 	if c.kubernetes.fromCluster() && c.kubernetes.prefixes == nil {
 		return nil // see usePrefixes
 	}

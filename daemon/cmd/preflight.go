@@ -21,7 +21,7 @@ func (c *Config) preflight() preflight.Node {
 		BPFRoot: c.BPFRoot, RunDir: c.RunDir, StateDir: c.StateDir, DataDir: c.DataDir, Socket: c.SocketPath, Services: c.services, MTU: c.MTU,
 		Listen:     map[string]netip.AddrPort{"prometheus-serve-addr": c.metrics, "flow-metrics-addr": c.flowsAt, "hubble-listen-address": c.Observer.addr, "health-addr": c.kubernetes.healthAt},
 		Nftables:   c.cluster.Masquerade || c.cluster.Tunnel.On || c.cluster.MultiNode && c.cluster.StrictSources,
-		Kubernetes: c.kubernetes.on(), AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
+		Kubernetes: c.kubernetes.on(), AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward, Chained: c.chained.On,
 		OtherCNI: func() (string, error) {
 			if c.CNIExclusive {
 				return "", nil

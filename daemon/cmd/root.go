@@ -167,6 +167,9 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 		return err
 	}
 	defer held.release()
+	if err := cfg.checkModeSwitch(); err != nil {
+		return err
+	}
 	if err := cfg.passHostPolicy(); err != nil {
 		return err
 	}

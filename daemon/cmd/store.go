@@ -71,7 +71,7 @@ func (c *Config) checkAccess(kind string) error {
 // sharing is the configuration of the module for the shared store.
 func (c *Config) sharing() sharingcell.Config {
 	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools, File: filepath.Join(c.StateDir, "remote-pods.json"),
-		Used: sharing.Used{DataDir: c.DataDir}, Open: c.openStore, RequirePrefixes: c.kubernetes.fromCluster()}
+		Used: sharing.Used{DataDir: c.DataDir}, Open: c.openStore, RequirePrefixes: c.kubernetes.fromCluster(), IgnorePrefixes: c.chained.On}
 	for _, kind := range []string{"etcd", "crd"} {
 		if kind == c.storeKind() {
 			cfg.Kind = kind

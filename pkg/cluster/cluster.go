@@ -29,6 +29,8 @@ type Settings struct {
 	Table route.Table
 	MTU   int // of pods, in bytes; 0: that of the uplinks
 
+	PodCIDRs []netip.Prefix // of all pods of the cluster, beside the prefixes in Nodes
+
 	MultiNode     bool // false: pod prefixes get no paths
 	DirectRoutes  bool // without a tunnel: add routes to the nodes that share a link with this one
 	StrictSources bool // check that their pods' packets come from their MAC, or through the tunnel
@@ -71,12 +73,12 @@ type Cluster struct {
 	revision statedb.Revision // of the table of nodes, when the plan was made
 	nodes    []Node
 	kernel   surroundings
-	unknown  map[netip.Prefix]bool          // told to the ipcache
-	routes   map[netip.Prefix]route.Hop     // in the kernel after the last check
-	macs     map[device.Neighbour]types.MAC // the last known ones; zero: it has never answered
-	senders  map[sender]sighting            // nil: not restored yet
-	table    *writtenTable                  // nil: not written yet
-	bypassed *bypassed                      // likewise
+	unknown  map[netip.Prefix]ipcache.Metadata // told to the ipcache
+	routes   map[netip.Prefix]route.Hop        // in the kernel after the last check
+	macs     map[device.Neighbour]types.MAC    // the last known ones; zero: it has never answered
+	senders  map[sender]sighting               // nil: not restored yet
+	table    *writtenTable                     // nil: not written yet
+	bypassed *bypassed                         // likewise
 
 	tunnel     *openTunnel                // nil: there is none, or the last check failed
 	lastTunnel *openTunnel                // the same, but it stays after a failure
@@ -206,12 +208,8 @@ func (s Settings) usable(mtu int) int {
 // remote-node, and the source of their outside clients that of the world. All have one owner, so
 // the entry of a prefix that moves to another node is not touched.
 func (c *Cluster) tellUnknown() {
-	const owner = "pod-prefixes"
-	now := map[netip.Prefix]bool{}
-	tell := func(p netip.Prefix, m ipcache.Metadata) {
-		now[p] = true
-		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, m)
-	}
+	now := map[netip.Prefix]ipcache.Metadata{}
+	tell := func(p netip.Prefix, m ipcache.Metadata) { now[p] = m }
 	forwarded := c.cfg.forwardedSources()
 	for _, p := range paths(c.nodes) {
 		if !p.OfPods() {
@@ -228,8 +226,20 @@ func (c *Cluster) tellUnknown() {
 	for _, a := range forwarded {
 		tell(netip.PrefixFrom(a, a.BitLen()), ipcache.Metadata{Identity: ipcache.WorldOf(a), Forwarded: true})
 	}
+	c.publishToIPCache(now)
+}
+
+// publishToIPCache replaces the metadata of the last call, and adds that of PodCIDRs.
+func (c *Cluster) publishToIPCache(now map[netip.Prefix]ipcache.Metadata) {
+	const owner = "pod-prefixes"
+	for _, p := range c.cfg.PodCIDRs {
+		now[p] = ipcache.Metadata{Identity: identity.ReservedUnknownPod}
+	}
+	for p, m := range now {
+		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, m)
+	}
 	for p := range c.unknown {
-		if !now[p] {
+		if _, stays := now[p]; !stays {
 			c.book.RemoveMetadata(p, owner)
 		}
 	}

@@ -74,8 +74,9 @@ type Conditions struct {
 	SourceDir string   // of objects; empty: none
 	StateDirs []string // in which damaged state is set aside
 
-	KubeletPods iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
-	Pools       []netip.Prefix          // of this node
+	KubeletPods  iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
+	Pools        []netip.Prefix          // of this node
+	AuditIsMeant bool                    // an audited endpoint gets no warning
 
 	// SharedServices returns the Services whose clients other nodes may forward, and HostPolicy the
 	// enforced policy of this node, or nil. Both are set, or neither.
@@ -142,7 +143,9 @@ func (c *Conditions) look(walk bool) {
 	}
 	rows := c.Endpoints.Rows()
 	for code, ws := range endpointWarnings(rows, c.Mode) {
-		w.Replace(code, ws...)
+		if code != codeAudit || !c.AuditIsMeant {
+			w.Replace(code, ws...)
+		}
 	}
 	w.Replace(codeNotReady, notReady(rows, c.waiting, time.Now())...)
 	w.Replace(codeOutsidePool, outsidePools(rows, c.Pools)...)

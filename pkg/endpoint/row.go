@@ -74,6 +74,8 @@ type Spec struct {
 	Standalone bool `json:"standalone,omitempty"`
 	// AskedBandwidth are the limits that the runtime asked for with the endpoint.
 	AskedBandwidth types.Bandwidth `json:"asked-bandwidth,omitzero"`
+	// Running means that the pod ran before it got the endpoint, so the flows of its addresses are its own.
+	Running bool `json:"-"`
 	Settings
 }
 

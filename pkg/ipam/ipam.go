@@ -48,6 +48,8 @@ type PoolConfig struct {
 
 // Config of an IPAM. Pools is required.
 type Config struct {
+	NoPools bool // another plugin gives the addresses, so nothing can be leased
+
 	Logger     *slog.Logger
 	StateDir   string // of leases.json; empty: leases do not survive a restart
 	DataDir    string // of the address history, which Run writes; empty: it does not survive a restart
@@ -154,7 +156,7 @@ func New(cfg Config) (*IPAM, error) {
 		}
 		m.pools[name] = p
 	}
-	if m.pools[m.def] == nil {
+	if m.pools[m.def] == nil && !cfg.NoPools {
 		return nil, fmt.Errorf("the default pool %s is not configured; configured pools: %s", m.def, m.poolNames())
 	}
 	if cfg.DataDir != "" {

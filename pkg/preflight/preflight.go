@@ -23,6 +23,8 @@ type Node struct {
 	OtherCNI   func() (string, error)    // returns the CNI configuration that wins over Weir's, or ""
 
 	Nftables, Tunnel, Kubernetes, AllowOverlap, AcceptForward bool
+
+	Chained bool // another plugin connects the pods
 }
 
 // Result is the outcome of one check.
@@ -57,10 +59,21 @@ func run(ctx context.Context, checks []check) (results []Result) {
 
 // Check runs all checks in the network namespace of the calling thread. It needs root.
 func (n Node) Check(ctx context.Context) []Result {
+	if n.Chained {
+		return run(ctx, append([]check{{"kernel", kernel}, {"mounts", n.mounts}, {"ports", n.ports}}, n.watched()...))
+	}
 	return run(ctx, append([]check{
 		{"kernel", kernel}, {"mounts", n.mounts}, {"MTU", n.mtu}, {"forwarding", n.forwarding}, {"packet filter", n.packetFilter},
 		{"other CNI", n.otherCNI}, {"prefixes", n.prefixes}, {"ports", n.ports}, {"processes", processes},
 	}, n.host("/").checks()...))
+}
+
+// watched returns the checks that a running agent repeats.
+func (n Node) watched() []check {
+	if n.Chained {
+		return []check{{"bridge", bridgeNetfilter}}
+	}
+	return n.host("/").checks()
 }
 
 const codeHost = "host-software"
@@ -70,7 +83,7 @@ const codeHost = "host-software"
 func (n Node) Watch(ctx context.Context, warnings *health.Registry) error {
 	for {
 		var problems []health.Warning
-		for _, r := range run(ctx, n.host("/").checks()) {
+		for _, r := range run(ctx, n.watched()) {
 			problems = append(problems, r.Problems...)
 		}
 		warnings.Replace(codeHost, problems...)

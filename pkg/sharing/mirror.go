@@ -265,6 +265,9 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	for n := range nodes {
 		now.nodes[n.Name] = true
 		for _, p := range n.PodCIDRs {
+			if s.cfg.IgnorePrefixes {
+				break
+			}
 			now.bound[family{n.Name, p.Addr().Is4()}] = true
 			if _, twice := now.owners[p]; twice {
 				now.owners[p] = anyNode

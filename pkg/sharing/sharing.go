@@ -34,7 +34,7 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Config of a Sharing. All fields but Grace and RequirePrefixes are required.
+// Config of a Sharing. All fields but Grace, RequirePrefixes and IgnorePrefixes are required.
 type Config struct {
 	Logger     *slog.Logger
 	Warnings   *health.Registry
@@ -51,6 +51,8 @@ type Config struct {
 
 	// RequirePrefixes says that every node gets its pod prefixes from the cluster, so one without any has no pods.
 	RequirePrefixes bool
+	// IgnorePrefixes says that another plugin gives the addresses, maybe from outside the prefixes of the nodes.
+	IgnorePrefixes bool
 }
 
 // Sharing connects the node to a store. Its methods may be called from any goroutine.

@@ -632,7 +632,10 @@ type EndpointRequest struct {
 	// Bandwidth Limits of bandwidth, with the names and units of the CNI capability bandwidth. Ingress is the traffic to the pod,
 	// egress the traffic from it. A rate of 0 means no limit; other rates are from 1000 to 10^15. For a burst of 0, or of
 	// 2^31-1 and more, the agent chooses one that fits the rate.
-	Bandwidth        Bandwidth `json:"bandwidth,omitempty,omitzero"`
+	Bandwidth Bandwidth `json:"bandwidth,omitempty,omitzero"`
+
+	// Chained The link and the addresses belong to another plugin. It must equal the setting chained of the agent.
+	Chained          bool      `json:"chained,omitempty,omitzero"`
 	ContainerID      string    `json:"containerId"`
 	InfraContainerID string    `json:"infraContainerId,omitempty,omitzero"`
 	Interface        Interface `json:"interface"`

@@ -32,6 +32,7 @@ type Config struct {
 	Kubernetes  bool         // a kubelet starts the pods
 
 	SNATForwarded bool // as in conditions.Conditions
+	Chained       bool // another plugin connects the pods, so Weir has no network of its own
 
 	Log *logging.Log
 }
@@ -108,7 +109,7 @@ type kept struct {
 // letIn writes the CNI configuration and keeps it in place. The container runtime starts
 // pods once it finds this file.
 func (c Config) letIn(ctx context.Context, m kept) error {
-	if c.Conflist.Dir == "" {
+	if c.Conflist.Dir == "" || c.Chained {
 		return nil
 	}
 	if c.Kubernetes {

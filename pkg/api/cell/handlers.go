@@ -13,7 +13,9 @@ import (
 	"github.com/cilium/hive/cell"
 
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/announce"
+	"github.com/weirnet/weir/internal/chained/foreign"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/conditions"
@@ -87,6 +89,11 @@ func (c Config) newExplainer(m asked) why.Explainer {
 func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 	pods := explainer.Pods
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
+	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
+	if c.Chained { // an ADD takes no lease
+		shown.AwaitPod, shown.FixedAudit = leases.AwaitPod, true
+		leases.AwaitPod = func(context.Context, gen.PodRef) error { return foreign.NotChained() }
+	}
 	endpoints := endpointapi.NewEndpointAPI(shown, shown, shown)
 	endpoints.Absent = pods.Absent
 	return handlers{
@@ -99,7 +106,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			Services:   m.Balancer.List,
 			Withheld:   m.Announcer.Withheld,
-			IPAM:       api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)},
+			IPAM:       leases,
 			Names:      m.Names.View,
 			CleanNames: m.Names.Clean,
 			Explainer:  explainer,
@@ -166,7 +173,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 	}
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
-		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools,
+		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, AuditIsMeant: c.Chained,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, SNATForwarded: c.SNATForwarded,
 		OutdatedProxy: m.Proxy.OutdatedWarnings,
 	}

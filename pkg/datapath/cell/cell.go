@@ -34,6 +34,7 @@ type Config struct {
 	Clang      string // compiler for shapes that are not built in
 	Sizes      pinned.Sizes
 	IPv4, IPv6 bool // families that pods get
+	Chained    bool // as in loader.Shape
 }
 
 // Module holds the kernel's maps and the programs.
@@ -81,6 +82,7 @@ func (c Config) newOrchestrator(l *loader.Loader, maps *pinned.Maps, keeper *upk
 	if maps.Redirects() { // other programs would deny the proxied flows
 		shape = loader.Proxy
 	}
+	shape.Chained = c.Chained
 	return orchestrator.New(orchestrator.Config{Loader: l, Logger: log, Shape: shape, SetUpNode: keeper.SetUp})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/chained/foreign"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/conditions"
 	"github.com/weirnet/weir/pkg/datapath/attach"
@@ -119,7 +120,9 @@ func recoverPins(root bpf.Root, log *slog.Logger) error {
 // packets from the tunnel. With an error, the list is incomplete.
 func programsRun() (programs []ebpf.ProgramID, err error) {
 	links, err := link.List()
-	for _, h := range links {
+	chained, failed := foreign.List()
+	err = errors.Join(err, failed)
+	for _, h := range append(links, chained...) {
 		a, failed := attach.Query(h.Index)
 		if failed != nil {
 			err = failed

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -103,6 +104,12 @@ func describe(l netlink.Link) Host {
 // List returns the veths with Weir's mark, and those whose name alone fits, which older
 // versions without a mark may have made.
 func List() ([]Host, error) {
+	all, err := Veths()
+	return slices.DeleteFunc(all, func(h Host) bool { return !h.Marked && !h.Named() }), err
+}
+
+// Veths returns all veths of the node.
+func Veths() ([]Host, error) {
 	links, err := netlink.LinkList()
 	if errors.Is(err, netlink.ErrDumpInterrupted) { // links came or went meanwhile
 		links, err = netlink.LinkList()
@@ -112,8 +119,8 @@ func List() ([]Host, error) {
 	}
 	var out []Host
 	for _, l := range links {
-		if h := describe(l); l.Type() == "veth" && (h.Marked || h.Named()) {
-			out = append(out, h)
+		if l.Type() == "veth" {
+			out = append(out, describe(l))
 		}
 	}
 	return out, nil

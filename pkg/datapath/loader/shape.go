@@ -12,6 +12,8 @@ type Shape struct {
 	IPv4  bool // handle IPv4
 	IPv6  bool // handle IPv6
 	Debug bool // extra checks and messages; never built in
+
+	Chained bool // for links of another plugin; built in only with both families
 }
 
 // BuiltinShapes lists the shapes whose objects `make build` puts into the
@@ -36,7 +38,7 @@ func (s Shape) String() string {
 	for _, p := range []struct {
 		on   bool
 		name string
-	}{{s.IPv4, "v4"}, {s.IPv6, "v6"}, {s.Debug, "debug"}} {
+	}{{s.IPv4, "v4"}, {s.IPv6, "v6"}, {s.Chained, "chained"}, {s.Debug, "debug"}} {
 		if p.on {
 			parts = append(parts, p.name)
 		}
@@ -62,7 +64,7 @@ func (s Shape) header() string {
 	for _, d := range []struct {
 		on   bool
 		name string
-	}{{s.IPv4, "ENABLE_IPV4"}, {s.IPv6, "ENABLE_IPV6"}, {s.Debug, "DEBUG"}} {
+	}{{s.IPv4, "ENABLE_IPV4"}, {s.IPv6, "ENABLE_IPV6"}, {s.Chained, "CHAINED"}, {s.Debug, "DEBUG"}} {
 		if d.on {
 			b.WriteString("#define " + d.name + " 1\n")
 		}

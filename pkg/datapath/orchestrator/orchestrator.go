@@ -74,6 +74,9 @@ type gate func(ctx context.Context) (leave func(), err error)
 // New makes an Orchestrator that has not initialised anything yet.
 func New(cfg Config) *Orchestrator {
 	o := &Orchestrator{cfg: cfg, shape: cfg.Shape, hooks: kernelHooks(), initialized: make(chan struct{}), changed: make(chan struct{})}
+	if cfg.Shape.Chained {
+		o.hooks.attach = func(ifindex int, p loader.Programs) error { return attach.Beside(ifindex, p.From, p.To) }
+	}
 	// This order is firm, see the package documentation.
 	o.order = []gate{o.waitInitialized, o.shareLock}
 	return o
@@ -199,6 +202,7 @@ func (o *Orchestrator) ReloadDatapath(ctx context.Context, e Endpoint) (*Loaded,
 // Switch gives all endpoints, present and future, the bodies of another shape, which may use
 // further maps. It returns the shape's shared programs, and may be repeated.
 func (o *Orchestrator) Switch(ctx context.Context, shape loader.Shape, maps map[string]*ebpf.Map) (map[string]loader.Program, error) {
+	shape.Chained = o.cfg.Shape.Chained // the links keep their owner
 	if _, err := o.waitInitialized(ctx); err != nil {
 		return nil, err
 	}

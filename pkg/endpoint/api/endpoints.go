@@ -25,6 +25,10 @@ type Endpoints struct {
 	Words       *lxcmap.Config
 	Counted     *counters.Counters
 	Rule        func(policytypes.RuleID) (policytypes.RuleRef, bool)
+
+	// The rest is for chained mode.
+	AwaitPod   func(context.Context, gen.PodRef) error // runs before an endpoint is made; may be nil
+	FixedAudit bool                                    // the settings of the agent choose the audited endpoints
 }
 
 // Endpoints lists all endpoints (endpoint/api reader).
@@ -185,6 +189,11 @@ func healthState(word string) gen.State {
 
 // Create makes the endpoint of a CNI attachment.
 func (a *Endpoints) Create(ctx context.Context, r Request) (gen.Endpoint, bool, error) {
+	if a.AwaitPod != nil {
+		if err := a.AwaitPod(ctx, gen.PodRef{Namespace: r.PodNamespace, Name: r.PodName, UID: r.PodUID}); err != nil {
+			return gen.Endpoint{}, false, err
+		}
+	}
 	e, created, err := a.Attachments.Create(ctx, r.Request)
 	if err != nil {
 		return gen.Endpoint{}, false, createError(err)

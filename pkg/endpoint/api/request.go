@@ -22,7 +22,7 @@ func newRequest(ref id.Ref, b *gen.EndpointRequest) (r Request, err error) {
 	r = Request{MTU: b.Interface.Mtu, InfraContainer: b.InfraContainerID, Request: creator.Request{
 		ContainerID: b.ContainerID, ContainerInterface: b.Interface.ContainerName, HostInterface: b.Interface.HostName, HostIfIndex: b.Interface.HostIndex,
 		LeaseID: b.LeaseID, PodNamespace: b.Pod.Namespace, PodName: b.Pod.Name, PodUID: b.Pod.UID, Labels: b.Labels, NetNS: b.Netns, Wait: b.Sync,
-		Network: b.Network, Standalone: b.Pod.Namespace == "" || b.Pod.UID == "" && b.InfraContainerID == "",
+		Network: b.Network, Chained: b.Chained, Standalone: b.Pod.Namespace == "" || b.Pod.UID == "" && b.InfraContainerID == "",
 		Bandwidth: types.Bandwidth{
 			Ingress: types.Limit{Rate: b.Bandwidth.IngressRate, Burst: b.Bandwidth.IngressBurst},
 			Egress:  types.Limit{Rate: b.Bandwidth.EgressRate, Burst: b.Bandwidth.EgressBurst},

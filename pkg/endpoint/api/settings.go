@@ -28,6 +28,9 @@ func (a *Endpoints) Change(ctx context.Context, ref id.Ref, s gen.EndpointSettin
 	if err := copyByName(s, &endpoint.Settings{}); err != nil {
 		return gen.Endpoint{}, true, v1.Errorf(v1.CodeInvalid, "correct the field and send the request again", "settings: %w", err)
 	}
+	if s.Audit != nil && a.FixedAudit {
+		return gen.Endpoint{}, true, v1.Errorf(v1.CodeInvalid, "change chained-mode or chained-enforce-namespaces", "in chained mode, pods are audited by namespace")
+	}
 	e, err := a.Manager.Lookup(ref)
 	switch {
 	case errors.Is(err, endpointmanager.ErrNotFound):

@@ -9,9 +9,10 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/chained"
+	"github.com/weirnet/weir/internal/ownership"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/counters"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
@@ -48,15 +49,17 @@ type Config struct {
 	TCX               bool   // use TCX for the programs of pods, once no pods start or stop
 
 	PurgeHost func([]netip.Addr) error // as Host in regenerator.Conntrack
+
+	Chained chained.Settings
 }
 
 // Module makes, builds, restores and removes the endpoints of this node. Nothing is built
 // before all restored ones are registered.
 func (c Config) Module() startup.Module {
-	return startup.Module{
+	m := startup.Module{
 		ID: "endpoint", Does: "endpoints of this node",
 		Provide: []any{
-			c.newSurvey, c.newSettings, c.newMetadata, c.newQueue, c.newBuilder, c.newManager, newCreator, newAttachments, newCounters, newBefore, c.newMover,
+			c.newSurvey, c.newMetadata, c.newQueue, c.newBuilder, c.newManager, newCreator, newAttachments, newCounters, newBefore, c.newMover,
 		},
 		Invoke: []any{tellManager, hearManager, c.addRepairs, func(s *filesource.Source, m *relabel.Mover) { s.SetIdentities(m) }},
 		Steps: []startup.Step{
@@ -64,16 +67,19 @@ func (c Config) Module() startup.Module {
 			startup.Do(startup.Builds, func(_ context.Context, r *regenerator.Regenerator) error { r.Start(); return nil }, startup.Endpoints),
 			startup.Loop("removing endpoints without a link", func(ctx context.Context, m *endpointmanager.Manager) error { m.RunSweeps(ctx, 0); return nil }, startup.Requests),
 			startup.Loop("changing the labels that count", func(ctx context.Context, m *relabel.Mover) error { m.Run(ctx); return nil }, startup.Builds),
-			startup.Loop("moving programs to TCX", c.move, startup.Requests),
 			startup.Loop("counting connections", sweepFlows, startup.Requests),
 			startup.Do(startup.CaughtUp, catchUp, startup.Builds, startup.Host),
 			startup.Do(startup.Waited, wait, startup.Requests),
 		},
 	}
+	if c.Chained.On {
+		return c.withForeignLinks(m)
+	}
+	return c.withOwnLinks(m)
 }
 
-func (c Config) addRepairs(k *upkeep.Keeper, w *health.Registry, m *endpointmanager.Manager, b *regenerator.Regenerator, o *orchestrator.Orchestrator, maps *pinned.Maps) {
-	r := &repair.Repairer{Warnings: w, Endpoints: m, Builder: b, Datapath: regenerator.Datapath{Orchestrator: o}, Links: c.links(), Maps: maps}
+func (c Config) addRepairs(k *upkeep.Keeper, w *health.Registry, m *endpointmanager.Manager, b *regenerator.Regenerator, o *orchestrator.Orchestrator, maps *pinned.Maps, owner ownership.Owner) {
+	r := &repair.Repairer{Warnings: w, Endpoints: m, Builder: b, Datapath: regenerator.Datapath{Orchestrator: o}, Owner: owner, Maps: maps}
 	k.AddRepairs(r.Steps()...)
 }
 
@@ -140,10 +146,6 @@ func (c Config) newQueue(lc cell.Lifecycle) *endpoint.BuildQueue {
 	return q
 }
 
-func (c Config) links() regenerator.Links {
-	return regenerator.Links{Routes: route.Table(c.RouteTable), IPv4: c.IPv4, IPv6: c.IPv6}
-}
-
 type builder struct {
 	cell.In
 	Log      *slog.Logger
@@ -155,13 +157,14 @@ type builder struct {
 	Proxy    endpoint.Redirector
 	Names    endpoint.NameRefresher
 	IPCache  *ipcache.IPCache
+	Owner    ownership.Owner
 }
 
 func (c Config) newBuilder(m builder) *regenerator.Regenerator {
 	return regenerator.New(regenerator.Config{
 		Logger: m.Log, Queue: m.Queue, Redirects: m.Proxy, Names: m.Names,
 		Policy: resolver{m.Policies, m.Source}, Slots: m.Maps.Slots, Words: m.Maps.Config, Endpoints: m.Maps.LXC,
-		Datapath: regenerator.Datapath{Orchestrator: m.Datapath}, Addresses: m.IPCache, Connector: c.links(),
+		Datapath: regenerator.Datapath{Orchestrator: m.Datapath}, Addresses: m.IPCache, Connector: m.Owner,
 		Conntrack: regenerator.Conntrack{IPv4: m.Maps.CT4, IPv6: m.Maps.CT6, Host: c.PurgeHost},
 	})
 }
@@ -177,6 +180,7 @@ type manager struct {
 	Queue      *endpoint.BuildQueue
 	Identities *cache.Cache
 	Sharing    *sharing.Sharing
+	Owner      ownership.Owner
 }
 
 func (c Config) newManager(m manager) *endpointmanager.Manager {
@@ -184,7 +188,7 @@ func (c Config) newManager(m manager) *endpointmanager.Manager {
 	if m.Sharing != nil {
 		each.Identities = m.Sharing.Identities()
 	}
-	out := endpointmanager.New(endpointmanager.Config{Logger: m.Log, Links: c.links(), Remover: m.Builder, Metadata: m.Metadata, Endpoint: each})
+	out := endpointmanager.New(endpointmanager.Config{Logger: m.Log, Links: m.Owner, Remover: m.Builder, Metadata: m.Metadata, Endpoint: each})
 	m.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error {
 		m.Builder.Close()
 		out.Close()
@@ -201,8 +205,10 @@ func newCreator(m *endpointmanager.Manager, r *metadata.Resolver, s *sharing.Sha
 	return c
 }
 
-func newAttachments(c *creator.Creator, m *endpointmanager.Manager, leases *ipam.PodLeases) *creator.Attachments {
-	return creator.NewAttachments(c, m, leases)
+func newAttachments(c *creator.Creator, m *endpointmanager.Manager, leases *ipam.PodLeases, owner ownership.Owner) *creator.Attachments {
+	a := creator.NewAttachments(c, m, leases)
+	a.SetOwner(owner)
+	return a
 }
 
 func newCounters(maps *pinned.Maps, leases *ipam.PodLeases) *counters.Counters {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/ownership"
 	"github.com/weirnet/weir/pkg/datapath/attach"
-	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
@@ -33,10 +33,10 @@ import (
 const restoreWait = 30 * time.Second // longest wait for restored endpoints before the agent reports that it is ready
 
 // newSurvey finds the endpoints that outlived the last agent.
-func (c Config) newSurvey(maps *pinned.Maps, l *ipam.PodLeases, log *slog.Logger) (*survey.Survey, error) {
+func (c Config) newSurvey(maps *pinned.Maps, l *ipam.PodLeases, owner ownership.Owner, log *slog.Logger) (*survey.Survey, error) {
 	leased := l.Leases()
 	return survey.Take(survey.Config{
-		Logger: log, StateDir: filepath.Join(c.StateDir, "endpoints"), BootID: c.Boot, Links: link.List, Attached: attach.Query, Running: loader.Running,
+		Logger: log, StateDir: filepath.Join(c.StateDir, "endpoints"), BootID: c.Boot, Links: owner.List, Attached: attach.Query, Running: loader.Running,
 		Endpoints: maps.LXC, Addresses: maps.IPCache, Words: maps.Config, Limits: maps.Bandwidth, Routes: route.Table(c.RouteTable),
 		Owner: func(a netip.Addr) (string, string) {
 			for _, x := range leased {
@@ -76,13 +76,15 @@ type restored struct {
 	Maps       *pinned.Maps
 	Before     *before
 	Mover      *relabel.Mover
+	Owner      ownership.Owner
 }
 
 func (c Config) restore(ctx context.Context, m restored) error {
 	r := restorer.Restorer{
 		Log: m.Log, Warnings: m.Warnings, Found: m.Found, Labels: m.Metadata.Labels, Ports: m.Metadata.Ports, Identities: m.Identities, Endpoints: m.Endpoints,
-		Leases: m.Leases, Addresses: m.Addresses, Maps: m.Maps, DataDir: c.DataDir,
+		Leases: m.Leases, Addresses: m.Addresses, Maps: m.Maps, DataDir: c.DataDir, Owner: m.Owner,
 	}
+	m.Owner.NamePods(m.Found.Records)
 	m.Mover.Restore(ctx, func() { m.Before.endpoints = r.Restore(ctx) })
 	return nil
 }

@@ -57,7 +57,6 @@ type hearers struct {
 	Warnings    *health.Registry
 	Endpoints   *endpointmanager.Manager
 	Policies    *repository.Repository
-	Maps        *pinned.Maps
 	Counters    *counters.Counters
 	Attachments *creator.Attachments
 }
@@ -66,7 +65,6 @@ type hearers struct {
 func hearManager(m hearers) {
 	m.Endpoints.Observe(m.forget)
 	m.Endpoints.Observe(conditions.Programs(m.Warnings))
-	m.Endpoints.Observe(limitBandwidth(m.Maps.Bandwidth, m.Log))
 }
 
 // forget tells other modules of a deleted endpoint, also if a sweep deleted it.

@@ -26,11 +26,24 @@ type manager interface {
 	Delete(ctx context.Context, e *endpoint.Endpoint, reason string) error
 }
 
+// linkOwner is ownership.Owner.
+type linkOwner interface {
+	Admit(ctx context.Context, r *Request) (*endpoint.Endpoint, error)
+	Claim(owner, pod, lease string, addrs ...netip.Addr) (l ipam.Lease, made bool, err error)
+	Confirm(lease string) error
+}
+
+// leasesOnly is the owner until SetOwner. It admits every request.
+type leasesOnly struct{ *ipam.PodLeases }
+
+func (leasesOnly) Admit(context.Context, *Request) (*endpoint.Endpoint, error) { return nil, nil }
+
 // Attachments makes and removes the endpoints of CNI attachments, with their leases.
 type Attachments struct {
 	creator   *Creator
 	endpoints manager
 	leases    *ipam.PodLeases
+	owner     linkOwner
 
 	mu    sync.Mutex
 	under map[string]creations // by attachment: a running creation uses the lease, also while the endpoint of a former link is being deleted
@@ -45,8 +58,11 @@ type creations struct {
 
 // NewAttachments connects the creator, the manager of endpoints and the leases.
 func NewAttachments(c *Creator, m manager, leases *ipam.PodLeases) *Attachments {
-	return &Attachments{creator: c, endpoints: m, leases: leases, under: map[string]creations{}}
+	return &Attachments{creator: c, endpoints: m, leases: leases, owner: leasesOnly{leases}, under: map[string]creations{}}
 }
+
+// SetOwner names the owner of links and addresses. Call it before Create.
+func (a *Attachments) SetOwner(o linkOwner) { a.owner = o }
 
 // Create makes the endpoint of an attachment as Creator.Create does, and makes sure that
 // its addresses are leased.
@@ -58,6 +74,9 @@ func (a *Attachments) Create(ctx context.Context, r Request) (*endpoint.Endpoint
 	if r.PeerIndex, err = checkLink(r.HostInterface, r.HostIfIndex); err != nil {
 		return nil, false, err
 	}
+	if e, err := a.owner.Admit(ctx, &r); e != nil || err != nil {
+		return e, false, err
+	}
 	owner, pod := r.Attachment(), ""
 	if r.PodName != "" {
 		pod = workload.PodKey(r.PodNamespace, r.PodName)
@@ -68,7 +87,7 @@ func (a *Attachments) Create(ctx context.Context, r Request) (*endpoint.Endpoint
 	var lease ipam.Lease
 	var made bool
 	err = fault.Around(fault.Station, string(regeneration.StationAPIAccept), func() (err error) {
-		lease, made, err = a.leases.Claim(owner, pod, r.LeaseID, r.addrs()...)
+		lease, made, err = a.owner.Claim(owner, pod, r.LeaseID, r.addrs()...)
 		return err
 	})
 	if err != nil {
@@ -96,7 +115,7 @@ func (a *Attachments) Create(ctx context.Context, r Request) (*endpoint.Endpoint
 func (a *Attachments) confirm(lease string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.leases.Confirm(lease)
+	return a.owner.Confirm(lease)
 }
 
 // release releases the lease of an attachment, unless the attachment has an endpoint or a

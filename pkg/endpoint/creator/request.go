@@ -42,6 +42,12 @@ type Request struct {
 	Bandwidth types.Bandwidth
 	// Wait makes Create return only when the endpoint is ready.
 	Wait bool
+	// Chained means that the link and the addresses belong to another plugin.
+	Chained bool
+	// Running means that the pod has connections already; see endpoint.Spec.
+	Running bool
+	// Audit is the first value of the endpoint's setting.
+	Audit bool
 }
 
 // Attachment returns the key of the attachment: container:interface.
@@ -150,5 +156,7 @@ func (r *Request) spec() endpoint.Spec {
 		RequestLabels:  r.Labels,
 		Standalone:     r.Standalone,
 		AskedBandwidth: r.Bandwidth,
+		Running:        r.Running,
+		Settings:       endpoint.Settings{Audit: r.Audit},
 	}
 }

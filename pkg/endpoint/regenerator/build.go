@@ -238,7 +238,7 @@ func (w *work) revert(cause error) error {
 func (w *work) onUndo(f func(context.Context) error) { w.undo = append(w.undo, f) }
 
 func (w *work) load(ctx context.Context) error {
-	if w.fresh() {
+	if w.fresh() && !w.row.Running {
 		// Meanwhile, the flows of an earlier owner of the addresses are removed, and the link is configured.
 		purged, configured := w.r.cfg.Conntrack.Purge(w.row.Desired().Addrs()), w.r.cfg.Connector.Configure(w.row)
 		w.prepared = func() error { return errors.Join(configured(), purged()) }

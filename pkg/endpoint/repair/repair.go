@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/ownership"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/notice"
@@ -32,13 +33,14 @@ const (
 	delPatience = 5 * time.Second // for the CNI DEL of a pod whose link is gone
 )
 
-// Repairer repairs the endpoints of a node. All exported fields are required.
+// Repairer repairs the endpoints of a node. All exported fields but Owner are required.
 type Repairer struct {
 	Warnings  *health.Registry
 	Endpoints *endpointmanager.Manager
 	Builder   *regenerator.Regenerator
 	Datapath  regenerator.Datapath
-	Links     regenerator.Links
+	Links     regenerator.Links // used if Owner is nil
+	Owner     ownership.Owner
 	Maps      *pinned.Maps
 
 	seen map[*endpoint.Endpoint]*seen
@@ -56,6 +58,9 @@ type seen struct {
 
 // Steps returns the steps for a Keeper.
 func (p *Repairer) Steps() []upkeep.Step {
+	if p.Owner == nil {
+		p.Owner = ownership.Weir{Links: p.Links}
+	}
 	p.seen = map[*endpoint.Endpoint]*seen{}
 	return []upkeep.Step{
 		{Name: "Map entries of pods", Repair: p.entries},
@@ -96,7 +101,7 @@ func (p *Repairer) links(ctx context.Context, scope upkeep.Scope, r *upkeep.Resu
 // link repairs the programs of an endpoint, and then its link.
 func (p *Repairer) link(ctx context.Context, e *endpoint.Endpoint, row *endpoint.Row, r *upkeep.Result) error {
 	s := p.seen[e]
-	host, err := p.Links.Find(row.Link)
+	host, err := p.Owner.Find(row.Link)
 	if errors.Is(err, link.ErrNotFound) {
 		return s.missing()
 	}
@@ -105,13 +110,13 @@ func (p *Repairer) link(ctx context.Context, e *endpoint.Endpoint, row *endpoint
 		return err
 	}
 	if err = p.programs(ctx, e, row, r); err == nil && row.Built() {
-		err = p.Links.Repair(row, r)
+		err = p.Owner.Repair(row, r)
 	}
 	if host.XDP != 0 {
 		s.foreign = append(s.foreign, fmt.Sprintf("program %d on the XDP hook", host.XDP))
 	}
 	if err != nil {
-		if _, gone := p.Links.Find(row.Link); errors.Is(gone, link.ErrNotFound) {
+		if _, gone := p.Owner.Find(row.Link); errors.Is(gone, link.ErrNotFound) {
 			return s.missing()
 		}
 	}
@@ -145,7 +150,7 @@ func (p *Repairer) programs(ctx context.Context, e *endpoint.Endpoint, row *endp
 		}
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("it is kept down, because its programs cannot be restored: %w", err), link.SetDown(row.IfIndex))
+		return p.Owner.Unprotected(row.IfIndex, fmt.Errorf("its programs cannot be restored: %w", err))
 	}
 	r.Note(upkeep.Program, "a program on the link of %s was removed or replaced", row.Who())
 	e.Regenerate(regeneration.LevelPolicy, "its programs were restored") // the changed row makes them move to TCX
@@ -189,7 +194,11 @@ func (p *Repairer) warn() {
 				Next: "find the owner with: bpftool net show dev " + row.HostInterface})
 		}
 		if s.failure != nil {
-			failed = append(failed, health.Warning{Subject: row.HostInterface, Breaks: health.BreaksPods,
+			breaks := health.BreaksPods
+			if errors.Is(s.failure, ownership.ErrOpen) {
+				breaks = health.BreaksEnforcement
+			}
+			failed = append(failed, health.Warning{Subject: row.HostInterface, Breaks: breaks,
 				Text: fmt.Sprintf("the link of %s cannot be repaired: %v", row.Who(), s.failure),
 				Next: "remove the cause or recreate the pod; the agent tries again by itself"})
 		}

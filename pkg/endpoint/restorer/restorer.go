@@ -14,10 +14,10 @@ import (
 
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 
+	"github.com/weirnet/weir/internal/ownership"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
@@ -32,7 +32,7 @@ import (
 // timeout bounds one later attempt at a step that failed at the start.
 const timeout = 5 * time.Second
 
-// Restorer restores the endpoints of the last agent. All fields are required.
+// Restorer restores the endpoints of the last agent. All fields but Owner are required.
 type Restorer struct {
 	Log        *slog.Logger
 	Warnings   *health.Registry
@@ -44,19 +44,23 @@ type Restorer struct {
 	Leases     *ipam.PodLeases
 	Addresses  *ipcache.IPCache
 	Maps       *pinned.Maps
-	DataDir    string // named in the warning if a number cannot be kept
+	DataDir    string          // named in the warning if a number cannot be kept
+	Owner      ownership.Owner // nil: Weir
 }
 
 // Restore registers the endpoints with their leases, and reserves the numbers, slots and
 // addresses of other links. It returns the endpoints that must be built again.
 func (r *Restorer) Restore(ctx context.Context) []*endpoint.Endpoint {
+	if r.Owner == nil {
+		r.Owner = ownership.Weir{PodLeases: r.Leases}
+	}
 	r.tellReplaced()
 	r.Found.Label(r.knownLabels, r.Labels, r.Identities.Hold)
 	r.Found.Name(r.Ports)
 	report := r.Endpoints.Restore(ctx, r.Found.Records)
 	for _, e := range slices.Concat(report.Restored, report.Kept) {
 		r.leaseOf(e)
-		if err := (regenerator.Links{}).Mark(e.Row()); err != nil { // links of older versions have no mark
+		if err := r.Owner.Mark(e.Row()); err != nil { // links of older versions have no mark
 			r.Log.Warn("Cannot write the mark of Weir on a link", "endpoint", e.ID, "error", err)
 		}
 	}
@@ -166,7 +170,7 @@ func (r *Restorer) leaseOf(e *endpoint.Endpoint) {
 	row := e.Row()
 	gone := func() bool { return r.Endpoints.ByAttachment(row.ContainerID, row.ContainerInterface) != e }
 	r.lease(row.Attachment(), row.Pod.String(), fmt.Sprintf("endpoint %d", row.ID), row.Addrs(), gone)
-	r.Leases.RecordPod(row.Pod.String(), row.Pod.UID, row.Addrs()...)
+	r.Owner.RecordPod(row.Pod.String(), row.Pod.UID, row.Addrs()...)
 }
 
 // lease makes sure that nobody else gets the addresses until gone returns true.
@@ -174,7 +178,7 @@ func (r *Restorer) lease(owner, pod, who string, addrs []netip.Addr, gone func()
 	if len(addrs) == 0 {
 		return
 	}
-	leased := func() error { _, err := r.Leases.Restore(owner, pod, slices.Clone(addrs)...); return err }
+	leased := func() error { _, err := r.Owner.Restore(owner, pod, slices.Clone(addrs)...); return err }
 	if err := leased(); err != nil {
 		r.Warnings.Until(health.Warning{Code: "leases", Subject: owner, Breaks: health.BreaksPods,
 			Text: fmt.Sprintf("%s uses addresses that could not be leased: %v", who, err), Next: "recreate the pod"},

@@ -18,9 +18,11 @@ const (
 
 	flagsEnd // SetFlags never changes higher bits
 
-	flagHost    Flags = 1 << 13 // of the node; see SetHost
-	flagReject  Flags = 1 << 14 // of the node; see SetReject
-	flagLimited Flags = 1 << 15 // not a setting; see SetLimited
+	flagAuditProxy Flags = 1 << 11 // of the node; see SetChained
+	flagAntiSpoof  Flags = 1 << 12 // likewise
+	flagHost       Flags = 1 << 13 // of the node; see SetHost
+	flagReject     Flags = 1 << 14 // of the node; see SetReject
+	flagLimited    Flags = 1 << 15 // not a setting; see SetLimited
 )
 
 // SetFlags sets all flags that this agent knows. Flows that are open are judged anew
@@ -46,6 +48,15 @@ func (c *Config) SetLimited(id uint16, limited bool) error {
 // SetReject chooses for all endpoints whether their denied packets are answered. The flag is
 // in element 0, which no endpoint has.
 func (c *Config) SetReject(reject bool) error { return c.setFlag(0, flagReject, reject) }
+
+// SetChained chooses for the audited pods of chained mode whether their L7 rules use the proxy, and
+// whether their packets with a forged source are dropped.
+func (c *Config) SetChained(proxy, antiSpoof bool) error {
+	if err := c.setFlag(NodeID, flagAntiSpoof, antiSpoof); err != nil {
+		return err
+	}
+	return c.setFlag(NodeID, flagAuditProxy, proxy)
+}
 
 // NodeID is the element that holds the node's own policy and flags.
 const NodeID = 0

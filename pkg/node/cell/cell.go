@@ -51,24 +51,34 @@ type Config struct {
 	AcceptForward bool          // see upkeep.Forward
 	Routing       cluster.Settings
 	Probe         time.Duration // how often other nodes are probed; 0: never
+	Chained       bool          // another plugin connects the pods
 }
 
 // Module holds the nodes, leases addresses, and maintains the settings that pods need on
 // this node.
 func (c Config) Module() startup.Module {
+	if c.Chained {
+		return c.chainedModule()
+	}
 	return startup.Module{
 		ID: "node", Does: "address leases and settings of the node",
 		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newProber, newPorts},
-		Steps: []startup.Step{
+		Steps: append(c.commonSteps(),
 			startup.Do(startup.Node, start, startup.Sources),
-			startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
-			startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
-			startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
 			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { p.Run(ctx); return nil }, startup.Requests),
 			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
-			startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check, c.DatapathCheck) }, startup.Requests),
-		},
+		),
+	}
+}
+
+// commonSteps are the steps that chained mode has too.
+func (c Config) commonSteps() []startup.Step {
+	return []startup.Step{
+		startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
+		startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
+		startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
+		startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check, c.DatapathCheck) }, startup.Requests),
 	}
 }
 
@@ -149,7 +159,7 @@ func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPC
 	cfg := node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips}
 	cfg.OnHostLabels = func(a labels.LabelArray) { ids.SetHostLabels(a); repo.SetHostLabels(a) }
 	var gateways []netip.Addr // also if the settings name others
-	if c.Routing.MultiNode {
+	if c.Routing.MultiNode || c.Chained {
 		cfg.OnPods = ports.Changed
 		for _, pool := range c.Routing.Pools {
 			if a, ok := workload.ReservedGateway(pool); ok {
@@ -168,7 +178,12 @@ func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPC
 
 // Upkeep returns the steps for everything that an agent with this configuration changes
 // on the node, except links and routes of pods. They can only be listed and undone.
-func (c Config) Upkeep() []upkeep.Step { return c.upkeep(nil, cluster.New(c.Routing, nil, nil, nil)) }
+func (c Config) Upkeep() []upkeep.Step {
+	if c.Chained {
+		return nil
+	}
+	return c.upkeep(nil, cluster.New(c.Routing, nil, nil, nil))
+}
 
 // upkeep returns the steps. routers gets the addresses of default gateways.
 func (c Config) upkeep(routers func([]netip.Addr), nodes *cluster.Cluster) []upkeep.Step {

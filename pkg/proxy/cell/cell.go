@@ -26,7 +26,8 @@ import (
 type Config struct {
 	Process  *proxy.Process
 	DNS      wire.DNSConfig
-	LogQuery bool // see wire.Policy
+	LogQuery bool       // see wire.Policy
+	MTU      func() int // of the pods, in bytes; nil: that of the cluster
 }
 
 // Module runs the proxy while the node needs it.
@@ -64,10 +65,13 @@ type needs struct {
 }
 
 func (c Config) newManager(m needs) *proxy.Manager {
+	if c.MTU == nil {
+		c.MTU = m.Cluster.MTU
+	}
 	return proxy.New(proxy.Config{
 		Logger: m.Log, Warnings: m.Warnings, Sets: m.Policies.L7Sets, Names: m.Names, DNS: c.DNS, LogQuery: c.LogQuery,
 		Trust: m.Judge.Trust, ClearPodNames: func() error { return m.Maps.L7().PodNames.Clear() },
-		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU},
+		Host: proxy.Host{Process: c.Process, Maps: m.Maps, Datapath: m.Datapath, MTU: c.MTU, RouteMTU: m.Cluster.RouteMTU},
 	})
 }
 

@@ -36,7 +36,7 @@ type Config struct {
 	// Open returns the store of a kind and the source of its entries, without waiting for it.
 	Open func(kind string, log *slog.Logger) (store.Store, ipcache.Source, error)
 
-	RequirePrefixes bool // see sharing.Config
+	RequirePrefixes, IgnorePrefixes bool // see sharing.Config
 }
 
 // Module shares identity numbers and the addresses of pods with the other nodes.
@@ -75,7 +75,7 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 		m.Log.Warn("A later agent with another store will not remove the pods of this node from this one", "error", err)
 	}
 	return sharing.New(sharing.Config{
-		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, RequirePrefixes: c.RequirePrefixes, Store: s, Source: source,
+		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, RequirePrefixes: c.RequirePrefixes, IgnorePrefixes: c.IgnorePrefixes, Store: s, Source: source,
 		Tables: m.Tables, Identities: m.Identities, Book: m.Addresses, OnPods: m.Ports.Changed, File: c.File,
 	}), nil
 }

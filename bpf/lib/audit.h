@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* In chained mode an audited pod keeps all the traffic that it had without Weir. */
+#pragma once
+#include "endpoint.h"
+
+#define CONFIG_AUDIT_PROXY (1u << 11) /* only of NODE_CONFIG: the L7 rules of audited pods use the proxy */
+#define CONFIG_ANTI_SPOOF  (1u << 12) /* only of NODE_CONFIG: some pod is enforced, so no pod may pose as another */
+
+static __always_inline bool has_flag(__u32 endpoint, __u32 flag)
+{
+	const struct endpoint_config *config = lookup_config(endpoint);
+
+	return config && (config->flags & flag);
+}
+
+#ifdef ENABLE_L7
+/* Whether an L7 rule of the endpoint redirects the flow. In audit, a flow enters the proxy only at
+ * its beginning, and only while a proxy listens. */
+static __always_inline bool wants_proxy(const struct packet *p, __u32 endpoint)
+{
+	struct bpf_sock *listener;
+	__u32 slot;
+
+	if (!has_flag(endpoint, CONFIG_AUDIT))
+		return true;
+	if (!has_flag(NODE_CONFIG, CONFIG_AUDIT_PROXY))
+		return false;
+	if (p->leg != LEG_DIRECT)
+		return true;
+	if (p->reply || (p->protocol == IPPROTO_TCP && !is_syn(p->tcp_flags)))
+		return false;
+	slot = (p->protocol == IPPROTO_UDP) << 1 | (p->family == FAMILY_V6); /* as in find_listener */
+	listener = bpf_map_lookup_elem(&weir_listeners, &slot);
+	if (!listener)
+		return false;
+	bpf_sk_release(listener);
+	return true;
+}
+#endif

@@ -1,0 +1,24 @@
+// Package foreign keeps endpoints on links that another plugin owns.
+//
+// # What
+//
+// Owner is the ownership.Owner that leaves the node as it is. Modes audits or enforces each
+// endpoint, by its namespace.
+//
+// # Neighbours
+//
+// pkg/endpoint/cell wires both. bpf/lib/chained.h has the packets' side.
+//
+// # Rules
+//
+// Nothing here changes a link, a route or an address. So a link is known by its programs, not by a
+// mark, and one that cannot get its programs back stays up, with a warning.
+//
+// # After a restart
+//
+// An endpoint keeps the mode in its record until Modes.Start has run.
+//
+// # Try it
+//
+//	WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest
+package foreign

@@ -1,0 +1,92 @@
+package cluster
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/cilium/statedb"
+
+	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+const codePodCIDRs = "pod-cidrs"
+
+// ForeignStep replaces Plan and Steps if another plugin connects the nodes. It changes only the
+// ipcache. Run it once before the ipcache starts.
+func (c *Cluster) ForeignStep() upkeep.Step {
+	return upkeep.Step{Name: "Pod prefixes", Topic: upkeep.TopicNetwork, Codes: []string{codePodCIDRs}, Due: c.outdated, Ensure: c.followForeign}
+}
+
+func (c *Cluster) followForeign(context.Context) (r upkeep.Result, err error) {
+	var k surroundings
+	if k.addresses, err = device.Addresses(); err != nil || !c.synced() {
+		return r, err
+	}
+	txn := c.tables.DB.ReadTxn()
+	rows := slices.DeleteFunc(statedb.Collect(c.tables.Nodes.All(txn)), func(n *workload.Node) bool { return n.APIServer })
+	nodes := make([]Node, len(rows))
+	for i, row := range rows {
+		nodes[i].Node = row
+		state := Routed
+		if row.Local {
+			state = Local
+		}
+		for _, p := range row.PodCIDRs {
+			nodes[i].Paths = append(nodes[i].Paths, Path{Prefix: p, State: state})
+		}
+	}
+	c.publishToIPCache(foreignIdentities(paths(nodes), k))
+	c.revision, _ = c.tables.NodeNetworks(txn)
+	c.planned = true
+	c.shown.Store(&nodes)
+	if len(c.cfg.PodCIDRs) == 0 && !c.podsAreIn(txn, paths(nodes)) {
+		r.Warnings = []health.Warning{{Code: codePodCIDRs,
+			Text: "pods have addresses outside the podCIDRs of the Nodes, so a new pod counts as world until its address is known",
+			Next: "set pod-cidrs to the prefixes from which the other plugin takes addresses"}}
+	}
+	return r, nil
+}
+
+// podsAreIn reports whether a sample of the pods has only addresses in the prefixes of the paths.
+func (c *Cluster) podsAreIn(txn statedb.ReadTxn, all []*Path) bool {
+	left := 32
+	for pod := range c.tables.Pods.All(txn) {
+		if pod.HostNetwork || pod.Ended() || len(pod.IPs) == 0 {
+			continue
+		}
+		if !slices.ContainsFunc(all, func(p *Path) bool { return p.Prefix.Contains(pod.IPs[0]) }) {
+			return false
+		}
+		if left--; left == 0 {
+			break
+		}
+	}
+	return true
+}
+
+// foreignIdentities gives the pod prefixes the identity unknown-pod. A node may send from the first
+// two addresses of its prefix, as from flannel.1 and cni0. Other plugins give them to pods, so each
+// counts as remote-node only if this node has the same address of its own prefix.
+func foreignIdentities(all []*Path, k surroundings) map[netip.Prefix]ipcache.Metadata {
+	out := map[netip.Prefix]ipcache.Metadata{}
+	for _, p := range all {
+		out[p.Prefix] = ipcache.Metadata{Identity: identity.ReservedUnknownPod}
+	}
+	for _, addressOf := range []func(netip.Prefix) netip.Addr{netip.Prefix.Addr, workload.DefaultGateway} {
+		if !slices.ContainsFunc(all, func(p *Path) bool { return p.State == Local && k.has(addressOf(p.Prefix)) }) {
+			continue
+		}
+		for _, p := range all {
+			if a := addressOf(p.Prefix); p.State != Local && p.Prefix.Contains(a) {
+				out[netip.PrefixFrom(a, a.BitLen())] = ipcache.Metadata{Identity: identity.ReservedRemoteNode}
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,38 @@
+package cell
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/ipam"
+	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// chainedModule only gives identities to the addresses of nodes and pods. It has no step that
+// changes the node.
+func (c Config) chainedModule() startup.Module {
+	return startup.Module{
+		ID: "node", Does: "identities of nodes and their pods",
+		Provide: []any{newEmptyLeases, newChainedKeeper, c.newNode, c.newCluster, c.newProber, newPorts},
+		Steps:   append(c.commonSteps(), startup.Do(startup.Node, startChained, startup.Sources)),
+	}
+}
+
+func newEmptyLeases(rows *tables.Tables) (*ipam.PodLeases, error) {
+	return ipam.NewPodLeases(ipam.Config{NoPools: true}, rows)
+}
+
+func newChainedKeeper(nodes *cluster.Cluster, warnings *health.Registry, log *slog.Logger) *upkeep.Keeper {
+	return upkeep.New(log, warnings, nodes.ForeignStep())
+}
+
+func startChained(ctx context.Context, m nodes) error {
+	if _, err := m.Cluster.ForeignStep().Ensure(ctx); err != nil {
+		return err
+	}
+	return m.Node.Start(ctx)
+}
