@@ -24,7 +24,7 @@ import (
 // and undoes everything otherwise.
 func (p *plugin) add(ctx context.Context, r *run) error {
 	if r.conf.hasPrevResult() {
-		return badConfig("field prevResult: weir-cni cannot run after another plugin; make it the first plugin of the list")
+		return badConfig("field prevResult: weir-cni cannot run after another plugin; make it the first plugin of the list, or start the agent with --chained")
 	}
 	args, err := parseArgs(r.args.Args)
 	if err == nil {
@@ -142,8 +142,7 @@ func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease
 	if err := cmp.Or(configured(), at(regeneration.StationCNIReply, err)); err != nil {
 		return nil, err
 	}
-	switch e.State { // it was ready once, which is enough: it may already be building again
-	case gen.EndpointDisconnecting, gen.EndpointDisconnected, gen.EndpointInvalid:
+	if hasEnded(e.State) { // it was ready once, which is enough: it may already be building again
 		return nil, at(regeneration.StationCNIReply, v1.Errorf(v1.CodeNotReady, "to see why, run: weir endpoint log "+fmt.Sprint(e.ID),
 			"endpoint %d is %s, not ready", e.ID, e.State))
 	}
@@ -156,6 +155,10 @@ func (a *addition) finish(ctx context.Context, v veth, addrs []netip.Addr, lease
 	}
 	a.log.Debug("endpoint ready", "endpoint", e.ID)
 	return res, nil
+}
+
+func hasEnded(s gen.EndpointState) bool {
+	return s == gen.EndpointDisconnecting || s == gen.EndpointDisconnected || s == gen.EndpointInvalid
 }
 
 // pass runs the work of a station between its fault points. The error names the station.

@@ -40,7 +40,11 @@ func (p *plugin) check(ctx context.Context, r *run) error {
 	if err := r.checkEndpoint(ctx, pair); err != nil {
 		return err
 	}
-	health, err := r.client.EndpointHealth(ctx, r.attachment())
+	return r.checkHealth(ctx, r.attachment())
+}
+
+func (r *run) checkHealth(ctx context.Context, endpoint string) error {
+	health, err := r.client.EndpointHealth(ctx, endpoint)
 	if err != nil {
 		return cnitypes.NewError(codeHealthQuery, err.Error(), "run weir endpoint list")
 	}

@@ -41,6 +41,8 @@ type NetConf struct {
 	AgentWaitSeconds int `json:"agentWaitSeconds"`
 	// ReadyBoot is the id of the boot in which an agent has set this Kubernetes node up.
 	ReadyBoot string `json:"readyBoot"`
+	// Chained is set if another plugin connects the pods.
+	Chained *chainedConf `json:"chained"`
 
 	IPAM       json.RawMessage `json:"ipam"`
 	PrevResult json.RawMessage `json:"prevResult"`
@@ -136,6 +138,9 @@ func parseConfig(stdin []byte) (*NetConf, error) {
 	}
 	if c.AgentWaitSeconds < 0 || c.AgentWaitSeconds > 600 {
 		return nil, badConfig("field agentWaitSeconds: %d is not within 1 to 600", c.AgentWaitSeconds)
+	}
+	if err = c.Chained.check(); err != nil {
+		return nil, err
 	}
 	if err = c.checkIPAM(); err != nil {
 		return nil, err

@@ -9,6 +9,8 @@
 // compares the pod's end with the result of the plugin chain, and its MAC address with
 // the one to which the node delivers.
 //
+// With the key "chained", another plugin has connected the pod. The verbs of chained.go then only tell the agent of its link.
+//
 // # Neighbours
 //
 // A container runtime starts the plugin. It calls the agent through pkg/client, but

@@ -67,11 +67,11 @@ func (p *plugin) main() int {
 	defer stop()
 	growStack(false)
 	err := skel.PluginMainFuncsWithError(skel.CNIFuncs{
-		Add:    p.verb(ctx, "ADD", p.add),
-		Del:    p.verb(ctx, "DEL", p.del),
-		Check:  p.verb(ctx, "CHECK", p.check),
-		Status: p.verb(ctx, "STATUS", p.status),
-		GC:     p.verb(ctx, "GC", p.gc),
+		Add:    p.verb(ctx, "ADD", byMode(p.add, addChained)),
+		Del:    p.verb(ctx, "DEL", byMode(p.del, delChained)),
+		Check:  p.verb(ctx, "CHECK", byMode(p.check, checkChained)),
+		Status: p.verb(ctx, "STATUS", byMode(p.status, statusChained)),
+		GC:     p.verb(ctx, "GC", byMode(p.gc, gcChained)),
 	}, versions(), "CNI plugin weir-cni "+p.version)
 	if err == nil {
 		return 0
