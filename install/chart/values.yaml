@@ -40,6 +40,7 @@ cni:
   portmap: true   # with kubeProxy: serve hostPorts by the plugin portmap, which must be in binDir
 
 agent:
+  # {chained: true} adds Weir to a cluster that keeps its network plugin; see docs/chained.md.
   settings: {} # any of docs/settings.md except the paths, such as {mtu: 1400}; they win over the values above
   nodeSelector: {}
   tolerations: [{operator: Exists}]

@@ -68,7 +68,7 @@ func New() *cobra.Command {
 	f.StringVar(&o.metricsAddr, "metrics-addr", "", "address of /metrics for Prometheus, usually :9963; empty: none")
 	f.StringVar(&o.flowsSecret, "flows-secret", "", "existing Secret in which the certificate of agents and relay is kept; empty: none")
 	c.CompletionOptions.DisableDefaultCmd = true
-	c.AddCommand(newCerts(), newCollect())
+	c.AddCommand(newCerts(), newCollect(), newUninstall())
 	return c
 }
 

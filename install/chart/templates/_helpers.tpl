@@ -55,7 +55,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 
 {{/* The value identityStore. If it is not set, an installation keeps its store, and a new one gets crd where that can work. */}}
 {{- define "weir.store" -}}
-{{- if or .Values.identityStore (hasKey .Values.agent.settings "identity-store") }}
+{{- if or .Values.identityStore (hasKey .Values.agent.settings "identity-store") (include "weir.chained" .) }}
 {{- .Values.identityStore | default "local" }}
 {{- else }}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "weir" | dig "data" "weir.yaml" "" }}
@@ -65,6 +65,22 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- else }}local
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Not empty if another plugin connects the pods. */}}
+{{- define "weir.chained" -}}
+{{- if eq (get .Values.agent.settings "chained" | toString) "true" }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if all nodes are known to read CNI drop-ins, as containerd does from 2.1 on. */}}
+{{- define "weir.dropIns" -}}
+{{- $nodes := lookup "v1" "Node" "" "" | dig "items" list }}
+{{- $all := $nodes }}
+{{- range $nodes }}
+{{- $version := dig "status" "nodeInfo" "containerRuntimeVersion" "" . | regexFind "^containerd://[0-9]+[.][0-9]+" | trimPrefix "containerd://" }}
+{{- if semverCompare "<2.1" ($version | default "0.0") }}{{ $all = false }}{{ end }}
+{{- end }}
+{{- if $all }}true{{ end }}
 {{- end }}
 
 {{- define "weir.settings" -}}
@@ -126,6 +142,18 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- $_ := set $settings "hubble-listen-address" "[::]:4244" }}
 {{- $_ := set $settings "hubble-tls-dir" "/etc/weir-flows" }}
 {{- end }}
+{{- $wasChained := eq (get $installed "chained" | toString) "true" }}
+{{- if include "weir.chained" . }}
+{{- if and $installed (not $wasChained) }}
+{{- fail "Weir is this cluster's network, so there is no plugin to follow; uninstall it before you set agent.settings.chained" }}
+{{- end }}
+{{- if or (not .Values.kubeProxy) (ne $settings.ipam "kubernetes") (ne $settings.routing "native") }}
+{{- fail "in chained mode, kube-proxy and the other plugin keep their work; leave kubeProxy, ipam and routing at their defaults" }}
+{{- end }}
+{{- $settings = omit $settings "ipam" "routing" "masquerade" "node-probe" "cni-exclusive" "cni-portmap" "snat-forwarded-clients" }}
+{{- else if $wasChained }}
+{{- fail "Weir runs in chained mode, and these values would make it replace the cluster's network; add --reuse-values, or uninstall it first" }}
+{{- end }}
 {{- range $key, $value := .Values.agent.settings }}{{ $_ := set $settings $key $value }}{{ end }}
 {{- toYaml $settings }}
 {{- end }}
@@ -133,7 +161,15 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{/* Not empty if the agents use the kinds of weir.net. */}}
 {{- define "weir.ownKinds" -}}
 {{- $settings := include "weir.settings" . | fromYaml }}
-{{- if or (eq $settings.ipam "cluster-pool") (eq (get $settings "identity-store") "crd") }}true{{ end }}
+{{- if or (eq (get $settings "ipam") "cluster-pool") (eq (get $settings "identity-store") "crd") }}true{{ end }}
+{{- end }}
+
+{{/* The folders in which the agent finds the network namespaces of running pods. */}}
+{{- define "weir.netnsDirs" -}}
+{{- if include "weir.chained" . }}
+{{- get .Values.agent.settings "chained-netns-dirs" | default "/var/run/netns" | join "," | splitList "," | toJson }}
+{{- else }}[]
+{{- end }}
 {{- end }}
 
 {{/* The common part of the containers that run weir-agent. Paths are the same as on the node. */}}
@@ -159,6 +195,9 @@ volumeMounts:
 - {name: bpf, mountPath: /sys/fs/bpf}
 - {name: cgroup, mountPath: /host/cgroup}
 - {name: cni-conf, mountPath: {{ quote .Values.cni.confDir }}}
+{{- range $i, $dir := include "weir.netnsDirs" . | fromJsonArray }}
+- {name: netns{{ $i }}, mountPath: {{ quote $dir }}, mountPropagation: HostToContainer, readOnly: true}
+{{- end }}
 {{- end }}
 
 {{/* The common part of the containers that add and remove the plugin. */}}
@@ -194,4 +233,7 @@ volumes:
 - {name: cgroup, hostPath: {path: /sys/fs/cgroup, type: Directory}}
 - {name: cni-conf, hostPath: {path: {{ quote .Values.cni.confDir }}, type: DirectoryOrCreate}}
 - {name: cni-bin, hostPath: {path: {{ quote .Values.cni.binDir }}, type: DirectoryOrCreate}}
+{{- range $i, $dir := include "weir.netnsDirs" . | fromJsonArray }}
+- {name: netns{{ $i }}, hostPath: {path: {{ quote $dir }}, type: DirectoryOrCreate}}
+{{- end }}
 {{- end }}

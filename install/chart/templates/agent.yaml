@@ -32,7 +32,7 @@ spec:
         - sh
         - -ec
         - |
-          {{- if and .Values.kubeProxy .Values.cni.portmap }}
+          {{- if and .Values.kubeProxy .Values.cni.portmap (not (include "weir.chained" .)) }}
           [ -e portmap ] || [ -L portmap ] || { echo "the node lacks the CNI plugin portmap; install it, or set cni.portmap=false"; exit 1; }
           {{- end }}
           # The runtime may start the plugin at any moment, so the file is replaced in one step.
@@ -53,6 +53,9 @@ spec:
       containers:
       - name: agent
         command: [weir-agent]
+        {{- if and (include "weir.chained" .) (not (hasKey .Values.agent.settings "cni-merged-copy")) }}
+        args: [--cni-merged-copy={{ not (include "weir.dropIns" .) }}]
+        {{- end }}
         {{- include "weir.agent" . | nindent 8 }}
         resources: {{ toJson .Values.agent.resources }}
         {{- if .Values.metrics.enabled }}

@@ -13,19 +13,45 @@ spec:
       priorityClassName: system-node-critical
       terminationGracePeriodSeconds: 1
       tolerations: [{operator: Exists}]
+      {{- if include "weir.chained" . }}
+      nodeSelector: {{ merge (dict "kubernetes.io/os" "linux" "weir.dev/uninstall" "true") .Values.agent.nodeSelector | toJson }}
+      affinity:
+        podAntiAffinity: # wait until the agent has gone; the proxy serves until the cleanup has ended the redirects
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}}
+      {{- else }}
       nodeSelector: {kubernetes.io/os: linux, weir.dev/uninstall: "true"}
       affinity:
         podAntiAffinity: # wait until the pods of agent and proxy have gone
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
             labelSelector: {matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [weir, weir-proxy]}]}
+      {{- end }}
       initContainers:
       - name: cleanup
         command: [weir-agent, cleanup]
         {{- include "weir.agent" . | nindent 8 }}
+      {{- if include "weir.chained" . }}
+      - name: remove-files
+        {{- include "weir.container" . | nindent 8 }}
+        securityContext: {privileged: true}
+        command:
+        - sh
+        - -ec
+        - |
+          rm -rf /host/run/weir
+          rmdir /host/lib/weir || true # it stays if others keep files in it
+          # CRI-O ends a pod by the plugins that started it.
+          [ -S /host/run/crio/crio.sock ] || rm -f /plugins/weir-cni /plugins/.weir-cni.new
+        volumeMounts:
+        - {name: cni-bin, mountPath: /plugins}
+        - {name: var-run, mountPath: /host/run, mountPropagation: HostToContainer}
+        - {name: var-lib, mountPath: /host/lib, mountPropagation: HostToContainer}
+      {{- else }}
       - name: remove-cni
         command: [rm, -f, weir-cni]
         {{- include "weir.installer" . | nindent 8 }}
+      {{- end }}
       containers:
       - name: done
         command: [sleep, "2147483647"]
@@ -33,3 +59,7 @@ spec:
         securityContext:
           {{- include "weir.unprivileged" . | nindent 10 }}
       {{- include "weir.volumes" . | nindent 6 }}
+      {{- if include "weir.chained" . }}
+      - {name: var-run, hostPath: {path: /var/run}}
+      - {name: var-lib, hostPath: {path: /var/lib}}
+      {{- end }}

@@ -1,0 +1,55 @@
+{{- if include "weir.chained" . }}
+{{- $hook := dict "helm.sh/hook" "pre-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $metadata := dict "name" "weir-uninstall" "namespace" .Release.Namespace "annotations" $hook }}
+# "helm uninstall" first runs the DaemonSet weir-uninstall on all nodes. The rights for that exist only meanwhile.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{ toJson $metadata }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{ toJson $metadata }}
+rules:
+- {verbs: [delete], apiGroups: [apps], resources: [daemonsets], resourceNames: [weir]}
+- {verbs: [patch], apiGroups: [apps], resources: [daemonsets], resourceNames: [weir-uninstall]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{ toJson $metadata }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weir-uninstall}
+subjects: [{kind: ServiceAccount, name: weir-uninstall, namespace: {{ .Release.Namespace }}}]
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: weir-uninstall
+  namespace: {{ .Release.Namespace }}
+  annotations: {{ merge (dict "helm.sh/hook-weight" "1" "helm.sh/hook-output-log-policy" "hook-failed") $hook | toJson }}
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      {{- include "weir.pod" . | nindent 6 }}
+      serviceAccountName: weir-uninstall
+      priorityClassName: system-cluster-critical
+      restartPolicy: Never
+      nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.operator.nodeSelector | toJson }}
+      tolerations:
+      - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: CriticalAddonsOnly, operator: Exists}
+      {{- range .Values.operator.tolerations }}
+      - {{ toJson . }}
+      {{- end }}
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
+      containers:
+      - name: uninstall
+        command: [weir-operator, uninstall, --namespace={{ .Release.Namespace }}]
+        {{- include "weir.container" . | nindent 8 }}
+        {{- if .Values.apiServer.host }}
+        env:
+        {{- include "weir.apiServer" . | nindent 8 }}
+        {{- end }}
+        securityContext:
+          {{- include "weir.unprivileged" . | nindent 10 }}
+        resources: {{ toJson .Values.operator.resources }}
+{{- end }}

@@ -1,0 +1,76 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/dynamic"
+
+	"github.com/weirnet/weir/pkg/wait"
+)
+
+// newUninstall is hidden because only the chart's hook may run it: without chained mode, it would cut all pods off.
+func newUninstall() *cobra.Command {
+	var kubeconfig, namespace string
+	var limit time.Duration
+	c := &cobra.Command{
+		Use: "uninstall", Short: "delete the agents, and wait until all nodes are clean", Args: cobra.NoArgs, Hidden: true,
+		RunE: func(c *cobra.Command, _ []string) error {
+			config, err := (&operator{kubeconfig: kubeconfig, metrics: newMetrics(nil)}).connect()
+			if err != nil {
+				return err
+			}
+			config.Timeout = timeout
+			client, err := dynamic.NewForConfig(config)
+			if err != nil {
+				return err
+			}
+			daemonSets := client.Resource(schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "daemonsets"}).Namespace(namespace)
+			for end := time.Now().Add(limit); ; {
+				err := cleanNodes(c.Context(), daemonSets)
+				if err == nil {
+					return nil
+				}
+				if time.Now().After(end) || !wait.Sleep(c.Context(), time.Second) {
+					return fmt.Errorf(`%w; see "kubectl -n %s get pods -o wide -l app.kubernetes.io/name=weir-uninstall", `+
+						`then repeat "helm uninstall", or add --no-hooks to leave those nodes as they are`, err, namespace)
+				}
+			}
+		},
+	}
+	c.Flags().StringVar(&kubeconfig, "kubeconfig", "", "file with the API server's address and credentials; empty: use the pod's service account")
+	c.Flags().StringVar(&namespace, "namespace", "kube-system", "namespace of the agents")
+	c.Flags().DurationVar(&limit, "timeout", 4*time.Minute, "how long to wait for the nodes; Helm waits five minutes")
+	return c
+}
+
+// cleanNodes replaces the agents by the pods of weir-uninstall. It fails until all of those are ready, and may be repeated.
+func cleanNodes(ctx context.Context, daemonSets dynamic.ResourceInterface) error {
+	if err := daemonSets.Delete(ctx, "weir", metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("delete the agents: %w", err)
+	}
+	const onAllNodes = `{"spec": {"template": {"spec": {"nodeSelector": {"weir.dev/uninstall": null}}}}}`
+	set, err := daemonSets.Patch(ctx, "weir-uninstall", types.MergePatchType, []byte(onAllNodes), metav1.PatchOptions{})
+	if err != nil {
+		return fmt.Errorf("start the cleanup: %w", err)
+	}
+	status := func(field string) int64 {
+		n, _, _ := unstructured.NestedInt64(set.Object, "status", field) // zeros are left out
+		return n
+	}
+	if status("observedGeneration") < set.GetGeneration() {
+		return errors.New("the controller of DaemonSets has not started the cleanup")
+	}
+	if clean, all := min(status("numberReady"), status("updatedNumberScheduled")), status("desiredNumberScheduled"); clean < all {
+		return fmt.Errorf("only %d of %d nodes are clean", clean, all)
+	}
+	return nil
+}
