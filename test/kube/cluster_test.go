@@ -56,7 +56,8 @@ type extras struct {
 	evicts   bool   // the kubelets evict pods that use too much of the disk
 	reboots  bool   // the nodes keep images and containers on the disk
 	drops    bool   // denied packets get no answer, as by default, which makes probes slow
-	stays    bool   // Weir is not uninstalled, so its links are no leak
+	stays    bool   // the network plugin is not uninstalled, so its links are no leak
+	network  string // a script of node/ that connects the pods; empty: Weir does
 	images   string // shell words for the archives that the nodes import; empty: Weir's
 }
 
@@ -68,7 +69,7 @@ func startCluster(t *testing.T, families string, kubeProxy bool, more extras) *c
 	require.NoError(t, err)
 	c := &cluster{t: t, netns: node.Path(), families: strings.Split(families, ","), outside: testutils.NewNetns(t), reports: reports, extras: more}
 	c.env = append(os.Environ(), "PATH="+filepath.Dir(apiserver.Program("containerd"))+":"+os.Getenv("PATH"), "NO_PROXY=*", "GOGC=400",
-		"OUTSIDE="+c.outside.Path(), "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, fmt.Sprint("KUBE_PROXY=", kubeProxy))
+		"OUTSIDE="+c.outside.Path(), "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, "NETWORK="+more.network, fmt.Sprint("KUBE_PROXY=", kubeProxy))
 	c.must(`rm -rf "$REPORTS"; nsenter --net=$OUTSIDE ip link add name wire address 02:00:00:00:00:01 up type bridge mcast_snooping 0`)
 
 	var pods, services []string
@@ -80,7 +81,7 @@ func startCluster(t *testing.T, families string, kubeProxy bool, more extras) *c
 	}
 	if more.stays {
 		t.Cleanup(func() {
-			c.must(`for link in $(ip -br link | grep -oE '^(lxc|weir)\w+'); do ip link delete $link || true; done`)
+			c.must(`for link in $(ip -br link | grep -oE '^(lxc|weir|cni|flannel\.|veth|eni)\w+'); do ip link delete $link || true; done`)
 		})
 	}
 	first := c.newNode(c.netns)
@@ -211,14 +212,20 @@ func (c *cluster) eventually(script string) {
 	c.must(script)
 }
 
-// follow runs the first block of commands below a heading of the page.
-func (c *cluster) follow(heading string) {
+// commands returns the first block of commands below a heading of a page.
+func (c *cluster) commands(page, heading string) string {
 	c.t.Helper()
 	text, err := os.ReadFile(filepath.Join(tree, page))
 	require.NoError(c.t, err)
 	block := regexp.MustCompile("(?s)# " + heading + "\n.*?```sh test=\\w+\n(.*?)```").FindSubmatch(text)
 	require.NotNil(c.t, block, "%s has no commands below %q", page, heading)
+	return string(block[1])
+}
+
+// follow runs the first block of commands below a heading of the page.
+func (c *cluster) follow(heading string) {
+	c.t.Helper()
 	begin := time.Now()
-	out := c.must(string(block[1]))
+	out := c.must(c.commands(page, heading))
 	c.t.Logf("%s (%.0f s):\n%s", heading, time.Since(begin).Seconds(), out)
 }

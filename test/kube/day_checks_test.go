@@ -18,11 +18,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// checks run in this order at the end of the day, while the traffic goes on.
-var checks = []struct {
+type check struct {
 	name string
 	run  func(*day) error
-}{
+}
+
+// checks run in this order at the end of the day, while the traffic goes on.
+var checks = []check{
 	{"short connections exceed twice the table's size", (*day).checkTurnover},
 	{"idle connections still work", (*day).checkIdle},
 	{"no warning remains", (*day).checkWarnings},
@@ -44,13 +46,19 @@ type period struct{ Begin, End time.Time }
 
 func (p period) overlaps(q period) bool { return p.Begin.Before(q.End) && q.Begin.Before(p.End) }
 
+// excuse is a period in which some flows may fail.
+type excuse struct {
+	flows *regexp.Regexp
+	period
+}
+
 // tally counts the attempts of a flow. Slow ones are good ones that took a second or more.
 type tally struct {
 	good, slow, excused int
 	failures            []string
 }
 
-func (d *day) check() {
+func (d *day) check(checks []check) {
 	for _, c := range checks {
 		if err := c.run(d); err != nil {
 			d.t.Errorf("FAILED: %s\n%v", c.name, err)
@@ -59,7 +67,7 @@ func (d *day) check() {
 		}
 	}
 	const row = "\n%-28s %8v %6v %6v %14v"
-	table, tallies := fmt.Sprintf(row, "flow", "good", "slow", "failed", "node2 was down"), d.tallies("")
+	table, tallies := fmt.Sprintf(row, "flow", "good", "slow", "failed", "excused"), d.tallies("")
 	for _, name := range slices.Sorted(maps.Keys(tallies)) {
 		t := tallies[name]
 		table += fmt.Sprintf(row, name, t.good, t.slow, len(t.failures), t.excused)
@@ -86,7 +94,7 @@ func (d *day) tallies(pattern string) map[string]tally {
 			t.good, t.slow = t.good+r.Good, t.slow+r.Slow
 			switch {
 			case r.Error == "":
-			case servedByNode2.MatchString(r.Flow) && slices.ContainsFunc(d.outages, r.overlaps):
+			case slices.ContainsFunc(d.excuses, func(e excuse) bool { return r.overlaps(e.period) && e.flows.MatchString(r.Flow) }):
 				t.excused++
 			default:
 				t.failures = append(t.failures, r.Begin.Format(time.TimeOnly)+" "+r.Error)

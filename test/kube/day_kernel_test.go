@@ -60,8 +60,8 @@ type day struct {
 	*cluster
 	chart, debian   string // folders: Weir's chart, and the packages of PostgreSQL and nginx
 	tableSize, rate int
-	outages         []period // of node2
-	moved           []error  // pods that came back with another address
+	excuses         []excuse
+	moved           []error // pods that came back with another address
 }
 
 func runDay(t *testing.T, kubeProxy bool) {
@@ -77,7 +77,7 @@ func runDay(t *testing.T, kubeProxy bool) {
 	d.deploy("gateway")
 	d.deploy("clients")
 
-	defer d.check() // also if a disturbance ends the test
+	defer d.check(checks) // also if a disturbance ends the test
 	begin, steps := time.Now(), slices.Repeat(disturbances, form.rounds)
 	for i, s := range steps {
 		t.Log(time.Now().UTC().Format(time.TimeOnly), s.name)
@@ -88,8 +88,8 @@ func runDay(t *testing.T, kubeProxy bool) {
 	t.Logf("%d short connections in %s; the table has %d entries", d.shortConnections(), time.Since(begin).Round(time.Second), d.tableSize)
 }
 
-// startDay packs the images, starts the nodes and installs Weir.
-func startDay(t *testing.T, kubeProxy bool, values string) *day {
+// startNodesOfDay packs the images and starts the nodes.
+func startNodesOfDay(t *testing.T, kubeProxy bool, network string) *day {
 	d, images := &day{chart: "install/chart"}, t.TempDir()
 	run := func(dir, script string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), "bash", append([]string{"-ec", script, images}, args...)...)
@@ -112,8 +112,14 @@ func startDay(t *testing.T, kubeProxy bool, values string) *day {
 				"$1"/real/weir{,-agent,-proxy,-operator} "$1/weir-cni" nft`, box.FormerBinaries(t, release))
 	}
 
-	d.cluster = startCluster(t, "ipv4", kubeProxy, extras{reboots: true, stays: true, images: fmt.Sprintf("%q/*.tar", images)})
+	d.cluster = startCluster(t, "ipv4", kubeProxy, extras{reboots: true, stays: true, network: network, images: fmt.Sprintf("%q/*.tar", images)})
 	d.addNode()
+	return d
+}
+
+// startDay starts the nodes and installs Weir.
+func startDay(t *testing.T, kubeProxy bool, values string) *day {
+	d := startNodesOfDay(t, kubeProxy, "")
 	if !kubeProxy {
 		values = "kubeProxy=false,apiServer.host=$API_SERVER," + values
 	}
@@ -154,7 +160,7 @@ func (d *day) serveOutside() {
 
 // deploy starts the workloads of a stage.
 func (d *day) deploy(stage string) {
-	d.Apply(d.must(fmt.Sprintf("helm template test/kube/testdata/day --set stage=%s,rate=%d,debian=%q", stage, d.rate, d.debian)))
+	d.Apply(d.must(fmt.Sprintf("helm template test/kube/testdata/day --set stage=%s,rate=%d,debian=%q,crds=%t", stage, d.rate, d.debian, d.network == "")))
 	d.settle()
 }
 
@@ -214,7 +220,7 @@ func (d *day) rebootNode2() {
 	for _, p := range d.pods(onNode2) {
 		former[p.Name] = p.Status.PodIP
 	}
-	defer func() { d.outages = append(d.outages, period{begin, time.Now()}) }()
+	defer func() { d.excuses = append(d.excuses, excuse{servedByNode2, period{begin, time.Now()}}) }()
 	d.reboot(d.nodes[1])
 	d.awaitPods(onNode2, "has not come back", func(p corev1.Pod) bool {
 		return slices.ContainsFunc(p.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {

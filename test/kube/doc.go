@@ -28,6 +28,12 @@
 //	RELEASE   a commit of test/compat/releases.txt, whose chart and programs replace those of the tree
 //	VALUES    more values of the chart, such as routing=vxlan
 //
+// "make test-chained" adds Weir to two nodes that another plugin connects. CLUSTER chooses among its tests:
+//
+//	Day             follows docs/chained.md on flannel, under the load of the day
+//	SpecsOnFlannel  the NetworkPolicy specs, with the drop-in
+//	SpecsOnRouted   the same on routed veths with source rules, with the merged copy
+//
 // # Neighbours
 //
 // apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs, containerd/

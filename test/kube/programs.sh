@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# programs.sh [node|services|conformance|metallb] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# programs.sh [node|services|conformance|metallb|flannel] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
 # folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd, the upstream NetworkPolicy specs and
 # the workloads of "make day"; with "services" the specs of Services; with "conformance" the suite of network-policy-api.
-# It also installs BIRD, and with "metallb" the controller and the speaker of MetalLB.
+# It also installs BIRD, and with "metallb" the controller and the speaker of MetalLB. With "flannel" it builds flannel.
 # Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
@@ -111,6 +111,13 @@ workloads() {
 	"$go" build -C workloads -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./... 2>&1 | sed '/^go: downloading /d' >&2
 }
 
+# The CNI plugin is the last version that the CNI project released; flannel has continued it in a module of its own.
+flannel() {
+	echo "building flannel and its CNI plugin"
+	"$go" build -C flannel -buildvcs=false -ldflags "-s -w" -o "$1/bin/flanneld" tool
+	GOBIN=$1/bin "$("$go" env GOROOT)/bin/go" install -ldflags "-s -w" github.com/containernetworking/plugins/plugins/meta/flannel@v0.9.1
+}
+
 # download_servers also gets the libraries that this machine lacks, except those for Perl and for compiling queries.
 download_servers() {
 	local postgresql
@@ -156,5 +163,6 @@ if [ "${1:-}" = node ]; then
 	cached servers "$(cat /etc/os-release)"
 	cached workloads "$("$go" version; cat workloads/go.sum workloads/*/*.go)"
 fi
+[ "${1:-}" != flannel ] || cached flannel "$("$go" version; cat flannel/go.sum)"
 [ "${1:-}" != services ] || cached services "$("$go" version; cat upstream/go.{mod,sum} upstream/services/{,*/}*.go)"
 [ "${1:-}" != conformance ] || cached conformance "$("$go" version; cat upstream/go.{mod,sum} upstream/conformance/{,*/}*.go)"

@@ -2,6 +2,7 @@
 # node.sh runs a Kubernetes node, and on node1 the controllers, until its standard input is closed. Start it in a network namespace
 # of its own, in a folder with the files beside it, admin.kubeconfig, kubelet.kubeconfig, ca.crt, key.pem and the images
 # (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS, and DISK, EVICTS and KUBE_PROXY (true or false).
+# NETWORK, if set, names the script of a network plugin other than Weir.
 #
 # The node has its own processes, mounts and cgroups. It writes to this folder only; the logs are in log/, and run/ is its /run.
 # With DISK, images and containers are in this folder too, so a second start in a new network namespace is a reboot.
@@ -64,6 +65,7 @@ mount_folders() {
 	done
 	mkdir -p log root/{etc/cni/net.d,opt/cni/bin} /var/lib/containerd
 	for dir in /etc/cni /opt/cni /var/lib/{cni,kubelet,weir}; do
+		[[ -z ${NETWORK:-} || $dir != */weir ]] || continue # the uninstall must remove it
 		mkdir -p "root$dir" $dir
 		mount --bind "root$dir" $dir
 	done
@@ -91,7 +93,7 @@ start_controllers() {
 	start kube-controller-manager --kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0 \
 		--service-account-private-key-file=key.pem --root-ca-file=ca.crt --allocate-node-cidrs --cluster-cidr="$POD_CIDRS" \
 		--node-monitor-grace-period=1h --kube-api-qps=200 \
-		--controllers=daemonset,deployment,disruption,replicaset,statefulset,endpoint,endpointslice,endpointslicemirroring,garbagecollector,namespace,nodeipam,nodelifecycle,root-ca-cert-publisher,serviceaccount
+		--controllers=daemonset,deployment,disruption,replicaset,statefulset,endpoint,endpointslice,endpointslicemirroring,garbagecollector,job,namespace,nodeipam,nodelifecycle,root-ca-cert-publisher,serviceaccount
 }
 
 # inside is process 1 of the node: at its end the kernel kills all others.
@@ -114,6 +116,7 @@ inside() {
 	if $KUBE_PROXY; then # its default size of the conntrack table would hold for the whole machine
 		start kube-proxy --kubeconfig=admin.kubeconfig --proxy-mode=nftables --cluster-cidr="$POD_CIDRS" --conntrack-max-per-core=0
 	fi
+	[ -z "${NETWORK:-}" ] || start "./$NETWORK.sh"
 	cat
 }
 

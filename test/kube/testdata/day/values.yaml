@@ -2,12 +2,13 @@
 stage: servers # only the workloads of this stage are rendered
 rate: 500      # short connections a second from node1
 debian: ""     # the folder of the unpacked packages
+crds: true     # false: the cluster may lack the kinds of cilium.io
 
 # Each workload is a Deployment. Policies select it by its role. It runs either flows (workloads/traffic/kinds.go) or
 # the script ROLE.sh of templates/files.yaml. The flows of hook run in its postStart hook.
 workloads:
 - {stage: servers, name: coredns, role: dns, node: node1, namespace: kube-system, ready: {httpGet: {port: 8181, path: /ready}}}
-- {stage: servers, name: db, role: db, node: node1, ready: {tcpSocket: {port: 5432}}}
+- {stage: servers, name: db, role: db, node: node1, cpu: 200m, ready: {tcpSocket: {port: 5432}}}
 - {stage: servers, name: web1, role: web, node: node1, ready: {httpGet: {port: 8000}}}
 - {stage: servers, name: web2, role: web, node: node2, ready: {httpGet: {port: 8000}}}
 - {stage: servers, name: echo1, role: echo, node: node1, flows: [serve datagrams 7000]}

@@ -1,3 +1,4 @@
+{{- if .Values.crds }}
 # The gateway is an nginx that resolves its outside server once. Partners reach it under an HTTP rule, and
 # reach the same server under a TLS rule.
 apiVersion: cilium.io/v2
@@ -20,3 +21,4 @@ specs:
   - toEndpoints: [{matchLabels: {role: gateway}}]
   - toEntities: [world]
     toPorts: [{ports: [{port: "443", protocol: TCP}], serverNames: [secure.example.test]}]
+{{- end }}
