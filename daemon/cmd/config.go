@@ -48,6 +48,7 @@ type Config struct {
 	CNIConfDir string
 
 	CNIExclusive, CNIPortmap bool
+	cniMergedCopy            bool
 	IPv4Pool, IPv4Gateway,
 	IPv6Pool, IPv6Gateway string
 	MTU          int

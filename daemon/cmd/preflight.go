@@ -65,9 +65,9 @@ func runPreflight(c *Config, out io.Writer) error {
 			fmt.Fprintf(out, line+line, verdict, r.Name, p.Text, "", "", "next: "+p.Next)
 		}
 	}
-	newer := c.checkVersions()
+	refusals := errors.Join(c.checkVersions(), c.checkOtherPlugin())
 	if failed > 0 {
-		return errors.Join(fmt.Errorf("preflight: %s must be solved; see the lines with FAIL", spell.Count(failed, "problem")), newer)
+		return errors.Join(fmt.Errorf("preflight: %s must be solved; see the lines with FAIL", spell.Count(failed, "problem")), refusals)
 	}
-	return newer
+	return refusals
 }

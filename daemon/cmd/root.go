@@ -180,7 +180,10 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 		return err
 	}
 	defer stopProbes()
-	if err := cfg.connect(ctx, log); ctx.Err() != nil {
+	if err = cfg.awaitOtherPlugin(ctx, log); err == nil {
+		err = cfg.connect(ctx, log)
+	}
+	if ctx.Err() != nil {
 		return nil // stopped while waiting
 	} else if err != nil {
 		return err

@@ -55,7 +55,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 
 {{/* The value identityStore. If it is not set, an installation keeps its store, and a new one gets crd where that can work. */}}
 {{- define "weir.store" -}}
-{{- if or .Values.identityStore (hasKey .Values.agent.settings "identity-store") (include "weir.chained" .) }}
+{{- if or .Values.identityStore (hasKey .Values.agent.settings "identity-store") }}
 {{- .Values.identityStore | default "local" }}
 {{- else }}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "weir" | dig "data" "weir.yaml" "" }}
