@@ -30,7 +30,7 @@ DEBS += netcat-openbsd wget
 DEBS += qemu-system-x86 xz-utils
 
 .PHONY: package go fresh race kernels
-.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube conformance day lint generate
+.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained conformance day lint generate
 .PHONY: soak-l7 soak-modes fuzz
 .PHONY: check release bpffs build-debs npm objects node-binaries
 .DEFAULT_GOAL := help
@@ -101,6 +101,7 @@ soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that rep
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
 	@$(MAKE) conformance
+	@$(MAKE) test-chained
 	@test/kube/programs.sh metallb
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -timeout 1h -run ^TestMetalLB ./pkg/service/nodetest
 	@$(MAKE) fresh
@@ -149,7 +150,11 @@ kube: debs ## install Kubernetes, and build containerd, the upstream NetworkPoli
 	@test/kube/programs.sh node
 
 test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestConformance)" ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance)" ./test/kube
+
+test-chained: kube image ## add Weir to flannel under load and remove it; run the upstream specs in chained mode; part of the soak (root)
+	@test/kube/programs.sh flannel
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 1 -timeout 4h -run "^TestChained$(CLUSTER)" ./test/kube
 
 conformance: kube image ## run the conformance suite of network-policy-api on two kubelets; 25 minutes, part of the soak (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestConformance ./test/kube

@@ -170,6 +170,17 @@ func TestTheReadmeInstallsAsTheKubernetesPageDoes(t *testing.T) {
 	assert.Equal(t, want, readPage(t, "README.md").blockOf(t, t.Name()))
 }
 
+// test/kube runs the commands of that page on flannel.
+func TestTheReadmeFollowsThePageOfChainedMode(t *testing.T) {
+	rest := readPage(t, "docs/chained.md").text
+	for line := range strings.Lines(readPage(t, "README.md").blockOf(t, t.Name())) {
+		command, _, _ := strings.Cut(line, "#")
+		var follows bool
+		_, rest, follows = strings.Cut(rest, "\n"+strings.TrimSpace(command))
+		require.True(t, follows, command)
+	}
+}
+
 func TestTheReadmeLinksToEveryPage(t *testing.T) {
 	links := found(`\]\(([^)]+)\)`, readPage(t, "README.md").text)
 	for _, p := range readPages(t, "docs/*.md") {
