@@ -448,6 +448,16 @@ paths:
           description: The nodes by name.
           content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Node"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /disruptions:
+    get:
+      tags: [policy]
+      operationId: listDisruptions
+      summary: In chained mode, the open connections that enforcement or an uninstall would end.
+      responses:
+        "200":
+          description: The connections by namespace.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Disruption"}}}}
+        default: {$ref: "#/components/responses/Error"}
   /why:
     get:
       tags: [policy]
@@ -985,6 +995,20 @@ components:
         result: {type: string, description: "One of ok, lost, one-way, mtu-hole, no-tcp and no-icmp."}
         meaning: {type: string, description: Absent for ok.}
         time: {type: string, format: date-time}
+    Disruption:
+      type: object
+      description: Open connections between two ends that the policy of one of them would end.
+      required: [namespace, at, effect, from, to, port, protocol, connections, rule]
+      properties:
+        namespace: {type: string, description: Of the pod whose policy decides.}
+        at: {type: string, description: "Either enforcement or uninstall."}
+        effect: {type: string, description: "Either cut (denied) or reset (they enter or leave the proxy)."}
+        from: {type: string}
+        to: {type: string, description: "For a Service, the backend."}
+        port: {type: integer}
+        protocol: {type: string}
+        connections: {type: integer}
+        rule: {type: string, description: "The direction and the rule that decides, for people."}
     NodePath:
       type: object
       description: The way to one pod prefix of a node.

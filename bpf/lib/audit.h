@@ -3,6 +3,7 @@
 #pragma once
 #include "endpoint.h"
 
+#define CONFIG_LEAVING     (1u << 10) /* only of NODE_CONFIG: Weir is being removed, and translates no new flow */
 #define CONFIG_AUDIT_PROXY (1u << 11) /* only of NODE_CONFIG: the L7 rules of audited pods use the proxy */
 #define CONFIG_ANTI_SPOOF  (1u << 12) /* only of NODE_CONFIG: some pod is enforced, so no pod may pose as another */
 

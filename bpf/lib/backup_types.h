@@ -13,6 +13,8 @@ enum backup_kind {
 	BACKUP_HOST = 8,
 };
 
+#define LB_ADOPTED 3 /* the kind of the records of adopted.h */
+
 /* Flows that end only by their timeout must not take the room of TCP. */
 enum backup_pool { POOL_TCP = 0, POOL_OTHER = 1 };
 

@@ -9,6 +9,9 @@
 #ifdef ENABLE_L7
 #include "legs.h"
 #endif
+#ifdef CHAINED
+#include "adopted.h"
+#endif
 
 _Static_assert(CT_CLOSING_RESP == CT_CLOSING_INIT << 1 && CT_ESTABLISHED >= TCP_SYN, "account computes with these bits");
 
@@ -201,6 +204,10 @@ OUT_OF_LINE int open_flow(struct __sk_buff *skb, struct packet *p, union ct_key 
 
 	if (!p || !key || !j)
 		return -DROP_CT_CREATE;
+#ifdef CHAINED
+	if (!ended && awaits_import(p, j))
+		return 0;
+#endif
 	j->egress_stale = j->ingress_stale = true;
 	err = judge(skb, p, j);
 	if (err)
@@ -247,7 +254,11 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_ke
 #ifdef ENABLE_L7
 	p->named = e.named;
 #endif
+#ifdef CHAINED
+	err = judge_real_ends(skb, p, key, &e, j);
+#else
 	err = judge(skb, p, j);
+#endif
 	if (err) {
 		bool renew = !p->quoted && !p->reply && e.expires < j->now + TIMEOUT_OTHER / 2;
 

@@ -60,6 +60,10 @@ static __always_inline bool fast_select(const void *frame, const __u8 family, co
 
 		if (!first)
 			return false;
+#ifdef CHAINED
+		if (unlikely(has_flag(NODE_CONFIG, CONFIG_LEAVING)))
+			return false;
+#endif
 		*backend = *first;
 		*known = flow;
 #ifdef ENABLE_L7

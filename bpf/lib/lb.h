@@ -12,6 +12,9 @@
 #include "backends.h"
 #include "config.h"
 #include "rewrite.h"
+#ifdef CHAINED
+#include "kubeproxy.h"
+#endif
 
 /* Whether a plain frame goes to a frontend. */
 static __always_inline bool is_for_service(const void *frame, const __u8 family, const __u8 protocol)
@@ -89,6 +92,12 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 	p->lb = LB_REQUEST;
 	if (!flow || (!continues_flow(p) &&
 		      (!is_open(flow_flags(&c.key.client, &c.backend)) || has_other_frontend(&c) || backend_index(&c) < 0))) {
+#ifdef CHAINED
+		if (leave_to_kube_proxy(&c)) {
+			p->lb = 0;
+			return 0;
+		}
+#endif
 		p->lb |= LB_CHOSEN;
 		err = choose_backend(&c);
 		if (err)

@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) checkCluster() *cobra.Command {
-	return group("check", "check a Kubernetes cluster", a.checkConnectivity(), a.checkUnmanaged())
+	return group("check", "check a Kubernetes cluster", a.checkConnectivity(), a.checkEnforcement(), a.checkUnmanaged())
 }
 
 // useKubectl makes a cluster that of kubectl, with flags for the context and the agents' namespace.

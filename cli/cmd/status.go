@@ -121,6 +121,9 @@ func (a *app) printWarnings(s gen.Status, all bool) {
 			}
 			continue
 		}
+		if p.State == gen.StateOk && p.Next != "" {
+			fmt.Fprintf(a.out, "%s: %s; %s\n", p.Name, p.Message, p.Next)
+		}
 		a.printWarning(p, time.Now())
 	}
 }

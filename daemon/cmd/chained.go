@@ -25,6 +25,7 @@ func (c *Config) chainedFlags(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&s.Namespaces, "chained-enforce-namespaces", nil, "with --chained, namespaces that are enforced although chained-mode is audit")
 	fs.BoolVar(&s.AuditProxy, "chained-audit-proxy", false,
 		"with --chained, use the proxy for the HTTP, TLS and DNS rules of audited pods too; it refuses malformed requests")
+	fs.StringSliceVar(&c.netnsDirs, "chained-netns-dirs", []string{"/var/run/netns"}, "with --chained, folders in which the runtime mounts the pods' network namespaces")
 }
 
 // chainedModules returns the modules that only chained mode has.
@@ -32,7 +33,7 @@ func (c *Config) chainedModules(bpf.Root) []startup.Module {
 	if !c.chained.On {
 		return nil
 	}
-	return []startup.Module{c.dropInModule()}
+	return []startup.Module{c.dropInModule(), c.adoptionModule()}
 }
 
 // notWithChained are the settings that need Weir to own the pods' network.

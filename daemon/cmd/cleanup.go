@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/downgrade"
@@ -66,6 +67,9 @@ func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 		if err := (api.Conflist{Dir: c.CNIConfDir}).Remove(); err != nil {
 			return fmt.Errorf("cleaning up: %w", err)
 		}
+	}
+	if err := c.leaveChain(out); err != nil {
+		return fmt.Errorf("cleaning up: %w", err)
 	}
 	errs := []error{announce.WithdrawAll(), hostpolicy.Detach(c.BPFRoot), upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
 	if err := errors.Join(errs...); err != nil {
@@ -128,7 +132,8 @@ func listCleanUp(c *Config, data []string, out io.Writer) error {
 	}
 	err = errors.Join(err, failed)
 	kept, failed := upkeep.New(nil, nil, c.node("").Upkeep()...).List(context.Background())
-	for _, what := range append(kept, c.proxyProcess().List()...) {
+	chain, unlisted := c.listChain()
+	for _, what := range slices.Concat(chain, kept, c.proxyProcess().List()) {
 		fmt.Fprintln(out, what)
 	}
 	if service.ServesOutside(c.BPFRoot) {
@@ -137,7 +142,7 @@ func listCleanUp(c *Config, data []string, out io.Writer) error {
 	if hostpolicy.Attached(c.BPFRoot) {
 		fmt.Fprintln(out, "programs of host policy")
 	}
-	err = errors.Join(err, failed)
+	err = errors.Join(err, failed, unlisted)
 	paths := append([]string{c.BPFRoot, c.StateDir, c.RunDir}, data...)
 	if c.CNIConfDir != "" {
 		paths = append(paths, api.Conflist{Dir: c.CNIConfDir}.Path())

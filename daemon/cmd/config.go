@@ -90,17 +90,18 @@ type Config struct {
 	NonMasquerade       []string
 	Observer            Observer
 
-	services []netip.Prefix
-	podCIDRs []string
-	chained  chained.Settings
-	exposure exposure
-	cluster  cluster.Settings
-	host     hostpolicy.Settings
-	pool     pools
-	proxy    proxySettings
-	identity *labels.Filter
-	metrics  netip.AddrPort // invalid: off
-	flowsAt  netip.AddrPort // of the metrics of flows; invalid: off
+	services  []netip.Prefix
+	podCIDRs  []string
+	chained   chained.Settings
+	netnsDirs []string
+	exposure  exposure
+	cluster   cluster.Settings
+	host      hostpolicy.Settings
+	pool      pools
+	proxy     proxySettings
+	identity  *labels.Filter
+	metrics   netip.AddrPort // invalid: off
+	flowsAt   netip.AddrPort // of the metrics of flows; invalid: off
 
 	kubernetes kubernetes
 	store      sharedStore

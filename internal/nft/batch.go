@@ -84,6 +84,13 @@ func (b *Batch) Set(s *nftables.Set, elements []nftables.SetElement) Exprs {
 	return Exprs{&expr.Lookup{SourceRegister: register, SetName: s.Name, SetID: s.ID}}
 }
 
+// DeleteElements removes any number of elements from a set.
+func (b *Batch) DeleteElements(s *nftables.Set, elements []nftables.SetElement) {
+	for some := range slices.Chunk(elements, elementsPerMessage) {
+		b.err = errors.Join(b.err, b.SetDeleteElements(s, some))
+	}
+}
+
 // Append adds a rule at the end of a chain. The comment may be empty.
 func (b *Batch) Append(c *nftables.Chain, comment string, parts ...Exprs) {
 	b.rule(netlink.Append, c, comment, parts)

@@ -31,6 +31,7 @@ type State struct {
 	Doing     string // the step of the start that is running; empty: CNI requests are answered
 	Warnings  []health.Warning
 	Endpoints []*endpoint.Row
+	Notes     []gen.Component // that are no warnings
 }
 
 // Settings are the settings of the agent that other modules or commands need.
@@ -59,6 +60,7 @@ func (a Agent) Status(context.Context) gen.Status {
 	for _, w := range now.Warnings {
 		s.Components = append(s.Components, warningModel(w))
 	}
+	s.Components = append(s.Components, now.Notes...)
 	worst := ""
 	for _, c := range s.Components {
 		if badness[c.State] > badness[s.Verdict] {

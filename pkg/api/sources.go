@@ -43,6 +43,8 @@ type Sources struct {
 	Probes     func() []nodehealth.Probe
 	Log        *logging.Log
 	Settings   *settings.Settings
+
+	Disruptions func(context.Context) ([]gen.Disruption, error) // only in chained mode
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if
 	// the reason is not known.
 	Absent func(ref id.Ref) string

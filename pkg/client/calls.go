@@ -127,6 +127,12 @@ func (c *Client) Nodes(ctx context.Context) ([]gen.Node, error) {
 	return v, err
 }
 
+// Disruptions lists the open connections that enforcement or an uninstall would end in chained mode.
+func (c *Client) Disruptions(ctx context.Context) ([]gen.Disruption, error) {
+	v, _, err := call[[]gen.Disruption](ctx, c, "judge the open connections", func(ctx context.Context) (*http.Response, error) { return c.api.ListDisruptions(ctx) })
+	return v, err
+}
+
 // AcceptSource accepts the present content of a held folder.
 func (c *Client) AcceptSource(ctx context.Context, path string) (gen.Source, error) {
 	p := &gen.AcceptSourceParams{Path: path}

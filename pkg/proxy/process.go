@@ -155,6 +155,9 @@ func (p *Process) started(pid int) bool {
 	return err1 == nil && err2 == nil && os.SameFile(cwd, run)
 }
 
+// Netns returns the path of the proxy's network namespace.
+func (p *Process) Netns() string { return p.net().Path }
+
 // Stop kills the processes of PIDs and waits for their end.
 func (p *Process) Stop() (err error) {
 	for _, pid := range p.PIDs() {

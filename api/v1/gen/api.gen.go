@@ -534,6 +534,28 @@ type DirectionVerdict struct {
 	Verdict  Verdict           `json:"verdict"`
 }
 
+// Disruption Open connections between two ends that the policy of one of them would end.
+type Disruption struct {
+	// At Either enforcement or uninstall.
+	At          string `json:"at"`
+	Connections int    `json:"connections"`
+
+	// Effect Either cut (denied) or reset (they enter or leave the proxy).
+	Effect string `json:"effect"`
+	From   string `json:"from"`
+
+	// Namespace Of the pod whose policy decides.
+	Namespace string `json:"namespace"`
+	Port      int    `json:"port"`
+	Protocol  string `json:"protocol"`
+
+	// Rule The direction and the rule that decides, for people.
+	Rule string `json:"rule"`
+
+	// To For a Service, the backend.
+	To string `json:"to"`
+}
+
 // Endpoint defines model for Endpoint.
 type Endpoint struct {
 	Addressing Addressing `json:"addressing"`
@@ -1770,6 +1792,11 @@ type ClientInterface interface {
 	// Corresponds with PATCH /config (the `PatchConfig` operationId).
 	PatchConfig(ctx context.Context, body PatchConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// ListDisruptions In chained mode, the open connections that enforcement or an uninstall would end.
+	//
+	// Corresponds with GET /disruptions (the `ListDisruptions` operationId).
+	ListDisruptions(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	//
 	// Corresponds with DELETE /endpoint (the `DeleteEndpoints` operationId).
@@ -2055,6 +2082,21 @@ func (c *Client) PatchConfigWithBody(ctx context.Context, contentType string, bo
 // Corresponds with PATCH /config (the `PatchConfig` operationId).
 func (c *Client) PatchConfig(ctx context.Context, body PatchConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPatchConfigRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListDisruptions In chained mode, the open connections that enforcement or an uninstall would end.
+//
+// Corresponds with GET /disruptions (the `ListDisruptions` operationId).
+func (c *Client) ListDisruptions(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListDisruptionsRequest(c.Server)
 	if err != nil {
 		return nil, err
 	}
@@ -2793,6 +2835,33 @@ func NewPatchConfigRequestWithBody(server string, contentType string, body io.Re
 	}
 
 	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewListDisruptionsRequest constructs an http.Request for the ListDisruptions method
+func NewListDisruptionsRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/disruptions")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
 
 	return req, nil
 }
@@ -4786,6 +4855,13 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with PATCH /config (the `PatchConfig` operationId).
 	PatchConfigWithResponse(ctx context.Context, body PatchConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*PatchConfigResponse, error)
 
+	// ListDisruptionsWithResponse In chained mode, the open connections that enforcement or an uninstall would end.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /disruptions (the `ListDisruptions` operationId).
+	ListDisruptionsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListDisruptionsResponse, error)
+
 	// DeleteEndpointsWithResponse Remove every endpoint of a container. Succeeds when there is none.
 	//
 	// Returns a wrapper object for the known response body format(s).
@@ -5212,6 +5288,54 @@ func (r PatchConfigResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r PatchConfigResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListDisruptionsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *[]Disruption
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListDisruptionsResponse) GetJSON200() *[]Disruption {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r ListDisruptionsResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r ListDisruptionsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListDisruptionsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListDisruptionsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListDisruptionsResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -7075,6 +7199,19 @@ func (c *ClientWithResponses) PatchConfigWithResponse(ctx context.Context, body 
 	return ParsePatchConfigResponse(rsp)
 }
 
+// ListDisruptionsWithResponse In chained mode, the open connections that enforcement or an uninstall would end.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /disruptions (the `ListDisruptions` operationId).
+func (c *ClientWithResponses) ListDisruptionsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListDisruptionsResponse, error) {
+	rsp, err := c.ListDisruptions(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListDisruptionsResponse(rsp)
+}
+
 // DeleteEndpointsWithResponse Remove every endpoint of a container. Succeeds when there is none.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -7697,6 +7834,39 @@ func ParsePatchConfigResponse(rsp *http.Response) (*PatchConfigResponse, error) 
 	switch {
 	case rsp.StatusCode == 204:
 		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListDisruptionsResponse parses an HTTP response from a ListDisruptionsWithResponse call
+func ParseListDisruptionsResponse(rsp *http.Response) (*ListDisruptionsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListDisruptionsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest []Disruption
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
 		var dest Error
@@ -8961,6 +9131,9 @@ type ServerInterface interface {
 	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
 	// (PATCH /config)
 	PatchConfig(w http.ResponseWriter, r *http.Request)
+	// ListDisruptions In chained mode, the open connections that enforcement or an uninstall would end.
+	// (GET /disruptions)
+	ListDisruptions(w http.ResponseWriter, r *http.Request)
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	// (DELETE /endpoint)
 	DeleteEndpoints(w http.ResponseWriter, r *http.Request, params DeleteEndpointsParams)
@@ -9123,6 +9296,20 @@ func (siw *ServerInterfaceWrapper) PatchConfig(w http.ResponseWriter, r *http.Re
 
 	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		siw.Handler.PatchConfig(w, r)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// ListDisruptions operation middleware
+func (siw *ServerInterfaceWrapper) ListDisruptions(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.ListDisruptions(w, r)
 	}))
 
 	for _, middleware := range siw.HandlerMiddlewares {
@@ -10691,6 +10878,7 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/service/{namespace}/{name}", wrapper.GetService)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ip", wrapper.ListIPs)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/cluster/nodes", wrapper.ListNodes)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/disruptions", wrapper.ListDisruptions)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/why", wrapper.GetWhy)
 	m.HandleFunc(http.MethodDelete+" "+options.BaseURL+"/fqdn", wrapper.DeleteFQDN)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/fqdn", wrapper.GetFQDN)
@@ -10801,6 +10989,44 @@ type PatchConfigdefaultJSONResponse struct {
 }
 
 func (response PatchConfigdefaultJSONResponse) VisitPatchConfigResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDisruptionsRequestObject struct {
+}
+
+type ListDisruptionsResponseObject interface {
+	VisitListDisruptionsResponse(w http.ResponseWriter) error
+}
+
+type ListDisruptions200JSONResponse []Disruption
+
+func (response ListDisruptions200JSONResponse) VisitListDisruptionsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDisruptionsdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response ListDisruptionsdefaultJSONResponse) VisitListDisruptionsResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
@@ -12367,6 +12593,9 @@ type StrictServerInterface interface {
 	// outlives restarts, until the agent is started with another value for it. If one value is wrong, nothing changes.
 	// (PATCH /config)
 	PatchConfig(ctx context.Context, request PatchConfigRequestObject) (PatchConfigResponseObject, error)
+	// ListDisruptions In chained mode, the open connections that enforcement or an uninstall would end.
+	// (GET /disruptions)
+	ListDisruptions(ctx context.Context, request ListDisruptionsRequestObject) (ListDisruptionsResponseObject, error)
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	// (DELETE /endpoint)
 	DeleteEndpoints(ctx context.Context, request DeleteEndpointsRequestObject) (DeleteEndpointsResponseObject, error)
@@ -12598,6 +12827,30 @@ func (sh *strictHandler) PatchConfig(w http.ResponseWriter, r *http.Request) {
 		sh.options.ResponseErrorHandlerFunc(w, r, err)
 	} else if validResponse, ok := response.(PatchConfigResponseObject); ok {
 		if err := validResponse.VisitPatchConfigResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// ListDisruptions operation middleware
+func (sh *strictHandler) ListDisruptions(w http.ResponseWriter, r *http.Request) {
+	var request ListDisruptionsRequestObject
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.ListDisruptions(ctx, request.(ListDisruptionsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListDisruptions")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(ListDisruptionsResponseObject); ok {
+		if err := validResponse.VisitListDisruptionsResponse(w); err != nil {
 			sh.options.ResponseErrorHandlerFunc(w, r, err)
 		}
 	} else if response != nil {

@@ -67,8 +67,9 @@ func startNode(t *testing.T, kind network, flags ...string) *node {
 	env := testutils.Kernel(t, testutils.Tool("ip"), testutils.Tool("tc"), testutils.Tool("nft"), testutils.File(debianPlugins+"/ptp"))
 	n := &node{t: t, network: kind, netnsDir: t.TempDir()}
 	n.Box = box.Start(t, box.Options{BPFRoot: env.BPFRoot, IPv4: "none", IPv6: "none",
-		Hosts:      []lab.Host{{Name: "outside", Addresses: outsideAddrs}},
-		AgentFlags: append([]string{"--chained", "--cni-conf-dir=", "--conntrack-entries=8192", "--service-cidrs=10.96.0.0/16,fd00:96::/112"}, flags...),
+		Hosts: []lab.Host{{Name: "outside", Addresses: outsideAddrs}},
+		AgentFlags: append([]string{"--chained", "--chained-netns-dirs=" + n.netnsDir,
+			"--cni-conf-dir=", "--conntrack-entries=8192", "--service-cidrs=10.96.0.0/16,fd00:96::/112"}, flags...),
 	})
 	n.outside = &pod{Name: "outside", Netns: n.Record.Hosts[0].Netns, Addrs: outsideAddrs}
 	n.sh("cd /proc/sys/net; echo 1 >ipv4/ip_forward; echo 1 >ipv6/conf/all/forwarding; echo 0 >ipv6/conf/default/accept_dad")

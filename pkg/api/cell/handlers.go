@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/chained/foreign"
+	"github.com/weirnet/weir/internal/chained/impact"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/conditions"
@@ -90,15 +91,18 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 	pods := explainer.Pods
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
+	var disruptions func(context.Context) ([]gen.Disruption, error)
+	state := m.state
 	if c.Chained { // an ADD takes no lease
 		shown.AwaitPod, shown.FixedAudit = leases.AwaitPod, true
 		leases.AwaitPod = func(context.Context, gen.PodRef) error { return foreign.NotChained() }
+		disruptions, state = impact.Reporter{Maps: m.Maps, Explainer: explainer}.Disruptions, m.chainedState
 	}
 	endpoints := endpointapi.NewEndpointAPI(shown, shown, shown)
 	endpoints.Absent = pods.Absent
 	return handlers{
 		api.NewHandlers(api.Sources{
-			Status:     api.Agent{State: m.state, Settings: c.Settings, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
+			Status:     api.Agent{State: state, Settings: c.Settings, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
 			Identities: api.Identities{Cache: m.Identities},
 			Policies:   &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses},
 			Editor:     editor{m.Source, m.Endpoints},
@@ -117,6 +121,8 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Log:        c.Log,
 			Settings:   m.Settings,
 			Absent:     pods.Absent,
+
+			Disruptions: disruptions,
 		}, version.String()),
 		endpoints,
 	}
@@ -126,6 +132,12 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 func (m asked) state() api.State {
 	m.Conditions.Look()
 	return api.State{Started: m.Start.Begun(), Doing: m.Start.Doing(), Warnings: m.Warnings.List(), Endpoints: m.Endpoints.Rows()}
+}
+
+func (m asked) chainedState() api.State {
+	s := m.state()
+	s.Notes = append(s.Notes, impact.Note(s.Endpoints))
+	return s
 }
 
 type looked struct {
@@ -160,7 +172,7 @@ func (m looked) hostPolicy() *policy.SelectorPolicy {
 
 func (c Config) newConditions(m looked) *conditions.Conditions {
 	var pods iter.Seq[*workload.Pod]
-	if c.Kubernetes {
+	if c.Kubernetes && !c.Chained { // adoption has its own warning
 		pods = podsOn(m.Tables, c.NodeName)
 	}
 	dirs := []string{c.RunDir + "/", c.DataDir} // the slash follows a symbolic link

@@ -2,6 +2,7 @@ package lxcmap
 
 import (
 	"encoding/binary"
+	"errors"
 	"sync/atomic"
 
 	"github.com/weirnet/weir/pkg/types"
@@ -18,6 +19,7 @@ const (
 
 	flagsEnd // SetFlags never changes higher bits
 
+	flagLeaving    Flags = 1 << 10 // of the node; see SetLeaving
 	flagAuditProxy Flags = 1 << 11 // of the node; see SetChained
 	flagAntiSpoof  Flags = 1 << 12 // likewise
 	flagHost       Flags = 1 << 13 // of the node; see SetHost
@@ -55,7 +57,15 @@ func (c *Config) SetChained(proxy, antiSpoof bool) error {
 	if err := c.setFlag(NodeID, flagAntiSpoof, antiSpoof); err != nil {
 		return err
 	}
-	return c.setFlag(NodeID, flagAuditProxy, proxy)
+	return errors.Join(c.setFlag(NodeID, flagAuditProxy, proxy), c.setFlag(NodeID, flagLeaving, false))
+}
+
+// SetLeaving turns off both choices of SetChained, and leaves new flows to Services to kube-proxy.
+// It holds until the next SetChained.
+func (c *Config) SetLeaving() error {
+	return c.changeLink(NodeID, func(flags Flags, mac types.MAC) (Flags, types.MAC) {
+		return flags&^(flagAuditProxy|flagAntiSpoof) | flagLeaving, mac
+	})
 }
 
 // NodeID is the element that holds the node's own policy and flags.

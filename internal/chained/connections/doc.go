@@ -1,0 +1,25 @@
+// Package connections finds the open connections of pods, and tells the programs who opened each. Without that,
+// a server that speaks first would be judged as a client.
+//
+// # What
+//
+// List asks netfilter's conntrack, which knows directions and translations. Where netfilter has missed the
+// handshake, the pod's sockets decide. Import writes the result into Weir's conntrack.
+//
+// # Neighbours
+//
+// internal/chained/adopt imports, and internal/chained/impact reports.
+//
+// # Rules
+//
+// An imported entry has no revision, so it allows nothing: its next packet is judged. Proxied flows are never
+// touched.
+//
+// # After a restart
+//
+// The entries stay, and a second import leaves them as they are.
+//
+// # Try it
+//
+//	make build && WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest -run Adopt
+package connections

@@ -1,0 +1,159 @@
+package connections
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/chained/nfct"
+	"github.com/weirnet/weir/internal/chained/podnet"
+	"github.com/weirnet/weir/internal/chained/svcflows"
+	"github.com/weirnet/weir/internal/sockdiag"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint"
+)
+
+// Pods has the path of the network namespace for each address of some local pods.
+type Pods map[netip.Addr]string
+
+// PodsOf returns the pods of endpoints.
+func PodsOf(rows []*endpoint.Row) Pods {
+	pods := Pods{}
+	for _, r := range rows {
+		for _, addr := range r.Addrs() {
+			pods[addr] = r.NetNS
+		}
+	}
+	return pods
+}
+
+func (p Pods) has(end netip.AddrPort) bool {
+	_, ok := p[end.Addr()]
+	return ok
+}
+
+// Connection is an open connection on a pod's link. Its tuples go from the client to the server.
+type Connection struct {
+	Seen     nfct.Tuple // as the programs track it
+	Judged   nfct.Tuple // the same, but without kube-proxy's translation of a Service that Weir serves
+	Outside  bool       // the client of Seen is neither a local pod nor the node, whose address it may have
+	Answered bool
+}
+
+// listing collects connections. The first source that has one decides its direction.
+type listing struct {
+	pods     Pods
+	maps     *pinned.Maps
+	services svcflows.Tables
+	node     []netip.Addr
+	found    map[nfct.Tuple]Connection
+}
+
+// List returns the open connections of pods.
+func List(m *pinned.Maps, pods Pods) ([]Connection, error) {
+	byLink, err := podnet.Addresses()
+	if err != nil {
+		return nil, fmt.Errorf("list the node's addresses: %w", err)
+	}
+	l := listing{pods, m, servicesOf(m), slices.Concat(slices.Collect(maps.Values(byLink))...), map[nfct.Tuple]Connection{}}
+	sockets, err := socketsOf(pods) // first, so that the other sources know their translations
+	if err != nil {
+		return nil, err
+	}
+	entries, err := nfct.List()
+	translations, unread := l.services.Read()
+	if err := errors.Join(err, unread); err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if !e.Midstream || e.Translated() {
+			l.addEntry(e)
+		}
+	}
+	for _, s := range sockets {
+		if t, ok := translations[s]; ok {
+			s.To = t.Backend
+		}
+		l.add(Connection{Seen: s, Judged: s, Answered: true}, s.From.Addr())
+	}
+	for _, e := range entries { // for pods in virtual machines, whose sockets are hidden
+		if e.Midstream {
+			l.addEntry(e)
+		}
+	}
+	return slices.Collect(maps.Values(l.found)), nil
+}
+
+func servicesOf(m *pinned.Maps) svcflows.Tables {
+	return svcflows.Tables{Services: m.Services, Backups: m.Backups}
+}
+
+func socketsOf(pods Pods) (tuples []nfct.Tuple, err error) {
+	for _, path := range slices.Compact(slices.Sorted(maps.Values(pods))) {
+		var sockets []sockdiag.Connection
+		err := podnet.Do(path, func() (err error) {
+			sockets, err = sockdiag.Connections()
+			return err
+		})
+		if err != nil && !podnet.IsGone(err) {
+			return nil, fmt.Errorf("in the network namespace %s: %w", path, err)
+		}
+		for _, s := range sockets {
+			if pods[s.Local.Addr()] != path || s.Peer.Addr().IsLoopback() {
+				continue
+			}
+			t := nfct.Tuple{Protocol: unix.IPPROTO_TCP, From: s.Local, To: s.Peer}
+			if s.Inbound {
+				t = t.Reversed()
+			}
+			tuples = append(tuples, t)
+		}
+	}
+	return tuples, nil
+}
+
+// addEntry adds a connection as its client sends it, and as its server receives it.
+func (l *listing) addEntry(e nfct.Entry) {
+	if e.Closed {
+		return
+	}
+	client := e.Original.From
+	addView := func(seen nfct.Tuple) {
+		c := Connection{Seen: seen, Judged: seen, Answered: e.Answered}
+		if e.Translated() && l.isLocalPod(client) && l.services.Serves(e.Original) {
+			c.Judged = e.Original.WithDestination(e.Reply.From)
+		}
+		l.add(c, client.Addr())
+	}
+	if l.pods.has(client) {
+		addView(e.Original)
+	}
+	if l.pods.has(e.Reply.From) {
+		addView(e.Reply.Reversed())
+	}
+}
+
+// add takes the address that the client had before any masquerading.
+func (l *listing) add(c Connection, client netip.Addr) {
+	from, to := c.Seen.From.Addr(), c.Seen.To.Addr()
+	_, known := l.found[c.Seen]
+	_, knownReversed := l.found[c.Seen.Reversed()]
+	hasNoEntry := from == to || client == svcflows.HairpinSource(to) // within the pod, or a hairpin by Weir
+	if known || knownReversed || hasNoEntry {
+		return
+	}
+	c.Outside = !l.isLocalPod(c.Seen.From) && !slices.Contains(l.node, client) && !client.IsLoopback()
+	l.found[c.Seen] = c
+}
+
+func (l *listing) isLocalPod(end netip.AddrPort) bool {
+	if l.pods.has(end) {
+		return true
+	}
+	_, found, _ := l.maps.LXC.Get(end.Addr())
+	return found
+}

@@ -1,0 +1,19 @@
+// Package impact lists the open connections that enforcement or an uninstall would end. It asks the policies and
+// not past events, because an idle connection has none.
+//
+// # What
+//
+// Reporter answers GET /disruptions, which weir check enforcement prints.
+//
+// # Neighbours
+//
+// internal/chained/connections lists the connections, and pkg/why judges them.
+//
+// # Rules
+//
+// It changes nothing. Each node reports only the verdicts of its own pods.
+//
+// # Try it
+//
+//	make build && WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest -run Adopt
+package impact

@@ -1,0 +1,152 @@
+package impact
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/chained/connections"
+	"github.com/weirnet/weir/internal/chained/nfct"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/maps/ctmap"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/why"
+)
+
+// The values of gen.Disruption.
+const (
+	atEnforcement = "enforcement"
+	atUninstall   = "uninstall"
+	cut           = "cut"
+	reset         = "reset"
+)
+
+// Note is the line of chained mode in the agent's status.
+func Note(rows []*endpoint.Row) gen.Component {
+	audited := 0
+	for _, r := range rows {
+		if r.SettingsInForce().Audit {
+			audited++
+		}
+	}
+	return gen.Component{
+		Name: "chained", State: gen.StateOk, Message: fmt.Sprintf("pods in audit: %d, enforced: %d", audited, len(rows)-audited),
+		Next: "weir check enforcement lists the connections that enforcement or an uninstall would end",
+	}
+}
+
+// Reporter lists what a change of mode would disrupt.
+type Reporter struct {
+	Maps      *pinned.Maps
+	Explainer why.Explainer
+}
+
+// group stands for connections that differ only in the client's port.
+type group struct {
+	client           netip.Addr
+	server           netip.AddrPort
+	protocol         types.Proto
+	outside, proxied bool
+}
+
+// Disruptions judges the node's open connections by the policies in force.
+func (r Reporter) Disruptions(ctx context.Context) ([]gen.Disruption, error) {
+	groups, err := r.groups()
+	if err != nil {
+		return nil, err
+	}
+	counts := map[gen.Disruption]int{}
+	for g, count := range groups {
+		e, err := r.explain(g)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		for _, d := range r.disruptionsOf(g, e) {
+			counts[d] += count
+		}
+	}
+	all := []gen.Disruption{}
+	for d, count := range counts {
+		d.Connections = count
+		all = append(all, d)
+	}
+	slices.SortFunc(all, func(a, b gen.Disruption) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.At, b.At), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To),
+			cmp.Compare(a.Port, b.Port), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Rule, b.Rule))
+	})
+	return all, nil
+}
+
+// groups counts the open connections. One through a Service may be listed for both of its pods.
+func (r Reporter) groups() (map[group]int, error) {
+	open, err := connections.List(r.Maps, connections.PodsOf(r.Explainer.Endpoints.Rows()))
+	tracked, unread := connections.Tracked(r.Maps)
+	groups, counted := map[group]int{}, map[nfct.Tuple]bool{}
+	for _, c := range open {
+		t, flow := c.Judged, tracked[c.Seen]
+		if !counted[t] && t.From.Addr() != t.To.Addr() && flow.Leg != ctmap.Server {
+			counted[t] = true
+			groups[group{t.From.Addr(), t.To, types.Proto(t.Protocol), c.Outside, flow.Leg == ctmap.Client}]++
+		}
+	}
+	return groups, errors.Join(err, unread)
+}
+
+func (r Reporter) explain(g group) (explain.Explanation, error) {
+	result, err := r.Explainer.Explain(why.Question{
+		From: why.Side{Addr: g.client}, To: why.Side{Addr: g.server.Addr()}, Port: g.server.Port(), Proto: g.protocol,
+	})
+	if err != nil {
+		return explain.Explanation{}, err
+	}
+	q := result.Answers[0].Question
+	q.From.Audit, q.To.Audit = false, false
+	if g.outside && q.From.Identity == identity.ReservedHost { // masqueraded
+		q.From.Name, q.From.Identity = "world", identity.ReservedWorldIPv6
+		if g.client.Is4() {
+			q.From.Identity = identity.ReservedWorldIPv4
+		}
+	}
+	return explain.Explain(r.Explainer.Policies.Index(), q), nil
+}
+
+// disruptionsOf returns those that the policy of each local end causes, under that end's namespace.
+func (r Reporter) disruptionsOf(g group, e explain.Explanation) (found []gen.Disruption) {
+	redirects := func(j *explain.Judgement) bool { return j != nil && j.Proxy != nil }
+	unexplained := !redirects(e.Egress) && !redirects(e.Ingress) // a connection stays in the proxy when its rule goes
+	for _, end := range []struct {
+		addr netip.Addr
+		*explain.Judgement
+	}{{g.client, e.Egress}, {g.server.Addr(), e.Ingress}} {
+		local := r.Explainer.Endpoints.ByAddr(end.addr)
+		if local == nil || end.Judgement == nil {
+			continue
+		}
+		row, tcp := local.Row(), g.protocol == types.ProtoTCP
+		add := func(at, effect string) {
+			found = append(found, gen.Disruption{
+				Namespace: row.Pod.Namespace, At: at, Effect: effect, From: e.From.Name, To: e.To.Name,
+				Port: int(g.server.Port()), Protocol: g.protocol.String(), Rule: end.Direction.String() + ": " + end.Decider().String(),
+			})
+		}
+		switch {
+		case !row.SettingsInForce().Audit:
+		case end.Verdict != policytypes.Allow:
+			add(atEnforcement, cut)
+		case tcp && !g.proxied && redirects(end.Judgement):
+			add(atEnforcement, reset)
+		}
+		if tcp && g.proxied && (redirects(end.Judgement) || unexplained) {
+			add(atUninstall, reset)
+		}
+	}
+	return found
+}

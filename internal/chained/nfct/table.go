@@ -1,0 +1,85 @@
+package nfct
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+const requestTimeout = 30 * time.Second
+
+// Table is the conntrack table of the namespace in which it was opened. It is not safe for concurrent use.
+type Table struct{ socket *netlink.Conn }
+
+// With calls use with the table of the caller's namespace.
+func With(use func(Table) error) error {
+	socket, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return fmt.Errorf("open a netlink socket for conntrack: %w", err)
+	}
+	return errors.Join(use(Table{socket}), socket.Close())
+}
+
+func message(kind netlink.HeaderType, flags netlink.HeaderFlags, family byte) netlink.Message {
+	return netlink.Message{
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_CTNETLINK<<8 | kind, Flags: netlink.Request | flags},
+		Data:   []byte{family, unix.NFNETLINK_V0, 0, 0},
+	}
+}
+
+func (t Tuple) message(kind netlink.HeaderType, flags netlink.HeaderFlags, attrs ...*nl.RtAttr) netlink.Message {
+	m := message(kind, flags, byte(nl.GetIPFamily(t.From.Addr().AsSlice())))
+	for _, a := range append(attrs, t.encode(nl.CTA_TUPLE_ORIG)) {
+		m.Data = append(m.Data, a.Serialize()...)
+	}
+	return m
+}
+
+// execute sends requests in one system call, and returns the answer to the last one.
+func (t Table) execute(requests ...netlink.Message) (answer []netlink.Message, err error) {
+	if err := t.socket.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
+		return nil, err
+	}
+	if _, err := t.socket.SendMessages(requests); err != nil {
+		return nil, err
+	}
+	for range requests {
+		answer, err = t.socket.Receive()
+	}
+	return answer, err
+}
+
+// List returns the entries of both families whose protocol has ports.
+func List() (entries []Entry, err error) {
+	var answer []netlink.Message
+	err = With(func(t Table) (err error) {
+		answer, err = t.execute(message(nl.IPCTNL_MSG_CT_GET, netlink.Dump, unix.AF_UNSPEC))
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list netfilter's connections: %w; the kernel needs the module nf_conntrack_netlink", err)
+	}
+	for _, m := range answer {
+		if e := decodeEntry(m); e.Original.To.Port() != 0 {
+			entries = append(entries, e)
+		}
+	}
+	return entries, nil
+}
+
+// Put writes an established entry in place of those that have one of its tuples. A kill cannot
+// come between the deletions and the insertion, but a packet can: see Block.
+func (t Table) Put(e Entry) error {
+	_, err := t.execute(
+		e.Original.message(nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge),
+		e.Reply.message(nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge),
+		e.Original.message(nl.IPCTNL_MSG_CT_NEW, netlink.Acknowledge|netlink.Create|netlink.Excl, e.encode()...))
+	if err != nil {
+		return fmt.Errorf("write netfilter's connection from %s to %s: %w", e.Original.From, e.Original.To, err)
+	}
+	return nil
+}

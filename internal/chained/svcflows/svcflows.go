@@ -1,0 +1,164 @@
+package svcflows
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+
+	"github.com/cilium/ebpf"
+
+	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/internal/chained/nfct"
+	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
+)
+
+// enum lb_kind, and LB_ADOPTED.
+const (
+	forward backupmap.Kind = 0
+	reverse backupmap.Kind = 1
+	adopted backupmap.Kind = 3
+)
+
+const endSize = 20 // of struct lb_addr
+
+// key is struct lb_flow_key.
+type key struct {
+	Ends [2 * endSize]byte
+	Kind backupmap.Kind
+}
+
+func encode(t nfct.Tuple) (ends [2 * endSize]byte) {
+	for i, a := range []netip.AddrPort{t.From, t.To} {
+		end := ends[i*endSize:]
+		copy(end, a.Addr().AsSlice())
+		binary.BigEndian.PutUint16(end[16:], a.Port())
+		end[18], end[19] = t.Protocol, bpf.FamilyV6
+		if a.Addr().Is4() {
+			end[19] = bpf.FamilyV4
+		}
+	}
+	return ends
+}
+
+func decodeEnd(end []byte) netip.AddrPort {
+	return netip.AddrPortFrom(bpf.Addr(end[19], [16]byte(end)), binary.BigEndian.Uint16(end[16:]))
+}
+
+func decode(ends []byte) nfct.Tuple {
+	return nfct.Tuple{Protocol: ends[18], From: decodeEnd(ends), To: decodeEnd(ends[endSize:])}
+}
+
+// HairpinSource is the source that a pod with this address sees when it is its own backend.
+func HairpinSource(pod netip.Addr) netip.Addr {
+	if pod.Is4() {
+		return netip.AddrFrom4([4]byte{169, 254, 42, 1})
+	}
+	return netip.AddrFrom16([16]byte{0xfd, 0x57, 0x65, 0x69, 0, 0x72, 15: 1})
+}
+
+// Tables are the maps that hold translations.
+type Tables struct {
+	Services *lbmap.Maps
+	Backups  *backupmap.Map
+}
+
+// Serves reports whether the programs translate new connections to the tuple's destination.
+func (t Tables) Serves(tuple nfct.Tuple) bool {
+	ends := encode(tuple)
+	service, _ := t.Services.Named()[lbmap.ServicesName].LookupBytes(ends[endSize:])
+	return service != nil
+}
+
+// withTable calls use with the table in an outer map, if that has one.
+func (t Tables) withTable(name string, use func(outer, table *ebpf.Map) error) error {
+	var table *ebpf.Map
+	outer := t.Services.Named()[name]
+	err := outer.Lookup(uint32(0), &table)
+	if errors.Is(err, ebpf.ErrKeyNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = errors.Join(use(outer, table), table.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("use the table in %s: %w", name, err)
+	}
+	return nil
+}
+
+// Translation is the programs' choice for a client's port and a frontend. It may outlive its connection.
+type Translation struct {
+	Backend  netip.AddrPort
+	BackedUp bool // its connection is established
+}
+
+// Read returns the translations by client and frontend. It leaves out those whose client's port
+// has since reached the same backend through another frontend.
+func (t Tables) Read() (map[nfct.Tuple]Translation, error) {
+	targets, backedUp := map[key]netip.AddrPort{}, map[key]bool{}
+	var errs []error
+	for _, kind := range []backupmap.Kind{forward, reverse} {
+		errs = append(errs, t.Backups.Table(kind).Each(netip.Addr{}, func(ends *[40]byte, value *[56]byte) {
+			targets[key{*ends, kind}], backedUp[key{*ends, kind}] = decodeEnd(value[:]), true
+		}))
+	}
+	for _, name := range []string{lbmap.FlowsName, lbmap.HairpinsName} {
+		errs = append(errs, t.withTable(name, func(_, table *ebpf.Map) error {
+			return bpf.Each(table, func(k key, flow [endSize + 4]byte) { targets[k] = decodeEnd(flow[:]) })
+		}))
+	}
+	all := map[nfct.Tuple]Translation{}
+	for k, backend := range targets {
+		sent := decode(k.Ends[:])
+		frontend, known := targets[key{encode(sent.WithDestination(backend)), reverse}]
+		if k.Kind == forward && (!known || frontend == sent.To) {
+			all[sent] = Translation{backend, backedUp[k]}
+		}
+	}
+	return all, errors.Join(errs...)
+}
+
+// Forget ends the translation of packets with these tuples. It leaves those of hairpins.
+func (t Tables) Forget(sent []nfct.Tuple) error {
+	return t.withTable(lbmap.FlowsName, func(_, table *ebpf.Map) error {
+		keys := make([]key, len(sent))
+		for i, tuple := range sent {
+			keys[i] = key{encode(tuple), forward}
+			if err := t.Backups.Table(forward).Delete(keys[i].Ends); err != nil {
+				return err
+			}
+		}
+		return bpf.Delete(table, keys)
+	})
+}
+
+// AwaitPackets returns when the kernel has finished the packets that it is handling: the update
+// of an outer map waits for a grace period of RCU.
+func (t Tables) AwaitPackets() error {
+	return t.withTable(lbmap.FlowsName, func(outer, table *ebpf.Map) error { return outer.Put(uint32(0), table) })
+}
+
+// SetRealEnds tells the programs the client and the backend of a connection that netfilter
+// translates; see bpf/lib/adopted.h. The record ends with its pod, or by PruneRealEnds.
+func (t Tables) SetRealEnds(seen, actual nfct.Tuple) error {
+	var value [56]byte
+	ends := encode(actual)
+	copy(value[:], ends[:])
+	return t.Backups.Table(adopted).Put(encode(seen), value, backupmap.Owner{Protocol: seen.Protocol, Client: seen.From, Server: seen.To}, math.MaxUint32)
+}
+
+// PruneRealEnds deletes the records of connections that are not tracked any more, and returns the tuples of the others.
+func (t Tables) PruneRealEnds(tracked func(seen nfct.Tuple) bool) (left map[nfct.Tuple]bool, failed error) {
+	left, records := map[nfct.Tuple]bool{}, t.Backups.Table(adopted)
+	err := records.Each(netip.Addr{}, func(ends *[40]byte, _ *[56]byte) {
+		if seen := decode(ends[:]); tracked(seen) {
+			left[seen] = true
+		} else if failed == nil {
+			failed = records.Delete(*ends)
+		}
+	})
+	return left, errors.Join(err, failed)
+}

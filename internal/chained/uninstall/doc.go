@@ -1,0 +1,25 @@
+// Package uninstall detaches Weir from another plugin's pods without breaking their direct and Service
+// connections.
+//
+// # What
+//
+// The programs first stop dropping, and leave new flows to kube-proxy. The proxy drains, and its last
+// connections are reset. Then netfilter takes over the translation of each open Service connection, and the
+// programs are detached.
+//
+// # Neighbours
+//
+// weir-agent cleanup calls it, and afterwards removes pins and files.
+//
+// # Rules
+//
+// No agent may run. During its hand-over a connection loses the packets of some milliseconds.
+//
+// # After a restart
+//
+// Each step can be repeated. After a kill in the hand-over, the connections of one batch wait for the next run.
+//
+// # Try it
+//
+//	make build && WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest -run Uninstall
+package uninstall

@@ -1,0 +1,116 @@
+package uninstall
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/chained/connections"
+	"github.com/weirnet/weir/internal/chained/nfct"
+	"github.com/weirnet/weir/internal/chained/svcflows"
+	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/maps/ctmap"
+)
+
+const (
+	blockedAtOnce = 256
+	dnsPort       = 53
+
+	// Seconds for which netfilter keeps a new entry at least, unless a packet sets its own timeout.
+	timeoutTCP   = 86400
+	timeoutOther = 120
+)
+
+// handover is a connection whose translation netfilter takes over.
+type handover struct {
+	translated nfct.Tuple // of the client's packets as the programs pass them on
+	entry      nfct.Entry
+}
+
+// handOverServices makes netfilter translate the connections that the programs translate, and returns their number.
+func handOverServices(ctx context.Context, m *pinned.Maps) (int, error) {
+	services := svcflows.Tables{Services: m.Services, Backups: m.Backups}
+	translations, errServices := services.Read()
+	tracked, errTracked := connections.Tracked(m)
+	entries, err := nfct.List()
+	if err := errors.Join(errServices, errTracked, err); err != nil {
+		return 0, err
+	}
+	all := planHandovers(translations, tracked, entries)
+	return len(all), nfct.With(func(table nfct.Table) error {
+		for batch := range slices.Chunk(all, blockedAtOnce) {
+			if err := handOver(ctx, table, services, batch); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func planHandovers(translations map[nfct.Tuple]svcflows.Translation, tracked map[nfct.Tuple]ctmap.Flow, entries []nfct.Entry) []handover {
+	netfilter := map[nfct.Tuple]nfct.Entry{}
+	for _, e := range entries {
+		netfilter[e.Original] = e
+	}
+	byReply := map[nfct.Tuple]handover{}
+	for sent, t := range translations {
+		translated := sent.WithDestination(t.Backend)
+		e, known := netfilter[translated] // with the other plugin's masquerading and mark
+		if earlier := netfilter[sent]; !known && !earlier.Closed && earlier.Reply.From == t.Backend {
+			e, known = earlier, true // of a run that was killed
+		}
+		if !known {
+			e.Reply = translated.Reversed()
+		}
+		flow := tracked[translated]
+		open := isOpen(flow) && !e.Closed && (known || flow.SeenReply) // else a firewall may have refused it
+		if client := sent.From; client.Addr() == t.Backend.Addr() {
+			open, e.Reply.To = t.BackedUp, netip.AddrPortFrom(svcflows.HairpinSource(client.Addr()), client.Port())
+		}
+		e.Original, e.Timeout = sent, max(e.Timeout, timeoutOther)
+		if sent.Protocol == unix.IPPROTO_TCP {
+			e.Timeout = max(e.Timeout, timeoutTCP)
+		}
+		if open {
+			byReply[e.Reply] = handover{translated, e}
+		}
+	}
+	return slices.Collect(maps.Values(byReply))
+}
+
+// isOpen reports whether a flow to a Service may still have packets that need its backend.
+func isOpen(f ctmap.Flow) bool {
+	closed := f.InitiatorClosing && f.ResponderClosing
+	answeredQuery := f.Protocol == unix.IPPROTO_UDP && f.Responder.Port() == dnsPort && f.SeenReply
+	return f.Service && f.Leg == ctmap.Direct && !closed && !answeredQuery
+}
+
+// handOver replaces netfilter's entries. The old and the new entry of a connection have the same
+// reply tuple. A packet that met neither, or the wrong one, would get another port from netfilter,
+// and its receiver would reset the connection. So such packets are dropped: replies for a moment,
+// and those that the programs have translated until the programs are gone.
+func handOver(ctx context.Context, table nfct.Table, services svcflows.Tables, batch []handover) error {
+	var sent, translated, replies []nfct.Tuple
+	for _, h := range batch {
+		sent, translated, replies = append(sent, h.entry.Original), append(translated, h.translated), append(replies, h.entry.Reply)
+	}
+	if err := nfct.Block(ctx, slices.Concat(translated, replies)); err != nil {
+		return err
+	}
+	if err := services.AwaitPackets(); err != nil {
+		return err
+	}
+	for _, h := range batch {
+		if err := table.Put(h.entry); err != nil {
+			return err
+		}
+	}
+	if err := nfct.Unblock(ctx, replies); err != nil {
+		return err
+	}
+	return services.Forget(sent)
+}
