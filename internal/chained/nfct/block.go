@@ -3,6 +3,7 @@ package nfct
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/google/nftables"
@@ -76,5 +77,9 @@ func Unblock(ctx context.Context, tuples []Tuple) error {
 
 // UnblockAll removes all that Block has made, if anything.
 func UnblockAll(ctx context.Context) error {
-	return nft.Commit(ctx, func(b *nft.Batch) { b.DelTable(b.AddTable(blockTable())) })
+	err := nft.Commit(ctx, func(b *nft.Batch) { b.DelTable(b.AddTable(blockTable())) })
+	if errors.Is(err, nft.ErrUnsupported) {
+		return nil
+	}
+	return err
 }
