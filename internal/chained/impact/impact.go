@@ -107,7 +107,7 @@ func (r Reporter) explain(g group) (explain.Explanation, error) {
 	if err != nil {
 		return explain.Explanation{}, err
 	}
-	q := result.Answers[0].Question
+	q := result.Answers[0].Explanation.Question
 	q.From.Audit, q.To.Audit = false, false
 	if g.outside && q.From.Identity == identity.ReservedHost { // masqueraded
 		q.From.Name, q.From.Identity = "world", identity.ReservedWorldIPv6
