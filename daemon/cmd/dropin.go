@@ -39,6 +39,6 @@ func (c *Config) dropInModule() startup.Module {
 		}
 		return keeper.Add(ctx, c.dropIn().Step())
 	}
-	return startup.Module{ID: "drop-in", Does: "weir-cni in the other plugin's network",
+	return startup.Module{ID: "drop-in", Does: "weir-cni in the network of the other plugin",
 		Steps: []startup.Step{startup.Do("joining the other plugin's network", join, startup.Requests)}}
 }

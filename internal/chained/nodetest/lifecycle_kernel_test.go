@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -140,9 +142,12 @@ func TestANormalNodeRefusesChainedMode(t *testing.T) {
 }
 
 func (n *node) requireRefusedStart(text string, flags ...string) {
-	args := n.Record.AgentArgs
-	defer func() { n.Record.AgentArgs = args }()
-	n.Record.AgentArgs = append(n.Record.AgentArgs, flags...)
-	require.Error(n.t, n.StartReady(box.WaitReady))
-	require.Contains(n.t, n.LogTail(3), text)
+	ctx, cancel := context.WithTimeout(n.t.Context(), answerLimit)
+	defer cancel()
+	var out []byte
+	require.Error(n.t, n.Node().Do(func() (err error) {
+		out, err = exec.CommandContext(ctx, n.Record.Agent, slices.Concat(n.Record.AgentArgs, flags)...).CombinedOutput()
+		return err
+	}))
+	require.Contains(n.t, string(out), text)
 }
