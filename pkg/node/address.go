@@ -90,3 +90,7 @@ func (k *kernelAddresses) changes(ctx context.Context) (<-chan struct{}, error) 
 	}()
 	return out, nil
 }
+
+func routable(all []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return a.Is6() && a.IsLinkLocalUnicast() })
+}

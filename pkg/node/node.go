@@ -170,7 +170,9 @@ func (n *Node) run(ctx context.Context, moved <-chan struct{}, more [3]<-chan st
 			if err := n.readAddresses(); err != nil {
 				n.cfg.Logger.Warn("Addresses of the node are not up to date; reading them again soon", "error", err)
 			} else if now := n.Addresses(); !slices.Equal(before, now) {
-				n.cfg.Logger.Info("Addresses of the node changed", "addresses", now)
+				if !slices.Equal(routable(before), routable(now)) { // in chained mode, each pod adds a link-local one
+					n.cfg.Logger.Info("Addresses of the node changed", "addresses", routable(now))
+				}
 				n.cfg.OnAddresses(now)
 				wait.Signal(n.moved)
 			}

@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/netip"
 	"testing"
@@ -55,12 +56,14 @@ func (s scene) auditDropsNothing() {
 	s.translate(unserved, s.server)
 	s.requireOpen(s.client, unserved, 80)
 
-	receiver := s.listenUDP(s.server, 5353)
-	require.NoError(s.t, receiver.SetDeadline(time.Now().Add(answerLimit)))
-	for _, group := range addrs("224.0.0.1", "10.78.0.255", "ff02::1") {
-		_, err := s.listenUDP(s.stranger, 0).WriteToUDPAddrPort([]byte("x"), netip.AddrPortFrom(group, 5353))
+	for group, family := range map[string]string{"224.0.0.1": "udp4", "10.78.0.255": "udp4", "ff02::1": "udp6"} {
+		var receiver *net.UDPConn
+		require.NoError(s.t, s.server.Netns.Do(func() (err error) { receiver, err = net.ListenUDP(family, &net.UDPAddr{Port: 5353}); return err }))
+		require.NoError(s.t, receiver.SetDeadline(time.Now().Add(answerLimit)))
+		_, err := s.listenUDP(s.stranger, 0).WriteToUDPAddrPort([]byte("x"), netip.AddrPortFrom(netip.MustParseAddr(group), 5353))
 		require.NoError(s.t, err)
 		_, err = receiver.Read(make([]byte, 1))
+		receiver.Close()
 		require.NoError(s.t, err, group)
 	}
 	for _, reason := range []string{defaultDeny, "invalid-source", "multicast"} {
@@ -78,11 +81,13 @@ func (s scene) auditProxy() {
 		}
 		return count
 	}
-	s.requireStatus(http.StatusOK, s.client, s.server.Addrs, 8080, "/secret")
+	s.awaitProxy()
 	since := time.Now()
+	s.requireStatus(http.StatusOK, s.client, s.server.Addrs, 8080, "/secret")
 	s.requireOpen(s.stranger, s.server.Addrs, 8080)
 	s.Eventually("a later flow is reported", func() bool { return s.reported("audit", defaultDeny, since) })
 	require.Zero(s.t, requests())
+	require.False(s.t, s.reported("audit", "policy-deny", since), "the port is allowed")
 	s.restart("--chained-audit-proxy")
 	s.requireStatus(http.StatusOK, s.client, s.server.Addrs, 8080, "/secret")
 	s.Eventually("the flow is proxied", func() bool { return requests() > 0 })

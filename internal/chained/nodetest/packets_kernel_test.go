@@ -134,6 +134,10 @@ func (s scene) bandwidth() {
 func (s scene) httpRules() {
 	s.writePolicy(s.server, "ingress: [{fromEntities: [all], "+onlyPublic+"}]")
 	s.writePolicy(s.client, "egress: [{toEntities: [all], "+onlyPublic+"}]")
+	s.Eventually("the proxy answers", func() bool {
+		_, _, err := httpGet(s.stranger, s.server.Addrs[0], 8080, "/public")
+		return err == nil
+	})
 	for path, status := range map[string]int{"/public": http.StatusOK, "/secret": http.StatusForbidden} {
 		s.requireStatus(status, s.stranger, s.server.Addrs, 8080, path)
 		s.requireStatus(status, s.stranger, s.service, 80, path)

@@ -129,6 +129,11 @@ spec: {endpointSelector: {matchLabels: {pod: %[1]s}}, %[3]s}
 	n.Settle()
 }
 
+// awaitProxy waits for the first proxy, which a build does only for a few seconds.
+func (n *node) awaitProxy() {
+	n.Eventually("the proxy has its link", func() bool { return strings.Contains(n.sh("ip link show up"), "lxc_proxy") })
+}
+
 // writeService makes a Service whose port 80 leads to port 8080 of the pods of that name.
 func (n *node) writeService(name string, number int) []netip.Addr {
 	ips := addrs(fmt.Sprint("10.96.0.", number), fmt.Sprint("fd00:96::", number))
