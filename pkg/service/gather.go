@@ -27,7 +27,9 @@ type input struct {
 	// These close when a table has more changes.
 	moreServices, morePods, moreNodes <-chan struct{}
 
-	before    statedb.ReadTxn // has the rows that the planner knows; nil: it knows none
+	// These have the rows of each table that the planner knows; nil: it knows none.
+	knownServices, knownPods, knownNodes statedb.ReadTxn
+
 	local     map[uint16]*workload.Pod
 	localKeys map[string]bool // of the Pod objects that the endpoints may have
 }
@@ -57,10 +59,16 @@ func (in *input) close() {
 }
 
 // eachChange calls visit with the former and the new version of each changed row; either may be nil.
-func eachChange[T any](before, now statedb.ReadTxn, table statedb.Table[*T], changes statedb.ChangeIterator[*T], key func(*T) statedb.Query[*T], visit func(old, now *T)) <-chan struct{} {
+// It moves known on to now, unless the iterator is behind: a commit is visible before it is announced.
+func eachChange[T any](known *statedb.ReadTxn, now statedb.ReadTxn, table statedb.Table[*T], changes statedb.ChangeIterator[*T], key func(*T) statedb.Query[*T], visit func(old, now *T)) <-chan struct{} {
+	before := *known
+	if before == nil || table.Revision(before) == table.Revision(now) {
+		*known = now
+	}
 	batch, more := changes.Next(now)
 	seen := map[*T]bool{} // a row that was deleted and came back is reported twice
 	for change := range batch {
+		*known = now
 		var old *T
 		if before != nil {
 			old, _, _ = table.Get(before, key(change.Object))
@@ -78,13 +86,13 @@ func eachChange[T any](before, now statedb.ReadTxn, table statedb.Table[*T], cha
 // these may have changed.
 func (in *input) gather(endpoints bool) (ownNode bool) {
 	t, txn := in.cfg.Tables, in.cfg.Tables.DB.ReadTxn()
-	in.moreNodes = eachChange(in.before, txn, t.Nodes, in.nodes,
+	in.moreNodes = eachChange(&in.knownNodes, txn, t.Nodes, in.nodes,
 		func(n *workload.Node) statedb.Query[*workload.Node] { return tables.NodeByName.Query(n.Name) },
 		func(old, now *workload.Node) {
 			in.planner.SetNode(old, now)
 			ownNode = ownNode || cmp.Or(now, old).Name == in.cfg.Node
 		})
-	in.morePods = eachChange(in.before, txn, t.Pods, in.pods,
+	in.morePods = eachChange(&in.knownPods, txn, t.Pods, in.pods,
 		func(p *workload.Pod) statedb.Query[*workload.Pod] { return tables.PodByKey.Query(p.Key()) },
 		func(old, now *workload.Pod) {
 			in.planner.SetPod(in.withoutEndpoint(old), in.withoutEndpoint(now))
@@ -93,10 +101,9 @@ func (in *input) gather(endpoints bool) (ownNode bool) {
 	if endpoints {
 		in.gatherEndpoints(txn)
 	}
-	in.moreServices = eachChange(in.before, txn, t.Services, in.services,
+	in.moreServices = eachChange(&in.knownServices, txn, t.Services, in.services,
 		func(s *workload.Service) statedb.Query[*workload.Service] { return tables.ServiceByKey.Query(s.Key()) },
 		func(old, now *workload.Service) { in.planner.SetService(cmp.Or(now, old).Key(), now) })
-	in.before = txn
 	return ownNode
 }
 
