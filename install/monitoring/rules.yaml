@@ -9,7 +9,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not enforce all policies ({{ $labels.code }}). Run weir status there."
       - alert: WeirWarning
-        expr: sum by (instance, code) (weir_warnings) > 0
+        expr: sum by (instance, code) (weir_warnings{code!="old-kernel"}) > 0
         for: 1h
         labels: {severity: warning}
         annotations:

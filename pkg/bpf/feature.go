@@ -18,7 +18,7 @@ type MissingFeatureError struct {
 
 // Error names the feature and what to do.
 func (e *MissingFeatureError) Error() string {
-	return fmt.Sprintf("the kernel has no %s (%v); run Linux %s or newer", e.Feature, e.Err, version.MinKernel)
+	return fmt.Sprintf("the kernel has no %s (%v); run Linux %s or newer", e.Feature, e.Err, version.OldestKernel())
 }
 
 // Unwrap returns the failure of the call.

@@ -77,7 +77,7 @@ type programs interface {
 	Attach(ctx context.Context, tunnelPort uint16) (changed bool, err error)
 }
 
-// Config of an Enforcer. All fields but Addresses and Root are required.
+// Config of an Enforcer. All fields but Addresses, Root and Unsupported are required.
 type Config struct {
 	Settings
 	Log      *slog.Logger
@@ -91,6 +91,8 @@ type Config struct {
 
 	Addresses *ipcache.IPCache // nil: connections from before a boot's first agent are not judged
 	Root      bpf.Root         // of Programs
+
+	Unsupported bool // the kernel has no netfilter programs; every mode then works like Off
 }
 
 // Enforcer keeps the node's policy in the kernel. It is safe for concurrent use.
@@ -120,8 +122,11 @@ func New(cfg Config) (*Enforcer, error) {
 		return nil, err
 	}
 	if !e.Mode.On() {
-		e.Policies.ObserveObjects(e.warnOff)
 		_ = os.Remove(e.file()) // if it stays, the next host policy has no grace
+	}
+	if !e.Mode.On() || e.Unsupported {
+		e.Mode = Off
+		e.Policies.ObserveObjects(e.warnOff)
 		if slot == 0 {
 			return e, nil
 		}
@@ -337,6 +342,9 @@ func (e *Enforcer) attach(ctx context.Context) (removed bool) {
 
 // Repair is the step of pkg/upkeep for the programs, the word and the flags. Call it only after Start.
 func (e *Enforcer) Repair(ctx context.Context, _ upkeep.Scope, r *upkeep.Result) error {
+	if e.Unsupported {
+		return nil
+	}
 	if e.attach(ctx) {
 		r.Note(upkeep.Program, "a program of host policy was removed from its hook")
 	}
@@ -370,6 +378,8 @@ func (e *Enforcer) View() (View, error) {
 	switch _, policies := e.Policies.Policies(); {
 	case !policy.SelectsNode(policies, node.Labels):
 		return View{}, nil
+	case e.Unsupported:
+		return View{Reason: "a host policy selects the node, but it is not enforced, because " + unsupported}, nil
 	case !e.Mode.On():
 		return View{Reason: "a host policy selects the node, but the agent runs with --host-policy=off"}, nil
 	}

@@ -19,6 +19,8 @@ const (
 	codeFailing = "host-policy"
 )
 
+const unsupported = "the kernel has no netfilter programs"
+
 func isHostPolicy(p *types.Policy) bool { return p.Nodes }
 
 // warnOff names the host policies that are stored while the mode is off.
@@ -26,13 +28,17 @@ func (e *Enforcer) warnOff(old, now []*types.Policy, _ uint64) {
 	if !slices.ContainsFunc(old, isHostPolicy) && !slices.ContainsFunc(now, isHostPolicy) {
 		return
 	}
+	cause, next := "host policy is off", "start the agent with --host-policy=audit, and later with --host-policy=enforce"
+	if e.Unsupported {
+		cause, next = unsupported, "boot Linux 6.4 or later with CONFIG_NETFILTER_BPF_LINK, and set --host-policy"
+	}
 	var warnings []health.Warning
 	_, policies := e.Policies.Policies()
 	for _, p := range policies {
 		if p.Nodes {
 			warnings = append(warnings, health.Warning{Subject: p.Resource.String(), Breaks: health.BreaksEnforcement,
-				Text: fmt.Sprintf("%s has a nodeSelector; it is stored but not enforced, because host policy is off", p.Resource),
-				Next: "start the agent with --host-policy=audit, and later with --host-policy=enforce"})
+				Text: fmt.Sprintf("%s has a nodeSelector; it is stored but not enforced, because %s", p.Resource, cause),
+				Next: next})
 		}
 	}
 	e.Warnings.Replace(codeOff, warnings...)

@@ -118,12 +118,6 @@ func TestTheModeOfKubeProxy(t *testing.T) {
 	}
 }
 
-func TestKernelReleasesAreComparedAsNumbers(t *testing.T) {
-	for release, want := range map[string]bool{"6.1.0-37-amd64": true, "5.15.0": true, "": true, "6.6.0": false, "6.12.3+deb13": false, "7.0-rc1": false} {
-		require.Equal(t, want, older(release, "6.6"), release)
-	}
-}
-
 func TestFirewalldsStrictReversePathFilterIsNamedForIPv6Pools(t *testing.T) {
 	n := Node{Pools: []upkeep.Pool{{Prefix: netip.MustParsePrefix("fd00:1::/64")}}}
 	for setting, want := range map[string]int{"": 1, "#IPv6_rpfilter=no": 1, "IPv6_rpfilter=strict": 1, "IPv6_rpfilter=no": 0, "IPv6_rpfilter=loose": 0} {

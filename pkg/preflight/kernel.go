@@ -7,26 +7,21 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
-	"github.com/cilium/ebpf/features"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/cgroup"
-	"github.com/weirnet/weir/pkg/version"
 )
 
 func kernel(_ context.Context, r *Result) error {
 	release := value("/proc/sys/kernel/osrelease")
 	r.Seen = "Linux " + release + " with BPF, BTF, veth and tc"
-	if older(release, version.MinKernel) {
-		r.fail("Linux "+release+" is older than "+version.MinKernel, "boot a newer kernel; on Debian 12: apt-get install -t bookworm-backports linux-image-"+runtime.GOARCH)
-	}
 	if _, err := os.Stat("/sys/kernel/btf/vmlinux"); err != nil {
 		r.fail("the kernel has no BTF: "+err.Error(), "boot a kernel with CONFIG_DEBUG_INFO_BTF=y")
 	}
@@ -36,23 +31,12 @@ func kernel(_ context.Context, r *Result) error {
 		return nil
 	}
 	defer program.Close()
-	for _, t := range []ebpf.MapType{ebpf.LRUHash, ebpf.LPMTrie, ebpf.ArrayOfMaps, ebpf.ProgramArray, ebpf.RingBuf} {
-		if err := features.HaveMapType(t); err != nil {
-			r.fail(fmt.Sprintf("the kernel makes no map of type %s: %v", t, err), "boot Linux "+version.MinKernel+" or later")
-		}
-	}
+	refuseMissing(r, release, linux.Missing())
+	r.Problems = append(r.Problems, kernelLimits()...)
 	if value("/proc/sys/net/core/bpf_jit_enable") == "0" {
 		r.fail("the kernel's BPF compiler is off", "sysctl -w net.core.bpf_jit_enable=1")
 	}
 	return inNewNetns(func() { tryLink(r, program) })
-}
-
-// older compares the first two numbers of kernel releases. A missing number counts as 0.
-func older(release, than string) bool {
-	var a, b [2]int
-	fmt.Sscanf(release, "%d.%d", &a[0], &a[1])
-	fmt.Sscanf(than, "%d.%d", &b[0], &b[1])
-	return slices.Compare(a[:], b[:]) < 0
 }
 
 func inNewNetns(f func()) error {

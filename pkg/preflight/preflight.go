@@ -66,8 +66,10 @@ func (n Node) Check(ctx context.Context) []Result {
 const codeHost = "host-software"
 
 // Watch keeps the warnings about the host's other software current, until ctx ends. It
-// checks every five minutes, and every half minute while there is a warning.
+// checks every five minutes, and every half minute while there is a warning. It also names the
+// limits of an older kernel.
 func (n Node) Watch(ctx context.Context, warnings *health.Registry) error {
+	warnings.Replace(codeOldKernel, kernelLimits()...)
 	for {
 		var problems []health.Warning
 		for _, r := range run(ctx, n.host("/").checks()) {

@@ -25,8 +25,11 @@ import (
 // Release is the semantic version of this tree.
 const Release = "0.1.0-dev"
 
-// MinKernel is the oldest Linux on which the agent runs.
+// MinKernel is the oldest Linux on which the agent has all its features.
 const MinKernel = "6.6"
+
+// OldestKernel returns the oldest Linux on which the agent runs without backports.
+func OldestKernel() string { return "6.1" }
 
 // stamp is set by the linker to the VERSION of make.
 var stamp string
@@ -51,13 +54,13 @@ func String() string {
 	return number()
 }
 
-// Long returns the text of --version: the release, the commit with its date, and MinKernel.
+// Long returns the text of --version: the release, the commit with its date, and OldestKernel.
 func Long() string {
 	commit := recorded("vcs.revision")
 	if recorded("vcs.modified") == "true" {
 		commit += " with changes"
 	}
-	return number() + "\ncommit " + commit + "\ndate   " + recorded("vcs.time") + "\nkernel " + MinKernel + " or later on nodes"
+	return number() + "\ncommit " + commit + "\ndate   " + recorded("vcs.time") + "\nkernel " + OldestKernel() + " or later on nodes"
 }
 
 // recorded returns a fact about the build, or "unknown".

@@ -70,7 +70,7 @@ func TestThePackage(t *testing.T) {
 			for f in zsh/vendor-completions/_weir fish/vendor_completions.d/weir.fish; do grep __complete $f; done
 			. bash-completion/completions/weir; complete -p weir; weir __complete policy li | grep ^lint`)
 		for _, program := range []string{"weir", "weir-agent"} {
-			assert.Regexp(t, `^`+program+` version `+version.Release+`\ncommit .+\ndate .+\nkernel `+version.MinKernel, m.sh(program+" --version"))
+			assert.Regexp(t, `^`+program+` version `+version.Release+`\ncommit .+\ndate .+\nkernel `+version.OldestKernel(), m.sh(program+" --version"))
 		}
 	})
 	step("G19 ordinary users cannot use the sockets after a restart", func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/linux"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/filesource"
@@ -66,6 +67,7 @@ func (c Config) newEnforcer(m needed) (*hostpolicy.Enforcer, error) {
 	return hostpolicy.New(hostpolicy.Config{
 		Settings: c.Settings, Log: m.Log, Warnings: m.Warnings, Policies: m.Policies, Tables: m.Tables, Lost: m.lost,
 		Words: m.Maps.Config, Slots: m.Maps.Slots, Programs: programs, Addresses: m.Addresses, Root: c.Root,
+		Unsupported: !linux.HasNetfilterPrograms(),
 	})
 }
 
