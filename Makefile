@@ -142,8 +142,8 @@ fresh: debs ## run make demo in bare Debian 12 and 13, as a new user does (root)
 	@test/ops/fresh.sh bookworm demo
 	@test/ops/fresh.sh trixie demo
 
-kernels: debs build ## load all BPF programs on older kernels, in QEMU (root)
-	@GO=$(GO) test/kernels/boot.sh
+kernels: debs objects ## load all BPF programs on Linux 6.1 and 6.12, or on RELEASES, in QEMU (root)
+	@GO=$(GO) test/kernels/boot.sh $(RELEASES)
 
 kube: debs ## install Kubernetes, and build containerd, the upstream NetworkPolicy specs and the workloads of make day, all outside the tree
 	@test/kube/programs.sh node
