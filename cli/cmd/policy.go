@@ -60,6 +60,7 @@ func (a *app) policyListInForce(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	defer a.warnUnenforced(c, list)
 	from := origins(files)
 	answer := []policyInForce{}
 	var lines [][]string
@@ -81,6 +82,7 @@ func (a *app) policyList(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	defer a.warnUnenforced(c, list)
 	return a.show(list, func() error {
 		var lines [][]string
 		for _, p := range list.Policies {

@@ -69,6 +69,7 @@ func (s *single) everything() [][]lab.Result {
 
 func (s *single) offStoresThePolicy() {
 	says(s.t, s.Box, "status", "stored but not enforced")
+	says(s.t, s.Box, "policy list", "stored but not enforced")
 	says(s.t, s.Box, "why 203.0.113.9 node:22", ": allow", "--host-policy=off")
 	require.False(s.t, hostpolicy.Attached(s.root))
 	allowed(s.t, s.Box, s.everything()...)
