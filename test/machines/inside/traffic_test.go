@@ -1,0 +1,206 @@
+//go:build machines
+
+package inside
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/cli/probe"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+func (s *shop) checkTable(t *testing.T) {
+	text, err := os.ReadFile(shopDir + "/lab/expected.txt")
+	require.NoError(t, err)
+	want, err := lab.ReadTables(bytes.NewReader(text))
+	require.NoError(t, err)
+	eventually(t, func() error {
+		results := s.Matrix(s.Sources(), s.Targets())
+		denials, err := probe.SendAcross(t.Context(), s.agents(), results, lab.ProbeOptions{Timeout: scaled(answerTime)})
+		if err != nil {
+			return err
+		}
+		for _, d := range slices.DeleteFunc(lab.Compare(want, lab.Tables(results, s.Targets(), denials)), s.isExpected) {
+			require.NotEqual(t, lab.CellAllowed, d.Got, d)
+			err = errors.Join(err, errors.New(d.String()))
+		}
+		return err
+	})
+}
+
+// isExpected knows how this lab differs from a new lab of one node.
+func (s *shop) isExpected(d lab.Difference) bool {
+	to, _, _ := strings.Cut(d.To, ":")
+	if d.Want == lab.CellBoth && d.Got == lab.CellEgress {
+		return s.NodeOf(d.From) != s.NodeOf(to) // the other node never sees the packet
+	}
+	return s.lookedUp && d.From == "shop/api" && to == "rates" && d.Got == lab.CellAllowed
+}
+
+func (s *shop) checkHTTPAndDNS(t *testing.T) {
+	s.lookedUp = true
+	for _, c := range []struct{ to, method, target, want string }{
+		{"resolver:53", "query", "ads.example.com", "refused"},
+		{"resolver:53", "query", "rates.example.com", "192.0.2.80"},
+		{"rates:80", "GET", "/rates/eur", "200"},
+		{"rates:80", "POST", "/rates/eur", "403"},
+	} {
+		request := lab.Request{From: "shop/api", To: c.to, Method: c.method, Target: c.target}
+		eventually(t, func() error {
+			got, err := s.Ask(t.Context(), request, scaled(answerTime))
+			if err != nil || got == c.want {
+				return err
+			}
+			require.NotContains(t, []string{"200", "no-address"}, got, "the server has answered %s", request)
+			return fmt.Errorf("%s: got %s, want %s", request, got, c.want)
+		})
+	}
+}
+
+// checkServices uses the Services of testdata. The first has its backend on n1, the second on n2.
+func (s *shop) checkServices(t *testing.T) {
+	for _, name := range []string{"scanner", "console", "n1"} {
+		checkEcho(t, s.end(t, name), "10.96.0.1:80", "[fd00:96::1]:80", "10.96.0.2:80", "[fd00:96::2]:80")
+	}
+}
+
+func (s *shop) checkNodePorts(t *testing.T) {
+	checkEcho(t, s.end(t, "customer"), nodePorts("198.19.0.1", "fd00:198:19::1", "198.19.0.2", "fd00:198:19::2")...)
+}
+
+func nodePorts(hosts ...string) (addresses []string) {
+	for _, host := range hosts {
+		addresses = append(addresses, net.JoinHostPort(host, "30001"), net.JoinHostPort(host, "30002"))
+	}
+	return addresses
+}
+
+// checkEcho sends a datagram, a fragmented one, and enough TCP for segmentation offload.
+func checkEcho(t *testing.T, from lab.Source, addresses ...string) {
+	t.Helper()
+	for _, address := range addresses {
+		for _, c := range []struct {
+			network string
+			size    int
+		}{{"udp", 100}, {"tcp", 100_000}, {"udp", 3000}} {
+			eventually(t, func() error {
+				if err := echo(t.Context(), from.Netns, net.Dialer{}, c.network, address, c.size); err != nil {
+					return fmt.Errorf("%d bytes from %s: %w", c.size, from.Name, err)
+				}
+				return nil
+			})
+		}
+	}
+}
+
+func echo(ctx context.Context, from lab.Netns, dialer net.Dialer, network, address string, size int) error {
+	dialer.Deadline = time.Now().Add(scaled(answerTime))
+	var conn net.Conn
+	err := from.Do(func() (err error) {
+		conn, err = dialer.DialContext(ctx, network, address)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(dialer.Deadline); err != nil {
+		return err
+	}
+	sent, received := make([]byte, size), make([]byte, size)
+	rand.Read(sent)
+	written := make(chan error)
+	go func() {
+		_, err := conn.Write(sent)
+		written <- err
+	}()
+	_, err = io.ReadFull(conn, received)
+	if err = errors.Join(err, <-written); err == nil && !bytes.Equal(sent, received) {
+		return fmt.Errorf("%s answered with other bytes", address)
+	}
+	return err
+}
+
+// useSCTP replaces a new TCP socket by an SCTP socket, which the package net cannot make.
+func useSCTP(network, _ string, c syscall.RawConn) error {
+	family := map[string]int{"tcp4": unix.AF_INET, "tcp6": unix.AF_INET6}[network]
+	sctp, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_SCTP)
+	if err != nil {
+		return err
+	}
+	controlErr := c.Control(func(fd uintptr) { err = unix.Dup3(sctp, int(fd), unix.O_CLOEXEC) })
+	return errors.Join(err, controlErr, unix.Close(sctp))
+}
+
+func serveSCTP(t *testing.T, ns lab.Netns) {
+	var listener net.Listener
+	require.NoError(t, ns.Do(func() (err error) {
+		listener, err = (&net.ListenConfig{Control: useSCTP}).Listen(t.Context(), "tcp", fmt.Sprint(":", echoPort))
+		return err
+	}))
+	var server sync.WaitGroup
+	t.Cleanup(server.Wait)
+	context.AfterFunc(t.Context(), func() { _ = listener.Close() })
+	server.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			context.AfterFunc(t.Context(), func() { _ = conn.Close() })
+			server.Go(func() { _, _ = io.Copy(conn, conn) }) // the client notices a failure
+		}
+	})
+}
+
+// checkSCTP relies on the policy "operators": the console may use every port of the shop, and the scanner none.
+func (s *shop) checkSCTP(t *testing.T) {
+	service := []netip.Addr{netip.MustParseAddr("10.96.0.3"), netip.MustParseAddr("fd00:96::3")}
+	for _, addr := range slices.Concat(s.end(t, "api").Addrs, s.end(t, "db").Addrs, service) {
+		address := netip.AddrPortFrom(addr, echoPort).String()
+		eventually(t, func() error {
+			return echo(t.Context(), s.end(t, "console").Netns, net.Dialer{Control: useSCTP}, "tcp", address, 20_000)
+		})
+		s.checkDenied(t, "scanner", types.ProtoSCTP, address)
+	}
+}
+
+// checkDenied expects that a connection by TCP or SCTP fails, and that an agent reports its denial.
+func (s *shop) checkDenied(t *testing.T, from string, proto types.Proto, address string) {
+	client, dialer := s.end(t, from), net.Dialer{Timeout: time.Second}
+	if proto == types.ProtoSCTP {
+		dialer.Control = useSCTP
+	}
+	eventually(t, func() error {
+		recorder, err := probe.Follow(t.Context(), s.agents()...)
+		if err != nil {
+			return err
+		}
+		require.Error(t, echo(t.Context(), client.Netns, dialer, "tcp", address, 1), "%s has reached %s", from, address)
+		denials, _, err := recorder.Stop()
+		for flow := range denials {
+			if flow.Proto == proto && slices.Contains(client.Addrs, flow.Src.Addr()) {
+				return nil
+			}
+		}
+		return errors.Join(err, fmt.Errorf("no agent has denied %s from %s to %s", proto, from, address))
+	})
+}
