@@ -11,7 +11,9 @@ import (
 	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/downgrade"
 	"github.com/weirnet/weir/pkg/api"
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
@@ -67,7 +69,8 @@ func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 			return fmt.Errorf("cleaning up: %w", err)
 		}
 	}
-	errs := []error{announce.WithdrawAll(), hostpolicy.Detach(c.BPFRoot), upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
+	_, hidden := loader.DetachHiddenLinks(c.StateDir, bpf.Root{Path: c.BPFRoot})
+	errs := []error{hidden, announce.WithdrawAll(), hostpolicy.Detach(c.BPFRoot), upkeep.RemovePodLinks(), c.proxyProcess().Remove(), upkeep.RemoveRoutes(route.Table(c.RouteTable))}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err) // the pins stay, because programs may still need them
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/version"
@@ -181,6 +182,11 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 		return nil // stopped while waiting
 	} else if err != nil {
 		return err
+	}
+	if n, err := loader.DetachHiddenLinks(cfg.StateDir, held.root); err != nil {
+		log.Warn("Programs of a former agent may stay attached until the next boot, if a second bpffs hides their pins", "error", err)
+	} else if n > 0 {
+		log.Warn("Detached programs of a former agent whose pins are hidden, probably by a second bpffs", "links", n)
 	}
 	go manageHeap(ctx)
 	rtnl.Keep()
