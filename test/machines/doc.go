@@ -3,9 +3,9 @@
 //
 // # What
 //
-// startGuest boots a guest from the parts that debian.sh caches. A small guest has no systemd,
+// StartGuest boots a guest from the parts that debian.sh caches. A small guest has no systemd,
 // and runs kernel tests that the host has compiled; see runInside. A full guest has systemd,
-// and joins a cluster by kubeadm.
+// and test/kube joins it to a cluster by kubeadm.
 //
 // # Neighbours
 //

@@ -23,15 +23,15 @@ func TestSmallGuests(t *testing.T) {
 	}{{"6.1", "amd64", testing.Short()}, {"6.12", "amd64", testing.Short()}, {"6.12", "arm64", true}} {
 		t.Run(c.kernel+"-"+c.arch, func(t *testing.T) {
 			env := testutils.Kernel(t)
-			cards := make([]card, 8)
+			cards := make([]Card, 8)
 			for i := range cards {
 				cards[i].Tap = fmt.Sprint("tap", i)
 			}
 			if !c.short {
 				cards[7].Model = "vmxnet3"
 			}
-			g := startSmallGuest(t, guestConfig{Netns: env.Netns, Kernel: c.kernel, Arch: c.arch, Cards: cards})
-			g.run(t, "modprobe -a vmxnet3 sctp; modprobe bonding max_bonds=0")
+			g := startSmallGuest(t, GuestConfig{Netns: env.Netns, Kernel: c.kernel, Arch: c.arch, Cards: cards})
+			g.Run(t, "modprobe -a vmxnet3 sctp br_netfilter; modprobe bonding max_bonds=0")
 			for cable := range len(cards) / 2 {
 				g.layCable(t, cable)
 			}
@@ -42,7 +42,7 @@ func TestSmallGuests(t *testing.T) {
 
 // layCable joins a pair of cards, and names them switchN and nodeN. Like a wire, the host passes
 // only whole frames with finished checksums; otherwise the guest would never check one.
-func (g *guest) layCable(t *testing.T, number int) {
+func (g *Guest) layCable(t *testing.T, number int) {
 	cable := fmt.Sprint("cable", number)
 	onHost(t, "ip", "link", "add", cable, "up", "type", "bridge", "ageing_time", "0", "mcast_snooping", "0")
 	t.Cleanup(func() { onHost(t, "ip", "link", "del", cable) })
@@ -50,7 +50,7 @@ func (g *guest) layCable(t *testing.T, number int) {
 		index := 2*number + i
 		onHost(t, "ip", "link", "set", g.config.Cards[index].Tap, "master", cable)
 		onHost(t, "ethtool", "-K", g.config.Cards[index].Tap, "tx", "off")
-		g.run(t, fmt.Sprintf("ip link set eth%d name %s%d", index, end, number))
+		g.Run(t, fmt.Sprintf("ip link set eth%d name %s%d", index, end, number))
 	}
 }
 
@@ -61,7 +61,7 @@ func treePath(t *testing.T, path string) string {
 }
 
 // startSmallGuest starts a guest that sees the source tree, and has the node's programs in its PATH.
-func startSmallGuest(t *testing.T, config guestConfig) *guest {
+func startSmallGuest(t *testing.T, config GuestConfig) *Guest {
 	config.Shares = append(config.Shares, treePath(t, "."))
 	config.Prepare = func(root string) {
 		for name, source := range map[string]string{"weir": "cmd/weir", "weir-agent": "daemon", "weir-proxy": "proxy", "weir-cni": "plugins/weir-cni"} {
@@ -72,7 +72,7 @@ func startSmallGuest(t *testing.T, config guestConfig) *guest {
 			}
 		}
 	}
-	return startGuest(t, config)
+	return StartGuest(t, config)
 }
 
 // compile runs the go command. For another processor it has the flags of a release, to share its build cache.
@@ -85,9 +85,9 @@ func compile(t *testing.T, arch, verb string, args ...string) {
 }
 
 // runInside compiles the tests of any package of the tree, and runs them in a small guest.
-func (g *guest) runInside(t *testing.T, pkg, flags string) {
+func (g *Guest) runInside(t *testing.T, pkg, flags string) {
 	compile(t, g.config.Arch, "test", "-c", "-vet=off", "-tags=machines", "-o", g.file("test"), treePath(t, pkg))
-	out, err := g.try(time.Hour, fmt.Sprintf(`uname -rm; cp /exchange/test /tmp/test; cd %q
+	out, err := g.Try(time.Hour, fmt.Sprintf(`uname -rm; cp /exchange/test /tmp/test; cd %q
 		WEIR_KERNEL_TESTS=1 WEIR_TIMEOUT_FACTOR=%q /tmp/test -test.v -test.failfast %s`, treePath(t, pkg), os.Getenv("WEIR_TIMEOUT_FACTOR"), flags))
 	t.Log(out)
 	require.NoError(t, err)

@@ -11,5 +11,6 @@ mount -t cgroup2 cgroup /sys/fs/cgroup
 mount -t tmpfs -o mode=755 run /run
 chmod 1777 /tmp
 ip link set lo up
+echo 5000000 >/proc/1/timerslack_ns # the short sleeps of Go programs are costly to emulate
 /jobs.sh
 exit # without it the shell would replace itself, and nobody would collect orphans

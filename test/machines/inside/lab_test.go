@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -18,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/client"
@@ -52,7 +50,7 @@ func startShop(t *testing.T) *shop {
 		Agent: agent, Plugin: filepath.Join(filepath.Dir(agent), "weir-cni"), Ready: waitReady(t),
 		AgentFlags: []string{
 			"--routing=vxlan", "--kube-proxy-replacement=full", "--service-cidrs=10.96.0.0/24,fd00:96::/112",
-			"--nodeport-addresses=192.168.0.0/24,fd00:168::/64", "--conntrack-entries=8192",
+			"--nodeport-addresses=192.168.0.0/24,fd00:168::/64", "--conntrack-entries=8192", "--host-policy=enforce", "--host-policy-grace=0",
 		},
 	})
 	require.NoError(t, err)
@@ -140,12 +138,6 @@ func restart(t *testing.T, node *lab.Lab, flags ...string) {
 	require.NoError(t, node.StopAgent())
 	node.Record.AgentArgs = append(node.Record.AgentArgs, flags...)
 	require.NoError(t, node.StartReady(waitReady(t)))
-}
-
-// warnings returns all that "weir status" complains of.
-func warnings(t *testing.T, agent *client.Client) ([]gen.Component, error) {
-	status, err := agent.Status(t.Context())
-	return slices.DeleteFunc(status.Components, func(c gen.Component) bool { return c.State == gen.StateOk }), err
 }
 
 func isLinux61(t *testing.T) bool {

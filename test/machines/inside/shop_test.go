@@ -2,10 +2,7 @@
 
 package inside
 
-import (
-	"fmt"
-	"testing"
-)
+import "testing"
 
 // With -short, only the tunnel over virtio is tested.
 func TestTheShop(t *testing.T) {
@@ -14,9 +11,10 @@ func TestTheShop(t *testing.T) {
 		t.Run("virtio", func(t *testing.T) {
 			s.connect(t, virtio, virtio)
 			s.checkTraffic(t)
-			t.Run("status", s.checkStatus)
+			t.Run("host policy", s.checkHostPolicy)
 			if !testing.Short() {
 				t.Run("checksum offload on and off", s.checkOffloads)
+				t.Run("a second bpffs leaves no duplicates", s.checkSecondBPFFS)
 			}
 		})
 		if !testing.Short() {
@@ -64,16 +62,5 @@ func (s *shop) checkTraffic(t *testing.T) {
 	t.Run("table", s.checkTable)
 	t.Run("HTTP and DNS rules", s.checkHTTPAndDNS)
 	t.Run("SCTP", s.checkSCTP)
-}
-
-func (s *shop) checkStatus(t *testing.T) {
-	for _, agent := range s.agents() {
-		eventually(t, func() error {
-			list, err := warnings(t, agent)
-			if len(list) > 0 {
-				return fmt.Errorf("the agent warns: %+v", list)
-			}
-			return err
-		})
-	}
+	t.Run("status", s.checkStatus)
 }

@@ -93,17 +93,14 @@ func nodePorts(hosts ...string) (addresses []string) {
 	return addresses
 }
 
-// checkEcho sends a datagram, a fragmented one, and enough TCP for segmentation offload.
+// checkEcho sends enough UDP for fragments, and enough TCP for segmentation offload.
 func checkEcho(t *testing.T, from lab.Source, addresses ...string) {
 	t.Helper()
 	for _, address := range addresses {
-		for _, c := range []struct {
-			network string
-			size    int
-		}{{"udp", 100}, {"tcp", 100_000}, {"udp", 3000}} {
+		for network, size := range map[string]int{"udp": 3000, "tcp": 100_000} {
 			eventually(t, func() error {
-				if err := echo(t.Context(), from.Netns, net.Dialer{}, c.network, address, c.size); err != nil {
-					return fmt.Errorf("%d bytes from %s: %w", c.size, from.Name, err)
+				if err := echo(t.Context(), from.Netns, net.Dialer{}, network, address, size); err != nil {
+					return fmt.Errorf("%s: %w", from.Name, err)
 				}
 				return nil
 			})
@@ -111,6 +108,7 @@ func checkEcho(t *testing.T, from lab.Source, addresses ...string) {
 	}
 }
 
+// echo expects a short message back, and then one of the given size.
 func echo(ctx context.Context, from lab.Netns, dialer net.Dialer, network, address string, size int) error {
 	dialer.Deadline = time.Now().Add(scaled(answerTime))
 	var conn net.Conn
@@ -125,6 +123,13 @@ func echo(ctx context.Context, from lab.Netns, dialer net.Dialer, network, addre
 	if err := conn.SetDeadline(dialer.Deadline); err != nil {
 		return err
 	}
+	if err := exchange(conn, 100); err != nil {
+		return err
+	}
+	return exchange(conn, size)
+}
+
+func exchange(conn net.Conn, size int) error {
 	sent, received := make([]byte, size), make([]byte, size)
 	rand.Read(sent)
 	written := make(chan error)
@@ -132,9 +137,9 @@ func echo(ctx context.Context, from lab.Netns, dialer net.Dialer, network, addre
 		_, err := conn.Write(sent)
 		written <- err
 	}()
-	_, err = io.ReadFull(conn, received)
+	_, err := io.ReadFull(conn, received)
 	if err = errors.Join(err, <-written); err == nil && !bytes.Equal(sent, received) {
-		return fmt.Errorf("%s answered with other bytes", address)
+		return fmt.Errorf("%s answered with other bytes", conn.RemoteAddr())
 	}
 	return err
 }
@@ -179,28 +184,35 @@ func (s *shop) checkSCTP(t *testing.T) {
 		eventually(t, func() error {
 			return echo(t.Context(), s.end(t, "console").Netns, net.Dialer{Control: useSCTP}, "tcp", address, 20_000)
 		})
-		s.checkDenied(t, "scanner", types.ProtoSCTP, address)
+		eventually(t, func() error {
+			err := s.expectDenial(t, "scanner", types.ProtoSCTP, address)
+			require.NotErrorIs(t, err, errPassed)
+			return err
+		})
 	}
 }
 
-// checkDenied expects that a connection by TCP or SCTP fails, and that an agent reports its denial.
-func (s *shop) checkDenied(t *testing.T, from string, proto types.Proto, address string) {
-	client, dialer := s.end(t, from), net.Dialer{Timeout: time.Second}
+var errPassed = errors.New("the connection has passed")
+
+// expectDenial returns nil if a connection by TCP or SCTP fails, and an agent reports its denial.
+func (s *shop) expectDenial(t *testing.T, from string, proto types.Proto, address string) error {
+	client, dialer := s.end(t, from), net.Dialer{Timeout: scaled(time.Second)}
 	if proto == types.ProtoSCTP {
 		dialer.Control = useSCTP
 	}
-	eventually(t, func() error {
-		recorder, err := probe.Follow(t.Context(), s.agents()...)
-		if err != nil {
-			return err
+	recorder, err := probe.Follow(t.Context(), s.agents()...)
+	if err != nil {
+		return err
+	}
+	echoErr := echo(t.Context(), client.Netns, dialer, "tcp", address, 1)
+	denials, _, err := recorder.Stop()
+	if echoErr == nil {
+		return fmt.Errorf("%s to %s: %w", from, address, errPassed)
+	}
+	for flow := range denials {
+		if flow.Proto == proto && slices.Contains(client.Addrs, flow.Src.Addr()) {
+			return nil
 		}
-		require.Error(t, echo(t.Context(), client.Netns, dialer, "tcp", address, 1), "%s has reached %s", from, address)
-		denials, _, err := recorder.Stop()
-		for flow := range denials {
-			if flow.Proto == proto && slices.Contains(client.Addrs, flow.Src.Addr()) {
-				return nil
-			}
-		}
-		return errors.Join(err, fmt.Errorf("no agent has denied %s from %s to %s", proto, from, address))
-	})
+	}
+	return errors.Join(err, fmt.Errorf("no agent has denied %s from %s: %w", proto, from, echoErr))
 }

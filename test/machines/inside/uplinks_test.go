@@ -45,6 +45,7 @@ func (s *shop) installCards(t *testing.T) {
 		sh(t, "/proc/1/ns/net", fmt.Sprintf("ip link set node%d netns %s; ip link set switch%[1]d netns %[3]s", cable, node.Node(), s.Node()))
 	}
 	sh(t, s.Node(), "ip link del n1; ip link del n2; ip link set switch2 master fabric up")
+	sh(t, s.Node(), "echo 0 | tee /proc/sys/net/bridge/bridge-nf-call-*") // only nodes have br_netfilter
 	sh(t, s.n2.Node(), configure("node2", 2))
 }
 

@@ -23,7 +23,8 @@ import (
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
-type guestConfig struct {
+// GuestConfig describes a guest. Netns and Kernel are required.
+type GuestConfig struct {
 	Netns     *testutils.Netns  // where QEMU and the taps are
 	Kernel    string            // "6.1" or "6.12"
 	Arch      string            // "amd64" (default) or "arm64"
@@ -31,13 +32,13 @@ type guestConfig struct {
 	Packages  []string          // beside those in assemble.sh
 	MemoryMiB int               // default: 2048
 	CPUs      int               // default: 1
-	Cards     []card            // eth0, eth1 and so on; list virtio cards first
+	Cards     []Card            // eth0, eth1 and so on; list virtio cards first
 	Shares    []string          // folders of the host, read-only at the same path; the guest caches their files
 	Prepare   func(root string) // changes the guest's files before they become its disk
 }
 
-// card is a network card. Its tap is made unless it exists, and outlives a reboot.
-type card struct {
+// Card is a network card. Its tap is made unless it exists, and outlives a reboot.
+type Card struct {
 	Tap   string
 	Model string // a device of QEMU; default: virtio-net-pci
 }
@@ -47,9 +48,9 @@ func cardMAC(tap string) string {
 	return append(net.HardwareAddr{0x52, 0x54}, sum[:4]...).String()
 }
 
-// guest is a running machine with a disk of its own.
-type guest struct {
-	config guestConfig
+// Guest is a running machine with a disk of its own.
+type Guest struct {
+	config GuestConfig
 	dir    string // writable on both sides; /exchange in the guest
 	jobs   *os.File
 	lastID atomic.Int64
@@ -62,17 +63,18 @@ type guest struct {
 
 var errPoweredOff = errors.New("the guest is off")
 
-// scaled multiplies a time limit by WEIR_TIMEOUT_FACTOR.
-func scaled(limit time.Duration) time.Duration {
+// Scaled multiplies a time limit by WEIR_TIMEOUT_FACTOR.
+func Scaled(limit time.Duration) time.Duration {
 	factor, _ := strconv.Atoi(os.Getenv("WEIR_TIMEOUT_FACTOR"))
 	return limit * time.Duration(max(factor, 1))
 }
 
-// startGuest returns when the guest takes commands. The guest ends with the test.
-func startGuest(t *testing.T, config guestConfig) *guest {
+// StartGuest returns when the guest takes commands. The guest ends with the test.
+// The test must be in a folder directly below test/.
+func StartGuest(t *testing.T, config GuestConfig) *Guest {
 	t.Helper()
 	config.Arch = cmp.Or(config.Arch, "amd64")
-	g := &guest{config: config, dir: t.TempDir()}
+	g := &Guest{config: config, dir: t.TempDir()}
 	g.makeDisk(t)
 	for _, c := range config.Cards {
 		g.makeTap(t, c.Tap)
@@ -93,12 +95,12 @@ func startGuest(t *testing.T, config guestConfig) *guest {
 	return g
 }
 
-func (g *guest) file(name string) string { return filepath.Join(g.dir, name) }
+func (g *Guest) file(name string) string { return filepath.Join(g.dir, name) }
 
 // onHost runs a command that must succeed. It also works during a test's cleanup.
 func onHost(t *testing.T, command ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), scaled(time.Hour))
+	ctx, cancel := context.WithTimeout(context.Background(), Scaled(time.Hour))
 	defer cancel()
 	out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
 	if err != nil {
@@ -107,9 +109,9 @@ func onHost(t *testing.T, command ...string) string {
 	return string(out)
 }
 
-func (g *guest) makeDisk(t *testing.T) {
+func (g *Guest) makeDisk(t *testing.T) {
 	t.Helper()
-	assemble := []string{"./assemble.sh", g.dir, g.config.Arch, g.config.Kernel}
+	assemble := []string{"../machines/assemble.sh", g.dir, g.config.Arch, g.config.Kernel}
 	if g.config.Systemd {
 		assemble = append(assemble, "system", "systemd-sysv", "udev", "dbus")
 	} else {
@@ -129,7 +131,7 @@ func inFirstNetns(command ...string) []string {
 	return append([]string{"nsenter", "--net", "--target", strconv.Itoa(os.Getppid())}, command...)
 }
 
-func (g *guest) makeTap(t *testing.T, name string) {
+func (g *Guest) makeTap(t *testing.T, name string) {
 	t.Helper()
 	g.config.Netns.Do(t, func() {
 		if _, err := net.InterfaceByName(name); err == nil {
@@ -141,7 +143,7 @@ func (g *guest) makeTap(t *testing.T, name string) {
 	})
 }
 
-func (g *guest) commandLine() []string {
+func (g *Guest) commandLine() []string {
 	// The vector and string instructions of newer processors are slow to emulate.
 	machine, console := "qemu-system-x86_64 -cpu Nehalem,+rdrand", "ttyS0"
 	if g.config.Arch == "arm64" {
@@ -170,7 +172,7 @@ func (g *guest) commandLine() []string {
 	return args
 }
 
-func (g *guest) boot(t *testing.T) {
+func (g *Guest) boot(t *testing.T) {
 	t.Helper()
 	log, err := os.Create(g.file("qemu.log"))
 	if err != nil {
@@ -201,13 +203,13 @@ func (g *guest) boot(t *testing.T) {
 		t.Fatalf("booting Linux %s: %v", g.config.Kernel, err)
 	}
 	for i, dir := range g.config.Shares {
-		g.run(t, fmt.Sprintf("mkdir -p %q; mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 share%d %[1]q", dir, i))
+		g.Run(t, fmt.Sprintf("mkdir -p %q; mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 share%d %[1]q", dir, i))
 	}
 }
 
 // waitForJob waits for the exit status that guest/jobs.sh writes.
-func (g *guest) waitForJob(job string, limit time.Duration) error {
-	timeout := time.After(scaled(limit))
+func (g *Guest) waitForJob(job string, limit time.Duration) error {
+	timeout := time.After(Scaled(limit))
 	for {
 		text, _ := os.ReadFile(g.file(job + ".status")) // missing while the job runs
 		if status, complete := strings.CutSuffix(string(text), "\n"); complete {
@@ -220,14 +222,14 @@ func (g *guest) waitForJob(job string, limit time.Duration) error {
 		case <-g.off:
 			return errPoweredOff
 		case <-timeout:
-			return fmt.Errorf("not done after %v; on a slow host, set WEIR_TIMEOUT_FACTOR=3", scaled(limit))
+			return fmt.Errorf("not done after %v; on a slow host, set WEIR_TIMEOUT_FACTOR=3", Scaled(limit))
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
 
-// try runs a script with sh -e in the guest, and returns both its outputs. It scales the limit.
-func (g *guest) try(limit time.Duration, script string) (string, error) {
+// Try runs a script with sh -e in the guest, and returns both its outputs. It scales the limit.
+func (g *Guest) Try(limit time.Duration, script string) (string, error) {
 	job := fmt.Sprint("job", g.lastID.Add(1))
 	if err := os.WriteFile(g.file(job), []byte(script), 0o600); err != nil {
 		return "", err
@@ -240,44 +242,44 @@ func (g *guest) try(limit time.Duration, script string) (string, error) {
 	return string(out), cmp.Or(err, readErr)
 }
 
-// run is try for a script that must succeed.
-func (g *guest) run(t *testing.T, script string) string {
+// Run is Try for a script that must succeed.
+func (g *Guest) Run(t *testing.T, script string) string {
 	t.Helper()
-	out, err := g.try(15*time.Minute, script)
+	out, err := g.Try(15*time.Minute, script)
 	if err != nil {
 		t.Fatalf("in the guest: %s: %v\n%s", script, err, out)
 	}
 	return out
 }
 
-// reboot lets systemd shut the guest down, and boots it again.
-func (g *guest) reboot(t *testing.T) {
+// Reboot lets systemd shut the guest down, and boots it again.
+func (g *Guest) Reboot(t *testing.T) {
 	t.Helper()
-	out, err := g.try(15*time.Minute, "systemctl reboot") // the shutdown may end this job
+	out, err := g.Try(15*time.Minute, "systemctl reboot") // the shutdown may end this job
 	select {
 	case <-g.off:
-	case <-time.After(scaled(15 * time.Minute)):
+	case <-time.After(Scaled(15 * time.Minute)):
 		t.Fatalf("the guest did not shut down; systemctl reboot: %v\n%s", err, out)
 	}
 	g.boot(t)
 }
 
-// cutPower loses all that the guest has not sent to its disk, and boots it again.
-func (g *guest) cutPower(t *testing.T) {
+// CutPower loses all that the guest has not sent to its disk, and boots it again.
+func (g *Guest) CutPower(t *testing.T) {
 	t.Helper()
 	g.kill()
 	g.boot(t)
 }
 
-func (g *guest) kill() {
+func (g *Guest) kill() {
 	if g.qemu != nil {
 		_ = g.qemu.Process.Kill() // it may have ended
 		<-g.off
 	}
 }
 
-// setCarrier plugs or pulls the cable of a card that is up, and waits until the guest has noticed.
-func (g *guest) setCarrier(t *testing.T, index int, up bool) {
+// SetCarrier plugs or pulls the cable of a card that is up, and waits until the guest has noticed.
+func (g *Guest) SetCarrier(t *testing.T, index int, up bool) {
 	t.Helper()
 	state, carrier := "off", 0
 	if up {
@@ -286,5 +288,5 @@ func (g *guest) setCarrier(t *testing.T, index int, up bool) {
 	if _, err := fmt.Fprintf(g.monitor, "set_link eth%d %s\n", index, state); err != nil {
 		t.Fatal(err)
 	}
-	g.run(t, fmt.Sprintf("until grep -q %d /sys/class/net/eth%d/carrier; do sleep 1; done", carrier, index))
+	g.Run(t, fmt.Sprintf("until grep -q %d /sys/class/net/eth%d/carrier; do sleep 1; done", carrier, index))
 }
