@@ -26,10 +26,10 @@ DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-c
 DEBS += systemd runc mmdebstrap rpm zip
 # The upstream specs of Services need more options than those of busybox.
 DEBS += netcat-openbsd wget
-# make kernels starts older kernels in an emulator.
-DEBS += qemu-system-x86 xz-utils
+# make kernels and make machines start older kernels in an emulator.
+DEBS += qemu-system-x86 xz-utils kmod e2fsprogs
 
-.PHONY: package go fresh race kernels
+.PHONY: package go fresh race kernels machines small-machines
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube conformance day lint generate
 .PHONY: soak-l7 soak-modes fuzz
 .PHONY: check release bpffs build-debs npm objects node-binaries
@@ -101,6 +101,7 @@ soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that rep
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
 	@$(MAKE) conformance
+	@$(MAKE) machines
 	@test/kube/programs.sh metallb
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -timeout 1h -run ^TestMetalLB ./pkg/service/nodetest
 	@$(MAKE) fresh
@@ -145,6 +146,13 @@ fresh: debs ## run make demo in bare Debian 12 and 13, as a new user does (root)
 kernels: debs objects ## load all BPF programs on Linux 6.1 and 6.12, or on RELEASES, in QEMU (root)
 	@GO=$(GO) test/kernels/boot.sh $(RELEASES)
 
+small-machines: debs node-binaries ## send packets on stock kernels and emulated cards, in QEMU; GUEST=6.1-amd64 chooses one, FORM=short only virtio (root)
+	@install/debs.sh $(if $(findstring amd64,$(GUEST)),,qemu-system-arm)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags machines -count=1 -v -timeout 4h $(if $(filter short,$(FORM)),-short) -run "/$(GUEST)" ./test/machines
+
+machines: small-machines kube image ## small-machines, and the chart on a guest with systemd and kubeadm, through a reboot and a power cut (root)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube,machines -count=1 -v -timeout 4h -run ^TestKubeadm ./test/kube
+
 kube: debs ## install Kubernetes, and build containerd, the upstream NetworkPolicy specs and the workloads of make day, all outside the tree
 	@test/kube/programs.sh node
 
@@ -159,7 +167,7 @@ day: kube image ## 20 minutes of load, rollouts, an upgrade and a reboot on two 
 
 lint: go npm ## gofmt, go vet, architecture; on new files also golangci-lint, shellcheck, ESLint and tsc
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	@$(GO) vet -tags kube ./...
+	@$(GO) vet -tags kube,machines ./...
 	@$(GO) vet -tags faults ./pkg/fault
 	@$(GO) test ./pkg/arch
 	@GO=$(GO) test/lint/lint.sh

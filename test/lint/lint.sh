@@ -30,7 +30,7 @@ lint_go() (
 		git diff --no-index --no-color --no-ext-diff --src-prefix=a/ --dst-prefix=b/ /dev/null "${file#"$1"/}"
 		packages+=("$(dirname "$file")")
 	done < <(printf %s "${go_files[$1]}") >"$work/patch"
-	"$linter" run --no-config --default=standard --build-tags=kube,soak --new-from-patch="$work/patch" \
+	"$linter" run --no-config --default=standard --build-tags=kube,soak,machines --new-from-patch="$work/patch" \
 		--max-issues-per-linter=0 --max-same-issues=0 --show-stats=false --allow-serial-runners --timeout=30m "${packages[@]}"
 )
 

@@ -17,5 +17,5 @@
 //
 // # Try it
 //
-//	make machines GUEST=Small/6.12
+//	make small-machines GUEST=6.12-amd64
 package inside
