@@ -12,9 +12,9 @@ boot() {
 	local kernel flags=
 	kernel=$(../machines/debian.sh kernel amd64 "$1")
 	[ "$1" != 6.1 ] || flags=-netfilter=false
-	timeout --foreground 10m qemu-system-x86_64 -accel tcg -cpu max -m 1G -nodefaults -display none -no-reboot -serial "file:$work/$1.log" \
-		-kernel "$kernel/vmlinuz" -initrd "$work/initrd" -append "console=ttyS0 loglevel=1 panic=-1 mitigations=off cryptomgr.notests -- $flags" ||
-		echo "Linux $1: QEMU failed, or did not end in 10 minutes"
+	timeout --foreground $((10 * ${WEIR_TIMEOUT_FACTOR:-1}))m qemu-system-x86_64 -accel tcg -cpu Nehalem,+rdrand -m 1G -nodefaults -display none -no-reboot -serial "file:$work/$1.log" \
+		-kernel "$kernel/vmlinuz" -initrd "$work/initrd" -append "console=ttyS0 loglevel=1 panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0 -- $flags" ||
+		echo "Linux $1: QEMU failed, or did not end in time; on a slow host, set WEIR_TIMEOUT_FACTOR=3"
 	sed "s/\r//; s/^/Linux $1: /" "$work/$1.log"
 	grep -q '^passed: ' "$work/$1.log" || { echo "Linux $1: FAILED"; return 1; }
 }
