@@ -1,6 +1,7 @@
 package policymap
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -88,15 +89,14 @@ func (a *kernelArray) filled() (own, strays []uint32, err error) {
 	last := a.m.MaxEntries() - 1
 	ids := make([]ebpf.MapID, last+1)
 	// Before Linux 6.14 a batch fails at an empty slot.
-	batched := bpf.Each(a.m, func(slot uint32, id ebpf.MapID) { ids[slot] = id }) == nil
-	holders := map[ebpf.MapID]int{}
-	for slot := range ids {
-		if !batched {
-			if ids[slot], err = a.id(uint32(slot)); err != nil {
-				return nil, nil, err
-			}
+	if bpf.Each(a.m, func(slot uint32, id ebpf.MapID) { ids[slot] = id }) != nil {
+		if err := readSlots(ids, a.id); err != nil {
+			return nil, nil, err
 		}
-		holders[ids[slot]]++
+	}
+	holders := map[ebpf.MapID]int{}
+	for _, id := range ids {
+		holders[id]++
 	}
 	for slot, id := range ids[:last] {
 		switch {
@@ -111,6 +111,25 @@ func (a *kernelArray) filled() (own, strays []uint32, err error) {
 		}
 	}
 	return own, strays, nil
+}
+
+// slotReaders lookups run at once. Before Linux 6.8 each lookup in an array of maps waits for a grace
+// period, so all slots in turn would take two minutes. Concurrent lookups share their wait.
+const slotReaders = 128
+
+// readSlots fills ids, by slot.
+func readSlots(ids []ebpf.MapID, lookup func(slot uint32) (ebpf.MapID, error)) error {
+	var readers sync.WaitGroup
+	errs := make([]error, slotReaders)
+	for i := range errs {
+		readers.Go(func() {
+			for slot := i; slot < len(ids) && errs[i] == nil; slot += slotReaders {
+				ids[slot], errs[i] = lookup(uint32(slot))
+			}
+		})
+	}
+	readers.Wait()
+	return cmp.Or(errs...)
 }
 
 // id is the kernel's id of a slot's map; 0 if there is none.
