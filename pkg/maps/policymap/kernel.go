@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/cilium/ebpf"
 
@@ -89,7 +90,7 @@ func (a *kernelArray) filled() (own, strays []uint32, err error) {
 	last := a.m.MaxEntries() - 1
 	ids := make([]ebpf.MapID, last+1)
 	// Before Linux 6.14 a batch fails at an empty slot.
-	if bpf.Each(a.m, func(slot uint32, id ebpf.MapID) { ids[slot] = id }) != nil {
+	if a.lookupsWait() || bpf.Each(a.m, func(slot uint32, id ebpf.MapID) { ids[slot] = id }) != nil {
 		if err := readSlots(ids, a.id); err != nil {
 			return nil, nil, err
 		}
@@ -111,6 +112,14 @@ func (a *kernelArray) filled() (own, strays []uint32, err error) {
 		}
 	}
 	return own, strays, nil
+}
+
+// lookupsWait reports whether a lookup is so slow that a batch, which makes them in turn, would take
+// seconds. Only the time tells; a wrong "true" costs some milliseconds.
+func (a *kernelArray) lookupsWait() bool {
+	began := time.Now()
+	_, err := a.id(0)
+	return err != nil || time.Since(began) > 200*time.Microsecond
 }
 
 // slotReaders lookups run at once. Before Linux 6.8 each lookup in an array of maps waits for a grace
