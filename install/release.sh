@@ -21,6 +21,8 @@ unset "${!GO@}"
 eval "$settings"
 GOTOOLCHAIN=go$(sed -n 's/^go //p' go.mod)
 export GO=$go GOENV=off GOWORK=off GOTOOLCHAIN
+# Without cgo, the programs run with any C library. The generators get the same flags, so no package is compiled twice.
+export CGO_ENABLED=0 GOFLAGS=-trimpath
 for platform in "$@"; do
 	"$go" tool dist list | tr / - | grep -Fx -- "$platform" >/dev/null || { echo "Go has no platform '$platform'; write it as in PLATFORMS=linux-arm64" >&2 && exit 2; }
 done
@@ -31,9 +33,8 @@ files=$work/files
 mkdir "$files"
 stamp="-X github.com/weirnet/weir/pkg/version.stamp=$version"
 
-# Without cgo, the programs run with any C library.
 build() {
-	CGO_ENABLED=0 GOOS=$system GOARCH=$processor "$go" build -C "$work/source" -trimpath -buildvcs=true -ldflags "-s -w $stamp" -o "$bin/$1" "$2"
+	GOOS=$system GOARCH=$processor "$go" build -C "$work/source" -buildvcs=true -ldflags "-s -w $stamp" -o "$bin/$1" "$2"
 }
 
 # stage_image collects the files of the image for one processor.

@@ -40,7 +40,7 @@ func TestTheReleasedImageIsReproducibleAndRuns(t *testing.T) {
 	const podman = "podman --root /run/podman-images --storage-driver vfs --cgroup-manager cgroupfs --events-backend none --runtime crun "
 	m.sh(podman + "load --input image.tar")
 	for _, run := range []string{
-		"./ctr run --rm --cgroup= " + image + " weir",
+		"./ctr run --rm --cgroup= --cpu-shares 0 " + image + " weir",
 		podman + "run --rm --pull never --network none --cgroups disabled --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 " + image,
 	} {
 		assert.Regexp(t, `(?s)weir version 1\.2\.3\ncommit \w{40}\n.*weir-agent version 1\.2\.3\n`, m.sh(run+" sh -ec 'weir --version; weir-agent-etcd version'"))
