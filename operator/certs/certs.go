@@ -53,6 +53,25 @@ func (f files) renew(names []string, now time.Time) error {
 	if err == nil && !due(old.Leaf, now) && old.Leaf.CheckSignatureFrom(ca.Leaf) == nil && !slices.ContainsFunc(names, lacks) {
 		return nil
 	}
+	key, err := f.newKey("tls")
+	if err != nil {
+		return err
+	}
+	return f.sign("tls", template(names, now), key, ca)
+}
+
+// SelfSigned returns a certificate for a DNS name or an IP address, and its key, both in PEM. It is valid for a year.
+func SelfSigned(host string) (certificate, key []byte, err error) {
+	f, c := files{}, template([]string{host}, time.Now())
+	signer, err := f.newKey("tls")
+	if err != nil {
+		return nil, nil, err
+	}
+	err = f.sign("tls", c, signer, tls.Certificate{Leaf: c, PrivateKey: signer})
+	return []byte(f["tls.crt"]), []byte(f["tls.key"]), err
+}
+
+func template(names []string, now time.Time) *x509.Certificate {
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: names[0]}, NotBefore: now.Add(-clockSkew), NotAfter: now.Add(year),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -64,11 +83,7 @@ func (f files) renew(names []string, now time.Time) error {
 			c.DNSNames = append(c.DNSNames, name)
 		}
 	}
-	key, err := f.newKey("tls")
-	if err != nil {
-		return err
-	}
-	return f.sign("tls", c, key, ca)
+	return c
 }
 
 // authority makes the authority if there is none, and extends it if it is due and was made here.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -31,13 +32,9 @@ var files embed.FS
 // established or the context ends. It leaves a CRD without a schema number as it is. A failure
 // with one CRD does not keep the others from being installed.
 func Ensure(ctx context.Context, client dynamic.Interface, group string) error {
-	entries, err := files.ReadDir(".")
+	all, err := readAll()
 	errs := []error{err}
-	for _, e := range entries {
-		crd, err := read(e.Name())
-		if err != nil {
-			return err
-		}
+	for _, crd := range all {
 		if !strings.HasSuffix(crd.GetName(), "."+group) {
 			continue
 		}
@@ -47,6 +44,20 @@ func Ensure(ctx context.Context, client dynamic.Interface, group string) error {
 	}
 	return errors.Join(errs...)
 }
+
+// readAll parses the files only once, because on a busy node that can use up the time of an
+// attempt. Callers must not change the objects.
+var readAll = sync.OnceValues(func() (all []*unstructured.Unstructured, err error) {
+	entries, err := files.ReadDir(".")
+	for _, e := range entries {
+		crd, err := read(e.Name())
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, crd)
+	}
+	return all, err
+})
 
 func read(file string) (*unstructured.Unstructured, error) {
 	text, err := files.ReadFile(file)
@@ -68,6 +79,7 @@ func ensure(ctx context.Context, crds dynamic.ResourceInterface, want *unstructu
 	case !older(have, want):
 		return nil
 	default:
+		want = want.DeepCopy()
 		want.SetResourceVersion(have.GetResourceVersion())
 		options.Force = true
 	}

@@ -11,6 +11,11 @@ import (
 	"github.com/weirnet/weir/pkg/policy/api"
 )
 
+func TestARepeatedCheckParsesNoFile(t *testing.T) {
+	allocations := testing.AllocsPerRun(1, func() { require.NoError(t, Ensure(t.Context(), nil, "example.test")) })
+	require.Less(t, allocations, 100.0)
+}
+
 func TestTheSchemasAcceptEverySupportedFieldAndPruneNothing(t *testing.T) {
 	const stale = "%s; run go generate ./operator/crds"
 	var walk func(path string, node any, typ reflect.Type)

@@ -16,12 +16,11 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/util/cert"
+
+	"github.com/weirnet/weir/operator/certs"
 )
 
-const (
-	lifetime    = 365 * 24 * time.Hour
-	renewBefore = lifetime / 3
-)
+const renewBefore = 365 * 24 * time.Hour / 3
 
 var (
 	secrets        = schema.GroupVersionResource{Version: "v1", Resource: "secrets"}
@@ -87,7 +86,7 @@ func (c *Certificates) syncSecret(ctx context.Context, host string) (pair tls.Ce
 	}
 	pair, err = tls.X509KeyPair(data("tls.crt"), data("tls.key"))
 	if err != nil || time.Until(pair.Leaf.NotAfter) < renewBefore || pair.Leaf.VerifyHostname(host) != nil {
-		chain, key, err := cert.GenerateSelfSignedCertKeyWithOptions(cert.SelfSignedCertKeyOptions{Host: host, MaxAge: lifetime})
+		chain, key, err := certs.SelfSigned(host) // not client-go's, whose RSA keys can outlast ctx on a busy node
 		if err != nil {
 			return pair, "", err
 		}
