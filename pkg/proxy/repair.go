@@ -6,12 +6,16 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/sysctl"
 )
 
-// Intact reports whether the proxy's link is up and has its program, and the listener is pinned.
+// Intact reports whether the proxy's link is up, accepts its packets and has its program, and the listener is pinned.
 func (h Host) Intact() bool {
 	device, err := link.ByIndex(h.Maps.L7().Proxy.Device())
 	if err != nil || !device.Up || !device.NoARP {
+		return false
+	}
+	if sysctl.StrictRPFilter(device.Name) { // udev applies sysctl.d to a new link, after the agent has set it up
 		return false
 	}
 	programs, _ := attach.Query(device.Index) // none after an error

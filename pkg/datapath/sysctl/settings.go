@@ -56,6 +56,14 @@ func VethSettings(ifname, allRPFilter string, ipv4, ipv6 bool) []Setting {
 	return out
 }
 
+// StrictRPFilter reports whether the reverse path filter of a link is strict.
+func StrictRPFilter(ifname string) bool {
+	c := &Changes{root: procSys}
+	all, _ := c.read(allRPFilter) // empty after an error
+	own, _ := c.read(conf("ipv4", ifname, "rp_filter"))
+	return max(all, own) == "1"
+}
+
 // RepairVeth reverts the settings of a host side that would cost its pod packets, and returns
 // them. Harmless values stay, because udev sets its own on every new link.
 func RepairVeth(ifname string, ipv4, ipv6 bool) (restored []Change, err error) {
