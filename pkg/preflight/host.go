@@ -56,7 +56,7 @@ func (h host) value(path string) string { return value(filepath.Join(h.root, pat
 func (h host) checks() []check {
 	return []check{
 		{"rp_filter", h.rpFilter},
-		{"systemd-networkd", h.ifRunning("systemd-network", networkd)},
+		{"systemd-networkd", h.ifRunning("systemd-network", h.networkd)},
 		{"systemd-udevd", h.ifRunning("systemd-udevd", udevd)},
 		{"NetworkManager", h.ifRunning("NetworkManager", networkManager)},
 		{"firewalld", h.ifRunning("firewalld", h.firewalld)},
@@ -104,7 +104,7 @@ func (h host) rpFilter(_ context.Context, r *Result) error {
 	return err
 }
 
-func networkd(files tree, r *Result) error {
+func (h host) networkd(files tree, r *Result) error {
 	r.Seen = "it leaves Weir's routes and links alone"
 	s, err := files.settings("systemd/networkd.conf", "systemd/networkd.conf.d/*.conf")
 	if err != nil {
@@ -113,6 +113,10 @@ func networkd(files tree, r *Result) error {
 	if isTrue(cmp.Or(s["[Network]ManageForeignRoutes"], "yes")) {
 		r.warn("systemd-networkd deletes Weir's routes when it configures a link (ManageForeignRoutes); packets are lost until the agent has restored them",
 			writeCommand("/etc/systemd/networkd.conf.d/weir.conf", "[Network]", "ManageForeignRoutes=no")+" && systemctl restart systemd-networkd")
+	}
+	if h.Tunnel && isTrue(cmp.Or(s["[Network]ManageForeignRoutingPolicyRules"], "yes")) {
+		r.warn("systemd-networkd deletes the tunnel's routing rules when it configures a link (ManageForeignRoutingPolicyRules); pods may not reach other nodes until the agent has restored them",
+			writeCommand("/etc/systemd/networkd.conf.d/weir-tunnel.conf", "[Network]", "ManageForeignRoutingPolicyRules=no")+" && systemctl restart systemd-networkd")
 	}
 	path, s, err := firstMatch(files, "*.network")
 	if path != "" && !isTrue(s["[Link]Unmanaged"]) {

@@ -103,6 +103,15 @@ func TestAStrictFilterBesideTheTunnel(t *testing.T) {
 	}
 }
 
+func TestNetworkdMustLeaveTheRulesOfTheTunnel(t *testing.T) {
+	for setting, want := range map[string]int{"": 1, "ManageForeignRoutingPolicyRules=no": 0} {
+		root := fakeHost(t, "systemd-network", "node", files{"etc/systemd/networkd.conf": "[Network]\nManageForeignRoutes=no\n" + setting})
+		var r Result
+		require.NoError(t, Node{Tunnel: true}.host(root).networkd(tree(root), &r))
+		require.Len(t, r.Problems, want)
+	}
+}
+
 func TestADaemonOfAnotherNamespaceDoesNotCount(t *testing.T) {
 	require.Empty(t, problems(t, fakeHost(t, "firewalld", "other", files{})))
 }

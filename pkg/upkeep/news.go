@@ -10,7 +10,7 @@ type Topic int
 
 // The topics.
 const (
-	TopicNetwork Topic = iota + 1 // links, addresses, routes, IPv4 rules, queueing disciplines
+	TopicNetwork Topic = iota + 1 // links, addresses, routes, routing rules, queueing disciplines
 	TopicFilter                   // the packet filter
 )
 

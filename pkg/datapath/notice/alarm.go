@@ -20,7 +20,7 @@ type Damage uint8
 const (
 	Hooks Damage = 1 << iota // filters or qdiscs of a link
 	Link                     // state of a link, or a host route through it
-	Node                     // addresses, other routes, forwarding
+	Node                     // addresses, other routes, routing rules, forwarding
 	Rules                    // nftables
 	Files                    // pins and configuration files; no Listener reports these
 )
@@ -40,7 +40,7 @@ type Listener struct {
 	lost   Damage // to report after an overflow
 }
 
-// ListenNetwork listens for damage to hooks, links, addresses, forwarding, and the routes of a protocol.
+// ListenNetwork listens for damage to hooks, links, addresses, forwarding, routing rules, and the routes of a protocol.
 func ListenNetwork(routeProtocol uint8) (*Listener, error) {
 	box, err := Network()
 	if err != nil {

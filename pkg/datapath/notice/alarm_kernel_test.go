@@ -43,3 +43,18 @@ ip link del host`, env.BPFRoot).CombinedOutput()
 	require.Equal(t, []Alarm{{Damage: Link, Link: 1, Who: alarms[0].Who}}, alarms, "the first alarm is the deleted route")
 	require.Contains(t, alarms[0].Who, "process ")
 }
+
+func TestADeletedRoutingRuleIsAnAlarm(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("ip"))
+	l, err := ListenNetwork(87)
+	require.NoError(t, err)
+	defer l.Close()
+	for _, family := range []string{"-4", "-6"} {
+		out, err := exec.CommandContext(t.Context(), "sh", "-ec", "ip $0 rule add priority 87 lookup 87; ip $0 rule del priority 87", family).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		require.NoError(t, l.socket.SetReadDeadline(time.Now().Add(time.Minute)))
+		alarms, err := l.Next()
+		require.NoError(t, err, family)
+		require.Equal(t, []Alarm{{Damage: Node, Who: alarms[0].Who}}, alarms)
+	}
+}

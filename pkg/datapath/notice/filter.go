@@ -32,7 +32,7 @@ func attachFilter(fd int, routeProtocol uint8) error {
 	ourRoute := slices.Concat(load(atRouteProtocol, 1), when(bpf.JumpEqual, uint32(routeProtocol), accept), drop)
 	raw, err := bpf.Assemble(slices.Concat(
 		load(atType, 2),
-		on(unix.RTM_DELLINK, accept), on(unix.RTM_DELADDR, accept),
+		on(unix.RTM_DELLINK, accept), on(unix.RTM_DELADDR, accept), on(unix.RTM_DELRULE, accept),
 		on(unix.RTM_DELQDISC, accept), on(unix.RTM_DELTFILTER, accept), on(unix.RTM_DELCHAIN, accept),
 		on(unix.RTM_DELROUTE, ourRoute),
 		on(unix.RTM_NEWROUTE, load(atFlags, 2), when(bpf.JumpBitsSet, loaded16(unix.NLM_F_REPLACE), ourRoute), drop),

@@ -10,10 +10,10 @@ import (
 // Box collects the notices of one topic.
 type Box struct{ fd int }
 
-// Network opens a Box for links with their settings, addresses, routes, IPv4 rules and queueing disciplines.
+// Network opens a Box for links with their settings, addresses, routes, routing rules and queueing disciplines.
 func Network() (*Box, error) {
 	return open(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
-		unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV4_RULE,
+		unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE,
 		unix.RTNLGRP_NEXTHOP, unix.RTNLGRP_TC, unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_IPV6_NETCONF)
 }
 
