@@ -28,6 +28,9 @@
 //	RELEASE   a commit of test/compat/releases.txt, whose chart and programs replace those of the tree
 //	VALUES    more values of the chart, such as routing=vxlan
 //
+// "make machines" joins a guest of test/machines by kubeadm. It has systemd, cgroup v2 and a bond, and runs the whole chart and
+// CoreDNS through link failures, a reboot and a power cut. Its files are in testdata/kubeadm. It needs most of a core.
+//
 // # Neighbours
 //
 // apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs, containerd/

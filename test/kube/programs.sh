@@ -143,7 +143,7 @@ if installed micromamba; then
 else
 	installed etcd etcdctl || cached etcd "$(cat /etc/os-release)"
 	commands=(kube-apiserver kube-controller-manager kubectl kube-proxy)
-	[ "${1:-}" != node ] || commands+=(kube-scheduler kubelet)
+	[ "${1:-}" != node ] || commands+=(kube-scheduler kubelet kubeadm)
 	installed "${commands[@]}" || cached from_module "${commands[*]} $(cat upstream/go.sum)"
 	if ! installed helm; then
 		helm=$(../../install/tool.sh helm)

@@ -82,6 +82,7 @@ func (s *Server) Resume() {
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=" + s.KeyFile, "--service-account-signing-key-file=" + s.KeyFile,
 		"--advertise-address=" + s.options.Addr.String(), "--service-cluster-ip-range=" + ServiceCIDRs,
 		"--allow-privileged", "--kubelet-preferred-address-types=InternalIP", "--enable-priority-and-fairness=false",
+		"--kubelet-client-certificate=" + s.path("server.crt"), "--kubelet-client-key=" + s.KeyFile, "--enable-bootstrap-token-auth", // for nodes of kubeadm
 	}
 	if s.options.Addr.IsLoopback() {
 		flags = append(flags, "--endpoint-reconciler-type=none") // no Service may have such a backend
