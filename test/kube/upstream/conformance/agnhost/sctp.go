@@ -70,7 +70,7 @@ func answerInits() error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	for {
 		p, from, err := receive(conn, chunkInit)
 		if err != nil {
@@ -95,7 +95,7 @@ func sendInit(address string, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	request := packet{Source: 40000 + rand.N[uint16](20000), Destination: server.Port(), Type: chunkInit}
 	to := &net.IPAddr{IP: server.Addr().AsSlice()}
 	if err := errors.Join(send(conn, request, to), conn.SetDeadline(time.Now().Add(timeout))); err != nil {
