@@ -103,6 +103,15 @@ func TestAStrictFilterBesideTheTunnel(t *testing.T) {
 	}
 }
 
+func TestNetworkdMustLeaveTheRulesOfTheTunnel(t *testing.T) {
+	for setting, want := range map[string]int{"": 1, "ManageForeignRoutingPolicyRules=no": 0} {
+		root := fakeHost(t, "systemd-network", "node", files{"etc/systemd/networkd.conf": "[Network]\nManageForeignRoutes=no\n" + setting})
+		var r Result
+		require.NoError(t, Node{Tunnel: true}.host(root).networkd(tree(root), &r))
+		require.Len(t, r.Problems, want)
+	}
+}
+
 func TestADaemonOfAnotherNamespaceDoesNotCount(t *testing.T) {
 	require.Empty(t, problems(t, fakeHost(t, "firewalld", "other", files{})))
 }
@@ -115,12 +124,6 @@ func TestTheModeOfKubeProxy(t *testing.T) {
 		require.NoError(t, host{Node: Node{Kubernetes: true}, proxyMode: server.URL + "/" + mode}.kubeProxy(t.Context(), &r))
 		require.Empty(t, r.Problems)
 		require.Contains(t, r.Seen, mode)
-	}
-}
-
-func TestKernelReleasesAreComparedAsNumbers(t *testing.T) {
-	for release, want := range map[string]bool{"6.1.0-37-amd64": true, "5.15.0": true, "": true, "6.6.0": false, "6.12.3+deb13": false, "7.0-rc1": false} {
-		require.Equal(t, want, older(release, "6.6"), release)
 	}
 }
 

@@ -34,6 +34,9 @@
 //	SpecsOnFlannel  the NetworkPolicy specs, with the drop-in
 //	SpecsOnRouted   the same on routed veths with source rules, with the merged copy
 //
+// "make machines" joins a guest of test/machines by kubeadm. It has systemd, cgroup v2 and a bond, and runs the whole chart and
+// CoreDNS through link failures, a reboot and a power cut. Its files are in testdata/kubeadm. It needs most of a core.
+//
 // # Neighbours
 //
 // apiserver/ runs the API server and node/node.sh all the rest. upstream/ is the module of the specs, containerd/

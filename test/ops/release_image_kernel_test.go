@@ -17,7 +17,7 @@ const releaseTwice = `release() { make release VERSION=1.2.3 PLATFORMS="$*"; }
 	(cd "$0/first"; release linux-amd64 linux-arm64)
 
 	umask 077
-	git clone --quiet . "$0/second/clone"; cd "$0/second/clone"
+	git clone --quiet "$0/first" "$0/second/clone"; cd "$0/second/clone"
 	git tag v1.99.0; echo stray | tee pkg/ui/page/stray.js >bpf/objects/stray.o
 	mkdir -p ../{tmp,include/bpf}; echo '#error a header of the machine' >../include/bpf/bpf_helpers.h
 	TMPDIR=$0/second/tmp CPATH=$0/second/include TZ=Asia/Tokyo GOFLAGS=-tags=faults GOAMD64=v2 GOARM64=v8.1 release linux-arm64 linux-amd64
@@ -40,7 +40,7 @@ func TestTheReleasedImageIsReproducibleAndRuns(t *testing.T) {
 	const podman = "podman --root /run/podman-images --storage-driver vfs --cgroup-manager cgroupfs --events-backend none --runtime crun "
 	m.sh(podman + "load --input image.tar")
 	for _, run := range []string{
-		"./ctr run --rm --cgroup= " + image + " weir",
+		"./ctr run --rm --cgroup= --cpu-shares 0 " + image + " weir",
 		podman + "run --rm --pull never --network none --cgroups disabled --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 " + image,
 	} {
 		assert.Regexp(t, `(?s)weir version 1\.2\.3\ncommit \w{40}\n.*weir-agent version 1\.2\.3\n`, m.sh(run+" sh -ec 'weir --version; weir-agent-etcd version'"))

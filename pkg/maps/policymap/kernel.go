@@ -1,9 +1,11 @@
 package policymap
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/cilium/ebpf"
 
@@ -88,15 +90,14 @@ func (a *kernelArray) filled() (own, strays []uint32, err error) {
 	last := a.m.MaxEntries() - 1
 	ids := make([]ebpf.MapID, last+1)
 	// Before Linux 6.14 a batch fails at an empty slot.
-	batched := bpf.Each(a.m, func(slot uint32, id ebpf.MapID) { ids[slot] = id }) == nil
-	holders := map[ebpf.MapID]int{}
-	for slot := range ids {
-		if !batched {
-			if ids[slot], err = a.id(uint32(slot)); err != nil {
-				return nil, nil, err
-			}
+	if a.lookupsWait() || bpf.Each(a.m, func(slot uint32, id ebpf.MapID) { ids[slot] = id }) != nil {
+		if err := readSlots(ids, a.id); err != nil {
+			return nil, nil, err
 		}
-		holders[ids[slot]]++
+	}
+	holders := map[ebpf.MapID]int{}
+	for _, id := range ids {
+		holders[id]++
 	}
 	for slot, id := range ids[:last] {
 		switch {
@@ -111,6 +112,33 @@ func (a *kernelArray) filled() (own, strays []uint32, err error) {
 		}
 	}
 	return own, strays, nil
+}
+
+// lookupsWait reports whether a lookup is so slow that a batch, which makes them in turn, would take
+// seconds. Only the time tells; a wrong "true" costs some milliseconds.
+func (a *kernelArray) lookupsWait() bool {
+	began := time.Now()
+	_, err := a.id(0)
+	return err != nil || time.Since(began) > 200*time.Microsecond
+}
+
+// slotReaders lookups run at once. Before Linux 6.8 each lookup in an array of maps waits for a grace
+// period, so all slots in turn would take two minutes. Concurrent lookups share their wait.
+const slotReaders = 128
+
+// readSlots fills ids, by slot.
+func readSlots(ids []ebpf.MapID, lookup func(slot uint32) (ebpf.MapID, error)) error {
+	var readers sync.WaitGroup
+	errs := make([]error, slotReaders)
+	for i := range errs {
+		readers.Go(func() {
+			for slot := i; slot < len(ids) && errs[i] == nil; slot += slotReaders {
+				ids[slot], errs[i] = lookup(uint32(slot))
+			}
+		})
+	}
+	readers.Wait()
+	return cmp.Or(errs...)
 }
 
 // id is the kernel's id of a slot's map; 0 if there is none.
