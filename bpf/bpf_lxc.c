@@ -192,7 +192,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	if (unlikely(!config->first_packet))
 		config->first_packet = bpf_ktime_get_boot_ns();
 
-	if (lb_table()) {
+	/* Until an adopted pod is exposed, a local backend would take it for an outside client. */
+	if (lb_table() && (!IS_CHAINED || config->ifindex)) {
 		err = lb_select(skb, p, family);
 #ifdef CHAINED
 		if (unlikely(err) && (j.initiator.settings & CONFIG_AUDIT))

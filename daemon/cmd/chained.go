@@ -39,7 +39,7 @@ func (c *Config) chainedModules(bpf.Root) []startup.Module {
 // notWithChained are the settings that need Weir to own the pods' network.
 var notWithChained = []string{
 	"ipam", "ipv4-pool", "ipv4-gateway", "ipv6-pool", "ipv6-gateway", "mtu", "routing", "masquerade", "node-probe", "accept-forward",
-	"kube-proxy-replacement", "socket-lb", "snat-forwarded-clients", "cni-exclusive", "cni-portmap", "host-policy",
+	"kube-proxy-replacement", "socket-lb", "snat-forwarded-clients", "cni-exclusive", "cni-portmap", "host-policy", "tcx",
 }
 
 func (c *Config) validateChained(fs *pflag.FlagSet) error {
@@ -62,7 +62,7 @@ func (c *Config) validateChained(fs *pflag.FlagSet) error {
 	for _, name := range notWithChained {
 		f := fs.Lookup(name)
 		// An unquoted off in the configuration file is read as false.
-		if value := f.Value.String(); value != f.DefValue && value != "" && value != "false" {
+		if value := f.Value.String(); value != f.DefValue && value != "" && (value != "false" || f.DefValue != "off") {
 			errs = append(errs, fmt.Errorf("%s: %s does not work with chained, where the network belongs to another plugin; remove one of the two settings", name, value))
 		}
 	}

@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -108,6 +110,19 @@ func (n *node) killDuringAdd(p *pod, after time.Duration) {
 		require.NoError(n.t, n.callWeir("DEL", p))
 		require.NoError(n.t, n.callWeir("ADD", p))
 	}
+}
+
+func TestAttachingAndDetachingLoseNoDatagram(t *testing.T) {
+	n := startNode(t, bridge)
+	p := n.newPod("x", "busy", "")
+	n.plug(p)
+	n.Serve(p.Netns, lab.Port{Proto: types.ProtoUDP, Port: 7})
+	done := make(chan error, 1)
+	go func() { done <- errors.Join(n.callWeir("ADD", p), n.callWeir("DEL", p)) }()
+	for len(done) == 0 {
+		n.exchange(n.outside, netip.AddrPortFrom(p.Addrs[0], 7), []byte("x"))
+	}
+	require.NoError(t, <-done)
 }
 
 func TestAnEndpointGoesWithItsLink(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	dns "golang.org/x/net/dns/dnsmessage"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 )
@@ -80,7 +81,9 @@ func (n *node) exchange(from *pod, to netip.AddrPort, datagram []byte) []byte {
 	require.NoError(n.t, err)
 	answer := make([]byte, 1<<16)
 	size, err := c.Read(answer)
-	require.NoError(n.t, err, "drops: %v", n.dropReasons())
+	if err != nil {
+		n.t.Fatalf("%s: %v; drops: %v", from.Name, err, n.dropReasons())
+	}
 	return answer[:size]
 }
 
@@ -224,11 +227,15 @@ func (s scene) restarts() {
 	s.sh("rm -r %s/run/state/endpoints", s.Dir())
 	s.start()
 	s.requireStatus(http.StatusOK, s.outside, s.server.Addrs, 8080, "/public")
-	_, err := s.Agent.Endpoint(s.t.Context(), "pod-name:x/server")
+	server, err := s.Agent.Endpoint(s.t.Context(), "pod-name:x/server")
 	require.NoError(s.t, err, "the pod is known without its record")
 
-	s.sh("tc qdisc del dev %s clsact", s.server.HostLink)
-	s.Eventually("the programs are back", func() bool { return s.sh("tc filter show dev %s ingress", s.server.HostLink) != "" })
+	require.NoError(s.t, s.Node().Do(func() error { return attach.Detach(server.Interface.HostIndex) }))
+	s.Eventually("the programs are back", func() bool {
+		var a attach.Attached
+		err := s.Node().Do(func() (err error) { a, err = attach.Query(server.Interface.HostIndex); return err })
+		return err == nil && a.From != 0 && a.To != 0
+	})
 	s.requireDropped(defaultDeny, s.outside, s.server.Addrs, 8081)
 	_, err = s.Agent.DeleteEndpoint(s.t.Context(), "pod-name:x/client")
 	require.NoError(s.t, err)

@@ -11,44 +11,34 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Beside is Attach for a link of another plugin. If that plugin uses the hooks, as bandwidth does,
-// TCX runs the programs before its filters. Otherwise cls_bpf does, which attaches without waiting
-// for a grace period. The programs let packets go on, so they must not be given to Move: for a
-// moment they would run twice.
+// Beside is Attach for a link of another plugin. It uses TCX, because bandwidth needs the place of
+// the clsact qdisc, and because a link loses packets while that qdisc is added or removed. Only a
+// kernel without TCX gets filters.
 func Beside(ifindex int, from, to program) error {
-	defer lock(ifindex)()
-	added, err := addClsact(ifindex)
+	_, hasTCX, err := onTCX(ifindex, egress())
 	if err != nil {
 		return err
-	}
-	put := replace
-	if !added {
-		put = putOnUsedHook
-	}
-	if err = put(ifindex, egress(), to); err == nil {
-		err = put(ifindex, ingress(), from)
-	}
-	if err != nil && added {
-		err = errors.Join(err, removeClsact(ifindex))
-	}
-	return err
-}
-
-func putOnUsedHook(ifindex int, h hook, p program) error {
-	ours, others, err := filters(ifindex, h)
-	if err != nil {
-		return err
-	}
-	programs, hasTCX, err := onTCX(ifindex, h)
-	if err != nil {
-		return err
-	}
-	if len(ours)+len(programs) > 0 || others == 0 && hasClsact(ifindex) {
-		return replace(ifindex, h, p)
 	}
 	if !hasTCX {
-		return fmt.Errorf("another plugin, such as bandwidth, uses the hooks of link %d, and sharing them needs Linux 6.6; "+
-			"upgrade the kernel, or remove the pod's egress limit", ifindex)
+		if err := checkFreeForFilters(ifindex); err != nil {
+			return err
+		}
+		return Attach(ifindex, from, to)
+	}
+	defer lock(ifindex)()
+	if err := putFirst(ifindex, egress(), to); err != nil {
+		return err
+	}
+	return putFirst(ifindex, ingress(), from)
+}
+
+func putFirst(ifindex int, h hook, p program) error {
+	former, _, err := onTCX(ifindex, h)
+	if err != nil {
+		return err
+	}
+	if len(former) > 0 {
+		return replace(ifindex, h, p)
 	}
 	err = link.RawAttachProgram(link.RawAttachProgramOptions{Target: ifindex, Program: p.Handle(), Attach: h.tcx, Anchor: link.Head()})
 	if err != nil {
@@ -57,10 +47,25 @@ func putOnUsedHook(ifindex int, h hook, p program) error {
 	return nil
 }
 
-// hasClsact is false for the qdisc ingress, which takes the same place but has only one hook.
-func hasClsact(ifindex int) bool {
-	qdiscs, _ := netlink.QdiscList(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}}) // TCX works in any case
-	return slices.ContainsFunc(qdiscs, func(q netlink.Qdisc) bool { return q.Type() == "clsact" })
+// checkFreeForFilters refuses a link on which Weir's filters could replace those of another plugin.
+func checkFreeForFilters(ifindex int) error {
+	qdiscs, err := netlink.QdiscList(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}})
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return fmt.Errorf("list the qdiscs of link %d: %w", ifindex, err)
+	}
+	taken := slices.ContainsFunc(qdiscs, func(q netlink.Qdisc) bool { return q.Type() == "ingress" })
+	for _, h := range hooks() {
+		ours, others, err := filters(ifindex, h)
+		if err != nil {
+			return err
+		}
+		taken = taken || len(ours) == 0 && others > 0
+	}
+	if taken {
+		return fmt.Errorf("another plugin, such as bandwidth, uses the hooks of link %d, and sharing them needs Linux 6.6; "+
+			"upgrade the kernel, or remove the pod's egress limit", ifindex)
+	}
+	return nil
 }
 
 // HasPodProgram reports whether an entry program of an endpoint runs on a link.
