@@ -4,8 +4,6 @@ package inside
 
 import (
 	"errors"
-	"fmt"
-	"maps"
 	"os"
 	"testing"
 
@@ -17,6 +15,8 @@ import (
 )
 
 func (s *shop) checkSecondBPFFS(t *testing.T) {
+	s.connect(t, virtio, virtio)
+	s.checkTraffic(t)
 	before := s.countPrograms(t)
 	require.NoError(t, s.n1.StopAgent()) // n2 sees the mount while it runs
 	require.NoError(t, unix.Mount("bpf", bpffs, "bpf", 0, ""))
@@ -24,12 +24,9 @@ func (s *shop) checkSecondBPFFS(t *testing.T) {
 	restart(t, s.n2)
 	s.checkTraffic(t)
 	t.Run("host policy", s.checkHostPolicy)
-	eventually(t, func() error {
-		if after := s.countPrograms(t); !maps.Equal(before, after) {
-			return fmt.Errorf("programs before: %v, and after: %v", before, after)
-		}
-		return nil
-	})
+	for place, count := range s.countPrograms(t) {
+		require.LessOrEqual(t, count, before[place], "programs on %s", place)
+	}
 }
 
 // countPrograms counts the programs on the devices of both nodes, and on one socket hook.

@@ -14,7 +14,6 @@ func TestTheShop(t *testing.T) {
 			t.Run("host policy", s.checkHostPolicy)
 			if !testing.Short() {
 				t.Run("checksum offload on and off", s.checkOffloads)
-				t.Run("a second bpffs leaves no duplicates", s.checkSecondBPFFS)
 			}
 		})
 		if !testing.Short() {
@@ -33,6 +32,7 @@ func TestTheShop(t *testing.T) {
 		})
 		s.checkOtherUplinks(t)
 	})
+	t.Run("a second bpffs leaves no duplicates", s.checkSecondBPFFS)
 }
 
 func (s *shop) checkOtherUplinks(t *testing.T) {
