@@ -35,7 +35,7 @@ func TestSmallGuests(t *testing.T) {
 			for cable := range len(cards) / 2 {
 				g.layCable(t, cable)
 			}
-			g.runInside(t, "test/machines/inside", fmt.Sprint("-test.short=", c.short))
+			g.runInside(t, "test/machines/inside", fmt.Sprintf("-test.short=%t -test.run=%q", c.short, "/("+os.Getenv("FOCUS")+")"))
 		})
 	}
 }

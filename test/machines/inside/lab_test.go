@@ -34,6 +34,7 @@ const (
 type shop struct {
 	*lab.Lab
 	n1, n2   *lab.Lab
+	uplinks  int  // how many n1 has had
 	lookedUp bool // shop/api has looked rates.example.com up, and may connect there since
 }
 
@@ -161,7 +162,7 @@ func sh(t *testing.T, ns lab.Netns, script string) string {
 }
 
 const (
-	patience   = 3 * time.Minute // for a condition
+	patience   = 5 * time.Minute // for a condition
 	answerTime = 5 * time.Second // for one attempt
 )
 

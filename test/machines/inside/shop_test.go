@@ -10,6 +10,7 @@ func TestTheShop(t *testing.T) {
 	t.Run("tunnel", func(t *testing.T) {
 		t.Run("virtio", func(t *testing.T) {
 			s.connect(t, virtio, virtio)
+			s.checkStatus(t) // the cheapest way to wait for the proxy
 			s.checkTraffic(t)
 			t.Run("host policy", s.checkHostPolicy)
 			if !testing.Short() {

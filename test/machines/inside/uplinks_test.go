@@ -13,7 +13,8 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
 )
 
-// uplink is a device at one end of the cables of n1. In all fields, @ stands for "node" or "switch".
+// uplink is a device at one end of the cables of n1. In all fields, @ stands for "node" or "switch",
+// and # for a new number: an agent warns if a device that it knows by name has lost its settings.
 type uplink struct {
 	device       string // gets the node's addresses, or becomes a port of the switch
 	add, destroy string // scripts
@@ -23,19 +24,19 @@ var (
 	virtio  = uplink{device: "@0"}
 	vmxnet3 = uplink{device: "@3"}
 	bond    = uplink{
-		device:  "bond0",
-		add:     "ip link add bond0 type bond mode balance-xor xmit_hash_policy layer3+4; ip link set @0 master bond0; ip link set @1 master bond0",
-		destroy: "ip link del bond0",
+		device:  "bond#",
+		add:     "ip link add bond# type bond mode balance-xor xmit_hash_policy layer3+4; ip link set @0 master bond#; ip link set @1 master bond#",
+		destroy: "ip link del bond#",
 	}
 	vlan = uplink{
-		device:  "vlan100",
-		add:     "ip link set @0 up; ip link add vlan100 link @0 type vlan id 100",
-		destroy: "ip link del vlan100; ip link set @0 down",
+		device:  "vlan#",
+		add:     "ip link set @0 up; ip link add vlan# link @0 type vlan id 100",
+		destroy: "ip link del vlan#; ip link set @0 down",
 	}
 	bridge = uplink{
-		device:  "br0",
-		add:     "ip link add br0 type bridge; ip link set @0 master br0 up",
-		destroy: "ip link del br0; ip link set @0 down",
+		device:  "br#",
+		add:     "ip link add br# type bridge; ip link set @0 master br# up",
+		destroy: "ip link del br#; ip link set @0 down",
 	}
 )
 
@@ -60,7 +61,9 @@ func configure(device string, node int) string {
 
 // connect gives n1 an uplink until the test ends.
 func (s *shop) connect(t *testing.T, node, port uplink) {
-	onNode, onSwitch := strings.NewReplacer("@", "node").Replace, strings.NewReplacer("@", "switch").Replace
+	s.uplinks++
+	onNode := strings.NewReplacer("@", "node", "#", fmt.Sprint(s.uplinks)).Replace
+	onSwitch := strings.NewReplacer("@", "switch", "#", fmt.Sprint(s.uplinks)).Replace
 	sh(t, s.Node(), onSwitch(port.add+"\nip link set "+port.device+" master fabric up"))
 	sh(t, s.n1.Node(), onNode(node.add+"\n"+configure(node.device, 1)))
 	t.Cleanup(func() {
@@ -88,8 +91,9 @@ func secondNetwork(device string, host int) string {
 
 // checkOtherVLANs sends traffic that is none of Weir's business over the bond of n1.
 func (s *shop) checkOtherVLANs(t *testing.T) {
-	sh(t, s.n1.Node(), "ip link add storage link bond0 type vlan id 200; "+secondNetwork("storage", 1))
-	sh(t, s.Node(), "ip link add storage link bond0 type vlan id 200; "+secondNetwork("storage", 2))
+	device := fmt.Sprint("bond", s.uplinks)
+	sh(t, s.n1.Node(), "ip link add storage link "+device+" type vlan id 200; "+secondNetwork("storage", 1))
+	sh(t, s.Node(), "ip link add storage link "+device+" type vlan id 200; "+secondNetwork("storage", 2))
 	serveEcho(t, s.Node(), echoPort)
 	checkEcho(t, s.end(t, "n1"), "192.168.0.2:7000", "[fd00:168::2]:7000")
 
@@ -99,7 +103,7 @@ func (s *shop) checkOtherVLANs(t *testing.T) {
 		ns, err := lab.NewNetns(t.TempDir() + "/tenant")
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, ns.Remove()) })
-		sh(t, parent, fmt.Sprintf("ip link add tenant link bond0 netns %s type vlan id 300", ns))
+		sh(t, parent, fmt.Sprintf("ip link add tenant link %s netns %s type vlan id 300", device, ns))
 		sh(t, ns, configure("tenant", i+1))
 		tenants = append(tenants, ns)
 	}
