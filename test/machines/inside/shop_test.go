@@ -10,11 +10,11 @@ func TestTheShop(t *testing.T) {
 	t.Run("tunnel", func(t *testing.T) {
 		t.Run("virtio", func(t *testing.T) {
 			s.connect(t, virtio, virtio)
+			s.checkStatus(t) // the cheapest way to wait for the proxy
 			s.checkTraffic(t)
 			t.Run("host policy", s.checkHostPolicy)
 			if !testing.Short() {
 				t.Run("checksum offload on and off", s.checkOffloads)
-				t.Run("a second bpffs leaves no duplicates", s.checkSecondBPFFS)
 			}
 		})
 		if !testing.Short() {
@@ -33,6 +33,7 @@ func TestTheShop(t *testing.T) {
 		})
 		s.checkOtherUplinks(t)
 	})
+	t.Run("a second bpffs leaves no duplicates", s.checkSecondBPFFS)
 }
 
 func (s *shop) checkOtherUplinks(t *testing.T) {
