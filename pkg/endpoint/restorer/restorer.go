@@ -48,19 +48,23 @@ type Restorer struct {
 	Owner      ownership.Owner // nil: Weir
 }
 
+func (r *Restorer) owner() ownership.Owner {
+	if r.Owner == nil {
+		return ownership.Weir{PodLeases: r.Leases}
+	}
+	return r.Owner
+}
+
 // Restore registers the endpoints with their leases, and reserves the numbers, slots and
 // addresses of other links. It returns the endpoints that must be built again.
 func (r *Restorer) Restore(ctx context.Context) []*endpoint.Endpoint {
-	if r.Owner == nil {
-		r.Owner = ownership.Weir{PodLeases: r.Leases}
-	}
 	r.tellReplaced()
 	r.Found.Label(r.knownLabels, r.Labels, r.Identities.Hold)
 	r.Found.Name(r.Ports)
 	report := r.Endpoints.Restore(ctx, r.Found.Records)
 	for _, e := range slices.Concat(report.Restored, report.Kept) {
 		r.leaseOf(e)
-		if err := r.Owner.Mark(e.Row()); err != nil { // links of older versions have no mark
+		if err := r.owner().Mark(e.Row()); err != nil { // links of older versions have no mark
 			r.Log.Warn("Cannot write the mark of Weir on a link", "endpoint", e.ID, "error", err)
 		}
 	}
@@ -170,7 +174,7 @@ func (r *Restorer) leaseOf(e *endpoint.Endpoint) {
 	row := e.Row()
 	gone := func() bool { return r.Endpoints.ByAttachment(row.ContainerID, row.ContainerInterface) != e }
 	r.lease(row.Attachment(), row.Pod.String(), fmt.Sprintf("endpoint %d", row.ID), row.Addrs(), gone)
-	r.Owner.RecordPod(row.Pod.String(), row.Pod.UID, row.Addrs()...)
+	r.owner().RecordPod(row.Pod.String(), row.Pod.UID, row.Addrs()...)
 }
 
 // lease makes sure that nobody else gets the addresses until gone returns true.
@@ -178,7 +182,7 @@ func (r *Restorer) lease(owner, pod, who string, addrs []netip.Addr, gone func()
 	if len(addrs) == 0 {
 		return
 	}
-	leased := func() error { _, err := r.Owner.Restore(owner, pod, slices.Clone(addrs)...); return err }
+	leased := func() error { _, err := r.owner().Restore(owner, pod, slices.Clone(addrs)...); return err }
 	if err := leased(); err != nil {
 		r.Warnings.Until(health.Warning{Code: "leases", Subject: owner, Breaks: health.BreaksPods,
 			Text: fmt.Sprintf("%s uses addresses that could not be leased: %v", who, err), Next: "recreate the pod"},
