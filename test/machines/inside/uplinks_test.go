@@ -91,9 +91,9 @@ func secondNetwork(device string, host int) string {
 
 // checkOtherVLANs sends traffic that is none of Weir's business over the bond of n1.
 func (s *shop) checkOtherVLANs(t *testing.T) {
-	device := fmt.Sprint("bond", s.uplinks)
-	sh(t, s.n1.Node(), "ip link add storage link "+device+" type vlan id 200; "+secondNetwork("storage", 1))
-	sh(t, s.Node(), "ip link add storage link "+device+" type vlan id 200; "+secondNetwork("storage", 2))
+	device, storage := fmt.Sprint("bond", s.uplinks), fmt.Sprint("storage", s.uplinks)
+	sh(t, s.n1.Node(), "ip link add "+storage+" link "+device+" type vlan id 200; "+secondNetwork(storage, 1))
+	sh(t, s.Node(), "ip link add "+storage+" link "+device+" type vlan id 200; "+secondNetwork(storage, 2))
 	serveEcho(t, s.Node(), echoPort)
 	checkEcho(t, s.end(t, "n1"), "192.168.0.2:7000", "[fd00:168::2]:7000")
 
