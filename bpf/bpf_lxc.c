@@ -346,21 +346,22 @@ static __always_inline bool made_here(struct __sk_buff *skb, const struct packet
 	return !skb->ingress_ifindex && (likely(!p->fragment) || skb->sk);
 }
 
-/* Whether a packet with a pod's address may enter the node's stack by the way that it came. */
-static __always_inline bool may_speak_for(struct __sk_buff *skb, const struct endpoint_info *pod)
+/* Whether a packet with a pod's address may enter the node's stack by that device. */
+static __always_inline bool may_speak_for(__u32 device, const struct endpoint_info *pod)
 {
-	__u32 device = skb->ingress_ifindex;
-
-#ifdef CHAINED
-	if (skb->tc_index == pod->id)
-		return true;
-#endif
 #ifdef ENABLE_L7
 	if (device && device == proxy_device())
 		return true;
 #endif
 	return device == pod->ifindex;
 }
+
+/* The device by which a packet with a pod's address entered the node. */
+#ifdef CHAINED
+#define ingress_link(skb, pod) ((skb)->tc_index == (pod)->id ? opaque((pod)->ifindex) : (skb)->ingress_ifindex)
+#else
+#define ingress_link(skb, pod) ((skb)->ingress_ifindex)
+#endif
 
 /* Read anew each time, so that the verifier need not follow two paths through a body. */
 static __always_inline bool is_from_uplink(const volatile struct __sk_buff *skb)
@@ -395,7 +396,7 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	/* A pod of this node whose packet came through the node's stack. */
 	from = lookup_endpoint(p->saddr, family);
 	if (from) {
-		if (unlikely(!may_speak_for(skb, from))) {
+		if (unlikely(!may_speak_for(ingress_link(skb, from), from))) {
 			p->origin = ORIGIN_FORGED;
 			return -DROP_FORGED_POD;
 		}
