@@ -165,7 +165,7 @@ func TestAdoptionNamesLateAmbiguousAndUnsupportedPods(t *testing.T) {
 	n.Serve(late.Netns, lab.Port{Proto: types.ProtoTCP, Port: 80})
 	awaitWarning("pod-unmanaged", late, "pod shop/former also claims")
 	require.True(t, reachable(late))
-	require.NotContains(t, n.sh("tc qdisc show dev %s", late.HostLink), "clsact")
+	require.Empty(t, n.linksWithPrograms())
 
 	// The pod of another node on this kernel has the same address, and its veth has the same indexes.
 	otherNode := n.newPod("shop", "other-node", "app=d")

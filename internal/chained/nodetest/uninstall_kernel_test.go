@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/internal/chained/foreign"
+	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -29,6 +30,7 @@ func (n *node) cleanUp(flags ...string) string {
 	cmd := n.cleanUpCommand(flags...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	require.NoError(n.t, n.Node().Do(cmd.Run), "%s", &out)
+	n.t.Logf("cleanup at %s: %s", time.Now().Format(time.TimeOnly), &out)
 	return out.String()
 }
 
@@ -48,6 +50,15 @@ func (n *node) killCleanUp() {
 		return cmd.Process.Kill()
 	}))
 	require.ErrorContains(n.t, cmd.Wait(), "killed")
+}
+
+func (n *node) linksWithPrograms() (links []link.Host) {
+	n.t.Helper()
+	require.NoError(n.t, n.Node().Do(func() (err error) {
+		links, err = foreign.List()
+		return err
+	}))
+	return links
 }
 
 // footprint lists all that Weir might leave on the node.
@@ -87,13 +98,7 @@ func uninstallUnderLoad(t *testing.T, kind network, uninstall func(*runningNode)
 	exchangeAll(t, idle)
 	load.stop()
 	require.Equal(t, before, n.footprint())
-	require.NoError(t, n.Node().Do(func() error {
-		attached, err := foreign.List()
-		if len(attached) > 0 {
-			t.Errorf("programs are left on %v", attached)
-		}
-		return err
-	}))
+	require.Empty(t, n.linksWithPrograms())
 	exchangeAll(t, n.inside.open(n.connect("shop", "new", "app=new").Netns, n.serverIPs, 80))
 }
 
