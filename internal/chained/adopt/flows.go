@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"sync"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/chained/connections"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
@@ -24,8 +21,6 @@ type Importer struct {
 	imported map[string]bool // by attachment
 }
 
-// beforeAttach imports all but TCP. The programs cannot tell that a datagram continues a flow,
-// and would choose a new backend for it.
 func (i *Importer) beforeAttach(requests map[string]creator.Request) error {
 	pods := connections.Pods{}
 	for _, r := range requests {
@@ -34,7 +29,7 @@ func (i *Importer) beforeAttach(requests map[string]creator.Request) error {
 	delete(pods, netip.Addr{})
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return i.importPods(pods, func(c connections.Connection) bool { return c.Seen.Protocol == unix.IPPROTO_TCP })
+	return i.importPods(pods, connections.ImportDatagrams)
 }
 
 // afterAttach takes all endpoints. A connection that it does not list begins later, so the programs see its SYN.
@@ -50,7 +45,7 @@ func (i *Importer) afterAttach(rows []*endpoint.Row) error {
 			due = append(due, r)
 		}
 	}
-	err := i.importPods(connections.PodsOf(due), nil)
+	err := i.importPods(connections.PodsOf(due), connections.Import)
 	if err == nil {
 		i.imported = imported
 	}
@@ -64,22 +59,14 @@ func (i *Importer) BeforeEnforce(_ context.Context, r *endpoint.Row) error {
 	if i.imported[r.Attachment()] {
 		return nil
 	}
-	return i.importPods(connections.PodsOf([]*endpoint.Row{r}), nil)
+	return i.importPods(connections.PodsOf([]*endpoint.Row{r}), connections.Import)
 }
 
-// importPods imports all connections if skip is nil.
-func (i *Importer) importPods(pods connections.Pods, skip func(connections.Connection) bool) error {
+func (i *Importer) importPods(pods connections.Pods, write func(*pinned.Maps, connections.Pods) error) error {
 	if len(pods) == 0 {
 		return nil
 	}
-	open, err := connections.List(i.Maps, pods)
-	if skip != nil {
-		open = slices.DeleteFunc(open, skip)
-	}
-	if err == nil {
-		err = connections.Import(i.Maps, open)
-	}
-	if err != nil {
+	if err := write(i.Maps, pods); err != nil {
 		return fmt.Errorf("import open connections: %w", err)
 	}
 	return nil

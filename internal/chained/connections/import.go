@@ -1,6 +1,9 @@
 package connections
 
 import (
+	"errors"
+	"slices"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/backupmap"
@@ -37,20 +40,53 @@ func IsProxied(f ctmap.Flow) bool {
 	return f.Leg == ctmap.Client && f.Protocol == unix.IPPROTO_TCP && f.SeenReply && !f.InitiatorClosing && !f.ResponderClosing
 }
 
-// Import writes those connections into Weir's conntrack that the programs have not seen begin.
-// Calls must not overlap.
-func Import(m *pinned.Maps, open []Connection) error {
-	tracked, err := Tracked(m)
+// Import writes those connections of pods into Weir's conntrack that the programs have not seen begin.
+// The programs must be attached. Calls must not overlap.
+func Import(m *pinned.Maps, pods Pods) error {
+	open, err := List(m, pods)
 	if err != nil {
 		return err
+	}
+	written, err := writeMissing(m, open)
+	if err != nil || len(written) == 0 {
+		return err
+	}
+	// A connection that ended before it was written would occupy its ports for a day.
+	if open, err = List(m, pods); err != nil {
+		return err
+	}
+	for _, c := range open {
+		delete(written, c.Seen)
+	}
+	for ended := range written {
+		err = errors.Join(err, expire(m, ended))
+	}
+	return err
+}
+
+// ImportDatagrams is Import without TCP, before the programs are attached. They cannot tell that a
+// datagram continues a flow, and would choose a new backend for it.
+func ImportDatagrams(m *pinned.Maps, pods Pods) error {
+	open, err := List(m, pods)
+	if err == nil {
+		_, err = writeMissing(m, slices.DeleteFunc(open, func(c Connection) bool { return c.Seen.Protocol == unix.IPPROTO_TCP }))
+	}
+	return err
+}
+
+func writeMissing(m *pinned.Maps, open []Connection) (map[nfct.Tuple]bool, error) {
+	tracked, err := Tracked(m)
+	if err != nil {
+		return nil, err
 	}
 	hasRealEnds, err := servicesOf(m).PruneRealEnds(func(seen nfct.Tuple) bool {
 		f, ok := tracked[seen]
 		return ok && f.Opened == 0
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
+	written := map[nfct.Tuple]bool{}
 	for _, c := range open {
 		missing := true
 		if f, ok := tracked[c.Seen]; ok {
@@ -62,10 +98,24 @@ func Import(m *pinned.Maps, open []Connection) error {
 			continue
 		}
 		if err := write(m, c); err != nil {
-			return err
+			return nil, err
 		}
+		written[c.Seen] = true
 	}
-	return nil
+	return written, nil
+}
+
+func tablesFor(m *pinned.Maps, t nfct.Tuple) (*ctmap.Map, backupmap.Table) {
+	if t.From.Addr().Is4() {
+		return m.CT4, m.Backups.Table(backupmap.Conntrack4)
+	}
+	return m.CT6, m.Backups.Table(backupmap.Conntrack6)
+}
+
+func expire(m *pinned.Maps, t nfct.Tuple) error {
+	table, backups := tablesFor(m, t)
+	key, _, err := table.Adopt(ctmap.Flow{Initiator: t.From, Responder: t.To, Protocol: t.Protocol, Expires: now()}, false)
+	return errors.Join(err, backups.Delete(key))
 }
 
 func write(m *pinned.Maps, c Connection) error {
@@ -74,10 +124,7 @@ func write(m *pinned.Maps, c Connection) error {
 			return err
 		}
 	}
-	table, kind := m.CT6, backupmap.Conntrack6
-	if c.Seen.From.Addr().Is4() {
-		table, kind = m.CT4, backupmap.Conntrack4
-	}
+	table, backups := tablesFor(m, c.Seen)
 	f := ctmap.Flow{Initiator: c.Seen.From, Responder: c.Seen.To, Protocol: c.Seen.Protocol, SeenReply: c.Answered, Expires: now() + timeoutOther}
 	if c.Answered && f.Protocol == unix.IPPROTO_TCP {
 		f.Established, f.Expires = true, now()+timeoutEstablished
@@ -87,5 +134,5 @@ func write(m *pinned.Maps, c Connection) error {
 		return err
 	}
 	// An idle connection is the first to be evicted.
-	return m.Backups.Table(kind).Put(key, value, backupmap.Owner{Protocol: f.Protocol, Client: f.Initiator, Server: f.Responder}, f.Expires)
+	return backups.Put(key, value, backupmap.Owner{Protocol: f.Protocol, Client: f.Initiator, Server: f.Responder}, f.Expires)
 }

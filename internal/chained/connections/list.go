@@ -77,6 +77,8 @@ func List(m *pinned.Maps, pods Pods) ([]Connection, error) {
 	for _, s := range sockets {
 		if t, ok := translations[s]; ok {
 			s.To = t.Backend
+		} else if l.services.Serves(s) { // it is listed already, or has ended
+			continue
 		}
 		l.add(Connection{Seen: s, Judged: s, Answered: true}, s.From.Addr())
 	}
