@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,7 +19,13 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 )
 
-const streamPatience = 40 * time.Second
+const (
+	streamPatience = 2 * time.Minute // it includes TCP's backoff after a killed uninstall
+
+	firstClientPort, clientPortCount = 10000, 22000 // below those that the kernel chooses
+)
+
+var clientPorts atomic.Int32
 
 // stream is a TCP connection of which the test has both ends.
 type stream struct{ client, server net.Conn }
@@ -70,8 +77,12 @@ func listenIn(t *testing.T, p *pod, port int) *streamServer {
 func (s *streamServer) dial(from lab.Netns, to netip.AddrPort) (c stream, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// No port repeats: Weir refuses one that reaches the same backend both directly and through a Service.
 	err = from.Do(func() (err error) {
-		c.client, err = (&net.Dialer{Timeout: streamPatience, KeepAlive: -1}).Dial("tcp", to.String())
+		for err = syscall.EADDRINUSE; errors.Is(err, syscall.EADDRINUSE); {
+			local := &net.TCPAddr{Port: firstClientPort + int(clientPorts.Add(1))%clientPortCount}
+			c.client, err = (&net.Dialer{LocalAddr: local, Timeout: streamPatience, KeepAlive: -1}).Dial("tcp", to.String())
+		}
 		return err
 	})
 	if err = errors.Join(err, s.listener.SetDeadline(time.Now().Add(streamPatience))); err != nil {
