@@ -98,7 +98,7 @@ race: deps build ## the tests of PACKAGES (default: all) with the race detector;
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
 soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble ./internal/chained/nodetest $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
 	@$(MAKE) conformance
 	@$(MAKE) test-chained
