@@ -135,7 +135,7 @@ func (d trial) follow(heading string) {
 // expect runs commands on which the later steps do not depend.
 func (d trial) expect(script, output string) {
 	out, err := d.try(d.atHome(script))
-	d.t.Logf("%s\n%.6000s", script, out)
+	d.t.Logf("%s\n%.20000s", script, out)
 	assert.NoError(d.t, err)
 	assert.True(d.t, regexp.MustCompile(output).MatchString(out), "the output should match %q", output)
 }

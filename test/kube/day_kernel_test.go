@@ -160,7 +160,7 @@ func (d *day) serveOutside() {
 
 // deploy starts the workloads of a stage.
 func (d *day) deploy(stage string) {
-	d.Apply(d.must(fmt.Sprintf("helm template test/kube/testdata/day --set stage=%s,rate=%d,debian=%q,crds=%t", stage, d.rate, d.debian, d.network == "")))
+	d.Apply(d.must(fmt.Sprintf("helm template test/kube/testdata/day --set stage=%s,rate=%d,debian=%q,chained=%t", stage, d.rate, d.debian, d.network != "")))
 	d.settle()
 }
 

@@ -2,7 +2,7 @@
 stage: servers # only the workloads of this stage are rendered
 rate: 500      # short connections a second from node1
 debian: ""     # the folder of the unpacked packages
-crds: true     # false: the cluster may lack the kinds of cilium.io
+chained: false # true: Weir comes later, with the kinds of cilium.io, and misses the first lookups
 
 # Each workload is a Deployment. Policies select it by its role. It runs either flows (workloads/traffic/kinds.go) or
 # the script ROLE.sh of templates/files.yaml. The flows of hook run in its postStart hook.
@@ -26,7 +26,7 @@ workloads:
 - {stage: clients, name: stranger2, role: stranger, node: node2, flows: [denied-udp echo1 20, denied-udp echo2 20, denied-tcp db 5]}
 - {stage: clients, name: confined, role: confined, node: node2, flows: [denied-udp echo1 20, denied-udp echo2 20]}
 - {stage: clients, name: partner1, role: partner, node: node1, flows: &proxied [http gateway 5, keep-alive gateway 5, denied-http gateway 2,
-    tls secure.example.test 2, denied-tls secure.example.test 2, dns db 2]}
+    tls secure.example.test 2, denied-tls secure.example.test 2, "dns {{ if .Values.chained }}secure.example.test{{ else }}db{{ end }} 2"]}
 - {stage: clients, name: partner2, role: partner, node: node2, flows: *proxied}
 
 - {stage: hook, name: hooked, role: client, node: node2, hook: [login db 1], flows: [session db 5]}

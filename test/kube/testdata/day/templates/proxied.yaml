@@ -1,4 +1,4 @@
-{{- if .Values.crds }}
+{{- if not .Values.chained }}
 # The gateway is an nginx that resolves its outside server once. Partners reach it under an HTTP rule, and
 # reach the same server under a TLS rule.
 apiVersion: cilium.io/v2
