@@ -3,6 +3,7 @@
 package kube
 
 import (
+	"context"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +17,10 @@ import (
 	"github.com/weirnet/weir/test/machines"
 )
 
-const kubeadmData = "test/kube/testdata/kubeadm"
+const (
+	kubeadmData   = "test/kube/testdata/kubeadm"
+	guestPatience = 15 * time.Minute
+)
 
 // kubeadmCluster has the control plane and node1 on this machine. node2 is a Debian guest with systemd and cgroup v2.
 type kubeadmCluster struct {
@@ -100,7 +104,7 @@ func (k *kubeadmCluster) startPods() {
 // await is like eventually, but allows for the speed of emulation.
 func (k *kubeadmCluster) await(script string) {
 	k.t.Helper()
-	require.NoError(k.t, poll(machines.Scaled(15*time.Minute), func() error {
+	require.NoError(k.t, poll(machines.Scaled(guestPatience), func() error {
 		out, err := k.try(script)
 		if err != nil {
 			time.Sleep(5 * time.Second) // each attempt slows the guest down
@@ -117,9 +121,19 @@ func (k *kubeadmCluster) awaitRequests() {
 		timeout 30 wget -O- http://gateway:8000/secret 2>&1 | grep "403 Forbidden"'; done`)
 }
 
+// checkConnectivity has one attempt, but waits long for its pods.
+func (k *kubeadmCluster) checkConnectivity() {
+	wait := machines.Scaled(guestPatience)
+	ctx, cancel := context.WithTimeout(k.t.Context(), 2*wait)
+	defer cancel()
+	out, err := k.command(ctx, fmt.Sprint("bin/weir check connectivity --wait=", wait)).CombinedOutput()
+	require.NoError(k.t, err, "%s", out)
+	require.Equal(k.t, "20 of 20 connections had the right result\n", string(out))
+}
+
 func (k *kubeadmCluster) checkNetwork() {
 	k.awaitRequests()
-	require.Equal(k.t, "20 of 20 connections had the right result\n", k.must("bin/weir check connectivity"))
+	k.checkConnectivity()
 	// A service of systemd reaches a cluster IP only by the hooks on the root cgroup.
 	k.guest.Run(k.t, "busybox nslookup -type=a gateway.default.svc.cluster.local 10.96.0.10")
 	k.await(`kubectl -n kube-system exec deployment/weir-relay -- weir observe --server 127.0.0.1:4245 --last 100 -o jsonpb >"$REPORTS/flows"
