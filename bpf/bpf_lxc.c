@@ -195,10 +195,6 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	/* Until an adopted pod is exposed, a local backend would take it for an outside client. */
 	if (lb_table() && (!IS_CHAINED || config->ifindex)) {
 		err = lb_select(skb, p, family);
-#ifdef CHAINED
-		if (unlikely(err) && (j.initiator.settings & CONFIG_AUDIT))
-			err = p->lb = 0; /* kube-proxy gets it */
-#endif
 		if (unlikely(err))
 			return err;
 		if (unlikely(p->lb & LB_HAIRPIN)) {

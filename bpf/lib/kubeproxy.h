@@ -20,12 +20,13 @@ static __always_inline bool continues_adopted(struct lb_choice *c)
 	return backend_index(c) >= 0;
 }
 
-/* For a packet that needs a backend. It may overwrite c->backend. */
-OUT_OF_LINE int leave_to_kube_proxy(struct lb_choice *c)
+/* For a packet that needs a backend. unserved: an audited pod's packet has found none. It may
+ * overwrite c->backend. */
+OUT_OF_LINE int leave_to_kube_proxy(struct lb_choice *c, __u32 unserved)
 {
 	void *table;
 
-	if (!c || !(has_flag(NODE_CONFIG, CONFIG_LEAVING) || continues_adopted(c)))
+	if (!c || !(unserved || has_flag(NODE_CONFIG, CONFIG_LEAVING) || continues_adopted(c)))
 		return false;
 	/* The flow's next packets must not find the translation of an earlier one from the same port. */
 	c->key.kind = LB_FORWARD;

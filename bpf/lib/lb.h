@@ -93,13 +93,19 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 	if (!flow || (!continues_flow(p) &&
 		      (!is_open(flow_flags(&c.key.client, &c.backend)) || has_other_frontend(&c) || backend_index(&c) < 0))) {
 #ifdef CHAINED
-		if (leave_to_kube_proxy(&c)) {
+		if (leave_to_kube_proxy(&c, false)) {
 			p->lb = 0;
 			return 0;
 		}
 #endif
 		p->lb |= LB_CHOSEN;
 		err = choose_backend(&c);
+#ifdef CHAINED
+		if (err && has_flag(p->owner, CONFIG_AUDIT) && leave_to_kube_proxy(&c, true)) {
+			p->lb = 0;
+			return 0;
+		}
+#endif
 		if (err)
 			return err;
 	}

@@ -45,6 +45,21 @@ func (s scene) sendFrom(p *pod, sources []netip.Addr) (undo func()) {
 	}
 }
 
+func (s scene) requestFromFixedPort(to netip.Addr) {
+	var c net.Conn
+	require.NoError(s.t, s.client.Netns.Do(func() (err error) {
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: 20000}, Timeout: answerLimit}
+		c, err = dialer.Dial("tcp", netip.AddrPortFrom(to, 80).String())
+		return err
+	}))
+	defer c.Close()
+	require.NoError(s.t, c.(*net.TCPConn).SetLinger(0)) // frees the port at once
+	require.NoError(s.t, c.SetDeadline(time.Now().Add(answerLimit)))
+	fmt.Fprint(c, "HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")
+	_, err := c.Read(make([]byte, 1))
+	require.NoError(s.t, err)
+}
+
 func (s scene) auditDropsNothing() {
 	since := time.Now()
 	s.requireOpen(s.stranger, s.server.Addrs, 8080)
@@ -52,9 +67,15 @@ func (s scene) auditDropsNothing() {
 	s.requireOpen(s.stranger, s.server.Addrs, 8080)
 	undo()
 
+	for _, a := range s.writeService("server", 2) {
+		s.requestFromFixedPort(a)
+	}
+	s.Remove("service-server.yaml")
 	unserved := s.writeService("nobody", 2)
-	s.translate(unserved, s.server)
-	s.requireOpen(s.client, unserved, 80)
+	s.translate(unserved, s.stranger)
+	for _, a := range unserved {
+		s.requestFromFixedPort(a) // which still has its translation to the former backend
+	}
 
 	for group, family := range map[string]string{"224.0.0.1": "udp4", "10.78.0.255": "udp4", "ff02::1": "udp6"} {
 		var receiver *net.UDPConn

@@ -101,7 +101,12 @@ func (n *node) stop() { require.NoError(n.t, n.KillAgent()) }
 func (n *node) start(flags ...string) {
 	n.t.Helper()
 	n.Record.AgentArgs = append(n.Record.AgentArgs, flags...)
-	require.NoError(n.t, n.StartReady(box.WaitReady))
+	require.NoError(n.t, n.StartReady(func(socket string) error {
+		if box.WaitReady(socket) == nil {
+			return nil
+		}
+		return box.WaitReady(socket) // this start may also adopt pods and load the proxy's programs
+	}))
 }
 
 func (n *node) restart(flags ...string) {
