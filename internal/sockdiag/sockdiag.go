@@ -23,6 +23,7 @@ const (
 type Connection struct {
 	Local, Peer netip.AddrPort // Peer is the backend if netfilter translates the destination
 	Inbound     bool
+	Closing     bool // at least one end has closed
 	Mark        uint32
 
 	family uint8
@@ -47,6 +48,7 @@ func Connections() ([]Connection, error) {
 				listeners[c.Local.Port()] = append(listeners[c.Local.Port()], c.Local.Addr())
 			} else {
 				c.Mark = markOf(m[diagMessageSize:])
+				c.Closing = m[1] > netlink.TCP_SYN_RECV
 				all = append(all, c)
 			}
 		}

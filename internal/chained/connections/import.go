@@ -126,6 +126,7 @@ func write(m *pinned.Maps, c Connection) error {
 	}
 	table, backups := tablesFor(m, c.Seen)
 	f := ctmap.Flow{Initiator: c.Seen.From, Responder: c.Seen.To, Protocol: c.Seen.Protocol, SeenReply: c.Answered, Expires: now() + timeoutOther}
+	f.InitiatorClosing = c.Closing // whichever end it was: a SYN may then take the ports over
 	if c.Answered && f.Protocol == unix.IPPROTO_TCP {
 		f.Established, f.Expires = true, now()+timeoutEstablished
 	}

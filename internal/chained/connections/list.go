@@ -1,7 +1,6 @@
 package connections
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -42,6 +41,7 @@ type Connection struct {
 	Judged   nfct.Tuple // the same, but without kube-proxy's translation of a Service that Weir serves
 	Outside  bool       // the client of Seen is neither a local pod nor the node, whose address it may have
 	Answered bool
+	Closing  bool // at least one end has closed
 }
 
 // listing collects connections. The first source that has one decides its direction.
@@ -65,8 +65,7 @@ func List(m *pinned.Maps, pods Pods) ([]Connection, error) {
 		return nil, err
 	}
 	entries, err := nfct.List()
-	translations, unread := l.services.Read()
-	if err := errors.Join(err, unread); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	for _, e := range entries {
@@ -75,12 +74,9 @@ func List(m *pinned.Maps, pods Pods) ([]Connection, error) {
 		}
 	}
 	for _, s := range sockets {
-		if t, ok := translations[s]; ok {
-			s.To = t.Backend
-		} else if l.services.Serves(s) { // it is listed already, or has ended
-			continue
+		if err := l.addSocket(s); err != nil {
+			return nil, err
 		}
-		l.add(Connection{Seen: s, Judged: s, Answered: true}, s.From.Addr())
 	}
 	for _, e := range entries { // for pods in virtual machines, whose sockets are hidden
 		if e.Midstream {
@@ -94,7 +90,7 @@ func servicesOf(m *pinned.Maps) svcflows.Tables {
 	return svcflows.Tables{Services: m.Services, Backups: m.Backups}
 }
 
-func socketsOf(pods Pods) (tuples []nfct.Tuple, err error) {
+func socketsOf(pods Pods) (all []sockdiag.Connection, err error) {
 	for _, path := range slices.Compact(slices.Sorted(maps.Values(pods))) {
 		var sockets []sockdiag.Connection
 		err := podnet.Do(path, func() (err error) {
@@ -105,17 +101,27 @@ func socketsOf(pods Pods) (tuples []nfct.Tuple, err error) {
 			return nil, fmt.Errorf("in the network namespace %s: %w", path, err)
 		}
 		for _, s := range sockets {
-			if pods[s.Local.Addr()] != path || s.Peer.Addr().IsLoopback() {
-				continue
+			if pods[s.Local.Addr()] == path && !s.Peer.Addr().IsLoopback() {
+				all = append(all, s)
 			}
-			t := nfct.Tuple{Protocol: unix.IPPROTO_TCP, From: s.Local, To: s.Peer}
-			if s.Inbound {
-				t = t.Reversed()
-			}
-			tuples = append(tuples, t)
 		}
 	}
-	return tuples, nil
+	return all, nil
+}
+
+func (l *listing) addSocket(s sockdiag.Connection) error {
+	t := nfct.Tuple{Protocol: unix.IPPROTO_TCP, From: s.Local, To: s.Peer}
+	if s.Inbound {
+		t = t.Reversed()
+	}
+	backend, err := l.services.Backend(t)
+	if backend.IsValid() {
+		t.To = backend
+	}
+	if !l.services.Serves(t) { // else netfilter has listed it, or it has ended
+		l.add(Connection{Seen: t, Judged: t, Answered: true, Closing: s.Closing}, t.From.Addr())
+	}
+	return err
 }
 
 // addEntry adds a connection as its client sends it, and as its server receives it.
@@ -125,7 +131,7 @@ func (l *listing) addEntry(e nfct.Entry) {
 	}
 	client := e.Original.From
 	addView := func(seen nfct.Tuple) {
-		c := Connection{Seen: seen, Judged: seen, Answered: e.Answered}
+		c := Connection{Seen: seen, Judged: seen, Answered: e.Answered, Closing: e.Closing}
 		if e.Translated() && l.isLocalPod(client) && l.services.Serves(e.Original) {
 			c.Judged = e.Original.WithDestination(e.Reply.From)
 		}

@@ -43,6 +43,7 @@ func (t Tuple) WithDestination(to netip.AddrPort) Tuple { return Tuple{t.Protoco
 type Entry struct {
 	Original, Reply Tuple
 	Answered        bool
+	Closing         bool // a TCP connection that at least one end has closed
 	Closed          bool // a TCP connection that has ended
 	Midstream       bool // the TCP handshake was not seen, so Original may be the server's direction
 	Mark            uint32
@@ -54,14 +55,22 @@ type Entry struct {
 // Translated reports whether netfilter changes an address or port.
 func (e Entry) Translated() bool { return e.Reply != e.Original.Reversed() }
 
-// attributes returns one level of a message, by type.
-func attributes(data []byte) map[uint16][]byte {
-	list, _ := netlink.UnmarshalAttributes(data) // none after an error
-	byType := make(map[uint16][]byte, len(list))
-	for _, a := range list {
-		byType[a.Type&^(netlink.Nested|netlink.NetByteOrder)] = a.Data
+// attributes are one level of a message. They are read in place, because a busy node has some 100,000 entries.
+type attributes []byte
+
+// get returns the value of an attribute; nil: there is none.
+func (a attributes) get(kind uint16) attributes {
+	for len(a) >= unix.NLA_HDRLEN {
+		size := int(binary.NativeEndian.Uint16(a))
+		if size < unix.NLA_HDRLEN || size > len(a) {
+			break
+		}
+		if binary.NativeEndian.Uint16(a[2:])&nl.NLA_TYPE_MASK == kind {
+			return a[unix.NLA_HDRLEN:size]
+		}
+		a = a[min(len(a), (size+unix.NLA_ALIGNTO-1)&^(unix.NLA_ALIGNTO-1)):]
 	}
-	return byType
+	return nil
 }
 
 // number reads a big-endian integer of any size.
@@ -74,33 +83,33 @@ func number(data []byte) (n uint32) {
 
 func decodeEntry(m netlink.Message) Entry {
 	attrs := attributes(m.Data[nl.SizeofNfgenmsg:])
-	tcp := attributes(attributes(attrs[nl.CTA_PROTOINFO])[nl.CTA_PROTOINFO_TCP])
-	state := number(tcp[nl.CTA_PROTOINFO_TCP_STATE])
+	tcp := attrs.get(nl.CTA_PROTOINFO).get(nl.CTA_PROTOINFO_TCP)
+	state := number(tcp.get(nl.CTA_PROTOINFO_TCP_STATE))
 	return Entry{
-		Original:  decodeTuple(attrs[nl.CTA_TUPLE_ORIG]),
-		Reply:     decodeTuple(attrs[nl.CTA_TUPLE_REPLY]),
-		Answered:  number(attrs[nl.CTA_STATUS])&statusSeenReply != 0,
+		Original:  decodeTuple(attrs.get(nl.CTA_TUPLE_ORIG)),
+		Reply:     decodeTuple(attrs.get(nl.CTA_TUPLE_REPLY)),
+		Answered:  number(attrs.get(nl.CTA_STATUS))&statusSeenReply != 0,
+		Closing:   state >= nl.TCP_CONNTRACK_FIN_WAIT && state <= nl.TCP_CONNTRACK_CLOSE,
 		Closed:    state == nl.TCP_CONNTRACK_TIME_WAIT || state == nl.TCP_CONNTRACK_CLOSE,
-		Midstream: number(tcp[nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL])>>8&tcpLiberal != 0,
-		Mark:      number(attrs[nl.CTA_MARK]),
-		Timeout:   number(attrs[nl.CTA_TIMEOUT]),
+		Midstream: number(tcp.get(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL))>>8&tcpLiberal != 0,
+		Mark:      number(attrs.get(nl.CTA_MARK)),
+		Timeout:   number(attrs.get(nl.CTA_TIMEOUT)),
 
-		protocolState: attrs[nl.CTA_PROTOINFO],
+		protocolState: attrs.get(nl.CTA_PROTOINFO),
 	}
 }
 
-func decodeTuple(data []byte) Tuple {
-	attrs := attributes(data)
-	ip, proto := attributes(attrs[nl.CTA_TUPLE_IP]), attributes(attrs[nl.CTA_TUPLE_PROTO])
+func decodeTuple(attrs attributes) Tuple {
+	ip, proto := attrs.get(nl.CTA_TUPLE_IP), attrs.get(nl.CTA_TUPLE_PROTO)
 	end := func(v4, v6, port uint16) netip.AddrPort {
-		addr, ok := netip.AddrFromSlice(ip[v4])
+		addr, ok := netip.AddrFromSlice(ip.get(v4))
 		if !ok {
-			addr, _ = netip.AddrFromSlice(ip[v6])
+			addr, _ = netip.AddrFromSlice(ip.get(v6))
 		}
-		return netip.AddrPortFrom(addr, uint16(number(proto[port])))
+		return netip.AddrPortFrom(addr, uint16(number(proto.get(port))))
 	}
 	return Tuple{
-		Protocol: uint8(number(proto[nl.CTA_PROTO_NUM])),
+		Protocol: uint8(number(proto.get(nl.CTA_PROTO_NUM))),
 		From:     end(nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT),
 		To:       end(nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT),
 	}

@@ -17,7 +17,7 @@ type Table struct{ socket *netlink.Conn }
 
 // With calls use with the table of the caller's namespace.
 func With(use func(Table) error) error {
-	socket, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	socket, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{MessageBufferSize: 32 << 10}) // the most that a dump fills
 	if err != nil {
 		return fmt.Errorf("open a netlink socket for conntrack: %w", err)
 	}
@@ -63,6 +63,7 @@ func List() (entries []Entry, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("list netfilter's connections: %w; the kernel needs the module nf_conntrack_netlink", err)
 	}
+	entries = make([]Entry, 0, len(answer))
 	for _, m := range answer {
 		if e := decodeEntry(m); e.Original.To.Port() != 0 {
 			entries = append(entries, e)

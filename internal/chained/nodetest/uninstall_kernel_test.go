@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,6 +89,7 @@ func uninstallUnderLoad(t *testing.T, kind network, uninstall func(*runningNode)
 	t.Helper()
 	n := startWithoutWeir(t, kind)
 	idle, load := n.openAllowed(), n.startLoad()
+	n.Eventually("duplicate detection has ended", func() bool { return !strings.Contains(n.sh("ip address"), "tentative") })
 	before := n.footprint()
 	n.start("--chained-mode=enforce")
 	exchangeAll(t, n.untracked)

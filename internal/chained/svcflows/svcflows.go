@@ -89,6 +89,18 @@ func (t Tables) withTable(name string, use func(outer, table *ebpf.Map) error) e
 	return nil
 }
 
+// Backend returns the programs' last choice for a client's port and a frontend; not valid: none, or it was evicted.
+func (t Tables) Backend(sent nfct.Tuple) (backend netip.AddrPort, err error) {
+	err = t.withTable(lbmap.FlowsName, func(_, table *ebpf.Map) error {
+		flow, err := table.LookupBytes(&key{encode(sent), forward})
+		if flow != nil {
+			backend = decodeEnd(flow)
+		}
+		return err
+	})
+	return backend, err
+}
+
 // Translation is the programs' choice for a client's port and a frontend. It may outlive its connection.
 type Translation struct {
 	Backend  netip.AddrPort
