@@ -43,6 +43,7 @@ func (c *Config) connections() uint32 {
 func (c *Config) mapSizes() pinned.Sizes {
 	s := pinned.Sizes{IPCacheEntries: c.IPCacheEntries, CTEntries: c.connections(), BackendEntries: c.BackendEntries, EventBytes: c.EventBytes, Policies: policymap.Limits{Entries: int(c.PolicyEntries)}}
 	switch {
+	case c.chained.On: // it has both families, and no pool
 	case !c.pool.v6.IsValid():
 		s.Unused = ctmap.IPv6
 	case !c.pool.v4.IsValid():
