@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -169,6 +170,14 @@ func (a *Announcer) syncAll(result *upkeep.Result) error {
 	found, err := route.Blackholes()
 	if err != nil {
 		return err
+	}
+	inUse, err := a.table.HasRule()
+	if err != nil {
+		return err
+	}
+	if inUse {
+		a.routes = nil
+		return errors.Join(fmt.Errorf("a routing rule uses table %d, so its routes would drop packets; choose another announce-table", a.table), remove(found))
 	}
 	routes := map[netip.Addr]bool{}
 	var elsewhere []route.Blackhole

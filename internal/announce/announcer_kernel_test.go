@@ -143,3 +143,18 @@ func TestForeignRoutesStayAndAFailedWriteIsRepeated(t *testing.T) {
 	requireIn(t)
 	ipRoute(t, "del", beside) // fails if they are gone
 }
+
+func TestATableThatARuleUsesGetsNoRoutes(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("ip"))
+	a := started(179, plan(verdict{}), Node{})
+	var scope upkeep.Scope
+	for _, family := range []string{"-4", "-6"} {
+		require.NoError(t, exec.CommandContext(t.Context(), "ip", family, "rule", "add", "lookup", "179").Run())
+		require.ErrorContains(t, a.Repair(t.Context(), scope, &upkeep.Result{}), "another announce-table")
+		a.Update(change(nil, plan(verdict{})), Node{})
+		requireIn(t)
+		require.NoError(t, exec.CommandContext(t.Context(), "ip", family, "rule", "del", "lookup", "179").Run())
+		require.NoError(t, a.Repair(t.Context(), scope, &upkeep.Result{}))
+		requireIn(t, 179)
+	}
+}

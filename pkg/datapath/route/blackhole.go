@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -55,6 +56,15 @@ func Blackholes() (out []Blackhole, _ error) {
 		}
 	}
 	return out, nil
+}
+
+// HasRule reports whether a routing rule looks into the table, where a Blackhole would drop packets.
+func (t Table) HasRule() (bool, error) {
+	rules, err := netlink.RuleList(netlink.FAMILY_ALL)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return false, fmt.Errorf("list the routing rules: %w", err)
+	}
+	return slices.ContainsFunc(rules, func(r netlink.Rule) bool { return r.Table == int(t) }), nil
 }
 
 func (b Blackhole) route() *netlink.Route {
