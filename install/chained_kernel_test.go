@@ -38,6 +38,17 @@ func TestOneValueChoosesChainedMode(t *testing.T) {
 	assert.Contains(t, out, "at their defaults")
 }
 
+func TestTheChartRefusesHalfChosenChainedModes(t *testing.T) {
+	for settings, advice := range map[string]string{
+		"chained-mode: audit":                    "add agent.settings.chained=true",
+		"chained: true, chained-mode: enforcing": "audit or enforce",
+	} {
+		out, err := render(t, "agent: {settings: {"+settings+"}}")
+		require.Error(t, err)
+		assert.Contains(t, out, advice)
+	}
+}
+
 func TestTheChainedChartOnAnAPIServer(t *testing.T) {
 	const operator = "../bin/weir-operator"
 	env := testutils.Kernel(t, append(apiserver.Needs("helm"), testutils.File(operator))...)

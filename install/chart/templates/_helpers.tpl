@@ -150,9 +150,14 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if or (not .Values.kubeProxy) (ne $settings.ipam "kubernetes") (ne $settings.routing "native") }}
 {{- fail "in chained mode, kube-proxy and the other plugin keep their work; leave kubeProxy, ipam and routing at their defaults" }}
 {{- end }}
+{{- if not (has (get .Values.agent.settings "chained-mode" | default "audit") (list "audit" "enforce")) }}
+{{- fail "agent.settings.chained-mode must be audit or enforce" }}
+{{- end }}
 {{- $settings = omit $settings "ipam" "routing" "masquerade" "node-probe" "cni-exclusive" "cni-portmap" "snat-forwarded-clients" }}
 {{- else if $wasChained }}
 {{- fail "Weir runs in chained mode, and these values would make it replace the cluster's network; add --reuse-values, or uninstall it first" }}
+{{- else if .Values.agent.settings | default dict | keys | join " " | contains "chained-" }}
+{{- fail "these values would make Weir replace the cluster's network; add agent.settings.chained=true, or remove the settings of chained mode" }}
 {{- end }}
 {{- range $key, $value := .Values.agent.settings }}{{ $_ := set $settings $key $value }}{{ end }}
 {{- toYaml $settings }}
