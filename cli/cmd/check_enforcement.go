@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -20,7 +21,7 @@ import (
 
 func (a *app) checkEnforcement() *cobra.Command {
 	var cluster liveCluster
-	var namespace string
+	var query disruptionQuery
 	c := &cobra.Command{Use: "enforcement", Short: "list the open connections that enforcement or an uninstall would end", Args: exactArgs(0),
 		Long: "For chained mode. Judges the pods' open connections, and their UDP flows of the last minutes, by the policies in force.\n" +
 			"NAMESPACE is that of the pod whose policy decides. A connection is cut if that policy denies it. It is reset if it must\n" +
@@ -31,14 +32,15 @@ func (a *app) checkEnforcement() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ask := cluster.disruptions
-			if !live {
-				ask = a.agent().Disruptions
+			var all []gen.Disruption
+			var unasked error
+			if live {
+				all, unasked = query.askCluster(c.Context(), &cluster)
+			} else {
+				all, unasked = query.askAgent(c.Context(), a.agent())
 			}
-			all, unasked := ask(c.Context())
-			all = slices.DeleteFunc(all, func(d gen.Disruption) bool { return namespace != "" && d.Namespace != namespace })
-			if len(all) == 0 && unasked != nil {
-				return unasked
+			if len(all) == 0 && (unasked != nil || !query.foundPod.Load()) {
+				return cmp.Or(unasked, errors.New("no such pod is watched, so nothing was checked; check --namespace and weir status"))
 			}
 			err = cmp.Or(a.show(all, func() error { return a.printDisruptions(all) }), unasked)
 			if err == nil && slices.ContainsFunc(all, func(d gen.Disruption) bool { return d.Effect == "cut" }) {
@@ -46,7 +48,7 @@ func (a *app) checkEnforcement() *cobra.Command {
 			}
 			return err
 		}}
-	c.Flags().StringVarP(&namespace, "namespace", "n", "", "only what the policies of the pods in this `NAMESPACE` cause (default: all)")
+	c.Flags().StringVarP(&query.namespace, "namespace", "n", "", "only what the policies of the pods in this `NAMESPACE` cause (default: all)")
 	return cluster.agentFlags(c)
 }
 
@@ -63,8 +65,30 @@ func (a *app) printDisruptions(all []gen.Disruption) error {
 	return a.rows("NAMESPACE AT EFFECT FROM TO PORT CONNECTIONS RULE", lines)
 }
 
-// disruptions joins the answers of all agents. The error names the nodes whose answer is missing.
-func (l *liveCluster) disruptions(ctx context.Context) ([]gen.Disruption, error) {
+// disruptionQuery asks about the pods of one namespace, or of all.
+type disruptionQuery struct {
+	namespace string
+	foundPod  atomic.Bool // an agent watches one of them
+}
+
+func (q *disruptionQuery) covers(namespace string) bool {
+	return q.namespace == "" || q.namespace == namespace
+}
+
+func (q *disruptionQuery) askAgent(ctx context.Context, agent *client.Client) ([]gen.Disruption, error) {
+	all, err := agent.Disruptions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	endpoints, err := agent.Endpoints(ctx, nil, nil)
+	if slices.ContainsFunc(endpoints, func(e gen.Endpoint) bool { return q.covers(e.Pod.Namespace) }) {
+		q.foundPod.Store(true)
+	}
+	return slices.DeleteFunc(all, func(d gen.Disruption) bool { return !q.covers(d.Namespace) }), err
+}
+
+// askCluster joins the answers of all agents. The error names the nodes whose answer is missing.
+func (q *disruptionQuery) askCluster(ctx context.Context, l *liveCluster) ([]gen.Disruption, error) {
 	kube, pods, err := l.agents(ctx)
 	if err != nil {
 		return nil, err
@@ -79,7 +103,7 @@ func (l *liveCluster) disruptions(ctx context.Context) ([]gen.Disruption, error)
 			defer hangUp()
 			conn, err := kube.DialAgent(ctx, pods.Agents[node], kubeclient.RESTSocket)
 			if err == nil {
-				answers[i], err = client.Over(conn, node, version.String(), client.WithTimeout(kube.Timeout())).Disruptions(ctx)
+				answers[i], err = q.askAgent(ctx, client.Over(conn, node, version.String(), client.WithTimeout(kube.Timeout())))
 			}
 			if err != nil {
 				errs[i] = fmt.Errorf("the connections of node %s are missing: %w", node, err)

@@ -13,21 +13,24 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // StepModes is the step of the agent's start that calls Modes.Start.
 const StepModes = "choosing the enforced pods"
 
 const (
-	codeMode = "chained-mode"
-	timeout  = 30 * time.Second // for one change of an endpoint
-	parallel = 8                // endpoints that change their mode at the same time
+	codeMode      = "chained-mode"
+	codeNamespace = "chained-namespace"
+	timeout       = 30 * time.Second // for one change of an endpoint
+	parallel      = 8                // endpoints that change their mode at the same time
 )
 
 // Modes moves endpoints between audit and enforcement. Its methods are safe for concurrent use.
 type Modes struct {
 	Settings  chained.Settings
 	Endpoints *endpointmanager.Manager
+	Tables    *tables.Tables
 	Warnings  *health.Registry
 
 	// BeforeStart runs before the first Apply. It may be nil.
@@ -46,12 +49,32 @@ func (m *Modes) Start(ctx context.Context) error {
 			return err
 		}
 	}
+	m.warnOfUnknownNamespaces()
 	_ = m.Apply(ctx) // it warns, and one endpoint must not stop the agent
 	return nil
 }
 
-// Retry repeats Apply if it has failed.
+// warnOfUnknownNamespaces points at misspelt names, which enforce nothing.
+func (m *Modes) warnOfUnknownNamespaces() {
+	var warnings []health.Warning
+	txn := m.Tables.DB.ReadTxn()
+	for _, name := range m.Settings.Namespaces {
+		_, _, known := m.Tables.Namespace(txn, name)
+		for range m.Tables.PodsOf(txn, name) { // a folder needs no Namespace objects
+			known = true
+			break
+		}
+		if !known {
+			warnings = append(warnings, health.Warning{Code: codeNamespace, Subject: name,
+				Text: fmt.Sprintf("the enforced namespace %s does not exist", name), Next: "correct chained-enforce-namespaces, or create it"})
+		}
+	}
+	m.Warnings.Replace(codeNamespace, warnings...)
+}
+
+// Retry checks the namespaces again, and repeats Apply if it has failed.
 func (m *Modes) Retry(ctx context.Context) error {
+	m.warnOfUnknownNamespaces()
 	if !m.failed.Load() {
 		return nil
 	}

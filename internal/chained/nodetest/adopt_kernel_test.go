@@ -73,17 +73,22 @@ func (n *runningNode) startLoad() *background {
 	return load
 }
 
+func (n *node) runWeir(args ...string) (output string, code int) {
+	cmd := exec.CommandContext(n.t.Context(), box.Binary(n.t, "weir"), append(args, "--socket", n.Socket())...)
+	out, _ := cmd.CombinedOutput()
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
 // checkEnforcement runs the command, and returns its exit code and a line for each result.
 func (n *node) checkEnforcement(args ...string) (code int, lines []string) {
 	n.t.Helper()
-	cmd := exec.CommandContext(n.t.Context(), box.Binary(n.t, "weir"), append([]string{"check", "enforcement", "-o=json", "--socket", n.Socket()}, args...)...)
-	out, _ := cmd.CombinedOutput()
+	out, code := n.runWeir(append([]string{"check", "enforcement", "-o=json"}, args...)...)
 	var all []gen.Disruption
-	require.NoError(n.t, json.Unmarshal(out, &all), "%s", out)
+	require.NoError(n.t, json.Unmarshal([]byte(out), &all), "%s", out)
 	for _, d := range all {
 		lines = append(lines, fmt.Sprintf("%s: %s at %s: %d of %s to %s:%d", d.Namespace, d.Effect, d.At, d.Connections, d.From, d.To, d.Port))
 	}
-	return cmd.ProcessState.ExitCode(), lines
+	return code, lines
 }
 
 func TestAdoptedConnectionsGoOnUnlessEnforcementDeniesThem(t *testing.T) {
@@ -113,9 +118,14 @@ func TestAdoptedConnectionsGoOnUnlessEnforcementDeniesThem(t *testing.T) {
 	code, report = n.checkEnforcement("-n", "other")
 	require.Empty(t, report)
 	require.Zero(t, code)
+	out, code := n.runWeir("check", "enforcement", "-n", "shpo")
+	require.Equal(t, 2, code, out)
 	exchangeAll(t, slices.Concat(denied, web))
 
-	n.restart("--chained-enforce-namespaces=shop")
+	n.restart("--chained-enforce-namespaces=shop,shpo")
+	out, _ = n.runWeir("status")
+	require.Contains(t, out, "the enforced namespace shpo does not exist")
+	require.NotContains(t, out, "namespace shop does not")
 	exchangeAll(t, idle)
 	load.stop()
 	for _, s := range denied {
