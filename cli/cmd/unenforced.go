@@ -17,11 +17,11 @@ func (a *app) warnUnenforced(c *cobra.Command, list gen.PolicyList) {
 	}
 	status, err := a.agent().Status(c.Context())
 	if err != nil {
-		fmt.Fprintln(c.ErrOrStderr(), "warning: cannot tell whether host policies are enforced:", err)
+		_, _ = fmt.Fprintln(c.ErrOrStderr(), "warning: cannot tell whether host policies are enforced:", err)
 	}
 	for _, part := range status.Components {
 		if part.Name == "host-policy-off" || part.Name == "host-policy" {
-			fmt.Fprintln(c.ErrOrStderr(), "warning:", part.Message)
+			_, _ = fmt.Fprintln(c.ErrOrStderr(), "warning:", part.Message)
 		}
 	}
 }

@@ -35,7 +35,7 @@ var hasArgumentsAsKeys = sync.OnceValue(func() bool {
 	if err != nil {
 		return true
 	}
-	defer table.Close()
+	defer func() { _ = table.Close() }()
 	return !errors.Is(loadWithCallee(btf.GlobalFunc,
 		asm.Instructions{asm.Mov.Imm(asm.R1, 0)},
 		asm.Instructions{
@@ -92,7 +92,7 @@ func probeTailCalls() error {
 	if err != nil {
 		return err
 	}
-	defer calls.Close()
+	defer func() { _ = calls.Close() }()
 	return loadWithCallee(btf.StaticFunc,
 		asm.Instructions{asm.LoadMapPtr(asm.R2, calls.FD()), asm.Mov.Imm(asm.R3, 0), asm.FnTailCall.Call(), asm.Mov.Imm(asm.R1, 0)},
 		asm.Instructions{asm.Mov.Imm(asm.R0, 0)})

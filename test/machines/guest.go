@@ -178,7 +178,7 @@ func (g *Guest) boot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer log.Close()
+	defer func() { _ = log.Close() }()
 	args := g.commandLine()
 	qemu := exec.CommandContext(context.Background(), args[0], args[1:]...) // it may outlive a subtest
 	qemu.Dir, qemu.Stderr = g.dir, log

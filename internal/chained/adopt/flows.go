@@ -41,7 +41,7 @@ func (i *Importer) afterAttach(rows []*endpoint.Row) error {
 	for _, r := range rows {
 		imported[r.Attachment()] = true
 		// Before the first pass, an audited pod may have lost entries, which the programs do not replace.
-		if r.Settings.Audit && !i.imported[r.Attachment()] && (isAdopted(r) || i.imported == nil) {
+		if r.Audit && !i.imported[r.Attachment()] && (isAdopted(r) || i.imported == nil) {
 			due = append(due, r)
 		}
 	}

@@ -84,7 +84,7 @@ func (s scene) auditDropsNothing() {
 		_, err := s.listenUDP(s.stranger, 0).WriteToUDPAddrPort([]byte("x"), netip.AddrPortFrom(netip.MustParseAddr(group), 5353))
 		require.NoError(s.t, err)
 		_, err = receiver.Read(make([]byte, 1))
-		receiver.Close()
+		_ = receiver.Close()
 		require.NoError(s.t, err, group)
 	}
 	for _, reason := range []string{defaultDeny, "invalid-source", "multicast"} {

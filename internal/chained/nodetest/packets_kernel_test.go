@@ -75,7 +75,7 @@ func (s scene) ordinaryTraffic() {
 func (n *node) exchange(from *pod, to netip.AddrPort, datagram []byte) []byte {
 	c, err := from.Netns.Dial(n.t.Context(), "udp", to.String())
 	require.NoError(n.t, err)
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	require.NoError(n.t, c.SetDeadline(time.Now().Add(answerLimit)))
 	_, err = c.Write(datagram)
 	require.NoError(n.t, err)
@@ -204,7 +204,7 @@ func (s scene) lookUp(server netip.Addr, name string, kind dns.Type) dns.RCode {
 func (s scene) shakeHands(server netip.Addr, name string) error {
 	c, err := s.client.Netns.Dial(s.t.Context(), "tcp", netip.AddrPortFrom(server, 443).String())
 	require.NoError(s.t, err)
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	require.NoError(s.t, c.SetDeadline(time.Now().Add(answerLimit)))
 	return tls.Client(c, &tls.Config{ServerName: name, InsecureSkipVerify: true}).Handshake() //nolint:gosec // only the proxy may refuse a name
 }

@@ -23,9 +23,9 @@ const (
 // serveHTTP answers on TCP ports with the client's address, padded to bodySize.
 func (n *node) serveHTTP(p *pod, ports ...int) {
 	server := &http.Server{ReadHeaderTimeout: answerLimit, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, "%-*s", bodySize, netip.MustParseAddrPort(r.RemoteAddr).Addr())
+		_, _ = fmt.Fprintf(w, "%-*s", bodySize, netip.MustParseAddrPort(r.RemoteAddr).Addr())
 	})}
-	n.t.Cleanup(func() { server.Close() })
+	n.t.Cleanup(func() { _ = server.Close() })
 	for _, port := range ports {
 		l := n.listenTCP(p, port)
 		go func() { _ = server.Serve(l) }() // until Close
@@ -34,13 +34,13 @@ func (n *node) serveHTTP(p *pod, ports ...int) {
 
 func (n *node) listenTCP(p *pod, port int) (l net.Listener) {
 	require.NoError(n.t, p.Netns.Do(func() (err error) { l, err = net.Listen("tcp", fmt.Sprint(":", port)); return err }))
-	n.t.Cleanup(func() { l.Close() })
+	n.t.Cleanup(func() { _ = l.Close() })
 	return l
 }
 
 func (n *node) listenUDP(p *pod, port int) (c *net.UDPConn) {
 	require.NoError(n.t, p.Netns.Do(func() (err error) { c, err = net.ListenUDP("udp", &net.UDPAddr{Port: port}); return err }))
-	n.t.Cleanup(func() { c.Close() })
+	n.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
@@ -51,7 +51,7 @@ func httpGet(from *pod, to netip.Addr, port uint16, path string) (status int, bo
 	if err != nil {
 		return 0, "", err
 	}
-	defer answer.Body.Close()
+	defer func() { _ = answer.Body.Close() }()
 	text, err := io.ReadAll(answer.Body)
 	return answer.StatusCode, strings.TrimSpace(string(text)), err
 }
@@ -83,7 +83,7 @@ func (n *node) requireDropped(reason string, from *pod, to []netip.Addr, port ui
 		go func() {
 			c, err := from.Netns.Dial(ctx, "tcp", netip.AddrPortFrom(a, port).String())
 			if err == nil {
-				c.Close()
+				_ = c.Close()
 			}
 			result <- err
 		}()

@@ -83,7 +83,7 @@ func HasPodProgram(ifindex int) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		p.Close()
+		_ = p.Close()
 		if strings.HasPrefix(name, "weir_from_conta") || strings.HasPrefix(name, "weir_to_contain") {
 			return true, nil
 		}

@@ -110,7 +110,7 @@ func TestEachPacketPassesEachFilterOnceDuringRestarts(t *testing.T) {
 	d.set()
 	socket, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9})
 	require.NoError(t, err)
-	defer socket.Close()
+	defer func() { _ = socket.Close() }()
 	const packets = 20000
 	done := make(chan error, 1)
 	go func() {

@@ -82,7 +82,7 @@ func pinnedLinks(root bpf.Root) (map[link.ID]bool, error) {
 			return fs.SkipDir
 		}
 		if l, notALink := link.LoadPinnedLink(path, nil); notALink == nil {
-			defer l.Close()
+			defer func() { _ = l.Close() }()
 			info, err := l.Info()
 			if err != nil {
 				return err

@@ -32,10 +32,10 @@ func TestOnlyOwnLinksWithoutAPinAreDetached(t *testing.T) {
 	} {
 		program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.SchedCLS, Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, 0), asm.Return()}})
 		require.NoError(t, err)
-		defer program.Close()
+		defer func() { _ = program.Close() }()
 		attached, err := link.AttachTCX(link.TCXOptions{Interface: 1, Program: program, Attach: ebpf.AttachTCXIngress})
 		require.NoError(t, err)
-		defer attached.Close()
+		defer func() { _ = attached.Close() }()
 		if c.pinned {
 			require.NoError(t, attached.Pin(filepath.Join(env.BPFRoot, "link")))
 		}

@@ -41,7 +41,7 @@ func (s *shop) countPrograms(t *testing.T) map[string]int {
 	}
 	cgroup, err := os.Open("/sys/fs/cgroup")
 	require.NoError(t, err)
-	defer cgroup.Close()
+	defer func() { _ = cgroup.Close() }()
 	require.NoError(t, query("sockets", int(cgroup.Fd()), ebpf.AttachCGroupInet4Connect))
 	hasTCX := !isLinux61(t)
 	for _, node := range s.Nodes() {

@@ -119,7 +119,7 @@ func echo(ctx context.Context, from lab.Netns, dialer net.Dialer, network, addre
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if err := conn.SetDeadline(dialer.Deadline); err != nil {
 		return err
 	}
