@@ -176,11 +176,7 @@ func silent(conn net.Conn) error {
 // last pod is in.
 func revisit(t *testing.T, b *box.Box) {
 	t.Helper()
-	before, err := b.Agent.PolicyRevision(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	marks := fmt.Sprintf("mark-%d", before.Revision)
+	marks := fmt.Sprintf("mark-%d", time.Now().UnixNano()) // revisions repeat after a restart
 	b.Write("mark.yaml", policyYAML("marks", marks, "none", "policyTypes: [Ingress]"))
 	b.Eventually("the folder is read again", func() bool {
 		_, err := b.Agent.Policy(t.Context(), "NetworkPolicy", "marks", marks)
