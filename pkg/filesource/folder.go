@@ -371,6 +371,7 @@ func (l *look) take(next, old *folder, listing Listing, now map[string]reading) 
 			r := l.read(path, was)
 			if r.problems == nil {
 				r.problems = []source.Problem{{File: path, Text: "is no longer a file that the agent reads; replace it with a YAML file, or remove it"}}
+				r.sum, r.final = "", false // it may have returned after the listing, so its text must not keep this problem
 			}
 			next.files[path] = l.judge(path, was, r)
 			continue
