@@ -187,6 +187,9 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	ok(err)
 	require.Equal(t, gen.RulePolicy, rule.Kind)
 	require.Zero(t, *rule.Index)
+	disruptions, err := c.Disruptions(ctx)
+	require.NoError(t, err)
+	require.Equal(t, []gen.Disruption{{Namespace: "shop", At: "enforcement", Effect: "cut", Connections: 2}}, disruptions)
 	nodes, err := c.Nodes(ctx)
 	ok(err)
 	require.Equal(t, []gen.Node{{Name: "n2", Paths: []gen.NodePath{{Prefix: "10.0.2.0/24", State: "routed"}},

@@ -50,6 +50,9 @@ func newHandlers(t *testing.T) gen.StrictServerInterface {
 	src.Probes = func() []nodehealth.Probe {
 		return []nodehealth.Probe{{Node: "n2", Path: nodehealth.ToPods, Addr: netip.MustParseAddr("10.0.2.1"), Result: nodehealth.Lost}}
 	}
+	src.Disruptions = func(context.Context) ([]gen.Disruption, error) {
+		return []gen.Disruption{{Namespace: "shop", At: "enforcement", Effect: "cut", Connections: 2}}, nil
+	}
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}
 	}
