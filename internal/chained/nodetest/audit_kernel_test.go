@@ -52,11 +52,12 @@ func (s scene) requestFromFixedPort(to netip.Addr) {
 		c, err = dialer.Dial("tcp", netip.AddrPortFrom(to, 80).String())
 		return err
 	}))
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	require.NoError(s.t, c.(*net.TCPConn).SetLinger(0)) // frees the port at once
 	require.NoError(s.t, c.SetDeadline(time.Now().Add(answerLimit)))
-	fmt.Fprint(c, "HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")
-	_, err := c.Read(make([]byte, 1))
+	_, err := fmt.Fprint(c, "HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")
+	require.NoError(s.t, err)
+	_, err = c.Read(make([]byte, 1))
 	require.NoError(s.t, err)
 }
 
