@@ -11,7 +11,6 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/link"
-	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
@@ -103,15 +102,12 @@ func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result)
 	return nil
 }
 
-// hops returns the neighbours that Weir routes to, once their MAC is known. The tunnel counts as one.
+// hops returns the prefixes whose TCP may bypass the stack.
 func (c *Cluster) hops() map[netip.Prefix]nodemap.Hop {
-	out := map[netip.Prefix]nodemap.Hop{}
+	out, transport := map[netip.Prefix]nodemap.Hop{}, c.cfg.transport()
 	for _, p := range paths(c.nodes) {
-		if n, ok := p.neighbour(); ok && p.State == Direct && !c.macs[n].IsZero() {
-			out[p.Prefix] = nodemap.Hop{IfIndex: n.IfIndex, Via: n.Addr, MAC: c.macs[n]}
-		} else if p.State == Tunnelled && c.tunnel != nil {
-			h := c.tunnelHop(p.Prefix)
-			out[p.Prefix] = nodemap.Hop{IfIndex: h.IfIndex, Via: h.Via, MAC: tunnel.NeighbourMAC(), Tunnel: true}
+		if hop, ok := transport.bypassHop(c, p); ok {
+			out[p.Prefix] = hop
 		}
 	}
 	for s := range c.senders { // its packets pass the stack, so those of the other direction must too

@@ -62,7 +62,7 @@ type Cluster struct {
 
 	shown    atomic.Pointer[[]Node]
 	mtu      atomic.Int64           // of the uplinks; 0: not known
-	overhead atomic.Int64           // of the tunnel, in bytes
+	overhead atomic.Int64           // of the transport, in bytes
 	shared   atomic.Bool            // see SetShared
 	bypass   atomic.Pointer[Bypass] // nil: not started yet
 	routed   atomic.Value           // []netip.Addr; see SetRouted
@@ -103,10 +103,11 @@ func (c *Cluster) MTU() int { return cmp.Or(c.cfg.MTU, int(c.mtu.Load()), Defaul
 
 // RouteMTU returns the MTU for the default routes of new pods in bytes; 0: they need none.
 func (c *Cluster) RouteMTU() int {
-	if !c.cfg.Tunnel.On {
+	overhead := int(c.overhead.Load())
+	if overhead == 0 {
 		return 0
 	}
-	return c.cfg.usable(c.MTU() - int(c.overhead.Load()))
+	return c.cfg.usable(c.MTU() - overhead)
 }
 
 // Steps returns the steps that carry the plan out. They must run in this order.
@@ -159,13 +160,13 @@ func (c *Cluster) Plan() error {
 	}
 	k.local = k.ends(ownAddresses(rows))
 	nodes := c.cfg.plan(rows, k)
-	c.cfg.Tunnel.findUplinks(nodes, k.addresses)
+	c.cfg.transport().planBypass(nodes, k)
 	mtu, err := device.LeastMTU(k.uplinks(nodes, ownAddresses(rows)))
 	if err != nil {
 		return err
 	}
 	c.mtu.Store(int64(c.cfg.usable(mtu)))
-	c.overhead.Store(int64(c.cfg.Tunnel.overhead(nodes, k.local)))
+	c.overhead.Store(int64(c.cfg.transport().overhead(nodes, k.local)))
 	c.revision, _ = c.tables.NodeNetworks(txn)
 	c.planned, c.partial, c.nodes, c.kernel = true, partial, nodes, k
 	c.tellUnknown()

@@ -5,6 +5,7 @@
 // From the Node objects and the node's own networks it plans a Path for every pod prefix.
 // The routes, the MTU of new pods, the ipcache entries for unknown pods, the nftables
 // table, the tunnel and the bypass of the node's stack all follow from that plan.
+// All that differs between the kinds of routing is behind the interface transport.
 //
 // # Neighbours
 //

@@ -88,14 +88,14 @@ func paths(nodes []Node) (out []*Path) {
 // plan decides the path of every prefix. The rows are sorted by name. It does not check
 // whether a Routed prefix has a route.
 func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
-	nodes, own := make([]Node, len(rows)), ownAddresses(rows)
+	nodes, own, transport := make([]Node, len(rows)), ownAddresses(rows), s.transport()
 	var routed, fresh []*Path
 	for i, row := range rows {
 		nodes[i] = Node{row, make([]Path, len(row.PodCIDRs))}
 		for j, prefix := range row.PodCIDRs {
 			p := &nodes[i].Paths[j]
 			*p = Path{Prefix: prefix, node: row.Name}
-			way, hasRoute := s.wayTo(row, *p, own, k)
+			way, hasRoute := transport.path(row, *p, own, k)
 			rivals := rows
 			if hasRoute { // a wrong address of another node must not end the route and the source check
 				rivals = nil
@@ -117,37 +117,9 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 			continue
 		}
 		taken = append(taken, p)
-		switch other, exists := k.others[p.Prefix]; {
-		case s.Tunnel.On && exists:
-			p.State, p.Via, p.peer, p.Problem = Unreachable, netip.Addr{}, nodemap.Peer{}, "another program has a route to the prefix"
-		case s.Tunnel.On || !s.DirectRoutes || !p.hop.Via.IsValid():
-		case !exists:
-			p.State, p.Via = Direct, p.hop.Via
-		case other.Via != p.hop.Via:
-			p.State, p.Problem = Unreachable, fmt.Sprintf("another program has a route to the prefix that does not lead to %s", p.hop.Via)
-		}
+		transport.confirm(p, k)
 	}
 	return nodes
-}
-
-// wayTo returns the path as it is if nothing speaks against it, and whether the kernel has it already.
-func (s Settings) wayTo(row *workload.Node, p Path, own []netip.Addr, k surroundings) (_ Path, hasRoute bool) {
-	if !s.Tunnel.On {
-		p.State = Routed
-		p.hop, p.device = k.hopTo(row, p.Prefix.Addr().Is4(), own)
-		return p, p.hop.Via.IsValid() && (k.ours[p.Prefix].Via == p.hop.Via || k.others[p.Prefix].Via == p.hop.Via)
-	}
-	if p.peer, p.Problem = s.Tunnel.peerOf(row.Addresses, k.local); !p.tunnelled() {
-		p.State = Unreachable
-		return p, false
-	}
-	if end := p.peer.Remote(); p.Prefix.Contains(end) { // the outer packets would take the route into the tunnel
-		p.State, p.peer, p.Problem = Unreachable, nodemap.Peer{}, fmt.Sprintf("it contains %s, the node's end of the tunnel", end)
-		return p, false
-	}
-	p.State, p.Via = Tunnelled, p.peer.Remote()
-	p.hop, p.device = k.hopTo(&workload.Node{Addresses: []netip.Addr{p.Via}}, p.Via.Is4(), own)
-	return p, k.peers[p.Prefix].Remote() == p.Via
 }
 
 // lostNodes returns a node for each of Weir's routes whose prefix no row has. So a node whose

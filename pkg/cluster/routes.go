@@ -32,20 +32,16 @@ func (c *Cluster) routeStep() upkeep.Step {
 // ensureRoutes writes new routes before it removes old ones. A route that the kernel refuses
 // makes only its own prefix unreachable.
 func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error) {
-	if c.routes == nil && !c.cfg.Tunnel.On && c.synced() {
-		if err := c.removeTunnel(); err != nil { // of an earlier agent
-			return r, err
-		}
-		if _, err := c.overlay.Peers.Replace(nil); err != nil {
+	transport := c.cfg.transport()
+	if c.routes == nil && c.synced() {
+		if err := transport.removeFormer(c); err != nil {
 			return r, err
 		}
 	}
 	if err := c.Plan(); err != nil || !c.planned {
 		return r, err
 	}
-	if c.cfg.Tunnel.On {
-		c.ensureTunnel(ctx, &r)
-	}
+	transport.setUp(ctx, c, &r)
 	now := map[netip.Prefix]route.Hop{}
 	for _, p := range paths(c.nodes) {
 		hop := p.hop
@@ -65,10 +61,7 @@ func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error)
 		now[p.Prefix] = hop
 	}
 	if c.tunnelErr == nil { // a tunnel of an earlier agent may still work
-		err = prune(c.cfg.Table, c.kernel.ours, now)
-	}
-	if c.tunnelErr == nil && c.cfg.Tunnel.On {
-		err = errors.Join(err, c.ensureNodeRoutes(&r))
+		err = errors.Join(prune(c.cfg.Table, c.kernel.ours, now), transport.routeNodes(c, &r))
 	}
 	if err != nil {
 		return r, err

@@ -2,16 +2,13 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"reflect"
 	"slices"
 
-	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
-	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
@@ -85,35 +82,14 @@ func (c *Cluster) rules() ruleset.Rules {
 	if r.Masquerade {
 		r.Inside = c.inside()
 	}
-	if c.cfg.Tunnel.On && !errors.As(c.tunnelErr, &tunnel.OtherDeviceError{}) { // the rules would drop that device's packets
-		r.Tunnel = ruleset.Tunnel{Device: tunnel.Name, Port: c.cfg.Tunnel.Port, Mark: tunnel.Mark, Mask: tunnel.MarkMask, Local: c.kernel.local, Nodes: c.nodeAddresses()}
-	}
-	if !c.cfg.MultiNode || !c.cfg.StrictSources {
-		return r
-	}
 	// The pools are guarded too. Otherwise this node would forward a forged packet to
 	// another node, with the right MAC.
 	for _, pool := range c.cfg.Pools {
-		if c.kernel.conflict(pool) == "" {
+		if c.cfg.MultiNode && c.cfg.StrictSources && c.kernel.conflict(pool) == "" {
 			r.Guarded = append(r.Guarded, pool)
 		}
 	}
-	for _, p := range paths(c.nodes) {
-		if c.cfg.Tunnel.On && p.OfPods() {
-			r.Guarded = append(r.Guarded, p.Prefix)
-		}
-		n, ok := p.neighbour()
-		if !ok || c.cfg.Tunnel.On {
-			continue
-		}
-		r.Guarded = append(r.Guarded, p.Prefix)
-		if mac := c.macs[n]; !mac.IsZero() {
-			r.Owners = append(r.Owners, ruleset.Owner{Prefix: p.Prefix, IfIndex: n.IfIndex, MAC: mac})
-		}
-	}
-	if c.cfg.checksMACs() {
-		c.addSenders(&r)
-	}
+	c.cfg.transport().addRules(c, &r)
 	return r
 }
 
@@ -129,7 +105,7 @@ func (c *Cluster) nodeAddresses() (out []netip.Addr) {
 // inside returns the destinations that see the addresses of pods. A node without pod
 // prefixes is not among them: it runs no agent, so it has no route back.
 func (c *Cluster) inside() []netip.Prefix {
-	out := slices.Concat(c.cfg.Pools, c.cfg.NonMasquerade)
+	out, transport := slices.Concat(c.cfg.Pools, c.cfg.NonMasquerade), c.cfg.transport()
 	for _, p := range paths(c.nodes) {
 		if p.State != Refused {
 			out = append(out, p.Prefix)
@@ -137,19 +113,10 @@ func (c *Cluster) inside() []netip.Prefix {
 	}
 	for _, n := range c.nodes {
 		for _, a := range n.Addresses {
-			if len(n.Paths) > 0 && c.seesPods(n, a) {
+			if len(n.Paths) > 0 && transport.seesPods(n, a, c.kernel) {
 				out = append(out, netip.PrefixFrom(a, a.BitLen()))
 			}
 		}
 	}
 	return out
-}
-
-// seesPods reports whether packets with the sources of pods can reach an address of a node. An
-// external address may be a cloud's NAT, unless it is on a link of this node.
-func (c *Cluster) seesPods(n Node, a netip.Addr) bool {
-	if c.cfg.Tunnel.On && !n.Local {
-		return a == firstOf(n.Addresses, a.Is6())
-	}
-	return !slices.Contains(n.External, a) || slices.ContainsFunc(c.kernel.addresses, func(own device.Address) bool { return own.Network.Contains(a) })
 }

@@ -75,8 +75,8 @@ func (c *Cluster) tunnelStep() upkeep.Step {
 	return upkeep.Step{Name: "Tunnel", Codes: []string{codeTunnel},
 		Due: func() bool { return c.tunnel != nil && c.tunnel.shared != c.shared.Load() },
 		Ensure: func(ctx context.Context) (r upkeep.Result, _ error) {
-			if c.cfg.Tunnel.On && c.planned {
-				c.ensureTunnel(ctx, &r)
+			if c.planned {
+				c.cfg.transport().setUp(ctx, c, &r)
 			}
 			if c.tunnelErr != nil { // not an error of the step: local pods work without the tunnel
 				r.Warnings = []health.Warning{{Code: codeTunnel, Breaks: health.BreaksPods,
@@ -109,7 +109,6 @@ func (c *Cluster) ensureTunnel(ctx context.Context, r *upkeep.Result) {
 	now := &openTunnel{mtu: c.RouteMTU(), shared: c.shared.Load(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
 	for prefix, p := range now.peers {
 		p.Shared, p.Store = now.shared, c.cfg.Tunnel.Kind
-		p.SkipDevice = !c.cfg.NodePorts // the node ports' program on the device must translate the answers
 		now.peers[prefix] = p
 	}
 	c.tunnel = nil
