@@ -26,6 +26,8 @@ DEBS += protobuf-compiler libprotobuf-dev chromium-headless-shell fonts-dejavu-c
 DEBS += systemd runc mmdebstrap rpm zip
 # The upstream specs of Services need more options than those of busybox.
 DEBS += netcat-openbsd wget
+# Encryption on a kernel without WireGuard.
+DEBS += wireguard-go wireguard-tools
 # make kernels and make machines start older kernels in an emulator.
 DEBS += qemu-system-x86 xz-utils kmod e2fsprogs
 
@@ -102,6 +104,7 @@ soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that rep
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
 	@$(MAKE) conformance
 	@$(MAKE) test-chained
+	@$(MAKE) day FORM=short VALUES=agent.settings.encryption=wireguard,agent.settings.pod-cidrs=10.244.0.0/16
 	@$(MAKE) machines
 	@test/kube/programs.sh metallb
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -timeout 1h -run ^TestMetalLB ./pkg/service/nodetest

@@ -448,6 +448,26 @@ paths:
           description: The nodes by name.
           content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Node"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /encryption:
+    get:
+      tags: [daemon]
+      operationId: getEncryption
+      summary: The keys of this node, and whether its path to each other node is encrypted.
+      responses:
+        "200":
+          description: The state at the last check.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Encryption"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /encryption/rotate:
+    post:
+      tags: [daemon]
+      operationId: rotateKeys
+      summary: Give all nodes new keys. The answer does not wait for the other nodes.
+      responses:
+        "200":
+          description: The rotation has begun.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Rotation"}}}
+        default: {$ref: "#/components/responses/Error"}
   /disruptions:
     get:
       tags: [policy]
@@ -1017,7 +1037,40 @@ components:
         prefix: {type: string}
         state: {type: string, description: "One of local, direct, tunnel, routed, unreachable, overlapping, refused and off; later versions may add others."}
         via: {type: string, description: "Address of the next hop, or of the other end of the tunnel."}
-        problem: {type: string, description: "The reason for unreachable, overlapping and refused."}
+        problem: {type: string, description: "The reason for unreachable, overlapping and refused, or for a path that is not encrypted."}
+        encryption: {type: string, description: "As state in EncryptionPeer; absent if encryption is off."}
+        lastHandshake: {type: string, format: date-time}
+    Encryption:
+      type: object
+      required: [mode]
+      properties:
+        mode: {type: string, description: "One of off, migrate and wireguard."}
+        leaving: {type: boolean, description: "The mode is off, but the devices stay until no other node sends to them."}
+        store: {type: string, description: "Where the public keys are exchanged, for people."}
+        generation: {type: integer, description: "Of the newest key; absent if the node has none."}
+        publicKey: {type: string}
+        rotating: {type: boolean, description: "The node still has its former key too."}
+        waitsFor: {type: array, items: {type: string}, description: "The nodes that may still use the former key."}
+        problems: {type: array, items: {type: string}}
+        peers: {type: array, items: {$ref: "#/components/schemas/EncryptionPeer"}}
+    EncryptionPeer:
+      type: object
+      required: [node, state]
+      properties:
+        node: {type: string}
+        state: {type: string, description: "One of encrypted, waiting (for a handshake), closed (the nodes share no key) and plain. No packet passes while it is waiting or closed."}
+        problem: {type: string, description: "The reason for all states but encrypted."}
+        generation: {type: integer, description: "Of the keys in use."}
+        publicKey: {type: string}
+        endpoint: {type: string}
+        lastHandshake: {type: string, format: date-time}
+        received: {type: integer, format: int64, description: "Bytes, by these keys."}
+        sent: {type: integer, format: int64}
+    Rotation:
+      type: object
+      required: [generation]
+      properties:
+        generation: {type: integer, description: "Of the new keys."}
     IPEntry:
       type: object
       required: [prefix, identity, source]
@@ -1087,6 +1140,7 @@ components:
         parts: {type: array, items: {$ref: "#/components/schemas/Explanation"}, description: "Present if an end stands for many (a Service, Ingress, outside host, CIDR or world). Each part explains the first of a set of connections that the same rules decide. The whole then has no egress and ingress, and has the port of its first part."}
         connections: {type: array, items: {type: string}, description: "In a part: all its connections, for people."}
         notes: {type: array, items: {type: string}, description: "Remarks on how the backends were found."}
+        encryption: {type: string, description: "Of the path between the ends, as in Event."}
         egress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         ingress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         text: {type: string, description: "The whole explanation, in sentences."}
@@ -1265,6 +1319,7 @@ components:
         proxied: {type: boolean, description: The connection goes through the proxy.}
         upstream: {type: boolean, description: The dropped packet was between the proxy and the server.}
         midstream: {type: boolean, description: The packet was a TCP segment without SYN.}
+        encryption: {type: string, description: "Of the path between the ends, as state in EncryptionPeer. Absent if encryption is off, or if the packets do not leave the node."}
         length: {type: integer, format: uint32, description: Bytes of the packet.}
         reason: {type: string, description: Why it was dropped.}
         rule: {$ref: "#/components/schemas/Rule"}

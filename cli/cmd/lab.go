@@ -22,6 +22,7 @@ import (
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/source"
@@ -35,6 +36,7 @@ type labOptions struct {
 	nodes                           int
 	routing                         string
 	store                           string
+	encryption                      string
 	agentFlags                      []string
 	timeout                         time.Duration
 }
@@ -53,6 +55,9 @@ func (a *app) lab() *cobra.Command {
 			"With --nodes, the nodes n1, n2 ... share one link. A pod goes to the node in its spec.nodeName, or else to the next one in\n" +
 			"turn. Their agents watch a copy of FOLDER, in DIR/source.",
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := o.applyEncryption(c.Flags()); err != nil {
+				return err
+			}
 			l, skipped, err := a.labUp(c.Context(), o, args[0])
 			if err != nil {
 				return err
@@ -66,6 +71,7 @@ func (a *app) lab() *cobra.Command {
 		}}
 	up.Flags().IntVar(&o.nodes, "nodes", 1, "number of nodes, each with its own agent")
 	up.Flags().StringVar(&o.routing, "routing", "native", "how packets travel between several nodes: native or vxlan")
+	up.Flags().StringVar(&o.encryption, "encryption", "off", "wireguard, migrate or off, as for the agent; it changes the defaults to two nodes and vxlan, and needs wireguard-go if the kernel has no WireGuard")
 	up.Flags().StringVar(&o.store, "store", "folder", "what the nodes share: folder (only the objects), etcd (also identity numbers and pods; needs the program etcd) or kube (the same in an API server; needs kube-apiserver too)")
 	up.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	up.Flags().StringVar(&o.binDir, "bin-dir", "", "where weir-agent and weir-cni are (default: beside this binary)")
@@ -146,6 +152,9 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 		return nil, nil, err
 	}
 	cfg.AgentFlags = []string{"--routing=" + o.routing}
+	if cfg.Encryption = encryption.Mode(o.encryption).On(); cfg.Encryption {
+		cfg.AgentFlags = append(cfg.AgentFlags, "--encryption="+o.encryption)
+	}
 	if len(cfg.Nodes) == 0 {
 		cfg.AgentFlags = []string{"--ipv4-pool=10.77.0.0/24", "--ipv6-pool=fd00:77::/112"}
 		cfg.NodeAddrs = []netip.Addr{netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("fd00:77::1")}
@@ -166,6 +175,7 @@ func (a *app) labUp(ctx context.Context, o *labOptions, dir string) (l *lab.Lab,
 	if l, err = lab.Up(ctx, cfg); err == nil {
 		awaitAgents(ctx, l, 30*time.Second, hasProxy)
 		awaitAgents(ctx, l, 10*time.Second, hasBackends)
+		awaitAgents(ctx, l, 30*time.Second, hasHandshakes)
 	}
 	return l, skipped, err
 }

@@ -10,8 +10,11 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/version"
 )
@@ -27,6 +30,31 @@ func (o *labOptions) nodeSpecs() ([]lab.NodeSpec, error) {
 		return nil, nil
 	}
 	return lab.NodeSpecs(o.nodes), nil
+}
+
+// applyEncryption checks --encryption, and changes the defaults that do not fit it.
+func (o *labOptions) applyEncryption(flags *pflag.FlagSet) error {
+	if mode := encryption.Mode(o.encryption); mode == encryption.Off {
+		return nil
+	} else if !mode.On() {
+		return usageError{fmt.Sprintf("--encryption %q is not supported; give wireguard, migrate or off", o.encryption)}
+	}
+	if !flags.Changed("nodes") {
+		o.nodes = 2
+	}
+	if !flags.Changed("routing") {
+		o.routing = "vxlan"
+	}
+	if o.nodes == 1 || o.routing == "native" {
+		return usageError{"--encryption is for the tunnel between nodes; give --nodes 2 or more, and --routing vxlan"}
+	}
+	return nil
+}
+
+// hasHandshakes reports whether an agent encrypts all its paths, if it is to.
+func hasHandshakes(ctx context.Context, agent *client.Client) bool {
+	e, err := agent.Encryption(ctx)
+	return v1.CodeOf(err) == v1.CodeNotFound || err == nil && (!encryption.Mode(e.Mode).On() || !notEncrypted(e)) // an older agent lacks the route
 }
 
 // chooseStore finds the programs of the shared store. cfg.Agent must be set.

@@ -2,32 +2,26 @@ package cmd
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/api/v1/gen"
 )
 
 func (a *app) node() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "list the nodes, and how this node reaches their pods", Args: exactArgs(0),
 		Long: "Prints a line for each pod prefix of each Node object. STATE is local (this node), direct (by a route of Weir), tunnel (by\n" +
 			"VXLAN), routed (by another route, perhaps the default route), off (routing or the address family is off on this node), or one of\n" +
-			"unreachable, overlapping and refused, which PROBLEM explains.",
+			"unreachable, overlapping and refused, which PROBLEM explains. With encryption, two more columns are as in weir encryption status.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			nodes, err := a.agent().Nodes(c.Context())
 			if err != nil {
 				return err
 			}
 			return a.show(nodes, func() error {
-				var lines [][]string
-				for _, n := range nodes {
-					for _, p := range n.Paths {
-						lines = append(lines, []string{n.Name, joined(n.Addresses), p.Prefix, p.State, or(p.Via), or(p.Problem)})
-					}
-					if len(n.Paths) == 0 {
-						lines = append(lines, []string{n.Name, joined(n.Addresses), "-", "-", "-", "-"})
-					}
-				}
-				return a.rows("NODE ADDRESSES PODS STATE VIA PROBLEM", lines)
+				return a.printNodes(nodes)
 			})
 		}}
 	probes := &cobra.Command{Use: "probes", Short: "show whether the other nodes answer this one", Args: exactArgs(0),
@@ -53,4 +47,29 @@ func (a *app) node() *cobra.Command {
 			})
 		}}
 	return group("node", "show the nodes of the cluster", list, probes)
+}
+
+func (a *app) printNodes(nodes []gen.Node) error {
+	header := "NODE ADDRESSES PODS STATE VIA PROBLEM"
+	encrypts := slices.ContainsFunc(nodes, func(n gen.Node) bool {
+		return slices.ContainsFunc(n.Paths, func(p gen.NodePath) bool { return p.Encryption != "" })
+	})
+	if encrypts {
+		header = "NODE ADDRESSES PODS STATE VIA ENCRYPTION HANDSHAKE PROBLEM"
+	}
+	var lines [][]string
+	for _, n := range nodes {
+		paths := n.Paths
+		if len(paths) == 0 {
+			paths = []gen.NodePath{{}}
+		}
+		for _, p := range paths {
+			line := []string{n.Name, joined(n.Addresses), or(p.Prefix), or(p.State), or(p.Via)}
+			if encrypts {
+				line = append(line, or(p.Encryption), handshakeAge(p.LastHandshake))
+			}
+			lines = append(lines, append(line, or(p.Problem)))
+		}
+	}
+	return a.rows(header, lines)
 }

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -91,7 +92,7 @@ func flowDetails(e gen.Event) string {
 	case e.Type == gen.EventAgent:
 		return changeDetails(e.Agent)
 	case e.Type == gen.EventEnd:
-		return what + " " + endDetails(e.Closed)
+		return what + pathDetails(e) + " " + endDetails(e.Closed)
 	case r.Protocol == "DNS":
 		what = fmt.Sprintf("DNS %s %s %s", r.QueryType, r.Query, cmp.Or(strings.Join(r.Addresses, ","), fmt.Sprint("rcode ", r.Rcode)))
 	case r.Protocol == "TLS":
@@ -110,7 +111,7 @@ func flowDetails(e gen.Event) string {
 		what += " behind the proxy"
 	}
 	says := map[string]string{"forwarded": "allowed", "redirected": "sent to the proxy", "audit": "denied (audit mode)"}[e.Outcome]
-	what = fmt.Sprintf("%s %s %s", what, e.Direction, cmp.Or(says, "denied"))
+	what = fmt.Sprintf("%s%s %s %s", what, pathDetails(e), e.Direction, cmp.Or(says, "denied"))
 	if e.L7.Reason != "" {
 		what += " (" + e.L7.Reason + ")"
 	}
@@ -154,4 +155,15 @@ func changeDetails(c gen.AgentChange) string {
 		return strings.TrimSpace(fmt.Sprintf("%s %d %s %s", c.Kind, c.Endpoint.Endpoint, c.Endpoint.Pod, c.Error))
 	}
 	return c.Kind
+}
+
+// pathDetails is silent about plaintext with other ends than pods, which is the rule.
+func pathDetails(e gen.Event) string {
+	switch {
+	case e.Encryption == "", e.Encryption == pathstate.Plain.String() && (e.Source.Pod == "" || e.Destination.Pod == ""):
+		return ""
+	case e.Encryption == pathstate.Encrypted.String():
+		return " (encrypted)"
+	}
+	return " (path " + e.Encryption + ")"
 }

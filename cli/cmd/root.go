@@ -112,7 +112,7 @@ func (a *app) root() *cobra.Command {
 		}
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
-	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.why(), a.ui(), a.lab(), a.checkCluster(), a.config(), a.log(), a.sysdump(), a.version(), a.dialStdio())
+	root.AddCommand(a.status(), a.endpoint(), a.identity(), a.withContexts(a.policy()), a.service(), a.source(), a.fqdn(), a.ip(), a.node(), a.encryption(), a.bpf(), a.monitor(), a.observe(), a.flows(), a.why(), a.ui(), a.lab(), a.checkCluster(), a.config(), a.log(), a.sysdump(), a.version(), a.dialStdio())
 	addContextAlias(root)
 	if asPlugin() {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl weir"}

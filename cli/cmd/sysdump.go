@@ -97,6 +97,7 @@ func (d dump) collect(ctx context.Context, root string) {
 		for _, table := range []string{"source", "endpoint", "policy", "identity", "node", "service", "fqdn", "ip"} {
 			d.weir(ctx, "tables/"+table+".json", table+" list")
 		}
+		d.weir(ctx, "tables/encryption.json", "encryption status")
 		leases, err := agent.IPAM(ctx)
 		d.json("tables/lease.json", leases, err)
 		sizes, err := agent.Maps(ctx)
@@ -105,6 +106,8 @@ func (d dump) collect(ctx context.Context, root string) {
 	d.program(ctx, "host/addresses.txt", "ip address")
 	d.program(ctx, "host/routes4.txt", "ip -4 route show table all")
 	d.program(ctx, "host/routes6.txt", "ip -6 route show table all")
+	d.program(ctx, "host/rules4.txt", "ip -4 rule")
+	d.program(ctx, "host/rules6.txt", "ip -6 rule")
 	rules, err := listNftables(ctx)
 	d.Add("host/nftables-netlink.txt", []byte(rules), err)
 	if _, err := exec.LookPath("nft"); err == nil { // its form is easier to read

@@ -67,6 +67,9 @@ type Config struct {
 	// Kube makes an API server the shared store; nil: none. The objects of the folder are not copied to it.
 	// A lab may have both stores; AgentFlags then choose one.
 	Kube *Kube
+	// Encryption prepares the Nodes for the agent flag --encryption: they get its other settings, and
+	// wireguard-go if the kernel has no WireGuard.
+	Encryption bool
 	// Ready waits until the agent behind the socket is ready.
 	Ready func(socket string) error
 }
@@ -99,6 +102,8 @@ type Record struct {
 	HostPods  []Pod           `json:"hostPods,omitempty"` // in the node's network
 	Hosts     []*AttachedHost `json:"hosts"`
 	Nodes     []string        `json:"nodes,omitempty"` // each has its own record; Pods then repeats their pods
+
+	WireGuardPIDs [2]int `json:"wireGuardPids,omitzero"` // of wireguard-go, by device
 }
 
 // AttachedPod is a pod with the addresses that the plugin gave it.

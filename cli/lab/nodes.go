@@ -163,6 +163,11 @@ func (l *Lab) addNode(cfg Config, spec NodeSpec) error {
 	if _, err := NewNetns(string(n.Node())); err != nil {
 		return err
 	}
+	if cfg.Encryption {
+		if err := n.StartWireGuard(); err != nil {
+			return err
+		}
+	}
 	return l.linkNode(n, spec)
 }
 

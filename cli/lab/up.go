@@ -70,6 +70,9 @@ func (l *Lab) build(ctx context.Context, cfg Config) error {
 		}
 		cfg.AgentFlags = append(flags, cfg.AgentFlags...)
 	}
+	if cfg.Encryption {
+		cfg.AgentFlags = append(l.encryptionFlags(cfg), cfg.AgentFlags...)
+	}
 	build := l.buildNode
 	if len(cfg.Nodes) > 0 {
 		build = l.buildNodes
@@ -139,7 +142,7 @@ func (l *Lab) Down(ctx context.Context) error {
 	if err := l.StopAPI(false); err != nil && !errors.Is(err, errNoAPI) {
 		errs = append(errs, err)
 	}
-	if err := l.cleanAgent(ctx); err != nil {
+	if err := errors.Join(l.cleanAgent(ctx), l.stopWireGuard()); err != nil {
 		errs = append(errs, err)
 	}
 	files, _ := filepath.Glob(filepath.Join(l.dir, "netns", "*"))

@@ -14,7 +14,7 @@ import (
 
 // harmless are the fields whose values Weir chooses, as KEY or PARENT.KEY.
 var harmless = strings.Fields(`state verdict breaks type kind direction proto section station how level module msg action version apiVersion
-	components.name maps.name routing masquerade ipam policy-enforcement log-level log-format`)
+	components.name maps.name routing encryption masquerade ipam policy-enforcement log-level log-format`)
 
 var (
 	word      = regexp.MustCompile(`[^\s/=,;!()\[\]{}"\\]+`)

@@ -57,7 +57,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		sourcecell.Config{
 			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode, ExternalLast: c.cluster.Tunnel.On},
 			Dirs:    dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot, Kubernetes: c.kubernetes.client, PodPrefixes: c.kubernetes.prefixes,
-			Pool: c.kubernetes.pool(), Announce: c.kubernetes.pool() != "" || c.store.kind == "crd",
+			Pool: c.kubernetes.pool(), Announce: c.kubernetes.pool() != "" || c.store.kind == "crd" || c.keysInKubernetes(),
 		}.Module(),
 		c.node(boot).Module(),
 		c.sharing().Module(),
@@ -79,7 +79,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Sockets:   service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 			NodePorts: service.NodePortSettings{Enabled: c.cluster.NodePorts, Connections: c.connections(), BackendEntries: c.BackendEntries, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 			Permit:    c.exposure.permit, HealthPort: c.balancerHealthPort(), Kubernetes: c.kubernetes.client,
-			AnnounceTable: c.exposure.announceTable,
+			AnnounceTable: c.exposure.announceTable, EncryptionPort: c.host.EncryptionPort,
 		}.Module(),
 	}, c.chainedModules(root)...)
 }
@@ -94,7 +94,7 @@ func (c *Config) node(boot string) nodecell.Config {
 		Name: c.NodeName, Cluster: c.ClusterName, Labels: c.identity, StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot,
 		IPv4: upkeep.Pool{Setting: "ipv4-pool", Prefix: c.pool.v4, Gateway: c.pool.gw4}, IPv6: upkeep.Pool{Setting: "ipv6-pool", Prefix: c.pool.v6, Gateway: c.pool.gw6},
 		RouteTable: c.RouteTable, LeaseExpiry: c.LeaseExpiry, Check: c.NodeCheck, DatapathCheck: c.PolicyCheck, AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
-		Routing: c.cluster, Probe: c.NodeProbe, Chained: c.chained.On,
+		Routing: c.cluster, Probe: c.NodeProbe, Chained: c.chained.On, OpenKeyExchange: c.openKeyExchange,
 	}
 }
 

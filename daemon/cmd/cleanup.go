@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/downgrade"
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -101,7 +102,7 @@ func removeDir(dir string) error {
 // durable lists the files that agents keep in the data directory. Other files there are
 // not removed: the directory may have been given by mistake.
 func (c *Config) durable() []string {
-	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgrade.BackupDir)
+	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgrade.BackupDir, encryption.Dir)
 	var found []string
 	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, ipam.HistoryFileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside

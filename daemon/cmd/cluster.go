@@ -73,7 +73,7 @@ func (c *Config) validateCluster() (err error) {
 		return err
 	}
 	c.services, err = parsePrefixes("service-cidrs", c.ServiceCIDRs)
-	return errors.Join(err, c.exposure.validate(), c.validateAnnounceTable())
+	return errors.Join(err, c.exposure.validate(), c.validateAnnounceTable(), c.validateEncryption())
 }
 
 func (c *Config) validateTunnel() error {

@@ -103,6 +103,8 @@ type Config struct {
 	metrics   netip.AddrPort // invalid: off
 	flowsAt   netip.AddrPort // of the metrics of flows; invalid: off
 
+	publicKeyDir string
+
 	kubernetes kubernetes
 	store      sharedStore
 	log        *logging.Log
@@ -142,6 +144,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.IntVar(&c.MTU, "mtu", 0, "MTU of pod interfaces, bytes (default: with --routing the least MTU of the node's uplinks, otherwise 1500); a tunnel subtracts its headers from the pods' default routes")
 	c.chainedFlags(fs)
 	c.clusterFlags(fs)
+	c.encryptionFlags(fs)
 	c.store.flags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	fs.StringVar(&c.DenyResponse, "deny-response", "none", "the answer to a pod whose packet this node denies: none, or reject (a TCP reset, for UDP \"port unreachable\"); weir config set changes it at run time")
@@ -337,6 +340,9 @@ func (c *Config) validate() error {
 	}
 	if _, err := settings.ParseDenyResponse(c.DenyResponse); err != nil {
 		return fmt.Errorf("deny-response: %w", err)
+	}
+	if err := c.validateEncryptionMode(); err != nil {
+		return err
 	}
 	if err := c.validateHost(); err != nil {
 		return err

@@ -29,6 +29,7 @@ func (c *Config) validateHost() error {
 	if c.Routing == "vxlan" {
 		h.TunnelPort = c.cluster.Tunnel.Port
 	}
+	h.EncryptionPort = c.encryptionPort()
 	return nil
 }
 

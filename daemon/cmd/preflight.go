@@ -52,6 +52,7 @@ func runPreflight(c *Config, out io.Writer) error {
 	failed := 0
 	n := c.preflight()
 	n.Tunnel = c.cluster.Tunnel.On // a running agent does not repeat this warning, because most nodes can ignore it
+	n.Encryption = c.cluster.Encryption.Mode.On()
 	for _, r := range n.Check(context.Background()) {
 		if len(r.Problems) == 0 {
 			fmt.Fprintf(out, line, "ok", r.Name, r.Seen)
@@ -65,7 +66,7 @@ func runPreflight(c *Config, out io.Writer) error {
 			fmt.Fprintf(out, line+line, verdict, r.Name, p.Text, "", "", "next: "+p.Next)
 		}
 	}
-	refusals := errors.Join(c.checkVersions(), c.checkOtherPlugin())
+	refusals := errors.Join(c.checkVersions(), c.checkOtherPlugin(), c.checkPodCIDRs())
 	if failed > 0 {
 		return errors.Join(fmt.Errorf("preflight: %s must be solved; see the lines with FAIL", spell.Count(failed, "problem")), refusals)
 	}

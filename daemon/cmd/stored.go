@@ -33,6 +33,8 @@ func (c *Config) checkVersions() error {
 		{c.DataDir, "api-server/pod-prefixes.json", 1},
 		{c.DataDir, "api-server/store.json", 1},
 		{c.DataDir, "changed-settings.json", 1},
+		{c.DataDir, "encryption/peers.json", 1},
+		{c.DataDir, "encryption/private-keys.json", 1},
 		{c.DataDir, "host-policy.json", 1},
 		{c.DataDir, "identities.json", 1},
 		{c.DataDir, "policies.copy/index.json", 1},

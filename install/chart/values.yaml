@@ -41,6 +41,7 @@ cni:
 
 agent:
   # {chained: true} adds Weir to a cluster that keeps its network plugin; see docs/chained.md.
+  # {encryption: wireguard, pod-cidrs: [10.244.0.0/16]} encrypts the traffic between nodes, and implies vxlan; see docs/encryption.md.
   settings: {} # any of docs/settings.md except the paths, such as {mtu: 1400}; they win over the values above
   nodeSelector: {}
   tolerations: [{operator: Exists}]

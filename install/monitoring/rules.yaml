@@ -44,3 +44,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not export all flows. Check its disk, and run weir status there."
+      - alert: WeirPathsNotEncrypted
+        expr: weir_encryption_paths{state!="encrypted"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has paths to other nodes that are {{ $labels.state }}. Run weir encryption status there."
+      - alert: WeirKeyRotationStuck
+        expr: weir_encryption_rotating > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot retire its former WireGuard key. Run weir status there."

@@ -43,6 +43,7 @@ type Sources struct {
 	Probes     func() []nodehealth.Probe
 	Log        *logging.Log
 	Settings   *settings.Settings
+	Encryption encrypter
 
 	Disruptions func(context.Context) ([]gen.Disruption, error) // only in chained mode
 	// Absent explains why a known pod has no endpoint. It may be nil, and returns "" if

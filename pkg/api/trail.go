@@ -164,6 +164,8 @@ func asked(c *Change, request any) {
 		c.Action, c.What = "fqdn clean", q.Params.Match
 	case gen.AcceptSourceRequestObject:
 		c.Action, c.What = "source accept", q.Params.Path
+	case gen.RotateKeysRequestObject:
+		c.Action, c.What = "encryption rotate", "the keys of all nodes"
 	case gen.PatchConfigRequestObject:
 		c.Action, c.What = "config set", settingsText(q.Body)
 	case gen.PatchLogRequestObject:

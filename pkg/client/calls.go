@@ -127,6 +127,18 @@ func (c *Client) Nodes(ctx context.Context) ([]gen.Node, error) {
 	return v, err
 }
 
+// Encryption returns the state of the node's keys and paths.
+func (c *Client) Encryption(ctx context.Context) (gen.Encryption, error) {
+	v, _, err := call[gen.Encryption](ctx, c, "read the state of encryption", func(ctx context.Context) (*http.Response, error) { return c.api.GetEncryption(ctx) })
+	return v, err
+}
+
+// RotateKeys begins to give all nodes new keys.
+func (c *Client) RotateKeys(ctx context.Context) (gen.Rotation, error) {
+	v, _, err := call[gen.Rotation](ctx, c, "rotate the keys", func(ctx context.Context) (*http.Response, error) { return c.api.RotateKeys(ctx) })
+	return v, err
+}
+
 // Disruptions lists the open connections that enforcement or an uninstall would end in chained mode.
 func (c *Client) Disruptions(ctx context.Context) ([]gen.Disruption, error) {
 	v, _, err := call[[]gen.Disruption](ctx, c, "judge the open connections", func(ctx context.Context) (*http.Response, error) { return c.api.ListDisruptions(ctx) })

@@ -190,6 +190,12 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	disruptions, err := c.Disruptions(ctx)
 	require.NoError(t, err)
 	require.Equal(t, []gen.Disruption{{Namespace: "shop", At: "enforcement", Effect: "cut", Connections: 2}}, disruptions)
+	keys, err := c.Encryption(ctx)
+	ok(err)
+	require.Equal(t, gen.Encryption{Mode: "migrate", Generation: 1, Peers: []gen.EncryptionPeer{{Node: "n3", State: "plain", Problem: "it has published no key"}}}, keys)
+	rotation, err := c.RotateKeys(ctx)
+	ok(err)
+	require.Equal(t, 2, rotation.Generation)
 	nodes, err := c.Nodes(ctx)
 	ok(err)
 	require.Equal(t, []gen.Node{{Name: "n2", Paths: []gen.NodePath{{Prefix: "10.0.2.0/24", State: "routed"}},

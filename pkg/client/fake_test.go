@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
 	endpointapi "github.com/weirnet/weir/pkg/endpoint/api"
@@ -53,6 +55,7 @@ func newHandlers(t *testing.T) gen.StrictServerInterface {
 	src.Disruptions = func(context.Context) ([]gen.Disruption, error) {
 		return []gen.Disruption{{Namespace: "shop", At: "enforcement", Effect: "cut", Connections: 2}}, nil
 	}
+	src.Encryption = fakeEncryption{}
 	src.Nodes = func() []cluster.Node {
 		return []cluster.Node{{Node: &workload.Node{Name: "n2"}, Paths: []cluster.Path{{Prefix: netip.MustParsePrefix("10.0.2.0/24"), State: cluster.Routed}}}}
 	}
@@ -206,3 +209,11 @@ func services() ([]loadbalancer.Service, bool) {
 		Backends: []loadbalancer.Backend{{Addr: netip.MustParseAddrPort("10.0.0.7:8080"), Unused: "it is not ready"}},
 	}}}}, true
 }
+
+type fakeEncryption struct{}
+
+func (fakeEncryption) Status() *encryption.Status {
+	return &encryption.Status{Mode: encryption.Migrate, Generation: 1, Peers: []encryption.Peer{{Node: "n3", State: pathstate.Plain, Problem: "it has published no key"}}}
+}
+
+func (fakeEncryption) Rotate() (int, error) { return 2, nil }

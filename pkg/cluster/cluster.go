@@ -5,10 +5,13 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/cilium/statedb"
 
+	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/wireguard"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
@@ -39,6 +42,7 @@ type Settings struct {
 	KubeProxy     bool // the same may be done by kube-proxy
 	SNATForwarded bool // the clients that this node's kube-proxy masquerades get its workload.OutsideSource
 	Tunnel        TunnelSettings
+	Encryption    encryption.Settings // of the tunnel; for Weir's own programs
 
 	Masquerade    bool
 	Persistent    bool           // see ruleset.Rules
@@ -112,7 +116,7 @@ func (c *Cluster) RouteMTU() int {
 
 // Steps returns the steps that carry the plan out. They must run in this order.
 func (c *Cluster) Steps() []upkeep.Step {
-	return []upkeep.Step{c.routeStep(), c.tunnelStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.bypassStep()}
+	return []upkeep.Step{c.leaveStep(), c.routeStep(), c.tunnelStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.bypassStep()}
 }
 
 // Watch calls changed once the sources are in sync, and after every change of a node's network, until
@@ -187,7 +191,9 @@ func (c *Cluster) look() (k surroundings, err error) {
 	if err == nil {
 		k.loopback, err = device.LoopbackAddresses()
 	}
-	k.addresses = slices.DeleteFunc(k.addresses, func(a device.Address) bool { return a.Device.Name == tunnel.Name })
+	k.addresses = slices.DeleteFunc(k.addresses, func(a device.Address) bool {
+		return a.Device.Name == tunnel.Name || strings.HasPrefix(a.Device.Name, wireguard.NamePrefix)
+	})
 	if err == nil && c.cfg.Tunnel.On {
 		k.peers, err = c.overlay.Peers.Dump()
 	}

@@ -122,6 +122,9 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 	return nodes
 }
 
+// lostPrefix and an address name a node whose object cannot be read.
+const lostPrefix = "lost-"
+
 // lostNodes returns a node for each of Weir's routes whose prefix no row has. So a node whose
 // object cannot be read keeps its route and its source check, and its pods do not count as world.
 // This node keeps its end of the tunnel likewise.
@@ -134,11 +137,11 @@ func (k surroundings) lostNodes(rows []*workload.Node) (out []*workload.Node) {
 			local = append(local, peer.Local, k.ours[p].Source)
 		}
 		if !slices.ContainsFunc(rows, func(n *workload.Node) bool { return slices.Contains(n.PodCIDRs, p) }) {
-			out = append(out, &workload.Node{Name: "lost-" + addresses[0].String(), Addresses: addresses, PodCIDRs: []netip.Prefix{p}})
+			out = append(out, &workload.Node{Name: lostPrefix + addresses[0].String(), Addresses: addresses, PodCIDRs: []netip.Prefix{p}})
 		}
 	}
 	if local = k.ends(slices.DeleteFunc(local, func(a netip.Addr) bool { return !a.IsValid() })); len(local) > 0 && ownAddresses(rows) == nil {
-		out = append(out, &workload.Node{Name: "lost-" + local[0].String(), Addresses: local, Local: true})
+		out = append(out, &workload.Node{Name: lostPrefix + local[0].String(), Addresses: local, Local: true})
 	}
 	return out
 }

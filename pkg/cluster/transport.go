@@ -39,7 +39,10 @@ type transport interface {
 }
 
 func (s Settings) transport() transport {
-	if s.Tunnel.On {
+	switch {
+	case s.Encryption.Mode.On():
+		return encrypted{vxlan{s}}
+	case s.Tunnel.On:
 		return vxlan{s}
 	}
 	return native{s}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -36,6 +37,8 @@ type TunnelSettings struct {
 type Overlay struct {
 	Peers    *nodemap.Tunnels
 	Programs func(context.Context) (from, to attach.Uplink, err error)
+	// Encryption is required if the settings have it.
+	Encryption *encryption.Manager
 }
 
 // openTunnel is the state of the kernel after the last successful check.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -139,8 +140,9 @@ type Flow struct {
 	ICMPCode    uint8
 	Match       Match // of Ref
 	Flags       Flags
-	Version     uint8 // of the data plane's record; 0 has no flag but Proxied
-	Loss        Loss  // of type Lost
+	Version     uint8           // of the data plane's record; 0 has no flag but Proxied
+	Loss        Loss            // of type Lost
+	Encryption  pathstate.State // of the path between the ends, when the agent read the event
 }
 
 // HasPeers reports whether the flow is about traffic, so that both of its peers have an End.

@@ -53,6 +53,8 @@ type Settings struct {
 	Node       string        // name of this node
 	DataDir    string
 	TunnelPort uint16 // 0: no tunnel
+	// EncryptionPort is the first of WireGuard's two ports; 0: none.
+	EncryptionPort uint16
 }
 
 // words is lxcmap.Config.
@@ -228,7 +230,7 @@ func (e *Enforcer) subject() policy.Subject {
 		e.record.Labels = map[string]string{}
 		maps.Copy(e.record.Labels, row.Labels)
 	}
-	return policy.Subject{Identity: identity.ReservedHost, Labels: types.NodeLabels(e.record.Labels), TunnelPort: e.TunnelPort}
+	return policy.Subject{Identity: identity.ReservedHost, Labels: types.NodeLabels(e.record.Labels), TunnelPort: e.TunnelPort, EncryptionPort: e.EncryptionPort}
 }
 
 // update brings the kernel, the record and the warnings up to date. e.mu is held.

@@ -11,6 +11,7 @@
 //	labels/NAME               the number of a set
 //	use/N/NODE                the node has a pod with the number; has the node's lease
 //	rest/N                    the name of the set of a collected number, for one hour
+//	encryption/NODE           the public keys of a node; see KeyExchange
 //	heartbeat                 written by each round of the Collector
 //
 // # Neighbours

@@ -81,7 +81,7 @@ func (p *planner) grantWish(s *Service, w, winner wish) {
 }
 
 func (p *planner) isTunnel(proto types.Proto, port uint16) bool {
-	return proto == types.ProtoUDP && port == p.Tunnel && port != 0
+	return proto == types.ProtoUDP && port != 0 && (port == p.Tunnel || p.EncryptionPort != 0 && (port == p.EncryptionPort || port == p.EncryptionPort+1))
 }
 
 // nodeAddresses are the addresses of this node, by the ports that they serve.

@@ -34,6 +34,8 @@ type Cluster struct {
 	Permit   Permissions
 	Announce bool // plans get Announcements
 
+	EncryptionPort uint16 // it and the next one carry the encrypted tunnel; 0: there is none
+
 	// Owns reports whether the Service with this namespace/name has a frontend already; nil: none has.
 	Owns func(service string, f workload.Frontend) bool
 }

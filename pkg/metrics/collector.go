@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -48,7 +49,7 @@ type prefixes interface {
 	Placed() int
 }
 
-// Sources are what the metrics are read from. All but Store and Backups are required.
+// Sources are what the metrics are read from. All but Store, Backups and Encryption are required.
 type Sources struct {
 	Packets     packets
 	Connections connections
@@ -64,6 +65,7 @@ type Sources struct {
 	Store       func() sharing.Status    // nil: there is no shared store
 	Probes      func() []nodehealth.Probe
 	Backups     func() backupmap.Usage
+	Encryption  func() *encryption.Status
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -120,6 +122,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
 		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched, unprotected, lostOpen, nodeProbes,
 		storeConnected, storeEndpoints, storeIdentities, storeLosses, storeMended, storeShared, storeBehind,
+		encryptionPaths, encryptionGeneration, encryptionRotating,
 	} {
 		to <- d
 	}
@@ -144,6 +147,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	c.pools(to)
 	c.store(to)
 	c.probes(to)
+	c.encryption(to)
 	written, lost := c.from.Exported()
 	counter(to, exported, written, "written")
 	counter(to, exported, lost, "lost")

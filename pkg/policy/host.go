@@ -28,7 +28,7 @@ func (sp *SelectorPolicy) WithoutBuiltIn() *SelectorPolicy {
 
 // addBuiltIn adds the rules without which a node would lose its network. Their tier puts them
 // before all host policies.
-func (d *DirectionPolicy) addBuiltIn(dir types.Direction, tunnelPort uint16) {
+func (d *DirectionPolicy) addBuiltIn(dir types.Direction, node Subject) {
 	index := 0
 	allow := func(name string, peers []types.Peer, ports []types.Port) {
 		ref := types.RuleRef{Kind: types.KindHostBuiltIn, Section: dir.String(), Index: index, Name: name}
@@ -44,8 +44,15 @@ func (d *DirectionPolicy) addBuiltIn(dir types.Direction, tunnelPort uint16) {
 	allow(types.BuiltInNeighbours, nil, icmpTypes(wtypes.ProtoICMPv6, 130, 131, 132, 133, 134, 135, 136, 143))
 	allow(types.BuiltInErrors, nil, append(icmpTypes(wtypes.ProtoICMP, 3, 11, 12), icmpTypes(wtypes.ProtoICMPv6, 1, 2, 3, 4)...))
 	allow(types.BuiltInDHCP, append(reservedPeers(labels.NameWorld, labels.NameWorldIPv4, labels.NameWorldIPv6), nodes...), dhcp)
-	if tunnelPort != 0 {
-		allow(types.BuiltInTunnel, nodes, udpPorts(tunnelPort))
+	var tunnel []types.Port
+	if node.TunnelPort != 0 {
+		tunnel = udpPorts(node.TunnelPort)
+	}
+	if node.EncryptionPort != 0 {
+		tunnel = append(tunnel, udpPorts(node.EncryptionPort, node.EncryptionPort+1)...)
+	}
+	if len(tunnel) > 0 {
+		allow(types.BuiltInTunnel, nodes, tunnel)
 	}
 }
 

@@ -20,7 +20,9 @@ type Subject struct {
 	// Enforcement is its own mode, if it has one.
 	Enforcement types.Enforcement
 	TunnelPort  uint16 // of a node: the UDP port of the tunnel between nodes; 0: none
-	Cluster     string // the name that all pods have as a label; empty: not known
+	// EncryptionPort of a node is the first of the two UDP ports on which the tunnel is encrypted; 0: none.
+	EncryptionPort uint16
+	Cluster        string // the name that all pods have as a label; empty: not known
 }
 
 // ResolvedRule is a rule of the subject with its place among the others.
@@ -150,7 +152,7 @@ func Resolve(s Subject, policies []*types.Policy, mode types.Mode, numberOf func
 	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
 		d := sp.Direction(dir)
 		if node && mode != types.ModeNever && len(d.Rules)+len(d.Isolating) > 0 {
-			d.addBuiltIn(dir, s.TunnelPort)
+			d.addBuiltIn(dir, s)
 		}
 		d.finish(dir, s, mode, numberOf)
 	}

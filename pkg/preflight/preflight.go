@@ -24,7 +24,8 @@ type Node struct {
 
 	Nftables, Tunnel, Kubernetes, AllowOverlap, AcceptForward bool
 
-	Chained bool // another plugin connects the pods
+	Encryption bool // between nodes
+	Chained    bool // another plugin connects the pods
 }
 
 // Result is the outcome of one check.
@@ -62,10 +63,14 @@ func (n Node) Check(ctx context.Context) []Result {
 	if n.Chained {
 		return run(ctx, append([]check{{"kernel", kernel}, {"mounts", n.mounts}, {"ports", n.ports}}, n.watched()...))
 	}
-	return run(ctx, append([]check{
+	checks := []check{
 		{"kernel", kernel}, {"mounts", n.mounts}, {"MTU", n.mtu}, {"forwarding", n.forwarding}, {"packet filter", n.packetFilter},
 		{"other CNI", n.otherCNI}, {"prefixes", n.prefixes}, {"ports", n.ports}, {"processes", processes},
-	}, n.host("/").checks()...))
+	}
+	if n.Encryption {
+		checks = append(checks, check{"WireGuard", wireGuard})
+	}
+	return run(ctx, append(checks, n.host("/").checks()...))
 }
 
 // watched returns the checks that a running agent repeats.

@@ -50,7 +50,7 @@ type outside interface {
 	Set(owner string, f workload.Frontend, e lbmap.Exposed) error
 }
 
-// Config of a Balancer. All fields but Pools, Tunnel, Outside, Written, Exposed, Announce, Permit and AddressesChanged are required.
+// Config of a Balancer. All fields but Pools, Tunnel, EncryptionPort, Outside, Written, Exposed, Announce, Permit and AddressesChanged are required.
 type Config struct {
 	Node      string // name of this node
 	Pools     []netip.Prefix
@@ -64,6 +64,7 @@ type Config struct {
 	Endpoints func() []*endpoint.Row
 	Complete  func() bool // false: the tables may lack objects that were in force
 
+	EncryptionPort   uint16 // see loadbalancer.Cluster
 	Permit           loadbalancer.Permissions
 	AddressesChanged <-chan struct{}
 	// Exposed gets the result of ListExposed after a change of a health check, a routed address or

@@ -37,7 +37,7 @@ type input struct {
 func newInput(cfg *Config) (*input, error) {
 	in := &input{cfg: cfg, planner: loadbalancer.NewPlanner(loadbalancer.Cluster{
 		Node: cfg.Node, Pools: cfg.Pools, Full: cfg.Outside != nil, Tunnel: cfg.Tunnel, Owns: cfg.Kernel.Owns, Permit: cfg.Permit,
-		Announce: cfg.Announce != nil,
+		Announce: cfg.Announce != nil, EncryptionPort: cfg.EncryptionPort,
 	})}
 	t := cfg.Tables
 	txn := t.DB.WriteTxn(t.Services, t.Pods, t.Nodes)

@@ -15,6 +15,7 @@ import (
 
 	bpfsources "github.com/weirnet/weir/bpf"
 	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/internal/wireguard"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/device"
@@ -231,7 +232,7 @@ func (p *NodePorts) load(ctx context.Context) (err error) {
 func outerDevices(addresses []device.Address) (ethernet, l3 []int, _ error) {
 	add := func(d device.Device) {
 		switch {
-		case strings.HasPrefix(d.Name, link.HostPrefix):
+		case strings.HasPrefix(d.Name, link.HostPrefix), strings.HasPrefix(d.Name, wireguard.NamePrefix):
 		case d.Ethernet || d.Name == tunnel.Name:
 			ethernet = append(ethernet, d.Index)
 		case d.L3:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/internal/whytext"
 	"github.com/weirnet/weir/pkg/policy/explain"
 )
@@ -24,6 +25,7 @@ type Answer struct {
 	Connection  string // for people: "10.0.0.0/8 except 10.1.0.0/16 -> shop/api 80/TCP"
 	From, To    End
 	Explanation explain.Explanation
+	Encryption  pathstate.State // of the path; only an agent knows it
 }
 
 // Judged reports whether a policy is asked at one of the ends. If not, the connection is allowed.
@@ -42,7 +44,9 @@ func (a Answer) Verdict() string {
 }
 
 // Text prints the explanation with that verdict.
-func (a Answer) Text() string { return whytext.WithVerdict(a.Explanation.String(), a.Verdict()) }
+func (a Answer) Text() string {
+	return whytext.WithVerdict(a.Explanation.String(), a.Verdict()) + a.Encryption.Explanation()
+}
 
 // deciders is equal for answers that have the same verdict for the same reasons.
 func (a Answer) deciders() string {
@@ -56,7 +60,7 @@ func (a Answer) deciders() string {
 		return fmt.Sprint(j.Verdict, j.Rule.Ref.Key(), p.Audit)
 	}
 	e := a.Explanation
-	return side(e.Egress, e.From) + "\x00" + side(e.Ingress, e.To) + a.Verdict()
+	return side(e.Egress, e.From) + "\x00" + side(e.Ingress, e.To) + a.Verdict() + a.Encryption.String()
 }
 
 // Result holds the answers to a question.

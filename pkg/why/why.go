@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/fqdn"
@@ -43,7 +44,7 @@ type Side struct {
 	Many            string // an outside host, a DNS name, or a Service, Ingress, CIDR or the world as package target writes them
 }
 
-// Explainer judges connections with the policies in force. All fields are required.
+// Explainer judges connections with the policies in force. All fields but Encryption are required.
 type Explainer struct {
 	Policies  *repository.Repository
 	Endpoints *endpointmanager.Manager
@@ -53,6 +54,8 @@ type Explainer struct {
 	Sources   Sources
 	Host      *hostpolicy.Enforcer
 
+	Encryption func(a, b netip.Addr) pathstate.State // of the path between two addresses
+
 	learned func() (fqdn.View, error) // asks the proxy at most once for a question
 	source  target.End                // of the question, if it is one end
 }
@@ -60,6 +63,16 @@ type Explainer struct {
 // Explain judges a question. The result has a single answer unless it is about many ends.
 // If a side or port is not known, it returns an *v1.Error.
 func (x Explainer) Explain(q Question) (target.Result, error) {
+	r, err := x.judge(q)
+	for i, a := range r.Answers {
+		if x.Encryption != nil {
+			r.Answers[i].Encryption = x.Encryption(a.From.Addr, a.To.Addr)
+		}
+	}
+	return r, err
+}
+
+func (x Explainer) judge(q Question) (target.Result, error) {
 	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
 	q.From, q.To = x.thisNode(q.From, q.To), x.thisNode(q.To, q.From)
 	if q.From.Many == "" {

@@ -28,6 +28,7 @@ type Options struct {
 	Binaries   string            // directory of weir-agent and weir-cni; empty: those of "make build"
 	Etcd       string            // of a cluster: see lab.Config
 	Kube       bool              // of a cluster: its shared store is an API server; the test needs apiserver.Needs
+	Encryption bool              // of a cluster: see lab.Config
 	Hosts      []lab.Host        // outside
 	IPv4, IPv6 string            // pools; empty: 10.78.0.0/16 and fd00:78::/112; "none": no such family
 }

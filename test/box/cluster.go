@@ -45,7 +45,7 @@ func StartCluster(t testing.TB, o Options, nodes []lab.NodeSpec, pods ...lab.Pod
 		kube = &lab.Kube{Etcd: apiserver.Program("etcd"), APIServer: apiserver.Program("kube-apiserver"), Operator: Binary(t, "weir-operator")}
 	}
 	l, err := lab.Up(t.Context(), lab.Config{
-		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts, Etcd: o.Etcd, Kube: kube,
+		Dir: dir, SourceDir: original.Source, BPFRoot: filepath.Join(o.BPFRoot, "nodes"), Nodes: nodes, Pods: pods, Hosts: o.Hosts, Etcd: o.Etcd, Kube: kube, Encryption: o.Encryption,
 		Agent: binary(t, o.Binaries, "weir-agent"), Plugin: binary(t, o.Binaries, "weir-cni"), Server: []string{Binary(t, "weir"), "lab", "serve"},
 		AgentFlags: slices.Concat([]string{"--routing=native", "--conntrack-entries=8192"}, strings.Fields(os.Getenv("WEIR_TEST_FLAGS")), o.AgentFlags), Ready: WaitReady,
 	})

@@ -77,8 +77,13 @@ func runDay(t *testing.T, kubeProxy bool) {
 	d.deploy("gateway")
 	d.deploy("clients")
 
-	defer d.check(checks) // also if a disturbance ends the test
-	begin, steps := time.Now(), slices.Repeat(disturbances, form.rounds)
+	round, finalChecks := disturbances, checks
+	if strings.Contains(os.Getenv("VALUES"), "encryption=wireguard") {
+		round = append([]step{{"a rotation of the keys", (*day).rotateKeys}}, round...)
+		finalChecks = append([]check{{"from a laptop, all paths are encrypted", (*day).checkEncryption}}, finalChecks...)
+	}
+	defer d.check(finalChecks) // also if a disturbance ends the test
+	begin, steps := time.Now(), slices.Repeat(round, form.rounds)
 	for i, s := range steps {
 		t.Log(time.Now().UTC().Format(time.TimeOnly), s.name)
 		s.run(d)

@@ -26,7 +26,8 @@
 //	FORM      short: three minutes, with small tables; default: 20 minutes, with the chart's defaults
 //	CLUSTER   BesideKubeProxy or WithoutKubeProxy; default: both, side by side
 //	RELEASE   a commit of test/compat/releases.txt, whose chart and programs replace those of the tree
-//	VALUES    more values of the chart, such as routing=vxlan
+//	VALUES    more values of the chart, such as routing=vxlan. With
+//	          agent.settings.encryption=wireguard,agent.settings.pod-cidrs=10.244.0.0/16, the day also rotates the keys
 //
 // "make test-chained" adds Weir to two nodes that another plugin connects. CLUSTER chooses among its tests:
 //

@@ -556,6 +556,51 @@ type Disruption struct {
 	To string `json:"to"`
 }
 
+// Encryption defines model for Encryption.
+type Encryption struct {
+	// Generation Of the newest key; absent if the node has none.
+	Generation int `json:"generation,omitempty,omitzero"`
+
+	// Leaving The mode is off, but the devices stay until no other node sends to them.
+	Leaving bool `json:"leaving,omitempty,omitzero"`
+
+	// Mode One of off, migrate and wireguard.
+	Mode      string           `json:"mode"`
+	Peers     []EncryptionPeer `json:"peers,omitempty,omitzero"`
+	Problems  []string         `json:"problems,omitempty,omitzero"`
+	PublicKey string           `json:"publicKey,omitempty,omitzero"`
+
+	// Rotating The node still has its former key too.
+	Rotating bool `json:"rotating,omitempty,omitzero"`
+
+	// Store Where the public keys are exchanged, for people.
+	Store string `json:"store,omitempty,omitzero"`
+
+	// WaitsFor The nodes that may still use the former key.
+	WaitsFor []string `json:"waitsFor,omitempty,omitzero"`
+}
+
+// EncryptionPeer defines model for EncryptionPeer.
+type EncryptionPeer struct {
+	Endpoint string `json:"endpoint,omitempty,omitzero"`
+
+	// Generation Of the keys in use.
+	Generation    int       `json:"generation,omitempty,omitzero"`
+	LastHandshake time.Time `json:"lastHandshake,omitempty,omitzero"`
+	Node          string    `json:"node"`
+
+	// Problem The reason for all states but encrypted.
+	Problem   string `json:"problem,omitempty,omitzero"`
+	PublicKey string `json:"publicKey,omitempty,omitzero"`
+
+	// Received Bytes, by these keys.
+	Received int64 `json:"received,omitempty,omitzero"`
+	Sent     int64 `json:"sent,omitempty,omitzero"`
+
+	// State One of encrypted, waiting (for a handshake), closed (the nodes share no key) and plain. No packet passes while it is waiting or closed.
+	State string `json:"state"`
+}
+
 // Endpoint defines model for Endpoint.
 type Endpoint struct {
 	Addressing Addressing `json:"addressing"`
@@ -732,6 +777,9 @@ type Event struct {
 	Destination EventPeer   `json:"destination,omitempty,omitzero"`
 	Direction   Direction   `json:"direction,omitempty,omitzero"`
 
+	// Encryption Of the path between the ends, as state in EncryptionPeer. Absent if encryption is off, or if the packets do not leave the node.
+	Encryption string `json:"encryption,omitempty,omitzero"`
+
 	// Endpoint Endpoint that judged or dropped the packet.
 	Endpoint uint16 `json:"endpoint,omitempty,omitzero"`
 
@@ -824,8 +872,11 @@ type Explanation struct {
 	// Connections In a part: all its connections, for people.
 	Connections []string          `json:"connections,omitempty,omitzero"`
 	Egress      *DirectionVerdict `json:"egress,omitempty"`
-	From        Peer              `json:"from"`
-	Ingress     *DirectionVerdict `json:"ingress,omitempty"`
+
+	// Encryption Of the path between the ends, as in Event.
+	Encryption string            `json:"encryption,omitempty,omitzero"`
+	From       Peer              `json:"from"`
+	Ingress    *DirectionVerdict `json:"ingress,omitempty"`
 
 	// Notes Remarks on how the backends were found.
 	Notes []string `json:"notes,omitempty,omitzero"`
@@ -1136,9 +1187,12 @@ type Node struct {
 
 // NodePath The way to one pod prefix of a node.
 type NodePath struct {
-	Prefix string `json:"prefix"`
+	// Encryption As state in EncryptionPeer; absent if encryption is off.
+	Encryption    string    `json:"encryption,omitempty,omitzero"`
+	LastHandshake time.Time `json:"lastHandshake,omitempty,omitzero"`
+	Prefix        string    `json:"prefix"`
 
-	// Problem The reason for unreachable, overlapping and refused.
+	// Problem The reason for unreachable, overlapping and refused, or for a path that is not encrypted.
 	Problem string `json:"problem,omitempty,omitzero"`
 
 	// State One of local, direct, tunnel, routed, unreachable, overlapping, refused and off; later versions may add others.
@@ -1279,6 +1333,12 @@ type Problem struct {
 
 	// Warning This is only a warning, and the object is valid.
 	Warning bool `json:"warning,omitempty,omitzero"`
+}
+
+// Rotation defines model for Rotation.
+type Rotation struct {
+	// Generation Of the new keys.
+	Generation int `json:"generation"`
 }
 
 // Rule defines model for Rule.
@@ -1797,6 +1857,16 @@ type ClientInterface interface {
 	// Corresponds with GET /disruptions (the `ListDisruptions` operationId).
 	ListDisruptions(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// GetEncryption The keys of this node, and whether its path to each other node is encrypted.
+	//
+	// Corresponds with GET /encryption (the `GetEncryption` operationId).
+	GetEncryption(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// RotateKeys Give all nodes new keys. The answer does not wait for the other nodes.
+	//
+	// Corresponds with POST /encryption/rotate (the `RotateKeys` operationId).
+	RotateKeys(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	//
 	// Corresponds with DELETE /endpoint (the `DeleteEndpoints` operationId).
@@ -2097,6 +2167,36 @@ func (c *Client) PatchConfig(ctx context.Context, body PatchConfigJSONRequestBod
 // Corresponds with GET /disruptions (the `ListDisruptions` operationId).
 func (c *Client) ListDisruptions(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewListDisruptionsRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetEncryption The keys of this node, and whether its path to each other node is encrypted.
+//
+// Corresponds with GET /encryption (the `GetEncryption` operationId).
+func (c *Client) GetEncryption(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetEncryptionRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// RotateKeys Give all nodes new keys. The answer does not wait for the other nodes.
+//
+// Corresponds with POST /encryption/rotate (the `RotateKeys` operationId).
+func (c *Client) RotateKeys(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewRotateKeysRequest(c.Server)
 	if err != nil {
 		return nil, err
 	}
@@ -2859,6 +2959,60 @@ func NewListDisruptionsRequest(server string) (*http.Request, error) {
 	}
 
 	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetEncryptionRequest constructs an http.Request for the GetEncryption method
+func NewGetEncryptionRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/encryption")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewRotateKeysRequest constructs an http.Request for the RotateKeys method
+func NewRotateKeysRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/encryption/rotate")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -4862,6 +5016,20 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /disruptions (the `ListDisruptions` operationId).
 	ListDisruptionsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListDisruptionsResponse, error)
 
+	// GetEncryptionWithResponse The keys of this node, and whether its path to each other node is encrypted.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /encryption (the `GetEncryption` operationId).
+	GetEncryptionWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetEncryptionResponse, error)
+
+	// RotateKeysWithResponse Give all nodes new keys. The answer does not wait for the other nodes.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /encryption/rotate (the `RotateKeys` operationId).
+	RotateKeysWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*RotateKeysResponse, error)
+
 	// DeleteEndpointsWithResponse Remove every endpoint of a container. Succeeds when there is none.
 	//
 	// Returns a wrapper object for the known response body format(s).
@@ -5336,6 +5504,102 @@ func (r ListDisruptionsResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r ListDisruptionsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetEncryptionResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Encryption
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetEncryptionResponse) GetJSON200() *Encryption {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r GetEncryptionResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r GetEncryptionResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetEncryptionResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetEncryptionResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetEncryptionResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type RotateKeysResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Rotation
+	// JSONDefault the response for an HTTP default `application/json` response
+	JSONDefault *Error
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r RotateKeysResponse) GetJSON200() *Rotation {
+	return r.JSON200
+}
+
+// GetJSONDefault returns the response for an HTTP default `application/json` response
+func (r RotateKeysResponse) GetJSONDefault() *Error {
+	return r.JSONDefault
+}
+
+// GetBody returns the raw response body bytes
+func (r RotateKeysResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r RotateKeysResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r RotateKeysResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r RotateKeysResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -7212,6 +7476,32 @@ func (c *ClientWithResponses) ListDisruptionsWithResponse(ctx context.Context, r
 	return ParseListDisruptionsResponse(rsp)
 }
 
+// GetEncryptionWithResponse The keys of this node, and whether its path to each other node is encrypted.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /encryption (the `GetEncryption` operationId).
+func (c *ClientWithResponses) GetEncryptionWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetEncryptionResponse, error) {
+	rsp, err := c.GetEncryption(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetEncryptionResponse(rsp)
+}
+
+// RotateKeysWithResponse Give all nodes new keys. The answer does not wait for the other nodes.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /encryption/rotate (the `RotateKeys` operationId).
+func (c *ClientWithResponses) RotateKeysWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*RotateKeysResponse, error) {
+	rsp, err := c.RotateKeys(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseRotateKeysResponse(rsp)
+}
+
 // DeleteEndpointsWithResponse Remove every endpoint of a container. Succeeds when there is none.
 //
 // Returns a wrapper object for the known response body format(s).
@@ -7863,6 +8153,72 @@ func ParseListDisruptionsResponse(rsp *http.Response) (*ListDisruptionsResponse,
 	switch {
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
 		var dest []Disruption
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetEncryptionResponse parses an HTTP response from a GetEncryptionWithResponse call
+func ParseGetEncryptionResponse(rsp *http.Response) (*GetEncryptionResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetEncryptionResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Encryption
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && true:
+		var dest Error
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSONDefault = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseRotateKeysResponse parses an HTTP response from a RotateKeysWithResponse call
+func ParseRotateKeysResponse(rsp *http.Response) (*RotateKeysResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &RotateKeysResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Rotation
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
@@ -9134,6 +9490,12 @@ type ServerInterface interface {
 	// ListDisruptions In chained mode, the open connections that enforcement or an uninstall would end.
 	// (GET /disruptions)
 	ListDisruptions(w http.ResponseWriter, r *http.Request)
+	// GetEncryption The keys of this node, and whether its path to each other node is encrypted.
+	// (GET /encryption)
+	GetEncryption(w http.ResponseWriter, r *http.Request)
+	// RotateKeys Give all nodes new keys. The answer does not wait for the other nodes.
+	// (POST /encryption/rotate)
+	RotateKeys(w http.ResponseWriter, r *http.Request)
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	// (DELETE /endpoint)
 	DeleteEndpoints(w http.ResponseWriter, r *http.Request, params DeleteEndpointsParams)
@@ -9310,6 +9672,34 @@ func (siw *ServerInterfaceWrapper) ListDisruptions(w http.ResponseWriter, r *htt
 
 	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		siw.Handler.ListDisruptions(w, r)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// GetEncryption operation middleware
+func (siw *ServerInterfaceWrapper) GetEncryption(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.GetEncryption(w, r)
+	}))
+
+	for _, middleware := range siw.HandlerMiddlewares {
+		handler = middleware(handler)
+	}
+
+	handler.ServeHTTP(w, r)
+}
+
+// RotateKeys operation middleware
+func (siw *ServerInterfaceWrapper) RotateKeys(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		siw.Handler.RotateKeys(w, r)
 	}))
 
 	for _, middleware := range siw.HandlerMiddlewares {
@@ -10878,6 +11268,8 @@ func HandlerWithOptions(si ServerInterface, options StdHTTPServerOptions) http.H
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/service/{namespace}/{name}", wrapper.GetService)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/ip", wrapper.ListIPs)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/cluster/nodes", wrapper.ListNodes)
+	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/encryption", wrapper.GetEncryption)
+	m.HandleFunc(http.MethodPost+" "+options.BaseURL+"/encryption/rotate", wrapper.RotateKeys)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/disruptions", wrapper.ListDisruptions)
 	m.HandleFunc(http.MethodGet+" "+options.BaseURL+"/why", wrapper.GetWhy)
 	m.HandleFunc(http.MethodDelete+" "+options.BaseURL+"/fqdn", wrapper.DeleteFQDN)
@@ -11027,6 +11419,82 @@ type ListDisruptionsdefaultJSONResponse struct {
 }
 
 func (response ListDisruptionsdefaultJSONResponse) VisitListDisruptionsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetEncryptionRequestObject struct {
+}
+
+type GetEncryptionResponseObject interface {
+	VisitGetEncryptionResponse(w http.ResponseWriter) error
+}
+
+type GetEncryption200JSONResponse Encryption
+
+func (response GetEncryption200JSONResponse) VisitGetEncryptionResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetEncryptiondefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response GetEncryptiondefaultJSONResponse) VisitGetEncryptionResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.StatusCode)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RotateKeysRequestObject struct {
+}
+
+type RotateKeysResponseObject interface {
+	VisitRotateKeysResponse(w http.ResponseWriter) error
+}
+
+type RotateKeys200JSONResponse Rotation
+
+func (response RotateKeys200JSONResponse) VisitRotateKeysResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RotateKeysdefaultJSONResponse struct {
+	Body       Error
+	StatusCode int
+}
+
+func (response RotateKeysdefaultJSONResponse) VisitRotateKeysResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
@@ -12596,6 +13064,12 @@ type StrictServerInterface interface {
 	// ListDisruptions In chained mode, the open connections that enforcement or an uninstall would end.
 	// (GET /disruptions)
 	ListDisruptions(ctx context.Context, request ListDisruptionsRequestObject) (ListDisruptionsResponseObject, error)
+	// GetEncryption The keys of this node, and whether its path to each other node is encrypted.
+	// (GET /encryption)
+	GetEncryption(ctx context.Context, request GetEncryptionRequestObject) (GetEncryptionResponseObject, error)
+	// RotateKeys Give all nodes new keys. The answer does not wait for the other nodes.
+	// (POST /encryption/rotate)
+	RotateKeys(ctx context.Context, request RotateKeysRequestObject) (RotateKeysResponseObject, error)
 	// DeleteEndpoints Remove every endpoint of a container. Succeeds when there is none.
 	// (DELETE /endpoint)
 	DeleteEndpoints(ctx context.Context, request DeleteEndpointsRequestObject) (DeleteEndpointsResponseObject, error)
@@ -12851,6 +13325,54 @@ func (sh *strictHandler) ListDisruptions(w http.ResponseWriter, r *http.Request)
 		sh.options.ResponseErrorHandlerFunc(w, r, err)
 	} else if validResponse, ok := response.(ListDisruptionsResponseObject); ok {
 		if err := validResponse.VisitListDisruptionsResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// GetEncryption operation middleware
+func (sh *strictHandler) GetEncryption(w http.ResponseWriter, r *http.Request) {
+	var request GetEncryptionRequestObject
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.GetEncryption(ctx, request.(GetEncryptionRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetEncryption")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(GetEncryptionResponseObject); ok {
+		if err := validResponse.VisitGetEncryptionResponse(w); err != nil {
+			sh.options.ResponseErrorHandlerFunc(w, r, err)
+		}
+	} else if response != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, fmt.Errorf("unexpected response type: %T", response))
+	}
+}
+
+// RotateKeys operation middleware
+func (sh *strictHandler) RotateKeys(w http.ResponseWriter, r *http.Request) {
+	var request RotateKeysRequestObject
+
+	handler := func(ctx context.Context, w http.ResponseWriter, r *http.Request, request interface{}) (interface{}, error) {
+		return sh.ssi.RotateKeys(ctx, request.(RotateKeysRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "RotateKeys")
+	}
+
+	response, err := handler(r.Context(), w, r, request)
+
+	if err != nil {
+		sh.options.ResponseErrorHandlerFunc(w, r, err)
+	} else if validResponse, ok := response.(RotateKeysResponseObject); ok {
+		if err := validResponse.VisitRotateKeysResponse(w); err != nil {
 			sh.options.ResponseErrorHandlerFunc(w, r, err)
 		}
 	} else if response != nil {

@@ -130,7 +130,7 @@ func regroup(whole gen.Explanation) gen.Explanation {
 		if strings.Contains(e.From.Address+e.To.Address, ":") {
 			family = target.IPv6
 		}
-		connections = append(connections, whytext.Connection{Name: strings.Join(e.Connections, ""), Family: family, Deciders: egress.deciders(e) + ingress.deciders(e)})
+		connections = append(connections, whytext.Connection{Name: strings.Join(e.Connections, ""), Family: family, Deciders: egress.deciders(e) + ingress.deciders(e) + e.Encryption})
 	}
 	whole.Parts = nil
 	var verdicts []string

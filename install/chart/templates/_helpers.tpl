@@ -83,6 +83,35 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if $all }}true{{ end }}
 {{- end }}
 
+{{/* The mode of encryption; empty if it is off. */}}
+{{- define "weir.encryption" -}}
+{{- $mode := get .Values.agent.settings "encryption" | default "off" | toString }}
+{{- if not (has $mode (list "off" "migrate" "wireguard")) }}
+{{- fail "agent.settings.encryption must be wireguard, migrate or off" }}
+{{- end }}
+{{- if ne $mode "off" }}{{ $mode }}{{ end }}
+{{- end }}
+
+{{/* Refuses the changes of encryption that would cut the nodes off from each other during the rollout. */}}
+{{- define "weir.checkEncryption" -}}
+{{- $was := get .installed "encryption" | default "off" }}
+{{- $mode := get .settings "encryption" | default "off" }}
+{{- if and (ne $mode "off") (not (get .settings "pod-cidrs")) }}
+{{- fail "encryption needs the prefixes of all pods, as in the cluster CIDR of kube-controller-manager; add --set agent.settings.pod-cidrs={10.244.0.0/16} with yours" }}
+{{- end }}
+{{- if and .installed (ne $was $mode) }}
+{{- if and (eq $was "off") (ne (get .installed "routing") "vxlan") }}
+{{- fail "encryption needs the tunnel; first roll out routing=vxlan, which interrupts the traffic between nodes, and then agent.settings.encryption=migrate" }}
+{{- end }}
+{{- if and (ne $was "migrate") (ne $mode "migrate") }}
+{{- fail (printf "from %s to %s, nodes would refuse each other's packets; first roll out agent.settings.encryption=migrate, or add --reuse-values to keep %s" $was $mode $was) }}
+{{- end }}
+{{- if ne (get .settings "routing") "vxlan" }}
+{{- fail "without encryption, the routing would return to native and interrupt the traffic between nodes; add --set routing=vxlan" }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "weir.settings" -}}
 {{- if not (or .Values.kubeProxy .Values.apiServer.host) }}
 {{- fail "without kube-proxy, the agent cannot reach the API server by its cluster IP; set apiServer.host" }}
@@ -142,6 +171,12 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- $_ := set $settings "hubble-listen-address" "[::]:4244" }}
 {{- $_ := set $settings "hubble-tls-dir" "/etc/weir-flows" }}
 {{- end }}
+{{- if include "weir.encryption" . }}
+{{- if include "weir.chained" . }}
+{{- fail "in chained mode, the other plugin connects the nodes; leave encryption off" }}
+{{- end }}
+{{- $_ := set $settings "routing" "vxlan" }}
+{{- end }}
 {{- $wasChained := eq (get $installed "chained" | toString) "true" }}
 {{- if include "weir.chained" . }}
 {{- if and $installed (not $wasChained) }}
@@ -160,19 +195,21 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- fail "these values would make Weir replace the cluster's network; add agent.settings.chained=true, or remove the settings of chained mode" }}
 {{- end }}
 {{- range $key, $value := .Values.agent.settings }}{{ $_ := set $settings $key $value }}{{ end }}
+{{- include "weir.checkEncryption" (dict "settings" $settings "installed" $installed) }}
 {{- toYaml $settings }}
 {{- end }}
 
 {{/* Not empty if the agents use the kinds of weir.net. */}}
 {{- define "weir.ownKinds" -}}
 {{- $settings := include "weir.settings" . | fromYaml }}
-{{- if or (eq (get $settings "ipam") "cluster-pool") (eq (get $settings "identity-store") "crd") }}true{{ end }}
+{{- if or (eq (get $settings "ipam") "cluster-pool") (eq (get $settings "identity-store") "crd") (include "weir.encryption" .) }}true{{ end }}
 {{- end }}
 
 {{/* The folders in which the agent finds the network namespaces of running pods. */}}
 {{- define "weir.netnsDirs" -}}
 {{- if include "weir.chained" . }}
 {{- get .Values.agent.settings "chained-netns-dirs" | default "/var/run/netns" | join "," | splitList "," | toJson }}
+{{- else if include "weir.encryption" . }}["/var/run/netns"]
 {{- else }}[]
 {{- end }}
 {{- end }}
@@ -200,6 +237,9 @@ volumeMounts:
 - {name: bpf, mountPath: /sys/fs/bpf}
 - {name: cgroup, mountPath: /host/cgroup}
 - {name: cni-conf, mountPath: {{ quote .Values.cni.confDir }}}
+{{- if include "weir.encryption" . }}
+- {name: wireguard, mountPath: /var/run/wireguard}
+{{- end }}
 {{- range $i, $dir := include "weir.netnsDirs" . | fromJsonArray }}
 - {name: netns{{ $i }}, mountPath: {{ quote $dir }}, mountPropagation: HostToContainer, readOnly: true}
 {{- end }}
@@ -238,6 +278,9 @@ volumes:
 - {name: cgroup, hostPath: {path: /sys/fs/cgroup, type: Directory}}
 - {name: cni-conf, hostPath: {path: {{ quote .Values.cni.confDir }}, type: DirectoryOrCreate}}
 - {name: cni-bin, hostPath: {path: {{ quote .Values.cni.binDir }}, type: DirectoryOrCreate}}
+{{- if include "weir.encryption" . }}
+- {name: wireguard, hostPath: {path: /var/run/wireguard, type: DirectoryOrCreate}} # for wireguard-go, if the kernel has no WireGuard
+{{- end }}
 {{- range $i, $dir := include "weir.netnsDirs" . | fromJsonArray }}
 - {name: netns{{ $i }}, hostPath: {path: {{ quote $dir }}, type: DirectoryOrCreate}}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- $settings := include "weir.settings" . | fromYaml }}
 {{- if include "weir.ownKinds" . }}
 {{- if semverCompare "<1.31.0-0" .Capabilities.KubeVersion.Version }}
-{{- fail "ipam cluster-pool and identityStore crd need Kubernetes 1.31, whose CRDs can check prefixes; upgrade the cluster, or choose other values" }}
+{{- fail "ipam cluster-pool, identityStore crd and encryption need Kubernetes 1.31, whose CRDs can check prefixes; upgrade the cluster, or choose other values" }}
 {{- end }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/chained/foreign"
 	"github.com/weirnet/weir/internal/chained/impact"
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/conditions"
@@ -80,11 +81,12 @@ type asked struct {
 	Settings    *settings.Settings
 	Node        *node.Node
 	Host        *hostpolicy.Enforcer
+	Encryption  *encryption.Manager
 }
 
 func (c Config) newExplainer(m asked) why.Explainer {
 	pods := why.Pods{Tables: m.Tables, Node: c.NodeName, Own: m.Node.Addresses}
-	return why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source, Host: m.Host}
+	return why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source, Host: m.Host, Encryption: m.Encryption.Between}
 }
 
 func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
@@ -121,6 +123,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			Log:        c.Log,
 			Settings:   m.Settings,
 			Absent:     pods.Absent,
+			Encryption: m.Encryption,
 
 			Disruptions: disruptions,
 		}, version.String()),

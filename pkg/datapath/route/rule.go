@@ -23,6 +23,9 @@ func (t Table) SetRules(sources []netip.Prefix) (added bool, err error) {
 			return false, fmt.Errorf("list the routing rules: %w", failed)
 		}
 		for _, r := range rules {
+			if r.Priority != rulePriority { // encryption has a rule of its own
+				continue
+			}
 			p, _ := prefixOf(r.Src)
 			if i := slices.Index(missing, p); r.Protocol == uint8(protocol) && r.Table == int(t) && i >= 0 {
 				missing = slices.Delete(missing, i, i+1)

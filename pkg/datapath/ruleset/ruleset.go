@@ -34,6 +34,7 @@ type Rules struct {
 
 	Learning  Learning
 	KubeProxy KubeProxy
+	Plaintext Plaintext
 }
 
 // Owner is the neighbour that may send packets from a prefix.
@@ -54,7 +55,7 @@ type Tunnel struct {
 
 // Empty reports whether no table is needed. A routing loop alone is no reason to demand nftables.
 func (r Rules) Empty() bool {
-	return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade && len(r.KubeProxy.Sources) == 0
+	return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade && len(r.KubeProxy.Sources) == 0 && len(r.Plaintext.Pods) == 0
 }
 
 // Apply makes r the content of the table. Empty rules remove the table.

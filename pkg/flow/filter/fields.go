@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -31,7 +32,7 @@ var fields = sync.OnceValue(func() map[string]field {
 			return f.Source.Addr.Is4() == (w == "ipv4") && f.Source.Addr.Is6() == (w == "ipv6")
 		}),
 		"reply":            word("true false", func(f *flow.Flow, w string) bool { return f.Flags.Has(flow.Reply) == (w == "true") }),
-		"encrypted":        word("true false", func(_ *flow.Flow, w string) bool { return w == "false" }),
+		"encrypted":        word("true false", func(f *flow.Flow, w string) bool { return (f.Encryption == pathstate.Encrypted) == (w == "true") }),
 		"interface":        device,
 		"node_labels":      nodeLabels,
 		"event_type":       eventType,

@@ -38,6 +38,7 @@ func Event(f *flow.Flow) gen.Event {
 	}
 	if f.HasPeers() {
 		out.Outcome, out.Source, out.Destination = f.Outcome(), named(out.Source, f.Source.End), named(out.Destination, f.Destination.End)
+		out.Encryption = f.Encryption.String()
 	}
 	switch c, a := f.Closed, f.Agent; {
 	case f.Type == flow.Lost:

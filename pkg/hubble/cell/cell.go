@@ -9,6 +9,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
@@ -60,8 +61,12 @@ func (c Config) newExporter(flows *ring.Ring, warnings *health.Registry) *export
 	return &export.Exporter{Settings: c.Exports, Flows: flows, Warnings: warnings}
 }
 
-func newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Tables, addresses *ipcache.IPCache, balancer *service.Balancer) *parser.Parser {
-	return parser.New(ids, repo, cluster{rows, addresses, balancer})
+func newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Tables, addresses *ipcache.IPCache, balancer *service.Balancer, e *encryption.Manager) *parser.Parser {
+	p := parser.New(ids, repo, cluster{rows, addresses, balancer})
+	if e.Mode.On() {
+		p.Encryption = e.Between
+	}
+	return p
 }
 
 type sources struct {

@@ -48,6 +48,7 @@ func (p *Parser) Ended(c ctmap.Flow, now time.Time, clock time.Duration) flow.Fl
 		p.services.name(&f)
 	}
 	p.names.name(&f, at)
+	p.noteEncryption(&f)
 	return f
 }
 

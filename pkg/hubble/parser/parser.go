@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/flow"
@@ -41,6 +42,9 @@ type cluster interface {
 
 // Parser makes flows. Its methods may be called from any goroutine.
 type Parser struct {
+	// Encryption returns the state of the path between two addresses. It may be nil; set it before the first flow.
+	Encryption func(a, b netip.Addr) pathstate.State
+
 	ends     ends
 	rules    ruleBook
 	cluster  cluster
@@ -115,5 +119,13 @@ func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 	}
 	r := p.rules.get(e.Rule)
 	f.Ref, f.Match = r.Ref, r.match
+	p.noteEncryption(&f)
 	return f
+}
+
+// noteEncryption leaves out other drops than those of policy, whose addresses may be forged.
+func (p *Parser) noteEncryption(f *flow.Flow) {
+	if p.Encryption != nil && f.OfConnection() {
+		f.Encryption = p.Encryption(f.Source.Addr, f.Destination.Addr)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	flowpb "github.com/weirnet/weir/api/hubble/flow"
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/labels"
@@ -86,7 +87,7 @@ func addresses(f *flow.Flow) *flowpb.IP {
 	if !f.Source.Addr.IsValid() {
 		return &flowpb.IP{}
 	}
-	ip := &flowpb.IP{Source: f.Source.Addr.String(), Destination: f.Destination.Addr.String(), IpVersion: flowpb.IPVersion_IPv6}
+	ip := &flowpb.IP{Source: f.Source.Addr.String(), Destination: f.Destination.Addr.String(), IpVersion: flowpb.IPVersion_IPv6, Encrypted: f.Encryption == pathstate.Encrypted}
 	if f.Source.Addr.Is4() {
 		ip.IpVersion = flowpb.IPVersion_IPv4
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/id"
@@ -86,6 +87,7 @@ type counted struct {
 	Calls      *metrics.Calls
 	Sharing    *sharing.Sharing
 	Prober     *nodehealth.Prober
+	Encryption *encryption.Manager
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
@@ -94,7 +96,7 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
 		ConntrackSize: max(m.Maps.CT4.Map().MaxEntries(), m.Maps.CT6.Map().MaxEntries()), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
-		Repairs: m.Keeper.Repairs, Probes: m.Prober.Probes, Backups: m.Maps.Backups.Usage,
+		Repairs: m.Keeper.Repairs, Probes: m.Prober.Probes, Backups: m.Maps.Backups.Usage, Encryption: m.Encryption.Status,
 	}}
 	if m.Sharing != nil {
 		s.From.Store = m.Sharing.Status

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/loader"
@@ -52,6 +53,9 @@ type Config struct {
 	Routing       cluster.Settings
 	Probe         time.Duration // how often other nodes are probed; 0: never
 	Chained       bool          // another plugin connects the pods
+
+	// OpenKeyExchange is called if the node has encryption. One that is off may have no exchange.
+	OpenKeyExchange func() (encryption.Exchange, error)
 }
 
 // Module holds the nodes, leases addresses, and maintains the settings that pods need on
@@ -62,9 +66,10 @@ func (c Config) Module() startup.Module {
 	}
 	return startup.Module{
 		ID: "node", Does: "address leases and settings of the node",
-		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newProber, newPorts},
+		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, newPorts},
 		Steps: append(c.commonSteps(),
 			startup.Do(startup.Node, start, startup.Sources),
+			startup.Loop("exchanging keys", exchangeKeys, startup.Sources),
 			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { p.Run(ctx); return nil }, startup.Requests),
 			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
@@ -89,9 +94,19 @@ type nodes struct {
 	Keeper  *upkeep.Keeper
 }
 
+type starting struct {
+	cell.In
+	Node       *node.Node
+	Cluster    *cluster.Cluster
+	Encrypting encrypting
+}
+
 // start tells the ipcache of all nodes and their pods.
-func start(ctx context.Context, m nodes) error {
+func start(ctx context.Context, m starting) error {
 	if err := m.Cluster.Plan(); err != nil {
+		return err
+	}
+	if err := makeRoom(ctx, m.Encrypting); err != nil {
 		return err
 	}
 	return m.Node.Start(ctx)
@@ -121,9 +136,9 @@ func startBypass(_ context.Context, m bypass) error {
 	return nil
 }
 
-func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *filesource.Source, maps *pinned.Maps, l *loader.Loader) *cluster.Cluster {
+func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *filesource.Source, maps *pinned.Maps, l *loader.Loader, e *encryption.Manager) *cluster.Cluster {
 	nodes := cluster.New(c.Routing, rows, ips, source.Complete)
-	nodes.UseOverlay(cluster.Overlay{Peers: maps.Tunnels, Programs: func(ctx context.Context) (from, to attach.Uplink, err error) {
+	nodes.UseOverlay(cluster.Overlay{Peers: maps.Tunnels, Encryption: e, Programs: func(ctx context.Context) (from, to attach.Uplink, err error) {
 		programs, err := l.Shared(ctx, loader.Overlay)
 		return programs[loader.HookFromOverlay], programs[loader.HookToOverlay], err
 	}})
@@ -198,7 +213,7 @@ func (c Config) upkeep(routers func([]netip.Addr), nodes *cluster.Cluster) []upk
 		upkeep.DefaultRoutes(),
 		upkeep.Settings(filepath.Join(c.StateDir, "sysctls.json"), c.IPv4.Prefix.IsValid(), c.IPv6.Prefix.IsValid()),
 		upkeep.Addresses(pools),
-		upkeep.Routes(route.Table(c.RouteTable), pools),
+		upkeep.Routes(route.Table(c.RouteTable), c.closedPrefixes(pools)),
 		upkeep.Forward(pools, c.AcceptForward),
 		upkeep.Bandwidth(),
 	}, nodes.Steps()...)

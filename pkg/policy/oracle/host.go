@@ -58,7 +58,8 @@ func builtIn(dir types.Direction, node *Node, peer end, c Connection) string {
 		return types.BuiltInErrors
 	case udp && (peer.labels.HasWorld() || otherNode) && (dir == types.Ingress && toClient || dir == types.Egress && toServer):
 		return types.BuiltInDHCP
-	case udp && otherNode && c.Port != 0 && c.Port == node.TunnelPort:
+	case udp && otherNode && c.Port != 0 && c.Port == node.TunnelPort,
+		udp && otherNode && node.EncryptionPort != 0 && c.Port-node.EncryptionPort < 2:
 		return types.BuiltInTunnel
 	}
 	return ""

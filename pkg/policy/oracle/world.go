@@ -29,6 +29,8 @@ type Node struct {
 	// Subject holds its labels for host policies; nil: they are not asked.
 	Subject    labels.LabelArray
 	TunnelPort uint16 // 0: none
+	// EncryptionPort and the next one belong to the tunnel too; 0: none.
+	EncryptionPort uint16
 }
 
 // World holds everything that has an address. An address that nobody has is outside the

@@ -37,6 +37,8 @@ type Config struct {
 	Sockets   service.Sockets
 	NodePorts service.NodePortSettings
 
+	EncryptionPort uint16 // see loadbalancer.Cluster
+
 	Permit     loadbalancer.Permissions
 	HealthPort uint16      // at which load balancers check the node; 0: none
 	Kubernetes *k8s.Client // nil: there is no API server
@@ -161,7 +163,7 @@ func (c Config) newBalancer(m needed, source *filesource.Source, endpoints *endp
 	cfg := service.Config{
 		Node: m.Node.Name(), Pools: c.Pools, Tunnel: c.Tunnel, Tables: m.Tables, Kernel: m.Maps.Services, Warnings: m.Warnings,
 		Addresses: m.Node.Addresses, Endpoints: endpoints.Rows, Complete: source.Complete,
-		Permit: c.Permit, AddressesChanged: m.Node.AddressesChanged(),
+		EncryptionPort: c.EncryptionPort, Permit: c.Permit, AddressesChanged: m.Node.AddressesChanged(),
 	}
 	if ports != nil {
 		checks := healthcheck.New(m.Warnings)

@@ -105,6 +105,10 @@ inside() {
 	echo "$NODE_NAME" >/proc/sys/kernel/hostname
 	cp /usr/lib/cni/{loopback,portmap,bridge,host-local} /opt/cni/bin/
 
+	if [[ ${VALUES:-} == *encryption=* ]] && ! unshare --net ip link add type wireguard 2>/dev/null; then
+		for device in weir_wg{0,1}; do start wireguard-go --foreground "$device"; done
+	fi
+
 	! $EVICTS || sed -i /stats_collect_period/d containerd.toml
 	start containerd --config containerd.toml
 	[ "$NODE_NAME" != node1 ] || start_controllers

@@ -1,0 +1,41 @@
+// Package encryption puts the tunnel between nodes inside WireGuard, and changes its keys without loss.
+//
+// # What
+//
+// Each node keeps its private keys (keyring.go), and publishes a record with the public ones (record.go).
+// The directory holds the records that count for the other nodes. From both, plan.go chooses the
+// peers of each device and a route for each node, and the Manager writes them.
+//
+//	Exchange --records--> directory --+--> plan --> peers, routes --> internal/wireguard
+//	    ^                             |      |
+//	    +------own record------ keyring <----+ rotation
+//
+// Keys have generations. Two nodes talk by keys of the same one, and odd and even generations have
+// a device and a port each. A node that sees a higher generation makes such a key beside its former
+// one, moves each route after its handshake, and says so in its record. It retires the former key
+// when all nodes have said so. So a rotation needs no leader, and each node writes three times.
+//
+// # Neighbours
+//
+// pkg/cluster calls Reconcile, and writes the nftables rules and unreachable routes that back the
+// routing table up. The Exchanges are in pkg/k8s, pkg/kvstore and keydir.
+//
+// # Rules
+//
+//   - A path that has been encrypted returns to plaintext only if one of its nodes is switched off, never by a timeout.
+//   - A key is on the disk before a device has it, and another node's record before it is in force.
+//   - A device accepts a peer before any route leads there, and until none does.
+//   - A damaged or duplicate record closes its path at once. A vanished one stays for Settings.Grace,
+//     because its node writes it again after the store has lost its data.
+//   - A rotation cuts off only nodes that have not made the new key, and only while the store answers.
+//
+// # After a restart
+//
+// Keys and the records in force are read from the data directory, so no peer depends on the store.
+// An agent whose encryption is off, but which finds keys, sends in plaintext and keeps its devices
+// until no other node uses them (leave.go).
+//
+// # Try it
+//
+//	make build && go test ./internal/encryption/...
+package encryption

@@ -1,0 +1,105 @@
+package encryption
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirnet/weir/internal/pathstate"
+	"github.com/weirnet/weir/pkg/health"
+)
+
+// Codes of warnings.
+const (
+	codeDevice   = "encryption"
+	codeClosed   = "encryption-closed"
+	codePlain    = "encryption-plain"
+	codeStore    = "encryption-store"
+	codeRotation = "encryption-rotation"
+)
+
+const (
+	nextRetry  = "remove the cause; the agent tries again by itself"
+	nextStatus = "weir encryption status"
+	slowAfter  = 30 * time.Second // for a rotation
+)
+
+// report publishes the status and the warnings. paths is nil if they are not known.
+func (m *Manager) report(s snapshot, network Network, paths []path, err, storeErr error) {
+	var closed, plain []string
+	if paths == nil {
+		for _, n := range s.nodes {
+			paths = append(paths, path{Node: n, state: pathstate.Waiting, problem: "the keys are not known yet"})
+		}
+	}
+	for _, p := range paths {
+		if text := fmt.Sprintf("%s (%s)", p.Name, p.problem); p.state == pathstate.Plain {
+			plain = append(plain, text)
+		} else if p.state != pathstate.Encrypted {
+			closed = append(closed, text)
+		}
+	}
+	m.warnings.Replace(codeDevice, warnIf(err != nil, health.Warning{Breaks: health.BreaksPods, Text: "encryption cannot be kept up: " + errorText(err), Next: nextRetry})...)
+	m.warnings.Replace(codeClosed, warnIf(closed != nil, health.Warning{Breaks: health.BreaksPods, Next: nextStatus,
+		Text: fmt.Sprintf("no packets of pods pass to %d of %d other nodes, because they cannot be encrypted: %s", len(closed), len(paths), firstFew(closed))})...)
+	m.warnings.Replace(codePlain, warnIf(plain != nil, health.Warning{Next: nextStatus,
+		Text: fmt.Sprintf("packets to %d of %d other nodes are not encrypted: %s", len(plain), len(paths), firstFew(plain))})...)
+	m.warnings.Replace(codeStore, storeWarnings(s, storeErr)...)
+	m.warnings.Replace(codeRotation, m.rotationWarnings(s)...)
+
+	status := newStatus(s, network, paths)
+	status.Store, status.WaitsFor = m.store.exchange.String(), m.rotation.waiting
+	for _, problem := range []error{err, storeErr} {
+		if problem != nil {
+			status.Problems = append(status.Problems, errorText(problem))
+		}
+	}
+	m.status.Store(status)
+}
+
+func storeWarnings(s snapshot, storeErr error) []health.Warning {
+	if storeErr != nil {
+		return []health.Warning{{Text: errorText(storeErr) + "; the known keys stay in force", Next: nextRetry}}
+	}
+	var missing []string
+	for _, name := range slices.Sorted(maps.Keys(s.directory)) {
+		if !s.directory[name].missing.IsZero() {
+			missing = append(missing, name)
+		}
+	}
+	return warnIf(missing != nil, health.Warning{Next: "check the agents of these nodes, which publish their keys again",
+		Text: fmt.Sprintf("the store lacks the present keys of %s; the known ones stay in force for %s, and then these paths are closed", firstFew(missing), s.Grace)})
+}
+
+func (m *Manager) rotationWarnings(s snapshot) []health.Warning {
+	r, newest := m.rotation, s.keys.newest()
+	switch {
+	case len(r.waiting) == 0 || s.now.Sub(r.began) < min(slowAfter, m.Grace):
+		return nil
+	case len(r.stuck) > 0:
+		return []health.Warning{{Next: fmt.Sprintf("allow the UDP port %d between the nodes", m.port(newest)),
+			Text: fmt.Sprintf("the rotation to generation %d is stuck, because there is no handshake by the new key with %s; the former key stays in force", newest, firstFew(r.stuck))}}
+	}
+	return []health.Warning{{Next: "start the agents that are stopped",
+		Text: fmt.Sprintf("the rotation to generation %d waits for %s; a node that has no new key %s after its start is cut off until its agent is back", newest, firstFew(r.waiting), m.Grace)}}
+}
+
+func warnIf(wrong bool, w health.Warning) []health.Warning {
+	if !wrong {
+		return nil
+	}
+	return []health.Warning{w}
+}
+
+// errorText returns joined errors as one line.
+func errorText(err error) string { return strings.ReplaceAll(fmt.Sprint(err), "\n", "; ") }
+
+func firstFew(all []string) string {
+	const named = 3
+	if len(all) <= named {
+		return strings.Join(all, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(all[:named], ", "), len(all)-named)
+}

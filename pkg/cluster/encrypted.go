@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/pkg/datapath/ruleset"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
+	"github.com/weirnet/weir/pkg/upkeep"
+)
+
+// minIPv6MTU is the least MTU of a link for IPv6, in bytes.
+const minIPv6MTU = 1280
+
+// encrypted is the tunnel inside WireGuard.
+type encrypted struct{ vxlan }
+
+func (t encrypted) overhead(nodes []Node, local []netip.Addr) int {
+	inner := t.vxlan.overhead(nodes, local)
+	return inner + wireguard.Overhead(inner == tunnel.Overhead(true))
+}
+
+// planBypass names no uplink. Programs that write the outer header themselves would pass both the
+// routing rule and the nftables table.
+func (encrypted) planBypass([]Node, surroundings) {}
+
+// addRules drops all plaintext that has the address of a pod, even of one whose path has a problem.
+func (t encrypted) addRules(c *Cluster, r *ruleset.Rules) {
+	if t.vxlan.addRules(c, r); t.Encryption.Mode != encryption.WireGuard {
+		return
+	}
+	r.Plaintext = ruleset.Plaintext{Pods: slices.Clone(t.PodCIDRs), Tunnel: tunnel.Name, Encrypted: wireguard.NamePrefix, NodePorts: t.NodePorts}
+	for _, n := range c.nodes {
+		for _, p := range n.Paths {
+			if !p.OfPods() {
+				continue
+			}
+			if !slices.ContainsFunc(n.Addresses, p.Prefix.Contains) { // else it would cut this node off from that one
+				r.Plaintext.Pods = append(r.Plaintext.Pods, p.Prefix)
+			}
+			if a := firstOf(n.Addresses, p.Prefix.Addr().Is6()); a.IsValid() && !slices.Contains(c.kernel.local, a) {
+				r.Plaintext.Nodes = append(r.Plaintext.Nodes, a)
+			}
+		}
+	}
+	slices.SortFunc(r.Plaintext.Nodes, netip.Addr.Compare)
+	r.Plaintext.Nodes = slices.Compact(r.Plaintext.Nodes)
+}
+
+// setUp gives a node its route into WireGuard before the tunnel sends to it.
+func (t encrypted) setUp(ctx context.Context, c *Cluster, r *upkeep.Result) {
+	network := encryption.Network{Pools: t.Pools, Addresses: c.kernel.local, MTU: c.RouteMTU() + t.vxlan.overhead(c.nodes, c.kernel.local)}
+	for _, n := range c.nodes {
+		if node := encryptedNode(n, c.kernel.local); len(node.Prefixes) > 0 {
+			network.Nodes = append(network.Nodes, node)
+		}
+	}
+	c.overlay.Encryption.Reconcile(network, r)
+	t.vxlan.setUp(ctx, c, r)
+}
+
+// encryptedNode has no prefixes if the tunnel does not lead to the node.
+func encryptedNode(n Node, local []netip.Addr) encryption.Node {
+	node := encryption.Node{Name: n.Name, Lost: strings.HasPrefix(n.Name, lostPrefix)}
+	for _, p := range n.Paths {
+		if !p.tunnelled() {
+			continue
+		}
+		node.Endpoint, node.Prefixes = p.peer.Remote(), append(node.Prefixes, p.Prefix)
+		node.Addresses = slices.DeleteFunc([]netip.Addr{p.peer.IPv4, p.peer.IPv6}, func(a netip.Addr) bool {
+			return !a.IsValid() || !firstOf(local, a.Is6()).IsValid()
+		})
+	}
+	return node
+}
+
+// leaveStep lets a node whose encryption is off remove it, whatever its transport is now.
+func (c *Cluster) leaveStep() upkeep.Step {
+	return upkeep.Step{Name: "Encryption",
+		Ensure: func(context.Context) (r upkeep.Result, _ error) {
+			if m := c.overlay.Encryption; m != nil && !m.Mode.On() {
+				m.Leave()
+			}
+			return r, nil
+		},
+		Undo: func(context.Context) error { return encryption.Remove(c.cfg.Encryption) },
+		List: func(context.Context) ([]string, error) { return encryption.Installed(c.cfg.Encryption) }}
+}
+
+// CheckMTU fails if encryption leaves too little room for IPv6. Call it after Plan.
+func (c *Cluster) CheckMTU() error {
+	overhead := int(c.overhead.Load())
+	if room := c.MTU() - overhead; c.cfg.Encryption.Mode.On() && c.cfg.hasPool(true) && room < minIPv6MTU {
+		return fmt.Errorf("encryption leaves %d of the MTU %d, and IPv6 pods need %d; give the uplinks an MTU of at least %d, or the pods only IPv4",
+			room, c.MTU(), minIPv6MTU, minIPv6MTU+overhead)
+	}
+	return nil
+}

@@ -1,0 +1,37 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// LowerRouteMTU limits the default routes of a running pod, whose namespace is at the path. index
+// is that of the pod's end; 0: not known. Its sockets follow at their next packet.
+func LowerRouteMTU(ctx context.Context, path string, index, mtu int) error {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0) // a pipe would block
+	if err != nil {
+		return fmt.Errorf("open %q: %w", path, err)
+	}
+	err = inNamespace(ctx, fd, func() error {
+		routes, err := netlink.RouteList(nil, netlink.FAMILY_ALL)
+		if err != nil {
+			return fmt.Errorf("list the pod's routes: %w", err)
+		}
+		for _, r := range routes {
+			ours := isDefault(r) && (r.Gw.Equal(Gateway4().AsSlice()) || r.Gw.Equal(Gateway6().AsSlice())) && (index == 0 || r.LinkIndex == index)
+			if !ours || r.MTU != 0 && r.MTU <= mtu {
+				continue
+			}
+			r.MTU, r.Flags = mtu, int(netlink.FLAG_ONLINK)
+			if err := netlink.RouteReplace(&r); err != nil {
+				return fmt.Errorf("change the default route via %s: %w", r.Gw, err)
+			}
+		}
+		return nil
+	})
+	return errors.Join(err, unix.Close(fd))
+}

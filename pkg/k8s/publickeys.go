@@ -1,0 +1,84 @@
+package k8s
+
+import (
+	"context"
+	"maps"
+	"net/http"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+)
+
+// keyAnnotation of a WeirNode has the record of its keys. As an annotation it needs no newer CRD, and older agents keep it.
+const keyAnnotation = "weir.dev/encryption"
+
+// KeyExchange returns the WeirNodes as the store of public keys. It is for Weir's own programs.
+func (c *Client) KeyExchange(node string) encryption.Exchange { return keyExchange{c, node} }
+
+type keyExchange struct {
+	client *Client
+	node   string
+}
+
+func (keyExchange) String() string { return "the API server" }
+
+func (e keyExchange) Publish(ctx context.Context, record string) error {
+	nodes := e.client.Own().Nodes
+	for attempt := 1; ; attempt++ {
+		n, err := nodes.Get(ctx, e.node)
+		metav1.SetMetaDataAnnotation(&n.ObjectMeta, keyAnnotation, record)
+		if NotFound(err) {
+			n.Name = e.node
+			_, err = nodes.Create(ctx, n)
+		} else if err == nil {
+			_, err = nodes.Update(ctx, n)
+		}
+		if !Conflict(err) || attempt == listAttempts { // the agent also writes the spec, and the operator the status
+			return err
+		}
+	}
+}
+
+func (e keyExchange) Watch(ctx context.Context, report func(map[string]string, error)) {
+	var err error
+	for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
+		if err = e.follow(ctx, report); NotFound(err) {
+			_, err = e.client.checkSchema(ctx, "weirnodes") // it names the next step
+		}
+		if err != nil && statusOf(err) != http.StatusGone && ctx.Err() == nil { // an expired resource version is normal
+			report(nil, err)
+		}
+	}
+}
+
+// follow lists the WeirNodes, and watches them until something fails.
+func (e keyExchange) follow(ctx context.Context, report func(map[string]string, error)) error {
+	nodes := e.client.Own().Nodes
+	all, version, err := nodes.list(ctx)
+	if err != nil {
+		return err
+	}
+	records := map[string]string{}
+	update := func(n v1alpha1.WeirNode, deleted bool) (changed bool) {
+		was, had := records[n.Name]
+		text, has := n.Annotations[keyAnnotation]
+		if has = has && !deleted; has {
+			records[n.Name] = text
+		} else {
+			delete(records, n.Name)
+		}
+		return had != has || was != text
+	}
+	for _, n := range all {
+		update(n, false)
+	}
+	show := func(err error) { report(maps.Clone(records), err) }
+	show(nil)
+	return nodes.watchAfter(ctx, version, show, func(n v1alpha1.WeirNode, deleted bool) {
+		if update(n, deleted) {
+			show(nil)
+		}
+	})
+}
