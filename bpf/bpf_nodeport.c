@@ -329,8 +329,13 @@ static __always_inline int translate(struct __sk_buff *skb, struct packet *p, co
 	struct lb_addr to = {};
 	int quote, ret;
 
-	if (unlikely(p->fragment == FRAGMENT_LATER))
-		return follow_fragment(p, &to) ? 0 : set_end(skb, p, end, &to, 0);
+	if (unlikely(p->fragment == FRAGMENT_LATER)) {
+		if (follow_fragment(p, &to))
+			return 0;
+		if (hook == DIR_INGRESS)
+			mark_translated(skb);
+		return set_end(skb, p, end, &to, 0);
+	}
 	quote = read_ends(skb, p, &key.src, &key.dst);
 	if (quote < 0 || (key.src.protocol != IPPROTO_TCP && key.src.protocol != IPPROTO_UDP))
 		return 0;
@@ -348,6 +353,8 @@ static __always_inline int translate(struct __sk_buff *skb, struct packet *p, co
 		return 0;
 	if (unlikely(p->fragment))
 		follow_fragment(p, &to);
+	if (hook == DIR_INGRESS)
+		mark_translated(skb);
 	return set_end(skb, p, end, &to, quote);
 }
 
@@ -399,7 +406,13 @@ int weir_from_outside(struct __sk_buff *skb)
 	struct packet p = { .hook = DIR_INGRESS, .direction = DIR_INGRESS, .lb = LB_REQUEST };
 	int err;
 
-	if (skb->pkt_type != PACKET_HOST || take_reinjected(skb) || !read_packet(skb, &p))
+	if (skb->pkt_type != PACKET_HOST)
+		return TC_ACT_UNSPEC;
+	if (take_reinjected(skb)) {
+		mark_translated(skb);
+		return TC_ACT_UNSPEC;
+	}
+	if (!read_packet(skb, &p))
 		return TC_ACT_UNSPEC;
 	err = translate(skb, &p, DIR_INGRESS);
 	if (likely(!err))

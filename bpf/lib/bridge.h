@@ -8,6 +8,14 @@
 #include "rewrite.h"
 
 #define MARK_REINJECTED 0x0c000000
+/* As in pkg/datapath/ruleset. With encryption it tells a packet for the node's own address from
+ * plaintext for a pod. */
+#define MARK_TRANSLATED 0x0b000000
+
+static __always_inline void mark_translated(struct __sk_buff *skb)
+{
+	skb->mark = (skb->mark & ~MARK_MASK) | MARK_TRANSLATED;
+}
 
 struct sk_buff___bridged {
 	__u8 active_extensions;

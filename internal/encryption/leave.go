@@ -95,11 +95,10 @@ func Remove(s Settings) error {
 	if len(found) == 0 && !s.Active() { // the table may be that of another setting
 		return err
 	}
-	err = errors.Join(err, s.table().Clear())
 	for slot := range wireguard.Slots {
 		if d, _ := wireguard.Find(slot); d.InUse() {
 			err = errors.Join(err, wireguard.Remove(slot))
 		}
 	}
-	return err
+	return errors.Join(err, s.table().Clear())
 }

@@ -42,6 +42,7 @@ type Manager struct {
 	saved     bool      // the disk has the directory
 	rotation  rotation
 	applied   *applied // nil: the last pass has failed, or the keys have changed
+	poll      *time.Timer
 	pollUntil time.Time
 	leaving   leaving
 }
@@ -56,6 +57,7 @@ type applied struct {
 // New reads the keys, and changes nothing. The exchange is used only if the settings are Active.
 func New(s Settings, e Exchange, log *slog.Logger, warnings *health.Registry) *Manager {
 	m := &Manager{Settings: s, log: log, warnings: warnings, store: newStore(e, s.Node), due: make(chan struct{}, 1), left: make(chan struct{})}
+	m.poll = time.AfterFunc(pollEvery, m.wake)
 	m.status.Store(&Status{Mode: s.Mode})
 	if !s.Active() {
 		close(m.left)
@@ -112,18 +114,17 @@ func (m *Manager) Reconcile(network Network, r *upkeep.Result) {
 	if err = errors.Join(err, failed); err != nil {
 		m.applied = nil
 	}
-	if len(m.keys) > 0 && paths != nil {
-		own := record{Version: formatVersion, Mode: m.Mode, Keys: m.keys.public(), Moved: oldestInUse(m.keys, paths)}
-		m.store.setOwn(own)
-		announced, _ := parseRecord(published[m.Node])
-		if m.keys.rotating() && m.rotation.advance(s, paths, storeErr == nil && announced.newest() == own.newest()) && failed == nil {
+	if paths != nil {
+		m.store.setOwn(record{Version: formatVersion, Mode: m.Mode, Keys: m.keys.public(), Moved: oldestInUse(m.keys, paths)})
+		own, _ := parseRecord(published[m.Node]) // a damaged one has no key
+		announced := storeErr == nil && own.newest() == m.keys.newest()
+		if m.keys.rotating() && m.rotation.advance(s, paths, announced) && failed == nil {
 			err = errors.Join(err, m.setKeys(m.keys[1:], "Retired the former WireGuard key"))
-			m.wake()
 		}
 	}
 	pending := m.keys.rotating() || slices.ContainsFunc(paths, func(p path) bool { return p.state != pathstate.Encrypted })
-	if pending && s.now.Before(m.pollUntil) || !m.rotation.moved.IsZero() {
-		time.AfterFunc(pollEvery, m.wake)
+	if pending && s.now.Before(m.pollUntil) || !m.rotation.moved.IsZero() && err == nil {
+		m.poll.Reset(pollEvery)
 	}
 	m.report(s, network, paths, err, storeErr)
 }

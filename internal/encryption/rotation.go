@@ -1,6 +1,7 @@
 package encryption
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -14,6 +15,7 @@ const linger = time.Second
 // rotation is the progress of a node that has two keys. It starts again with the agent.
 type rotation struct {
 	began   time.Time
+	expires time.Time // when the nodes that are away are cut off
 	moved   time.Time // since when no node has used the former key; zero: some do
 	waiting []string  // the nodes that may still use it
 	stuck   []string  // those of them that have the new key, and answer only by the former one
@@ -32,12 +34,13 @@ func (r *rotation) advance(s snapshot, paths []path, announced bool) bool {
 			r.stuck = append(r.stuck, p.Name)
 		}
 	}
-	if r.began.IsZero() || !announced {
-		r.began = s.now
+	// A node that was stuck a moment ago may not have moved its own route yet.
+	if r.began.IsZero() || !announced || len(r.stuck) > 0 {
+		r.began, r.expires = cmp.Or(r.began, s.now), s.now.Add(s.Grace)
 	}
 	if len(r.waiting) > 0 {
 		r.moved = time.Time{}
-		return len(r.stuck) == 0 && s.now.Sub(r.began) >= s.Grace
+		return s.now.After(r.expires)
 	}
 	if r.moved.IsZero() {
 		r.moved = s.now
@@ -76,7 +79,6 @@ func (m *Manager) Rotate() (int, error) {
 	case next > maxGeneration:
 		return 0, fmt.Errorf("%w: a node has published the last generation, %d", ErrNotNow, maxGeneration)
 	default:
-		defer m.wake()
 		return int(next), m.addKey(next)
 	}
 }
@@ -95,5 +97,6 @@ func (m *Manager) setKeys(keys keyring, event string) error {
 	}
 	m.keys, m.rotation, m.applied = keys, rotation{}, nil
 	m.log.Info(event, "generation", keys.newest(), "publicKey", keys[len(keys)-1].key.Public().String())
+	m.wake()
 	return nil
 }

@@ -68,6 +68,7 @@ type Exchange interface {
 type Network struct {
 	Nodes     []Node         // the other ones
 	Pools     []netip.Prefix // of this node's pods
+	PodCIDRs  []netip.Prefix // of all pods
 	Addresses []netip.Addr   // this node's ends of the tunnel, IPv4 first
 	MTU       int            // of the tunnel's outer packets
 }

@@ -22,6 +22,7 @@ type Status struct {
 
 	local   []netip.Prefix                   // this node's pools and addresses
 	pools   []netip.Prefix                   // the former alone
+	refused []netip.Prefix                   // an address in them that is no known node's gets no packets
 	pods    map[netip.Prefix]pathstate.State // of other nodes
 	nodes   map[netip.Addr]pathstate.State
 	lengths []int // of the keys of pods
@@ -45,6 +46,9 @@ func (m *Manager) Status() *Status { return m.status.Load() }
 func newStatus(s snapshot, network Network, paths []path) *Status {
 	status := &Status{Mode: s.Mode, Generation: int(s.keys.newest()), Rotating: s.keys.rotating(),
 		pools: network.Pools, local: slices.Clone(network.Pools), pods: map[netip.Prefix]pathstate.State{}, nodes: map[netip.Addr]pathstate.State{}}
+	if s.Mode == WireGuard {
+		status.refused = network.PodCIDRs
+	}
 	if keys := s.keys.public(); len(keys) > 0 {
 		status.PublicKey = keys[len(keys)-1].Key.String()
 	}
@@ -91,6 +95,9 @@ func (s *Status) between(a, b netip.Addr) pathstate.State {
 	}
 	if state := s.nodes[b]; state != pathstate.None && contains(s.pools, a) {
 		return state
+	}
+	if contains(s.refused, b) {
+		return pathstate.Closed
 	}
 	return pathstate.Plain
 }

@@ -34,7 +34,7 @@ func (t encrypted) addRules(c *Cluster, r *ruleset.Rules) {
 	if t.vxlan.addRules(c, r); t.Encryption.Mode != encryption.WireGuard {
 		return
 	}
-	r.Plaintext = ruleset.Plaintext{Pods: slices.Clone(t.PodCIDRs), Tunnel: tunnel.Name, Encrypted: wireguard.NamePrefix, NodePorts: t.NodePorts}
+	r.Plaintext = ruleset.Plaintext{Pods: slices.Clone(t.PodCIDRs), Tunnel: tunnel.Name, Encrypted: wireguard.NamePrefix}
 	for _, n := range c.nodes {
 		for _, p := range n.Paths {
 			if !p.OfPods() {
@@ -54,7 +54,7 @@ func (t encrypted) addRules(c *Cluster, r *ruleset.Rules) {
 
 // setUp gives a node its route into WireGuard before the tunnel sends to it.
 func (t encrypted) setUp(ctx context.Context, c *Cluster, r *upkeep.Result) {
-	network := encryption.Network{Pools: t.Pools, Addresses: c.kernel.local, MTU: c.RouteMTU() + t.vxlan.overhead(c.nodes, c.kernel.local)}
+	network := encryption.Network{Pools: t.Pools, PodCIDRs: t.PodCIDRs, Addresses: c.kernel.local, MTU: c.RouteMTU() + t.vxlan.overhead(c.nodes, c.kernel.local)}
 	for _, n := range c.nodes {
 		if node := encryptedNode(n, c.kernel.local); len(node.Prefixes) > 0 {
 			network.Nodes = append(network.Nodes, node)
@@ -79,8 +79,10 @@ func encryptedNode(n Node, local []netip.Addr) encryption.Node {
 	return node
 }
 
-// leaveStep lets a node whose encryption is off remove it, whatever its transport is now.
-func (c *Cluster) leaveStep() upkeep.Step {
+// encryptionStep lets a node whose encryption is off remove it, whatever its transport is now. It
+// comes last, so that a cleanup removes the devices first. Without the tunnel and the nftables
+// table, the node's ICMP errors would quote in plaintext what other nodes still send.
+func (c *Cluster) encryptionStep() upkeep.Step {
 	return upkeep.Step{Name: "Encryption",
 		Ensure: func(context.Context) (r upkeep.Result, _ error) {
 			if m := c.overlay.Encryption; m != nil && !m.Mode.On() {

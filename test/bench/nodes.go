@@ -8,8 +8,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
@@ -82,8 +82,8 @@ func twoNodes(ctx context.Context, o options, name string, end *teardown, flags 
 		Dir: filepath.Join(dir, "lab"), SourceDir: source, BPFRoot: "/sys/fs/bpf/" + filepath.Base(o.state) + "-" + filepath.Base(dir),
 		Agent: filepath.Join(o.binaries, "weir-agent"), Plugin: filepath.Join(o.binaries, "weir-cni"),
 		Nodes: lab.NodeSpecs(2), Pods: []lab.Pod{{Namespace: "bench", Name: "client"}, {Namespace: "bench", Name: "server"}},
-		AgentFlags: flags,
-		Ready:      func(socket string) error { return client.WaitReady(ctx, socket, "bench") },
+		AgentFlags: flags, Encryption: slices.Contains(flags, "--encryption=wireguard"),
+		Ready: func(socket string) error { return client.WaitReady(ctx, socket, "bench") },
 	})
 	if err != nil {
 		return bed{}, err
@@ -110,12 +110,7 @@ func routedBed(ctx context.Context, dir, object string, end *teardown) (_ bed, e
 		*end = append(*end, ns.Remove)
 	}
 	sh := func(ns lab.Netns, format string, args ...any) error {
-		return ns.Do(func() error {
-			if out, err := exec.CommandContext(ctx, "sh", "-ec", fmt.Sprintf(format, args...)).CombinedOutput(); err != nil {
-				return fmt.Errorf("%w: %s", err, out)
-			}
-			return nil
-		})
+		return runIn(ctx, ns, fmt.Sprintf(format, args...))
 	}
 	err = sh(fabric, "ip link add fabric up type bridge")
 	addrs := [2]netip.Addr{floorA, floorB}

@@ -7,8 +7,8 @@
 //
 // # Neighbours
 //
-// test/box starts the nodes, with wireguard-go if the kernel has no WireGuard. test/machines runs
-// TestOnThisKernel in its guests, which have the kernel's device.
+// test/box starts the nodes, with wireguard-go if the kernel has no WireGuard. The guests of
+// test/machines repeat a capture and a rotation with the kernel's device.
 //
 // # Rules
 //

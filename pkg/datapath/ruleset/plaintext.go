@@ -11,6 +11,9 @@ import (
 	"github.com/weirnet/weir/internal/nft"
 )
 
+// translatedMark is MARK_TRANSLATED in bpf/lib/bridge.h: the packet was sent to a frontend, not to its pod.
+const translatedMark = 0x0b000000
+
 // Plaintext says which packets may pass between nodes only encrypted. The rules drop those that a
 // missing route, rule or device would send in plaintext, and those that arrive so.
 type Plaintext struct {
@@ -18,9 +21,6 @@ type Plaintext struct {
 	Nodes     []netip.Addr   // the addresses of other nodes that pods reach through the tunnel
 	Tunnel    string         // the name of its device
 	Encrypted string         // the beginning of the names of the devices that encrypt
-	// NodePorts means that a program has already turned the node's address into that of a pod.
-	// A packet from one of Nodes to a pod may then have been one between two nodes.
-	NodePorts bool
 }
 
 func (b *builder) plaintext(r Rules) {
@@ -31,16 +31,16 @@ func (b *builder) plaintext(r Rules) {
 		nodes[f] = b.addressSet("peers", f, p.Nodes)
 	}
 
-	// Both chains run before any translation, which would hide the addresses of pods.
+	untranslated := nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).IsNot(hostOrder.PutUint32(translatedMark)...)
+
+	// Both chains run before the translations of netfilter, which would hide the addresses of pods.
 	in := b.chain("plaintext_in", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -449)
 	b.acceptInside(in, r, expr.MetaKeyIIFNAME)
 	out := b.chain("plaintext_out", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 90)
 	b.acceptInside(out, r, expr.MetaKeyOIFNAME)
 	for _, f := range nft.Families {
 		b.Append(in, "plaintext from a pod", source(f), pods[f], count, nft.Drop)
-		if !p.NodePorts {
-			b.Append(in, "plaintext from a node to a pod", source(f), nodes[f], destination(f), pods[f], count, nft.Drop)
-		}
+		b.Append(in, "plaintext from a node to a pod", source(f), nodes[f], destination(f), pods[f], untranslated, count, nft.Drop)
 		b.Append(out, "plaintext to a pod", destination(f), pods[f], count, nft.Drop)
 		for _, pool := range r.Pools {
 			if nft.FamilyOf(pool.Addr()) == f {

@@ -4,7 +4,7 @@ package inside
 
 import "testing"
 
-// With -short, only the tunnel over virtio is tested.
+// With -short, only the tunnel over virtio is tested, without and with encryption.
 func TestTheShop(t *testing.T) {
 	s := startShop(t)
 	t.Run("tunnel", func(t *testing.T) {
@@ -21,9 +21,23 @@ func TestTheShop(t *testing.T) {
 			s.checkOtherUplinks(t)
 		}
 	})
-	if testing.Short() {
-		return
+	if !testing.Short() {
+		s.checkNative(t)
 	}
+	t.Run("encryption", func(t *testing.T) {
+		s.connect(t, virtio, virtio)
+		if !testing.Short() {
+			restart(t, s.n1, "--routing=vxlan")
+			restart(t, s.n2, "--routing=vxlan")
+		}
+		s.checkEncryption(t)
+	})
+	if !testing.Short() {
+		t.Run("a second bpffs leaves no duplicates", s.checkSecondBPFFS)
+	}
+}
+
+func (s *shop) checkNative(t *testing.T) {
 	t.Run("native", func(t *testing.T) {
 		t.Run("virtio", func(t *testing.T) {
 			s.connect(t, virtio, virtio)
@@ -33,7 +47,6 @@ func TestTheShop(t *testing.T) {
 		})
 		s.checkOtherUplinks(t)
 	})
-	t.Run("a second bpffs leaves no duplicates", s.checkSecondBPFFS)
 }
 
 func (s *shop) checkOtherUplinks(t *testing.T) {
