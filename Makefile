@@ -31,7 +31,7 @@ DEBS += wireguard-go wireguard-tools
 # make kernels and make machines start older kernels in an emulator.
 DEBS += qemu-system-x86 xz-utils kmod e2fsprogs
 
-.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained conformance day lint generate
+.PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance day lint generate
 .PHONY: package go fresh race kernels machines small-machines
 .PHONY: soak-l7 soak-modes fuzz
 .PHONY: check release bpffs build-debs npm objects node-binaries
@@ -100,11 +100,11 @@ race: deps build ## the tests of PACKAGES (default: all) with the race detector;
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
 soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble ./internal/chained/nodetest $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble ./internal/chained/nodetest ./internal/encryption/nodetest $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
 	@$(MAKE) conformance
 	@$(MAKE) test-chained
-	@$(MAKE) day FORM=short VALUES=agent.settings.encryption=wireguard,agent.settings.pod-cidrs=10.244.0.0/16
+	@$(MAKE) test-encryption
 	@$(MAKE) machines
 	@test/kube/programs.sh metallb
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -timeout 1h -run ^TestMetalLB ./pkg/service/nodetest
@@ -161,11 +161,15 @@ kube: debs ## install Kubernetes, and build containerd, the upstream NetworkPoli
 	@test/kube/programs.sh node
 
 test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance)" ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance|TestEncryption)" ./test/kube
 
 test-chained: kube image ## add Weir to flannel under load and remove it; run the upstream specs in chained mode; part of the soak (root)
 	@test/kube/programs.sh flannel
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 1 -timeout 4h -run "^TestChained$(CLUSTER)" ./test/kube
+
+test-encryption: kube image ## switch encryption on and off under load on two kubelets, then a short day with it; part of the soak (root)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestEncryption ./test/kube
+	@$(MAKE) day FORM=short VALUES=agent.settings.encryption=wireguard,agent.settings.pod-cidrs=10.244.0.0/16
 
 conformance: kube image ## run the conformance suite of network-policy-api on two kubelets; 25 minutes, part of the soak (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestConformance ./test/kube

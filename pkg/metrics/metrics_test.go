@@ -22,6 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -70,6 +72,9 @@ func (f fake) sources() Sources {
 			return sharing.Status{Shared: true, Identities: 4, Endpoints: 5, Unpublished: 3, Losses: 2}
 		},
 		Backups: func() backupmap.Usage { return backupmap.Usage{Fill: 0.25, Unprotected: 7, Lost: 2} },
+		Encryption: func() *encryption.Status {
+			return &encryption.Status{Generation: 5, Rotating: true, Peers: []encryption.Peer{{State: pathstate.Encrypted}, {State: pathstate.Encrypted}, {State: pathstate.Closed}}}
+		},
 		Repairs: func() map[string]uint64 { return map[string]uint64{"route": 3} },
 		Pools:   func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}
 }

@@ -5,9 +5,31 @@ package kube
 import (
 	"fmt"
 	"regexp"
+	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+// Pods that are older than the encryption run through all steps of docs/encryption.md, and none of their traffic may fail.
+func TestEncryptionOnARunningCluster(t *testing.T) {
+	t.Setenv("VALUES", "agent.settings.encryption=off") // node.sh then provides WireGuard
+	d := startDay(t, true, "routing=vxlan")
+	trial{day: d}.startLoad()
+	defer d.check([]check{
+		{"no allowed connection breaks", flows("http|session|dns|udp|keep-alive|tls")},
+		{"idle connections still work", (*day).checkIdle},
+		{"no warning remains", (*day).checkWarnings},
+	})
+	follow := func(heading string) {
+		out := d.must(`PATH=$PWD/bin:$PATH; ` + d.commands("docs/encryption.md", heading))
+		t.Logf("%s:\n%s", heading, out)
+	}
+	follow("Switch on")
+	require.NoError(t, poll(patience, d.checkEncryption))
+	require.Contains(t, d.must("kubectl exec deployment/client1 -- ip route"), "mtu 1390")
+	follow("Rotate the keys")
+	follow("Switch off")
+}
 
 func (d *day) rotateKeys() {
 	out, err := d.onLaptop("weir encryption rotate --live --wait=2m")

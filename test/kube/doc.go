@@ -29,6 +29,8 @@
 //	VALUES    more values of the chart, such as routing=vxlan. With
 //	          agent.settings.encryption=wireguard,agent.settings.pod-cidrs=10.244.0.0/16, the day also rotates the keys
 //
+// "make test-encryption" follows docs/encryption.md on a running cluster, under the load of the day.
+//
 // "make test-chained" adds Weir to two nodes that another plugin connects. CLUSTER chooses among its tests:
 //
 //	Day             follows docs/chained.md on flannel, under the load of the day
