@@ -118,9 +118,11 @@ func (c *Config) checkPodCIDRs() error {
 }
 
 // closePodCIDRs runs before the agent waits for anything. After a boot, kube-proxy and the node's
-// processes may already send to pods, and only the default route is there.
+// processes may already send to pods, and only the default route is there. The first agent leaves
+// the routes to its steps, because it has not compared the prefixes with the Nodes yet.
 func (c *Config) closePodCIDRs() error {
-	if err := c.checkPodCIDRs(); err != nil || c.cluster.Encryption.Mode != encryption.WireGuard {
+	s := c.cluster.Encryption
+	if err := c.checkPodCIDRs(); err != nil || s.Mode != encryption.WireGuard || !s.WasOn() {
 		return err
 	}
 	for _, p := range c.cluster.PodCIDRs {

@@ -135,12 +135,10 @@ func (d directory) duplicates(next directory, own []publicKey) map[string]string
 	return refused
 }
 
-// newest returns the generation of the cluster; 0: no other node has a key in use.
+// newest returns the generation of the cluster; 0: no other node has a key.
 func (d directory) newest() (newest generation) {
 	for _, e := range d {
-		if e.Record.Mode.On() {
-			newest = max(newest, e.Record.newest())
-		}
+		newest = max(newest, e.Record.newest())
 	}
 	return newest
 }

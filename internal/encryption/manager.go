@@ -54,12 +54,13 @@ type applied struct {
 	routes  wireguard.Routes
 }
 
-// New reads the keys, and changes nothing. The exchange is used only if the settings are Active.
+// New reads the keys, and changes nothing. The exchange may be nil if the mode is off.
 func New(s Settings, e Exchange, log *slog.Logger, warnings *health.Registry) *Manager {
 	m := &Manager{Settings: s, log: log, warnings: warnings, store: newStore(e, s.Node), due: make(chan struct{}, 1), left: make(chan struct{})}
 	m.poll = time.AfterFunc(pollEvery, m.wake)
 	m.status.Store(&Status{Mode: s.Mode})
-	if !s.Active() {
+	// An agent that has never got a key leaves only rules. A kernel that cannot list them has none.
+	if left, _ := Installed(s); !s.Active() && len(left) == 0 {
 		close(m.left)
 		return m
 	}
@@ -102,8 +103,8 @@ func (m *Manager) Run(ctx context.Context, reconcile func()) {
 
 func (m *Manager) wake() { wait.Signal(m.due) }
 
-// Reconcile makes keys, devices and routes fit the network. A failure closes the paths that it
-// concerns, and becomes a warning. Repairs are added to r. The mode must be on.
+// Reconcile makes keys, devices and routes fit the network. A failure opens no path,
+// and becomes a warning. Repairs are added to r. The mode must be on.
 func (m *Manager) Reconcile(network Network, r *upkeep.Result) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -169,6 +170,11 @@ func (m *Manager) apply(s *snapshot, network Network, r *upkeep.Result) (paths [
 		err = errors.Join(err, m.applyDevice(s, k, network, now, r))
 	}
 	paths, now.routes = s.plan()
+	for to, index := range s.routes {
+		if err != nil && now.routes[to] == wireguard.Unreachable && !slices.Contains(s.indexes[:], index) {
+			now.routes[to] = index // a device that cannot be read may still work
+		}
+	}
 	changed, failed := m.table().SetRoutes(s.routes, now.routes)
 	if changed && was != nil && maps.Equal(was.routes, now.routes) {
 		r.Note(upkeep.Route, "a route of encryption was removed or changed in table %d", m.Table)
@@ -177,7 +183,7 @@ func (m *Manager) apply(s *snapshot, network Network, r *upkeep.Result) (paths [
 		failed = wireguard.Remove((s.keys.newest() + 1).slot())
 	}
 	m.applied = now
-	return append([]path{}, paths...), errors.Join(err, failed)
+	return paths, errors.Join(err, failed)
 }
 
 // applyDevice fills in the slot of a key, in s and in now.

@@ -97,7 +97,7 @@ func (s Settings) port(g generation) uint16 { return s.Port + uint16(g.slot()) }
 
 // plan returns the path of each node, and the routes for them.
 func (s snapshot) plan() (paths []path, routes wireguard.Routes) {
-	routes = s.closingRoutes()
+	paths, routes = make([]path, 0, len(s.nodes)), s.closingRoutes()
 	owners := s.owners()
 	for _, n := range s.nodes {
 		p := s.pathTo(n)
@@ -118,12 +118,12 @@ func (s snapshot) plan() (paths []path, routes wireguard.Routes) {
 	return paths, routes
 }
 
-// closingRoutes end the table if plaintext is refused, in each family in which this node can send.
+// closingRoutes end the table if plaintext is refused, in each family in which this node has had an address.
 func (s snapshot) closingRoutes() wireguard.Routes {
 	routes := wireguard.Routes{}
-	for _, a := range s.addresses {
-		if s.Mode == WireGuard {
-			routes[netip.PrefixFrom(a, 0).Masked()] = wireguard.Unreachable
+	for _, all := range []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)} {
+		if s.Mode == WireGuard && (s.routes[all] != 0 || slices.ContainsFunc(s.addresses, all.Contains)) {
+			routes[all] = wireguard.Unreachable
 		}
 	}
 	return routes

@@ -39,12 +39,12 @@ type Settings struct {
 }
 
 // Active reports whether encryption is on, or was on and has left keys.
-func (s Settings) Active() bool {
-	if s.Mode.On() || s.DataDir == "" {
-		return s.Mode.On()
-	}
+func (s Settings) Active() bool { return s.Mode.On() || s.WasOn() }
+
+// WasOn reports whether the node has the files of an earlier agent with encryption.
+func (s Settings) WasOn() bool {
 	_, err := os.Lstat(s.dir())
-	return err == nil
+	return s.DataDir != "" && err == nil
 }
 
 func (s Settings) table() wireguard.Table {

@@ -94,10 +94,22 @@ func (c *Cluster) encryptionStep() upkeep.Step {
 		List: func(context.Context) ([]string, error) { return encryption.Installed(c.cfg.Encryption) }}
 }
 
-// CheckMTU fails if encryption leaves too little room for IPv6. Call it after Plan.
-func (c *Cluster) CheckMTU() error {
+// CheckEncryption fails if encryption would cut this node or an API server off, or leaves too little
+// room for IPv6. Call it after Plan, and before the steps.
+func (c *Cluster) CheckEncryption() error {
+	if !c.cfg.Encryption.Mode.On() {
+		return nil
+	}
+	for n := range c.tables.Nodes.All(c.tables.DB.ReadTxn()) {
+		for _, a := range n.Addresses {
+			contains := func(p netip.Prefix) bool { return p.Contains(a) }
+			if i := slices.IndexFunc(c.cfg.PodCIDRs, contains); i >= 0 && (n.Local || n.APIServer) && !slices.ContainsFunc(n.PodCIDRs, contains) {
+				return fmt.Errorf("pod-cidrs: %s contains the address %s of %s, which encryption would cut off; give only the prefixes of pods", c.cfg.PodCIDRs[i], a, n.Name)
+			}
+		}
+	}
 	overhead := int(c.overhead.Load())
-	if room := c.MTU() - overhead; c.cfg.Encryption.Mode.On() && c.cfg.hasPool(true) && room < minIPv6MTU {
+	if room := c.MTU() - overhead; c.cfg.hasPool(true) && room < minIPv6MTU {
 		return fmt.Errorf("encryption leaves %d of the MTU %d, and IPv6 pods need %d; give the uplinks an MTU of at least %d, or the pods only IPv4",
 			room, c.MTU(), minIPv6MTU, minIPv6MTU+overhead)
 	}

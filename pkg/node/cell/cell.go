@@ -106,7 +106,7 @@ func start(ctx context.Context, m starting) error {
 	if err := m.Cluster.Plan(); err != nil {
 		return err
 	}
-	if err := makeRoom(ctx, m.Encrypting); err != nil {
+	if err := prepareEncryption(ctx, m.Encrypting); err != nil {
 		return err
 	}
 	return m.Node.Start(ctx)

@@ -38,10 +38,10 @@ func exchangeKeys(ctx context.Context, m encrypting) error {
 	return nil
 }
 
-// makeRoom lowers the MTU of running pods before that of the tunnel. They would else learn it by
+// prepareEncryption lowers the MTU of running pods before that of the tunnel. They would else learn it by
 // ICMP, which costs a large datagram for each destination, and again every ten minutes.
-func makeRoom(ctx context.Context, m encrypting) error {
-	if err := m.Cluster.CheckMTU(); err != nil || !m.Encryption.Mode.On() {
+func prepareEncryption(ctx context.Context, m encrypting) error {
+	if err := m.Cluster.CheckEncryption(); err != nil || !m.Encryption.Mode.On() {
 		return err
 	}
 	for _, r := range m.Found.Records {
