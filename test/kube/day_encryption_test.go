@@ -4,6 +4,7 @@ package kube
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"testing"
 
@@ -12,7 +13,7 @@ import (
 
 // Pods that are older than the encryption run through all steps of docs/encryption.md, and none of their traffic may fail.
 func TestEncryptionOnARunningCluster(t *testing.T) {
-	t.Setenv("VALUES", "agent.settings.encryption=off") // node.sh then provides WireGuard
+	require.Contains(t, os.Getenv("VALUES"), "encryption=off", "node.sh needs it to provide WireGuard; run make test-encryption")
 	d := startDay(t, true, "routing=vxlan")
 	trial{day: d}.startLoad()
 	defer d.check([]check{

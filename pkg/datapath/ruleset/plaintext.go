@@ -53,10 +53,9 @@ func (b *builder) plaintext(r Rules) {
 	late := b.chain("plaintext_errors", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 201)
 	b.acceptInside(late, r, expr.MetaKeyOIFNAME)
 	for _, f := range nft.Families {
-		toNode := slices.Concat(icmpError(f), destination(f), nodes[f])
-		b.Append(late, "error that quotes a packet to a pod", toNode, quoted(f.Destination, f.Type.Bytes), pods[f], count, nft.Drop)
-		if r.Tunnel.Device != "" {
-			b.Append(late, "error that quotes a tunnel packet", toNode, quotesUDPPort(f, r.Tunnel.Port), count, nft.Drop)
+		b.Append(late, "error that quotes a packet to a pod", icmpError(f), destination(f), nodes[f], quoted(f.Destination, f.Type.Bytes), pods[f], count, nft.Drop)
+		if r.Tunnel.Device != "" { // its family may be one that no pod has, so Nodes lacks its source
+			b.Append(late, "error that quotes a tunnel packet", icmpError(f), quotesUDPPort(f, r.Tunnel.Port), count, nft.Drop)
 		}
 	}
 
