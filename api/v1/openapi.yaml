@@ -1050,7 +1050,7 @@ components:
         generation: {type: integer, description: "Of the newest key; absent if the node has none."}
         publicKey: {type: string}
         rotating: {type: boolean, description: "The node still has its former key too."}
-        waitsFor: {type: array, items: {type: string}, description: "The nodes that may still use the former key."}
+        waitsFor: {type: array, items: {type: string}, description: "Nodes that hold the rotation up."}
         problems: {type: array, items: {type: string}}
         peers: {type: array, items: {$ref: "#/components/schemas/EncryptionPeer"}}
     EncryptionPeer:

@@ -145,5 +145,5 @@ func (d directory) newest() (newest generation) {
 
 func (e entry) equal(o entry) bool {
 	a, b := e.Record, o.Record
-	return e.Endpoint == o.Endpoint && a.Mode == b.Mode && a.Moved == b.Moved && slices.Equal(a.Keys, b.Keys)
+	return e.Endpoint == o.Endpoint && a.Mode == b.Mode && a.Port == b.Port && a.Moved == b.Moved && slices.Equal(a.Keys, b.Keys)
 }

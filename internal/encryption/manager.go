@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"sync"
@@ -41,6 +42,7 @@ type Manager struct {
 	directory directory // nil: neither the disk nor the store has told it
 	saved     bool      // the disk has the directory
 	rotation  rotation
+	answers   answers
 	applied   *applied // nil: the last pass has failed, or the keys have changed
 	poll      *time.Timer
 	pollUntil time.Time
@@ -67,6 +69,9 @@ func New(s Settings, e Exchange, log *slog.Logger, warnings *health.Registry) *M
 	var damage [2]*atomicfile.Damage
 	m.keys, damage[0] = loadKeyring(s)
 	m.directory, damage[1] = loadDirectory(s)
+	if s.Mode.On() && m.keys == nil && m.directory != nil && damage[0] == nil {
+		log.Warn("This node has lost its private key, and gets a new one", "file", filepath.Join(s.dir(), keysFile))
+	}
 	for _, d := range damage {
 		if d != nil {
 			log.Warn("A file of encryption is damaged, and is made anew", "error", d)
@@ -116,17 +121,18 @@ func (m *Manager) Reconcile(network Network, r *upkeep.Result) {
 		m.applied = nil
 	}
 	if paths != nil {
-		m.store.setOwn(record{Version: formatVersion, Mode: m.Mode, Keys: m.keys.public(), Moved: oldestInUse(m.keys, paths)})
+		m.store.setOwn(record{Version: formatVersion, Mode: m.Mode, Port: m.Port, Keys: m.keys.public(), Moved: oldestInUse(m.keys, paths)})
 		own, _ := parseRecord(published[m.Node]) // a damaged one has no key
 		announced := storeErr == nil && own.newest() == m.keys.newest()
 		if m.keys.rotating() && m.rotation.advance(s, paths, announced) && failed == nil {
-			err = errors.Join(err, m.setKeys(m.keys[1:], "Retired the former WireGuard key"))
+			err = errors.Join(err, m.retireFormerKey())
 		}
 	}
 	pending := m.keys.rotating() || slices.ContainsFunc(paths, func(p path) bool { return p.state != pathstate.Encrypted })
 	if pending && s.now.Before(m.pollUntil) || !m.rotation.moved.IsZero() && err == nil {
 		m.poll.Reset(pollEvery)
 	}
+	m.answers = m.answers.markSilent(s, paths)
 	m.report(s, network, paths, err, storeErr)
 }
 

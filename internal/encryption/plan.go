@@ -143,6 +143,8 @@ func (s snapshot) pathTo(n Node) path {
 		p.problem = "it has published no key"
 	case p.record.Mode == Off:
 		p.problem = "its encryption is off"
+	case p.record.Port != 0 && p.record.Port != s.Port:
+		p.problem = fmt.Sprintf("its encryption-port is %d, and that of this node %d", p.record.Port, s.Port)
 	case g == 0 && p.record.newest() < s.keys.newest():
 		p.problem = fmt.Sprintf("its key is of generation %d, which this node has retired", p.record.newest())
 	case g == 0:
@@ -152,7 +154,7 @@ func (s snapshot) pathTo(n Node) path {
 		return p
 	default:
 		p.state, p.generation = pathstate.Waiting, g
-		p.problem = fmt.Sprintf("there is no handshake with %s", netip.AddrPortFrom(n.Endpoint, s.port(g)))
+		p.problem = fmt.Sprintf("there is no handshake with %s, which may be down or blocked", netip.AddrPortFrom(n.Endpoint, s.port(g)))
 	}
 	if mayBePlain {
 		p.state, p.generation = pathstate.Plain, 0

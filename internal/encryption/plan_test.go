@@ -151,3 +151,42 @@ func TestOnlyThePacketsOfTheTunnelCountAsEncrypted(t *testing.T) {
 		assert.Equal(t, want, status.between(b, a), ends)
 	}
 }
+
+func TestAnotherPortClosesThePathAndIsNamed(t *testing.T) {
+	peer := recordOf("a", WireGuard, 1)
+	peer.Port = 51900
+	s := scene(WireGuard, []generation{1}, peer)
+	s.shakeHands("a", 1)
+	paths, _ := s.plan()
+	assert.Equal(t, pathstate.Closed, paths[0].state)
+	assert.Equal(t, "its encryption-port is 51900, and that of this node 51870", paths[0].problem)
+}
+
+func TestARotationNamesTheNodeThatHoldsAllUp(t *testing.T) {
+	s, r := scene(WireGuard, []generation{1, 2}, recordOf("a", WireGuard, 1, 2), recordOf("b", WireGuard, 1)), rotation{}
+	s.shakeHands("a", 1, 2)
+	paths, _ := s.plan()
+	r.advance(s, paths, true)
+	assert.Equal(t, []string{"b"}, r.waiting)
+}
+
+func TestAPathWhoseDataGetsNoAnswerIsWaiting(t *testing.T) {
+	for name, c := range map[string]struct {
+		sent, received int64 // in 25 s
+		want           pathstate.State
+	}{
+		"only this node sends keepalives": {32, 0, pathstate.Encrypted},
+		"data is acknowledged":            {5000, 32, pathstate.Encrypted},
+		"data is lost":                    {5000, 0, pathstate.Waiting},
+	} {
+		s, state := scene(WireGuard, []generation{1}, recordOf("a", WireGuard, 1)), answers{}
+		var paths []path
+		for i := range int64(7) {
+			s.now = start.Add(time.Duration(i) * keepalive)
+			s.sessions[0][keyOf("a", 1)] = wireguard.Session{LastHandshake: start, Sent: i * c.sent, Received: i * c.received}
+			paths, _ = s.plan()
+			state = state.markSilent(s, paths)
+		}
+		assert.Equal(t, c.want, paths[0].state, name)
+	}
+}

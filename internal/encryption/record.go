@@ -25,6 +25,7 @@ func (g generation) slot() int { return int(g-1) % wireguard.Slots }
 type record struct {
 	Version int         `json:"version"`
 	Mode    Mode        `json:"mode"`
+	Port    uint16      `json:"port,omitempty"`  // see Settings; 0 if the mode is off
 	Keys    []publicKey `json:"keys,omitempty"`  // the oldest first; none only if the mode is off
 	Moved   generation  `json:"moved,omitempty"` // the node sends by no older key
 }

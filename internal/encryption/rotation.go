@@ -17,7 +17,7 @@ type rotation struct {
 	began   time.Time
 	expires time.Time // when the nodes that are away are cut off
 	moved   time.Time // since when no node has used the former key; zero: some do
-	waiting []string  // the nodes that may still use it
+	waiting []string  // the nodes that this one still reaches by it, or else those that may still use it
 	stuck   []string  // those of them that have the new key, and answer only by the former one
 }
 
@@ -26,13 +26,19 @@ type rotation struct {
 func (r *rotation) advance(s snapshot, paths []path, announced bool) bool {
 	former, newest := s.keys[0].generation, s.keys.newest()
 	r.waiting, r.stuck = nil, nil
+	var unmoved []string // they may only wait for a third node
 	for _, p := range paths {
-		if p.generation == former || p.record.Mode.On() && p.record.has(former) && p.record.Moved < newest {
+		if p.generation == former {
 			r.waiting = append(r.waiting, p.Name)
+		} else if p.record.Mode.On() && p.record.has(former) && p.record.Moved < newest {
+			unmoved = append(unmoved, p.Name)
 		}
 		if p.generation == former && p.state == pathstate.Encrypted && p.record.has(newest) {
 			r.stuck = append(r.stuck, p.Name)
 		}
+	}
+	if len(r.waiting) == 0 {
+		r.waiting = unmoved
 	}
 	// A node that was stuck a moment ago may not have moved its own route yet.
 	if r.began.IsZero() || !announced || len(r.stuck) > 0 {
@@ -88,15 +94,19 @@ func (m *Manager) addKey(g generation) error {
 	if err != nil {
 		return err
 	}
-	return m.setKeys(keys, "Made a WireGuard key")
+	return m.setKeys(keys, "Made a WireGuard key", keys[len(keys)-1])
 }
 
-func (m *Manager) setKeys(keys keyring, event string) error {
+func (m *Manager) retireFormerKey() error {
+	return m.setKeys(m.keys[1:], "Retired a WireGuard key", m.keys[0])
+}
+
+func (m *Manager) setKeys(keys keyring, event string, changed privateKey) error {
 	if err := keys.save(m.Settings); err != nil {
 		return err
 	}
 	m.keys, m.rotation, m.applied = keys, rotation{}, nil
-	m.log.Info(event, "generation", keys.newest(), "publicKey", keys[len(keys)-1].key.Public().String())
+	m.log.Info(event, "generation", changed.generation, "publicKey", changed.key.Public().String())
 	m.wake()
 	return nil
 }

@@ -67,6 +67,7 @@ type Exchange interface {
 // Network is the tunnel as pkg/cluster has planned it.
 type Network struct {
 	Nodes     []Node         // the other ones
+	Cut       []CutNode      // other nodes with pods, to which the tunnel does not lead
 	Pools     []netip.Prefix // of this node's pods
 	PodCIDRs  []netip.Prefix // of all pods
 	Addresses []netip.Addr   // this node's ends of the tunnel, IPv4 first
@@ -81,3 +82,6 @@ type Node struct {
 	Addresses []netip.Addr // at most one for each family that this node has too, IPv4 first
 	Prefixes  []netip.Prefix
 }
+
+// CutNode is a node that the tunnel cannot reach.
+type CutNode struct{ Name, Problem string }

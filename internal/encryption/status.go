@@ -16,7 +16,7 @@ type Status struct {
 	Generation int    // 0: the node has no key
 	PublicKey  string
 	Rotating   bool
-	WaitsFor   []string // the nodes that may still use the former key
+	WaitsFor   []string // nodes that hold the rotation up
 	Problems   []string
 	Peers      []Peer
 

@@ -23,7 +23,7 @@ const (
 const (
 	nextRetry  = "remove the cause; the agent tries again by itself"
 	nextStatus = "weir encryption status"
-	slowAfter  = 30 * time.Second // for a rotation
+	slowAfter  = 15 * time.Second // for a rotation; see pollFor
 )
 
 // report publishes the status and the warnings. paths is nil if they are not known.
@@ -41,25 +41,31 @@ func (m *Manager) report(s snapshot, network Network, paths []path, err, storeEr
 			closed = append(closed, text)
 		}
 	}
-	m.warnings.Replace(codeDevice, warnIf(err != nil, health.Warning{Breaks: health.BreaksPods, Text: "encryption cannot be kept up: " + errorText(err), Next: nextRetry})...)
+	device := health.Warning{Text: "encryption cannot be kept up: " + errorText(err), Next: nextRetry}
+	if m.Mode == WireGuard || closed != nil {
+		device.Breaks = health.BreaksPods
+	}
+	m.warnings.Replace(codeDevice, warnIf(err != nil, device)...)
 	m.warnings.Replace(codeClosed, warnIf(closed != nil, health.Warning{Breaks: health.BreaksPods, Next: nextStatus,
 		Text: fmt.Sprintf("no packets of pods pass to %d of %d other nodes, because they cannot be encrypted: %s", len(closed), len(paths), firstFew(closed))})...)
 	m.warnings.Replace(codePlain, warnIf(plain != nil, health.Warning{Next: nextStatus,
 		Text: fmt.Sprintf("packets to %d of %d other nodes are not encrypted: %s", len(plain), len(paths), firstFew(plain))})...)
-	m.warnings.Replace(codeStore, storeWarnings(s, storeErr)...)
-	m.warnings.Replace(codeRotation, m.rotationWarnings(s)...)
+	store, rotation := m.storeWarnings(s, storeErr), m.rotationWarnings(s)
+	m.warnings.Replace(codeStore, store...)
+	m.warnings.Replace(codeRotation, rotation...)
 
+	for _, n := range network.Cut { // pkg/cluster warns of them
+		paths = append(paths, path{Node: Node{Name: n.Name}, state: pathstate.Closed, problem: n.Problem})
+	}
 	status := newStatus(s, network, paths)
 	status.Store, status.WaitsFor = m.store.exchange.String(), m.rotation.waiting
-	for _, problem := range []error{err, storeErr} {
-		if problem != nil {
-			status.Problems = append(status.Problems, errorText(problem))
-		}
+	for _, w := range slices.Concat(warnIf(err != nil, device), store, rotation) {
+		status.Problems = append(status.Problems, w.Text+"; "+w.Next)
 	}
 	m.status.Store(status)
 }
 
-func storeWarnings(s snapshot, storeErr error) []health.Warning {
+func (m *Manager) storeWarnings(s snapshot, storeErr error) []health.Warning {
 	if storeErr != nil {
 		return []health.Warning{{Text: errorText(storeErr) + "; the known keys stay in force", Next: nextRetry}}
 	}
@@ -69,8 +75,8 @@ func storeWarnings(s snapshot, storeErr error) []health.Warning {
 			missing = append(missing, name)
 		}
 	}
-	return warnIf(missing != nil, health.Warning{Next: "check the agents of these nodes, which publish their keys again",
-		Text: fmt.Sprintf("the store lacks the present keys of %s; the known ones stay in force for %s, and then these paths are closed", firstFew(missing), s.Grace)})
+	return warnIf(missing != nil, health.Warning{Next: "check that their agents run, and keep their keys in the same place",
+		Text: fmt.Sprintf("%s lacks the present keys of %s; the known ones stay in force for %s, and then these paths are closed", m.store.exchange, firstFew(missing), s.Grace)})
 }
 
 func (m *Manager) rotationWarnings(s snapshot) []health.Warning {
@@ -82,7 +88,7 @@ func (m *Manager) rotationWarnings(s snapshot) []health.Warning {
 		return []health.Warning{{Next: fmt.Sprintf("allow the UDP port %d between the nodes", m.port(newest)),
 			Text: fmt.Sprintf("the rotation to generation %d is stuck, because there is no handshake by the new key with %s; the former key stays in force", newest, firstFew(r.stuck))}}
 	}
-	return []health.Warning{{Next: "start the agents that are stopped",
+	return []health.Warning{{Next: "start the agents that are stopped, or see the state of those nodes",
 		Text: fmt.Sprintf("the rotation to generation %d waits for %s; a node that has no new key %s after its start is cut off until its agent is back", newest, firstFew(r.waiting), m.Grace)}}
 }
 

@@ -41,7 +41,7 @@ func (h *Handlers) RotateKeys(context.Context, gen.RotateKeysRequestObject) (gen
 	}
 	generation, err := h.src.Encryption.Rotate()
 	if errors.Is(err, encryption.ErrNotNow) {
-		return nil, v1.NewError(v1.CodeConflict, err, "weir encryption status")
+		return nil, v1.NewError(v1.CodeConflict, err, "see weir encryption status")
 	}
 	return gen.RotateKeys200JSONResponse{Generation: generation}, err
 }

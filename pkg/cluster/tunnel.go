@@ -230,7 +230,7 @@ func tunnelPeers(nodes []Node) map[netip.Prefix]nodemap.Peer {
 func (s TunnelSettings) peerOf(addresses, local []netip.Addr) (p nodemap.Peer, problem string) {
 	p.IPv4, p.IPv6 = firstOf(addresses, false), firstOf(addresses, true)
 	if len(local) == 0 {
-		return nodemap.Peer{}, "no device of this node has the first address of its Node object, which the tunnel needs"
+		return nodemap.Peer{}, "no device of this node has the first address of its Node object, which the tunnel needs, or there is no such object"
 	}
 	if slices.Contains(local, p.IPv4) || slices.Contains(local, p.IPv6) {
 		return nodemap.Peer{}, "the node has an address of this node"

@@ -27,7 +27,8 @@ func TestEncryptionOnARunningCluster(t *testing.T) {
 	}
 	follow("Switch on")
 	require.NoError(t, poll(patience, d.checkEncryption))
-	require.Contains(t, d.must("kubectl exec deployment/client1 -- ip route"), "mtu 1390")
+	require.Contains(t, d.must(`netns=$(kubectl exec deployment/client1 -- stat -Lc %i /proc/self/ns/net) # the ip of BusyBox prints no MTU
+		nsenter --net --target $(lsns --noheadings --output PID $netns | head -1) ip route`), "mtu 1390")
 	follow("Rotate the keys")
 	follow("Switch off")
 }

@@ -576,7 +576,7 @@ type Encryption struct {
 	// Store Where the public keys are exchanged, for people.
 	Store string `json:"store,omitempty,omitzero"`
 
-	// WaitsFor The nodes that may still use the former key.
+	// WaitsFor Nodes that hold the rotation up.
 	WaitsFor []string `json:"waitsFor,omitempty,omitzero"`
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -28,6 +29,18 @@ func TestFaultsOfKeys(t *testing.T) {
 	step("T5 a node that has lost its key gets a new one", s.secretly(s.lostKeys))
 	step("a node that was away during rotations comes back", s.secretly(s.awayDuringRotations))
 	step("a closed port holds a rotation up, and cuts nobody off", s.secretly(s.lossless(s.blockedPort)))
+	if long() {
+		step("a path that dies after its handshake is named", s.secretly(s.deadPath))
+	}
+	step("a node without its Node object is not called encrypted", func(t *testing.T) {
+		s.setNodes(t, s.specs[:2]...)
+		eventually(t, func() error {
+			if out, code := weir(t, s.n3, "encryption", "status"); code != 1 || !regexp.MustCompile(`n1 +closed .* no such object`).MatchString(out) {
+				return fmt.Errorf("it ends with %d:\n%s", code, out)
+			}
+			return nil
+		})
+	})
 }
 
 func TestKeysTravelByTheAPIServer(t *testing.T) {
@@ -128,16 +141,32 @@ func (s *site) awayDuringRotations(t *testing.T) {
 	}
 }
 
+func blockPort(t *testing.T, n *box.Box, port int) {
+	box.Sh(t, n.Node(), "nft 'table inet firewall { chain in { type filter hook input priority 0; udp dport %d drop; }; chain out { type filter hook output priority 0; udp dport %[1]d drop; }; }'", port)
+}
+
 func (s *site) blockedPort(t *testing.T) {
 	before := awaitEncrypted(t, s.Boxes...)
-	box.Sh(t, s.n3.Node(), "nft 'table inet firewall { chain in { type filter hook input priority 0; udp dport %d drop; }; chain out { type filter hook output priority 0; udp dport %[1]d drop; }; }'",
-		firstWireGuardPort+before%2)
+	blockPort(t, s.n3, firstWireGuardPort+before%2)
 	mustWeir(t, s.n1, "encryption", "rotate")
 	awaitWarning(t, s.n1, "is stuck, because there is no handshake by the new key with n3") // the grace is over
 	out, code := weir(t, s.n1, "encryption", "rotate")
 	assert.NotZero(t, code)
 	assert.Contains(t, out, "has not ended")
+	out, code = weir(t, s.n1, "encryption", "status")
+	assert.Equal(t, 1, code)
+	assert.Contains(t, out, "allow the UDP port")
 	s.reaches(t, true)
 	box.Sh(t, s.n3.Node(), "nft delete table inet firewall")
 	assert.Equal(t, before+1, awaitEncrypted(t, s.Boxes...))
+}
+
+func (s *site) deadPath(t *testing.T) {
+	blockPort(t, s.n3, firstWireGuardPort+(awaitEncrypted(t, s.Boxes...)-1)%2)
+	for range 4 {
+		s.reaches(t, false)
+	}
+	awaitWarning(t, s.n1, "cannot be encrypted: n3 (there is no answer from 198.19.0.3:")
+	box.Sh(t, s.n3.Node(), "nft delete table inet firewall")
+	awaitEncrypted(t, s.Boxes...)
 }
