@@ -52,12 +52,21 @@ func (t encrypted) addRules(c *Cluster, r *ruleset.Rules) {
 	r.Plaintext.Nodes = slices.Compact(r.Plaintext.Nodes)
 }
 
-// setUp gives a node its route into WireGuard before the tunnel sends to it.
+// setUp gives a node its route into WireGuard before the tunnel sends to it. The nftables table comes
+// first of all: until the tunnel is up, the kernel answers each decrypted packet with an error that quotes it.
 func (t encrypted) setUp(ctx context.Context, c *Cluster, r *upkeep.Result) {
+	if c.lastTunnel == nil && t.Encryption.Mode == encryption.WireGuard {
+		if _, err := c.ensureTable(ctx); err != nil {
+			c.tunnelErr = fmt.Errorf("write the nftables table: %w", err)
+			return
+		}
+	}
 	network := encryption.Network{Pools: t.Pools, PodCIDRs: t.PodCIDRs, Addresses: c.kernel.local, MTU: c.RouteMTU() + t.vxlan.overhead(c.nodes, c.kernel.local)}
 	for _, n := range c.nodes {
 		if node := encryptedNode(n, c.kernel.local); len(node.Prefixes) > 0 {
 			network.Nodes = append(network.Nodes, node)
+		} else if i := slices.IndexFunc(n.Paths, func(p Path) bool { return p.OfPods() }); i >= 0 {
+			network.Cut = append(network.Cut, encryption.CutNode{Name: n.Name, Problem: n.Paths[i].Problem})
 		}
 	}
 	c.overlay.Encryption.Reconcile(network, r)

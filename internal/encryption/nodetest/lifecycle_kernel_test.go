@@ -5,12 +5,16 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -36,6 +40,7 @@ func TestFromSwitchingOnToSwitchingOff(t *testing.T) {
 			step("T8 no missing object lets plaintext out", s.secretly(s.deleteEachObject))
 			if !all {
 				step("a rotation loses nothing", s.secretly(s.lossless(s.rotations(1))))
+				step("a node reboots", s.secretly(s.reboot))
 				return
 			}
 			step("ten rotations lose nothing", s.secretly(s.lossless(s.rotations(10))))
@@ -188,9 +193,25 @@ func (s *site) firstPackets(t *testing.T) {
 	}
 }
 
+// hurry sends to n3 so often that datagrams arrive between the steps of its agent's start.
+func (s *site) hurry(t *testing.T) (stop func()) {
+	w := way{"hurried", s.a.Netns, "udp", netip.AddrPortFrom(s.c.Addresses[0], echoPort)}
+	c, err := w.dial(t.Context())
+	require.NoError(t, err)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for err := error(nil); !errors.Is(err, net.ErrClosed); time.Sleep(time.Millisecond) {
+			_, err = c.Write(w.message())
+		}
+	}()
+	return func() { _ = c.Close(); <-done }
+}
+
 func (s *site) reboot(t *testing.T) {
 	rounds, stop := s.chatter(t)
 	defer stop()
+	defer s.hurry(t)()
 	key := encryptionOf(t, s.n3).PublicKey
 	powerOff(t, s.n3, s.c, false)
 	rounds(4)
