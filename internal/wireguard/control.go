@@ -26,14 +26,14 @@ func call[T any](name string, use func(*wgctrl.Client) (T, error)) (none T, _ er
 		return none, err
 	}
 	var result T
-	done := make(chan error, 1)
+	done := make(chan struct{})
 	go func() {
-		var err error
+		defer close(done)
 		result, err = use(client)
-		done <- errors.Join(err, client.Close())
+		err = errors.Join(err, client.Close())
 	}()
 	select {
-	case err := <-done:
+	case <-done:
 		return result, err
 	case <-time.After(callTimeout):
 		hanging.Store(name, true)

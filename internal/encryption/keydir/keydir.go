@@ -76,7 +76,7 @@ func awaitChange(ctx context.Context, events <-chan fsnotify.Event, overflows <-
 		case <-settled:
 			return true
 		case <-events:
-		case <-overflows:
+		case <-overflows: //nolint:errcheck // the scan finds what was missed
 		}
 		settled = time.After(settle)
 	}
