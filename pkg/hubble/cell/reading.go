@@ -6,6 +6,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/monitor"
 )
 
@@ -24,16 +25,21 @@ func announcePods(_ context.Context, known podsKnown) error {
 
 type reading struct {
 	cell.In
-	Events *monitor.Source
-	Known  podsKnown
+	Events    *monitor.Source
+	Known     podsKnown
+	Addresses *ipcache.IPCache
 }
 
 // readEvents leaves the events in the kernel until their pods can be named, because a flow gets its names only once.
 func readEvents(ctx context.Context, m reading) error {
+	waiting, cancel := context.WithTimeout(ctx, namesWait)
+	defer cancel()
 	select {
 	case <-m.Known:
-	case <-time.After(namesWait):
-	case <-ctx.Done():
+		_ = m.Addresses.WaitSynced(waiting) // its entries have no pods before its first round; it reports its own faults
+	case <-waiting.Done():
+	}
+	if ctx.Err() != nil {
 		return nil
 	}
 	return m.Events.Run(ctx)
