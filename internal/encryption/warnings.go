@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Codes of warnings.
@@ -102,10 +103,4 @@ func warnIf(wrong bool, w health.Warning) []health.Warning {
 // errorText returns joined errors as one line.
 func errorText(err error) string { return strings.ReplaceAll(fmt.Sprint(err), "\n", "; ") }
 
-func firstFew(all []string) string {
-	const named = 3
-	if len(all) <= named {
-		return strings.Join(all, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(all[:named], ", "), len(all)-named)
-}
+func firstFew(all []string) string { return spell.FirstFew(all, 3) }

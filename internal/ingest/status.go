@@ -11,18 +11,14 @@ import (
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // WaitsForKeys is the text of a file or object in that state.
 const WaitsForKeys = "waits until the identities of pods have a label that it selects by"
 
 // FirstOf lists a few of many.
-func FirstOf(list []string) string {
-	if len(list) > 5 {
-		return fmt.Sprintf("%s and %d more", strings.Join(list[:5], ", "), len(list)-5)
-	}
-	return strings.Join(list, ", ")
-}
+func FirstOf(list []string) string { return spell.FirstFew(list, 5) }
 
 // Kubectl returns the command that applies a verb to the object at a path of the API server.
 func Kubectl(verb, path string) string {

@@ -30,11 +30,8 @@ type Session struct {
 // Established reports whether packets can pass without a new handshake.
 func (s Session) Established(now time.Time) bool { return now.Sub(s.LastHandshake) < sessionLifetime }
 
-// Sessions returns the peers of the device. d may be nil.
+// Sessions returns the peers of the device.
 func (d *Device) Sessions() map[PublicKey]Session {
-	if d == nil {
-		return nil
-	}
 	out := make(map[PublicKey]Session, len(d.state.Peers))
 	for _, p := range d.state.Peers {
 		s := Session{Peer: Peer{Keepalive: p.PersistentKeepaliveInterval}, LastHandshake: p.LastHandshakeTime, Received: p.ReceiveBytes, Sent: p.TransmitBytes}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -79,9 +80,4 @@ func (p Port) String() string {
 }
 
 // Some lists up to ten names, for a message.
-func Some(names []string) string {
-	if len(names) > 10 {
-		return strings.Join(names[:10], ", ") + fmt.Sprintf(" and %d more", len(names)-10)
-	}
-	return strings.Join(names, ", ")
-}
+func Some(names []string) string { return spell.FirstFew(names, 10) }

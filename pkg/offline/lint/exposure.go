@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // private are the blocks that the internet does not route.
@@ -109,10 +110,4 @@ func describeSubject(p part) (text string, every bool) {
 }
 
 // firstFew joins the first members of a list and counts the others.
-func firstFew(list []string) string {
-	const few = 4
-	if len(list) > few {
-		return fmt.Sprintf("%s and %d more", strings.Join(list[:few], ", "), len(list)-few)
-	}
-	return strings.Join(list, ", ")
-}
+func firstFew(list []string) string { return spell.FirstFew(list, 4) }
