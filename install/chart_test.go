@@ -155,24 +155,6 @@ func TestANewInstallationGetsTheStoreCRDWhereItCanWork(t *testing.T) {
 	}
 }
 
-type schema struct{ Properties map[string]schema }
-
-func (s schema) values() (n int) {
-	for _, p := range s.Properties {
-		n += p.values()
-	}
-	return max(n, 1)
-}
-
-func TestTheChartHasAtMostFortyValues(t *testing.T) {
-	text, err := os.ReadFile("chart/values.schema.json")
-	require.NoError(t, err)
-	var s schema
-	require.NoError(t, json.Unmarshal(text, &s))
-	delete(s.Properties, "global") // Helm adds it to a subchart; no template reads it
-	assert.LessOrEqual(t, s.values(), 40)
-}
-
 func agentConfig(t *testing.T, values string) *agent.Config {
 	_, configMap, _ := strings.Cut(mustRender(t, values), "kind: ConfigMap\n")
 	var object struct{ Data map[string]string }

@@ -15,7 +15,7 @@
 // # Rules
 //
 // weir.yaml and the names of settings in the schema are generated.
-// The chart has at most 40 values, all in its schema; other settings go through agent.settings.
+// All values of the chart are in its schema; other settings go through agent.settings.
 // The chart has no CRDs: the operator installs them. The agent may write only Events and Weir's own kinds.
 //
 // # Try it

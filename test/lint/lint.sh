@@ -6,7 +6,10 @@ top=$PWD baseline=0cac2f1c
 git cat-file -e "$baseline^{commit}" || { echo "this clone lacks the commit $baseline; fetch it with: git fetch --unshallow" >&2 && exit 1; }
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git ls-tree -r --name-only $baseline >"$work/old"
+git ls-tree -r --name-only $baseline >"$work/baseline"
+# A file of the baseline stays old when it moves.
+{ git log --reverse --format= --name-status -M --diff-filter=R $baseline..HEAD && git diff --name-status -M --diff-filter=R HEAD; } |
+	awk -F '\t' 'NR == FNR { old[$0]; print; next } $2 in old { old[$3]; print $3 }' "$work/baseline" - >"$work/old"
 
 declare -A go_files # by module, one on each line
 scripts=() javascript=() javascript_source=()
