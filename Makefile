@@ -100,14 +100,14 @@ race: deps build ## the tests of PACKAGES (default: all) with the race detector;
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
 soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble ./internal/chained/nodetest ./internal/encryption/nodetest $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble ./test/chained ./test/encryption $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
 	@$(MAKE) conformance
 	@$(MAKE) test-chained
 	@$(MAKE) test-encryption
 	@$(MAKE) machines
 	@test/kube/programs.sh metallb
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -timeout 1h -run ^TestMetalLB ./pkg/service/nodetest
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -timeout 1h -run ^TestMetalLB ./test/services
 	@$(MAKE) fresh
 
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.
@@ -130,7 +130,7 @@ bench: debs build ## measure Weir against the bare redirect in one run (root)
 	@$(GO) run ./test/bench
 	@$(GO) test -p 1 -run "^$$" -bench "DecodeAndFilter|Replay" ./pkg/hubble/ring ./cli/cmd
 	@PATH=$$PATH:$$(test/l7/servers.sh) $(GO) test -run "^$$" -bench "Proxy|Peers" -benchtime 1x ./test/l7
-	@$(GO) test -run "^$$" -bench Changes -benchtime 1x -timeout 1h ./pkg/k8s/nodetest
+	@$(GO) test -run "^$$" -bench Changes -benchtime 1x -timeout 1h ./test/apisource/load
 
 image: build ## pack the container image into build/weir-image.tar, without a daemon; IMAGE names it
 	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir*

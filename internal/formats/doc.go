@@ -2,12 +2,12 @@
 //
 // # What
 //
-// testdata/COMMIT has what one node of the lab testdata/scene stored: its directories data and
+// testdata/COMMIT has what one node of the scene of test/formats stored: its directories data and
 // run, lab.json, an export of flows, the marks of its links, the keys of etcd and Weir's own
 // Kubernetes objects. Each gives a copy to a test. After adding a commit to
 // test/compat/releases.txt, write its folder as root:
 //
-//	go test ./internal/formats -run TestTheProgramsStore -release COMMIT
+//	go test ./test/formats -run TestTheProgramsStore -release COMMIT
 //
 // Without -release, that test runs the programs of "make build", and fails if they no longer
 // store a file or a field of the last release.

@@ -22,18 +22,29 @@ type Fixture struct {
 
 var versionOne = regexp.MustCompile(`"version":\s*1,|,\s*"version":\s*1\b`)
 
+// Dir returns the folder with the samples of a release.
+func Dir(release string) string {
+	_, self, _, _ := runtime.Caller(0)
+	return filepath.Join(filepath.Dir(self), "testdata", release)
+}
+
+// Open copies the samples of a release.
+func Open(t *testing.T, release string) Fixture {
+	f := Fixture{t, Dir(release), t.TempDir()}
+	require.NoError(t, os.CopyFS(f.dir, os.DirFS(f.original)))
+	return f
+}
+
 // Each runs a test twice for each release: with its files as they are, and without the version number 1.
 func Each(t *testing.T, test func(*testing.T, Fixture)) {
-	_, self, _, _ := runtime.Caller(0)
-	records, err := filepath.Glob(filepath.Join(filepath.Dir(self), "testdata", "*", "lab.json"))
+	records, err := filepath.Glob(filepath.Join(Dir("*"), "lab.json"))
 	require.NoError(t, err)
 	require.NotEmpty(t, records)
 	for _, record := range records {
-		original := filepath.Dir(record)
+		release := filepath.Base(filepath.Dir(record))
 		for _, variant := range []string{"", " without versions"} {
-			t.Run(filepath.Base(original)+variant, func(t *testing.T) {
-				f := Fixture{t, original, t.TempDir()}
-				require.NoError(t, os.CopyFS(f.dir, os.DirFS(original)))
+			t.Run(release+variant, func(t *testing.T) {
+				f := Open(t, release)
 				for _, name := range f.Names(`\.json$`) {
 					if variant != "" {
 						require.NoError(t, os.WriteFile(f.Path(name), versionOne.ReplaceAll(f.Original(name), nil), 0o600))
@@ -97,15 +108,15 @@ func RequireWhole(t *testing.T, original []byte, value any) {
 	t.Helper()
 	text, err := json.Marshal(value)
 	require.NoError(t, err)
-	want, have := leaves(t, original), leaves(t, text)
+	want, have := Leaves(t, original), Leaves(t, text)
 	require.NotEmpty(t, want, "the sample is empty")
 	for path, leaf := range want {
 		require.Equal(t, leaf, have[path], "the stored field %s", path)
 	}
 }
 
-// leaves returns the values within the first JSON value of a text, by path.
-func leaves(t *testing.T, text []byte) map[string]any {
+// Leaves returns the values within the first JSON value of a text, by path.
+func Leaves(t *testing.T, text []byte) map[string]any {
 	found := map[string]any{}
 	var walk func(string, any)
 	walk = func(path string, value any) {

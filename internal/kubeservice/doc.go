@@ -15,5 +15,5 @@
 //
 // # Try it
 //
-//	make build && WEIR_KERNEL_TESTS=1 go test -run APIServer ./pkg/service/nodetest
+//	make build && WEIR_KERNEL_TESTS=1 go test -run APIServer ./test/services
 package kubeservice

@@ -18,5 +18,5 @@
 //
 // # Try it
 //
-//	WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest
+//	WEIR_KERNEL_TESTS=1 go test ./test/chained
 package ownership

@@ -20,5 +20,5 @@
 //
 // # Try it
 //
-//	go test ./pkg/service/nodetest -run KindsOfNetworks/neighbour
+//	go test ./test/services -run KindsOfNetworks/neighbour
 package returnpath

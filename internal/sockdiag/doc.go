@@ -18,5 +18,5 @@
 //
 // # Try it
 //
-//	make build && WEIR_KERNEL_TESTS=1 go test ./pkg/hostpolicy/nodetest -run Boot
+//	make build && WEIR_KERNEL_TESTS=1 go test ./test/hostpolicy -run Boot
 package sockdiag

@@ -40,6 +40,19 @@ func appliesToTree(p Problem) bool {
 	return true
 }
 
+func TestOnlyEndToEndFoldersStartAgents(t *testing.T) {
+	pkgs, err := List("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range pkgs {
+		top, _, _ := strings.Cut(p.rel(), "/")
+		if (top == "pkg" || top == "internal") && slices.Contains(slices.Concat(p.Imports, p.TestImports, p.XTestImports), p.Module.Path+"/test/box") {
+			t.Errorf("%s imports test/box; move the test to its subject below test/", p.rel())
+		}
+	}
+}
+
 // TestBrokenTrees shows that every rule catches its breach: each folder of
 // testdata is a small module with a file "want" that holds one line a problem,
 // "rule: part of the text".

@@ -9,7 +9,7 @@
 // # Neighbours
 //
 // The agent and the CNI plugin call Around at stations, at the steps of a deletion, at the
-// writes of the ipcache, and at renames of state files. pkg/fault/nodetest answers. test/cluster
+// writes of the ipcache, and at renames of state files. test/faults answers. test/cluster
 // answers at the calls of a shared store, and at After, which follows each counted write of a map.
 //
 // # Rules
@@ -20,5 +20,5 @@
 //
 // # Try it
 //
-//	make build && go test -v -run TestKill ./pkg/fault/nodetest
+//	make build && go test -v -run TestKill ./test/faults
 package fault

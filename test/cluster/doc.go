@@ -3,7 +3,7 @@
 // # What
 //
 // Policy across nodes, routes that follow the Node objects, cuts and stopped agents, forged
-// sources, masquerading, the tunnel, and stores that go away or change under traffic.
+// sources, masquerading, the tunnel, probes of broken paths, and stores that go away or change under traffic.
 // docs/testing.md names the test of each failure.
 //
 // # Neighbours

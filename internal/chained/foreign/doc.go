@@ -20,5 +20,5 @@
 //
 // # Try it
 //
-//	WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest
+//	WEIR_KERNEL_TESTS=1 go test ./test/chained
 package foreign

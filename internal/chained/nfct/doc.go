@@ -20,5 +20,5 @@
 //
 // # Try it
 //
-//	make build && WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest -run Uninstall
+//	make build && WEIR_KERNEL_TESTS=1 go test ./test/chained -run Uninstall
 package nfct

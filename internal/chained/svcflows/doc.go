@@ -19,5 +19,5 @@
 //
 // # Try it
 //
-//	make build && WEIR_KERNEL_TESTS=1 go test ./internal/chained/nodetest -run 'Adopt|Uninstall'
+//	make build && WEIR_KERNEL_TESTS=1 go test ./test/chained -run 'Adopt|Uninstall'
 package svcflows

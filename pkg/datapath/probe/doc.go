@@ -19,5 +19,5 @@
 //
 // # Try it
 //
-//	go test ./pkg/nodehealth/nodetest
+//	go test ./test/cluster
 package probe

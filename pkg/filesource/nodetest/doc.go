@@ -1,18 +1,2 @@
-// Package nodetest tests policies that a real agent can read only in part, or not at all.
-//
-// # What
-//
-// One node reads a real API server whose CRD admits every policy.
-//
-// # Neighbours
-//
-// test/box starts the node, and test/kube/apiserver the server on its loopback.
-//
-// # Rules
-//
-// Each denied connection has an allowed one beside it.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test -v ./pkg/filesource/nodetest
+// Package nodetest is empty, and stays because releases had it. Its tests are in test/apisource/partial.
 package nodetest

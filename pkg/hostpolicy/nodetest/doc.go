@@ -1,19 +1,2 @@
-// Package nodetest tests host policy with real agents and real packets.
-//
-// # What
-//
-// The tests have a single node without routing, two nodes, or a node with real stores.
-//
-// # Neighbours
-//
-// test/box starts the nodes, each in a network namespace of its own.
-//
-// # Rules
-//
-// A connection that must be denied passes at another point of the same test, so its server is
-// known to answer.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test ./pkg/hostpolicy/nodetest
+// Package nodetest is empty, and stays because releases had it. Its tests are in test/hostpolicy.
 package nodetest

@@ -19,5 +19,5 @@
 //
 // # Try it
 //
-//	go test ./pkg/service/nodetest
+//	go test ./test/services
 package healthcheck

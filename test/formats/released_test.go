@@ -1,0 +1,77 @@
+package formats
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/test/box"
+)
+
+func TestReleasedCommitsHaveSamples(t *testing.T) {
+	for _, commit := range box.Releases(t)[1:] { // the first release cannot play the scene
+		require.FileExists(t, filepath.Join(formats.Dir(commit), "lab.json"), "doc.go says how to write it")
+	}
+}
+
+func TestReleasedFlowsOpenWhole(t *testing.T) {
+	formats.Each(t, func(t *testing.T, f formats.Fixture) {
+		for line := range bytes.SplitSeq(bytes.TrimSpace(f.Original("flows.jsonl")), []byte("\n")) {
+			var event gen.Event
+			require.NoError(t, json.Unmarshal(line, &event))
+			formats.RequireWhole(t, line, event)
+		}
+	})
+}
+
+// People write policy tests and case files, so the samples are those in each release's tree.
+func TestReleasedPolicyTestsAndCasesGiveTheSameResults(t *testing.T) {
+	releases := box.Releases(t)
+	last := filepath.Join(box.FormerBinaries(t, releases[len(releases)-1]), "real", "weir")
+	for _, commit := range releases {
+		for _, sample := range []string{"examples/shop", "test/cases/policy-cases.json.gz"} {
+			results := func(weir string) json.RawMessage {
+				out, err := exec.CommandContext(t.Context(), weir, "policy", "test", "-o", "json", filepath.Join(box.FormerSource(t, commit), sample)).Output()
+				require.NoError(t, err, "%s with %s: %s", weir, sample, out)
+				return out
+			}
+			formats.RequireWhole(t, results(last), results(box.Binary(t, "weir")))
+		}
+	}
+}
+
+// A sample lacks the optional fields of rare states, such as that of an unfinished deletion.
+func TestReleasedPackagesKeepTheNamesOfTheirJSONFields(t *testing.T) {
+	tag := regexp.MustCompile("`json:\"(\\w[^,\"]*)")
+	fields := func(dir string) (names []string) {
+		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+		require.NoError(t, err)
+		for _, file := range files {
+			if strings.HasSuffix(file, "_test.go") {
+				continue
+			}
+			text, err := os.ReadFile(file)
+			require.NoError(t, err)
+			for _, match := range tag.FindAllSubmatch(text, -1) {
+				names = append(names, string(match[1]))
+			}
+		}
+		require.NotEmpty(t, names, dir)
+		return names
+	}
+	releases := box.Releases(t)
+	source := box.FormerSource(t, releases[len(releases)-1])
+	for _, dir := range []string{"cli/lab", "pkg/endpoint", "pkg/filesource/lastgood", "pkg/ipam", "pkg/k8s", "pkg/k8s/v1alpha1", "pkg/policy/types", "pkg/proxy/wire", "pkg/types"} {
+		assert.Subset(t, fields(box.Tree(t, dir)), fields(filepath.Join(source, dir)), dir)
+	}
+}

@@ -1,0 +1,236 @@
+package formats
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+var release = flag.String("release", "", "write testdata/COMMIT with the programs of this commit")
+
+const (
+	ownKinds       = "weirpools,weirnodes,weirclaims,weiridentities,weirendpointslices"
+	clusterObjects = `
+{apiVersion: v1, kind: Node, metadata: {name: n1, labels: {zone: a}}, spec: {podCIDRs: [10.77.1.0/24, "fd00:77:1::/112"]},
+  status: {addresses: [{type: InternalIP, address: 198.19.0.1}, {type: InternalIP, address: "fd00:198:19::1"}]}}
+---
+{apiVersion: weir.net/v1alpha1, kind: WeirPool, metadata: {name: default},
+  spec: {ipv4: {cidrs: [10.77.1.0/24], maskSize: 24}, ipv6: {cidrs: ["fd00:77:1::/112"], maskSize: 112}}}
+---
+{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: closed, namespace: default}, spec: {endpointSelector: {}, ingress: [{}]}}
+`
+	apiPolicy = `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: job, namespace: shop},
+  spec: {podSelector: {matchLabels: {app: job}}, ingress: [{from: [{ipBlock: {cidr: 203.0.113.0/24}}]}]}}`
+)
+
+// The readers' tests do not notice a file that the agent now keeps in another place.
+func TestTheProgramsStoreAllThatTheLastReleaseStored(t *testing.T) {
+	bin := filepath.Dir(box.Tree(t, "bin/weir"))
+	if *release != "" {
+		bin = releasedPrograms(t) // before the network is gone: Go may need to fetch modules
+	}
+	env := testutils.Kernel(t, apiserver.Needs("etcdctl")...)
+	files := playScene(t, env, bin)
+	if *release != "" {
+		require.NoDirExists(t, formats.Dir(*release))
+		for name, text := range files {
+			path := filepath.Join(formats.Dir(*release), name)
+			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+			require.NoError(t, os.WriteFile(path, text, 0o644))
+		}
+		return
+	}
+	stored := map[string]bool{}
+	for name, text := range files {
+		for _, field := range fieldsOf(t, name, text) {
+			stored[field] = true
+		}
+	}
+	releases := box.Releases(t)
+	last := formats.Open(t, releases[len(releases)-1])
+	for _, name := range last.Names("") {
+		for _, field := range fieldsOf(t, name, last.Original(name)) {
+			assert.True(t, stored[field], "%s is no longer stored", field)
+		}
+	}
+}
+
+// varying matches the hashes, numbers and map keys that may differ between two runs.
+var varying = regexp.MustCompile(`[0-9a-z]{26,}|\b\d+\b|\.(kinds|spec\.policies|map-ids|metadata)\.\w+`)
+
+// fieldsOf returns the name of a file and the paths of its JSON fields.
+func fieldsOf(t *testing.T, name string, text []byte) []string {
+	fields := []string{varying.ReplaceAllString(name, "*")}
+	if filepath.Ext(name) == ".json" {
+		for path := range formats.Leaves(t, text) {
+			fields = append(fields, varying.ReplaceAllString(name+" "+path, "*"))
+		}
+	}
+	return fields
+}
+
+// releasedPrograms returns a folder with all programs of the release.
+func releasedPrograms(t *testing.T) string {
+	bin := t.TempDir()
+	build := exec.CommandContext(t.Context(), "sh", "-ec", `cp "$1/real/weir" "$1/real/weir-agent" "$1/real/weir-proxy" "$1/weir-cni" "$0"
+		go build -buildvcs=false -o "$0/weir-operator" ./operator
+		go build -buildvcs=false -o "$0/weir-agent-etcd" ./daemon/etcd`, bin, box.FormerBinaries(t, *release))
+	build.Dir = box.FormerSource(t, *release)
+	out, err := build.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return bin
+}
+
+// scene is a lab of two nodes, and the files that were collected from its first node.
+type scene struct {
+	t     *testing.T
+	lab   *lab.Lab
+	node  *lab.Lab
+	files map[string][]byte
+}
+
+// playScene makes the programs of a folder write every format.
+func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
+	dir, err := os.MkdirTemp("/run", "weir-scene-") // short: a unix socket's path has 107 bytes
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(dir)) })
+	tools, weir := filepath.Dir(apiserver.Program("kube-apiserver")), filepath.Join(bin, "weir")
+	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	out, err := exec.CommandContext(t.Context(), weir, "lab", "up", "testdata/scene", "--dir", dir, "--bpffs", env.BPFRoot, "--nodes=2", "--store=kube",
+		"--agent-flag=--dns-servers=192.0.2.53", "--agent-flag=--conntrack-entries=8192").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	s := &scene{t: t, files: map[string][]byte{}}
+	s.lab, err = lab.Open(dir)
+	require.NoError(t, err)
+	s.node = s.lab.Nodes()[0]
+	t.Cleanup(func() { assert.NoError(t, s.lab.Down(context.Background())) })
+	neutral := strings.NewReplacer(bin, "/usr/bin", env.BPFRoot, "/sys/fs/bpf",
+		s.lab.Record.Kube.Etcd, "/usr/bin/etcd", s.lab.Record.Kube.APIServer, "/usr/bin/kube-apiserver")
+	for _, name := range []string{"lab.json", "nodes/n1/lab.json"} {
+		s.files[name] = []byte(neutral.Replace(string(s.read(filepath.Join(dir, name)))))
+	}
+	s.useOwnKinds()
+	s.useEtcd()
+
+	agent := client.New(s.node.Socket(), "test")
+	_, err = agent.PutPolicy(t.Context(), "job.yaml", []byte(apiPolicy)) // its prefix appends a line to the identities
+	require.NoError(t, err)
+	require.NoError(t, agent.ChangeSettings(t.Context(), map[string]string{"deny-response": "reject"}))
+	for setting, value := range map[string]string{"audit": "on", "quiet": "on", "enforcement": "always"} {
+		s.run("", weir, "--socket", s.node.Socket(), "endpoint", setting, "pod-name:shop/job", value)
+	}
+	s.await("the answer of the resolver", func() []byte {
+		answer, _ := s.lab.Ask(t.Context(), lab.Request{From: "shop/web", To: "resolver:53", Method: "query", Target: "rates.example.com"}, time.Second)
+		return []byte(answer)
+	}, "192.0.2.80")
+	for name, word := range map[string]string{
+		"run/state/proxy/names.json": "rates", "run/state/remote-pods.json": "shop/db", "flows.jsonl": "rates",
+		"data/identities.json": "\n{", "data/host-policy.json": "graceEnds", "data/api-server/store.json": "resourceVersion",
+	} {
+		s.await(name, func() []byte { text, _ := os.ReadFile(filepath.Join(s.node.Dir(), name)); return text }, word)
+	}
+	s.files["marks.txt"] = s.run("", "sh", "-c", "ip link | sed -n 's/^ *alias //p' | grep pod=")
+	require.NoError(t, s.node.KillAgent())
+	require.NoError(t, s.node.DelPod(t.Context(), "shop/job")) // the plugin queues it
+	s.collectFiles()
+	return s.files
+}
+
+func (s *scene) useOwnKinds() {
+	kubectl := []string{apiserver.Program("kubectl"), "--kubeconfig", s.lab.Kubeconfig(), "--cache-dir", s.t.TempDir()}
+	s.run("---"+clusterObjects, append(kubectl, "create", "--validate=false", "-f", "-")...)
+	exports := filepath.Join(s.t.TempDir(), "exports.yaml")
+	require.NoError(s.t, os.WriteFile(exports, []byte("exports: [{path: "+s.node.Dir()+"/flows.jsonl, allow: [{namespace: [shop]}]}]"), 0o600))
+	s.restart(s.node, "--ipam=cluster-pool", "--host-policy=enforce", "--flow-export="+exports)
+	s.files["objects.json"] = s.await("the own kinds", func() []byte {
+		return s.run("", append(kubectl, "get", "-o", "json", ownKinds)...)
+	}, "shop/web", "shop/job", "shop/db", `"policies"`)
+}
+
+// useEtcd makes the etcd of the API server the shared store.
+func (s *scene) useEtcd() {
+	endpoint := "unix://" + filepath.Join(s.lab.Dir(), "api", lab.EtcdSocket)
+	for _, node := range s.lab.Nodes() {
+		s.restart(node, "--identity-store=etcd", "--etcd-endpoints="+endpoint)
+	}
+	s.files["etcd.json"] = s.await("the keys of etcd", func() []byte {
+		var answer struct{ Kvs []struct{ Key, Value []byte } }
+		require.NoError(s.t, json.Unmarshal(s.run("", apiserver.Program("etcdctl"), "--endpoints", endpoint, "get", "--prefix", "weir", "-w", "json"), &answer))
+		keys := map[string]string{}
+		for _, pair := range answer.Kvs {
+			keys[string(pair.Key)] = string(pair.Value)
+		}
+		text, err := json.MarshalIndent(keys, "", "  ")
+		require.NoError(s.t, err)
+		return text
+	}, "shop/web", "shop/job", "shop/db")
+}
+
+// collectFiles leaves out locks, logs, sockets and compiled objects.
+func (s *scene) collectFiles() {
+	wanted := regexp.MustCompile(`^(data|run)/.*\.(json|yaml)$|^flows.jsonl$`)
+	require.NoError(s.t, fs.WalkDir(os.DirFS(s.node.Dir()), ".", func(name string, _ fs.DirEntry, err error) error {
+		if wanted.MatchString(name) {
+			s.files[name] = s.read(filepath.Join(s.node.Dir(), name))
+		} else if name == "data/stores/etcd" {
+			s.files[name+"/.keep"] = nil // git keeps no empty folder
+		}
+		return err
+	}))
+}
+
+func (s *scene) restart(node *lab.Lab, flags ...string) {
+	require.NoError(s.t, node.StopAgent())
+	node.Record.AgentArgs = append(node.Record.AgentArgs, flags...)
+	require.NoError(s.t, node.StartReady(box.WaitReady), apiserver.Tail(node.LogFile()))
+}
+
+// run runs a command on the first node, and returns its output.
+func (s *scene) run(input string, words ...string) []byte {
+	var out, problems bytes.Buffer
+	cmd := exec.CommandContext(s.t.Context(), words[0], words[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &problems
+	require.NoError(s.t, s.node.Node().Do(cmd.Run), "%v: %s", words, &problems)
+	return out.Bytes()
+}
+
+func (s *scene) read(path string) []byte {
+	text, err := os.ReadFile(path)
+	require.NoError(s.t, err)
+	return text
+}
+
+// await returns the first result of get that has all the words.
+func (s *scene) await(what string, get func() []byte, words ...string) []byte {
+	for limit := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		text, complete := get(), true
+		for _, word := range words {
+			complete = complete && bytes.Contains(text, []byte(word))
+		}
+		if complete {
+			return text
+		}
+		if time.Now().After(limit) {
+			s.t.Fatalf("%s lacks one of %q:\n%s\n%s", what, words, text, apiserver.Tail(s.node.LogFile()))
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package services
+
+import (
+	"fmt"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+// The real kube-proxy runs on n1. Nodes and Services are in the API server, pods and policies in the folder.
+func TestOutsideClientsOfKubeProxy(t *testing.T) {
+	env := testutils.Kernel(t, slices.Concat(apiserver.Needs("kube-proxy"), tools, []testutils.Need{testutils.Tool("ping")})...)
+	k := &kubeSite{site: startSite(t, env, "native", "--kube-proxy-replacement=pods", "--socket-lb=false", "--announce-table=179")}
+	k.startAPIServer()
+	// Its default size of the conntrack table would hold for the whole machine.
+	proxy := apiserver.Run(t, exec.CommandContext(t.Context(), "nsenter", fmt.Sprint("--net=", k.n1.ns), apiserver.Program("kube-proxy"), "--kubeconfig="+k.api.Admin,
+		"--hostname-override=n1", "--proxy-mode=nftables", "--conntrack-max-per-core=0"), filepath.Join(t.TempDir(), "kube-proxy.log"))
+	defer proxy.Kill()
+	run := func(name string, check func()) {
+		t.Run(name, func(t *testing.T) { k.T = t; check() })
+		k.T = t
+	}
+
+	k.restartAll("--kubeconfig=" + k.api.Admin)
+	run("without the setting they have the node's address", func() {
+		k.expose(k.far)
+		k.site.await(k.allKinds(k.client), k.far, k.n1.addrs)
+	})
+	run("unserved ports of a routed address do not loop", k.noLoopBesideKubeProxy)
+	k.restartAll("--snat-forwarded-clients")
+	run("a client gains no right at a pod of another node", func() { k.clientIsWorld(k.far) })
+	run("nor at a pod of this node", func() { k.clientIsWorld(k.near) })
+	k.restartAll("--routing=vxlan")
+	run("nor through the tunnel", func() { k.clientIsWorld(k.far) })
+	run("announcements follow the API server, and stay without it", k.announcements)
+}
+
+// startAPIServer starts one on the router, and moves the Nodes there.
+func (k *kubeSite) startAPIServer() {
+	k.node, k.api = k.Boxes[0], apiserver.Start(k.T, apiserver.Options{Netns: string(k.Node()), Addr: router[0]})
+	for _, n := range lab.NodeSpecs(2) {
+		k.request(http.MethodPost, apiNodes, "{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
+			n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1])
+	}
+	k.node.Remove(lab.NodesFile)
+}
+
+// moveBackend makes a pod the only backend of the present Service.
+func (k *kubeSite) moveBackend(to end) {
+	for i, family := range []string{"-4", "-6"} {
+		k.request(http.MethodPatch, apiSlices+"/"+k.name+family, "endpoints: [{addresses: [%q], nodeName: %s}]", to.addrs[i], to.node)
+	}
+}
+
+// labelNode sets the label that excludes a node from load balancers; null removes it.
+func (k *kubeSite) labelNode(name, value string) {
+	k.request(http.MethodPatch, apiNodes+"/"+name, "metadata: {labels: {node.kubernetes.io/exclude-from-external-load-balancers: %s}}", value)
+}
+
+func (k *kubeSite) announcements() {
+	k.awaitAnnounced(k.n1, balancer)
+	k.labelNode("n1", `""`)
+	k.awaitAnnounced(k.n1, nil)
+	k.labelNode("n1", "null")
+	k.awaitAnnounced(k.n1, balancer)
+
+	k.moveBackend(k.near)
+	k.request(http.MethodPatch, apiServices+"/"+k.name, "spec: {%s}", localPolicy)
+	k.awaitAnnounced(k.n2, nil)
+	k.request(http.MethodPatch, apiServices+"/"+k.name+"/status", "status: {loadBalancer: {ingress: [{ip: %q}, {ip: %q, ipMode: Proxy}]}}", balancer[0], balancer[1])
+	k.awaitAnnounced(k.n1, balancer[:1])
+
+	k.api.Stop()
+	require.NoError(k, k.node.KillAgent())
+	require.NoError(k, k.node.StartAgent())
+	k.until("the agent misses the server", func() bool { return strings.Contains(k.weir(0, "status"), "kubernetes-away") })
+	k.awaitAnnounced(k.n1, balancer[:1])
+}
+
+func (k *kubeSite) restartAll(flags ...string) {
+	for _, k.node = range slices.Backward(k.Boxes) {
+		k.restart(flags...)
+	}
+}
+
+// expose creates a Service with a node port, a load balancer and an external IP.
+func (k *kubeSite) expose(backend end) {
+	k.create(fmt.Sprintf("externalIPs: [%q, %q]", external[0], external[1]), backend.addrs)
+	k.request(http.MethodPatch, apiServices+"/"+k.name+"/status", "status: {loadBalancer: {ingress: [{ip: %q}, {ip: %q}]}}", balancer[0], balancer[1])
+}
+
+func (k *kubeSite) noLoopBesideKubeProxy() {
+	k.until("the table has the addresses", func() bool {
+		return strings.Contains(box.Sh(k, k.n1.ns, "nft list table inet weir"), balancer[1].String())
+	})
+	k.requireNoLoop()
+	k.requireOwnersAnswer()
+}
+
+func (k *kubeSite) clientIsWorld(backend end) {
+	admit := func(rule string) {
+		k.node.Write("policy.yaml", "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: p, namespace: x}, spec: {endpointSelector: {}, ingress: ["+rule+"]}}")
+		k.InForce(1)
+	}
+	status := func() string { return k.weir(slices.Index([]string{"n1", "n2"}, backend.node), "status") }
+	k.expose(backend)
+	admit("{fromEntities: [world]}")
+	k.site.await(k.allKinds(k.client), backend, forwarded)
+	require.NotContains(k, status(), "forwarded-clients")
+
+	admit("{fromEntities: [cluster]}")
+	k.unanswered(k.allKinds(k.client))
+	for _, w := range ways(k.n1, k.n1.addrs, nodePort) {
+		require.Equal(k, backend.name, k.ask(w).name, "the node itself is still of the cluster")
+	}
+
+	k.node.Write("policy.yaml", `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: p, namespace: x}, spec: {podSelector: {},
+  ingress: [{from: [{ipBlock: {cidr: 10.0.0.0/8}}, {ipBlock: {cidr: 198.18.0.0/15}}, {ipBlock: {cidr: "fd00::/8"}}]}]}}`)
+	k.InForce(1)
+	k.unanswered(k.allKinds(k.client))
+	k.until("status names the Service", func() bool { return strings.Contains(status(), "forwarded-clients") })
+}
