@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := $(CURDIR)/bin
-FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/http1 ./internal/tlsproxy
+FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/proxy/http1 ./internal/proxy/tlsproxy
 FUZZTIME ?= 2m
 MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.

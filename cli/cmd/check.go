@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/connectivity"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/remote"
 	"github.com/weirnet/weir/cli/unmanaged"
-	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/spell"
 )
 

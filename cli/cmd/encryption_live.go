@@ -13,7 +13,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/internal/pathstate"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/cli/internal/clusterflows"
-	"github.com/weirnet/weir/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 )
 

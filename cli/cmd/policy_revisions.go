@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/internal/repo"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/source"
 )

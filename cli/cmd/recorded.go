@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/recorded"
+	"github.com/weirnet/weir/internal/offline/recorded"
 )
 
 // readRecorded calls each with the events of a file of Weir or Hubble; "-" is stdin. It unpacks a

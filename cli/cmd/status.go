@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/remote"
-	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/spell"
 )
 

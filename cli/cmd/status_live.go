@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/remote"
-	"github.com/weirnet/weir/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/wait"
 )
 

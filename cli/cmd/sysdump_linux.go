@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/weirnet/weir/internal/nft"
+	"github.com/weirnet/weir/internal/linux/nft"
 )
 
 func listNftables(ctx context.Context) (string, error) { return nft.List(ctx, &nftables.Table{}, true) }

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/sysdump"
-	"github.com/weirnet/weir/internal/kubeclient"
 )
 
 const (

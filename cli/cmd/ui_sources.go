@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/internal/folderview"
+	"github.com/weirnet/weir/internal/offline/folderview"
 	"github.com/weirnet/weir/pkg/ui"
 )
 

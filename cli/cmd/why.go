@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/whytext"
+	"github.com/weirnet/weir/internal/offline/whytext"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/target"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/bothends"
-	"github.com/weirnet/weir/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/version"

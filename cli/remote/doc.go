@@ -7,7 +7,7 @@
 // # Neighbours
 //
 // The packages of "weir check" call it, and "weir status --all-nodes" in a pod, where there is no kubeconfig for
-// internal/kubeclient. It runs kubectl, so it has the user's rights.
+// cli/internal/kubeclient. It runs kubectl, so it has the user's rights.
 //
 // # Rules
 //

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/weirnet/weir/internal/announce"
-	"github.com/weirnet/weir/internal/downgrade"
 	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/service/announce"
+	"github.com/weirnet/weir/internal/stored/downgrade"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/link"

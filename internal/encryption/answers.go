@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/internal/wireguard"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/atomicfile"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 )
 
 const grace = 10 * time.Minute

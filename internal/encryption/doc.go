@@ -6,7 +6,7 @@
 // The directory holds the records that count for the other nodes. From both, plan.go chooses the
 // peers of each device and a route for each node, and the Manager writes them.
 //
-//	Exchange --records--> directory --+--> plan --> peers, routes --> internal/wireguard
+//	Exchange --records--> directory --+--> plan --> peers, routes --> internal/encryption/wireguard
 //	    ^                             |      |
 //	    +------own record------ keyring <----+ rotation
 //

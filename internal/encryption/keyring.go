@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/atomicfile"
 )
 

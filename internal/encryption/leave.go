@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/health"
 )
 

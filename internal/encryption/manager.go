@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/internal/wireguard"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/datapath/sysctl"
 	"github.com/weirnet/weir/pkg/health"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/internal/wireguard"
 )
 
 // keepalive makes each pair of nodes shake hands without traffic, so the state of a path is always known.

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/internal/wireguard"
 )
 
 // The indexes of the devices of odd and of even generations.

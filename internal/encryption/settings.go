@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
 )

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/internal/kinds"
+	"github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/workload"
 )

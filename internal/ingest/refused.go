@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/kinds"
+	"github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"

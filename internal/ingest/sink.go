@@ -9,7 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/weirnet/weir/internal/kinds"
+	"github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/wait"

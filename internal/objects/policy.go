@@ -1,7 +1,7 @@
 package objects
 
 import (
-	"github.com/weirnet/weir/internal/kinds"
+	"github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// internal/podnames writes the map. bpf/lib/names.h reads it before weir_names, and prolongs
+// internal/proxy/podnames writes the map. bpf/lib/names.h reads it before weir_names, and prolongs
 // an entry at each new flow. The agent reads it to explain drops.
 //
 // # Rules

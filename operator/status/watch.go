@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 
-	table "github.com/weirnet/weir/internal/kinds"
+	table "github.com/weirnet/weir/internal/ingest/kinds"
 )
 
 // resync is the time between two checks of an unchanged object. A check renews an expired Event.

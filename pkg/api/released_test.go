@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/internal/stored/formats"
 )
 
 func TestReleasedDeletionsAreCarriedOut(t *testing.T) {

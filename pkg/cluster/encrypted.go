@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/upkeep"

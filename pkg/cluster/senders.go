@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/internal/returnpath"
+	"github.com/weirnet/weir/internal/linux/returnpath"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/upkeep"

@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/formats"
 	"github.com/weirnet/weir/internal/ingest"
 	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/internal/stored/formats"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/source"
 )

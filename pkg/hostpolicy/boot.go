@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weirnet/weir/internal/sockdiag"
+	"github.com/weirnet/weir/internal/linux/sockdiag"
 	"github.com/weirnet/weir/pkg/datapath/netfilter"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/types"

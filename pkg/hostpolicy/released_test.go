@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/internal/stored/formats"
 )
 
 func TestReleasedRecordOpensWhole(t *testing.T) {

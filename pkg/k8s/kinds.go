@@ -8,7 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	table "github.com/weirnet/weir/internal/kinds"
+	table "github.com/weirnet/weir/internal/ingest/kinds"
 )
 
 // kind says where the server has the objects of a kind, and how they are read.

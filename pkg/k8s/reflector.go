@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 
-	table "github.com/weirnet/weir/internal/kinds"
+	table "github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/internal/objects"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	table "github.com/weirnet/weir/internal/kinds"
+	table "github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/wait"

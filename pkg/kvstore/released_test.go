@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	etcd "go.etcd.io/etcd/client/v3"
 
-	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/internal/stored/formats"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/store/storetest"
 )

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/nft"
+	"github.com/weirnet/weir/internal/linux/nft"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/filter"
 	"github.com/weirnet/weir/pkg/datapath/link"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 )
 
 func wireGuard(_ context.Context, r *Result) error {

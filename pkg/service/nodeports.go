@@ -15,7 +15,7 @@ import (
 
 	bpfsources "github.com/weirnet/weir/bpf"
 	"github.com/weirnet/weir/internal/backupmap"
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/device"

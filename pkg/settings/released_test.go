@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/internal/stored/formats"
 )
 
 func TestReleasedChangesOpenWhole(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/offline/whytext"
 	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/internal/whytext"
 	"github.com/weirnet/weir/pkg/policy/explain"
 )
 

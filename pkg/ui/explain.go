@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/internal/remedy"
+	"github.com/weirnet/weir/internal/offline/remedy"
 )
 
 // explain answers with the explanation of a flow or a cell, and adds the field "remedy".

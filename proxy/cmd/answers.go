@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/internal/podnames"
 	"github.com/weirnet/weir/internal/podnamesmap"
+	"github.com/weirnet/weir/internal/proxy/podnames"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/internal/stored/formats"
 	"github.com/weirnet/weir/pkg/proxy/names"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirnet/weir/internal/podnames"
+	"github.com/weirnet/weir/internal/proxy/podnames"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"

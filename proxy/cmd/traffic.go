@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirnet/weir/internal/tlsproxy"
+	"github.com/weirnet/weir/internal/proxy/tlsproxy"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"

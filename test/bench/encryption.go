@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/wireguard"
+	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/wait"
 )
 

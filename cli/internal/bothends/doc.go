@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// "weir why" calls it with clients from internal/kubeclient. pkg/why answers on the nodes.
+// "weir why" calls it with clients from cli/internal/kubeclient. pkg/why answers on the nodes.
 //
 // # Rules
 //

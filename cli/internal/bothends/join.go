@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/whytext"
+	"github.com/weirnet/weir/internal/offline/whytext"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/target"
 )

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// internal/kubeclient makes the connections, and pkg/hubble/relay merges the flows.
+// cli/internal/kubeclient makes the connections, and pkg/hubble/relay merges the flows.
 //
 // # Rules
 //

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/hubble/relay"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/wait"

@@ -11,7 +11,7 @@ import (
 	"github.com/weirnet/weir/internal/chained/nfct"
 	"github.com/weirnet/weir/internal/chained/podnet"
 	"github.com/weirnet/weir/internal/chained/svcflows"
-	"github.com/weirnet/weir/internal/sockdiag"
+	"github.com/weirnet/weir/internal/linux/sockdiag"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
 )

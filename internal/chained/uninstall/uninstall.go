@@ -12,7 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/chained/connections"
 	"github.com/weirnet/weir/internal/chained/nfct"
 	"github.com/weirnet/weir/internal/chained/podnet"
-	"github.com/weirnet/weir/internal/sockdiag"
+	"github.com/weirnet/weir/internal/linux/sockdiag"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/pinned"

@@ -14,10 +14,10 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/announce"
 	"github.com/weirnet/weir/internal/chained/foreign"
 	"github.com/weirnet/weir/internal/chained/impact"
 	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/service/announce"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/conditions"

@@ -10,7 +10,7 @@
 // # Neighbours
 //
 // Called by pkg/upkeep. It reads nftables, and so the rules of iptables-nft, through
-// internal/nft. It runs iptables-legacy only if the kernel has legacy tables.
+// internal/linux/nft. It runs iptables-legacy only if the kernel has legacy tables.
 //
 // # Rules
 //

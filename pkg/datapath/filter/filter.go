@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/nft"
+	"github.com/weirnet/weir/internal/linux/nft"
 )
 
 // timeout bounds one look or change.

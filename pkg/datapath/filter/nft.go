@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"github.com/weirnet/weir/internal/nft"
+	"github.com/weirnet/weir/internal/linux/nft"
 )
 
 // tableFamilies are those whose chains see routed packets.

@@ -7,7 +7,7 @@
 // metric, catches packets to pool addresses that no pod has. Networks, Defaults and
 // Overlaps return the networks of the node itself, and whether a pool overlaps with them.
 // A direct route leads to the pod prefix of another node: Direct, SetDirect, RemoveDirect.
-// A Blackhole tells a routing daemon of a load balancer address, for internal/announce.
+// A Blackhole tells a routing daemon of a load balancer address, for internal/service/announce.
 //
 // # Neighbours
 //

@@ -10,7 +10,7 @@
 //
 // # Neighbours
 //
-// Called by pkg/cluster. It speaks netlink through internal/nft.
+// Called by pkg/cluster. It speaks netlink through internal/linux/nft.
 //
 // # Rules
 //

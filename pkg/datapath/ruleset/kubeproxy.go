@@ -6,7 +6,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"github.com/weirnet/weir/internal/nft"
+	"github.com/weirnet/weir/internal/linux/nft"
 )
 
 // kubeProxyMark is the default bit by which kube-proxy, in each of its modes, marks a packet for masquerading.

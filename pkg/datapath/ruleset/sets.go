@@ -7,7 +7,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/nft"
+	"github.com/weirnet/weir/internal/linux/nft"
 )
 
 // hashSet adds a set of a fixed size. The kernel would resize another one in the background,

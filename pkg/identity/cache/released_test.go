@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/formats"
+	"github.com/weirnet/weir/internal/stored/formats"
 )
 
 func TestReleasedIdentitiesOpenWhole(t *testing.T) {

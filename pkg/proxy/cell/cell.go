@@ -7,7 +7,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/dnstrust"
+	"github.com/weirnet/weir/internal/proxy/dnstrust"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"

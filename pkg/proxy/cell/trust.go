@@ -6,7 +6,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/dnstrust"
+	"github.com/weirnet/weir/internal/proxy/dnstrust"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"

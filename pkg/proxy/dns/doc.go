@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// proxy/cmd receives the traffic; pkg/proxy/guard has the rules; internal/podnames learns.
+// proxy/cmd receives the traffic; pkg/proxy/guard has the rules; internal/proxy/podnames learns.
 //
 // # Rules
 //

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/weirnet/weir/internal/peerkind"
+	"github.com/weirnet/weir/internal/proxy/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/proxy/guard"

@@ -6,8 +6,8 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/weirnet/weir/internal/http1"
-	"github.com/weirnet/weir/internal/stream"
+	"github.com/weirnet/weir/internal/proxy/http1"
+	"github.com/weirnet/weir/internal/proxy/stream"
 )
 
 // readAnswers reads an HTTP/1 server until it ends, or until the connection is parked.

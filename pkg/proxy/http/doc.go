@@ -12,7 +12,7 @@
 //
 // # Rules
 //
-// In HTTP/1, internal/http1 checks each message, and its bytes are forwarded. The server gets no
+// In HTTP/1, internal/proxy/http1 checks each message, and its bytes are forwarded. The server gets no
 // byte of a request before it has answered the former one, so bytes become a tunnel only after the
 // server has agreed. A client has one connection to its server, and sees how that ends; no request
 // is repeated. Bodies are streamed. An allowed request has no time limit.

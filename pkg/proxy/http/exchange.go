@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/weirnet/weir/internal/http1"
+	"github.com/weirnet/weir/internal/proxy/http1"
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 )

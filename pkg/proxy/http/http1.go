@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/weirnet/weir/internal/http1"
-	"github.com/weirnet/weir/internal/stream"
+	"github.com/weirnet/weir/internal/proxy/http1"
+	"github.com/weirnet/weir/internal/proxy/stream"
 )
 
 const http2Head = "PRI * HTTP/2.0\r\n\r\n"

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weirnet/weir/internal/stream"
+	"github.com/weirnet/weir/internal/proxy/stream"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 )
 

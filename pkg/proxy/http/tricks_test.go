@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/http1"
+	"github.com/weirnet/weir/internal/proxy/http1"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 )
 

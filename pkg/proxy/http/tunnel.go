@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/weirnet/weir/internal/http1"
-	"github.com/weirnet/weir/internal/stream"
+	"github.com/weirnet/weir/internal/proxy/http1"
+	"github.com/weirnet/weir/internal/proxy/stream"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )

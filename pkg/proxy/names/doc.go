@@ -7,7 +7,7 @@
 // also remembers the latest names, for listings and for selectors that arrive later.
 //
 // Its addresses count for all pods. It learns only for an older agent or from an older proxy;
-// otherwise internal/podnames does.
+// otherwise internal/proxy/podnames does.
 //
 // # Neighbours
 //

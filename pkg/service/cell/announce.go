@@ -7,7 +7,7 @@ import (
 	"github.com/cilium/hive/cell"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/weirnet/weir/internal/announce"
+	"github.com/weirnet/weir/internal/service/announce"
 	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload/tables"

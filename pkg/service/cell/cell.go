@@ -11,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/weirnet/weir/internal/announce"
-	"github.com/weirnet/weir/internal/kubeservice"
+	"github.com/weirnet/weir/internal/service/announce"
+	"github.com/weirnet/weir/internal/service/kubeservice"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"

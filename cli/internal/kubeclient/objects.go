@@ -1,0 +1,161 @@
+package kubeclient
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/weirnet/weir/internal/ingest/kinds"
+)
+
+// workloadKinds are read in addition to the kinds of an agent. A pod's name and labels tell its ReplicaSet's Deployment.
+var workloadKinds = []kinds.Kind{
+	{Name: "Deployment", Group: "apps", Resource: "deployments", Versions: []string{"v1"}},
+	{Name: "StatefulSet", Group: "apps", Resource: "statefulsets", Versions: []string{"v1"}},
+	{Name: "DaemonSet", Group: "apps", Resource: "daemonsets", Versions: []string{"v1"}},
+	{Name: "CronJob", Group: "batch", Resource: "cronjobs", Versions: []string{"v1"}},
+	{Name: "Ingress", Group: kinds.NetworkingGroup, Resource: "ingresses", Versions: []string{"v1"}},
+}
+
+// foreignKinds are the policies of other network plugins. Weir reads no version of them.
+var foreignKinds = []kinds.Kind{
+	{Name: "NetworkPolicy", Group: "crd.projectcalico.org", Resource: "networkpolicies", Stored: true},
+	{Name: "GlobalNetworkPolicy", Group: "crd.projectcalico.org", Resource: "globalnetworkpolicies", Stored: true},
+	{Name: "NetworkPolicy", Group: "projectcalico.org", Resource: "networkpolicies", Stored: true},
+	{Name: "GlobalNetworkPolicy", Group: "projectcalico.org", Resource: "globalnetworkpolicies", Stored: true},
+	{Name: "NetworkPolicy", Group: "crd.antrea.io", Resource: "networkpolicies", Stored: true},
+	{Name: "ClusterNetworkPolicy", Group: "crd.antrea.io", Resource: "clusternetworkpolicies", Stored: true},
+	{Name: "EgressFirewall", Group: "k8s.ovn.org", Resource: "egressfirewalls", Stored: true},
+}
+
+// Unread is a kind that the cluster has, and whose objects are missing from a result.
+type Unread struct {
+	Kind     string // as --skip-kind takes it
+	Resource string // as kubectl takes it, with its group
+	Policy   bool   // it holds policies, or groups that they refer to
+	Err      error
+}
+
+func (u Unread) String() string { return u.Resource + ": " + u.Err.Error() }
+
+// Objects returns all objects that decide verdicts, as YAML documents. A kind that the cluster does not have is not
+// unread. It fails if nothing can be read.
+func (c *Client) Objects(ctx context.Context) (text []byte, unread []Unread, err error) {
+	var groups metav1.APIGroupList
+	if err := c.get(ctx, "/apis", nil, &groups); err != nil {
+		return nil, nil, right{"get", "/apis", ""}.explain(err)
+	}
+	all := slices.Concat(kinds.All, workloadKinds, foreignKinds)
+	texts, errs := make([][]byte, len(all)), make([]error, len(all))
+	var reads sync.WaitGroup
+	for i, k := range all {
+		reads.Go(func() { texts[i], errs[i] = c.readKind(ctx, k, groups.Groups) })
+	}
+	reads.Wait()
+	var missing []string
+	for i, k := range all {
+		if resource := strings.TrimSuffix(k.Resource+"."+k.Group, "."); errs[i] != nil {
+			unread = append(unread, Unread{k.Name, resource, k.Stored, right{"list", resource, ""}.explain(errs[i])})
+			missing = append(missing, resource)
+		}
+	}
+	if text = bytes.Join(texts, nil); len(text) == 0 && len(unread) > 0 {
+		return nil, nil, fmt.Errorf("cannot list %s: %w", strings.Join(missing, ", "), unread[0].Err)
+	}
+	return text, unread, ctx.Err()
+}
+
+// servedVersion returns a version in which the server has a kind, if possible one that Weir reads; empty: none.
+// A list cannot tell, because RBAC also refuses kinds that do not exist.
+func (c *Client) servedVersion(ctx context.Context, k kinds.Kind, groups []metav1.APIGroup) (string, error) {
+	if k.Group == "" {
+		return k.Versions[0], nil
+	}
+	i := slices.IndexFunc(groups, func(g metav1.APIGroup) bool { return g.Name == k.Group })
+	if i < 0 {
+		return "", nil
+	}
+	served := ""
+	for _, v := range groups[i].Versions {
+		var found metav1.APIResourceList
+		if err := c.get(ctx, k.GroupPath(v.Version), nil, &found); err != nil {
+			return "", err
+		}
+		if slices.ContainsFunc(found.APIResources, func(r metav1.APIResource) bool { return r.Name == k.Resource }) {
+			served = v.Version
+		}
+		if slices.Contains(k.Versions, served) {
+			break
+		}
+	}
+	return served, nil
+}
+
+func (c *Client) readKind(ctx context.Context, k kinds.Kind, groups []metav1.APIGroup) ([]byte, error) {
+	version, err := c.servedVersion(ctx, k, groups)
+	if version == "" {
+		return nil, err
+	}
+	var text []byte
+	var unwritten error
+	err = list(ctx, c, k.Path(version), "", func(o object) {
+		whole := object{"apiVersion": k.APIVersion(version), "kind": k.Name} // the items of built-in kinds lack them
+		maps.Copy(whole, o)
+		trim(k, whole)
+		document, err := yaml.Marshal(whole)
+		text, unwritten = append(append(text, "---\n"...), document...), errors.Join(unwritten, err)
+	})
+	if err = errors.Join(err, unwritten); err != nil {
+		return nil, err
+	}
+	if len(text) > 0 && !slices.Contains(k.Versions, version) {
+		return nil, fmt.Errorf("the cluster has objects of the kind %s (%s), which is not supported and may affect traffic", k.Name, k.APIVersion(version))
+	}
+	return text, nil
+}
+
+type object = map[string]any
+
+// field returns the object at a path, or nil.
+func field(o object, path ...string) object {
+	for _, name := range path {
+		o, _ = o[name].(object)
+	}
+	return o
+}
+
+func keepOnly(o object, names ...string) {
+	maps.DeleteFunc(o, func(name string, _ any) bool { return !slices.Contains(names, name) })
+}
+
+// trim removes large fields that decide no verdict. Some may hold secrets, such as the environment of a container.
+func trim(k kinds.Kind, o object) {
+	delete(field(o, "metadata"), "managedFields")
+	delete(field(o, "metadata", "annotations"), "kubectl.kubernetes.io/last-applied-configuration")
+	if k.Stored {
+		delete(o, "status")
+		return
+	}
+	for _, name := range []string{"images", "containerStatuses", "initContainerStatuses"} {
+		delete(field(o, "status"), name)
+	}
+	for _, pod := range []object{field(o, "spec"), field(o, "spec", "template", "spec"), field(o, "spec", "jobTemplate", "spec", "template", "spec")} {
+		delete(pod, "volumes")
+		delete(pod, "ephemeralContainers")
+		for _, name := range []string{"containers", "initContainers"} {
+			containers, _ := pod[name].([]any)
+			for _, item := range containers {
+				container, _ := item.(object)
+				keepOnly(container, "name", "image", "ports", "restartPolicy")
+			}
+		}
+	}
+}

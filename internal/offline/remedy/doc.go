@@ -1,0 +1,20 @@
+// Package remedy writes the smallest policies that would allow a denied connection.
+//
+// # What
+//
+// For takes the explanation of a flow, and returns YAML with one policy for each end that
+// denies. The policies are additions, so they can be applied without editing any other.
+//
+// # Neighbours
+//
+// Package ui shows the result. Package suggest writes the policies.
+//
+// # Rules
+//
+// Where an addition cannot help, as under a deny rule, there is no YAML but the reason. A
+// policy never isolates the pod of the flow if that pod was open.
+//
+// # Try it
+//
+//	go test ./internal/offline/remedy ./internal/offline/folderview
+package remedy

@@ -1,0 +1,33 @@
+// Package podnames keeps the DNS answers of each pod, and writes weir_podnames.
+//
+// # What
+//
+// A DNS server can name any address, so an answer counts only for pods that trust its server.
+// The pod that asked has passed its DNS rule, and gets the address at once, without the agent.
+// The agent judges the servers afterwards: it names the other pods that get a copy of their
+// answers, and the pods that have stopped trusting them.
+//
+//	answer --Learn--> records of an entry (pod, address) --sync--> weir_podnames
+//	                    ^ SetTrust, SetPolicy, Clean     <--use--  programs, conntrack
+//
+// # Neighbours
+//
+// proxy/cmd calls the Table. In the agent, internal/proxy/dnstrust judges servers, and pkg/fqdn numbers
+// sets of selectors. pkg/proxy/names is the node-wide table for the programs of older agents.
+//
+// # Rules
+//
+//   - An entry has the identity of the selectors that match its records. While that set has no
+//     number, it has the number of a subset.
+//   - No record expires while the pod uses the address. Lost trust and Clean end it at once.
+//   - A limit keeps new records out. No namespace gets more than it leaves free for others.
+//
+// # After a restart
+//
+// The pinned map has the addresses with their selectors and servers, so a lost file closes
+// nothing. The State adds the names, and the agent's last verdicts.
+//
+// # Try it
+//
+//	go test ./internal/proxy/podnames
+package podnames

@@ -1,0 +1,24 @@
+// Package tlsproxy allows TCP connections by the server name in their ClientHello. It decrypts
+// nothing: it lets crypto/tls parse the first bytes, and then passes those same bytes on.
+//
+// # What
+//
+// Server.Serve reads at most 64 KiB, judges the hello, and either sends a TLS alert or connects
+// to the server and relays both directions.
+//
+// # Neighbours
+//
+// proxy/cmd accepts the connections, proxy/guard has their rules, policy/l7 matches names, and
+// internal/proxy/stream relays.
+//
+// # Rules
+//
+//   - The server gets no connection before the verdict, unless no verdict could deny.
+//   - The kernel updates the rules of a flow at its next packet, so they are checked before each
+//     piece of data is passed on.
+//   - A connection whose name has matched outlives its DNS answer, and has no time limit.
+//
+// # Try it
+//
+//	go test ./internal/proxy/tlsproxy
+package tlsproxy
