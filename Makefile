@@ -7,6 +7,12 @@ FUZZTIME ?= 2m
 MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.
 WHOLE = bash -c 'out=$$($(1) "$$@" 2>&1); code=$$?; printf "== %s\n%s\n" "$$*" "$$out"; exit $$code' -
+# Runs unit tests with a fixed seed, and leaves out the packages without tests from the output.
+UNIT = set -o pipefail; WEIR_KERNEL_TESTS=skip RAPID_SEED=$${RAPID_SEED:-1} $(GO) test -vet=off $(1) | sed '/\[no test files\]$$/d'
+CONCURRENT := ./pkg/endpoint/... ./pkg/endpointmanager ./pkg/identity/cache ./pkg/ipcache ./pkg/ipam ./pkg/policy/repository ./pkg/health
+CONCURRENT += ./pkg/hubble/cell ./pkg/hubble/parser ./pkg/hubble/ring ./pkg/service ./pkg/sharing ./internal/ingest ./internal/proxy/podnames
+# The tests on kubelets and in guests have targets of their own.
+SUBJECTS := $(filter-out kube kernels machines,$(sort $(patsubst test/%/,%,$(dir $(wildcard test/*/*_test.go)))))
 CROSS ?= darwin-amd64 windows-amd64
 PLATFORMS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64
 VERSION ?= $(shell sed -n 's/^appVersion: //p' install/chart/Chart.yaml)
@@ -34,7 +40,7 @@ DEBS += qemu-system-x86 xz-utils kmod e2fsprogs
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance day lint generate
 .PHONY: package go fresh race kernels machines small-machines
 .PHONY: soak-l7 soak-modes fuzz
-.PHONY: check release bpffs build-debs npm objects node-binaries
+.PHONY: unit unit-race e2e check release bpffs build-debs npm objects node-binaries
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -61,7 +67,9 @@ npm:
 	@install/debs.sh $(LINT_DEBS)
 	@[ pkg/ui/node_modules/.package-lock.json -nt pkg/ui/package-lock.json ] || (cd pkg/ui && npm ci --no-audit --no-fund)
 
-objects:
+# A machine with another clang, or without Debian's packages, builds with what it has.
+objects: go
+	@if [ $$(id -u) = 0 ] && command -v apt-get >/dev/null; then install/debs.sh $(BUILD_DEBS); fi
 	@echo "compiling the data plane"
 	@out=$$($(GO) run ./pkg/datapath/loader/builtin 2>&1) || { echo "$$out" >&2; exit 1; }
 
@@ -92,16 +100,30 @@ lab: node-binaries ## bring examples/shop up and leave it running (root); take i
 test: deps build ## all tests: unit, kernel and lab (root)
 	@$(GO) run ./test/run
 
-check: lint build ## lint, and the tests that need no root
-	@$(GO) run ./test/run -no-root
+unit: go ## the tests that need only Go; results are cached
+	@$(call UNIT,$$($(GO) list ./... | grep -v /weir/test/) ./test/box ./test/cases ./test/projects ./test/run)
+
+unit-race: go ## the unit tests of the concurrent core, with the race detector
+	@$(call UNIT,-race $(CONCURRENT))
+
+ifneq ($(filter e2e,$(MAKECMDGOALS)),)
+ifeq ($(filter $(SUBJECT),$(SUBJECTS)),)
+$(error give SUBJECT, one of: $(SUBJECTS))
+endif
+endif
+e2e: deps build ## build, and run the tests of test/SUBJECT; RUN=REGEXP chooses some (root)
+	@$(GO) run ./test/run -slow 0 -run '$(value RUN)' ./test/$(SUBJECT)/...
+
+check: lint unit ## lint, and the unit tests
 
 race: RACE = -race
 race: deps build ## the tests of PACKAGES (default: all) with the race detector; it stays in bin/ until the next build (root)
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
 soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
-	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -p 1 -timeout 4h ./operator ./test/apisource ./test/node ./test/drift ./test/flows ./test/cluster ./test/scale ./test/hubble ./test/chained ./test/encryption $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -skip ^TestMetalLB -count=1 -p 1 -timeout 4h ./operator \
+		./test/{addresses,apisource/...,chained,cluster,cni,drift,encryption,faults,flows,hostpolicy,hubble,node,scale,services} $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
 	@$(MAKE) conformance
 	@$(MAKE) test-chained
 	@$(MAKE) test-encryption
@@ -113,8 +135,8 @@ soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that rep
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.
 soak-l7: debs build ## only the long tests of HTTP and DNS rules, side by side, with all real servers; 12 minutes (root)
 	@set -eo pipefail; PATH=$$PATH:$$(test/l7/servers.sh); export WEIR_SOAK=1 WEIR_KERNEL_TESTS=1; \
-	{ $(GO) test -list ^Test ./test/l7 | sed -n 's|^Test.*|-run ^&$$ ./test/l7|p'; echo ./pkg/proxy/... ./proxy/...; } | \
-		xargs -P 0 -L 1 $(call WHOLE,$(GO) test -count=1 -v -timeout 1h)
+	{ $(GO) test -tags soak -list ^Test ./test/l7 | sed -n 's|^Test.*|-run ^&$$ ./test/l7|p'; echo ./pkg/proxy/... ./proxy/...; } | \
+		xargs -P 0 -L 1 $(call WHOLE,$(GO) test -tags soak -count=1 -v -timeout 1h)
 
 # Native routing without a store is the default, which soak and soak-l7 run.
 soak-modes: deps build ## the tests of HTTP and DNS rules and of flows again: with the tunnel, without kube-proxy, with the API server as the store (root)
@@ -179,7 +201,7 @@ day: kube image ## 20 minutes of load, rollouts, an upgrade and a reboot on two 
 
 lint: go npm ## gofmt, go vet, architecture; on new files also golangci-lint, shellcheck, ESLint and tsc
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	@$(GO) vet -tags kube,machines ./...
+	@$(GO) vet -tags kube,machines,soak ./...
 	@$(GO) vet -tags faults ./pkg/fault
 	@$(GO) test ./pkg/arch
 	@GO=$(GO) test/lint/lint.sh

@@ -15,6 +15,7 @@ import (
 
 	agent "github.com/weirnet/weir/daemon/cmd"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -50,8 +51,8 @@ func TestTheChartRefusesHalfChosenChainedModes(t *testing.T) {
 }
 
 func TestTheChainedChartOnAnAPIServer(t *testing.T) {
-	const operator = "../bin/weir-operator"
-	env := testutils.Kernel(t, append(apiserver.Needs("helm"), testutils.File(operator))...)
+	operator := box.Binary(t, "weir-operator")
+	env := testutils.Kernel(t, apiserver.Needs("helm")...)
 	s := apiserver.Start(t, apiserver.Options{Netns: env.Path()})
 	run := func(args ...string) (string, error) {
 		out, err := exec.CommandContext(t.Context(), "nsenter", append([]string{"--net=" + env.Path()}, args...)...).CombinedOutput()

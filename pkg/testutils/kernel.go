@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// envRequire set to 1 turns a skip into a failure.
+	// envRequire set to 1 turns a skip into a failure. Set to "skip", it leaves only the unit tests.
 	envRequire = "WEIR_KERNEL_TESTS"
 	// envBPFFS names the bpffs to work under; the default is bpf.DefaultFS.
 	envBPFFS = "WEIR_BPFFS"
@@ -73,10 +73,7 @@ func Kernel(t testing.TB, needs ...Need) *Env {
 	if root == "" {
 		root = bpf.DefaultFS
 	}
-	if err := missing(root); err != nil {
-		leaveOut(t, err)
-	}
-	Needs(t, needs...)
+	Needs(t, append([]Need{{"root", func() error { return missing(root) }}}, needs...)...)
 	watchRaces(t)
 	if err := bpf.GrowFDTable(); err != nil {
 		t.Fatal(err)
@@ -112,9 +109,12 @@ func Kernel(t testing.TB, needs ...Need) *Env {
 }
 
 // Needs skips a test whose needs the machine does not meet, or fails it if
-// WEIR_KERNEL_TESTS=1.
+// WEIR_KERNEL_TESTS=1. Such a test is no unit test, so "make unit" always skips it.
 func Needs(t testing.TB, needs ...Need) {
 	t.Helper()
+	if os.Getenv(envRequire) == "skip" {
+		t.Skip("skipped: not a unit test")
+	}
 	for _, n := range needs {
 		if err := n.check(); err != nil {
 			leaveOut(t, err)

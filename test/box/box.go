@@ -100,16 +100,6 @@ func Start(t testing.TB, o Options) *Box {
 // Close takes the box down before the test ends.
 func (b *Box) Close() { b.close() }
 
-// Binary is the path of one of the project's binaries.
-func Binary(t testing.TB, name string) string {
-	t.Helper()
-	path := filepath.Join(checkout(), "bin", name)
-	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("%v; run make build first", err)
-	}
-	return path
-}
-
 func binary(t testing.TB, dir, name string) string {
 	if dir != "" {
 		return filepath.Join(dir, name)

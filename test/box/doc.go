@@ -13,7 +13,7 @@
 // # Rules
 //
 // The test function itself calls testutils.Kernel before Start. Binaries come
-// from bin/ ("make build").
+// from bin/ ("make build"), and must not be older than their sources.
 //
 // # Try it
 //

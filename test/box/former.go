@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/testutils"
 )
 
 // Versions that nodes are upgraded from.
@@ -49,6 +51,7 @@ func checkout() string {
 // lockFormer locks build/former/NAME, so that only one of several tests makes it.
 func lockFormer(t testing.TB, name string) (dir string, unlock func()) {
 	t.Helper()
+	testutils.Needs(t) // no unit test
 	dir = filepath.Join(checkout(), "build", "former", name)
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		t.Fatal(err)

@@ -16,9 +16,11 @@ import (
 
 func TestUpgrade(t *testing.T) {
 	env := testutils.Kernel(t)
-	t.Run("from a version without a proxy", func(t *testing.T) { upgradeToFirstProxy(t, env) })
-	if rounds(0, 1) == 1 { // no other test builds that version
-		t.Run("from a version with a proxy", func(t *testing.T) { upgradeBothProcesses(t, env) })
+	releases := box.Releases(t)
+	t.Run("from the last release", func(t *testing.T) { upgradeBothProcesses(t, env, releases[len(releases)-1]) })
+	if rounds(0, 1) == 1 { // no other test builds these versions
+		t.Run("from a version without a proxy", func(t *testing.T) { upgradeToFirstProxy(t, env) })
+		t.Run("from a version with a proxy", func(t *testing.T) { upgradeBothProcesses(t, env, box.FirstWithProxy) })
 	}
 }
 
@@ -56,8 +58,8 @@ func upgradeToFirstProxy(t *testing.T, env *testutils.Env) {
 	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })
 }
 
-func upgradeBothProcesses(t *testing.T, env *testutils.Env) {
-	w := startNode(t, env.BPFRoot, box.FormerBinaries(t, box.FirstWithProxy), rules)
+func upgradeBothProcesses(t *testing.T, env *testutils.Env, commit string) {
+	w := startNode(t, env.BPFRoot, box.FormerBinaries(t, commit), rules)
 	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })
 	w.lookUp(t, w.near.Addresses[0], w.outside.Addresses[0], "ok")
 	long := w.webSocket(t)

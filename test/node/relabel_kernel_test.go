@@ -78,7 +78,9 @@ func TestAFilteredLabelComesAndGoesWithoutAWrongPacket(t *testing.T) {
 		pods += runningPod(pod(name, ""), "elsewhere", hosts[i].Addresses)
 	}
 	o := box.Options{BPFRoot: env.BPFRoot, Hosts: hosts, Files: map[string]string{"pods.yaml": pods, "p.yaml": policies("pod")}}
-	o.Binaries = box.FormerBinaries(t, box.LastLayout2) // whose filter lets the label count
+	if long() {
+		o.Binaries = box.FormerBinaries(t, box.LastLayout2) // whose filter lets the label count
+	}
 	b := box.Start(t, o)
 	for _, name := range []string{"good", "bad"} {
 		b.Add(lab.Pod{Namespace: "x", Name: name})

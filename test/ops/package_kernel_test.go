@@ -3,6 +3,7 @@ package ops
 import (
 	"archive/zip"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,7 +19,12 @@ import (
 
 // TestThePackage follows the command blocks of docs/operations.md.
 func TestThePackage(t *testing.T) {
-	former := box.FormerBinaries(t, box.LastLayout2) // before the network is gone: Go may need to fetch modules
+	releases := box.Releases(t)
+	commit, layout := releases[len(releases)-1], "3"
+	if os.Getenv("WEIR_SOAK") != "" {
+		commit, layout = box.LastLayout2, "2"
+	}
+	former := box.FormerBinaries(t, commit) // before the network is gone: Go may need to fetch modules
 	manual := t.TempDir()
 	inTree(t, `go run ./test/docs/manual "$0"; install/tool.sh nfpm`, manual)
 	testutils.Kernel(t, testutils.Tool("dpkg-deb"), testutils.Tool("systemctl"))
@@ -49,7 +55,7 @@ func TestThePackage(t *testing.T) {
 		vault, check := m.traffic()
 		m.sh(upgrade)
 		require.Equal(t, "/usr/bin/weir-agent", m.sh("readlink /proc/$("+agent+")/exe"))
-		m.sh(`systemctl stop weir-agent; weir-agent convert --to 2 --config /etc/weir/weir.yaml
+		m.sh(`systemctl stop weir-agent; weir-agent convert --to ` + layout + ` --config /etc/weir/weir.yaml
 			dpkg -i former.deb; systemctl start weir-agent; weir status --wait 2m`)
 		m.sh(upgrade)
 		for _, dir := range []string{"/run/weir/state", "/var/lib/weir"} {

@@ -1,4 +1,4 @@
-// Command run is the test runner behind "make test", "make race" (-race) and "make check" (-no-root).
+// Command run is the test runner behind "make test" and "make race" (-race).
 //
 // # What
 //

@@ -9,10 +9,10 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"sort"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -32,8 +32,11 @@ type results struct {
 }
 
 var (
-	race   = flag.Bool("race", false, "run the tests with the race detector")
-	noRoot = flag.Bool("no-root", false, "leave out the kernel tests, and let a test skip if a tool is missing")
+	race = flag.Bool("race", false, "run the tests with the race detector")
+	// Tests with real agents wait for most of their time.
+	parallel = flag.Int("parallel", min(runtime.NumCPU()+1, 8), "how many test processes run side by side")
+	only     = flag.String("run", "", "run only the tests that match this pattern of go test")
+	slow     = flag.Duration("slow", time.Minute, "print the time of each test that takes longer")
 )
 
 func main() {
@@ -53,63 +56,38 @@ func run(patterns []string) error {
 	if err != nil {
 		return err
 	}
+	if *only != "" {
+		callers = nil // leaves one job, and no test that must run
+	}
 	packages, err := exec.Command("go", append([]string{"list"}, patterns...)...).Output()
 	if err != nil {
 		return fmt.Errorf("go list: %w", err)
 	}
 	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
 	var group errgroup.Group
-	if *noRoot {
-		group.SetLimit(runtime.NumCPU())
-		for p := range strings.FieldsSeq(string(packages)) {
-			group.Go(func() error { return res.test("0", []string{skipFlag(p, callers), p}) })
-		}
-		return report(res, nil, group.Wait())
-	}
-	// Tests with real agents wait half of their time. So the packages run in two groups of about
-	// equal length, side by side; that of test/node, which cannot be split, has the higher priority.
-	byNiceness := map[string][]string{}
-	for p := range strings.FieldsSeq(string(packages)) {
-		niceness := "5"
-		if _, name, _ := strings.Cut(p, "/test/"); slices.Contains([]string{"node", "ops", "projects", "compat", "cluster"}, name) {
-			niceness = "0"
-		}
-		byNiceness[niceness] = append(byNiceness[niceness], p)
-	}
-	for niceness, packages := range byNiceness {
-		group.Go(func() error { return res.test(niceness, packages) })
+	group.SetLimit(*parallel)
+	for _, j := range planJobs(strings.Fields(string(packages)), callers) {
+		group.Go(func() error { return res.test(j) })
 	}
 	return report(res, callers, group.Wait())
 }
 
-// skipFlag returns the flag of "go test" that leaves out those of the tests that belong to a package.
-func skipFlag(pkg string, tests []string) string {
-	var names []string
-	for _, test := range tests {
-		if name, ok := strings.CutPrefix(test, pkg+"."); ok {
-			names = append(names, name)
-		}
-	}
-	return "-skip=^(" + strings.Join(names, "|") + ")$"
-}
-
-// test runs the packages one after the other and prints a line for each.
-func (r *results) test(niceness string, packages []string) error {
+// test runs the packages of a job one after the other and prints a line for each.
+func (r *results) test(j job) error {
 	timeout := "60m"
 	if *race {
 		timeout = "4h"
 	}
-	cmd := exec.Command("nice", append([]string{"-n", niceness, "go", "test", "-json", "-count=1", "-p", "1", "-timeout", timeout, fmt.Sprint("-race=", *race)}, packages...)...)
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-run", *only, "-count=1", "-p", "1", "-timeout", timeout, fmt.Sprint("-race=", *race)}, j.args...)...)
 	// A run is repeatable; the soak tries new seeds. A seed of the environment comes later, and wins.
 	cmd.Env = append([]string{"RAPID_SEED=1"}, os.Environ()...)
-	if !*noRoot {
-		cmd.Env = append(cmd.Env, "WEIR_KERNEL_TESTS=1")
-	}
+	cmd.Env = append(cmd.Env, "WEIR_KERNEL_TESTS=1")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
 	}
+	begin := time.Now()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("starting go test: %w", err)
 	}
@@ -123,7 +101,12 @@ func (r *results) test(niceness string, packages []string) error {
 		}
 		r.add(e)
 	}
-	return errors.Join(sc.Err(), cmd.Wait())
+	if err := errors.Join(sc.Err(), cmd.Wait()); err != nil {
+		return err
+	}
+	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	fmt.Printf("done %s: %.0fs, with %.0fs of CPU\n", j.name, time.Since(begin).Seconds(), cpu.Seconds())
+	return nil
 }
 
 func (r *results) add(e event) {
@@ -148,6 +131,9 @@ func (r *results) add(e event) {
 		}
 		if !strings.Contains(e.Test, "/") {
 			r.outcome[key] = e.Action
+			if e.Elapsed > slow.Seconds() {
+				fmt.Printf("slow %s %.1fs\n", key, e.Elapsed)
+			}
 		}
 		if e.Action == "fail" {
 			r.fail(key)
@@ -191,7 +177,7 @@ func report(res *results, callers []string, waitErr error) error {
 	for _, c := range left {
 		fmt.Printf("kernel test not run: %s\n", c)
 	}
-	if !*noRoot {
+	if len(callers) > 0 {
 		fmt.Printf("\nkernel tests: %d tests call testutils.Kernel, %d ran, %d did not\n", len(callers), len(ran), len(left))
 	}
 	fmt.Printf("%d passed, %d failed, %d skipped\n", passed, failed, skipped)
