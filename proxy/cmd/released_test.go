@@ -24,6 +24,15 @@ func TestReleasedStateOpensWhole(t *testing.T) {
 	})
 }
 
+func TestReleasedAnswersOfPodsOpenWhole(t *testing.T) {
+	const name = "run/state/proxy/answers.json"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		p := &proxy{options: options{stateDir: f.Path("run/state/proxy")}, log: slog.New(slog.DiscardHandler), boot: f.BootID()}
+		answers, _ := load[answersState](p, answersFile)
+		f.RequireRewritten(name, func() error { p.save(answersFile, answers); return nil })
+	})
+}
+
 func TestStateOfANewerProxyIsRefusedAndLeftAlone(t *testing.T) {
 	const newer = `{"version":2,"boot":"b","content":"of another type"}`
 	for _, name := range []string{policyFile, namesFile} {

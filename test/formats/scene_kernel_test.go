@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +39,8 @@ const (
 ---
 {apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: closed, namespace: default}, spec: {endpointSelector: {}, ingress: [{}]}}
 `
-	apiPolicy = `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: job, namespace: shop},
+	journaledPolicy = `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: journaled, namespace: default}, spec: {podSelector: {}}}`
+	apiPolicy       = `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: job, namespace: shop},
   spec: {podSelector: {matchLabels: {app: job}}, ingress: [{from: [{ipBlock: {cidr: 203.0.113.0/24}}]}]}}`
 )
 
@@ -80,7 +82,7 @@ var varying = regexp.MustCompile(`[0-9a-z]{26,}|\b\d+\b|\.(kinds|spec\.policies|
 // fieldsOf returns the name of a file and the paths of its JSON fields.
 func fieldsOf(t *testing.T, name string, text []byte) []string {
 	fields := []string{varying.ReplaceAllString(name, "*")}
-	if filepath.Ext(name) == ".json" {
+	if slices.Contains([]string{".json", ".conf", ".conflist"}, filepath.Ext(name)) {
 		for path := range formats.Leaves(t, text) {
 			fields = append(fields, varying.ReplaceAllString(name+" "+path, "*"))
 		}
@@ -116,6 +118,7 @@ func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
 	tools, weir := filepath.Dir(apiserver.Program("kube-apiserver")), filepath.Join(bin, "weir")
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 	out, err := exec.CommandContext(t.Context(), weir, "lab", "up", "testdata/scene", "--dir", dir, "--bpffs", env.BPFRoot, "--nodes=2", "--store=kube",
+		"--encryption=wireguard", "--agent-flag=--kube-proxy-replacement=full",
 		"--agent-flag=--dns-servers=192.0.2.53", "--agent-flag=--conntrack-entries=8192").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	s := &scene{t: t, files: map[string][]byte{}}
@@ -142,39 +145,55 @@ func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
 		answer, _ := s.lab.Ask(t.Context(), lab.Request{From: "shop/web", To: "resolver:53", Method: "query", Target: "rates.example.com"}, time.Second)
 		return []byte(answer)
 	}, "192.0.2.80")
+	s.kubectl("---\n"+journaledPolicy, "create", "-f", "-")
 	for name, word := range map[string]string{
 		"run/state/proxy/names.json": "rates", "run/state/remote-pods.json": "shop/db", "flows.jsonl": "rates",
+		"run/state/proxy/answers.json": "rates", "run/state/outside/health-checks.json": "32000", "data/address-history.json": "shop/web",
+		"data/encryption/peers.json": "n2", "data/sources/index.journal": "journaled",
 		"data/identities.json": "\n{", "data/host-policy.json": "graceEnds", "data/api-server/store.json": "resourceVersion",
 	} {
-		s.await(name, func() []byte { text, _ := os.ReadFile(filepath.Join(s.node.Dir(), name)); return text }, word)
+		s.awaitFile(filepath.Join(s.node.Dir(), name), word)
 	}
 	s.files["marks.txt"] = s.run("", "sh", "-c", "ip link | sed -n 's/^ *alias //p' | grep pod=")
 	require.NoError(t, s.node.KillAgent())
 	require.NoError(t, s.node.DelPod(t.Context(), "shop/job")) // the plugin queues it
 	s.collectFiles()
+	s.publishKeysElsewhere()
+	s.useCNIFolders(env, bin)
 	return s.files
 }
 
+func (s *scene) kubectl(input string, args ...string) []byte {
+	return s.run(input, append([]string{apiserver.Program("kubectl"), "--kubeconfig", s.lab.Kubeconfig(), "--cache-dir", s.t.TempDir()}, args...)...)
+}
+
 func (s *scene) useOwnKinds() {
-	kubectl := []string{apiserver.Program("kubectl"), "--kubeconfig", s.lab.Kubeconfig(), "--cache-dir", s.t.TempDir()}
-	s.run("---"+clusterObjects, append(kubectl, "create", "--validate=false", "-f", "-")...)
+	s.kubectl("---"+clusterObjects, "create", "--validate=false", "-f", "-")
 	exports := filepath.Join(s.t.TempDir(), "exports.yaml")
 	require.NoError(s.t, os.WriteFile(exports, []byte("exports: [{path: "+s.node.Dir()+"/flows.jsonl, allow: [{namespace: [shop]}]}]"), 0o600))
 	s.restart(s.node, "--ipam=cluster-pool", "--host-policy=enforce", "--flow-export="+exports)
 	s.files["objects.json"] = s.await("the own kinds", func() []byte {
-		return s.run("", append(kubectl, "get", "-o", "json", ownKinds)...)
-	}, "shop/web", "shop/job", "shop/db", `"policies"`)
+		return s.kubectl("", "get", "-o", "json", ownKinds)
+	}, "shop/web", "shop/job", "shop/db", "publicKey", `"policies"`)
 }
 
 // useEtcd makes the etcd of the API server the shared store.
 func (s *scene) useEtcd() {
-	endpoint := "unix://" + filepath.Join(s.lab.Dir(), "api", lab.EtcdSocket)
 	for _, node := range s.lab.Nodes() {
-		s.restart(node, "--identity-store=etcd", "--etcd-endpoints="+endpoint)
+		s.restart(node, "--identity-store=etcd", "--etcd-endpoints="+s.etcdEndpoint())
 	}
-	s.files["etcd.json"] = s.await("the keys of etcd", func() []byte {
+	s.files["etcd.json"] = s.awaitEtcd("weir", "shop/web", "shop/job", "shop/db")
+}
+
+func (s *scene) etcdEndpoint() string {
+	return "unix://" + filepath.Join(s.lab.Dir(), "api", lab.EtcdSocket)
+}
+
+// awaitEtcd returns the keys below a prefix as JSON, once they have all the words.
+func (s *scene) awaitEtcd(prefix string, words ...string) []byte {
+	return s.await("the keys of etcd", func() []byte {
 		var answer struct{ Kvs []struct{ Key, Value []byte } }
-		require.NoError(s.t, json.Unmarshal(s.run("", apiserver.Program("etcdctl"), "--endpoints", endpoint, "get", "--prefix", "weir", "-w", "json"), &answer))
+		require.NoError(s.t, json.Unmarshal(s.run("", apiserver.Program("etcdctl"), "--endpoints", s.etcdEndpoint(), "get", "--prefix", prefix, "-w", "json"), &answer))
 		keys := map[string]string{}
 		for _, pair := range answer.Kvs {
 			keys[string(pair.Key)] = string(pair.Value)
@@ -182,12 +201,39 @@ func (s *scene) useEtcd() {
 		text, err := json.MarshalIndent(keys, "", "  ")
 		require.NoError(s.t, err)
 		return text
-	}, "shop/web", "shop/job", "shop/db")
+	}, words...)
+}
+
+// publishKeysElsewhere lets the second node publish its key without the API server: in etcd, and in a folder.
+func (s *scene) publishKeysElsewhere() {
+	s.restart(s.lab.Nodes()[1], "--kubeconfig=")
+	s.files["keys/etcd.json"] = s.awaitEtcd("weir/v1/default/encryption/", "publicKey")
+	dir := s.t.TempDir()
+	s.restart(s.lab.Nodes()[1], "--identity-store=local", "--etcd-endpoints=", "--public-key-dir="+dir)
+	s.files["keys/n2.json"] = s.awaitFile(filepath.Join(dir, "n2.json"), "publicKey")
+}
+
+// useCNIFolders starts a further node for each form of the CNI configuration.
+func (s *scene) useCNIFolders(env *testutils.Env, bin string) {
+	for name, merged := range map[string]string{"net/90-weir.conf": "false", "00-00-weir.conflist": "true"} {
+		dir := s.t.TempDir()
+		s.files["cni/10-other.conflist"] = []byte(`{"name": "net", "cniVersion": "1.0.0", "plugins": [{"type": "ptp"}]}`)
+		require.NoError(s.t, os.WriteFile(filepath.Join(dir, "10-other.conflist"), s.files["cni/10-other.conflist"], 0o600))
+		b := box.Start(s.t, box.Options{BPFRoot: env.BPFRoot, Binaries: bin, IPv4: "none", IPv6: "none", AgentFlags: []string{
+			"--chained", "--chained-netns-dirs=" + s.t.TempDir(), "--chained-enforce-namespaces=shop", "--conntrack-entries=8192",
+			"--cni-conf-dir=" + dir, "--cni-merged-copy=" + merged}})
+		s.files["cni/"+name] = bytes.ReplaceAll(s.awaitFile(filepath.Join(dir, name), "weir-cni"), []byte(b.Dir()+"/run"), []byte("/run/weir"))
+		b.Close()
+	}
+}
+
+func (s *scene) awaitFile(path, word string) []byte {
+	return s.await(path, func() []byte { text, _ := os.ReadFile(path); return text }, word)
 }
 
 // collectFiles leaves out locks, logs, sockets and compiled objects.
 func (s *scene) collectFiles() {
-	wanted := regexp.MustCompile(`^(data|run)/.*\.(json|yaml)$|^flows.jsonl$`)
+	wanted := regexp.MustCompile(`^(data|run)/.*\.(json|yaml|journal)$|^flows.jsonl$`)
 	require.NoError(s.t, fs.WalkDir(os.DirFS(s.node.Dir()), ".", func(name string, _ fs.DirEntry, err error) error {
 		if wanted.MatchString(name) {
 			s.files[name] = s.read(filepath.Join(s.node.Dir(), name))

@@ -20,6 +20,7 @@
 //
 // # Rules
 //
+// The WireGuard keys in the samples were made for the scene, and protect nothing.
 // The folder of a release never changes. A new format needs a step in the scene that writes it.
 //
 // # Try it

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,12 +38,22 @@ func Open(t *testing.T, release string) Fixture {
 
 // Each runs a test twice for each release: with its files as they are, and without the version number 1.
 func Each(t *testing.T, test func(*testing.T, Fixture)) {
-	records, err := filepath.Glob(filepath.Join(Dir("*"), "lab.json"))
+	each(t, "lab.json", []string{"", " without versions"}, test)
+}
+
+// EachWith runs a test for each release that has a file; at least one has. It is for the formats
+// that have always had their version number.
+func EachWith(t *testing.T, name string, test func(*testing.T, Fixture)) {
+	each(t, name, []string{""}, test)
+}
+
+func each(t *testing.T, file string, variants []string, test func(*testing.T, Fixture)) {
+	records, err := filepath.Glob(filepath.Join(Dir("*"), file))
 	require.NoError(t, err)
 	require.NotEmpty(t, records)
 	for _, record := range records {
-		release := filepath.Base(filepath.Dir(record))
-		for _, variant := range []string{"", " without versions"} {
+		release := filepath.Base(strings.TrimSuffix(record, file))
+		for _, variant := range variants {
 			t.Run(release+variant, func(t *testing.T) {
 				f := Open(t, release)
 				for _, name := range f.Names(`\.json$`) {

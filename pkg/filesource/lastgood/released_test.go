@@ -38,3 +38,21 @@ func TestReleasedIndexesAndTextsOpenWhole(t *testing.T) {
 		}
 	})
 }
+
+func TestEachCopyOfAReleasedJournalOpensWhole(t *testing.T) {
+	formats.EachWith(t, "data/sources/index.journal", func(t *testing.T, f formats.Fixture) {
+		for _, name := range []string{"data/sources/index.journal", "data/policies.copy/index.journal"} {
+			s, err := Open(Config{Dir: f.Path("data"), StateDir: f.Path("run/state"), Logger: slog.New(slog.DiscardHandler)})
+			require.NoError(t, err)
+			var line struct {
+				Amendment struct {
+					Source string
+					Files  json.RawMessage
+				}
+			}
+			f.Decode(name, &line)
+			formats.RequireWhole(t, line.Amendment.Files, s.Index().Sources[line.Amendment.Source].Files)
+			require.NoError(t, os.Remove(f.Path(name)))
+		}
+	})
+}

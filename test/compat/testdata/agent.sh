@@ -22,6 +22,10 @@ json observe --last 1000 --verdict deny
 json flows stats
 json node probes
 json fqdn cache
+json fqdn clean
+json encryption status
+json encryption rotate
+json check enforcement
 json log level
 json policy apply bad.yaml
 json policy apply extra.yaml

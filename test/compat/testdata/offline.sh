@@ -16,6 +16,10 @@ for format in csv markdown dot svg html lab nothing; do record weir policy table
 for source in frontend scanner world 203.0.113.0/23 nobody; do record weir policy explain -f examples/shop $source api http -o json; done
 for head in green red missing; do record weir policy ci examples/ci/base examples/ci/$head -o json; done
 record weir policy ci examples/ci/base examples/ci/green --fail-on-diff any
+: >empty.yaml
+record weir policy validate empty.yaml
+record weir policy ci examples/ci/base empty.yaml
+for check in connectivity enforcement unmanaged; do record weir check $check --kubeconfig missing; done
 record weir policy suggest missing
 record weir version -o json
 record weir status -o json

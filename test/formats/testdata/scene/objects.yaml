@@ -41,3 +41,14 @@ apiVersion: cilium.io/v2
 kind: CiliumClusterwideNetworkPolicy
 metadata: {name: nodes}
 spec: {nodeSelector: {}, ingress: [{fromEntities: [all]}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web, namespace: shop}
+spec:
+  type: LoadBalancer
+  clusterIP: 10.96.0.80
+  externalTrafficPolicy: Local
+  healthCheckNodePort: 32000
+  selector: {app: web}
+  ports: [{port: 80, nodePort: 30080}]

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumNetworkPolicy","metadata":{"namespace":"default","name":"closed","uid":"18fb2081-afb3-407b-a6ad-f5a203e76da0"},"spec":{"endpointSelector":{},"ingress":[{}]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy","metadata":{"namespace":"default","name":"journaled","uid":"86353be2-f6ab-45a2-a584-fc1c2bfbec70"},"spec":{"podSelector":{},"policyTypes":["Ingress"]}}
