@@ -190,8 +190,8 @@ test-chained: kube image ## add Weir to flannel under load and remove it; run th
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 1 -timeout 4h -run "^TestChained$(CLUSTER)" ./test/kube
 
 test-encryption: kube image ## switch encryption on and off under load on two kubelets, then a short day with it; part of the soak (root)
-	@VALUES=agent.settings.encryption=off WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestEncryption ./test/kube
-	@$(MAKE) day FORM=short VALUES=agent.settings.encryption=wireguard,agent.settings.pod-cidrs=10.244.0.0/16
+	@VALUES=encryption=off WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestEncryption ./test/kube
+	@$(MAKE) day FORM=short VALUES=encryption=wireguard,podCIDRs=10.244.0.0/16
 
 conformance: kube image ## run the conformance suite of network-policy-api on two kubelets; 25 minutes, part of the soak (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestConformance ./test/kube

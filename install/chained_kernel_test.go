@@ -41,7 +41,7 @@ func TestOneValueChoosesChainedMode(t *testing.T) {
 
 func TestTheChartRefusesHalfChosenChainedModes(t *testing.T) {
 	for settings, advice := range map[string]string{
-		"chained-mode: audit":                    "add agent.settings.chained=true",
+		"chained-mode: audit":                    "add chained.enabled=true",
 		"chained: true, chained-mode: enforcing": "audit or enforce",
 	} {
 		out, err := render(t, "agent: {settings: {"+settings+"}}")

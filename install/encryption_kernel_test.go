@@ -22,7 +22,7 @@ func TestEncryptionImpliesTheTunnelAndTheRightsForKeys(t *testing.T) {
 	assert.NotContains(t, mustRender(t, "agent: {settings: {encryption: off}}"), "vxlan")
 
 	for values, advice := range map[string]string{
-		"encryption: wireguard":              "agent.settings.pod-cidrs",
+		"encryption: wireguard":              "podCIDRs",
 		"encryption: true":                   "wireguard, migrate or off",
 		"encryption: migrate, chained: true": "leave encryption off",
 	} {

@@ -151,10 +151,11 @@ spec:
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 1}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir}
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: "63e0f3962b4e4c957ac096d567163e0ac4c2f357b671ee3f33645b2854c9b3c5" # new settings restart the agents
+        weir.dev/settings: 63e0f3962b4e4c957ac096d567163e0ac4c2f357b671ee3f33645b2854c9b3c5
+      labels:
+        app.kubernetes.io/name: weir
     spec:
       hostNetwork: true
       enableServiceLinks: false
@@ -241,7 +242,8 @@ spec:
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir-proxy}
+      labels:
+        app.kubernetes.io/name: weir-proxy
     spec:
       hostNetwork: true
       enableServiceLinks: false
@@ -291,7 +293,8 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: weir-uninstall}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir-uninstall}
+      labels:
+        app.kubernetes.io/name: weir-uninstall
     spec:
       hostNetwork: true
       enableServiceLinks: false
@@ -364,7 +367,8 @@ spec:
   strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}} # the new pod may need the old one's ports
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir-operator}
+      labels:
+        app.kubernetes.io/name: weir-operator
     spec:
       hostNetwork: true
       enableServiceLinks: false

@@ -1,8 +1,21 @@
 image:
   repository: localhost/weir # as "make image" names it
   tag: ""                    # empty: the chart's appVersion
+  digest: ""                 # sha256:...; it wins over the tag
   pullPolicy: IfNotPresent
   pullSecrets: []            # names of Secrets
+
+# CNI chaining: add Weir to a cluster that keeps its network plugin; see docs/chained.md.
+chained:
+  enabled: false
+  mode: ""              # audit or enforce; empty: audit
+  enforceNamespaces: [] # enforced although the mode is audit
+
+# Encryption between nodes: wireguard, migrate or "off"; empty: off. It needs podCIDRs and implies vxlan; see docs/encryption.md.
+encryption: ""
+
+# The prefixes of all pods, as in the cluster CIDR of kube-controller-manager, such as [10.244.0.0/16].
+podCIDRs: []
 
 # Prefixes that are reserved for cluster IPs. The agents add those of the API server, so change this only if it overlaps
 # your pods or load balancers.
@@ -40,19 +53,23 @@ cni:
   portmap: true   # with kubeProxy: serve hostPorts by the plugin portmap, which must be in binDir
 
 agent:
-  # {chained: true} adds Weir to a cluster that keeps its network plugin; see docs/chained.md.
-  # {encryption: wireguard, pod-cidrs: [10.244.0.0/16]} encrypts the traffic between nodes, and implies vxlan; see docs/encryption.md.
   settings: {} # any of docs/settings.md except the paths, such as {mtu: 1400}; they win over the values above
   nodeSelector: {}
   tolerations: [{operator: Exists}]
   maxUnavailable: 1 # nodes that are updated at the same time
   healthPort: 9880  # for the kubelet, on the node's loopback address; 10256 is kept for load balancers, and means 9880
   resources: {requests: {cpu: 100m, memory: 128Mi}} # for up to 5,000 pods in the cluster; see Sizing in docs/cluster.md
+  podLabels: {}      # the keys that the chart sets itself win
+  podAnnotations: {} # likewise
+  extraEnv: []       # of the main container, such as [{name: HTTPS_PROXY, value: "http://proxy:3128"}]
 
 # The proxy for HTTP and DNS rules, on the nodes of the agent.
 proxy:
   ownPod: true # false: the agent starts it for the first such rule, and its connections end with the agent's container
   resources: {requests: {cpu: 50m, memory: 32Mi}}
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
 
 operator:
   replicas: 1
@@ -63,12 +80,20 @@ operator:
   # In addition to those for control planes and uninitialized nodes. With crd, the first pods wait until the operator has run.
   # tolerations: [{key: dedicated, operator: Exists}]
   resources: {requests: {cpu: 10m, memory: 64Mi}}
+  affinity: {}
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
 
 # The flows of all nodes at one address. Both Secrets hold ca.crt, tls.crt and tls.key.
 relay:
   enabled: false   # the agents then listen on port 4244 of their nodes
   agentSecret: ""  # for agents and relay, with the DNS name weir-agent; empty: the operator makes and renews one
   serverSecret: "" # for clients of the Service weir-relay; empty: no Service, so only kubectl port-forward reaches the relay
+  resources: {requests: {cpu: 10m, memory: 64Mi}}
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
 
 # Metrics for Prometheus, on all addresses of the nodes and without authentication.
 metrics:

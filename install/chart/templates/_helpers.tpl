@@ -23,8 +23,16 @@ affinity:
       - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
 {{- end }}
 
+{{/* The labels and annotations of a pod. The arguments are its name, the values of its part, and the chart's annotations. The chart's keys win. */}}
+{{- define "weir.podMetadata" -}}
+{{- $part := index . 1 }}
+{{- $metadata := dict "labels" (merge (dict "app.kubernetes.io/name" (index . 0)) ($part.podLabels | default dict)) }}
+{{- with merge dict (index . 2) ($part.podAnnotations | default dict) }}{{ $_ := set $metadata "annotations" . }}{{ end }}
+{{- toYaml $metadata }}
+{{- end }}
+
 {{- define "weir.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
@@ -44,6 +52,15 @@ seccompProfile: {type: RuntimeDefault}
 {{- define "weir.apiServer" -}}
 - {name: KUBERNETES_SERVICE_HOST, value: {{ quote .Values.apiServer.host }}}
 - {name: KUBERNETES_SERVICE_PORT, value: {{ quote .Values.apiServer.port }}}
+{{- end }}
+
+{{- define "weir.operatorEnv" -}}
+{{- if .Values.apiServer.host }}
+{{ include "weir.apiServer" . }}
+{{- end }}
+{{- range .Values.operator.extraEnv }}
+- {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{/* The kinds of policy, by API group. */}}
@@ -67,9 +84,25 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- end }}
 {{- end }}
 
+{{/* The settings that have a value of their own. With --reuse-values, these values may be missing. */}}
+{{- define "weir.namedSettings" -}}
+{{- $chained := .Values.chained | default dict }}
+{{- $named := dict "chained" $chained.enabled "chained-mode" $chained.mode "chained-enforce-namespaces" ($chained.enforceNamespaces | default list | compact)
+  "encryption" .Values.encryption "pod-cidrs" .Values.podCIDRs }}
+{{- range $key, $value := $named }}{{ if not $value }}{{ $_ := unset $named $key }}{{ end }}{{ end }}
+{{- toJson $named }}
+{{- end }}
+
+{{/* Those settings and agent.settings, which wins. */}}
+{{- define "weir.givenSettings" -}}
+{{- $given := include "weir.namedSettings" . | fromJson }}
+{{- range $key, $value := .Values.agent.settings }}{{ $_ := set $given $key $value }}{{ end }}
+{{- toJson $given }}
+{{- end }}
+
 {{/* Not empty if another plugin connects the pods. */}}
 {{- define "weir.chained" -}}
-{{- if eq (get .Values.agent.settings "chained" | toString) "true" }}true{{ end }}
+{{- if eq (get (include "weir.givenSettings" . | fromJson) "chained" | toString) "true" }}true{{ end }}
 {{- end }}
 
 {{/* Not empty if all nodes are known to read CNI drop-ins, as containerd does from 2.1 on. */}}
@@ -85,7 +118,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 
 {{/* The mode of encryption; empty if it is off. */}}
 {{- define "weir.encryption" -}}
-{{- $mode := get .Values.agent.settings "encryption" | default "off" | toString }}
+{{- $mode := get (include "weir.givenSettings" . | fromJson) "encryption" | default "off" | toString }}
 {{- if not (has $mode (list "off" "migrate" "wireguard")) }}
 {{- fail "agent.settings.encryption must be wireguard, migrate or off" }}
 {{- end }}
@@ -97,14 +130,14 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- $was := get .installed "encryption" | default "off" }}
 {{- $mode := get .settings "encryption" | default "off" }}
 {{- if and (ne $mode "off") (not (get .settings "pod-cidrs")) }}
-{{- fail "encryption needs the prefixes of all pods, as in the cluster CIDR of kube-controller-manager; add --set agent.settings.pod-cidrs={10.244.0.0/16} with yours" }}
+{{- fail "encryption needs the prefixes of all pods, as in the cluster CIDR of kube-controller-manager; add --set podCIDRs={10.244.0.0/16} with yours" }}
 {{- end }}
 {{- if and .installed (ne $was $mode) }}
 {{- if and (eq $was "off") (ne (get .installed "routing") "vxlan") }}
-{{- fail "encryption needs the tunnel; first roll out routing=vxlan, which interrupts the traffic between nodes, and then agent.settings.encryption=migrate" }}
+{{- fail (printf "encryption needs the tunnel; first roll out routing=vxlan, which interrupts the traffic between nodes, and then %s=migrate" .value) }}
 {{- end }}
 {{- if and (ne $was "migrate") (ne $mode "migrate") }}
-{{- fail (printf "from %s to %s, nodes would refuse each other's packets; first roll out agent.settings.encryption=migrate, or add --reuse-values to keep %s" $was $mode $was) }}
+{{- fail (printf "from %s to %s, nodes would refuse each other's packets; first roll out %s=migrate, or add --reuse-values to keep %s" $was $mode .value $was) }}
 {{- end }}
 {{- if ne (get .settings "routing") "vxlan" }}
 {{- fail "without encryption, the routing would return to native and interrupt the traffic between nodes; add --set routing=vxlan" }}
@@ -177,10 +210,11 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- end }}
 {{- $_ := set $settings "routing" "vxlan" }}
 {{- end }}
+{{- $given := include "weir.givenSettings" . | fromJson }}
 {{- $wasChained := eq (get $installed "chained" | toString) "true" }}
 {{- if include "weir.chained" . }}
 {{- if and $installed (not $wasChained) }}
-{{- fail "Weir is this cluster's network, so there is no plugin to follow; uninstall it before you set agent.settings.chained" }}
+{{- fail "Weir is this cluster's network, so there is no plugin to follow; uninstall it before you turn chained mode on" }}
 {{- end }}
 {{- if or (not .Values.kubeProxy) (ne $settings.ipam "kubernetes") (ne $settings.routing "native") }}
 {{- fail "in chained mode, kube-proxy and the other plugin keep their work; leave kubeProxy, ipam and routing at their defaults" }}
@@ -191,11 +225,12 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- $settings = omit $settings "ipam" "routing" "masquerade" "node-probe" "cni-exclusive" "cni-portmap" "snat-forwarded-clients" }}
 {{- else if $wasChained }}
 {{- fail "Weir runs in chained mode, and these values would make it replace the cluster's network; add --reuse-values, or uninstall it first" }}
-{{- else if .Values.agent.settings | default dict | keys | join " " | contains "chained-" }}
-{{- fail "these values would make Weir replace the cluster's network; add agent.settings.chained=true, or remove the settings of chained mode" }}
+{{- else if keys $given | join " " | contains "chained-" }}
+{{- fail "these values would make Weir replace the cluster's network; add chained.enabled=true, or remove the settings of chained mode" }}
 {{- end }}
-{{- range $key, $value := .Values.agent.settings }}{{ $_ := set $settings $key $value }}{{ end }}
-{{- include "weir.checkEncryption" (dict "settings" $settings "installed" $installed) }}
+{{- range $key, $value := $given }}{{ $_ := set $settings $key $value }}{{ end }}
+{{- $value := ternary "agent.settings.encryption" "encryption" (hasKey .Values.agent.settings "encryption") }}
+{{- include "weir.checkEncryption" (dict "value" $value "settings" $settings "installed" $installed) }}
 {{- toYaml $settings }}
 {{- end }}
 
@@ -223,6 +258,9 @@ env:
 - {name: WEIR_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
 {{- if .Values.apiServer.host }}
 {{ include "weir.apiServer" . }}
+{{- end }}
+{{- range .Values.agent.extraEnv }}
+- {{ toJson . }}
 {{- end }}
 volumeMounts:
 - {name: settings, mountPath: /etc/weir, readOnly: true}

@@ -13,14 +13,12 @@ spec:
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: {{ .Values.agent.maxUnavailable }}}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir}
-      annotations:
-        kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: {{ include "weir.settings" . | sha256sum | quote }} # new settings restart the agents
-        {{- if .Values.metrics.enabled }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: {{ quote .Values.metrics.agentPort }}
-        {{- end }}
+      {{- /* New settings restart the agents. */}}
+      {{- $annotations := dict "kubectl.kubernetes.io/default-container" "agent" "weir.dev/settings" (include "weir.settings" . | sha256sum) }}
+      {{- if .Values.metrics.enabled }}
+      {{- $_ := merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString .Values.metrics.agentPort)) }}
+      {{- end }}
+      {{- include "weir.podMetadata" (list "weir" .Values.agent $annotations) | nindent 6 }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       serviceAccountName: weir

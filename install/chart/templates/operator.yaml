@@ -8,15 +8,19 @@ spec:
   strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}} # the new pod may need the old one's ports
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir-operator}
+      {{- $annotations := dict }}
       {{- if .Values.metrics.enabled }}
-      annotations: {prometheus.io/scrape: "true", prometheus.io/port: {{ quote .Values.metrics.operatorPort }}}
+      {{- $_ := merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString .Values.metrics.operatorPort)) }}
       {{- end }}
+      {{- include "weir.podMetadata" (list "weir-operator" .Values.operator $annotations) | nindent 6 }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       serviceAccountName: weir-operator
       priorityClassName: system-cluster-critical
       nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") $operator.nodeSelector | toJson }}
+      {{- with .Values.operator.affinity }}
+      affinity: {{ . | toJson }}
+      {{- end }}
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
       - {key: node-role.kubernetes.io/master, operator: Exists}
@@ -56,9 +60,9 @@ spec:
         - --flows-secret=weir-flows-tls
         {{- end }}
         {{- include "weir.container" . | nindent 8 }}
-        {{- if .Values.apiServer.host }}
+        {{- with include "weir.operatorEnv" . }}
         env:
-        {{- include "weir.apiServer" . | nindent 8 }}
+        {{- trim . | nindent 8 }}
         {{- end }}
         securityContext:
           {{- include "weir.unprivileged" . | nindent 10 }}

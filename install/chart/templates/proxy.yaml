@@ -9,7 +9,7 @@ spec:
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: {{ .Values.agent.maxUnavailable }}}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir-proxy}
+      {{- include "weir.podMetadata" (list "weir-proxy" .Values.proxy dict) | nindent 6 }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       {{- include "weir.nodes" . | nindent 6 }}
@@ -32,8 +32,17 @@ spec:
           seccompProfile: {type: RuntimeDefault}
           seLinuxOptions: {type: spc_t}
         resources: {{ toJson .Values.proxy.resources }}
-        {{- if dig "limits" "memory" "" (.Values.proxy.resources | default dict) }}
-        env: [{name: GOMEMLIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory}}}]
+        {{- $env := .Values.proxy.extraEnv | default list }}
+        {{- $limited := dig "limits" "memory" "" (.Values.proxy.resources | default dict) }}
+        {{- range $env }}{{ if eq .name "GOMEMLIMIT" }}{{ $limited = false }}{{ end }}{{ end }}
+        {{- if or $limited $env }}
+        env:
+        {{- if $limited }}
+        - {name: GOMEMLIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory}}}
+        {{- end }}
+        {{- range $env }}
+        - {{ toJson . }}
+        {{- end }}
         {{- end }}
         startupProbe: {exec: {command: [test, -e, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150}
         volumeMounts:

@@ -7,7 +7,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: weir-relay}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir-relay}
+      {{- include "weir.podMetadata" (list "weir-relay" .Values.relay dict) | nindent 6 }}
     spec:
       # Not in the node's network, where other processes could reach its loopback address.
       {{- omit (include "weir.pod" . | fromYaml) "hostNetwork" | toYaml | nindent 6 }}
@@ -25,10 +25,14 @@ spec:
         - --listen-tls-dir=/etc/weir-relay
         {{- end }}
         {{- include "weir.container" . | nindent 8 }}
-        env: [{name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]
+        env:
+        - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+        {{- range $relay.extraEnv }}
+        - {{ toJson . }}
+        {{- end }}
         securityContext:
           {{- include "weir.unprivileged" . | nindent 10 }}
-        resources: {requests: {cpu: 10m, memory: 64Mi}}
+        resources: {{ $relay.resources | default (fromYaml "requests: {cpu: 10m, memory: 64Mi}") | toJson }}
         volumeMounts:
         - {name: flows, mountPath: /etc/weir-flows, readOnly: true}
         {{- if $relay.serverSecret }}

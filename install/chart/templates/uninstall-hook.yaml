@@ -28,12 +28,19 @@ metadata:
 spec:
   backoffLimit: 0
   template:
+    {{- if or .Values.operator.podLabels .Values.operator.podAnnotations }}
+    metadata:
+      {{- include "weir.podMetadata" (list "weir-uninstall-hook" .Values.operator dict) | nindent 6 }}
+    {{- end }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       serviceAccountName: weir-uninstall
       priorityClassName: system-cluster-critical
       restartPolicy: Never
       nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.operator.nodeSelector | toJson }}
+      {{- with .Values.operator.affinity }}
+      affinity: {{ pick . "nodeAffinity" | toJson }}
+      {{- end }}
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
       - {key: CriticalAddonsOnly, operator: Exists}
@@ -45,9 +52,9 @@ spec:
       - name: uninstall
         command: [weir-operator, uninstall, --namespace={{ .Release.Namespace }}]
         {{- include "weir.container" . | nindent 8 }}
-        {{- if .Values.apiServer.host }}
+        {{- with include "weir.operatorEnv" . }}
         env:
-        {{- include "weir.apiServer" . | nindent 8 }}
+        {{- trim . | nindent 8 }}
         {{- end }}
         securityContext:
           {{- include "weir.unprivileged" . | nindent 10 }}

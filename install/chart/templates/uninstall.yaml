@@ -6,7 +6,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: weir-uninstall}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weir-uninstall}
+      {{- include "weir.podMetadata" (list "weir-uninstall" .Values.agent dict) | nindent 6 }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       automountServiceAccountToken: false
