@@ -3,7 +3,9 @@ package cmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"time"
 
@@ -20,17 +22,33 @@ func (a *app) checkCluster() *cobra.Command {
 	return group("check", "check a Kubernetes cluster", a.checkConnectivity(), a.checkEnforcement(), a.checkUnmanaged())
 }
 
-// useKubectl makes a cluster that of kubectl, with flags for the context and the agents' namespace.
-func useKubectl(c *cobra.Command, cluster *remote.Cluster) {
+// clusterFlags adds the flags for the context and the agents' namespace, and opens the cluster before the command runs.
+func clusterFlags(c *cobra.Command, cluster *remote.Cluster) {
 	var o kubeclient.Options
 	kubeconfigFlags(c.Flags(), &o)
-	cluster.Kubectl = func(ctx context.Context, stdin string, args ...string) ([]byte, error) {
-		if o.Kubeconfig+o.Context != "" { // an empty value is kubectl's default
-			args = append([]string{"--kubeconfig=" + o.Kubeconfig, "--context=" + o.Context}, args...)
-		}
-		return remote.Kubectl(ctx, stdin, args...)
+	namespace := c.Flags().String("agent-namespace", kubeclient.DefaultNamespace, "namespace of the agents' pods")
+	c.PreRunE = func(*cobra.Command, []string) (err error) {
+		*cluster, err = openCluster(o, *namespace)
+		return err
 	}
-	c.Flags().StringVar(&cluster.Namespace, "agent-namespace", "kube-system", "namespace of the agents' pods")
+}
+
+// openCluster uses the kubeconfig, or else a pod's service account. Only without both does it run
+// kubectl, because that of k3s and of MicroK8s has a configuration of its own.
+func openCluster(o kubeclient.Options, agentNamespace string) (remote.Cluster, error) {
+	kube, err := kubeclient.New(o)
+	if errors.Is(err, kubeclient.ErrNoConfig) && o.Kubeconfig+o.Context == "" {
+		kube, err = kubeclient.InPod()
+	}
+	if _, missing := exec.LookPath("kubectl"); missing == nil && errors.Is(err, kubeclient.ErrNoConfig) && o.Kubeconfig == "" {
+		return remote.Cluster{Namespace: agentNamespace, Kubectl: func(ctx context.Context, stdin string, args ...string) ([]byte, error) {
+			if o.Context != "" {
+				args = append([]string{"--context=" + o.Context}, args...)
+			}
+			return remote.Kubectl(ctx, stdin, args...)
+		}}, nil
+	}
+	return remote.Cluster{Namespace: agentNamespace, Kubectl: kube.Kubectl}, err
 }
 
 func (a *app) checkConnectivity() *cobra.Command {
@@ -39,7 +57,7 @@ func (a *app) checkConnectivity() *cobra.Command {
 	c := &cobra.Command{Use: "connectivity", Short: "try the network between the pods of all nodes", Args: exactArgs(0),
 		Long: "Starts two pods on each node with an agent, in a namespace that it deletes afterwards. They try TCP to the pods of up to 20\n" +
 			"nodes, to a Service, and to a port that a policy denies. For each wrong result, the command prints where the connection ended.\n" +
-			"It runs kubectl with its current context, and needs the rights to create a namespace with pods, and to exec into these and into\n" +
+			"It uses the cluster of the kubeconfig, and needs the rights to create a namespace with pods, and to exec into these and into\n" +
 			"the agents' pods. Exit code 1 if a result is wrong, or a node could not be tried.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cells, unfinished := connectivity.Check(c.Context(), cluster, wait)
@@ -67,7 +85,7 @@ func (a *app) checkConnectivity() *cobra.Command {
 			}
 			return err
 		}}
-	useKubectl(c, &cluster)
+	clusterFlags(c, &cluster)
 	c.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for the pods")
 	return c
 }
@@ -78,8 +96,8 @@ func (a *app) checkUnmanaged() *cobra.Command {
 	var wait time.Duration
 	c := &cobra.Command{Use: "unmanaged", Short: "list or restart the pods that Weir did not connect", Args: exactArgs(0),
 		Long: "No policy protects a pod that another network plugin connected, and other nodes cannot reach a pod that has an address\n" +
-			"from a former prefix of its node. This command finds such pods on all nodes. It runs kubectl\n" +
-			"with its current context, and needs the rights to list all pods and to exec into the agents' pods.\n" +
+			"from a former prefix of its node. This command finds such pods on all nodes. It uses the\n" +
+			"cluster of the kubeconfig, and needs the rights to list all pods and to exec into the agents' pods.\n" +
 			"--restart evicts the pods, so it respects PodDisruptionBudgets. It leaves out pods that no controller would create again, and\n" +
 			"pods on nodes without a ready agent. Exit code 1 if a pod is left.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -107,7 +125,7 @@ func (a *app) checkUnmanaged() *cobra.Command {
 			}
 			return err
 		}}
-	useKubectl(c, &cluster)
+	clusterFlags(c, &cluster)
 	c.Flags().BoolVar(&restart, "restart", false, "evict the pods, so that their controllers create them again")
 	c.Flags().DurationVar(&wait, "wait", 5*time.Minute, "how long --restart waits for PodDisruptionBudgets")
 	return c

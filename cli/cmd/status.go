@@ -47,7 +47,10 @@ func (a *app) status() *cobra.Command {
 			}
 			nodes, err := live.awaitStatuses(c.Context(), wait)
 			if errors.Is(err, kubeclient.ErrNoConfig) && !live.chosen() && allNodes && os.Getenv("KUBERNETES_SERVICE_HOST") != "" {
-				nodes, err = remote.Cluster{Namespace: live.agentNamespace, Kubectl: remote.Kubectl}.Statuses(c.Context()) // with the pod's service account
+				var cluster remote.Cluster
+				if cluster, err = openCluster(live.options, live.agentNamespace); err == nil {
+					nodes, err = cluster.Statuses(c.Context())
+				}
 			}
 			if err != nil {
 				return err

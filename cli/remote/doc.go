@@ -6,8 +6,8 @@
 //
 // # Neighbours
 //
-// The packages of "weir check" call it, and "weir status --all-nodes" in a pod, where there is no kubeconfig for
-// cli/internal/kubeclient. It runs kubectl, so it has the user's rights.
+// The packages of "weir check" call it, and "weir status --all-nodes" in a pod. The command gives it
+// the client of cli/internal/kubeclient in place of kubectl, with the user's rights.
 //
 // # Rules
 //

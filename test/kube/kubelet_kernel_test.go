@@ -49,7 +49,7 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.checkPolicy()
 	c.eventually(fromNode(service("web", 80)))
 
-	c.t.Log(c.must("bin/weir check connectivity; bin/weir status --all-nodes"))
+	c.t.Log(c.must("PATH= bin/weir check connectivity; bin/weir status --all-nodes"))
 	c.checkPortsOfTheNode()
 	c.Apply(fmt.Sprintf(policy, ""))
 

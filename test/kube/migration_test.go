@@ -34,9 +34,9 @@ func (c *cluster) migrate() {
 	c.t.Logf("none of %d pings between the former pods was lost", len(all))
 
 	require.Regexp(c.t, `default/former\S+ +node1 +blocked .*disruption budget.*\ndefault/pinger +node1 +manual .*\n2 unmanaged pods left`,
-		c.must("! bin/weir check unmanaged --restart --wait=0"))
+		c.must("! PATH= bin/weir check unmanaged --restart --wait=0"))
 	c.must("kubectl delete pod pinger; kubectl scale deployment former --replicas=2")
-	require.Regexp(c.t, `evicted.*\n0 unmanaged pods left`, c.must("bin/weir check unmanaged --restart"))
+	require.Regexp(c.t, `evicted.*\n0 unmanaged pods left`, c.must("PATH= bin/weir check unmanaged --restart"))
 	c.eventually(formerAddress + ` | grep -Ex '(10\.244\.[0-9.]+ ?){2}'`)
-	c.must("bin/weir check unmanaged; kubectl delete deployment,poddisruptionbudget former")
+	c.must("PATH= bin/weir check unmanaged; kubectl delete deployment,poddisruptionbudget former")
 }

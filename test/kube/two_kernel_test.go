@@ -41,12 +41,12 @@ func startSeveral(t *testing.T, nodes int, more extras) *cluster {
 
 // checkConnectivity runs the check on a healthy cluster, and then with a fault of the network and a policy.
 func (c *cluster) checkConnectivity() {
-	require.Equal(c.t, "20 of 20 connections had the right result\n", c.must("bin/weir check connectivity"))
+	require.Equal(c.t, "20 of 20 connections had the right result\n", c.must("PATH= bin/weir check connectivity"))
 	c.Apply(`{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPolicy, metadata: {name: fault},
   spec: {endpointSelector: {}, enableDefaultDeny: {egress: false}, egressDeny: [{toPorts: [{ports: [{port: "8081", protocol: TCP}]}]}]}}`)
 	out := c.must(`nsenter --net=$OUTSIDE nft 'table bridge fault { chain c { type filter hook forward priority 0
 			oifname node2 udp dport 8472 drop; oifname node2 tcp dport 8080 drop; }; }'
-		! bin/weir check connectivity`)
+		! PATH= bin/weir check connectivity`)
 	c.must("nsenter --net=$OUTSIDE nft delete table bridge fault; kubectl delete ciliumclusterwidenetworkpolicy fault")
 	c.t.Log("\n" + out)
 	assert.Regexp(c.t, `node1 +node2 +\S+:8080 +it was allowed on node1, but did not reach`, out)

@@ -77,16 +77,31 @@ func New(o Options) (*Client, error) {
 		AuthInfo: clientcmdapi.AuthInfo{Token: o.Token, Impersonate: o.As, ImpersonateGroups: o.AsGroups},
 	}, rules).ClientConfig()
 	if err == nil {
-		c.config.UserAgent = "weir/" + version.String()
-		c.base, _, err = rest.DefaultServerUrlFor(c.config)
-	}
-	if err == nil {
-		c.http, err = rest.HTTPClientFor(c.config)
+		err = c.setUpTransport()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("use the context %q of the kubeconfig: %w; check it with: kubectl config view", c.Context, err)
 	}
 	return c, nil
+}
+
+// InPod uses the service account of the pod in which the program runs. It returns ErrNoConfig if there is none.
+func InPod() (*Client, error) {
+	silenceKlog()
+	config, err := rest.InClusterConfig()
+	if err != nil {
+		return nil, ErrNoConfig
+	}
+	c := &Client{Context: "in-cluster", config: config, timeout: DefaultTimeout}
+	return c, c.setUpTransport()
+}
+
+func (c *Client) setUpTransport() (err error) {
+	c.config.UserAgent = "weir/" + version.String()
+	if c.base, _, err = rest.DefaultServerUrlFor(c.config); err == nil {
+		c.http, err = rest.HTTPClientFor(c.config)
+	}
+	return err
 }
 
 func (c *Client) url(path string, query url.Values) *url.URL {
@@ -95,22 +110,27 @@ func (c *Client) url(path string, query url.Values) *url.URL {
 	return u
 }
 
-// read returns the answer to a GET. A refusal is an *apierrors.StatusError.
 func (c *Client) read(ctx context.Context, path string, query url.Values) ([]byte, error) {
+	return c.request(ctx, http.MethodGet, path, query, nil)
+}
+
+// request sends JSON, or nothing, and returns the answer. A refusal is an *apierrors.StatusError.
+func (c *Client) request(ctx context.Context, method, path string, query url.Values, content []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url(path, query).String(), nil)
+	request, err := http.NewRequestWithContext(ctx, method, c.url(path, query).String(), bytes.NewReader(content))
 	if err != nil {
 		return nil, err
 	}
 	request.Header.Set("Accept", "application/json, */*")
+	request.Header.Set("Content-Type", "application/json")
 	response, err := c.http.Do(request)
 	if err != nil {
 		return nil, fmt.Errorf("the API server of the context %q does not answer: %w; check that this works: kubectl version", c.Context, err)
 	}
 	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxPage))
-	if response.StatusCode == http.StatusOK {
+	if response.StatusCode/100 == 2 {
 		return body, err
 	}
 	status := metav1.Status{Code: int32(response.StatusCode), Message: response.Status}
@@ -133,7 +153,11 @@ func (c *Client) get(ctx context.Context, path string, query url.Values, into an
 
 // list calls each with the items of a collection, page by page.
 func list[T any](ctx context.Context, c *Client, path, selector string, each func(T)) error {
-	query := url.Values{"limit": {"500"}, "labelSelector": {selector}}
+	return listWhere(ctx, c, path, url.Values{"labelSelector": {selector}}, each)
+}
+
+func listWhere[T any](ctx context.Context, c *Client, path string, query url.Values, each func(T)) error {
+	query.Set("limit", "500")
 	for {
 		var page struct {
 			Metadata struct{ Continue string }

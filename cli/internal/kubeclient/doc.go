@@ -11,7 +11,7 @@
 //
 // # Rules
 //
-// Only a kubeconfig chooses the server: there is no fallback to a service account or to localhost. Each request and the
+// For New, only a kubeconfig chooses the server: there is no fallback to a service account or to localhost. Each request and the
 // start of each stream have a time limit. A refusal names the missing right.
 //
 // # Try it

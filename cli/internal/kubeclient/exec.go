@@ -63,7 +63,11 @@ func needsSPDY(err error) bool {
 
 // exec runs weir in an agent's pod until it ends or ctx does. stdin may be nil.
 func (c *Client) exec(ctx context.Context, pod Pod, args []string, stdin io.Reader, stdout io.Writer) error {
-	u := c.url(pod.path("exec"), url.Values{"container": {agentContainer}, "command": append([]string{"weir"}, args...),
+	return c.execIn(ctx, pod, agentContainer, append([]string{"weir"}, args...), stdin, stdout)
+}
+
+func (c *Client) execIn(ctx context.Context, pod Pod, container string, command []string, stdin io.Reader, stdout io.Writer) error {
+	u := c.url(pod.path("exec"), url.Values{"container": {container}, "command": command,
 		"stdin": {fmt.Sprint(stdin != nil)}, "stdout": {"true"}, "stderr": {"true"}})
 	websocket, err := remotecommand.NewWebSocketExecutor(c.config, http.MethodGet, u.String())
 	if err != nil {
