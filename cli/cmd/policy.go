@@ -226,6 +226,9 @@ func notSelected(snap *filesource.Snapshot) string {
 
 // policyValidate reads the paths as the agent would.
 func (a *app) policyValidate(in *input, args []string) error {
+	if err := in.refuseEmpty(args...); err != nil {
+		return err
+	}
 	snap, problems, err := in.load(args)
 	if err != nil {
 		return err

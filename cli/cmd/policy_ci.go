@@ -127,6 +127,9 @@ func (r *ciRun) validate(ctx context.Context) (_ ciStep, err error) {
 	if r.head, err = r.side(ctx, r.args[1], r.args[0], false); err != nil {
 		return ciStep{}, err
 	}
+	if err := r.refuseEmpty(r.head); err != nil {
+		return ciStep{}, err
+	}
 	snap, problems, err := r.load([]string{r.head})
 	if err != nil {
 		return ciStep{}, err

@@ -89,6 +89,9 @@ func (o *offline) readSides(ctx context.Context, args []string, begin func(step 
 	begin("reading NEW")
 	newPath, err := o.side(ctx, args[1], args[0], false)
 	if err == nil {
+		err = o.refuseEmpty(newPath)
+	}
+	if err == nil {
 		folders[1], err = o.readSide(newPath, below...)
 	}
 	if err != nil {

@@ -73,6 +73,7 @@ func (n *namespaceFlag) Set(name string) error {
 // options adds the flags to the options of the reader.
 func (in *input) options(o filesource.Options) filesource.Options {
 	o.Offline, o.Namespace, o.Replicas, o.SkipKinds, o.Stream = true, string(in.namespace), in.replicas, in.skipKinds, in.stream
+	o.MayBeEmpty = true // see refuseEmpty
 	o.Cache, o.Render, o.FileName = in.cache, in.render, in.fileName
 	return o
 }
@@ -85,6 +86,23 @@ func (in *input) load(paths []string) (*filesource.Snapshot, []source.Problem, e
 		return nil, nil, err
 	}
 	return folder.Load(slices.Concat(paths, in.contexts.current), in.options(filesource.Options{ClusterName: name}))
+}
+
+// refuseEmpty returns an error if the paths are only empty files, as a failed command leaves them.
+// It is not for the objects that those are compared with or added to.
+func (in *input) refuseEmpty(paths ...string) error {
+	for _, path := range paths {
+		if filesource.IsStream(path) {
+			return nil
+		}
+		if text, err := filesource.ReadFile(path); err != nil || len(bytes.TrimSpace(text)) > 0 {
+			return nil // the reader reports the error
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s is empty; check the command that wrote it, or give an empty folder for no objects", in.fileName(paths[0]))
 }
 
 // collectLess makes the garbage collector run less often until restore is called. The YAML

@@ -60,6 +60,9 @@ func (a *app) runLint(in *input, paths []string, format string) error {
 	if format != "text" && format != "json" && format != "sarif" {
 		return usageError{fmt.Sprintf("--format %q is not known; give text, json or sarif", format)}
 	}
+	if err := in.refuseEmpty(paths...); err != nil {
+		return err
+	}
 	sets, err := fileSets(paths)
 	if err == nil && in.usesLive(len(paths) == 0) {
 		paths, err = in.withLive(paths)

@@ -55,6 +55,9 @@ func (o *offline) read(path string, more ...string) (*folder.Folder, error) {
 
 // readArgs reads the path, if there is one, and the cluster, if it is asked for.
 func (o *offline) readArgs(args []string) (*folder.Folder, error) {
+	if err := o.refuseEmpty(args...); err != nil {
+		return nil, err
+	}
 	paths, err := o.withLive(args)
 	if err != nil {
 		return nil, err

@@ -280,3 +280,14 @@ func TestARuleForSeveralNamespacesIsJudgedAsOne(t *testing.T) {
 	write(t, "base/all.yaml", webAndDB+webPolicy("ingress: []"))
 	require.Equal(t, 1, strings.Count(policySays(t, "validate .", exitNo), "has no rule"))
 }
+
+func TestAnEmptyFileIsRefusedOnlyIfItIsAllThatIsChecked(t *testing.T) {
+	inRepository(t, "empty.yaml", "\n", "app/pods.yaml", webAndDB, "app/policy.yaml", dbPolicy(ingressFromWeb))
+	for _, command := range []string{"validate app empty.yaml", "validate empty.yaml app/pods.yaml", "lint app empty.yaml", "ci empty.yaml app"} {
+		policySays(t, command, exitOK, "empty.yaml", "is empty")
+	}
+	policySays(t, "diff empty.yaml app", exitNo, "is empty")
+	for _, command := range []string{"validate", "lint", "table", "test", "diff app", "ci app", "ci empty.yaml", "ci --context c=app app"} {
+		policySays(t, command+" empty.yaml", exitFailed, "empty.yaml is empty")
+	}
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/casefile"
 	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -98,8 +99,11 @@ func (a *app) runTests(ctx context.Context, r *testRun, paths []string) (err err
 		}
 		defer func() { err = errors.Join(err, done()) }()
 	}
+	allEmpty := r.refuseEmpty(paths...) != nil
 	for _, path := range paths {
-		if err := r.path(ctx, path); err != nil {
+		if !allEmpty && r.refuseEmpty(path) != nil {
+			r.tell([]source.Problem{{File: path, Warning: true, Text: "is empty; check the command that wrote it"}})
+		} else if err := r.path(ctx, path); err != nil {
 			r.failedSuite(filepath.Base(path), path, err) // a report of an earlier run must not stay
 			return errors.Join(err, a.writeReport(r.junit, r.report.JUnit), a.writeReport(r.tap, r.report.TAP))
 		}
@@ -126,6 +130,9 @@ func newReport() testfile.Report {
 
 // path runs what one path holds.
 func (r *testRun) path(ctx context.Context, path string) error {
+	if err := r.refuseEmpty(path); err != nil {
+		return err
+	}
 	if set, err := readCases(path); err != nil || set != nil {
 		if err == nil {
 			r.cases = true

@@ -35,6 +35,9 @@ func (s *uiSources) flags(c *cobra.Command) *cobra.Command {
 
 func (s *uiSources) readFolder(path string) (folderview.Input, error) {
 	s.files.rendered.Clear() // the files may have changed
+	if err := s.files.refuseEmpty(path); err != nil {
+		return folderview.Input{}, err
+	}
 	f, err := s.files.read(path)
 	if err != nil {
 		return folderview.Input{}, err

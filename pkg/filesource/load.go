@@ -25,6 +25,8 @@ const (
 	StdinName = "stdin"
 	// MaxOfflineBytes is the longest text that the commands without an agent read.
 	MaxOfflineBytes = 256 << 20
+
+	emptyFile = "is empty; check the command that wrote it"
 )
 
 // IsStream reports whether a path is Stdin or a pipe, such as <(helm template chart).
@@ -95,6 +97,10 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 			entries = append(entries, f.entry)
 		}
 	}
+	empty := filter(problems, func(p source.Problem) bool { return p.Text == emptyFile })
+	if len(empty) > 0 && len(empty) == len(files) && !o.MayBeEmpty {
+		return nil, nil, fmt.Errorf("%s %s, or give an empty folder for no objects", empty[0].File, emptyFile)
+	}
 	j := join(entries, nil)
 	applyToLive(j)
 	snap, more := merge(j, o)
@@ -105,7 +111,7 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 		unknown = summarizeUnknown(snap.Skipped)
 	}
 	snap.Refused = filter(slices.Concat(problems, more), func(p source.Problem) bool { return !p.Warning && isRendered[p.File] })
-	snap.Unread = append(recipes, unknown...)
+	snap.Unread = slices.Concat(recipes, empty, unknown)
 	for _, f := range files {
 		if f.rest { // of a cluster
 			f.contents.objects = filter(f.contents.objects, func(p k8s.Object) bool { return j.owner[p.ID()] == f.path })
@@ -182,7 +188,7 @@ func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; split it into several files, or pipe it into the command", len(text), k8s.MaxBytes)}}
 	}
 	if err == nil && o.Offline && byName && len(bytes.TrimSpace(text)) == 0 {
-		return f, fmt.Errorf("%s is empty; check the command that wrote it, or give an empty folder for no objects", f.path)
+		f.problems = []source.Problem{{File: f.path, Warning: true, Text: emptyFile}}
 	}
 	if err == nil {
 		f.contents, err = o.Cache.read(text, f.path, o)

@@ -52,14 +52,15 @@ type Options struct {
 
 	// Offline is for the commands without an agent: pods are derived from workloads, and
 	// tests are kept. An agent sets none of the fields from here on.
-	Offline   bool
-	Replicas  bool                                 // derive as many pods as a workload has replicas, instead of one
-	Namespace string                               // of the objects that name none; empty: "default"
-	SkipKinds []string                             // unsupported kinds that are skipped instead of refused
-	Stream    func(path string) ([]byte, error)    // returns the text of a path for which IsStream holds
-	Cache     *Cache                               // nil: every text is parsed
-	Render    func(path string) (*Rendered, error) // nil, or a nil result: the files of the path are read
-	FileName  func(path string) string             // gives the name of a file in problems and rules; nil: its path
+	Offline    bool
+	MayBeEmpty bool                                 // input that is only empty files gets warnings instead of an error
+	Replicas   bool                                 // derive as many pods as a workload has replicas, instead of one
+	Namespace  string                               // of the objects that name none; empty: "default"
+	SkipKinds  []string                             // unsupported kinds that are skipped instead of refused
+	Stream     func(path string) ([]byte, error)    // returns the text of a path for which IsStream holds
+	Cache      *Cache                               // nil: every text is parsed
+	Render     func(path string) (*Rendered, error) // nil, or a nil result: the files of the path are read
+	FileName   func(path string) string             // gives the name of a file in problems and rules; nil: its path
 
 	streamed bool // the text comes from Stream
 	rendered bool // the document comes from Render
