@@ -1127,7 +1127,7 @@ components:
         prefixIdentity: {type: integer, format: uint32}
         labels: {type: array, items: {type: string}}
         hostNetwork: {type: boolean, description: "The pod is in the network of its node, so identity and address are those of the node. No policy selects the pod."}
-        judgedOn: {type: string, description: "The other node that enforces the policy of this end. Its verdict is missing from the explanation."}
+        judgedOn: {type: string, description: "The other node that enforces the policy of this end. It was not asked, so its verdict is at most predicted."}
     Explanation:
       type: object
       required: [from, to, port, proto, verdict, text]
@@ -1136,13 +1136,15 @@ components:
         to: {$ref: "#/components/schemas/Peer"}
         port: {type: integer, format: uint16}
         proto: {type: string}
-        verdict: {type: string, pattern: "^(allow|deny|mixed|unknown)$", x-go-type: Verdict, description: "allow or deny; mixed if only some parts are denied; unknown if nothing denies here, but another node judges an end."}
+        verdict: {type: string, pattern: "^(allow|deny|mixed|unknown)$", x-go-type: Verdict, description: "allow or deny; mixed if only some parts are denied; unknown if nothing denies, but another node judges an end and its verdict cannot be predicted."}
         parts: {type: array, items: {$ref: "#/components/schemas/Explanation"}, description: "Present if an end stands for many (a Service, Ingress, outside host, CIDR or world). Each part explains the first of a set of connections that the same rules decide. The whole then has no egress and ingress, and has the port of its first part."}
         connections: {type: array, items: {type: string}, description: "In a part: all its connections, for people."}
         notes: {type: array, items: {type: string}, description: "Remarks on how the backends were found."}
         encryption: {type: string, description: "Of the path between the ends, as in Event."}
         egress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         ingress: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
+        predictedEgress: {description: "In place of egress if another node enforces it: the verdict by this node's copy of pods and policies.", x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
+        predictedIngress: {description: "In place of ingress if another node enforces it: the verdict by this node's copy of pods and policies.", x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         text: {type: string, description: "The whole explanation, in sentences."}
     AllowedRequests:
       type: object

@@ -31,8 +31,8 @@ func (a *app) why() *cobra.Command {
 			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
 			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +
 			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.\n" +
-			"One agent judges only the ends on its own node. If these allow, and the other end's node was not asked or does not answer,\n" +
-			"the verdict is \"unknown\" and the exit code is 2.\n\n" + manyHelp,
+			"An agent judges an end on another node from its own copy of pods and policies, and says so; --live asks that node. If no end\n" +
+			"denies, but the facts or the answer for one are missing, the verdict is \"unknown\" and the exit code is 2.\n\n" + manyHelp,
 		Example: "  weir why shop/frontend shop/api:http\n  weir why 203.0.113.7 shop/db:5432/TCP   # denied (exit 1)",
 		Args:    exactArgs(2), RunE: func(c *cobra.Command, args []string) error { return a.runWhy(c, args, &o) }})
 	c.Flags().VarP(&o.namespace, "namespace", "n", "namespace of pods and Services that are given without one (default for a cluster: that of the context)")
@@ -63,7 +63,7 @@ func (a *app) runWhy(c *cobra.Command, args []string, o *whyOptions) error {
 	case wanted:
 		return errors.New("an end was not judged, so the verdict is unknown; see weir status --live")
 	}
-	return errors.New("an end is judged on another node, so the verdict is unknown; ask the agent there too, or both at once with weir why --live on a machine with a kubeconfig")
+	return errors.New("this agent lacks the facts for an end on another node, so the verdict is unknown; ask the agent there too, or both at once with weir why --live on a machine with a kubeconfig")
 }
 
 // whyQuestion is the command line taken apart; empty fields were not given.

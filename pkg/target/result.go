@@ -31,8 +31,10 @@ type Answer struct {
 // Judged reports whether a policy is asked at one of the ends. If not, the connection is allowed.
 func (a Answer) Judged() bool { return a.Explanation.Egress != nil || a.Explanation.Ingress != nil }
 
-// partial reports whether another node judges one of the ends.
-func (a Answer) partial() bool { return a.From.JudgedOn != "" || a.To.JudgedOn != "" }
+// partial reports whether another node judges one of the ends, and its verdict was not predicted.
+func (a Answer) partial() bool {
+	return a.From.JudgedOn != a.From.Predicted || a.To.JudgedOn != a.To.Predicted
+}
 
 // Verdict returns "allow" or "deny", or "unknown" if the connection depends on another node's verdict.
 func (a Answer) Verdict() string {
@@ -55,9 +57,9 @@ func (a Answer) deciders() string {
 			return p.Reason
 		}
 		if j.Proxy != nil {
-			return fmt.Sprint(j.Verdict, j.Proxy.Rules, p.Audit)
+			return fmt.Sprint(j.Verdict, j.Proxy.Rules, p.Audit, p.Predicted != "")
 		}
-		return fmt.Sprint(j.Verdict, j.Rule.Ref.Key(), p.Audit)
+		return fmt.Sprint(j.Verdict, j.Rule.Ref.Key(), p.Audit, p.Predicted != "")
 	}
 	e := a.Explanation
 	return side(e.Egress, e.From) + "\x00" + side(e.Ingress, e.To) + a.Verdict() + a.Encryption.String()

@@ -16,7 +16,8 @@
 //
 // The answer is the same as that of the data plane, because it uses the same resolver and
 // the same identities. A pod that uses the network of its node is treated as the node.
-// If another node enforces the policy of an end, the verdict is "deny" or "unknown"; cli/internal/bothends completes it.
+// If another node enforces the policy of an end, its verdict is predicted from this node's copy of
+// pods and policies, or left "unknown". cli/internal/bothends asks that node instead.
 //
 // # After a restart
 //

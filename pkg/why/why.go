@@ -22,6 +22,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -44,7 +45,7 @@ type Side struct {
 	Many            string // an outside host, a DNS name, or a Service, Ingress, CIDR or the world as package target writes them
 }
 
-// Explainer judges connections with the policies in force. All fields but Encryption are required.
+// Explainer judges connections with the policies in force. All fields but Encryption and SourceStates are required.
 type Explainer struct {
 	Policies  *repository.Repository
 	Endpoints *endpointmanager.Manager
@@ -55,16 +56,23 @@ type Explainer struct {
 	Host      *hostpolicy.Enforcer
 
 	Encryption func(a, b netip.Addr) pathstate.State // of the path between two addresses
+	// SourceStates lets the Explainer predict the verdicts of other nodes; nil: their ends are not judged.
+	SourceStates func() []source.Folder
 
-	learned func() (fqdn.View, error) // asks the proxy at most once for a question
-	source  target.End                // of the question, if it is one end
+	predictor func() *predictor         // made at most once for a question
+	learned   func() (fqdn.View, error) // asks the proxy at most once for a question
+	source    target.End                // of the question, if it is one end
 }
 
 // Explain judges a question. The result has a single answer unless it is about many ends.
 // If a side or port is not known, it returns an *v1.Error.
 func (x Explainer) Explain(q Question) (target.Result, error) {
+	x.predictor = sync.OnceValue(x.newPredictor)
 	r, err := x.judge(q)
 	for i, a := range r.Answers {
+		if a.From.Predicted != "" || a.To.Predicted != "" {
+			x.predictor().revise(&r.Answers[i])
+		}
 		if x.Encryption != nil {
 			r.Answers[i].Encryption = x.Encryption(a.From.Addr, a.To.Addr)
 		}
@@ -145,6 +153,9 @@ func portByName(name string, proto types.Proto, to target.End) (uint16, error) {
 func (x Explainer) end(s Side) (target.End, error) {
 	out, err := x.find(s)
 	out.JudgedOn = x.judgedOn(out)
+	if err == nil && out.JudgedOn != "" && x.SourceStates != nil {
+		return x.predictor().withPolicy(out), nil
+	}
 	if err != nil || out.Identity != identity.ReservedHost {
 		return out, err
 	}

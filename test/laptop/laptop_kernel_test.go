@@ -22,7 +22,7 @@ func TestAClusterFromALaptop(t *testing.T) {
 	s := newScene(t, testutils.Kernel(t, apiserver.Needs()...))
 	t.Run("why agrees with packets", s.whyAgreesWithPackets)
 	t.Run("why joins the answers for many ends", s.whyJoinsManyEnds)
-	t.Run("one node never says allow for another", s.oneEndIsUnknown)
+	t.Run("one agent predicts the other end", s.oneAgentPredictsTheOtherEnd)
 	t.Run("the commands of the page", s.followThePage)
 	t.Run("flows and archives come from all nodes", s.allNodesAnswer)
 	t.Run("missing rights are named", s.missingRightsAreNamed)
@@ -64,12 +64,14 @@ func (s *scene) whyJoinsManyEnds(t *testing.T) {
 	s.run(t, 2, "weir why --live 12 shop/db:80", "something else on each node")
 }
 
-func (s *scene) oneEndIsUnknown(t *testing.T) {
+func (s *scene) oneAgentPredictsTheOtherEnd(t *testing.T) {
 	n1, n2 := "weir why --socket "+s.Boxes[0].Socket(), "weir why --socket "+s.Boxes[1].Socket()
-	s.run(t, 2, n1+" shop/frontend shop/db:80", "^.*: unknown\n", "runs on node n2", "weir why --live")
-	s.run(t, 2, n1+" shop/batch shop/api:80 -o json", `"verdict": "unknown"`, `"judgedOn": "n2"`)
-	s.run(t, 2, n1+" shop/batch shop/db:80", "^.*: unknown\n")
-	s.run(t, 2, n1+" shop/frontend svc:shop/backend", "^.*: unknown\n")
+	s.run(t, 1, n1+" shop/frontend shop/db:80", "^.*: deny\n", "this node's copy .* node n2 enforces it")
+	s.run(t, 1, n1+" shop/batch shop/api:80 -o json", `"predictedEgress"`, `"judgedOn": "n2"`)
+	s.run(t, 1, n1+" shop/batch shop/db:80", "^.*: deny\n")
+	s.run(t, 1, n1+" shop/frontend svc:shop/backend", "^.*: mixed\n")
+	s.run(t, 0, n1+" shop/api shop/db:80", "^.*: allow\n")
+	s.run(t, 2, n1+" shop/frontend 10.77.2.200:80", "^.*: unknown\n", "runs on node n2", "weir why --live")
 	s.run(t, 0, n1+" shop/frontend 203.0.113.1:80", "^.*: allow\n")
 	s.run(t, 1, n2+" shop/frontend shop/db:80", "^.*: deny\n")
 }

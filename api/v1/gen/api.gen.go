@@ -884,13 +884,19 @@ type Explanation struct {
 	// Parts Present if an end stands for many (a Service, Ingress, outside host, CIDR or world). Each part explains the first of a set of connections that the same rules decide. The whole then has no egress and ingress, and has the port of its first part.
 	Parts []Explanation `json:"parts,omitempty,omitzero"`
 	Port  uint16        `json:"port"`
-	Proto string        `json:"proto"`
+
+	// PredictedEgress In place of egress if another node enforces it: the verdict by this node's copy of pods and policies.
+	PredictedEgress *DirectionVerdict `json:"predictedEgress,omitempty"`
+
+	// PredictedIngress In place of ingress if another node enforces it: the verdict by this node's copy of pods and policies.
+	PredictedIngress *DirectionVerdict `json:"predictedIngress,omitempty"`
+	Proto            string            `json:"proto"`
 
 	// Text The whole explanation, in sentences.
 	Text string `json:"text"`
 	To   Peer   `json:"to"`
 
-	// Verdict allow or deny; mixed if only some parts are denied; unknown if nothing denies here, but another node judges an end.
+	// Verdict allow or deny; mixed if only some parts are denied; unknown if nothing denies, but another node judges an end and its verdict cannot be predicted.
 	Verdict Verdict `json:"verdict"`
 }
 
@@ -1226,7 +1232,7 @@ type Peer struct {
 	HostNetwork bool   `json:"hostNetwork,omitempty,omitzero"`
 	Identity    uint32 `json:"identity"`
 
-	// JudgedOn The other node that enforces the policy of this end. Its verdict is missing from the explanation.
+	// JudgedOn The other node that enforces the policy of this end. It was not asked, so its verdict is at most predicted.
 	JudgedOn string   `json:"judgedOn,omitempty,omitzero"`
 	Labels   []string `json:"labels,omitempty,omitzero"`
 

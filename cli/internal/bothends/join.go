@@ -76,6 +76,7 @@ func (d direction) adopt(e, theirs *gen.Explanation) error {
 
 // conclude sets the verdict from those of the directions.
 func conclude(e *gen.Explanation) {
+	e.PredictedEgress, e.PredictedIngress = nil, nil // each node was asked
 	switch {
 	case denies(e.Egress) || denies(e.Ingress):
 		e.Verdict = gen.VerdictDeny

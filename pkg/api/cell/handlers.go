@@ -90,7 +90,8 @@ func (c Config) newExplainer(m asked) why.Explainer {
 }
 
 func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
-	pods := explainer.Pods
+	pods, predicting := explainer.Pods, explainer
+	predicting.SourceStates = m.Source.Sources
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
 	var disruptions func(context.Context) ([]gen.Disruption, error)
@@ -115,7 +116,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 			IPAM:       leases,
 			Names:      m.Names.View,
 			CleanNames: m.Names.Clean,
-			Explainer:  explainer,
+			Explainer:  predicting,
 			Events:     events{m.Flows, m.Endpoints},
 			Flows:      m.Flows,
 			Nodes:      m.Cluster.Nodes,

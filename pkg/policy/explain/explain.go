@@ -20,6 +20,8 @@ type Peer struct {
 	Policy *policy.SelectorPolicy
 	// Reason explains why there is no Policy; empty: the end is not a pod of this node.
 	Reason string
+	// Predicted names the other node that enforces the Policy, of which this node has only a copy.
+	Predicted string
 	// Audit means that connections which the end's policy denies are let through.
 	Audit bool
 	// Addr is the end's address; not valid: not known. Only changes need it.

@@ -59,6 +59,9 @@ func (j *Judgement) write(b *strings.Builder, where string, end Peer) {
 	} else {
 		fmt.Fprintf(b, "  %s: %s by %s\n", where, j.Verdict, j.Rule.Ref)
 	}
+	if end.Predicted != "" {
+		fmt.Fprintf(b, "    judged from this node's copy of pods and policies; node %s enforces it, and was not asked for policies or settings of its own\n", end.Predicted)
+	}
 	if end.Audit && j.Verdict == types.Deny && !j.closed() {
 		fmt.Fprintf(b, "    but let through, because %s is in audit mode\n", end.Name)
 	}

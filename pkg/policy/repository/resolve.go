@@ -25,13 +25,7 @@ func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 	for {
 		s, kept, last := r.kept(subject)
 		if kept == nil { // the policies have changed, not only the index
-			sp := policy.Resolve(subject, s.list, r.mode, r.rules.number)
-			if r.unknownPods {
-				sp = sp.DenyUnknownPods(r.rules.number)
-			}
-			if r.forwarded {
-				sp = sp.WithForwardedClients()
-			}
+			sp := r.selectRules(subject, s.list, r.rules.number)
 			if err := r.keepNumbers(sp); err != nil {
 				return Resolved{}, err
 			}
@@ -48,6 +42,23 @@ func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 		r.put(kept, state, last.derived, s.revision)
 		return Resolved{last.policy.At(s.revision), state, s.revision, last.derived}, nil
 	}
+}
+
+// Preview returns the policy that a subject would have under some policies. It stores nothing, so its rules have no numbers.
+func (r *Repository) Preview(subject policy.Subject, policies []*types.Policy) *policy.SelectorPolicy {
+	subject.Cluster = r.cluster
+	return r.selectRules(subject, policies, func(types.RuleRef) types.RuleID { return 0 })
+}
+
+func (r *Repository) selectRules(subject policy.Subject, policies []*types.Policy, number func(types.RuleRef) types.RuleID) *policy.SelectorPolicy {
+	sp := policy.Resolve(subject, policies, r.mode, number)
+	if r.unknownPods {
+		sp = sp.DenyUnknownPods(number)
+	}
+	if r.forwarded {
+		sp = sp.WithForwardedClients()
+	}
+	return sp
 }
 
 // kept returns the cached answer of a subject, together with a copy that fits the

@@ -56,6 +56,12 @@ func answerModel(a target.Answer) gen.Explanation {
 	e := a.Explanation
 	out := gen.Explanation{From: endModel(a.From), To: endModel(a.To), Port: e.Port, Proto: e.Proto.String(), Text: a.Text(), Encryption: a.Encryption.String(),
 		Verdict: gen.Verdict(a.Verdict()), Egress: judgementModel(e.Egress), Ingress: judgementModel(e.Ingress)}
+	if a.From.Predicted != "" {
+		out.Egress, out.PredictedEgress = nil, out.Egress
+	}
+	if a.To.Predicted != "" {
+		out.Ingress, out.PredictedIngress = nil, out.Ingress
+	}
 	if out.Egress != nil && a.To.JudgedOn != "" {
 		out.Egress.Headers, out.Egress.ChangesHeaders = e.ForwardedHeaders()
 	}
