@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
@@ -42,14 +43,14 @@ const ipvsDevice = "kube-ipvs0"
 
 // list returns all addresses except loopback ones and those of ipvsDevice, sorted.
 func (k *kernelAddresses) list() ([]netip.Addr, error) {
-	found, err := k.handle.AddrList(nil, netlink.FAMILY_ALL)
+	found, err := nldump.Retry(func() ([]netlink.Addr, error) { return k.handle.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("list the node's addresses: %w", err)
 	}
 	ipvs := 0
 	if link, err := k.handle.LinkByName(ipvsDevice); err == nil {
 		ipvs = link.Attrs().Index
-	} else if !errors.As(err, &netlink.LinkNotFoundError{}) {
+	} else if !nldump.IsLinkGone(err) {
 		return nil, fmt.Errorf("look for the device %s: %w", ipvsDevice, err)
 	}
 	var out []netip.Addr

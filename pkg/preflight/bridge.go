@@ -4,14 +4,14 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/vishvananda/netlink"
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // bridgeNetfilter checks that netfilter sees bridged packets. A request to a Service is routed, but
 // the answer of a backend on the same bridge is not.
 func bridgeNetfilter(_ context.Context, r *Result) error {
 	r.Seen = "netfilter sees the packets between pods"
-	links, err := netlink.LinkList()
+	links, err := nldump.Links()
 	hasVeths := map[int]bool{}
 	for _, l := range links {
 		if l.Type() == "veth" {

@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/bpf"
 )
 
@@ -152,7 +153,7 @@ func checkLinks(t testing.TB) {
 	t.Helper()
 	var left []string
 	for end := time.Now().Add(settle); ; time.Sleep(10 * time.Millisecond) {
-		links, err := netlink.LinkList()
+		links, err := nldump.Links()
 		if err != nil {
 			t.Errorf("list the links of the test's namespace: %v", err)
 			return

@@ -2,12 +2,12 @@ package upkeep
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/health"
 )
@@ -18,8 +18,8 @@ import (
 func Bandwidth() Step {
 	const code = "bandwidth-plugin"
 	return Step{Name: "Bandwidth of pods", Topic: TopicNetwork, Codes: []string{code}, Ensure: func(context.Context) (r Result, err error) {
-		qdiscs, err := netlink.QdiscList(nil)
-		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		qdiscs, err := nldump.Qdiscs(nil)
+		if err != nil {
 			return r, fmt.Errorf("list the queueing disciplines of links: %w", err)
 		}
 		qdiscs = slices.DeleteFunc(qdiscs, func(q netlink.Qdisc) bool { return q.Type() != "tbf" })

@@ -13,6 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // Link is a link in another network namespace.
@@ -33,7 +35,7 @@ type End struct {
 
 // Links returns the links of the namespaces in dirs. Those that could be read come with an error too.
 func Links(dirs []string) (links []Link, failed error) {
-	hostLinks, err := consistent(netlink.LinkList) // it also gives the namespaces of their peers an id
+	hostLinks, err := nldump.Links() // it also gives the namespaces of their peers an id
 	if err != nil {
 		return nil, fmt.Errorf("list the node's links: %w", err)
 	}
@@ -76,7 +78,7 @@ func linksOf(path string, hostLinks []netlink.Link) (links []Link, err error) {
 	var inside []netlink.Link
 	var addrs map[int][]netip.Addr
 	err = Do(path, func() (err error) {
-		if inside, err = consistent(netlink.LinkList); err == nil {
+		if inside, err = nldump.Links(); err == nil {
 			addrs, err = Addresses()
 		}
 		return err
@@ -109,7 +111,7 @@ func namespaceID(path string) (int, error) {
 
 // Addresses returns the global addresses of the caller's namespace, by the index of their link.
 func Addresses() (map[int][]netip.Addr, error) {
-	list, err := consistent(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	list, err := nldump.Addrs(nil, netlink.FAMILY_ALL)
 	byLink := map[int][]netip.Addr{}
 	for _, a := range list {
 		if addr, _ := netip.AddrFromSlice(a.IP); addr.Unmap().IsGlobalUnicast() {
@@ -121,7 +123,7 @@ func Addresses() (map[int][]netip.Addr, error) {
 
 // HostIndexes returns the indexes of the links in the caller's namespace.
 func HostIndexes() (map[int]bool, error) {
-	links, err := consistent(netlink.LinkList)
+	links, err := nldump.Links()
 	if err != nil {
 		return nil, fmt.Errorf("list the node's links: %w", err)
 	}
@@ -130,16 +132,6 @@ func HostIndexes() (map[int]bool, error) {
 		indexes[l.Attrs().Index] = true
 	}
 	return indexes, nil
-}
-
-// consistent repeats a dump that a change has interrupted.
-func consistent[T any](dump func() (T, error)) (result T, err error) {
-	for range 20 {
-		if result, err = dump(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
-	return result, err
 }
 
 // Do runs fn on a thread inside a namespace.

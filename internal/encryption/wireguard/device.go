@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 const (
@@ -61,7 +63,7 @@ func (d *Device) inKernel() bool { return d.link.Type() == "wireguard" }
 func findLink(slot int) (netlink.Link, error) {
 	l, err := netlink.LinkByName(Name(slot))
 	switch {
-	case errors.As(err, &netlink.LinkNotFoundError{}):
+	case nldump.IsLinkGone(err):
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("look for the device %s: %w", Name(slot), err)
@@ -158,8 +160,8 @@ func (d *Device) ensureLink(cfg Config) (changed bool, err error) {
 }
 
 func (d *Device) ensureAddress(cfg Config) (changed bool, _ error) {
-	list, err := netlink.AddrList(d.link, netlink.FAMILY_V4)
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // an address that it missed is written again
+	list, err := nldump.Addrs(d.link, netlink.FAMILY_V4)
+	if err != nil {
 		return false, err
 	}
 	missing := cfg.Address.IsValid()

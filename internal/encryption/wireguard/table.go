@@ -7,6 +7,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // rulePriority is after the tunnel's rules, and before the table main.
@@ -29,10 +31,7 @@ type Routes map[netip.Prefix]int
 // Routes returns the routes of Weir.
 func (t Table) Routes() (Routes, error) {
 	filter := &netlink.Route{Table: t.ID, Protocol: netlink.RouteProtocol(t.Protocol)}
-	list, err := netlink.RouteListFiltered(netlink.FAMILY_ALL, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL)
-	for tries := 5; tries > 0 && errors.Is(err, netlink.ErrDumpInterrupted); tries-- {
-		list, err = netlink.RouteListFiltered(netlink.FAMILY_ALL, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL)
-	}
+	list, err := nldump.FilteredRoutes(netlink.FAMILY_ALL, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL)
 	if err != nil {
 		return nil, fmt.Errorf("list the routes of table %d: %w", t.ID, err)
 	}
@@ -105,7 +104,7 @@ func (t Table) rule(family int) *netlink.Rule {
 // ownRules returns the rules of all tables.
 func (t Table) ownRules() (own []netlink.Rule, _ error) {
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		rules, err := netlink.RuleList(family)
+		rules, err := nldump.Rules(family)
 		if err != nil && !isMissingFamily(err) && !errors.Is(err, unix.EOPNOTSUPP) { // a single node needs no kernel with rules
 			return nil, fmt.Errorf("list the routing rules: %w", err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 
@@ -175,7 +176,7 @@ func runs(ifindex int, h hook) (ebpf.ProgramID, error) {
 }
 
 func listFilters(ifindex int, h hook) ([]netlink.Filter, error) {
-	return netlink.FilterList(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}}, h.parent)
+	return nldump.Filters(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}}, h.parent)
 }
 
 // filters lists a hook's filters: ours, and the number of all others.

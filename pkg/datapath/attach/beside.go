@@ -9,6 +9,8 @@ import (
 
 	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // Beside is Attach for a link of another plugin. It uses TCX, because bandwidth needs the place of
@@ -49,8 +51,8 @@ func putFirst(ifindex int, h hook, p program) error {
 
 // checkFreeForFilters refuses a link on which Weir's filters could replace those of another plugin.
 func checkFreeForFilters(ifindex int) error {
-	qdiscs, err := netlink.QdiscList(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}})
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+	qdiscs, err := nldump.Qdiscs(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: ifindex}})
+	if err != nil {
 		return fmt.Errorf("list the qdiscs of link %d: %w", ifindex, err)
 	}
 	taken := slices.ContainsFunc(qdiscs, func(q netlink.Qdisc) bool { return q.Type() == "ingress" })

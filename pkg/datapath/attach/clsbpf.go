@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux"
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 
@@ -90,7 +91,7 @@ func (f nodeFilter) checkQdisc() error {
 	if f.hook.parent == ingress().parent {
 		return nil
 	}
-	qdiscs, err := netlink.QdiscList(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: f.ifindex}})
+	qdiscs, err := nldump.Qdiscs(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: f.ifindex}})
 	if err != nil {
 		return fmt.Errorf("list the qdiscs of link %d: %w", f.ifindex, err)
 	}
@@ -125,10 +126,7 @@ func RemoveOutsideFilters() error {
 	if hasTCX() {
 		return nil
 	}
-	devices, err := netlink.LinkList()
-	for tries := 10; tries > 0 && errors.Is(err, netlink.ErrDumpInterrupted); tries-- {
-		devices, err = netlink.LinkList()
-	}
+	devices, err := nldump.Links()
 	if err != nil {
 		return fmt.Errorf("list the devices that may have programs of node ports: %w", err)
 	}

@@ -1,7 +1,6 @@
 package device
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -9,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // Device is a network device of the node.
@@ -29,7 +30,7 @@ type Address struct {
 // Addresses returns the node's global unicast addresses, except those of the loopback
 // device.
 func Addresses() ([]Address, error) {
-	addrs, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	addrs, err := nldump.Addrs(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("list the node's addresses: %w", err)
 	}
@@ -41,7 +42,7 @@ func Addresses() ([]Address, error) {
 		}
 		if links[a.LinkIndex] == nil {
 			l, err := netlink.LinkByIndex(a.LinkIndex)
-			if isGone(err) {
+			if nldump.IsLinkGone(err) {
 				continue
 			}
 			if err != nil {
@@ -63,7 +64,7 @@ func Addresses() ([]Address, error) {
 // LoopbackAddresses returns the global unicast addresses of the loopback device.
 func LoopbackAddresses() (out []netip.Addr, _ error) {
 	lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}} // in every namespace
-	addrs, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
+	addrs, err := nldump.Addrs(lo, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses of the loopback device: %w", err)
 	}
@@ -95,7 +96,7 @@ func Find(name string) (Device, bool) {
 func LeastMTU(names []string) (least int, err error) {
 	for _, name := range names {
 		l, err := netlink.LinkByName(name)
-		if isGone(err) {
+		if nldump.IsLinkGone(err) {
 			continue
 		}
 		if err != nil {
@@ -108,19 +109,7 @@ func LeastMTU(names []string) (least int, err error) {
 	return least, nil
 }
 
-func isGone(err error) bool { return errors.As(err, &netlink.LinkNotFoundError{}) }
-
 func addrOf(ip net.IP) netip.Addr {
 	a, _ := netip.AddrFromSlice(ip)
 	return a.Unmap()
-}
-
-// dump repeats a listing that a change has interrupted.
-func dump[T any](list func() ([]T, error)) (out []T, err error) {
-	for range 5 {
-		if out, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
-	return out, err
 }

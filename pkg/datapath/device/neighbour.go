@@ -6,6 +6,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -22,7 +23,7 @@ func Resolve(neighbours []Neighbour) (map[Neighbour]types.MAC, error) {
 	if len(neighbours) == 0 {
 		return nil, nil
 	}
-	list, err := dump(func() ([]netlink.Neigh, error) { return netlink.NeighList(0, netlink.FAMILY_ALL) })
+	list, err := nldump.Neighbours(0, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("list the node's neighbours: %w", err)
 	}

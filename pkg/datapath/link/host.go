@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -80,8 +81,7 @@ func ByIndex(index int) (Host, error) {
 
 // found replaces the errors of library and kernel for a missing link by ErrNotFound.
 func found(err error) error {
-	var gone netlink.LinkNotFoundError
-	if errors.As(err, &gone) || errors.Is(err, unix.ENODEV) {
+	if nldump.IsLinkGone(err) {
 		return ErrNotFound
 	}
 	return err
@@ -110,10 +110,7 @@ func List() ([]Host, error) {
 
 // Veths returns all veths of the node.
 func Veths() ([]Host, error) {
-	links, err := netlink.LinkList()
-	if errors.Is(err, netlink.ErrDumpInterrupted) { // links came or went meanwhile
-		links, err = netlink.LinkList()
-	}
+	links, err := nldump.Links()
 	if err != nil {
 		return nil, fmt.Errorf("list links: %w", err)
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // EnsureNodeAddress gives the node an address of its own in the pods' network,
@@ -44,7 +46,7 @@ func HasNodeAddress(a netip.Addr) (bool, error) {
 	if a.Is6() {
 		family = netlink.FAMILY_V6
 	}
-	there, err := netlink.AddrList(lo, family)
+	there, err := nldump.Addrs(lo, family)
 	if err != nil {
 		return false, fmt.Errorf("list the addresses of the loopback interface: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -168,7 +169,7 @@ func CheckPod(ctx context.Context, p Pod) error {
 }
 
 func missingAddresses(l netlink.Link, addrs []netip.Addr) (missing []error, err error) {
-	have, err := netlink.AddrList(l, netlink.FAMILY_ALL)
+	have, err := nldump.Addrs(l, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("list its addresses: %w", err)
 	}
@@ -181,7 +182,7 @@ func missingAddresses(l netlink.Link, addrs []netip.Addr) (missing []error, err 
 }
 
 func missingRoutes(l netlink.Link, addrs []netip.Addr) (missing []error, err error) {
-	have, err := netlink.RouteList(l, netlink.FAMILY_ALL)
+	have, err := nldump.Routes(l, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("list its routes: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // LowerRouteMTU limits the default routes of a running pod, whose namespace is at the path. index
@@ -17,7 +19,7 @@ func LowerRouteMTU(ctx context.Context, path string, index, mtu int) error {
 		return fmt.Errorf("open %q: %w", path, err)
 	}
 	err = inNamespace(ctx, fd, func() error {
-		routes, err := netlink.RouteList(nil, netlink.FAMILY_ALL)
+		routes, err := nldump.Routes(nil, netlink.FAMILY_ALL)
 		if err != nil {
 			return fmt.Errorf("list the pod's routes: %w", err)
 		}

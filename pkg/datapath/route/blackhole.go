@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 
@@ -45,7 +46,7 @@ func (b Blackhole) Remove() error {
 func Blackholes() (out []Blackhole, _ error) {
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		filter := &netlink.Route{Table: unix.RT_TABLE_UNSPEC, Protocol: protocol, Type: unix.RTN_BLACKHOLE}
-		routes, err := listRetry(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
+		routes, err := nldump.FilteredRoutes(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
 		if err != nil {
 			return nil, fmt.Errorf("list the routes to announced addresses: %w", err)
 		}
@@ -60,8 +61,8 @@ func Blackholes() (out []Blackhole, _ error) {
 
 // HasRule reports whether a routing rule looks into the table, where a Blackhole would drop packets.
 func (t Table) HasRule() (bool, error) {
-	rules, err := netlink.RuleList(netlink.FAMILY_ALL)
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+	rules, err := nldump.Rules(netlink.FAMILY_ALL)
+	if err != nil {
 		return false, fmt.Errorf("list the routing rules: %w", err)
 	}
 	return slices.ContainsFunc(rules, func(r netlink.Rule) bool { return r.Table == int(t) }), nil

@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // Hop is the target of a direct route: another node on one of this node's links.
@@ -22,7 +24,7 @@ type Hop struct {
 func (t Table) Direct() (ours, others map[netip.Prefix]Hop, err error) {
 	ours, others = map[netip.Prefix]Hop{}, map[netip.Prefix]Hop{}
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		routes, err := listRetry(family, &netlink.Route{Table: int(t)}, netlink.RT_FILTER_TABLE)
+		routes, err := nldump.FilteredRoutes(family, &netlink.Route{Table: int(t)}, netlink.RT_FILTER_TABLE)
 		if err != nil {
 			return nil, nil, fmt.Errorf("list the routes to other nodes: %w", err)
 		}

@@ -1,13 +1,14 @@
 package route
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // Network is what a link of the node is connected to.
@@ -28,10 +29,7 @@ type Default struct {
 // address.
 func Networks() ([]Network, error) {
 	names := linkNames{}
-	addrs, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-	if errors.Is(err, netlink.ErrDumpInterrupted) {
-		addrs, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
-	}
+	addrs, err := nldump.Addrs(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("list the node's addresses: %w", err)
 	}
@@ -53,7 +51,7 @@ func Defaults() ([]Default, error) {
 	names := linkNames{}
 	var out []Default
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		routes, err := listRetry(family, &netlink.Route{Table: MainTable, Type: unix.RTN_UNICAST}, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE)
+		routes, err := nldump.FilteredRoutes(family, &netlink.Route{Table: MainTable, Type: unix.RTN_UNICAST}, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE)
 		if err != nil {
 			return nil, fmt.Errorf("list the node's default routes: %w", err)
 		}
@@ -110,10 +108,7 @@ func (n linkNames) of(index int) string {
 }
 
 func links() (names map[int]string, up map[int]bool, err error) {
-	list, err := netlink.LinkList()
-	if errors.Is(err, netlink.ErrDumpInterrupted) {
-		list, err = netlink.LinkList()
-	}
+	list, err := nldump.Links()
 	if err != nil {
 		return nil, nil, fmt.Errorf("list links: %w", err)
 	}

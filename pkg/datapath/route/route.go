@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 
@@ -105,7 +106,7 @@ func (t Table) List() ([]Route, error) {
 	var out []Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		filter := &netlink.Route{Table: int(t), Protocol: protocol}
-		routes, err := listRetry(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL)
+		routes, err := nldump.FilteredRoutes(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL)
 		if err != nil {
 			return nil, fmt.Errorf("list routes to pods: %w", err)
 		}
@@ -131,25 +132,12 @@ func (t Table) lookup(addr netip.Addr) ([]netlink.Route, error) {
 		family = netlink.FAMILY_V6
 	}
 	filter := &netlink.Route{Table: int(t), Dst: hostNet(addr)}
-	routes, err := listRetry(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_DST)
+	routes, err := nldump.FilteredRoutes(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_DST)
 	if err != nil {
 		return nil, fmt.Errorf("look up the route to %s: %w", addr, err)
 	}
 	ofPool := func(r netlink.Route) bool { return r.Protocol == protocol && r.Type == unix.RTN_UNREACHABLE } // a pool of one address
 	return slices.DeleteFunc(routes, ofPool), nil
-}
-
-// listRetry lists again when routes changed during the dump.
-func listRetry(family int, filter *netlink.Route, mask uint64) ([]netlink.Route, error) {
-	const tries = 5
-	var routes []netlink.Route
-	var err error
-	for range tries {
-		if routes, err = netlink.RouteListFiltered(family, filter, mask); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
-	return routes, err
 }
 
 func hostNet(a netip.Addr) *net.IPNet {

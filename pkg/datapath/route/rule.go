@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // rulePriority is after the table local (0) and before main (32766).
@@ -18,7 +20,7 @@ const rulePriority = 87
 func (t Table) SetRules(sources []netip.Prefix) (added bool, err error) {
 	missing := slices.Clone(sources)
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		rules, failed := netlink.RuleList(family)
+		rules, failed := nldump.Rules(family)
 		if failed != nil && !errors.Is(failed, unix.EAFNOSUPPORT) { // a kernel without IPv6
 			return false, fmt.Errorf("list the routing rules: %w", failed)
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
 // worst is the metric that loses against every other.
@@ -56,7 +58,7 @@ func (t Table) Unreachable() ([]netip.Prefix, error) {
 	var out []netip.Prefix
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		filter := &netlink.Route{Table: int(t), Protocol: protocol, Type: unix.RTN_UNREACHABLE}
-		routes, err := listRetry(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
+		routes, err := nldump.FilteredRoutes(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
 		if err != nil {
 			return nil, fmt.Errorf("list the unreachable routes of pools: %w", err)
 		}

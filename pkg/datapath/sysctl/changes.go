@@ -158,7 +158,7 @@ func (c *Changes) Undo() (leftAlone []string, err error) {
 		if err == nil {
 			err = c.write(m.Name, m.Old)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = append(failed, m)
 			errs = append(errs, err)
 		}

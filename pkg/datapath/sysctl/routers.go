@@ -34,7 +34,7 @@ func (c *Changes) ApplyNode(ipv4, ipv6 bool, skip func(link string) bool) ([]Cha
 	if ipv6 {
 		hearing, err := c.hearing(skip, own)
 		if err == nil {
-			undone, err = c.apply(hearing)
+			undone, err = c.applyToLinks(hearing)
 		}
 		if err != nil {
 			return undone, err
@@ -49,6 +49,27 @@ func (c *Changes) ApplyNode(ipv4, ipv6 bool, skip func(link string) bool) ([]Cha
 	}
 	others, err := c.apply(NodeSettings(ipv4, ipv6))
 	return append(undone, others...), err
+}
+
+// applyToLinks applies the settings of links, which other software may delete at any moment. The
+// record forgets deleted links, so that it does not grow, and a reused name counts as a new link.
+func (c *Changes) applyToLinks(settings []Setting) (undone []Change, _ error) {
+	for _, s := range settings {
+		changed, err := c.apply([]Setting{s})
+		if undone = append(undone, changed...); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return undone, err
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	existing := slices.DeleteFunc(slices.Clone(c.made), func(m Change) bool {
+		_, err := os.Stat(filepath.Join(c.root, m.Name))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	if len(existing) == len(c.made) {
+		return undone, nil
+	}
+	return undone, c.save(existing)
 }
 
 // conf is the path of a link's setting.

@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -46,7 +47,7 @@ func (d *Device) Index() int { return d.link.Index }
 // Find returns the device, or nil if there is none.
 func Find() (*Device, error) {
 	l, err := netlink.LinkByName(Name)
-	if errors.As(err, &netlink.LinkNotFoundError{}) {
+	if nldump.IsLinkGone(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -103,10 +104,7 @@ func (d *Device) Open(mtu int, addrs []netip.Addr) (changed bool, err error) {
 }
 
 func (d *Device) setAddresses(want []netip.Addr) (changed bool, err error) {
-	list, err := netlink.AddrList(d.link, netlink.FAMILY_ALL)
-	for tries := 5; tries > 0 && errors.Is(err, netlink.ErrDumpInterrupted); tries-- {
-		list, err = netlink.AddrList(d.link, netlink.FAMILY_ALL)
-	}
+	list, err := nldump.Addrs(d.link, netlink.FAMILY_ALL)
 	missing := slices.Clone(want)
 	for _, a := range list {
 		addr, _ := netip.AddrFromSlice(a.IP)
@@ -155,7 +153,7 @@ func (e OtherDeviceError) Error() string {
 // explain names the owner of the port if that is the cause of an error.
 func explain(action string, port int, err error) error {
 	if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.EADDRINUSE) {
-		links, _ := netlink.LinkList()
+		links, _ := nldump.Links()
 		for _, l := range links {
 			if v, ok := l.(*netlink.Vxlan); ok && v.Port == port && v.Name != Name {
 				return OtherDeviceError{v.Name, port}
