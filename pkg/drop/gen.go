@@ -39,6 +39,9 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	if have, _ := os.ReadFile("zz_reasons.go"); string(have) == string(formatted) {
+		return // a newer file would make the built programs count as stale
+	}
 	temp := filepath.Join(".", ".zz_reasons.go")
 	if err := os.WriteFile(temp, formatted, 0o644); err != nil {
 		log.Fatal(err)

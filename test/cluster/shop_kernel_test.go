@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -16,17 +15,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
-	"github.com/weirnet/weir/test/box"
 )
-
-// whyOfOneEnd asks an agent about a connection that it allows, and whose other end is on another node.
-func whyOfOneEnd(t *testing.T, socket, from, to string) string {
-	t.Helper()
-	cmd := exec.Command(box.Binary(t, "weir"), "--socket", socket, "why", from, to)
-	out, _ := cmd.CombinedOutput()
-	require.Equal(t, 2, cmd.ProcessState.ExitCode(), "%s", out)
-	return string(out)
-}
 
 // The commands of docs/cluster.md, with the results that they must have.
 func TestTheShopOnThreeNodes(t *testing.T) {
@@ -66,7 +55,7 @@ func TestTheShopOnThreeNodes(t *testing.T) {
 	} {
 		require.Contains(t, ask(strings.Fields("why "+question)...), answer)
 	}
-	require.Contains(t, whyOfOneEnd(t, l.Nodes()[0].Socket(), "shop/frontend", "shop/api:http"), "shop/frontend -> shop/api 9000/TCP: unknown\n  egress of shop/frontend: allow")
+	require.Contains(t, weir(t, "--socket", l.Nodes()[0].Socket(), "why", "shop/frontend", "shop/api:http"), "shop/frontend -> shop/api 9000/TCP: allow\n  egress of shop/frontend: allow")
 
 	// A cut ends the traffic between its two nodes. Without its agent, n3 passes and drops
 	// the same packets as before.

@@ -19,7 +19,8 @@ import (
 
 func TestAnAgentStartsWhileOtherSoftwareCreatesAndDeletesLinks(t *testing.T) {
 	env := testutils.Kernel(t)
-	b := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, AgentFlags: []string{"--kube-proxy-replacement=full", "--conntrack-entries=8192"}}, lab.NodeSpecs(2)).Boxes[0]
+	b := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Files: map[string]string{"x.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: x}}"},
+		AgentFlags: []string{"--kube-proxy-replacement=full", "--conntrack-entries=8192"}}, lab.NodeSpecs(2)).Boxes[0]
 	ctx, stop := context.WithCancel(t.Context())
 	var churn errgroup.Group
 	created := 0

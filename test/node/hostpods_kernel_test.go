@@ -41,7 +41,7 @@ func TestN64AHostNetworkPodIsToldAsItsNode(t *testing.T) {
 		{"why x/web x/exporter:metrics", 0, "x/web -> x/exporter 9100/TCP: allow"},
 		{"why x/web x/exporter:nothing", 2, "x/exporter has no TCP port with this name"},
 		{"why x/job x/web:80", 2, "no endpoint of pod x/job on this node: the pod has ended (phase Succeeded)"},
-		{"why x/elsewhere x/web:80", 1, "egress of x/elsewhere: not judged, the pod runs on node other"},
+		{"why x/elsewhere x/web:80", 1, "judged from this node's copy of pods and policies; node other enforces it"},
 		{"why x/nobody x/web:80", 2, "no pod x/nobody on this node"},
 		{"-o json why x/exporter x/web:80", 0, `"hostNetwork": true`},
 		{"endpoint get pod-name:x/exporter", 2, "no endpoint matches pod-name:x/exporter: " + isHost},

@@ -16,7 +16,7 @@ type job struct {
 }
 
 // longest has the packages that start first, so that none of them is left alone at the end.
-var longest = []string{"test/node", "test/cluster", "test/services", "test/l7", "test/encryption", "test/chained", "operator", "test/ops"}
+var longest = []string{"test/node", "test/twin", "test/cluster", "test/services", "test/l7", "test/encryption", "test/chained", "operator", "test/ops"}
 
 // testsPerJob splits a package with more kernel tests into several processes. Within one process
 // they cannot run side by side, because the leak check covers all of it.

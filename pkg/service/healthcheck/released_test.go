@@ -8,7 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/internal/stored/formats"
+	"github.com/weirnet/weir/pkg/testutils/leaks"
 )
+
+func TestMain(m *testing.M) { os.Exit(leaks.Check(m)) }
 
 func TestReleasedAnswersOpenWhole(t *testing.T) {
 	const name = "run/state/outside/health-checks.json"
