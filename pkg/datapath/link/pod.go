@@ -39,7 +39,7 @@ type Pod struct {
 }
 
 // ConfigurePod gives the pod's end its addresses, sets it up and adds the
-// default routes. It may be repeated: what is there already is left alone.
+// routes. It may be repeated: what is there already is left alone.
 // h is a handle in the pod's namespace, and index is that of the pod's end.
 func ConfigurePod(ctx context.Context, h *netlink.Handle, index int, p Pod) error {
 	if err := configurePod(ctx, h, byIndex(index), p); err != nil {
@@ -60,11 +60,27 @@ func configurePod(ctx context.Context, h *netlink.Handle, l netlink.Link, p Pod)
 	if err := h.LinkSetUp(l); err != nil {
 		return fmt.Errorf("set %s up: %w", p.IfName, found(err))
 	}
+	if slices.ContainsFunc(p.Addrs, netip.Addr.Is4) {
+		if err := addGatewayRoute(h, l); err != nil {
+			return err
+		}
+	}
 	for _, r := range defaultRoutes(l, p.Addrs) {
 		r.MTU = p.RouteMTU
 		if err := h.RouteAdd(&r); err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add the default route via %s: %w", r.Gw, err)
 		}
+	}
+	return nil
+}
+
+// addGatewayRoute lets the pod add routes of its own via Gateway4, as VPN clients do. Gateway6 is
+// on every link by itself. CheckPod does not ask for the route, which pods of older versions lack.
+func addGatewayRoute(h *netlink.Handle, l netlink.Link) error {
+	r := netlink.Route{LinkIndex: l.Attrs().Index, Dst: hostNet(Gateway4()), Scope: netlink.SCOPE_LINK}
+	// Appended, because another link of the pod may have the same gateway.
+	if err := h.RouteAppend(&r); err != nil && !errors.Is(err, unix.EEXIST) {
+		return fmt.Errorf("add the route to the gateway %s: %w", Gateway4(), err)
 	}
 	return nil
 }
@@ -84,7 +100,7 @@ func hostNet(a netip.Addr) *net.IPNet {
 	return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
 }
 
-// defaultRoutes are onlink, so that no route to the gateway is needed.
+// defaultRoutes are onlink, so they do not depend on the route to the gateway.
 func defaultRoutes(l netlink.Link, addrs []netip.Addr) []netlink.Route {
 	var out []netlink.Route
 	for _, f := range []struct {
