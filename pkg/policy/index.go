@@ -126,7 +126,7 @@ func (k *known) matches(p types.Peer) bool {
 		whereOnly := k.prefix.IsValid() && !k.world
 		return !whereOnly && p.Labels.Matches(k.labels)
 	}
-	if p.CIDR == nil || !k.prefix.IsValid() || !(k.world || p.CIDR.Pods) {
+	if p.CIDR == nil || !k.prefix.IsValid() || !(k.world || p.CIDR.MatchesInside()) {
 		return false
 	}
 	return blockContains(p.CIDR, k.prefix)

@@ -58,9 +58,9 @@ func (n *Names) Count(p *types.Policy, by int) (touched []netip.Prefix, apart bo
 			if peer.CIDR == nil {
 				continue
 			}
-			block(peer.CIDR.Prefix, peer.CIDR.Pods)
+			block(peer.CIDR.Prefix, peer.CIDR.MatchesInside())
 			for _, e := range peer.CIDR.Except {
-				block(e, peer.CIDR.Pods)
+				block(e, peer.CIDR.MatchesInside())
 			}
 		}
 		if r.Direction != types.Egress {

@@ -56,7 +56,7 @@ func (l *linter) blocks(p part) {
 				l.report(p, BlockOfPods, p.peerPath(r, i), "if you mean only addresses outside the cluster, list the pod prefixes under except",
 					"the ipBlock %s also matches every pod, which it does not in Cilium", c.Prefix)
 			}
-			if who, n := l.inhabitants(c); n > 0 && !c.Pods {
+			if who, n := l.inhabitants(c); n > 0 && !c.MatchesInside() {
 				l.dead[r.Ref.Key()] = true
 				l.report(p, CIDROfPods, p.peerPath(r, i), "select pods by their labels and nodes by entities",
 					"%s contains addresses of the cluster (%s), but a CIDR in this kind of policy matches only addresses outside the cluster", c.Prefix, who)

@@ -86,7 +86,7 @@ func inPeer(a, b types.Peer) bool {
 }
 
 func inBlock(a, b *types.CIDRPeer) bool {
-	if a.Pods != b.Pods || b.Prefix.Bits() > a.Prefix.Bits() || !b.Prefix.Contains(a.Prefix.Addr()) {
+	if a.MatchesInside() != b.MatchesInside() || b.Prefix.Bits() > a.Prefix.Bits() || !b.Prefix.Contains(a.Prefix.Addr()) {
 		return false
 	}
 	return !slices.ContainsFunc(b.Except, func(out netip.Prefix) bool {

@@ -152,7 +152,8 @@ func peerMatches(p types.Peer, e end) bool {
 	case p.Labels != nil:
 		return p.Labels.Matches(e.labels)
 	case p.CIDR != nil:
-		if !e.outside && !p.CIDR.Pods {
+		exactlyLinkLocal := e.addr.IsLinkLocalUnicast() && p.CIDR.Prefix.IsSingleIP()
+		if !e.outside && !p.CIDR.Pods && !exactlyLinkLocal {
 			return false
 		}
 		for _, x := range p.CIDR.Except {

@@ -292,6 +292,12 @@ type CIDRPeer struct {
 	Pods bool
 }
 
+// MatchesInside reports whether the block also matches addresses inside the cluster. A single
+// link-local address always does: no object says whether the node has it, as with NodeLocal DNSCache.
+func (c *CIDRPeer) MatchesInside() bool {
+	return c.Pods || c.Prefix.IsSingleIP() && c.Prefix.Addr().IsLinkLocalUnicast()
+}
+
 // Port selects destination ports.
 type Port struct {
 	Proto types.Proto // ProtoAny matches every protocol, then Port and Name are unset
