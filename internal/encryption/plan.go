@@ -56,8 +56,8 @@ func (s snapshot) lastHandshake(n Node) (last time.Time) {
 	return last
 }
 
-// owners returns the node that gets each address. The object of a replaced machine may stay beside
-// that of its successor, so the one with the last handshake wins, and else the first.
+// owners returns the node that gets each address. The sources give it to one Node, but a node whose
+// object is lost may have it too. The one with the last handshake wins, and else the first.
 func (s snapshot) owners() map[netip.Addr]string {
 	owners := map[netip.Addr]Node{}
 	for _, n := range s.nodes {

@@ -20,7 +20,8 @@ type claims struct {
 
 	nodes    multimap[netip.Addr, string]
 	prefixes multimap[netip.Prefix, string]
-	lengths  map[int]int // how many of the prefixes have each length
+	lengths  map[int]int               // how many of the prefixes have each length
+	silent   map[string]*workload.Node // only these can lose a prefix
 	services multimap[netip.Addr, string]
 	pods     multimap[netip.Addr, *objects.Object] // without ended ones
 	slices   multimap[string, *objects.Object]     // by the key of their Service
@@ -36,7 +37,7 @@ type claims struct {
 func newClaims(o objects.Options) claims {
 	return claims{
 		registry: newRegistry(), options: o,
-		nodes: multimap[netip.Addr, string]{}, prefixes: multimap[netip.Prefix, string]{}, lengths: map[int]int{},
+		nodes: multimap[netip.Addr, string]{}, prefixes: multimap[netip.Prefix, string]{}, lengths: map[int]int{}, silent: map[string]*workload.Node{},
 		services: multimap[netip.Addr, string]{}, pods: multimap[netip.Addr, *objects.Object]{}, slices: multimap[string, *objects.Object]{},
 		podsOn: map[string]map[*objects.Object]bool{}, strays: map[*objects.Object]bool{}, dirty: map[string]bool{},
 	}
@@ -55,7 +56,7 @@ func valueOf[T any](o *objects.Object) *T {
 func (c *claims) replace(id string, old, now *objects.Object) {
 	c.dirty[id] = true
 	a, b := valueOf[workload.Node](old), valueOf[workload.Node](now)
-	if a != nil && b != nil && slices.Equal(a.Addresses, b.Addresses) && slices.Equal(a.PodCIDRs, b.PodCIDRs) {
+	if a != nil && b != nil && slices.Equal(a.Addresses, b.Addresses) && slices.Equal(a.PodCIDRs, b.PodCIDRs) && a.CompareLiveness(b) == 0 {
 		return
 	}
 	if old != nil {
@@ -115,6 +116,9 @@ func (c *claims) indexNode(n *workload.Node, add bool) {
 	if len(n.PodCIDRs) == 0 {
 		return
 	}
+	if delete(c.silent, n.Name); add && !n.SilentSince.IsZero() {
+		c.silent[n.Name] = n
+	}
 	by := -1
 	if add {
 		by = 1
@@ -122,6 +126,11 @@ func (c *claims) indexNode(n *workload.Node, add bool) {
 	for _, p := range n.PodCIDRs {
 		c.prefixes.update(p, n.Name, add)
 		setOrDelete(c.lengths, p.Bits(), c.lengths[p.Bits()]+by)
+		for _, rival := range c.silent {
+			if slices.ContainsFunc(rival.PodCIDRs, p.Overlaps) {
+				c.markNode(rival.Name)
+			}
+		}
 	}
 	for pod := range c.strays {
 		c.markPod(pod)
@@ -159,11 +168,18 @@ func (c *claims) isStray(p *workload.Pod) bool {
 }
 
 // NodeAt implements objects.Claims.
-func (c *claims) NodeAt(a netip.Addr) string {
-	if names := c.nodes[a]; len(names) > 0 {
-		return slices.Min(names)
+func (c *claims) NodeAt(a netip.Addr) string { return c.firstNode(c.nodes[a]) }
+
+func (c *claims) firstNode(names []string) string {
+	if len(names) == 0 {
+		return ""
 	}
-	return ""
+	return slices.MinFunc(names, func(a, b string) int { return objects.CompareNodes(c.listedNode(a), c.listedNode(b)) })
+}
+
+// listedNode returns a node with all that its object lists, or nil.
+func (c *claims) listedNode(name string) *workload.Node {
+	return valueOf[workload.Node](c.owners[kinds.Node+"/"+name])
 }
 
 // PodAt implements objects.Claims.
@@ -196,10 +212,7 @@ func (c *claims) PrefixAt(a netip.Addr) string {
 			names = append(names, c.prefixes[p]...)
 		}
 	}
-	if len(names) == 0 {
-		return ""
-	}
-	return slices.Min(names)
+	return c.firstNode(names)
 }
 
 // HasPrefixes implements objects.Claims.
@@ -207,7 +220,7 @@ func (c *claims) HasPrefixes() bool { return len(c.prefixes) > 0 }
 
 // Node implements objects.Claims.
 func (c *claims) Node(name string) *workload.Node {
-	n := valueOf[workload.Node](c.owners[kinds.Node+"/"+name])
+	n := c.listedNode(name)
 	if n != nil {
 		n, _ = objects.CheckNode(n, objects.Place{}, c)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // WaitsForKeys is the text of a file or object in that state.
@@ -167,4 +169,51 @@ func (s *storedObject) status(path string) source.File {
 		out.Text = s.inForce.err.Error()
 	}
 	return out
+}
+
+// NodeConflicts returns a warning, by place, for each Node that another one has replaced or cut off.
+func (p *Pipeline) NodeConflicts() map[string]health.Warning {
+	w, out := p.workloads, map[string]health.Warning{}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id := range w.problems.byID {
+		if o := w.owners[id]; valueOf[workload.Node](o) != nil {
+			if warning, is := w.nodeConflict(o); is {
+				warning.Subject = "Node " + valueOf[workload.Node](o).Name
+				out[fmt.Sprint(o.Path(), ":", o.Line)] = warning
+			}
+		}
+	}
+	return out
+}
+
+func (w *workloads) nodeConflict(o *objects.Object) (health.Warning, bool) {
+	n := valueOf[workload.Node](o)
+	stale := func(heir string, what any) health.Warning {
+		remove := "remove the Node from " + o.File
+		if o.File == "" {
+			remove = Kubectl("delete", o.Path())
+		}
+		return health.Warning{Text: fmt.Sprintf("Node %s seems to be left over: its kubelet has stopped reporting, and %s now belongs to node %s", n.Name, what, heir),
+			Next: "if its machine is gone or has another name: " + remove}
+	}
+	for i, a := range n.Addresses {
+		owner := w.listedNode(w.NodeAt(a))
+		firstOfFamily := i == slices.IndexFunc(n.Addresses, func(b netip.Addr) bool { return a.Is4() == b.Is4() })
+		switch {
+		case owner.Name == n.Name || slices.Contains(n.External, a): // nodes behind a NAT share an external address
+		case owner.CompareLiveness(n) < 0:
+			return stale(owner.Name, a), true
+		case firstOfFamily && len(n.PodCIDRs) > 0:
+			return health.Warning{Breaks: health.BreaksPods,
+				Text: fmt.Sprintf("the Nodes %s and %s both have the address %s; it counts for %[1]s, so the pods of %[2]s may be cut off", owner.Name, n.Name, a),
+				Next: "delete the Node whose machine is gone, or correct status.addresses of one of them"}, true
+		}
+	}
+	for _, p := range n.PodCIDRs {
+		if heir := objects.PrefixHeir(n, p, w); heir != "" {
+			return stale(heir, p), true
+		}
+	}
+	return health.Warning{}, false
 }

@@ -26,14 +26,14 @@ func (o *Object) Place() Place { return Place{o.Path(), int(o.Line)} }
 // An object loses the addresses that it cannot own. Otherwise its author could give its labels, or
 // the rights of a node, to somebody else.
 type Claims interface {
-	// NodeAt returns the first Node by name that lists the address.
+	// NodeAt returns the first Node by CompareNodes that lists the address.
 	NodeAt(a netip.Addr) string
 	// PodAt returns the first Pod by its place that has the address as its own.
 	PodAt(a netip.Addr) string
 	// ServiceAt returns the last Service by name with this cluster IP or load balancer, or that of
 	// the API server for its endpoints. External IPs do not count, because any author may choose them.
 	ServiceAt(a netip.Addr) string
-	// PrefixAt returns the first Node by name with a pod prefix that contains the address.
+	// PrefixAt returns the first Node by CompareNodes with a pod prefix that contains the address.
 	PrefixAt(a netip.Addr) string
 	// HasPrefixes reports whether pods are expected to stay in the prefixes of their nodes.
 	HasPrefixes() bool
@@ -58,20 +58,50 @@ func ownAddresses(list []netip.Addr, at Place, field, owner, object string, refu
 	return own, problems
 }
 
-// CheckNode removes the addresses of earlier Nodes, and those that no host can have.
+// CheckNode removes the addresses of earlier Nodes, and those that no host can have. A silent Node
+// also loses the prefixes that a live one has, so that its former pods give their labels to no new ones.
 func CheckNode(n *workload.Node, at Place, c Claims) (*workload.Node, []source.Problem) {
 	own, problems := ownAddresses(n.Addresses, at, "status.addresses", "node", "Node "+n.Name, func(a netip.Addr) string {
 		why := workload.NoHostAddress(a)
 		if first := c.NodeAt(a); why == "" && first != n.Name {
+			if c.Node(first).CompareLiveness(n) < 0 {
+				return "is an address of node " + first + ", whose kubelet has reported more recently,"
+			}
 			return "is an address of node " + first
 		}
 		return why
 	})
+	var prefixes []netip.Prefix
+	for _, p := range n.PodCIDRs {
+		if heir := PrefixHeir(n, p, c); heir == "" {
+			prefixes = append(prefixes, p)
+		} else {
+			problems = append(problems, source.Problem{File: at.File, Line: at.Line, Field: "spec.podCIDRs", Warning: true, NotTaken: true,
+				Text: fmt.Sprintf("%s belongs to node %s, whose kubelet has reported more recently, and is ignored; correct the field (Node %s)", p, heir, n.Name)})
+		}
+	}
 	if len(problems) > 0 {
 		n = new(*n)
-		n.Addresses = own
+		n.Addresses, n.PodCIDRs = own, prefixes
 	}
 	return n, problems
+}
+
+// PrefixHeir returns the node that has taken a whole prefix of a silent node over; empty: none.
+// The agent's own node keeps its prefixes, because its pods have addresses from them.
+func PrefixHeir(n *workload.Node, p netip.Prefix, c Claims) string {
+	if n.SilentSince.IsZero() || n.Local {
+		return ""
+	}
+	name := c.PrefixAt(p.Addr())
+	if name == "" || name == n.Name {
+		return ""
+	}
+	covers := func(q netip.Prefix) bool { return q.Bits() <= p.Bits() && q.Contains(p.Addr()) }
+	if heir := c.Node(name); heir.CompareLiveness(n) < 0 && slices.ContainsFunc(heir.PodCIDRs, covers) {
+		return name
+	}
+	return ""
 }
 
 // CheckSlice removes the addresses that no host can have.

@@ -49,6 +49,13 @@ func (t native) addRules(c *Cluster, r *ruleset.Rules) {
 			r.Owners = append(r.Owners, ruleset.Owner{Prefix: p.Prefix, IfIndex: n.IfIndex, MAC: mac})
 		}
 	}
+	for _, n := range c.nodes {
+		for _, p := range n.Paths { // nobody may send for a replaced node, whose pods may still have identities
+			if len(n.Addresses) == 0 && !n.SilentSince.IsZero() && (p.State == Routed || p.State == Unreachable) {
+				r.Guarded = append(r.Guarded, p.Prefix)
+			}
+		}
+	}
 	c.addSenders(r)
 }
 

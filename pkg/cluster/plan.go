@@ -90,6 +90,7 @@ func paths(nodes []Node) (out []*Path) {
 func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 	nodes, own, transport := make([]Node, len(rows)), ownAddresses(rows), s.transport()
 	var routed, fresh []*Path
+	rowOf := map[*Path]*workload.Node{}
 	for i, row := range rows {
 		nodes[i] = Node{row, make([]Path, len(row.PodCIDRs))}
 		for j, prefix := range row.PodCIDRs {
@@ -103,6 +104,7 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 			if p.State, p.Problem = s.admit(row, prefix, rivals, k); !p.OfPods() {
 				continue
 			}
+			rowOf[p] = row
 			if *p = way; hasRoute {
 				routed = append(routed, p)
 			} else {
@@ -110,8 +112,11 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 			}
 		}
 	}
+	// Of overlapping prefixes, that of a live node wins, and then the one that has its route already.
+	candidates := slices.Concat(routed, fresh)
+	slices.SortStableFunc(candidates, func(a, b *Path) int { return rowOf[a].CompareLiveness(rowOf[b]) })
 	var taken []*Path
-	for _, p := range append(routed, fresh...) {
+	for _, p := range candidates {
 		if i := slices.IndexFunc(taken, func(o *Path) bool { return o.Prefix.Overlaps(p.Prefix) }); i >= 0 {
 			*p = Path{Prefix: p.Prefix, node: p.node, State: Overlapping, Problem: fmt.Sprintf("it overlaps with %s of node %s", taken[i].Prefix, taken[i].node)}
 			continue

@@ -3,6 +3,7 @@ package cluster
 import (
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -73,4 +74,22 @@ func TestAWrongNodeCannotTakeTheRouteOfAnother(t *testing.T) {
 		require.Equal(t, Direct, c.nodes[1].Paths[0].State, what)
 		require.Contains(t, c.rules().Guarded, victim.PodCIDRs[0], what)
 	}
+}
+
+func TestASilentNodeLosesItsRouteToALiveOneAndStaysGuarded(t *testing.T) {
+	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
+	s := Settings{MultiNode: true, DirectRoutes: true, StrictSources: true, Pools: []netip.Prefix{prefix("10.0.1.0/24")}}
+	dead := row("a", "192.0.2.2", "10.0.2.0/23")
+	dead.SilentSince = time.Unix(1, 0)
+	k := surroundings{
+		addresses: []device.Address{{Device: device.Device{Name: "eth0", Index: 2, Ethernet: true}, Addr: addr("192.0.2.1"), Network: prefix("192.0.2.0/24")}},
+		ours:      map[netip.Prefix]route.Hop{dead.PodCIDRs[0]: {Via: dead.Addresses[0]}},
+	}
+	require.Equal(t, Direct, s.plan([]*workload.Node{dead}, k)[0].Paths[0].State, "without a rival it keeps its route")
+	nodes := s.plan([]*workload.Node{dead, row("b", "192.0.2.3", "10.0.3.0/24")}, k)
+	require.Equal(t, []State{Overlapping, Direct}, []State{nodes[0].Paths[0].State, nodes[1].Paths[0].State})
+
+	dead.Addresses = nil
+	c := Cluster{cfg: s, kernel: k, nodes: s.plan([]*workload.Node{dead}, k)}
+	require.Contains(t, c.rules().Guarded, dead.PodCIDRs[0])
 }

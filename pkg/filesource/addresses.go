@@ -14,7 +14,7 @@ import (
 // claims implements objects.Claims for a whole snapshot.
 type claims struct {
 	nodes                    map[string]*workload.Node
-	withPrefixes             []string // names of nodes, sorted
+	withPrefixes             []string // names of nodes, by objects.CompareNodes
 	nodeAt, podAt, serviceAt map[netip.Addr]string
 }
 
@@ -35,8 +35,9 @@ func (c claims) PrefixAt(a netip.Addr) string {
 func (s *Snapshot) dropForeign(r *collector, o Options) (problems []source.Problem) {
 	c := claims{nodes: s.Nodes, nodeAt: map[netip.Addr]string{}, podAt: map[netip.Addr]string{}, serviceAt: map[netip.Addr]string{}}
 	var more []source.Problem
-	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
-		for _, a := range s.Nodes[name].Addresses {
+	for _, n := range slices.SortedFunc(maps.Values(s.Nodes), objects.CompareNodes) {
+		name := n.Name
+		for _, a := range n.Addresses {
 			c.nodeAt[a] = cmp.Or(c.nodeAt[a], name)
 		}
 		s.Nodes[name], more = objects.CheckNode(s.Nodes[name], objects.Place(s.nodePlaces[name]), c)

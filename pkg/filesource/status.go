@@ -142,7 +142,12 @@ func (s *Source) tell() {
 	for _, place := range slices.Sorted(maps.Keys(ofPods)) {
 		foreign = append(foreign, health.Warning{Subject: place, Breaks: health.BreaksPods, Text: objects.Summary(ofPods[place]), Next: "correct the Pod object; for details: " + s.inspect("validate", ofPods[place][0].File)})
 	}
+	conflicts := pipeline.NodeConflicts()
 	for _, place := range slices.Sorted(maps.Keys(notTaken)) {
+		if w, is := conflicts[place]; is {
+			refused = append(refused, w)
+			continue
+		}
 		refused = append(refused, health.Warning{Subject: place, Text: objects.Summary(notTaken[place]), Next: "correct the object; for details: " + s.inspect("validate", notTaken[place][0].File)})
 	}
 	for _, p := range unknownKinds(skippedIn(s.entries(s.folders, nil))) {

@@ -64,3 +64,12 @@ func TestAHugeUnknownFieldIsRefusedBeforeItBecomesATree(t *testing.T) {
 	_, err := dialects.FromJSON([]byte(text), "f")
 	require.ErrorContains(t, err, "has more than 200000 values")
 }
+
+func TestANodeKeepsItsConditionOnlyWhileItIsSilent(t *testing.T) {
+	node := func(status string) string {
+		return trimmed(t, "Node", `{"metadata":{"name":"a"},"status":{"conditions":[{"type":"Ready","status":"`+status+
+			`","lastHeartbeatTime":"2020-01-01T00:00:00Z","lastTransitionTime":"2021-01-01T00:00:00Z"}]}}`)
+	}
+	require.NotContains(t, node("True")+node("False"), "conditions")
+	require.Contains(t, node("Unknown"), `"status":"Unknown","lastHeartbeatTime":null,"lastTransitionTime":"2021-01-01T00:00:00Z"`)
+}

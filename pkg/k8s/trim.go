@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -25,7 +26,11 @@ func trim(object runtime.Object) {
 		if slices.ContainsFunc(v.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint }) {
 			spec.Taints = []corev1.Taint{{Key: workload.ScaleDownTaint}}
 		}
-		*v = corev1.Node{ObjectMeta: trimMeta(&v.ObjectMeta), Spec: spec, Status: corev1.NodeStatus{Addresses: v.Status.Addresses}}
+		status := corev1.NodeStatus{Addresses: v.Status.Addresses}
+		if since := objects.SilentSince(v); !since.IsZero() {
+			status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown, LastTransitionTime: metav1.NewTime(since)}}
+		}
+		*v = corev1.Node{ObjectMeta: trimMeta(&v.ObjectMeta), Spec: spec, Status: status}
 	case *corev1.Pod:
 		ready := corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse}
 		if i := slices.IndexFunc(v.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady }); i >= 0 {

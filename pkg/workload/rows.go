@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -90,14 +91,24 @@ type Namespace struct {
 
 // Node is a row of the table "nodes".
 type Node struct {
-	Name      string
-	Labels    map[string]string
-	Addresses []netip.Addr
-	PodCIDRs  []netip.Prefix // of its pods, without host bits
-	Local     bool           // the node that this agent runs on
-	APIServer bool           // the row is not a node but the API servers of the cluster
-	Draining  bool           // it is being deleted or scaled down, so load balancers should avoid it
-	External  []netip.Addr   // those of Addresses that are only an ExternalIP
+	Name        string
+	Labels      map[string]string
+	Addresses   []netip.Addr
+	PodCIDRs    []netip.Prefix // of its pods, without host bits
+	Local       bool           // the node that this agent runs on
+	APIServer   bool           // the row is not a node but the API servers of the cluster
+	Draining    bool           // it is being deleted or scaled down, so load balancers should avoid it
+	External    []netip.Addr   // those of Addresses that are only an ExternalIP
+	SilentSince time.Time      // when its condition Ready became Unknown; zero: its kubelet reports, or it has none
+}
+
+// CompareLiveness is negative if the kubelet of n has reported more recently than that of other. The
+// times matter when an outage of the control plane makes all nodes silent.
+func (n *Node) CompareLiveness(other *Node) int {
+	if n.SilentSince.IsZero() || other.SilentSince.IsZero() {
+		return n.SilentSince.Compare(other.SilentSince)
+	}
+	return other.SilentSince.Compare(n.SilentSince)
 }
 
 // ScaleDownTaint is the key of the taint by which the cluster autoscaler announces the removal of a node.
