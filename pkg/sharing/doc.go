@@ -21,8 +21,9 @@
 //   - An entry is ignored if it has the address of a node, or one in the prefix of another
 //     node than its own. So is a set with a reserved label.
 //   - A node does not publish the addresses of its former prefixes.
-//   - A new endpoint waits a few seconds until it is published. It cannot start without the store if neither
-//     the mirror nor this node knows its set, or if the store may have other labels for its address.
+//   - A new endpoint waits a few seconds until it is published. If the store takes no write, it starts
+//     unpublished, and a new set gets a provisional number. It cannot start if the store may have other
+//     labels for its address, nor with a new set before the store was read once.
 //   - One goroutine claims and releases, and another publishes. Each repeats a write until it succeeds.
 //     After a start or a loss the claims come first; otherwise a pod is published while its claim runs.
 //   - An agent that starts with another store, or with none, removes its endpoints from the former one.

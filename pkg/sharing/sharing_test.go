@@ -485,3 +485,48 @@ func TestAFailedRenumberingIsRepeatedAlsoWhenTheNumbersAgree(t *testing.T) {
 		require.Equal(t, 2, calls)
 	})
 }
+
+func TestANewPodStartsAlthoughTheStoreTakesNoWrite(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(nil, nil)
+		n.label("former")
+		pass(time.Second)
+		row := endpoint.Row{State: regeneration.StateWaitingForIdentity}
+		row.Labels = set("new")
+		n.do(func() {
+			n.rows, n.forged, n.full = []*endpoint.Row{new(row)}, store.SetName(row.Labels), errors.New(`failed calling webhook "engine"`)
+		})
+		n.wakeWriters()
+		got, err := n.Identities().Acquire(t.Context(), row.Labels)
+		require.NoError(t, err)
+		require.False(t, store.Shareable(got.ID))
+		require.Contains(t, n.cfg.Warnings.List()[0].Next, "admission webhook")
+
+		startAt := func(address string) error {
+			row.IPv4, row.Layout = netip.MustParseAddr(address), &plan.Layout{}
+			return n.AwaitPublished(t.Context(), func() *endpoint.Row { return &row })
+		}
+		require.ErrorContains(t, startAt("10.9.0.1"), "still has other labels")
+		require.NoError(t, startAt("10.9.0.2"))
+	})
+}
+
+func TestANewSetWaitsForAStoreThatIsSlowOrWasNeverRead(t *testing.T) {
+	for _, prepare := range []func(*node){
+		func(n *node) { n.setAway(errors.New("away")) },
+		func(n *node) { n.Replace(nil, nil); n.do(func() { n.slow = 5 * time.Second }) },
+	} {
+		run(t, func(t *testing.T, n *node) {
+			row := &endpoint.Row{State: regeneration.StateWaitingForIdentity}
+			row.Labels = set("new")
+			pass(time.Second)
+			prepare(n)
+			n.guard.Lock()
+			n.rows = []*endpoint.Row{row}
+			n.guard.Unlock()
+			n.wakeWriters()
+			_, err := n.Identities().Acquire(t.Context(), row.Labels)
+			require.ErrorContains(t, err, "has not given them a number")
+		})
+	}
+}

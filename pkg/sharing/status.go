@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirnet/weir/pkg/health"
@@ -62,16 +63,32 @@ func (s *Sharing) warn() {
 			s.cfg.Warnings.Clear(w.Code, "")
 		}
 	}
-	away := now.Problem != nil
+	away, newPods := now.Problem != nil, "other nodes may not know new pods"
+	if !s.wasListed() {
+		newPods = "pods with new labels cannot start"
+	}
 	set(away, health.Warning{Code: codeAway, Since: now.Since, Breaks: health.BreaksPods, Next: "check the store, and the agent's settings for it",
-		Text: fmt.Sprintf("%s has not answered for %s (%v): traffic goes on, but pods of other nodes may be out of date, and pods with new labels cannot start",
-			now.Name, time.Since(now.Since).Round(time.Second), now.Problem)})
-	set(!away && failure != nil, health.Warning{Code: codeWrites, Breaks: health.BreaksPods, Next: "check the store's free space, and the rights of this node",
+		Text: fmt.Sprintf("%s has not answered for %s (%v): traffic goes on, but pods of other nodes may be out of date, and %s",
+			now.Name, time.Since(now.Since).Round(time.Second), now.Problem, newPods)})
+	set(!away && failure != nil, health.Warning{Code: codeWrites, Breaks: health.BreaksPods, Next: adviceFor(failure),
 		Text: fmt.Sprintf("%s refuses the writes of this node, so other nodes may not know %s: %v", now.Name, spell.Count(now.Unpublished, "pod"), failure)})
 	set(!lostAt.IsZero() || recent, health.Warning{Code: codeLost, Next: "wait 30 seconds; the agent's log has the cause",
 		Text: now.Name + " has lost entries, and the nodes write them again; the former ones stay in force meanwhile"})
 	set(misplaced+now.Damaged > 0, health.Warning{Code: codeIgnored, Breaks: health.BreaksPods, Next: "compare the nodes' pools with weir node list, and the versions of their agents",
 		Text: fmt.Sprintf("entries of %s are ignored: %d cannot be read, %d have an address of another node or of none%s", now.Name, now.Damaged, misplaced, example)})
+}
+
+// adviceFor returns the next step after a refused write. The API server names admission only in its message.
+func adviceFor(failure error) string {
+	switch text := fmt.Sprint(failure); {
+	case strings.Contains(text, "webhook"):
+		return "repair the admission webhook that the error names, or exempt the API group weir.net from it: kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations"
+	case strings.Contains(text, "AdmissionPolicy"):
+		return "look at the admission policy that the error names: kubectl get validatingadmissionpolicies"
+	case errors.Is(failure, store.ErrFull):
+		return "check that weir-operator collects unused identities; weir identity list shows labels with many values"
+	}
+	return "check the store's free space, and the rights of this node"
 }
 
 // misplaced counts the entries that are ignored because of their addresses, and names the first. It leaves

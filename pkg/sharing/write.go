@@ -36,6 +36,10 @@ func (s *Sharing) Identities() Identities { return Identities{s.cfg.Identities, 
 // Acquire waits for the shared number of a set that is new to the cluster and to this node. An
 // endpoint must have the set, so that RunWrites claims it. If that endpoint already carries
 // traffic, the set gets a provisional number after the wait, so that the former labels end.
+//
+// A new endpoint gets one when the claim has failed, because the store may need that very pod: an
+// admission webhook. But the store must have been read once, or AwaitPublished could not know
+// whether it has other labels for the pod's address.
 func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identity.Identity, error) {
 	s, limit := i.s, time.After(2*time.Second) // the endpoint then shows the reason, and asks again with its newest labels
 	for {
@@ -51,11 +55,12 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-limit:
-			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool { return r.State.Alive() && exposed(r) && r.Labels.Equal(set) }) {
+			status := s.cfg.Store.Status()
+			refused := s.wasListed() && cmp.Or(status.Problem, failure) != nil
+			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool { return r.State.Alive() && (exposed(r) || refused) && r.Labels.Equal(set) }) {
 				defer wait.Signal(s.compare)
 				return i.Cache.Acquire(ctx, set)
 			}
-			status := s.cfg.Store.Status()
 			return nil, fmt.Errorf("the labels are new to the cluster, and %s has not given them a number: %w", status.Name, cmp.Or(status.Problem, failure, context.DeadlineExceeded))
 		}
 	}
@@ -152,12 +157,14 @@ func (s *Sharing) claimAndRelease(ctx context.Context, rows []*endpoint.Row) err
 func (s *Sharing) beginning() bool { return s.written == nil || !s.lostAt.IsZero() }
 
 // away reports whether the mirror does not follow the store.
-func (s *Sharing) away() bool {
+func (s *Sharing) away() bool { return !s.wasListed() || s.cfg.Store.Status().Problem != nil }
+
+func (s *Sharing) wasListed() bool {
 	select {
 	case <-s.listed:
-		return s.cfg.Store.Status().Problem != nil
-	default:
 		return true
+	default:
+		return false
 	}
 }
 

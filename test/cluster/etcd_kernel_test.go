@@ -158,14 +158,7 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 		newLabelsAreRefused(t, c)
 	}
 	twin := n1.Add(lab.Pod{Namespace: "t", Name: "twin"}) // its labels have a number
-	waiting, err := n1.PreparePod(lab.Pod{Namespace: "t", Name: "new"})
-	require.NoError(t, err)
-	if long() {
-		err := n1.Attach(t.Context(), waiting)
-		require.ErrorContains(t, err, "identity")
-		t.Log(err)
-		require.NoError(t, n1.Detach(t.Context(), waiting))
-	}
+	n1.Add(lab.Pod{Namespace: "t", Name: "new"})          // with a provisional one
 	n1.Eventually("n1 has saved the named port that its policy needs", func() bool {
 		saved, _ := os.ReadFile(filepath.Join(n1.Dir(), "run", "state", "remote-pods.json"))
 		return strings.Contains(string(saved), "t/server")
@@ -190,7 +183,6 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 		awaitWarning(t, n2, name+" has lost entries")
 	}
 	require.NoError(t, errors.Join(box.WaitReady(n1.Socket()), box.WaitReady(n3.Socket())))
-	require.NoError(t, n1.Attach(t.Context(), waiting))
 	after := awaitNumbers(t, c, "client", "foe", "new", "server")
 	require.Subset(t, after, before, "T7: the numbers come back")
 	n3.Eventually("n3 knows the twin", func() bool {

@@ -55,23 +55,12 @@ func (s *site) storeIsAway() {
 	twin := s.add(s.n1, "twin", "server") // n1 has never claimed these labels
 	s.n1.Serve(twin.Netns, tcp80)
 	s.reaches(s.client, twin)
-	s.n1.Write("new.yaml", sharedPod("new", "new"))
-	s.n1.Settle()
-	waiting, err := s.n1.PreparePod(lab.Pod{Namespace: "t", Name: "new"})
-	require.NoError(s.t, err)
-	if long() { // the ADD waits for a minute
-		err := s.n1.Attach(s.t.Context(), waiting)
-		require.ErrorContains(s.t, err, "identity")
-		s.t.Log(err)
-		require.NoError(s.t, s.n1.Detach(s.t.Context(), waiting))
-	}
+	waiting := s.add(s.n1, "new", "new") // for a shared number; it starts with a provisional one
 	stay(10 * time.Minute)
 	s.startStore()
 	s.converge("the store's return")
 	s.reaches(s.near, twin)
 
-	require.NoError(s.t, s.n1.Attach(s.t.Context(), waiting))
-	s.apps[waiting] = "new"
 	s.reaches(waiting, s.server)
 	s.alsoDeny("new")
 	s.InForce(2)
