@@ -51,21 +51,22 @@ type prefixes interface {
 
 // Sources are what the metrics are read from. All but Store, Backups and Encryption are required.
 type Sources struct {
-	Packets     packets
-	Connections connections
-	Endpoints   endpoints
-	Policies    policies
-	Identities  identities
-	Prefixes    prefixes
-	Warnings    *health.Registry
-	Pools       func() []ipam.PoolStatus
-	UnknownEnds func() (pushedOut, unwatched uint64)
-	Exported    func() (written, lost uint64)
-	Repairs     func() map[string]uint64 // by the kind of object
-	Store       func() sharing.Status    // nil: there is no shared store
-	Probes      func() []nodehealth.Probe
-	Backups     func() backupmap.Usage
-	Encryption  func() *encryption.Status
+	Packets        packets
+	Connections    connections
+	Endpoints      endpoints
+	Policies       policies
+	Identities     identities
+	Prefixes       prefixes
+	Warnings       *health.Registry
+	Pools          func() []ipam.PoolStatus
+	UnknownEnds    func() (pushedOut, unwatched uint64)
+	Exported       func() (written, lost uint64)
+	Repairs        func() map[string]uint64 // by the kind of object
+	MissedServices func() uint64            // may be nil
+	Store          func() sharing.Status    // nil: there is no shared store
+	Probes         func() []nodehealth.Probe
+	Backups        func() backupmap.Usage
+	Encryption     func() *encryption.Status
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -81,6 +82,7 @@ var (
 	policyCount    = desc("policies", "Policies in force.")
 	policyRevision = desc("policy_revision", "Number of the newest change of policy.")
 	nameSelectors  = desc("fqdn_selectors", "Different names and patterns in the toFQDNs rules in force.")
+	missedServices = desc("service_missed_changes_total", "Services that differed from a plan made afresh, and were repaired.")
 	repairs        = desc("drift_repairs_total", "Changes by other programs that the agent reverted, by the kind of object.", "object")
 	identityCount  = desc("identities", "Identities in use, without the reserved ones.")
 	prefixCount    = desc("ipcache_prefixes", "Prefixes whose identity the kernel knows.")
@@ -118,7 +120,7 @@ type collector struct{ from Sources }
 // Describe sends the metrics of the agent.
 func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates, nameSelectors, repairs,
+		forwardPackets, forwardBytes, dropPackets, dropBytes, lostEvents, conntrack, endpointStates, nameSelectors, repairs, missedServices,
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
 		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched, unprotected, lostOpen, nodeProbes,
 		storeConnected, storeEndpoints, storeIdentities, storeLosses, storeMended, storeShared, storeBehind,
@@ -170,6 +172,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	gauge(to, policyCount, len(all))
 	gauge(to, policyRevision, revision)
 	gauge(to, nameSelectors, len(policytypes.NameSelectors(all)))
+	if c.from.MissedServices != nil {
+		counter(to, missedServices, c.from.MissedServices())
+	}
 	for object, count := range c.from.Repairs() {
 		counter(to, repairs, count, object)
 	}

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint"
@@ -83,6 +84,7 @@ type Balancer struct {
 	mu     sync.Mutex    // guards the maps and ranges
 	ranges []netip.Prefix
 	plans  plans
+	missed atomic.Uint64 // see Missed
 
 	discovered []netip.Prefix // ranges of the API server; guarded by mu
 }
@@ -144,6 +146,8 @@ func (b *Balancer) Run(ctx context.Context) error {
 	defer in.close()
 	resyncs := time.NewTicker(resync)
 	defer resyncs.Stop()
+	replans := time.NewTicker(replanEvery)
+	defer replans.Stop()
 	var sweepDue, retryDue <-chan time.Time
 	var sweepAgain bool // there were writes after the sweep was planned
 	for r := (round{whole: true, endpoints: true, exposed: true}); ; {
@@ -173,6 +177,8 @@ func (b *Balancer) Run(ctx context.Context) error {
 			r.whole = true
 		case <-resyncs.C:
 			r.exposed = true
+		case <-replans.C:
+			r = round{afresh: true, whole: true, endpoints: true}
 		case <-b.kick:
 			r.endpoints = true
 		case <-b.cfg.AddressesChanged:
@@ -186,6 +192,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 // round says what to do beside following the tables.
 type round struct {
 	whole     bool // compare all Services with the kernel
+	afresh    bool // replace the planner; needs whole
 	sweep     bool // delete former backends first
 	endpoints bool // read them
 	exposed   bool // call Config.Exposed
@@ -199,12 +206,17 @@ func (b *Balancer) run(in *input, r round) (wrote, finished bool) {
 	if len(b.ranges) > 0 {
 		ranges = slices.Concat(b.ranges, b.discovered)
 	}
-	in.planner.Configure(b.cfg.Addresses(), ranges)
+	addresses := b.cfg.Addresses()
+	in.planner.Configure(addresses, ranges)
 	ownNode := in.gather(r.endpoints)
-	if r.whole {
+	if r.whole && !r.afresh {
 		in.planner.Invalidate()
 	}
 	changes := in.planner.Update()
+	if r.afresh {
+		in.replacePlanner(addresses, ranges)
+		changes = b.compare(changes, in.planner.Update())
+	}
 	slices.SortFunc(changes, func(x, y loadbalancer.Change) int { // so a full map lacks the same Services on all nodes
 		return loadbalancer.Compare(cmp.Or(x.New, x.Old), cmp.Or(y.New, y.Old))
 	})

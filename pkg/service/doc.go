@@ -16,6 +16,7 @@
 //
 // A pod of this node is a backend only while it has an endpoint with a policy in force. A
 // frontend that cannot be written stays as it was, causes a warning, and is tried again.
+// Every ten minutes the planner is made afresh from the tables, which repairs and counts a missed change.
 //
 // # After a restart
 //

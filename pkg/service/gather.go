@@ -34,11 +34,15 @@ type input struct {
 	localKeys map[string]bool // of the Pod objects that the endpoints may have
 }
 
-func newInput(cfg *Config) (*input, error) {
-	in := &input{cfg: cfg, planner: loadbalancer.NewPlanner(loadbalancer.Cluster{
+func newPlanner(cfg *Config) *loadbalancer.Planner {
+	return loadbalancer.NewPlanner(loadbalancer.Cluster{
 		Node: cfg.Node, Pools: cfg.Pools, Full: cfg.Outside != nil, Tunnel: cfg.Tunnel, Owns: cfg.Kernel.Owns, Permit: cfg.Permit,
 		Announce: cfg.Announce != nil, EncryptionPort: cfg.EncryptionPort,
-	})}
+	})
+}
+
+func newInput(cfg *Config) (*input, error) {
+	in := &input{cfg: cfg, planner: newPlanner(cfg)}
 	t := cfg.Tables
 	txn := t.DB.WriteTxn(t.Services, t.Pods, t.Nodes)
 	defer txn.Commit()

@@ -28,6 +28,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
+	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
@@ -84,6 +85,7 @@ type counted struct {
 	Leases     *ipam.PodLeases
 	Exporter   *export.Exporter
 	Keeper     *upkeep.Keeper
+	Balancer   *service.Balancer
 	Calls      *metrics.Calls
 	Sharing    *sharing.Sharing
 	Prober     *nodehealth.Prober
@@ -96,7 +98,7 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Identities: m.Identities, Prefixes: m.Addresses, Warnings: m.Warnings,
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
 		ConntrackSize: max(m.Maps.CT4.Map().MaxEntries(), m.Maps.CT6.Map().MaxEntries()), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
-		Repairs: m.Keeper.Repairs, Probes: m.Prober.Probes, Backups: m.Maps.Backups.Usage, Encryption: m.Encryption.Status,
+		Repairs: m.Keeper.Repairs, MissedServices: m.Balancer.Missed, Probes: m.Prober.Probes, Backups: m.Maps.Backups.Usage, Encryption: m.Encryption.Status,
 	}}
 	if m.Sharing != nil {
 		s.From.Store = m.Sharing.Status
