@@ -72,7 +72,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot, Parallel: c.Parallel, RouteTable: c.RouteTable, IPv4: ipv4, IPv6: ipv6,
 			Labels: c.identity, Cluster: c.ClusterName, Namespace: c.PodNamespace, TCX: c.TCX, PurgeHost: c.host.Mode.Purger(root), Chained: c.chained,
 		}.Module(),
-		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang, Forwarded: c.cluster.NodePorts}.Module(),
+		hostcell.Config{Settings: c.host, Root: root, StateDir: c.StateDir, Clang: c.Clang, Forwarded: c.cluster.NodePorts, Restored: c.kubernetes.hostPolicy}.Module(),
 		servicecell.Config{
 			Pools:     c.cluster.Pools,
 			Tunnel:    c.host.TunnelPort,

@@ -104,7 +104,7 @@ func removeDir(dir string) error {
 func (c *Config) durable() []string {
 	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgrade.BackupDir, encryption.Dir)
 	var found []string
-	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, ipam.HistoryFileName} {
+	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, "host-policy-boot.json", ipam.HistoryFileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside
 		found = append(found, files...)
 	}

@@ -1,11 +1,15 @@
 package cmd
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/weirnet/weir/internal/linux"
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/netfilter"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 )
@@ -40,4 +44,12 @@ func (c *Config) passHostPolicy() error {
 	}
 	c.kubernetes.access.Dial, c.store.etcd.Dial = netfilter.Dial, netfilter.Dial
 	return nil
+}
+
+// restoreHostPolicy closes a rebooted node before the agent waits for its API server.
+func (c *Config) restoreHostPolicy(ctx context.Context, root bpf.Root, log *slog.Logger) {
+	if c.host.Mode.On() && c.kubernetes.on() && linux.HasNetfilterPrograms() {
+		programs := hostpolicy.Programs{Root: root, StateDir: c.StateDir, Clang: c.Clang, Log: log, Forwarded: c.cluster.NodePorts}
+		c.kubernetes.hostPolicy = hostpolicy.Restore(ctx, c.host, programs)
+	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
+	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -27,6 +28,8 @@ type kubernetes struct {
 	healthAt       netip.AddrPort // parsed from healthAddr
 	client         *k8s.Client    // set by connect
 	prefixes       []netip.Prefix // of the Node, if they are the pools
+
+	hostPolicy *hostpolicy.Restored // set by restoreHostPolicy
 }
 
 func (k *kubernetes) flags(fs *pflag.FlagSet) {

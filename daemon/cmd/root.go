@@ -179,6 +179,7 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer cancel()
+	cfg.restoreHostPolicy(ctx, held.root, log)
 	stopProbes, err := cfg.serveProbes()
 	if err != nil {
 		return err

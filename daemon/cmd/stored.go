@@ -35,6 +35,7 @@ func (c *Config) checkVersions() error {
 		{c.DataDir, "changed-settings.json", 1},
 		{c.DataDir, "encryption/peers.json", 1},
 		{c.DataDir, "encryption/private-keys.json", 1},
+		{c.DataDir, "host-policy-boot.json", 1},
 		{c.DataDir, "host-policy.json", 1},
 		{c.DataDir, "identities.json", 1},
 		{c.DataDir, "policies.copy/index.json", 1},

@@ -25,6 +25,8 @@
 // directory holds the end of the grace, and the node's last labels, which count while its Node
 // object is missing. If that file is damaged, or the kernel enforces already, the grace is over.
 // After a reboot, the TCP connections that the policy denies are reset once the programs run.
+// An agent that must wait for an API server first calls Restore, which enforces the snapshot in
+// host-policy-boot.json.
 //
 // # Try it
 //

@@ -23,6 +23,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -79,7 +80,7 @@ type programs interface {
 	Attach(ctx context.Context, tunnelPort uint16) (changed bool, err error)
 }
 
-// Config of an Enforcer. All fields but Addresses, Root and Unsupported are required.
+// Config of an Enforcer. All fields but Addresses, Root, Restored and Unsupported are required.
 type Config struct {
 	Settings
 	Log      *slog.Logger
@@ -93,6 +94,7 @@ type Config struct {
 
 	Addresses *ipcache.IPCache // nil: connections from before a boot's first agent are not judged
 	Root      bpf.Root         // of Programs
+	Restored  *Restored        // nil: the start waits for no source, so nothing is stored for Restore; needs Addresses
 
 	Unsupported bool // the kernel has no netfilter programs; every mode then works like Off
 }
@@ -100,8 +102,9 @@ type Config struct {
 // Enforcer keeps the node's policy in the kernel. It is safe for concurrent use.
 type Enforcer struct {
 	Config
-	again    chan struct{} // Run should try again soon
-	unjudged atomic.Bool   // bootMarker exists
+	again     chan struct{} // Run should try again soon
+	rewritten chan struct{} // the snapshot may be out of date
+	unjudged  atomic.Bool   // bootMarker exists
 
 	mu            sync.Mutex
 	running       bool
@@ -112,6 +115,7 @@ type Enforcer struct {
 	unselected    time.Time // since then no policy selects the node, which still has one; zero: not so
 	attached      bool      // by the last attempt
 	everAttached  bool
+	restored      bool  // the programs of Restore still run
 	failure       error // of the last attempt to write the policy
 }
 
@@ -126,6 +130,9 @@ func New(cfg Config) (*Enforcer, error) {
 	if !e.Mode.On() {
 		_ = os.Remove(e.file()) // if it stays, the next host policy has no grace
 	}
+	if e.Restored == nil {
+		_ = os.Remove(e.snapshotPath()) // nothing would keep it up to date
+	}
 	if !e.Mode.On() || e.Unsupported {
 		e.Mode = Off
 		e.Policies.ObserveObjects(e.warnOff)
@@ -134,7 +141,8 @@ func New(cfg Config) (*Enforcer, error) {
 		}
 		return e, e.withdraw()
 	}
-	e.again = make(chan struct{}, 1)
+	e.again, e.rewritten = make(chan struct{}, 1), make(chan struct{}, 1)
+	e.adoptRestored()
 	if e.flags, err = e.Words.Host(); err != nil {
 		return nil, err
 	}
@@ -171,6 +179,11 @@ func (e *Enforcer) Start(ctx context.Context) {
 func (e *Enforcer) Run(ctx context.Context) {
 	if !e.Mode.On() {
 		return
+	}
+	if e.Restored != nil {
+		var saving sync.WaitGroup
+		defer saving.Wait()
+		saving.Go(func() { e.keepSnapshot(ctx) })
 	}
 	defer func() {
 		e.mu.Lock()
@@ -306,6 +319,7 @@ func (e *Enforcer) rewrite() error {
 }
 
 func (e *Enforcer) stamp() error {
+	wait.Signal(e.rewritten)
 	return e.Words.SetPolicy(lxcmap.NodeID, e.slot, e.Words.NextRevision())
 }
 
@@ -329,12 +343,18 @@ func (e *Enforcer) release(slot uint32) error {
 // attach reports whether an attached program had gone. It holds no lock during a load, because
 // changes of identities would wait for it.
 func (e *Enforcer) attach(ctx context.Context) (removed bool) {
+	if e.keepsRestored(ctx) {
+		return false
+	}
 	changed, err := e.Programs.Attach(ctx, e.TunnelPort)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	// Former programs may have judged by former maps, and the last agent may have died before it wrote a revision.
 	if (changed || !e.attached) && e.flags.On {
 		err = errors.Join(err, e.stamp())
+	}
+	if err == nil && !e.attached {
+		err = e.forgetRestored()
 	}
 	e.tell("programs", "the host policy may not be enforced", "use a kernel with CONFIG_NETFILTER_BPF_LINK and BTF; the agent tries again by itself", err)
 	removed, e.attached = changed && e.everAttached, err == nil

@@ -1,6 +1,7 @@
 package hostpolicy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,10 +52,11 @@ type Programs struct {
 	Log             *slog.Logger
 	Forwarded       bool // other nodes forward outside clients to this one
 
-	loaded map[string]loader.Program
-	tunnel *ebpf.Map
-	ports  *ebpf.Map // see firstForwardedPort
-	open   []io.Closer
+	linkRoot *bpf.Root // nil: Root has the links too
+	loaded   map[string]loader.Program
+	tunnel   *ebpf.Map
+	ports    *ebpf.Map // see firstForwardedPort
+	open     []io.Closer
 }
 
 // Attach makes the programs run, and reports whether one of them did not.
@@ -64,8 +66,9 @@ func (p *Programs) Attach(ctx context.Context, tunnelPort uint16) (changed bool,
 			return false, errors.Join(fmt.Errorf("load the programs: %w", err), p.Close())
 		}
 	}
-	dir := linksDir(p.Root.Path)
-	if err := errors.Join(p.tunnel.Put(uint32(0), uint32(tunnelPort)), p.ports.Put(uint32(0), p.firstForwardedPort()), p.Root.MkdirAll(dir)); err != nil {
+	root := cmp.Or(p.linkRoot, &p.Root)
+	dir := linksDir(root.Path)
+	if err := errors.Join(p.tunnel.Put(uint32(0), uint32(tunnelPort)), p.ports.Put(uint32(0), p.firstForwardedPort()), root.MkdirAll(dir)); err != nil {
 		return false, err
 	}
 	for hook, program := range p.loaded {

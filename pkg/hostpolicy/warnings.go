@@ -63,7 +63,7 @@ func (e *Enforcer) warn(unsaved error) {
 		e.Warnings.Clear(codeLabels, "")
 	}
 	effect := "the node is open, although a host policy may select it"
-	if e.flags.On {
+	if e.flags.On || e.restored {
 		effect = "the node keeps its present host policy, even if policies are changed or deleted"
 	}
 	e.tell("policy", effect, "remove the cause; the agent tries again by itself", e.failure)

@@ -25,8 +25,9 @@ import (
 type Config struct {
 	hostpolicy.Settings
 	Root            bpf.Root
-	StateDir, Clang string // as in loader.Config
-	Forwarded       bool   // as in hostpolicy.Programs
+	StateDir, Clang string               // as in loader.Config
+	Forwarded       bool                 // as in hostpolicy.Programs
+	Restored        *hostpolicy.Restored // as in hostpolicy.Config
 }
 
 // Module enforces the policies that select this node.
@@ -67,7 +68,7 @@ func (c Config) newEnforcer(m needed) (*hostpolicy.Enforcer, error) {
 	return hostpolicy.New(hostpolicy.Config{
 		Settings: c.Settings, Log: m.Log, Warnings: m.Warnings, Policies: m.Policies, Tables: m.Tables, Lost: m.lost,
 		Words: m.Maps.Config, Slots: m.Maps.Slots, Programs: programs, Addresses: m.Addresses, Root: c.Root,
-		Unsupported: !linux.HasNetfilterPrograms(),
+		Unsupported: !linux.HasNetfilterPrograms(), Restored: c.Restored,
 	})
 }
 
