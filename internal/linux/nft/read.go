@@ -84,6 +84,21 @@ func (c Conn) Rules(t *nftables.Table, chain string) (rules []Rule, err error) {
 	return rules, err
 }
 
+// Counters sums the packets that the rules of a chain have counted, by their comments. The table is
+// of the family inet.
+func (c Conn) Counters(table, chain string) (map[string]uint64, error) {
+	rules, err := c.Rules(&nftables.Table{Family: nftables.TableFamilyINet, Name: table}, chain)
+	packets := map[string]uint64{}
+	for _, r := range rules {
+		for _, e := range r.Exprs {
+			if counter, is := e.Decoded.(*expr.Counter); is {
+				packets[r.Comment] += counter.Packets
+			}
+		}
+	}
+	return packets, err
+}
+
 func decode(f nftables.TableFamily, a attributes) Expr {
 	e := Expr{Name: a.text(unix.NFTA_EXPR_NAME), data: a.bytes(unix.NFTA_EXPR_DATA)}
 	switch e.Name {

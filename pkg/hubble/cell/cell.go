@@ -10,6 +10,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/health/drops"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
@@ -37,17 +38,19 @@ type Config struct {
 	StateDir      string
 	Flows         int    // number of flows in the history
 	Exports       string // path of the settings of exports; empty: none
+	Tunnel        bool   // the node has one
 }
 
 // Module adds events to the history of flows, and exports it.
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "hubble", Does: "flows with their names",
-		Provide: []any{c.newRing, newParser, newPodsKnown, c.newEvents, c.newExporter},
+		Provide: []any{c.newRing, newParser, newPodsKnown, c.newEvents, c.newExporter, newDropWatcher},
 		Steps: []startup.Step{
 			startup.Loop("reading events", readEvents),
 			startup.Do("naming the events that have waited", announcePods, startup.Addresses),
 			startup.Loop("naming pods of other nodes", c.followPods),
+			startup.Loop("looking for lasting drops", c.watchDrops),
 			startup.Loop("exporting flows", func(ctx context.Context, e *export.Exporter) error { e.Run(ctx); return nil }),
 		},
 	}
@@ -69,8 +72,22 @@ func newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Table
 	return p
 }
 
+func newDropWatcher(addresses *ipcache.IPCache) *drops.Watcher { return drops.New(addresses.Lookup) }
+
+type watched struct {
+	cell.In
+	Drops    *drops.Watcher
+	Warnings *health.Registry
+}
+
+func (c Config) watchDrops(ctx context.Context, m watched) error {
+	m.Drops.Run(ctx, m.Warnings, c.Tunnel)
+	return nil
+}
+
 type sources struct {
 	cell.In
+	Drops     *drops.Watcher
 	Log       *slog.Logger
 	Maps      *pinned.Maps
 	Proxy     *proxy.Manager
@@ -119,6 +136,7 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources) *mo
 		default:
 			open6.Judged(&f)
 		}
+		m.Drops.Observe(&f)
 		packets.add(&f)
 	}, m.Log)
 }

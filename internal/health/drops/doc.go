@@ -1,0 +1,26 @@
+// Package drops warns while Weir keeps dropping packets that no policy denies.
+//
+// # What
+//
+// It follows the events, not the counters of the data plane, because only an event says whose packet
+// it was: the same reason can mean a cut application or a scan from outside. The nftables table makes
+// no events, so of it only the rules count that drop packets on their way out of the node.
+//
+// # Neighbours
+//
+// pkg/hubble/cell gives it each flow. It sets warnings in pkg/health.
+//
+// # Rules
+//
+//   - Each reason has a line in the table of reasons.go.
+//   - A burst raises no warning, however large it is. A minute without drops ends a warning.
+//   - A sender outside raises none, unless it uses a Service or knows the addresses of pods.
+//
+// # After a restart
+//
+// Nothing is kept. If the drops go on, the warning comes again.
+//
+// # Try it
+//
+//	go test ./internal/health/drops
+package drops
