@@ -24,17 +24,21 @@
 #include "lib/deliver.h"
 #include "lib/drop.h"
 #include "lib/endpoint.h"
+#ifndef ROUTER
 #include "lib/fastpath.h"
+#endif
 #include "lib/hairpin.h"
 #include "lib/lb.h"
 #include "lib/neighbour.h"
 #include "lib/refuse.h"
+#include "lib/router.h"
 #include "lib/uplink.h"
 #include "lib/vxlan.h"
 #ifdef CHAINED
 #include "lib/chained.h"
 #endif
 
+#ifndef ROUTER
 /* Drops and counts a packet whose body is not in the program array. It sends no event:
  * the kernel verifies the entry programs at every CNI ADD, and an event doubles that time.
  * The agent turns the counter into a warning. */
@@ -123,6 +127,7 @@ int weir_to_container(struct __sk_buff *skb)
 	hand_over(skb, flags, CALL_TO_BODY);
 	return missed_body(skb, DIR_INGRESS);
 }
+#endif
 
 /* What both bodies start with. */
 static __always_inline void open_packet(struct __sk_buff *skb, struct packet *p, __u8 hook)
@@ -170,8 +175,10 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 #else
 		return answer_nd(skb, p);
 #endif
-	if (unlikely(flags & HANDOVER_FOREIGN))
+	if (!IS_ROUTER && unlikely(flags & HANDOVER_FOREIGN))
 		return -DROP_INVALID_SOURCE;
+	if (IS_ROUTER && is_error(p, family) && !take_routed_error(skb, p))
+		return -DROP_ICMP_UNRELATED;
 	if (unlikely(is_multicast(p->daddr, family)))
 		return -DROP_MULTICAST;
 	if (unlikely(same_address(p->saddr, p->daddr, family)))
@@ -203,7 +210,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		}
 	}
 	e = find_packet(p, family, &key, &j);
-	if (likely(e))
+	if (!IS_ROUTER && likely(e))
 		to = known_peer(e, p, family, &j);
 	if (unlikely(!to)) {
 		info = lookup_endpoint(p->daddr, family);
@@ -212,7 +219,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 			if (!to)
 				return -DROP_NO_CONFIG;
 		} else {
-			p->stack = way_out(p, e);
+			p->stack = IS_ROUTER ? CT_STACK : way_out(p, e);
 		}
 	}
 	peer = j.responder.endpoint;
@@ -230,7 +237,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		err = lb_translate(skb, p, to && !p->stack);
 	if (unlikely(err))
 		return err;
-	if (unlikely(p->stack))
+	if (IS_ROUTER || unlikely(p->stack))
 		return deliver_node(skb); /* a pod's own program sees to its limit */
 	if (!to)
 		return deliver_neighbour(skb, family, NULL);
@@ -279,10 +286,14 @@ int weir_from_body(struct __sk_buff *skb)
 #ifdef CHAINED
 	if (unlikely(ret < 0))
 		ret = review_drop(skb, &p, -ret);
+#elif !defined(ROUTER)
+	if (unlikely(ret < 0) && is_from_router(skb, &p, -ret))
+		bpf_tail_call_static(skb, &weir_routing, CALL_FROM_BODY);
 #endif
 	return reject_denied(skb, &p, ret, finish_or_refuse(skb, &p, ret, DROP_NO_SERVICE_BACKEND));
 }
 
+#ifndef ROUTER
 /* Tries the fast path, and leaves all other packets to weir_from_body. */
 static __always_inline int from_fast(struct __sk_buff *skb, const __u8 family)
 {
@@ -316,6 +327,7 @@ int weir_to_tunnel(struct __sk_buff *skb)
 
 	return likely(verdict != TC_ACT_UNSPEC) ? verdict : bpf_redirect(device, 0);
 }
+#endif
 
 /* Neighbour discovery of the node reaches the pod without policy; everything
  * else of its kind does not. A router's packet has lost its 255 (RFC 4861). What the
@@ -359,10 +371,22 @@ static __always_inline bool may_speak_for(__u32 device, const struct endpoint_in
 #define ingress_link(skb, pod) ((skb)->ingress_ifindex)
 #endif
 
+/* Whether a packet is for a host behind the pod. It also checks the source, because the router's
+ * programs know neither the other pods nor the proxy. */
+OUT_OF_LINE int is_for_router(struct __sk_buff *skb, const struct packet *p)
+{
+	const struct endpoint_info *from;
+
+	if (!p || !is_behind_pod(skb, p->daddr, p->family))
+		return false;
+	from = lookup_endpoint(p->saddr, p->family);
+	return !from || may_speak_for(skb->ingress_ifindex, from);
+}
+
 /* Read anew each time, so that the verifier need not follow two paths through a body. */
 static __always_inline bool is_from_uplink(const volatile struct __sk_buff *skb)
 {
-	return !IS_CHAINED && (skb->cb[CB_FLAGS] & HANDOVER_UPLINK);
+	return !IS_CHAINED && !IS_ROUTER && (skb->cb[CB_FLAGS] & HANDOVER_UPLINK);
 }
 
 static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const __u8 family, __u32 flags)
@@ -382,7 +406,7 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 		return pass_nd(skb, p);
 	if (unlikely(is_multicast(p->daddr, family)))
 		return -DROP_MULTICAST;
-	if (unlikely(flags & HANDOVER_NOT_FOR_POD))
+	if (!IS_ROUTER && unlikely(flags & HANDOVER_NOT_FOR_POD))
 		return -DROP_NOT_ENDPOINT;
 	if (unlikely(same_address(p->saddr, p->daddr, family)))
 		return -DROP_SELF;
@@ -464,10 +488,14 @@ int weir_to_body(struct __sk_buff *skb)
 #ifdef CHAINED
 	if (unlikely(ret < 0))
 		ret = review_drop(skb, &p, -ret);
+#elif !defined(ROUTER)
+	if (unlikely(ret == -DROP_NOT_ENDPOINT) && is_for_router(skb, &p))
+		bpf_tail_call_static(skb, &weir_routing, CALL_TO_BODY);
 #endif
 	return finish_or_refuse(skb, &p, ret, 0);
 }
 
+#ifndef ROUTER
 /* Ingress hook of an uplink. It hands the segments that bypass the stack to the body of their
  * pod, and drops nothing itself. */
 SEC("tc")
@@ -483,5 +511,6 @@ int weir_from_netdev(struct __sk_buff *skb)
 		return from_uplink(skb, FAMILY_V6);
 	return TC_ACT_UNSPEC;
 }
+#endif
 
 char _license[] SEC("license") = "Dual BSD/GPL";

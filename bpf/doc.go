@@ -14,6 +14,7 @@
 // lib/lb.h translates the addresses of Services.
 // bpf_proxy.c compiles the same programs with ENABLE_L7, for nodes with HTTP or DNS rules
 // (lib/legs.h, lib/proxy.h, lib/names.h).
+// bpf_router.c compiles the bodies for the packets that router pods forward (lib/router.h).
 // bpf_overlay.c has the programs of the VXLAN device.
 // bpf_host.c has the programs of host policy, for hooks of netfilter (lib/netfilter.h).
 //

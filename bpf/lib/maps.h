@@ -81,6 +81,23 @@ struct {
 	__type(value, struct tunnel_peer);
 } weir_tunnels SEC(".maps");
 
+/* The prefixes behind the router pods of this node; see router.h. */
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, 1024);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct ipcache_key);
+	__type(value, __u32); /* the index of the pod's link */
+} weir_routers SEC(".maps");
+
+/* The programs of bpf_router.c, at CALL_FROM_BODY and CALL_TO_BODY; empty on a node without a router pod. */
+struct {
+	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
+	__uint(key_size, sizeof(__u32));
+	__uint(value_size, sizeof(__u32));
+	__uint(max_entries, 2);
+} weir_routing SEC(".maps");
+
 struct ct4_map {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 65536);

@@ -215,7 +215,8 @@ func ctCells(f ctmap.Flow) []string {
 	case f.SeenReply:
 		state = "replied"
 	}
-	state += map[ctmap.Leg]string{ctmap.Client: ",to-proxy", ctmap.Server: ",from-proxy"}[f.Leg]
+	const routed = 3 // LEG_ROUTED in bpf/bpf_router.c
+	state += map[ctmap.Leg]string{ctmap.Client: ",to-proxy", ctmap.Server: ",from-proxy", routed: ",router-pod"}[f.Leg]
 	left := time.Duration(f.Expires)*time.Second - bpf.FlowTime()
 	return []string{
 		types.Proto(f.Protocol).String(), f.Initiator.String(), f.Responder.String(), fmt.Sprint(f.Packets), fmt.Sprint(f.Bytes),

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/weirnet/weir/internal/routerpod"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/settings"
 )
@@ -27,6 +29,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&c.cluster.Persistent, "masquerade-persistent", false, "masquerade with the nftables flag persistent")
 	fs.StringSliceVar(&c.NonMasquerade, "non-masquerade-cidrs", nil, "prefixes outside the cluster that see the addresses of pods in spite of --masquerade")
 	fs.StringSliceVar(&c.podCIDRs, "pod-cidrs", nil, "prefixes of all pods of the cluster, beside spec.podCIDRs of the Node objects; an address in them that no known pod has is unknown-pod, not world")
+	fs.StringSliceVar(&c.routerPods, "router-pods", nil, "prefixes that a pod may send from and that are routed to it, each as NAMESPACE/POD=PREFIX or NAMESPACE/KIND/NAME=PREFIX, such as vpn/deployment/gateway=10.8.0.0/24; the same on all nodes")
 	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; those of an API server are added; empty: Weir balances no Services; weir config set changes it at run time")
 	fs.StringVar(&c.Replacement, "kube-proxy-replacement", "pods", "the clients for which Weir balances Services: pods (only the cluster IPs; kube-proxy may do the rest) or full (also node ports, load balancers, external IPs and host ports; it turns --socket-lb on)")
 	c.exposure.flags(fs)
@@ -72,7 +75,11 @@ func (c *Config) validateCluster() (err error) {
 	if s.PodCIDRs, err = parsePrefixes("pod-cidrs", c.podCIDRs); err != nil {
 		return err
 	}
+	if c.routers.Grants, err = routerpod.Parse(c.routerPods); err != nil {
+		return fmt.Errorf("router-pods: %w", err)
+	}
 	c.services, err = parsePrefixes("service-cidrs", c.ServiceCIDRs)
+	c.routers.Ranges = slices.Concat(s.Pools, s.PodCIDRs, c.services)
 	return errors.Join(err, c.exposure.validate(), c.validateAnnounceTable(), c.validateEncryption())
 }
 

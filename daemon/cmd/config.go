@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/internal/chained"
+	"github.com/weirnet/weir/internal/routerpod/tracker"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
@@ -104,6 +105,9 @@ type Config struct {
 	flowsAt   netip.AddrPort // of the metrics of flows; invalid: off
 
 	publicKeyDir string
+
+	routerPods []string
+	routers    tracker.Settings
 
 	kubernetes kubernetes
 	store      sharedStore

@@ -63,6 +63,7 @@ func TestBadSettingsAreRefusedByName(t *testing.T) {
 		{"an unknown underlay", "routing: vxlan", "--tunnel-underlay=both", "", "give ipv4 or ipv6"},
 		{"another engine for masquerading", "", "--masquerade=bpf", "", "give nftables or off"},
 		{"an address where a prefix belongs", "", "--non-masquerade-cidrs=10.0.0.1", "", "is not a prefix"},
+		{"a router without a namespace", "", "--router-pods=gateway=10.8.0.0/24", "", "write NAMESPACE/POD=PREFIX"},
 		{"an MTU too small for IPv6", "", "--mtu=1279 --ipv6-pool=fd00::/112", "", "1280"},
 		{"a ring that is no power of two", "", "--event-buffer=5000", "", "event-buffer"},
 		{"no history of events", "", "--flow-buffer=0", "", "flow-buffer"},

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/internal/encryption/wireguard"
+	"github.com/weirnet/weir/internal/routerpod"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
@@ -63,6 +65,7 @@ type Cluster struct {
 	book     addressBook
 	complete func() bool
 	overlay  Overlay
+	tracker  routerTracker // nil: there are no router pods
 
 	shown    atomic.Pointer[[]Node]
 	mtu      atomic.Int64           // of the uplinks; 0: not known
@@ -76,6 +79,8 @@ type Cluster struct {
 	partial  bool             // the plan was made while objects were lost
 	revision statedb.Revision // of the table of nodes, when the plan was made
 	nodes    []Node
+	placed   []routerpod.Placement // when the plan was made
+	routers  []routerPath
 	kernel   surroundings
 	unknown  map[netip.Prefix]ipcache.Metadata // told to the ipcache
 	routes   map[netip.Prefix]route.Hop        // in the kernel after the last check
@@ -116,7 +121,7 @@ func (c *Cluster) RouteMTU() int {
 
 // Steps returns the steps that carry the plan out. They must run in this order.
 func (c *Cluster) Steps() []upkeep.Step {
-	return []upkeep.Step{c.routeStep(), c.tunnelStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.bypassStep(), c.encryptionStep()}
+	return []upkeep.Step{c.routeStep(), c.routerStep(), c.tunnelStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.bypassStep(), c.encryptionStep()}
 }
 
 // Watch calls changed once the sources are in sync, and after every change of a node's network, until
@@ -139,10 +144,10 @@ func (c *Cluster) synced() bool {
 	return synced
 }
 
-// outdated reports whether the nodes have changed since the plan was made.
+// outdated reports whether the nodes or the router pods have changed since the plan was made.
 func (c *Cluster) outdated() bool {
 	revision, _ := c.tables.NodeNetworks(c.tables.DB.ReadTxn())
-	return !c.planned || c.partial && c.complete() || c.revision != revision
+	return !c.planned || c.partial && c.complete() || c.revision != revision || !slices.Equal(c.placed, c.placeRouters())
 }
 
 // Plan decides the paths and the MTU, and tells the ipcache the pod prefixes. It does nothing
@@ -155,12 +160,18 @@ func (c *Cluster) Plan() error {
 		return nil
 	}
 	rows := slices.DeleteFunc(statedb.Collect(c.tables.Nodes.All(txn)), func(n *workload.Node) bool { return n.APIServer })
+	placed := c.placeRouters()
 	k, err := c.look()
 	if err != nil {
 		return err
 	}
 	if partial {
-		rows = append(rows, k.lostNodes(rows)...)
+		ofNodes := k
+		ofNodes.ours = maps.Clone(k.ours)
+		for _, p := range placed {
+			delete(ofNodes.ours, p.Prefix)
+		}
+		rows = append(rows, ofNodes.lostNodes(rows)...)
 	}
 	k.local = k.ends(ownAddresses(rows))
 	nodes := c.cfg.plan(rows, k)
@@ -169,6 +180,11 @@ func (c *Cluster) Plan() error {
 	if err != nil {
 		return err
 	}
+	routers, err := c.cfg.planRouters(placed, nodes, k)
+	if err != nil {
+		return err
+	}
+	c.placed, c.routers = placed, routers
 	c.mtu.Store(int64(c.cfg.usable(mtu)))
 	c.overhead.Store(int64(c.cfg.transport().overhead(nodes, k.local)))
 	c.revision, _ = c.tables.NodeNetworks(txn)
@@ -177,20 +193,15 @@ func (c *Cluster) Plan() error {
 	return nil
 }
 
-// look reads the kernel. Without routing, only the routes of an earlier agent matter.
+// look reads the kernel. Without routing, only the routes of an earlier agent and of router pods matter.
 func (c *Cluster) look() (k surroundings, err error) {
-	if c.cfg.MultiNode || c.routes == nil {
+	if c.cfg.MultiNode || c.routes == nil || len(c.placed) > 0 {
 		k.ours, k.others, err = c.cfg.Table.Direct()
 	}
 	if err != nil || !c.cfg.MultiNode {
 		return k, err
 	}
-	if k.addresses, err = device.Addresses(); err == nil {
-		k.defaults, err = route.Defaults()
-	}
-	if err == nil {
-		k.loopback, err = device.LoopbackAddresses()
-	}
+	err = k.readNetworks()
 	k.addresses = slices.DeleteFunc(k.addresses, func(a device.Address) bool {
 		return a.Device.Name == tunnel.Name || strings.HasPrefix(a.Device.Name, wireguard.NamePrefix)
 	})

@@ -60,6 +60,7 @@ func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error)
 		}
 		now[p.Prefix] = hop
 	}
+	c.addRouterRoutes(now, &r)
 	if c.tunnelErr == nil { // a tunnel of an earlier agent may still work
 		err = errors.Join(prune(c.cfg.Table, c.kernel.ours, now), transport.routeNodes(c, &r))
 	}

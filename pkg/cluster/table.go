@@ -111,6 +111,11 @@ func (c *Cluster) inside() []netip.Prefix {
 			out = append(out, p.Prefix)
 		}
 	}
+	for _, r := range c.routers {
+		if r.Conflict == "" {
+			out = append(out, r.Prefix)
+		}
+	}
 	for _, n := range c.nodes {
 		for _, a := range n.Addresses {
 			if len(n.Paths) > 0 && transport.seesPods(n, a, c.kernel) {

@@ -46,6 +46,7 @@ type openTunnel struct {
 	index, mtu int
 	shared     bool
 	addresses  []netip.Addr
+	sources    []netip.Prefix // whose packets to other nodes take the tunnel
 	peers      map[netip.Prefix]nodemap.Peer
 }
 
@@ -110,6 +111,8 @@ func (c *Cluster) removeTunnel() error {
 // ensureTunnel sets c.tunnel and c.tunnelErr. After a failure no route is changed.
 func (c *Cluster) ensureTunnel(ctx context.Context, r *upkeep.Result) {
 	now := &openTunnel{mtu: c.RouteMTU(), shared: c.shared.Load(), addresses: c.cfg.innerAddresses(c.kernel.local), peers: tunnelPeers(c.nodes)}
+	now.sources = slices.Clone(c.cfg.Pools)
+	now.addRouters(c.routers)
 	for prefix, p := range now.peers {
 		p.Shared, p.Store = now.shared, c.cfg.Tunnel.Kind
 		now.peers[prefix] = p
@@ -161,14 +164,14 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 	if err != nil {
 		return err
 	}
-	ruled, err := c.cfg.Tunnel.Table.SetRules(c.cfg.Pools)
+	ruled, err := c.cfg.Tunnel.Table.SetRules(now.sources)
 	switch {
 	case was == nil || was.index != now.index:
 	case opened && was.mtu == now.mtu && slices.Equal(was.addresses, now.addresses):
 		r.Note(upkeep.Link, "the device %s was removed or changed", tunnel.Name)
 	case attached:
 		r.Note(upkeep.Program, "a program of the device %s was removed or replaced", tunnel.Name)
-	case ruled:
+	case ruled && slices.Equal(was.sources, now.sources):
 		r.Note(upkeep.Route, "a routing rule for the tunnel was removed")
 	}
 	return err

@@ -42,7 +42,7 @@ func TestACIDROfOneLinkLocalAddressMatchesTheNode(t *testing.T) {
 		}
 		require.Equal(t, c.packet, b.Try(ns, src, dst, tcp80) == nil, "packet under %s", c.rules)
 		require.Equal(t, c.packet, allows(t, "--socket", b.Socket(), "why", from, to+":80"), "weir why under %s", c.rules)
-		require.Equal(t, c.offline, allows(t, "policy", "explain", b.Source, from, to+":80"), "weir policy explain under %s", c.rules)
+		require.Equal(t, c.offline, allows(t, "policy", "explain", "-f", b.Source, from, to+":80"), "weir policy explain under %s", c.rules)
 	}
 	require.Error(t, b.Try(pod.Netns, pod.Addresses[0], b.Record.NodeAddrs[0], tcp80), "the node's other addresses stay closed")
 }

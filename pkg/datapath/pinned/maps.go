@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/ebpf"
 
 	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/internal/routerpod/routermap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/bandwidthmap"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
@@ -68,6 +69,7 @@ type Maps struct {
 	Services  *lbmap.Maps
 	Nodes     *nodemap.Map
 	Tunnels   *nodemap.Tunnels
+	Routers   *routermap.Maps
 
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
@@ -180,6 +182,10 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Tunnels)
+	if m.Routers, err = routermap.OpenOrCreate(root); err != nil {
+		return err
+	}
+	m.closers = append(m.closers, m.Routers)
 	if _, err := os.Lstat(root.Map(proxymap.DeviceName)); err == nil {
 		if _, err := m.OpenL7(root); err != nil {
 			return err
@@ -200,6 +206,7 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 	maps.Copy(all, m.CT6.Shown())
 	maps.Copy(all, m.Backups.Named())
 	maps.Copy(all, m.Services.Named())
+	maps.Copy(all, m.Routers.Named())
 	maps.Copy(all, m.L7().Named())
 	return all
 }

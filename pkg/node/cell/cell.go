@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/routerpod/tracker"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/loader"
@@ -51,6 +52,7 @@ type Config struct {
 	AllowOverlap  bool          // allow that a pool overlaps with the network of the default gateway's link
 	AcceptForward bool          // see upkeep.Forward
 	Routing       cluster.Settings
+	RouterPods    tracker.Settings
 	Probe         time.Duration // how often other nodes are probed; 0: never
 	Chained       bool          // another plugin connects the pods
 
@@ -66,12 +68,13 @@ func (c Config) Module() startup.Module {
 	}
 	return startup.Module{
 		ID: "node", Does: "address leases and settings of the node",
-		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, newPorts},
+		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, c.newRouterTracker, newPorts},
 		Steps: append(c.commonSteps(),
 			startup.Do(startup.Node, start, startup.Sources),
 			startup.Loop("exchanging keys", exchangeKeys, startup.Sources),
 			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { p.Run(ctx); return nil }, startup.Requests),
 			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
+			startup.Loop("following router pods", followRouters, startup.Endpoints, startup.Requests),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
 		),
 	}
@@ -98,11 +101,13 @@ type starting struct {
 	cell.In
 	Node       *node.Node
 	Cluster    *cluster.Cluster
+	Routers    *tracker.Tracker
 	Encrypting encrypting
 }
 
 // start tells the ipcache of all nodes and their pods.
 func start(ctx context.Context, m starting) error {
+	m.Cluster.UseRouterPods(m.Routers)
 	if err := m.Cluster.Plan(); err != nil {
 		return err
 	}

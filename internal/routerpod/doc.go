@@ -1,0 +1,11 @@
+// Package routerpod decides which pod routes each prefix of the setting router-pods.
+//
+// Every node decides alone, from the same setting and the same objects, so the nodes need no
+// protocol to agree. A prefix that contains an address of the cluster is refused as a whole: a
+// route with holes would take the address of a pod or node that is not known yet.
+//
+//	setting --Parse--> grants --+
+//	objects, links of pods -----+--Place--> placements --pkg/cluster--> routes, tunnel, routermap
+//
+// bpf/bpf_router.c handles the packets.
+package routerpod
