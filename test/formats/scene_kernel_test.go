@@ -211,6 +211,7 @@ func (s *scene) publishKeysElsewhere() {
 	dir := s.t.TempDir()
 	s.restart(s.lab.Nodes()[1], "--identity-store=local", "--etcd-endpoints=", "--public-key-dir="+dir)
 	s.files["keys/n2.json"] = s.awaitFile(filepath.Join(dir, "n2.json"), "publicKey")
+	require.NoError(s.t, s.lab.Nodes()[1].KillAgent()) // it would write the key again while the folder is removed
 }
 
 // useCNIFolders starts a further node for each form of the CNI configuration.
