@@ -1,0 +1,131 @@
+package twin
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// What is observed.
+const (
+	openFlows     = "open flows"
+	newFlows      = "new flows"
+	sourceAddress = "the source"
+)
+
+// Results, beside the texts of errors.
+const (
+	works = "works"
+	hangs = "hangs"
+
+	clientAddress    = "the client's address"
+	nodeAddress      = "a node's address"
+	forwardedAddress = "the network address of a node's pods"
+)
+
+type subject struct {
+	what, when string
+	way        int
+}
+
+// observations has the different results for each subject.
+type observations map[subject][]string
+
+func (o observations) note(s subject, result string) {
+	if !slices.Contains(o[s], result) {
+		o[s] = append(o[s], result)
+	}
+}
+
+func outcome(err error) string {
+	errno, isErrno := errors.AsType[syscall.Errno](err)
+	switch {
+	case err == nil:
+		return works
+	case os.IsTimeout(err):
+		return hangs
+	case isErrno:
+		return errno.Error()
+	}
+	return err.Error()
+}
+
+// difference is a result of Weir that plain Linux did not have.
+type difference struct {
+	*scenario
+	subject
+	mode  mode
+	linux []string
+	weir  string
+}
+
+func (d difference) String() string {
+	return fmt.Sprintf("%s %s, by way %d (%s): %q, but on Linux %q", d.what, d.when, d.way+1, d.address(d.way), d.weir, d.linux)
+}
+
+// differences leaves out what Weir does better, and what has no result on plain Linux or hangs there.
+func differences(s *scenario, m mode, linux, weir observations) (found []difference) {
+	for subject, results := range weir {
+		for _, result := range results {
+			if want := linux[subject]; result != works && len(want) > 0 && !slices.Contains(want, result) && !slices.Contains(want, hangs) {
+				found = append(found, difference{s, subject, m, want, result})
+			}
+		}
+	}
+	return found
+}
+
+func (d difference) replacesNodeAddress(by ...string) bool {
+	return d.what == sourceAddress && slices.Contains(d.linux, nodeAddress) && slices.Contains(by, d.weir)
+}
+
+// intended has the differences of docs/plain-linux.md by their names there; nil: no scenario meets it.
+var intended = map[string]func(difference) bool{
+	"Less masquerading": func(d difference) bool { return d.replacesNodeAddress(clientAddress) },
+	"Forwarded clients": func(d difference) bool { return d.replacesNodeAddress(forwardedAddress) },
+	"Hairpin source":    func(d difference) bool { return d.replacesNodeAddress("169.254.42.1", "fd57:6569:72::1") },
+	"Swapped fragments": nil,
+}
+
+// intention returns the name under which the manual lists the difference; empty: it is a fault.
+func (d difference) intention() string {
+	for name, covers := range intended {
+		if covers != nil && covers(d) {
+			return name
+		}
+	}
+	return ""
+}
+
+func TestTheManualListsExactlyTheIntendedDifferences(t *testing.T) {
+	page, err := os.ReadFile("../../docs/plain-linux.md")
+	require.NoError(t, err)
+	var listed []string
+	for _, item := range regexp.MustCompile(`(?m)^- \*\*(.*?)\.\*\*`).FindAllSubmatch(page, -1) {
+		listed = append(listed, string(item[1]))
+	}
+	require.ElementsMatch(t, slices.Collect(maps.Keys(intended)), listed)
+}
+
+func TestOnlyWhatIsWorseThanOnLinuxIsAFault(t *testing.T) {
+	const refused = "connection refused"
+	for _, c := range []struct {
+		what, linux, weir string
+		fault             bool
+	}{
+		{newFlows, works, hangs, true}, {newFlows, works, refused, true}, {newFlows, refused, hangs, true},
+		{newFlows, refused, refused, false}, {newFlows, refused, works, false}, {newFlows, hangs, refused, false},
+		{sourceAddress, clientAddress, forwardedAddress, true}, {sourceAddress, nodeAddress, clientAddress, false},
+	} {
+		s := subject{what: c.what}
+		found := differences(&scenario{client: pods[0], ways: []way{clusterIP}}, weirModes[0], observations{s: {c.linux}}, observations{s: {c.weir}})
+		require.Equal(t, c.fault, len(found) == 1 && found[0].intention() == "", "%+v", c)
+	}
+}

@@ -1,0 +1,243 @@
+package twin
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "of the first round; the next rounds count on")
+	rounds    = flag.Int("rounds", 2, "the least number of rounds")
+	duration  = flag.Duration("for", 0, "begin further rounds for this long")
+	only      = flag.Int("only", -1, "play only this scenario of each round")
+	modeNames = flag.String("modes", "", "names of modes, with commas; empty: all")
+	release   = flag.String("release", "", "run the programs of this commit instead of those in bin/")
+	maxIdle   = flag.Duration("idle", time.Hour, "leave out longer silences")
+	hold      = flag.Duration("hold", 0, "keep the clusters in /run/weir-twin-* for this long after a fault")
+)
+
+const scenariosPerRound = 100
+
+func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
+	bin := filepath.Dir(box.Binary(t, "weir-agent"))
+	if *release != "" {
+		bin = box.FormerBinaries(t, *release)
+	}
+	w := startTwin(t, bin, *modeNames)
+	for round, begin := 0, time.Now(); round < *rounds || time.Since(begin) < *duration; round++ {
+		seed := *firstSeed + uint64(round)
+		var scenarios []*scenario
+		for i := range scenariosPerRound {
+			if *only < 0 || *only == i {
+				scenarios = append(scenarios, newScenario(seed, i, *maxIdle))
+			}
+		}
+		w.setPolicy(seed%2 == 0)
+		w.playRound(scenarios, seed%3 == 2)
+	}
+	w.finish()
+}
+
+func TestFlowsThatTheLastReleaseOpenedSurviveTheUpgrade(t *testing.T) {
+	releases := box.Releases(t)
+	w := startTwin(t, box.FormerBinaries(t, releases[len(releases)-1]), "tunnel,native+kube-proxy")
+	var scenarios []*scenario
+	for _, transport := range []transport{tcp, connectedUDP} {
+		for i, kind := range []way{direct, clusterIP, nodePort1, loadBalancer, hostPort} {
+			for k, backend := range pods[:3] {
+				client := map[bool]host{true: pods[0], false: outside}[i < 2]
+				scenarios = append(scenarios, &scenario{family: (i + k) % 2, client: client, backends: []host{backend}, ways: []way{kind},
+					transport: transport, pool: 1, burst: 1, size: 16, ending: clientClose, bound: true})
+			}
+		}
+	}
+	for _, c := range w.clusters {
+		c.bin = filepath.Dir(box.Binary(t, "weir-agent"))
+	}
+	w.playRound(scenarios, true)
+	w.finish()
+}
+
+type twin struct {
+	t         *testing.T
+	api       *apiserver.Server
+	clusters  []*cluster // plain Linux first
+	hasPolicy bool
+	usedSlots int
+	idling    []*play
+	counts    map[string]int
+}
+
+// play is a scenario with its client on each cluster.
+type play struct {
+	*scenario
+	clients []*client
+	done    chan struct{} // closed after the silence
+}
+
+func startTwin(t *testing.T, bin, modes string) *twin {
+	env := testutils.Kernel(t, append(apiserver.Needs("kube-proxy", "ip", "nft", "iptables", "wireguard-go"), testutils.File(debianPlugins+"/ptp"))...)
+	w := &twin{t: t, api: apiserver.Start(t, apiserver.Options{Netns: env.Path()}), counts: map[string]int{}}
+	w.createHosts()
+	chosen := weirModes
+	if modes != "" {
+		chosen = nil
+		for name := range strings.SplitSeq(modes, ",") {
+			i := slices.IndexFunc(weirModes, func(m mode) bool { return m.name == name })
+			require.GreaterOrEqual(t, i, 0, "there is no mode %q; give native, tunnel or encryption, each also with +kube-proxy", name)
+			chosen = append(chosen, weirModes[i])
+		}
+	}
+	for _, m := range append([]mode{plainLinux}, chosen...) {
+		c := &cluster{mode: m, t: t, api: w.api, bin: bin, bpfRoot: filepath.Join(env.BPFRoot, m.name)}
+		c.start()
+		w.clusters = append(w.clusters, c)
+	}
+	return w
+}
+
+func await(t *testing.T, what string, check func() error) {
+	t.Helper()
+	for limit, err := time.Now().Add(2*time.Minute), check(); err != nil; err = check() {
+		require.True(t, time.Now().Before(limit), "waiting for %s: %v", what, err)
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+// playRound returns while its idle scenarios go on.
+func (w *twin) playRound(scenarios []*scenario, restart bool) {
+	var plays []*play
+	for _, s := range scenarios {
+		w.createServices(s)
+		p := &play{scenario: s, done: make(chan struct{})}
+		for _, c := range w.clusters {
+			p.clients = append(p.clients, &client{scenario: s, cluster: c, lastServer: map[int]string{}, seen: observations{}})
+		}
+		plays = append(plays, p)
+	}
+	w.eachCluster((*cluster).forgetPathMTUs)
+	w.awaitObjects()
+	w.talk(plays, "at first", false)
+	for _, s := range scenarios {
+		w.changeBackends(s)
+	}
+	w.awaitObjects()
+	w.talk(plays, "after the event", true)
+	if restart {
+		w.eachCluster((*cluster).killAgents)
+		w.talk(plays, "without agents", true)
+		w.eachCluster((*cluster).startAgents)
+		w.talk(plays, "after the restart", true)
+	}
+	for _, p := range plays {
+		go func() {
+			defer close(p.done)
+			if p.idle > 0 {
+				p.onAllClusters((*client).stayIdle)
+			}
+		}()
+	}
+	w.idling = slices.DeleteFunc(append(w.idling, plays...), func(p *play) bool {
+		select {
+		case <-p.done:
+		default:
+			if p.idle > 0 && (w.usedSlots-p.slot)%slots < slots/2 { // else its slot is needed soon
+				return false
+			}
+		}
+		w.judge(p)
+		return true
+	})
+}
+
+func (w *twin) eachCluster(do func(*cluster)) {
+	for _, c := range w.clusters {
+		do(c)
+	}
+}
+
+func (p *play) onAllClusters(do func(*client)) {
+	var all sync.WaitGroup
+	for _, c := range p.clients {
+		all.Go(func() { do(c) })
+	}
+	all.Wait()
+}
+
+// talk starts the next scenario when the last one has ended or seems to wait, so that no queue overflows.
+func (w *twin) talk(plays []*play, phase string, afterEvent bool) {
+	var all sync.WaitGroup
+	for _, p := range plays {
+		ended := make(chan struct{})
+		all.Go(func() {
+			defer close(ended)
+			p.onAllClusters(func(c *client) {
+				c.afterEvent = afterEvent
+				assert.NoError(w.t, c.cluster.netns(c.client.name).Do(func() error { c.talk(phase); return nil }))
+			})
+		})
+		select {
+		case <-ended:
+		case <-time.After(80 * time.Millisecond):
+		}
+	}
+	all.Wait()
+}
+
+// judge ends a scenario, and reports its faults.
+func (w *twin) judge(p *play) {
+	<-p.done
+	linux, faults := p.clients[0].seen, map[string][]string{}
+	for _, c := range p.clients[1:] {
+		for _, d := range differences(p.scenario, c.cluster.mode, linux, c.seen) {
+			if name := d.intention(); name != "" {
+				w.counts["intended: "+name]++
+			} else {
+				faults[d.String()] = append(faults[d.String()], d.mode.name)
+			}
+		}
+	}
+	w.counts["scenarios"]++
+	for s, results := range linux {
+		if s.what != sourceAddress {
+			w.counts["results on Linux"]++
+			w.counts["on Linux: "+results[len(results)-1]]++
+		}
+	}
+	if len(faults) > 0 {
+		text := fmt.Sprintf("-seed %d -only %d: %s", p.seed, p.index, p.scenario)
+		for _, fault := range slices.Sorted(maps.Keys(faults)) {
+			text += fmt.Sprintf("\n  %s %v", fault, faults[fault])
+		}
+		w.t.Error(text)
+		time.Sleep(*hold)
+	}
+	p.onAllClusters(func(c *client) { closeAll(c.open) })
+	w.deleteServices(p.scenario)
+}
+
+func (w *twin) finish() {
+	for _, p := range w.idling {
+		w.judge(p)
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.counts)) {
+		w.t.Logf("%6d %s", w.counts[name], name)
+	}
+	if *only < 0 {
+		require.Greater(w.t, 2*w.counts["on Linux: "+works], w.counts["results on Linux"], "too little works on plain Linux to judge Weir")
+	}
+}
