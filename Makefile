@@ -34,13 +34,15 @@ DEBS += systemd runc mmdebstrap rpm zip
 DEBS += netcat-openbsd wget
 # Encryption on a kernel without WireGuard.
 DEBS += wireguard-go wireguard-tools
+# A real VPN client in a pod.
+DEBS += openvpn
 # make kernels and make machines start older kernels in an emulator.
 DEBS += qemu-system-x86 xz-utils kmod e2fsprogs
 
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance day lint generate
 .PHONY: package go fresh race kernels machines small-machines
 .PHONY: soak-l7 soak-modes fuzz
-.PHONY: unit unit-race e2e check release bpffs build-debs npm objects node-binaries
+.PHONY: twin unit unit-race e2e check release bpffs build-debs npm objects node-binaries
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -122,8 +124,9 @@ race: deps build ## the tests of PACKAGES (default: all) with the race detector;
 
 soak: deps build kube soak-l7 soak-modes ## the long forms of the tests that repeat something: hundreds of restarts, of pods, an upgrade (root)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -skip ^TestMetalLB -count=1 -p 1 -timeout 4h ./operator \
-		./test/{addresses,apisource/...,chained,cluster,cni,drift,encryption,faults,flows,hostpolicy,hubble,node,scale,services} $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
+		./test/{addresses,apisource/...,chained,cluster,cni,drift,encryption,faults,flows,hostpolicy,hubble,node,routes,scale,services} $$($(GO) list ./pkg/... | grep -v /pkg/proxy)
 	@WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -p 1 -timeout 2h ./test/compat ./test/ops
+	@$(MAKE) twin
 	@$(MAKE) conformance
 	@$(MAKE) test-chained
 	@$(MAKE) test-encryption
@@ -142,6 +145,10 @@ soak-l7: debs build ## only the long tests of HTTP and DNS rules, side by side, 
 soak-modes: deps build ## the tests of HTTP and DNS rules and of flows again: with the tunnel, without kube-proxy, with the API server as the store (root)
 	@set -e; for mode in $(MODES); do echo "== $$mode"; \
 		env WEIR_KERNEL_TESTS=1 $$mode $(GO) test -count=1 -v -p 1 -timeout 1h -run '^(TestRedirect|TestFlowsOfALab)$$' ./test/l7 ./test/flows; done
+
+twin: TWIN ?= -seed $(shell date +%s) -for 30m
+twin: deps build ## compare Weir with plain Linux and kube-proxy on new seeds for 30 minutes; TWIN has the flags (root)
+	@WEIR_KERNEL_TESTS=1 $(GO) test -count=1 -v -timeout 0 -run NoApplication ./test/twin -args $(TWIN)
 
 fuzz: ## run each fuzz target of the packages FUZZ (default: HTTP, DNS and TLS) for FUZZTIME (2m), one on each core
 	@set -eo pipefail; for dir in $$($(GO) list -f '{{.Dir}}' $(FUZZ)); do \

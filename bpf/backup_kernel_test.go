@@ -6,8 +6,6 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/stretchr/testify/require"
-
-	"github.com/weirnet/weir/pkg/drop"
 )
 
 // The cases of TestServices in this file evict all entries, as a flood would.
@@ -119,7 +117,7 @@ func restoresHalfClosedFlows(s *balanced) {
 func judgesRestoredFlows(s *balanced) {
 	s.segments(s.B, 1, ">S", "<SA", ">A")
 	s.evictAll()
-	s.drops(s.p(s.A, s.B).tcp(1, 8080, "S"), drop.ServiceCollision)
+	require.NotEqualValues(s.t, 1, s.sourcePortOf(s.p(s.A, s.B).tcp(1, 8080, "S")), "the backup keeps the tuple")
 	s.apply(s.b, slotDeny, 2)
 	for _, p := range []packet{s.p(s.A, s.S).tcp(1, 80, "A"), s.p(s.B, s.A).tcp(8080, 1, "A")} {
 		s.evictAll()

@@ -230,7 +230,7 @@ static __always_inline void renew_host_flow(const struct host_key *key, struct h
 		return;
 	if (p->tcp_flags & (TCP_FIN | TCP_RST))
 		flow->closing = true;
-	flow->expires = now + (p->protocol == IPPROTO_TCP ? TIMEOUT_ESTABLISHED : TIMEOUT_OTHER);
+	flow->expires = now + (p->protocol == IPPROTO_TCP ? TIMEOUT_ESTABLISHED : flow->answered ? TIMEOUT_ANSWERED : TIMEOUT_OTHER);
 	if (flow->answered && (flow->closing || !before.answered || is_backup_due(before.expires, flow->expires)))
 		back_up_host_flow(key, flow);
 }
@@ -273,7 +273,7 @@ OUT_OF_LINE int follow(struct packet *p, const struct visit *v)
 		if (!judge_flow(p, v, &flow))
 			return false;
 	}
-	flow.expires = v->now + TIMEOUT_OTHER;
+	flow.expires = v->now + (flow.answered ? TIMEOUT_ANSWERED : TIMEOUT_OTHER);
 	lru_update(&weir_hostflows, &key, &flow); /* after a failure the next packet is judged too */
 	return true;
 }

@@ -5,7 +5,8 @@
  *
  * The programs run on the tunnel, and on each device with an address or a default route.
  * The ingress hook changes only destinations, and the egress hook only sources. So the node's stack
- * and the programs of pods see an ordinary flow between client and backend.
+ * and the programs of pods see an ordinary flow between client and backend. The only exception is the
+ * port of a client that has to move; see nat.h.
  *
  * weir_services, weir_backends and weir_svcflows are not the maps that pods use, but a second
  * set. Its weir_svcflows holds only the affinities.
@@ -16,7 +17,7 @@
 #include "lib/backends.h"
 #include "lib/bridge.h"
 #include "lib/bypass.h"
-#include "lib/nat.h"
+#include "lib/natmove.h"
 #include "lib/refuse.h"
 
 /* The clients that may use a frontend, with CLIENT_* flags. Each address of a frontend also has
@@ -74,42 +75,8 @@ OUT_OF_LINE int client_flags(const struct nat_key *request)
 	return flags ? *flags & CLIENT_LOCAL : -1;
 }
 
-/* The flow whose backend answers a client on the egress hook; NULL: there is none. */
-static __always_inline struct nat_flow *flow_between(const struct lb_addr *client, const struct lb_addr *backend)
-{
-	const struct nat_flow *e = find_entry(backend, client, DIR_EGRESS);
-
-	return e && same_end(&e->client, client) ? main_entry(e) : NULL;
-}
-
-enum rival { NO_RIVAL, WEAK_RIVAL, CONNECTED_RIVAL };
-
-/* The part of rival_of for flows through a frontend; -1: there is no such flow. It is a function
- * of its own, so that its stack and that of flow_flags do not add up. */
-OUT_OF_LINE int translated_rival(const struct lb_choice *c)
-{
-	const struct nat_flow *m = c ? flow_between(&c->key.client, &c->backend) : NULL;
-
-	if (!m)
-		return -1;
-	if (same_end(&m->frontend, &c->key.peer) || is_over(m->flags))
-		return NO_RIVAL;
-	return m->flags & NAT_ESTABLISHED ? CONNECTED_RIVAL : WEAK_RIVAL;
-}
-
-/* Whether the client's port reaches c->backend through another frontend, or directly. The replies
- * would look alike. Only for a SYN is an open connection of a pod certainly another one. */
-static __always_inline enum rival rival_of(const struct lb_choice *c, __u32 syn)
-{
-	int rival = translated_rival(c);
-
-	if (rival >= 0)
-		return rival;
-	return syn && is_open(flow_flags(&c->key.client, &c->backend)) ? CONNECTED_RIVAL : NO_RIVAL;
-}
-
 /* Sets c->backend for a new flow. Returns 0 or a negative drop reason. */
-OUT_OF_LINE int choose_by_maglev(struct lb_choice *c, __u32 syn)
+OUT_OF_LINE int choose_by_maglev(struct lb_choice *c)
 {
 	const __u16 *table;
 	__u32 index;
@@ -123,19 +90,14 @@ OUT_OF_LINE int choose_by_maglev(struct lb_choice *c, __u32 syn)
 	index %= c->service.count;
 	if (c->service.affinity)
 		index = with_affinity(c, index);
-#pragma nounroll
-	for (int i = 0; i < LB_TRIES; i++) {
-		if (load_backend(c, (index + i) % c->service.count))
-			return -DROP_NO_SERVICE_BACKEND;
-		if (rival_of(c, syn) == NO_RIVAL)
-			return 0;
-	}
-	return load_backend(c, index) ?: rival_of(c, syn) == CONNECTED_RIVAL ? -DROP_SERVICE_COLLISION : 0;
+	return load_backend(c, index);
 }
 
-/* Sets f->backend, and clears the rest of the flow unless it keeps its backend. Returns 0 or a
- * negative drop reason. */
-OUT_OF_LINE int keep_or_choose(struct nat_flow *f, const struct lb_service *service, __u32 syn)
+enum { NEW_BACKEND = 1 };
+
+/* Sets f->backend, and clears the rest of the flow unless it keeps its backend. Returns 0 if it
+ * does, NEW_BACKEND, or a negative drop reason. */
+OUT_OF_LINE int keep_or_choose(struct nat_flow *f, const struct lb_service *service)
 {
 	struct lb_choice c = {};
 	int err;
@@ -146,13 +108,13 @@ OUT_OF_LINE int keep_or_choose(struct nat_flow *f, const struct lb_service *serv
 	c.key.client = f->client;
 	c.key.peer = f->frontend;
 	c.backend = f->backend;
-	if (f->backend.family && backend_index(&c) >= 0)
+	if (f->backend.family && still_serves(&c))
 		return 0;
-	err = choose_by_maglev(&c, syn);
+	err = choose_by_maglev(&c);
 	f->backend = c.backend;
 	f->source = (struct lb_addr){};
 	f->flags = 0;
-	return err;
+	return err ?: NEW_BACKEND;
 }
 
 /* Sets f->source if the backend is not on this node. A pod gets an address that counts as the
@@ -176,20 +138,6 @@ OUT_OF_LINE int choose_source(struct nat_flow *f)
 	return f->source.addr[0] ? choose_port(f, pod ? NAT_FIRST_POD_PORT : NAT_FIRST_NODE_PORT) : -DROP_SNAT_EXHAUSTED;
 }
 
-/* A client may reach a backend directly, from a port that went through a frontend before. That
- * flow ends, or the replies would get the frontend's address. Returns 0 or a negative drop reason. */
-OUT_OF_LINE int end_translated(const struct nat_key *direct)
-{
-	struct nat_flow *m = direct ? flow_between(&direct->src, &direct->dst) : NULL;
-
-	if (!m || same_end(&m->frontend, &m->backend))
-		return 0;
-	if (is_connected(m->flags))
-		return -DROP_SERVICE_COLLISION;
-	end_flow(m);
-	return 0;
-}
-
 /* Whether the source is a pod that cannot have sent the packet. Its flow would change the replies
  * of the real pod's connections, although nftables drops the packet later. */
 OUT_OF_LINE int is_forged(struct __sk_buff *skb, const struct lb_addr *client)
@@ -210,25 +158,28 @@ OUT_OF_LINE int serve(struct __sk_buff *skb, const struct packet *p, const struc
 		      const struct lb_service *service)
 {
 	struct nat_flow f = {};
-	int client = 0, err = 0;
+	int err = 0;
 
 	if (!p || !key)
 		return -DROP_INVALID_PACKET;
 	if (known && is_syn(p->tcp_flags) && (known->flags & (NAT_FINS | NAT_RESET | NAT_OF_NODE))) {
 		end_flow(known); /* the client uses its port again */
+		if (service) /* until nat_record, it shows whose the tuple is */
+			known->expires = now_seconds() + 1;
 		known = NULL;
 	}
 	if (known && (known->flags & NAT_OF_NODE))
 		return 0;
-	if (!service && !(known && is_midstream(p))) { /* open connections outlive their frontend */
+	/* Open connections outlive their frontend, and a moved direct flow never had one. */
+	if (!service && !(known && (is_midstream(p) || same_end(&known->frontend, &known->backend)))) {
 		end_flow(known);
-		return is_midstream(p) ? 0 : end_translated(key);
+		known = NULL;
+		if (is_midstream(p) || !direct_must_move(key))
+			return 0;
 	}
 	if (is_forged(skb, &key->src))
 		return -DROP_FORGED_POD;
-	if (service)
-		client = client_flags(key);
-	if (client < 0)
+	if (service && client_flags(key) < 0)
 		return -DROP_SOURCE_RANGE;
 	if (known) { /* a copy of the whole would need more stack than older kernels allow */
 		f.backend = known->backend;
@@ -239,9 +190,15 @@ OUT_OF_LINE int serve(struct __sk_buff *skb, const struct packet *p, const struc
 	f.frontend = key->dst;
 	f.checked = now_seconds();
 	f.expires = f.checked + TIMEOUT_CLOSING; /* until note_packet */
-	if (!known || !is_midstream(p))
-		err = keep_or_choose(&f, service, is_syn(p->tcp_flags));
-	if (err == -DROP_NO_SERVICE_BACKEND && (client & CLIENT_LOCAL))
+	if (service && (!known || !is_midstream(p))) {
+		err = keep_or_choose(&f, service);
+	} else if (!known) {
+		f.backend = f.frontend;
+		err = NEW_BACKEND;
+	}
+	if (err == NEW_BACKEND)
+		err = choose_inner_port(skb, &f, is_midstream(p));
+	if (err == -DROP_NO_SERVICE_BACKEND && client_flags(key) == CLIENT_LOCAL)
 		return -DROP_NO_LOCAL_BACKEND;
 	return err ?: choose_source(&f) ?: nat_record(&f, !known);
 }
@@ -269,10 +226,11 @@ OUT_OF_LINE int guard_own_flow(struct __sk_buff *skb, const struct nat_key *sent
 	return nat_record(&f, true);
 }
 
-enum { NO_FLOW = 1, UNCHECKED = 2 };
+enum { MOVED = -1, NO_FLOW = 1, UNCHECKED = 2 };
 
 /* Sets *to to the new end of a packet with this key, and notes the packet in its flow. Returns
- * 0, NO_FLOW, or, only with check, UNCHECKED: serve must see the packet first. */
+ * 0, NO_FLOW, or, only with check, UNCHECKED: serve must see the packet first. If the port of the
+ * other end changes too, it is changed in the key, and the result is MOVED. */
 OUT_OF_LINE int follow_flow(const struct packet *p, struct nat_key *key, struct lb_addr *to, __u32 check)
 {
 	struct nat_flow *e = key ? nat_find(key) : NULL, *m = e ? main_entry(e) : NULL;
@@ -280,20 +238,32 @@ OUT_OF_LINE int follow_flow(const struct packet *p, struct nat_key *key, struct 
 
 	if (!m || !p || !to)
 		return NO_FLOW;
-	from_client = same_end(&key->src, &m->client);
-	if (key->hook == DIR_INGRESS)
+	if (key->hook == DIR_INGRESS) {
+		from_client = same_end(&key->src, &m->client);
 		*to = from_client ? m->backend : m->client;
-	else
+		if (!from_client)
+			to->port = inner_port(m);
+	} else {
+		from_client = !same_end(&key->src, &m->backend);
+		if ((from_client ? key->src.port : key->dst.port) != inner_port(m)) /* the entry of an earlier flow */
+			return NO_FLOW;
 		*to = from_client ? m->source : m->frontend;
-	if (is_icmp(p->family, p->protocol))
+	}
+	if (!is_icmp(p->family, p->protocol)) {
+		if (key->hook == DIR_INGRESS && !from_client)
+			e->expires = now_seconds() + NAT_TIME_WAIT;
+		if (check && from_client && (!is_midstream(p) || m->checked != now_seconds()))
+			return UNCHECKED;
+		if (note_packet(m, p, from_client))
+			back_up_nat(m);
+	}
+	if (likely(!(m->flags >> NAT_MOVED_SHIFT)) || from_client != (key->hook == DIR_INGRESS))
 		return 0;
-	if (key->hook == DIR_INGRESS && !from_client)
-		e->expires = now_seconds() + NAT_TIME_WAIT;
-	if (check && from_client && (!is_midstream(p) || m->checked != now_seconds()))
-		return UNCHECKED;
-	if (note_packet(m, p, from_client))
-		back_up_nat(m);
-	return 0;
+	if (from_client)
+		key->src.port = inner_port(m);
+	else
+		key->dst.port = m->client.port;
+	return MOVED;
 }
 
 /* The first fragment leaves its new address for the later ones, which have no ports. */
@@ -320,6 +290,19 @@ OUT_OF_LINE int follow_fragment(const struct packet *p, struct lb_addr *to)
 	return 0;
 }
 
+/* An ICMP error leaves with the source of its flow, as with netfilter. The next node would not take
+ * the address of a router from the tunnel. Returns 0 on success. */
+OUT_OF_LINE int set_error_sender(struct __sk_buff *skb, struct packet *p, struct lb_addr *to)
+{
+	__u32 diff;
+
+	if (!p || !to)
+		return 1;
+	diff = bpf_csum_diff(p->saddr, sizeof(p->saddr), to->addr, sizeof(to->addr), 0);
+	return store_address(skb, ETH_HLEN, p->family, END_SOURCE, to->addr, diff) ||
+	       (p->family == FAMILY_V6 && bpf_l4_csum_replace(skb, p->l4 + 2, 0, diff, BPF_F_PSEUDO_HDR));
+}
+
 /* Changes the destination on the ingress hook, the source on the egress hook. Returns 0 or a
  * negative drop reason. */
 static __always_inline int translate(struct __sk_buff *skb, struct packet *p, const enum direction hook)
@@ -340,17 +323,21 @@ static __always_inline int translate(struct __sk_buff *skb, struct packet *p, co
 	if (quote < 0 || (key.src.protocol != IPPROTO_TCP && key.src.protocol != IPPROTO_UDP))
 		return 0;
 	ret = follow_flow(p, &key, &to, hook == DIR_INGRESS);
-	if (ret && !quote && hook == DIR_INGRESS) {
+	if (ret > 0 && !quote && hook == DIR_INGRESS) {
 		ret = serve(skb, p, &key, ret == UNCHECKED ? bpf_map_lookup_elem(&weir_nat, &key) : NULL,
 			    bpf_map_lookup_elem(&weir_services, &key.dst));
 		if (ret)
 			return ret;
 		ret = follow_flow(p, &key, &to, false);
 	}
-	if (ret && !quote && hook == DIR_EGRESS && !(p->tcp_flags & TCP_RST))
+	if (ret > 0 && !quote && hook == DIR_EGRESS && !(p->tcp_flags & TCP_RST))
 		return guard_own_flow(skb, &key);
-	if (ret)
+	if (ret > 0)
 		return 0;
+	if (unlikely(ret == MOVED) && set_end(skb, p, !end, hook == DIR_INGRESS ? &key.src : &key.dst, quote))
+		return -DROP_INVALID_PACKET;
+	if (hook == DIR_EGRESS && unlikely(quote) && set_error_sender(skb, p, &to))
+		return -DROP_INVALID_PACKET;
 	if (unlikely(p->fragment))
 		follow_fragment(p, &to);
 	if (hook == DIR_INGRESS)

@@ -85,16 +85,14 @@ static __always_inline bool same_peer(const struct lb_addr *a, const struct lb_a
 	return same_address(a->addr, b->addr, FAMILY_V6) && a->port == b->port && a->family == b->family;
 }
 
-/* Sets c->backend, and returns false if there is none. A socket that sends without a
- * connection keeps its backend, and so does the node if the Service has affinity. */
-static __always_inline bool choose(struct lb_choice *c, __u64 cookie, const bool connects)
+/* Sets c->backend for a new flow, and returns false if there is none. With affinity, the node keeps its backend. */
+static __always_inline bool choose_new(struct lb_choice *c)
 {
 	__u32 affinity = c->service.affinity, now = read_clock();
-	struct sock_flow_key key = { affinity ? 0 : cookie, c->key.peer, affinity ? LB_AFFINITY : LB_FORWARD };
-	bool keeps = affinity || !connects;
-	struct lb_flow *last = keeps ? bpf_map_lookup_elem(&weir_sockflows, &key) : NULL;
+	struct sock_flow_key key = { 0, c->key.peer, LB_AFFINITY };
+	struct lb_flow *last = affinity ? bpf_map_lookup_elem(&weir_sockflows, &key) : NULL;
 
-	if (last && (!affinity || now <= last->used + affinity)) {
+	if (last && now <= last->used + affinity) {
 		c->backend = last->to;
 		last->used = now;
 		if (backend_index(c) >= 0)
@@ -102,8 +100,25 @@ static __always_inline bool choose(struct lb_choice *c, __u64 cookie, const bool
 	}
 	if (!c->service.count || load_backend(c, bpf_get_prandom_u32() % c->service.count))
 		return false;
-	if (keeps)
+	if (affinity)
 		lru_update(&weir_sockflows, &key, &(struct lb_flow){ c->backend, now });
+	return true;
+}
+
+/* The same for a socket that sends without a connection, which keeps its backend. */
+static __always_inline bool choose_for_datagram(struct lb_choice *c, __u64 cookie)
+{
+	struct sock_flow_key key = { cookie, c->key.peer, LB_FORWARD };
+	const struct lb_flow *last = bpf_map_lookup_elem(&weir_sockflows, &key);
+
+	if (last) {
+		c->backend = last->to;
+		if (still_serves(c))
+			return true;
+	}
+	if (!choose_new(c))
+		return false;
+	lru_update(&weir_sockflows, &key, &(struct lb_flow){ .to = c->backend });
 	return true;
 }
 
@@ -132,12 +147,12 @@ static __always_inline int to_backend(struct bpf_sock_addr *ctx, const __u8 hook
 	/* A connected socket hears only its backend, and a process may repeat connect to learn the result. */
 	if (connected && same_peer(&connected->frontend, &back.peer)) {
 		c.backend = connected->backend;
-		if (backend_index(&c) >= 0) {
+		if (still_serves(&c)) {
 			write_peer(ctx, hook, &c.backend);
 			return PROCEED;
 		}
 	}
-	if (!choose(&c, back.cookie, connects)) {
+	if (!(connects ? choose_new(&c) : choose_for_datagram(&c, back.cookie))) {
 		bpf_set_retval(-ECONNREFUSED);
 		return REFUSE;
 	}

@@ -397,27 +397,43 @@ func keepsAffinity(s *balanced) {
 	require.NotEqual(s.t, next, reached())
 }
 
+// sourcePortOf sends a packet and returns the source port that its backend sees.
+func (s *balanced) sourcePortOf(p packet) uint16 {
+	s.t.Helper()
+	r := s.send(p)
+	require.Equal(s.t, drop.Forwarded, r.dropped())
+	return binary.BigEndian.Uint16(r.frame[pick(p.src, 34, 54):])
+}
+
 func avoidsCollisions(s *balanced) {
-	s.serve(s.S2, 0, s.B)
+	s.eachBackend(func(backend, client netip.Addr, port uint16) {
+		s.serve(s.S2, 0, backend)
+		orders := [][]netip.Addr{{s.S, s.S2, backend}, {backend, s.S, s.S2}}
+		if backend == s.A {
+			orders = [][]netip.Addr{{s.S, s.S2}}
+		}
+		portOf := map[netip.Addr]uint16{s.S: 80, s.S2: 80, backend: 8080}
+		for _, order := range orders {
+			port += 100
+			var tcp, udp []uint16
+			for _, to := range order {
+				tcp = append(tcp, s.sourcePortOf(s.p(s.A, to).tcp(port, portOf[to], "S")))
+				udp = append(udp, s.sourcePortOf(s.p(s.A, to).udp(port, portOf[to], "q")))
+			}
+			require.Equal(s.t, []uint16{port, port}, []uint16{tcp[0], udp[0]}, "the first flow keeps its port")
+			for i, to := range order {
+				s.becomes(s.p(s.A, to).tcp(port, portOf[to], "S"), s.p(client, backend).tcp(tcp[i], 8080, "S"))
+				s.becomes(s.p(backend, client).tcp(8080, tcp[i], "SA"), s.p(to, s.A).tcp(portOf[to], port, "SA"))
+				s.becomes(s.p(s.A, to).tcp(port, portOf[to], "A"), s.p(client, backend).tcp(tcp[i], 8080, "A"))
+				s.becomes(s.p(backend, client).udp(8080, udp[i], "r"), s.p(to, s.A).udp(portOf[to], port, "r"))
+				s.becomes(s.p(s.A, to).udp(port, portOf[to], "q"), s.p(client, backend).udp(udp[i], 8080, "q"))
+			}
+		}
+	})
+	s.serve(s.S, 0, s.B)
 	s.backendOf(s.p(s.A, s.S).tcp(1, 80, "S"))
-	s.drops(s.p(s.A, s.S2).tcp(1, 80, "S"), drop.ServiceCollision)
-	s.drops(s.p(s.A, s.B).tcp(1, 8080, "S"), drop.ServiceCollision)
 	s.drops(s.p(s.A, s.B).tcp(1, 8080, "R"), drop.ServiceCollision)
-	s.becomes(s.p(s.B, s.A).tcp(8080, 1, "RA"), s.p(s.S, s.A).tcp(80, 1, "RA"))
-	// A closed tuple is free again, and UDP answers to the address that was used last.
-	for _, to := range []netip.Addr{s.B, s.S2, s.S, s.B, s.S} {
-		port := map[bool]uint16{true: 8080, false: 80}[to == s.B]
-		s.backendOf(s.p(s.A, to).tcp(1, port, "S"))
-		s.becomes(s.p(s.B, s.A).tcp(8080, 1, "RA"), s.p(to, s.A).tcp(port, 1, "RA"))
-		s.backendOf(s.p(s.A, to).udp(1, port, "q"))
-		s.becomes(s.p(s.B, s.A).udp(8080, 1, "r"), s.p(to, s.A).udp(port, 1, "r"))
-	}
-	s.serve(s.S2, 0, s.B, s.C)
-	for port := uint16(2); port < 12; port++ {
-		s.backendOf(s.p(s.A, s.B).tcp(port, 8080, "S"))
-		s.drops(s.p(s.A, s.S).tcp(port, 80, "S"), drop.ServiceCollision)
-		require.Equal(s.t, s.C, s.backendOf(s.p(s.A, s.S2).tcp(port, 80, "S")))
-	}
+	require.Less(s.t, s.sourcePortOf(s.p(s.A, s.B).tcp(1, 8080, "S")), uint16(1024), "a privileged port stays one")
 }
 
 func forgesNothing(s *balanced) {

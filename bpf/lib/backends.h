@@ -1,60 +1,8 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* The choice of a backend for a new flow. See lb.h. */
 #pragma once
-#include "rewrite.h"
 #include "runs.h"
-#include "translations.h"
-
-#define LB_TRIES 4 /* backends that a flow tries if its tuple is in use */
-
-/* The live entry under a key of flow_backup_key, or else its backup. */
-static __always_inline const struct ct_entry *peek_flow(const struct backup_key *key)
-{
-	const struct ct_entry *e = find_flow((const void *)key, key->kind == BACKUP_CT4 ? FAMILY_V4 : FAMILY_V6);
-
-	if (!e)
-		return find_backup(key, now_seconds());
-	return now_seconds() < e->expires ? e : NULL;
-}
-
-/* The flags of the conntrack entry between two ends; -1: there is none. */
-OUT_OF_LINE int flow_flags(const struct lb_addr *a, const struct lb_addr *b)
-{
-	const struct ct_entry *e;
-	struct backup_key key __attribute__((aligned(8))) = {};
-
-	if (!a || !b)
-		return -1;
-	if (a->family == FAMILY_V4)
-		make_key((void *)&key, FAMILY_V4, a->addr, b->addr, a->port, b->port, a->protocol);
-	else
-		make_key((void *)&key, FAMILY_V6, a->addr, b->addr, a->port, b->port, a->protocol);
-	key.kind = backup_kind_of(a->family);
-	e = peek_flow(&key);
-#ifdef ENABLE_L7
-	if (!e) {
-		set_key_leg((void *)&key, a->family, LEG_CLIENT);
-		e = peek_flow(&key);
-	}
-#endif
-	return e ? (int)e->flags : -1;
-}
-
-static __always_inline bool is_open(int flags)
-{
-	return flags >= 0 && !(flags & CT_CLOSING);
-}
-
-/* Whether the client's port reached c->backend through another frontend last. */
-OUT_OF_LINE int has_other_frontend(const struct lb_choice *c)
-{
-	if (!c)
-		return 0;
-	struct lb_flow_key key = { .client = c->key.client, .peer = c->backend };
-	const struct lb_flow *back = lb_find(&key, LB_REVERSE);
-
-	return back && !same_end(&back->to, &c->key.peer);
-}
+#include "tuples.h"
 
 /* The index of the backend that a flow tries first. It is not random, so that packets which
  * race agree, and so that a flow that was pushed out of the table finds its backend again. */
@@ -108,26 +56,10 @@ static __always_inline __u32 with_affinity(struct lb_choice *c, __u32 index)
 	return index;
 }
 
-/* Chooses the backend of a new flow. The client's port may already have a flow with a backend,
- * directly or through another frontend, and the replies of the two would look alike. If no
- * other backend is left, TCP is dropped, and UDP takes the replies over. */
+/* Chooses the backend of a new flow. Returns 0 or a negative drop reason. */
 OUT_OF_LINE int choose_backend(struct lb_choice *c)
 {
-	__u32 index;
-	int flags;
-
 	if (!c || !c->service.count)
 		return -DROP_NO_SERVICE_BACKEND;
-	index = first_choice(c);
-	if (c->service.affinity)
-		index = with_affinity(c, index);
-#pragma nounroll
-	for (int i = 0; i < LB_TRIES; i++) {
-		if (load_backend(c, (index + i) % c->service.count))
-			return -DROP_NO_SERVICE_BACKEND;
-		flags = flow_flags(&c->key.client, &c->backend);
-		if (!is_open(flags) || ((flags & CT_SERVICE) && !has_other_frontend(c)))
-			return 0;
-	}
-	return c->backend.protocol == IPPROTO_TCP ? -DROP_SERVICE_COLLISION : load_backend(c, index);
+	return load_backend(c, c->service.affinity ? with_affinity(c, first_choice(c)) : first_choice(c));
 }

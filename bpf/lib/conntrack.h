@@ -59,7 +59,7 @@ static __always_inline bool is_outside(const struct packet *p)
  * whether the state changed or the backup is due. */
 static __always_inline bool account(struct ct_entry *e, const struct packet *p, __u32 reply, __u32 now)
 {
-	__u32 old = e->flags, flags = old | reply * CT_SEEN_REPLY, until = e->expires, expires = now + TIMEOUT_OTHER;
+	__u32 old = e->flags, flags = old | reply * CT_SEEN_REPLY, until = e->expires, expires;
 
 #ifdef CHAINED
 	e->packets += 1 - p->counted;
@@ -92,6 +92,8 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 			__sync_fetch_and_or(&e->flags, flags & ~old);
 			return flags != old || is_backup_due(until, e->expires);
 		}
+	} else {
+		expires = now + datagram_timeout(flags);
 	}
 	e->expires = expires;
 	if (likely(flags == old))

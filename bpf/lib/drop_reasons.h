@@ -15,7 +15,7 @@
 	X(CT_CREATE, 155, "conntrack-create-failed", "The connection could not be recorded in the conntrack table. Raise conntrack-entries or look at `weir bpf ct`.") \
 	X(INVALID_EXTHDR, 156, "invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod.") \
 	X(NO_SERVICE_BACKEND, 158, "no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason.") \
-	X(SERVICE_COLLISION, 232, "service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port.") \
+	X(SERVICE_COLLISION, 232, "service-collision", "Another connection has the client's port towards this backend, and no other port was free, or the packet belongs to a connection that has ended. Use fewer connections from one client, or more backends.") \
 	X(SOURCE_RANGE, 237, "outside-source-ranges", "The client's address is not in the loadBalancerSourceRanges of the Service. `weir service get` lists them.") \
 	X(NO_LOCAL_BACKEND, 238, "no-local-backend", "The Service has externalTrafficPolicy Local and no backend on this node. Let the load balancer use the Service's healthCheckNodePort.") \
 	X(SNAT_EXHAUSTED, 239, "snat-exhausted", "The node has no free source port, or no address, for one more connection to a backend on another host. Add backends, or use externalTrafficPolicy Local.") \

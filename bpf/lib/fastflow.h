@@ -97,7 +97,7 @@ static __always_inline bool is_steady(const void *frame, const __u8 family, cons
 	const struct ct_entry *e = f->entry;
 
 	if (protocol != IPPROTO_TCP)
-		return !(is_fast_reply(f) * CT_SEEN_REPLY & ~e->flags) && !is_backup_due(e->expires, f->now + TIMEOUT_OTHER);
+		return !(is_fast_reply(f) * CT_SEEN_REPLY & ~e->flags) && !is_backup_due(e->expires, f->now + datagram_timeout(e->flags));
 	return !(plain_tcp_flags(frame, family) & (TCP_SYN | TCP_FIN | TCP_RST)) && (e->flags & (open | CT_CLOSING)) == open &&
 	       !is_backup_due(e->expires, f->now + TIMEOUT_ESTABLISHED);
 }

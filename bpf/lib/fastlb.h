@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* The fast path for flows with a Service; lb.h explains the steps. Hairpin flows, collisions,
+/* The fast path for flows with a Service; lb.h explains the steps. Hairpin flows, moved ports,
  * new UDP flows and new flows with affinity take the full path.
  */
 #pragma once
@@ -20,10 +20,10 @@ static __always_inline const struct lb_flow *fast_find(void *table, struct lb_fl
 	return bpf_map_lookup_elem(table, key);
 }
 
-/* Whether a translation exists and leads to that end. */
+/* Whether a translation exists, leads to that end, and keeps the port. */
 static __always_inline bool leads_to(const struct lb_flow *flow, const struct lb_addr *end, const __u8 family)
 {
-	return flow && same_address(flow->to.addr, end->addr, family) && flow->to.port == end->port;
+	return flow && !flow->used && same_address(flow->to.addr, end->addr, family) && flow->to.port == end->port;
 }
 
 /* The key of a packet's translation, with the client at that end of the frame. key must be zeroed. */
@@ -35,7 +35,7 @@ static __always_inline void plain_ends(struct lb_flow_key *key, const void *fram
 }
 
 /* Sets the backend of a packet to a frontend. For a SYN, known says whether an earlier
- * connection from the same port has left its translation. direct says that the packet's own
+ * connection from the same port has left both translations. direct says that the packet's own
  * key has a conntrack entry. */
 static __always_inline bool fast_select(const void *frame, const __u8 family, const __u8 protocol, const bool syn, bool direct,
 					void *table, struct lb_addr *backend, bool *known)
@@ -65,38 +65,42 @@ static __always_inline bool fast_select(const void *frame, const __u8 family, co
 			return false;
 #endif
 		*backend = *first;
-		*known = flow;
 #ifdef ENABLE_L7
 		if (is_open(flow_flags(&c.key.client, backend))) /* through the proxy */
 			return false;
 #endif
-		return !flow || leads_to(flow, backend, family);
+		if (!flow)
+			return true;
+		if (!leads_to(flow, backend, family))
+			return false;
+	} else {
+		if (!flow || flow->used)
+			return false;
+		*backend = c.backend = flow->to;
+		if (protocol == IPPROTO_UDP && backend_index(&c) < 0)
+			return false;
 	}
-	if (!flow)
-		return false;
-	*backend = c.backend = flow->to;
-	if (protocol == IPPROTO_UDP && backend_index(&c) < 0)
-		return false;
 	struct lb_addr frontend = c.key.peer;
 
-	c.key.peer = c.backend;
-	return leads_to(fast_find(table, &c.key, LB_REVERSE), &frontend, family);
+	c.key.peer = *backend;
+	*known = leads_to(fast_find(table, &c.key, LB_REVERSE), &frontend, family);
+	return syn || *known;
 }
 
 /* Records both directions of a new connection. If that fails, the full path finds the
  * connection open, and records it or drops the packet. */
-static __always_inline bool fast_record(const void *frame, const __u8 family, void *table, const struct lb_addr *backend, bool known)
+static __always_inline bool fast_record(const void *frame, const __u8 family, void *table, const struct lb_addr *backend)
 {
 	struct lb_flow_key key = { .kind = LB_FORWARD };
 	struct lb_flow flow = { .to = *backend };
 
 	plain_ends(&key, frame, family, IPPROTO_TCP, END_SOURCE);
-	if (!known && lru_update(table, &key, &flow))
+	if (lru_update(table, &key, &flow))
 		return false;
 	flow.to = key.peer;
 	key.peer = *backend;
 	key.kind = LB_REVERSE;
-	return (known && leads_to(bpf_map_lookup_elem(table, &key), &flow.to, family)) || !lru_update(table, &key, &flow);
+	return !lru_update(table, &key, &flow);
 }
 
 /* Takes a packet to a frontend, and sets its backend. */
@@ -110,8 +114,10 @@ static __always_inline bool fast_request(struct __sk_buff *skb, const void *fram
 		return false;
 	f->side = make_key(key, family, plain_saddr(frame, family), backend->addr, *sport, backend->port, protocol);
 	f->entry = find_flow(key, family);
+	if (syn && !known && f->entry && f->now < f->entry->expires) /* the tuple may be that of another frontend */
+		return false;
 	if (syn)
-		return fast_open(skb, frame, family, key, f, backend) && fast_record(frame, family, table, backend, known);
+		return fast_open(skb, frame, family, key, f, backend) && (known || fast_record(frame, family, table, backend));
 	if (!f->entry || is_fast_reply(f))
 		return false;
 	if (leads_to_pod(f, CT_SERVICE))
@@ -130,7 +136,7 @@ static __always_inline bool fast_reply(const void *frame, const __u8 family, con
 	struct lb_addr backend = key.peer;
 
 	flow = fast_find(table, &key, LB_REVERSE);
-	if (!flow)
+	if (!flow || flow->used)
 		return false;
 	*frontend = key.peer = flow->to;
 	return leads_to(fast_find(table, &key, LB_FORWARD), &backend, family) && leads_to_pod(f, CT_SERVICE) &&

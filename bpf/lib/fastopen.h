@@ -87,7 +87,7 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 	in_memory(&t);
 	describe_syn(&t, skb, frame, family, backend);
 	if (is_multicast(t.daddr, family) || same_address(t.saddr, t.daddr, family) || (t.tcp_flags & (TCP_FIN | TCP_RST)) ||
-	    (f->entry && !(f->entry->flags & CT_CLOSING)))
+	    (f->entry && (!(f->entry->flags & CT_CLOSING) || !(f->entry->flags & CT_SERVICE) != !backend)))
 		return false;
 
 	/* Policy words are read before identities: see read_side. */

@@ -18,7 +18,14 @@
 #define TIMEOUT_ESTABLISHED 86400 /* TCP */
 #define TIMEOUT_HALF_CLOSED 3600  /* backups and node ports of TCP that one end has closed; the other may have vanished */
 #define TIMEOUT_CLOSING 10        /* TCP, closed by both ends or reset */
+#define TIMEOUT_ANSWERED 130      /* other protocols, after an answer; netfilter keeps UDP for 120 */
 #define TIMEOUT_OTHER 60          /* everything else */
+
+/* The timeout of a flow other than TCP with these CT_* flags. */
+static __always_inline __u32 datagram_timeout(__u32 flags)
+{
+	return TIMEOUT_OTHER + (flags & CT_SEEN_REPLY) * ((TIMEOUT_ANSWERED - TIMEOUT_OTHER) / CT_SEEN_REPLY);
+}
 
 union ct_key {
 	struct ct4_key v4;

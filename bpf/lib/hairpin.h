@@ -68,7 +68,7 @@ OUT_OF_LINE int back_up_hairpin(const struct packet *p)
 	fill_end(&key.client, p->saddr, reply ? p->dport : p->sport, p->protocol, p->family);
 	fill_end(&key.peer, p->saddr, reply ? p->sport : p->dport, p->protocol, p->family);
 	if (!(p->tcp_flags & (TCP_FIN | TCP_RST)))
-		b.expires = backup_expiry(now + (tcp ? TIMEOUT_ESTABLISHED : TIMEOUT_OTHER));
+		b.expires = backup_expiry(now + (tcp ? TIMEOUT_ESTABLISHED : TIMEOUT_ANSWERED));
 	saved = find_backup(&key, now);
 	if (saved ? container_of(saved, struct backup, value)->expires == b.expires :
 		    !reply || !outlasts_answer(&key.peer) || (tcp && !(p->tcp_flags & TCP_SYN)))

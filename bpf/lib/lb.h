@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* Services: a pod's packet to a frontend goes to one of its backends.
  *
- * 1. lb_select puts the backend into struct packet. From there on policy, conntrack and
- *    events treat the packet as if the pod had sent it to the backend.
+ * 1. lb_select puts the backend into struct packet, and another source port if tuples.h demands
+ *    it. From there on policy, conntrack and events treat the packet as if the pod had sent it so.
  * 2. lb_commit runs if the packet may pass. It records the choice, and writes the judged
  *    destination into the frame. So denied flows cannot push others out of the table.
  * 3. lb_turn_back gives a reply the frontend as its source, after policy and only on the
@@ -52,16 +52,30 @@ static __always_inline void aim_at(struct packet *p, const __be32 *backend)
 		p->lb |= LB_HAIRPIN;
 }
 
-/* Whether the key is that of a TCP connection that goes on although its frontend is gone. The
- * translation alone may be that of an earlier connection from the same port. */
-static __always_inline bool outlives_frontend(struct lb_flow_key *key)
+/* The translation of a flow whose destination is no frontend: a direct flow that has moved, or a
+ * TCP connection that outlives its frontend. The record alone may be that of an earlier flow. */
+static __always_inline const struct lb_flow *find_without_frontend(struct lb_flow_key *key)
 {
+	int direct = flow_flags(&key->client, &key->peer);
 	const struct lb_flow *flow;
 
-	if (key->client.protocol != IPPROTO_TCP || flow_flags(&key->client, &key->peer) >= 0)
-		return false;
+	if (direct >= 0 && !is_translated(direct))
+		return NULL;
 	flow = lb_find(key, LB_FORWARD);
-	return flow && flow_flags(&key->client, &flow->to) >= 0;
+	if (!flow || (!same_end(&flow->to, &key->peer) && (direct >= 0 || key->client.protocol != IPPROTO_TCP)))
+		return NULL;
+	return tuple_state(key, &flow->to, flow->used) <= TUPLE_OWN ? flow : NULL;
+}
+
+/* Lets p follow the record of its flow. */
+static __always_inline int follow_record(struct packet *p, const struct lb_addr *backend, __be16 moved)
+{
+	p->lb |= LB_REQUEST;
+	if (moved)
+		p->sport = moved;
+	p->dport = backend->port;
+	aim_at(p, backend->addr);
+	return 0;
 }
 
 OUT_OF_LINE int select_for_packet(struct packet *p)
@@ -76,42 +90,81 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 	fill_end(&c.key.peer, p->daddr, p->dport, p->protocol, p->family);
 	service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
 	fill_end(&c.key.client, p->saddr, p->sport, p->protocol, p->family);
-	if (service)
-		c.service = *service;
-	else if (!continues_flow(p) || !outlives_frontend(&c.key))
-		return 0;
-	flow = lb_find(&c.key, LB_FORWARD);
-	if (flow)
-		c.backend = flow->to;
-	else if (p->protocol == IPPROTO_TCP && continues_flow(p) && flow_flags(&c.key.client, &c.key.peer) >= 0)
-		return 0; /* the connection is older than the frontend; the node's stack may translate it */
-	else if (IS_CHAINED && continues_flow(p))
-		return 0; /* kube-proxy has translated its beginning */
-	else if (p->fragment == FRAGMENT_LATER)
-		return -DROP_FRAG_NOT_FOUND;
-	p->lb = LB_REQUEST;
-	if (!flow || (!continues_flow(p) &&
-		      (!is_open(flow_flags(&c.key.client, &c.backend)) || has_other_frontend(&c) || backend_index(&c) < 0))) {
-#ifdef CHAINED
-		if (leave_to_kube_proxy(&c, false)) {
-			p->lb = 0;
-			return 0;
-		}
-#endif
-		p->lb |= LB_CHOSEN;
-		err = choose_backend(&c);
-#ifdef CHAINED
-		if (err && has_flag(p->owner, CONFIG_AUDIT) && leave_to_kube_proxy(&c, true)) {
-			p->lb = 0;
-			return 0;
-		}
-#endif
-		if (err)
-			return err;
+	if (!service) {
+		flow = is_syn(p->tcp_flags) ? NULL : find_without_frontend(&c.key);
+		return flow ? follow_record(p, &flow->to, flow->used) : 0;
 	}
-	p->dport = c.backend.port;
-	aim_at(p, c.backend.addr);
-	return 0;
+	c.service = *service;
+	flow = lb_find(&c.key, LB_FORWARD);
+	if (flow) {
+		__be16 moved = flow->used;
+
+		c.backend = flow->to;
+		if (continues_flow(p) || (tuple_state(&c.key, &c.backend, moved) == TUPLE_OWN_OPEN && still_serves(&c)))
+			return follow_record(p, &c.backend, moved);
+	}
+	if (p->protocol == IPPROTO_TCP && continues_flow(p) && flow_flags(&c.key.client, &c.key.peer) >= 0)
+		return 0; /* the connection is older than the frontend; the node's stack may translate it */
+	if (IS_CHAINED && continues_flow(p))
+		return 0; /* kube-proxy has translated its beginning */
+	if (p->fragment == FRAGMENT_LATER)
+		return -DROP_FRAG_NOT_FOUND;
+#ifdef CHAINED
+	if (leave_to_kube_proxy(&c, false))
+		return 0;
+#endif
+	err = choose_backend(&c);
+#ifdef CHAINED
+	if (err && has_flag(p->owner, CONFIG_AUDIT) && leave_to_kube_proxy(&c, true))
+		return 0;
+#endif
+	p->lb = LB_REQUEST | LB_CHOSEN;
+	return err ?: follow_record(p, &c.backend, 0);
+}
+
+/* Gives a new flow another source port if its tuple is in use. The frame still has the address that
+ * the pod asked for. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int move_port(struct __sk_buff *skb, struct packet *p)
+{
+	struct lb_flow_key sent = {};
+	struct lb_addr backend;
+	int state;
+
+	if (!p || (p->lb ? !(p->lb & LB_CHOSEN) : continues_flow(p)))
+		return 0;
+	if (p->protocol != IPPROTO_TCP && p->protocol != IPPROTO_UDP) /* the checksum of SCTP covers its ports */
+		return 0;
+	fill_end(&sent.client, p->saddr, p->sport, p->protocol, p->family);
+	fill_end(&backend, p->daddr, p->dport, p->protocol, p->family);
+	if (!p->lb && !is_translated(flow_flags(&sent.client, &backend)))
+		return 0;
+	sent.peer = backend;
+	if (load_address(skb, ETH_HLEN, p->family, END_DESTINATION, sent.peer.addr) || bpf_skb_load_bytes(skb, p->l4 + 2, &sent.peer.port, 2))
+		return -DROP_INVALID_PACKET;
+	state = tuple_state(&sent, &backend, 0);
+	if (state <= TUPLE_FREE)
+		return 0;
+#pragma nounroll
+	for (__u32 try = 0; try < MOVE_TRIES; try++) {
+		p->sport = port_to_try(&sent.client, &sent.peer, try);
+		if (tuple_state(&sent, &backend, p->sport) <= accepted_at(try)) {
+			p->lb |= LB_REQUEST | LB_CHOSEN;
+			return 0;
+		}
+	}
+	p->sport = sent.client.port;
+	return state == TUPLE_RECENT ? 0 : -DROP_SERVICE_COLLISION;
+}
+
+/* Writes the peer of a key into the frame, and the client too if the flow has moved. The kind is
+ * LB_FORWARD for a packet from the client, and else LB_REVERSE. */
+OUT_OF_LINE int set_flow_ends(struct __sk_buff *skb, const struct packet *p, struct lb_flow_key *key, int quote, __u32 moved)
+{
+	if (!key)
+		return -DROP_INVALID_PACKET;
+	const enum end peer = key->kind == LB_FORWARD ? END_DESTINATION : END_SOURCE;
+
+	return set_end(skb, p, peer, &key->peer, quote) ?: moved ? set_end(skb, p, !peer, &key->client, quote) : 0;
 }
 
 /* A client's ICMP error about a reply is rewritten at once, because its quote is judged. */
@@ -123,12 +176,13 @@ OUT_OF_LINE int select_for_error(struct __sk_buff *skb, struct packet *p)
 
 	if (!p || quote < 0 || addresses_differ(key.client.addr, p->saddr) || addresses_differ(key.peer.addr, p->daddr))
 		return 0;
-	flow = lb_find(&key, LB_FORWARD);
-	if (!flow || (!bpf_map_lookup_elem(&weir_services, &key.peer) && !outlives_frontend(&key)))
+	flow = bpf_map_lookup_elem(&weir_services, &key.peer) ? lb_find(&key, LB_FORWARD) : find_without_frontend(&key);
+	if (!flow)
 		return 0;
 	key.peer = flow->to;
+	key.client.port = flow->used;
 	aim_at(p, key.peer.addr);
-	return set_end(skb, p, END_DESTINATION, &key.peer, quote);
+	return set_flow_ends(skb, p, &key, quote, key.client.port);
 }
 
 /* A packet to the hairpin address goes back to its sender, if lb_turn_back knows its flow. */
@@ -157,31 +211,44 @@ static __always_inline int lb_select(struct __sk_buff *skb, struct packet *p, co
 	hairpin_address(hairpin, family);
 	if (unlikely(same_address(p->daddr, hairpin, family)))
 		return select_for_hairpin(skb, p);
-	return unlikely(is_error(p, family)) ? select_for_error(skb, p) : select_for_packet(p);
+	return unlikely(is_error(p, family)) ? select_for_error(skb, p) : select_for_packet(p) ?: move_port(skb, p);
 }
 
-/* Records both directions of a flow. The frame still has the frontend, p has the backend. */
+static __always_inline bool same_record(const struct lb_flow *known, const struct lb_flow *flow)
+{
+	return known && known->used == flow->used && same_end(&known->to, &flow->to);
+}
+
+/* Records both directions of a flow. The frame is still as the pod sent it; p and key have the
+ * translated ends. Afterwards key has the client's own port. */
 static __always_inline int lb_record(struct __sk_buff *skb, const struct packet *p, struct lb_flow_key *key)
 {
 	struct lb_flow flow = { .to = key->peer };
 	const struct lb_flow *known;
 
 	if (load_address(skb, ETH_HLEN, p->family, END_DESTINATION, flow.to.addr) ||
-	    bpf_skb_load_bytes(skb, p->l4 + 2, &flow.to.port, 2))
+	    bpf_skb_load_bytes(skb, p->l4 + 2, &flow.to.port, 2) || bpf_skb_load_bytes(skb, p->l4, &flow.used, 2))
 		return -DROP_INVALID_PACKET;
+	if (flow.used == p->sport)
+		flow.used = 0;
+	else if (!flow.used) /* the record could not name the port 0 */
+		return -DROP_SERVICE_COLLISION;
 	known = lb_find(key, LB_REVERSE);
-	if (!known || !same_end(&known->to, &flow.to)) {
+	if (!same_record(known, &flow)) {
 		if (known && !(p->lb & LB_CHOSEN)) /* a newer connection has the tuple */
 			return -DROP_SERVICE_COLLISION;
 		if (lb_store(key, LB_REVERSE, &flow))
 			return -DROP_CT_CREATE;
 	}
+	if (flow.used) {
+		key->client.port = flow.used;
+		flow.used = p->sport;
+	}
 	if (!(p->lb & LB_CHOSEN))
 		return 0;
 	key->peer = flow.to;
 	fill_end(&flow.to, p->daddr, p->dport, p->protocol, p->family);
-	known = lb_find(key, LB_FORWARD);
-	return known && same_end(&known->to, &flow.to) ? 0 : lb_store(key, LB_FORWARD, &flow);
+	return same_record(lb_find(key, LB_FORWARD), &flow) ? 0 : lb_store(key, LB_FORWARD, &flow);
 }
 
 /* Step 2, for a packet with LB_REQUEST. Returns 0 or a negative drop reason. */
@@ -196,7 +263,11 @@ OUT_OF_LINE int lb_commit(struct __sk_buff *skb, const struct packet *p)
 	fill_end(&key.peer, p->daddr, p->dport, p->protocol, p->family);
 	err = p->fragment == FRAGMENT_LATER ? 0 : lb_record(skb, p, &key);
 	fill_end(&key.peer, p->daddr, p->dport, p->protocol, p->family);
-	return err ? err : set_end(skb, p, END_DESTINATION, &key.peer, 0);
+	if (!err && key.client.port != p->sport) {
+		key.client.port = p->sport;
+		err = set_end(skb, p, END_SOURCE, &key.client, 0);
+	}
+	return err ?: set_end(skb, p, END_DESTINATION, &key.peer, 0);
 }
 
 /* Step 3, for a packet with LB_REPLY. Only the flow's present backend may speak as the
@@ -204,8 +275,8 @@ OUT_OF_LINE int lb_commit(struct __sk_buff *skb, const struct packet *p)
 OUT_OF_LINE int lb_turn_back(struct __sk_buff *skb, const struct packet *p)
 {
 	struct lb_flow_key key = {};
+	struct lb_flow forward;
 	const struct lb_flow *flow;
-	struct lb_addr backend;
 	int quote;
 
 	if (!p)
@@ -213,15 +284,22 @@ OUT_OF_LINE int lb_turn_back(struct __sk_buff *skb, const struct packet *p)
 	quote = read_ends(skb, p, &key.peer, &key.client);
 	if (quote < 0)
 		return quote;
-	backend = key.peer;
+	forward.to = key.peer;
+	forward.used = 0;
+	in_memory(&forward);
 	flow = lb_find(&key, LB_REVERSE);
 	if (flow) {
 		key.peer = flow->to;
+		if (flow->used) {
+			forward.used = key.client.port;
+			key.client.port = flow->used;
+		}
 		flow = lb_find(&key, LB_FORWARD);
 	}
-	if (!flow || !same_end(&flow->to, &backend))
+	if (!same_record(flow, &forward))
 		return p->lb & LB_HAIRPIN ? -DROP_SELF : 0;
-	return set_end(skb, p, END_SOURCE, &key.peer, quote);
+	key.kind = LB_REVERSE;
+	return set_flow_ends(skb, p, &key, quote, forward.used);
 }
 
 OUT_OF_LINE int set_hairpin_source(struct __sk_buff *skb, const struct packet *p)

@@ -10,10 +10,13 @@
  *
  * Only the main entry has the state. The others count while it lives and has the same ends, so
  * no entry needs to be deleted.
+ *
+ * If another flow has the tuple between client and backend (see tuples.h), the client has another
+ * port between the two hooks, and so in the keys of both egress entries.
  */
 #pragma once
 #include "conntrack.h"
-#include "rewrite.h"
+#include "tuples.h"
 
 #define NAT_TIME_WAIT 60 /* seconds for which a backend may remember the source port of a closed connection */
 
@@ -33,6 +36,22 @@ static __always_inline struct nat_key *aim_key(struct nat_key *key, const struct
 	key->src = *src;
 	key->dst = *dst;
 	key->hook = hook;
+	return key;
+}
+
+/* The client's port between the two hooks. f is a main entry, or about to become one. */
+static __always_inline __be16 inner_port(const struct nat_flow *f)
+{
+	return bpf_htons(f->flags >> NAT_MOVED_SHIFT) ?: f->client.port;
+}
+
+/* The key of an egress entry; client is the end that the client has in it. */
+static __always_inline struct nat_key *egress_key(struct nat_key *key, const struct nat_flow *f, const enum end client)
+{
+	if (client == END_SOURCE)
+		aim_key(key, &f->client, &f->backend, DIR_EGRESS)->src.port = inner_port(f);
+	else
+		aim_key(key, &f->backend, &f->client, DIR_EGRESS)->dst.port = inner_port(f);
 	return key;
 }
 
@@ -96,19 +115,23 @@ static __always_inline bool is_connected(int flags)
 	return (flags & NAT_ESTABLISHED) && !is_over(flags);
 }
 
-static __always_inline __u32 timeout_of(int flags)
+static __always_inline __u32 timeout_of(const struct nat_flow *m)
 {
+	int flags = m->flags;
+
 	if (is_over(flags))
 		return TIMEOUT_CLOSING;
+	if (m->client.protocol == IPPROTO_UDP && (flags & NAT_ANSWERED) && outlasts_answer(&m->frontend))
+		return TIMEOUT_ANSWERED;
 	if (!(flags & NAT_ESTABLISHED))
 		return TIMEOUT_OTHER;
 	return flags & NAT_FINS ? TIMEOUT_HALF_CLOSED : TIMEOUT_ESTABLISHED;
 }
 
-static __always_inline int set_nat_backup(struct nat_key *key, const struct lb_addr *src, const struct lb_addr *dst, __u32 hook,
-					  struct backup *b, bool first)
+static __always_inline int set_nat_backup(struct nat_key *key, struct backup *b, bool first)
 {
-	return set_backup((void *)aim_key(key, src, dst, BACKUP_NAT + hook), b, first);
+	key->hook += BACKUP_NAT;
+	return set_backup((void *)key, b, first);
 }
 
 /* Writes or deletes the backups of a flow, as the state of its main entry demands. */
@@ -125,16 +148,16 @@ OUT_OF_LINE int back_up_nat(struct nat_flow *m)
 	f->flags &= ~FLOW_UNPROTECTED;
 	f->expires = b.expires = is_over(f->flags) ? 0 : backup_expiry(f->expires);
 	set_accounts(&b, &f->client, &f->backend);
-	refused = set_nat_backup(&key, &f->client, &f->frontend, DIR_INGRESS, &b, true);
+	refused = set_nat_backup(aim_key(&key, &f->client, &f->frontend, DIR_INGRESS), &b, true);
 	if (unlikely(refused || (m->flags & FLOW_UNPROTECTED)))
 		mark_unprotected(&m->flags, &b, BACKUP_NAT, refused);
 	if (refused)
 		return 0;
 	f->expires = 0; /* the other entries live by the main one */
-	set_nat_backup(&key, &f->backend, &f->client, DIR_EGRESS, &b, false);
+	set_nat_backup(egress_key(&key, f, END_DESTINATION), &b, false);
 	if (f->source.family) {
-		set_nat_backup(&key, &f->client, &f->backend, DIR_EGRESS, &b, false);
-		set_nat_backup(&key, &f->backend, &f->source, DIR_INGRESS, &b, false);
+		set_nat_backup(egress_key(&key, f, END_SOURCE), &b, false);
+		set_nat_backup(aim_key(&key, &f->backend, &f->source, DIR_INGRESS), &b, false);
 	}
 	return b.expires ? back_up_affinity((void *)aim_key(&key, &f->client, &f->frontend, 0), &b) : 0;
 }
@@ -161,7 +184,7 @@ static __always_inline bool note_packet(struct nat_flow *m, const struct packet 
 		set = NAT_RESET;
 	} else if (!from_client) {
 		set = NAT_ANSWERED;
-		clear = is_syn(p->tcp_flags) ? ~NAT_OF_NODE : NAT_RESET; /* the node uses its port again */
+		clear = is_syn(p->tcp_flags) ? (__u16)~NAT_OF_NODE : NAT_RESET; /* the node uses its port again */
 	}
 	if (p->protocol == IPPROTO_TCP && !(p->tcp_flags & (TCP_SYN | TCP_RST)) && ((flags | set) & NAT_ANSWERED))
 		set |= NAT_ESTABLISHED;
@@ -171,7 +194,7 @@ static __always_inline bool note_packet(struct nat_flow *m, const struct packet 
 		__sync_fetch_and_and(&m->flags, ~clear);
 	if (set & ~m->flags)
 		__sync_fetch_and_or(&m->flags, set);
-	expires = now_seconds() + timeout_of(m->flags);
+	expires = now_seconds() + timeout_of(m);
 	if (m->expires != expires)
 		m->expires = expires;
 	if (is_over(flags)) /* its source port may belong to another flow by now */
@@ -211,19 +234,6 @@ OUT_OF_LINE int reserve_source(const struct nat_flow *f, __u32 patient)
 	return __sync_val_compare_and_swap(&e->checked, checked, f->checked) == checked && !lru_update(&weir_nat, &key, f);
 }
 
-/* The same on all nodes. */
-static __always_inline __u32 hash_end(const struct lb_addr *end, __u32 hash)
-{
-	const __u32 golden = 0x9e3779b1; /* 2^32 divided by the golden ratio */
-
-	hash ^= end->port;
-	for (int i = 0; i < 4; i++) {
-		hash = (hash ^ end->addr[i]) * golden;
-		hash ^= hash >> 15;
-	}
-	return hash;
-}
-
 /* Gives f->source a port from first on. The order of the tries depends only on the flow, so a
  * flow that was pushed out of the table usually gets its port again. Returns 0 or a negative drop
  * reason. */
@@ -247,8 +257,8 @@ OUT_OF_LINE int nat_record(const struct nat_flow *f, __u32 fresh)
 	struct nat_flow *m;
 	struct nat_key key;
 
-	if (!f || nat_store(aim_key(&key, &f->backend, &f->client, DIR_EGRESS), f) ||
-	    (f->source.family && nat_store(aim_key(&key, &f->client, &f->backend, DIR_EGRESS), f)))
+	if (!f || nat_store(egress_key(&key, f, END_DESTINATION), f) ||
+	    (f->source.family && nat_store(egress_key(&key, f, END_SOURCE), f)))
 		return -DROP_CT_CREATE;
 	m = bpf_map_lookup_elem(&weir_nat, aim_key(&key, &f->client, &f->frontend, DIR_INGRESS));
 	if (fresh || !m || !same_flow(m, f))

@@ -110,14 +110,14 @@ OUT_OF_LINE int make_refusal(struct __sk_buff *skb, struct packet *p)
 }
 
 /* Whether the sender of a denied packet gets an answer. If so, p gets the frame's destination
- * back, because the client of a Service knows the frontend and not the backend. */
+ * and both ports back, because the client of a Service knows the frontend and not the backend. */
 OUT_OF_LINE int prepare_rejection(struct __sk_buff *skb, struct packet *p)
 {
 	const struct endpoint_config *node = lookup_config(NODE_CONFIG);
 
 	if (!p || !node || !(node->flags & CONFIG_REJECT) || p->quoted || p->fragment == FRAGMENT_LATER)
 		return false;
-	return !load_address(skb, ETH_HLEN, p->family, END_DESTINATION, p->daddr) && !bpf_skb_load_bytes(skb, p->l4 + 2, &p->dport, 2);
+	return !load_address(skb, ETH_HLEN, p->family, END_DESTINATION, p->daddr) && !bpf_skb_load_bytes(skb, p->l4, &p->sport, 4);
 }
 
 /* Answers a pod's packet that a policy denied, if the setting deny-response asks for it. ret

@@ -4,6 +4,7 @@
 #include "common.h"
 #include "drop_reasons.h"
 #include "maps.h"
+#include <linux/in.h>
 #include <bpf/bpf_endian.h>
 
 #define LB_INDEX_BITS 16 /* of the index of a backend */
@@ -61,4 +62,37 @@ OUT_OF_LINE int backend_index(const struct lb_choice *c)
 		left -= half;
 	}
 	return compare_backend(c, index) ? -1 : (int)index;
+}
+
+/* A UDP frontend lists its terminating backends under this protocol; see pkg/maps/lbmap. */
+#define PROTOCOL_DRAINING 253
+
+/* Whether c->backend gets no new flows, but still serves those that it has. */
+OUT_OF_LINE int is_draining(struct lb_choice *c)
+{
+	const struct lb_service *draining;
+	int index = -1;
+
+	if (!c || c->key.peer.protocol != IPPROTO_UDP)
+		return false;
+	c->key.peer.protocol = PROTOCOL_DRAINING;
+	draining = bpf_map_lookup_elem(&weir_services, &c->key.peer);
+	if (draining) {
+		__u64 run = c->service.run;
+		__u32 count = c->service.count;
+
+		c->service.run = draining->run;
+		c->service.count = draining->count;
+		index = backend_index(c);
+		c->service.run = run;
+		c->service.count = count;
+	}
+	c->key.peer.protocol = IPPROTO_UDP;
+	return index >= 0;
+}
+
+/* Whether an open flow may stay with c->backend. */
+static __always_inline bool still_serves(struct lb_choice *c)
+{
+	return backend_index(c) >= 0 || is_draining(c);
 }

@@ -102,10 +102,11 @@ OUT_OF_LINE int back_up_translations(struct lb_flow_key *key, struct backup *b, 
 	if (set_backup((void *)key, b, first))
 		return 0;
 	__builtin_memcpy(&key->peer, b->value, sizeof(key->peer));
+	key->client.port = ((struct lb_flow *)b->value)->used ?: key->client.port;
 	flow = lb_find(key, LB_FORWARD);
-	if (!flow || !same_end(&flow->to, &b->server)) /* the client's port has moved on to another backend */
-		return 0;
-	__builtin_memcpy(b->value, &b->server, sizeof(b->server));
+	if (!flow || !same_end(&flow->to, &b->server) || (flow->used ?: key->client.port) != b->client.port)
+		return 0; /* the client's port has a newer flow */
+	__builtin_memcpy(b->value, flow, sizeof(*flow));
 	set_backup((void *)key, b, false);
 	return b->expires ? back_up_affinity(key, b) : 0;
 }

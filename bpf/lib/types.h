@@ -267,7 +267,7 @@ struct lb_flow_key {
 
 struct lb_flow {
 	struct lb_addr to;
-	__u32 used; /* of LB_AFFINITY: seconds of CLOCK_MONOTONIC at the last new flow */
+	__u32 used; /* of LB_AFFINITY: seconds of CLOCK_MONOTONIC at the last new flow; else the other port of tuples.h, or 0 */
 };
 
 /* weir_sockpeers: LRU_HASH, by the cookie of a socket that is connected to a frontend. */
@@ -313,6 +313,7 @@ struct nat_flow {
 #define NAT_FINS        (NAT_CLIENT_FIN | NAT_BACKEND_FIN)
 #define NAT_OF_NODE     (1u << 4) /* the node's stack began it, and it is not translated */
 #define NAT_ANSWERED    (1u << 5) /* the backend has sent a packet other than RST */
+#define NAT_MOVED_SHIFT 16        /* the bits from here on have the port to which the client's has moved, in host order; 0: none */
 
 /* weir_natsources: ARRAY. The addresses that backends on other hosts see; 0: there is none. */
 struct nat_sources {

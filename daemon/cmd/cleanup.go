@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/internal/service/announce"
+	"github.com/weirnet/weir/internal/service/udpredirect"
 	"github.com/weirnet/weir/internal/stored/downgrade"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/bpf"
@@ -83,6 +84,7 @@ func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err)
 	}
+	errs = append(errs, udpredirect.Remove(context.Background()))
 	for _, path := range data {
 		errs = append(errs, os.RemoveAll(path))
 	}

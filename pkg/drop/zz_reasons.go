@@ -53,7 +53,7 @@ var texts = map[Reason]text{
 	CTCreate:          {"conntrack-create-failed", "The connection could not be recorded in the conntrack table. Raise conntrack-entries or look at `weir bpf ct`."},
 	InvalidExthdr:     {"invalid-ipv6-extension", "The IPv6 extension headers are too many, out of place, truncated or of a refused type. Capture the packet inside the pod."},
 	NoServiceBackend:  {"no-service-backend", "The Service has no backend for this port, so the connection was refused. `weir service get` shows the reason."},
-	ServiceCollision:  {"service-collision", "The client's port already has a connection to the same backend, directly or through another Service. Connect again from another port."},
+	ServiceCollision:  {"service-collision", "Another connection has the client's port towards this backend, and no other port was free, or the packet belongs to a connection that has ended. Use fewer connections from one client, or more backends."},
 	SourceRange:       {"outside-source-ranges", "The client's address is not in the loadBalancerSourceRanges of the Service. `weir service get` lists them."},
 	NoLocalBackend:    {"no-local-backend", "The Service has externalTrafficPolicy Local and no backend on this node. Let the load balancer use the Service's healthCheckNodePort."},
 	SnatExhausted:     {"snat-exhausted", "The node has no free source port, or no address, for one more connection to a backend on another host. Add backends, or use externalTrafficPolicy Local."},

@@ -78,6 +78,18 @@ func (p *planner) candidates(s *Service, port workload.ServicePort, ipv4 bool) c
 
 func (c candidate) ready() bool { return c.Condition == workload.Ready }
 
+const terminating = "it is terminating"
+
+// Draining returns the backends that get no new connections only because they are terminating, as if they were in use.
+func (bs Backends) Draining() (out Backends) {
+	for _, b := range bs {
+		if b.Unused == terminating {
+			out = append(out, Backend{Addr: b.Addr, Pod: b.Pod})
+		}
+	}
+	return out
+}
+
 // narrow applies the traffic policy of a field, the conditions and the hints, in this order.
 func (p *planner) narrow(all candidates, localOnly bool, field string) Backends {
 	cs := slices.Clone(all)
@@ -86,7 +98,7 @@ func (p *planner) narrow(all candidates, localOnly bool, field string) Backends 
 	}
 	cs.keep(func(c candidate) bool { return c.Condition != workload.NotReady }, "it is not ready")
 	if cs.some(candidate.ready) {
-		cs.keep(candidate.ready, "it is terminating")
+		cs.keep(candidate.ready, terminating)
 		if !localOnly && !cs.followHints(func(c candidate) []string { return c.ForNodes }, p.Node, "it serves other nodes") {
 			cs.followHints(func(c candidate) []string { return c.ForZones }, p.zones[p.Node], "it serves other zones")
 		}

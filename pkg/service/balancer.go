@@ -311,6 +311,7 @@ func (b *Balancer) sides() []side {
 			return nil, nil
 		}
 		e := lbmap.Exposed{Backends: f.Outside.Backends.Used(), Affinity: s.AffinitySeconds, Clients: f.Outside.Clients, LocalOnly: f.Outside.LocalOnly, Maglev: loadbalancer.Maglev}
+		e.LocalOnly = e.LocalOnly && len(f.Backends.Used()) > 0 // if no other node can serve either, the client is refused
 		return e.Backends, func() error { return b.cfg.Outside.Set(s.Key(), f.Frontend, e) }
 	}})
 }
@@ -336,7 +337,7 @@ func (k side) write(changes []loadbalancer.Change, whole, complete bool) (last e
 		if c.Old == nil || whole || !complete {
 			continue
 		}
-		for _, f := range c.Old.Frontends {
+		for _, f := range withDraining(c.Old.Frontends) {
 			if _, set := k.of(c.Old, f); set != nil {
 				left[f.Frontend] = true
 			}
@@ -344,7 +345,7 @@ func (k side) write(changes []loadbalancer.Change, whole, complete bool) (last e
 	}
 	for _, c := range changes {
 		s := cmp.Or(c.New, &loadbalancer.Service{})
-		for _, f := range s.Frontends {
+		for _, f := range withDraining(s.Frontends) {
 			used, set := k.of(s, f)
 			if set == nil {
 				continue

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	bpfsources "github.com/weirnet/weir/bpf"
+	"github.com/weirnet/weir/internal/service/udpredirect"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/cgroup"
 	"github.com/weirnet/weir/pkg/datapath/loader"
@@ -32,7 +34,7 @@ type Sockets struct {
 	StateDir, Clang string // as in loader.Config
 }
 
-// Run keeps the hooks attached until the context ends, and disconnects the UDP sockets of
+// Run keeps the hooks attached until the context ends, and redirects the UDP sockets of
 // removed backends. A failure becomes a warning and is tried again. If the hooks are not
 // enabled, Run removes those of a former agent and returns.
 func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.Keeper, warnings *health.Registry, log *slog.Logger) {
@@ -49,17 +51,21 @@ func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.K
 		}
 	}
 	if !s.Enabled {
-		tell("hooks", "the socket hooks of a former agent are still attached", "rm -r "+s.Root.Path, os.RemoveAll(s.Root.Path))
+		tell("hooks", "the socket hooks of a former agent are still attached", "rm -r "+s.Root.Path, errors.Join(os.RemoveAll(s.Root.Path), udpredirect.Remove(ctx)))
 		return
 	}
 	const effect = "processes of this node may not reach cluster IPs"
 	for again := true; again; again = wait.Sleep(ctx, resync) {
 		err := s.withPrograms(ctx, services, log, func(maps *lbmap.Sockets, programs map[string]loader.Program) {
-			attached := map[string]bool{}
+			attached, redirects := map[string]bool{}, udpredirect.Table{}
 			for again := true; again; again = wait.Sleep(ctx, socketCheck) {
 				tell("hooks", effect, "set --cgroup-root to the root of the host's cgroup v2 hierarchy", s.attach(programs, attached, keeper))
 				stranded, err := maps.Stranded()
-				if len(stranded) > 0 {
+				if err == nil {
+					err = redirects.Update(ctx, stranded, maps.BackendsOf)
+				}
+				if err != nil && ctx.Err() == nil && len(stranded) > 0 {
+					log.Warn("Cannot lead UDP sockets to another backend, so they are disconnected", "error", err)
 					err = cgroup.AbortUDP(stranded)
 				}
 				tell("sockets", "UDP sockets of this node still send to removed backends", "restart their processes, which ss -unp lists", err)

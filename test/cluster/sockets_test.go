@@ -97,7 +97,7 @@ func (x *trio) socketsFollowTheirBackends() {
 	x.changeService("selector: {pod: nobody}", 0)
 	require.ErrorIs(x.t, sendTo(), syscall.ECONNREFUSED)
 	for _, c := range leave {
-		x.until("the socket is disconnected", func() bool { _, err := c.Write([]byte("?")); return errors.Is(err, syscall.EDESTADDRREQ) })
+		x.until("the socket is refused", func() bool { _, err := c.Write([]byte("?")); return errors.Is(err, syscall.EPERM) })
 	}
 	for _, c := range stay {
 		require.NoError(x.t, ask(c))

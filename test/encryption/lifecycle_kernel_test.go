@@ -84,7 +84,7 @@ func (s *site) switchOn(t *testing.T) {
 	awaitEncrypted(t, s.Boxes...)
 }
 
-// mustWhy ignores the exit code, because an agent cannot judge the other node's end.
+// mustWhy ignores the exit code.
 func mustWhy(t *testing.T, n *box.Box, args ...string) string {
 	out, _ := weir(t, n, append([]string{"why"}, args...)...)
 	require.Contains(t, out, "egress of")

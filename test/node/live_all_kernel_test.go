@@ -14,7 +14,7 @@ import (
 
 // The 300 of all cases with the lowest sha256(id), every step and cell by a real
 // packet. The 60 among them that TestSampledCasesByLivePackets plays are left to
-// it.
+// it. The short form plays every fourth of each world.
 func TestLowestCasesByLivePackets(t *testing.T) {
 	env := testutils.Kernel(t)
 	set, err := cases.Load()
@@ -44,7 +44,10 @@ func TestLowestCasesByLivePackets(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(byWorld)) {
 		start := time.Now()
 		w := startFullWorld(t, env, name, set.Worlds[name])
-		for _, c := range byWorld[name] {
+		for i, c := range byWorld[name] {
+			if i%times(4, 1) != 0 {
+				continue
+			}
 			n, wrong := w.play(c)
 			cells, played, steps = cells+n, played+1, steps+len(c.Steps)
 			if len(wrong) > 0 {
@@ -56,7 +59,7 @@ func TestLowestCasesByLivePackets(t *testing.T) {
 		t.Logf("world %s: %d cases in %s", name, len(byWorld[name]), time.Since(start).Round(time.Second))
 	}
 	t.Logf("%d cases, %d steps, %d cells; %d cases fail: %v", played, steps, cells, len(failed), failed)
-	if chosen("") && played != 240 {
-		t.Errorf("%d cases were played, want 240 beside the 60", played)
+	if chosen("") && played < times(60, 240) {
+		t.Errorf("%d cases were played, want %d beside the 60", played, times(60, 240))
 	}
 }

@@ -265,16 +265,15 @@ func (s *site) onePort() {
 			}
 		}
 	}
-	// Of two open connections to the only backend, the first one goes on.
+	// Two open connections to the only backend both work.
 	direct, through := ways(s.client, s.near.addrs, targetPort)[0], ways(s.client, balancer, servicePort)[0]
 	for i, both := range [][]way{{direct, through}, {through, direct}, {through, ways(s.client, external, servicePort)[0]}} {
 		both[0].port, both[1].port = 22001+uint16(i), 22001+uint16(i)
 		first := s.open(both[:1])[0]
-		s.unanswered(both[1:])
+		s.reach(both[1:], s.near, s.client.addrs)
 		_, err := exchange(first, "again", patience)
 		require.NoError(s, err)
 	}
-	s.told("service-collision")
 }
 
 func (s *site) forgedPods() {

@@ -25,6 +25,9 @@ const (
 	// A datagram above this size may be lost until its sender has learned the MTU of the path, so it is repeated.
 	safeDatagram = 1100
 	repeatAfter  = 250 * time.Millisecond
+	// Netfilter keeps a UDP flow for 30 s, and for 120 s once it has lasted for 2 s.
+	shortestMemory = 25 * time.Second
+	streamAfter    = 2500 * time.Millisecond
 	// The kernel chooses among so few ports that a short burst meets those of the pool.
 	portRange = 600
 )
@@ -47,11 +50,12 @@ type client struct {
 
 // flow is a connection, or the datagrams of a socket on one way.
 type flow struct {
-	way    int
-	conn   net.Conn // nil if it could not be opened
-	err    error    // of the last exchange; TCP does not recover
-	server string   // that answered last
-	body   []byte   // of the request that awaits its answer; nil: none does
+	way      int
+	conn     net.Conn // nil if it could not be opened
+	err      error    // of the last exchange; TCP does not recover
+	server   string   // that answered last
+	answered time.Time
+	body     []byte // of the request that awaits its answer; nil: none does
 }
 
 // dial opens a flow on each way. The caller is in the client's namespace.
@@ -181,7 +185,10 @@ func (c *client) receiveDatagram(f *flow, all []*flow, r request, deadline time.
 	}
 }
 
-var errOtherAddress = errors.New("the answer comes from another address")
+var (
+	errOtherAddress   = errors.New("the answer comes from another address")
+	errRemovedBackend = errors.New("a removed backend answers")
+)
 
 // checkAnswer notes the source that the server has seen, and returns an error if the choice of that server is surprising.
 // Whether plain Linux springs the same surprise decides if that is a fault.
@@ -190,6 +197,8 @@ func (c *client) checkAnswer(f *flow, text []byte) error {
 	if _, err := fmt.Sscan(string(text[:headerSize]), &f.server, &source); err != nil {
 		return errors.New("wrong data")
 	}
+	remembered := time.Since(f.answered) < shortestMemory
+	f.answered = time.Now()
 	c.seen.note(subject{sourceAddress, "at " + f.server, f.way}, c.kindOf(netip.MustParseAddrPort(source).Addr()))
 	if !c.ways[f.way].balanced() || c.transport == tcp && former != "" {
 		return nil
@@ -204,8 +213,8 @@ func (c *client) checkAnswer(f *flow, text []byte) error {
 	}
 	switch {
 	case !among(ready, f.server) && !among(draining, f.server):
-		return errors.New("a removed backend answers")
-	case former != f.server && (among(ready, former) || among(draining, former)):
+		return errRemovedBackend
+	case former != f.server && remembered && (among(ready, former) || among(draining, former)):
 		return errors.New("the flow leaves a backend that still serves")
 	case isNew && len(ready) > 0 && !c.local && among(draining, f.server):
 		return errors.New("a draining backend gets a new flow")
@@ -243,7 +252,7 @@ func (c *client) report(what, phase string, flows []*flow, ways []int) []int {
 
 // talk uses the pool, which it opens at first, and makes a burst of short flows.
 func (c *client) talk(phase string) {
-	poolPort, all := 20000+2*c.slot, []int{0, 1, 2}[:len(c.ways)]
+	poolPort, all := 5000+2*c.slot, []int{0, 1, 2}[:len(c.ways)]
 	if c.open == nil {
 		if c.addsRoute {
 			c.seen.note(subject{"a route via the gateway", phase, 0}, c.addRoute())
@@ -275,6 +284,7 @@ func (c *client) stayIdle() {
 	if c.ending == halfClose {
 		then = halfClose
 	}
+	c.exchange(c.open, request{16, streamAfter, staysOpen})
 	c.exchange(c.open, request{16, c.idle, then})
 	c.report(openFlows, "after the silence", c.open, nil)
 }

@@ -86,11 +86,34 @@ func (d difference) replacesNodeAddress(by ...string) bool {
 	return d.what == sourceAddress && slices.Contains(d.linux, nodeAddress) && slices.Contains(by, d.weir)
 }
 
+// fromNodeSocket reports whether the socket hooks choose the backend.
+func (d difference) fromNodeSocket() bool { return d.client.isNode() && !d.mode.kubeProxy }
+
 // intended has the differences of docs/plain-linux.md by their names there; nil: no scenario meets it.
 var intended = map[string]func(difference) bool{
 	"Less masquerading": func(d difference) bool { return d.replacesNodeAddress(clientAddress) },
 	"Forwarded clients": func(d difference) bool { return d.replacesNodeAddress(forwardedAddress) },
 	"Hairpin source":    func(d difference) bool { return d.replacesNodeAddress("169.254.42.1", "fd57:6569:72::1") },
+	"No backend left": func(d difference) bool {
+		return d.event == allGo && d.transport != tcp && slices.Contains(d.linux, errRemovedBackend.Error())
+	},
+	"Errors on the node": func(d difference) bool {
+		return d.fromNodeSocket() && d.weir == syscall.ECONNREFUSED.Error() && slices.Contains(d.linux, syscall.EPERM.Error()) ||
+			d.fromNodeSocket() && d.weir == syscall.EPERM.Error() && slices.Contains(d.linux, syscall.ECONNREFUSED.Error())
+	},
+	"One port for two addresses, with a node's process": func(d difference) bool {
+		sharesPort := len(d.ways) > 1 && (d.bound || d.transport == unconnectedUDP)
+		toNodeSocket := !d.mode.kubeProxy && d.backends[0].isNode() && slices.ContainsFunc(d.ways, func(w way) bool { return w.balanced() && w != clusterIP })
+		switch {
+		case !sharesPort || d.what == sourceAddress:
+			return false
+		case d.transport == tcp:
+			return d.fromNodeSocket() && d.weir == syscall.EADDRNOTAVAIL.Error()
+		case d.transport == connectedUDP: // the other socket gets the answer
+			return (d.fromNodeSocket() || toNodeSocket) && d.weir == hangs
+		}
+		return (d.fromNodeSocket() || toNodeSocket) && d.weir == errOtherAddress.Error()
+	},
 	"Swapped fragments": nil,
 }
 

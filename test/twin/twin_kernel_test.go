@@ -136,6 +136,7 @@ func (w *twin) playRound(scenarios []*scenario, restart bool) {
 		w.changeBackends(s)
 	}
 	w.awaitObjects()
+	time.Sleep(time.Second) // an agent looks at the node's connected UDP sockets so often
 	w.talk(plays, "after the event", true)
 	if restart {
 		w.eachCluster((*cluster).killAgents)

@@ -16,6 +16,7 @@ import (
 // Seconds that an idle flow is remembered, as in bpf/lib/flows.h.
 const (
 	timeoutEstablished = 86400
+	timeoutAnswered    = 130
 	timeoutOther       = 60
 )
 
@@ -129,6 +130,8 @@ func write(m *pinned.Maps, c Connection) error {
 	f.InitiatorClosing = c.Closing // whichever end it was: a SYN may then take the ports over
 	if c.Answered && f.Protocol == unix.IPPROTO_TCP {
 		f.Established, f.Expires = true, now()+timeoutEstablished
+	} else if c.Answered {
+		f.Expires = now() + timeoutAnswered
 	}
 	key, value, err := table.Adopt(f, c.Outside)
 	if err != nil || !f.Established {

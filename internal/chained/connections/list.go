@@ -114,10 +114,7 @@ func (l *listing) addSocket(s sockdiag.Connection) error {
 	if s.Inbound {
 		t = t.Reversed()
 	}
-	backend, err := l.services.Backend(t)
-	if backend.IsValid() {
-		t.To = backend
-	}
+	t, err := l.services.Translate(t)
 	if !l.services.Serves(t) { // else netfilter has listed it, or it has ended
 		l.add(Connection{Seen: t, Judged: t, Answered: true, Closing: s.Closing}, t.From.Addr())
 	}

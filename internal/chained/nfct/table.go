@@ -84,3 +84,11 @@ func (t Table) Put(e Entry) error {
 	}
 	return nil
 }
+
+// Delete removes the entry with a tuple, if there is one.
+func (t Table) Delete(tuple Tuple) error {
+	if _, err := t.execute(tuple.message(nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge)); err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("delete netfilter's connection from %s to %s: %w", tuple.From, tuple.To, err)
+	}
+	return nil
+}

@@ -89,45 +89,54 @@ func (t Tables) withTable(name string, use func(outer, table *ebpf.Map) error) e
 	return nil
 }
 
-// Backend returns the programs' last choice for a client's port and a frontend; not valid: none, or it was evicted.
-func (t Tables) Backend(sent nfct.Tuple) (backend netip.AddrPort, err error) {
-	err = t.withTable(lbmap.FlowsName, func(_, table *ebpf.Map) error {
+// follow returns the tuple to which a struct lb_flow leads from that of its key.
+func follow(t nfct.Tuple, flow []byte) nfct.Tuple {
+	if moved := binary.BigEndian.Uint16(flow[endSize:]); moved != 0 {
+		t.From = netip.AddrPortFrom(t.From.Addr(), moved)
+	}
+	return t.WithDestination(decodeEnd(flow))
+}
+
+// Translate returns a client's tuple as the programs have last passed it on. It stays as it is if
+// they have no translation, or have evicted it.
+func (t Tables) Translate(sent nfct.Tuple) (nfct.Tuple, error) {
+	err := t.withTable(lbmap.FlowsName, func(_, table *ebpf.Map) error {
 		flow, err := table.LookupBytes(&key{encode(sent), forward})
 		if flow != nil {
-			backend = decodeEnd(flow)
+			sent = follow(sent, flow)
 		}
 		return err
 	})
-	return backend, err
+	return sent, err
 }
 
 // Translation is the programs' choice for a client's port and a frontend. It may outlive its connection.
 type Translation struct {
-	Backend  netip.AddrPort
-	BackedUp bool // its connection is established
+	nfct.Tuple      // with the backend, and the client's port that it sees
+	BackedUp   bool // its connection is established
 }
 
 // Read returns the translations by client and frontend. It leaves out those whose client's port
 // has since reached the same backend through another frontend.
 func (t Tables) Read() (map[nfct.Tuple]Translation, error) {
-	targets, backedUp := map[key]netip.AddrPort{}, map[key]bool{}
+	targets, backedUp := map[key]nfct.Tuple{}, map[key]bool{}
 	var errs []error
 	for _, kind := range []backupmap.Kind{forward, reverse} {
 		errs = append(errs, t.Backups.Table(kind).Each(netip.Addr{}, func(ends *[40]byte, value *[56]byte) {
-			targets[key{*ends, kind}], backedUp[key{*ends, kind}] = decodeEnd(value[:]), true
+			targets[key{*ends, kind}], backedUp[key{*ends, kind}] = follow(decode(ends[:]), value[:]), true
 		}))
 	}
 	for _, name := range []string{lbmap.FlowsName, lbmap.HairpinsName} {
 		errs = append(errs, t.withTable(name, func(_, table *ebpf.Map) error {
-			return bpf.Each(table, func(k key, flow [endSize + 4]byte) { targets[k] = decodeEnd(flow[:]) })
+			return bpf.Each(table, func(k key, flow [endSize + 4]byte) { targets[k] = follow(decode(k.Ends[:]), flow[:]) })
 		}))
 	}
 	all := map[nfct.Tuple]Translation{}
-	for k, backend := range targets {
+	for k, translated := range targets {
 		sent := decode(k.Ends[:])
-		frontend, known := targets[key{encode(sent.WithDestination(backend)), reverse}]
-		if k.Kind == forward && (!known || frontend == sent.To) {
-			all[sent] = Translation{backend, backedUp[k]}
+		owner, known := targets[key{encode(translated), reverse}]
+		if k.Kind == forward && (!known || owner == sent) {
+			all[sent] = Translation{translated, backedUp[k]}
 		}
 	}
 	return all, errors.Join(errs...)

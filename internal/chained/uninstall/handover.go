@@ -58,9 +58,9 @@ func planHandovers(translations map[nfct.Tuple]svcflows.Translation, tracked map
 	}
 	byReply := map[nfct.Tuple]handover{}
 	for sent, t := range translations {
-		translated := sent.WithDestination(t.Backend)
+		translated := t.Tuple
 		e, known := netfilter[translated] // with the other plugin's masquerading and mark
-		if earlier := netfilter[sent]; !known && !earlier.Closed && earlier.Reply.From == t.Backend {
+		if earlier := netfilter[sent]; !known && !earlier.Closed && earlier.Reply.From == t.To {
 			e, known = earlier, true // of a run that was killed
 		}
 		if !known {
@@ -68,7 +68,7 @@ func planHandovers(translations map[nfct.Tuple]svcflows.Translation, tracked map
 		}
 		flow := tracked[translated]
 		open := isOpen(flow) && !e.Closed && (known || flow.SeenReply) // else a firewall may have refused it
-		if client := sent.From; client.Addr() == t.Backend.Addr() {
+		if client := t.From; client.Addr() == t.To.Addr() {
 			open, e.Reply.To = t.BackedUp, netip.AddrPortFrom(svcflows.HairpinSource(client.Addr()), client.Port())
 		}
 		e.Original, e.Timeout = sent, max(e.Timeout, timeoutOther)

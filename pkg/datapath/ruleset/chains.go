@@ -50,7 +50,7 @@ func (b *builder) add(r Rules) {
 		b.masquerade(r)
 	}
 	if len(r.KubeProxy.Sources) > 0 {
-		b.forwardedClients(r.KubeProxy)
+		b.forwardedClients(r.KubeProxy, r.PodLinks)
 	}
 	if len(r.KubeProxy.Routed) > 0 {
 		b.unservedPorts(r)

@@ -12,6 +12,7 @@ const (
 	timeoutSYN         = 60
 	timeoutEstablished = 86400
 	timeoutClosing     = 10
+	timeoutAnswered    = 130
 	timeoutOther       = 60
 )
 
@@ -93,6 +94,8 @@ func (f Flow) Ending(now uint32) (how string, last uint32) {
 		how = "purged"
 	}
 	switch {
+	case f.Protocol != unix.IPPROTO_TCP && f.SeenReply:
+		timeout = timeoutAnswered
 	case f.Protocol != unix.IPPROTO_TCP:
 		timeout = timeoutOther
 	case f.InitiatorClosing && f.ResponderClosing && f.Packets >= leastToClose:

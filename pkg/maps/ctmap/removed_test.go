@@ -28,7 +28,7 @@ func TestAnEntryTellsHowAndWhenItsFlowEnded(t *testing.T) {
 	}
 	source, err := os.ReadFile("../../../bpf/lib/flows.h")
 	require.NoError(t, err)
-	for name, n := range map[string]int{"SYN": timeoutSYN, "ESTABLISHED": timeoutEstablished, "CLOSING": timeoutClosing, "OTHER": timeoutOther} {
+	for name, n := range map[string]int{"SYN": timeoutSYN, "ESTABLISHED": timeoutEstablished, "CLOSING": timeoutClosing, "ANSWERED": timeoutAnswered, "OTHER": timeoutOther} {
 		require.Regexp(t, fmt.Sprintf(`#define TIMEOUT_%s %d\s`, name, n), string(source))
 	}
 }

@@ -36,7 +36,7 @@ func shownSpecs(f Family) (resized, former *ebpf.MapSpec) {
 
 // shrinkHorizon returns the time beyond which a flow must last to get room in a map that is too
 // small for all. Only open TCP connections do. Answered flows come back from their backups.
-func shrinkHorizon() uint32 { return uint32(bpf.FlowTime().Seconds()) + timeoutOther + 1 }
+func shrinkHorizon() uint32 { return uint32(bpf.FlowTime().Seconds()) + timeoutAnswered + 1 }
 
 // fits refuses a smaller map that the open connections would crowd: the kernel forgets
 // flows before all room is taken, as each CPU keeps some of it free.

@@ -18,6 +18,10 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
+// ProtoDraining takes the place of UDP in a frontend that only lists the terminating backends of the real
+// one, which keep their flows. No packet matches it, because the programs read no ports of this protocol.
+const ProtoDraining types.Proto = 253
+
 // Maps are the maps of Services. Only Named, MemoryBytes and OpenSockets are safe for concurrent use.
 type Maps struct {
 	services, backends, flows, hairpins *ebpf.Map

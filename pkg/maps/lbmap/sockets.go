@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"sort"
 
 	"github.com/cilium/ebpf"
@@ -63,7 +64,7 @@ func (s *Sockets) Close() error {
 func (s *Sockets) Stranded() (map[uint64]bool, error) {
 	cookies := map[uint64]bool{}
 	err := bpf.Each(s.peers, func(cookie uint64, p peer) {
-		if p.Frontend.Protocol == unix.IPPROTO_UDP && s.removed(p) {
+		if p.Frontend.Protocol == unix.IPPROTO_UDP && s.removed(p) && s.removed(peer{p.Frontend.draining(), p.Backend}) {
 			cookies[cookie] = true
 		}
 	})
@@ -71,6 +72,34 @@ func (s *Sockets) Stranded() (map[uint64]bool, error) {
 		return nil, fmt.Errorf("read the connected sockets: %w", err)
 	}
 	return cookies, nil
+}
+
+func (a addr) draining() addr {
+	a.Protocol = uint8(ProtoDraining)
+	return a
+}
+
+// BackendsOf returns the present backends of the frontend to which a socket was connected.
+func (s *Sockets) BackendsOf(cookie uint64) (ready, draining []netip.AddrPort) {
+	var p peer
+	if s.peers.Lookup(cookie, &p) != nil {
+		return nil, nil
+	}
+	return s.run(p.Frontend), s.run(p.Frontend.draining())
+}
+
+func (s *Sockets) run(frontend addr) (backends []netip.AddrPort) {
+	var v service
+	if s.services.Lookup(&frontend, &v) != nil {
+		return nil
+	}
+	for i := range v.Count {
+		var b addr
+		if s.backends.Lookup(&backendKey{v.Run, i, frontend}, &b) == nil {
+			backends = append(backends, b.frontend().Addr)
+		}
+	}
+	return backends
 }
 
 // removed reports whether the frontend certainly lacks the backend.

@@ -1,0 +1,28 @@
+package service
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// withDraining adds the lists in which the programs find the terminating backends of UDP frontends.
+// They come first, so that no flow misses its backend in both lists.
+func withDraining(frontends []loadbalancer.Frontend) []loadbalancer.Frontend {
+	var lists []loadbalancer.Frontend
+	for _, f := range frontends {
+		if f.Proto != types.ProtoUDP {
+			continue
+		}
+		if f.Proto, f.Backends = lbmap.ProtoDraining, f.Backends.Draining(); len(f.Backends) == 0 {
+			continue
+		}
+		if f.Outside != nil {
+			f.Outside = &loadbalancer.Outside{Backends: f.Outside.Backends.Draining()}
+		}
+		lists = append(lists, f)
+	}
+	return slices.Concat(lists, frontends)
+}
