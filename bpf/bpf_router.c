@@ -26,7 +26,7 @@ static __always_inline __u64 make_routed_key(union ct_key *key, const __u8 famil
 }
 
 #define make_key make_routed_key
-#define lookup_endpoint(addr, family) ((struct endpoint_info *)NULL)
+#define lookup_endpoint(addr, family) ((void)(addr), (void)(family), ((struct endpoint_info *)NULL))
 #define weir_from_body weir_from_router
 #define weir_to_body weir_to_router
 #include "bpf_lxc.c"

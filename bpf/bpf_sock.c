@@ -24,6 +24,14 @@ struct {
 	__type(value, __u64);
 } weir_socknetns SEC(".maps");
 
+/* By family - 1: a closed UDP port of the node; all 0: none is known. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 2);
+	__type(key, __u32);
+	__type(value, struct lb_addr);
+} weir_sockclosed SEC(".maps");
+
 /* An entry goes with its socket, so short connections do not push out idle ones. */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
@@ -122,6 +130,18 @@ static __always_inline bool choose_for_datagram(struct lb_choice *c, __u64 cooki
 	return true;
 }
 
+/* A UDP socket may connect before its Service has a backend. A closed port refuses its datagrams
+ * until the agent leads it to one. */
+static __always_inline bool choose_closed_port(struct lb_choice *c)
+{
+	const struct lb_addr *closed = bpf_map_lookup_elem(&weir_sockclosed, &(__u32){ c->key.peer.family - 1 });
+
+	if (!closed || !closed->port || c->key.peer.protocol != IPPROTO_UDP)
+		return false;
+	c->backend = *closed;
+	return true;
+}
+
 static __always_inline void forget(void *map, const void *key)
 {
 	if (bpf_map_lookup_elem(map, key)) /* a lookup takes no lock */
@@ -152,7 +172,7 @@ static __always_inline int to_backend(struct bpf_sock_addr *ctx, const __u8 hook
 			return PROCEED;
 		}
 	}
-	if (!(connects ? choose_new(&c) : choose_for_datagram(&c, back.cookie))) {
+	if (!(connects ? choose_new(&c) || choose_closed_port(&c) : choose_for_datagram(&c, back.cookie))) {
 		bpf_set_retval(-ECONNREFUSED);
 		return REFUSE;
 	}

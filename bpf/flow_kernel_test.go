@@ -179,10 +179,10 @@ func TestOneEntryServesBothDirections(t *testing.T) {
 		timeout    uint32
 	}{
 		{"TCP", func(p packet) packet { return p.tcp(40000, 80, "S") }, func(p packet) packet { return p.tcp(80, 40000, "SA") }, func(p packet) packet { return p.tcp(40000, 80, "S") }, 0, 60},
-		{"UDP", func(p packet) packet { return p.udp(40000, 53, "q") }, func(p packet) packet { return p.udp(53, 40000, "a") }, func(p packet) packet { return p.udp(54, 40000, "a") }, 0, 60},
-		{"SCTP", func(p packet) packet { return p.sctp(40000, 80) }, func(p packet) packet { return p.sctp(80, 40000) }, func(p packet) packet { return p.sctp(81, 40000) }, 0, 60},
-		{"ICMP echo", func(p packet) packet { return p.ping(7) }, func(p packet) packet { return p.pong(7) }, func(p packet) packet { return p.pong(8) }, 0, 60},
-		{"GRE", func(p packet) packet { return p.raw(47, []byte("1234")) }, func(p packet) packet { return p.raw(47, []byte("5678")) }, func(p packet) packet { return p.raw(48, []byte("1234")) }, 0, 60},
+		{"UDP", func(p packet) packet { return p.udp(40000, 53, "q") }, func(p packet) packet { return p.udp(53, 40000, "a") }, func(p packet) packet { return p.udp(54, 40000, "a") }, 0, 130},
+		{"SCTP", func(p packet) packet { return p.sctp(40000, 80) }, func(p packet) packet { return p.sctp(80, 40000) }, func(p packet) packet { return p.sctp(81, 40000) }, 0, 130},
+		{"ICMP echo", func(p packet) packet { return p.ping(7) }, func(p packet) packet { return p.pong(7) }, func(p packet) packet { return p.pong(8) }, 0, 130},
+		{"GRE", func(p packet) packet { return p.raw(47, []byte("1234")) }, func(p packet) packet { return p.raw(47, []byte("5678")) }, func(p packet) packet { return p.raw(48, []byte("1234")) }, 0, 130},
 	} {
 		both(t, func(t *testing.T, f family) {
 			n.forget()

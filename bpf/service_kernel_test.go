@@ -476,8 +476,9 @@ func survivesLateReplies(s *balanced) {
 		s.serve(s.S, 0, backend)
 		reply := s.p(backend, s.A).udp(8080, 1, "r")
 		s.becomes(reply, reply)
-		s.becomes(s.p(s.A, s.S).udp(1, 80, "q"), s.p(s.A, backend).udp(1, 8080, "q"))
-		s.becomes(reply, s.p(s.S, s.A).udp(80, 1, "r"))
+		port := s.sourcePortOf(s.p(s.A, s.S).udp(1, 80, "q"))
+		s.becomes(s.p(s.A, s.S).udp(1, 80, "q"), s.p(s.A, backend).udp(port, 8080, "q"))
+		s.becomes(s.p(backend, s.A).udp(8080, port, "r"), s.p(s.S, s.A).udp(80, 1, "r"))
 	}
 }
 

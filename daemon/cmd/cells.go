@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/netip"
 
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
@@ -76,7 +77,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		servicecell.Config{
 			Pools:     c.cluster.Pools,
 			Tunnel:    c.host.TunnelPort,
-			Sockets:   service.Sockets{Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
+			Sockets:   service.Sockets{Gateways: [2]netip.Addr{c.pool.gw4, c.pool.gw6}, Enabled: c.SocketLB, Cgroup: c.CgroupRoot, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 			NodePorts: service.NodePortSettings{Enabled: c.cluster.NodePorts, Connections: c.connections(), BackendEntries: c.BackendEntries, Root: root, StateDir: c.StateDir, Clang: c.Clang},
 			Permit:    c.exposure.permit, HealthPort: c.balancerHealthPort(), Kubernetes: c.kubernetes.client,
 			AnnounceTable: c.exposure.announceTable, EncryptionPort: c.host.EncryptionPort,

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"reflect"
 	"slices"
 
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
+	"github.com/weirnet/weir/pkg/datapath/sysctl"
 	"github.com/weirnet/weir/pkg/upkeep"
 )
 
@@ -28,6 +30,8 @@ func (c *Cluster) tableStep() upkeep.Step {
 			r, err := c.ensureTable(ctx)
 			if err != nil {
 				err = fmt.Errorf("keep the nftables table %s: %w; load the kernel modules nf_tables, nft_chain_nat, nft_nat and nft_masq, or start without a tunnel and --snat-forwarded-clients, with --strict-sources=false and --masquerade=off", ruleset.Table, err)
+			} else if c.cfg.Masquerade {
+				err = keepHalfClosed()
 			}
 			return r, err
 		},
@@ -124,4 +128,14 @@ func (c *Cluster) inside() []netip.Prefix {
 		}
 	}
 	return out
+}
+
+// keepHalfClosed raises the kernel's default of one minute, as kube-proxy does. Otherwise a late
+// answer on a half-closed connection would count as a new flow, and be masqueraded.
+func keepHalfClosed() error {
+	const name = "net/netfilter/nf_conntrack_tcp_timeout_close_wait"
+	if seconds, _ := os.ReadFile("/proc/sys/" + name); string(seconds) != "60\n" {
+		return nil
+	}
+	return sysctl.Set([]sysctl.Setting{{Name: name, Value: "3600"}})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"time"
@@ -31,7 +32,8 @@ type Sockets struct {
 	Enabled         bool
 	Cgroup          string // see cgroup.Find
 	Root            bpf.Root
-	StateDir, Clang string // as in loader.Config
+	StateDir, Clang string        // as in loader.Config
+	Gateways        [2]netip.Addr // the node's addresses in the pools of its pods; not valid: it lacks the family
 }
 
 // Run keeps the hooks attached until the context ends, and redirects the UDP sockets of
@@ -87,6 +89,14 @@ func (s Sockets) withPrograms(ctx context.Context, services *lbmap.Maps, log *sl
 		return err
 	}
 	defer maps.Close()
+	for _, gateway := range s.Gateways {
+		if !gateway.IsValid() {
+			continue
+		}
+		if err := maps.SetOwnAddress(gateway); err != nil {
+			return err
+		}
+	}
 	l, err := loader.New(loader.Config{
 		StateDir: s.StateDir, Root: s.Root, Clang: s.Clang, Sources: bpfsources.Sources, Objects: bpfsources.Objects, Maps: maps.Named(), Logger: log,
 	})

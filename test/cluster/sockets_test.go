@@ -19,12 +19,16 @@ import (
 )
 
 // hooked reports whether a hook refuses a socket of the namespace that connects to a Service
-// without backends. It sends no packet.
+// without backends. Only a hook makes a connect that does not block fail so.
 func (x *trio) hooked(ns lab.Netns, empty []netip.Addr) bool {
-	c, err := x.dial(ns, "udp", empty[1], 8000) // connect6 is attached last
-	if err == nil {
-		c.Close()
-	}
+	err := ns.Do(func() error { // connect6 is attached last
+		fd, err := syscall.Socket(syscall.AF_INET6, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		defer syscall.Close(fd)
+		return syscall.Connect(fd, &syscall.SockaddrInet6{Addr: empty[1].As16(), Port: 8000})
+	})
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 

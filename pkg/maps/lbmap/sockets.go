@@ -21,8 +21,8 @@ type peer struct{ Frontend, Backend addr }
 
 // Sockets are the maps of bpf/bpf_sock.c.
 type Sockets struct {
-	services, backends  *ebpf.Map // those of Maps
-	netns, peers, flows *ebpf.Map
+	services, backends          *ebpf.Map // those of Maps
+	netns, peers, flows, closed *ebpf.Map
 }
 
 // OpenSockets opens or creates the maps of the socket hooks below root. netns is the cookie
@@ -37,6 +37,7 @@ func (m *Maps) OpenSockets(root bpf.Root, netns uint64) (_ *Sockets, err error) 
 	s := &Sockets{
 		services: m.services, backends: m.backends, netns: open("weir_socknetns", ebpf.Array, 4, 8, 1),
 		peers: open("weir_sockpeers", ebpf.LRUHash, 8, 40, maxSockets), flows: open("weir_sockflows", ebpf.LRUHash, 32, 24, maxSockets),
+		closed: open("weir_sockclosed", ebpf.Array, 4, 20, 2),
 	}
 	if err == nil {
 		err = s.netns.Put(uint32(0), netns)
@@ -51,12 +52,21 @@ func (m *Maps) OpenSockets(root bpf.Root, netns uint64) (_ *Sockets, err error) 
 func (s *Sockets) Named() map[string]*ebpf.Map {
 	return map[string]*ebpf.Map{
 		ServicesName: s.services, BackendsName: s.backends, "weir_socknetns": s.netns, "weir_sockpeers": s.peers, "weir_sockflows": s.flows,
+		"weir_sockclosed": s.closed,
 	}
 }
 
 // Close closes the descriptors that OpenSockets opened; the pins keep the maps.
 func (s *Sockets) Close() error {
-	return errors.Join(s.netns.Close(), s.peers.Close(), s.flows.Close())
+	return errors.Join(s.netns.Close(), s.peers.Close(), s.flows.Close(), s.closed.Close())
+}
+
+// SetOwnAddress names an address of the node. A UDP socket of its family is connected to a closed
+// port there while its Service has no backend.
+func (s *Sockets) SetOwnAddress(a netip.Addr) error {
+	const unassignedPort = 4
+	closed := addrOf(netip.AddrPortFrom(a, unassignedPort), unix.IPPROTO_UDP)
+	return s.closed.Put(uint32(closed.Family-1), &closed)
 }
 
 // Stranded returns the cookies of the UDP sockets that were connected to a backend which
