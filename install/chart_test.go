@@ -105,6 +105,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 	for values, want := range map[string]string{
 		"cni: {exclusiv: false}":             "exclusiv",
 		"serviceCIDRs: [10.96.0.1]":          "serviceCIDRs",
+		"image: {repository: 'x/weir:v1'}":   "image.tag",
 		"kubeProxy: false":                   "set apiServer.host",
 		"identityStore: etcd":                "set agent.settings.etcd-endpoints",
 		"apiServer: {host: 'master:6443'}":   "host",

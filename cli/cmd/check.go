@@ -62,7 +62,7 @@ func (a *app) checkConnectivity() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			cells, unfinished := connectivity.Check(c.Context(), cluster, wait)
 			if len(cells) == 0 || c.Context().Err() != nil {
-				return unfinished
+				return cmp.Or(unfinished, errors.New("no connection could be tried; see whether the agents' nodes exist and start pods: weir status --live"))
 			}
 			var failed [][]string
 			for _, cell := range cells {

@@ -102,7 +102,7 @@ func (in *input) refuseEmpty(paths ...string) error {
 	if len(paths) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s is empty; check the command that wrote it, or give an empty folder for no objects", in.fileName(paths[0]))
+	return fmt.Errorf("%s is empty; check the command that wrote it", in.fileName(paths[0]))
 }
 
 // collectLess makes the garbage collector run less often until restore is called. The YAML

@@ -283,7 +283,7 @@ func TestARuleForSeveralNamespacesIsJudgedAsOne(t *testing.T) {
 
 func TestAnEmptyFileIsRefusedOnlyIfItIsAllThatIsChecked(t *testing.T) {
 	inRepository(t, "empty.yaml", "\n", "app/pods.yaml", webAndDB, "app/policy.yaml", dbPolicy(ingressFromWeb))
-	for _, command := range []string{"validate app empty.yaml", "validate empty.yaml app/pods.yaml", "lint app empty.yaml", "ci empty.yaml app"} {
+	for _, command := range []string{"validate app empty.yaml", "validate empty.yaml app/pods.yaml", "validate .", "lint app empty.yaml", "ci empty.yaml app"} {
 		policySays(t, command, exitOK, "empty.yaml", "is empty")
 	}
 	policySays(t, "diff empty.yaml app", exitNo, "is empty")

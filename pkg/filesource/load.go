@@ -98,7 +98,7 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 		}
 	}
 	empty := filter(problems, func(p source.Problem) bool { return p.Text == emptyFile })
-	if len(empty) > 0 && len(empty) == len(files) && !o.MayBeEmpty {
+	if len(empty) > 0 && len(empty) == len(files) && slices.Contains(paths, empty[0].File) && !o.MayBeEmpty {
 		return nil, nil, fmt.Errorf("%s %s, or give an empty folder for no objects", empty[0].File, emptyFile)
 	}
 	j := join(entries, nil)
@@ -187,7 +187,7 @@ func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 		f.problems = []source.Problem{{File: f.path, Warning: o.Offline && byName,
 			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; split it into several files, or pipe it into the command", len(text), k8s.MaxBytes)}}
 	}
-	if err == nil && o.Offline && byName && len(bytes.TrimSpace(text)) == 0 {
+	if err == nil && o.Offline && len(bytes.TrimSpace(text)) == 0 {
 		f.problems = []source.Problem{{File: f.path, Warning: true, Text: emptyFile}}
 	}
 	if err == nil {

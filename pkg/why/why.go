@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/internal/offline/whytext"
 	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
@@ -68,7 +69,20 @@ type Explainer struct {
 // If a side or port is not known, it returns an *v1.Error.
 func (x Explainer) Explain(q Question) (target.Result, error) {
 	x.predictor = sync.OnceValue(x.newPredictor)
-	r, err := x.judge(q)
+	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
+	r, err := x.complete(x.judge(q))
+	if err != nil || r.Many() || r.Verdict() != whytext.Allow || q.From.Addr.IsValid() || q.To.Addr.IsValid() || q.Proto.IsICMP() {
+		return r, err
+	}
+	// Two names stand for the addresses of both families, of which only the first was judged.
+	if all, err := x.complete(x.explainMany(q)); err == nil && all.Verdict() != whytext.Allow {
+		return all, nil
+	}
+	return r, nil
+}
+
+// complete adds to each answer what depends on both of its ends.
+func (x Explainer) complete(r target.Result, err error) (target.Result, error) {
 	for i, a := range r.Answers {
 		if a.From.Predicted != "" || a.To.Predicted != "" {
 			x.predictor().revise(&r.Answers[i])
@@ -81,7 +95,6 @@ func (x Explainer) Explain(q Question) (target.Result, error) {
 }
 
 func (x Explainer) judge(q Question) (target.Result, error) {
-	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
 	q.From, q.To = x.thisNode(q.From, q.To), x.thisNode(q.To, q.From)
 	if q.From.Many == "" {
 		x.source, _ = x.find(q.From) // the error comes again below

@@ -58,6 +58,12 @@ func TestEachAgentPredictsTheVerdictOfTheOtherNode(t *testing.T) {
 		}
 	}
 
+	enforce(`{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: v4, namespace: t},
+  spec: {podSelector: {}, ingress: [{from: [{ipBlock: {cidr: 0.0.0.0/0}}]}]}}`)
+	for _, agent := range p.Boxes {
+		require.Regexp(t, `(?s): mixed\n.*deny .*IPv6`, weir(t, "--socket", agent.Socket(), "why", "t/a", "t/b:80"))
+	}
+
 	requireUnknown := func(from, to netip.Addr, reason string) {
 		have, text := verdict(p.n1, from, to)
 		require.Equal(t, "unknown", have, text)

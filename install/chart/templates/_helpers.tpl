@@ -32,6 +32,9 @@ affinity:
 {{- end }}
 
 {{- define "weir.container" -}}
+{{- if regexMatch ":[^/@]*$" .Values.image.repository }}
+{{- fail "image.repository has a tag or digest; give these in image.tag and image.digest" }}
+{{- end -}}
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
