@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/podnamesmap"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
@@ -145,6 +146,7 @@ func TestRedirects(t *testing.T) {
 				s := &proxied{balanced: &balanced{node: n, t: t, f: f, lb: lb, a: a, b: b, A: a.addr(f), B: b.addr(f), far: outside(f)}}
 				s.evict(flowmap.Name, anyKey)
 				s.evict(namesmap.Name, anyKey)
+				s.evict(podnamesmap.Name, anyKey)
 				s.listen()
 				s.policy(a, false, redirect(egress, 0, 300))
 				s.policy(b, false)

@@ -122,10 +122,10 @@ func (x *trio) hooksOutliveTheAgentAndFollowTheCgroup() {
 	hookedInChild := func() bool {
 		var out []byte
 		node.Do(func() error {
-			out, _ = exec.Command("bash", "-c", "export LC_ALL=C; echo $$ >$0/cgroup.procs; : </dev/udp/$1/8000", child, empty[1].String()).CombinedOutput()
+			out, _ = exec.Command("bash", "-c", "export LC_ALL=C; echo $$ >$0/cgroup.procs; exec 3<>/dev/udp/$1/8000; ss -Hun", child, empty[1].String()).CombinedOutput()
 			return nil
 		})
-		return strings.Contains(string(out), "refused")
+		return regexp.MustCompile(`\]:4\s`).Match(out) // the closed port that stands in for a backend
 	}
 	warns := func(text string) {
 		x.until("a warning says: "+text, func() bool { return strings.Contains(warnings(x.t, x.n1), text) })

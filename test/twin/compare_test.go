@@ -148,7 +148,7 @@ func TestOnlyWhatIsWorseThanOnLinuxIsAFault(t *testing.T) {
 		{sourceAddress, clientAddress, forwardedAddress, true}, {sourceAddress, nodeAddress, clientAddress, false},
 	} {
 		s := subject{what: c.what}
-		found := differences(&scenario{client: pods[0], ways: []way{clusterIP}}, weirModes[0], observations{s: {c.linux}}, observations{s: {c.weir}})
+		found := differences(&scenario{client: pods[0], backends: pods[1:], ways: []way{clusterIP}}, weirModes[0], observations{s: {c.linux}}, observations{s: {c.weir}})
 		require.Equal(t, c.fault, len(found) == 1 && found[0].intention() == "", "%+v", c)
 	}
 }
