@@ -17,6 +17,7 @@ import (
 	"github.com/containernetworking/cni/libcni"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/encryption/wireguard"
@@ -90,6 +91,7 @@ type cluster struct {
 	dir, bpfRoot string
 	bin          string // the folder of agent and plugin
 	agents       []*apiserver.Process
+	wireGuards   []*apiserver.Process
 }
 
 func (c *cluster) netns(name string) lab.Netns { return lab.Netns(filepath.Join(c.dir, "netns", name)) }
@@ -200,8 +202,32 @@ func (c *cluster) startWireGuardGo(n host) {
 		name := wireguard.Name(slot) + "_" + strings.ToLower(rand.Text()[:6])
 		socket := "/var/run/wireguard/" + name + ".sock"
 		c.t.Cleanup(func() { _ = os.Remove(socket) })
-		c.run(n, "wireguard-go", "--foreground", name).Await(c.t, func() error { _, err := os.Stat(socket); return err })
+		process := c.run(n, "wireguard-go", "--foreground", name)
+		c.wireGuards = append(c.wireGuards, process)
+		process.Await(c.t, func() error { _, err := os.Stat(socket); return err })
 		c.sh(n.name, "ip link property add dev %s altname %s", name, wireguard.Name(slot))
+		c.sh(n.name, "ip link set %s txqueuelen 20000", name)
+	}
+}
+
+// enlargeWireGuardBuffers keeps a long transfer from pushing another scenario's datagram out while wireguard-go waits for a CPU.
+// The program has no setting for that, and net.core.rmem_default would hold for the whole machine.
+func (c *cluster) enlargeWireGuardBuffers() {
+	const descriptors = 64 // more than it has
+	for _, process := range c.wireGuards {
+		pidfd, err := unix.PidfdOpen(process.Pid(), 0)
+		require.NoError(c.t, err)
+		sockets := 0
+		for target := range descriptors {
+			if fd, err := unix.PidfdGetfd(pidfd, target, 0); err == nil {
+				if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20) == nil {
+					sockets++
+				}
+				require.NoError(c.t, unix.Close(fd))
+			}
+		}
+		require.NoError(c.t, unix.Close(pidfd))
+		require.NotZero(c.t, sockets, "no socket of wireguard-go could be reached")
 	}
 }
 

@@ -131,6 +131,7 @@ func (w *twin) playRound(scenarios []*scenario, restart bool) {
 	}
 	w.eachCluster((*cluster).forgetPathMTUs)
 	w.awaitObjects()
+	w.eachCluster((*cluster).enlargeWireGuardBuffers)
 	w.talk(plays, "at first", false)
 	for _, s := range scenarios {
 		w.changeBackends(s)
