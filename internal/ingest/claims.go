@@ -116,7 +116,7 @@ func (c *claims) indexNode(n *workload.Node, add bool) {
 	if len(n.PodCIDRs) == 0 {
 		return
 	}
-	if delete(c.silent, n.Name); add && !n.SilentSince.IsZero() {
+	if delete(c.silent, n.Name); add && n.Silent {
 		c.silent[n.Name] = n
 	}
 	by := -1

@@ -90,7 +90,7 @@ func CheckNode(n *workload.Node, at Place, c Claims) (*workload.Node, []source.P
 // PrefixHeir returns the node that has taken a whole prefix of a silent node over; empty: none.
 // The agent's own node keeps its prefixes, because its pods have addresses from them.
 func PrefixHeir(n *workload.Node, p netip.Prefix, c Claims) string {
-	if n.SilentSince.IsZero() || n.Local {
+	if !n.Silent || n.Local {
 		return ""
 	}
 	name := c.PrefixAt(p.Addr())

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -37,7 +36,7 @@ func Node(d k8s.Document, n *corev1.Node, o Options) (*workload.Node, *source.Pr
 	if err := checkNames(d, metav1.NamespaceDefault, n.Name); err != nil {
 		return nil, nil, err
 	}
-	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName, Draining: isDraining(n), SilentSince: SilentSince(n)}
+	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName, Draining: isDraining(n), Silent: IsSilent(n)}
 	var external []netip.Addr
 	for i, a := range n.Status.Addresses {
 		if a.Type != corev1.NodeInternalIP && a.Type != corev1.NodeExternalIP {
@@ -89,19 +88,12 @@ func isDraining(n *corev1.Node) bool {
 	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint })
 }
 
-// SilentSince returns the field of that name in the node's row. Ready=False does not count: a kubelet
+// IsSilent reports whether the node's kubelet has stopped reporting. Ready=False does not count: a kubelet
 // reports that itself, also while a new node waits for this agent.
-func SilentSince(n *corev1.Node) time.Time {
-	for _, c := range n.Status.Conditions {
-		if c.Type != corev1.NodeReady || c.Status != corev1.ConditionUnknown {
-			continue
-		}
-		if at := c.LastTransitionTime.UTC(); at.Unix() > 0 && at.Year() <= 9999 { // a later year cannot be parsed again
-			return at
-		}
-		return time.Unix(1, 0).UTC()
-	}
-	return time.Time{}
+func IsSilent(n *corev1.Node) bool {
+	return slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionUnknown
+	})
 }
 
 // CompareNodes orders the Nodes that claim one address or prefix. The object of a replaced machine may

@@ -51,7 +51,7 @@ func (t native) addRules(c *Cluster, r *ruleset.Rules) {
 	}
 	for _, n := range c.nodes {
 		for _, p := range n.Paths { // nobody may send for a replaced node, whose pods may still have identities
-			if len(n.Addresses) == 0 && !n.SilentSince.IsZero() && (p.State == Routed || p.State == Unreachable) {
+			if len(n.Addresses) == 0 && n.Silent && (p.State == Routed || p.State == Unreachable) {
 				r.Guarded = append(r.Guarded, p.Prefix)
 			}
 		}

@@ -3,7 +3,6 @@ package cluster
 import (
 	"net/netip"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -80,7 +79,7 @@ func TestASilentNodeLosesItsRouteToALiveOneAndStaysGuarded(t *testing.T) {
 	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
 	s := Settings{MultiNode: true, DirectRoutes: true, StrictSources: true, Pools: []netip.Prefix{prefix("10.0.1.0/24")}}
 	dead := row("a", "192.0.2.2", "10.0.2.0/23")
-	dead.SilentSince = time.Unix(1, 0)
+	dead.Silent = true
 	k := surroundings{
 		addresses: []device.Address{{Device: device.Device{Name: "eth0", Index: 2, Ethernet: true}, Addr: addr("192.0.2.1"), Network: prefix("192.0.2.0/24")}},
 		ours:      map[netip.Prefix]route.Hop{dead.PodCIDRs[0]: {Via: dead.Addresses[0]}},

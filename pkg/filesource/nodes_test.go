@@ -37,7 +37,6 @@ func TestALiveNodeGetsTheAddressAndPrefixOfADeadOne(t *testing.T) {
 	for _, tt := range []struct{ what, a, b, live, dead string }{
 		{"the successor sorts last", silentEarly, "{type: Ready, status: 'True'}", "b", "a"},
 		{"the successor waits for its network", silentEarly, "{type: Ready, status: 'False'}", "b", "a"},
-		{"no kubelet reaches the control plane", silentEarly, silentLate, "b", "a"},
 		{"the condition has no time", "{type: Ready, status: Unknown}", "", "b", "a"},
 		{"the successor sorts first", "", silentLate, "a", "b"},
 	} {

@@ -71,5 +71,5 @@ func TestANodeKeepsItsConditionOnlyWhileItIsSilent(t *testing.T) {
 			`","lastHeartbeatTime":"2020-01-01T00:00:00Z","lastTransitionTime":"2021-01-01T00:00:00Z"}]}}`)
 	}
 	require.NotContains(t, node("True")+node("False"), "conditions")
-	require.Contains(t, node("Unknown"), `"status":"Unknown","lastHeartbeatTime":null,"lastTransitionTime":"2021-01-01T00:00:00Z"`)
+	require.Contains(t, node("Unknown"), `"status":"Unknown","lastHeartbeatTime":null,"lastTransitionTime":null`)
 }

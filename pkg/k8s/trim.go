@@ -27,8 +27,8 @@ func trim(object runtime.Object) {
 			spec.Taints = []corev1.Taint{{Key: workload.ScaleDownTaint}}
 		}
 		status := corev1.NodeStatus{Addresses: v.Status.Addresses}
-		if since := objects.SilentSince(v); !since.IsZero() {
-			status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown, LastTransitionTime: metav1.NewTime(since)}}
+		if objects.IsSilent(v) {
+			status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
 		}
 		*v = corev1.Node{ObjectMeta: trimMeta(&v.ObjectMeta), Spec: spec, Status: status}
 	case *corev1.Pod:

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -91,24 +90,26 @@ type Namespace struct {
 
 // Node is a row of the table "nodes".
 type Node struct {
-	Name        string
-	Labels      map[string]string
-	Addresses   []netip.Addr
-	PodCIDRs    []netip.Prefix // of its pods, without host bits
-	Local       bool           // the node that this agent runs on
-	APIServer   bool           // the row is not a node but the API servers of the cluster
-	Draining    bool           // it is being deleted or scaled down, so load balancers should avoid it
-	External    []netip.Addr   // those of Addresses that are only an ExternalIP
-	SilentSince time.Time      // when its condition Ready became Unknown; zero: its kubelet reports, or it has none
+	Name      string
+	Labels    map[string]string
+	Addresses []netip.Addr
+	PodCIDRs  []netip.Prefix // of its pods, without host bits
+	Local     bool           // the node that this agent runs on
+	APIServer bool           // the row is not a node but the API servers of the cluster
+	Draining  bool           // it is being deleted or scaled down, so load balancers should avoid it
+	External  []netip.Addr   // those of Addresses that are only an ExternalIP
+	Silent    bool           // its condition Ready is Unknown
 }
 
-// CompareLiveness is negative if the kubelet of n has reported more recently than that of other. The
-// times matter when an outage of the control plane makes all nodes silent.
+// CompareLiveness is negative if only other is silent, and positive if only n is.
 func (n *Node) CompareLiveness(other *Node) int {
-	if n.SilentSince.IsZero() || other.SilentSince.IsZero() {
-		return n.SilentSince.Compare(other.SilentSince)
+	switch {
+	case n.Silent == other.Silent:
+		return 0
+	case n.Silent:
+		return 1
 	}
-	return other.SilentSince.Compare(n.SilentSince)
+	return -1
 }
 
 // ScaleDownTaint is the key of the taint by which the cluster autoscaler announces the removal of a node.
