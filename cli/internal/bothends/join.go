@@ -100,6 +100,7 @@ func reviseChanges(e *gen.Explanation) {
 		for i, c := range j.Changes {
 			j.Changes[i].Alone = false
 			allowed := "    would be allowed " + c.Text
+			e.Text = strings.ReplaceAll(e.Text, allowed+" (but the other end would still deny)", allowed) // the agent has predicted it
 			e.Text = strings.NewReplacer("    would be denied "+c.Text+"\n", "", allowed+"\n", allowed+" (but the other end denies too)\n").Replace(e.Text)
 		}
 		if !denies(j) {
