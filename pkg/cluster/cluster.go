@@ -79,7 +79,7 @@ type Cluster struct {
 	partial  bool             // the plan was made while objects were lost
 	revision statedb.Revision // of the table of nodes, when the plan was made
 	nodes    []Node
-	placed   []routerpod.Placement // when the plan was made
+	placed   []routerpod.Placement // the router pods of the plan
 	routers  []routerPath
 	kernel   surroundings
 	unknown  map[netip.Prefix]ipcache.Metadata // told to the ipcache
@@ -144,7 +144,7 @@ func (c *Cluster) synced() bool {
 	return synced
 }
 
-// outdated reports whether the nodes or the router pods have changed since the plan was made.
+// outdated reports whether the nodes or the router pods differ from those of the plan.
 func (c *Cluster) outdated() bool {
 	revision, _ := c.tables.NodeNetworks(c.tables.DB.ReadTxn())
 	return !c.planned || c.partial && c.complete() || c.revision != revision || !slices.Equal(c.placed, c.placeRouters())
