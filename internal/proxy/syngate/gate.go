@@ -22,6 +22,8 @@ const (
 	firstRepeat = time.Second
 	// patience lets a client's next segment come after one loss.
 	patience = firstRepeat + firstRepeat/2
+	// keepExpired covers a client's pauses in its first 15 seconds.
+	keepExpired = 8 * firstRepeat
 )
 
 // Gate is safe for concurrent use, but calls of Attach and Detach must not overlap. All exported fields are required.
@@ -44,6 +46,9 @@ type Gate struct {
 	// completed has the synID of each slow handshake for a moment after its end. The listener may accept before
 	// the gate has read a repetition, whose dial would leave the server an empty connection.
 	completed sync.Map
+	// expired has, by synID, the beginning of each handshake whose repetition was lost or read late. The client's
+	// pauses keep growing, so a dial that counted from zero again would never outlast one.
+	expired sync.Map
 }
 
 type synID struct {
@@ -161,7 +166,8 @@ func (g *Gate) hold(from *rawSocket, syn segment) bool {
 		return true
 	}
 
-	if _, repeated := g.completed.Load(synID{syn.Tuple, syn.sequence()}); repeated {
+	id := synID{syn.Tuple, syn.sequence()}
+	if _, repeated := g.completed.Load(id); repeated {
 		return false
 	}
 	if !g.MayDial(syn.Tuple) || !g.reserve(syn.Tuple) {
@@ -170,11 +176,10 @@ func (g *Gate) hold(from *rawSocket, syn segment) bool {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	h := &handshake{syn: syn, socket: from, began: time.Now(), cancel: cancel}
-	h.expiry = time.AfterFunc(patience, func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.abandon(h)
-	})
+	if began, resumes := g.expired.Load(id); resumes {
+		h.began = began.(time.Time)
+	}
+	h.expiry = time.AfterFunc(time.Since(h.began)+patience, func() { g.expire(id, h) })
 	if g.pending == nil {
 		g.pending = map[guard.Tuple]*handshake{}
 	}
@@ -192,6 +197,16 @@ func (g *Gate) hold(from *rawSocket, syn segment) bool {
 		}
 	})
 	return true
+}
+
+// expire ends the handshake of a silent client.
+func (g *Gate) expire(id synID, h *handshake) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	g.abandon(h)
+	g.expired.Store(id, h.began)
+	time.AfterFunc(keepExpired, func() { g.expired.Delete(id) })
 }
 
 // reserve takes the places of a handshake. It needs g.mu.

@@ -96,6 +96,15 @@ func (r *rig) awaitDials(n int32) {
 	require.Eventually(r.t, func() bool { return r.dialled.Load() >= n }, time.Minute, time.Millisecond)
 }
 
+func (r *rig) heldSYN() (syn segment) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, h := range r.pending {
+		syn = h.syn
+	}
+	return syn
+}
+
 func TestAHandshakeEndsAsThatOfTheServer(t *testing.T) {
 	env := testutils.Kernel(t)
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
@@ -186,12 +195,7 @@ func TestARepeatedSYNThatIsReadLateGetsNoDial(t *testing.T) {
 		client := r.connect(r.listener)
 		r.awaitDials(1)
 		time.Sleep(firstRepeat * 2 / 3)
-		var syn segment
-		r.mu.Lock()
-		for _, h := range r.pending {
-			syn = h.syn
-		}
-		r.mu.Unlock()
+		syn := r.heldSYN()
 
 		r.results <- toServer
 		_, tuple := r.accept(r.listener, client)
@@ -206,6 +210,24 @@ func TestADialEndsWhenItsClientStopsRepeating(t *testing.T) {
 		r.awaitDials(1)
 		require.NoError(t, client.Close())
 		require.Eventually(t, func() bool { return r.Held.Used()+r.Connections.Used() == 0 }, time.Minute, time.Millisecond)
+	})
+}
+
+func TestASlowServerIsReachedAfterAMissedRepetition(t *testing.T) {
+	eachFamily(t, func(r *rig, toServer, _ net.Conn) {
+		client := r.connect(r.listener)
+		r.awaitDials(1)
+		syn := r.heldSYN()
+		require.NoError(t, client.Close()) // from here on, the test repeats the SYN
+		require.Eventually(t, func() bool { return r.Held.Used() == 0 }, time.Minute, time.Millisecond)
+
+		// A client that has waited for so long pauses for longer than the gate's first patience.
+		time.Sleep(2 * patience)
+		require.True(t, r.hold(r.sockets[r.listener], syn))
+		time.Sleep(patience + firstRepeat/2)
+
+		r.results <- toServer
+		require.Eventually(t, func() bool { return len(r.results) == 0 }, time.Minute, time.Millisecond, "the dial has ended too early")
 	})
 }
 
