@@ -62,7 +62,7 @@ UNIT_PACKAGES = $(if $(filter linux,$(shell $(GO) env GOOS)),$$($(GO) list ./...
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance conformance-mcs day lint generate
 .PHONY: package go fresh race kernels machines small-machines
 .PHONY: soak-node soak-cluster soak-packages soak-builds soak-why soak-l7 soak-modes test-metallb fuzz
-.PHONY: twin unit unit-race vet-portable e2e e2e-deps check release bpffs build-debs npm objects node-binaries
+.PHONY: twin unit unit-race vet-portable e2e e2e-deps check release bpffs build-debs npm objects node-binaries kube-node soak-parts
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -157,6 +157,9 @@ LONG_TESTS = WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -skip "^Test(
 
 soak: ## all long tests, or the targets in SOAK_PARTS; it goes on after a failure, and lists the time and result of each part (root)
 	@. test/parts.sh; failed=0; for target in $(SOAK_PARTS); do part $(MAKE) $$target || failed=1; done; exit $$failed
+
+soak-parts:
+	@echo $(SOAK_PARTS)
 
 soak-node: deps build ## the long tests of one node: hundreds of restarts and of pods, and an upgrade from each release (root)
 	@$(LONG_TESTS) ./test/{addresses,chained,cni,differential,drift,faults,flows,hostpolicy,hubble,node,routes}
@@ -259,8 +262,11 @@ small-machines: debs node-binaries ## send packets on stock kernels and emulated
 machines: small-machines kube image ## small-machines, and the chart on a guest with systemd and kubeadm, through a reboot and a power cut (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube,machines -count=1 -v -parallel 1 -timeout 4h -run ^TestKubeadm ./test/kube
 
-kube: debs ## install Kubernetes, and build containerd, the upstream NetworkPolicy specs and the workloads of make day, all outside the tree
+kube-node: debs
 	@test/kube/programs.sh node
+
+kube: kube-node ## install Kubernetes, and build containerd, the upstream NetworkPolicy specs and the workloads of make day, all outside the tree
+	@test/kube/programs.sh specs
 
 test-kube: kube image ## install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance|TestEncryption|TestEdge|TestEgress|TestMesh|TestMultiCluster|TestPublish|TestUI)" ./test/kube
@@ -303,7 +309,7 @@ conformance: kube image ## run the conformance suite of network-policy-api on tw
 conformance-mcs: kube image ## run the conformance suite of the Multi-Cluster Services API on two clusters; part of the soak (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestMultiClusterServicesConformance ./test/kube
 
-day: kube image ## 20 minutes of load, rollouts, an upgrade and a reboot on two kubelets; FORM=short takes three (root)
+day: kube-node image ## 20 minutes of load, rollouts, an upgrade and a reboot on two kubelets; FORM=short takes three (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 2h -run "^TestDay$(CLUSTER)" ./test/kube
 
 lint: go npm ## gofmt, go vet, architecture; on new files also golangci-lint, shellcheck, ESLint and tsc

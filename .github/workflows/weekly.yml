@@ -4,12 +4,25 @@ on:
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
+  # The whole soak takes longer than a job may, so each of its parts gets one.
+  plan:
+    timeout-minutes: 5
+    runs-on: ubuntu-24.04
+    outputs:
+      targets: ${{ steps.list.outputs.targets }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: |
+          parts=$(make --silent soak-parts)
+          echo "targets=$(jq -Rc 'split(" ")' <<<"vulncheck test test-kube day $parts")" >>"$GITHUB_OUTPUT"
   make:
+    needs: plan
     timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
-        target: [vulncheck, test, soak, day]
+        target: ${{ fromJSON(needs.plan.outputs.targets) }}
     runs-on: ubuntu-24.04
     container:
       image: golang:1-bookworm # make installs Debian's packages, and go.mod chooses the Go

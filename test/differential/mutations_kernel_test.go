@@ -16,7 +16,6 @@ const (
 	mutantSeed     = "WEIR_DIFF_SEED=1"
 	mutantVerdicts = "WEIR_DIFF_VERDICTS=60000"
 	compared       = "TestKernelMapStateAndOracleAgree"
-	shortStride    = 6 // outside the soak, one of so many mutations is compiled
 )
 
 // A mutation is compiled over the unchanged tree, in a scratch folder, and
@@ -36,8 +35,8 @@ func TestMutations(t *testing.T) {
 	}
 	for i, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			if i%shortStride != 0 && os.Getenv("WEIR_SOAK") == "" {
-				mutate(t, root, m) // it must still apply
+			if i > 0 && os.Getenv("WEIR_SOAK") == "" {
+				mutate(t, root, m) // only the soak compiles the others, but they must still apply
 				return
 			}
 			start := time.Now()

@@ -27,6 +27,11 @@ import (
 
 // The cluster begins without encryption, which is the control run, and ends so.
 func TestFromSwitchingOnToSwitchingOff(t *testing.T) {
+	rotations := 2 // uses both devices
+	if long() {
+		rotations = 10
+	}
+
 	for outer, underlay := range []string{"ipv4", "ipv6"} {
 		t.Run(underlay, func(t *testing.T) {
 			env := testutils.Kernel(t, append(apiserver.Needs(), tools...)...)
@@ -44,7 +49,7 @@ func TestFromSwitchingOnToSwitchingOff(t *testing.T) {
 				return
 			}
 			step("no value of outside-traffic lets plaintext out", s.secretly(s.outsideTrafficKeepsToTheStack))
-			step("ten rotations lose nothing", s.secretly(s.lossless(s.rotations(10))))
+			step("rotations lose nothing", s.secretly(s.lossless(s.rotations(rotations))))
 			step("commands say what is encrypted", s.commandsShowPaths)
 			step("private keys stay in their file", s.privateKeysStayHidden)
 			step("kills lose nothing", s.secretly(s.lossless(s.killAgents)))

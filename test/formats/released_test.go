@@ -38,8 +38,16 @@ func TestReleasedFlowsOpenWhole(t *testing.T) {
 func TestReleasedPolicyTestsAndCasesGiveTheSameResults(t *testing.T) {
 	releases := box.Releases(t)
 	last := filepath.Join(box.FormerBinaries(t, releases[len(releases)-1]), "real", "weir")
+	compared := map[string]bool{} // by git's hash, since releases share samples
 	for _, commit := range releases {
 		for _, sample := range []string{"examples/shop", "test/cases/policy-cases.json.gz"} {
+			hash, err := exec.CommandContext(t.Context(), "git", "rev-parse", commit+":"+sample).Output()
+			require.NoError(t, err)
+			if compared[string(hash)] {
+				continue
+			}
+			compared[string(hash)] = true
+
 			results := func(weir string) json.RawMessage {
 				out, err := exec.CommandContext(t.Context(), weir, "policy", "test", "-o", "json", filepath.Join(box.FormerSource(t, commit), sample)).Output()
 				require.NoError(t, err, "%s with %s: %s", weir, sample, out)

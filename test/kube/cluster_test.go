@@ -80,7 +80,7 @@ func startCluster(t *testing.T, families string, kubeProxy bool, more extras) *c
 // startKernelTest returns the test's own network namespace.
 func startKernelTest(t *testing.T) string {
 	t.Parallel()
-	needs := apiserver.Needs("kubelet", "containerd", "runc", "helm", "netpol.test")
+	needs := apiserver.Needs("kubelet", "containerd", "runc", "helm", "agnhost")
 	return testutils.Kernel(t, append(needs, testutils.File(tree+"/build/weir-image.tar"))...).Path()
 }
 

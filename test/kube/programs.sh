@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# programs.sh [node|services|conformance|mcs|metallb|flannel|neighbours|edge|bench] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
-# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd, the upstream NetworkPolicy specs and
-# the workloads of "make day"; with "services" the specs of Services; with "conformance" the suite of network-policy-api.
+# programs.sh [node|specs|services|conformance|mcs|metallb|flannel|neighbours|edge|bench] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the workloads of "make day";
+# with "specs" the upstream NetworkPolicy specs; with "services" the specs of Services; with "conformance" the suite of network-policy-api.
 # With "mcs" it builds the suite of the Multi-Cluster Services API, and installs the programs of its pods.
 # With "neighbours" it builds the AWS VPC CNI plugin and kube-network-policies. With "edge" it installs FRR and Traefik. With "bench" it builds a current etcd.
 # It also installs BIRD and Debian's containerd, and with "metallb" the controller and the speaker of MetalLB. With "flannel" it builds flannel.
@@ -118,10 +118,14 @@ from_module() {
 		"${commands[@]/#/k8s.io/kubernetes/cmd/}" 2>&1 | sed '/^go: downloading /d' >&2
 }
 
+agnhost() {
+	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./agnhost
+}
+
 upstream() {
 	echo "building the upstream NetworkPolicy specs; the first time takes some minutes"
 	"$go" test -C upstream -c -vet=off -ldflags "-s -w" -o "$1/bin/netpol.test"
-	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/" ./agnhost github.com/onsi/ginkgo/v2/ginkgo
+	"$go" build -C upstream -buildvcs=false -ldflags "-s -w" -o "$1/bin/" github.com/onsi/ginkgo/v2/ginkgo
 }
 
 services() {
@@ -208,10 +212,11 @@ else
 fi
 if [ "${1:-}" = node ]; then
 	cached containerd "$("$go" version; cat containerd/go.sum)"
-	cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go upstream/agnhost/*.go)"
+	cached agnhost "$("$go" version; cat upstream/go.{mod,sum} upstream/agnhost/*.go)"
 	cached servers "$(cat /etc/os-release)"
 	cached workloads "$("$go" version; cat workloads/go.sum workloads/*/*.go)"
 fi
+[ "${1:-}" != specs ] || cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go)"
 [ "${1:-}" != bench ] || cached current_etcd "$("$go" version; cat etcd/go.sum)"
 [ "${1:-}" != flannel ] || cached flannel "$("$go" version; cat flannel/go.sum)"
 [ "${1:-}" != neighbours ] || cached neighbours "$("$go" version; cat {awscni,netpol}/go.sum awscni/ipamd/*.go)"

@@ -48,7 +48,7 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 		bin = box.FormerBinaries(t, *release)
 	}
 	w := startTwin(t, bin, *modeNames)
-	for round, begin := 0, time.Now(); round < *rounds || time.Since(begin) < *duration; round++ {
+	for round, begin := firstRound(), time.Now(); round < *rounds || time.Since(begin) < *duration; round++ {
 		seed := *firstSeed + uint64(round)
 		var scenarios []*scenario
 		for i := range scenariosPerRound {
@@ -62,6 +62,17 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 		}
 	}
 	w.finish()
+}
+
+// firstRound lets a run without flags play only the second round, which has a policy and restarts the agents.
+func firstRound() int {
+	first := 1
+	flag.Visit(func(f *flag.Flag) {
+		if !strings.HasPrefix(f.Name, "test.") {
+			first = 0
+		}
+	})
+	return first
 }
 
 func TestFlowsThatTheLastReleaseOpenedSurviveTheUpgrade(t *testing.T) {
