@@ -70,6 +70,13 @@ func TestAChartGetsTheOptionsOfItsApplication(t *testing.T) {
 	policySays(t, gateOnOpens, exitNo, "no longer isolated")
 }
 
+func TestAMissingFileOfValuesIsNamed(t *testing.T) {
+	for _, options := range []string{"valueFiles: [gone.yaml]", "fileParameters: [{name: text, path: gone.yaml}]"} {
+		inChange(t, shopChart, tree{"a.yaml": argoAppWith("path: chart, helm: {" + options + "}")})
+		policySays(t, gateOnOpens, exitFailed, "gone.yaml does not exist")
+	}
+}
+
 func TestAnObjectWithoutAKindIsNamed(t *testing.T) {
 	inChange(t, shopChart, tree{"a.yaml": strings.Replace(argoAppWith("path: chart"), "kind: Application, ", "", 1)})
 	policySays(t, gateOnOpens, exitOK, "the object a has no kind")

@@ -171,34 +171,36 @@ func (c *cluster) readPlain(file string) ([]*object, error) {
 
 // follower returns the function that renders a deployer, or nil for another object.
 func (c *cluster) follower(o *object) func(*object) ([]*object, error) {
-	return c.followerOf(o.group(), o.kind())
+	return c.followersOf(o.group())[o.kind()]
 }
 
 // Deploys reports whether objects of a kind stand for further objects, which Read would follow.
 func Deploys(apiVersion, kind string) bool {
-	return new(cluster).followerOf(k8s.Document{APIVersion: apiVersion}.Group(), kind) != nil
+	return new(cluster).followersOf(k8s.Document{APIVersion: apiVersion}.Group())[kind] != nil
 }
 
-func (c *cluster) followerOf(group, kind string) func(*object) ([]*object, error) {
-	switch group + "/" + kind {
-	case "kustomize.toolkit.fluxcd.io/Kustomization":
-		return c.fluxKustomization
-	case "helm.toolkit.fluxcd.io/HelmRelease":
-		return c.helmRelease
-	case "fluxcd.controlplane.io/ResourceSet":
-		return c.resourceSet
-	case "argoproj.io/Application":
-		return c.application
-	case "argoproj.io/ApplicationSet":
-		return c.applicationSet
+// followers has a function for each kind of deployer, which returns what an object deploys.
+type followers map[string]func(*object) ([]*object, error)
+
+func (c *cluster) followersOf(group string) followers {
+	switch group {
+	case "kustomize.toolkit.fluxcd.io":
+		return followers{"Kustomization": c.fluxKustomization}
+	case "helm.toolkit.fluxcd.io":
+		return followers{"HelmRelease": c.helmRelease}
+	case "fluxcd.controlplane.io":
+		return followers{"ResourceSet": c.resourceSet}
+	case "argoproj.io":
+		return followers{"Application": c.application, "ApplicationSet": c.applicationSet}
 	}
 	return nil
 }
 
 // refuseMisspeltDeployer makes a gap of an object that was meant to deploy others.
 func (c *cluster) refuseMisspeltDeployer(o *object) {
-	meant := spell.Near(o.kind(), []string{"Kustomization", "HelmRelease", "ResourceSet", "Application", "ApplicationSet"})
-	if c.followerOf(o.group(), meant) != nil && !slices.Contains(c.SkipKinds, o.kind()) {
+	kinds := slices.Sorted(maps.Keys(c.followersOf(o.group())))
+	meant := spell.Near(o.kind(), kinds)
+	if meant != "" && !slices.Contains(c.SkipKinds, o.kind()) {
 		c.fail(o.file, o.node.Line, fmt.Errorf("%s has no kind %s, which probably means %s", o.group(), o.kind(), meant))
 	}
 }

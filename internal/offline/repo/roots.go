@@ -326,8 +326,11 @@ func (t *tree) ask(roots []*root, why string) error {
 	for _, r := range shown {
 		policies := spell.Count(r.count((*object).isPolicy), "policy")
 		fmt.Fprintf(&text, "\n  --root %-*s  %s", width, spell.Printable(relative(t.dir, r.dir)), policies)
-		if slices.ContainsFunc(r.cluster.gaps, func(g Gap) bool { return g.Cause == Failed }) {
-			text.WriteString(", not read in full")
+
+		// The failure may be the only reason why this root does not deploy the others.
+		if i := slices.IndexFunc(r.cluster.gaps, func(g Gap) bool { return g.Cause == Failed }); i >= 0 {
+			failure := r.cluster.gaps[i]
+			fmt.Fprintf(&text, ", not read in full (%s: %s)", failure.File, failure.Text)
 		}
 		if files := t.valuesChoices(r.dir); len(files) > 0 {
 			for i, file := range files {
