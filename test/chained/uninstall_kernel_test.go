@@ -88,7 +88,7 @@ func (n *runningNode) openProxied() (streams []stream) {
 }
 
 // uninstallUnderLoad installs Weir with enforcement, and checks the node after uninstall has run.
-func uninstallUnderLoad(t *testing.T, kind network, uninstall func(*runningNode)) {
+func uninstallUnderLoad(t *testing.T, kind network, uninstall func(n *runningNode, datagrams []stream)) {
 	t.Helper()
 	n := startWithoutWeir(t, kind)
 	idle, load := n.openAllowed(), n.startLoad()
@@ -96,10 +96,11 @@ func uninstallUnderLoad(t *testing.T, kind network, uninstall func(*runningNode)
 	before := n.footprint()
 	n.start("--chained-mode=enforce")
 	exchangeAll(t, n.untracked)
-	idle = slices.Concat(idle, n.openAllowed(), datagramFlows(t, n.client, n.serverIPs, 80, n.server, 8080))
+	datagrams := datagramFlows(t, n.client, n.serverIPs, 80, n.server, 8080)
+	idle = slices.Concat(idle, n.openAllowed(), datagrams)
 	load.keepBusy(n.openAllowed())
 
-	uninstall(n)
+	uninstall(n, datagrams)
 	exchangeAll(t, idle)
 	load.stop()
 	require.Equal(t, before, n.footprint())
@@ -108,7 +109,7 @@ func uninstallUnderLoad(t *testing.T, kind network, uninstall func(*runningNode)
 }
 
 func TestUninstallLeavesNoTraceAndEndsOnlyProxiedConnections(t *testing.T) {
-	uninstallUnderLoad(t, bridge, func(n *runningNode) {
+	uninstallUnderLoad(t, bridge, func(n *runningNode, _ []stream) {
 		proxied := n.openProxied()
 		code, report := n.checkEnforcement()
 		require.Equal(t, []string{"shop: reset at uninstall: 2 of shop/client to shop/server:8081"}, report)
@@ -128,9 +129,10 @@ func TestUninstallLeavesNoTraceAndEndsOnlyProxiedConnections(t *testing.T) {
 }
 
 func TestUninstallCanBeRepeatedAfterAKill(t *testing.T) {
-	uninstallUnderLoad(t, routed, func(n *runningNode) {
+	uninstallUnderLoad(t, routed, func(n *runningNode, datagrams []stream) {
 		n.stop()
 		n.killCleanUp()
+		exchangeAll(t, datagrams) // only TCP is blocked
 		n.cleanUp()
 		n.cleanUp()
 	})

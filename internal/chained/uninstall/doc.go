@@ -13,7 +13,7 @@
 //
 // # Rules
 //
-// No agent may run. During its hand-over a connection loses the packets of some milliseconds.
+// No agent may run. During its hand-over a TCP connection loses the packets of some milliseconds.
 //
 // # After a restart
 //

@@ -43,7 +43,12 @@ func handOverServices(ctx context.Context, m *pinned.Maps) (int, error) {
 
 	all := planHandovers(translations, tracked, entries)
 	return len(all), nfct.With(func(table nfct.Table) error {
-		for batch := range slices.Chunk(all, blockedAtOnce) {
+		rest, err := handOverDatagrams(table, services, all)
+		if err != nil {
+			return err
+		}
+
+		for batch := range slices.Chunk(rest, blockedAtOnce) {
 			if err := handOver(ctx, table, services, batch); err != nil {
 				return err
 			}
@@ -93,6 +98,29 @@ func isOpen(f ctmap.Flow) bool {
 	closed := f.InitiatorClosing && f.ResponderClosing
 	answeredQuery := f.Protocol == unix.IPPROTO_UDP && f.Responder.Port() == dnsPort && f.SeenReply
 	return f.Service && f.Leg == ctmap.Direct && !closed && !answeredQuery
+}
+
+// handOverDatagrams moves the UDP flows one by one, and returns the connections that it leaves to handOver.
+//
+// It blocks nothing, because nobody repeats a lost datagram, and a new socket may get the port of any old flow.
+// Only a datagram that comes between the two writes of its own flow goes astray, and that resets nothing.
+func handOverDatagrams(table nfct.Table, services svcflows.Tables, all []handover) (rest []handover, err error) {
+	for _, h := range all {
+		isHairpin := h.translated.From.Addr() == h.translated.To.Addr() // which Forget leaves
+		if h.translated.Protocol != unix.IPPROTO_UDP || isHairpin {
+			rest = append(rest, h)
+			continue
+		}
+
+		if table.Put(h.entry) != nil { // a packet of a busy flow has made an entry first
+			rest = append(rest, h)
+			continue
+		}
+		if err := services.Forget([]nfct.Tuple{h.entry.Original}); err != nil {
+			return nil, err
+		}
+	}
+	return rest, nil
 }
 
 // handOver replaces netfilter's entries. The old and the new entry of a connection have the same
