@@ -277,7 +277,7 @@ test-chained: kube image ## add Weir to flannel under load and remove it; run th
 
 test-encryption: kube image ## switch encryption on and off under load on two kubelets, then a short day with it; part of the soak (root)
 	@VALUES=encryption=off WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestEncryption ./test/kube
-	@$(MAKE) day FORM=short VALUES=encryption=wireguard,podCIDRs=10.244.0.0/16
+	@$(MAKE) day FORM=short VALUES="encryption=wireguard,podCIDRs={10.244.0.0/16}"
 
 .PHONY: test-mesh
 test-mesh: kube image ## join two clusters with kubelets: the page's steps, and the upstream specs; part of the soak (root)

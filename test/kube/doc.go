@@ -27,7 +27,7 @@
 //	CLUSTER   BesideKubeProxy or WithoutKubeProxy; default: both, side by side
 //	RELEASE   a commit of test/compat/releases.txt, whose chart and programs replace those of the tree
 //	VALUES    more values of the chart, such as routing=vxlan. With
-//	          encryption=wireguard,podCIDRs=10.244.0.0/16, the day also rotates the keys
+//	          encryption=wireguard,podCIDRs={10.244.0.0/16}, the day also rotates the keys
 //
 // "make test-encryption" follows docs/encryption.md on a running cluster, under the load of the day.
 //
