@@ -84,6 +84,19 @@ OUT_OF_LINE int direct_state(struct __sk_buff *skb, const struct nat_flow *f)
 	return flags < 0 && has_socket(skb, f) ? TUPLE_BUSY : state_of_rival(flags);
 }
 
+/* Whether a UDP flow has had that tuple before it left for another backend. Conntrack still has its
+ * entry then, so a flow that returns often would use up all its tries. */
+OUT_OF_LINE int had_tuple(const struct nat_flow *f)
+{
+	const struct nat_flow *e;
+	struct nat_key key;
+
+	if (!f || f->client.protocol != IPPROTO_UDP)
+		return false;
+	e = nat_find(egress_key(&key, f, END_DESTINATION));
+	return e && e->client.port == f->client.port && same_end(&e->frontend, &f->frontend);
+}
+
 /* Moves the client's port of a flow with a new backend, if its tuple is in use. A flow that begins
  * midstream was evicted, so the backend's connection is its own. Returns 0 or a negative drop reason. */
 OUT_OF_LINE int choose_inner_port(struct __sk_buff *skb, struct nat_flow *f, __u32 midstream)
@@ -96,6 +109,8 @@ OUT_OF_LINE int choose_inner_port(struct __sk_buff *skb, struct nat_flow *f, __u
 
 		if (state == NOT_TRANSLATED)
 			state = midstream ? TUPLE_FREE : direct_state(skb, f);
+		if (state == TUPLE_BUSY && had_tuple(f))
+			state = TUPLE_RECENT;
 		if (state <= accepted_at(try))
 			return 0;
 		f->flags = bpf_ntohs(port_to_try(&f->client, &f->frontend, try)) << NAT_MOVED_SHIFT;
