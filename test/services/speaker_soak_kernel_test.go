@@ -33,6 +33,7 @@ func TestEdgeRoutersAndFailures(t *testing.T) {
 		mendLink := k.drop(rollCallFrames)
 		k.awaitAnswering(0, 1)
 		mendLink()
+		k.awaitAnswering(0) // the first by name
 		mend()
 		k.awaitAnswering(owner)
 	})

@@ -31,6 +31,7 @@ type peers struct {
 
 // meeting is what one round knows about the speakers.
 type meeting struct {
+	node     string
 	own      plan.Member
 	selected map[string][]neighbor.Device // this node's devices for each policy
 	members  map[string]plan.Member       // nil: the gossip does not run
@@ -55,6 +56,7 @@ func (p *peers) meet(r *round) {
 		return
 	}
 
+	r.node = p.Node
 	p.readDevices(r)
 	p.readRollCall(r)
 

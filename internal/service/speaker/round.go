@@ -60,6 +60,7 @@ func newRound(p plan.Plan, served files.Served) *round {
 // decide judges an address that the plan gives to this node.
 func (r *round) decide(c plan.Claim, held, asked bool) plan.Decision {
 	decision := plan.Situation{
+		Node:    r.node,
 		Health:  r.health,
 		Overdue: r.overdue,
 		BGP:     c.BGP,

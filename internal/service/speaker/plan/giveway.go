@@ -101,6 +101,7 @@ const (
 
 // Situation is all that the decision about one address depends on.
 type Situation struct {
+	Node string
 	Health
 	Overdue bool // the node has long been behind a current one; see Lag
 
@@ -126,6 +127,8 @@ func (s Situation) Decide() Decision {
 		return GiveWay
 	case !s.Held && !s.Asked && !own.Best():
 		return Ask
+	case lead == 0 && s.Alone && !s.BGP && s.Rival.Node < s.Node: // both answer, and no gossip lets the hash choose
+		return GiveWay
 	case lead <= 0:
 		return Announce
 	case s.BGP && !s.Overdue && !s.Unplugged: // a withdrawal breaks connections, and the agent may only be restarting

@@ -88,6 +88,19 @@ func TestOnlyAHealthyNodeTakesAnAddressWithoutAsking(t *testing.T) {
 	}
 }
 
+func TestOneOfTwoEqualHoldersWithoutGossipGivesWay(t *testing.T) {
+	decide := func(node, rival string, h Health, bgp bool) Decision {
+		return Situation{Node: node, Health: h, BGP: bgp, Held: true, Rival: &Rival{Node: rival, Standing: h.Standing()}}.Decide()
+	}
+
+	for _, h := range []Health{closedPort, cutOff} {
+		assert.Equal(t, Announce, decide("a", "b", h, false))
+		assert.Equal(t, GiveWay, decide("b", "a", h, false))
+		assert.Equal(t, Announce, decide("b", "a", h, true), "routers share an address")
+	}
+	assert.Equal(t, Announce, decide("b", "a", healthy, false), "the hash has chosen it")
+}
+
 func TestAWithdrawnRouteReturnsWithTheNodesHealthOrTheRivalsSilence(t *testing.T) {
 	s := Situation{Health: deadAgent, BGP: true, Asked: true, Rival: &Rival{Standing: withoutAPI.Standing()}}
 	assert.Equal(t, GiveWay, s.Decide(), "the API server has failed for all meanwhile")

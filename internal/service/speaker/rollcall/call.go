@@ -138,7 +138,7 @@ func (c *Call) Update(s State) error {
 		return err
 	}
 
-	q := question{Trouble: s.Trouble, Equals: s.HoldsBack, Silenced: c.silences}
+	q := question{Trouble: s.Trouble, Equals: s.HoldsBack || !s.Company, Silenced: c.silences}
 	if c.question == nil || *c.question != q {
 		wait.Signal(c.wake)
 	}
