@@ -251,8 +251,9 @@ func (m *Manager) applyDevice(s *snapshot, k privateKey, network Network, now *a
 	s.sessions[slot] = before
 
 	peers := s.peers(k.generation)
-	m.firstSeen[slot] = m.firstSeen[slot].staggerHandshakes(*s, k, peers)
-	written, err := d.SetPeers(peers)
+	staggered := maps.Clone(peers) // the end of a head start is no change of the plan
+	m.firstSeen[slot] = m.firstSeen[slot].staggerHandshakes(*s, k, staggered)
+	written, err := d.SetPeers(staggered)
 	if written > 0 {
 		m.log.Debug("Wrote WireGuard peers", "device", wireguard.Name(slot), "written", written, "peers", len(peers))
 		m.pollUntil = s.now.Add(pollFor)
