@@ -330,7 +330,7 @@ func (t *tree) ask(roots []*root, why string) error {
 		// The failure may be the only reason why this root does not deploy the others.
 		if i := slices.IndexFunc(r.cluster.gaps, func(g Gap) bool { return g.Cause == Failed }); i >= 0 {
 			failure := r.cluster.gaps[i]
-			fmt.Fprintf(&text, ", not read in full (%s: %s)", failure.File, failure.Text)
+			fmt.Fprintf(&text, ", not read in full (%s: %s)", spell.Printable(failure.File), failure.Text)
 		}
 		if files := t.valuesChoices(r.dir); len(files) > 0 {
 			for i, file := range files {
