@@ -1,4 +1,5 @@
-// The AWS VPC CNI plugin, for the tests of chained mode.
+// The AWS VPC CNI plugin, for the tests of chained mode. Keep the versions of gRPC and its libraries equal to
+// Weir's: then they are compiled only once.
 module github.com/weirnet/weir/test/kube/awscni
 
 go 1.26.8
@@ -7,7 +8,7 @@ tool github.com/aws/amazon-vpc-cni-k8s/cmd/routed-eni-cni-plugin
 
 require (
 	github.com/aws/amazon-vpc-cni-k8s v1.22.4
-	google.golang.org/grpc v1.80.0
+	google.golang.org/grpc v1.83.2
 )
 
 require (
@@ -47,11 +48,11 @@ require (
 	go.uber.org/multierr v1.11.0 // indirect
 	go.uber.org/zap v1.27.1 // indirect
 	go.yaml.in/yaml/v2 v2.4.3 // indirect
-	golang.org/x/net v0.55.0 // indirect
-	golang.org/x/sys v0.46.0 // indirect
-	golang.org/x/text v0.38.0 // indirect
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20260401024825-9d38bb4040a9 // indirect
-	google.golang.org/protobuf v1.36.12-0.20260120151049-f2248ac996af // indirect
+	golang.org/x/net v0.59.0 // indirect
+	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/text v0.42.0 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260526163538-3dc84a4a5aaa // indirect
+	google.golang.org/protobuf v1.36.12 // indirect
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1 // indirect
 	k8s.io/apimachinery v0.36.1 // indirect
 	sigs.k8s.io/knftables v0.0.18 // indirect
