@@ -20,6 +20,8 @@ static __always_inline bool continues_adopted(struct lb_choice *c, __u32 sender)
 		return false; /* kube-proxy would masquerade it anew, and the backend's policy would not know the pod */
 	if (flags & CT_PRESUMED)
 		return (flags & CT_SEEN_REPLY) && has_flag(sender, CONFIG_AUDIT);
+	if (flags & FLOW_EXPIRED)
+		return false; /* kube-proxy would choose anew, but policy would judge the recorded backend */
 	c->key.kind = LB_ADOPTED;
 	real = find_backup(&c->key, 0);
 	if (!real)

@@ -27,8 +27,13 @@
 #define FLOW_CLOSED  (1 << 17) /* by both ends, or reset */
 #define FLOW_ENDED   (1 << 18) /* closed since LAST_ACK_SECONDS */
 #define FLOW_SILENT  (1 << 19) /* chained mode: netfilter may have forgotten this answered UDP flow */
+#define FLOW_EXPIRED (1 << 20) /* chained mode: netfilter has forgotten this imported UDP flow, or is about to */
 
 #define NETFILTER_SECONDS 27 /* a little less than it keeps a short UDP flow */
+
+/* A little more than the seconds by which the entry of an imported UDP flow outlasts that of netfilter. */
+#define OUTLASTS_ANSWERED 13
+#define OUTLASTS_OTHER 33
 
 /* In the order of preference for a new flow. */
 enum tuple_state {
@@ -65,6 +70,12 @@ static __always_inline int silent_flag(__u32 expires)
 	return expires - now_seconds() < TIMEOUT_ANSWERED - NETFILTER_SECONDS ? FLOW_SILENT : 0;
 }
 
+/* For an imported flow with this time of expiry and these CT_* flags. */
+static __always_inline int expired_flag(__u32 expires, __u32 flags)
+{
+	return expires - now_seconds() < (flags & CT_SEEN_REPLY ? OUTLASTS_ANSWERED : OUTLASTS_OTHER) ? FLOW_EXPIRED : 0;
+}
+
 /* The flags of the conntrack entry between two ends; -1: there is none. */
 OUT_OF_LINE int flow_flags(const struct lb_addr *a, const struct lb_addr *b)
 {
@@ -91,8 +102,8 @@ OUT_OF_LINE int flow_flags(const struct lb_addr *a, const struct lb_addr *b)
 		return -1;
 	flags = e->flags | ((e->flags ^ side) & CT_INITIATOR_1) * FLOW_INBOUND;
 #ifdef CHAINED
-	if (!(flags & CT_CLOSING))
-		return flags | silent_flag(e->expires);
+	if (!(flags & CT_CLOSING)) /* until its first packet, an imported entry's expiry does not tell its silence */
+		return flags | expired_flag(e->expires, flags) | (e->packets ? silent_flag(e->expires) : 0);
 #endif
 	return flags & CT_CLOSING ? flags | closed_flags(e->expires) : flags;
 }

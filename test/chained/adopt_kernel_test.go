@@ -91,6 +91,30 @@ func (n *node) checkEnforcement(args ...string) (code int, lines []string) {
 	return code, lines
 }
 
+func TestKubeProxyChoosesNoNewBackendForAnEnforcedPod(t *testing.T) {
+	n := startWithoutWeir(t, routed)
+	n.start()
+	openFlows := func(service []netip.Addr, backend *pod, seconds int) []stream {
+		n.sh("sysctl net.netfilter.nf_conntrack_udp_timeout=%d net.netfilter.nf_conntrack_udp_timeout_stream=%[1]d", seconds)
+		return datagramFlows(t, n.client, service, 80, backend, 8080)
+	}
+	remembered := openFlows(n.serverIPs, n.server, 120)
+	forgotten := openFlows(n.outsideIPs, n.outside, 8)
+	expiry := time.After(9 * time.Second)
+
+	n.restart("--chained-mode=enforce")
+	for i, ip := range []string{"ip", "ip6"} {
+		denied := netip.AddrPortFrom(n.outside.Addrs[i], deniedPort)
+		n.sh("nft 'insert rule inet kube services %s daddr %s udp dport 80 dnat %[1]s to %[3]s'", ip, n.outsideIPs[i], denied)
+	}
+	<-expiry
+
+	for _, flow := range slices.Concat(remembered, forgotten) {
+		require.NoError(t, passByte(flow.client, flow.server, streamPatience), flow.String())
+		require.NoError(t, flow.exchange())
+	}
+}
+
 func TestAdoptedConnectionsGoOnUnlessEnforcementDeniesThem(t *testing.T) {
 	n := startWithoutWeir(t, bridge)
 	stranger := n.connect("other", "stranger", "app=stranger")

@@ -1,7 +1,6 @@
 package connections
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 
@@ -19,7 +18,12 @@ const (
 	timeoutEstablished = 86400
 	timeoutAnswered    = 130
 	timeoutOther       = 60
-	timeoutNetfilter   = 30 // its default for a short UDP flow
+)
+
+// Netfilter's defaults for UDP.
+const (
+	netfilterAnswered = 120
+	netfilterOther    = 30
 )
 
 func now() uint32 { return uint32(bpf.FlowTime().Seconds()) }
@@ -65,7 +69,7 @@ func Import(m *pinned.Maps, pods Pods, hidesPod func(Connection) bool) error {
 		open[i].exempt = hidesPod(c)
 	}
 
-	written, err := writeMissing(m, open)
+	written, err := writeMissing(m, pods, open)
 	if err != nil || len(written) == 0 {
 		return err
 	}
@@ -92,7 +96,7 @@ func ImportDatagrams(m *pinned.Maps, pods Pods) error {
 	}
 
 	datagrams := slices.DeleteFunc(open, func(c Connection) bool { return c.Seen.Protocol == unix.IPPROTO_TCP })
-	_, err = writeMissing(m, datagrams)
+	_, err = writeMissing(m, pods, datagrams)
 	return err
 }
 
@@ -111,14 +115,21 @@ func ImportAffinities(m *pinned.Maps, pods Pods) error {
 // AwaitPackets returns when all packets obey the flags that were set before.
 func AwaitPackets(m *pinned.Maps) error { return servicesOf(m).AwaitPackets() }
 
-func writeMissing(m *pinned.Maps, open []Connection) (map[nfct.Tuple]bool, error) {
+func writeMissing(m *pinned.Maps, pods Pods, open []Connection) (map[nfct.Tuple]bool, error) {
 	tracked, err := TrackedOf(m, open)
 	if err != nil {
 		return nil, err
 	}
-	realEnds, err := servicesOf(m).PruneRealEnds(func(seen nfct.Tuple) bool {
+
+	isOpen := make(map[nfct.Tuple]bool, len(open))
+	for _, c := range open {
+		isOpen[c.Seen] = true
+	}
+	services := servicesOf(m)
+	realEnds, err := services.PruneRealEnds(func(seen nfct.Tuple) bool {
 		f, ok := tracked[seen]
-		return ok && f.Opened == 0
+		forgotten := seen.Protocol == unix.IPPROTO_UDP && pods.has(seen.From) && !isOpen[seen] && services.Serves(seen)
+		return ok && f.Opened == 0 && !forgotten
 	})
 	if err != nil {
 		return nil, err
@@ -126,10 +137,11 @@ func writeMissing(m *pinned.Maps, open []Connection) (map[nfct.Tuple]bool, error
 
 	written := map[nfct.Tuple]bool{}
 	for _, c := range open {
+		lacksRealEnds := c.Judged != c.Seen && realEnds[c.Seen] != c.Judged
 		missing := true
 		if f, ok := tracked[c.Seen]; ok {
-			lacksRealEnds := c.Judged != c.Seen && realEnds[c.Seen] != c.Judged
-			missing = f.Leg == ctmap.Direct && (lacksRealEnds || c.exempt != f.Exempt)
+			outlastsNetfilter := f.Opened == 0 && c.translatedUntil != 0 && f.Expires > c.expiry()+1 // the clocks round
+			missing = f.Leg == ctmap.Direct && (lacksRealEnds || outlastsNetfilter || c.exempt != f.Exempt)
 		} else if f, ok := tracked[c.Seen.Reversed()]; ok { // a SYN proves the direction, a datagram does not
 			missing = f.Leg == ctmap.Direct && f.Protocol != unix.IPPROTO_TCP
 		}
@@ -137,6 +149,11 @@ func writeMissing(m *pinned.Maps, open []Connection) (map[nfct.Tuple]bool, error
 			continue
 		}
 
+		if lacksRealEnds {
+			if err := services.SetRealEnds(c.Seen, c.Judged); err != nil {
+				return nil, err
+			}
+		}
 		if err := write(m, c); err != nil {
 			return nil, err
 		}
@@ -158,28 +175,33 @@ func expire(m *pinned.Maps, t nfct.Tuple) error {
 	return errors.Join(err, backups.Delete(key))
 }
 
-func write(m *pinned.Maps, c Connection) error {
-	if c.Judged != c.Seen {
-		if err := servicesOf(m).SetRealEnds(c.Seen, c.Judged); err != nil {
-			return err
-		}
+// expiry returns the end of a connection's entry. That of a translated UDP flow comes a fixed time after
+// netfilter's, as it does after each later packet. So the programs know when kube-proxy would choose anew.
+func (c Connection) expiry() uint32 {
+	switch {
+	case c.translatedUntil != 0 && c.Answered:
+		return c.translatedUntil + timeoutAnswered - netfilterAnswered
+	case c.translatedUntil != 0:
+		return c.translatedUntil + timeoutOther - netfilterOther
+	case !c.Answered:
+		return now() + timeoutOther
+	case c.Seen.Protocol == unix.IPPROTO_TCP:
+		return now() + timeoutEstablished
 	}
+	return now() + timeoutAnswered
+}
 
+func write(m *pinned.Maps, c Connection) error {
 	table, backups := tablesFor(m, c.Seen)
 	f := ctmap.Flow{
 		Initiator:        c.Seen.From,
 		Responder:        c.Seen.To,
 		Protocol:         c.Seen.Protocol,
 		SeenReply:        c.Answered,
-		Expires:          now() + timeoutOther,
+		Established:      c.Answered && c.Seen.Protocol == unix.IPPROTO_TCP,
+		Expires:          c.expiry(),
 		Exempt:           c.exempt,
 		InitiatorClosing: c.Closing, // whichever end it was: a SYN may then take the ports over
-	}
-	if c.Answered && f.Protocol == unix.IPPROTO_TCP {
-		f.Established = true
-		f.Expires = now() + timeoutEstablished
-	} else if c.Answered {
-		f.Expires = cmp.Or(c.lastSeen, now()) + timeoutAnswered
 	}
 
 	key, value, err := table.Adopt(f, c.Outside)

@@ -44,8 +44,8 @@ type Connection struct {
 	Answered bool
 	Closing  bool // at least one end has closed
 
-	exempt   bool
-	lastSeen uint32 // of a UDP flow, by the clock of now; 0: not known
+	exempt          bool
+	translatedUntil uint32 // when netfilter forgets the backend of a UDP flow, by the clock of now; else 0
 }
 
 // listing collects connections. The first source that has one decides its direction.
@@ -151,8 +151,8 @@ func (l *listing) addEntry(e nfct.Entry) {
 		c := Connection{Seen: seen, Judged: seen, Answered: e.Answered, Closing: e.Closing}
 		if e.Translated() && l.isLocalPod(client) && l.services.Serves(e.Original) {
 			c.Judged = e.Original.WithDestination(e.Reply.From)
-			if e.Original.Protocol == unix.IPPROTO_UDP && e.Timeout < timeoutNetfilter {
-				c.lastSeen = now() + e.Timeout - timeoutNetfilter
+			if e.Original.Protocol == unix.IPPROTO_UDP {
+				c.translatedUntil = now() + e.Timeout
 			}
 		}
 		l.add(c, client.Addr())
