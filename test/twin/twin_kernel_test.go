@@ -22,8 +22,8 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "of the first round; the next rounds count on")
-	rounds    = flag.Int("rounds", 2, "the least number of rounds")
+	firstSeed = flag.Uint64("seed", 2, "of the first round; the next rounds count on. Seed 2 has a policy and restarts the agents")
+	rounds    = flag.Int("rounds", 1, "the least number of rounds")
 	duration  = flag.Duration("for", 0, "begin further rounds for this long")
 	only      = flag.Int("only", -1, "play only this scenario of each round")
 	modeNames = flag.String("modes", "", "names of modes, with commas; empty: all with -for or -only, and otherwise "+shortModes)
@@ -48,7 +48,7 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 		bin = box.FormerBinaries(t, *release)
 	}
 	w := startTwin(t, bin, *modeNames)
-	for round, begin := firstRound(), time.Now(); round < *rounds || time.Since(begin) < *duration; round++ {
+	for round, begin := 0, time.Now(); round < *rounds || time.Since(begin) < *duration; round++ {
 		seed := *firstSeed + uint64(round)
 		var scenarios []*scenario
 		for i := range scenariosPerRound {
@@ -62,17 +62,6 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 		}
 	}
 	w.finish()
-}
-
-// firstRound lets a run without flags play only the second round, which has a policy and restarts the agents.
-func firstRound() int {
-	first := 1
-	flag.Visit(func(f *flag.Flag) {
-		if !strings.HasPrefix(f.Name, "test.") {
-			first = 0
-		}
-	})
-	return first
 }
 
 func TestFlowsThatTheLastReleaseOpenedSurviveTheUpgrade(t *testing.T) {
