@@ -23,6 +23,12 @@ import (
 // churn gives one address to 200 pods in turn. Each sends 500 flows from a port that tells its name.
 func (s *site) churn(t *testing.T) {
 	const pods, each, firstPort = 200, 500, 2000
+
+	// The flows of a deleted pod wait for the next sweep. If a full table pushes them out before, they get no end.
+	require.NoError(t, s.KillAgent())
+	s.Record.AgentArgs = append(s.Record.AgentArgs, fmt.Sprint("--conntrack-entries=", pods*each))
+	require.NoError(t, s.StartReady(box.WaitReady))
+
 	var objects strings.Builder
 	for i := range pods {
 		objects.WriteString(box.PodYAML("churn", fmt.Sprint("p", firstPort+i), "", ""))
@@ -63,6 +69,7 @@ func (s *site) churn(t *testing.T) {
 		// The reader may lag by five pods, whose flows fit into the history.
 		await(t, "the reader", func() bool { return len(done) > 0 || int(read.Load()) >= 2*each*(i-5) })
 	}
+	await(t, "the last flows", func() bool { return len(done) > 0 })
 	require.ErrorIs(t, <-done, io.EOF)
 	t.Logf("%d flows with the right name, %d lost", got, lost)
 	require.Equal(t, pods*each, len(recorded.seen), "recorded connections")
