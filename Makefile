@@ -120,8 +120,8 @@ demo: build-debs bpffs node-binaries ## bring examples/shop up, print its truth 
 lab: node-binaries ## bring examples/shop up and leave it running (root); take it down with bin/weir lab down
 	@$(BIN)/weir lab up examples/shop
 
-test: deps build ## all tests: unit, kernel and lab (root)
-	@$(GO) run ./test/run
+test: deps build ## the unit, kernel and lab tests, except the costly ones of test/run/costly.go (root)
+	@$(GO) run ./test/run -costly=false
 
 unit: go ## the tests that need only Go; on macOS those of the portable packages; results are cached
 	@$(call UNIT,$(UNIT_PACKAGES))
@@ -168,7 +168,7 @@ soak-cluster: deps build kube ## the long tests of several nodes and clusters (r
 	@$(LONG_TESTS) ./operator ./test/{apisource/...,cluster,egress,encryption,mesh,scale,services}
 
 soak-packages: deps build ## the long tests of single packages, and their properties with new seeds (root)
-	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./cli/internal/mesh ./internal/history/otlp ./internal/mesh/importer
+	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./cli/internal/mesh ./install ./internal/history/otlp ./internal/mesh/importer
 
 soak-builds: deps build kube ## a release for each platform, go install, and planted breaks of compatibility (root)
 	@$(LONG_TESTS) ./test/compat ./test/ops

@@ -120,7 +120,7 @@ var stages = []stage{
 
 var often = regexp.MustCompile(`station (policy.swap|attach|expose)|ipcache `).MatchString
 
-// short chooses the points at which "make test" kills; it only reaches the others.
+// short chooses the points at which "make e2e" kills; it only reaches the others.
 var short = regexp.MustCompile(`after (station [^rf]|station ready|ipcache |undo (link|record)|append data/sources)|before rename .*(endpoint|leases|identities|sources/index|names|host-policy|remote-pods|store).json`).MatchString
 
 // lastRound returns the number of a point's last round. The number is the seed of the round.

@@ -3,7 +3,8 @@
 // # What
 //
 // It runs every test of the module once, shows what failed, and proves from the
-// test events that no kernel test was left out.
+// test events that no kernel test was left out. With -costly=false, it leaves
+// the tests of costly.go to the soak.
 //
 // # Neighbours
 //

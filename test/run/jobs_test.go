@@ -15,7 +15,7 @@ func TestEachTestOfASplitPackageRunsOnce(t *testing.T) {
 	for i := range 2*testsPerJob + 1 {
 		kernelTests = append(kernelTests, fmt.Sprintf("%s.Test%d", pkg, i))
 	}
-	jobs := planJobs([]string{pkg}, kernelTests)
+	jobs := planJobs([]string{pkg}, kernelTests, nil)
 	require.Len(t, jobs, 3)
 	for _, test := range append(testsOf(pkg, kernelTests), "TestWithoutKernel") {
 		runs := 0
@@ -27,4 +27,15 @@ func TestEachTestOfASplitPackageRunsOnce(t *testing.T) {
 		}
 		require.Equal(t, 1, runs, test)
 	}
+}
+
+func TestNoJobRunsATestThatIsLeftOut(t *testing.T) {
+	const node, faults = modulePrefix + "test/node", modulePrefix + "test/faults"
+	leftOut := []string{"TestB", "TestC"}
+	kernelTests := withoutNames([]string{node + ".TestA", node + ".TestB", faults + ".TestC"}, leftOut)
+
+	require.Equal(t, []job{
+		{"packages without agents", []string{"-skip=^(TestB|TestC)$", faults}},
+		{"test/node", []string{"-skip=^(TestB|TestC)$", node}},
+	}, planJobs([]string{node, faults}, kernelTests, leftOut))
 }

@@ -34,8 +34,9 @@ type results struct {
 var (
 	race = flag.Bool("race", false, "run the tests with the race detector")
 	// Tests with real agents wait for most of their time.
-	parallel = flag.Int("parallel", min(runtime.NumCPU()+1, 8), "how many test processes run side by side")
+	parallel = flag.Int("parallel", min(runtime.NumCPU()+2, 8), "how many test processes run side by side")
 	only     = flag.String("run", "", "run only the tests that match this pattern of go test")
+	costly   = flag.Bool("costly", true, "also run the tests that costly.go lists")
 	slow     = flag.Duration("slow", time.Minute, "print the time of each test that takes longer")
 )
 
@@ -59,6 +60,14 @@ func run(patterns []string) error {
 	if *only != "" {
 		callers = nil // leaves one job, and no test that must run
 	}
+
+	var leftOut []string
+	if !*costly {
+		leftOut = costlyTests
+		callers = withoutNames(callers, leftOut)
+		fmt.Printf("%d costly tests are left to the soak; see test/run/costly.go\n", len(leftOut))
+	}
+
 	packages, err := exec.Command("go", append([]string{"list"}, patterns...)...).Output()
 	if err != nil {
 		return fmt.Errorf("go list: %w", err)
@@ -66,7 +75,7 @@ func run(patterns []string) error {
 	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
 	var group errgroup.Group
 	group.SetLimit(*parallel)
-	for _, j := range planJobs(strings.Fields(string(packages)), callers) {
+	for _, j := range planJobs(strings.Fields(string(packages)), callers, leftOut) {
 		group.Go(func() error { return res.test(j) })
 	}
 	return report(res, callers, group.Wait())

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"path"
+	"slices"
+)
+
+// costlyTests take much CPU, and cheaper tests cover the same code. "make test" leaves them to
+// "make e2e" and to the soak, so a part of the soak must run each of them.
+var costlyTests = []string{
+	"TestBothSpellingsUpgradeEachReleaseWithReusedValues", // install
+	"TestTheShopWithEachStore",                            // test/cluster
+	"TestTheStoreChangesUnderTraffic",                     // test/cluster
+	"TestMutations",                                       // test/differential
+	"TestSampledCasesByLivePackets",                       // test/node
+	"TestTheShopRunsFromThePackages",                      // test/ops
+	"TestFloodsBreakNoIdleConnectionOfOthers",             // test/services
+	"TestExplanationsAgreeWithPacketsOnOneNode",           // test/twin
+
+	// Those of test/faults need a second build of the agent.
+	"TestReleaseBinariesHaveNoFaultPoints",
+	"TestKillAtEachPointLeavesTheStateEqual",
+	"TestModelEqualsTablesAndKernel",
+	"TestScriptsThatOnceFailed",
+	"TestPlantedFaultsAreFoundByTheModel",
+}
+
+// withoutNames removes some tests from a list whose entries have the form "package.Test".
+func withoutNames(tests, names []string) []string {
+	return slices.DeleteFunc(tests, func(test string) bool { return slices.Contains(names, path.Ext(test)[1:]) })
+}
