@@ -86,14 +86,19 @@ func (w way) translatedAtClient(q explain.Question) target.Answer {
 func (w way) translatedAtEntry(q explain.Question) (a target.Answer) {
 	sources := w.sources()
 	for i, source := range sources {
-		source.Policy = nil
-		source.Predicted = ""
-		source.JudgedOn = ""
+		seenAtEgress := "that address"
+		if w.judgesEgressAgain(source) {
+			seenAtEgress = "both that address and the backend"
+		} else {
+			source.Policy = nil
+			source.Predicted = ""
+			source.JudgedOn = ""
+		}
 
 		next := w.completed(w.answer(source, w.backend, q))
 		if i == 0 {
 			a = next
-			a.Way = fmt.Sprintf("; egress policy sees that address, and the backend sees %s", describe(source))
+			a.Way = fmt.Sprintf("; egress policy sees %s, and the backend sees %s", seenAtEgress, describe(source))
 		} else if next.Verdict() != a.Verdict() {
 			a.Doubt = fmt.Sprintf("the backend may also see %s, with another verdict; make the connection, and ask weir why --last", describe(source))
 			a.To.Policy = nil
@@ -116,12 +121,34 @@ func (w way) translatedAtEntry(q explain.Question) (a target.Answer) {
 
 	a.From = w.asked.From
 	e.From = w.asked.From.Peer
-	e.Egress = w.asked.Explanation.Egress
+	e.Egress = inTurn(w.asked.Explanation.Egress, e.Egress)
 	if e.Egress != nil && e.Egress.Verdict == policytypes.Deny {
 		e.Verdict = policytypes.Deny
 	}
 	e.Egress, e.Ingress = beside(e.Egress, e.Ingress), beside(e.Ingress, e.Egress)
 	return a
+}
+
+// judgesEgressAgain reports whether the backend's link knows the source as a pod of its own node.
+// It then judges both ends of the translated connection.
+func (w way) judgesEgressAgain(source target.End) bool {
+	return w.startsAtEntry() && w.endsAtEntry() && hasOwnNetwork(source) && hasOwnNetwork(w.backend)
+}
+
+// inTurn joins two judgements of one end, which must both allow. The second may be nil.
+func inTurn(first, second *explain.Judgement) *explain.Judgement {
+	if first == nil || second == nil || second.Verdict == policytypes.Allow {
+		return first
+	}
+	if first.Verdict == policytypes.Allow {
+		return second
+	}
+
+	both := *first
+	both.Changes = slices.DeleteFunc(slices.Clone(first.Changes), func(c explain.Change) bool {
+		return !slices.ContainsFunc(second.Changes, func(other explain.Change) bool { return other.Text == c.Text })
+	})
+	return &both
 }
 
 // beside corrects the changes of a judgement that were searched without the other end.

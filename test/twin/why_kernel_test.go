@@ -59,6 +59,7 @@ func testExplanations(t *testing.T, modes ...mode) {
 			l := &whyLab{twin: startAPI(t), random: rand.New(rand.NewPCG(seed, 0)), labels: map[string]map[string]string{}}
 			l.start(modes)
 			l.play()
+			l.allowOnlyFrontends()
 			t.Log(l.counts)
 			assert.Less(t, 5*l.counts["why: unknown"], l.counts["why: allow"]+l.counts["why: deny"])
 		})
@@ -97,6 +98,11 @@ func (l *whyLab) start(modes []mode) {
 	}
 	for len(l.connections) < connectionsPerLab {
 		l.drawConnection()
+	}
+	for _, kind := range []way{hostPort, nodePort1} { // for allowOnlyFrontends
+		c := &scenario{client: pods[1], backends: pods[:1], ways: []way{kind}, transport: tcp, local: true}
+		l.createServices(c)
+		l.connections = append(l.connections, c)
 	}
 	for _, m := range modes {
 		l.addSite(m)
@@ -185,6 +191,16 @@ func (l *whyLab) play() {
 				l.applyPageRemedy(s, denied[k], policies)
 			}
 		}
+	}
+}
+
+// allowOnlyFrontends lets a pod reach its node, but not the neighbour to which netfilter then leads it.
+func (l *whyLab) allowOnlyFrontends() {
+	l.connections = l.connections[connectionsPerLab:]
+	subject := "app=" + l.labels[pods[1].name]["app"]
+	l.apply(objectsOf([]testPolicy{{name: "p0", cilium: true, egress: true, subject: subject, allow: []testRule{{peers: []string{"host"}}}}}))
+	for _, s := range l.sites {
+		assert.NotEmpty(l.t, l.compareVerdicts(s), s.name)
 	}
 }
 
