@@ -64,16 +64,19 @@ static __always_inline int closed_flags(__u32 expires)
 	return left > TIMEOUT_CLOSING - LAST_ACK_SECONDS ? FLOW_CLOSED : FLOW_CLOSED | FLOW_ENDED;
 }
 
-/* For an answered flow with this time of expiry. */
-static __always_inline int silent_flag(__u32 expires)
+/* FLOW_SILENT and FLOW_EXPIRED of an open flow. Until its first packet, the expiry of an imported
+ * entry does not tell its silence. */
+static __always_inline int idle_flags(const struct ct_entry *e)
 {
-	return expires - now_seconds() < TIMEOUT_ANSWERED - NETFILTER_SECONDS ? FLOW_SILENT : 0;
-}
+	__u32 now = now_seconds();
+	__u32 left = e->expires - now;
+	int flags = 0;
 
-/* For an imported flow with this time of expiry and these CT_* flags. */
-static __always_inline int expired_flag(__u32 expires, __u32 flags)
-{
-	return expires - now_seconds() < (flags & CT_SEEN_REPLY ? OUTLASTS_ANSWERED : OUTLASTS_OTHER) ? FLOW_EXPIRED : 0;
+	if (e->packets && left < TIMEOUT_ANSWERED - NETFILTER_SECONDS)
+		flags |= FLOW_SILENT;
+	if (left < (e->flags & CT_SEEN_REPLY ? OUTLASTS_ANSWERED : OUTLASTS_OTHER))
+		flags |= FLOW_EXPIRED;
+	return flags;
 }
 
 /* The flags of the conntrack entry between two ends; -1: there is none. */
@@ -102,8 +105,8 @@ OUT_OF_LINE int flow_flags(const struct lb_addr *a, const struct lb_addr *b)
 		return -1;
 	flags = e->flags | ((e->flags ^ side) & CT_INITIATOR_1) * FLOW_INBOUND;
 #ifdef CHAINED
-	if (!(flags & CT_CLOSING)) /* until its first packet, an imported entry's expiry does not tell its silence */
-		return flags | expired_flag(e->expires, flags) | (e->packets ? silent_flag(e->expires) : 0);
+	if (!(flags & CT_CLOSING))
+		return flags | idle_flags(e);
 #endif
 	return flags & CT_CLOSING ? flags | closed_flags(e->expires) : flags;
 }
