@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// costlyTests take much CPU, and cheaper tests cover the same code. "make test" leaves them to
-// "make e2e" and to the soak, so a part of the soak must run each of them.
+// costlyTests take much CPU. "make test" leaves them out, so a part of the soak must run each of them.
+// "make e2e" also runs those under test/.
 var costlyTests = []string{
 	"TestBothSpellingsUpgradeEachReleaseWithReusedValues", // install
 	"TestTheShopWithEachStore",                            // test/cluster

@@ -43,7 +43,7 @@ func planJobs(packages, kernelTests, leftOut []string) []job {
 			continue
 		}
 
-		// The first part runs whatever the others do not, so no test is left out.
+		// The first part runs whatever the others do not, including the tests that need no kernel.
 		others := tests[min(len(tests), testsPerJob):]
 		jobs = append(jobs, job{name, []string{"-skip=" + anyOf(slices.Concat(others, leftOut)), pkg}})
 		for part := range slices.Chunk(others, testsPerJob) {

@@ -128,6 +128,7 @@ func writeMissing(m *pinned.Maps, pods Pods, open []Connection) (map[nfct.Tuple]
 	services := servicesOf(m)
 	realEnds, err := services.PruneRealEnds(func(seen nfct.Tuple) bool {
 		f, ok := tracked[seen]
+		// kube-proxy would give a forgotten flow a new backend. Without a record, the programs choose one.
 		forgotten := seen.Protocol == unix.IPPROTO_UDP && pods.has(seen.From) && !isOpen[seen] && services.Serves(seen)
 		return ok && f.Opened == 0 && !forgotten
 	})
@@ -140,6 +141,7 @@ func writeMissing(m *pinned.Maps, pods Pods, open []Connection) (map[nfct.Tuple]
 		lacksRealEnds := c.Judged != c.Seen && realEnds[c.Seen] != c.Judged
 		missing := true
 		if f, ok := tracked[c.Seen]; ok {
+			// Netfilter may have begun the flow anew since an earlier import, with its short timeout.
 			outlastsNetfilter := f.Opened == 0 && c.translatedUntil != 0 && f.Expires > c.expiry()+1 // the clocks round
 			missing = f.Leg == ctmap.Direct && (lacksRealEnds || outlastsNetfilter || c.exempt != f.Exempt)
 		} else if f, ok := tracked[c.Seen.Reversed()]; ok { // a SYN proves the direction, a datagram does not
@@ -149,7 +151,7 @@ func writeMissing(m *pinned.Maps, pods Pods, open []Connection) (map[nfct.Tuple]
 			continue
 		}
 
-		if lacksRealEnds {
+		if lacksRealEnds { // a record is absent while it is replaced, so a correct one stays
 			if err := services.SetRealEnds(c.Seen, c.Judged); err != nil {
 				return nil, err
 			}
