@@ -309,8 +309,9 @@ conformance: kube image ## run the conformance suite of network-policy-api on tw
 conformance-mcs: kube image ## run the conformance suite of the Multi-Cluster Services API on two clusters; part of the soak (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestMultiClusterServicesConformance ./test/kube
 
+# A cluster needs two cores for its load, so the days with and without kube-proxy take turns on a small machine.
 day: kube-node image ## 20 minutes of load, rollouts, an upgrade and a reboot on two kubelets; FORM=short takes three (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 2h -run "^TestDay$(CLUSTER)" ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel $$(($$(nproc) < 4 ? 1 : 2)) -timeout 2h -run "^TestDay$(CLUSTER)" ./test/kube
 
 lint: go npm ## gofmt, go vet, architecture; on new files also golangci-lint, shellcheck, ESLint and tsc
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
