@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 	"syscall"
 	"time"
 
@@ -17,15 +18,36 @@ const defaultMemory = 2 << 30 // bytes, unless GOMEMLIMIT is set
 // adaptThreads runs the proxy on as few threads as its load needs, unless GOMAXPROCS is set.
 // With a spare thread, every hand-off between the goroutines of a request wakes another CPU.
 func adaptThreads() {
-	if os.Getenv("GOMAXPROCS") != "" {
+	if threadsAreFixed() {
 		return
 	}
 	t := threads{count: 1, most: runtime.GOMAXPROCS(1)}
 	for used, since := cpuTime(), time.Now(); ; used, since = cpuTime(), time.Now() {
 		time.Sleep(tick)
+		before := t.count
 		t.observe(float64(cpuTime()-used) / float64(time.Since(since)))
-		runtime.GOMAXPROCS(t.count)
+		addThreads(t.count - before)
 	}
+}
+
+// withSpareThread adds a thread while a long computation runs. On a single thread, each step
+// of a request would wait for the scheduler to preempt it, which takes 10 ms or more.
+func withSpareThread(compute func()) {
+	if !threadsAreFixed() {
+		addThreads(1)
+		defer addThreads(-1)
+	}
+	compute()
+}
+
+func threadsAreFixed() bool { return os.Getenv("GOMAXPROCS") != "" }
+
+var changingThreads sync.Mutex
+
+func addThreads(n int) {
+	changingThreads.Lock()
+	defer changingThreads.Unlock()
+	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + n)
 }
 
 // threads doubles its count as soon as the threads are busy, and halves it after a calm second.

@@ -178,7 +178,7 @@ func (p *proxy) maintain() {
 		case <-sweep:
 			p.whileActive(p.sweepNames)
 		case <-save:
-			p.whileActive(p.saveNames)
+			withSpareThread(func() { p.whileActive(p.saveNames) })
 		case <-p.active.Done():
 			return
 		}

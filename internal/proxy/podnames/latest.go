@@ -30,26 +30,49 @@ func (c *client) ownRecords() iter.Seq2[*entry, *record] {
 	}
 }
 
-// latestAnswers returns a test for the records of the latest answer to each question.
-func (c *client) latestAnswers() func(*entry, *record) bool {
+// ownRecord is a record that findOwn has chosen.
+type ownRecord struct {
+	*entry
+	*record
+	latest bool // it belongs to the latest answer to its question
+}
+
+// findOwn returns the wanted ones among ownRecords. It indexes only their questions, because the
+// lookups of all pods wait meanwhile.
+func (c *client) findOwn(wanted func(*entry, *record) bool) (found []ownRecord) {
 	latest := map[question]uint64{}
+	for e, r := range c.ownRecords() {
+		if wanted(e, r) {
+			found = append(found, ownRecord{entry: e, record: r})
+			latest[questionOf(e, r)] = 0
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+
 	order := func(r *record) uint64 { return uint64(r.Seen)<<32 | uint64(r.serial) }
 	for e, r := range c.ownRecords() {
 		q := questionOf(e, r)
-		latest[q] = max(latest[q], order(r))
+		if last, needed := latest[q]; needed {
+			latest[q] = max(last, order(r))
+		}
 	}
-	return func(e *entry, r *record) bool { return order(r) == latest[questionOf(e, r)] }
+	for i, r := range found {
+		found[i].latest = order(r.record) == latest[questionOf(r.entry, r.record)]
+	}
+	return found
 }
 
 // keepLatestAnswers prolongs all addresses of a name's latest answer while the pod uses any address of that name.
 // A client that has resolved once needs the others to fail over.
 func (t *Table) keepLatestAnswers(c *client, now uint32) {
-	isLatest := c.latestAnswers()
+	endsSoon := func(e *entry, r *record) bool { return max(r.Expires, e.usedUntil) <= now+renewAhead }
 	ending := map[*record]*entry{}
 	usedUntil := map[string]uint32{}
-	for e, r := range c.ownRecords() {
-		if max(r.Expires, e.usedUntil) <= now+renewAhead && isLatest(e, r) {
-			ending[r] = e
+	for _, r := range c.findOwn(endsSoon) {
+		if r.latest {
+			ending[r.record] = r.entry
 			usedUntil[r.Names[0]] = 0
 		}
 	}
@@ -76,23 +99,14 @@ func (t *Table) makeRoom(c *client, now uint32) {
 		return
 	}
 
-	type candidate struct {
-		*entry
-		*record
-		rank uint64
-	}
-	var candidates []candidate
-	isLatest := c.latestAnswers()
-	for e, r := range c.ownRecords() {
-		if r.Seen+min(r.TTL, maxTTL) < now {
-			rank := uint64(r.Seen)
-			if isLatest(e, r) {
-				rank += 1 << 32
-			}
-			candidates = append(candidates, candidate{e, r, rank})
+	rank := func(r ownRecord) uint64 {
+		if r.latest {
+			return 1<<32 + uint64(r.Seen)
 		}
+		return uint64(r.Seen)
 	}
-	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.rank, b.rank) })
+	candidates := c.findOwn(func(_ *entry, r *record) bool { return r.Seen+min(r.TTL, maxTTL) < now })
+	slices.SortFunc(candidates, func(a, b ownRecord) int { return cmp.Compare(rank(a), rank(b)) })
 
 	goal := c.used[classOwn] * 7 / 8
 	for _, old := range candidates {
