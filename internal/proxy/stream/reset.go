@@ -12,6 +12,9 @@ import (
 // maxWatchInterval bounds the time in which WatchReset notices a reset.
 const maxWatchInterval = time.Second
 
+// maxUnanswered is the number of repetitions or probes after which a peer counts as silent. They take at least 6 seconds.
+const maxUnanswered = 5
+
 // WatchReset is for a reader that waits for something else than its connection. It calls reset if the peer resets
 // the connection before stop is called. It polls, so that the usual short wait costs no system call.
 func (c *Conn) WatchReset(reset func()) (stop func()) {
@@ -56,6 +59,15 @@ func (c *Conn) IsSending() (is bool) {
 	_ = c.raw.Control(func(fd uintptr) { // it fails only if the connection is closed
 		queued, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
 		is = err == nil && queued > 0
+	})
+	return is
+}
+
+// IsPeerSilent reports whether the peer has stopped answering. One that only does not read still answers probes.
+func (c *Conn) IsPeerSilent() (is bool) {
+	_ = c.raw.Control(func(fd uintptr) { // it fails only if the connection is closed
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.SOL_TCP, unix.TCP_INFO)
+		is = err == nil && max(info.Retransmits, info.Probes) >= maxUnanswered
 	})
 	return is
 }

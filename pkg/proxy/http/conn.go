@@ -179,9 +179,10 @@ func (c *conn) finishLocked() {
 	}
 }
 
-// endLinger waits for a client that pauses before it has read all.
+// endLinger waits for a client that pauses before it has read all. It leaves a silent one to the
+// kernel, which goes on sending as it would for the server itself.
 func (c *conn) endLinger() {
-	if c.client.IsSending() {
+	if c.client.IsSending() && !c.client.IsPeerSilent() {
 		c.keepLingering()
 	} else {
 		c.close()

@@ -15,8 +15,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/http2"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/proxy/socket"
 )
 
 func newPeer(t *testing.T, c net.Conn) peer {
@@ -34,6 +36,14 @@ func acceptPeer(t *testing.T, l net.Listener) peer {
 func (p peer) reset() {
 	require.NoError(p.t, p.SetLinger(0))
 	require.NoError(p.t, p.Close())
+}
+
+// vanish ignores all further segments, like a node that has lost its power.
+func (p peer) vanish() {
+	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
+	require.NoError(p.t, socket.WithFD(p.TCPConn, func(fd int) error {
+		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+	}))
 }
 
 // fill writes until nobody takes more.
@@ -259,6 +269,22 @@ func TestAClientThatPausesGetsTheWholeLastAnswer(t *testing.T) {
 		require.NoError(t, err)
 		require.Greater(t, n, int64(size))
 	})
+}
+
+// TCP gives up after 15 minutes, and a former proxy cannot end while it has a connection.
+func TestAVanishedClientDoesNotKeepAConnectionThatItsServerHasClosed(t *testing.T) {
+	for name, unacknowledged := range map[string]string{"only the end": "", "an answer": emptyAnswer} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, client, accept := playUnder(t, public, "GET /public/a$H~")
+			server := accept().awaitRequest()
+
+			client.vanish()
+			require.NoError(t, server.say(unacknowledged).Close())
+
+			require.Eventually(t, func() bool { return r.open.Load() == 0 }, time.Minute, 10*time.Millisecond)
+		})
+	}
 }
 
 func echo(w http.ResponseWriter, r *http.Request) {
