@@ -27,6 +27,11 @@ while read -r file; do
 	esac
 done < <(git ls-files --cached --others --exclude-standard | grep -vxFf "$work/old")
 
+# Each clone needs its own cache. A cached finding has the path of the clone that made it, which no patch of another matches.
+cache=${GOLANGCI_LINT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/golangci-lint}
+GOLANGCI_LINT_CACHE=$cache/clone-$(git hash-object --stdin <<<"$top")
+export GOLANGCI_LINT_CACHE
+
 # golangci-lint reads whole packages. A patch that adds the new files limits its findings to them.
 # It runs in the top folder for each module, because it keeps a separate cache for the go.mod of each folder.
 lint_go() (
