@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
@@ -84,8 +83,10 @@ func (w way) translatedAtClient(q explain.Question) target.Answer {
 
 // translatedAtEntry joins the client's verdict on the frontend with the backend's verdict on the source that it sees.
 func (w way) translatedAtEntry(q explain.Question) (a target.Answer) {
-	sources := w.sources()
-	for i, source := range sources {
+	parts := w.asJudged(w.asked, policytypes.Egress)
+	var differing *target.End
+
+	for i, source := range w.sources() {
 		seenAtEgress := "that address"
 		if w.judgesEgressAgain(source) {
 			seenAtEgress = "both that address and the backend"
@@ -96,37 +97,48 @@ func (w way) translatedAtEntry(q explain.Question) (a target.Answer) {
 		}
 
 		next := w.completed(w.answer(source, w.backend, q))
+		parts = slices.Concat(parts, w.asJudged(next, policytypes.Egress), w.asJudged(next, policytypes.Ingress))
 		if i == 0 {
 			a = next
 			a.Way = fmt.Sprintf("; egress policy sees %s, and the backend sees %s", seenAtEgress, describe(source))
-		} else if next.Verdict() != a.Verdict() {
-			a.Doubt = fmt.Sprintf("the backend may also see %s, with another verdict; make the connection, and ask weir why --last", describe(source))
-			a.To.Policy = nil
-			a.To.Predicted = ""
-			a.To.JudgedOn = ""
-			a.To.Reason = "the source depends on how the node masquerades"
-			a.Explanation.To = a.To.Peer
-			a.Explanation.Ingress = nil
-			a.Explanation.Verdict = policytypes.Allow
-			break
+		} else if differing == nil && next.Verdict() != a.Verdict() {
+			differing = &source
 		}
+	}
+	if differing != nil {
+		doubtSource(&a, *differing)
 	}
 
 	e := &a.Explanation
-	if j := e.Ingress; j != nil && len(sources) > 1 { // a change for one of the sources might miss the real one
-		j.Changes = slices.DeleteFunc(j.Changes, func(c explain.Change) bool {
-			return strings.Contains(c.Text, sources[0].Name) || hasOwnNetwork(sources[len(sources)-1])
-		})
-	}
-
 	a.From = w.asked.From
 	e.From = w.asked.From.Peer
-	e.Egress = inTurn(w.asked.Explanation.Egress, e.Egress)
-	if e.Egress != nil && e.Egress.Verdict == policytypes.Deny {
+	if atFrontend := w.asked.Explanation.Egress; !denies(e.Egress) || denies(atFrontend) {
+		e.Egress = atFrontend
+	}
+	if denies(e.Egress) {
 		e.Verdict = policytypes.Deny
 	}
-	e.Egress, e.Ingress = beside(e.Egress, e.Ingress), beside(e.Ingress, e.Egress)
+
+	if e.Verdict == policytypes.Deny { // otherwise any change that closes the frontend is enough
+		e.Egress = withJointChanges(e.Egress, e.Verdict, parts)
+	}
+	e.Ingress = withJointChanges(e.Ingress, e.Verdict, parts)
 	return a
+}
+
+func denies(j *explain.Judgement) bool { return j != nil && j.Verdict == policytypes.Deny }
+
+// doubtSource leaves the backend unjudged, because another possible source gets another verdict.
+func doubtSource(a *target.Answer, other target.End) {
+	a.Doubt = fmt.Sprintf("the backend may also see %s, with another verdict; make the connection, and ask weir why --last", describe(other))
+	a.To.Policy = nil
+	a.To.Predicted = ""
+	a.To.JudgedOn = ""
+	a.To.Reason = "the source depends on how the node masquerades"
+
+	a.Explanation.To = a.To.Peer
+	a.Explanation.Ingress = nil
+	a.Explanation.Verdict = policytypes.Allow
 }
 
 // judgesEgressAgain reports whether the backend's link knows the source as a pod of its own node.
@@ -135,34 +147,39 @@ func (w way) judgesEgressAgain(source target.End) bool {
 	return w.startsAtEntry() && w.endsAtEntry() && hasOwnNetwork(source) && hasOwnNetwork(w.backend)
 }
 
-// inTurn joins two judgements of one end, which must both allow. The second may be nil.
-func inTurn(first, second *explain.Judgement) *explain.Judgement {
-	if first == nil || second == nil || second.Verdict == policytypes.Allow {
-		return first
+// asJudged returns one direction of an answer, as the node that enforces it sees the peer. It returns nothing for an unjudged end.
+func (w way) asJudged(a target.Answer, dir policytypes.Direction) []explain.Explanation {
+	q := a.Explanation.Question
+	subject, peer, seen := a.From, a.To, &q.To
+	if dir == policytypes.Ingress {
+		subject, peer, seen = a.To, a.From, &q.From
 	}
-	if first.Verdict == policytypes.Allow {
-		return second
+	if subject.Policy == nil {
+		return nil
 	}
 
-	both := *first
-	both.Changes = slices.DeleteFunc(slices.Clone(first.Changes), func(c explain.Change) bool {
-		return !slices.ContainsFunc(second.Changes, func(other explain.Change) bool { return other.Text == c.Text })
-	})
-	return &both
+	index := w.index
+	seen.Policy = nil
+	if subject.Predicted != "" {
+		index, seen.Identity = w.predictor().seenFrom(subject.JudgedOn, peer)
+	}
+
+	q.Policies = nil // the changes of a single part are not needed
+	part := explain.Explain(index, q)
+	_, part.Policies = w.Policies.Policies()
+	return []explain.Explanation{part}
 }
 
-// beside corrects the changes of a judgement that were searched without the other end.
-func beside(j, other *explain.Judgement) *explain.Judgement {
-	if j == nil || other == nil || other.Verdict == policytypes.Allow {
-		return j
+// withJointChanges replaces the changes of a judgement, which were searched without the other parts of the way.
+func withJointChanges(j *explain.Judgement, whole policytypes.Verdict, parts []explain.Explanation) *explain.Judgement {
+	if j == nil {
+		return nil
 	}
-	out := *j
+
+	out := *j // all backends share the judgement of the frontend
 	out.Changes = nil
-	for _, c := range j.Changes {
-		c.Alone = false
-		if j.Verdict == policytypes.Deny {
-			out.Changes = append(out.Changes, c)
-		}
+	if j.Verdict == whole {
+		out.Changes = explain.JointChanges(j.Direction, parts...)
 	}
 	return &out
 }

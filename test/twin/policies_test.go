@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/weirnet/weir/api/v1/gen"
 )
 
 // testPolicy isolates the pods with a label in one direction.
@@ -111,20 +109,21 @@ func objectsOf(policies []testPolicy) (all []object) {
 }
 
 // edited does what the text of a change of rules says. peerOf turns its words for a peer into one of a testRule.
-func edited(policies []testPolicy, c gen.VerdictChange, peerOf func(string) string) []testPolicy {
+func edited(policies []testPolicy, text string, peerOf func(string) string) []testPolicy {
 	find := func(pattern string) string {
-		return append(regexp.MustCompile(pattern).FindStringSubmatch(c.Text), "", "")[1]
+		return append(regexp.MustCompile(pattern).FindStringSubmatch(text), "", "")[1]
 	}
 	number, _ := strconv.Atoi(find(`Policy default/p(\d+)`))
+	index, _ := strconv.Atoi(find(`gress\[(\d+)\]`))
 	port, _ := strconv.ParseUint(find(` (\d+)/TCP`), 10, 16)
 	policies = slices.Clone(policies)
 	p := &policies[number]
 	p.allow = slices.Clone(p.allow)
 	if peer := find(`^with a rule .* for (.*) on `); peer != "" {
 		p.allow = append(p.allow, testRule{[]string{peerOf(peer)}, []uint16{uint16(port)}})
-	} else if strings.HasPrefix(c.Text, "without ") {
+	} else if strings.HasPrefix(text, "without ") {
 		p.deny = nil
-	} else if r, peer := &p.allow[*c.Rule.Index], find(`^with (.*) among the peers`); peer != "" {
+	} else if r, peer := &p.allow[index], find(`^with (.*) among the peers`); peer != "" {
 		r.peers = append(slices.Clip(r.peers), peerOf(peer))
 	} else {
 		r.ports = append(slices.Clip(r.ports), uint16(port))

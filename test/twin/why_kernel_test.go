@@ -293,7 +293,11 @@ func (l *whyLab) applyChanges(s *site, c *scenario, policies []testPolicy) {
 				l.apply(objectsOf(policies)) // only a new revision shows that the kernel has followed the label
 				restore = func() { l.setLabel(m[3], m[1], l.labels[m[3]][m[1]]); l.apply(objectsOf(policies)) }
 			} else {
-				l.apply(objectsOf(edited(policies, change, peerOf)))
+				changed := policies
+				for step := range strings.SplitSeq(change.Text, " and ") {
+					changed = edited(changed, step, peerOf)
+				}
+				l.apply(objectsOf(changed))
 			}
 			drop := s.try(c)
 			atEgress := j == e.Egress || j == e.PredictedEgress

@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -47,39 +46,7 @@ type candidate struct {
 	cost   int
 	change Change
 	// try returns the connection after the change; nil: no test is needed.
-	try func() (*policy.Index, Question)
-}
-
-// changes finds the smallest change of each kind that reverses a verdict.
-func changes(x *policy.Index, q Question, whole types.Verdict, j *Judgement) []Change {
-	if q.Policies == nil || q.policyOf(j).Mode == types.ModeNever || j.Proxy != nil { // the list of allowed requests says more
-		return nil
-	}
-	if j.Rule.Ref.Kind == types.KindHostBuiltIn {
-		return nil
-	}
-	s := search{x, q, j}
-	var out []Change
-	for _, kind := range [][]candidate{s.labelChanges(), s.ruleChanges()} {
-		slices.SortStableFunc(kind, func(a, b candidate) int { return cmp.Compare(a.cost, b.cost) })
-		for _, c := range kind[:min(len(kind), maxTries)] {
-			if c.try == nil {
-				out = append(out, c.change)
-				break
-			}
-			after := explain(c.try())
-			now := after.Ingress
-			if j.Direction == types.Egress {
-				now = after.Egress
-			}
-			if now.Verdict != j.Verdict {
-				c.change.Alone = after.Verdict != whole
-				out = append(out, c.change)
-				break
-			}
-		}
-	}
-	return out
+	try func(*policy.Index, Question) (*policy.Index, Question)
 }
 
 func (q *Question) policyOf(j *Judgement) *policy.SelectorPolicy {
@@ -177,10 +144,11 @@ func (s search) relabel(out []candidate, edits []edit, ofSubject bool) []candida
 		return out
 	}
 	subject, peer := s.q.ends(s.j.Direction)
-	name := peer.Name
+	pod := peer
 	if ofSubject {
-		name = subject.Name
+		pod = subject
 	}
+	name := pod.Name
 	shown := namespace
 	if _, peer, ok := strings.Cut(name, "@"); ok {
 		shown += "@" + peer
@@ -191,21 +159,20 @@ func (s search) relabel(out []candidate, edits []edit, ofSubject bool) []candida
 	}
 	return append(out, candidate{
 		cost: len(edits), change: Change{Kind: ChangeLabel, Text: strings.Join(texts, " and ")},
-		try: func() (*policy.Index, Question) { return s.relabelled(edits, ofSubject, namespace) },
+		try: func(x *policy.Index, q Question) (*policy.Index, Question) { return relabelled(x, q, pod, a, edits) },
 	})
 }
 
-// relabelled returns the connection after one end got other labels. A changed namespace
-// label also changes the other end, if it is in the same namespace.
-func (s search) relabelled(edits []edit, ofSubject bool, namespace string) (*policy.Index, Question) {
-	x, q := s.x, s.q
-	subject, peer := q.ends(s.j.Direction)
-	for _, end := range []*Peer{subject, peer} {
+// relabelled returns the connection after a pod got other labels. The pod may be both ends, or neither.
+// A changed namespace label also changes any other end in the same namespace.
+func relabelled(x *policy.Index, q Question, pod *Peer, old labels.LabelArray, edits []edit) (*policy.Index, Question) {
+	namespace, _ := old.Get(labels.SourceK8s, labels.KeyPodNamespace)
+	for _, end := range []*Peer{&q.From, &q.To} {
 		mine := edits
-		if (end == subject) != ofSubject {
+		if end.Name != pod.Name || end.Addr != pod.Addr || end.Identity != pod.Identity {
 			mine = slices.DeleteFunc(slices.Clone(edits), func(e edit) bool { return !e.ofSpace })
-			a, _ := s.x.Labels(end.Identity)
-			if ns, _ := a.Get(labels.SourceK8s, labels.KeyPodNamespace); ns != namespace || clusterOf(a) != clusterOf(s.labelsOf(ofSubject)) {
+			a, _ := x.Labels(end.Identity)
+			if ns, _ := a.Get(labels.SourceK8s, labels.KeyPodNamespace); ns != namespace || clusterOf(a) != clusterOf(old) {
 				continue
 			}
 		}
@@ -292,7 +259,7 @@ func (s search) ruleChanges() []candidate {
 	}
 	if s.j.Rule.Ref.Kind == types.KindNotIsolated {
 		text := fmt.Sprintf("with a policy that isolates %s and does not allow this", subject.Name)
-		out = append(out, candidate{cost: 1, change: Change{Kind: ChangeRule, Text: text, Alone: true}})
+		out = append(out, candidate{cost: 1, change: Change{Kind: ChangeRule, Text: text}})
 	}
 	return out
 }
@@ -356,8 +323,8 @@ func (s search) peerIn(p *types.Policy) string {
 
 // rewrite returns a candidate that replaces one rule of a policy; nil removes the rule.
 func (s search) rewrite(cost, number, place int, r *types.Rule, text string, ref *types.RuleRef) candidate {
-	return candidate{cost: cost, change: Change{Kind: ChangeRule, Text: text, Rule: ref}, try: func() (*policy.Index, Question) {
-		q := s.q
+	change := Change{Kind: ChangeRule, Text: text, Rule: ref}
+	return candidate{cost: cost, change: change, try: func(x *policy.Index, q Question) (*policy.Index, Question) {
 		p := *q.Policies[number]
 		p.Rules = slices.Clone(p.Rules)
 		switch {
@@ -375,6 +342,6 @@ func (s search) rewrite(cost, number, place int, r *types.Rule, text string, ref
 				end.Policy = policy.Resolve(end.Policy.Subject, q.Policies, end.Policy.Mode, unnumbered)
 			}
 		}
-		return s.x, q
+		return x, q
 	}}
 }

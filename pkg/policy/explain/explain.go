@@ -108,11 +108,11 @@ type Explanation struct {
 // where they can help: at the ends that deny, or at both ends if both allow.
 func Explain(x *policy.Index, q Question) Explanation {
 	e := explain(x, q)
+	if q.Policies == nil {
+		return e
+	}
 	for _, j := range e.judgements() {
-		needsLookup := e.Verdict == types.Deny && q.To.Unnamed != "" // rather than another policy
-		if j.Verdict == e.Verdict && !needsLookup && !j.closed() && !q.From.unidentified() && !q.To.unidentified() {
-			j.Changes = changes(x, q, e.Verdict, j)
-		}
+		j.Changes = JointChanges(j.Direction, e)
 	}
 	return e
 }
