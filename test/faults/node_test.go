@@ -301,7 +301,17 @@ func (n *node) request(call func() error) error {
 		if done, err := n.attempt(call); done || err != nil {
 			return err
 		}
+
+		// Until the agent repeats a failed build, the same call reports the same failure.
+		if err := n.await(n.enforcesLastRevision); err != nil {
+			return err
+		}
 	}
+}
+
+func (n *node) enforcesLastRevision() error {
+	r, err := n.Agent.PolicyRevision(n.t.Context())
+	return errors.Join(err, errIf(r.Realized < r.Revision, "a failed build is not repeated"))
 }
 
 // attempt makes a call, which may fail once for each firing of a trap.
