@@ -166,6 +166,7 @@ soak-node: deps build ## the long tests of one node: hundreds of restarts and of
 
 soak-cluster: deps build kube ## the long tests of several nodes and clusters (root)
 	@$(LONG_TESTS) ./operator ./test/{apisource/...,cluster,egress,encryption,mesh,scale,services}
+	@$(LONG_TESTS) -run RareCombinations ./test/twin
 
 soak-packages: deps build ## the long tests of single packages, and their properties with new seeds (root)
 	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./cli/internal/mesh ./install ./internal/history/otlp ./internal/mesh/importer

@@ -65,7 +65,9 @@ func TestEveryCodeOfTheServerIsDocumentedWithItsStatus(t *testing.T) {
 func TestGeneratedCodeIsCurrent(t *testing.T) {
 	dir := t.TempDir()
 	out := filepath.Join(dir, "api.gen.go")
-	cmd := exec.Command("go", "tool", "oapi-codegen", "-config", "oapi-codegen.yaml", "-o", out, "openapi.yaml")
+	// "go tool" ignores the compiler flags of GOFLAGS, so it would build the standard library again.
+	const generator = "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen"
+	cmd := exec.Command("go", "run", generator, "-config", "oapi-codegen.yaml", "-o", out, "openapi.yaml")
 	text, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(text))
 	want, err := os.ReadFile(out)

@@ -8,14 +8,19 @@ import (
 // costlyTests take much CPU. "make test" leaves them out, so a part of the soak must run each of them.
 // "make e2e" also runs those under test/.
 var costlyTests = []string{
-	"TestBothSpellingsUpgradeEachReleaseWithReusedValues", // install
-	"TestTheShopWithEachStore",                            // test/cluster
-	"TestTheStoreChangesUnderTraffic",                     // test/cluster
-	"TestMutations",                                       // test/differential
-	"TestSampledCasesByLivePackets",                       // test/node
-	"TestTheShopRunsFromThePackages",                      // test/ops
-	"TestFloodsBreakNoIdleConnectionOfOthers",             // test/services
-	"TestExplanationsAgreeWithPacketsOnOneNode",           // test/twin
+	"TestBothSpellingsUpgradeEachReleaseWithReusedValues",                // install
+	"TestTheAPIServerAcceptsLowLimitsWithTheReusedDefaultsOfEachRelease", // install
+	"TestSampledCasesAcrossNodes",                                        // test/cluster
+	"TestTheLabProbesServices",                                           // test/cluster
+	"TestTheShopWithEachStore",                                           // test/cluster
+	"TestTheStoreChangesUnderTraffic",                                    // test/cluster
+	"TestMutations",                                                      // test/differential
+	"TestB52ChurnOfTwoNodesLeavesNothing",                                // test/node
+	"TestSampledCasesByLivePackets",                                      // test/node
+	"TestTheShopRunsFromThePackages",                                     // test/ops
+	"TestFloodsBreakNoIdleConnectionOfOthers",                            // test/services
+	"TestRareCombinationsWorkBesideKubeProxy",                            // test/twin
+	"TestExplanationsAgreeWithPacketsOnOneNode",                          // test/twin
 
 	// Those of test/faults need a second build of the agent.
 	"TestReleaseBinariesHaveNoFaultPoints",

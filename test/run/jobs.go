@@ -18,7 +18,7 @@ type job struct {
 // longest has the packages that start first, so that none of them is left alone at the end.
 var longest = []string{
 	"test/node", "test/twin", "test/cluster", "test/services", "test/l7", "test/encryption", "test/chained", "operator", "test/ops",
-	"install", "cli/cmd", "cli/internal/mesh",
+	"install", "cli/cmd", "cli/internal/mesh", "test/mesh", "test/egress",
 }
 
 // testsPerJob splits a package with more kernel tests into several processes. Within one process

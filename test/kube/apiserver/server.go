@@ -94,7 +94,11 @@ func (s *Server) Resume() {
 	if !s.options.Controllers {
 		flags = append(flags, "--disable-admission-plugins=ServiceAccount")
 	}
-	s.api = Run(s.t, s.command(context.Background(), "kube-apiserver", append(flags, s.options.Flags...)...), s.path("kube-apiserver.log"))
+	api := s.command(context.Background(), "kube-apiserver", append(flags, s.options.Flags...)...)
+	if _, isTest := s.t.(*testing.T); isTest && os.Getenv("WEIR_SOAK") == "" {
+		api.Env = append(os.Environ(), "GOGC=400") // the clusters of short tests are small, so memory can save CPU time
+	}
+	s.api = Run(s.t, api, s.path("kube-apiserver.log"))
 	for _, path := range []string{"/readyz", "/api/v1/namespaces/kube-system", "/api/v1/namespaces/default"} {
 		s.api.Await(s.t, func() error { return s.answers(s.URL + path) })
 	}
