@@ -150,9 +150,11 @@ func (w way) judgesEgressAgain(source target.End) bool {
 // asJudged returns one direction of an answer, as the node that enforces it sees the peer. It returns nothing for an unjudged end.
 func (w way) asJudged(a target.Answer, dir policytypes.Direction) []explain.Explanation {
 	q := a.Explanation.Question
-	subject, peer, seen := a.From, a.To, &q.To
+	subject, peer := a.From, a.To
+	seen := &q.To
 	if dir == policytypes.Ingress {
-		subject, peer, seen = a.To, a.From, &q.From
+		subject, peer = a.To, a.From
+		seen = &q.From
 	}
 	if subject.Policy == nil {
 		return nil

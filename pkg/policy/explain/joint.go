@@ -100,7 +100,8 @@ func (c joint) ruleChange() []Change {
 		}
 
 		var ok bool
-		if found, after[i], ok = c.smallestRuleChange(part); !ok {
+		found, after[i], ok = c.smallestRuleChange(part)
+		if !ok {
 			return nil
 		}
 		if !slices.Contains(texts, found.Text) {
@@ -123,7 +124,9 @@ func (c joint) smallestRuleChange(part Explanation) (found Change, after Explana
 		if next.try == nil {
 			return next.change, part, true
 		}
-		if after = explain(next.try(part.index, part.Question)); !c.needsChange(after) {
+
+		after = explain(next.try(part.index, part.Question))
+		if !c.needsChange(after) {
 			return next.change, after, true
 		}
 	}
