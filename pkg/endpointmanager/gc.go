@@ -10,6 +10,9 @@ import (
 // SweepInterval is the default time between two sweeps.
 const SweepInterval = 5 * time.Minute
 
+// deleteRetryInterval is short, because an endpoint keeps its addresses from new pods until it is deleted.
+const deleteRetryInterval = 10 * time.Second
+
 // RunSweeps sweeps until the context ends. interval 0 means SweepInterval.
 func (m *Manager) RunSweeps(ctx context.Context, interval time.Duration) {
 	if interval <= 0 {
@@ -17,12 +20,23 @@ func (m *Manager) RunSweeps(ctx context.Context, interval time.Duration) {
 	}
 	t := time.NewTicker(interval)
 	defer t.Stop()
+	retries := time.Tick(deleteRetryInterval)
 	for {
 		select {
 		case <-t.C:
 			m.Sweep(ctx)
+		case <-retries:
+			m.continueDeletions(ctx)
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+func (m *Manager) continueDeletions(ctx context.Context) {
+	for _, e := range m.List() {
+		if !e.Row().State.Alive() {
+			_ = m.Delete(ctx, e, "an earlier attempt to delete it failed") // it logs each failed attempt
 		}
 	}
 }

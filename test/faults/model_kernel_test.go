@@ -217,6 +217,8 @@ var regressions = map[string][]string{
 		"add 0", "arm fail 1 before rename run/state/leases.json", "del 0", "kill"},
 	"a queued deletion that fails is repeated": {
 		"add 0", "arm kill 1 after undo identity", "arm fail 1 before rename run/state/leases.json", "down del 0"},
+	"a deletion whose attempts all fail soon frees the address": {
+		"add 0", "arm fail 1 before undo endpoint map entry", "arm fail 1 before undo ipcache entry", "arm fail 3 before undo link and routes", "del 0", "add 0"},
 	"a pod keeps the slot that it shared with a pod that went while no agent ran": {
 		"add 0", "add 1", "add 2", "policy api-0 a ingress b any", "down del 0"},
 	"an interrupted change of a policy is no damage": {
