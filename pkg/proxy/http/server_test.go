@@ -292,6 +292,10 @@ func TestLimitsOfHeadersAndRequests(t *testing.T) {
 		close(left)
 	}), func(c *Config) { c.Requests = guard.NewQuota(4) })
 	require.Equal(t, "431", r.play(expand("GET /public/a$HX: "+strings.Repeat("x", 70<<10)+"~~")))
+
+	// A request keeps its place until after its answer is written, and a client has only one here.
+	require.Eventually(t, func() bool { return r.config.Requests.Used() == 0 }, patience, time.Millisecond)
+
 	c := connect(t, r.addr, true)
 	require.Equal(t, 200, c.do("GET", "/public/a", nil, nil).StatusCode)
 	require.Equal(t, 503, c.status("/public/a", nil))
