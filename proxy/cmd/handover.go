@@ -115,6 +115,18 @@ func (p *proxy) retire(successor *net.UnixConn) error {
 	return nil
 }
 
+// retireIfReplaced notices a successor that could not take over, because the socket's file had been removed.
+// No agent can reach this proxy then, and only a retired one follows the policies that its successor stores.
+func (p *proxy) retireIfReplaced() {
+	file, err := os.Stat(p.socket)
+	if err != nil || file.Mode().Type() != os.ModeSocket || os.SameFile(file, p.controlFile) {
+		return
+	}
+
+	p.log.Warn("another proxy has replaced the socket", "socket", p.socket)
+	_ = p.retire(nil) // only a hand-over can fail
+}
+
 // drainConnections serves the open connections until they end or the time is over.
 func (p *proxy) drainConnections() {
 	p.readers.Wait()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -59,9 +60,10 @@ type proxy struct {
 	connections, requests, queries *guard.Quota
 	addresses                      atomic.Int64 // at the last sweep
 
-	control   *net.UnixListener
-	listeners []socket.Socket
-	readers   sync.WaitGroup // of the listeners
+	control     *net.UnixListener
+	controlFile os.FileInfo
+	listeners   []socket.Socket
+	readers     sync.WaitGroup // of the listeners
 
 	agent atomic.Pointer[wire.Conn] // nil: away
 	wants chan []types.NameMatch
@@ -145,6 +147,7 @@ func (p *proxy) start() error {
 	if err := p.openSockets(); err != nil {
 		return err
 	}
+	p.controlFile, _ = os.Stat(p.socket) // if it is gone already, any later file is a successor's
 	p.started = time.Now()
 	if err := p.loadAnswers(named); err != nil {
 		return err
@@ -176,6 +179,7 @@ func (p *proxy) maintain() {
 	for {
 		select {
 		case <-sweep:
+			p.retireIfReplaced()
 			p.whileActive(p.sweepNames)
 		case <-save:
 			withSpareThread(func() { p.whileActive(p.saveNames) })

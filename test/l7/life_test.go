@@ -164,6 +164,22 @@ func (w *world) proxyIsUpgraded(t *testing.T) {
 	until(t, "the first proxy ends with its last connection", func() bool { return !slices.Contains(w.proxies(), first) })
 }
 
+func (w *world) socketIsRemoved(t *testing.T) {
+	first := w.onlyProxy(t)
+	long := w.webSocket(t)
+	open := w.keptAlive(t)
+	require.NoError(t, open(0, "ok"))
+
+	require.NoError(t, os.Remove(filepath.Join(w.n1.Dir(), "run", "proxy.sock")))
+	w.restartAgent(t)
+	until(t, "the first proxy retires", func() bool { return strings.Contains(w.proxyLog(), fmt.Sprintf("msg=draining pid=%d ", first)) })
+	w.awaitProxies(t)
+
+	require.NoError(t, open(0, "ok"))
+	until(t, "it ends with its last connection", func() bool { return !slices.Contains(w.proxies(), first) })
+	require.NoError(t, long(0, "ok"), "the WebSocket has moved")
+}
+
 func (w *world) proxyIsStuck(t *testing.T) {
 	pid := w.onlyProxy(t)
 	require.NoError(t, unix.Kill(pid, unix.SIGSTOP))

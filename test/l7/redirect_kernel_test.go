@@ -56,6 +56,7 @@ func TestRedirect(t *testing.T) {
 		{"B47 the agent dies under dig and curl", w.agentDiesUnderTools},
 		{"the proxy dies", w.proxyDies},
 		{"the proxy is upgraded", w.proxyIsUpgraded},
+		{"a proxy whose socket was removed yields to the next one", w.socketIsRemoved},
 		{"B53 the proxy is stuck", w.proxyIsStuck},
 		{"somebody else runs the proxy", w.externalProxy},
 		{"matrix on hostile nodes", w.hostileNodes},
