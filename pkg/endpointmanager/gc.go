@@ -33,25 +33,29 @@ func (m *Manager) RunSweeps(ctx context.Context, interval time.Duration) {
 	}
 }
 
-func (m *Manager) continueDeletions(ctx context.Context) {
+// continueDeletions returns how many endpoints it deleted.
+func (m *Manager) continueDeletions(ctx context.Context) (deleted int) {
 	for _, e := range m.List() {
-		if !e.Row().State.Alive() {
-			_ = m.Delete(ctx, e, "an earlier attempt to delete it failed") // it logs each failed attempt
+		if e.Row().State.Alive() {
+			continue
+		}
+		if m.Delete(ctx, e, "an earlier attempt to delete it failed") == nil { // it logs each failed attempt
+			deleted++
 		}
 	}
+	return deleted
 }
 
 // Sweep marks the endpoints whose link is gone, deletes those that the last sweep had
 // already marked, and continues deletions that failed. It returns how many endpoints it
 // deleted.
 func (m *Manager) Sweep(ctx context.Context) (deleted int) {
+	deleted = m.continueDeletions(ctx)
+
+	const reason = "its interface is gone"
 	for _, e := range m.List() {
-		reason := "an earlier attempt to delete it failed"
-		if e.Row().State.Alive() {
-			if !m.missing(e) || !m.mark(e.ID) {
-				continue
-			}
-			reason = "its interface is gone"
+		if !e.Row().State.Alive() || !m.missing(e) || !m.mark(e.ID) {
+			continue
 		}
 		m.log.Info("Sweeping an endpoint", endpoint.LogEndpointID, e.ID, "reason", reason)
 		if err := m.Delete(ctx, e, reason); err != nil {
