@@ -293,6 +293,11 @@ func (l *whyLab) applyChanges(s *site, c *scenario, policies []testPolicy) {
 				l.apply(objectsOf(policies)) // only a new revision shows that the kernel has followed the label
 				restore = func() { l.setLabel(m[3], m[1], l.labels[m[3]][m[1]]); l.apply(objectsOf(policies)) }
 			} else {
+				if !strings.Contains(change.Text, " and ") && strings.Contains(change.Text, "gress[") { // one existing rule
+					require.NotNil(l.t, change.Rule.Index, change.Text)
+					assert.Contains(l.t, change.Text, fmt.Sprintf("gress[%d]", *change.Rule.Index), "the field names another rule than the text")
+				}
+
 				changed := policies
 				for step := range strings.SplitSeq(change.Text, " and ") {
 					changed = edited(changed, step, peerOf)
