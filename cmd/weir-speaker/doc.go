@@ -1,10 +1,6 @@
 // The program weir-speaker announces the addresses of load balancers. It runs beside the agent, so
 // that routers notice no restart of that.
 //
-// # What
-//
-// It parses the flags.
-//
 // # Neighbours
 //
 // internal/service/speaker does the work.

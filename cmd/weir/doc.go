@@ -1,7 +1,5 @@
 // Command weir tests network policies and talks to the node agent.
 //
-// # What
-//
 // The same program as cli, at a path for which "go install" names it weir.
 //
 // # Neighbours

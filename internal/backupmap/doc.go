@@ -1,7 +1,5 @@
 // Package backupmap holds the backups of established flows, which keep them safe from eviction.
 //
-// # What
-//
 // The programs write, restore and delete backups themselves; bpf/lib/backup.h has the design. The
 // agent sets the limits, deletes the backups that have expired or whose pod is gone, and counts
 // the connections that were lost because they had none.
@@ -19,8 +17,4 @@
 //
 // Both maps stay. A higher limit moves the backups into a larger hash; a lower one deletes none.
 // Expire corrects the accounts if an agent was killed between a deletion and its credit.
-//
-// # Try it
-//
-//	go test ./internal/backupmap/...
 package backupmap

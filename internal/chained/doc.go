@@ -1,7 +1,5 @@
 // Package chained has the settings of chained mode, in which another plugin connects the pods.
 //
-// # What
-//
 // Weir then adds only policies and flows. A pod is audited or enforced, by its namespace.
 //
 // # Neighbours
@@ -15,8 +13,4 @@
 // # After a restart
 //
 // The settings are read again, and all endpoints follow them.
-//
-// # Try it
-//
-//	WEIR_KERNEL_TESTS=1 go test ./test/chained
 package chained

@@ -1,7 +1,5 @@
 // Package encryption puts the tunnel between nodes inside WireGuard, and changes its keys without loss.
 //
-// # What
-//
 // Each node keeps its private keys (keyring.go), and publishes a record with the public ones (record.go).
 // The directory holds the records that count for the other nodes. From both, plan.go chooses the
 // peers of each device and a route for each node, and the Manager writes them.
@@ -34,8 +32,4 @@
 // Keys and the records in force are read from the data directory, so no peer depends on the store.
 // An agent whose encryption is off, but which finds keys, sends in plaintext and keeps its devices
 // until no other node uses them (leave.go).
-//
-// # Try it
-//
-//	make build && go test ./internal/encryption/...
 package encryption

@@ -1,8 +1,6 @@
 // Package ingest puts the objects of all sources in force. It takes changes by key and keeps an
 // index for each dependency between objects, so a change costs what it changes.
 //
-// # What
-//
 // Workloads and policies take separate ways, because only policies must wait for the disk:
 //
 //	API server ---- pods, Namespaces, Nodes, Services, slices ----> workloads ----> tables

@@ -1,8 +1,6 @@
 // Package linux probes the features of the running kernel, and adapts BPF objects to its verifier.
 // It never reads the version number, because distributions backport features.
 //
-// # What
-//
 // Missing names the required features that the kernel lacks; the Has functions ask for optional
 // ones. Adapt lets Linux 6.1 load the same objects as newer kernels.
 //
@@ -14,10 +12,6 @@
 //
 // An optional feature is absent only if the kernel says so. After any other failure of its probe,
 // such as a lack of rights, it counts as present, and its use reports the cause.
-//
-// # After a restart
-//
-// Nothing is stored.
 //
 // # Try it
 //

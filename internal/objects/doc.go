@@ -1,8 +1,6 @@
 // Package objects converts Kubernetes objects to the rows of pkg/workload and to policies. Files
 // and the API server share it, so an object means the same wherever it comes from.
 //
-// # What
-//
 // Pod, Namespace, Node, Service and Slice take a typed object. Their k8s.Document only names it in
 // errors, so one from an API server needs no text. FromServer and DecodeStored make an Object, the
 // unit in which internal/ingest takes changes. addresses.go says which addresses an object may claim.
@@ -15,12 +13,4 @@
 //
 // A mistake on which no policy depends, such as a wrong port of a Service, is tolerated: the row
 // has its text, and the object counts.
-//
-// # After a restart
-//
-// It has no state.
-//
-// # Try it
-//
-//	go test ./internal/objects ./pkg/filesource
 package objects

@@ -1,8 +1,6 @@
 // Package outside carries out the setting outside-traffic, which takes packets between pods and hosts
 // beyond the cluster around the node's stack.
 //
-// # What
-//
 // A node port pays for Weir's programs and for the whole forwarding path, and only leaving that path
 // saves much. But the stack does things that the programs of bpf/bpf_outside.c cannot. So each check
 // looks for Obstacles first, and while there is one, all packets keep to the stack.

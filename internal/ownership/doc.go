@@ -1,7 +1,5 @@
 // Package ownership hides from the code of endpoints who owns the links and addresses of pods.
 //
-// # What
-//
 // Owner has two implementations: Weir here, and Owner in internal/chained/foreign.
 //
 // # Neighbours
@@ -11,12 +9,4 @@
 // # Rules
 //
 // These packages change links and routes, and take leases, only through the Owner.
-//
-// # After a restart
-//
-// Nothing is kept.
-//
-// # Try it
-//
-//	WEIR_KERNEL_TESTS=1 go test ./test/chained
 package ownership

@@ -1,7 +1,5 @@
 // Package pathstate says whether the way to another machine is encrypted.
 //
-// # What
-//
 // One small type, which flows and explanations carry.
 //
 // # Neighbours
@@ -11,8 +9,4 @@
 // # Rules
 //
 // The names are part of the API and of the metrics.
-//
-// # Try it
-//
-//	go doc ./internal/pathstate
 package pathstate

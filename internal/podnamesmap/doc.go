@@ -1,7 +1,5 @@
 // Package podnamesmap holds the addresses that DNS answers opened, for each pod (weir_podnames).
 //
-// # What
-//
 // An entry gives an outside address the identity of its names, for the flows of one pod. It
 // counts until its answer has expired and the pod has stopped using it.
 //
@@ -17,8 +15,4 @@
 // # After a restart
 //
 // The map is recognised by its pin <root>/maps/weir_podnames.
-//
-// # Try it
-//
-//	go test ./internal/podnamesmap
 package podnamesmap

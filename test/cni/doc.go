@@ -1,7 +1,5 @@
 // Package cni tests the CNI configuration with a real agent, runtime library and plugins.
 //
-// # What
-//
 // Other software chains a plugin or attaches a program, and the runtime asks for STATUS while
 // the agent is down.
 //
@@ -12,8 +10,4 @@
 // # Rules
 //
 // The chained plugin is the distribution's tuning.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test -v ./test/cni
 package cni

@@ -1,7 +1,5 @@
 // Package compat checks that a program written against the last release works with this tree.
 //
-// # What
-//
 // Each check reads one interface from the release's own source or programs, reads it from the tree
 // in the same way, and reports what is gone or has become stricter. There is no recorded copy
 // that could be updated to hide a break.
@@ -16,6 +14,5 @@
 //
 // # Try it
 //
-//	make build && go test ./test/compat
 //	go test -tags soak -run Planted ./test/compat
 package compat

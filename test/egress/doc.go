@@ -1,7 +1,5 @@
 // Package egress tests the egress gateway with real agents and real packets.
 //
-// # What
-//
 // The judge is an outside host that records the source of every packet. It must see no wrong one while
 // pods start, policies change, objects of the kernel are deleted, agents stop and nodes boot. A control
 // without a policy shows that it would.
@@ -14,8 +12,4 @@
 //
 // WEIR_SOAK=1 adds the tunnel, encryption, the API server, the other values of outside-traffic, and
 // the long steps.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test -v ./test/egress
 package egress

@@ -1,7 +1,5 @@
 // Package encryption tests encryption with real agents, real WireGuard and a capture of the wire.
 //
-// # What
-//
 // Every sender puts one known string into its packets, and a packet socket on the nodes' switch looks
 // for it. A control run without encryption must find it on each of the same ways.
 //
@@ -13,8 +11,4 @@
 // # Rules
 //
 // Loss is counted, never timed. WEIR_SOAK=1 adds the second outer family to all tests, and the other stores.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test -v ./test/encryption
 package encryption

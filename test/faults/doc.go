@@ -1,8 +1,6 @@
 // Package faults kills a real agent at each fault point, and compares one with a model under
 // random operations.
 //
-// # What
-//
 // Both tests run scripts with one operation on each line; world_test.go lists the operations.
 // After each one, the test waits for a quiet point: the agent's tables equal the model, the
 // kernel equals the tables, real packets get the model's verdicts, and nothing else is left.

@@ -1,7 +1,5 @@
 // Package hostpolicy tests host policy with real agents and real packets.
 //
-// # What
-//
 // The tests have a single node without routing, two nodes, or a node with real stores.
 //
 // # Neighbours
@@ -12,8 +10,4 @@
 //
 // A connection that must be denied passes at another point of the same test, so its server is
 // known to answer.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test ./test/hostpolicy
 package hostpolicy

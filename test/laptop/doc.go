@@ -1,7 +1,5 @@
 // Package laptop tests weir on a machine that has only a kubeconfig.
 //
-// # What
-//
 // The API server, its RBAC, two agents and the relay are real. A stand-in for the kubelet runs the commands of an exec
 // beside the agents.
 //
@@ -12,8 +10,4 @@
 // # Rules
 //
 // weir runs in the test's network namespace, and sees only the test's kubeconfig.
-//
-// # Try it
-//
-//	make build && go test ./test/laptop
 package laptop

@@ -1,8 +1,6 @@
 // Package machines runs Weir on stock Debian kernels in QEMU. It uses software emulation,
 // so it needs neither KVM nor a cloud, and tests function but never speed.
 //
-// # What
-//
 // StartGuest boots a guest from the parts that debian.sh caches. A small guest has no systemd,
 // and runs kernel tests that the host has compiled; see runInside. A full guest has systemd,
 // and test/kube joins it to a cluster by kubeadm.

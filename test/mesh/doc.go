@@ -1,7 +1,5 @@
 // Package mesh tests clusters that are joined, with real API servers, operators, agents and packets.
 //
-// # What
-//
 // All nodes share one switch. Each cluster has its API server on an outside host, and its operator on
 // its first node. No controller or kubelet runs, so the tests write Pods and EndpointSlices themselves.
 // Agents have the rights of a mesh only after a join, and a peer's token only those of a reader.
@@ -16,8 +14,4 @@
 // A mesh costs seconds of CPU, so "make test" has one, with the tunnel. WEIR_SOAK=1 adds native routing,
 // encryption and the slow failures. The tag soak adds a third cluster, random policies and a former
 // release. Loss is counted, never timed.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test -v ./test/mesh
 package mesh

@@ -1,8 +1,6 @@
 // Package ci is the gate: it judges a change of policies in steps, and reports what each step found. A step that
 // passes claims only what it has seen, so input that may hold a policy and was not read stops the gate.
 //
-// # What
-//
 // Run takes the two sides of a change through these steps, each of which has its own file:
 //
 //	validate  Is HEAD valid? If not, the next four are skipped.

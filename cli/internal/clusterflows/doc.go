@@ -1,8 +1,6 @@
 // Package clusterflows gives a user's machine the flows of all nodes. It uses the cluster's relay if it can. The chart
 // installs none by default, so otherwise it runs a relay in this process, with one exec for each agent.
 //
-// # What
-//
 // Open returns the same client in both cases.
 //
 // # Neighbours

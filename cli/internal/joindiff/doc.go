@@ -1,7 +1,5 @@
 // Package joindiff says which verdicts change if two clusters join.
 //
-// # What
-//
 // Before a join, each cluster takes the other's pods for outside addresses. After it, it knows them by their
 // labels. So rules for the world and Cilium's CIDRs lose them, and selectors that name their cluster gain them.
 // Changes compares both states of the same objects.

@@ -1,8 +1,6 @@
 // Package kubeapi has the typed calls that the cluster checks make to Kubernetes. They exist so that the checks need not
 // know whether the built-in client or the program kubectl makes the request.
 //
-// # What
-//
 // API lists the calls. Kubectl makes each of them by one command line.
 //
 // # Neighbours
@@ -13,12 +11,4 @@
 //
 // Outside callers give cli/remote their own function in place of kubectl, and may match its arguments, so the command
 // lines stay as they are.
-//
-// # After a restart
-//
-// Nothing is kept.
-//
-// # Try it
-//
-//	go test ./cli/internal/kubeapi
 package kubeapi

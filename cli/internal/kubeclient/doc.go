@@ -1,8 +1,6 @@
 // Package kubeclient reaches a cluster with a user's kubeconfig. Everything passes the API server, so its authentication,
 // RBAC and audit log apply, and nothing listens on the user's machine.
 //
-// # What
-//
 // A Client lists objects, runs commands in the agents' pods, and turns an exec or a port-forward into a net.Conn.
 // It is also the kubeapi.API of the cluster checks.
 //

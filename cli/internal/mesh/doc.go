@@ -1,8 +1,6 @@
 // Package mesh joins two clusters and parts them again. It only writes objects, so a user can apply the same ones
 // by other means, and the chart needs no value for a mesh.
 //
-// # What
-//
 // Prepare reads both clusters, refuses those that do not fit, and returns a Plan. Plan.Objects lists what a cluster
 // gets, and Plan.Apply writes it. Leave removes a peer from one cluster, and Status reads the peers of one.
 //

@@ -1,7 +1,5 @@
 // Package peering joins the folders of several clusters into one, whose sketch is the whole mesh.
 //
-// # What
-//
 // Each cluster has its own names for the others, and may call itself "default" like all of them. So
 // Join first finds out what each peer calls the other clusters (names.go). It takes that from
 // evidence, and fails if a peer's policies depend on a name for which there is none.

@@ -1,8 +1,6 @@
 // Package uiserver serves the web UI in a cluster, and only to the clients that the owner has named. It refuses the
 // others itself, because nobody may enforce a NetworkPolicy while Weir only audits.
 //
-// # What
-//
 // A request is admitted on one of three kinds of evidence:
 //
 //   - Both ends of its connection are loopback addresses, as with kubectl port-forward.
@@ -20,8 +18,4 @@
 // Pods' addresses are reused, so there is no watch whose cache could be stale: each connection is judged by an answer that
 // is younger than it. Without an answer the request is refused. A node's address is no evidence, because all pods in the
 // host's network have it, and others get it by NAT. A refusal tells nothing about the cluster.
-//
-// # Try it
-//
-//	go test ./cli/internal/uiserver
 package uiserver

@@ -1,7 +1,5 @@
 // Package adopt gives endpoints to running pods, so that chained mode needs no restart of a pod.
 //
-// # What
-//
 // A pass matches the addresses of the node's Pods with the links in the runtime's namespaces, attaches all of
 // them in audit, and imports their connections. Only then are pods enforced.
 //

@@ -1,8 +1,6 @@
 // Package connections finds the open connections of pods, and tells the programs who opened each. Without that,
 // a server that speaks first would be judged as a client.
 //
-// # What
-//
 // List asks netfilter's conntrack, which knows directions and translations. Where netfilter has missed the
 // handshake, the pod's sockets decide. Import writes the result into Weir's conntrack.
 //

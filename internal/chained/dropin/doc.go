@@ -1,8 +1,6 @@
 // Package dropin makes the runtime call weir-cni after another plugin, without editing that plugin's file, which its
 // installer may rewrite at any time.
 //
-// # What
-//
 // The drop-in is NETWORK/90-weir.conf, which libcni 1.3 appends to the network of that name. For older runtimes, and
 // for files that take no drop-ins, a merged copy of the network sorts before the original and follows it.
 //
@@ -20,8 +18,4 @@
 // The network is the first configuration of the folder, as for a kubelet's runtime. It keeps its name and CNI version.
 // The program comes before the file, and goes after it. While nothing is enforced, the file goes with the agent; after a
 // kill, weir-cni removes the merged copy at its next call.
-//
-// # Try it
-//
-//	go test ./internal/chained/dropin
 package dropin

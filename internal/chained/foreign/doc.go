@@ -1,7 +1,5 @@
 // Package foreign keeps endpoints on links that another plugin owns.
 //
-// # What
-//
 // Owner is the ownership.Owner that leaves the node as it is. Modes audits or enforces each
 // endpoint, by its namespace.
 //
@@ -17,8 +15,4 @@
 // # After a restart
 //
 // An endpoint keeps the mode in its record until Modes.Start has run.
-//
-// # Try it
-//
-//	WEIR_KERNEL_TESTS=1 go test ./test/chained
 package foreign

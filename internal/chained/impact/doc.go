@@ -1,8 +1,6 @@
 // Package impact lists the open connections that enforcement or an uninstall would end. It asks the policies and
 // not past events, because an idle connection has none.
 //
-// # What
-//
 // Reporter answers GET /disruptions, which weir check enforcement prints.
 //
 // # Neighbours

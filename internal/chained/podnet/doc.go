@@ -1,8 +1,6 @@
 // Package podnet finds the links of pods by entering the runtime's network namespaces, so it needs no knowledge
 // of the plugin that made them.
 //
-// # What
-//
 // Links lists each link with its addresses, and with its peer on the node if it is a veth.
 //
 // # Neighbours
@@ -13,10 +11,6 @@
 //
 // Indexes repeat in each namespace, so a peer counts only together with the id of its namespace. Nothing is
 // changed.
-//
-// # After a restart
-//
-// The package has no state.
 //
 // # Try it
 //

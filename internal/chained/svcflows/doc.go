@@ -1,7 +1,5 @@
 // Package svcflows reads and ends the translations that the programs have made for Services.
 //
-// # What
-//
 // It also records the real ends of connections that kube-proxy translates. These records lie among the backups,
 // because nothing is evicted there.
 //

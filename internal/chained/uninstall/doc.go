@@ -1,8 +1,6 @@
 // Package uninstall detaches Weir from another plugin's pods without breaking their direct and Service
 // connections.
 //
-// # What
-//
 // The programs first stop dropping, and leave new flows to kube-proxy. The proxy drains, and its last
 // connections are reset. Then netfilter takes over the translation of each open Service connection, and the
 // programs are detached.

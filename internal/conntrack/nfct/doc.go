@@ -1,8 +1,6 @@
 // Package nfct reads and writes netfilter's conntrack, which holds the translations of kube-proxy. It encodes
 // the messages itself, because vishvananda/netlink can neither write a translation nor read TCP's flags.
 //
-// # What
-//
 // List reads all entries, and Put writes one. Block holds packets back meanwhile, in the nftables table
 // weir_handover.
 //

@@ -1,7 +1,5 @@
 // Package cell is the agent's module for the egress gateway.
 //
-// # What
-//
 // It constructs the router.Router, which is nil while the gateway is off, and connects it to the
 // policies, the endpoints and the speaker.
 //
@@ -16,8 +14,4 @@
 // # After a restart
 //
 // If the gateway is off now, the start removes what the last agent has left.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test ./test/egress
 package cell

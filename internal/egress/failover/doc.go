@@ -1,8 +1,6 @@
 // Package failover tells an agent which gateway to use for an egress policy with several candidates.
 // It asks the node's own speaker, through files, so a failover needs no API server.
 //
-// # What
-//
 // A Follower offers the policies to the speaker, and reads the gateways that it names. Policies with
 // the same moving address become one group, because their replies reach one node.
 //
@@ -19,8 +17,4 @@
 // # After a restart
 //
 // The speaker keeps the former agent's groups until the first Offer.
-//
-// # Try it
-//
-//	go test ./internal/egress/failover
 package failover

@@ -1,8 +1,6 @@
 // Package kernel writes the egress gateway into the kernel: a VXLAN device, routing rules, routes and
 // an nftables table.
 //
-// # What
-//
 // The pod's own node chooses the egress address, and each packet carries that choice as its inner
 // destination MAC. So a gateway knows no pods, and cannot lag behind a new one.
 //
@@ -31,8 +29,4 @@
 //
 // All stays in force while no agent runs. The numbers of the tables follow from their content, so the
 // next agent finds the routes and rules that it wants.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test ./test/egress
 package kernel

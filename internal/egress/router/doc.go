@@ -1,7 +1,5 @@
 // Package router keeps the egress gateway policies in force on one node.
 //
-// # What
-//
 // From the policies, the nodes and the local endpoints, a Router derives the whole state of the kernel,
 // and lets a kernel.Writer write the difference.
 //
@@ -25,8 +23,4 @@
 //
 // Nothing is stored. If a lost policy may select a pod whose routes would change, its former
 // destinations become unreachable.
-//
-// # Try it
-//
-//	go test ./internal/egress/router
 package router

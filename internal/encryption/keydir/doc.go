@@ -1,7 +1,5 @@
 // Package keydir exchanges the public keys of nodes through a folder.
 //
-// # What
-//
 // Each agent writes NODE.json, and reads the files of all others. The folder may be shared, or
 // another program may copy the files. It serves clusters with neither an API server nor etcd.
 //
@@ -13,8 +11,4 @@
 //
 //   - Whoever can write the folder can choose the key of any node.
 //   - A file that cannot be read counts as a damaged record, and a folder that cannot be read as an outage.
-//
-// # Try it
-//
-//	go test ./internal/encryption/keydir
 package keydir

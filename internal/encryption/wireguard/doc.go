@@ -1,7 +1,5 @@
 // Package wireguard manages the node's WireGuard devices, and the routing table that leads into them.
 //
-// # What
-//
 // A device has one private key, so a change of keys without loss needs two: weir_wg0 and weir_wg1.
 // Ensure makes one, and SetPeers writes only the peers that differ. A Table has a route to each
 // node, and a rule sends the tunnel's outer packets there. All cryptography is WireGuard's.
@@ -21,8 +19,4 @@
 // # After a restart
 //
 // Devices are recognised by their names, routes and rules by their protocol. Sessions go on without an agent.
-//
-// # Try it
-//
-//	go test ./internal/encryption/wireguard
 package wireguard

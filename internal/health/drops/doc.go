@@ -1,7 +1,5 @@
 // Package drops warns while Weir keeps dropping packets that no policy denies.
 //
-// # What
-//
 // It follows the events, not the counters of the data plane, because only an event says whose packet
 // it was: the same reason can mean a cut application or a scan from outside. The nftables table makes
 // no events, so of it only the rules count that drop packets on their way out of the node.
@@ -19,8 +17,4 @@
 // # After a restart
 //
 // Nothing is kept. If the drops go on, the warning comes again.
-//
-// # Try it
-//
-//	go test ./internal/health/drops
 package drops

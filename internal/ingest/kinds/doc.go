@@ -1,7 +1,5 @@
 // Package kinds lists the kinds of Kubernetes objects that an agent reads.
 //
-// # What
-//
 // All is the one table from which the agent's watches, the operator's watches and the readers of
 // files take groups, versions and resources.
 //

@@ -1,7 +1,5 @@
 // Package nft reads and changes nftables over netlink.
 //
-// # What
-//
 // A Conn lists tables, chains, rules and sets; Commit sends a Batch as one transaction.
 // github.com/google/nftables encodes the objects and decodes the expressions.
 //
@@ -16,12 +14,4 @@
 //   - The rules of others never make a read fail. The library's GetRules fails on some
 //     expressions and silently leaves out others, so this package splits the dumps itself.
 //   - Sets carry no description of their key as an expression, on which some versions of nft crash.
-//
-// # After a restart
-//
-// Nothing is kept here.
-//
-// # Try it
-//
-//	go test ./pkg/datapath/ruleset ./pkg/datapath/filter
 package nft

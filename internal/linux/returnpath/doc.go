@@ -1,7 +1,5 @@
 // Package returnpath finds out by which link and from which MAC the packets of another host arrive.
 //
-// # What
-//
 // Trace sends ICMP echo requests with random data, and captures the replies before netfilter
 // sees them. Only a host on the path of a request can answer it.
 //
@@ -13,10 +11,6 @@
 // # Rules
 //
 // It needs CAP_NET_RAW. Its sockets are open only during a Trace.
-//
-// # After a restart
-//
-// Nothing is kept.
 //
 // # Try it
 //

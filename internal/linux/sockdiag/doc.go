@@ -1,7 +1,5 @@
 // Package sockdiag lists and resets TCP connections by the netlink family sock_diag.
 //
-// # What
-//
 // Connections returns the connections of the caller's network namespace, with their directions.
 //
 // # Neighbours
@@ -11,10 +9,6 @@
 // # Rules
 //
 // Reset names a socket by its cookie, so it never hits a later one with the same ports.
-//
-// # After a restart
-//
-// The package has no state.
 //
 // # Try it
 //

@@ -1,8 +1,6 @@
 // Package importer copies the nodes, label sets and pods of a mesh's peers into the own API server.
 // So agents never talk to another cluster, and the copies outlast a partition.
 //
-// # What
-//
 //	peer's API server --watches--> tables --> nodes.go --> WeirPeerNodes
 //	                                  |   \-> pods.go  --> WeirIdentities, WeirEndpointSlices
 //	own API server    --watches-------+
@@ -32,8 +30,4 @@
 //
 // Nothing is kept but the copies and the status. The time without contact begins again,
 // because the clock of the former leader may differ.
-//
-// # Try it
-//
-//	go test ./internal/mesh/importer
 package importer

@@ -1,8 +1,6 @@
 // Package meshapi holds what the parts of a cluster mesh agree on: the kinds WeirPeer and
 // WeirPeerNode, the names and marks of copies, and the rights of each account.
 //
-// # What
-//
 // The operator copies a peer's nodes, pods and backends into its own API server, so agents never
 // talk to another cluster. The CRDs and the rights exist only after a join.
 //
@@ -18,8 +16,4 @@
 //   - Each WeirPeer has one slice without endpoints, whose node is "@PEER". Agents watch the slices
 //     anyway, so it tells them of a join at no cost. It also tells the peer that this side has joined.
 //   - Raise the schema number in a CRD's file with each change of it.
-//
-// # Try it
-//
-//	go test ./internal/mesh/meshapi
 package meshapi

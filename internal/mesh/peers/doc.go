@@ -1,7 +1,5 @@
 // Package peers tells an agent the other clusters of its mesh.
 //
-// # What
-//
 // The operator has copied their nodes into the own API server, so an agent never talks to a peer.
 // A Watcher reads the WeirPeers and WeirPeerNodes, checks them against the nodes of this cluster
 // (admit.go), and writes the rest into the tables. It warns of a peer that is not up to date (warnings.go).
@@ -21,9 +19,4 @@
 // # After a restart
 //
 // DATA-DIR/mesh-peers.json has the ranges and the nodes. They count while the kinds cannot be read.
-//
-// # Try it
-//
-//	go test ./internal/mesh/peers
-//	make build && WEIR_KERNEL_TESTS=1 go test ./test/mesh
 package peers

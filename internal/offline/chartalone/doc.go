@@ -1,8 +1,6 @@
 // Package chartalone judges the change of a Helm chart that no deployed rendering covers. It reads the parse trees
 // of the templates, because a chart that fails, or has its policies switched off, prints nothing that could be compared.
 //
-// # What
-//
 // Judge takes both sides of a chart through these steps, for each template:
 //
 //	walk.go     cuts the template into pieces, with the definitions that it includes

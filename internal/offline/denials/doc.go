@@ -1,7 +1,5 @@
 // Package denials finds the rules that would allow the denied connections of one workload.
 //
-// # What
-//
 // Request.Plan takes the recent denials of a workload, and those of the callers that the user has named. It judges
 // each by the policies, and returns a rule for every end that denies. Summary counts the denials that another command
 // leaves out.
@@ -14,8 +12,4 @@
 //
 // A denial may be an attack, so nothing is allowed that the user has not named, and no widened row. A connection gets
 // rules for all its ends or for none, and none under a deny rule. A new policy isolates no pod that was open.
-//
-// # Try it
-//
-//	go test ./internal/offline/denials
 package denials

@@ -1,7 +1,5 @@
 // Package folderview answers the questions of the page about a folder, without an agent.
 //
-// # What
-//
 // A View has the table of weir policy table. It explains a cell as an agent explains a flow,
 // so the page needs only one panel for both.
 //

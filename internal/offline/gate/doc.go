@@ -1,8 +1,6 @@
 // Package gate holds what makes a check of changes bearable for a repository: its settings in one
 // file, and the comparison of findings before and after a change.
 //
-// # What
-//
 // Load and Save handle the file .weir.yaml. Changes lists how two versions of it differ. Added
 // returns the findings that a change adds.
 //
@@ -14,8 +12,4 @@
 //
 // The file comes with the change that it judges. So every difference counts as weakening the gate,
 // unless it is known to tighten it.
-//
-// # Try it
-//
-//	go test ./internal/offline/gate
 package gate

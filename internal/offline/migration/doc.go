@@ -2,8 +2,6 @@
 // annotation a class, and whatever it lacks is unknown, so a new feature of Cilium cannot pass
 // unnoticed.
 //
-// # What
-//
 // Check classifies the input (table.go), tries the objects with Weir's own parsers (objects.go,
 // balancers.go), judges the ways from a new gateway to the backends (gateways.go) and those to the API
 // server (apiserver.go), and derives the values for Weir's chart (values.go).

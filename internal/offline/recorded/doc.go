@@ -1,7 +1,5 @@
 // Package recorded reads files of flows.
 //
-// # What
-//
 // Read takes the JSON of weir observe, weir monitor and exports, and that of hubble observe
 // and Hubble's exporter. It gives all of them the form of Weir's events.
 //
@@ -14,8 +12,4 @@
 // Hubble reports packets, where Weir reports connections. So replies, and packets that may be
 // replies, make no event, and the later packets of a connection make none either. A wrong
 // record ends the reading with its line and field.
-//
-// # Try it
-//
-//	go test ./internal/offline/recorded
 package recorded

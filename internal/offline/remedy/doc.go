@@ -1,7 +1,5 @@
 // Package remedy writes the smallest policies that would allow a denied connection.
 //
-// # What
-//
 // For takes the explanation of a flow, and returns YAML with one policy for each end that
 // denies. The policies are additions, so they can be applied without editing any other.
 //
@@ -13,8 +11,4 @@
 //
 // Where an addition cannot help, as under a deny rule, there is no YAML but the reason. A
 // policy never isolates the pod of the flow if that pod was open.
-//
-// # Try it
-//
-//	go test ./internal/offline/remedy ./internal/offline/folderview
 package remedy

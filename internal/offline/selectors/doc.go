@@ -1,7 +1,5 @@
 // Package selectors chooses the labels by which a policy selects a workload, so that its next pods match too.
 //
-// # What
-//
 // Choose takes the pods of one namespace. It groups replicas and runs into workloads, begins
 // each selector with the labels that name the workload, and adds others only to separate it
 // from its neighbours. It judges a label by its value and by the other pods, and has no list of
@@ -17,8 +15,4 @@
 // workload. If it needs a label that may change, or also matches a neighbour, the workload has a
 // Doubt. A neighbour that comes later may match: whoever creates pods in a namespace can copy
 // any label anyway, and an outage costs more.
-//
-// # Try it
-//
-//	go test ./internal/offline/selectors
 package selectors

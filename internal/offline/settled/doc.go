@@ -1,7 +1,5 @@
 // Package settled tests a suggestion on the later part of its own record.
 //
-// # What
-//
 // Judge suggests policies from the first two thirds of the covered time, and replays the connections that were made
 // after that. A workload is settled if its policy allows all of those, and still changing if it does not.
 //
@@ -14,8 +12,4 @@
 //
 // A workload is judged only if it had connections in both parts. A record of less than an hour judges none.
 // Connections that were always denied do not count.
-//
-// # Try it
-//
-//	go test ./internal/offline/settled
 package settled

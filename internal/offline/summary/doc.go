@@ -1,8 +1,6 @@
 // Package summary tells on one screen what the policies of a cluster leave open, because the table
 // of a real cluster has hundreds of columns.
 //
-// # What
-//
 // Of returns four sections: unprotected workloads, what the internet reaches, what reaches the
 // internet, and the namespaces. Write cuts them to a width and a few lines each.
 // Where pods are missing, the first section lists remote releases instead of made-up peers (missing.go).

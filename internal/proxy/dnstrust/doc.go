@@ -1,7 +1,5 @@
 // Package dnstrust decides whose DNS answers count for which pod.
 //
-// # What
-//
 // The proxy knows only the rules of a query in progress. So it lists the servers whose answers
 // it holds, and the Judge compares each with the policy of each pod. A server that is a pod is
 // judged by the labels that it had when it answered, so its answers outlive it.
@@ -20,8 +18,4 @@
 // # After a restart
 //
 // There is no verdict before Start, and none for a pod before its first build.
-//
-// # Try it
-//
-//	go test ./internal/proxy/dnstrust
 package dnstrust

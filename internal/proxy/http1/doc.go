@@ -2,8 +2,6 @@
 // bytes that it has judged. Libraries parse into their own form, which loses the case and order
 // of headers, the reason phrase and the borders of chunks.
 //
-// # What
-//
 // HeadLength finds the end of a head. ParseRequest and ParseResponse check it and return the
 // framing. A Body finds the end of the message in the bytes that follow.
 //
@@ -16,8 +14,4 @@
 // A request whose end two servers could see in different places is refused (RFC 9112). An answer
 // is checked only as far as its end must be found. No error quotes the message. The fuzz targets
 // compare all results with those of net/http.
-//
-// # Try it
-//
-//	go test ./internal/proxy/http1
 package http1

@@ -1,7 +1,5 @@
 // Package podnames keeps the DNS answers of each pod, and writes weir_podnames.
 //
-// # What
-//
 // A DNS server can name any address, so an answer counts only for pods that trust its server.
 // The pod that asked has passed its DNS rule, and gets the address at once, without the agent.
 // The agent judges the servers afterwards: it names the other pods that get a copy of their
@@ -27,8 +25,4 @@
 //
 // The pinned map has the addresses with their selectors and servers, so a lost file closes
 // nothing. The State adds the names, and the agent's last verdicts.
-//
-// # Try it
-//
-//	go test ./internal/proxy/podnames
 package podnames

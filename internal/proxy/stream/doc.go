@@ -1,8 +1,6 @@
 // Package stream forwards TCP streams so that idle connections cost next to nothing: a proxy has
 // far more of those than of busy ones.
 //
-// # What
-//
 // A Conn borrows its read buffer only while it has unread bytes. If it stays silent, its goroutine
 // ends too, and a shared epoll instance starts another when bytes arrive. A Tunnel copies both
 // directions that way.
@@ -19,8 +17,4 @@
 // # After a restart
 //
 // Connections end with their process, unless their Tunnel has moved.
-//
-// # Try it
-//
-//	go test ./internal/proxy/stream
 package stream

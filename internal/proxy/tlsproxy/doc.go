@@ -1,8 +1,6 @@
 // Package tlsproxy allows TCP connections by the server name in their ClientHello. It decrypts
 // nothing: it lets crypto/tls parse the first bytes, and then passes those same bytes on.
 //
-// # What
-//
 // Server.Serve reads at most 64 KiB, judges the hello, and either sends a TLS alert or connects
 // to the server and relays both directions.
 //
@@ -17,8 +15,4 @@
 //   - The kernel updates the rules of a flow at its next packet, so they are checked before each
 //     piece of data is passed on.
 //   - A connection whose name has matched outlives its DNS answer, and has no time limit.
-//
-// # Try it
-//
-//	go test ./internal/proxy/tlsproxy
 package tlsproxy

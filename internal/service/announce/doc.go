@@ -2,8 +2,6 @@
 // does so by routes in a kernel table: daemons can read these, and they outlive the agent, as the
 // frontends do.
 //
-// # What
-//
 // An Announcer joins the plans of all Services that share an address, and keeps a route for the
 // address if one of them wants it and none has a veto. A change costs only its own addresses.
 // A Speaker tells weir-speaker the served addresses by a file, and reads its status.
@@ -22,8 +20,4 @@
 //
 // The routes stay as they are until the first plans arrive, however long that takes. Then those
 // without a Service go, and those in the table of a former setting. Nothing is stored.
-//
-// # Try it
-//
-//	WEIR_KERNEL_TESTS=1 go test ./internal/service/announce
 package announce

@@ -1,8 +1,6 @@
 // Package ingresspods parses the setting ingress-pods. Weir has no gateway of its own, so the entity
 // ingress stands for the pods of the one that the administrator names.
 //
-// # What
-//
 // An Entry is a namespace and some labels.
 //
 // # Neighbours
@@ -13,8 +11,4 @@
 // # Rules
 //
 // The namespace is required, so a tenant gains nothing by copying a label.
-//
-// # Try it
-//
-//	go test ./internal/service/ingresspods
 package ingresspods

@@ -1,7 +1,5 @@
 // Package kubeservice has the load balancer's own requests to a Kubernetes API server.
 //
-// # What
-//
 // PollCIDRs reads the ServiceCIDRs. A Recorder shows refusals and notices as Events of their Services.
 //
 // # Neighbours

@@ -1,8 +1,6 @@
 // Package lbconfig reads Cilium's kinds for load balancer addresses. Its types have only the supported
 // fields and are decoded strictly, so no field is dropped silently.
 //
-// # What
-//
 // Kind.Parse checks a spec, and Kind.Resolve falls back to the last good one. A Cluster holds these
 // objects with the Services and Nodes.
 //
@@ -14,8 +12,4 @@
 // # Rules
 //
 // A spec counts as a whole or not at all.
-//
-// # Try it
-//
-//	go test ./internal/service/lbconfig
 package lbconfig

@@ -1,8 +1,6 @@
 // Package lbipam assigns load balancer addresses. It is a pure function whose only record is the
 // status of the Services, so a restart or a move from Cilium changes no address.
 //
-// # What
-//
 // Assign keeps the addresses in the statuses, then grants requests, and then serves the other
 // Services, the oldest first. An address outside the pools stays, unless the Service was relabelled
 // (labels.go) or has that of a node; even then it stays until a pool has a successor.
@@ -14,8 +12,4 @@
 // # Rules
 //
 // Any subset of the assignments may be written without causing a duplicate.
-//
-// # Try it
-//
-//	go test ./internal/service/lbipam
 package lbipam

@@ -1,8 +1,6 @@
 // Package lboperator is the operator's part of load balancer addresses. It computes all assignments
 // anew in each round, so it has no state that a restart could lose.
 //
-// # What
-//
 // A Controller writes the statuses and Events of Services, the condition Valid and the last good specs.
 //
 // # Neighbours

@@ -1,8 +1,6 @@
 // Package lbwatch joins the watches of an API server to a lbconfig.Cluster. Operator and speaker share
 // it, so they see the same objects in force.
 //
-// # What
-//
 // A Watcher follows Services, Nodes, EndpointSlices and Cilium's five kinds, these in v2 or else in
 // v2alpha1.
 //
@@ -17,8 +15,4 @@
 // # After a restart
 //
 // The last good specs come from the annotations of the objects.
-//
-// # Try it
-//
-//	go test ./internal/service/lbwatch
 package lbwatch

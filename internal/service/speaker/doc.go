@@ -1,8 +1,6 @@
 // Package speaker announces load balancer addresses. It reads the API server itself and stores its
 // plan, so announcements and failover need neither the agent nor the server.
 //
-// # What
-//
 // One loop makes a plan from the objects, and applies it to ARP and NDP (layer2.go) and to BGP
 // (routers.go). Before each pass it learns how its own node stands (contact.go, peers.go), and which
 // addresses other nodes announce.

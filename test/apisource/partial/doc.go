@@ -1,7 +1,5 @@
 // Package partial tests policies that a real agent can read only in part, or not at all.
 //
-// # What
-//
 // One node reads a real API server whose CRD admits every policy.
 //
 // # Neighbours
@@ -11,8 +9,4 @@
 // # Rules
 //
 // Each denied connection has an allowed one beside it.
-//
-// # Try it
-//
-//	make build && WEIR_KERNEL_TESTS=1 go test -v ./test/apisource/partial
 package partial

@@ -1,7 +1,5 @@
 // Package inside has the test that runs in a small guest: examples/shop on two nodes with real network cards.
 //
-// # What
-//
 // The nodes n1 and n2 are those of a lab. Cables through QEMU and the host replace their veth
 // links: cable N joins the cards nodeN and switchN. n1 gets each kind of uplink in turn.
 //

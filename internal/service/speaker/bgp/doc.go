@@ -1,8 +1,6 @@
 // Package bgp announces prefixes with gobgp. Each router has a server of its own, so no filter must
 // keep their prefixes apart, and a dead router delays no other.
 //
-// # What
-//
 // A Session connects to one router. DefaultGateway finds one.
 //
 // # Neighbours

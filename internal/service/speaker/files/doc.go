@@ -1,7 +1,5 @@
 // Package files connects agent and speaker by files, because either must work while the other is down.
 //
-// # What
-//
 // The agent writes Served. The speaker writes Status and its plan, and reads both at its own next start.
 //
 // # Neighbours
@@ -15,8 +13,4 @@
 // # After a restart
 //
 // The files count until the next boot, as the kernel's maps do.
-//
-// # Try it
-//
-//	go test ./internal/service/speaker/files
 package files

@@ -1,8 +1,6 @@
 // Package gossip tells which speakers live. It uses memberlist, because Leases would fail with the API
 // server.
 //
-// # What
-//
 // A Group joins the expected nodes, and carries a plan.Member for each. It also carries the
 // datagrams of the roll call.
 //

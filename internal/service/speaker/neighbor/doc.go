@@ -1,8 +1,6 @@
 // Package neighbor answers ARP and NDP on packet sockets. The addresses are on no device, so the
 // node's own servers are not exposed at them, and nothing stays behind a killed process.
 //
-// # What
-//
 // Devices lists the candidates, and a Responder serves one family on one of them. A Channel carries the
 // roll call.
 //
@@ -18,8 +16,4 @@
 // # After a restart
 //
 // Nothing is kept, so all addresses are announced again.
-//
-// # Try it
-//
-//	go test ./internal/service/speaker/neighbor
 package neighbor

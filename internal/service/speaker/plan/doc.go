@@ -1,8 +1,6 @@
 // Package plan decides what a speaker announces. All speakers compute the owner of an address from the
 // same objects and members, so they need no election.
 //
-// # What
-//
 // Make turns the objects into a Plan, and Plan.Owner chooses the node that answers ARP and NDP.
 // That suffices while all nodes are healthy. Situation.Decide says when one that is cut off or outdated
 // gives way, with L2 and with BGP. Gateway chooses the node through which egress traffic leaves.
@@ -14,8 +12,4 @@
 // # Rules
 //
 // A node's own address is never announced.
-//
-// # Try it
-//
-//	go test ./internal/service/speaker/plan
 package plan

@@ -5,8 +5,6 @@
 // An ARP probe would not do. It needs a broadcast for each address, and finds no node that announces by BGP.
 // Nor does its answer say whether the sender is current, or only a switch that answers from its cache.
 //
-// # What
-//
 // A Call asks while its node stands worse than the best, or holds an address back. Only the speakers that
 // stand better answer, so an outage of the API server for all causes no answers. Their equals answer too
 // while the asker holds something back, or has no company. A healthy cluster sends nothing.
@@ -19,8 +17,4 @@
 //
 // Messages are encrypted and authenticated by the shared key. An answer counts only if it is whole, and
 // repeats the number of a recent question. Speakers up to 0.4.0 neither ask nor answer.
-//
-// # Try it
-//
-//	go test ./internal/service/speaker/rollcall
 package rollcall
