@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/store/storetest"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
@@ -60,7 +61,7 @@ func (c cluster) agents(env *testutils.Env) {
 	stop := c.streams(friend, foe, server)
 
 	var snapshot string
-	if long() { // the agents write their WeirNodes again, but later
+	if testmode.Long() { // the agents write their WeirNodes again, but later
 		c.must("DELETE", own+"weirnodes", "")
 		c.must("DELETE", own+"weirclaims", "")
 		c.Stop()
@@ -72,7 +73,7 @@ func (c cluster) agents(env *testutils.Env) {
 		c.restart(b, "--identity-store=crd")
 	}
 	numbers := c.awaitNumbers(all)
-	if long() {
+	if testmode.Long() {
 		c.Stop()
 		time.Sleep(time.Minute)
 		c.Restore(snapshot)
@@ -82,7 +83,7 @@ func (c cluster) agents(env *testutils.Env) {
 		time.Sleep(time.Minute) // longer than lost entries stay in force
 	}
 	c.awaitOpen(n2, c.start(n2, "unreported", "friend"), server) // only its slice has its addresses
-	if long() {
+	if testmode.Long() {
 		for _, b := range []*box.Box{n3, n1, n2} {
 			c.restart(b, "--identity-store=local")
 		}

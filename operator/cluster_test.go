@@ -22,6 +22,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/store/storetest"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -38,11 +39,9 @@ const (
 	policies = "/apis/cilium.io/v2/namespaces/default/ciliumnetworkpolicies"
 )
 
-func long() bool { return os.Getenv("WEIR_SOAK") != "" }
-
 // size chooses between the short and the long form.
 func size[T any](short, full T) T {
-	if long() {
+	if testmode.Long() {
 		return full
 	}
 	return short

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/operator/gc"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s"
@@ -49,7 +50,7 @@ func TestOwnKindsOnARealAPIServer(t *testing.T) {
 	c.step("T15 T16 only unused objects are collected", cluster.collection)
 	c.step("two operators without an election, under churn", cluster.churn)
 	c.step("the leader removes taints", cluster.taints)
-	if long() {
+	if testmode.Long() {
 		c.step("T3 a leader that lost its Lease gives way", cluster.takeOver)
 	}
 	c.step("three agents under traffic", func(c cluster) { c.agents(env) })
@@ -359,7 +360,7 @@ func (c cluster) churn() {
 	}
 	c.await(own+"weirnodes/churn1", `"NotFound"`)
 	c.Logf("%d nodes joined in %s; the kills of one operator: %v", joined, time.Since(begun).Round(time.Second), kills.counts())
-	if long() {
+	if testmode.Long() {
 		c.retry("the spared operator has collected all", func(context.Context) error {
 			if claims, nodes := len(list(c, c.admin.Claims)), len(list(c, c.admin.Nodes)); claims != 2*nodes+len(list(c, c.admin.Identities)) {
 				return fmt.Errorf("%d claims are left", claims)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -53,11 +54,9 @@ func addrs(texts ...string) (out []netip.Addr) {
 	return out
 }
 
-func long() bool { return os.Getenv("WEIR_SOAK") != "" }
-
 // size chooses between the short and the long form.
 func size[T any](short, full T) T {
-	if long() {
+	if testmode.Long() {
 		return full
 	}
 	return short
@@ -82,7 +81,7 @@ func startCluster(t *testing.T, env *testutils.Env) *cluster {
 	folder := map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"} // a lab starts from one
 	all := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Hosts: outside, Files: folder}, specs)
 	c.n1, c.n2, c.host = all.Boxes[0], all.Boxes[1], all.Record.Hosts[2].Netns
-	if long() {
+	if testmode.Long() {
 		c.useFormerVersion(c.n2)
 	}
 	c.n1.Record.AgentArgs = append(c.n1.Record.AgentArgs, "--health-addr="+healthAddr)

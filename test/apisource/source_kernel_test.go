@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -121,7 +122,7 @@ func (c *cluster) slowServer() {
 	defer c.delay.Store(0)
 	c.crash(c.n1)
 	c.awaitCurrent()
-	if long() {
+	if testmode.Long() {
 		c.awaitStatus("kubernetes-slow: ")
 	}
 	// The ADD comes before the Pod object.

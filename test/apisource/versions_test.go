@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -29,7 +30,7 @@ func (c *cluster) useFormerVersion(b *box.Box) {
 // versionsDiffer lets this version's operator upgrade the CRD below both agents, checks a policy in both directions, and
 // upgrades n2.
 func (c *cluster) versionsDiffer() {
-	if long() {
+	if testmode.Long() {
 		const crd = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/ciliumnetworkpolicies.cilium.io"
 		c.patch(crd, "metadata: {labels: {weir.net/schema: '0'}}")
 		operator := apiserver.Run(c.t, exec.Command("nsenter", fmt.Sprint("--net=", c.n1.Node()), box.Binary(c.t, "weir-operator"),

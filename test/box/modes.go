@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -18,7 +19,7 @@ func WithStoresAndTunnel(t *testing.T, test func(*testing.T)) {
 	stores := []string{"etcd"}
 	if chosen := os.Getenv("WEIR_TEST_STORE"); chosen != "" {
 		stores[0] = chosen
-	} else if os.Getenv("WEIR_SOAK") != "" {
+	} else if testmode.Long() {
 		stores = append(stores, "kube")
 	}
 	for _, store := range stores {

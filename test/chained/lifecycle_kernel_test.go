@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"slices"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -35,7 +35,7 @@ func sendDenied(c *net.UDPConn, to []netip.Addr) {
 // returns. Allowed requests go on all the time, and the agent is killed in some of the ADDs.
 func TestNewPodsAndKillsLoseAndOpenNothing(t *testing.T) {
 	pods, kills := 6, 2
-	if os.Getenv("WEIR_SOAK") == "1" {
+	if testmode.Long() {
 		pods, kills = 200, 20
 	}
 	n := startNode(t, bridge, "--chained-mode=enforce")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/offline/casefile"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -30,7 +31,7 @@ func TestSampledCasesAcrossNodes(t *testing.T) {
 	for _, c := range set.Sample(want, cases.SuiteCyclonus, cases.SuiteGenNP) {
 		byWorld[c.World] = append(byWorld[c.World], c)
 	}
-	if !long() {
+	if !testmode.Long() {
 		byWorld, want = map[string][]casefile.Case{"big4": byWorld["big4"][:3]}, 3
 	}
 	played, cells := 0, 0

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -46,7 +47,7 @@ func TestStatusReportsLastingDropsButNoNoise(t *testing.T) {
 		require.Regexp(t, want, warnings(t, p.n1))
 	}
 	require.NotContains(t, warnings(t, p.n2), "keeps dropping")
-	if long() {
+	if testmode.Long() {
 		time.Sleep(time.Minute)
 		p.n1.Eventually("the warnings end", func() bool { return !strings.Contains(warnings(t, p.n1), "keeps dropping") })
 	}

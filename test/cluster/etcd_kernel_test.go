@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -66,7 +67,7 @@ func TestEtcdUnderTraffic(t *testing.T) {
 	etcd := apiserver.Program("etcd")
 	env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool(etcd))...)
 	outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Etcd: etcd}, "native")
-	if long() {
+	if testmode.Long() {
 		outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Etcd: etcd}, "vxlan")
 	}
 }
@@ -74,7 +75,7 @@ func TestEtcdUnderTraffic(t *testing.T) {
 func TestTheAPIServerUnderTraffic(t *testing.T) {
 	env := testutils.Kernel(t, append(apiserver.Needs(), tools...)...)
 	outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Kube: true}, "vxlan")
-	if long() {
+	if testmode.Long() {
 		outageUnderTraffic(t, box.Options{BPFRoot: env.BPFRoot, Kube: true}, "native")
 	}
 }
@@ -118,7 +119,7 @@ func startStreams(t *testing.T, o box.Options, routing string, more ...lab.Pod) 
 
 // stay lets a state last in the long form.
 func stay(d time.Duration) {
-	if long() {
+	if testmode.Long() {
 		time.Sleep(d)
 	}
 }

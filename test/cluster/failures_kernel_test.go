@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/test/box"
 )
@@ -34,7 +35,7 @@ func (s *site) failInAllWays() {
 	step("a node is cut from its peers", s.nodeIsCutFromItsPeers)
 	step("a snapshot is restored", s.snapshotIsRestored)
 	step("T7 the data folder is deleted", s.dataIsDeleted)
-	if long() {
+	if testmode.Long() {
 		step("an agent is killed at each write", s.agentIsKilledAtEachWrite)
 	}
 	if !s.kube {
@@ -102,7 +103,7 @@ func (s *site) nodeIsCutFromTheStore() {
 	s.reaches(s.near, here)
 	stay(20 * time.Minute)
 	if !s.kube {
-		if !long() {
+		if !testmode.Long() {
 			s.revokeLease("n3")
 		}
 		awaitIdentity(s.t, s.n1, identity.ReservedUnknownPod, s.server.Addresses...)

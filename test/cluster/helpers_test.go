@@ -28,8 +28,6 @@ var (
 // patience bounds the wait for something that must happen.
 const patience = 10 * time.Second
 
-func long() bool { return os.Getenv("WEIR_SOAK") != "" }
-
 // pair is two nodes with a pod on each, t/a and t/b, and an outside host. All lists of
 // addresses have IPv4 first, then IPv6.
 type pair struct {

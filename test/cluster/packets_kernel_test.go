@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -142,7 +143,7 @@ func TestMasqueradeOnlyToTheOutside(t *testing.T) {
 func TestMasqueradeLosesNoMoreLookupsThanABareRule(t *testing.T) {
 	p := startPair(t, testutils.Kernel(t, tools...), "--masquerade=nftables")
 	pods, objects := 4, ""
-	if long() {
+	if testmode.Long() {
 		pods = 50
 	}
 	for i := range pods {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -96,7 +97,7 @@ func TestTheLabProbesServices(t *testing.T) {
 	env := testutils.Kernel(t, tools...)
 	const tunnel = " --nodes 3 --routing vxlan --agent-flag=--tunnel-underlay="
 	labs := []string{"services", "services --nodes 3", "services" + tunnel + "ipv6", "shop" + tunnel + "ipv4"}
-	if long() {
+	if testmode.Long() {
 		labs = append(labs, "services"+tunnel+"ipv4", "shop"+tunnel+"ipv6")
 	}
 	for _, line := range labs {

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
@@ -172,7 +173,7 @@ func (s *site) cutFromStore() (heal func()) {
 	for ns, rule := range rules {
 		box.Sh(s.t, ns, "nft 'table inet cut { chain c { type filter hook input priority 0; %s; }; }'", rule)
 	}
-	if !long() {
+	if !testmode.Long() {
 		box.Sh(s.t, s.n3.Node(), "ss -Kt 'dport = 2379 or dport = 6443'")
 	}
 	awaitWarning(s.t, s.n3, "has not answered")
@@ -220,7 +221,7 @@ func (s *site) difference() error {
 	for _, a := range s.deleted {
 		known := func(n *box.Box) bool { return store.Shareable(s.inKernel(n, a)) }
 		// The short form is over before the entries go that an agent keeps after its start.
-		if strings.Contains(stored, strconv.Quote(a.String())) || long() && slices.ContainsFunc(s.Boxes, known) {
+		if strings.Contains(stored, strconv.Quote(a.String())) || testmode.Long() && slices.ContainsFunc(s.Boxes, known) {
 			return fmt.Errorf("the deleted pod at %s is still known", a)
 		}
 	}
@@ -243,7 +244,7 @@ func (s *site) converge(after string) {
 func (s *site) load(pods ...*lab.AttachedPod) (stop func()) {
 	var checks []func()
 	t, gap := s.t, 20*time.Millisecond // faster streams would starve the agents on a loaded machine
-	if long() {
+	if testmode.Long() {
 		gap = time.Millisecond
 	}
 	for _, from := range append(pods, s.foe) {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/labels"
@@ -85,7 +86,7 @@ func TestTheShopWithEachStore(t *testing.T) {
 		check()
 		require.Regexp(t, "^ok", weir(t, "--socket", l.Nodes()[0].Socket(), "status"))
 		require.Contains(t, run("start", name), "it runs already")
-		if long() { // the tests under traffic do the same without the command
+		if testmode.Long() { // the tests under traffic do the same without the command
 			require.Empty(t, run("stop", name, "--wipe")+run("start", name))
 			check()
 		}
@@ -111,7 +112,7 @@ func TestTheStoreChangesUnderTraffic(t *testing.T) {
 	t.Logf("repeat it with -order=%d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	changeStores(t, env, random, "vxlan")
-	if long() {
+	if testmode.Long() {
 		changeStores(t, env, random, "native")
 	}
 }
@@ -163,7 +164,7 @@ func changeStore(t *testing.T, n *box.Box, store string) {
 	require.NoError(t, n.KillAgent())
 	before := finished()
 	restart(t, n, "--identity-store="+store)
-	if store == "crd" || store == "etcd" && long() {
+	if store == "crd" || store == "etcd" && testmode.Long() {
 		n.Eventually(n.Record.NodeName+" has the numbers of "+store, func() bool { return finished() > before })
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
@@ -68,7 +69,7 @@ func TestTunnel(t *testing.T) {
 				step("segments skip the device", p.segmentsSkipTheDevice)
 				step("the outer IDs differ", p.outerIDsDiffer)
 			}
-			if outer == 0 || long() {
+			if outer == 0 || testmode.Long() {
 				step("restarts lose nothing", p.restartsLoseNothing)
 				step("damage is repaired", p.damageIsRepaired)
 				step("the map gets its pin back", p.pinIsRecovered)
@@ -365,7 +366,7 @@ func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
 // In the second round the nodes complete the checksums and cut the segments; in the third, the pods do.
 func (p tunnelPair) checksumsAreRight(t *testing.T) {
 	size := int64(8 << 20)
-	if long() {
+	if testmode.Long() {
 		size = 750 << 20 // 3 GB in a round
 	}
 	nodes, pods := []lab.Netns{p.n1.Node(), p.n2.Node()}, []lab.Netns{p.a.Netns, p.b.Netns}

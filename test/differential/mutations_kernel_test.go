@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -35,7 +36,7 @@ func TestMutations(t *testing.T) {
 	}
 	for i, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			if i > 0 && os.Getenv("WEIR_SOAK") == "" {
+			if i > 0 && !testmode.Long() {
 				mutate(t, root, m) // only the soak compiles the others, but they must still apply
 				return
 			}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -75,7 +75,7 @@ func TestG09RestartsTouchNothingOf100UnchangedEndpoints(t *testing.T) {
 	require.Equal(t, ids, n.ids())
 
 	restarts := 6
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		restarts = 50
 	}
 	stop := n.startTraffic(5)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/test/box"
@@ -29,7 +30,7 @@ const poolSize = 100
 func TestFailover(t *testing.T) {
 	env := testutils.Kernel(t, append(needs(), apiserver.Needs("bird")...)...)
 	modes := []options{{mode: native}}
-	if long() {
+	if testmode.Long() {
 		modes = append(modes, options{mode: tunnel}, options{mode: encrypted})
 	}
 
@@ -48,7 +49,7 @@ func TestFailover(t *testing.T) {
 			}
 
 			step("each gateway dies and returns while the API server is down", s.cutGateways)
-			if !long() || o.mode != native {
+			if !testmode.Long() || o.mode != native {
 				return
 			}
 			step("a gateway loses its label", s.maintainGateway)
@@ -70,7 +71,7 @@ func (s *speakerSite) cutGateways(t *testing.T) {
 	s.api.Stop()
 	s.cutGateway(t, s.n2, s.n3)
 	s.cutGateway(t, s.n3, s.n2)
-	if long() { // for the later steps
+	if testmode.Long() { // for the later steps
 		s.api.Resume()
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -213,7 +214,7 @@ func objectsOf(t *testing.T, n *box.Box) string {
 // damageIsRepaired waits for each whole repair, because a missing rule beside a missing table lets packets out.
 func (s *story) damageIsRepaired(t *testing.T) {
 	scripts := damage[:3]
-	if long() {
+	if testmode.Long() {
 		scripts = damage
 	}
 

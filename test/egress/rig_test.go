@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -23,6 +22,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -55,11 +55,9 @@ const (
 	encrypted mode = "encrypted"
 )
 
-func long() bool { return os.Getenv("WEIR_SOAK") != "" }
-
 func needs() []testutils.Need {
 	all := []testutils.Need{testutils.Tool("nft"), testutils.Tool("ip"), testutils.Tool("ss")}
-	if long() {
+	if testmode.Long() {
 		all = append(all, testutils.Tool("wireguard-go"))
 		all = append(all, apiserver.Needs()...)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -68,7 +69,7 @@ func (s *story) awaitUsual(t *testing.T) {
 // play runs steps. The bank must see only the bankSource, unless a step has taken the others away.
 func (s *story) play(t *testing.T, steps ...step) {
 	for _, one := range steps {
-		if one.long && !long() {
+		if one.long && !testmode.Long() {
 			continue
 		}
 		passed := t.Run(one.name, func(t *testing.T) {
@@ -102,7 +103,7 @@ func (s *story) closeConnections(t *testing.T) {
 func TestTheOutsideNeverSeesAWrongAddress(t *testing.T) {
 	env := testutils.Kernel(t, needs()...)
 	for _, m := range []mode{native, tunnel, encrypted} {
-		if m != native && !long() {
+		if m != native && !testmode.Long() {
 			continue
 		}
 		t.Run(string(m), func(t *testing.T) {
@@ -178,7 +179,7 @@ func (s *story) largeMessagesPass(t *testing.T) {
 // burst starts pods at once, a tenth of them on the gateway. Each sends from before it has a network.
 func (s *story) burst(t *testing.T) {
 	count := 10
-	if long() {
+	if testmode.Long() {
 		count = 200
 	}
 	nodeOf := func(i int) *box.Box {

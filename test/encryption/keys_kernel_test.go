@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -29,7 +30,7 @@ func TestFaultsOfKeys(t *testing.T) {
 	step("T5 a node that has lost its key gets a new one", s.secretly(s.lostKeys))
 	step("a node that was away during rotations comes back", s.secretly(s.awayDuringRotations))
 	step("a closed port holds a rotation up, and cuts nobody off", s.secretly(s.lossless(s.blockedPort)))
-	if long() {
+	if testmode.Long() {
 		step("a path that dies after its handshake is named", s.secretly(s.deadPath))
 	}
 	step("a node without its Node object is not called encrypted", func(t *testing.T) {
@@ -52,7 +53,7 @@ func TestKeysTravelByTheAPIServer(t *testing.T) {
 		s.secretly(s.lossless(s.rotations(1)))(t)
 		assert.Equal(t, "the API server", encryptionOf(t, s.n1).Store)
 	})
-	if long() {
+	if testmode.Long() {
 		step("T4 an outage loses nothing", s.secretly(s.lossless(s.storeOutage(s.StopAPI, s.StartAPI))))
 	}
 	step("after a boot the pods' prefixes are closed before the server answers", func(t *testing.T) {

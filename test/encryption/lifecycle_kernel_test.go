@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -28,7 +29,7 @@ import (
 // The cluster begins without encryption, which is the control run, and ends so.
 func TestFromSwitchingOnToSwitchingOff(t *testing.T) {
 	rotations := 2 // uses both devices
-	if long() {
+	if testmode.Long() {
 		rotations = 10
 	}
 
@@ -36,7 +37,7 @@ func TestFromSwitchingOnToSwitchingOff(t *testing.T) {
 		t.Run(underlay, func(t *testing.T) {
 			env := testutils.Kernel(t, append(apiserver.Needs(), tools...)...)
 			s := startSite(t, box.Options{BPFRoot: env.BPFRoot, Etcd: apiserver.Program("etcd")}, outer)
-			step, all := steps(t), outer == 0 || long()
+			step, all := steps(t), outer == 0 || testmode.Long()
 			step("without encryption the capture finds each way", s.controlRun)
 			step("switching on loses nothing", s.lossless(s.switchOn))
 			step("T2 T3 no way is in plaintext", s.secretly(s.allWaysWork))

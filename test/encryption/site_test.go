@@ -58,8 +58,6 @@ spec:
   egress: [{toEntities: [all], toPorts: [{ports: [{port: "7000", protocol: ANY}, {port: "30002", protocol: ANY}]}]}]
 `
 
-func long() bool { return os.Getenv("WEIR_SOAK") != "" }
-
 func addresses(texts ...string) (out []netip.Addr) {
 	for _, text := range texts {
 		out = append(out, netip.MustParseAddr(text))

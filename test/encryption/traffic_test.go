@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/test/box"
 )
@@ -266,7 +267,7 @@ func dialBoth(t *testing.T, from, server lab.Netns, to netip.Addr) (tcp, udp net
 }
 
 func gap() time.Duration {
-	if long() {
+	if testmode.Long() {
 		return time.Millisecond
 	}
 	return 10 * time.Millisecond

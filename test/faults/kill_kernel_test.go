@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -28,8 +29,6 @@ var (
 	roundsFlag = flag.Int("rounds", 0, "TestKill: rounds at each point, in place of the usual number")
 	pointsFlag = flag.String("points", "", "TestKill and TestPlanted: a regular expression that chooses the points")
 )
-
-func soak() bool { return os.Getenv("WEIR_SOAK") != "" }
 
 func TestReleaseBinariesHaveNoFaultPoints(t *testing.T) {
 	hasPoints := func(path string) bool {
@@ -128,7 +127,7 @@ func lastRound(point string) int {
 	switch {
 	case *roundsFlag > 0:
 		return max(*seedFlag, 1) + *roundsFlag - 1
-	case !soak():
+	case !testmode.Long():
 		return max(*seedFlag, 1)
 	case often(point):
 		return 200
@@ -186,7 +185,7 @@ func (s stage) play(t *testing.T, root string, points []string) {
 			if !assert.NotEmpty(t, reaching, "no scene of the stage %q reaches the point %q", s.name, point) {
 				continue
 			}
-			if !soak() && *pointsFlag == "" && !short(point) {
+			if !testmode.Long() && *pointsFlag == "" && !short(point) {
 				continue
 			}
 			random := rand.New(rand.NewPCG(uint64(round), uint64(len(point))))

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -162,7 +163,7 @@ func seeds() []int {
 	switch {
 	case *seedFlag != 0:
 		return []int{*seedFlag}
-	case soak():
+	case testmode.Long():
 		return []int{1, 2, 3}
 	}
 	return []int{1}
@@ -180,7 +181,7 @@ func TestModelEqualsTablesAndKernel(t *testing.T) {
 	operations := 50
 	if *operationsFlag > 0 {
 		operations = *operationsFlag
-	} else if soak() {
+	} else if testmode.Long() {
 		operations = 5000
 	}
 	for _, seed := range seeds() {
@@ -266,7 +267,7 @@ func TestPlantedFaultsAreFoundByTheModel(t *testing.T) {
 	env := testutils.Kernel(t)
 	for _, seed := range seeds() {
 		for i, p := range planted {
-			if chosen := regexp.MustCompile(*pointsFlag).MatchString(p.step); !chosen || !soak() && *pointsFlag == "" && i != len(planted)-3 {
+			if chosen := regexp.MustCompile(*pointsFlag).MatchString(p.step); !chosen || !testmode.Long() && *pointsFlag == "" && i != len(planted)-3 {
 				continue
 			}
 			var o outcome
@@ -281,7 +282,7 @@ func TestPlantedFaultsAreFoundByTheModel(t *testing.T) {
 			require.NotZero(t, o.skipped, "%v", o.err)
 			require.Regexp(t, p.found, o.err.Error(), "%s\n%s", p.step, o.evidence)
 			t.Logf("-seed %d: without %q, operation %d fails: %v", seed, p.step, operations, o.err)
-			if soak() && i == 0 {
+			if testmode.Long() && i == 0 {
 				script = shrunk(t, env.BPFRoot, script, o)
 				require.Regexp(t, p.found, play(t, env.BPFRoot, shortPatience, script).err)
 				t.Logf("its %d lines shrink to %q, which fails again", o.lines, script)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -44,7 +45,7 @@ func TestFlowsOfALab(t *testing.T) {
 		t.Run("step 6 metrics, dashboards and rules", s.metrics) &&
 		t.Run("pushed out", s.other.pushedOut) &&
 		t.Run("sent is got plus lost", s.overload) &&
-		(os.Getenv("WEIR_SOAK") == "" || t.Run("churn", s.churn))
+		(!testmode.Long() || t.Run("churn", s.churn))
 }
 
 func dial(t *testing.T, from *lab.AttachedPod, network string, to netip.Addr, port uint16) (c net.Conn) {
@@ -262,7 +263,7 @@ func (s *site) ends(t *testing.T, open net.Conn, began time.Time) {
 	require.NoError(t, closed.(*net.TCPConn).CloseWrite())
 	_, err := io.ReadAll(closed)
 	require.NoError(t, err)
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		s.newest(t, "--type end"+of(closed)) // by the regular sweep
 	}
 	resume := s.pauseMonitor(t)

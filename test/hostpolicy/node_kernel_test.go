@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/netfilter"
 	"github.com/weirnet/weir/pkg/hostpolicy"
@@ -201,7 +202,7 @@ func (s *single) restartsLoseAndOpenNothing() {
 	s.Remove("node.yaml")
 	s.Settle()
 	restarts := 1
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		restarts = 50
 	}
 	for range restarts {

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
@@ -70,7 +70,7 @@ func TestT20AfterARebootTheMapIsThatOfTheNodesLabels(t *testing.T) {
 		})
 	}
 	boots := 3
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		boots = 50
 	}
 	for boot := range boots {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -215,7 +216,7 @@ func sh(t testing.TB, ns lab.Netns, format string, args ...any) string {
 
 // rounds chooses between the usual count and that of WEIR_SOAK.
 func rounds(usual, soak int) int {
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		return soak
 	}
 	return usual

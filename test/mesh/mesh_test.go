@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
 	"github.com/weirnet/weir/internal/mesh/peers"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -81,7 +82,7 @@ const policiesPage = "../../docs/mesh-policies.md"
 
 func TestTwoClusters(t *testing.T) {
 	modes, o := []mode{tunnel}, options{}
-	if long() {
+	if testmode.Long() {
 		modes = []mode{native, tunnel, encrypted}
 		o = options{nodes: 2, agentFlags: []string{"--host-policy=enforce", "--host-policy-grace=0", "--encryption-grace=10s"}}
 	}
@@ -96,7 +97,7 @@ func TestTwoClusters(t *testing.T) {
 				{"an agent that restarts in a partition cuts nothing", s.watched(s.restartInPartition)},
 				{"a global Service fails over, and an exported one is imported", s.servicesFailOver},
 			}
-			if long() {
+			if testmode.Long() {
 				steps = append(steps, s.slowSteps()...)
 			}
 			steps = append(steps, step{"after a leave nothing remains", s.nothingRemains})
@@ -214,7 +215,7 @@ func (s *shop) unimportedPod(t *testing.T) {
 		return nil
 	})
 	assert.NotContains(t, s.api.callers(), fresh.id)
-	if long() {
+	if testmode.Long() {
 		stream(t, s.web, s.api)
 		s.west.awaitWarning("the last contact with the peer east has not advanced")
 	}
@@ -235,7 +236,7 @@ func (s *shop) restartInPartition(t *testing.T) {
 
 	s.west.restartAgent(0)
 	s.awaitUsualVerdicts(t)
-	if !long() {
+	if !testmode.Long() {
 		return
 	}
 

@@ -24,6 +24,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -40,11 +41,9 @@ const (
 	encrypted mode = "encrypted"
 )
 
-func long() bool { return os.Getenv("WEIR_SOAK") != "" }
-
 func needs() []testutils.Need {
 	all := append(apiserver.Needs(), testutils.Tool("nft"), testutils.Tool("ip"))
-	if long() {
+	if testmode.Long() {
 		all = append(all, testutils.Tool("wireguard-go"))
 	}
 	return all

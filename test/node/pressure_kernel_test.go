@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -144,7 +145,7 @@ func TestB50PodsWithUniqueLabelsLeaveNothing(t *testing.T) {
 	require.NoError(t, err)
 	require.Less(t, checkpoint.Size(), int64(1<<20))
 	t.Logf("%d pods: all counts are back: %v; the checkpoint has %d bytes", j.made, before, checkpoint.Size())
-	if !long() {
+	if !testmode.Long() {
 		return
 	}
 	for name, values := range samples {

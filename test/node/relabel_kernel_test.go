@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -78,7 +79,7 @@ func TestAFilteredLabelComesAndGoesWithoutAWrongPacket(t *testing.T) {
 		pods += runningPod(pod(name, ""), "elsewhere", hosts[i].Addresses)
 	}
 	o := box.Options{BPFRoot: env.BPFRoot, Hosts: hosts, Files: map[string]string{"pods.yaml": pods, "p.yaml": policies("pod")}}
-	if long() {
+	if testmode.Long() {
 		o.Binaries = box.FormerBinaries(t, box.LastLayout2) // whose filter lets the label count
 	}
 	b := box.Start(t, o)

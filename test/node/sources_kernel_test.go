@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -174,7 +175,7 @@ func TestN01ASourceThatCannotBeReadOpensNothing(t *testing.T) {
 	b.InForce(1)
 	for i, way := range wrongWays {
 		for j, how := range []string{"while running", "kill -9", "SIGTERM"} {
-			if j > 0 && j-1 != i%2 && os.Getenv("WEIR_SOAK") == "" {
+			if j > 0 && j-1 != i%2 && !testmode.Long() {
 				continue // of the two ends of an agent one each
 			}
 			when := way.name + ", " + how
@@ -234,7 +235,7 @@ func TestN01AfterARebootTheLastGoodVersionsHold(t *testing.T) {
 	}
 	b.InForce(2)
 	for i, way := range wrongWays {
-		if i%3 != 0 && os.Getenv("WEIR_SOAK") == "" {
+		if i%3 != 0 && !testmode.Long() {
 			continue
 		}
 		reboot(t, b, []*lab.AttachedPod{web, client, stranger}, func() error { return way.do(b.Source) })

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/testutils"
 )
@@ -24,7 +25,7 @@ func TestN25DamagedStateIsSetAsideToldAndMadeAnew(t *testing.T) {
 	for i, file := range w.stateFiles() {
 		for j, how := range damages {
 			record := strings.HasSuffix(file, "endpoint.json")
-			if os.Getenv("WEIR_SOAK") == "" && !record && (i+j)%4 != 0 || record && os.Getenv("WEIR_SOAK") == "" && j%2 == 1 {
+			if !testmode.Long() && !record && (i+j)%4 != 0 || record && !testmode.Long() && j%2 == 1 {
 				continue
 			}
 			what := strings.TrimPrefix(file, w.Dir()) + " " + how
@@ -121,7 +122,7 @@ func TestN02NoPairOfLossesGivesAnADDWhatALivingLinkHas(t *testing.T) {
 	}
 	ways := []string{"removed", "garbage"}
 	rounds := 8
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		rounds = 200
 		all := things()
 		for i := range all {

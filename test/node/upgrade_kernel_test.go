@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -19,7 +20,7 @@ import (
 func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 	env := testutils.Kernel(t)
 	releases := box.Releases(t)
-	if !long() { // only this test opens the files of the first release
+	if !testmode.Long() { // only this test opens the files of the first release
 		releases = []string{releases[0], releases[len(releases)-1]}
 	}
 	for _, release := range releases {

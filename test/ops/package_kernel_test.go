@@ -3,7 +3,6 @@ package ops
 import (
 	"archive/zip"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/version"
 	"github.com/weirnet/weir/test/box"
@@ -21,7 +21,7 @@ import (
 func TestThePackage(t *testing.T) {
 	releases := box.Releases(t)
 	commit, layout := releases[len(releases)-1], "3"
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		commit, layout = box.LastLayout2, "2"
 	}
 	former := box.FormerBinaries(t, commit) // before the network is gone: Go may need to fetch modules

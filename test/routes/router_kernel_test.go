@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -243,7 +243,7 @@ func get(from lab.Netns, to netip.Addr, path string) int {
 
 func TestAllNodesFollowARouterPod(t *testing.T) {
 	modes := map[string][]string{"native": nil, "tunnel": {"--routing=vxlan"}}
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		modes["encrypted"] = []string{"--routing=vxlan", "--encryption=wireguard", "--kube-proxy-replacement=full"}
 	}
 	for mode, flags := range modes {

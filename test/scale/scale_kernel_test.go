@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/kvstore"
@@ -40,7 +40,7 @@ const (
 )
 
 func size[T any](short, long T) T {
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		return long
 	}
 	return short

@@ -3,7 +3,6 @@ package services
 import (
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -19,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -54,7 +54,7 @@ func TestOutsideTraffic(t *testing.T) {
 		s.T = t
 	}
 	checkAsOnTheStack := func(pattern string) {
-		if os.Getenv("WEIR_SOAK") != "" {
+		if testmode.Long() {
 			pattern = "T19|closed port|source ranges|fragments|forged|HTTP rules"
 		}
 		s.check(pattern)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -67,7 +67,7 @@ func TestFloodsBreakNoIdleConnectionOfOthers(t *testing.T) {
 	require.Eventually(t, func() bool { return n.usage().Fill < before*1.2 }, 3*patience, silence, "the next sweep removes the backups of a deleted pod")
 	n.Close()
 
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		n = startBusyNode(t, env, 0)
 		n.survive("short connections at the default size", func() { n.connect(n.noisy, clusterIP(0)[:1], 0, 10*n.size, false) })
 	}

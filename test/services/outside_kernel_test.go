@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -24,6 +23,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/backupmap"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -341,7 +341,7 @@ func (s *site) rollingUpdate() {
 	}
 	pods := []end{s.near, s.far, s.third}
 	end := time.Now()
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		end = end.Add(5 * time.Minute)
 	}
 	for round := 0; round < 3 || time.Now().Before(end); round++ {

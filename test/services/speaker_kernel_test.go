@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/rest"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/wait"
@@ -54,7 +55,7 @@ func TestSpeaker(t *testing.T) {
 
 // prolong lets a failure last in the soak.
 func (k *speakerSite) prolong(d time.Duration) {
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		wait.Sleep(k.Context(), d)
 	}
 }

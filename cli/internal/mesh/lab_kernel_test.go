@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -151,7 +152,7 @@ func TestAMeshInALab(t *testing.T) {
 
 	c.leaveLeavesNothing()
 	c.aFailedJoinLeavesNothing()
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		c.aRepeatedJoinWidensOrIsUndone()
 		c.statusSeesACut()
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirnet/weir/internal/mesh/importer"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/operator/gc"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/labels"
@@ -46,7 +47,7 @@ func TestImporterOnRealAPIServers(t *testing.T) {
 	p.west.node(2)
 	p.west.publish("n2-0", p.west.pod("api", "10.2.2.5"))
 	var north *cluster
-	if long() {
+	if testmode.Long() {
 		north = n.add("north")
 	}
 
@@ -65,7 +66,7 @@ func TestImporterOnRealAPIServers(t *testing.T) {
 	n.step("missing rights of the operator are reported", p.missingRights)
 	n.step("a peer with the name of this cluster is refused", p.namesake)
 	n.step("a WeirPeer that is made anew owns its copies, and then all is quiet", p.madeAnew)
-	if long() {
+	if testmode.Long() {
 		n.step("a server that hangs is noticed, and left", p.hangingServer)
 		n.step("the copies come back after the own etcd is restored", p.localRestore)
 		n.step("a second first join needs no restart either", p.secondJoin)

@@ -43,8 +43,6 @@ const (
 	operator = "system:serviceaccount:kube-system:weir-operator"
 )
 
-func long() bool { return os.Getenv("WEIR_SOAK") != "" }
-
 // network has the clusters of a test. Each listens in its own namespace, and an importer reaches
 // the one with the number K as port 7000+K.
 type network struct {

@@ -3,20 +3,20 @@ package simulate
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 func histories() (n, probes int) {
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		return 1000, 10_000
 	}
 	return 200, 1500

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/textproto"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 	"github.com/weirnet/weir/pkg/proxy/wire"
@@ -139,7 +139,7 @@ func (g generator) write(to *net.TCPConn, text string, last bool) {
 func TestRandomExchangesArriveByteForByteUnderARuleThatAllowsAll(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(300)
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		seeds = 10_000
 	}
 	for seed := range seeds {

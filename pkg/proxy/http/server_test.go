@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 	"github.com/weirnet/weir/pkg/proxy/wire"
@@ -251,7 +252,7 @@ func TestTrap7OnlyARequestedAndAllowedWebSocketBecomesATunnel(t *testing.T) {
 func TestTrap8AnAllowedRequestHasNoTimeLimit(t *testing.T) {
 	const limit = 3 * time.Second
 	silence := limit + time.Second/2
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		silence = 130 * time.Second
 	}
 	t.Parallel()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -23,7 +24,7 @@ func TestCorrection5NoTrickReachesARealServer(t *testing.T) {
 	for name, args := range map[string]string{
 		"apache2": "-X -d . -f config", "nginx": "-p . -e stderr -c config", "haproxy": "-db -f config", "node": "config", "python3": "config",
 	} {
-		if name != "apache2" && os.Getenv("WEIR_SOAK") == "" {
+		if name != "apache2" && !testmode.Long() {
 			continue
 		}
 		t.Run(name, func(t *testing.T) { playAgainst(t, name, strings.Fields(args)) })

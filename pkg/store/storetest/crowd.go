@@ -3,11 +3,11 @@ package storetest
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"testing"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 )
@@ -16,7 +16,7 @@ import (
 // label. Each node prefers a number of its own.
 func (b Backend) crowd(t *testing.T) {
 	nodes := make([]Node, 8)
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		nodes = make([]Node, 200)
 	}
 	for i := range nodes {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/test/box"
 )
@@ -39,7 +40,7 @@ func TestAnAgentFollowsItsAPIServerThroughOutagesAndAFullDisk(t *testing.T) {
 	require.Len(t, lists, 3)
 	n.connections.Range(func(conn, _ any) bool { return conn.(net.Conn).Close() == nil })
 	t.Log("after a cut connection, a backend is in force in", n.changeBackend())
-	if os.Getenv("WEIR_SOAK") != "" {
+	if testmode.Long() {
 		n.paused.Lock()
 		time.Sleep(35 * time.Second)
 		n.paused.Unlock()

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 )
 
 // ServiceCIDRs are the prefixes of the cluster IPs, unless a flag names others.
@@ -95,7 +96,7 @@ func (s *Server) Resume() {
 		flags = append(flags, "--disable-admission-plugins=ServiceAccount")
 	}
 	api := s.command(context.Background(), "kube-apiserver", append(flags, s.options.Flags...)...)
-	if _, isTest := s.t.(*testing.T); isTest && os.Getenv("WEIR_SOAK") == "" {
+	if _, isTest := s.t.(*testing.T); isTest && !testmode.Long() {
 		api.Env = append(os.Environ(), "GOGC=400") // the clusters of short tests are small, so memory can save CPU time
 	}
 	s.api = Run(s.t, api, s.path("kube-apiserver.log"))
