@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/testmode"
 )
 
 func loadSpec(t *testing.T) *openapi3.T {
@@ -67,6 +68,7 @@ func TestGeneratedCodeIsCurrent(t *testing.T) {
 	out := filepath.Join(dir, "api.gen.go")
 	// "go tool" ignores the compiler flags of GOFLAGS, so it would build the standard library again.
 	const generator = "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen"
+	testmode.DependOnFiles(t, ".", "../../go.mod")
 	cmd := exec.Command("go", "run", generator, "-config", "oapi-codegen.yaml", "-o", out, "openapi.yaml")
 	text, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(text))

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/weirnet/weir/internal/testmode"
 )
 
 func TestEveryReasonHasAUniqueNameAndANextStep(t *testing.T) {
@@ -36,6 +38,7 @@ func TestUnknownReasons(t *testing.T) {
 }
 
 func TestGeneratedFileIsCurrent(t *testing.T) {
+	testmode.DependOnFiles(t, "gen.go", "../../bpf/lib")
 	before, err := os.ReadFile("zz_reasons.go")
 	if err != nil {
 		t.Fatal(err)

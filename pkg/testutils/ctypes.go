@@ -12,6 +12,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/btf"
+
+	"github.com/weirnet/weir/internal/testmode"
 )
 
 const clang = "clang-19"
@@ -116,6 +118,7 @@ func compile(t testing.TB, source string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	testmode.DependOnFiles(t, lib)
 	dir := t.TempDir()
 	file, object := filepath.Join(dir, "test.c"), filepath.Join(dir, "test.o")
 	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {

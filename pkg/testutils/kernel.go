@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 )
 
@@ -75,6 +76,7 @@ func Kernel(t testing.TB, needs ...Need) *Env {
 		root = bpf.DefaultFS
 	}
 	Needs(t, append([]Need{{"root", func() error { return missing(root) }}}, needs...)...)
+	testmode.DependOnKernel()
 	watchRaces(t)
 	if err := bpf.GrowFDTable(); err != nil {
 		t.Fatal(err)
