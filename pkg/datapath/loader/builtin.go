@@ -8,6 +8,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/pkg/atomicfile"
 )
@@ -39,14 +42,19 @@ func BuildObjects(ctx context.Context, b Build, shapes []Shape) ([]string, error
 	wanted := map[string]bool{}
 	for _, shape := range shapes {
 		if err := shape.check(); err != nil {
-			return files, err
+			return nil, err
 		}
+	}
+	compiles, ctx := errgroup.WithContext(ctx)
+	compiles.SetLimit(runtime.GOMAXPROCS(0))
+	for _, shape := range shapes {
 		hash := cache.base.hashTemplate(wrap(configuration{Shape: shape}))
 		file := filepath.Join(b.Dir, filepath.Base(builtinPath(hash)))
-		if err := buildObject(ctx, cache, shape, hash, file); err != nil {
-			return files, err
-		}
+		compiles.Go(func() error { return buildObject(ctx, cache, shape, hash, file) })
 		files, wanted[file] = append(files, file), true
+	}
+	if err := compiles.Wait(); err != nil {
+		return nil, err
 	}
 	old, err := filepath.Glob(filepath.Join(b.Dir, "*.o"))
 	for _, o := range old {
