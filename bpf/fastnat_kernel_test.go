@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -42,7 +43,8 @@ type edge struct {
 }
 
 func newEdge(t *testing.T) *edge {
-	object, err := compile(t.TempDir(), "testdata/fastnat.c", shapes["both"])
+	testmode.DependOnFiles(t, "testdata")
+	object, err := compile(t.TempDir(), "testdata/fastnat.c", bothFamilies)
 	require.NoError(t, err)
 	spec, err := ebpf.LoadCollectionSpecFromReader(bytes.NewReader(object))
 	require.NoError(t, err)

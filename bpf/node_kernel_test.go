@@ -17,6 +17,8 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/ringbuf"
 
+	"github.com/weirnet/weir/internal/datapath/objecttest"
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/drop"
 )
 
@@ -32,32 +34,23 @@ const (
 	egress  = 1
 )
 
-var shapes = map[string]string{
-	"IPv4":  "#define ENABLE_IPV4 1\n",
-	"IPv6":  "#define ENABLE_IPV6 1\n",
-	"both":  "#define ENABLE_IPV4 1\n#define ENABLE_IPV6 1\n",
-	"proxy": "#define ENABLE_IPV4 1\n#define ENABLE_IPV6 1\n",
-	"debug": "#define ENABLE_IPV4 1\n#define ENABLE_IPV6 1\n#define DEBUG 1\n",
+var shapes = map[string]loader.Shape{
+	"IPv4":  {IPv4: true},
+	"IPv6":  {IPv6: true},
+	"both":  {IPv4: true, IPv6: true},
+	"proxy": loader.Proxy,
+	"debug": {IPv4: true, IPv6: true, Debug: true},
 }
+
+const bothFamilies = "#define ENABLE_IPV4 1\n#define ENABLE_IPV6 1\n"
 
 // objects holds a compiled object by shape, made once and only if asked for.
 var objects = map[string]func() ([]byte, error){}
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "weir-bpf-")
-	if err != nil {
-		panic(err)
+func init() {
+	for name, shape := range shapes {
+		objects[name] = sync.OnceValues(func() ([]byte, error) { return objecttest.Read(shape) })
 	}
-	for name, header := range shapes {
-		source := "bpf_lxc.c"
-		if name == "proxy" {
-			source = "bpf_proxy.c"
-		}
-		objects[name] = sync.OnceValues(func() ([]byte, error) { return compile(filepath.Join(dir, name), source, header) })
-	}
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
 }
 
 func compile(dir, source, header string) ([]byte, error) {

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/datapath/objecttest"
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -27,13 +30,16 @@ func TestTheStackFitsTheOldestKernel(t *testing.T) {
 	for shape := range shapes {
 		check(shape, objectOf(t, shape))
 	}
+	others := []loader.Shape{loader.Host, loader.NodePorts, loader.NodePortsL3, loader.Outside, loader.Overlay, loader.Router, loader.Sockets}
 	sources, err := filepath.Glob("*.c")
 	require.NoError(t, err)
 	for _, source := range sources {
 		if source == "bpf_lxc.c" || source == "bpf_proxy.c" { // among the shapes
 			continue
 		}
-		object, err := compile(t.TempDir(), source, shapes["both"])
+		i := slices.IndexFunc(others, func(s loader.Shape) bool { return s.Kind.Source == source })
+		require.GreaterOrEqual(t, i, 0, "add the shape of %s to this test", source)
+		object, err := objecttest.Read(others[i])
 		require.NoError(t, err)
 		spec, err := ebpf.LoadCollectionSpecFromReader(bytes.NewReader(object))
 		require.NoError(t, err)

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"github.com/cilium/ebpf"
 
 	sources "github.com/weirnet/weir/bpf"
+	"github.com/weirnet/weir/internal/datapath/objecttest"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -25,13 +27,11 @@ import (
 // agentMaps opens private copies of the maps that the real sources declare.
 func agentMaps(t testing.TB) map[string]*ebpf.Map {
 	t.Helper()
-	dir := t.TempDir()
-	files, err := loader.BuildObjects(t.Context(), loader.Build{Sources: sources.Sources, Dir: dir, Logger: slog.New(slog.DiscardHandler)},
-		[]loader.Shape{{IPv4: true, IPv6: true}})
+	object, err := objecttest.Read(loader.Shape{IPv4: true, IPv6: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec, err := ebpf.LoadCollectionSpec(files[0])
+	spec, err := ebpf.LoadCollectionSpecFromReader(bytes.NewReader(object))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestAnEndpointIsBuiltAttachedReloadedAndUnloaded(t *testing.T) {
 	})
 	state := t.TempDir()
 	logger := slog.New(slog.DiscardHandler)
-	l, err := loader.New(loader.Config{StateDir: state, Root: root, Sources: sources.Sources, Logger: logger, Maps: agentMaps(t)})
+	l, err := loader.New(loader.Config{StateDir: state, Root: root, Sources: sources.Sources, Objects: sources.Objects, Logger: logger, Maps: agentMaps(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
