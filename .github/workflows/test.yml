@@ -13,14 +13,13 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
-      - run: make check docs
-  e2e:
+      - run: make lint docs vet-portable unit-race
+  test:
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        subject: [addresses, apisource, chained, cluster, cni, compat, conntrack, differential, docs, drift, egress, encryption, faults, flows, formats,
-          hostpolicy, hubble, l7, laptop, mesh, node, operator, ops, routes, scale, services, twin]
+        target: [test, e2e]
     runs-on: ubuntu-24.04
     container:
       image: golang:1-bookworm # make installs Debian's packages, and go.mod chooses the Go
@@ -29,4 +28,4 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
-      - run: make e2e SUBJECT=${{ matrix.subject }}
+      - run: make ${{ matrix.target }}

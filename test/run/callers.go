@@ -1,50 +1,12 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"io"
-	"os/exec"
-	"path/filepath"
+	"regexp"
 	"sort"
-	"strings"
 )
-
-// kernelTests returns "package.Test" of every test function of the packages
-// that calls testutils.Kernel, itself or through functions of its package.
-func kernelTests(patterns []string) ([]string, error) {
-	out, err := exec.Command("go", append([]string{"list", "-json=Dir,ImportPath,TestGoFiles,XTestGoFiles"}, patterns...)...).Output()
-	if err != nil {
-		return nil, fmt.Errorf("go list: %w", err)
-	}
-	var tests []string
-	for dec := json.NewDecoder(bytes.NewReader(out)); ; {
-		var p struct {
-			Dir, ImportPath           string
-			TestGoFiles, XTestGoFiles []string
-		}
-		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
-			sort.Strings(tests)
-			return tests, nil
-		} else if err != nil {
-			return nil, fmt.Errorf("reading go list: %w", err)
-		}
-		calls := callGraph{}
-		for _, name := range append(p.TestGoFiles, p.XTestGoFiles...) {
-			if err := calls.add(filepath.Join(p.Dir, name)); err != nil {
-				return nil, err
-			}
-		}
-		for _, t := range calls.tests() {
-			tests = append(tests, p.ImportPath+"."+t)
-		}
-	}
-}
 
 // kernelCall stands for testutils.Kernel in a call graph.
 const kernelCall = "testutils.Kernel"
@@ -73,8 +35,9 @@ func (g callGraph) add(path string) error {
 			case *ast.Ident:
 				mentions[n.Name] = true
 			case *ast.SelectorExpr:
-				if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "testutils" && n.Sel.Name == "Kernel" {
-					mentions[kernelCall] = true
+				if pkg, ok := n.X.(*ast.Ident); ok {
+					mentions[pkg.Name+".*"] = true
+					mentions[pkg.Name+"."+n.Sel.Name] = true
 				}
 			}
 			return true
@@ -83,9 +46,12 @@ func (g callGraph) add(path string) error {
 	return nil
 }
 
-// tests returns the test functions from which the call is reached.
-func (g callGraph) tests() []string {
-	reaches := map[string]bool{kernelCall: true}
+// tests returns the test functions from which one of the calls is reached. "box.*" is any name of that package.
+func (g callGraph) tests(calls ...string) []string {
+	reaches := map[string]bool{}
+	for _, call := range calls {
+		reaches[call] = true
+	}
 	for again := true; again; {
 		again = false
 		for fn, mentions := range g {
@@ -102,9 +68,17 @@ func (g callGraph) tests() []string {
 	}
 	var out []string
 	for fn := range g {
-		if reaches[fn] && strings.HasPrefix(fn, "Test") && fn != "TestMain" {
+		if reaches[fn] && isTest(fn) {
 			out = append(out, fn)
 		}
 	}
+	sort.Strings(out)
 	return out
 }
+
+// isTest reports whether "go test" runs the function of this name. It runs a fuzz target with its seeds.
+func isTest(name string) bool {
+	return name != "TestMain" && testName.MatchString(name)
+}
+
+var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)

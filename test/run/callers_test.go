@@ -26,7 +26,7 @@ func TestMain(m *testing.M)    { open(nil) }
 	if err := g.add(path); err != nil {
 		t.Fatal(err)
 	}
-	got := g.tests()
+	got := g.tests(kernelCall)
 	slices.Sort(got)
 	if want := []string{"TestDirect", "TestMethod", "TestThrough"}; !slices.Equal(got, want) {
 		t.Fatalf("got %v, want %v", got, want)

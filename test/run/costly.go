@@ -1,12 +1,6 @@
 package main
 
-import (
-	"path"
-	"slices"
-)
-
-// costlyTests take much CPU. "make test" leaves them out, so a part of the soak must run each of them.
-// "make e2e" also runs those under test/.
+// costlyTests take much CPU. "make e2e" runs them only with their SUBJECT, and CI leaves them to the soak.
 var costlyTests = []string{
 	"TestBothSpellingsUpgradeEachReleaseWithReusedValues",                // install
 	"TestTheAPIServerAcceptsLowLimitsWithTheReusedDefaultsOfEachRelease", // install
@@ -28,9 +22,4 @@ var costlyTests = []string{
 	"TestModelEqualsTablesAndKernel",
 	"TestScriptsThatOnceFailed",
 	"TestPlantedFaultsAreFoundByTheModel",
-}
-
-// withoutNames removes some tests from a list whose entries have the form "package.Test".
-func withoutNames(tests, names []string) []string {
-	return slices.DeleteFunc(tests, func(test string) bool { return slices.Contains(names, path.Ext(test)[1:]) })
 }

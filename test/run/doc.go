@@ -1,20 +1,19 @@
-// Command run is the test runner behind "make test" and "make race" (-race).
+// Command run is the test runner behind "make test", "make e2e" and "make race" (-race).
 //
 // # What
 //
-// It runs every test of the module once, shows what failed, and proves from the
-// test events that no kernel test was left out. With -costly=false, it leaves
-// the tests of costly.go to the soak.
-//
-// # Neighbours
-//
-// Called by the Makefile; reads the source of the test files.
+// It runs each test of a suite once, shows what failed, and proves from the
+// test events that no kernel test was left out.
 //
 // # Rules
 //
 // A test is a kernel test when it calls testutils.Kernel, itself or through
 // functions of its package: they are counted from the source. One that did not
 // run, or was skipped, is a failure.
+//
+// A test that reaches test/box or test/kube/apiserver in the same way belongs to the suite e2e, like most
+// of those below test/. All others form the suite quick, whose results Go caches.
+// The suite e2e leaves the tests of costly.go to the soak.
 //
 // # Try it
 //

@@ -3,16 +3,22 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 )
 
-const modulePrefix = "github.com/weirnet/weir/"
+const (
+	suiteQuick    = "quick" // "make test"
+	suiteEndToEnd = "e2e"   // "make e2e": the other tests, but for the costly ones
+	suiteAll      = "all"
+)
 
 // job is one call of "go test".
 type job struct {
-	name string
-	args []string
+	name        string
+	args        []string
+	kernelTests []string // "package.Test" of those that it must run
 }
 
 // longest has the packages that start first, so that none of them is left alone at the end.
@@ -21,51 +27,66 @@ var longest = []string{
 	"install", "cli/cmd", "cli/internal/mesh", "test/mesh", "test/egress",
 }
 
-// testsPerJob splits a package with more kernel tests into several processes. Within one process
+// testsPerJob splits a package with more end-to-end tests into several processes. Within one process
 // they cannot run side by side, because the leak check covers all of it.
 const testsPerJob = 40
 
-// planJobs returns one job for the packages without agents, and at least one for each other package.
-// kernelTests has the form "package.Test". No job runs the tests whose names are in leftOut.
-func planJobs(packages, kernelTests, leftOut []string) []job {
-	rank := func(pkg string) int {
-		return cmp.Or(slices.Index(longest, strings.TrimPrefix(pkg, modulePrefix))+1, len(longest)+1)
+// planJobs returns the jobs of a suite in the order in which they start.
+func planJobs(suite string, packages []testPackage) ([]job, error) {
+	switch suite {
+	case suiteQuick:
+		return quickJobs(packages), nil
+	case suiteEndToEnd:
+		return endToEndJobs(packages, costlyTests), nil
+	case suiteAll:
+		return append(quickJobs(packages), endToEndJobs(packages, nil)...), nil
 	}
-
-	var jobs []job
-	var withoutAgents []string
-	for _, pkg := range slices.SortedStableFunc(slices.Values(packages), func(a, b string) int { return rank(a) - rank(b) }) {
-		name := strings.TrimPrefix(pkg, modulePrefix)
-		tests := testsOf(pkg, kernelTests)
-		hasAgents := strings.HasPrefix(name, "test/") || slices.Contains(longest, name)
-		if len(tests) == 0 || !hasAgents {
-			withoutAgents = append(withoutAgents, pkg)
-			continue
-		}
-
-		// The first part runs whatever the others do not, including the tests that need no kernel.
-		others := tests[min(len(tests), testsPerJob):]
-		jobs = append(jobs, job{name, []string{"-skip=" + anyOf(slices.Concat(others, leftOut)), pkg}})
-		for part := range slices.Chunk(others, testsPerJob) {
-			jobs = append(jobs, job{fmt.Sprintf("%s from %s", name, part[0]), []string{"-run=" + anyOf(part), pkg}})
-		}
-	}
-
-	if len(withoutAgents) == 0 {
-		return jobs
-	}
-	args := append([]string{"-skip=" + anyOf(leftOut)}, withoutAgents...)
-	return slices.Insert(jobs, 0, job{"packages without agents", args})
+	return nil, fmt.Errorf("no suite is named %q; give quick, e2e or all", suite)
 }
 
-// testsOf returns the names of those tests that belong to a package.
-func testsOf(pkg string, tests []string) (names []string) {
-	for _, test := range tests {
-		if name, ok := strings.CutPrefix(test, pkg+"."); ok {
-			names = append(names, name)
+// quickJobs returns at most one job, so that what several packages import is compiled once. Go caches its results.
+func quickJobs(packages []testPackage) []job {
+	var paths, skipped, kernelTests []string
+	for _, p := range packages {
+		tests := without(p.tests, p.endToEnd)
+		if len(tests) > 0 {
+			paths = append(paths, modulePrefix+p.name)
+			skipped = append(skipped, p.endToEnd...)
+			kernelTests = append(kernelTests, p.kernelTestsAmong(tests)...)
 		}
 	}
-	return names
+	if len(paths) == 0 {
+		return nil
+	}
+
+	// One more package than cores uses the time in which a test waits.
+	flags := []string{fmt.Sprint("-p=", runtime.NumCPU()+1), "-skip=" + anyOf(skipped)}
+	return []job{{"quick tests", append(flags, paths...), kernelTests}}
+}
+
+// endToEndJobs returns jobs whose results are never cached, because they depend on many other programs.
+func endToEndJobs(packages []testPackage, leftOut []string) []job {
+	rank := func(p testPackage) int { return cmp.Or(slices.Index(longest, p.name)+1, len(longest)+1) }
+	longestFirst := slices.SortedStableFunc(slices.Values(packages), func(a, b testPackage) int { return rank(a) - rank(b) })
+
+	var jobs []job
+	for _, p := range longestFirst {
+		tests := without(p.endToEnd, leftOut)
+		for part := range slices.Chunk(tests, testsPerJob) {
+			name := p.name
+			if len(part) < len(tests) {
+				name += " from " + part[0]
+			}
+
+			args := []string{"-count=1", "-p=1", "-run=" + anyOf(part), modulePrefix + p.name}
+			jobs = append(jobs, job{name, args, p.kernelTestsAmong(part)})
+		}
+	}
+	return jobs
+}
+
+func without(names, unwanted []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(unwanted, name) })
 }
 
 func anyOf(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }

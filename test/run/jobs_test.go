@@ -2,40 +2,59 @@ package main
 
 import (
 	"fmt"
-	"regexp"
-	"strings"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
+// testsRun returns the name of a test once for each job of the suite that runs it.
+func testsRun(t *testing.T, suite string, p testPackage) (names []string) {
+	jobs, err := planJobs(suite, []testPackage{p})
+	require.NoError(t, err)
+
+	for _, j := range jobs {
+		chosen := parseSelection(t, j.args)
+		names = append(names, slices.DeleteFunc(slices.Clone(p.tests), func(name string) bool { return !chosen.includes(name) })...)
+	}
+	return names
+}
+
 func TestEachTestOfASplitPackageRunsOnce(t *testing.T) {
-	const pkg = modulePrefix + "test/node"
-	var kernelTests []string
+	p := testPackage{name: "test/node"}
 	for i := range 2*testsPerJob + 1 {
-		kernelTests = append(kernelTests, fmt.Sprintf("%s.Test%d", pkg, i))
+		p.tests = append(p.tests, fmt.Sprint("Test", i))
 	}
-	jobs := planJobs([]string{pkg}, kernelTests, nil)
-	require.Len(t, jobs, 3)
-	for _, test := range append(testsOf(pkg, kernelTests), "TestWithoutKernel") {
-		runs := 0
-		for _, j := range jobs {
-			flag, pattern, _ := strings.Cut(j.args[0], "=")
-			if regexp.MustCompile(pattern).MatchString(test) == (flag == "-run") {
-				runs++
-			}
-		}
-		require.Equal(t, 1, runs, test)
-	}
+	p.endToEnd = p.tests
+
+	require.Len(t, endToEndJobs([]testPackage{p}, nil), 3)
+	require.Equal(t, p.tests, testsRun(t, suiteEndToEnd, p))
 }
 
 func TestNoJobRunsATestThatIsLeftOut(t *testing.T) {
-	const node, faults = modulePrefix + "test/node", modulePrefix + "test/faults"
-	leftOut := []string{"TestB", "TestC"}
-	kernelTests := withoutNames([]string{node + ".TestA", node + ".TestB", faults + ".TestC"}, leftOut)
+	tests := []string{"TestA", costlyTests[0]}
+	p := testPackage{name: "test/node", tests: tests, endToEnd: tests}
 
-	require.Equal(t, []job{
-		{"packages without agents", []string{"-skip=^(TestB|TestC)$", faults}},
-		{"test/node", []string{"-skip=^(TestB|TestC)$", node}},
-	}, planJobs([]string{node, faults}, kernelTests, leftOut))
+	require.Empty(t, testsRun(t, suiteQuick, p))
+	require.Equal(t, []string{"TestA"}, testsRun(t, suiteEndToEnd, p))
+	require.Equal(t, tests, testsRun(t, suiteAll, p))
+}
+
+func TestATestBesideTheCodeIsEndToEndIfItReachesALabOrAServer(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "x_test.go"), []byte(`package x
+func FuzzParser(f *testing.F)  {}
+func TestKernel(t *testing.T)  { testutils.Kernel(t) }
+func TestLab(t *testing.T)     { box.Start(t) }
+func TestServer(t *testing.T)  { startServer(t) }
+func startServer(t *testing.T) { apiserver.Start(t) }
+`), 0o600))
+
+	p, err := readPackage(listedPackage{Dir: dir, ImportPath: modulePrefix + "cli/cmd", TestGoFiles: []string{"x_test.go"}})
+	require.NoError(t, err)
+
+	require.Equal(t, []string{"FuzzParser", "TestKernel"}, testsRun(t, suiteQuick, p))
+	require.Equal(t, []string{"TestLab", "TestServer"}, testsRun(t, suiteEndToEnd, p))
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/weirnet/weir/internal/testmode"
 )
 
 // event is a line of "go test -json" (go doc test2json).
@@ -29,6 +31,7 @@ type results struct {
 	outcome map[string]string // "package.Test" to pass, fail or skip
 	output  map[string][]string
 	failed  []string // packages and tests, in order of failing
+	cached  int      // packages whose results came from Go's cache
 }
 
 var (
@@ -36,7 +39,7 @@ var (
 	// Tests with real agents wait for most of their time.
 	parallel = flag.Int("parallel", min(runtime.NumCPU()+2, 8), "how many test processes run side by side")
 	only     = flag.String("run", "", "run only the tests that match this pattern of go test")
-	costly   = flag.Bool("costly", true, "also run the tests that costly.go lists")
+	suite    = flag.String("suite", suiteAll, "which tests of the packages run: quick, e2e or all")
 	slow     = flag.Duration("slow", time.Minute, "print the time of each test that takes longer")
 )
 
@@ -47,50 +50,45 @@ func main() {
 		patterns = []string{"./..."}
 	}
 	if err := run(patterns); err != nil {
-		fmt.Fprintln(os.Stderr, "make test:", err)
+		fmt.Fprintln(os.Stderr, "test/run:", err)
 		os.Exit(1)
 	}
 }
 
 func run(patterns []string) error {
-	callers, err := kernelTests(patterns)
+	packages, err := listPackages(patterns)
+	if err != nil {
+		return err
+	}
+	jobs, err := planJobs(*suite, packages)
 	if err != nil {
 		return err
 	}
 	if *only != "" {
-		callers = nil // leaves one job, and no test that must run
+		jobs = []job{{name: *only, args: append([]string{"-count=1", "-p=1", "-run=" + *only}, patterns...)}}
 	}
 
-	var leftOut []string
-	if !*costly {
-		leftOut = costlyTests
-		callers = withoutNames(callers, leftOut)
-		fmt.Printf("%d costly tests are left to the soak; see test/run/costly.go\n", len(leftOut))
-	}
-
-	packages, err := exec.Command("go", append([]string{"list"}, patterns...)...).Output()
-	if err != nil {
-		return fmt.Errorf("go list: %w", err)
-	}
 	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
+	var callers []string
 	var group errgroup.Group
 	group.SetLimit(*parallel)
-	for _, j := range planJobs(strings.Fields(string(packages)), callers, leftOut) {
+	for _, j := range jobs {
+		callers = append(callers, j.kernelTests...)
 		group.Go(func() error { return res.test(j) })
 	}
 	return report(res, callers, group.Wait())
 }
 
-// test runs the packages of a job one after the other and prints a line for each.
+// test runs the packages of a job and prints a line for each.
 func (r *results) test(j job) error {
 	timeout := "60m"
 	if *race {
 		timeout = "4h"
 	}
-	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-run", *only, "-count=1", "-p", "1", "-timeout", timeout, fmt.Sprint("-race=", *race)}, j.args...)...)
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-timeout", timeout, fmt.Sprint("-race=", *race)}, j.args...)...)
 	// A run is repeatable; the soak tries new seeds. A seed of the environment comes later, and wins.
 	cmd.Env = append([]string{"RAPID_SEED=1"}, os.Environ()...)
-	cmd.Env = append(cmd.Env, "WEIR_KERNEL_TESTS=1")
+	cmd.Env = append(cmd.Env, "WEIR_KERNEL_TESTS=1", testmode.KernelVariable())
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -130,7 +128,9 @@ func (r *results) add(e event) {
 		}
 	case "pass", "fail", "skip":
 		if e.Test == "" {
-			if e.Action != "skip" {
+			if strings.Contains(strings.Join(r.output[key], ""), "\t(cached)") {
+				r.cached++
+			} else if e.Action != "skip" {
 				fmt.Printf("%-4s %s %.1fs\n", e.Action, e.Package, e.Elapsed)
 			}
 			if e.Action == "fail" {
@@ -189,6 +189,9 @@ func report(res *results, callers []string, waitErr error) error {
 	}
 	if len(callers) > 0 {
 		fmt.Printf("\nkernel tests: %d tests call testutils.Kernel, %d ran, %d did not\n", len(callers), len(ran), len(left))
+	}
+	if res.cached > 0 {
+		fmt.Printf("the results of %d unchanged packages came from Go's cache; \"go clean -testcache\" clears it\n", res.cached)
 	}
 	fmt.Printf("%d passed, %d failed, %d skipped\n", passed, failed, skipped)
 	switch {
