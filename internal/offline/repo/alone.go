@@ -15,6 +15,7 @@ import (
 	"helm.sh/helm/v3/pkg/chart"
 
 	"github.com/weirnet/weir/internal/offline/chartalone"
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -112,7 +113,7 @@ func (j *judgedCharts) policiesReadHistory(dir string) bool {
 		if !strings.Contains(name, "templates/") || !slices.Contains(family, j.graph.ownerOf(name)) {
 			continue
 		}
-		if text := j.now.text(name); policyKind.Match(text) && chartalone.ReadsHistory(text) {
+		if text := j.now.text(name); manifests.PolicyKindLine.Match(text) && chartalone.ReadsHistory(text) {
 			return true
 		}
 	}
@@ -175,19 +176,19 @@ func (j *judgedCharts) settingsOf(dir string) (all [][2]*chartSide) {
 // renders needs none, because --values compares it exactly.
 func (j *judgedCharts) changedChoices(dir string, renders bool) (all [][2]*chartSide) {
 	for _, name := range j.changed {
-		if j.graph.ownerOf(name) != dir || !j.holdsValues(dir, name) || (renders && isManifest(name)) {
+		if j.graph.ownerOf(name) != dir || !j.holdsValues(dir, name) || (renders && manifests.HasExtension(name)) {
 			continue
 		}
 
-		old, oldErr := chartalone.ReadValues(j.old.text(name), !isManifest(name))
-		now, newErr := chartalone.ReadValues(j.now.text(name), !isManifest(name))
+		old, oldErr := chartalone.ReadValues(j.old.text(name), !manifests.HasExtension(name))
+		now, newErr := chartalone.ReadValues(j.now.text(name), !manifests.HasExtension(name))
 		if cmp.Or(oldErr, newErr) == nil {
 			all = append(all, [2]*chartSide{withFile(old, name), withFile(now, name)})
 			j.files[name] = true
 		}
 
 		// The actions of such a file are not run, so its words must count too.
-		if !isManifest(name) {
+		if !manifests.HasExtension(name) {
 			j.files[name] = true
 			if what, _ := j.policyChangeIn(name); what != "" {
 				j.notJudged(name, 0, what+", and it is a template that is not run")
@@ -204,10 +205,10 @@ func withFile(values map[string]any, name string) *chartSide {
 func (j *judgedCharts) holdsValues(dir, name string) bool {
 	inChart := relative(dir, name)
 	isChoice := strings.Contains(inChart, "values") && inChart != "values.yaml" && !strings.Contains(inChart, "schema")
-	if !isChoice || !isManifest(strings.TrimSuffix(name, ".gotmpl")) || strings.HasPrefix(inChart, "templates/") || j.now.isFixture(name) {
+	if !isChoice || !manifests.HasExtension(strings.TrimSuffix(name, ".gotmpl")) || strings.HasPrefix(inChart, "templates/") || j.now.isFixture(name) {
 		return false
 	}
-	return !j.now.excluded(j.now.path(name)) && !contains(append([]byte("\n"), j.now.text(name)...), "\napiVersion:")
+	return !j.now.excluded(j.now.path(name)) && !manifests.Contains(append([]byte("\n"), j.now.text(name)...), "\napiVersion:")
 }
 
 // open returns the releases of a chart, or none if a side cannot be loaded.
@@ -338,7 +339,7 @@ func (s *side) specsOfPolicies() string {
 	var b strings.Builder
 	for name := range s.files {
 		text := s.text(name)
-		if !contains(text, "NetworkPolicy") || s.excluded(s.path(name)) {
+		if !manifests.Contains(text, "NetworkPolicy") || s.excluded(s.path(name)) {
 			continue
 		}
 		for part := range strings.SplitSeq(policyText(text), "kind:") {
@@ -375,7 +376,7 @@ func (j *judgedCharts) accountFor(name string) bool {
 	}
 
 	inChart := relative(dir, name)
-	isUnitTest := strings.Contains("/"+inChart, "/tests/") && contains(slices.Concat(j.old.text(name), j.now.text(name)), "asserts:")
+	isUnitTest := strings.Contains("/"+inChart, "/tests/") && manifests.Contains(slices.Concat(j.old.text(name), j.now.text(name)), "asserts:")
 	return j.files[name] || isUnitTest || strings.HasPrefix(inChart, "templates/") || path.Dir(inChart) == "charts" ||
 		slices.Contains([]string{"Chart.yaml", "requirements.yaml", "values.yaml", "values.schema.json"}, inChart)
 }
@@ -411,7 +412,7 @@ func (c *cluster) helmAlone(dir string, r release) ([]*object, error) {
 
 	ordinary := c.deploy()
 	objects, _ := ordinary.renderChart(dir, r, nil) // without them, pods are made from selectors
-	objects = slices.DeleteFunc(objects, func(o *object) bool { return chartalone.IsPolicyKind(o.kind()) })
+	objects = slices.DeleteFunc(objects, func(o *object) bool { return chartalone.IsPolicyKind(o.Kind()) })
 	maps.Copy(c.visited, ordinary.visited)
 	c.gaps = append(c.gaps, slices.DeleteFunc(ordinary.gaps, func(g Gap) bool { return g.Cause != Remote })...)
 
@@ -431,8 +432,8 @@ func (c *cluster) helmAlone(dir string, r release) ([]*object, error) {
 			if err != nil {
 				return nil, err
 			}
-			setLine(parsed[0].node, lineOfKind(template, policy.Kind()))
-			parsed[0].defaultNS = r.namespace
+			setLine(parsed[0].Node, lineOfKind(template, policy.Kind()))
+			parsed[0].DefaultNamespace = r.namespace
 			objects = append(objects, parsed[0])
 		}
 	}

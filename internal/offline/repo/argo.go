@@ -15,6 +15,8 @@ import (
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/strvals"
 	"sigs.k8s.io/kustomize/api/types"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // argoSource is a source of an Application.
@@ -60,7 +62,7 @@ func (c *cluster) application(o *object) (out []*object, err error) {
 		Sources     []argoSource
 		Destination struct{ Namespace string }
 	}
-	if err := decode(field(o.node, "spec"), &spec); err != nil {
+	if err := decode(manifests.Field(o.Node, "spec"), &spec); err != nil {
 		return nil, err
 	}
 	if len(spec.Sources) == 0 {
@@ -74,15 +76,15 @@ func (c *cluster) application(o *object) (out []*object, err error) {
 		err = errors.Join(err, failed)
 	}
 	for _, built := range out {
-		built.defaultNS = to.Namespace
+		built.DefaultNamespace = to.Namespace
 	}
 
-	if labels := field(o.node, "spec", "syncPolicy", "managedNamespaceMetadata", "labels"); len(labels.Content) > 0 {
+	if labels := manifests.Field(o.Node, "spec", "syncPolicy", "managedNamespaceMetadata", "labels"); len(labels.Content) > 0 {
 		namespace, failed := generated(o, fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: %q, labels: {}}}", to.Namespace))
 		if failed != nil {
 			return nil, failed
 		}
-		addMissing(field(namespace[0].node, "metadata", "labels"), labels)
+		manifests.AddMissing(manifests.Field(namespace[0].Node, "metadata", "labels"), labels)
 		out = append(out, namespace...)
 	}
 
@@ -91,11 +93,11 @@ func (c *cluster) application(o *object) (out []*object, err error) {
 
 // argoDestination returns the name of the cluster to which an Application deploys.
 func argoDestination(o *object) string {
-	server := o.text("spec", "destination", "server")
+	server := o.Text("spec", "destination", "server")
 	if strings.HasPrefix(server, "https://kubernetes.default.svc") {
 		server = inCluster
 	}
-	return cmp.Or(o.text("spec", "destination", "name"), server)
+	return cmp.Or(o.Text("spec", "destination", "name"), server)
 }
 
 func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*object, error) {
@@ -122,13 +124,13 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 	}
 	c.noteRevision(o, s.Path, s.revision())
 	if s.Plugin != nil {
-		c.fail(o.file, o.node.Line, fmt.Errorf("the plugin of Application %s is not run, so its folder is read without it", o.name()))
+		c.fail(o.file, o.Node.Line, fmt.Errorf("the plugin of Application %s is not run, so its folder is read without it", o.Name()))
 	}
 
-	for _, name := range []string{".argocd-source.yaml", ".argocd-source-" + o.name() + ".yaml"} {
+	for _, name := range []string{".argocd-source.yaml", ".argocd-source-" + o.Name() + ".yaml"} {
 		for _, override := range c.source(filepath.Join(dir, name)) {
 			c.visited[filepath.Join(dir, name)] = true
-			if err := decode(override.node, &s); err != nil {
+			if err := decode(override.Node, &s); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
 		}
@@ -157,7 +159,7 @@ func (c *cluster) renderFolder(o *object, s argoSource, dir, namespace string) (
 			return nil, err
 		}
 		return c.helm(dir, release{
-			name:        cmp.Or(s.Helm.ReleaseName, o.name()),
+			name:        cmp.Or(s.Helm.ReleaseName, o.Name()),
 			namespace:   cmp.Or(s.Helm.Namespace, namespace),
 			values:      values,
 			kubeVersion: s.Helm.KubeVersion,
@@ -275,7 +277,7 @@ func (t *tree) filesMatching(dir, pattern string) (names []string) {
 func (c *cluster) readForArgo(file string) ([]*object, error) {
 	const marker = "+argocd:skip-file-rendering"
 	objects, err := c.readPlain(file)
-	if text, _ := c.read(file); !contains(text, marker) {
+	if text, _ := c.read(file); !manifests.Contains(text, marker) {
 		return objects, err
 	}
 
@@ -304,7 +306,7 @@ func (c *cluster) argoDirectory(s argoSource, dir string) (out []*object, err er
 		case e.IsDir() || !include.Match(name) || exclude.Match(name):
 		case filepath.Ext(file) == ".jsonnet":
 			c.fail(file, 0, errors.New("the file is Jsonnet, which is not rendered ("+toolOf(file).advice()+")"))
-		case isManifest(file):
+		case manifests.HasExtension(file):
 			objects, err := c.readForArgo(file)
 			out = append(out, objects...)
 			if err != nil {

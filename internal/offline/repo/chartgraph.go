@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // chartGraph holds the charts of both sides, each with the charts of the repository that it has as dependencies.
@@ -37,10 +39,10 @@ func (s *side) dependenciesOf(dir string) (dirs []string) {
 	}
 
 	for _, name := range []string{"Chart.yaml", "requirements.yaml"} {
-		if text := s.text(path.Join(dir, name)); contains(text, "file://") {
+		if text := s.text(path.Join(dir, name)); manifests.Contains(text, "file://") {
 			documents, _ := parse(text, name) // loading the chart reports it
 			for _, d := range documents {
-				eachScalar(d.node, "", func(key string, n *yaml.Node) {
+				manifests.EachScalar(d.Node, "", func(key string, n *yaml.Node) {
 					if local, ok := strings.CutPrefix(n.Value, "file://"); ok && key == "repository" {
 						candidates = append(candidates, path.Join(dir, local))
 					}

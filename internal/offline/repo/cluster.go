@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -67,7 +68,7 @@ func (t *tree) deploy(roots ...*root) *cluster {
 		o := c.pending[i]
 		c.pending = slices.Delete(c.pending, i, i+1)
 		if n == maxDeployers {
-			c.fail(o.file, o.node.Line, fmt.Errorf("more than %d objects of Flux or Argo CD deploy each other, probably in a cycle", maxDeployers))
+			c.fail(o.file, o.Node.Line, fmt.Errorf("more than %d objects of Flux or Argo CD deploy each other, probably in a cycle", maxDeployers))
 			break
 		}
 
@@ -75,7 +76,7 @@ func (t *tree) deploy(roots ...*root) *cluster {
 		objects, err := c.follower(o)(o)
 		c.noteRemoteRelease(o, objects, c.gaps[known:])
 		if err != nil {
-			c.fail(o.file, o.node.Line, fmt.Errorf("%s %s: %w", o.kind(), o.name(), err))
+			c.fail(o.file, o.Node.Line, fmt.Errorf("%s %s: %w", o.Kind(), o.Name(), err))
 		}
 		c.supersede(o, objects)
 		c.add(objects)
@@ -86,29 +87,29 @@ func (t *tree) deploy(roots ...*root) *cluster {
 // noteRemoteRelease records a deployer whose pods are all unknown, because they come from remote input.
 func (c *cluster) noteRemoteRelease(o *object, objects []*object, gaps []Gap) {
 	isRemote := slices.ContainsFunc(gaps, func(g Gap) bool { return g.Cause == Remote })
-	if !isRemote || slices.ContainsFunc(objects, (*object).isWorkload) {
+	if !isRemote || slices.ContainsFunc(objects, (*object).IsWorkload) {
 		return
 	}
 
 	var namespace, destination string
-	switch o.kind() {
+	switch o.Kind() {
 	case "HelmRelease":
-		namespace = cmp.Or(o.text("spec", "targetNamespace"), o.namespace(), c.Namespace)
+		namespace = cmp.Or(o.Text("spec", "targetNamespace"), o.Namespace(), c.Namespace)
 	case "Application":
-		namespace = o.text("spec", "destination", "namespace")
+		namespace = o.Text("spec", "destination", "namespace")
 		destination = argoDestination(o)
 	}
 
 	// An Application without a namespace usually bundles the releases of several.
 	isChosen := c.Destination == "" || destination == "" || destination == c.Destination
 	if namespace != "" && isChosen {
-		c.remoteReleases = append(c.remoteReleases, namespace+"/"+o.name())
+		c.remoteReleases = append(c.remoteReleases, namespace+"/"+o.Name())
 	}
 }
 
 // supersede removes the objects of a root that a deployer renders again, with its patches and variables.
 func (c *cluster) supersede(deployer *object, objects []*object) {
-	if strings.HasSuffix(deployer.kind(), "Set") {
+	if strings.HasSuffix(deployer.Kind(), "Set") {
 		return // its objects have no files of their own
 	}
 
@@ -120,7 +121,7 @@ func (c *cluster) supersede(deployer *object, objects []*object) {
 	ownRoot := byFile[deployer.file] != nil
 	outdated := func(o *object) bool {
 		return o.bootstrap && slices.ContainsFunc(byFile[o.file], func(again *object) bool {
-			id := o.id(again.namespace())
+			id := o.id(again.Namespace())
 			return ownRoot || id == again.id("") || variable.MatchString(id)
 		})
 	}
@@ -135,7 +136,7 @@ func (c *cluster) supersede(deployer *object, objects []*object) {
 }
 
 // deployerID is equal if a deployer deploys itself, as many do.
-func deployerID(o *object) string { return o.id("") + o.file + o.text("spec", "path") }
+func deployerID(o *object) string { return o.id("") + o.file + o.Text("spec", "path") }
 
 func (c *cluster) renderRoot(path string, plain bool) ([]*object, error) {
 	switch {
@@ -160,10 +161,10 @@ func (c *cluster) readPlain(file string) ([]*object, error) {
 	}
 
 	objects, err := parse(text, file)
-	if err != nil && !mentionsPolicy(text) && !contains(text, k8s.KindTest, "apiVersion") && !errors.Is(err, errOversize) {
+	if err != nil && !mentionsPolicy(text) && !manifests.Contains(text, k8s.KindTest, "apiVersion") && !errors.Is(err, manifests.ErrOversize) {
 		objects, err = nil, nil
 	}
-	if err == nil && !visited && !slices.ContainsFunc(objects, func(o *object) bool { return o.kind() != "" }) {
+	if err == nil && !visited && !slices.ContainsFunc(objects, func(o *object) bool { return o.Kind() != "" }) {
 		delete(c.visited, file) // it may hold values, whose changes must not count as compared
 	}
 	return objects, err
@@ -171,7 +172,7 @@ func (c *cluster) readPlain(file string) ([]*object, error) {
 
 // follower returns the function that renders a deployer, or nil for another object.
 func (c *cluster) follower(o *object) func(*object) ([]*object, error) {
-	return c.followersOf(o.group())[o.kind()]
+	return c.followersOf(o.Group())[o.Kind()]
 }
 
 // Deploys reports whether objects of a kind stand for further objects, which Read would follow.
@@ -198,10 +199,10 @@ func (c *cluster) followersOf(group string) followers {
 
 // refuseMisspeltDeployer makes a gap of an object that was meant to deploy others.
 func (c *cluster) refuseMisspeltDeployer(o *object) {
-	kinds := slices.Sorted(maps.Keys(c.followersOf(o.group())))
-	meant := spell.Near(o.kind(), kinds)
-	if meant != "" && !slices.Contains(c.SkipKinds, o.kind()) {
-		c.fail(o.file, o.node.Line, fmt.Errorf("%s has no kind %s, which probably means %s", o.group(), o.kind(), meant))
+	kinds := slices.Sorted(maps.Keys(c.followersOf(o.Group())))
+	meant := spell.Near(o.Kind(), kinds)
+	if meant != "" && !slices.Contains(c.SkipKinds, o.Kind()) {
+		c.fail(o.file, o.Node.Line, fmt.Errorf("%s has no kind %s, which probably means %s", o.Group(), o.Kind(), meant))
 	}
 }
 
@@ -211,16 +212,16 @@ func (c *cluster) add(objects []*object) {
 			continue
 		}
 		if o.leftOutBy != "" {
-			if o.isPolicy() {
+			if o.IsPolicy() {
 				c.gap(Unused, o.file, 0, "left out by "+o.leftOutBy)
 			}
 			continue
 		}
 
-		fillVariables(o.node, c.Vars)
-		if c.follower(o) == nil || slices.Contains(c.SkipKinds, o.kind()) {
+		fillVariables(o.Node, c.Vars)
+		if c.follower(o) == nil || slices.Contains(c.SkipKinds, o.Kind()) {
 			c.refuseMisspeltDeployer(o)
-			key := o.kind() + "/" + o.name()
+			key := o.Kind() + "/" + o.Name()
 			c.objects = append(c.objects, o)
 			c.byName[key] = append(c.byName[key], o)
 			continue
@@ -235,7 +236,7 @@ func (c *cluster) add(objects []*object) {
 // find returns an object that is deployed so far, or nil.
 func (c *cluster) find(kind, namespace, name string) *object {
 	for _, o := range slices.Backward(c.byName[kind+"/"+name]) {
-		if o.namespace() == namespace || o.namespace() == "" || namespace == "" {
+		if o.Namespace() == namespace || o.Namespace() == "" || namespace == "" {
 			return o
 		}
 	}
@@ -268,17 +269,17 @@ func (c *cluster) gap(cause Cause, path string, line int, text string) {
 // are the deployers, which may lead to the chosen one, and their settings.
 func (c *cluster) deployedTo(destination string, objects []*object) []*object {
 	destination = cmp.Or(destination, inCluster)
-	decides := func(o *object) bool { return o.isPolicy() || o.isWorkload() }
+	decides := func(o *object) bool { return o.IsPolicy() || o.IsWorkload() }
 	c.destinations[destination] = c.destinations[destination] || slices.ContainsFunc(objects, decides)
 	if c.Destination == "" || c.Destination == destination {
 		return objects
 	}
 
 	return slices.DeleteFunc(objects, func(o *object) bool {
-		if o.isPolicy() {
+		if o.IsPolicy() {
 			c.noteOpaque(o, " of the cluster "+destination, otherCluster)
 		}
-		return c.follower(o) == nil && !slices.Contains([]string{"ConfigMap", "Secret", "GitRepository"}, o.kind())
+		return c.follower(o) == nil && !slices.Contains([]string{"ConfigMap", "Secret", "GitRepository"}, o.Kind())
 	})
 }
 

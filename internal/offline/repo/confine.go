@@ -12,6 +12,8 @@ import (
 	"go.yaml.in/yaml/v3"
 	"sigs.k8s.io/kustomize/api/types"
 	"sigs.k8s.io/kustomize/kyaml/resid"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 var (
@@ -103,7 +105,7 @@ func checkFields(config any) error {
 
 	docs, err := parse(text, "")
 	for _, d := range docs {
-		eachScalar(d.node, "", func(key string, n *yaml.Node) {
+		manifests.EachScalar(d.Node, "", func(key string, n *yaml.Node) {
 			err = cmp.Or(err, checkAliases([]byte(n.Value)))
 			if isFileField(key) && remoteFile.MatchString(n.Value) {
 				err = fmt.Errorf("%s is not fetched, so copy it into the repository", n.Value)
@@ -122,16 +124,16 @@ func (b *build) builtinPlugins(file string, entries []string) (out []string, err
 			return nil, err
 		}
 		for _, o := range configs {
-			if o.text("apiVersion") != "builtin" || o.kind() == "HelmChartInflationGenerator" || keyIndex(o.node, "items") >= 0 {
+			if o.Text("apiVersion") != "builtin" || o.Kind() == "HelmChartInflationGenerator" || manifests.KeyIndex(o.Node, "items") >= 0 {
 				b.partial = true
-				if !slices.Contains(b.SkipKinds, o.kind()) {
-					b.plugins = append(b.plugins, o.kind())
-					b.gap(Failed, o.file, o.node.Line,
-						fmt.Sprintf("the plugin %s is not run; if it makes and changes no policy, give --skip-kind %[1]s", o.kind()))
+				if !slices.Contains(b.SkipKinds, o.Kind()) {
+					b.plugins = append(b.plugins, o.Kind())
+					b.gap(Failed, o.file, o.Node.Line,
+						fmt.Sprintf("the plugin %s is not run; if it makes and changes no policy, give --skip-kind %[1]s", o.Kind()))
 				}
 				continue
 			}
-			if err := checkFields(plainValue(o.node)); err != nil {
+			if err := checkFields(manifests.PlainValue(o.Node)); err != nil {
 				return nil, err
 			}
 			out = append(out, b.addVirtual(filepath.Dir(file), []*object{o}))
@@ -245,7 +247,7 @@ func (b *build) tolerateMissingTargets(dir string, k *types.Kustomization) error
 			return err
 		}
 		for _, o := range docs {
-			target := resid.NewResIdWithNamespace(resid.Gvk{Group: o.group(), Kind: o.kind()}, regexp.QuoteMeta(o.name()), o.namespace())
+			target := resid.NewResIdWithNamespace(resid.Gvk{Group: o.Group(), Kind: o.Kind()}, regexp.QuoteMeta(o.Name()), o.Namespace())
 			k.Patches = append(k.Patches, types.Patch{
 				Path:    b.addVirtual(dir, []*object{o}),
 				Target:  &types.Selector{ResId: target},

@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirnet/weir/internal/offline/chartalone"
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // coverage says which parts of a repository a rendering has seen.
@@ -129,25 +130,25 @@ func (v coverage) hasFailed(name string) bool {
 
 // noteRemote records a deployer whose source is remote, with values that it takes from elsewhere.
 func (c *cluster) noteRemote(o *object, part, name string, content ...any) {
-	c.gap(Remote, o.file, o.node.Line, name)
+	c.gap(Remote, o.file, o.Node.Line, name)
 	c.opaque[o.id("")+"/"+part] = opaqueInput{
-		name:    o.kind() + " " + o.name(),
+		name:    o.Kind() + " " + o.Name(),
 		file:    o.file,
-		line:    o.node.Line,
+		line:    o.Node.Line,
 		content: content,
 		why:     remoteSource,
 
-		release:   o.name(),
+		release:   o.Name(),
 		namespace: targetNamespace(o),
 	}
 }
 
 // targetNamespace returns where a deployer puts the objects that name no namespace.
 func targetNamespace(o *object) string {
-	if o.kind() == "HelmRelease" {
-		return cmp.Or(o.text("spec", "targetNamespace"), o.namespace())
+	if o.Kind() == "HelmRelease" {
+		return cmp.Or(o.Text("spec", "targetNamespace"), o.Namespace())
 	}
-	return cmp.Or(o.text("spec", "targetNamespace"), o.text("spec", "destination", "namespace"))
+	return cmp.Or(o.Text("spec", "targetNamespace"), o.Text("spec", "destination", "namespace"))
 }
 
 // noteRemoteOfFile records a remote chart or base that a file names.
@@ -173,17 +174,17 @@ func (b *build) noteEditors(objects []*object) {
 // isPatch tells patches from the data of a generator.
 func (b *build) isPatch(file string) bool {
 	return slices.ContainsFunc(b.source(file), func(o *object) bool {
-		return o.kind() != "" || (o.node.Kind == yaml.SequenceNode && len(o.node.Content) > 0 && keyIndex(o.node.Content[0], "op") >= 0)
+		return o.Kind() != "" || (o.Node.Kind == yaml.SequenceNode && len(o.Node.Content) > 0 && manifests.KeyIndex(o.Node.Content[0], "op") >= 0)
 	})
 }
 
 // noteOpaque records the spec of an object. where is empty for the cluster that is read.
 func (c *cluster) noteOpaque(o *object, where string, why opacity) {
-	content := []any{plainValue(field(o.node, "spec")), plainValue(field(o.node, "specs"))}
+	content := []any{manifests.PlainValue(manifests.Field(o.Node, "spec")), manifests.PlainValue(manifests.Field(o.Node, "specs"))}
 	c.opaque[o.id(c.Namespace)+where] = opaqueInput{
-		name:    o.kind() + " " + o.name() + where,
+		name:    o.Kind() + " " + o.Name() + where,
 		file:    o.file,
-		line:    o.node.Line,
+		line:    o.Node.Line,
 		content: content,
 		why:     why,
 	}
@@ -192,11 +193,11 @@ func (c *cluster) noteOpaque(o *object, where string, why opacity) {
 // noteHook also records a policy that is no hook, so that a lost annotation differs from a removed policy.
 func (c *cluster) noteHook(o *object) {
 	rules := map[string]any{}
-	for key, value := range chartalone.InstallRules(stringMap(field(o.node, "metadata", "annotations"))) {
+	for key, value := range chartalone.InstallRules(stringMap(manifests.Field(o.Node, "metadata", "annotations"))) {
 		rules[key] = value
 	}
 
-	input := opaqueInput{name: o.kind() + " " + o.name(), file: o.file, line: o.node.Line, why: installRules}
+	input := opaqueInput{name: o.Kind() + " " + o.Name(), file: o.file, line: o.Node.Line, why: installRules}
 	if len(rules) > 0 {
 		input.content = rules
 	}
@@ -205,18 +206,18 @@ func (c *cluster) noteHook(o *object) {
 
 // noteObject records what a comparison needs to know about an object of the result.
 func (c *cluster) noteObject(o *object) {
-	switch skipped := slices.Contains(c.SkipKinds, o.kind()); {
-	case o.isPolicy() && skipped && !slices.Contains([]string{"networking.k8s.io", "cilium.io"}, o.group()):
+	switch skipped := slices.Contains(c.SkipKinds, o.Kind()); {
+	case o.IsPolicy() && skipped && !slices.Contains([]string{"networking.k8s.io", "cilium.io"}, o.Group()):
 		// The reader leaves it out.
-	case o.isPolicy():
+	case o.IsPolicy():
 		c.judged[o.file] = true
 		c.noteHook(o)
-		eachScalar(o.node, "", func(key string, n *yaml.Node) {
+		manifests.EachScalar(o.Node, "", func(key string, n *yaml.Node) {
 			if key == "matchLabels" || key == "key" {
 				c.selected[n.Value[strings.Index(n.Value, ":")+1:]] = true
 			}
 		})
-	case !skipped && strings.Contains(o.group(), ".") && !strings.HasSuffix(o.group(), ".k8s.io") && o.group() != "cilium.io":
+	case !skipped && strings.Contains(o.Group(), ".") && !strings.HasSuffix(o.Group(), ".k8s.io") && o.Group() != "cilium.io":
 		c.noteOpaque(o, "", forOperator)
 	}
 }

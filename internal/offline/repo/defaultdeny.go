@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/internal/offline/chartalone"
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // selectsAllPods saves opening each chart of a collection. It passes over the peers of rules, which lie deeper.
@@ -14,7 +15,7 @@ var selectsAllPods = regexp.MustCompile(`(?m)(^ {2,4}|[{,] *)(pod|endpoint)Selec
 
 // mayDenyByDefault holds for each policy of Calico, because one without a selector is for all pods.
 func mayDenyByDefault(template []byte) bool {
-	return contains(template, "NetworkPolicy") && (contains(template, "projectcalico.org/v") || selectsAllPods.Match(template))
+	return manifests.Contains(template, "NetworkPolicy") && (manifests.Contains(template, "projectcalico.org/v") || selectsAllPods.Match(template))
 }
 
 // findDefaultDenies returns those in the templates of all charts, also if their values switch them off.

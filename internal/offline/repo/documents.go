@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -25,7 +23,7 @@ func (c *cluster) addUnvisited(all *inventory) {
 		if err != nil {
 			c.fail(file, 0, err)
 		}
-		c.add(slices.DeleteFunc(objects, func(o *object) bool { return o.kind() != k8s.KindTest }))
+		c.add(slices.DeleteFunc(objects, func(o *object) bool { return o.Kind() != k8s.KindTest }))
 	}
 
 	for _, file := range all.foreign {
@@ -37,7 +35,7 @@ func (c *cluster) addUnvisited(all *inventory) {
 	}
 
 	for file, mentions := range all.policies {
-		if mentions && !c.visited[file] && slices.ContainsFunc(c.source(file), (*object).isPolicy) {
+		if mentions && !c.visited[file] && slices.ContainsFunc(c.source(file), (*object).IsPolicy) {
 			c.gap(Unused, file, 0, "not deployed by the roots that were read")
 		}
 	}
@@ -51,29 +49,29 @@ func (c *cluster) documents() (out []k8s.Document) {
 		if !c.isObject(o) {
 			continue
 		}
-		if missing := fillStandIns(o); len(missing) > 0 && isPolicyKind(o.kind()) {
+		if missing := fillStandIns(o); len(missing) > 0 && manifests.IsPolicyKind(o.Kind()) {
 			c.noteMissingVars(o, missing)
 		}
 
 		id := o.id(c.Namespace)
 		c.noteObject(o)
 		switch others := kept[id]; {
-		case len(others) == 0 || o.kind() == k8s.KindTest || o.name() == "":
-		case o.kind() == "Namespace":
-			addMissing(field(others[0].node, "metadata"), field(o.node, "metadata"))
-			addMissing(field(others[0].node, "metadata", "labels"), field(o.node, "metadata", "labels"))
+		case len(others) == 0 || o.Kind() == k8s.KindTest || o.Name() == "":
+		case o.Kind() == "Namespace":
+			manifests.AddMissing(manifests.Field(others[0].Node, "metadata"), manifests.Field(o.Node, "metadata"))
+			manifests.AddMissing(manifests.Field(others[0].Node, "metadata", "labels"), manifests.Field(o.Node, "metadata", "labels"))
 			continue
 		case slices.ContainsFunc(others, func(other *object) bool { return sameField(o, other, "spec") && sameField(o, other, "specs") }):
 			continue
 		}
 		kept[id] = append(kept[id], o)
 
-		docs, err := k8s.FromNode(o.node, c.shown(o.file))
+		docs, err := k8s.FromNode(o.Node, c.shown(o.file))
 		if err != nil {
-			c.fail(o.file, o.node.Line, err)
+			c.fail(o.file, o.Node.Line, err)
 		}
 		for _, d := range docs {
-			d.DefaultNamespace = o.defaultNS
+			d.DefaultNamespace = o.DefaultNamespace
 			out = append(out, d)
 		}
 	}
@@ -86,74 +84,44 @@ func (c *cluster) noteMissingVars(o *object, missing []string) {
 		c.gap(Noted, c.dir, 0, "policies are judged with made-up values for "+strings.Join(c.UnknownVars, ", "))
 		return
 	}
-	c.gap(Failed, o.file, o.node.Line, fmt.Sprintf(
+	c.gap(Failed, o.file, o.Node.Line, fmt.Sprintf(
 		"the repository has no value for %s, so %s %s is judged with a made-up one; give --var %s=VALUE",
-		strings.Join(missing, ", "), o.kind(), o.name(), missing[0]))
+		strings.Join(missing, ", "), o.Kind(), o.Name(), missing[0]))
 }
 
 func sameField(a, b *object, key string) bool {
-	return reflect.DeepEqual(plainValue(field(a.node, key)), plainValue(field(b.node, key)))
+	return reflect.DeepEqual(manifests.PlainValue(manifests.Field(a.Node, key)), manifests.PlainValue(manifests.Field(b.Node, key)))
 }
 
 // isObject reports whether a document is a Kubernetes object, or a policy that is meant to be
 // one. It records a gap for another document that holds a policy.
 func (c *cluster) isObject(o *object) bool {
-	spec := field(o.node, "spec")
+	spec := manifests.Field(o.Node, "spec")
 	switch {
-	case o.isPolicy() && keyIndex(o.node, "sops") >= 0:
-		c.fail(o.file, o.node.Line, errors.New("the policy is encrypted"))
+	case o.IsPolicy() && manifests.KeyIndex(o.Node, "sops") >= 0:
+		c.fail(o.file, o.Node.Line, errors.New("the policy is encrypted"))
 		return false
-	case o.isPolicy() || o.kind() == k8s.KindTest || keyIndex(spec, "podSelector") >= 0 || keyIndex(spec, "endpointSelector") >= 0:
+	case o.IsPolicy() || o.Kind() == k8s.KindTest || manifests.KeyIndex(spec, "podSelector") >= 0 || manifests.KeyIndex(spec, "endpointSelector") >= 0:
 		return true
-	case o.kind() == "CustomResourceDefinition", o.kind() == "ConfigMap", strings.HasSuffix(o.kind(), "List"):
-	case !slices.Contains(c.SkipKinds, o.kind()):
-		if line, found := embeddedPolicy(o.node); found || generatesByExpression(o) {
-			c.fail(o.file, cmp.Or(line, o.node.Line), errors.New("another program makes policies from this template"))
+	case o.Kind() == "CustomResourceDefinition", o.Kind() == "ConfigMap", strings.HasSuffix(o.Kind(), "List"):
+	case !slices.Contains(c.SkipKinds, o.Kind()):
+		if line, found := o.HoldsPolicy(); found {
+			c.fail(o.file, cmp.Or(line, o.Node.Line), errors.New("another program makes policies from this template"))
 		}
 	}
 
-	if o.kind() == "" && o.group() != "" && o.name() != "" {
-		c.gap(Noted, o.file, o.node.Line, "the object "+o.name()+" has no kind, so it is left out")
+	if o.Kind() == "" && o.Group() != "" && o.Name() != "" {
+		c.gap(Noted, o.file, o.Node.Line, "the object "+o.Name()+" has no kind, so it is left out")
 	}
-	return (o.kind() != "" && o.text("apiVersion") != "") || (o.isWorkload() && o.name() != "")
-}
-
-var policyKind = regexp.MustCompile(`(?m)^\s*kind: *"?\w*NetworkPolicy\b`)
-
-// generatesByExpression reports whether a rule of Kyverno makes or changes policies with CEL.
-func generatesByExpression(o *object) (found bool) {
-	if strings.HasSuffix(o.kind(), "GeneratingPolicy") || strings.HasSuffix(o.kind(), "MutatingPolicy") {
-		eachScalar(field(o.node, "spec"), "", func(_ string, n *yaml.Node) {
-			found = found || strings.Contains(strings.ToLower(n.Value), "networkpolic")
-		})
-	}
-	return found
-}
-
-// embeddedPolicy finds a policy inside another object, such as a rule of Kyverno that generates one.
-func embeddedPolicy(n *yaml.Node) (line int, found bool) {
-	hasBody := func(key string) bool { return keyIndex(n, key) >= 0 }
-	if (&object{node: n}).isPolicy() && slices.ContainsFunc([]string{"spec", "specs", "data", "clone"}, hasBody) {
-		return n.Line, true
-	}
-	if strings.Contains(n.Value, "NetworkPolicy") && policyKind.MatchString(n.Value) {
-		return n.Line, true
-	}
-
-	for _, child := range n.Content {
-		if line, found := embeddedPolicy(child); found {
-			return line, true
-		}
-	}
-	return 0, false
+	return (o.Kind() != "" && o.Text("apiVersion") != "") || (o.IsWorkload() && o.Name() != "")
 }
 
 // WithoutLines splits a text that the user never sees, so that its lines would mean nothing.
 func WithoutLines(text []byte, name string) (out []k8s.Document, err error) {
 	objects, err := parse(text, name)
 	for _, o := range objects {
-		setLine(o.node, 0)
-		docs, failed := k8s.FromNode(o.node, name)
+		setLine(o.Node, 0)
+		docs, failed := k8s.FromNode(o.Node, name)
 		out = append(out, docs...)
 		err = errors.Join(err, failed)
 	}

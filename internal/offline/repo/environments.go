@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // Environment is what a repository deploys with another root, file of values or destination than the chosen ones.
@@ -220,7 +222,7 @@ func mayInsert(on *side, r *Result, name string) bool {
 	for dir := path.Dir(name); dir != "."; {
 		dir = path.Dir(dir)
 		if r.visited[on.path(dir)] && isChart(on.path(dir)) {
-			return policyKind.Match(on.text(name))
+			return manifests.PolicyKindLine.Match(on.text(name))
 		}
 	}
 	return false
@@ -260,7 +262,7 @@ func (s *side) renderChoice(h choice) *Result {
 	r := c.result()
 	r.Gaps = slices.DeleteFunc(r.Gaps, func(g Gap) bool { return g.Cause == Unused })
 
-	hasItsPods := slices.ContainsFunc(c.objects, func(o *object) bool { return o.isWorkload() && (h.root == "" || s.visited[o.file]) })
+	hasItsPods := slices.ContainsFunc(c.objects, func(o *object) bool { return o.IsWorkload() && (h.root == "" || s.visited[o.file]) })
 	r.Partial = r.Partial || !hasItsPods // a root with none of the chosen workloads may share its cluster with others
 	return r
 }

@@ -12,6 +12,8 @@ import (
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/strvals"
 	"sigs.k8s.io/kustomize/api/types"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // reference names a source, a ConfigMap or a Secret.
@@ -30,14 +32,14 @@ func (c *cluster) nextDeployer() (best int) {
 
 	fewest := -1
 	for i, o := range c.pending {
-		spec := field(o.node, "spec")
-		refs := slices.Concat(field(spec, "postBuild", "substituteFrom").Content, field(spec, "valuesFrom").Content,
-			[]*yaml.Node{field(spec, "sourceRef"), field(spec, "chart", "spec", "sourceRef")})
+		spec := manifests.Field(o.Node, "spec")
+		refs := slices.Concat(manifests.Field(spec, "postBuild", "substituteFrom").Content, manifests.Field(spec, "valuesFrom").Content,
+			[]*yaml.Node{manifests.Field(spec, "sourceRef"), manifests.Field(spec, "chart", "spec", "sourceRef")})
 
 		missing := 0
 		for _, ref := range refs {
-			kind, name := field(ref, "kind").Value, field(ref, "name").Value
-			if name != "" && c.find(kind, cmp.Or(field(ref, "namespace").Value, o.namespace()), name) == nil {
+			kind, name := manifests.Field(ref, "kind").Value, manifests.Field(ref, "name").Value
+			if name != "" && c.find(kind, cmp.Or(manifests.Field(ref, "namespace").Value, o.Namespace()), name) == nil {
 				missing++
 				if strings.HasSuffix(kind, "Repository") && name != "flux-system" {
 					missing += 100 // without its URL, another repository would be taken for this one
@@ -56,7 +58,7 @@ func (c *cluster) nextDeployer() (best int) {
 }
 
 func (c *cluster) deploysItself(o *object) bool {
-	path := o.text("spec", "path")
+	path := o.Text("spec", "path")
 	if !o.bootstrap || path == "" {
 		return false
 	}
@@ -67,10 +69,10 @@ func (c *cluster) deploysItself(o *object) bool {
 // bootstrap, and one that the repository does not define.
 func (c *cluster) sourceURL(o *object, ref reference) string {
 	if bootstrap := c.find("GitRepository", "", "flux-system"); bootstrap != nil {
-		c.ownURL = canonicalURL(bootstrap.text("spec", "url"))
+		c.ownURL = canonicalURL(bootstrap.Text("spec", "url"))
 	}
-	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, o.namespace()), ref.Name); source != nil && ref.Name != "flux-system" {
-		return cmp.Or(source.text("spec", "url"), source.text("spec", "endpoint"))
+	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, o.Namespace()), ref.Name); source != nil && ref.Name != "flux-system" {
+		return cmp.Or(source.Text("spec", "url"), source.Text("spec", "endpoint"))
 	}
 	return ""
 }
@@ -84,7 +86,7 @@ func (c *cluster) data(namespace string, ref reference) map[string]string {
 	}
 
 	for _, section := range []string{"data", "stringData"} {
-		for key, value := range stringMap(field(o.node, section)) {
+		for key, value := range stringMap(manifests.Field(o.Node, section)) {
 			if strings.HasPrefix(value, "ENC[") {
 				value = "${" + key + "}"
 			} else if plain, err := base64.StdEncoding.DecodeString(value); err == nil && ref.Kind == "Secret" && section == "data" {
@@ -129,7 +131,7 @@ func (c *cluster) fluxKustomization(o *object) ([]*object, error) {
 		SourceRef             reference
 		PostBuild             *struct{ SubstituteFrom []reference }
 	}
-	if err := decode(field(o.node, "spec"), &spec); err != nil {
+	if err := decode(manifests.Field(o.Node, "spec"), &spec); err != nil {
 		return nil, err
 	}
 
@@ -140,7 +142,7 @@ func (c *cluster) fluxKustomization(o *object) ([]*object, error) {
 	c.noteSourceRevision(o, spec.SourceRef)
 
 	objects, err := c.kustomize(dir, func(_ *build, k *types.Kustomization) {
-		spec.apply(k, spec.TargetNamespace, types.Label{Pairs: stringMap(field(o.node, "spec", "commonMetadata", "labels"))})
+		spec.apply(k, spec.TargetNamespace, types.Label{Pairs: stringMap(manifests.Field(o.Node, "spec", "commonMetadata", "labels"))})
 	})
 	if err != nil {
 		c.fail(dir, 0, err)
@@ -150,7 +152,7 @@ func (c *cluster) fluxKustomization(o *object) ([]*object, error) {
 	if spec.PostBuild != nil {
 		c.postBuild(o, spec.PostBuild.SubstituteFrom, objects)
 	}
-	return c.deployedTo(o.text("spec", "kubeConfig", "secretRef", "name"), objects), nil
+	return c.deployedTo(o.Text("spec", "kubeConfig", "secretRef", "name"), objects), nil
 }
 
 // postBuild substitutes the variables of a Flux Kustomization in its objects.
@@ -158,24 +160,24 @@ func (c *cluster) postBuild(o *object, from []reference, objects []*object) {
 	const switchKey = "kustomize.toolkit.fluxcd.io/substitute"
 	vars := map[string]string{}
 	for _, ref := range from {
-		maps.Copy(vars, c.data(o.namespace(), ref))
+		maps.Copy(vars, c.data(o.Namespace(), ref))
 	}
-	maps.Copy(vars, stringMap(field(o.node, "spec", "postBuild", "substitute")))
+	maps.Copy(vars, stringMap(manifests.Field(o.Node, "spec", "postBuild", "substitute")))
 	maps.Copy(vars, c.Vars)
 
 	for name, value := range vars {
 		vars[name] = strings.ReplaceAll(value, "\n", "")
 	}
 	for _, built := range objects {
-		if built.text("metadata", "labels", switchKey) != "disabled" && built.text("metadata", "annotations", switchKey) != "disabled" {
-			substitute(built.node, vars)
+		if built.Text("metadata", "labels", switchKey) != "disabled" && built.Text("metadata", "annotations", switchKey) != "disabled" {
+			substitute(built.Node, vars)
 		}
 	}
 }
 
 func (c *cluster) helmRelease(o *object) ([]*object, error) {
-	if o.text("spec", "chart", "spec", "sourceRef", "kind") != "GitRepository" {
-		c.noteRemote(o, "", "HelmRelease "+o.name(), c.remoteSettings(o)...)
+	if o.Text("spec", "chart", "spec", "sourceRef", "kind") != "GitRepository" {
+		c.noteRemote(o, "", "HelmRelease "+o.Name(), c.remoteSettings(o)...)
 		c.noteFluxRelease(o)
 		return nil, nil
 	}
@@ -193,7 +195,7 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 		ValuesFrom    []reference
 		PostRenderers []struct{ Kustomize overlay }
 	}
-	if err := decode(field(o.node, "spec"), &spec); err != nil {
+	if err := decode(manifests.Field(o.Node, "spec"), &spec); err != nil {
 		return nil, err
 	}
 
@@ -214,8 +216,8 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 		return nil, err
 	}
 
-	name := cmp.Or(spec.ReleaseName, strings.TrimPrefix(spec.TargetNamespace+"-"+o.name(), "-"))
-	namespace := cmp.Or(spec.TargetNamespace, o.namespace())
+	name := cmp.Or(spec.ReleaseName, strings.TrimPrefix(spec.TargetNamespace+"-"+o.Name(), "-"))
+	namespace := cmp.Or(spec.TargetNamespace, o.Namespace())
 	objects, err := c.helm(dir, release{name: name, namespace: namespace, values: mergeValues(defaults, values)})
 	for i := 0; err == nil && i < len(spec.PostRenderers); i++ {
 		objects, err = c.kustomize(dir, func(b *build, k *types.Kustomization) {
@@ -225,9 +227,9 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 
 	c.markIgnored(o, chart.SourceRef, chart.Chart, objects)
 	for _, built := range objects {
-		built.defaultNS = namespace
+		built.DefaultNamespace = namespace
 	}
-	return c.deployedTo(o.text("spec", "kubeConfig", "secretRef", "name"), objects), err
+	return c.deployedTo(o.Text("spec", "kubeConfig", "secretRef", "name"), objects), err
 }
 
 // remoteSettings returns the spec of a deployer, the version of its chart, and the values that it refers to.
@@ -236,17 +238,17 @@ func (c *cluster) remoteSettings(o *object) []any {
 		ChartRef   reference
 		ValuesFrom []reference
 	}
-	_ = decode(field(o.node, "spec"), &spec) // a wrong reference brings no values
+	_ = decode(manifests.Field(o.Node, "spec"), &spec) // a wrong reference brings no values
 
-	out := []any{plainValue(field(o.node, "spec"))}
-	if source := c.find(spec.ChartRef.Kind, cmp.Or(spec.ChartRef.Namespace, o.namespace()), spec.ChartRef.Name); source != nil {
-		out = append(out, plainValue(field(source.node, "spec", "ref")))
+	out := []any{manifests.PlainValue(manifests.Field(o.Node, "spec"))}
+	if source := c.find(spec.ChartRef.Kind, cmp.Or(spec.ChartRef.Namespace, o.Namespace()), spec.ChartRef.Name); source != nil {
+		out = append(out, manifests.PlainValue(manifests.Field(source.Node, "spec", "ref")))
 	}
 	for _, ref := range spec.ValuesFrom {
 		key := cmp.Or(ref.ValuesKey, "values.yaml")
-		text := c.data(o.namespace(), ref)[key]
-		if secret := c.find(ref.Kind, o.namespace(), ref.Name); secret != nil && text == "${"+key+"}" {
-			text = secret.text("stringData", key) + secret.text("data", key) // encrypted, but a change shows
+		text := c.data(o.Namespace(), ref)[key]
+		if secret := c.find(ref.Kind, o.Namespace(), ref.Name); secret != nil && text == "${"+key+"}" {
+			text = secret.Text("stringData", key) + secret.Text("data", key) // encrypted, but a change shows
 		}
 		out = append(out, map[string]any{cmp.Or(ref.TargetPath, "values"): text})
 	}
@@ -259,14 +261,14 @@ func (c *cluster) releaseValues(o *object, from []reference, inline map[string]a
 	single := map[string]any{}
 	for _, ref := range from {
 		key := cmp.Or(ref.ValuesKey, "values.yaml")
-		text, found := c.data(o.namespace(), ref)[key]
+		text, found := c.data(o.Namespace(), ref)[key]
 
 		var values map[string]any
 		var err error
 		switch {
 		case !found && ref.Optional:
 		case !found || text == "${"+key+"}":
-			c.gap(Remote, o.file, o.node.Line, fmt.Sprintf("values in %s %s", ref.Kind, ref.Name))
+			c.gap(Remote, o.file, o.Node.Line, fmt.Sprintf("values in %s %s", ref.Kind, ref.Name))
 		case ref.TargetPath != "":
 			err = strvals.ParseInto(ref.TargetPath+"="+text, single)
 		default:

@@ -15,6 +15,8 @@ import (
 	"go.yaml.in/yaml/v3"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // generate runs a generator of an ApplicationSet that needs nothing but the repository.
@@ -26,8 +28,8 @@ func (c *cluster) generate(set *object, generator *yaml.Node) (out []parameters,
 	}
 
 	kind := slices.Collect(maps.Keys(kinds))[0]
-	spec := field(generator, kind)
-	if keyIndex(spec, "template") >= 0 || keyIndex(spec, "elementsYaml") >= 0 || field(spec, "flatList").Value == "true" {
+	spec := manifests.Field(generator, kind)
+	if manifests.KeyIndex(spec, "template") >= 0 || manifests.KeyIndex(spec, "elementsYaml") >= 0 || manifests.Field(spec, "flatList").Value == "true" {
 		return nil, errors.New("a generator with template, elementsYaml or flatList is not supported")
 	}
 	selector, err := selectorOf(generator)
@@ -35,15 +37,15 @@ func (c *cluster) generate(set *object, generator *yaml.Node) (out []parameters,
 		return nil, err
 	}
 
-	switch parts := field(spec, "generators").Content; {
+	switch parts := manifests.Field(spec, "generators").Content; {
 	case kind == "list":
-		err = decode(field(spec, "elements"), &out)
+		err = decode(manifests.Field(spec, "elements"), &out)
 	case kind == "git":
 		out, err = c.generateFromGit(set, spec)
 	case kind == "clusters":
 		out, err = c.generateClusters(set, spec)
 	case kind == "merge" && len(parts) > 0:
-		out, err = c.generateMerge(set, parts, field(spec, "mergeKeys").Content)
+		out, err = c.generateMerge(set, parts, manifests.Field(spec, "mergeKeys").Content)
 	case kind == "matrix" && len(parts) == 2:
 		out, err = c.generateMatrix(set, parts)
 	default:
@@ -110,7 +112,7 @@ func (c *cluster) generateMerge(set *object, generators, keys []*yaml.Node) (out
 				id += flat[key.Value] + "\n"
 			}
 
-			if set.text("spec", "goTemplate") != "true" { // then "values.a" overrides the a in values
+			if set.Text("spec", "goTemplate") != "true" { // then "values.a" overrides the a in values
 				p = asParameters(flat)
 			}
 			if n == 0 {
@@ -133,9 +135,9 @@ func (c *cluster) generateClusters(set *object, spec *yaml.Node) ([]parameters, 
 
 	name := cmp.Or(c.Destination, inCluster)
 	metadata := c.clusterMetadata(name)
-	known := labels.Merge(stringMap(field(metadata, "labels")), c.ClusterLabels)
+	known := labels.Merge(stringMap(manifests.Field(metadata, "labels")), c.ClusterLabels)
 	if len(known) == 0 && !selector.Empty() {
-		known = stringMap(field(spec, "selector", "matchLabels"))
+		known = stringMap(manifests.Field(spec, "selector", "matchLabels"))
 		c.gap(Noted, c.dir, 0,
 			"the labels of the cluster "+name+" are not known, so every ApplicationSet is taken to select it; give --destination and --cluster-label")
 	} else {
@@ -153,10 +155,10 @@ func (c *cluster) generateClusters(set *object, spec *yaml.Node) ([]parameters, 
 		"project":        "",
 		"metadata": parameters{
 			"labels":      asParameters(known),
-			"annotations": asParameters(stringMap(field(metadata, "annotations"))),
+			"annotations": asParameters(stringMap(manifests.Field(metadata, "annotations"))),
 		},
 	}
-	values, err := fillTemplate(set, field(spec, "values"), p)
+	values, err := fillTemplate(set, manifests.Field(spec, "values"), p)
 	p["values"] = asParameters(stringMap(values))
 	return []parameters{p}, err
 }
@@ -166,11 +168,11 @@ const secretType = "argocd.argoproj.io/secret-type"
 // clusterMetadata returns that of the Secret which registers a cluster with Argo CD, or an empty node.
 func (c *cluster) clusterMetadata(name string) *yaml.Node {
 	for _, o := range c.objects {
-		if o.text("metadata", "labels", secretType) != "cluster" {
+		if o.Text("metadata", "labels", secretType) != "cluster" {
 			continue
 		}
-		if c.data(o.namespace(), reference{Kind: "Secret", Name: o.name()})["name"] == name {
-			return field(o.node, "metadata")
+		if c.data(o.Namespace(), reference{Kind: "Secret", Name: o.Name()})["name"] == name {
+			return manifests.Field(o.Node, "metadata")
 		}
 	}
 	return &yaml.Node{}
@@ -206,10 +208,10 @@ func (c *cluster) generateFromGit(set *object, n *yaml.Node) (out []parameters, 
 	first, _, _ := strings.Cut(cmp.Or(append(spec.Directories, spec.Files...)...).Path, "*")
 	base, found := c.baseOf(set, first+"*")
 	if !c.isOwn(spec.RepoURL, found) {
-		c.gap(Remote, set.file, set.node.Line, "ApplicationSet "+set.name())
+		c.gap(Remote, set.file, set.Node.Line, "ApplicationSet "+set.Name())
 		return nil, nil
 	}
-	c.noteRevision(set, first, field(n, "revision").Value)
+	c.noteRevision(set, first, manifests.Field(n, "revision").Value)
 
 	add := func(dir, file string, content parameters) error {
 		p := parameters{"path": parameters{
@@ -225,8 +227,8 @@ func (c *cluster) generateFromGit(set *object, n *yaml.Node) (out []parameters, 
 		}
 
 		p = mergeValues(content, p)
-		values, err := fillTemplate(set, field(n, "values"), p)
-		filled, _ := plainValue(values).(parameters) // most generators have none
+		values, err := fillTemplate(set, manifests.Field(n, "values"), p)
+		filled, _ := manifests.PlainValue(values).(parameters) // most generators have none
 		out = append(out, mergeValues(p, parameters{"values": filled}))
 		return err
 	}

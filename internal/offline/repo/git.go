@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 const (
@@ -105,7 +107,7 @@ func listBlobs(ctx context.Context, dir, tree string) (out []blob, err error) {
 		}
 
 		size, _ := strconv.Atoi(fields[3]) // Checkout notices a blob that git lacks
-		if size > maxFileBytes && !isManifest(path) {
+		if size > maxFileBytes && !manifests.HasExtension(path) {
 			continue
 		}
 		total += size

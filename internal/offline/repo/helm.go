@@ -15,6 +15,8 @@ import (
 	"helm.sh/helm/v3/pkg/chart/loader"
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/ignore"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 const (
@@ -128,7 +130,7 @@ func (c *cluster) renderChart(dir string, r release, edit func(*chart.Chart)) (o
 	}
 
 	for _, crd := range ch.CRDObjects() { // Helm installs whatever lies in crds/
-		if docs, _ := parse(crd.File.Data, ""); !r.skipCRDs && slices.ContainsFunc(docs, (*object).isPolicy) {
+		if docs, _ := parse(crd.File.Data, ""); !r.skipCRDs && slices.ContainsFunc(docs, (*object).IsPolicy) {
 			texts[crd.Filename] = string(crd.File.Data)
 		}
 	}
@@ -144,13 +146,13 @@ func (c *cluster) renderChart(dir string, r release, edit func(*chart.Chart)) (o
 		c.visited[file] = true
 		if err != nil {
 			c.fail(file, 0, aloneOrNot(dir, templates, err))
-		} else if policyKind.Match(template.Data) && !slices.ContainsFunc(objects, (*object).isPolicy) {
+		} else if manifests.PolicyKindLine.Match(template.Data) && !slices.ContainsFunc(objects, (*object).IsPolicy) {
 			c.gap(Unused, file, 0, "turned off by the chart's values (see --set and --values)")
 		}
 
 		for _, o := range objects {
-			setLine(o.node, lineOfKind(template.Data, o.kind()))
-			o.defaultNS = r.namespace
+			setLine(o.Node, lineOfKind(template.Data, o.Kind()))
+			o.DefaultNamespace = r.namespace
 			out = append(out, o)
 		}
 	}
@@ -163,7 +165,7 @@ func (c *cluster) renderChart(dir string, r release, edit func(*chart.Chart)) (o
 // aloneOrNot makes a templateError, unless the chart deploys other things, which would stay unread with it.
 func aloneOrNot(dir string, templates map[string]*chart.File, err error) error {
 	for _, t := range templates {
-		if contains(t.Data, "fluxcd.", "argoproj.io/") && deployerKind.Match(t.Data) && !contains(t.Data, "CustomResourceDefinition") {
+		if manifests.Contains(t.Data, "fluxcd.", "argoproj.io/") && deployerKind.Match(t.Data) && !manifests.Contains(t.Data, "CustomResourceDefinition") {
 			return err
 		}
 	}
@@ -219,7 +221,7 @@ func parseRendered(text, file string) (out []*object, err error) {
 			return nil, err
 		}
 		for _, o := range objects {
-			keepLastKeys(o.node)
+			keepLastKeys(o.Node)
 		}
 		out = append(out, objects...)
 	}
@@ -298,9 +300,9 @@ func (f *chartFiles) complete(ch *chart.Chart, dir string) (err error) {
 		file := filepath.Join(dir, t.Name)
 		f.paths[t] = file
 		f.visited[file] = true
-		if contains(t.Data, ".Files.") {
+		if manifests.Contains(t.Data, ".Files.") {
 			for _, other := range ch.Files {
-				if first, _, _ := strings.Cut(other.Name, "/"); contains(t.Data, `"`+first) {
+				if first, _, _ := strings.Cut(other.Name, "/"); manifests.Contains(t.Data, `"`+first) {
 					f.visited[filepath.Join(dir, other.Name)] = true
 				}
 			}
@@ -356,7 +358,7 @@ func (f *chartFiles) subchartFolder(dir, name string) string {
 func (t *tree) chartName(dir string) string {
 	text, _ := t.read(filepath.Join(dir, "Chart.yaml"))
 	if documents, _ := parse(text, ""); len(documents) > 0 {
-		return documents[0].text("name")
+		return documents[0].Text("name")
 	}
 	return ""
 }

@@ -22,8 +22,8 @@ func (c *cluster) markIgnored(deployer *object, ref reference, path string, obje
 	}
 
 	ofSource := ""
-	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, deployer.namespace()), ref.Name); source != nil {
-		ofSource = source.text("spec", "ignore")
+	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, deployer.Namespace()), ref.Name); source != nil {
+		ofSource = source.Text("spec", "ignore")
 	}
 
 	for _, o := range objects {

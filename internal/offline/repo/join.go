@@ -10,6 +10,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // fixturePath matches the folders of test fixtures and examples. Further down, test is usually an environment or a namespace.
@@ -106,12 +108,12 @@ func (t *tree) mostPolicyTemplates(all *inventory, roots []*root) int {
 
 // isClusterWithGaps reports whether a root deploys workloads, and may have its policies in a part that failed.
 func (r *root) isClusterWithGaps() bool {
-	return r.cluster.followed && len(r.cluster.failed) > 0 && r.count((*object).isWorkload) > 0
+	return r.cluster.followed && len(r.cluster.failed) > 0 && r.count((*object).IsWorkload) > 0
 }
 
 // hasObjects is false for the YAML of other programs.
 func (r *root) hasObjects() bool {
-	return len(r.cluster.gaps) > 0 || slices.ContainsFunc(r.cluster.objects, func(o *object) bool { return o.text("apiVersion") != "" })
+	return len(r.cluster.gaps) > 0 || slices.ContainsFunc(r.cluster.objects, func(o *object) bool { return o.Text("apiVersion") != "" })
 }
 
 // namesOf returns the folder of a chosen root. If that would bring back a root below it, it returns the files.
@@ -136,10 +138,10 @@ func (r *root) selectsPodOf(other *root) bool {
 
 	own, foreign := r.podLabels(), other.podLabels()
 	for _, o := range r.cluster.objects {
-		if !o.isPolicy() {
+		if !o.IsPolicy() {
 			continue
 		}
-		for _, wanted := range labelsBelow(o.node, "matchLabels") {
+		for _, wanted := range labelsBelow(o.Node, "matchLabels") {
 			has := func(pod labels.Set) bool { return wanted.AsSelector().Matches(pod) }
 			if isDistinctive(wanted) && slices.ContainsFunc(foreign, has) && !slices.ContainsFunc(own, has) {
 				return true
@@ -156,8 +158,8 @@ func isDistinctive(l labels.Set) bool {
 
 func (r *root) podLabels() (out []labels.Set) {
 	for _, o := range r.cluster.objects {
-		if o.isWorkload() {
-			out = append(out, labelsBelow(o.node, "labels")...)
+		if o.IsWorkload() {
+			out = append(out, labelsBelow(o.Node, "labels")...)
 		}
 	}
 	return out
@@ -165,7 +167,7 @@ func (r *root) podLabels() (out []labels.Set) {
 
 // labelsBelow returns the mappings that stand under a key, at any depth.
 func labelsBelow(n *yaml.Node, key string) (out []labels.Set) {
-	if found := stringMap(field(n, key)); len(found) > 0 {
+	if found := stringMap(manifests.Field(n, key)); len(found) > 0 {
 		out = append(out, found)
 	}
 	for _, child := range n.Content {
@@ -218,7 +220,7 @@ func (t *tree) policyTemplates(all *inventory, wanted func(file string) bool) (n
 	for file, mentions := range all.policies {
 		if mentions && wanted(file) && strings.Contains("/"+relative(t.dir, file), "/templates/") {
 			text, _ := t.read(file) // it was read before
-			if policyKind.Match(text) && !contains(text, "CustomResourceDefinition") {
+			if manifests.PolicyKindLine.Match(text) && !manifests.Contains(text, "CustomResourceDefinition") {
 				n++
 			}
 		}

@@ -16,6 +16,8 @@ import (
 	"sigs.k8s.io/kustomize/api/types"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/kustomize/kyaml/openapi"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // maxBases limits how often one build reads a kustomization. Bases that include each other
@@ -66,7 +68,7 @@ func (c *cluster) kustomize(dir string, edit func(*build, *types.Kustomization))
 
 // countBases returns how often a build would read a kustomization, up to just over the limit.
 func (t *tree) countBases(dir string) int {
-	if _, known := t.baseCounts[dir]; !known && !isManifest(dir) && !t.excluded(dir) && kustomizationIn(dir) != "" {
+	if _, known := t.baseCounts[dir]; !known && !manifests.HasExtension(dir) && !t.excluded(dir) && kustomizationIn(dir) != "" {
 		t.baseCounts[dir] = 0 // kustomize reports a cycle
 		paths, _ := t.references(dir)
 		n := 1
@@ -102,18 +104,18 @@ func (b *build) run() (out []*object, err error) {
 		if err := errors.Join(err, r.SetOrigin(nil)); err != nil {
 			return nil, err
 		}
-		o := &object{node: clone(r.YNode()), file: b.dir}
-		refold(o.node)
+		o := newObject(manifests.Clone(r.YNode()), b.dir)
+		refold(o.Node)
 		if origin != nil {
 			o.file = filepath.Join(b.dir, cmp.Or(origin.Path, origin.ConfiguredIn))
 		}
 
 		docs, virtual := b.virtual[o.file]
-		if !virtual && o.kind() != "CustomResourceDefinition" { // large, and never the place of a finding
+		if !virtual && o.Kind() != "CustomResourceDefinition" { // large, and never the place of a finding
 			docs = b.source(o.file)
 		}
 		from := original(o, docs)
-		copyLines(o.node, from.node)
+		copyLines(o.Node, from.Node)
 		o.file = from.file
 		out = append(out, o)
 	}
@@ -122,7 +124,7 @@ func (b *build) run() (out []*object, err error) {
 
 // refold gives folded texts the value that kustomize deploys: its printer adds a line break before an indented line.
 func refold(root *yaml.Node) {
-	eachScalar(root, "", func(_ string, n *yaml.Node) {
+	manifests.EachScalar(root, "", func(_ string, n *yaml.Node) {
 		if n.Style&yaml.FoldedStyle == 0 {
 			return
 		}
@@ -175,8 +177,8 @@ func (b *build) ReadFile(name string) ([]byte, error) {
 
 // checkAliases refuses a text that kustomize would expand without end.
 func checkAliases(text []byte) error {
-	if contains(text, "&") && contains(text, "*") {
-		if _, err := parse(text, ""); errors.Is(err, errOversize) {
+	if manifests.Contains(text, "&") && manifests.Contains(text, "*") {
+		if _, err := parse(text, ""); errors.Is(err, manifests.ErrOversize) {
 			return err
 		}
 	}
@@ -236,7 +238,7 @@ func (b *build) listResources(dir string) (out []string, err error) {
 				return nil, err
 			}
 			out = append(out, below...)
-		case e.IsDir() || (isManifest(name) && filepath.Ext(name) != ".json" && !b.foreign(name)):
+		case e.IsDir() || (manifests.HasExtension(name) && filepath.Ext(name) != ".json" && !b.foreign(name)):
 			out = append(out, "./"+relative(b.dir, name))
 		}
 	}
@@ -246,7 +248,7 @@ func (b *build) listResources(dir string) (out []string, err error) {
 // foreign reports whether a file is valid YAML without any object.
 func (b *build) foreign(file string) bool {
 	docs := b.source(file)
-	return len(docs) > 0 && !slices.ContainsFunc(docs, func(o *object) bool { return o.kind() != "" || o.text("apiVersion") != "" })
+	return len(docs) > 0 && !slices.ContainsFunc(docs, func(o *object) bool { return o.Kind() != "" || o.Text("apiVersion") != "" })
 }
 
 // addVirtual makes objects readable as a file of a folder, and returns its name.
@@ -258,7 +260,7 @@ func (b *build) addVirtual(dir string, objects []*object) string {
 
 func marshal(objects []*object) (text []byte, err error) {
 	for _, o := range objects {
-		one, err := json.Marshal(plainValue(o.node))
+		one, err := json.Marshal(manifests.PlainValue(o.Node))
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,8 @@ import (
 	"go.yaml.in/yaml/v3"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // namespaceRule is a rule of Kyverno that gives each matching namespace a policy. It has only
@@ -47,14 +49,14 @@ var (
 // applyKyverno replaces the rules that it can render by their policies. isObject reports the others.
 func (c *cluster) applyKyverno() {
 	for _, o := range slices.Clone(c.objects) {
-		if o.group() != "kyverno.io" || o.kind() != "ClusterPolicy" || slices.Contains(c.SkipKinds, o.kind()) {
+		if o.Group() != "kyverno.io" || o.Kind() != "ClusterPolicy" || slices.Contains(c.SkipKinds, o.Kind()) {
 			continue
 		}
-		if o.text("spec", "applyRules") == "One" || c.hasException(o) {
+		if o.Text("spec", "applyRules") == "One" || c.hasException(o) {
 			continue
 		}
 
-		rules := field(o.node, "spec", "rules")
+		rules := manifests.Field(o.Node, "spec", "rules")
 		rules.Content = slices.DeleteFunc(rules.Content, func(rule *yaml.Node) bool {
 			policies, ok := c.renderRule(o, rule)
 			c.add(policies)
@@ -65,15 +67,15 @@ func (c *cluster) applyKyverno() {
 
 func (c *cluster) hasException(to *object) bool {
 	return slices.ContainsFunc(c.objects, func(o *object) bool {
-		return o.kind() == "PolicyException" && slices.ContainsFunc(field(o.node, "spec", "exceptions").Content, func(e *yaml.Node) bool {
-			return field(e, "policyName").Value == to.name()
+		return o.Kind() == "PolicyException" && slices.ContainsFunc(manifests.Field(o.Node, "spec", "exceptions").Content, func(e *yaml.Node) bool {
+			return manifests.Field(e, "policyName").Value == to.Name()
 		})
 	})
 }
 
 // parseRule reports false if the rule makes no policy, or depends on more than a namespace's name and labels.
 func parseRule(n *yaml.Node) (r namespaceRule, ok bool) {
-	text, err := json.Marshal(plainValue(n))
+	text, err := json.Marshal(manifests.PlainValue(n))
 	rest := triggerName.ReplaceAllString(string(text), "")
 	if err != nil || strings.Contains(rest, "{{") || strings.Contains(rest, "$(") {
 		return r, false
@@ -100,12 +102,12 @@ func (c *cluster) renderRule(o *object, n *yaml.Node) (out []*object, ok bool) {
 	if err != nil {
 		return nil, false
 	}
-	template := head[0].node
+	template := head[0].Node
 	setLine(template, n.Line)
-	addMissing(template, field(n, "generate", "data"))
-	addMissing(field(template, "metadata"), field(n, "generate", "data", "metadata"))
+	manifests.AddMissing(template, manifests.Field(n, "generate", "data"))
+	manifests.AddMissing(manifests.Field(template, "metadata"), manifests.Field(n, "generate", "data", "metadata"))
 
-	if !g.GenerateExisting && o.text("spec", "generateExisting") != "true" {
+	if !g.GenerateExisting && o.Text("spec", "generateExisting") != "true" {
 		delete(namespaces, "default") // it is older than any rule
 	}
 	for _, name := range slices.Sorted(maps.Keys(namespaces)) {
@@ -113,9 +115,9 @@ func (c *cluster) renderRule(o *object, n *yaml.Node) (out []*object, ok bool) {
 			continue
 		}
 
-		policy := &object{node: clone(template), file: o.file}
-		eachScalar(policy.node, "", func(_ string, n *yaml.Node) { n.Value = triggerName.ReplaceAllLiteralString(n.Value, name) })
-		written := slices.ContainsFunc(c.byName[g.Kind+"/"+policy.name()], func(p *object) bool {
+		policy := newObject(manifests.Clone(template), o.file)
+		manifests.EachScalar(policy.Node, "", func(_ string, n *yaml.Node) { n.Value = triggerName.ReplaceAllLiteralString(n.Value, name) })
+		written := slices.ContainsFunc(c.byName[g.Kind+"/"+policy.Name()], func(p *object) bool {
 			return p.id(c.Namespace) == policy.id(c.Namespace)
 		})
 		if g.Synchronize || !written {
@@ -133,9 +135,9 @@ func (c *cluster) namespaceLabels() map[string]labels.Set {
 	}
 
 	for _, o := range c.objects {
-		if o.kind() == "Namespace" {
-			add(o.name(), stringMap(field(o.node, "metadata", "labels")))
-		} else if o.isWorkload() || o.isPolicy() {
+		if o.Kind() == "Namespace" {
+			add(o.Name(), stringMap(manifests.Field(o.Node, "metadata", "labels")))
+		} else if o.IsWorkload() || o.IsPolicy() {
 			add(o.scope(c.Namespace), nil)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -93,9 +94,9 @@ func (u unjudged) object() *object {
 		return docs[0]
 	}
 
-	o := &object{node: &yaml.Node{}}
+	o := newObject(&yaml.Node{}, "")
 	if u.exists() {
-		_ = o.node.Encode(map[string]string{"apiVersion": u.Document.APIVersion, "kind": u.Document.Kind, "spec": u.text}) // texts are valid YAML
+		_ = o.Node.Encode(map[string]string{"apiVersion": u.Document.APIVersion, "kind": u.Document.Kind, "spec": u.text}) // texts are valid YAML
 	}
 	return o
 }
@@ -105,7 +106,7 @@ func (c *leftOutCheck) run() {
 	for _, id := range sortedUnion(slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(now))) {
 		if old[id].text != now[id].text {
 			c.checkObject(old[id], now[id])
-		} else if now[id].Refused && now[id].object().isPolicy() {
+		} else if now[id].Refused && now[id].object().IsPolicy() {
 			c.checkLabelsOfPolicy(now[id])
 		}
 	}
@@ -181,9 +182,9 @@ func (c *leftOutCheck) isPolicyNow(u unjudged) bool {
 // checkLabelsOfPolicy names a policy that neither side can read, if it mentions a label that changes on a known pod or namespace.
 func (c *leftOutCheck) checkLabelsOfPolicy(u unjudged) {
 	var words []string
-	spec := u.object().node
-	for _, part := range []*yaml.Node{field(spec, "spec"), field(spec, "specs")} {
-		eachScalar(part, "", func(_ string, n *yaml.Node) { words = append(words, word.FindAllString(n.Value, -1)...) })
+	spec := u.object().Node
+	for _, part := range []*yaml.Node{manifests.Field(spec, "spec"), manifests.Field(spec, "specs")} {
+		manifests.EachScalar(part, "", func(_ string, n *yaml.Node) { words = append(words, word.FindAllString(n.Value, -1)...) })
 	}
 	anyValue := slices.ContainsFunc(words, func(w string) bool { return w == "has" || strings.HasSuffix(w, "Exists") || w == "DoesNotExist" })
 	mentions := func(key, value string) bool {

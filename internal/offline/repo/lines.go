@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // source returns the documents of a file, which must not be changed; none if it cannot be read.
@@ -23,15 +25,15 @@ func (t *tree) source(file string) []*object {
 // original finds the document from which kustomize made an object, whose name may have a prefix
 // or a suffix by now. It returns an empty object if there is none.
 func original(o *object, docs []*object) *object {
-	best := &object{node: &yaml.Node{}, file: o.file}
+	best := newObject(&yaml.Node{}, o.file)
 	most := -1
 	for _, d := range docs {
-		if d.kind() != o.kind() || (len(docs) > 1 && !strings.Contains(o.name(), d.name())) {
+		if d.Kind() != o.Kind() || (len(docs) > 1 && !strings.Contains(o.Name(), d.Name())) {
 			continue
 		}
 
-		score := 2 * len(d.name())
-		if d.namespace() == o.namespace() {
+		score := 2 * len(d.Name())
+		if d.Namespace() == o.Namespace() {
 			score++
 		}
 		if score > most {
@@ -50,15 +52,15 @@ func copyLines(n, source *yaml.Node) {
 		switch {
 		case n.Kind != source.Kind:
 		case n.Kind == yaml.MappingNode:
-			at = keyIndex(source, n.Content[i&^1].Value)
+			at = manifests.KeyIndex(source, n.Content[i&^1].Value)
 			if at >= 0 {
 				at += i % 2
 			}
 		case len(n.Content) == len(source.Content):
 			at = i
 		default: // a patch has added or removed items
-			want := plainValue(child)
-			at = slices.IndexFunc(source.Content, func(s *yaml.Node) bool { return reflect.DeepEqual(want, plainValue(s)) })
+			want := manifests.PlainValue(child)
+			at = slices.IndexFunc(source.Content, func(s *yaml.Node) bool { return reflect.DeepEqual(want, manifests.PlainValue(s)) })
 		}
 
 		if at >= 0 {

@@ -59,7 +59,7 @@ func (c *cluster) locate(o *object, url, name string) (string, error) {
 	base, found := c.baseOf(o, name)
 	dir := filepath.Join(base, name)
 	if !c.isOwn(url, found && dir != base) {
-		c.noteRemote(o, "", o.kind()+" "+o.name(), c.remoteSettings(o)...)
+		c.noteRemote(o, "", o.Kind()+" "+o.Name(), c.remoteSettings(o)...)
 		return "", nil
 	}
 	if c.excluded(dir) {

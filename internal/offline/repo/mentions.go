@@ -6,13 +6,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 var (
 	// policyWord matches the names that charts and people give to policies and their parts.
-	policyWord = regexp.MustCompile(`(?i)network[-_]?polic|netpol|endpointSelector`)
-	// definesPolicy matches a policy, or a setting of one, in a template or a program.
-	definesPolicy  = regexp.MustCompile(`(?i)kind\W+\w*(NetworkPolicy|NetworkSet|CIDRGroup)\b|network_?polic\w*["']? *[:.=+("{]|\bpolicyTypes\b`)
+	policyWord     = regexp.MustCompile(`(?i)network[-_]?polic|netpol|endpointSelector`)
 	otherKind      = regexp.MustCompile(`(?m)^kind: (Deployment|\w+Set|\w*Job|Pod|Service\w*|ConfigMap|Secret|\w*Role\w*)\b`)
 	lastConditions = regexp.MustCompile(`((^|\n)\{\{-? *(if|range|with)\b.*)+$`)
 	commentLine    = regexp.MustCompile(`(?m)^\s*((#|//)[^{\n]*)?\n`)
@@ -30,7 +30,7 @@ func (l leaves) add(path string, value any) {
 			l[path] = "{}"
 		}
 		target, _ := v["target"].(map[string]any)
-		if (isPolicyKind(v["kind"]) && v["group"] == nil) || isPolicyKind(target["kind"]) {
+		if (manifests.IsPolicyKind(v["kind"]) && v["group"] == nil) || manifests.IsPolicyKind(target["kind"]) {
 			path += ".NetworkPolicy" // with a group, it only names the kind
 		}
 		for key, child := range v {
@@ -46,17 +46,12 @@ func (l leaves) add(path string, value any) {
 	default:
 		l[path] = fmt.Sprint(v)
 		if strings.HasSuffix(path, ".values") || strings.HasSuffix(path, ".valuesContent") {
-			if docs, err := parse([]byte(l[path]), ""); err == nil && len(docs) == 1 && len(docs[0].node.Content) > 0 {
+			if docs, err := parse([]byte(l[path]), ""); err == nil && len(docs) == 1 && len(docs[0].Node.Content) > 0 {
 				delete(l, path)
-				l.add(path, plainValue(docs[0].node))
+				l.add(path, manifests.PlainValue(docs[0].Node))
 			}
 		}
 	}
-}
-
-func isPolicyKind(kind any) bool {
-	name, _ := kind.(string)
-	return strings.HasSuffix(name, "NetworkPolicy") || strings.HasSuffix(name, "NetworkSet") || name == "CiliumCIDRGroup"
 }
 
 func leavesOf(value any) leaves {
@@ -69,12 +64,12 @@ func leavesOf(value any) leaves {
 func documentLeaves(docs []*object) leaves {
 	l := leaves{}
 	for i, o := range docs {
-		if o.kind() == "CustomResourceDefinition" || keyIndex(o.node, "$schema") >= 0 {
+		if o.Kind() == "CustomResourceDefinition" || manifests.KeyIndex(o.Node, "$schema") >= 0 {
 			continue
 		}
-		value := plainValue(o.node)
-		if fields, ok := value.(map[string]any); ok && o.isPolicy() {
-			fields["metadata"] = o.namespace()
+		value := manifests.PlainValue(o.Node)
+		if fields, ok := value.(map[string]any); ok && o.IsPolicy() {
+			fields["metadata"] = o.Namespace()
 		}
 		l.add(fmt.Sprintf("[%d]", i), value)
 	}
@@ -113,7 +108,7 @@ func policySetting(changed [][2]string, selected map[string]bool) string {
 		if (path == ".resources" || path == ".components") && policyWord.MatchString(value) {
 			return "whether " + value + " is deployed"
 		}
-		if policyWord.MatchString(path) || policyKind.MatchString(value) || (label != nil && selected[label[1]]) {
+		if policyWord.MatchString(path) || manifests.PolicyKindLine.MatchString(value) || (label != nil && selected[label[1]]) {
 			if around, _, isObject := strings.Cut(path, ".NetworkPolicy."); isObject {
 				return strings.TrimSuffix("a policy in "+strings.TrimPrefix(around, "."), " in ")
 			}
@@ -128,10 +123,10 @@ func policySetting(changed [][2]string, selected map[string]bool) string {
 func policyText(text []byte) string {
 	var out strings.Builder
 	previous := ""
-	for part := range strings.SplitSeq(commentLine.ReplaceAllString(string(ascii(text))+"\n", ""), "\n---") {
+	for part := range strings.SplitSeq(commentLine.ReplaceAllString(string(manifests.ASCII(text))+"\n", ""), "\n---") {
 		isSchema := strings.Contains(part, "kind: CustomResourceDefinition")
 		isSet := strings.Contains(part, "NetworkSet") // otherKind would take it for a workload
-		if !isSchema && definesPolicy.MatchString(part) && (isSet || policyKind.MatchString(part) || !otherKind.MatchString(part)) {
+		if !isSchema && manifests.DefinesPolicy.MatchString(part) && (isSet || manifests.PolicyKindLine.MatchString(part) || !otherKind.MatchString(part)) {
 			out.WriteString(lastConditions.FindString(previous) + part)
 		}
 		previous = part
@@ -147,7 +142,7 @@ func policyBlocks(text string) string {
 	lines := strings.Split(text, "\n")
 	keep := make([]bool, len(lines))
 	for i, line := range lines {
-		if !keep[i] && definesPolicy.MatchString(line) {
+		if !keep[i] && manifests.DefinesPolicy.MatchString(line) {
 			keepBlock(lines, i, keep)
 		}
 	}
@@ -166,7 +161,7 @@ func keepBlock(lines []string, at int, keep []bool) {
 	indent := strings.Repeat(" ", len(lines[at])-len(strings.TrimLeft(lines[at], " -")))
 	isAction := func(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "{") }
 	inMapping := func(line string) bool { return strings.HasPrefix(line, indent) || isAction(line) }
-	isSetting := policyKey.MatchString(lines[at]) && !definesPolicy.MatchString(policyKey.ReplaceAllString(lines[at], ""))
+	isSetting := policyKey.MatchString(lines[at]) && !manifests.DefinesPolicy.MatchString(policyKey.ReplaceAllString(lines[at], ""))
 
 	first := at
 	for first > 0 && inMapping(lines[first-1]) {

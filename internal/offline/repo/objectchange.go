@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // objectChange is the difference between two versions of an object, apart from what was judged.
@@ -140,19 +142,19 @@ func hasField(l leaves, field *regexp.Regexp) bool {
 }
 
 // hasRules reports whether a version of the object may allow or deny traffic by itself.
-func (u unjudged) hasRules(o *object) bool { return o.isPolicy() || (!u.Harmless && hasRules(o)) }
+func (u unjudged) hasRules(o *object) bool { return o.IsPolicy() || (!u.Harmless && hasRules(o)) }
 
 // hasRules reports whether an object belongs to a network plugin, or has the shape of a policy.
 func hasRules(o *object) bool {
-	spec := field(o.node, "spec")
-	hasSelector := keyIndex(spec, "podSelector") >= 0 || keyIndex(spec, "endpointSelector") >= 0
-	hasList := field(spec, "ingress").Kind == yaml.SequenceNode || field(spec, "egress").Kind == yaml.SequenceNode
-	return policyGroup.MatchString(o.group()) || hasSelector || hasList
+	spec := manifests.Field(o.Node, "spec")
+	hasSelector := manifests.KeyIndex(spec, "podSelector") >= 0 || manifests.KeyIndex(spec, "endpointSelector") >= 0
+	hasList := manifests.Field(spec, "ingress").Kind == yaml.SequenceNode || manifests.Field(spec, "egress").Kind == yaml.SequenceNode
+	return policyGroup.MatchString(o.Group()) || hasSelector || hasList
 }
 
 func holdsPolicy(o *object) bool {
-	_, found := embeddedPolicy(o.node)
-	return found || generatesByExpression(o)
+	_, found := o.HoldsPolicy()
+	return found
 }
 
 // labelSetBy returns a selected key that a rule of admission writes, or "".
@@ -178,7 +180,7 @@ func (c *leftOutCheck) labelSetBy(l leaves) string {
 // unjudgedLeaves leaves out the status, the pod templates that were read, and metadata that no pod or namespace gets.
 func unjudgedLeaves(u unjudged, o *object) leaves {
 	isRules := u.hasRules(o)
-	fields, _ := plainValue(o.node).(map[string]any)
+	fields, _ := manifests.PlainValue(o.Node).(map[string]any)
 	metadata, _ := fields["metadata"].(map[string]any)
 	prefix := "."
 	if isRules {
@@ -193,7 +195,7 @@ func unjudgedLeaves(u unjudged, o *object) leaves {
 	}
 
 	// Operators often copy an object's labels to its pods. A Project is a namespace, and Calico selects its sets by theirs.
-	if hasField(l, podField) || o.kind() == "Project" || (isRules && !o.isPolicy()) {
+	if hasField(l, podField) || o.Kind() == "Project" || (isRules && !o.IsPolicy()) {
 		l.add(".metadata.labels", metadata["labels"])
 	}
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -24,10 +25,10 @@ func requireSameAs(t *testing.T, dir, program, verb string) {
 	require.NoError(t, err)
 	var want, got []any
 	for _, o := range printed {
-		want = append(want, plainValue(o.node))
+		want = append(want, manifests.PlainValue(o.Node))
 	}
 	for _, o := range c.objects {
-		got = append(got, plainValue(o.node))
+		got = append(got, manifests.PlainValue(o.Node))
 	}
 	require.ElementsMatch(t, want, got, dir)
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"helm.sh/helm/v3/pkg/chartutil"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // Proposal holds options with which a repository can be read.
@@ -65,7 +67,7 @@ func (t *tree) propose() (p Proposal, err error) {
 
 	p.Options = t.Options
 	p.OtherCharts = c.otherCharts(all, roots)
-	if len(p.Set)+len(p.OwnValues) == 0 && !c.followed && !slices.ContainsFunc(c.objects, (*object).isPolicy) {
+	if len(p.Set)+len(p.OwnValues) == 0 && !c.followed && !slices.ContainsFunc(c.objects, (*object).IsPolicy) {
 		p.Set = c.policySwitches(all)
 	}
 	// ci reads the other roots with the same settings.
@@ -157,7 +159,7 @@ func (t *tree) checksKubeVersion(dir string, c *cluster) bool {
 	for file := range c.visited {
 		if inside(dir, file) {
 			text, _ := t.read(file) // a folder has no text
-			if contains(text, "Capabilities.KubeVersion") && contains(text, "fail ") {
+			if manifests.Contains(text, "Capabilities.KubeVersion") && manifests.Contains(text, "fail ") {
 				return true
 			}
 		}
@@ -204,16 +206,16 @@ func (c *cluster) dispensable(all *inventory) (names []string) {
 
 // appliedByFlux reports whether a Kustomization of Flux names the folder, or one above it, with no kustomization file between.
 func (t *tree) appliedByFlux() bool {
-	if ignored, _ := t.read(filepath.Join(t.top, sourceIgnore)); contains(ignored, ".weir.yaml") {
+	if ignored, _ := t.read(filepath.Join(t.top, sourceIgnore)); manifests.Contains(ignored, ".weir.yaml") {
 		return false
 	}
 
 	applied := map[string]bool{}
 	for file := range t.scan(t.top).deployers {
 		for _, o := range t.source(file) {
-			dir := filepath.Join(t.top, o.text("spec", "path"))
-			ownSource := dir != t.top || o.text("spec", "sourceRef", "name") == "flux-system" // every repository has a top
-			applied[dir] = applied[dir] || (o.group() == "kustomize.toolkit.fluxcd.io" && ownSource)
+			dir := filepath.Join(t.top, o.Text("spec", "path"))
+			ownSource := dir != t.top || o.Text("spec", "sourceRef", "name") == "flux-system" // every repository has a top
+			applied[dir] = applied[dir] || (o.Group() == "kustomize.toolkit.fluxcd.io" && ownSource)
 		}
 	}
 

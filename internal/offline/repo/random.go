@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"helm.sh/helm/v3/pkg/chart"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 var randomFunction = regexp.MustCompile(`\b(rand(AlphaNum|Alpha|Numeric|Ascii|Int)|uuidv4|now)\b`)
@@ -23,7 +25,7 @@ var started = time.Now()
 func steadyTemplates(templates map[string]*chart.File) (found bool) {
 	for _, name := range slices.Sorted(maps.Keys(templates)) {
 		t := templates[name]
-		if !contains(t.Data, "rand", "uuidv4", "now") || !randomFunction.Match(t.Data) {
+		if !manifests.Contains(t.Data, "rand", "uuidv4", "now") || !randomFunction.Match(t.Data) {
 			continue
 		}
 
@@ -120,13 +122,13 @@ func randomCalls(text string) (calls []*syntax.IdentifierNode) {
 func separateNames(objects []*object) {
 	count := map[string]int{}
 	for _, o := range objects {
-		if !o.isWorkload() || o.name() == "" {
+		if !o.IsWorkload() || o.Name() == "" {
 			continue
 		}
 		id := o.id("")
 		count[id]++
 		if count[id] > 1 {
-			field(o.node, "metadata", "name").Value += fmt.Sprint("-", count[id])
+			manifests.Field(o.Node, "metadata", "name").Value += fmt.Sprint("-", count[id])
 		}
 	}
 }

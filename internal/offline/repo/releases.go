@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"sigs.k8s.io/kustomize/api/types"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // Release is the use of a remote chart, with the values that the repository gives it.
@@ -43,20 +45,20 @@ func (c *cluster) noteRelease(file, name string, read func() (chart string, valu
 }
 
 func (c *cluster) noteFluxRelease(o *object) {
-	c.noteRelease(o.file, o.name(), func() (string, map[string]any, error) {
+	c.noteRelease(o.file, o.Name(), func() (string, map[string]any, error) {
 		var spec struct {
 			ChartRef   reference
 			Values     map[string]any
 			ValuesFrom []reference
 		}
-		malformed := decode(field(o.node, "spec"), &spec)
+		malformed := decode(manifests.Field(o.Node, "spec"), &spec)
 
-		chart := o.text("spec", "chart", "spec", "chart")
+		chart := o.Text("spec", "chart", "spec", "chart")
 		if chart == "" {
 			ref := spec.ChartRef
 			chart = ref.Name
 			if source := c.find(ref.Kind, ref.Namespace, ref.Name); source != nil && ref.Kind == "OCIRepository" {
-				chart = path.Base(source.text("spec", "url"))
+				chart = path.Base(source.Text("spec", "url"))
 			}
 		}
 
@@ -70,7 +72,7 @@ func (c *cluster) noteFluxRelease(o *object) {
 }
 
 func (c *cluster) noteArgoRelease(o *object, s argoSource) {
-	c.noteRelease(o.file, o.name()+"/"+s.Chart, func() (string, map[string]any, error) {
+	c.noteRelease(o.file, o.Name()+"/"+s.Chart, func() (string, map[string]any, error) {
 		values, err := c.argoValues(o, s, filepath.Dir(o.file))
 		return path.Base(s.Chart), values, err
 	})

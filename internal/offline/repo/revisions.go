@@ -23,21 +23,21 @@ type followedRevision struct {
 func (c *cluster) noteRevision(o *object, part, revision string) {
 	c.revisions[o.id("")+"/"+part] = followedRevision{
 		name: cmp.Or(revision, defaultRevision),
-		by:   o.kind() + " " + o.name(),
+		by:   o.Kind() + " " + o.Name(),
 		file: c.shown(o.file),
-		line: o.node.Line,
+		line: o.Node.Line,
 	}
 }
 
 // noteSourceRevision records the revision of a Flux deployer's source. The fields are in Flux's order of precedence.
 func (c *cluster) noteSourceRevision(o *object, ref reference) {
 	revision := ""
-	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, o.namespace()), ref.Name); source != nil {
+	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, o.Namespace()), ref.Name); source != nil {
 		for _, key := range []string{"commit", "digest", "name", "semver", "tag", "branch"} {
-			revision = cmp.Or(revision, source.text("spec", "ref", key))
+			revision = cmp.Or(revision, source.Text("spec", "ref", key))
 		}
 	} else if operator := c.find("FluxInstance", "", "flux"); operator != nil {
-		revision = operator.text("spec", "sync", "ref")
+		revision = operator.Text("spec", "sync", "ref")
 	}
 	c.noteRevision(o, "", revision)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -43,7 +44,7 @@ func (t *tree) candidates(v *inventory) []*root {
 		managed[dir] = true
 		for _, p := range paths {
 			named[p] = true
-			if inside(dir, filepath.Dir(p)) && isManifest(p) {
+			if inside(dir, filepath.Dir(p)) && manifests.HasExtension(p) {
 				managed[filepath.Dir(p)] = true
 			}
 		}
@@ -91,7 +92,7 @@ func (t *tree) plainRoots(top string, files []string) (out []*root) {
 	slices.SortStableFunc(files, func(a, b string) int { return depth(a) - depth(b) })
 	groups := map[string]*root{}
 	for _, file := range files {
-		if text, err := t.read(file); err == nil && !contains(text, "apiVersion", "kind") && !mentionsPolicy(text) {
+		if text, err := t.read(file); err == nil && !manifests.Contains(text, "apiVersion", "kind") && !mentionsPolicy(text) {
 			continue
 		}
 
@@ -144,7 +145,7 @@ func (t *tree) roots(v *inventory) (kept []*root) {
 // splitAlternatives makes a root of each plain file if the files mostly repeat each other, as
 // install.yaml and install-ha.yaml do.
 func (t *tree) splitAlternatives(r *root) (out []*root) {
-	decides := func(o *object) bool { return o.isPolicy() || o.isWorkload() }
+	decides := func(o *object) bool { return o.IsPolicy() || o.IsWorkload() }
 	all := len(slices.DeleteFunc(slices.Clone(r.cluster.objects), func(o *object) bool { return !decides(o) }))
 	if !r.plain || r.cluster.followed || len(r.paths) < 2 || 2*all <= 3*r.count(decides) {
 		return []*root{r}
@@ -250,12 +251,12 @@ func (t *tree) conflict(roots []*root) string {
 	owners := map[string]*root{}
 	for _, r := range roots {
 		for _, o := range r.cluster.objects {
-			if !o.isPolicy() && !o.isWorkload() {
+			if !o.IsPolicy() && !o.IsWorkload() {
 				continue
 			}
 			id := o.id(t.Namespace)
 			if other := owners[id]; other != nil && other != r {
-				return fmt.Sprintf("%s and %s both define %s %s", relative(t.dir, other.dir), relative(t.dir, r.dir), o.kind(), o.name())
+				return fmt.Sprintf("%s and %s both define %s %s", relative(t.dir, other.dir), relative(t.dir, r.dir), o.Kind(), o.Name())
 			}
 			owners[id] = r
 		}
@@ -274,10 +275,10 @@ func (t *tree) undeployed(roots []*root) string {
 	return ""
 }
 
-func (r *root) hasPolicies() bool { return slices.ContainsFunc(r.cluster.objects, (*object).isPolicy) }
+func (r *root) hasPolicies() bool { return slices.ContainsFunc(r.cluster.objects, (*object).IsPolicy) }
 
 func (r *root) decidesVerdicts() bool {
-	return r.hasPolicies() || slices.ContainsFunc(r.cluster.objects, (*object).isWorkload)
+	return r.hasPolicies() || slices.ContainsFunc(r.cluster.objects, (*object).IsWorkload)
 }
 
 func (r *root) count(is func(*object) bool) int {
@@ -304,7 +305,7 @@ func sortRoots(roots []*root) {
 			}
 			return 1
 		}
-		return cmp.Or(b.count((*object).isPolicy)-a.count((*object).isPolicy), b.count((*object).isWorkload)-a.count((*object).isWorkload))
+		return cmp.Or(b.count((*object).IsPolicy)-a.count((*object).IsPolicy), b.count((*object).IsWorkload)-a.count((*object).IsWorkload))
 	})
 }
 
@@ -324,7 +325,7 @@ func (t *tree) ask(roots []*root, why string) error {
 		t.shown(t.dir), spell.Printable(why))
 
 	for _, r := range shown {
-		policies := spell.Count(r.count((*object).isPolicy), "policy")
+		policies := spell.Count(r.count((*object).IsPolicy), "policy")
 		fmt.Fprintf(&text, "\n  --root %-*s  %s", width, spell.Printable(relative(t.dir, r.dir)), policies)
 
 		// The failure may be the only reason why this root does not deploy the others.

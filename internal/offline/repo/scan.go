@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"sigs.k8s.io/kustomize/api/konfig"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -48,7 +49,7 @@ func (t *tree) scan(dir string) *inventory {
 			if text, _ := t.read(name); toolOf(name) == helmfile || programDefinesPolicy(text) {
 				v.foreign = append(v.foreign, name)
 			}
-		case !e.IsDir() && (name == dir || (isManifest(name) && !isKustomization(name) && !isDir(name))):
+		case !e.IsDir() && (name == dir || (manifests.HasExtension(name) && !isKustomization(name) && !isDir(name))):
 			text, _ := t.read(name) // reported if the file is needed
 			v.addFile(name, text)
 		}
@@ -67,7 +68,7 @@ func (t *tree) scan(dir string) *inventory {
 
 // programDefinesPolicy looks for words first, because the expression takes seconds for vendored libraries.
 func programDefinesPolicy(text []byte) bool {
-	return contains(bytes.ToLower(text), "networkpolic", "network_polic", "cidrgroup", "networkset", "policytypes") && definesPolicy.Match(text)
+	return manifests.Contains(bytes.ToLower(text), "networkpolic", "network_polic", "cidrgroup", "networkset", "policytypes") && manifests.DefinesPolicy.Match(text)
 }
 
 func isLab(dir string) bool {
@@ -77,7 +78,7 @@ func isLab(dir string) bool {
 var submodulePath = regexp.MustCompile(`(?m)^\s*path = (.*\S)`)
 
 func (v *inventory) addFile(name string, text []byte) {
-	if contains(text, k8s.KindTest) {
+	if manifests.Contains(text, k8s.KindTest) {
 		v.tests[name] = true
 	}
 	v.policies[name] = mentionsPolicy(text)
@@ -88,8 +89,8 @@ func (v *inventory) addFile(name string, text []byte) {
 		v.files = append(v.files, name)
 	}
 
-	namesDeployer := contains(text, "fluxcd.", "argoproj.io/") && deployerKind.Match(ascii(text))
-	if namesDeployer && (!v.inChart(name) || !contains(text, "CustomResourceDefinition")) {
+	namesDeployer := manifests.Contains(text, "fluxcd.", "argoproj.io/") && deployerKind.Match(manifests.ASCII(text))
+	if namesDeployer && (!v.inChart(name) || !manifests.Contains(text, "CustomResourceDefinition")) {
 		v.deployers[name] = true
 	}
 }
@@ -107,25 +108,8 @@ func (v *inventory) plain() bool {
 	return len(v.files) == 0 || !exists(filepath.Join(v.dir, ".git"))
 }
 
-// ascii makes the words of a UTF-16 text searchable.
-func ascii(text []byte) []byte {
-	if bytes.IndexByte(text, 0) < 0 {
-		return text
-	}
-	return bytes.ReplaceAll(text, []byte{0}, nil)
-}
-
-func contains(text []byte, words ...string) bool {
-	text = ascii(text)
-	return slices.ContainsFunc(words, func(w string) bool { return bytes.Contains(text, []byte(w)) })
-}
-
 func mentionsPolicy(text []byte) bool {
-	return contains(text, "NetworkPolicy", "NetworkSet", "CIDRGroup", "podSelector", "endpointSelector")
-}
-
-func isManifest(name string) bool {
-	return slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name))
+	return manifests.Contains(text, "NetworkPolicy", "NetworkSet", "CIDRGroup", "podSelector", "endpointSelector")
 }
 
 func isChart(dir string) bool { return exists(filepath.Join(dir, "Chart.yaml")) }
@@ -147,8 +131,8 @@ func kustomizationIn(dir string) string {
 // references returns the paths that a kustomization names, without building it.
 func (t *tree) references(dir string) (paths []string, component bool) {
 	for _, o := range t.source(kustomizationIn(dir)) {
-		component = o.kind() == "Component"
-		eachScalar(o.node, "", func(key string, n *yaml.Node) {
+		component = o.Kind() == "Component"
+		manifests.EachScalar(o.Node, "", func(key string, n *yaml.Node) {
 			if isFileField(key) || slices.Contains([]string{"resources", "bases", "components", "generators", "transformers", "valuesFile"}, key) {
 				paths = append(paths, filepath.Join(dir, n.Value[strings.Index(n.Value, "=")+1:]))
 			}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/Masterminds/sprig/v3"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // parameters fill the template of an ApplicationSet or a ResourceSet once.
@@ -53,13 +55,13 @@ func execute(text, left, right string, p parameters) (string, error) {
 func generated(by *object, text string) ([]*object, error) {
 	objects, err := parse([]byte(text), by.file)
 	for _, o := range objects {
-		setLine(o.node, by.node.Line)
+		setLine(o.Node, by.Node.Line)
 	}
 	return objects, err
 }
 
 func (c *cluster) limitSet(o *object) (done func()) {
-	return limitTemplate(fmt.Sprintf("%s %q in %s", o.kind(), o.name(), c.shown(o.file)))
+	return limitTemplate(fmt.Sprintf("%s %q in %s", o.Kind(), o.Name(), c.shown(o.file)))
 }
 
 // resourceSet renders a ResourceSet of the Flux Operator.
@@ -73,7 +75,7 @@ func (c *cluster) resourceSet(o *object) (out []*object, err error) {
 		Resources         []any
 		ResourcesTemplate string
 	}
-	if err := decode(field(o.node, "spec"), &spec); err != nil {
+	if err := decode(manifests.Field(o.Node, "spec"), &spec); err != nil {
 		return nil, err
 	}
 	isEmpty := spec.ResourcesTemplate == "" && len(spec.Resources) == 0
@@ -93,7 +95,7 @@ func (c *cluster) resourceSet(o *object) (out []*object, err error) {
 		spec.Inputs = []parameters{nil}
 	}
 	for _, p := range spec.Inputs {
-		provider := parameters{"kind": o.kind(), "name": o.name(), "namespace": o.namespace()}
+		provider := parameters{"kind": o.Kind(), "name": o.Name(), "namespace": o.Namespace()}
 		text, err := execute(spec.ResourcesTemplate, "<<", ">>", mergeValues(p, parameters{"provider": provider}))
 		if err != nil {
 			return nil, err
@@ -103,7 +105,7 @@ func (c *cluster) resourceSet(o *object) (out []*object, err error) {
 			return nil, err
 		}
 		for _, made := range objects {
-			if made.text("metadata", "annotations", "fluxcd.controlplane.io/reconcile") != "disabled" {
+			if made.Text("metadata", "annotations", "fluxcd.controlplane.io/reconcile") != "disabled" {
 				out = append(out, made)
 			}
 		}
@@ -113,21 +115,21 @@ func (c *cluster) resourceSet(o *object) (out []*object, err error) {
 
 func (c *cluster) applicationSet(o *object) (out []*object, err error) {
 	defer c.limitSet(o)()
-	if o.text("spec", "templatePatch") != "" {
-		c.fail(o.file, o.node.Line, fmt.Errorf("the templatePatch of ApplicationSet %s is not applied", o.name()))
+	if o.Text("spec", "templatePatch") != "" {
+		c.fail(o.file, o.Node.Line, fmt.Errorf("the templatePatch of ApplicationSet %s is not applied", o.Name()))
 	}
 
 	head, err := generated(o, "{apiVersion: argoproj.io/v1alpha1, kind: Application}")
-	for _, generator := range field(o.node, "spec", "generators").Content {
+	for _, generator := range manifests.Field(o.Node, "spec", "generators").Content {
 		all, failed := c.generate(o, generator)
 		err = cmp.Or(err, failed)
 		for _, p := range all {
-			app, failed := fillTemplate(o, field(o.node, "spec", "template"), p)
+			app, failed := fillTemplate(o, manifests.Field(o.Node, "spec", "template"), p)
 			if failed != nil {
 				return nil, failed
 			}
-			addMissing(app, head[0].node)
-			out = append(out, &object{node: app, file: o.file})
+			manifests.AddMissing(app, head[0].Node)
+			out = append(out, newObject(app, o.file))
 		}
 	}
 	return out, err
@@ -135,10 +137,10 @@ func (c *cluster) applicationSet(o *object) (out []*object, err error) {
 
 // fillTemplate returns a copy of a part of an ApplicationSet with the parameters filled in.
 func fillTemplate(set *object, part *yaml.Node, p parameters) (out *yaml.Node, err error) {
-	out = clone(part)
+	out = manifests.Clone(part)
 	flat := flattened(p)
-	eachScalar(out, "", func(_ string, n *yaml.Node) {
-		if set.text("spec", "goTemplate") == "true" {
+	manifests.EachScalar(out, "", func(_ string, n *yaml.Node) {
+		if set.Text("spec", "goTemplate") == "true" {
 			text, failed := execute(n.Value, "{{", "}}", p)
 			n.Value = text
 			err = cmp.Or(err, failed)

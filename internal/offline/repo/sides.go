@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // Side is a folder before or after a change.
@@ -100,7 +102,7 @@ func (s *side) hasRead(name string) bool {
 	if !s.files[name] || s.isBroken(name) {
 		return false
 	}
-	return (s.plain && isManifest(name) && !isHidden(name)) || s.visited[s.path(name)] || s.isGivenValues(s.path(name))
+	return (s.plain && manifests.HasExtension(name) && !isHidden(name)) || s.visited[s.path(name)] || s.isGivenValues(s.path(name))
 }
 
 // hasJudged reports whether a file went into the objects of an environment that has policies, or of the chosen one.

@@ -8,6 +8,8 @@ import (
 	"helm.sh/helm/v3/pkg/chart"
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/engine"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 var (
@@ -54,5 +56,5 @@ func canLeaveOut(t *chart.File) bool {
 			return false
 		}
 	}
-	return !contains(t.Data, "NetworkPolicy", "NetworkSet", "CIDRGroup") && !insertsPolicy.Match(t.Data)
+	return !manifests.Contains(t.Data, "NetworkPolicy", "NetworkSet", "CIDRGroup") && !insertsPolicy.Match(t.Data)
 }

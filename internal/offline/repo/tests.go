@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -47,19 +48,19 @@ func mayBeTestFile(name string) bool {
 
 func (t *tree) misspeltTestsIn(file string) (gaps []Gap) {
 	text, _ := t.read(file) // Read reports the error if it needs the file
-	if !contains(text, "verdict") {
+	if !manifests.Contains(text, "verdict") {
 		return nil
 	}
 
 	objects, _ := parse(text, file) // likewise
 	for _, o := range slices.DeleteFunc(objects, func(o *object) bool { return !o.hasExpectations() }) {
-		gap := Gap{Cause: Noted, File: t.shown(file), Line: o.node.Line}
+		gap := Gap{Cause: Noted, File: t.shown(file), Line: o.Node.Line}
 		switch {
-		case !isManifest(file) || filepath.Base(file)[0] == '.':
+		case !manifests.HasExtension(file) || filepath.Base(file)[0] == '.':
 			gap.Text = "this test is not run; give its file a name that ends in .yaml and does not begin with a dot"
-		case o.kind() != k8s.KindTest && o.kind() != "List":
+		case o.Kind() != k8s.KindTest && o.Kind() != "List":
 			gap.Cause = Failed
-			gap.Text = fmt.Sprintf("this looks like a test, but its kind is %.80q; write kind: %s", o.kind(), k8s.KindTest)
+			gap.Text = fmt.Sprintf("this looks like a test, but its kind is %.80q; write kind: %s", o.Kind(), k8s.KindTest)
 		default:
 			continue
 		}
@@ -69,6 +70,8 @@ func (t *tree) misspeltTestsIn(file string) (gaps []Gap) {
 }
 
 func (o *object) hasExpectations() bool {
-	isExpectation := func(n *yaml.Node) bool { return keyIndex(n, "from") >= 0 && keyIndex(n, "verdict") >= 0 }
-	return slices.ContainsFunc(field(o.node, "expect").Content, isExpectation)
+	isExpectation := func(n *yaml.Node) bool {
+		return manifests.KeyIndex(n, "from") >= 0 && manifests.KeyIndex(n, "verdict") >= 0
+	}
+	return slices.ContainsFunc(manifests.Field(o.Node, "expect").Content, isExpectation)
 }

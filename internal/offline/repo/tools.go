@@ -3,6 +3,8 @@ package repo
 import (
 	"path/filepath"
 	"strings"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // tool is a program that makes objects, and that Weir does not run.
@@ -13,7 +15,7 @@ var helmfile = tool{"helmfile", "helmfile template"}
 // toolOf returns the tool that a file is for, or the zero value.
 func toolOf(file string) tool {
 	switch ext := filepath.Ext(file); {
-	case strings.HasPrefix(filepath.Base(file), "helmfile.") && (isManifest(file) || ext == ".gotmpl"):
+	case strings.HasPrefix(filepath.Base(file), "helmfile.") && (manifests.HasExtension(file) || ext == ".gotmpl"):
 		return helmfile
 	case ext == ".jsonnet" || ext == ".libsonnet":
 		return tool{"Jsonnet", "jsonnet -y FILE"}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // noteUncovered records the interfaces without a policy that workloads ask for, if a chart is rendered on its own.
@@ -13,12 +15,12 @@ func (c *cluster) noteUncovered() {
 	}
 
 	for _, o := range c.objects {
-		if !o.isWorkload() {
+		if !o.IsWorkload() {
 			continue
 		}
 
 		asked := map[string]any{}
-		for path, value := range leavesOf(plainValue(o.node)) {
+		for path, value := range leavesOf(manifests.PlainValue(o.Node)) {
 			isHostNetwork := strings.HasSuffix(path, ".spec.hostNetwork") && value == "true"
 			if isHostNetwork || (isNetworkAnnotation(path) && value != "") {
 				asked[path] = value
@@ -26,9 +28,9 @@ func (c *cluster) noteUncovered() {
 		}
 		if len(asked) > 0 {
 			c.opaque[o.id(c.Namespace)+" with its interfaces"] = opaqueInput{
-				name:           o.kind() + " " + o.name(),
+				name:           o.Kind() + " " + o.Name(),
 				file:           o.file,
-				line:           o.node.Line,
+				line:           o.Node.Line,
 				content:        asked,
 				why:            uncoveredPod,
 				besidePolicies: len(c.judged) > 0,

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -140,7 +141,7 @@ func (c *comparison) checkUnread(name string) {
 		c.stop(name, 0, what, "correct what weir policy validate reports")
 	case isValues:
 		c.stop(name, 0, what, "if a local chart takes these values, compare them with --values")
-	case isManifest(name) && !isHidden(name) && (!c.whole || c.isLeftOutOfItsFolder(name)):
+	case manifests.HasExtension(name) && !isHidden(name) && (!c.whole || c.isLeftOutOfItsFolder(name)):
 		c.note(name, 0, what+", but the roots that were read do not deploy it")
 	default:
 		c.stop(name, 0, what, "compare the folder that deploys it with --root")
@@ -165,9 +166,9 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 	now, newErr := parse(newText, name)
 
 	var changed [][2]string
-	if oldErr != nil || newErr != nil || !isManifest(name) || c.now.isTemplate(name) {
+	if oldErr != nil || newErr != nil || !manifests.HasExtension(name) || c.now.isTemplate(name) {
 		was, is := policyText(oldText), policyText(newText)
-		if isManifest(strings.TrimSuffix(name, ".gotmpl")) {
+		if manifests.HasExtension(strings.TrimSuffix(name, ".gotmpl")) {
 			was, is = policyBlocks(was), policyBlocks(is)
 		}
 		if was != is {
@@ -180,7 +181,7 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 		isValues = true
 	} else {
 		changed = changedLeaves(documentLeaves(old), documentLeaves(now))
-		isObject := func(o *object) bool { return o.text("apiVersion") != "" }
+		isObject := func(o *object) bool { return o.Text("apiVersion") != "" }
 		isValues = !isKustomization(name) && !slices.ContainsFunc(append(old, now...), isObject)
 	}
 

@@ -3,6 +3,8 @@ package repo
 import (
 	"path"
 	"slices"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // checkUnjudgedFiles looks for what checkUnread does not: labels, and other settings that policies depend on, in
@@ -60,16 +62,16 @@ func (c *comparison) unjudgedChangeIn(name string) (what string, hasObjects bool
 	now, newErr := parse(newText, name)
 	isRemoved := !c.now.files[name] // together with its pods
 
-	if oldErr != nil || newErr != nil || !isManifest(name) || c.now.isTemplate(name) {
+	if oldErr != nil || newErr != nil || !manifests.HasExtension(name) || c.now.isTemplate(name) {
 		if isRemoved {
 			return "", false
 		}
 		return firstChange(c.selection.labelsInText(withoutComments(oldText)), c.selection.labelsInText(withoutComments(newText))), false
 	}
 
-	hasObjects = slices.ContainsFunc(slices.Concat(old, now), func(o *object) bool { return o.text("apiVersion") != "" }) || isKustomization(name)
+	hasObjects = slices.ContainsFunc(slices.Concat(old, now), func(o *object) bool { return o.Text("apiVersion") != "" }) || isKustomization(name)
 	rules := func(docs []*object) leaves {
-		return documentLeaves(slices.DeleteFunc(slices.Clone(docs), func(o *object) bool { return o.kind() == "Ingress" || !hasRules(o) }))
+		return documentLeaves(slices.DeleteFunc(slices.Clone(docs), func(o *object) bool { return o.Kind() == "Ingress" || !hasRules(o) }))
 	}
 	if slices.ContainsFunc(changedLeaves(rules(old), rules(now)), func(leaf [2]string) bool { return !isHarmless(leaf) }) {
 		return "an object of a network plugin", hasObjects
@@ -82,5 +84,5 @@ func (c *comparison) unjudgedChangeIn(name string) (what string, hasObjects bool
 }
 
 func withoutComments(text []byte) string {
-	return commentLine.ReplaceAllString(string(ascii(text)), "")
+	return commentLine.ReplaceAllString(string(manifests.ASCII(text)), "")
 }

@@ -9,6 +9,8 @@ import (
 
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/strvals"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // givenValues returns the values that the user gives to every chart.
@@ -48,7 +50,7 @@ func (t *tree) valuesChoices(dir string) (files []string) {
 	for _, e := range entries {
 		name, file := e.Name(), filepath.Join(dir, e.Name())
 		namesValues := strings.Contains(name, "values") && name != "values.yaml" && !strings.Contains(name, "schema")
-		if namesValues && isManifest(name) && isChart(dir) && !t.excluded(file) {
+		if namesValues && manifests.HasExtension(name) && isChart(dir) && !t.excluded(file) {
 			files = append(files, file)
 		}
 	}
@@ -57,7 +59,7 @@ func (t *tree) valuesChoices(dir string) (files []string) {
 
 // fitsChart reports whether a file has no object, and mostly keys of a chart's defaults.
 func (t *tree) fitsChart(file, chart string) bool {
-	if !isManifest(file) || t.excluded(file) {
+	if !manifests.HasExtension(file) || t.excluded(file) {
 		return false
 	}
 

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // valueReference matches the values or a variable, with the fields and the quoted keys that follow.
@@ -29,7 +31,7 @@ func (s *side) valuesOfPolicies() map[string][]string {
 		}
 		text := s.text(name)
 		byName := policyWord.MatchString(path.Base(name))
-		if byName || contains(text, "olicy") { // much quicker than the expressions
+		if byName || manifests.Contains(text, "olicy") { // much quicker than the expressions
 			chart := s.chartOf(name)
 			used[chart] = sortedUnion(used[chart], valuesUsedIn(string(text), byName))
 		}
@@ -72,7 +74,7 @@ func valuesUsedIn(template string, allParts bool) (used []string) {
 	})
 
 	for _, part := range templatePart.Split(rest, -1) {
-		if title, _, _ := strings.Cut(part, "\n"); allParts || policyWord.MatchString(title) || policyKind.MatchString(part) {
+		if title, _, _ := strings.Cut(part, "\n"); allParts || policyWord.MatchString(title) || manifests.PolicyKindLine.MatchString(part) {
 			for _, m := range valueUse.FindAllStringSubmatch(part, -1) {
 				used = append(used, pathsOf(m[1:])...)
 			}

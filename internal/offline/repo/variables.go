@@ -9,6 +9,8 @@ import (
 
 	"github.com/fluxcd/pkg/envsubst"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // variable matches ${NAME} and ${NAME:=default}.
@@ -26,14 +28,14 @@ func Fill(text string, vars map[string]string) string {
 
 func fillVariables(n *yaml.Node, vars map[string]string) {
 	if len(vars) > 0 {
-		eachScalar(n, "", func(_ string, n *yaml.Node) { setScalar(n, Fill(n.Value, vars)) })
+		manifests.EachScalar(n, "", func(_ string, n *yaml.Node) { setScalar(n, Fill(n.Value, vars)) })
 	}
 }
 
 // substitute does what Flux does after a build, but keeps a variable without value or default:
 // the cluster may have a value that the repository lacks.
 func substitute(n *yaml.Node, vars map[string]string) {
-	eachScalar(n, "", func(_ string, n *yaml.Node) {
+	manifests.EachScalar(n, "", func(_ string, n *yaml.Node) {
 		if !strings.Contains(n.Value, "${") {
 			return
 		}
@@ -60,8 +62,8 @@ func setScalar(n *yaml.Node, text string) {
 	}
 	if n.Style == 0 && strings.HasPrefix(n.Value, "${") && !strings.Contains(n.Value, "\n") {
 		if docs, err := parse([]byte(text), ""); err == nil && len(docs) == 1 {
-			setLine(docs[0].node, n.Line)
-			*n = *docs[0].node
+			setLine(docs[0].Node, n.Line)
+			*n = *docs[0].Node
 			return
 		}
 	}
@@ -104,7 +106,7 @@ func fillStandIns(o *object) (missing []string) {
 		case key == "port" || strings.HasSuffix(key, "Port"):
 			text = fmt.Sprint(30000 + sum%2000)
 			n.Style = 0
-			if o.group() == "cilium.io" && key == "port" {
+			if o.Group() == "cilium.io" && key == "port" {
 				n.Style = yaml.DoubleQuotedStyle
 			}
 		}
@@ -112,7 +114,7 @@ func fillStandIns(o *object) (missing []string) {
 	}
 
 	for _, path := range []string{"metadata.name", "metadata.namespace", "metadata.labels", "spec", "specs", "endpoints", "ports"} {
-		eachScalar(field(o.node, strings.Split(path, ".")...), "", fill)
+		manifests.EachScalar(manifests.Field(o.Node, strings.Split(path, ".")...), "", fill)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(missing)))
 }

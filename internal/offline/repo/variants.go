@@ -11,6 +11,8 @@ import (
 
 	"helm.sh/helm/v3/pkg/chart"
 	"helm.sh/helm/v3/pkg/chartutil"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 var (
@@ -82,12 +84,12 @@ func (s *side) policiesOf(dir string, v variant) (_ []*object, err error) {
 	}
 
 	objects, err := s.deploy().renderChart(s.path(dir), r, keepPolicyTemplates)
-	return slices.DeleteFunc(objects, func(o *object) bool { return !o.isPolicy() }), err
+	return slices.DeleteFunc(objects, func(o *object) bool { return !o.IsPolicy() }), err
 }
 
 func keepPolicyTemplates(ch *chart.Chart) {
 	ch.Templates = slices.DeleteFunc(slices.Clone(ch.Templates), func(t *chart.File) bool {
-		needed := contains(t.Data, "define ", "NetworkPolicy", "networkPolicy", "networkpolicy") || policyWord.MatchString(t.Name)
+		needed := manifests.Contains(t.Data, "define ", "NetworkPolicy", "networkPolicy", "networkpolicy") || policyWord.MatchString(t.Name)
 		return !needed || strings.HasSuffix(t.Name, ".txt")
 	})
 	for _, d := range ch.Dependencies() {
