@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/changes"
 	"github.com/weirnet/weir/internal/offline/chartalone"
 	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -23,7 +24,7 @@ const (
 )
 
 // explainAlone puts into words what differs between the two sides of each template.
-func explainAlone(side *workspace.Side, all []repo.Alone) (diffs []AloneDiff) {
+func explainAlone(side *workspace.Side, all []changes.Alone) (diffs []AloneDiff) {
 	for _, a := range all {
 		out := AloneDiff{File: a.File, Reason: spell.Printable(a.Reason), Assumed: firstLines(a.Assumed, maxAssumed)}
 		d, err := compareAlone(side, a, a.Old, a.Now)
@@ -61,7 +62,7 @@ func explainAlone(side *workspace.Side, all []repo.Alone) (diffs []AloneDiff) {
 }
 
 // opensAlone tells an opening that the deployed comparison judges better, because that has the real pods.
-func opensAlone(side *workspace.Side, a repo.Alone, r chartalone.Rendering) bool {
+func opensAlone(side *workspace.Side, a changes.Alone, r chartalone.Rendering) bool {
 	d, err := compareAlone(side, a, r.Old, r.Now)
 	return err == nil && d.Opens()
 }
@@ -77,7 +78,7 @@ func firstLines(lines []string, most int) (out []string) {
 }
 
 // compareAlone compares policies on one pod for each of their selectors.
-func compareAlone(side *workspace.Side, a repo.Alone, old, now []chartalone.Policy) (simulate.Difference, error) {
+func compareAlone(side *workspace.Side, a changes.Alone, old, now []chartalone.Policy) (simulate.Difference, error) {
 	before, oldErr := readAlone(side, a, old)
 	after, newErr := readAlone(side, a, now)
 	if err := cmp.Or(newErr, oldErr); err != nil {
@@ -89,7 +90,7 @@ func compareAlone(side *workspace.Side, a repo.Alone, old, now []chartalone.Poli
 }
 
 // readAlone fails for a policy that Weir refuses.
-func readAlone(side *workspace.Side, a repo.Alone, policies []chartalone.Policy) (*folder.Folder, error) {
+func readAlone(side *workspace.Side, a changes.Alone, policies []chartalone.Policy) (*folder.Folder, error) {
 	var documents []k8s.Document
 	for _, p := range policies {
 		text, err := json.Marshal(p)

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/weirnet/weir/cli/internal/peering"
+	"github.com/weirnet/weir/internal/offline/changes"
 	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -26,7 +27,7 @@ func (p *Pair) OtherEnvironments(ctx context.Context) ([]Environment, error) {
 	}
 	defer CollectLess()()
 
-	found, err := repo.OtherEnvironments(ctx, p.Base.repoSide(), p.Head.repoSide())
+	found, err := changes.OtherEnvironments(ctx, p.Base.changeSide(), p.Head.changeSide())
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +40,7 @@ func (p *Pair) OtherEnvironments(ctx context.Context) ([]Environment, error) {
 }
 
 // inEnvironment returns the same folders with the objects of another environment.
-func (p *Pair) inEnvironment(e repo.Environment) *Pair {
+func (p *Pair) inEnvironment(e changes.Environment) *Pair {
 	r := *p.reader
 	r.options.Warn = nil
 	r.options.Context = "" // like the node, it belongs to the chosen cluster
@@ -63,7 +64,7 @@ func (p *Pair) inEnvironment(e repo.Environment) *Pair {
 type Unseen struct {
 	Notes     []source.Problem // harmless or accepted ones
 	NotJudged []source.Problem // they may alter a verdict
-	Changes   repo.Changes     // from which both lists are made
+	Changes   changes.Report   // from which both lists are made
 }
 
 // CheckUnseen fails for a change of a policy that the two sides cannot show, and returns the other changes
@@ -76,11 +77,11 @@ func (p *Pair) CheckUnseen(ctx context.Context, refused []source.Problem, compar
 		return Unseen{}, err
 	}
 
-	base, head := p.Base.repoSide(), p.Head.repoSide()
+	base, head := p.Base.changeSide(), p.Head.changeSide()
 	for _, problem := range refused {
 		head.Refused = append(head.Refused, problem.File)
 	}
-	base.Readings, head.Readings = []repo.Reading{p.Base.reading()}, []repo.Reading{p.Head.reading()}
+	base.Readings, head.Readings = []changes.Reading{p.Base.reading()}, []changes.Reading{p.Head.reading()}
 	others, _ := p.peerPairs()
 	for _, e := range compared {
 		if !e.IsPeer {
@@ -94,19 +95,19 @@ func (p *Pair) CheckUnseen(ctx context.Context, refused []source.Problem, compar
 		head.Readings = append(head.Readings, other.Head.reading())
 	}
 
-	var changes repo.Changes
+	var report changes.Report
 	if p.areFolders() {
-		changes, err = repo.UnreadChanges(ctx, base, head, p.coversRepository())
+		report, err = changes.Unread(ctx, base, head, p.coversRepository())
 	} else {
-		changes, err = repo.LeftOutChanges(base, head), RequireRead(refused)
+		report, err = changes.LeftOut(base, head), RequireRead(refused)
 	}
 	if err != nil {
 		return Unseen{}, err
 	}
-	problems := p.reader.describeGaps(changes.Gaps)
+	problems := p.reader.describeGaps(report.Gaps)
 
-	unseen := Unseen{Notes: append(warnings, Warnings(problems)...), Changes: changes}
-	for _, g := range changes.Gaps {
+	unseen := Unseen{Notes: append(warnings, Warnings(problems)...), Changes: report}
+	for _, g := range report.Gaps {
 		if g.Cause == repo.NotJudged {
 			unseen.NotJudged = append(unseen.NotJudged, source.Problem{File: g.File, Line: g.Line, Warning: true, Text: g.Text})
 		}
@@ -123,7 +124,7 @@ func (p *Pair) checkRevisions() ([]source.Problem, error) {
 	}
 
 	accepted := p.reader.options.SkipRevisions
-	problems := p.reader.describeGaps(head.ChangedRevisions(base))
+	problems := p.reader.describeGaps(changes.Revisions(base, head))
 	for i := range problems {
 		problems[i].Warning = accepted
 		if !accepted {
@@ -135,7 +136,7 @@ func (p *Pair) checkRevisions() ([]source.Problem, error) {
 
 // ChangedFiles returns the files that differ between the sides, and from which a tool may deploy something.
 func (p *Pair) ChangedFiles(ctx context.Context) ([]string, error) {
-	changed, err := repo.ChangedFiles(ctx, p.Base.repoSide(), p.Head.repoSide())
+	changed, err := changes.Files(ctx, p.Base.changeSide(), p.Head.changeSide())
 	_, outside := p.peerPairs()
 	for _, peer := range outside {
 		theirs, failed := peer.ChangedFiles(ctx)
@@ -155,20 +156,20 @@ func (p *Pair) areFolders() bool {
 	return IsFolder(p.Head.path) && (IsFolder(p.Base.path) || !Exists(p.Base.path))
 }
 
-func (s *Side) repoSide() repo.Side {
-	return repo.Side{Path: s.path, Options: s.RepoOptions(), Result: s.Repository()}
+func (s *Side) changeSide() changes.Side {
+	return changes.Side{Path: s.path, Options: s.RepoOptions(), Result: s.Repository()}
 }
 
 // reading returns what the last read of the side has found. An environment without policies has not been read yet.
-func (s *Side) reading() repo.Reading {
+func (s *Side) reading() changes.Reading {
 	if s.last == nil {
 		if _, err := s.Read(); err != nil {
-			return repo.Reading{} // its files count as not read
+			return changes.Reading{} // its files count as not read
 		}
 	}
 
 	sketch := s.last.Sketch
-	r := repo.Reading{Policies: sketch.Policies, Namespaces: sketch.Namespaces, Pods: map[string]map[string]string{}, LeftOut: s.last.LeftOut}
+	r := changes.Reading{Policies: sketch.Policies, Namespaces: sketch.Namespaces, Pods: map[string]map[string]string{}, LeftOut: s.last.LeftOut}
 	r.FurtherNetworks = s.last.FurtherNetworks
 	r.WholeMesh = s.reader.isPeer || (len(sketch.Peers) > 0 && len(peering.NotGiven(sketch)) == 0)
 	for _, p := range sketch.Pods {

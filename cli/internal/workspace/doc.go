@@ -15,7 +15,7 @@
 // # Neighbours
 //
 // cli/cmd fills the Options from flags. cli/internal/ci judges a Pair. internal/offline/repo renders, and cli/folder
-// turns the objects into a world.
+// turns the objects into a world. internal/offline/changes finds what the objects of a Pair cannot show.
 //
 // # Rules
 //

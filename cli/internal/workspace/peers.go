@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/peering"
+	"github.com/weirnet/weir/internal/offline/changes"
 	"github.com/weirnet/weir/internal/offline/gate"
 	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/filesource"
@@ -277,7 +278,7 @@ func (s *Side) nameOfFolder() string {
 }
 
 // isPeer reports whether another environment of the side's repository is one of its peers.
-func (s *Side) isPeer(e repo.Environment) bool {
+func (s *Side) isPeer(e changes.Environment) bool {
 	return slices.ContainsFunc(s.peers, func(p peer) bool {
 		if p.within == "." {
 			return e.Name == "cluster "+p.name

@@ -16,7 +16,8 @@
 //
 // # Neighbours
 //
-// internal/offline/repo loads the charts, and cli/internal/ci puts the rendered policies into words.
+// internal/offline/repo loads the charts, and internal/offline/changes chooses those to judge.
+// cli/internal/ci puts the rendered policies into words.
 //
 // # Rules
 //

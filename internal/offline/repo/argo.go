@@ -129,7 +129,7 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 
 	for _, name := range []string{".argocd-source.yaml", ".argocd-source-" + o.Name() + ".yaml"} {
 		for _, override := range c.source(filepath.Join(dir, name)) {
-			c.visited[filepath.Join(dir, name)] = true
+			c.Visited[filepath.Join(dir, name)] = true
 			if err := decode(override.Node, &s); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
@@ -158,10 +158,10 @@ func (c *cluster) renderFolder(o *object, s argoSource, dir, namespace string) (
 		if err != nil {
 			return nil, err
 		}
-		return c.helm(dir, release{
+		return c.helm(dir, ChartSettings{
 			name:        cmp.Or(s.Helm.ReleaseName, o.Name()),
 			namespace:   cmp.Or(s.Helm.Namespace, namespace),
-			values:      values,
+			Values:      values,
 			kubeVersion: s.Helm.KubeVersion,
 			apiVersions: s.Helm.APIVersions,
 			skipCRDs:    s.Helm.SkipCRDs,
@@ -305,7 +305,7 @@ func (c *cluster) argoDirectory(s argoSource, dir string) (out []*object, err er
 			return fs.SkipDir
 		case e.IsDir() || !include.Match(name) || exclude.Match(name):
 		case filepath.Ext(file) == ".jsonnet":
-			c.fail(file, 0, errors.New("the file is Jsonnet, which is not rendered ("+toolOf(file).advice()+")"))
+			c.fail(file, 0, errors.New("the file is Jsonnet, which is not rendered ("+ToolOf(file).Advice()+")"))
 		case manifests.HasExtension(file):
 			objects, err := c.readForArgo(file)
 			out = append(out, objects...)

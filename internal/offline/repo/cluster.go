@@ -18,7 +18,7 @@ import (
 // stands for further objects.
 type cluster struct {
 	*tree
-	coverage
+	Coverage
 	objects              []*object
 	gaps                 []Gap
 	missingVars, plugins []string             // the causes of some gaps
@@ -27,7 +27,7 @@ type cluster struct {
 	seen                 map[string]bool      // deployers, by identity
 	destinations         map[string]bool
 	ignoreRules          map[string]string // of Flux, by folder
-	revisions            map[string]followedRevision
+	revisions            map[string]Revision
 	remoteReleases       []string // NAMESPACE/NAME
 	followed             bool     // a deployer led to a local path
 	leavesOutRoots       bool     // although none was named
@@ -42,12 +42,12 @@ const (
 func (t *tree) deploy(roots ...*root) *cluster {
 	c := &cluster{
 		tree:         t,
-		coverage:     newCoverage(),
+		Coverage:     newCoverage(),
 		byName:       map[string][]*object{},
 		seen:         map[string]bool{},
 		destinations: map[string]bool{},
 		ignoreRules:  map[string]string{},
-		revisions:    map[string]followedRevision{},
+		revisions:    map[string]Revision{},
 	}
 
 	for _, r := range roots {
@@ -145,16 +145,16 @@ func (c *cluster) renderRoot(path string, plain bool) ([]*object, error) {
 	case kustomizationIn(path) != "":
 		return c.kustomize(path, nil)
 	}
-	c.rootCharts[path] = true
+	c.RootCharts[path] = true
 	c.offerValues(path)
-	return c.helm(path, release{})
+	return c.helm(path, ChartSettings{})
 }
 
 // readPlain returns the documents of a file. One that is no YAML belongs to another program,
 // unless it speaks of policies.
 func (c *cluster) readPlain(file string) ([]*object, error) {
-	visited := c.visited[file]
-	c.visited[file] = true
+	visited := c.Visited[file]
+	c.Visited[file] = true
 	text, err := c.read(file)
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (c *cluster) readPlain(file string) ([]*object, error) {
 		objects, err = nil, nil
 	}
 	if err == nil && !visited && !slices.ContainsFunc(objects, func(o *object) bool { return o.Kind() != "" }) {
-		delete(c.visited, file) // it may hold values, whose changes must not count as compared
+		delete(c.Visited, file) // it may hold values, whose changes must not count as compared
 	}
 	return objects, err
 }
@@ -245,7 +245,7 @@ func (c *cluster) find(kind, namespace, name string) *object {
 
 // fail records that a file or folder cannot be read.
 func (c *cluster) fail(path string, line int, err error) {
-	c.failed[path] = true
+	c.Failed[path] = true
 	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), c.dir, c.shown(c.dir))), " ")
 	if path != c.dir && !slices.ContainsFunc(c.Roots, func(root string) bool { return filepath.Join(c.dir, root) == path }) {
 		text += "; to go on without it, give --exclude " + relative(c.dir, path)
@@ -277,7 +277,7 @@ func (c *cluster) deployedTo(destination string, objects []*object) []*object {
 
 	return slices.DeleteFunc(objects, func(o *object) bool {
 		if o.IsPolicy() {
-			c.noteOpaque(o, " of the cluster "+destination, otherCluster)
+			c.noteOpaque(o, " of the cluster "+destination, OtherCluster)
 		}
 		return c.follower(o) == nil && !slices.Contains([]string{"ConfigMap", "Secret", "GitRepository"}, o.Kind())
 	})

@@ -168,7 +168,7 @@ func (b *build) inlineOrFile(file, entry string) ([]*object, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.visited[name] = true
+	b.Visited[name] = true
 	return parse(text, name)
 }
 
@@ -206,10 +206,10 @@ func (b *build) inflateCharts(file string, k *types.Kustomization) error {
 			values = mergeValues(values, h.ValuesInline)
 		}
 
-		objects, err := b.helm(chart, release{
+		objects, err := b.helm(chart, ChartSettings{
 			name:        h.ReleaseName,
 			namespace:   cmp.Or(h.Namespace, k.Namespace),
-			values:      mergeValues(values, more),
+			Values:      mergeValues(values, more),
 			kubeVersion: h.KubeVersion,
 			apiVersions: h.ApiVersions,
 		})

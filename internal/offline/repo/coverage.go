@@ -14,132 +14,118 @@ import (
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
-// coverage says which parts of a repository a rendering has seen.
-type coverage struct {
-	visited    map[string]bool        // files, and the folders of kustomizations and charts
-	failed     map[string]bool        // files and folders whose objects are missing, even if they were visited
-	charts     map[string]chartUse    // by a key that is equal in all revisions
-	rootCharts map[string]bool        // those that are roots
-	opaque     map[string]opaqueInput // by a key that is equal in all revisions
-	selected   map[string]bool        // keys of labels that policies name
-	judged     map[string]bool        // files of the policies in the result
+// Coverage says which parts of a repository a rendering has seen. Its paths are those of Folder.Path.
+type Coverage struct {
+	Visited    map[string]bool        // files, and the folders of kustomizations and charts
+	Failed     map[string]bool        // files and folders whose objects are missing, even if they were visited
+	ChartUses  map[string]ChartUse    // by a key that is equal in all revisions
+	RootCharts map[string]bool        // those that are roots
+	Opaque     map[string]OpaqueInput // by a key that is equal in all revisions
+	Selected   map[string]bool        // keys of labels that policies name
+	Judged     map[string]bool        // files of the policies in the result
 
-	editsRemote map[string]bool // the kustomizations and patches of builds with a remote base or chart
+	EditsRemote map[string]bool // the kustomizations and patches of builds with a remote base or chart
 
 	releases map[string]func() Release // of remote charts
 }
 
-// opaqueInput is what the repository says about something that is not rendered, such as the
+// OpaqueInput is what the repository says about something that is not rendered, such as the
 // version and the values of a remote chart.
-type opaqueInput struct {
-	name, file string
-	line       int
-	content    any
-	why        opacity
+type OpaqueInput struct {
+	Name, File string
+	Line       int
+	Content    any
+	Why        Opacity
 
-	release, namespace string // of the pods of a remote source; empty: not known
-	besidePolicies     bool   // an uncoveredPod is rendered together with some
+	Release, Namespace string // of the pods of a remote source; empty: not known
+	BesidePolicies     bool   // a RootWorkload is rendered together with some
 }
 
-// opacity is the reason why an input is opaque.
-type opacity int
+// Opacity is the reason why an input is opaque.
+type Opacity int
 
+// The reasons.
 const (
-	remoteSource opacity = iota
-	otherCluster         // a policy for another destination
-	forOperator          // a custom resource, which may have settings for policies
-	partialChart         // the values of a chart of which templates were left out
-	installRules         // the annotations that say whether a policy is installed
-	uncoveredPod         // the interfaces of a workload that no policy covers
+	RemoteSource Opacity = iota
+	OtherCluster         // a policy for another destination
+	ForOperator          // a custom resource, which may have settings for policies
+	PartialChart         // the values of a chart of which templates were left out
+	InstallRules         // the annotations that say whether a policy is installed
+	RootWorkload         // a workload of a chart that is a root, whose policies may be elsewhere
 )
 
-func newCoverage() coverage {
-	return coverage{
-		visited:    map[string]bool{},
-		failed:     map[string]bool{},
-		charts:     map[string]chartUse{},
-		rootCharts: map[string]bool{},
-		opaque:     map[string]opaqueInput{},
-		selected:   map[string]bool{},
-		judged:     map[string]bool{},
+func newCoverage() Coverage {
+	return Coverage{
+		Visited:    map[string]bool{},
+		Failed:     map[string]bool{},
+		ChartUses:  map[string]ChartUse{},
+		RootCharts: map[string]bool{},
+		Opaque:     map[string]OpaqueInput{},
+		Selected:   map[string]bool{},
+		Judged:     map[string]bool{},
 		releases:   map[string]func() Release{},
 
-		editsRemote: map[string]bool{},
+		EditsRemote: map[string]bool{},
 	}
 }
 
-func (v coverage) include(other coverage) {
-	maps.Copy(v.visited, other.visited)
-	maps.Copy(v.failed, other.failed)
-	maps.Copy(v.charts, other.charts)
-	maps.Copy(v.rootCharts, other.rootCharts)
-	maps.Copy(v.opaque, other.opaque)
+func (v Coverage) include(other Coverage) {
+	maps.Copy(v.Visited, other.Visited)
+	maps.Copy(v.Failed, other.Failed)
+	maps.Copy(v.ChartUses, other.ChartUses)
+	maps.Copy(v.RootCharts, other.RootCharts)
+	maps.Copy(v.Opaque, other.Opaque)
 	maps.Copy(v.releases, other.releases)
-	maps.Copy(v.editsRemote, other.editsRemote)
+	maps.Copy(v.EditsRemote, other.EditsRemote)
 }
 
-// withEnvironments returns the coverage of a comparison that has also looked at other environments.
+// WithEnvironments returns the coverage of a comparison that has also looked at other environments.
 // What fails in one of those counts as not visited by it.
-func (v coverage) withEnvironments(others []*Result) coverage {
+func (v Coverage) WithEnvironments(others []*Result) Coverage {
 	if len(others) == 0 {
 		return v
 	}
 
 	all := newCoverage()
 	for i, other := range others {
-		for name := range other.visited {
-			if !other.hasFailed(name) {
-				all.visited[name] = true
+		for name := range other.Visited {
+			if !other.HasFailed(name) {
+				all.Visited[name] = true
 			}
 		}
-		for key, input := range other.opaque {
-			all.opaque[fmt.Sprint(key, " in ", i)] = input
+		for key, input := range other.Opaque {
+			all.Opaque[fmt.Sprint(key, " in ", i)] = input
 		}
-		maps.Copy(all.charts, other.charts)
-		maps.Copy(all.selected, other.selected)
-		if len(other.judged) > 0 {
-			maps.Copy(all.editsRemote, other.editsRemote)
+		maps.Copy(all.ChartUses, other.ChartUses)
+		maps.Copy(all.Selected, other.Selected)
+		if len(other.Judged) > 0 {
+			maps.Copy(all.EditsRemote, other.EditsRemote)
 		}
 	}
 
 	all.include(v)
-	maps.Copy(all.selected, v.selected)
-	maps.DeleteFunc(all.opaque, func(_ string, input opaqueInput) bool { return input.why == otherCluster })
+	maps.Copy(all.Selected, v.Selected)
+	maps.DeleteFunc(all.Opaque, func(_ string, input OpaqueInput) bool { return input.Why == OtherCluster })
 	return all
 }
 
-// onlyInIdle returns the files that only those other environments visit which have no policies.
-func (v coverage) onlyInIdle(others []*Result) map[string]bool {
-	idle, judged := map[string]bool{}, map[string]bool{}
-	maps.Copy(judged, v.visited)
-	for _, other := range others {
-		if len(other.judged) == 0 {
-			maps.Copy(idle, other.visited)
-		} else {
-			maps.Copy(judged, other.visited)
-		}
-	}
-	maps.DeleteFunc(idle, func(name string, _ bool) bool { return judged[name] })
-	return idle
-}
-
-// hasFailed reports whether a file, or a folder above it, could not be rendered.
-func (v coverage) hasFailed(name string) bool {
-	return v.failed[name] || (name != filepath.Dir(name) && v.hasFailed(filepath.Dir(name)))
+// HasFailed reports whether a file, or a folder above it, could not be rendered.
+func (v Coverage) HasFailed(name string) bool {
+	return v.Failed[name] || (name != filepath.Dir(name) && v.HasFailed(filepath.Dir(name)))
 }
 
 // noteRemote records a deployer whose source is remote, with values that it takes from elsewhere.
 func (c *cluster) noteRemote(o *object, part, name string, content ...any) {
 	c.gap(Remote, o.file, o.Node.Line, name)
-	c.opaque[o.id("")+"/"+part] = opaqueInput{
-		name:    o.Kind() + " " + o.Name(),
-		file:    o.file,
-		line:    o.Node.Line,
-		content: content,
-		why:     remoteSource,
+	c.Opaque[o.id("")+"/"+part] = OpaqueInput{
+		Name:    o.Kind() + " " + o.Name(),
+		File:    o.file,
+		Line:    o.Node.Line,
+		Content: content,
+		Why:     RemoteSource,
 
-		release:   o.Name(),
-		namespace: targetNamespace(o),
+		Release:   o.Name(),
+		Namespace: targetNamespace(o),
 	}
 }
 
@@ -154,7 +140,7 @@ func targetNamespace(o *object) string {
 // noteRemoteOfFile records a remote chart or base that a file names.
 func (c *cluster) noteRemoteOfFile(file, release, name string, content ...any) {
 	c.gap(Remote, file, 0, name)
-	c.opaque[relative(c.dir, file)+"/"+release+"/"+name] = opaqueInput{name: name, file: file, content: content, why: remoteSource}
+	c.Opaque[relative(c.dir, file)+"/"+release+"/"+name] = OpaqueInput{Name: name, File: file, Content: content, Why: RemoteSource}
 }
 
 // noteEditors records the files of a build that may change its remote objects: all that bring none of their own.
@@ -165,8 +151,8 @@ func (b *build) noteEditors(objects []*object) {
 	}
 
 	for _, file := range b.files {
-		if isKustomization(file) || (!hasObjects[file] && b.isPatch(file)) {
-			b.editsRemote[file] = true
+		if IsKustomization(file) || (!hasObjects[file] && b.isPatch(file)) {
+			b.EditsRemote[file] = true
 		}
 	}
 }
@@ -179,14 +165,14 @@ func (b *build) isPatch(file string) bool {
 }
 
 // noteOpaque records the spec of an object. where is empty for the cluster that is read.
-func (c *cluster) noteOpaque(o *object, where string, why opacity) {
+func (c *cluster) noteOpaque(o *object, where string, why Opacity) {
 	content := []any{manifests.PlainValue(manifests.Field(o.Node, "spec")), manifests.PlainValue(manifests.Field(o.Node, "specs"))}
-	c.opaque[o.id(c.Namespace)+where] = opaqueInput{
-		name:    o.Kind() + " " + o.Name() + where,
-		file:    o.file,
-		line:    o.Node.Line,
-		content: content,
-		why:     why,
+	c.Opaque[o.id(c.Namespace)+where] = OpaqueInput{
+		Name:    o.Kind() + " " + o.Name() + where,
+		File:    o.file,
+		Line:    o.Node.Line,
+		Content: content,
+		Why:     why,
 	}
 }
 
@@ -197,11 +183,11 @@ func (c *cluster) noteHook(o *object) {
 		rules[key] = value
 	}
 
-	input := opaqueInput{name: o.Kind() + " " + o.Name(), file: o.file, line: o.Node.Line, why: installRules}
+	input := OpaqueInput{Name: o.Kind() + " " + o.Name(), File: o.file, Line: o.Node.Line, Why: InstallRules}
 	if len(rules) > 0 {
-		input.content = rules
+		input.Content = rules
 	}
-	c.opaque[o.id(c.Namespace)+" as a hook"] = input
+	c.Opaque[o.id(c.Namespace)+" as a hook"] = input
 }
 
 // noteObject records what a comparison needs to know about an object of the result.
@@ -210,14 +196,35 @@ func (c *cluster) noteObject(o *object) {
 	case o.IsPolicy() && skipped && !slices.Contains([]string{"networking.k8s.io", "cilium.io"}, o.Group()):
 		// The reader leaves it out.
 	case o.IsPolicy():
-		c.judged[o.file] = true
+		c.Judged[o.file] = true
 		c.noteHook(o)
 		manifests.EachScalar(o.Node, "", func(key string, n *yaml.Node) {
 			if key == "matchLabels" || key == "key" {
-				c.selected[n.Value[strings.Index(n.Value, ":")+1:]] = true
+				c.Selected[n.Value[strings.Index(n.Value, ":")+1:]] = true
 			}
 		})
 	case !skipped && strings.Contains(o.Group(), ".") && !strings.HasSuffix(o.Group(), ".k8s.io") && o.Group() != "cilium.io":
-		c.noteOpaque(o, "", forOperator)
+		c.noteOpaque(o, "", ForOperator)
+	}
+}
+
+// noteRootWorkloads records all workloads, if a chart is rendered on its own.
+func (c *cluster) noteRootWorkloads() {
+	if len(c.RootCharts) == 0 {
+		return
+	}
+
+	for _, o := range c.objects {
+		if !o.IsWorkload() {
+			continue
+		}
+		c.Opaque[o.id(c.Namespace)+" with its interfaces"] = OpaqueInput{
+			Name:           o.Kind() + " " + o.Name(),
+			File:           o.file,
+			Line:           o.Node.Line,
+			Content:        manifests.PlainValue(o.Node),
+			Why:            RootWorkload,
+			BesidePolicies: len(c.Judged) > 0,
+		}
 	}
 }

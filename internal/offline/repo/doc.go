@@ -6,19 +6,17 @@
 // Read lists the files (scan.go) and finds the roots: the kustomizations, charts and folders
 // that nothing else uses (roots.go). It renders each root, and follows the objects of Flux and
 // Argo CD to local paths (cluster.go). Checkout writes a git revision into a folder.
-// UnreadChanges finds the changes between two folders that their objects cannot show: by the
-// words of a file (mentions.go), and by rendering a chart in other ways (variants.go). Propose
-// chooses options for a repository (its roots in join.go), and OtherEnvironments renders what those leave out.
+// Propose chooses options for a repository (its roots in join.go).
 // MisspeltTests finds the tests that would not be run.
 //
-// A change passes in silence only if it is of a sort that cannot alter a verdict. The others are held against what
-// the policies select (selection.go): the objects that the reader left out (leftout.go, objectchange.go), the values of remote
-// charts (opaque.go), and the files that no verdict shows (unreadlabels.go).
-// The changes of charts that no rendering covers go to internal/offline/chartalone (alone.go).
+// Two types serve those who compare repositories. The Coverage of a result says what the rendering has seen
+// (coverage.go). A Folder reads single files (folder.go), and renders charts (foldercharts.go) and
+// environments (choice.go) in other ways.
 //
 // # Neighbours
 //
 // cli/internal/workspace calls it, and gives the documents to pkg/filesource. The agent must not link it.
+// internal/offline/changes compares two of its results.
 //
 // # Rules
 //

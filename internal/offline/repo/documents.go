@@ -16,7 +16,7 @@ import (
 // addUnvisited adds the tests, which nothing deploys, and notes the policies that nothing deploys.
 func (c *cluster) addUnvisited(all *inventory) {
 	for _, file := range slices.Sorted(maps.Keys(all.tests)) {
-		if c.visited[file] {
+		if c.Visited[file] {
 			continue
 		}
 		objects, err := c.readPlain(file)
@@ -27,15 +27,15 @@ func (c *cluster) addUnvisited(all *inventory) {
 	}
 
 	for _, file := range all.foreign {
-		tool := toolOf(file)
-		c.gap(Unused, file, 0, fmt.Sprintf("left to %s, which is not run (%s)", tool.name, tool.advice()))
+		tool := ToolOf(file)
+		c.gap(Unused, file, 0, fmt.Sprintf("left to %s, which is not run (%s)", tool.Name, tool.Advice()))
 	}
 	for _, dir := range all.submodules {
 		c.gap(Remote, dir, 0, "submodule "+relative(c.top, dir))
 	}
 
 	for file, mentions := range all.policies {
-		if mentions && !c.visited[file] && slices.ContainsFunc(c.source(file), (*object).IsPolicy) {
+		if mentions && !c.Visited[file] && slices.ContainsFunc(c.source(file), (*object).IsPolicy) {
 			c.gap(Unused, file, 0, "not deployed by the roots that were read")
 		}
 	}

@@ -218,7 +218,7 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 
 	name := cmp.Or(spec.ReleaseName, strings.TrimPrefix(spec.TargetNamespace+"-"+o.Name(), "-"))
 	namespace := cmp.Or(spec.TargetNamespace, o.Namespace())
-	objects, err := c.helm(dir, release{name: name, namespace: namespace, values: mergeValues(defaults, values)})
+	objects, err := c.helm(dir, ChartSettings{name: name, namespace: namespace, Values: mergeValues(defaults, values)})
 	for i := 0; err == nil && i < len(spec.PostRenderers); i++ {
 		objects, err = c.kustomize(dir, func(b *build, k *types.Kustomization) {
 			*k = types.Kustomization{Resources: []string{b.addVirtual(dir, objects)}, Patches: spec.PostRenderers[i].Kustomize.Patches}

@@ -27,28 +27,29 @@ const (
 // defaultKubeVersion is that of Weir's client libraries; helm template takes that of its own.
 const defaultKubeVersion = "v1.37.0"
 
-// release is one use of a chart. Empty fields have the defaults of helm template.
-type release struct {
+// ChartSettings holds the settings of one release. Empty fields have the defaults of helm template.
+type ChartSettings struct {
 	name, namespace string
-	values          map[string]any
+	Values          map[string]any
 	kubeVersion     string
 	apiVersions     []string
 	skipCRDs        bool
 }
 
-// chartUse is a release of the chart in a folder.
-type chartUse struct {
-	release
+// ChartUse is a release of the chart in a folder.
+type ChartUse struct {
+	ChartSettings
 	dir   string
-	chart string   // dir, from the folder that is read
-	key   string   // among the releases of the chart
-	by    coverage // of the rendering; it tells what has failed
+	Chart string   // dir, from the folder that is read
+	Key   string   // among the releases of the chart
+	By    Coverage // of the rendering; it tells what has failed
 }
 
-func (u chartUse) works() bool { return !u.by.hasFailed(u.dir) }
+// Works reports whether the release could be rendered.
+func (u ChartUse) Works() bool { return !u.By.HasFailed(u.dir) }
 
-// isRoot reports whether the chart is rendered although nothing in the repository installs it.
-func (u chartUse) isRoot() bool { return u.by.rootCharts[u.dir] }
+// IsRoot reports whether the chart is rendered although nothing in the repository installs it.
+func (u ChartUse) IsRoot() bool { return u.By.RootCharts[u.dir] }
 
 // templateError is the failure of a chart that could be loaded, and whose change can therefore be judged alone.
 type templateError struct {
@@ -67,34 +68,34 @@ type chartFiles struct {
 }
 
 // helm renders a chart with the values of a release and those of the user.
-func (c *cluster) helm(dir string, r release) ([]*object, error) {
+func (c *cluster) helm(dir string, r ChartSettings) ([]*object, error) {
 	if _, err := chartutil.ParseKubeVersion(cmp.Or(r.kubeVersion, defaultKubeVersion)); err != nil {
 		return nil, fmt.Errorf("kubeVersion %q: %w", r.kubeVersion, err)
 	}
 
-	r.values = mergeValues(r.values, c.values)
-	use := chartUse{release: r, dir: dir, chart: relative(c.dir, dir), by: c.coverage}
-	use.key = fmt.Sprintf("%q", []any{r.name, r.namespace, c.OwnValues, c.Destination})
-	c.charts[use.chart+use.key] = use
+	r.Values = mergeValues(r.Values, c.values)
+	use := ChartUse{ChartSettings: r, dir: dir, Chart: relative(c.dir, dir), By: c.Coverage}
+	use.Key = fmt.Sprintf("%q", []any{r.name, r.namespace, c.OwnValues, c.Destination})
+	c.ChartUses[use.Chart+use.Key] = use
 	if c.Alone {
 		return c.helmAlone(dir, r)
 	}
 
 	objects, err := c.renderChart(dir, r, nil)
 	if err != nil {
-		c.failed[dir] = true
+		c.Failed[dir] = true
 	}
 	return objects, err
 }
 
 // renderChart checks no schema, because a schema may refer to a URL. edit may be nil.
-func (c *cluster) renderChart(dir string, r release, edit func(*chart.Chart)) (out []*object, err error) {
+func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Chart)) (out []*object, err error) {
 	files := &chartFiles{cluster: c, paths: map[*chart.File]string{}}
 	ch, err := files.load(dir)
 	if err != nil || ch.Metadata.Type == "library" {
 		return nil, err
 	}
-	values := mergeValues(r.values) // Helm changes them
+	values := mergeValues(r.Values) // Helm changes them
 	if err := chartutil.ProcessDependenciesWithMerge(ch, values); err != nil {
 		return nil, err
 	}
@@ -119,13 +120,13 @@ func (c *cluster) renderChart(dir string, r release, edit func(*chart.Chart)) (o
 	}
 	for _, name := range leftOut {
 		file := files.paths[templates[name]]
-		c.failed[file] = true
+		c.Failed[file] = true
 		c.gap(Skipped, file, 0, "")
-		c.opaque[relative(c.dir, dir)+"/"+r.name] = opaqueInput{
-			name:    "chart " + ch.Name(),
-			file:    dir,
-			content: mergeValues(merged),
-			why:     partialChart,
+		c.Opaque[relative(c.dir, dir)+"/"+r.name] = OpaqueInput{
+			Name:    "chart " + ch.Name(),
+			File:    dir,
+			Content: mergeValues(merged),
+			Why:     PartialChart,
 		}
 	}
 
@@ -143,7 +144,7 @@ func (c *cluster) renderChart(dir string, r release, edit func(*chart.Chart)) (o
 		template := cmp.Or(templates[name], &chart.File{})
 		file := cmp.Or(files.paths[template], filepath.Join(dir, strings.TrimPrefix(name, ch.Name())))
 		objects, err := parseRendered(texts[name], file)
-		c.visited[file] = true
+		c.Visited[file] = true
 		if err != nil {
 			c.fail(file, 0, aloneOrNot(dir, templates, err))
 		} else if manifests.PolicyKindLine.Match(template.Data) && !slices.ContainsFunc(objects, (*object).IsPolicy) {
@@ -172,7 +173,7 @@ func aloneOrNot(dir string, templates map[string]*chart.File, err error) error {
 	return &templateError{err, dir}
 }
 
-func (t *tree) capabilities(r release) *chartutil.Capabilities {
+func (t *tree) capabilities(r ChartSettings) *chartutil.Capabilities {
 	capabilities := chartutil.DefaultCapabilities.Copy()
 	capabilities.KubeVersion = *t.kubeVersion
 	if own, err := chartutil.ParseKubeVersion(r.kubeVersion); err == nil {
@@ -189,7 +190,7 @@ func (t *tree) capabilities(r release) *chartutil.Capabilities {
 	return capabilities
 }
 
-func (t *tree) releaseOptions(r release) chartutil.ReleaseOptions {
+func (t *tree) releaseOptions(r ChartSettings) chartutil.ReleaseOptions {
 	return chartutil.ReleaseOptions{
 		Name:      cmp.Or(r.name, "release-name"),
 		Namespace: cmp.Or(r.namespace, t.Namespace),
@@ -274,7 +275,7 @@ func (f *chartFiles) load(dir string) (*chart.Chart, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.visited[dir] = true
+	f.Visited[dir] = true
 
 	text, _ := f.read(filepath.Join(dir, ignore.HelmIgnore)) // it is optional
 	rules, err := ignore.Parse(bytes.NewReader(text))
@@ -299,17 +300,17 @@ func (f *chartFiles) complete(ch *chart.Chart, dir string) (err error) {
 	for _, t := range ch.Templates {
 		file := filepath.Join(dir, t.Name)
 		f.paths[t] = file
-		f.visited[file] = true
+		f.Visited[file] = true
 		if manifests.Contains(t.Data, ".Files.") {
 			for _, other := range ch.Files {
 				if first, _, _ := strings.Cut(other.Name, "/"); manifests.Contains(t.Data, `"`+first) {
-					f.visited[filepath.Join(dir, other.Name)] = true
+					f.Visited[filepath.Join(dir, other.Name)] = true
 				}
 			}
 		}
 	}
-	f.visited[filepath.Join(dir, "values.yaml")] = true
-	f.visited[filepath.Join(dir, "Chart.yaml")] = true
+	f.Visited[filepath.Join(dir, "values.yaml")] = true
+	f.Visited[filepath.Join(dir, "Chart.yaml")] = true
 
 	for _, sub := range ch.Dependencies() {
 		if err := f.complete(sub, f.subchartFolder(dir, sub.Name())); err != nil {

@@ -54,7 +54,7 @@ func (c *cluster) ignoreRulesIn(dir string) string {
 		if err != nil {
 			c.fail(file, 0, err)
 		}
-		c.visited[file] = true
+		c.Visited[file] = true
 		rules = string(text)
 	}
 	c.ignoreRules[dir] = rules

@@ -40,5 +40,5 @@ func TestIgnoreRulesStartAtTheTopOfTheRepository(t *testing.T) {
 	r, err := Read("deploy", Options{FileName: filepath.ToSlash})
 	require.NoError(t, err)
 	require.Empty(t, r.Gaps)
-	require.Len(t, r.judged, 1)
+	require.Len(t, r.Judged, 1)
 }

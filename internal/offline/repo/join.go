@@ -17,6 +17,9 @@ import (
 // fixturePath matches the folders of test fixtures and examples. Further down, test is usually an environment or a namespace.
 var fixturePath = regexp.MustCompile(`^test(/|$)|(^|/)(testdata|tests|[\w-]*fixtures\w*|e2e[\w.-]*|[\w-]+-e2e|examples?|samples?)(/|$)`)
 
+// IsExample reports whether a folder is named like one of test fixtures or examples.
+func IsExample(dir string) bool { return fixturePath.MatchString(dir) }
+
 // proposeRoots returns the best root and all that belong into its cluster; none if that is what reading takes anyway.
 // others are the remaining roots with policies.
 func (t *tree) proposeRoots(all *inventory, roots []*root) (names, others []string) {
@@ -66,7 +69,7 @@ func (t *tree) proposeRoots(all *inventory, roots []*root) (names, others []stri
 
 // withoutFixtures keeps them if nothing else is worth reading, as in a repository of examples.
 func (t *tree) withoutFixtures(all *inventory, roots []*root) []*root {
-	rest := slices.DeleteFunc(slices.Clone(roots), func(r *root) bool { return fixturePath.MatchString(relative(t.dir, r.dir)) })
+	rest := slices.DeleteFunc(slices.Clone(roots), func(r *root) bool { return IsExample(relative(t.dir, r.dir)) })
 	isWorthReading := func(r *root) bool {
 		return r.cluster.followed || r.decidesVerdicts() || t.policyTemplatesOf(all, r) > 0
 	}
@@ -99,7 +102,7 @@ func (t *tree) bestRoot(all *inventory, roots []*root) *root {
 func (t *tree) mostPolicyTemplates(all *inventory, roots []*root) int {
 	best, most := -1, 0
 	for i, r := range roots {
-		if n := t.policyTemplatesOf(all, r); n > most && !r.cluster.failed[r.dir] {
+		if n := t.policyTemplatesOf(all, r); n > most && !r.cluster.Failed[r.dir] {
 			best, most = i, n
 		}
 	}
@@ -108,7 +111,7 @@ func (t *tree) mostPolicyTemplates(all *inventory, roots []*root) int {
 
 // isClusterWithGaps reports whether a root deploys workloads, and may have its policies in a part that failed.
 func (r *root) isClusterWithGaps() bool {
-	return r.cluster.followed && len(r.cluster.failed) > 0 && r.count((*object).IsWorkload) > 0
+	return r.cluster.followed && len(r.cluster.Failed) > 0 && r.count((*object).IsWorkload) > 0
 }
 
 // hasObjects is false for the YAML of other programs.
@@ -186,14 +189,14 @@ type OtherChart struct {
 // otherCharts knows that a chart fails only if it is among the roots.
 func (c *cluster) otherCharts(all *inventory, roots []*root) (out []OtherChart) {
 	for _, dir := range all.charts {
-		if c.visited[dir] {
+		if c.Visited[dir] {
 			continue
 		}
 
 		chart := OtherChart{Dir: relative(c.dir, dir)}
 		chart.HasPolicies = c.policyTemplates(all, func(file string) bool { return inside(dir, file) }) > 0
 		if i := slices.IndexFunc(roots, func(r *root) bool { return r.dir == dir }); i >= 0 {
-			chart.Fails = roots[i].cluster.failed[dir]
+			chart.Fails = roots[i].cluster.Failed[dir]
 			chart.HasPolicies = chart.HasPolicies || roots[i].hasPolicies() || c.policyTemplatesOf(all, roots[i]) > 0
 		}
 		out = append(out, chart)
@@ -212,7 +215,7 @@ func (c *cluster) noteOtherCharts(all *inventory) {
 
 // policyTemplatesOf counts those of the charts that a root has loaded, whether or not they are turned on.
 func (t *tree) policyTemplatesOf(all *inventory, r *root) int {
-	return t.policyTemplates(all, func(file string) bool { return r.cluster.visited[file] })
+	return t.policyTemplates(all, func(file string) bool { return r.cluster.Visited[file] })
 }
 
 // policyTemplates counts the templates of policies among the wanted files.

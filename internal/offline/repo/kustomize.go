@@ -58,7 +58,7 @@ func (c *cluster) kustomize(dir string, edit func(*build, *types.Kustomization))
 
 	if err != nil {
 		for _, file := range b.files {
-			c.failed[file] = true
+			c.Failed[file] = true
 		}
 	} else if b.partial {
 		b.noteEditors(objects)
@@ -152,7 +152,7 @@ func (b *build) ReadFile(name string) ([]byte, error) {
 	}
 
 	generated := name == filepath.Join(b.dir, "kustomization.yaml") && b.edit != nil && kustomizationIn(b.dir) == ""
-	if b.err != nil || isDir(name) || (isKustomization(name) && !generated && !exists(name)) {
+	if b.err != nil || isDir(name) || (IsKustomization(name) && !generated && !exists(name)) {
 		return nil, fs.ErrNotExist // kustomize tries each name of a kustomization, and each folder as a file
 	}
 
@@ -164,9 +164,9 @@ func (b *build) ReadFile(name string) ([]byte, error) {
 		}
 	}
 	b.files = append(b.files, name)
-	b.visited[name] = true
+	b.Visited[name] = true
 
-	if b.err == nil && isKustomization(name) {
+	if b.err == nil && IsKustomization(name) {
 		text, b.err = b.kustomization(name, text, generated)
 		if b.err != nil {
 			b.err = fmt.Errorf("%s: %w", b.shown(name), b.err)
@@ -192,7 +192,7 @@ func (b *build) kustomization(file string, text []byte, generated bool) ([]byte,
 	if b.bases > maxBases {
 		return nil, errTooManyBases
 	}
-	b.visited[dir] = true
+	b.Visited[dir] = true
 
 	var k types.Kustomization
 	var err error

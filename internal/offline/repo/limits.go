@@ -88,3 +88,12 @@ func withinLimits[T any](name string, render func() (T, error)) (T, error) {
 		}
 	}
 }
+
+// Guarded runs work that renders: under the limits of time and memory, and with Helm and kustomize to itself.
+// The work must not call Read or Folder.Render, which guard themselves. name is for the error.
+func Guarded[T any](name string, work func() T) (T, error) {
+	return withinLimits(name, func() (T, error) {
+		defer lockLibraries()()
+		return work(), nil
+	})
+}

@@ -78,7 +78,7 @@ func (t *tree) propose() (p Proposal, err error) {
 
 	isTestData := func(name string) bool { return strings.Contains("/"+name+"/", "/testdata/") }
 	inTestData := func(file string) bool { return isTestData(relative(t.dir, file)) }
-	if slices.ContainsFunc(p.OtherRoots, isTestData) && !slices.ContainsFunc(slices.Collect(maps.Keys(c.visited)), inTestData) {
+	if slices.ContainsFunc(p.OtherRoots, isTestData) && !slices.ContainsFunc(slices.Collect(maps.Keys(c.Visited)), inTestData) {
 		p.Exclude = append(p.Exclude, "testdata")
 		p.OtherRoots = slices.DeleteFunc(p.OtherRoots, isTestData)
 	}
@@ -132,11 +132,11 @@ const oldestProposedMinor = 25
 // proposeKubeVersion looks for the newest version that a chart accepts, if it is the only root and refuses the default.
 // It returns the rendering with that version, or else the given one.
 func (t *tree) proposeKubeVersion(all *inventory, given *cluster) *cluster {
-	if len(given.rootCharts) != 1 {
+	if len(given.RootCharts) != 1 {
 		return given
 	}
-	dir := slices.Collect(maps.Keys(given.rootCharts))[0]
-	if !given.failed[dir] || !t.checksKubeVersion(dir, given) {
+	dir := slices.Collect(maps.Keys(given.RootCharts))[0]
+	if !given.Failed[dir] || !t.checksKubeVersion(dir, given) {
 		return given
 	}
 
@@ -145,7 +145,7 @@ func (t *tree) proposeKubeVersion(all *inventory, given *cluster) *cluster {
 	for minor--; minor >= oldestProposedMinor; minor-- {
 		t.KubeVersion = fmt.Sprint("1.", minor)
 		t.kubeVersion, _ = chartutil.ParseKubeVersion(t.KubeVersion) // it has the right form
-		if c, err := t.choose(all); err == nil && !c.failed[dir] {
+		if c, err := t.choose(all); err == nil && !c.Failed[dir] {
 			return c
 		}
 	}
@@ -156,7 +156,7 @@ func (t *tree) proposeKubeVersion(all *inventory, given *cluster) *cluster {
 
 // checksKubeVersion reports whether a chart has a template that asks for the version, and may fail on purpose.
 func (t *tree) checksKubeVersion(dir string, c *cluster) bool {
-	for file := range c.visited {
+	for file := range c.Visited {
 		if inside(dir, file) {
 			text, _ := t.read(file) // a folder has no text
 			if manifests.Contains(text, "Capabilities.KubeVersion") && manifests.Contains(text, "fail ") {
@@ -172,7 +172,7 @@ var policySwitch = regexp.MustCompile(`\.Values\.((\w+\.)*(?i:net(work)?pol)\w*\
 // policySwitches returns the values that turn on the policies of charts, which most leave off by default.
 func (c *cluster) policySwitches(all *inventory) (set []string) {
 	for file, mentions := range all.policies {
-		if mentions && c.visited[file] {
+		if mentions && c.Visited[file] {
 			text, _ := c.read(file) // it was read before
 			for _, m := range policySwitch.FindAllSubmatch(text, -1) {
 				set = append(set, string(m[1])+"=true")
@@ -195,7 +195,7 @@ func (c *cluster) dispensable(all *inventory) (names []string) {
 		needed = append(needed, filepath.Join(c.dir, root))
 	}
 
-	for path := range c.failed {
+	for path := range c.Failed {
 		reported := slices.ContainsFunc(c.gaps, func(g Gap) bool { return g.Cause == Failed && g.File == c.shown(path) })
 		if reported && path != c.dir && !slices.ContainsFunc(needed, func(file string) bool { return inside(path, file) }) {
 			names = append(names, "./"+relative(c.dir, path))

@@ -95,3 +95,13 @@ func (c *cluster) noteKustomizeRelease(file string, h types.HelmChart) {
 func (c *cluster) noteDependency(dir, chart string, values map[string]any) {
 	c.noteRelease(filepath.Join(dir, "Chart.yaml"), chart, func() (string, map[string]any, error) { return chart, values, nil })
 }
+
+// Renders reports whether a release of the chart in a folder works.
+func (r *Result) Renders(chart string) bool {
+	for _, u := range r.ChartUses {
+		if u.Chart == chart && u.Works() && !slices.ContainsFunc(r.Gaps, func(g Gap) bool { return g.Chart == chart }) {
+			return true
+		}
+	}
+	return false
+}

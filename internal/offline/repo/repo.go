@@ -68,12 +68,13 @@ type Result struct {
 
 	RemoteReleases []string // NAMESPACE/NAME of the deployers whose pods are missing
 
-	scanned           *inventory // nil for another environment
-	leavesOutRoots    bool       // although none was named
-	followed          bool       // a deployer led to a local path
-	otherDestinations []string
-	revisions         map[string]followedRevision
-	coverage
+	LeavesOutRoots    bool // although none was named
+	Followed          bool // a deployer led to a local path
+	OtherDestinations []string
+	Revisions         map[string]Revision
+	Coverage
+
+	scanned *inventory // nil for another environment
 }
 
 // libraries guards their global state: the schema of kustomize, and the standard logger, to which
@@ -133,11 +134,11 @@ func (t *tree) render() (*Result, error) {
 }
 
 func (c *cluster) result() *Result {
-	r := &Result{Documents: c.documents(), Cluster: c.name(), revisions: c.revisions, coverage: c.coverage}
+	r := &Result{Documents: c.documents(), Cluster: c.name(), Revisions: c.revisions, Coverage: c.Coverage}
 	r.RemoteReleases = sortedUnion(c.remoteReleases, nil)
-	r.leavesOutRoots = c.leavesOutRoots
-	r.followed = c.followed
-	c.noteUncovered()
+	r.LeavesOutRoots = c.leavesOutRoots
+	r.Followed = c.followed
+	c.noteRootWorkloads()
 
 	slices.SortFunc(c.gaps, func(a, b Gap) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Text, b.Text))
@@ -145,7 +146,7 @@ func (c *cluster) result() *Result {
 	r.Gaps = slices.Compact(c.gaps)
 	r.Partial = c.Alone || slices.ContainsFunc(r.Gaps, func(g Gap) bool { return g.Cause == Failed || g.Cause == Remote || g.Cause == Skipped })
 	if c.Destination != "" {
-		r.otherDestinations = slices.DeleteFunc(c.destinationNames(), func(name string) bool { return name == c.Destination })
+		r.OtherDestinations = slices.DeleteFunc(c.destinationNames(), func(name string) bool { return name == c.Destination })
 	}
 	return r
 }

@@ -1,31 +1,25 @@
 package repo
 
-import (
-	"cmp"
-	"fmt"
-	"maps"
-	"slices"
+import "cmp"
 
-	"github.com/weirnet/weir/pkg/spell"
-)
+// DefaultRevision is that of an object that names none.
+const DefaultRevision = "HEAD"
 
-const defaultRevision = "HEAD"
-
-// followedRevision is the branch, tag or commit of this repository that an object names. The
+// Revision is the branch, tag or commit of this repository that an object names. The
 // files are read as they are, whatever it says.
-type followedRevision struct {
-	name, by string
-	file     string
-	line     int
+type Revision struct {
+	Name, By string
+	File     string
+	Line     int
 }
 
 // noteRevision records the revision for one part of an object.
 func (c *cluster) noteRevision(o *object, part, revision string) {
-	c.revisions[o.id("")+"/"+part] = followedRevision{
-		name: cmp.Or(revision, defaultRevision),
-		by:   o.Kind() + " " + o.Name(),
-		file: c.shown(o.file),
-		line: o.Node.Line,
+	c.revisions[o.id("")+"/"+part] = Revision{
+		Name: cmp.Or(revision, DefaultRevision),
+		By:   o.Kind() + " " + o.Name(),
+		File: c.shown(o.file),
+		Line: o.Node.Line,
 	}
 }
 
@@ -40,32 +34,4 @@ func (c *cluster) noteSourceRevision(o *object, ref reference) {
 		revision = operator.Text("spec", "sync", "ref")
 	}
 	c.noteRevision(o, "", revision)
-}
-
-// ChangedRevisions returns a gap for each revision to which objects of Flux or Argo CD have moved
-// since old. Such a change deploys other files than those that were read.
-func (r *Result) ChangedRevisions(old *Result) (out []Gap) {
-	if len(old.revisions) == 0 {
-		return nil
-	}
-
-	usual := map[string]bool{defaultRevision: true}
-	for _, before := range old.revisions {
-		usual[before.name] = true
-	}
-
-	reported := map[string]bool{}
-	for _, key := range slices.Sorted(maps.Keys(r.revisions)) {
-		now := r.revisions[key]
-		before, existed := old.revisions[key]
-		if now.name == before.name || (!existed && usual[now.name]) || reported[now.name] {
-			continue
-		}
-
-		reported[now.name] = true
-		text := fmt.Sprintf("%s now deploys the revision %s; compare it by weir policy diff %s %[2]s",
-			now.by, now.name, cmp.Or(before.name, defaultRevision))
-		out = append(out, Gap{Cause: Failed, File: now.file, Line: now.line, Text: spell.Printable(text)})
-	}
-	return out
 }

@@ -129,10 +129,10 @@ func (t *tree) roots(v *inventory) (kept []*root) {
 		}
 
 		maps.Copy(used, r.named)
-		maps.Copy(used, r.cluster.visited)
+		maps.Copy(used, r.cluster.Visited)
 		for _, earlier := range kept {
 			before := len(earlier.paths)
-			earlier.paths = slices.DeleteFunc(earlier.paths, func(p string) bool { return r.cluster.visited[p] })
+			earlier.paths = slices.DeleteFunc(earlier.paths, func(p string) bool { return r.cluster.Visited[p] })
 			if len(earlier.paths) < before {
 				earlier.cluster = t.deploy(earlier)
 			}
@@ -221,7 +221,7 @@ func withoutTurnedOff(roots []*root) []*root {
 			return r.decidesVerdicts()
 		}
 		isFurtherDown := r.rank > first.rank || depth(r.dir) > depth(first.dir)
-		return isFurtherDown && len(r.cluster.visited) < len(first.cluster.visited)
+		return isFurtherDown && len(r.cluster.Visited) < len(first.cluster.Visited)
 	})
 }
 
@@ -241,7 +241,7 @@ func (t *tree) together(roots []*root) *cluster {
 		c.gaps = append(c.gaps, r.cluster.gaps...)
 		c.plugins = append(c.plugins, r.cluster.plugins...)
 		c.remoteReleases = append(c.remoteReleases, r.cluster.remoteReleases...)
-		c.include(r.cluster.coverage)
+		c.include(r.cluster.Coverage)
 	}
 	return c
 }

@@ -45,11 +45,11 @@ func (t *tree) scan(dir string) *inventory {
 			if !v.inChart(name) {
 				v.charts = append(v.charts, name)
 			}
-		case !e.IsDir() && name != dir && toolOf(name) != tool{}:
-			if text, _ := t.read(name); toolOf(name) == helmfile || programDefinesPolicy(text) {
+		case !e.IsDir() && name != dir && ToolOf(name) != Tool{}:
+			if text, _ := t.read(name); ToolOf(name) == Helmfile || programDefinesPolicy(text) {
 				v.foreign = append(v.foreign, name)
 			}
-		case !e.IsDir() && (name == dir || (manifests.HasExtension(name) && !isKustomization(name) && !isDir(name))):
+		case !e.IsDir() && (name == dir || (manifests.HasExtension(name) && !IsKustomization(name) && !isDir(name))):
 			text, _ := t.read(name) // reported if the file is needed
 			v.addFile(name, text)
 		}
@@ -114,7 +114,8 @@ func mentionsPolicy(text []byte) bool {
 
 func isChart(dir string) bool { return exists(filepath.Join(dir, "Chart.yaml")) }
 
-func isKustomization(name string) bool {
+// IsKustomization reports whether a file has one of the names that kustomize looks for.
+func IsKustomization(name string) bool {
 	return slices.Contains(konfig.RecognizedKustomizationFileNames(), filepath.Base(name))
 }
 

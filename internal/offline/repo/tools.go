@@ -7,30 +7,34 @@ import (
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
-// tool is a program that makes objects, and that Weir does not run.
-type tool struct{ name, command string }
-
-var helmfile = tool{"helmfile", "helmfile template"}
-
-// toolOf returns the tool that a file is for, or the zero value.
-func toolOf(file string) tool {
-	switch ext := filepath.Ext(file); {
-	case strings.HasPrefix(filepath.Base(file), "helmfile.") && (manifests.HasExtension(file) || ext == ".gotmpl"):
-		return helmfile
-	case ext == ".jsonnet" || ext == ".libsonnet":
-		return tool{"Jsonnet", "jsonnet -y FILE"}
-	case ext == ".cue":
-		return tool{"CUE", "cue export --out yaml"}
-	case ext == ".tf" || ext == ".tfvars":
-		return tool{name: "Terraform"}
-	}
-	return tool{}
+// Tool is a program that makes objects, and that Weir does not run.
+type Tool struct {
+	Name    string
+	command string
 }
 
-// advice says how Weir gets to see the tool's objects.
-func (t tool) advice() string {
+// Helmfile is the one tool that gives values to the charts of a repository.
+var Helmfile = Tool{"helmfile", "helmfile template"}
+
+// ToolOf returns the tool that a file is for, or the zero value.
+func ToolOf(file string) Tool {
+	switch ext := filepath.Ext(file); {
+	case strings.HasPrefix(filepath.Base(file), "helmfile.") && (manifests.HasExtension(file) || ext == ".gotmpl"):
+		return Helmfile
+	case ext == ".jsonnet" || ext == ".libsonnet":
+		return Tool{"Jsonnet", "jsonnet -y FILE"}
+	case ext == ".cue":
+		return Tool{"CUE", "cue export --out yaml"}
+	case ext == ".tf" || ext == ".tfvars":
+		return Tool{Name: "Terraform"}
+	}
+	return Tool{}
+}
+
+// Advice says how Weir gets to see the tool's objects.
+func (t Tool) Advice() string {
 	if t.command == "" {
-		return "keep the policies in YAML files that " + t.name + " loads, or read the cluster with --live"
+		return "keep the policies in YAML files that " + t.Name + " loads, or read the cluster with --live"
 	}
 	return "give Weir its output, as in: " + t.command + " | weir policy table -"
 }

@@ -162,3 +162,17 @@ func (t *tree) read(name string) ([]byte, error) {
 	}
 	return os.ReadFile(target)
 }
+
+// CheckInside fails for a path that is missing, or that leaves the repository around dir.
+func CheckInside(dir, path string, fileName func(string) string) error {
+	t, err := openTree(dir, Options{FileName: fileName})
+	if err != nil {
+		return err
+	}
+	way, err := filepath.Rel(dir, path)
+	if err != nil {
+		return err
+	}
+	_, err = t.resolve(filepath.Join(t.dir, way))
+	return err
+}

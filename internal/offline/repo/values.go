@@ -111,7 +111,7 @@ func (c *cluster) readBesideChart(dir, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.visited[file] = true
+	c.Visited[file] = true
 	return text, nil
 }
 

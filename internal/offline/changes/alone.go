@@ -1,21 +1,17 @@
-package repo
+package changes
 
 import (
 	"cmp"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 
-	"helm.sh/helm/v3/pkg/chart"
-
 	"github.com/weirnet/weir/internal/offline/chartalone"
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -94,10 +90,10 @@ func (j *judgedCharts) affected() (dirs []string) {
 		hidesChange := slices.ContainsFunc(keysOf(old, now), func(key string) bool {
 			was, inOld := old[key]
 			is, inNew := now[key]
-			if inOld == inNew && reflect.DeepEqual(was.release, is.release) {
+			if inOld == inNew && reflect.DeepEqual(was.ChartSettings, is.ChartSettings) {
 				return false
 			}
-			return !was.works() || !is.works() || j.policiesReadHistory(dir)
+			return !was.Works() || !is.Works() || j.policiesReadHistory(dir)
 		})
 		if hidesChange || slices.ContainsFunc(j.graph.family(dir), func(member string) bool { return changed[member] }) {
 			dirs = append(dirs, dir)
@@ -120,27 +116,27 @@ func (j *judgedCharts) policiesReadHistory(dir string) bool {
 	return false
 }
 
-func keysOf(old, now map[string]chartUse) []string {
+func keysOf(old, now map[string]repo.ChartUse) []string {
 	return sortedUnion(slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(now)))
 }
 
 // chartSide is how one side of a release is opened.
 type chartSide struct {
-	release
+	repo.ChartSettings
 	whyUnread func(file string) string
-	use       chartUse // zero if the side is not deployed
+	use       repo.ChartUse // zero if the side is not deployed
 }
 
-func undeployed(r release) *chartSide {
-	return &chartSide{release: r, whyUnread: func(string) string { return "the chart is not deployed" }}
+func undeployed(r repo.ChartSettings) *chartSide {
+	return &chartSide{ChartSettings: r, whyUnread: func(string) string { return "the chart is not deployed" }}
 }
 
-func (s *side) settingOf(u chartUse) *chartSide {
-	return &chartSide{release: u.release, use: u, whyUnread: func(file string) string {
+func (s *side) settingOf(u repo.ChartUse) *chartSide {
+	return &chartSide{ChartSettings: u.ChartSettings, use: u, whyUnread: func(file string) string {
 		switch {
-		case !u.works():
+		case !u.Works():
 			return "the chart fails to render"
-		case u.by.hasFailed(s.path(file)) || slices.Contains(s.refused, s.shown(s.path(file))):
+		case u.By.HasFailed(s.Path(file)) || slices.Contains(s.refused, s.Shown(file)):
 			return "the template fails, or gives a wrong object"
 		}
 		return ""
@@ -151,22 +147,22 @@ func (s *side) settingOf(u chartUse) *chartSide {
 // that all its policies count as changed.
 func (j *judgedCharts) settingsOf(dir string) (all [][2]*chartSide) {
 	sides := [2]*side{j.old, j.now}
-	uses := [2]map[string]chartUse{j.old.usesOf(j.foldersOf(dir)[0]), j.now.usesOf(dir)}
+	uses := [2]map[string]repo.ChartUse{j.old.usesOf(j.foldersOf(dir)[0]), j.now.usesOf(dir)}
 	works := false
 	for _, key := range keysOf(uses[0], uses[1]) {
 		var pair [2]*chartSide
 		for i, s := range sides {
 			if u, ok := uses[i][key]; ok {
 				pair[i] = s.settingOf(u)
-				works = works || u.works()
-			} else if other := uses[1-i][key]; other.works() {
-				pair[i] = undeployed(other.release)
+				works = works || u.Works()
+			} else if other := uses[1-i][key]; other.Works() {
+				pair[i] = undeployed(other.ChartSettings)
 			}
 		}
 		all = append(all, pair)
 	}
 	if len(all) == 0 {
-		all = append(all, [2]*chartSide{undeployed(release{values: j.old.values}), undeployed(release{values: j.now.values})})
+		all = append(all, [2]*chartSide{undeployed(repo.ChartSettings{Values: j.old.GivenValues()}), undeployed(repo.ChartSettings{Values: j.now.GivenValues()})})
 	}
 
 	return append(all, j.changedChoices(dir, works)...)
@@ -199,16 +195,16 @@ func (j *judgedCharts) changedChoices(dir string, renders bool) (all [][2]*chart
 }
 
 func withFile(values map[string]any, name string) *chartSide {
-	return &chartSide{release: release{values: values}, whyUnread: func(string) string { return "nothing renders the chart with " + name }}
+	return &chartSide{ChartSettings: repo.ChartSettings{Values: values}, whyUnread: func(string) string { return "nothing renders the chart with " + name }}
 }
 
 func (j *judgedCharts) holdsValues(dir, name string) bool {
-	inChart := relative(dir, name)
+	inChart := nameInChart(dir, name)
 	isChoice := strings.Contains(inChart, "values") && inChart != "values.yaml" && !strings.Contains(inChart, "schema")
 	if !isChoice || !manifests.HasExtension(strings.TrimSuffix(name, ".gotmpl")) || strings.HasPrefix(inChart, "templates/") || j.now.isFixture(name) {
 		return false
 	}
-	return !j.now.excluded(j.now.path(name)) && !manifests.Contains(append([]byte("\n"), j.now.text(name)...), "\napiVersion:")
+	return !j.now.Excludes(name) && !manifests.Contains(append([]byte("\n"), j.now.text(name)...), "\napiVersion:")
 }
 
 // open returns the releases of a chart, or none if a side cannot be loaded.
@@ -216,9 +212,9 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 	var inputs [2]chartalone.Input
 	sides := [2]*side{j.old, j.now}
 	for i, s := range sides {
-		if folder := s.path(j.foldersOf(dir)[i]); isChart(folder) {
+		if folder := j.foldersOf(dir)[i]; s.IsChart(folder) {
 			var err error
-			if inputs[i], err = s.loadAlone(folder); err != nil {
+			if inputs[i], err = s.LoadAlone(folder); err != nil {
 				return nil
 			}
 		}
@@ -227,16 +223,16 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 	var files []string
 	for _, settings := range j.settingsOf(dir) {
 		var r chartalone.Release
+		var namespaces [2]string
 		for i, setting := range settings {
 			in := inputs[i]
 			if in.Chart == nil || setting == nil {
 				continue
 			}
-			in.Values = setting.values
-			in.Release = sides[i].releaseOptions(setting.release)
-			in.Capabilities = sides[i].capabilities(setting.release)
+			in = sides[i].Configure(in, setting.ChartSettings)
 			in.WhyUnread = setting.whyUnread
-			in.OnDefaults = setting.use.isRoot() && len(setting.values) == 0
+			in.OnDefaults = setting.use.IsRoot() && len(setting.Values) == 0
+			namespaces[i] = in.Release.Namespace
 
 			var err error
 			if r[i], err = j.parser.Open(in); err != nil {
@@ -247,8 +243,8 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 		}
 		releases = append(releases, r)
 
-		if now := settings[1]; now != nil && now.use.isRoot() {
-			j.compareUnderDefaultDeny(r, now.use)
+		if now := settings[1]; now != nil && now.use.IsRoot() {
+			j.compareUnderDefaultDeny(r, now.use, namespaces[1])
 		}
 	}
 
@@ -263,29 +259,6 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 	return releases
 }
 
-// loadAlone fills in all that the releases of a chart share.
-func (t *tree) loadAlone(dir string) (chartalone.Input, error) {
-	files := &chartFiles{cluster: t.deploy(), paths: map[*chart.File]string{}, lenient: true}
-	ch, err := files.load(dir)
-
-	// A dependency may be a link to a chart elsewhere, under whose name its changes are known.
-	names := map[*chart.File]string{}
-	for template, file := range files.paths {
-		target, err := t.resolve(filepath.Dir(file))
-		if err != nil { // it is packed
-			target = filepath.Dir(file)
-		}
-		names[template] = relative(t.dir, filepath.Join(target, filepath.Base(file)))
-	}
-
-	return chartalone.Input{
-		Chart:        ch,
-		Capabilities: t.capabilities(release{}),
-		FileOf:       func(template *chart.File) string { return names[template] },
-		Limit:        func(file string) func() { return limitTemplate("the template " + t.shown(filepath.Join(t.dir, file))) },
-	}, err
-}
-
 func (j *judgedCharts) report(f chartalone.Finding) {
 	for _, file := range append(f.Others, f.File) {
 		j.findings[j.graph.ownerOf(file)] = true
@@ -294,7 +267,7 @@ func (j *judgedCharts) report(f chartalone.Finding) {
 		j.note(f.File, 0, "a "+f.Kinds[0]+" has changed, but its kind is skipped")
 		return
 	}
-	if j.now.excluded(j.now.path(f.File)) { // a packed chart is loaded whole
+	if j.now.Excludes(f.File) { // a packed chart is loaded whole
 		j.note(f.File, 0, "a policy has changed, but it is excluded")
 		return
 	}
@@ -304,7 +277,7 @@ func (j *judgedCharts) report(f chartalone.Finding) {
 		others = "; the same change reaches " + spell.FirstFew(f.Others, 2)
 	}
 	for _, r := range f.Renderings {
-		j.Alone = append(j.Alone, Alone{Rendering: r, File: j.now.shown(j.now.path(f.File)), Reason: f.Reason + others, Namespace: f.Namespace})
+		j.Alone = append(j.Alone, Alone{Rendering: r, File: j.now.Shown(f.File), Reason: f.Reason + others, Namespace: f.Namespace})
 	}
 	for _, d := range f.Doubts {
 		if len(f.Renderings) == 0 {
@@ -339,7 +312,7 @@ func (s *side) specsOfPolicies() string {
 	var b strings.Builder
 	for name := range s.files {
 		text := s.text(name)
-		if !manifests.Contains(text, "NetworkPolicy") || s.excluded(s.path(name)) {
+		if !manifests.Contains(text, "NetworkPolicy") || s.Excludes(name) {
 			continue
 		}
 		for part := range strings.SplitSeq(policyText(text), "kind:") {
@@ -360,8 +333,8 @@ func (j *judgedCharts) checkPassedValues() {
 			continue
 		}
 
-		old, _ := parse(j.old.text(path.Join(j.foldersOf(dir)[0], "values.yaml")), name) // the chart could be loaded
-		now, _ := parse(j.now.text(name), name)
+		old, _ := manifests.Parse(j.old.text(path.Join(j.foldersOf(dir)[0], "values.yaml"))) // the chart could be loaded
+		now, _ := manifests.Parse(j.now.text(name))
 		if setting := policySetting(changedLeaves(documentLeaves(old), documentLeaves(now)), nil); setting != "" {
 			j.notJudged(name, 0, "the file changes "+setting+", from which a remote chart or an operator may make policies")
 		}
@@ -371,11 +344,11 @@ func (j *judgedCharts) checkPassedValues() {
 // accountFor reports whether the change of a file has been judged with its chart.
 func (j *judgedCharts) accountFor(name string) bool {
 	dir := j.graph.ownerOf(name)
-	if !j.opened[dir] || j.now.excluded(j.now.path(name)) {
+	if !j.opened[dir] || j.now.Excludes(name) {
 		return false
 	}
 
-	inChart := relative(dir, name)
+	inChart := nameInChart(dir, name)
 	isUnitTest := strings.Contains("/"+inChart, "/tests/") && manifests.Contains(slices.Concat(j.old.text(name), j.now.text(name)), "asserts:")
 	return j.files[name] || isUnitTest || strings.HasPrefix(inChart, "templates/") || path.Dir(inChart) == "charts" ||
 		slices.Contains([]string{"Chart.yaml", "requirements.yaml", "values.yaml", "values.schema.json"}, inChart)
@@ -383,59 +356,4 @@ func (j *judgedCharts) accountFor(name string) bool {
 
 func (j *judgedCharts) haveFindingIn(dir string) bool {
 	return slices.ContainsFunc(j.graph.family(dir), func(member string) bool { return j.findings[member] })
-}
-
-// Renders reports whether a release of the chart in a folder works.
-func (r *Result) Renders(chart string) bool {
-	for _, u := range r.charts {
-		if u.chart == chart && u.works() && !slices.ContainsFunc(r.Gaps, func(g Gap) bool { return g.Chart == chart }) {
-			return true
-		}
-	}
-	return false
-}
-
-// helmAlone renders each policy of a chart, also if the chart fails or switches it off. The pods come from an ordinary
-// rendering, if that works.
-func (c *cluster) helmAlone(dir string, r release) ([]*object, error) {
-	in, err := c.loadAlone(dir)
-	if err != nil {
-		return nil, err
-	}
-	in.Values = r.values
-	in.Release = c.releaseOptions(r)
-	in.Capabilities = c.capabilities(r)
-	ch, err := chartalone.NewParser().Open(in)
-	if err != nil {
-		return nil, fmt.Errorf("helm: %w", err)
-	}
-
-	ordinary := c.deploy()
-	objects, _ := ordinary.renderChart(dir, r, nil) // without them, pods are made from selectors
-	objects = slices.DeleteFunc(objects, func(o *object) bool { return chartalone.IsPolicyKind(o.Kind()) })
-	maps.Copy(c.visited, ordinary.visited)
-	c.gaps = append(c.gaps, slices.DeleteFunc(ordinary.gaps, func(g Gap) bool { return g.Cause != Remote })...)
-
-	for _, t := range ch.Policies() {
-		file := filepath.Join(c.dir, t.File)
-		if t.Err != nil {
-			c.fail(file, 0, t.Err)
-		}
-		if len(t.Assumed) > 0 {
-			c.gap(Noted, file, 0, path.Base(t.File)+" is rendered alone; assumed: "+strings.Join(t.Assumed, ", "))
-		}
-
-		template, _ := c.read(file) // only for the lines
-		for _, policy := range t.Policies {
-			text, _ := json.Marshal(policy) // it came from JSON
-			parsed, err := parse(text, file)
-			if err != nil {
-				return nil, err
-			}
-			setLine(parsed[0].Node, lineOfKind(template, policy.Kind()))
-			parsed[0].DefaultNamespace = r.namespace
-			objects = append(objects, parsed[0])
-		}
-	}
-	return objects, nil
 }

@@ -1,4 +1,4 @@
-package repo
+package changes
 
 import (
 	"maps"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/chartalone"
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/repo"
 )
 
 // selectsAllPods saves opening each chart of a collection. It passes over the peers of rules, which lie deeper.
@@ -28,16 +29,16 @@ func (j *judgedCharts) findDefaultDenies() (all []chartalone.DefaultDeny) {
 	}
 
 	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
-		if fixturePath.MatchString(dir) || j.now.excluded(j.now.path(dir)) {
+		if repo.IsExample(dir) || j.now.Excludes(dir) {
 			continue
 		}
 
 		// A chart that cannot be opened gives no evidence.
-		in, err := j.now.loadAlone(j.now.path(dir))
+		in, err := j.now.LoadAlone(dir)
 		if err != nil {
 			continue
 		}
-		in.Release = j.now.releaseOptions(release{})
+		in = j.now.Configure(in, repo.ChartSettings{})
 		if ch, err := j.parser.Open(in); err == nil {
 			all = append(all, ch.DefaultDenies()...)
 		}
@@ -47,17 +48,16 @@ func (j *judgedCharts) findDefaultDenies() (all []chartalone.DefaultDeny) {
 
 // compareUnderDefaultDeny adds a second comparison for a chart of a collection. On its own, a chart's first policy for
 // a pod can only deny. If another chart has isolated that pod, the same policy opens it.
-func (j *judgedCharts) compareUnderDefaultDeny(r chartalone.Release, use chartUse) {
+func (j *judgedCharts) compareUnderDefaultDeny(r chartalone.Release, use repo.ChartUse, namespace string) {
 	deployed, file := r.Deployed()
 	isKnown := slices.ContainsFunc(j.Alone, func(a Alone) bool { return reflect.DeepEqual(a.Without, &deployed) })
 	if file == "" || isKnown {
 		return
 	}
 
-	namespace := j.now.releaseOptions(use.release).Namespace
 	done := map[string]bool{} // directions
 	for _, deny := range j.denies() {
-		if done[deny.Direction] || use.by.visited[j.now.path(deny.File)] { // then the first comparison has it
+		if done[deny.Direction] || use.By.Visited[j.now.Path(deny.File)] { // then the first comparison has it
 			continue
 		}
 
@@ -65,7 +65,7 @@ func (j *judgedCharts) compareUnderDefaultDeny(r chartalone.Release, use chartUs
 			done[deny.Direction] = true
 			j.Alone = append(j.Alone, Alone{
 				Rendering: denied,
-				File:      j.now.shown(j.now.path(file)),
+				File:      j.now.Shown(file),
 				Reason:    "another chart denies by default",
 				Namespace: namespace,
 				Without:   &deployed,

@@ -1,18 +1,15 @@
-package repo
+package changes
 
 import (
 	"cmp"
 	"maps"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chartutil"
-
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/repo"
 )
 
 var (
@@ -25,12 +22,15 @@ var (
 func (s *side) chartOf(name string) string {
 	for name != "." {
 		name = path.Dir(name)
-		if isChart(s.path(name)) {
+		if s.IsChart(name) {
 			return name
 		}
 	}
 	return ""
 }
+
+// nameInChart returns the path of a file from the folder of a chart around it.
+func nameInChart(dir, name string) string { return strings.TrimPrefix(name, dir+"/") }
 
 // renderedChartOf passes over subcharts.
 func (s *side) renderedChartOf(name string) string {
@@ -42,11 +42,11 @@ func (s *side) renderedChartOf(name string) string {
 }
 
 // usesOf returns the releases of a chart, by their keys.
-func (s *side) usesOf(dir string) map[string]chartUse {
-	uses := map[string]chartUse{}
-	for _, u := range s.charts {
-		if u.chart == dir {
-			uses[u.key] = u
+func (s *side) usesOf(dir string) map[string]repo.ChartUse {
+	uses := map[string]repo.ChartUse{}
+	for _, u := range s.ChartUses {
+		if u.Chart == dir {
+			uses[u.Key] = u
 		}
 	}
 	return uses
@@ -58,7 +58,7 @@ func (s *side) isTemplate(name string) bool {
 
 func (s *side) isFixture(name string) bool {
 	dir := s.chartOf(name)
-	return dir != "" && chartFixture.MatchString(relative(dir, name))
+	return dir != "" && chartFixture.MatchString(nameInChart(dir, name))
 }
 
 // variant is a file of values that the user did not ask for; nil: those with which the chart was rendered.
@@ -68,33 +68,23 @@ type variant []byte
 func (s *side) withValues(name string) variant { return append(s.text(name), '\n') }
 
 // policiesOf renders only the policies of a chart, because its other templates may need further values.
-func (s *side) policiesOf(dir string, v variant) (_ []*object, err error) {
-	if !isChart(s.path(dir)) {
+func (s *side) policiesOf(dir string, v variant) ([]*manifests.Object, error) {
+	if !s.IsChart(dir) {
 		return nil, nil
 	}
 
-	var r release
+	var r repo.ChartSettings
 	if uses := s.usesOf(dir); len(uses) > 0 {
-		r = uses[slices.Max(slices.Collect(maps.Keys(uses)))].release
-	}
-	if v != nil {
-		if r.values, err = chartutil.ReadValues(v); err != nil {
-			return nil, err
-		}
+		r = uses[slices.Max(slices.Collect(maps.Keys(uses)))].ChartSettings
 	}
 
-	objects, err := s.deploy().renderChart(s.path(dir), r, keepPolicyTemplates)
-	return slices.DeleteFunc(objects, func(o *object) bool { return !o.IsPolicy() }), err
+	objects, err := s.RenderTemplates(dir, r, v, isNeededForPolicies)
+	return slices.DeleteFunc(objects, func(o *manifests.Object) bool { return !o.IsPolicy() }), err
 }
 
-func keepPolicyTemplates(ch *chart.Chart) {
-	ch.Templates = slices.DeleteFunc(slices.Clone(ch.Templates), func(t *chart.File) bool {
-		needed := manifests.Contains(t.Data, "define ", "NetworkPolicy", "networkPolicy", "networkpolicy") || policyWord.MatchString(t.Name)
-		return !needed || strings.HasSuffix(t.Name, ".txt")
-	})
-	for _, d := range ch.Dependencies() {
-		keepPolicyTemplates(d)
-	}
+func isNeededForPolicies(name string, template []byte) bool {
+	needed := manifests.Contains(template, "define ", "NetworkPolicy", "networkPolicy", "networkpolicy") || policyWord.MatchString(name)
+	return needed && !strings.HasSuffix(name, ".txt")
 }
 
 // effect returns what the change does to the policies of a chart.
@@ -141,7 +131,7 @@ func (c *comparison) checkBranches(dir string, changed []string) {
 		}
 	}
 
-	choices := c.now.valuesChoices(c.now.path(dir))
+	choices := c.now.ValuesChoices(dir)
 	if len(templates)+len(choices) == 0 {
 		return
 	}
@@ -150,8 +140,7 @@ func (c *comparison) checkBranches(dir string, changed []string) {
 		return
 	}
 
-	for _, file := range choices {
-		name := path.Join(dir, filepath.Base(file))
+	for _, name := range choices {
 		if c.now.hasRead(name) {
 			continue
 		}
@@ -164,7 +153,7 @@ func (c *comparison) checkBranches(dir string, changed []string) {
 	for _, name := range templates {
 		const what = "the template has changed, but its policies have not with these values"
 		if c.now.hasHelmfile() {
-			c.notJudged(name, 0, what+", and those of helmfile are not read; "+helmfile.advice())
+			c.notJudged(name, 0, what+", and those of helmfile are not read; "+repo.Helmfile.Advice())
 		} else {
 			c.note(name, 0, what+"; try others with --set or --values")
 		}
@@ -173,7 +162,7 @@ func (c *comparison) checkBranches(dir string, changed []string) {
 
 func (s *side) hasHelmfile() bool {
 	for name := range s.files {
-		if toolOf(name) == helmfile && !s.excluded(s.path(name)) {
+		if repo.ToolOf(name) == repo.Helmfile && !s.Excludes(name) {
 			return true
 		}
 	}

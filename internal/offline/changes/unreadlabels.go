@@ -1,27 +1,28 @@
-package repo
+package changes
 
 import (
 	"path"
 	"slices"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/repo"
 )
 
 // checkUnjudgedFiles looks for what checkUnread does not: labels, and other settings that policies depend on, in
 // the changed files whose effect no verdict shows in full.
 func (c *comparison) checkUnjudgedFiles() {
 	for _, name := range c.changed {
-		failed := c.now.hasFailed(c.now.path(name)) || (!c.now.files[name] && c.old.hasFailed(c.old.path(name)))
-		editsRemote := c.now.editsRemote[c.now.path(name)]
+		failed := c.now.HasFailed(c.now.Path(name)) || (!c.now.files[name] && c.old.HasFailed(c.old.Path(name)))
+		editsRemote := c.now.EditsRemote[c.now.Path(name)]
 		judged := (c.now.hasJudged(name) || c.old.hasJudged(name)) && !failed && !editsRemote
 		if judged || neverDeployed.MatchString(path.Base(name)) {
 			continue
 		}
 
 		what, hasObjects := c.unjudgedChangeIn(name)
-		file := c.now.shown(c.now.path(name))
-		inFile := func(g Gap) bool { return g.File == file }
-		if what == "" || slices.ContainsFunc(c.Gaps, func(g Gap) bool { return inFile(g) && g.Cause != Noted }) {
+		file := c.now.Shown(name)
+		inFile := func(g repo.Gap) bool { return g.File == file }
+		if what == "" || slices.ContainsFunc(c.Gaps, func(g repo.Gap) bool { return inFile(g) && g.Cause != repo.Noted }) {
 			continue
 		}
 
@@ -45,7 +46,7 @@ func (c *comparison) checkUnjudgedFiles() {
 // mayFeedPods reports whether another program may make pods of the compared clusters from a file without objects.
 func (s *side) mayFeedPods(name string) bool {
 	switch {
-	case isHidden(name) || s.isFixture(name) || s.idle[s.path(name)]:
+	case isHidden(name) || s.isFixture(name) || s.idle[s.Path(name)]:
 		return false
 	case s.chartOf(name) == "":
 		return true
@@ -58,8 +59,8 @@ func (s *side) mayFeedPods(name string) bool {
 // unjudgedChangeIn returns "" for a change of a sort that cannot alter a verdict.
 func (c *comparison) unjudgedChangeIn(name string) (what string, hasObjects bool) {
 	oldText, newText := c.old.text(name), c.now.text(name)
-	old, oldErr := parse(oldText, name)
-	now, newErr := parse(newText, name)
+	old, oldErr := manifests.Parse(oldText)
+	now, newErr := manifests.Parse(newText)
 	isRemoved := !c.now.files[name] // together with its pods
 
 	if oldErr != nil || newErr != nil || !manifests.HasExtension(name) || c.now.isTemplate(name) {
@@ -69,9 +70,9 @@ func (c *comparison) unjudgedChangeIn(name string) (what string, hasObjects bool
 		return firstChange(c.selection.labelsInText(withoutComments(oldText)), c.selection.labelsInText(withoutComments(newText))), false
 	}
 
-	hasObjects = slices.ContainsFunc(slices.Concat(old, now), func(o *object) bool { return o.Text("apiVersion") != "" }) || isKustomization(name)
-	rules := func(docs []*object) leaves {
-		return documentLeaves(slices.DeleteFunc(slices.Clone(docs), func(o *object) bool { return o.Kind() == "Ingress" || !hasRules(o) }))
+	hasObjects = slices.ContainsFunc(slices.Concat(old, now), func(o *manifests.Object) bool { return o.Text("apiVersion") != "" }) || repo.IsKustomization(name)
+	rules := func(docs []*manifests.Object) leaves {
+		return documentLeaves(slices.DeleteFunc(slices.Clone(docs), func(o *manifests.Object) bool { return o.Kind() == "Ingress" || !hasRules(o) }))
 	}
 	if slices.ContainsFunc(changedLeaves(rules(old), rules(now)), func(leaf [2]string) bool { return !isHarmless(leaf) }) {
 		return "an object of a network plugin", hasObjects

@@ -1,4 +1,4 @@
-package repo
+package changes
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -28,9 +29,9 @@ type Reading struct {
 	WholeMesh       bool                      // its peers are compared too
 }
 
-// LeftOutChanges is the part of UnreadChanges that needs no folders. It accounts for the objects that the reader left out.
-func LeftOutChanges(old, now Side) Changes {
-	return Changes{Gaps: checkLeftOut(old, now, newSelection(slices.Concat(old.Readings, now.Readings)))}
+// LeftOut is the part of Unread that needs no folders. It accounts for the objects that the reader left out.
+func LeftOut(old, now Side) Report {
+	return Report{Gaps: checkLeftOut(old, now, newSelection(slices.Concat(old.Readings, now.Readings)))}
 }
 
 // leftOutCheck compares the objects that were left out of one environment.
@@ -38,12 +39,12 @@ type leftOutCheck struct {
 	*selection
 	old, now  Reading
 	skipKinds []string
-	gaps      []Gap
+	gaps      []repo.Gap
 }
 
 // checkLeftOut names a change once, even if several environments have it.
-func checkLeftOut(old, now Side, s *selection) (gaps []Gap) {
-	seen := map[Gap]bool{}
+func checkLeftOut(old, now Side, s *selection) (gaps []repo.Gap) {
+	seen := map[repo.Gap]bool{}
 	for i := range min(len(old.Readings), len(now.Readings)) {
 		c := &leftOutCheck{selection: s, old: old.Readings[i], now: now.Readings[i], skipKinds: now.Options.SkipKinds}
 		c.run()
@@ -89,12 +90,12 @@ func (u unjudged) namespace() string {
 }
 
 // object has the whole text as one value if that needs the anchors of other items of a list.
-func (u unjudged) object() *object {
-	if docs, _ := parse([]byte(u.text), ""); len(docs) == 1 {
+func (u unjudged) object() *manifests.Object {
+	if docs, _ := manifests.Parse([]byte(u.text)); len(docs) == 1 {
 		return docs[0]
 	}
 
-	o := newObject(&yaml.Node{}, "")
+	o := &manifests.Object{Node: &yaml.Node{}}
 	if u.exists() {
 		_ = o.Node.Encode(map[string]string{"apiVersion": u.Document.APIVersion, "kind": u.Document.Kind, "spec": u.text}) // texts are valid YAML
 	}
@@ -122,17 +123,17 @@ func (c *leftOutCheck) checkFurtherNetworks() {
 		asked := c.now.FurtherNetworks[pod]
 		if asked.Text != c.old.FurtherNetworks[pod].Text {
 			text := fmt.Sprintf("%s asks for %s (%s)", pod, uncoveredNetwork, asked.Text)
-			c.gaps = append(c.gaps, Gap{Cause: NotJudged, File: asked.File, Line: asked.Line, Text: spell.Printable(text)})
+			c.gaps = append(c.gaps, repo.Gap{Cause: repo.NotJudged, File: asked.File, Line: asked.Line, Text: spell.Printable(text)})
 		}
 	}
 }
 
-func (c *leftOutCheck) report(cause Cause, u unjudged, what string) {
+func (c *leftOutCheck) report(cause repo.Cause, u unjudged, what string) {
 	text := fmt.Sprintf("%s %s %s", u.Document.Kind, u.Document.Name, what)
-	if cause == Noted {
+	if cause == repo.Noted {
 		text = notCompared + text
 	}
-	c.gaps = append(c.gaps, Gap{Cause: cause, File: u.Document.File, Line: u.Document.Line, Text: spell.Printable(text)})
+	c.gaps = append(c.gaps, repo.Gap{Cause: cause, File: u.Document.File, Line: u.Document.Line, Text: spell.Printable(text)})
 }
 
 // checkObject lets a change pass in silence only if it is of a sort that cannot alter a verdict.
@@ -148,22 +149,22 @@ func (c *leftOutCheck) checkObject(old, now unjudged) {
 	d := h.Document
 	if meshGroup.MatchString(d.Group()) {
 		if meshRule.MatchString(d.Group() + "/" + d.Kind) {
-			c.report(Noted, h.unjudged, h.verb+", and the rules of a service mesh are not judged")
+			c.report(repo.Noted, h.unjudged, h.verb+", and the rules of a service mesh are not judged")
 		}
 		return
 	}
 
 	switch effect := c.effectOf(h); {
 	case effect != "" && slices.Contains(c.skipKinds, d.Kind):
-		c.report(Noted, h.unjudged, h.verb+", but its kind is skipped")
+		c.report(repo.Noted, h.unjudged, h.verb+", but its kind is skipped")
 	case effect != "" && old.Refused && !now.exists() && c.isPolicyNow(old):
-		c.report(Noted, h.unjudged, "could not be read before the change, so it counts as new")
+		c.report(repo.Noted, h.unjudged, "could not be read before the change, so it counts as new")
 	case effect != "" && h.Refused:
-		c.report(NotJudged, h.unjudged, effect)
+		c.report(repo.NotJudged, h.unjudged, effect)
 	case effect != "":
-		c.report(NotJudged, h.unjudged, effect+"; to accept that, give --skip-kind "+d.Kind)
+		c.report(repo.NotJudged, h.unjudged, effect+"; to accept that, give --skip-kind "+d.Kind)
 	case !h.Harmless && !h.Refused && len(h.Templates) == 0 && !slices.Contains(c.skipKinds, d.Kind):
-		c.report(Noted, h.unjudged, h.verb+", and its kind is not known")
+		c.report(repo.Noted, h.unjudged, h.verb+", and its kind is not known")
 	}
 }
 
@@ -194,7 +195,7 @@ func (c *leftOutCheck) checkLabelsOfPolicy(u unjudged) {
 	for _, sides := range [][2]map[string]map[string]string{{c.old.Pods, c.now.Pods}, {c.old.Namespaces, c.now.Namespaces}} {
 		for _, name := range slices.Sorted(maps.Keys(sides[1])) {
 			if key := changedLabel(sides[0][name], sides[1][name], mentions); key != "" {
-				c.report(NotJudged, u, fmt.Sprintf("is not read, and names the label %s, which changes for %s", key, name))
+				c.report(repo.NotJudged, u, fmt.Sprintf("is not read, and names the label %s, which changes for %s", key, name))
 				return
 			}
 		}

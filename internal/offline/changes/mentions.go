@@ -1,4 +1,4 @@
-package repo
+package changes
 
 import (
 	"fmt"
@@ -46,7 +46,7 @@ func (l leaves) add(path string, value any) {
 	default:
 		l[path] = fmt.Sprint(v)
 		if strings.HasSuffix(path, ".values") || strings.HasSuffix(path, ".valuesContent") {
-			if docs, err := parse([]byte(l[path]), ""); err == nil && len(docs) == 1 && len(docs[0].Node.Content) > 0 {
+			if docs, err := manifests.Parse([]byte(l[path])); err == nil && len(docs) == 1 && len(docs[0].Node.Content) > 0 {
 				delete(l, path)
 				l.add(path, manifests.PlainValue(docs[0].Node))
 			}
@@ -61,7 +61,7 @@ func leavesOf(value any) leaves {
 }
 
 // documentLeaves leaves out schemas, and the metadata of objects, which decide no verdict.
-func documentLeaves(docs []*object) leaves {
+func documentLeaves(docs []*manifests.Object) leaves {
 	l := leaves{}
 	for i, o := range docs {
 		if o.Kind() == "CustomResourceDefinition" || manifests.KeyIndex(o.Node, "$schema") >= 0 {

@@ -1,25 +1,11 @@
-package repo
+package changes
 
 import (
-	"path/filepath"
 	"slices"
 
 	"github.com/weirnet/weir/internal/mesh/meshobjects"
+	"github.com/weirnet/weir/internal/offline/repo"
 )
-
-// CheckInside fails for a path that is missing, or that leaves the repository around dir.
-func CheckInside(dir, path string, fileName func(string) string) error {
-	t, err := openTree(dir, Options{FileName: fileName})
-	if err != nil {
-		return err
-	}
-	way, err := filepath.Rel(dir, path)
-	if err != nil {
-		return err
-	}
-	_, err = t.resolve(filepath.Join(t.dir, way))
-	return err
-}
 
 // checkMeshObject names the change of an object that joins clusters, as far as verdicts do not show it.
 // It reports false for any other object.
@@ -59,13 +45,13 @@ func (c *leftOutCheck) checkSharing(old, now unjudged) {
 	if !now.exists() {
 		at = old
 	}
-	c.report(NotJudged, at, "changes how it is shared with other clusters; to judge that, give each of them with --peer")
+	c.report(repo.NotJudged, at, "changes how it is shared with other clusters; to judge that, give each of them with --peer")
 }
 
 func (c *leftOutCheck) reportUnlessSkipped(u unjudged, what string) {
 	if slices.Contains(c.skipKinds, u.Document.Kind) {
-		c.report(Noted, u, what)
+		c.report(repo.Noted, u, what)
 		return
 	}
-	c.report(NotJudged, u, what+"; to accept that, give --skip-kind "+u.Document.Kind)
+	c.report(repo.NotJudged, u, what+"; to accept that, give --skip-kind "+u.Document.Kind)
 }

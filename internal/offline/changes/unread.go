@@ -1,4 +1,4 @@
-package repo
+package changes
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -27,23 +28,23 @@ type comparison struct {
 	policySpecs  func() string // see specsOfPolicies; of both sides
 	chartGraph   func() chartGraph
 	selection    *selection
-	Changes
+	Report
 }
 
-// Changes is what differs between two sides, apart from their rendered objects.
-type Changes struct {
-	Gaps  []Gap
+// Report is what differs between two sides, apart from their rendered objects.
+type Report struct {
+	Gaps  []repo.Gap
 	Alone []Alone
 }
 
-// UnreadChanges returns a gap for each change that was not rendered: Failed if it changes a policy
+// Unread returns a gap for each change that was not rendered: Failed if it changes a policy
 // that the user can have read, NotJudged if it may alter a verdict in another way, and Noted if it is
 // only worth naming. whole says that the roots are meant to cover the repository; otherwise the
 // policies of other roots are left to other runs.
-func UnreadChanges(ctx context.Context, old, now Side, whole bool) (Changes, error) {
+func Unread(ctx context.Context, old, now Side, whole bool) (Report, error) {
 	sides, err := openSides(ctx, old, now)
 	if err != nil {
-		return Changes{}, err
+		return Report{}, err
 	}
 
 	c := &comparison{old: sides[0], now: sides[1], whole: whole, changed: changedFiles(sides[0], sides[1]), selected: map[string]bool{}}
@@ -51,12 +52,10 @@ func UnreadChanges(ctx context.Context, old, now Side, whole bool) (Changes, err
 	c.policySpecs = sync.OnceValue(func() string { return c.old.specsOfPolicies() + c.now.specsOfPolicies() })
 	c.chartGraph = sync.OnceValue(func() chartGraph { return newChartGraph(c.old, c.now) })
 	c.selection = newSelection(slices.Concat(old.Readings, now.Readings))
-	maps.Copy(c.selected, c.old.selected)
-	maps.Copy(c.selected, c.now.selected)
+	maps.Copy(c.selected, c.old.Selected)
+	maps.Copy(c.selected, c.now.Selected)
 
-	return withinLimits(now.Options.FileName(now.Path), func() (Changes, error) {
-		defer lockLibraries()()
-
+	return repo.Guarded(now.Options.FileName(now.Path), func() Report {
 		charts := c.judgeCharts()
 		byChart := map[string][]string{}
 		for _, name := range c.changed {
@@ -77,66 +76,66 @@ func UnreadChanges(ctx context.Context, old, now Side, whole bool) (Changes, err
 		c.Gaps = append(c.Gaps, checkLeftOut(old, now, c.selection)...)
 		c.checkUnjudgedFiles()
 		c.Gaps = slices.Compact(c.Gaps)
-		return c.Changes, nil
+		return c.Report
 	})
 }
 
 // checkLastDeployer names a change after which Flux and Argo CD deploy nothing of the repository. Their
 // folders then become roots, so the policies are still read although the cluster may lose them.
-func (c *comparison) checkLastDeployer(old, now *Result) {
-	if old == nil || !old.followed || (now != nil && now.followed) {
+func (c *comparison) checkLastDeployer(old, now *repo.Result) {
+	if old == nil || !old.Followed || (now != nil && now.Followed) {
 		return
 	}
 
-	for _, file := range slices.Sorted(maps.Keys(old.judged)) {
-		if name := relative(c.old.dir, file); c.now.hasRead(name) {
+	for _, file := range slices.Sorted(maps.Keys(old.Judged)) {
+		if name := c.old.Name(file); c.now.hasRead(name) {
 			c.notJudged(name, 0, "Flux or Argo CD no longer deploys anything of the repository, but its policies still count as installed")
 			return
 		}
 	}
 }
 
-func (c *comparison) addGap(cause Cause, name string, line int, text string) {
-	c.Gaps = append(c.Gaps, Gap{Cause: cause, File: c.now.shown(c.now.path(name)), Line: line, Text: spell.Printable(text)})
+func (c *comparison) addGap(cause repo.Cause, name string, line int, text string) {
+	c.Gaps = append(c.Gaps, repo.Gap{Cause: cause, File: c.now.Shown(name), Line: line, Text: spell.Printable(text)})
 }
 
 // notCompared begins the text of a change that stops nothing.
 const notCompared = "not compared: "
 
 func (c *comparison) note(name string, line int, text string) {
-	c.addGap(Noted, name, line, notCompared+text)
+	c.addGap(repo.Noted, name, line, notCompared+text)
 }
 
 // notJudged records a change that may alter a verdict, unless the user has excluded its file.
 func (c *comparison) notJudged(name string, line int, what string) {
-	if c.now.excluded(c.now.path(name)) {
+	if c.now.Excludes(name) {
 		c.note(name, line, what+", but it is excluded")
 		return
 	}
-	c.addGap(NotJudged, name, line, what)
+	c.addGap(repo.NotJudged, name, line, what)
 }
 
 // stop records a change that may change a policy, unless the user has excluded its file.
 func (c *comparison) stop(name string, line int, what, advice string) {
-	if c.now.excluded(c.now.path(name)) {
+	if c.now.Excludes(name) {
 		c.note(name, line, what+", but it is excluded")
 		return
 	}
 	text := fmt.Sprintf("%s; %s; to go on without it, give --exclude %s", what, advice, name)
-	c.addGap(Failed, name, line, text)
+	c.addGap(repo.Failed, name, line, text)
 }
 
 // checkUnread judges a changed file that neither side has rendered.
 func (c *comparison) checkUnread(name string) {
 	what, isValues := c.policyChangeIn(name)
-	switch tool := toolOf(name); {
+	switch tool := repo.ToolOf(name); {
 	case what == "" && c.now.isBroken(name):
 		c.note(name, 0, "the file has changed, and belongs to a part that cannot be read")
 	case what == "":
 	case c.now.isFixture(name) || c.old.isFixture(name):
 		c.note(name, 0, what+", but it is for the tests of its chart")
-	case tool.name != "":
-		c.stop(name, 0, what+", but "+tool.name+" is not run", tool.advice())
+	case tool.Name != "":
+		c.stop(name, 0, what+", but "+tool.Name+" is not run", tool.Advice())
 	case c.now.isBroken(name):
 		c.stop(name, 0, what, "correct what weir policy validate reports")
 	case isValues:
@@ -151,7 +150,7 @@ func (c *comparison) checkUnread(name string) {
 // isLeftOutOfItsFolder reports whether the folder of an unread file is deployed, or was before the file was removed.
 func (c *comparison) isLeftOutOfItsFolder(name string) bool {
 	dir := path.Dir(name)
-	return c.now.visited[c.now.path(dir)] || (!c.now.files[name] && c.old.visited[c.old.path(dir)])
+	return c.now.Visited[c.now.Path(dir)] || (!c.now.files[name] && c.old.Visited[c.old.Path(dir)])
 }
 
 // policyChangeIn says how the change of a file may change a policy; "" if there is no sign of that.
@@ -162,8 +161,8 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 	}
 
 	oldText, newText := c.old.text(name), c.now.text(name)
-	old, oldErr := parse(oldText, name)
-	now, newErr := parse(newText, name)
+	old, oldErr := manifests.Parse(oldText)
+	now, newErr := manifests.Parse(newText)
 
 	var changed [][2]string
 	if oldErr != nil || newErr != nil || !manifests.HasExtension(name) || c.now.isTemplate(name) {
@@ -181,8 +180,8 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 		isValues = true
 	} else {
 		changed = changedLeaves(documentLeaves(old), documentLeaves(now))
-		isObject := func(o *object) bool { return o.Text("apiVersion") != "" }
-		isValues = !isKustomization(name) && !slices.ContainsFunc(append(old, now...), isObject)
+		isObject := func(o *manifests.Object) bool { return o.Text("apiVersion") != "" }
+		isValues = !repo.IsKustomization(name) && !slices.ContainsFunc(append(old, now...), isObject)
 	}
 
 	if setting := policySetting(changed, c.selected); setting != "" {

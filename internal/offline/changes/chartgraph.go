@@ -1,18 +1,12 @@
-package repo
+package changes
 
 import (
 	"bytes"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
-
-	"go.yaml.in/yaml/v3"
-
-	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 // chartGraph holds the charts of both sides, each with the charts of the repository that it has as dependencies.
@@ -23,40 +17,12 @@ func newChartGraph(sides ...*side) chartGraph {
 	g := chartGraph{}
 	for _, s := range sides {
 		for name := range s.files {
-			if dir := path.Dir(name); path.Base(name) == "Chart.yaml" && !s.excluded(s.path(name)) {
-				g[dir] = sortedUnion(g[dir], s.dependenciesOf(dir))
+			if dir := path.Dir(name); path.Base(name) == "Chart.yaml" && !s.Excludes(name) {
+				g[dir] = sortedUnion(g[dir], s.DependenciesOf(dir))
 			}
 		}
 	}
 	return g
-}
-
-func (s *side) dependenciesOf(dir string) (dirs []string) {
-	var candidates []string
-	entries, _ := os.ReadDir(s.path(path.Join(dir, "charts"))) // most charts have none
-	for _, e := range entries {
-		candidates = append(candidates, path.Join(dir, "charts", e.Name()))
-	}
-
-	for _, name := range []string{"Chart.yaml", "requirements.yaml"} {
-		if text := s.text(path.Join(dir, name)); manifests.Contains(text, "file://") {
-			documents, _ := parse(text, name) // loading the chart reports it
-			for _, d := range documents {
-				manifests.EachScalar(d.Node, "", func(key string, n *yaml.Node) {
-					if local, ok := strings.CutPrefix(n.Value, "file://"); ok && key == "repository" {
-						candidates = append(candidates, path.Join(dir, local))
-					}
-				})
-			}
-		}
-	}
-
-	for _, candidate := range candidates {
-		if target, err := s.resolve(s.path(candidate)); err == nil && isChart(target) {
-			dirs = append(dirs, relative(s.dir, target))
-		}
-	}
-	return dirs
 }
 
 // family returns a chart, and all on which it depends.
@@ -102,17 +68,17 @@ func (c *comparison) movedCharts(g chartGraph) map[string]string {
 	dirs := slices.Sorted(maps.Keys(g))
 	deleted := map[string]string{}
 	for _, dir := range dirs {
-		if !isChart(c.now.path(dir)) {
-			deleted[c.old.chartName(c.old.path(dir))] = dir
+		if !c.now.IsChart(dir) {
+			deleted[c.old.ChartName(dir)] = dir
 		}
 	}
 
 	moved := map[string]string{}
 	for _, dir := range dirs {
-		if isChart(c.old.path(dir)) {
+		if c.old.IsChart(dir) {
 			continue
 		}
-		if name := c.now.chartName(c.now.path(dir)); deleted[name] != "" {
+		if name := c.now.ChartName(dir); deleted[name] != "" {
 			moved[dir] = deleted[name]
 			delete(deleted, name)
 		}
@@ -134,11 +100,11 @@ func (c *comparison) changedCharts(g chartGraph) map[string]bool {
 
 // hasOtherChange compares the files of a chart that the sides do not list: templates may have any name, and read any file.
 func (c *comparison) hasOtherChange(dir string, on *side) (found bool) {
-	_ = filepath.WalkDir(on.path(dir), func(file string, e fs.DirEntry, err error) error { // the function returns no error
-		name := relative(on.dir, file)
+	_ = filepath.WalkDir(on.Path(dir), func(file string, e fs.DirEntry, err error) error { // the function returns no error
+		name := on.Name(file)
 		switch {
 		case err != nil || name == dir:
-		case e.IsDir() && (e.Name() == ".git" || isChart(file)):
+		case e.IsDir() && (e.Name() == ".git" || on.IsChart(name)):
 			return fs.SkipDir
 		case e.IsDir() || on.files[name] || slices.Contains([]string{".md", ".png", ".jpg", ".svg"}, path.Ext(name)):
 		case !bytes.Equal(c.old.text(name), c.now.text(name)):

@@ -1,4 +1,4 @@
-package repo
+package changes
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ import (
 type objectChange struct {
 	unjudged        // the new version, or else the old one
 	verb     string // "has changed", "is new" or "is removed"
-	objects  []*object
+	objects  []*manifests.Object
 	old, now leaves
 	changed  [][2]string // without the harmless values
 }
@@ -28,7 +28,7 @@ const (
 )
 
 func newObjectChange(old, now unjudged) objectChange {
-	h := objectChange{unjudged: now, verb: hasChanged, objects: []*object{old.object(), now.object()}}
+	h := objectChange{unjudged: now, verb: hasChanged, objects: []*manifests.Object{old.object(), now.object()}}
 	if !now.exists() {
 		h.unjudged, h.verb = old, isRemoved
 	} else if !old.exists() {
@@ -62,7 +62,7 @@ func isHarmless(leaf [2]string) bool {
 
 // effectOf says how the change of an object may alter a verdict; "" if there is no sign of that.
 func (c *leftOutCheck) effectOf(h objectChange) string {
-	either := func(is func(*object) bool) bool { return slices.ContainsFunc(h.objects, is) }
+	either := func(is func(*manifests.Object) bool) bool { return slices.ContainsFunc(h.objects, is) }
 	if either(h.hasRules) {
 		return h.verb + ", and its rules are not read"
 	}
@@ -142,17 +142,19 @@ func hasField(l leaves, field *regexp.Regexp) bool {
 }
 
 // hasRules reports whether a version of the object may allow or deny traffic by itself.
-func (u unjudged) hasRules(o *object) bool { return o.IsPolicy() || (!u.Harmless && hasRules(o)) }
+func (u unjudged) hasRules(o *manifests.Object) bool {
+	return o.IsPolicy() || (!u.Harmless && hasRules(o))
+}
 
 // hasRules reports whether an object belongs to a network plugin, or has the shape of a policy.
-func hasRules(o *object) bool {
+func hasRules(o *manifests.Object) bool {
 	spec := manifests.Field(o.Node, "spec")
 	hasSelector := manifests.KeyIndex(spec, "podSelector") >= 0 || manifests.KeyIndex(spec, "endpointSelector") >= 0
 	hasList := manifests.Field(spec, "ingress").Kind == yaml.SequenceNode || manifests.Field(spec, "egress").Kind == yaml.SequenceNode
 	return policyGroup.MatchString(o.Group()) || hasSelector || hasList
 }
 
-func holdsPolicy(o *object) bool {
+func holdsPolicy(o *manifests.Object) bool {
 	_, found := o.HoldsPolicy()
 	return found
 }
@@ -178,7 +180,7 @@ func (c *leftOutCheck) labelSetBy(l leaves) string {
 }
 
 // unjudgedLeaves leaves out the status, the pod templates that were read, and metadata that no pod or namespace gets.
-func unjudgedLeaves(u unjudged, o *object) leaves {
+func unjudgedLeaves(u unjudged, o *manifests.Object) leaves {
 	isRules := u.hasRules(o)
 	fields, _ := manifests.PlainValue(o.Node).(map[string]any)
 	metadata, _ := fields["metadata"].(map[string]any)

@@ -1,0 +1,26 @@
+// Package changes finds the changes between two versions of a repository that their rendered objects cannot show.
+// A gate that compared only those objects would pass whatever it failed to render, so each changed file is accounted for.
+//
+// # What
+//
+// OtherEnvironments renders the roots, values and destinations that the options leave out, if the change touches them.
+// Revisions finds the objects of Flux and Argo CD that move to another branch or tag.
+//
+// Unread assesses the rest: by the words of a file (mentions.go), and by rendering a chart in other ways (variants.go).
+// These are held against what the policies select (selection.go): the objects that the reader left out (leftout.go,
+// objectchange.go), the values of remote charts (opaque.go), and the files that no verdict shows (unreadlabels.go).
+// The changes of charts that no rendering covers go to internal/offline/chartalone (alone.go).
+//
+// # Neighbours
+//
+// cli/internal/workspace calls it. internal/offline/repo reads and renders for it, and does not import it.
+//
+// # Rules
+//
+// A change passes in silence only if it is of a sort that cannot alter a verdict.
+// Every file is read through a repo.Folder, which stays inside the repository.
+//
+// # Try it
+//
+//	bin/weir policy diff HEAD test/projects/testdata/loki
+package changes

@@ -1,0 +1,125 @@
+package changes
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/offline/repo"
+)
+
+// checkOpaque judges the changes of remote charts and bases, and of objects whose policies are not in the result.
+func (c *comparison) checkOpaque() {
+	all := map[string]repo.OpaqueInput{}
+	for _, s := range []*side{c.old, c.now} {
+		for key, input := range s.Opaque {
+			input.File = s.Name(input.File)
+			all[key] = input
+		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		input := all[key]
+		old, now := leavesOf(c.old.Opaque[key].Content), leavesOf(c.now.Opaque[key].Content)
+		if maps.Equal(old, now) && c.old.Opaque[key].Namespace == c.now.Opaque[key].Namespace {
+			continue
+		}
+		if input.Why == repo.OtherCluster && c.now.Judged[c.now.Path(input.File)] && slices.Contains(c.changed, input.File) {
+			continue
+		}
+
+		switch setting := policySetting(changedLeaves(old, now), c.selected); {
+		case input.Why == repo.OtherCluster && c.whole:
+			c.stop(input.File, input.Line, input.Name+" has changed", "compare that cluster with --destination")
+		case input.Why == repo.OtherCluster:
+			c.note(input.File, input.Line, input.Name+" has changed")
+		case input.Why == repo.InstallRules:
+			if _, remains := c.now.Opaque[key]; remains {
+				c.reportInstallRules(input, old, now)
+			}
+		case input.Why == repo.RootWorkload:
+			c.checkUncovered(input, old, now)
+		case input.Why == repo.PartialChart:
+			c.checkPartialChart(input, old, now)
+		case input.Why == repo.ForOperator:
+			if setting != "" {
+				c.stop(input.File, input.Line, input.Name+" changes "+setting+", from which its operator may make policies",
+					"compare the cluster with --live")
+			}
+		case setting == "":
+			c.checkRemotePods(key, input)
+		default:
+			c.stop(input.File, input.Line, input.Name+" is remote, and changes "+setting,
+				"compare the outputs of helm template with weir policy diff")
+		}
+	}
+}
+
+// reportInstallRules names the first annotation that differs.
+func (c *comparison) reportInstallRules(input repo.OpaqueInput, old, now leaves) {
+	path := changedLabel(old, now, func(_, _ string) bool { return true })
+	text := fmt.Sprintf("%s changes its %s, with which it may be installed only for a while, or never", input.Name, strings.TrimPrefix(path, "."))
+	c.notJudged(input.File, input.Line, text)
+}
+
+// checkRemotePods judges a change of a remote source that sets no policy, by what it does to the pods.
+func (c *comparison) checkRemotePods(key string, input repo.OpaqueInput) {
+	now, remains := c.now.Opaque[key]
+	old, existed := c.old.Opaque[key]
+	if !existed {
+		old, existed = c.formerPlaceOf(now)
+	}
+
+	// Charts make labels of the name of their release.
+	values := func(of repo.OpaqueInput) leaves {
+		return leavesOf([]any{of.Content, map[string]any{"releaseName": of.Release}})
+	}
+	setting := c.selection.changedSetting(values(old), values(now))
+	moves := existed && old.Namespace != now.Namespace
+
+	effect := ""
+	switch {
+	case !remains:
+	case moves && (c.selection.selectsNamespace(old.Namespace) || c.selection.selectsNamespace(now.Namespace)):
+		effect = fmt.Sprintf("moves from the namespace %q to %q, which policies tell apart", old.Namespace, now.Namespace)
+	case !existed && c.selection.admitsNamespace(now.Namespace):
+		effect = newInAdmitted(now.Namespace)
+	case setting != "" && !existed:
+		effect = "comes with " + setting
+	case setting != "":
+		effect = "changes " + setting
+	}
+
+	if effect == "" {
+		c.note(input.File, input.Line, input.Name+" has changed, and what it deploys is remote")
+		return
+	}
+	c.notJudged(input.File, input.Line, input.Name+" is remote, and "+effect)
+}
+
+// formerPlaceOf finds a remote source that the change has moved to another namespace or file.
+func (c *comparison) formerPlaceOf(input repo.OpaqueInput) (old repo.OpaqueInput, found bool) {
+	first := ""
+	for key, other := range c.old.Opaque {
+		if _, remains := c.now.Opaque[key]; !remains && other.Name == input.Name && (!found || key < first) {
+			old, found = other, true
+			first = key
+		}
+	}
+	return old, found
+}
+
+// checkPartialChart judges the changed values of a chart whose policies were rendered, but maybe not all its pods.
+func (c *comparison) checkPartialChart(input repo.OpaqueInput, old, now leaves) {
+	labels := slices.DeleteFunc(changedLeaves(old, now), func(leaf [2]string) bool { return !labelPath.MatchString(leaf[0]) })
+	if setting := policySetting(labels, c.selected); setting != "" {
+		c.stop(input.File, 0, input.Name+" has templates that fail, and changes "+setting, "give their values with --set or --values")
+		return
+	}
+	if setting := c.selection.changedSetting(old, now); setting != "" && len(now) > 0 {
+		c.notJudged(input.File, 0, input.Name+" has templates that fail, and changes "+setting)
+		return
+	}
+	c.note(input.File, 0, "the values of "+input.Name+" have changed, and some of its templates fail")
+}
