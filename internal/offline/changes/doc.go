@@ -18,6 +18,7 @@
 // # Rules
 //
 // A change passes in silence only if it is of a sort that cannot alter a verdict.
+// A field name whose meaning is guessed belongs into the table of guesses.go, with a reason and an example.
 // Every file is read through a repo.Folder, which stays inside the repository.
 //
 // # Try it

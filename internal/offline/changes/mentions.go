@@ -11,8 +11,6 @@ import (
 )
 
 var (
-	// policyWord matches the names that charts and people give to policies and their parts.
-	policyWord     = regexp.MustCompile(`(?i)network[-_]?polic|netpol|endpointSelector`)
 	otherKind      = regexp.MustCompile(`(?m)^kind: (Deployment|\w+Set|\w*Job|Pod|Service\w*|ConfigMap|Secret|\w*Role\w*)\b`)
 	lastConditions = regexp.MustCompile(`((^|\n)\{\{-? *(if|range|with)\b.*)+$`)
 	commentLine    = regexp.MustCompile(`(?m)^\s*((#|//)[^{\n]*)?\n`)
@@ -45,7 +43,7 @@ func (l leaves) add(path string, value any) {
 		}
 	default:
 		l[path] = fmt.Sprint(v)
-		if strings.HasSuffix(path, ".values") || strings.HasSuffix(path, ".valuesContent") {
+		if valuesField.MatchString(path) {
 			if docs, err := manifests.Parse([]byte(l[path])); err == nil && len(docs) == 1 && len(docs[0].Node.Content) > 0 {
 				delete(l, path)
 				l.add(path, manifests.PlainValue(docs[0].Node))
@@ -76,10 +74,7 @@ func documentLeaves(docs []*manifests.Object) leaves {
 	return l
 }
 
-var (
-	listIndex = regexp.MustCompile(`\[\d+\]`)
-	labelPath = regexp.MustCompile(`(?i)(?:pod\.?|common)labels\.(.+)`)
-)
+var listIndex = regexp.MustCompile(`\[\d+\]`)
 
 // changedLeaves returns the path and value of each scalar that only one side has. Positions in
 // lists count only inside a policy, so that a new neighbour is no change of one.
@@ -133,9 +128,6 @@ func policyText(text []byte) string {
 	}
 	return out.String()
 }
-
-// policyKey matches a line that opens a setting of policies, such as "networkPolicy:".
-var policyKey = regexp.MustCompile(`(?i)^ *["']?\w*network_?polic\w*["']?:`)
 
 // policyBlocks narrows YAML that is a template to its policies and their settings, with the actions around them.
 func policyBlocks(text string) string {

@@ -41,16 +41,8 @@ func newObjectChange(old, now unjudged) objectChange {
 	return h
 }
 
-var (
-	// policyGroup matches the API groups of network plugins.
-	policyGroup = regexp.MustCompile(`(^|\.)(projectcalico\.org|antrea\.io|cilium\.io)$|^(policy\.)?networking\.k8s\.io$`)
-	// mutation matches the fields by which Kyverno, Gatekeeper and the API server change other objects.
-	mutation = regexp.MustCompile(`\.(mutate|mutations|assign)[.\[]`)
-	// podField matches the fields of an object for which an operator runs pods.
-	podField = regexp.MustCompile(`\.(image|imageName|replicas|instances|containers|podTemplate|resources\.(requests|limits))\b`)
-	// harmlessField matches the fields that say what a pod runs and how often, and texts for people.
-	harmlessField = regexp.MustCompile(`(?i)\.(image\w*|resources\.(requests|limits)|annotations)\b|\.(tag|digest|version|replicas|instances|description)$`)
-)
+// policyGroup matches the API groups of network plugins.
+var policyGroup = regexp.MustCompile(`(^|\.)(projectcalico\.org|antrea\.io|cilium\.io)$|^(policy\.)?networking\.k8s\.io$`)
 
 func isHarmless(leaf [2]string) bool {
 	path := leaf[0]
@@ -149,9 +141,14 @@ func (u unjudged) hasRules(o *manifests.Object) bool {
 // hasRules reports whether an object belongs to a network plugin, or has the shape of a policy.
 func hasRules(o *manifests.Object) bool {
 	spec := manifests.Field(o.Node, "spec")
-	hasSelector := manifests.KeyIndex(spec, "podSelector") >= 0 || manifests.KeyIndex(spec, "endpointSelector") >= 0
-	hasList := manifests.Field(spec, "ingress").Kind == yaml.SequenceNode || manifests.Field(spec, "egress").Kind == yaml.SequenceNode
-	return policyGroup.MatchString(o.Group()) || hasSelector || hasList
+	for i := 0; spec.Kind == yaml.MappingNode && i < len(spec.Content); i += 2 {
+		key := spec.Content[i].Value
+		isList := spec.Content[i+1].Kind == yaml.SequenceNode
+		if subjectKey.MatchString(key) || (isList && rulesKey.MatchString(key)) {
+			return true
+		}
+	}
+	return policyGroup.MatchString(o.Group())
 }
 
 func holdsPolicy(o *manifests.Object) bool {

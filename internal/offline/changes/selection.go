@@ -109,22 +109,6 @@ func (s *selection) matchesAny(selectors map[string]labels.Selector, namespace s
 	return false
 }
 
-// Charts and operators have no common schema, but they agree on these names.
-var (
-	// labelField matches the path of a label. Its parts are the key above the labels, the field and the label's key.
-	labelField = regexp.MustCompile(`(?i)(?:\.([^.]*)(?:\.metadata)??)??\.([\w-]*labels)\.(.+)$`)
-	// listedLabel matches the key of a label in a list of pairs. Its parts are the item and the list.
-	listedLabel = regexp.MustCompile(`^((.*[lL]abels)\[\d+\])\.(?:name|key)$`)
-	// withoutPods matches the keys of things that are neither pods nor namespaces, but have labels.
-	withoutPods = regexp.MustCompile(`(?i)^(service|serviceAccount|(service|pod)Monitor|(prometheus)?Rules?|ingress|(http)?route|` +
-		`persistence|pvc|volumeClaimTemplates?|secret(Template)?|configMap|dashboards?)$`)
-
-	nameField      = regexp.MustCompile(`(?i)\.((full)?nameOverride|releaseName)$`)
-	accountField   = regexp.MustCompile(`(?i)\.serviceAccount(\.?name)?$`)
-	namespaceField = regexp.MustCompile(`\.namespaceOverride$|^(\.helmCharts)?\.namespace$`)
-	engineField    = regexp.MustCompile(`(?i)\.(policyEnforcementMode|policyAuditMode|enable-policy|policy-audit-mode)$`)
-)
-
 // setting is a value that can alter a verdict.
 type setting struct{ words, path, value string }
 
@@ -191,7 +175,7 @@ func (s *selection) describeField(path, value string) string {
 	switch {
 	case engineField.MatchString(path):
 		return field + ", which says whether policies are enforced"
-	case field == "hostNetwork" && value == "true" && len(s.scopes)+len(s.byKey) > 0:
+	case value == "true" && hostNetworkField.MatchString(path) && len(s.scopes)+len(s.byKey) > 0:
 		return "hostNetwork, with which no policy selects a pod"
 	case isNetworkAnnotation(path) && value != "" && len(s.scopes)+len(s.byKey) > 0:
 		return uncoveredNetwork
@@ -213,12 +197,8 @@ func isNetworkAnnotation(path string) bool {
 
 func selectedLabel(key string) string { return "the label " + key + ", which policies select" }
 
-var (
-	// word matches the key or the value of a label, also as a part of a path.
-	word = regexp.MustCompile(`[\w./~-]+`)
-	// labelInPath matches the key of a label in a JSON patch, or in an argument of --set.
-	labelInPath = regexp.MustCompile(`(?i)labels[./](.+)`)
-)
+// word matches the key or the value of a label, also as a part of a path.
+var word = regexp.MustCompile(`[\w./~-]+`)
 
 // labelsInText finds selected labels in any language: a key and its value, soon after the word "label".
 func (s *selection) labelsInText(text string) (found []setting) {
