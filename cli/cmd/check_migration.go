@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/offline/migration"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -116,7 +117,7 @@ func addSideToMigration(in *migration.Input, side *workspace.Side, live bool) er
 
 	in.Documents = slices.Clip(rendered.Documents)
 	for _, g := range rendered.Gaps {
-		in.Unread = append(in.Unread, migration.Unread{Place: g.File, Text: g.Text, Accepted: g.Warning && !live})
+		in.Unread = append(in.Unread, migration.Unread{Place: g.File, Problem: g.Parts.Or(g.Text), Accepted: g.Warning && !live})
 	}
 	if repository := side.Repository(); repository != nil {
 		for _, r := range repository.Releases() {
@@ -166,7 +167,7 @@ func (l *liveCluster) addCiliumObjects(ctx context.Context, in *migration.Input,
 	}
 
 	for _, u := range unread {
-		in.Unread = append(in.Unread, migration.Unread{Place: u.Resource, Text: u.Err.Error()})
+		in.Unread = append(in.Unread, migration.Unread{Place: u.Resource, Problem: diagnosis.Parts{Cause: u.Err.Error()}})
 	}
 
 	documents, err := repo.WithoutLines(append(text, config...), name)

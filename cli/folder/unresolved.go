@@ -71,9 +71,8 @@ func (f *Folder) unresolvedRules() map[string]unresolvedRule {
 			spec := member(object, path[0])
 
 			list, _, _ := strings.Cut(path[1], "[")
-			why, _, _ := strings.Cut(m.Problem, "; ")
 			key := fmt.Sprintln(o.Namespace, member(spec, "endpointSelector"), member(spec, "nodeSelector"), list, member(spec, path[1]))
-			out[key] = unresolvedRule{policy: o.Placed(), problem: m.Path + ": " + why, denies: strings.HasSuffix(list, "Deny")}
+			out[key] = unresolvedRule{policy: o.Placed(), problem: m.Path + ": " + m.Parts.Cause, denies: strings.HasSuffix(list, "Deny")}
 		}
 	}
 	return out

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -22,8 +23,9 @@ type Place struct {
 func (o *Object) Place() Place { return Place{o.Path(), int(o.Line)} }
 
 // ignoredValue returns the warning for a value at this place that does not count.
-func (at Place) ignoredValue(field, text string) source.Problem {
-	return source.Problem{File: at.File, Line: at.Line, Field: field, Warning: true, NotTaken: true, Text: text}
+func (at Place) ignoredValue(field, cause, fix string) source.Problem {
+	parts := diagnosis.Parts{Cause: cause, Fix: fix}
+	return source.Problem{File: at.File, Line: at.Line, Field: field, Warning: true, NotTaken: true, Text: parts.String(), Parts: parts}
 }
 
 // Claims says who has an address. Each result is empty if nobody has it.
@@ -55,8 +57,8 @@ func ownAddresses(
 		if why := refusal(a); why == "" {
 			own = append(own, a)
 		} else {
-			text := fmt.Sprintf("%s %s and is ignored as an address of the %s; correct the field (%s)", a, why, owner, object)
-			problems = append(problems, at.ignoredValue(field, text))
+			cause := fmt.Sprintf("%s %s and is ignored as an address of the %s", a, why, owner)
+			problems = append(problems, at.ignoredValue(field, cause, "correct the field ("+object+")"))
 		}
 	}
 	if len(problems) == 0 {
@@ -84,9 +86,8 @@ func CheckNode(n *workload.Node, at Place, c Claims) (*workload.Node, []source.P
 		if heir := PrefixHeir(n, p, c); heir == "" {
 			prefixes = append(prefixes, p)
 		} else {
-			text := fmt.Sprintf("%s belongs to node %s, whose kubelet has reported more recently, and is ignored; correct the field (Node %s)",
-				p, heir, n.Name)
-			problems = append(problems, at.ignoredValue("spec.podCIDRs", text))
+			cause := fmt.Sprintf("%s belongs to node %s, whose kubelet has reported more recently, and is ignored", p, heir)
+			problems = append(problems, at.ignoredValue("spec.podCIDRs", cause, "correct the field (Node "+n.Name+")"))
 		}
 	}
 

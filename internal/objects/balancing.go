@@ -30,11 +30,12 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 	case corev1.ServiceAffinityClientIP:
 		seconds := *cmp.Or(orZero(orZero(spec.SessionAffinityConfig).ClientIP).TimeoutSeconds, new(corev1.DefaultClientIPServiceAffinitySeconds))
 		if seconds < 1 || seconds > maxAffinity {
-			return b, Problem(d, "spec.sessionAffinityConfig.clientIP.timeoutSeconds", fmt.Sprintf("%d is out of range; give 1 to %d", seconds, maxAffinity))
+			const field = "spec.sessionAffinityConfig.clientIP.timeoutSeconds"
+			return b, Mistake(d, field, fmt.Sprintf("%d is out of range", seconds), fmt.Sprintf("give 1 to %d", maxAffinity))
 		}
 		b.AffinitySeconds = uint32(seconds)
 	default:
-		return b, Problem(d, "spec.sessionAffinity", fmt.Sprintf("%q is not known; give ClientIP or None", spec.SessionAffinity))
+		return b, Mistake(d, "spec.sessionAffinity", fmt.Sprintf("%q is not known", spec.SessionAffinity), "give ClientIP or None")
 	}
 
 	switch policy := orZero(spec.InternalTrafficPolicy); policy {
@@ -42,7 +43,7 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 	case corev1.ServiceInternalTrafficPolicyLocal:
 		b.LocalOnly = true
 	default:
-		return b, Problem(d, "spec.internalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
+		return b, Mistake(d, "spec.internalTrafficPolicy", fmt.Sprintf("%q is not known", policy), "give Cluster or Local")
 	}
 
 	switch prefer := orZero(spec.TrafficDistribution); prefer {
@@ -67,7 +68,7 @@ func clusterIPs(d k8s.Document, spec *corev1.ServiceSpec) (out []netip.Addr, err
 	if len(texts) == 0 {
 		field, texts = "spec.clusterIP", []string{spec.ClusterIP}
 	} else if spec.ClusterIP != "" && spec.ClusterIP != texts[0] {
-		return nil, Problem(d, field, "does not begin with spec.clusterIP; make them equal, or give only one of the two")
+		return nil, Mistake(d, field, "does not begin with spec.clusterIP", "make them equal, or give only one of the two")
 	}
 	for _, text := range texts {
 		if text == "" || text == corev1.ClusterIPNone {
@@ -75,10 +76,10 @@ func clusterIPs(d k8s.Document, spec *corev1.ServiceSpec) (out []netip.Addr, err
 		}
 		a, ok := plainAddr(text)
 		if !ok {
-			return nil, Problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or None", text))
+			return nil, Mistake(d, field, fmt.Sprintf("%q is not an IP address", text), "give one, or None")
 		}
 		if slices.ContainsFunc(out, func(b netip.Addr) bool { return a.Is4() == b.Is4() }) {
-			return nil, Problem(d, field, "has two addresses of one family; remove one")
+			return nil, Mistake(d, field, "has two addresses of one family", "remove one")
 		}
 		out = append(out, a)
 	}

@@ -38,7 +38,7 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 	}
 	add := func(to *[]netip.Addr, field, text string) {
 		if a, ok := plainAddr(text); !ok && err == nil {
-			err = Problem(d, field, fmt.Sprintf("%q is not an IP address; give one, or remove it", text))
+			err = Mistake(d, field, fmt.Sprintf("%q is not an IP address", text), "give one, or remove it")
 		} else if !slices.Contains(*to, a) {
 			*to = append(*to, a)
 		}
@@ -56,7 +56,7 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 	for i, text := range spec.LoadBalancerSourceRanges {
 		p, wrong := netip.ParsePrefix(strings.TrimSpace(text)) // the API allows spaces
 		if wrong != nil {
-			return nil, Problem(d, fmt.Sprintf("spec.loadBalancerSourceRanges[%d]", i), fmt.Sprintf("%q is not a prefix; give one like 192.0.2.0/24", text))
+			return nil, Mistake(d, fmt.Sprintf("spec.loadBalancerSourceRanges[%d]", i), fmt.Sprintf("%q is not a prefix", text), "give one like 192.0.2.0/24")
 		}
 		e.SourceRanges = append(e.SourceRanges, p.Masked())
 	}
@@ -65,7 +65,7 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 	case corev1.ServiceExternalTrafficPolicyLocal:
 		e.LocalOnly = true
 	default:
-		return nil, Problem(d, "spec.externalTrafficPolicy", fmt.Sprintf("%q is not known; give Cluster or Local", policy))
+		return nil, Mistake(d, "spec.externalTrafficPolicy", fmt.Sprintf("%q is not known", policy), "give Cluster or Local")
 	}
 	if spec.HealthCheckNodePort != 0 && err == nil {
 		e.HealthPort, err = PortNumber(d, "spec.healthCheckNodePort", spec.HealthCheckNodePort)

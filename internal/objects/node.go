@@ -27,10 +27,9 @@ func Contradiction(n *workload.Namespace, at Place) []source.Problem {
 	if !ok || written == n.Name {
 		return nil
 	}
-	text := fmt.Sprintf(
-		"%s is %q but counts as %q, because the API server always sets this label to the name; correct or remove the label (Namespace %[3]s)",
+	cause := fmt.Sprintf("%s is %q but counts as %q, because the API server always sets this label to the name",
 		labels.NamespaceName, written, n.Name)
-	return []source.Problem{at.ignoredValue("metadata.labels", text)}
+	return []source.Problem{at.ignoredValue("metadata.labels", cause, "correct or remove the label (Namespace "+n.Name+")")}
 }
 
 // Node returns the row of a node, and its tolerated mistake or nil.
@@ -48,7 +47,7 @@ func Node(d k8s.Document, n *corev1.Node, o Options) (*workload.Node, *source.Pr
 		addr, err := netip.ParseAddr(a.Address)
 		if err != nil || addr.Zone() != "" {
 			field := fmt.Sprintf("status.addresses[%d].address", i)
-			return nil, nil, Problem(d, field, fmt.Sprintf("%q is not an IP address; give one like 192.0.2.1", a.Address))
+			return nil, nil, Mistake(d, field, fmt.Sprintf("%q is not an IP address", a.Address), "give one like 192.0.2.1")
 		}
 
 		if !slices.Contains(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: a.Address}) {
@@ -88,7 +87,7 @@ func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err err
 			if len(spec.PodCIDRs) > 0 {
 				field = fmt.Sprintf("spec.podCIDRs[%d]", i)
 			}
-			return nil, Problem(d, field, fmt.Sprintf("%q is not a prefix that pods can have; give one such as 10.244.1.0/24", text))
+			return nil, Mistake(d, field, fmt.Sprintf("%q is not a prefix that pods can have", text), "give one such as 10.244.1.0/24")
 		}
 		out = append(out, p)
 	}

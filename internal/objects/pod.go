@@ -61,7 +61,7 @@ func Pod(d k8s.Document, p *corev1.Pod, o Options) (*workload.Pod, []workload.Na
 			if len(p.Status.PodIPs) > 0 {
 				field = fmt.Sprintf("status.podIPs[%d].ip", i)
 			}
-			return nil, nil, Problem(d, field, fmt.Sprintf("%q is not an IP address; give one like 10.0.0.1, or remove it", ip.IP))
+			return nil, nil, Mistake(d, field, fmt.Sprintf("%q is not an IP address", ip.IP), "give one like 10.0.0.1, or remove it")
 		}
 		row.IPs = append(row.IPs, a.Unmap())
 	}
@@ -114,13 +114,13 @@ func portsOf(d k8s.Document, at string, ctr Container) (out []workload.NamedPort
 	for j, port := range ctr.Ports {
 		path := func(field string) string { return fmt.Sprintf("%s.ports[%d].%s", at, j, field) }
 		if port.ContainerPort < 1 || port.ContainerPort > 65535 {
-			return nil, Problem(d, path("containerPort"), fmt.Sprintf("%d is not a port; give 1 to 65535", port.ContainerPort))
+			return nil, Mistake(d, path("containerPort"), fmt.Sprintf("%d is not a port", port.ContainerPort), "give 1 to 65535")
 		}
 
 		proto := types.ProtoTCP
 		if port.Protocol != "" {
 			if proto, err = types.ParseProto(string(port.Protocol)); err != nil || !proto.HasPorts() {
-				return nil, Problem(d, path("protocol"), fmt.Sprintf("%q is not known; give TCP, UDP or SCTP", port.Protocol))
+				return nil, Mistake(d, path("protocol"), fmt.Sprintf("%q is not known", port.Protocol), "give TCP, UDP or SCTP")
 			}
 		}
 		out = append(out, workload.NamedPort{Name: port.Name, Proto: proto, Port: uint16(port.ContainerPort)})

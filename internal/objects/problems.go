@@ -8,13 +8,27 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 )
 
-// Problem returns the error for a mistake in a field.
-func Problem(d k8s.Document, path, text string) error {
-	return &k8s.FieldError{File: d.File, Line: d.LineOf(path), Kind: d.Kind, Namespace: d.Namespace, Name: d.Name, Path: path, Problem: text}
+// Problem returns the error for a mistake in a field that is only ever printed whole.
+func Problem(d k8s.Document, path, text string) error { return Mistake(d, path, text, "") }
+
+// Mistake keeps the cause and the fix apart. Lint needs that for an error that is tolerated.
+func Mistake(d k8s.Document, path, cause, fix string) error {
+	parts := diagnosis.Parts{Cause: cause, Fix: fix}
+	return &k8s.FieldError{
+		File:      d.File,
+		Line:      d.LineOf(path),
+		Kind:      d.Kind,
+		Namespace: d.Namespace,
+		Name:      d.Name,
+		Path:      path,
+		Problem:   parts.String(),
+		Parts:     parts,
+	}
 }
 
 // ProblemsOf splits the joined errors of a file into problems.
@@ -33,12 +47,20 @@ func ProblemsOf(err error, name string) []source.Problem {
 	return []source.Problem{{File: name, Text: err.Error()}}
 }
 
+// problemOf names the object at the end of the sentence.
 func problemOf(fe *k8s.FieldError, name string) source.Problem {
-	text := fe.Problem
+	object := ""
 	if fe.Kind != "" {
-		text = fmt.Sprintf("%s (%s)", text, strings.TrimSpace(fe.Kind+" "+fe.Name))
+		object = " (" + strings.TrimSpace(fe.Kind+" "+fe.Name) + ")"
 	}
-	return source.Problem{File: name, Line: fe.Line, Field: fe.Path, Text: text}
+
+	parts := fe.Parts.Or(fe.Problem)
+	if parts.Fix == "" {
+		parts.Cause += object
+	} else {
+		parts.Fix += object
+	}
+	return source.Problem{File: name, Line: fe.Line, Field: fe.Path, Text: fe.Problem + object, Parts: parts}
 }
 
 // Tolerate turns an error into a warning, and also returns its text. Both are empty for nil.
@@ -80,17 +102,17 @@ func CheckName(d k8s.Document, m *metav1.ObjectMeta) error {
 
 func checkNames(d k8s.Document, namespace, name string) error {
 	if name == "" {
-		return Problem(d, "metadata.name", "is missing; give the object a name")
+		return Mistake(d, "metadata.name", "is missing", "give the object a name")
 	}
 	if !k8s.ValidNamespace(namespace) {
 		field := "metadata.namespace"
 		if d.Kind == "Namespace" {
 			field = "metadata.name"
 		}
-		return Problem(d, field, fmt.Sprintf("%q is not a valid namespace name; use at most 63 characters of a-z, 0-9 and -", namespace))
+		return Mistake(d, field, fmt.Sprintf("%q is not a valid namespace name", namespace), "use at most 63 characters of a-z, 0-9 and -")
 	}
 	if !k8s.ValidName(name) {
-		return Problem(d, "metadata.name", fmt.Sprintf("%q is not a valid object name; use at most 253 characters of a-z, 0-9, - and .", name))
+		return Mistake(d, "metadata.name", fmt.Sprintf("%q is not a valid object name", name), "use at most 253 characters of a-z, 0-9, - and .")
 	}
 	return nil
 }

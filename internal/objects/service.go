@@ -52,7 +52,7 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 		v.Endpoints = nil
 	case discoveryv1.AddressTypeIPv4, discoveryv1.AddressTypeIPv6:
 	default:
-		return nil, nil, Problem(d, "addressType", fmt.Sprintf("%q is not known; give IPv4, IPv6 or FQDN", v.AddressType))
+		return nil, nil, Mistake(d, "addressType", fmt.Sprintf("%q is not known", v.AddressType), "give IPv4, IPv6 or FQDN")
 	}
 
 	for i, e := range v.Endpoints {
@@ -81,7 +81,7 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 // PortNumber checks the number in a field.
 func PortNumber(d k8s.Document, path string, n int32) (uint16, error) {
 	if n < 1 || n > 65535 {
-		return 0, Problem(d, path, fmt.Sprintf("%d is not a port; give 1 to 65535", n))
+		return 0, Mistake(d, path, fmt.Sprintf("%d is not a port", n), "give 1 to 65535")
 	}
 	return uint16(n), nil
 }
@@ -91,7 +91,7 @@ func namedPort(d k8s.Document, path, name string, protocol corev1.Protocol, numb
 	p = workload.NamedPort{Name: name, Proto: types.ProtoTCP}
 	if protocol != "" {
 		if p.Proto, err = types.ParseProto(string(protocol)); err != nil || !p.Proto.HasPorts() {
-			return p, Problem(d, path+".protocol", fmt.Sprintf("%q is not known; give TCP, UDP or SCTP", protocol))
+			return p, Mistake(d, path+".protocol", fmt.Sprintf("%q is not known", protocol), "give TCP, UDP or SCTP")
 		}
 	}
 	p.Port, err = PortNumber(d, path+".port", number)

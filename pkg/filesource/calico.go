@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/calico"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -93,7 +94,7 @@ func newCalicoObject(d k8s.Document) calicoObject {
 
 // isUnsupported reports whether an object is valid for Calico, and has only forms that Weir cannot judge.
 func isUnsupported(err error) bool {
-	isMistake := func(p source.Problem) bool { return !strings.HasPrefix(p.Text, calico.NotSupported) }
+	isMistake := func(p source.Problem) bool { return p.Parts.Kind != diagnosis.Unsupported }
 	return err != nil && !slices.ContainsFunc(ProblemsOf(err, ""), isMistake)
 }
 
@@ -210,8 +211,7 @@ func (r *calicoReader) addPolicy(object calicoObject, spec *calico.PolicySpec) {
 		problem.Warning = true
 		r.problems = append(r.problems, problem)
 
-		why, _, _ := strings.Cut(m.Problem, "; ")
-		r.known.Unjudged = append(r.known.Unjudged, calico.UnjudgedRule(object.Resource, spec, m.Path, why))
+		r.known.Unjudged = append(r.known.Unjudged, calico.UnjudgedRule(object.Resource, spec, m.Path, m.Parts.Cause))
 	}
 }
 

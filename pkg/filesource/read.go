@@ -108,7 +108,7 @@ func (c *contents) add(d k8s.Document, o Options) error {
 	// kustomize gives its namespace to all kinds that it does not know. In a file,
 	// which an agent may read, the namespace is refused.
 	if clean, stray := d.WithoutStrayNamespace(); stray && o.streamed {
-		c.tolerate(d, d.Kind+"/"+d.Name, objects.Problem(d, "metadata.namespace", "is ignored, because this kind applies to the whole cluster; remove it before an agent reads the object"))
+		c.tolerate(d, d.Kind+"/"+d.Name, objects.Mistake(d, "metadata.namespace", "is ignored, because this kind applies to the whole cluster", "remove it before an agent reads the object"))
 		d = clean
 	}
 	switch {
@@ -149,7 +149,7 @@ func (c *contents) add(d k8s.Document, o Options) error {
 // note records an object's id, and refuses an id that the file has already.
 func (c *contents) note(d k8s.Document, id string) error {
 	if line, twice := c.lines[id]; twice {
-		return objects.Problem(d, "metadata.name", fmt.Sprintf("is also the name of the object in line %d; rename one of them", line))
+		return objects.Mistake(d, "metadata.name", fmt.Sprintf("is also the name of the object in line %d", line), "rename one of them")
 	}
 	c.lines[id] = d.Line
 	c.order = append(c.order, id)

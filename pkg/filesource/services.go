@@ -100,7 +100,7 @@ func (c *contents) addIngress(d k8s.Document) {
 // ingressBackends leaves out backends that are a resource, such as a storage bucket.
 func ingressBackends(d k8s.Document) (out []workload.IngressBackend, err error) {
 	if want := networkingv1.SchemeGroupVersion.String(); d.APIVersion != want {
-		return nil, objects.Problem(d, "apiVersion", fmt.Sprintf("%q is not supported for this kind; convert the object to %s", d.APIVersion, want))
+		return nil, objects.Mistake(d, "apiVersion", fmt.Sprintf("%q is not supported for this kind", d.APIVersion), "convert the object to "+want)
 	}
 	var v networkingv1.Ingress
 	if err := d.Decode(&v); err != nil {
@@ -111,11 +111,11 @@ func ingressBackends(d k8s.Document) (out []workload.IngressBackend, err error) 
 			return nil
 		}
 		if b.Service == nil || b.Service.Name == "" {
-			return objects.Problem(d, path+".service.name", "is missing; give the name of a Service")
+			return objects.Mistake(d, path+".service.name", "is missing", "give the name of a Service")
 		}
 		one := workload.IngressBackend{Service: b.Service.Name, Port: workload.PortRef{Name: b.Service.Port.Name}}
 		if (one.Port.Name == "") == (b.Service.Port.Number == 0) {
-			return objects.Problem(d, path+".service.port", "needs either a name or a number; give one of them")
+			return objects.Mistake(d, path+".service.port", "needs either a name or a number", "give one of them")
 		}
 		if one.Port.Name == "" {
 			one.Port.Number, err = objects.PortNumber(d, path+".service.port.number", b.Service.Port.Number)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -17,6 +18,8 @@ type Problem struct {
 	Warning bool
 	// NotTaken means, in a warning, that the value of the field is ignored.
 	NotTaken bool
+	// Parts has the cause and the fix as fields, for Weir's own commands. It may be empty, and Text may say more.
+	Parts diagnosis.Parts `json:"-"`
 }
 
 // String prints "file:line: field: text", and "file:line: warning: ..." for a warning.

@@ -62,8 +62,9 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 func readerFindings(snap *filesource.Snapshot, problems []source.Problem) []lint.Finding {
 	var found []lint.Finding
 	for _, p := range source.Errors(snap.Gaps) {
-		reason, fix, _ := strings.Cut(strings.TrimPrefix(p.Text, "not read: "), "; ")
-		found = append(found, lint.Finding{Code: lint.NotRead, File: p.File, Line: p.Line, Reason: reason, Fix: cmp.Or(fix, "correct it")})
+		parts := p.Parts.Or(p.Text)
+		fix := cmp.Or(parts.Advice(), "correct it")
+		found = append(found, lint.Finding{Code: lint.NotRead, File: p.File, Line: p.Line, Reason: parts.Cause, Fix: fix})
 	}
 
 	for _, p := range problems {
@@ -75,7 +76,15 @@ func readerFindings(snap *filesource.Snapshot, problems []source.Problem) []lint
 			}
 			found = append(found, f)
 		case p.NotTaken:
-			found = append(found, lint.Unheeded(p.File, p.Line, p.Field, p.Text))
+			parts := p.Parts.Or(p.Text)
+			found = append(found, lint.Finding{
+				Code:   lint.NotTaken,
+				File:   p.File,
+				Line:   p.Line,
+				Field:  p.Field,
+				Reason: p.Field + ": " + parts.Cause,
+				Fix:    parts.Advice(),
+			})
 		}
 	}
 	return found

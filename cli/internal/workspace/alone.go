@@ -2,7 +2,6 @@ package workspace
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -49,7 +48,7 @@ func (s *Side) withFailingCharts() *filesource.Rendered {
 	for i, g := range gaps {
 		if slices.Contains(accepted, g) {
 			gaps[i].Cause = repo.Noted
-			gaps[i].Text = "not read, so a change of this chart is judged alone: " + g.Text[:strings.LastIndex(g.Text, "; ")]
+			gaps[i].Text = "not read, so a change of this chart is judged alone: " + g.Parts.WithoutLastResort()
 		}
 	}
 

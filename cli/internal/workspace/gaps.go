@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -77,7 +78,7 @@ func (r *reader) describeGaps(gaps []repo.Gap) []source.Problem {
 	for _, g := range gaps {
 		switch g.Cause {
 		case repo.Failed:
-			out = append(out, source.Problem{File: g.File, Line: g.Line, Text: "not read: " + g.Text})
+			out = append(out, notRead(g.File, g.Line, g.Parts))
 		case repo.Noted:
 			out = append(out, source.Problem{File: g.File, Line: g.Line, Warning: true, Text: g.Text})
 		case repo.Remote:
@@ -93,13 +94,15 @@ func (r *reader) describeGaps(gaps []repo.Gap) []source.Problem {
 		out = append(out, r.describeRemote(remote))
 	}
 	if len(skipped) > 0 {
-		text := "not read: templates that fail and may make pods (" + r.abridged(skipped) + "); --partial-charts=false shows the first error"
-		out = append(out, source.Problem{File: skipped[0], Warning: true, Text: text})
+		out = append(out, warnNotRead(skipped[0], 0, diagnosis.Parts{
+			Cause: "templates that fail and may make pods (" + r.abridged(skipped) + ")",
+			Fix:   "--partial-charts=false shows the first error",
+		}))
 	}
 	for _, reason := range slices.Sorted(maps.Keys(unused)) {
 		files := unused[reason]
-		text := "not read: policies that are " + reason + ", in " + r.abridged(files)
-		out = append(out, source.Problem{File: files[0], Warning: true, Text: text})
+		cause := "policies that are " + reason + ", in " + r.abridged(files)
+		out = append(out, warnNotRead(files[0], 0, diagnosis.Parts{Cause: cause}))
 	}
 	return out
 }
@@ -110,15 +113,21 @@ func (r *reader) describeRemote(gaps []repo.Gap) source.Problem {
 		names = append(names, g.Text)
 	}
 
-	p := source.Problem{
-		File:    gaps[0].File,
-		Line:    gaps[0].Line,
-		Warning: r.skipsRemote(),
-		Text:    "not read: remote input, which may hold policies and pods (" + r.abridged(names) + ")",
+	parts := diagnosis.Parts{Cause: "remote input, which may hold policies and pods (" + r.abridged(names) + ")"}
+	if r.skipsRemote() {
+		return warnNotRead(gaps[0].File, gaps[0].Line, parts)
 	}
-	if !p.Warning {
-		p.Text += "; to accept that, give --skip-remote"
-	}
+	parts.Fix = "to accept that, give --skip-remote"
+	return notRead(gaps[0].File, gaps[0].Line, parts)
+}
+
+func notRead(file string, line int, parts diagnosis.Parts) source.Problem {
+	return source.Problem{File: file, Line: line, Text: "not read: " + parts.String(), Parts: parts}
+}
+
+func warnNotRead(file string, line int, parts diagnosis.Parts) source.Problem {
+	p := notRead(file, line, parts)
+	p.Warning = true
 	return p
 }
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/repo"
-	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Revisions returns a gap for each revision to which objects of Flux or Argo CD have moved
@@ -31,9 +31,10 @@ func Revisions(old, head *repo.Result) (out []repo.Gap) {
 		}
 
 		reported[now.Name] = true
-		text := fmt.Sprintf("%s now deploys the revision %s; compare it by weir policy diff %s %[2]s",
-			now.By, now.Name, cmp.Or(before.Name, repo.DefaultRevision))
-		out = append(out, repo.Gap{Cause: repo.Failed, File: now.File, Line: now.Line, Text: spell.Printable(text)})
+		out = append(out, repo.Failure(now.File, now.Line, diagnosis.Parts{
+			Cause: now.By + " now deploys the revision " + now.Name,
+			Fix:   fmt.Sprintf("compare it by weir policy diff %s %s", cmp.Or(before.Name, repo.DefaultRevision), now.Name),
+		}))
 	}
 	return out
 }

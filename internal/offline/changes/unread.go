@@ -2,7 +2,6 @@ package changes
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"path"
 	"regexp"
@@ -121,8 +120,7 @@ func (c *comparison) stop(name string, line int, what, advice string) {
 		c.note(name, line, what+", but it is excluded")
 		return
 	}
-	text := fmt.Sprintf("%s; %s; to go on without it, give --exclude %s", what, advice, name)
-	c.addGap(repo.Failed, name, line, text)
+	c.Gaps = append(c.Gaps, repo.Failure(c.now.Shown(name), line, repo.Excludable(name, what, advice)))
 }
 
 // checkUnread judges a changed file that neither side has rendered.

@@ -3,6 +3,7 @@ package migration
 import (
 	"strings"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/service/lbconfig"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -30,8 +31,9 @@ type Input struct {
 
 // Unread is a part of the input that is missing.
 type Unread struct {
-	Place, Text string
-	Accepted    bool // by the user, so it does not change the verdict
+	Place    string
+	Problem  diagnosis.Parts
+	Accepted bool // by the user, so it does not change the verdict
 }
 
 type checker struct {
@@ -85,7 +87,12 @@ func Check(in Input) Report {
 // addUnread replaces the reader's advice to exclude a file, because that file may deploy Cilium itself.
 // An accepted one still counts as far as it was read.
 func (c *checker) addUnread(u Unread) {
-	text, _, excludable := strings.Cut(strings.TrimPrefix(u.Text, "not read: "), "; to go on without it, give --exclude ")
+	text := u.Problem.String()
+	excludable := u.Problem.Kind == diagnosis.Excludable
+	if excludable {
+		text = u.Problem.WithoutLastResort()
+	}
+
 	switch {
 	case u.Accepted:
 		c.Unseen = append(c.Unseen, text)

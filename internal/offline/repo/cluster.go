@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -241,22 +240,6 @@ func (c *cluster) find(kind, namespace, name string) *object {
 		}
 	}
 	return nil
-}
-
-// fail records that a file or folder cannot be read.
-func (c *cluster) fail(path string, line int, err error) {
-	c.Failed[path] = true
-	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), c.dir, c.shown(c.dir))), " ")
-	if path != c.dir && !slices.ContainsFunc(c.Roots, func(root string) bool { return filepath.Join(c.dir, root) == path }) {
-		text += "; to go on without it, give --exclude " + relative(c.dir, path)
-	} else {
-		text += "; correct it"
-	}
-	c.gap(Failed, path, line, text)
-
-	if failure, ok := errors.AsType[*templateError](err); ok && !c.excluded(path) {
-		c.gaps[len(c.gaps)-1].Chart = relative(c.dir, failure.chart)
-	}
 }
 
 func (c *cluster) gap(cause Cause, path string, line int, text string) {

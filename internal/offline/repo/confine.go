@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/kustomize/api/types"
 	"sigs.k8s.io/kustomize/kyaml/resid"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
@@ -128,8 +129,10 @@ func (b *build) builtinPlugins(file string, entries []string) (out []string, err
 				b.partial = true
 				if !slices.Contains(b.SkipKinds, o.Kind()) {
 					b.plugins = append(b.plugins, o.Kind())
-					b.gap(Failed, o.file, o.Node.Line,
-						fmt.Sprintf("the plugin %s is not run; if it makes and changes no policy, give --skip-kind %[1]s", o.Kind()))
+					b.addFailure(o.file, o.Node.Line, diagnosis.Parts{
+						Cause: "the plugin " + o.Kind() + " is not run",
+						Fix:   "if it makes and changes no policy, give --skip-kind " + o.Kind(),
+					})
 				}
 				continue
 			}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
@@ -84,9 +85,10 @@ func (c *cluster) noteMissingVars(o *object, missing []string) {
 		c.gap(Noted, c.dir, 0, "policies are judged with made-up values for "+strings.Join(c.UnknownVars, ", "))
 		return
 	}
-	c.gap(Failed, o.file, o.Node.Line, fmt.Sprintf(
-		"the repository has no value for %s, so %s %s is judged with a made-up one; give --var %s=VALUE",
-		strings.Join(missing, ", "), o.Kind(), o.Name(), missing[0]))
+	c.addFailure(o.file, o.Node.Line, diagnosis.Parts{
+		Cause: fmt.Sprintf("the repository has no value for %s, so %s %s is judged with a made-up one", strings.Join(missing, ", "), o.Kind(), o.Name()),
+		Fix:   "give --var " + missing[0] + "=VALUE",
+	})
 }
 
 func sameField(a, b *object, key string) bool {

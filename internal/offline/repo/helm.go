@@ -57,6 +57,8 @@ type templateError struct {
 	chart string
 }
 
+func (e *templateError) Unwrap() error { return e.error }
+
 // chartFiles loads a chart and its dependencies. Helm's own loader would follow links out of the repository.
 type chartFiles struct {
 	*cluster
@@ -235,11 +237,12 @@ func renderError(err error, absent []string) error {
 	if len(text) > longest {
 		text = text[:longest/2] + " ... " + text[len(text)-longest/2:]
 	}
+
+	fix := "give missing values with --set or --values, or describe the cluster with --kube-version and --api-versions"
 	if len(absent) > 0 {
-		return fmt.Errorf("helm: %s; fetch %s with helm dependency build", text, strings.Join(absent, ", "))
+		fix = "fetch " + strings.Join(absent, ", ") + " with helm dependency build"
 	}
-	return fmt.Errorf("helm: %s; give missing values with --set or --values, "+
-		"or describe the cluster with --kube-version and --api-versions", text)
+	return &fixableError{cause: "helm: " + text, fix: fix}
 }
 
 // listTemplates collects templates by the names that the engine gives them. It returns the

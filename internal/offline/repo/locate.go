@@ -1,7 +1,6 @@
 package repo
 
 import (
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -71,7 +70,7 @@ func (c *cluster) locate(o *object, url, name string) (string, error) {
 		return "", err
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) == 0 {
-		return "", fmt.Errorf("%s is no folder with files; if it is a submodule, check it out", c.shown(dir))
+		return "", &fixableError{cause: c.shown(dir) + " is no folder with files", fix: "if it is a submodule, check it out"}
 	}
 	c.followed = true
 	return dir, nil

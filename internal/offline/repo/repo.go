@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -57,6 +58,8 @@ type Gap struct {
 	Line  int
 	Text  string // for Remote only the name of what is missing
 	Chart string // for Failed: the folder of a chart that can be judged alone, from the folder that is read
+
+	Parts diagnosis.Parts // for Failed: Text as fields
 }
 
 // Result is what a repository deploys.

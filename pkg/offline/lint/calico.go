@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/calico"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -67,9 +68,9 @@ func (l *linter) calicoTypes(p part) {
 func (l *linter) calicoSelections(parts []part) {
 	p := parts[0]
 	for _, m := range p.missing {
-		why, fix, _ := strings.Cut(m.Problem, "; ")
-		l.reportUnsure(!strings.HasSuffix(m.Path, ".services") || strings.Contains(why, " "+kubeSystem+"/"), func() {
-			l.report(p, NoReference, m.Path, fix, "%s: %s", m.Path, why)
+		mayBeElsewhere := m.Parts.Kind != diagnosis.MissingService || strings.HasPrefix(m.Parts.Service, kubeSystem+"/")
+		l.reportUnsure(mayBeElsewhere, func() {
+			l.report(p, NoReference, m.Path, m.Parts.Fix, "%s: %s", m.Path, m.Parts.Cause)
 		})
 	}
 	if len(l.world.Pods) == 0 {

@@ -29,11 +29,10 @@ func (l *linter) selects(p part) {
 		return
 	}
 	for _, m := range p.missing {
-		if strings.Contains(m.Problem, " Service default/kubernetes,") { // every cluster has this Service
+		if m.Parts.Service == "default/kubernetes" { // every cluster has this Service
 			continue
 		}
-		why, fix, _ := strings.Cut(m.Problem, "; ")
-		l.report(p, NoReference, m.Path, cmp.Or(fix, "correct the name, or create the missing object"), "%s: %s", m.Path, why)
+		l.report(p, NoReference, m.Path, m.Parts.Fix, "%s: %s", m.Path, m.Parts.Cause)
 	}
 	if !p.misses(p.subjectPath()) {
 		l.subject(p)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/internal/calico"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -77,7 +78,11 @@ func (d Document) CalicoResource() types.Resource {
 }
 
 func (t *translator) unsupported(path, why string) {
-	t.fail(path, "%s: %s; see https://weirnet.github.io/weir/calico/#limits", calico.NotSupported, why)
+	t.refuse(path, diagnosis.Parts{
+		Kind:  diagnosis.Unsupported,
+		Cause: calico.NotSupported + ": " + why,
+		Fix:   "see https://weirnet.github.io/weir/calico/#limits",
+	})
 }
 
 // calicoTranslator translates one of Calico's policies.
@@ -189,12 +194,16 @@ func (c calicoTranslator) directions(v *calico.Policy) (governs [2]bool) {
 // parse also refuses a selector that cannot be judged, so that the problem names the right field.
 func (c calicoTranslator) parse(text string, of calico.Subject, path string) calico.Selector {
 	s, err := calico.Parse(text, of)
-	if err == nil && of == calico.OfAccounts {
-		_, err = s.Terms()
-	}
 	if err != nil {
 		c.fail(path, "%s", err)
 		return calico.Selector{}
+	}
+
+	if of == calico.OfAccounts {
+		if _, err := s.Terms(); err != nil {
+			c.unsupportedSelector(path, err)
+			return calico.Selector{}
+		}
 	}
 	return s
 }
@@ -202,7 +211,12 @@ func (c calicoTranslator) parse(text string, of calico.Subject, path string) cal
 func (c calicoTranslator) terms(s calico.Selector, path string) []labels.Selector {
 	terms, err := s.Terms()
 	if err != nil {
-		c.fail(path, "%s", err)
+		c.unsupportedSelector(path, err)
 	}
 	return terms
+}
+
+// unsupportedSelector takes an error of Selector.Terms. The selector was parsed, so Calico accepts it.
+func (c calicoTranslator) unsupportedSelector(path string, err error) {
+	c.refuse(path, diagnosis.Parts{Kind: diagnosis.Unsupported, Cause: err.Error()})
 }

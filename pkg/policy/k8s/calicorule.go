@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/internal/calico"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/workload"
@@ -134,7 +135,10 @@ func (c calicoTranslator) rulePeers(e *calico.Entity, path string) []types.Peer 
 
 	blocks, sets := c.known.Blocks(selector)
 	if len(terms)+sets == 0 {
-		c.note(path, "matches no pod and no network set of the input, and host endpoints are not judged; add the set, or correct the selector")
+		c.note(path, diagnosis.Parts{
+			Cause: "matches no pod and no network set of the input, and host endpoints are not judged",
+			Fix:   "add the set, or correct the selector",
+		})
 	}
 	return append(peers, blockPeers(blocks, nil)...)
 }

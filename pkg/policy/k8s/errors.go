@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -15,6 +16,9 @@ type FieldError struct {
 	Namespace, Name string
 	Path            string // "spec.egress[0].toFQDNs"; empty: the whole object
 	Problem         string // the value, what is wrong with it and what to do
+
+	// Parts has Problem as fields, for Weir's own commands. It may be empty.
+	Parts diagnosis.Parts `json:"-"`
 }
 
 // Error prints "file:line: kind namespace/name: path: problem", leaving out

@@ -1,6 +1,7 @@
 package k8s
 
 import (
+	"fmt"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -57,7 +58,7 @@ func (c *checker) fields(n *yaml.Node, path string, depth int) []*yaml.Node {
 			continue
 		}
 		if at >= 0 {
-			c.fail(n.Content[i], join(path, "<<"), "is given twice; write one merge key with a list, such as <<: [*a, *b]")
+			c.fail(n.Content[i], join(path, "<<"), "is given twice", "write one merge key with a list, such as <<: [*a, *b]")
 			return nil
 		}
 		at = i
@@ -66,7 +67,7 @@ func (c *checker) fields(n *yaml.Node, path string, depth int) []*yaml.Node {
 		return n.Content
 	}
 	if depth > maxNesting {
-		c.fail(n.Content[at], join(path, "<<"), "includes itself, or has more than %d levels; write the fields here", maxNesting)
+		c.fail(n.Content[at], join(path, "<<"), fmt.Sprintf("includes itself, or has more than %d levels", maxNesting), "write the fields here")
 		c.left = 0
 		return nil
 	}
@@ -78,7 +79,7 @@ func (c *checker) fields(n *yaml.Node, path string, depth int) []*yaml.Node {
 			return nil
 		}
 		if source.Kind != yaml.MappingNode {
-			c.fail(n.Content[at], join(path, "<<"), "is %s; give the alias of a mapping, such as <<: *common", describe(source))
+			c.fail(n.Content[at], join(path, "<<"), "is "+describe(source), "give the alias of a mapping, such as <<: *common")
 			continue
 		}
 		for ; noted < len(out); noted += 2 {
@@ -88,7 +89,7 @@ func (c *checker) fields(n *yaml.Node, path string, depth int) []*yaml.Node {
 			if i, has := index[field[0].Value]; !has {
 				out = append(out, field...)
 			} else if i < at {
-				c.fail(out[i], join(path, out[i].Value), "also comes from the merge key in line %d, and YAML parsers disagree on which value counts; move << above this field", n.Content[at].Line)
+				c.fail(out[i], join(path, out[i].Value), fmt.Sprintf("also comes from the merge key in line %d, and YAML parsers disagree on which value counts", n.Content[at].Line), "move << above this field")
 			}
 		}
 	}

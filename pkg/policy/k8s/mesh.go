@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -36,9 +37,10 @@ func (tr *Translation) RefuseHiddenPeerLabels(o *Object, cluster string, filter 
 				denies = append(denies, deny)
 				result = "denies them whatever that label is"
 			}
-			tr.Missing = append(tr.Missing, o.problem(rulePath(r.Ref), fmt.Sprintf(
-				"selects pods of other clusters by the label %s, which identities leave out, so it %s; "+
-					"add the label to the setting labels in all clusters", clip(keys[0]), result)))
+			tr.Missing = append(tr.Missing, o.diagnosed(rulePath(r.Ref), diagnosis.Parts{
+				Cause: fmt.Sprintf("selects pods of other clusters by the label %s, which identities leave out, so it %s", clip(keys[0]), result),
+				Fix:   "add the label to the setting labels in all clusters",
+			}))
 		}
 		p.Rules = append(p.Rules, denies...)
 	}

@@ -59,7 +59,7 @@ func (d Document) decode(into any, nullError bool) (*lines, error) {
 		if wrong := (*json.UnmarshalTypeError)(nil); errors.As(err, &wrong) {
 			path = wrong.Field
 		}
-		return nil, d.problem(where.of(path), path, "does not have the form of its kind; compare its fields with the API documentation of "+clip(d.Kind))
+		return nil, d.mistake(where.of(path), path, "does not have the form of its kind", "compare its fields with the API documentation of "+clip(d.Kind))
 	}
 	return where, nil
 }
@@ -69,14 +69,14 @@ func (d Document) check(t reflect.Type, nullError, paths bool) (any, error) {
 	c := &checker{doc: d, paths: paths, left: maxValues, text: maxText, nullError: nullError}
 	tree := c.value(d.node, t, "", 0)
 	if c.left < 0 || c.text < 0 {
-		c.fail(d.node, "", "has more than %d values, or values with more than %d bytes (counting aliases); split it", maxValues, maxText)
+		c.fail(d.node, "", fmt.Sprintf("has more than %d values, or values with more than %d bytes (counting aliases)", maxValues, maxText), "split it")
 	}
 	return tree, errors.Join(c.errs...)
 }
 
-func (c *checker) fail(n *yaml.Node, path, format string, args ...any) {
+func (c *checker) fail(n *yaml.Node, path, cause, fix string) {
 	if len(c.errs) < 20 {
-		c.errs = append(c.errs, c.doc.problem(n.Line, path, fmt.Sprintf(format, args...)))
+		c.errs = append(c.errs, c.doc.mistake(n.Line, path, cause, fix))
 	}
 }
 
@@ -94,7 +94,7 @@ func (c *checker) value(n *yaml.Node, t reflect.Type, path string, depth int) an
 		return nil
 	}
 	if depth > maxNesting {
-		c.fail(n, clip(path), "has more than %d levels; reduce its depth", maxNesting)
+		c.fail(n, clip(path), fmt.Sprintf("has more than %d levels", maxNesting), "reduce its depth")
 		c.left = 0
 		return nil
 	}
@@ -134,11 +134,11 @@ func (c *checker) own(n *yaml.Node, t reflect.Type, path string, depth int) any 
 		case "!!str":
 			return c.scalar(n, reflect.TypeFor[string](), path)
 		}
-		c.fail(n, path, "is %s; give %s", describe(n), want(t))
+		c.fail(n, path, "is "+describe(n), "give "+want(t))
 		return nil
 	}
 	if t == quantity && n.Kind == yaml.ScalarNode && !ShortQuantity(n.Value) {
-		c.fail(n, path, "has too many digits; give %s", want(t))
+		c.fail(n, path, "has too many digits", "give "+want(t))
 		return nil
 	}
 	before := len(c.errs)
@@ -148,7 +148,7 @@ func (c *checker) own(n *yaml.Node, t reflect.Type, path string, depth int) any 
 	}
 	encoded, err := json.Marshal(tree)
 	if err != nil || json.Unmarshal(encoded, reflect.New(t).Interface()) != nil {
-		c.fail(n, path, "is %s; give %s", describe(n), want(t))
+		c.fail(n, path, "is "+describe(n), "give "+want(t))
 		return nil
 	}
 	return json.RawMessage(encoded)
@@ -162,14 +162,14 @@ func ShortQuantity(text string) bool { return len(text) <= 64 && !longExponent.M
 
 func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) any {
 	if len(n.Content) == 2 && n.Style&n.Content[0].Style&yaml.FlowStyle != 0 && n.Content[0].Kind == yaml.MappingNode {
-		c.fail(n, path, "is a template ({{ ... }}); %s", renderFirst)
+		c.fail(n, path, "is a template ({{ ... }})", renderFirst)
 		return nil
 	}
 	if t != nil && t.Kind() != reflect.Struct && t.Kind() != reflect.Map {
 		if strings.HasSuffix(path, "selector.matchLabels") {
-			c.fail(n, path, "does not exist in this kind; write the labels directly under selector")
+			c.fail(n, path, "does not exist in this kind", "write the labels directly under selector")
 		} else {
-			c.fail(n, path, "is a mapping; give %s", want(t))
+			c.fail(n, path, "is a mapping", "give "+want(t))
 		}
 		return nil
 	}
@@ -185,7 +185,7 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 			return nil
 		}
 		if key.Kind != yaml.ScalarNode {
-			c.fail(key, path, "has %s as a key; use the name of a field", describe(key))
+			c.fail(key, path, fmt.Sprintf("has %s as a key", describe(key)), "use the name of a field")
 			continue
 		}
 		field := path
@@ -198,7 +198,7 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		case t.Kind() == reflect.Map:
 			ft = t.Elem()
 			if c.nullError && isNull(resolved(val)) && strings.HasPrefix(path, "spec") {
-				c.fail(val, field, `has no value (null), which could mean any value or the empty one; give a value, or remove the label`)
+				c.fail(val, field, `has no value (null), which could mean any value or the empty one`, `give a value, or remove the label`)
 			}
 		case to != nil:
 			ft = to.typ
@@ -209,7 +209,7 @@ func (c *checker) mapping(n *yaml.Node, t reflect.Type, path string, depth int) 
 		if first, ok := seen[key.Value]; ok {
 			// Charts often write a label twice. With one value, that leaves no doubt.
 			if known != nil || text(val) == "" || text(val) != text(content[first+1]) {
-				c.fail(key, field, "is given twice, first in line %d; remove one of them", content[first].Line)
+				c.fail(key, field, fmt.Sprintf("is given twice, first in line %d", content[first].Line), "remove one of them")
 			}
 			continue
 		}
@@ -246,7 +246,7 @@ func (c *checker) unknown(key, value *yaml.Node, t reflect.Type, path, field str
 	if u, ok := reflect.Zero(t).Interface().(interface{ Unsupported() map[string]string }); ok {
 		if next, ok := u.Unsupported()[key.Value]; ok {
 			if !asksNothing(key.Value, value) {
-				c.fail(key, field, "not supported yet; %s", next)
+				c.fail(key, field, "not supported yet", next)
 			}
 			return
 		}
@@ -256,22 +256,22 @@ func (c *checker) unknown(key, value *yaml.Node, t reflect.Type, path, field str
 		return
 	}
 	if near := nearest(key.Value, known); near != "" {
-		c.fail(key, field, "is an unknown field; did you mean %s?", near)
+		c.fail(key, field, "is an unknown field", fmt.Sprintf("did you mean %s?", near))
 		return
 	}
 	if parent := parentOf(key.Value, t); parent != "" {
-		c.fail(key, field, "is an unknown field here; move it under %s", parent)
+		c.fail(key, field, "is an unknown field here", "move it under "+parent)
 		return
 	}
 	if slices.Contains(known, "matchLabels") {
-		c.fail(key, field, "is an unknown field; a selector has only matchLabels and matchExpressions, so move labels under matchLabels")
+		c.fail(key, field, "is an unknown field", "a selector has only matchLabels and matchExpressions, so move labels under matchLabels")
 		return
 	}
 	if len(known) > 12 {
-		c.fail(key, field, "is an unknown field; remove it")
+		c.fail(key, field, "is an unknown field", "remove it")
 		return
 	}
-	c.fail(key, field, "is an unknown field; known fields here are %s", strings.Join(known, ", "))
+	c.fail(key, field, "is an unknown field", "known fields here are "+strings.Join(known, ", "))
 }
 
 // asksNothing reports whether the value of an unsupported field means the same as no field.
@@ -312,7 +312,7 @@ func parentOf(name string, t reflect.Type) (parent string) {
 
 func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int) any {
 	if t != nil && t.Kind() != reflect.Slice {
-		c.fail(n, path, "is a list; give %s", want(t))
+		c.fail(n, path, "is a list", "give "+want(t))
 		return nil
 	}
 	var et reflect.Type
@@ -326,7 +326,7 @@ func (c *checker) sequence(n *yaml.Node, t reflect.Type, path string, depth int)
 			p = element(path, i)
 		}
 		if isNull(resolved(item)) {
-			c.fail(item, p, "is null; remove the element, or give it a value")
+			c.fail(item, p, "is null", "remove the element, or give it a value")
 			continue
 		}
 		out = append(out, jsonField{value: c.value(item, et, p, depth+1), line: item.Line})
@@ -344,7 +344,7 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 	if t == nil {
 		var v any
 		if err := n.Decode(&v); err != nil {
-			c.fail(n, path, "is %q, which does not fit its tag %s; remove the tag", clip(n.Value), clip(n.ShortTag()))
+			c.fail(n, path, fmt.Sprintf("is %q, which does not fit its tag %s", clip(n.Value), clip(n.ShortTag())), "remove the tag")
 			return nil
 		}
 		if f, ok := v.(float64); ok && (f != f || f-f != 0) { // JSON has no such numbers
@@ -360,10 +360,10 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 			return n.Value
 		}
 		if tag == "!!int" || tag == "!!float" || tag == "!!bool" {
-			c.fail(n, path, "is %s, but must be text; write %q in quotes", describe(n), clip(n.Value))
+			c.fail(n, path, fmt.Sprintf("is %s, but must be text", describe(n)), fmt.Sprintf("write %q in quotes", clip(n.Value)))
 			return nil
 		}
-		c.fail(n, path, "is not read as text by every YAML parser; write %q in quotes", clip(n.Value))
+		c.fail(n, path, "is not read as text by every YAML parser", fmt.Sprintf("write %q in quotes", clip(n.Value)))
 		return nil
 	case reflect.Bool:
 		var v bool
@@ -394,7 +394,7 @@ func (c *checker) scalar(n *yaml.Node, t reflect.Type, path string) any {
 	case tag == "!!str" && (integer && bare == "!!int" || t.Kind() == reflect.Bool && bare == "!!bool"):
 		next += ", without quotes"
 	}
-	c.fail(n, path, "is %s; %s", describe(n), next)
+	c.fail(n, path, "is "+describe(n), next)
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
 	"github.com/weirnet/weir/internal/calico"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -113,8 +114,12 @@ type translator struct {
 }
 
 func (t *translator) fail(path, format string, args ...any) {
+	t.refuse(path, diagnosis.Parts{Cause: fmt.Sprintf(format, args...)})
+}
+
+func (t *translator) refuse(path string, parts diagnosis.Parts) {
 	if len(t.errs) < 20 {
-		t.errs = append(t.errs, t.object.problem(path, fmt.Sprintf(format, args...)))
+		t.errs = append(t.errs, t.object.diagnosed(path, parts))
 	}
 }
 
@@ -123,12 +128,20 @@ func (t *translator) use(kind, name string) { t.uses[Use{kind, name}] = true }
 
 // miss records a reference to an unknown object.
 func (t *translator) miss(kind, name, path string) {
-	t.note(path, "there is no %s %s, so this peer matches nobody; add the object, or correct the name", kind, clip(name))
+	parts := diagnosis.Parts{
+		Cause: fmt.Sprintf("there is no %s %s, so this peer matches nobody", kind, clip(name)),
+		Fix:   "add the object, or correct the name",
+	}
+	if kind == KindService {
+		parts.Kind = diagnosis.MissingService
+		parts.Service = name
+	}
+	t.note(path, parts)
 }
 
-func (t *translator) note(path, format string, args ...any) {
+func (t *translator) note(path string, parts diagnosis.Parts) {
 	if len(t.missing) < 20 {
-		t.missing = append(t.missing, t.object.problem(path, fmt.Sprintf(format, args...)))
+		t.missing = append(t.missing, t.object.diagnosed(path, parts))
 	}
 }
 
