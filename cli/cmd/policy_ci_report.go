@@ -69,9 +69,8 @@ func aloneText(all []ci.AloneDiff) string {
 // changesText prints a difference without its summary.
 func changesText(d simulate.Difference) string {
 	var b strings.Builder
-	_ = render.DiffText(&b, d) // a Builder does not fail
-	text, _, _ := strings.Cut(b.String(), "\n### ")
-	return text
+	_ = render.DiffList(&b, d) // a Builder does not fail
+	return b.String()
 }
 
 // environmentsText gives all headlines first, because a comment may have no room for the rest. Equal differences are printed once.

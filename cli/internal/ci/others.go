@@ -60,12 +60,12 @@ func (s *Step) include(environment string, step Step) {
 	}
 
 	for _, remark := range step.Remarks {
-		beginning := remark.Text + " (in "
 		known := slices.ContainsFunc(s.Remarks, func(r Remark) bool {
-			return r.File == remark.File && r.Line == remark.Line && r.Level == remark.Level && strings.HasPrefix(r.Text, beginning)
+			return r.File == remark.File && r.Line == remark.Line && r.Level == remark.Level && r.commonText == remark.Text
 		})
 		if !known {
-			remark.Text = beginning + environment + ")"
+			remark.commonText = remark.Text
+			remark.Text += " (in " + environment + ")"
 			s.Remarks = append(s.Remarks, remark)
 		}
 	}

@@ -42,6 +42,8 @@ type Remark struct {
 	File  string        `json:"file"`
 	Line  int           `json:"line,omitempty"` // from 1; 0: not known
 	Text  string        `json:"text"`           // may have several lines
+
+	commonText string // in the step others: Text without the name of the environment
 }
 
 // EnvironmentDiff is what a change does in another environment than the chosen one.

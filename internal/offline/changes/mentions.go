@@ -104,13 +104,23 @@ func policySetting(changed [][2]string, selected map[string]bool) string {
 			return "whether " + value + " is deployed"
 		}
 		if policyWord.MatchString(path) || manifests.PolicyKindLine.MatchString(value) || (label != nil && selected[label[1]]) {
-			if around, _, isObject := strings.Cut(path, ".NetworkPolicy."); isObject {
-				return strings.TrimSuffix("a policy in "+strings.TrimPrefix(around, "."), " in ")
-			}
-			return strings.TrimPrefix(path, ".")
+			return settingAt(path)
 		}
 	}
 	return ""
+}
+
+// settingAt names a field by its path, or else the policy that it lies in.
+func settingAt(path string) string {
+	around, _, inPolicy := strings.Cut(path, ".NetworkPolicy.")
+	around = strings.TrimPrefix(around, ".")
+	switch {
+	case !inPolicy:
+		return around
+	case around == "":
+		return "a policy"
+	}
+	return "a policy in " + around
 }
 
 // policyText returns the documents of a template or a program that define policies, without

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
@@ -45,8 +46,25 @@ func (c *checker) addParsed(o object, err error) {
 		c.add(Unknown, o.String(), "it is refused with made-up values for its variables (%v); give --var NAME=VALUE", err)
 	default:
 		// Without the name, the copies of one policy in many namespaces make one finding.
-		c.add(Unsupported, o.String(), "%s", strings.ReplaceAll(err.Error(), o.Kind+" "+o.namespace()+"/"+o.Name+": ", ""))
+		c.add(Unsupported, o.String(), "%s", withoutObject(err))
 	}
+}
+
+// withoutObject returns an error whose message does not name its object, if that has a namespace.
+func withoutObject(err error) error {
+	switch e := err.(type) {
+	case interface{ Unwrap() []error }:
+		var all []error
+		for _, inner := range e.Unwrap() {
+			all = append(all, withoutObject(inner))
+		}
+		return errors.Join(all...)
+	case *k8s.FieldError:
+		if e.Namespace != "" {
+			return &k8s.FieldError{File: e.File, Line: e.Line, Path: e.Path, Problem: e.Problem}
+		}
+	}
+	return err
 }
 
 // standIn matches what internal/offline/repo puts in place of an undefined variable.

@@ -86,14 +86,14 @@ func (l *linter) neededSources(w *watch) map[string]bool {
 func (l *linter) shadowed(p part, r *types.Rule, f *fate) {
 	l.idle[r] = true
 	if r.Verdict == types.Allow && !f.byAllow && p.isCalico() {
-		l.report(p, Overridden, p.rulePath(r), "remove the rule, or let it come earlier", "everything that this rule would allow is denied before it, by %s", f.by)
+		l.report(p, Overridden, p.rulePath(r), "remove the rule, or let it come earlier", "everything that this rule would allow is denied before it, by %s", strings.Join(f.by, " and "))
 		return
 	}
 	if r.Verdict == types.Allow && !f.byAllow {
-		l.report(p, Overridden, p.rulePath(r)+r.Ref.PartPath(), "remove the rule, or narrow the deny", "everything that this rule would allow is denied by %s", f.by)
+		l.report(p, Overridden, p.rulePath(r)+r.Ref.PartPath(), "remove the rule, or narrow the deny", "everything that this rule would allow is denied by %s", strings.Join(f.by, " and "))
 		return
 	}
-	l.report(p, Shadowed, p.rulePath(r)+r.Ref.PartPath(), "remove the rule", "everything that this rule covers is already decided by %s", f.by)
+	l.report(p, Shadowed, p.rulePath(r)+r.Ref.PartPath(), "remove the rule", "everything that this rule covers is already decided by %s", strings.Join(f.by, " and "))
 }
 
 // subjectKey is equal for subjects that the same rules govern in the same way.
@@ -125,7 +125,7 @@ const maxAsked = 1_000_000
 type fate struct {
 	matched, decided bool
 	byAllow          bool         // an allow decided where it matched
-	by               string       // the rules that decided instead
+	by               []string     // the rules that decided instead
 	last             types.RuleID // of those the one seen last
 	undone           []string
 	undoer           string
@@ -255,12 +255,12 @@ func (w *watch) note(ms []policy.Match) {
 			f.decided = true // the proxy asks all rules of the level
 		}
 		f.byAllow = f.byAllow || winner.Entry.Verdict != types.Deny
-		if f.last == winner.Entry.Rule || strings.Count(f.by, " and ") >= 2 {
+		if f.last == winner.Entry.Rule || len(f.by) >= 3 {
 			continue
 		}
 		f.last = winner.Entry.Rule
-		if by := winner.Ref.String(); !strings.Contains(f.by, by) {
-			f.by = strings.TrimPrefix(f.by+" and "+by, " and ")
+		if by := winner.Ref.String(); !slices.Contains(f.by, by) {
+			f.by = append(f.by, by)
 		}
 	}
 }

@@ -241,6 +241,17 @@ func DiffHeadline(d simulate.Difference) string {
 
 // DiffText writes every change with its rules, and ends with a summary in Markdown.
 func DiffText(w io.Writer, d simulate.Difference) error {
+	if err := DiffList(w, d); err != nil || d.Empty() {
+		return err
+	}
+	b := bufio.NewWriter(w)
+	b.WriteByte('\n')
+	summary(b, d, 3)
+	return b.Flush()
+}
+
+// DiffList is like DiffText, but leaves out the summary.
+func DiffList(w io.Writer, d simulate.Difference) error {
 	b := bufio.NewWriter(w)
 	if d.Empty() {
 		fmt.Fprintln(b, DiffHeadline(d))
@@ -257,8 +268,6 @@ func DiffText(w io.Writer, d simulate.Difference) error {
 			}
 		}
 	}
-	b.WriteByte('\n')
-	summary(b, d, 3)
 	return b.Flush()
 }
 

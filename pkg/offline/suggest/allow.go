@@ -89,14 +89,12 @@ func Allow(e gen.Event, dir types.Direction, isolated bool) (Result, error) {
 
 	// A selector that leaves labels out may match other pods, which may be open.
 	hasAllLabels := func(p end) bool { return maps.Equal(p.labels, m.allStableLabels(p.pod.Labels)) }
+	m.oneSubject = true
 	err = m.addition(s, len(own.labels) > 0 && isolated && hasAllLabels(own))
 	for _, p := range []end{own, peer} {
 		if p.isPod() && !hasAllLabels(p) {
 			m.note("the selector %s has only labels that last, so it may match other pods of %s too", p.pod.workload.selector, p.namespace)
 		}
-	}
-	for i, note := range m.result.Notes {
-		m.result.Notes[i] = strings.TrimPrefix(note, s.namespace+"/"+s.name+": ")
 	}
 	return m.result, err
 }

@@ -159,7 +159,7 @@ func (m *maker) l7Rules(s subject, p port, seen requests) *api.L7Rules {
 	if !tooMuch && (out.HTTP == nil || out.DNS == nil) {
 		return out
 	}
-	m.portNote("%s/%s: the requests on %d/%s are too many or too long to list, so all are allowed", s.namespace, s.name, p.number, p.proto)
+	m.subjectNote(s, "the requests on %d/%s are too many or too long to list, so all are allowed", p.number, p.proto)
 	if out.DNS != nil {
 		return &api.L7Rules{DNS: []api.FQDNSelector{{MatchPattern: string(types.AnyName)}}}
 	}
@@ -177,11 +177,11 @@ func (m *maker) httpRules(s subject, method, target string) (rules []api.HTTPRul
 	}
 	paths, err := request.Readings()
 	if len(paths) > 1 {
-		m.portNote("%s/%s: servers read some recorded paths in different ways, so each reading is listed; check that you want all of them", s.namespace, s.name)
+		m.subjectNote(s, "servers read some recorded paths in different ways, so each reading is listed; check that you want all of them")
 	}
 	if err != nil { // only a rule for any path would allow it, and one odd request must not cause that
 		paths = []string{target} // a rule that never matches, because an empty list would allow all
-		m.portNote("%s/%s: %.80q stays denied, because %s", s.namespace, s.name, target, err)
+		m.subjectNote(s, "%.80q stays denied, because %s", target, err)
 	}
 	for _, path := range paths {
 		rules = append(rules, api.HTTPRule{Method: regexp.QuoteMeta(method), Path: regexp.QuoteMeta(path) + `(\?.*)?`})

@@ -31,7 +31,6 @@ func (m *maker) portRule(s subject, p port, seen requests) api.PortRule {
 	case listable:
 		return api.PortRule{ServerNames: names}
 	}
-	m.portNote("%s/%s: the connections on %d/%s have too many server names, or some have none, so the whole port is allowed",
-		s.namespace, s.name, p.number, p.proto)
+	m.subjectNote(s, "the connections on %d/%s have too many server names, or some have none, so the whole port is allowed", p.number, p.proto)
 	return api.PortRule{}
 }

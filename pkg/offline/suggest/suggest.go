@@ -143,6 +143,8 @@ type maker struct {
 	// Of the policy that is being written.
 	comments  [2][]string
 	portNotes []string // for its next rule
+
+	oneSubject bool // the result has one policy, so its notes need not name it
 }
 
 var directions = []types.Direction{types.Ingress, types.Egress}
@@ -177,7 +179,22 @@ func (m *maker) ruleNote(format string, args ...any) string {
 
 // portNote adds a note for the rule that is being written.
 func (m *maker) portNote(format string, args ...any) {
-	if text := m.ruleNote(format, args...); !slices.Contains(m.portNotes, text) {
+	m.noteBesideRule(m.ruleNote(format, args...))
+}
+
+// subjectNote is like portNote, but names the policy first.
+func (m *maker) subjectNote(s subject, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	named := s.namespace + "/" + s.name + ": " + text
+	if !m.oneSubject {
+		text = named
+	}
+	m.once(&m.result.Notes, text)
+	m.noteBesideRule(named)
+}
+
+func (m *maker) noteBesideRule(text string) {
+	if !slices.Contains(m.portNotes, text) {
 		m.portNotes = append(m.portNotes, text)
 	}
 }
