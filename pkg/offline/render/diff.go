@@ -62,7 +62,7 @@ func (s style) sections(d simulate.Difference) []section {
 		edits = append(edits, item{text: fmt.Sprintf("%s: %s removed, %s added", s.quote(e.Policy), s.list(e.Removed, 0), s.list(e.Added, 0))})
 	}
 	if d.NotAsked > 0 {
-		incomplete = []item{{text: spell.Count(d.NotAsked, "pair") + " inside the cluster not compared, because too many differ; ask for less with --pod or --to"}}
+		incomplete = []item{{text: spell.Count(d.NotAsked, "pair") + " inside the cluster without verdicts, because too many differ; ask for less with --pod or --to"}}
 	}
 	for _, u := range d.Unmatched {
 		if u.Reason != "" {
@@ -84,7 +84,7 @@ func (s style) sections(d simulate.Difference) []section {
 		{"No longer isolated", s.isolations(d, false)},
 		{"Newly allowed to outside", s.changes(d, simulate.OpenedToOutside)},
 		{"Changed egress gateways", s.gateways(d)},
-		{"Not compared", incomplete},
+		{"Without verdicts", incomplete},
 		{"Not judged", unjudged},
 		{"Newly allowed inside the cluster", s.changes(d, simulate.OpenedInside)},
 		{"Uncertain", s.uncertain(d)},

@@ -91,7 +91,7 @@ func TestTheSummaryBeginsWithTheMostDangerousAndFitsAComment(t *testing.T) {
 	require.Less(t, len(comment), 45_000)
 	require.Contains(t, comment, "more; `weir policy diff` lists all")
 	for _, text := range []string{comment, written(t, DiffText, d)} {
-		require.Equal(t, []string{"**Newly allowed from outside**", "**No longer isolated**", "**Newly allowed to outside**", "**Not compared**",
+		require.Equal(t, []string{"**Newly allowed from outside**", "**No longer isolated**", "**Newly allowed to outside**", "**Without verdicts**",
 			"**Newly allowed inside the cluster**", "**Newly denied**", "**Changed backends**", "**Newly isolated**", "**Added or removed**"},
 			regexp.MustCompile(`(?m)^\*\*.*`).FindAllString(text, -1))
 		require.Contains(t, text, "### Network policy: 205 changes: 50 newly allowed from outside, 1 no longer isolated, ")
