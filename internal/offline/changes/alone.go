@@ -162,7 +162,9 @@ func (j *judgedCharts) settingsOf(dir string) (all [][2]*chartSide) {
 		all = append(all, pair)
 	}
 	if len(all) == 0 {
-		all = append(all, [2]*chartSide{undeployed(repo.ChartSettings{Values: j.old.GivenValues()}), undeployed(repo.ChartSettings{Values: j.now.GivenValues()})})
+		old := undeployed(repo.ChartSettings{Values: j.old.GivenValues()})
+		now := undeployed(repo.ChartSettings{Values: j.now.GivenValues()})
+		all = append(all, [2]*chartSide{old, now})
 	}
 
 	return append(all, j.changedChoices(dir, works)...)
@@ -195,7 +197,10 @@ func (j *judgedCharts) changedChoices(dir string, renders bool) (all [][2]*chart
 }
 
 func withFile(values map[string]any, name string) *chartSide {
-	return &chartSide{ChartSettings: repo.ChartSettings{Values: values}, whyUnread: func(string) string { return "nothing renders the chart with " + name }}
+	return &chartSide{
+		ChartSettings: repo.ChartSettings{Values: values},
+		whyUnread:     func(string) string { return "nothing renders the chart with " + name },
+	}
 }
 
 func (j *judgedCharts) holdsValues(dir, name string) bool {

@@ -16,7 +16,7 @@ import (
 type Side struct {
 	Path    string
 	Options repo.Options
-	Result  *repo.Result   // of Read
+	Result  *repo.Result   // of repo.Read
 	Others  []*repo.Result // of the other environments that were compared, in the same order on both sides
 	Refused []string       // the shown names of files with an object that the caller could not use
 

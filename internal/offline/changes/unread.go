@@ -22,7 +22,7 @@ type comparison struct {
 	old, now     *side
 	whole        bool
 	changed      []string
-	selected     map[string]bool // see coverage; of both sides
+	selected     map[string]bool // see repo.Coverage; of both sides
 	policyValues func() map[string][]string
 	policySpecs  func() string // see specsOfPolicies; of both sides
 	chartGraph   func() chartGraph
@@ -178,7 +178,6 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 		isValues = true
 	} else {
 		changed = changedLeaves(documentLeaves(old), documentLeaves(now))
-		isObject := func(o *manifests.Object) bool { return o.Text("apiVersion") != "" }
 		isValues = !repo.IsKustomization(name) && !slices.ContainsFunc(append(old, now...), isObject)
 	}
 

@@ -70,7 +70,7 @@ func (c *comparison) unjudgedChangeIn(name string) (what string, hasObjects bool
 		return firstChange(c.selection.labelsInText(withoutComments(oldText)), c.selection.labelsInText(withoutComments(newText))), false
 	}
 
-	hasObjects = slices.ContainsFunc(slices.Concat(old, now), func(o *manifests.Object) bool { return o.Text("apiVersion") != "" }) || repo.IsKustomization(name)
+	hasObjects = slices.ContainsFunc(slices.Concat(old, now), isObject) || repo.IsKustomization(name)
 	rules := func(docs []*manifests.Object) leaves {
 		return documentLeaves(slices.DeleteFunc(slices.Clone(docs), func(o *manifests.Object) bool { return o.Kind() == "Ingress" || !hasRules(o) }))
 	}
@@ -83,6 +83,8 @@ func (c *comparison) unjudgedChangeIn(name string) (what string, hasObjects bool
 	}
 	return c.selection.changedSetting(documentLeaves(old), documentLeaves(now)), hasObjects
 }
+
+func isObject(o *manifests.Object) bool { return o.Text("apiVersion") != "" }
 
 func withoutComments(text []byte) string {
 	return commentLine.ReplaceAllString(string(manifests.ASCII(text)), "")

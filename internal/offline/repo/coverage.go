@@ -17,7 +17,6 @@ import (
 // Coverage says which parts of a repository a rendering has seen. Its paths are those of Folder.Path.
 type Coverage struct {
 	Visited    map[string]bool        // files, and the folders of kustomizations and charts
-	Failed     map[string]bool        // files and folders whose objects are missing, even if they were visited
 	ChartUses  map[string]ChartUse    // by a key that is equal in all revisions
 	RootCharts map[string]bool        // those that are roots
 	Opaque     map[string]OpaqueInput // by a key that is equal in all revisions
@@ -26,6 +25,7 @@ type Coverage struct {
 
 	EditsRemote map[string]bool // the kustomizations and patches of builds with a remote base or chart
 
+	failed   map[string]bool           // files and folders whose objects are missing, even if they were visited
 	releases map[string]func() Release // of remote charts
 }
 
@@ -57,7 +57,7 @@ const (
 func newCoverage() Coverage {
 	return Coverage{
 		Visited:    map[string]bool{},
-		Failed:     map[string]bool{},
+		failed:     map[string]bool{},
 		ChartUses:  map[string]ChartUse{},
 		RootCharts: map[string]bool{},
 		Opaque:     map[string]OpaqueInput{},
@@ -71,7 +71,7 @@ func newCoverage() Coverage {
 
 func (v Coverage) include(other Coverage) {
 	maps.Copy(v.Visited, other.Visited)
-	maps.Copy(v.Failed, other.Failed)
+	maps.Copy(v.failed, other.failed)
 	maps.Copy(v.ChartUses, other.ChartUses)
 	maps.Copy(v.RootCharts, other.RootCharts)
 	maps.Copy(v.Opaque, other.Opaque)
@@ -111,7 +111,7 @@ func (v Coverage) WithEnvironments(others []*Result) Coverage {
 
 // HasFailed reports whether a file, or a folder above it, could not be rendered.
 func (v Coverage) HasFailed(name string) bool {
-	return v.Failed[name] || (name != filepath.Dir(name) && v.HasFailed(filepath.Dir(name)))
+	return v.failed[name] || (name != filepath.Dir(name) && v.HasFailed(filepath.Dir(name)))
 }
 
 // noteRemote records a deployer whose source is remote, with values that it takes from elsewhere.

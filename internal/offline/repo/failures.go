@@ -38,7 +38,7 @@ func Excludable(name, cause, fix string) diagnosis.Parts {
 
 // fail records that a file or folder cannot be read.
 func (c *cluster) fail(path string, line int, err error) {
-	c.Failed[path] = true
+	c.failed[path] = true
 
 	// The messages of Helm and kustomize have absolute paths, and several lines.
 	cause := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), c.dir, c.shown(c.dir))), " ")

@@ -85,7 +85,7 @@ func (c *cluster) helm(dir string, r ChartSettings) ([]*object, error) {
 
 	objects, err := c.renderChart(dir, r, nil)
 	if err != nil {
-		c.Failed[dir] = true
+		c.failed[dir] = true
 	}
 	return objects, err
 }
@@ -122,7 +122,7 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 	}
 	for _, name := range leftOut {
 		file := files.paths[templates[name]]
-		c.Failed[file] = true
+		c.failed[file] = true
 		c.gap(Skipped, file, 0, "")
 		c.Opaque[relative(c.dir, dir)+"/"+r.name] = OpaqueInput{
 			Name:    "chart " + ch.Name(),

@@ -102,7 +102,7 @@ func (t *tree) bestRoot(all *inventory, roots []*root) *root {
 func (t *tree) mostPolicyTemplates(all *inventory, roots []*root) int {
 	best, most := -1, 0
 	for i, r := range roots {
-		if n := t.policyTemplatesOf(all, r); n > most && !r.cluster.Failed[r.dir] {
+		if n := t.policyTemplatesOf(all, r); n > most && !r.cluster.failed[r.dir] {
 			best, most = i, n
 		}
 	}
@@ -111,7 +111,7 @@ func (t *tree) mostPolicyTemplates(all *inventory, roots []*root) int {
 
 // isClusterWithGaps reports whether a root deploys workloads, and may have its policies in a part that failed.
 func (r *root) isClusterWithGaps() bool {
-	return r.cluster.followed && len(r.cluster.Failed) > 0 && r.count((*object).IsWorkload) > 0
+	return r.cluster.followed && len(r.cluster.failed) > 0 && r.count((*object).IsWorkload) > 0
 }
 
 // hasObjects is false for the YAML of other programs.
@@ -196,7 +196,7 @@ func (c *cluster) otherCharts(all *inventory, roots []*root) (out []OtherChart) 
 		chart := OtherChart{Dir: relative(c.dir, dir)}
 		chart.HasPolicies = c.policyTemplates(all, func(file string) bool { return inside(dir, file) }) > 0
 		if i := slices.IndexFunc(roots, func(r *root) bool { return r.dir == dir }); i >= 0 {
-			chart.Fails = roots[i].cluster.Failed[dir]
+			chart.Fails = roots[i].cluster.failed[dir]
 			chart.HasPolicies = chart.HasPolicies || roots[i].hasPolicies() || c.policyTemplatesOf(all, roots[i]) > 0
 		}
 		out = append(out, chart)

@@ -58,7 +58,7 @@ func (c *cluster) kustomize(dir string, edit func(*build, *types.Kustomization))
 
 	if err != nil {
 		for _, file := range b.files {
-			c.Failed[file] = true
+			c.failed[file] = true
 		}
 	} else if b.partial {
 		b.noteEditors(objects)

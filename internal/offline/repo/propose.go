@@ -136,7 +136,7 @@ func (t *tree) proposeKubeVersion(all *inventory, given *cluster) *cluster {
 		return given
 	}
 	dir := slices.Collect(maps.Keys(given.RootCharts))[0]
-	if !given.Failed[dir] || !t.checksKubeVersion(dir, given) {
+	if !given.failed[dir] || !t.checksKubeVersion(dir, given) {
 		return given
 	}
 
@@ -145,7 +145,7 @@ func (t *tree) proposeKubeVersion(all *inventory, given *cluster) *cluster {
 	for minor--; minor >= oldestProposedMinor; minor-- {
 		t.KubeVersion = fmt.Sprint("1.", minor)
 		t.kubeVersion, _ = chartutil.ParseKubeVersion(t.KubeVersion) // it has the right form
-		if c, err := t.choose(all); err == nil && !c.Failed[dir] {
+		if c, err := t.choose(all); err == nil && !c.failed[dir] {
 			return c
 		}
 	}
@@ -195,7 +195,7 @@ func (c *cluster) dispensable(all *inventory) (names []string) {
 		needed = append(needed, filepath.Join(c.dir, root))
 	}
 
-	for path := range c.Failed {
+	for path := range c.failed {
 		reported := slices.ContainsFunc(c.gaps, func(g Gap) bool { return g.Cause == Failed && g.File == c.shown(path) })
 		if reported && path != c.dir && !slices.ContainsFunc(needed, func(file string) bool { return inside(path, file) }) {
 			names = append(names, "./"+relative(c.dir, path))

@@ -68,7 +68,8 @@ func (t *tree) scan(dir string) *inventory {
 
 // programDefinesPolicy looks for words first, because the expression takes seconds for vendored libraries.
 func programDefinesPolicy(text []byte) bool {
-	return manifests.Contains(bytes.ToLower(text), "networkpolic", "network_polic", "cidrgroup", "networkset", "policytypes") && manifests.DefinesPolicy.Match(text)
+	hasWord := manifests.Contains(bytes.ToLower(text), "networkpolic", "network_polic", "cidrgroup", "networkset", "policytypes")
+	return hasWord && manifests.DefinesPolicy.Match(text)
 }
 
 func isLab(dir string) bool {
