@@ -218,7 +218,13 @@ func (c *cluster) noteRootWorkloads() {
 		if !o.IsWorkload() {
 			continue
 		}
-		c.Opaque[o.id(c.Namespace)+" with its interfaces"] = OpaqueInput{
+
+		// Workloads with a generateName may share an identity.
+		key := o.id(c.Namespace) + " with its interfaces"
+		for c.Opaque[key].Content != nil {
+			key += "+"
+		}
+		c.Opaque[key] = OpaqueInput{
 			Name:           o.Kind() + " " + o.Name(),
 			File:           o.file,
 			Line:           o.Node.Line,
