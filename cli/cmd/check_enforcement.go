@@ -16,6 +16,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/spell"
@@ -193,13 +194,13 @@ func (q *disruptionQuery) askCluster(ctx context.Context, l *liveCluster) ([]gen
 	answers := make([][]gen.Disruption, len(nodes))
 	errs := make([]error, len(nodes))
 	var calls errgroup.Group
-	calls.SetLimit(execsAtOnce)
+	calls.SetLimit(livecluster.ExecsAtOnce)
 	for i, node := range nodes {
 		calls.Go(func() error {
 			ctx, hangUp := context.WithCancel(ctx)
 			defer hangUp()
 
-			agent, err := connectAgent(ctx, kube, pods.Agents[node], node)
+			agent, err := livecluster.ConnectAgent(ctx, kube, pods.Agents[node], node)
 			if err == nil {
 				answers[i], err = q.askAgent(ctx, agent)
 			}

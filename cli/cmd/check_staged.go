@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/history"
@@ -74,7 +75,7 @@ func (a *app) readPoliciesOfCheck(ctx context.Context, q *disruptionQuery, optio
 	if q.cluster {
 		var objects []byte
 		if options.Cluster, objects, err = clusterInForce(ctx, &q.live); err == nil {
-			check.Cluster, check.Unread, err = q.live.inventoryOf(ctx, objects)
+			check.Cluster, check.Unread, err = q.live.cluster().InventoryOf(ctx, objects)
 		}
 	} else {
 		options.Cluster, err = a.agentObjects(ctx)
@@ -164,19 +165,19 @@ func unseenStarts(cluster *inventory.Inventory, record *history.Record, namespac
 // clusterInForce reads the objects of a cluster, and also returns their text.
 // The policies of other plugins stay as they are, so they do not count.
 func clusterInForce(ctx context.Context, live *liveCluster) (*workspace.Cluster, []byte, error) {
-	objects, err := live.objects(ctx)
+	objects, err := live.cluster().Objects(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	for i, u := range objects.unread {
+	for i, u := range objects.Unread {
 		if u.Policy && !u.Foreign {
 			return nil, nil, fmt.Errorf("read the cluster's policies: %s", u)
 		}
-		objects.unread[i].Policy = false
+		objects.Unread[i].Policy = false
 	}
 
-	cluster, err := objects.asCluster(nil, nil)
+	cluster, err := objects.AsCluster(nil, nil)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -186,7 +187,7 @@ func clusterInForce(ctx context.Context, live *liveCluster) (*workspace.Cluster,
 		cluster.Objects.Gaps = append(cluster.Objects.Gaps, source.Problem{File: all[i].File, Warning: true, Text: calicoDoesNotCount})
 	}
 	cluster.Objects.Documents = slices.DeleteFunc(all, k8s.Document.IsCalico)
-	return cluster, objects.text, nil
+	return cluster, objects.Text, nil
 }
 
 // localAgent stands for the path of the objects that the local agent has.
@@ -244,7 +245,7 @@ func (a *app) agentPolicies(ctx context.Context) ([]k8s.Document, error) {
 
 	list, err := agent.ListPolicies(ctx, &flowv1.ListPoliciesRequest{})
 	if err != nil {
-		return nil, serverError(agent, err)
+		return nil, clusterflows.WithAdvice(agent, err)
 	}
 
 	var all []k8s.Document

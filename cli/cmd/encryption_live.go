@@ -14,6 +14,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/internal/pathstate"
 )
 
@@ -45,7 +46,7 @@ func (c clusterEncryption) report(ctx context.Context) (encryptionReport, error)
 	names := slices.Sorted(maps.Keys(pods.Agents))
 	answers := make([]nodeEncryption, len(names))
 	var calls errgroup.Group
-	calls.SetLimit(execsAtOnce)
+	calls.SetLimit(livecluster.ExecsAtOnce)
 	for i, name := range names {
 		calls.Go(func() error {
 			answers[i].Node = name

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/atomicfile"
@@ -96,7 +97,7 @@ func (q *historyQuery) ask(ctx context.Context, a *app) (_ *history.Record, err 
 			return nil, down
 		}
 	}
-	return nil, serverError(source, err)
+	return nil, clusterflows.WithAdvice(source, err)
 }
 
 func (a *app) flowsHistory() *cobra.Command {

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,9 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 )
 
@@ -158,94 +156,21 @@ func withClusterHint(c *cobra.Command, err error) error {
 	return fmt.Errorf("%w; for a cluster, give --live or --kubeconfig", err)
 }
 
-// liveObjects are the objects of a cluster that decide verdicts.
-type liveObjects struct {
-	name   string // for messages
-	text   []byte // YAML documents
-	unread []kubeclient.Unread
-
-	contextNamespace string // where kubectl apply puts an object that names none
-}
-
-// objects reads a cluster, which needs no Weir.
-func (l *liveCluster) objects(ctx context.Context) (liveObjects, error) {
-	kube, err := kubeclient.New(l.options)
-	if err != nil {
-		return liveObjects{}, err
+// cluster returns the one that the flags choose.
+func (l *liveCluster) cluster() *livecluster.Cluster {
+	cluster := &livecluster.Cluster{Options: l.options}
+	if l.command.Flags().Changed("agent-namespace") {
+		cluster.AgentNamespace = l.agentNamespace
 	}
-	text, unread, err := kube.Objects(ctx)
-	if err != nil {
-		return liveObjects{}, fmt.Errorf("read the cluster: %w", err)
-	}
-	return liveObjects{name: "cluster " + kube.Context, text: text, unread: unread, contextNamespace: kube.Namespace}, nil
-}
-
-// inventory reads the objects, webhooks and APIServices of a cluster. The warnings name what could not be listed.
-func (l *liveCluster) inventory(ctx context.Context) (cluster *inventory.Inventory, warnings []string, err error) {
-	kube, err := kubeclient.New(l.options)
-	if err != nil {
-		return nil, nil, err
-	}
-
-	objects, unread, err := kube.Objects(ctx)
-	warnings = mayBeUnknown("selectors, probes, public ports, CronJobs or existing policies", unread, err)
-
-	cluster, more, err := l.inventoryOf(ctx, objects)
-	return cluster, append(warnings, more...), err
-}
-
-// inventoryOf is inventory for a caller that has read the objects already.
-func (l *liveCluster) inventoryOf(ctx context.Context, objects []byte) (cluster *inventory.Inventory, warnings []string, err error) {
-	kube, err := kubeclient.New(l.options)
-	if err != nil {
-		return nil, nil, err
-	}
-
-	callers, unread, err := kube.APICallers(ctx)
-	warnings = mayBeUnknown("the ports of webhooks and APIServices", unread, err)
-
-	cluster, err = inventory.Read(slices.Concat(objects, callers))
-	return cluster, warnings, cmp.Or(ctx.Err(), err)
-}
-
-// mayBeUnknown returns the warnings about lists that failed.
-func mayBeUnknown(subject string, unread []kubeclient.Unread, err error) (warnings []string) {
-	if err != nil {
-		warnings = append(warnings, fmt.Sprintf("%s may be unknown: %v", subject, err))
-	}
-
-	var problems []string
-	for _, u := range unread {
-		if !u.Foreign {
-			problems = append(problems, u.String())
-		}
-	}
-	if problems != nil {
-		warnings = append(warnings, subject+" may be unknown: "+strings.Join(problems, "; "))
-	}
-	return warnings
+	return cluster
 }
 
 // agents finds Weir's pods.
 func (l *liveCluster) agents(ctx context.Context) (*kubeclient.Client, kubeclient.Installation, error) {
-	kube, err := kubeclient.New(l.options)
-	if err != nil {
-		return nil, kubeclient.Installation{}, err
-	}
-
-	namespace := ""
-	if l.command.Flags().Changed("agent-namespace") {
-		namespace = l.agentNamespace
-	}
-	pods, err := kube.Find(ctx, namespace)
-	return kube, pods, err
+	return l.cluster().Agents(ctx)
 }
 
 // flows returns a client for the flows of all nodes, which works until ctx ends.
 func (l *liveCluster) flows(ctx context.Context) (*transport.Client, error) {
-	kube, pods, err := l.agents(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return clusterflows.Open(ctx, kube, pods)
+	return l.cluster().Flows(ctx)
 }

@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -70,7 +71,7 @@ func (n *nodeCommand) askAllNodes(ctx context.Context) ([]*nodeAnswer, error) {
 
 	var answers []*nodeAnswer
 	var calls errgroup.Group
-	calls.SetLimit(execsAtOnce)
+	calls.SetLimit(livecluster.ExecsAtOnce)
 	for _, node := range nodes {
 		answer := &nodeAnswer{Node: node}
 		answers = append(answers, answer)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/version"
 )
@@ -155,15 +156,6 @@ func (n *nodeCommand) runOnNode(c *cobra.Command, args []string) error {
 	return n.remote.explain(n.run(c, args))
 }
 
-// connectAgent reaches the REST API of the agent in a pod. The connection ends with ctx.
-func connectAgent(ctx context.Context, kube *kubeclient.Client, pod kubeclient.Pod, node string) (*client.Client, error) {
-	conn, err := kube.DialAgent(ctx, pod, kubeclient.RESTSocket)
-	if err != nil {
-		return nil, err
-	}
-	return client.Over(conn, node, version.String(), client.WithTimeout(kube.Timeout())), nil
-}
-
 // remoteAgent is the agent of a node, behind an exec in its pod.
 type remoteAgent struct {
 	node string
@@ -180,7 +172,7 @@ func newRemoteAgent(ctx context.Context, kube *kubeclient.Client, pods kubeclien
 		if err != nil {
 			return nil, err
 		}
-		return connectAgent(ctx, kube, pod, node)
+		return livecluster.ConnectAgent(ctx, kube, pod, node)
 	}
 	return &remoteAgent{node: node, dial: dial}
 }

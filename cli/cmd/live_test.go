@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/internal/livecluster"
 )
 
 // kubeconfigOf writes a kubeconfig with the context "test" for a server of the test.
@@ -91,28 +93,28 @@ func TestLiveObjectsTellUnreadKindsFromAbsentOnes(t *testing.T) {
 		"/api/v1/pods":       `{"metadata": {"continue": "/2"}, "items": [{"metadata": {"name": "first"}, "spec": {"containers": [{"env": ["password"]}]}}]}`,
 		"/api/v1/pods/2":     `{"items": [{"metadata": {"name": "second"}}]}`,
 	}
-	var live liveCluster
-	live.options.Kubeconfig = kubeconfigOf(t, func(w http.ResponseWriter, r *http.Request) {
+	var live livecluster.Cluster
+	live.Options.Kubeconfig = kubeconfigOf(t, func(w http.ResponseWriter, r *http.Request) {
 		answer, allowed := answers[r.URL.Path+r.FormValue("continue")]
 		if !allowed {
 			w.WriteHeader(http.StatusForbidden)
 		}
 		_, _ = fmt.Fprint(w, answer)
 	})
-	objects, err := live.objects(t.Context())
+	objects, err := live.Objects(t.Context())
 	require.NoError(t, err)
-	require.Regexp(t, "(?s)kind: Pod.*first.*kind: Pod.*second", string(objects.text))
-	require.NotContains(t, string(objects.text), "password")
+	require.Regexp(t, "(?s)kind: Pod.*first.*kind: Pod.*second", string(objects.Text))
+	require.NotContains(t, string(objects.Text), "password")
 	isPolicy := map[string]bool{}
-	for _, u := range objects.unread {
+	for _, u := range objects.Unread {
 		isPolicy[u.Resource] = u.Policy
 	}
 	require.Equal(t, map[string]bool{"nodes": false, "networkpolicies.networking.k8s.io": true, "tiers.crd.projectcalico.org": true}, isPolicy)
-	require.Contains(t, string(objects.text), "kind: GlobalNetworkPolicy")
-	require.Contains(t, objects.unread[1].String(), "the right to list networkpolicies.networking.k8s.io in the whole cluster")
+	require.Contains(t, string(objects.Text), "kind: GlobalNetworkPolicy")
+	require.Contains(t, objects.Unread[1].String(), "the right to list networkpolicies.networking.k8s.io in the whole cluster")
 
 	answers["/apis/crd.projectcalico.org/v1/globalnetworkpolicies"] = "{}"
-	objects, err = live.objects(t.Context())
+	objects, err = live.Objects(t.Context())
 	require.NoError(t, err)
-	require.Len(t, objects.unread, 2, "without policies, the tiers are not missed")
+	require.Len(t, objects.Unread, 2, "without policies, the tiers are not missed")
 }

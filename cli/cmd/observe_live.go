@@ -7,6 +7,7 @@ import (
 
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/pkg/hubble/wire"
 )
 
@@ -40,7 +41,7 @@ func (a *app) bufferedFlows(ctx context.Context, live *liveCluster, q flowQuery)
 		return json.Unmarshal([]byte(m.GetEvent()), &events[len(events)-1])
 	})
 	if err != nil {
-		return nil, false, serverError(source, err)
+		return nil, false, clusterflows.WithAdvice(source, err)
 	}
 	return events, complete, nil
 }

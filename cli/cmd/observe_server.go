@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"connectrpc.com/connect"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -38,17 +37,6 @@ func (s flowServer) client(socket string) (*transport.Client, error) {
 	return transport.NewClient(s.Target), nil
 }
 
-// serverError adds the next thing to try to the error of a call.
-func serverError(c *transport.Client, err error) error {
-	if connect.IsWireError(err) {
-		return fmt.Errorf("%s: %w", c.Address, err)
-	}
-	if c.Address == clusterflows.Address {
-		return fmt.Errorf("cannot read flows from %s: %w; see weir status --live, and try again", c.Address, err)
-	}
-	return fmt.Errorf("cannot read flows from %s: %w; check that the agent or relay runs, and the flags --server and --tls-dir", c.Address, err)
-}
-
 // request returns the query for gRPC. With events, the flows come in Weir's JSON form.
 func (q flowQuery) request(events bool) *observerpb.GetFlowsRequest {
 	r := &observerpb.GetFlowsRequest{
@@ -76,7 +64,7 @@ func (a *app) observeServer(ctx context.Context, c *transport.Client, q flowQuer
 	if err == nil || unprinted != nil || q.follow && ctx.Err() != nil {
 		return unprinted
 	}
-	return serverError(c, err)
+	return clusterflows.WithAdvice(c, err)
 }
 
 func (a *app) printResponse(m *observerpb.GetFlowsResponse, emit func([]byte) error) error {

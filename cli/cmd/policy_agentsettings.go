@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/internal/egress"
 )
 
@@ -40,8 +41,8 @@ func (l *liveCluster) agentSettings(ctx context.Context) (settings agentSettings
 
 // hasIdleGateways reports whether the cluster has egress gateway policies that nothing obeys.
 // In chained mode, the other plugin may obey them.
-func (l *liveCluster) hasIdleGateways(ctx context.Context, o liveObjects) bool {
-	if !bytes.Contains(o.text, []byte("kind: "+egress.Kind)) && !slices.ContainsFunc(o.unread, isUnreadGateway) {
+func (l *liveCluster) hasIdleGateways(ctx context.Context, o livecluster.Objects) bool {
+	if !bytes.Contains(o.Text, []byte("kind: "+egress.Kind)) && !slices.ContainsFunc(o.Unread, isUnreadGateway) {
 		return false
 	}
 

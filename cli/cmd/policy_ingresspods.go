@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/internal/service/ingresspods"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -24,12 +25,12 @@ func (f *ingressPodsFlag) Set(text string) error {
 }
 
 // ingressPodsWarning words a failure of ingressPods. That is worth a warning only if a policy of the cluster has the entity.
-func ingressPodsWarning(o liveObjects, err error) []source.Problem {
-	if err == nil || kubeclient.IsNotInstalled(err) || !bytes.Contains(o.text, []byte("- ingress\n")) {
+func ingressPodsWarning(o livecluster.Objects, err error) []source.Problem {
+	if err == nil || kubeclient.IsNotInstalled(err) || !bytes.Contains(o.Text, []byte("- ingress\n")) {
 		return nil
 	}
 	text := fmt.Sprintf("not read: the agents' ingress-pods (%v); give --ingress-pods", err)
-	return []source.Problem{{File: o.name, Warning: true, Text: text}}
+	return []source.Problem{{File: o.Name, Warning: true, Text: text}}
 }
 
 // ingressPods returns the setting of the installed agents.

@@ -1,18 +1,12 @@
 package cmd
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/offline/repo"
-	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/policy/k8s"
-	"github.com/weirnet/weir/pkg/source"
 )
 
 // liveFlags lets a command read a cluster.
@@ -50,13 +44,13 @@ func (in *input) openArgs(options workspace.Options, paths []string) (*workspace
 // withCluster reads the cluster, and returns options that have its objects and the ingress-pods of its agents.
 func (in *input) withCluster(options workspace.Options) (workspace.Options, error) {
 	ctx := in.command.Context()
-	objects, err := in.live.objects(ctx)
+	objects, err := in.live.cluster().Objects(ctx)
 	if err != nil {
 		return options, err
 	}
 
 	if !options.Namespace.Given {
-		options.Namespace.Value = objects.contextNamespace
+		options.Namespace.Value = objects.ContextNamespace
 	}
 
 	if !in.command.Flags().Changed("ingress-pods") {
@@ -67,34 +61,10 @@ func (in *input) withCluster(options workspace.Options) (workspace.Options, erro
 	}
 
 	if in.live.hasIdleGateways(ctx, objects) {
-		objects.unread = slices.DeleteFunc(objects.unread, isUnreadGateway)
+		objects.Unread = slices.DeleteFunc(objects.Unread, isUnreadGateway)
 		options.SkipKinds = append(slices.Clip(options.SkipKinds), egress.Kind)
 	}
 
-	options.Cluster, err = objects.asCluster(options.Exclude, options.SkipKinds)
+	options.Cluster, err = objects.AsCluster(options.Exclude, options.SkipKinds)
 	return options, err
-}
-
-// asCluster leaves out the policies that exclude names. A kind of policy that was not read is a gap, unless it is in skipKinds.
-func (o liveObjects) asCluster(exclude, skipKinds []string) (*workspace.Cluster, error) {
-	documents, err := repo.WithoutLines(o.text, workspace.PrintableName(o.name))
-	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", o.name, err)
-	}
-	documents = slices.DeleteFunc(documents, func(d k8s.Document) bool {
-		return (d.IsPolicy() || d.IsCalico()) && slices.Contains(exclude, strings.TrimPrefix(d.Namespace+"/"+d.Name, "/"))
-	})
-
-	objects := &filesource.Rendered{Live: true, Documents: documents}
-	for _, u := range o.unread {
-		gap := source.Problem{File: o.name, Text: u.String(), Warning: !u.Policy || slices.Contains(skipKinds, u.Kind)}
-		if !gap.Warning {
-			gap.Text += "; to go on without them, give --skip-kind " + u.Kind
-		}
-		objects.Gaps = append(objects.Gaps, gap)
-		if !u.Policy && u.Kind != egress.Kind {
-			objects.Partial = true
-		}
-	}
-	return &workspace.Cluster{Name: o.name, Objects: objects}, nil
 }

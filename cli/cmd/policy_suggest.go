@@ -131,7 +131,7 @@ func (a *app) askForNewestFlows(ctx context.Context, q *historyQuery) (recording
 
 // addInventory reads the cluster's objects. What cannot be read of them is only worth a warning.
 func (in *recording) addInventory(ctx context.Context, live *liveCluster) error {
-	cluster, warnings, err := live.inventory(ctx)
+	cluster, warnings, err := live.cluster().Inventory(ctx)
 	in.cluster = cluster
 	in.warnings = append(in.warnings, warnings...)
 	return err

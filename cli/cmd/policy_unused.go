@@ -81,7 +81,7 @@ func (a *app) declaredCalls(ctx context.Context, o *offline, f *folder.Folder, p
 	var cluster *inventory.Inventory
 	var warnings []string
 	if o.usesLive(pathMissing) {
-		if cluster, warnings, err = o.live.inventory(ctx); err != nil {
+		if cluster, warnings, err = o.live.cluster().Inventory(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -13,14 +13,12 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/remote"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
-const (
-	execsAtOnce    = 16
-	liveStatusPoll = 2 * time.Second
-)
+const liveStatusPoll = 2 * time.Second
 
 // awaitStatuses asks once, or until all agents are ready or the time is over.
 func (l *liveCluster) awaitStatuses(ctx context.Context, limit time.Duration) ([]remote.NodeStatus, error) {
@@ -48,7 +46,7 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 
 	nodes := make([]remote.NodeStatus, len(names))
 	var calls errgroup.Group
-	calls.SetLimit(execsAtOnce)
+	calls.SetLimit(livecluster.ExecsAtOnce)
 	for i, name := range names {
 		calls.Go(func() error {
 			status, err := agentStatus(ctx, kube, pods, name)

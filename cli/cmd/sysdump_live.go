@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/internal/mesh"
 	"github.com/weirnet/weir/cli/sysdump"
 )
@@ -45,7 +46,7 @@ func (a *app) dumpCluster(ctx context.Context, live *liveCluster, nodes []string
 	}
 
 	calls, ctx := errgroup.WithContext(ctx)
-	calls.SetLimit(execsAtOnce)
+	calls.SetLimit(livecluster.ExecsAtOnce)
 	for i, node := range slices.Compact(nodes) {
 		folder := "nodes/" + node + "/"
 		if redact {

@@ -20,6 +20,7 @@ import (
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/ci"
+	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/hubble/wire"
 	"github.com/weirnet/weir/pkg/labels"
@@ -70,7 +71,7 @@ func (a *app) serveUI(ctx context.Context, o uiOptions) error {
 	}
 	defer source.Close()
 	if _, err := source.GetStatus(ctx, &flowv1.GetStatusRequest{}); err != nil {
-		return serverError(source, err)
+		return clusterflows.WithAdvice(source, err)
 	}
 	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o)
 }

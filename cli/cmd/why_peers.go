@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/target"
 )
@@ -31,7 +32,7 @@ func newAgentPool(ctx context.Context, kube *kubeclient.Client, pods kubeclient.
 		} else {
 			others = append(others, node)
 		}
-		pool.clients[node] = sync.OnceValues(func() (*client.Client, error) { return connectAgent(ctx, kube, pod, node) })
+		pool.clients[node] = sync.OnceValues(func() (*client.Client, error) { return livecluster.ConnectAgent(ctx, kube, pod, node) })
 	}
 	pool.nodes = append(pool.nodes, others...)
 	return pool
