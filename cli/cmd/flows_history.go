@@ -1,10 +1,6 @@
 package cmd
 
 import (
-	"bytes"
-	"compress/gzip"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -12,20 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/cli/internal/clusterflows"
+	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/atomicfile"
-	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/spell"
 )
-
-const historyTimeout = 5 * time.Minute
 
 // coverageFlag is --require-coverage.
 type coverageFlag struct{ required bool }
@@ -46,58 +35,37 @@ func printCoverage(to io.Writer, s history.Summary) {
 	_, _ = fmt.Fprintln(to, strings.Join(s.Lines(), "\n"))
 }
 
-// historyQuery asks the local agent, a relay or a cluster for its history.
+// historyQuery holds the flags that ask the local agent, a relay or a cluster for its history.
 type historyQuery struct {
+	recording.Query
 	coverageFlag
-	live      liveCluster
-	server    flowServer
-	since     time.Time
-	namespace string
-	cluster   bool // it was asked
+	live   liveCluster
+	server flowServer
 }
 
 func (q *historyQuery) flags(c *cobra.Command, namespaceHelp string) {
-	c.Flags().Func("since", "read the history since `TIME`: an age such as 5m or 30d, or a time in RFC 3339", setTime(&q.since))
-	c.Flags().StringVarP(&q.namespace, "namespace", "n", "", namespaceHelp)
+	c.Flags().Func("since", "read the history since `TIME`: an age such as 5m or 30d, or a time in RFC 3339", setTime(&q.Since))
+	c.Flags().StringVarP(&q.Namespace, "namespace", "n", "", namespaceHelp)
 	q.addCoverageFlag(c)
 	q.live.agentFlags(c)
 }
 
-// ask returns the history with the connections that are open now.
-func (q *historyQuery) ask(ctx context.Context, a *app) (_ *history.Record, err error) {
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
-	defer cancel()
-
-	var source *transport.Client
-	q.cluster, err = q.live.wanted()
-	if q.cluster {
-		source, err = q.live.flows(ctx)
-	} else if err == nil {
-		source, err = q.server.client(a.socket)
-	}
+// agents returns those that the flags choose.
+func (q *historyQuery) agents(a *app) (recording.Agents, error) {
+	wanted, err := q.live.wanted()
 	if err != nil {
-		return nil, err
+		return recording.Agents{}, err
 	}
-	defer source.Close()
-
-	request := &flowv1.GetHistoryRequest{Namespace: q.namespace, Open: true}
-	if !q.since.IsZero() {
-		request.Since = timestamppb.New(q.since)
+	if wanted {
+		return recording.Agents{Cluster: q.live.cluster()}, nil
 	}
 
-	record, err := source.History(ctx, request)
-	switch {
-	case err == nil:
-		return record, nil
-	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		old := history.Coverage{Node: source.Address, Problem: "this version keeps no history; upgrade it"}
-		return &history.Record{Since: q.since, Until: time.Now(), Nodes: []history.Coverage{old}}, nil
-	case !q.cluster && q.server.Address == "":
-		if _, down := a.agent().Status(ctx); down != nil { // its error has the next step
-			return nil, down
-		}
+	var agents recording.Agents
+	if q.server.Address == "" {
+		agents.Local = a.agent()
 	}
-	return nil, clusterflows.WithAdvice(source, err)
+	agents.Server, err = q.server.target(a.socket)
+	return agents, err
 }
 
 func (a *app) flowsHistory() *cobra.Command {
@@ -115,11 +83,15 @@ func (a *app) flowsHistory() *cobra.Command {
 				return usageError{fmt.Sprintf("--output %q is not known; give table, json, or a file such as month.jsonl.gz", output)}
 			}
 
-			record, err := q.ask(c.Context(), a)
+			agents, err := q.agents(a)
 			if err != nil {
 				return err
 			}
-			coverage := record.Summary(q.namespace)
+			record, err := agents.History(c.Context(), q.Query)
+			if err != nil {
+				return err
+			}
+			coverage := record.Summary(q.Namespace)
 			if err := q.checkCoverage(coverage); err != nil {
 				return err
 			}
@@ -131,7 +103,7 @@ func (a *app) flowsHistory() *cobra.Command {
 			case "json", "-":
 				return record.Write(a.out)
 			}
-			return saveHistory(record, output)
+			return recording.Save(record, output)
 		},
 	}
 
@@ -139,21 +111,6 @@ func (a *app) flowsHistory() *cobra.Command {
 	q.server.addFlags(c.Flags())
 	q.flags(c, "only connections with an end in this `NAMESPACE`")
 	return c
-}
-
-func saveHistory(record *history.Record, path string) (err error) {
-	var text bytes.Buffer
-	if strings.HasSuffix(path, ".gz") {
-		packer := gzip.NewWriter(&text)
-		err = errors.Join(record.Write(packer), packer.Close())
-	} else {
-		err = record.Write(&text)
-	}
-	if err != nil {
-		return err
-	}
-
-	return atomicfile.WriteSync(path, text.Bytes(), 0o600)
 }
 
 func (a *app) printHistory(record *history.Record) error {

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/pkg/offline/replay"
@@ -63,7 +64,7 @@ func recordOf(events ...[]gen.Event) *history.Record {
 
 func savedRecord(t testing.TB, r *history.Record) string {
 	path := filepath.Join(t.TempDir(), "month.jsonl.gz")
-	require.NoError(t, saveHistory(r, path))
+	require.NoError(t, recording.Save(r, path))
 	return path
 }
 
@@ -141,7 +142,7 @@ func TestSuggestionsUseTheObjectsOfTheCluster(t *testing.T) {
 	node := reservedPeer("10.1.0.1", "host")
 	record := recordOf(verdictsOf(node, shopWeb, 81), verdictsOf(node, shopWeb, 9090), verdictsOf(reservedPeer("192.0.2.9", "world-ipv4"), shopWeb, 80),
 		verdictsOf(shopPod(7, "Job/bare-29580598", "job-name=bare-29580598"), shopWeb, 82))
-	r, err := recording{record: record, cluster: cluster}.suggest(suggest.Options{})
+	r, err := recording.Recording{Record: record, Cluster: cluster}.Suggest(suggest.Options{})
 	require.NoError(t, err)
 	require.Len(t, r.Objects, 1)
 	text, err := json.Marshal(r.Objects[0].Value)
@@ -166,7 +167,7 @@ func TestSuggestionsCoverOrNameWhatTheRecordLacks(t *testing.T) {
 	legacy.Service, presumed[0].Destination.Service, presumed[0].Presumed = "shop/legacy", "shop/both", true
 	record := recordOf(verdictsOf(shopBackup, legacy, 80), presumed, verdictsOf(shopPod(8, "Job/migrate", "job-name=migrate"), shopDB, 1), verdictsOf(shopPod(9, ""), shopDB, 1))
 	require.Regexp(t, `shop/backup -> shop/db 90/TCP shop/backup -> 192.0.2.7 80/TCP]`, fmt.Sprint(cluster.Connections(record)))
-	r, err := recording{record: record, cluster: cluster}.suggest(suggest.Options{})
+	r, err := recording.Recording{Record: record, Cluster: cluster}.Suggest(suggest.Options{})
 	require.NoError(t, err)
 	require.Regexp(t, `^a pod of shop has no labels.*\n.*scale up: shop/db\n.*probes.*: shop/edge\ninit containers.*: shop/web$`, strings.Join(r.Warnings, "\n"))
 }
@@ -249,9 +250,9 @@ func BenchmarkSuggestAndReplayHistory(b *testing.B) {
 	file := savedRecord(b, record)
 	for a := (&app{out: io.Discard, errOut: io.Discard}); b.Loop(); {
 		restore := collectLess()
-		in, err := a.readRecording(file, nil)
+		in, err := a.recordedFile(file, nil).Read()
 		require.NoError(b, err)
-		require.NoError(b, a.runSuggest(in, suggest.Options{}))
+		require.NoError(b, a.runSuggest(in, suggest.Options{}, settledFlag{}, nil))
 		restore()
 	}
 }

@@ -28,13 +28,22 @@ func (s *flowServer) addFlags(fl *pflag.FlagSet) {
 	fl.StringVar(&s.ServerName, "tls-server-name", "", "DNS `NAME` in the certificate of --server (default: its host)")
 }
 
-// client returns a client of --server, or else of the agent with this REST socket.
-func (s flowServer) client(socket string) (*transport.Client, error) {
+// target returns --server, or else the agent with this REST socket.
+func (s flowServer) target(socket string) (transport.Target, error) {
 	s.Address = cmp.Or(s.Address, "unix://"+flowsSocket(socket))
 	if _, _, err := s.Split(); err != nil {
-		return nil, usageError{"--server: " + err.Error()}
+		return transport.Target{}, usageError{"--server: " + err.Error()}
 	}
-	return transport.NewClient(s.Target), nil
+	return s.Target, nil
+}
+
+// client returns a client of the target.
+func (s flowServer) client(socket string) (*transport.Client, error) {
+	target, err := s.target(socket)
+	if err != nil {
+		return nil, err
+	}
+	return transport.NewClient(target), nil
 }
 
 // request returns the query for gRPC. With events, the flows come in Weir's JSON form.

@@ -3,23 +3,17 @@ package cmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/internal/offline/amend"
 	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/suggest"
-	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -62,30 +56,6 @@ func (f *deniedFlags) check(c *cobra.Command) error {
 	return nil
 }
 
-// recordSource returns what makes weir policy suggest read the same record again.
-func recordSource(fromAgents, ofCluster bool) string {
-	switch {
-	case ofCluster:
-		return "--live"
-	case fromAgents:
-		return "--history"
-	}
-	return "FILE"
-}
-
-// deniedWarnings counts the connections that a suggestion leaves out because they never passed, and names the denied ones that it allows.
-func (in *recording) deniedWarnings(connections []*traffic.Connection, r suggest.Result) (warnings []string, err error) {
-	reopened, err := denials.Reopened(in.record, r.Objects)
-	for _, name := range reopened {
-		warnings = append(warnings, "a rule allows "+name+", which was denied at its last attempt; remove it if you closed that on purpose")
-	}
-
-	leftOut := slices.DeleteFunc(slices.Clone(connections), func(c *traffic.Connection) bool {
-		return c.Passed() || slices.Contains(reopened, c.String())
-	})
-	return append(warnings, denials.Summary(leftOut, in.source)...), err
-}
-
 // runDenied reads the recording that args names, or else asks the agents if fromAgents is set.
 func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *historyQuery, f *deniedFlags, o suggest.Options) (err error) {
 	if err := f.check(c); err != nil {
@@ -96,37 +66,30 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	}
 
 	var folder *amend.Folder
-	var paths []string
+	files := policyFiles(c)
 	if f.into != "" {
 		if folder, err = amend.Open(f.into); err != nil {
 			return fmt.Errorf("--into: %w", err)
 		}
 		if !folder.IsEmpty {
-			paths = []string{f.into}
+			files.Paths = []string{f.into}
 		}
 	}
 
-	o.Namespace = q.namespace
-	request := denials.Request{Options: o, For: f.workload, From: f.callers, Since: q.since}
+	o.Namespace = q.Namespace
+	request := denials.Request{Options: o, For: f.workload, From: f.callers, Since: q.Since}
 	if fromAgents && len(args) == 0 {
-		err = a.askForDenials(c, &request, q.live, paths)
+		err = a.askForDenials(c.Context(), q, &request, files)
 	} else {
-		err = a.readDenials(c, &request, append(args, "-")[0], paths)
+		err = a.recordedFile(append(args, "-")[0], c.InOrStdin()).FillRequest(&request, files)
 	}
 	if err != nil {
 		return err
 	}
 
-	plan, err := request.Plan()
-	if len(plan.Allowed) == 0 { // the missing node may have the denials, or the whole workload
-		err = errors.Join(err, missingNode(request.Record))
-	}
+	plan, err := recording.PlanDenied(&request)
 	if err != nil {
 		return err
-	}
-
-	if !q.since.IsZero() || plan.Since.After(request.Record.Summary("").From) { // the default asks for no more than there is
-		request.Record.Since = plan.Since
 	}
 	coverage := request.Record.Summary("")
 	if err := q.checkCoverage(coverage); err != nil {
@@ -149,79 +112,12 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	return a.printDenied(result, folder != nil)
 }
 
-// missingNode returns an error if a node of the cluster has not given its newest rows.
-func missingNode(record *history.Record) error {
-	for _, n := range record.Nodes {
-		ofRelay := strings.HasPrefix(n.Node, "(") // its own losses, which concern only nodes that have left
-		if n.Problem != "" && !n.Gone && !ofRelay {
-			return fmt.Errorf("no rule to add was found, but the denials of node %s are missing: %s", printable(n.Node), printable(n.Problem))
-		}
-	}
-	return nil
-}
-
-// askForDenials completes a request with the agents' history, and with their policies after the paths are applied.
-func (a *app) askForDenials(c *cobra.Command, request *denials.Request, live liveCluster, paths []string) (err error) {
-	// Selectors are chosen among all recorded pods, so the query has no time and no namespace.
-	q := &disruptionQuery{historyQuery: historyQuery{live: live}}
-	if request.Record, err = q.ask(c.Context(), a); err != nil {
-		return err
-	}
-	if err := a.askForConfig(c.Context(), q); err != nil {
-		return err
-	}
-
-	q.namespace = request.Options.Namespace
-	options, err := q.agentOptions(c)
+func (a *app) askForDenials(ctx context.Context, q *historyQuery, request *denials.Request, files recording.PolicyFiles) error {
+	agents, err := q.agents(a)
 	if err != nil {
 		return err
 	}
-	if q.cluster {
-		var objects []byte
-		if options.Cluster, objects, err = clusterInForce(c.Context(), &q.live); err == nil {
-			request.Cluster, err = inventory.Read(objects)
-		}
-	} else {
-		options.Cluster, err = a.agentObjects(c.Context())
-	}
-	if err != nil {
-		return err
-	}
-
-	request.Complete = true
-	request.Policies, err = readApplied(options, paths...)
-	return err
-}
-
-// askForConfig needs the answer of any one agent. The coverage of the record names the nodes that are missing.
-func (a *app) askForConfig(ctx context.Context, q *disruptionQuery) (err error) {
-	if q.cluster {
-		_, err = q.askCluster(ctx, &q.live)
-	} else {
-		_, err = q.askAgent(ctx, a.agent())
-	}
-
-	if q.config.Load() == nil {
-		return cmp.Or(err, errors.New("no agent was found; see weir status --live"))
-	}
-	return nil
-}
-
-// readDenials completes a request with a recording, and with the policies of the paths if there are any.
-func (a *app) readDenials(c *cobra.Command, request *denials.Request, name string, paths []string) error {
-	in, err := a.readRecording(name, c.InOrStdin())
-	request.Record = in.record
-	if err != nil || paths == nil {
-		return err
-	}
-
-	var printer warningPrinter
-	namespace := request.Options.Namespace
-	request.Policies, err = readApplied(workspace.Options{
-		Namespace: workspace.Flag[string]{Value: cmp.Or(namespace, "default"), Given: namespace != ""},
-		Warn:      func(warnings ...source.Problem) { printer.print(c, warnings) },
-	}, paths...)
-	return err
+	return agents.FillRequest(ctx, request, files)
 }
 
 // deniedResult is a plan with either its new policies or the files that it has changed.

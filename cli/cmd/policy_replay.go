@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -25,12 +24,8 @@ type replayFlags struct {
 
 func (a *app) diffRecorded(f replayFlags, stdin io.Reader, old, now *folder.Folder) (replay.Result, error) {
 	a.progress.step("reading flows")
-	recording := replay.NewRecording()
-	record, err := a.readRecorded(f.file, stdin, recording.Add)
-	if record != nil {
-		recording.AddRecord(record)
-	}
-	if err := cmp.Or(err, f.checkCoverage(cmp.Or(record, &history.Record{}).Summary(""))); err != nil {
+	recording, coverage, err := a.recordedFile(f.file, stdin).ReadForReplay()
+	if err := cmp.Or(err, f.checkCoverage(coverage)); err != nil {
 		return replay.Result{}, err
 	}
 	a.progress.step("comparing")

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/flow/filter"
@@ -62,16 +62,16 @@ func (a *app) policySuggest() *cobra.Command {
 			return err
 		}
 
-		var in recording
+		var in recording.Recording
 		noInput := len(args) == 0 && term.IsTerminal(int(os.Stdin.Fd()))
-		asksAgents := *fromAgent || !q.since.IsZero() || q.live.chosen() || (noInput && asPlugin())
+		asksAgents := *fromAgent || !q.Since.IsZero() || q.live.chosen() || (noInput && asPlugin())
 		switch {
 		case denied.given() && (output != nil || o.Layout.Shared || o.Layout.DefaultDeny):
 			return usageError{"--denied only adds rules; leave out --output-dir, --shared and --default-deny, and give --into"}
 		case denied.given():
 			return a.runDenied(c, args, asksAgents, &q, &denied, o)
 		case !asksAgents:
-			in, err = a.readRecording(append(args, "-")[0], c.InOrStdin())
+			in, err = a.recordedFile(append(args, "-")[0], c.InOrStdin()).Read()
 		case len(args) > 0:
 			return usageError{"--history, --since and --live read from the agent; leave out FILE"}
 		default:
@@ -80,136 +80,53 @@ func (a *app) policySuggest() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := q.checkCoverage(in.record.Summary(q.namespace)); err != nil {
+		if err := q.checkCoverage(in.Record.Summary(q.Namespace)); err != nil {
 			return err
 		}
 
-		in.output = output
-		o.Namespace = q.namespace
-		in.gate, in.source = gate, recordSource(asksAgents, q.cluster)
-		return a.runSuggest(in, o)
+		o.Namespace = q.Namespace
+		return a.runSuggest(in, o, gate, output)
 	}
 	return c
 }
 
-// nodeMissing begins the advice for a recording that lacks a node.
-const nodeMissing = "the flows of a node are missing, so the policies could cut its pods off; to go on without them: "
-
-// askForRecording falls back on the newest flows if the agents keep no history, or if labels are needed that it leaves out.
-func (a *app) askForRecording(ctx context.Context, q *historyQuery, allLabels bool) (in recording, err error) {
-	if in.record, err = q.ask(ctx, a); err != nil {
-		return in, err
-	}
-
-	hasHistory := slices.ContainsFunc(in.record.Nodes, func(n history.Coverage) bool { return len(n.Watched) > 0 })
-	missing := slices.IndexFunc(in.record.Nodes, func(n history.Coverage) bool { return len(n.Watched) == 0 })
-	switch {
-	case allLabels || !hasHistory:
-		in, err = a.askForNewestFlows(ctx, q)
-	case missing >= 0:
-		n := in.record.Nodes[missing]
-		err = fmt.Errorf("node %s: %s; %sweir flows history --live -o - | weir policy suggest", n.Node, n.Problem, nodeMissing)
-	}
-
-	if err == nil && q.cluster {
-		err = in.addInventory(ctx, &q.live)
-	}
-	return in, err
-}
-
-func (a *app) askForNewestFlows(ctx context.Context, q *historyQuery) (recording, error) {
-	query := flowQuery{since: q.since, deny: []filter.Filter{{"type": {"end", "agent"}}}}
-	events, complete, err := a.bufferedFlows(ctx, &q.live, query)
-	if err == nil && !complete {
-		err = errors.New(nodeMissing + "weir observe --live --all -o json | weir policy suggest")
-	}
-
-	in := recordingOf(events)
-	in.warnings = []string{"only the agents' newest flows were read, which on a busy node cover seconds; earlier and open connections are missing"}
-	return in, err
-}
-
-// addInventory reads the cluster's objects. What cannot be read of them is only worth a warning.
-func (in *recording) addInventory(ctx context.Context, live *liveCluster) error {
-	cluster, warnings, err := live.cluster().Inventory(ctx)
-	in.cluster = cluster
-	in.warnings = append(in.warnings, warnings...)
-	return err
-}
-
-// suggest returns the policies, with a warning for each connection that they do not allow.
-func (in recording) suggest(o suggest.Options) (r suggest.Result, err error) {
-	connections := in.connections(o.Namespace)
-	if in.events == nil {
-		r, err = suggest.FromHistory(connections, in.cluster, o)
-		r.Notes = append(in.record.Summary(o.Namespace).Lines(), r.Notes...)
-	} else {
-		events := slices.DeleteFunc(in.events, func(e gen.Event) bool { return isIrrelevant(&e, o.Namespace) })
-		r, err = suggest.FromEvents(events, in.cluster, o)
-	}
+func (a *app) askForRecording(ctx context.Context, q *historyQuery, allLabels bool) (recording.Recording, error) {
+	agents, err := q.agents(a)
 	if err != nil {
-		return r, err
+		return recording.Recording{}, err
 	}
 
-	denied, err := in.deniedWarnings(connections, r)
+	newest := func() ([]gen.Event, bool, error) {
+		return a.bufferedFlows(ctx, &q.live, flowQuery{since: q.Since, deny: []filter.Filter{{"type": {"end", "agent"}}}})
+	}
+	return agents.Recording(ctx, q.Query, allLabels, newest)
+}
+
+// runSuggest prints the policies, unless there is an output directory.
+func (a *app) runSuggest(in recording.Recording, o suggest.Options, gate settledFlag, output *outputDirectory) error {
+	r, report, err := in.SuggestAndJudge(o)
 	if err != nil {
-		return r, err
-	}
-
-	unallowed, err := suggest.Unallowed(connections, r.Objects)
-	r.Warnings = slices.Concat(
-		in.warnings,
-		r.Warnings,
-		unallowed,
-		denied,
-		in.cluster.Unseen(connections, o.Namespace),
-		unseenStarts(in.cluster, in.record, o.Namespace),
-	)
-	return r, err
-}
-
-// touchesNamespace takes an empty namespace for all.
-func touchesNamespace(from, to *history.End, namespace string) bool {
-	return namespace == "" || from.Namespace() == namespace || to.Namespace() == namespace
-}
-
-// isIrrelevant reports whether no policy of the namespace can follow from an event.
-func isIrrelevant(e *gen.Event, namespace string) bool {
-	if e.Source.IP != "" {
-		return !touchesNamespace(&history.End{Labels: e.Source.Labels}, &history.End{Labels: e.Destination.Labels}, namespace)
-	}
-
-	// A frame that the node cannot parse, such as IPv6 on a node without it, has no addresses.
-	lacksAnEnd := len(e.Source.Labels) == 0 || len(e.Destination.Labels) == 0
-	return e.Type == gen.EventDrop && e.Destination.IP == "" && lacksAnEnd
-}
-
-func (a *app) runSuggest(in recording, o suggest.Options) error {
-	awaitSettled := in.judgeSettled(o)
-	r, err := in.suggest(o)
-	report, errSettled := awaitSettled()
-	if err = cmp.Or(err, errSettled); err != nil {
 		return err
 	}
 	if len(r.Objects) == 0 {
-		return in.nothingToSuggest(r, o.Namespace)
+		return nothingToSuggest(in, r, o.Namespace)
 	}
 
-	if in.events == nil {
-		printCoverage(a.errOut, in.record.Summary(o.Namespace))
+	if in.Events == nil {
+		printCoverage(a.errOut, in.Record.Summary(o.Namespace))
 	}
 	for _, w := range r.Warnings {
 		fmt.Fprintln(a.errOut, "warning:", printable(w))
 	}
-	if err := in.gate.reportSettled(a.errOut, report); err != nil {
+	if err := gate.reportSettled(a.errOut, report); err != nil {
 		return err
 	}
 
 	answer := suggestionAsJSON(r)
 	answer["settled"] = report
 	switch {
-	case in.output != nil:
-		return a.writeSuggestion(in.output, r.Proposal, answer)
+	case output != nil:
+		return a.writeSuggestion(output, r.Proposal, answer)
 	case a.format == "json":
 		return a.printJSON(answer)
 	}
@@ -217,22 +134,22 @@ func (a *app) runSuggest(in recording, o suggest.Options) error {
 }
 
 // nothingToSuggest says why a result has no policy.
-func (in recording) nothingToSuggest(r suggest.Result, namespace string) error {
+func nothingToSuggest(in recording.Recording, r suggest.Result, namespace string) error {
 	switch {
-	case len(r.Warnings) > len(in.warnings):
+	case len(r.Warnings) > len(in.Warnings):
 		return errors.New("there is nothing to suggest: " + printable(strings.Join(r.Warnings, "; ")))
 	case namespace != "":
 		return fmt.Errorf("no event is about a pod of the namespace %s, so there is nothing to suggest; check --namespace", namespace)
 	}
 	return fmt.Errorf("none of the %d events is about a pod, so there is nothing to suggest; "+
-		"record with weir monitor -o json while the pods work", len(in.events))
+		"record with weir monitor -o json while the pods work", len(in.Events))
 }
 
 // printSuggestedYAML puts the coverage, the notes and the warnings before the policies, and what stays open after them.
-func (a *app) printSuggestedYAML(in recording, r suggest.Result, namespace string) error {
+func (a *app) printSuggestedYAML(in recording.Recording, r suggest.Result, namespace string) error {
 	var head []string
-	if in.events == nil {
-		head = in.record.Summary(namespace).Lines()
+	if in.Events == nil {
+		head = in.Record.Summary(namespace).Lines()
 	}
 	head = append(head, r.Proposal.Notes...)
 	for _, w := range r.Warnings {

@@ -43,15 +43,15 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, args
 		return err
 	}
 
-	in, err := a.readRecording(recorded.file, c.InOrStdin())
+	in, err := a.recordedFile(recorded.file, c.InOrStdin()).Read()
 	if err != nil {
 		return err
 	}
-	coverage := in.record.Summary("")
+	coverage := in.Record.Summary("")
 	if err := recorded.checkCoverage(coverage); err != nil {
 		return err
 	}
-	connections := traffic.Join(in.record.Rows())
+	connections := traffic.Join(in.Record.Rows())
 	if len(connections) == 0 {
 		return nothingJudged(recorded.file)
 	}

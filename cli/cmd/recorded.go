@@ -1,103 +1,32 @@
 package cmd
 
 import (
-	"bufio"
-	"compress/gzip"
 	"fmt"
 	"io"
-	"os"
-	"slices"
-	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/recorded"
-	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/cli/internal/recording"
+	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/pkg/source"
 )
 
-// recording is a history, or events with the rows that they make.
-type recording struct {
-	record   *history.Record
-	events   []gen.Event          // nil for a history
-	cluster  *inventory.Inventory // may be nil
-	warnings []string
-
-	// For weir policy suggest.
-	gate   settledFlag
-	source string                // the flag or argument that has chosen it
-	joined []*traffic.Connection // see connections
-	output *outputDirectory      // nil: the standard output
+// recordedFile is a file of flows whose warnings go to the standard error; "-" is stdin.
+func (a *app) recordedFile(name string, stdin io.Reader) recording.File {
+	warn := func(warning string) { fmt.Fprintln(a.errOut, "warning:", warning) }
+	return recording.File{Name: name, Stdin: stdin, Warn: warn}
 }
 
-// connections returns those with an end in a namespace; empty: all. Every call must name the same one.
-func (in *recording) connections(namespace string) []*traffic.Connection {
-	if in.joined == nil {
-		in.joined = slices.DeleteFunc(in.cluster.Connections(in.record), func(c *traffic.Connection) bool {
-			return !touchesNamespace(c.From, c.To, namespace)
-		})
+// policyFiles are paths that are read with the --namespace and the streams of a command.
+func policyFiles(c *cobra.Command, paths ...string) recording.PolicyFiles {
+	var printer warningPrinter
+	files := recording.PolicyFiles{
+		Paths: paths,
+		Stdin: c.InOrStdin(),
+		Warn:  func(warnings ...source.Problem) { printer.print(c, warnings) },
 	}
-	return in.joined
-}
-
-func recordingOf(events []gen.Event) recording {
-	r := recording{record: &history.Record{}, events: append([]gen.Event{}, events...)}
-	for i := range events {
-		if row, ok := history.RowOf(&events[i], func(string) bool { return true }); ok {
-			r.record.Add(row)
-		}
+	if namespace := c.Flags().Lookup("namespace"); namespace.Changed {
+		files.Namespace = workspace.Flag[string]{Value: namespace.Value.String(), Given: true}
 	}
-	return r
-}
-
-func (a *app) readRecording(name string, stdin io.Reader) (recording, error) {
-	var events []gen.Event
-	record, err := a.readRecorded(name, stdin, func(e *gen.Event, _ int) { events = append(events, *e) })
-	if record != nil || err != nil {
-		return recording{record: record}, err
-	}
-	return recordingOf(events), nil
-}
-
-// readRecorded returns the history in a file, or else calls each with its events of Weir or Hubble; "-" is stdin.
-// It unpacks gzip, and skips a last event that a killed writer has left unfinished. each must copy an event to keep it.
-func (a *app) readRecorded(name string, in io.Reader, each func(e *gen.Event, line int)) (*history.Record, error) {
-	if name == "-" {
-		name = "stdin"
-	} else {
-		f, err := os.Open(name)
-		if err != nil {
-			return nil, fmt.Errorf("reading flows: %w", err)
-		}
-		defer f.Close()
-		in = f
-	}
-	text := bufio.NewReader(in)
-	if magic, _ := text.Peek(2); string(magic) == "\x1f\x8b" || strings.HasSuffix(name, ".gz") {
-		unpacked, err := gzip.NewReader(text)
-		if err != nil {
-			return nil, fmt.Errorf("reading flows from %s: %w", name, err)
-		}
-		text = bufio.NewReader(unpacked)
-	}
-	text = bufio.NewReader(transform.NewReader(text, unicode.BOMOverride(transform.Nop)))
-	if beginning, _ := text.Peek(text.Size()); history.IsFile(beginning) || history.IsDump(beginning) {
-		read := history.ReadDump
-		if history.IsFile(beginning) {
-			read = history.Read
-		}
-		record, err := read(text)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w; weir flows history writes a new file", name, err)
-		}
-		return record, nil
-	}
-	warnings, err := recorded.Read(name, text, each)
-	for _, w := range warnings {
-		fmt.Fprintln(a.errOut, "warning:", w)
-	}
-	return nil, err
+	return files
 }

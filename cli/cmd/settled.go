@@ -3,12 +3,10 @@ package cmd
 import (
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/internal/offline/settled"
-	"github.com/weirnet/weir/pkg/offline/suggest"
 )
 
 // settledFlag is --require-settled.
@@ -30,13 +28,4 @@ func (f *settledFlag) reportSettled(to io.Writer, r settled.Report) error {
 
 	_, _ = fmt.Fprintln(to, "--require-settled is not met; record for longer, or leave workloads out with --namespace or --since")
 	return errNo
-}
-
-// judgeSettled begins the test, which takes almost as long as the suggestion, and returns a function that waits for it.
-func (in *recording) judgeSettled(o suggest.Options) (await func() (settled.Report, error)) {
-	record, cluster := in.record, in.cluster
-	connections := in.connections(o.Namespace)
-	await = sync.OnceValues(func() (settled.Report, error) { return settled.Judge(record, connections, cluster, o) })
-	go func() { _, _ = await() }()
-	return await
 }

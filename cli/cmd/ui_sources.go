@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/folderview"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -92,7 +93,7 @@ func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []strin
 		SelectorKeys: kube.SelectorKeys,
 	}
 	if o.folder != "" {
-		page.Unapplied = unappliedFolder{app: a, live: s.live, path: o.folder}
+		page.Unapplied = recording.Unapplied{Cluster: s.live.cluster(), Files: policyFiles(s.live.command, o.folder)}
 	}
 	return a.servePage(ctx, page, o)
 }

@@ -1,115 +1,37 @@
-package cmd
+package recording
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/settled"
-	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
 
-// errPoliciesInForce means that a policy of the cluster has an effect that the check cannot tell.
-var errPoliciesInForce = errors.New("correct or delete the cluster's invalid policy first, " +
-	"because enforcement would isolate its pods; weir status --live names it")
-
-// judgedRecord is all that the check learns from the history.
-type judgedRecord struct {
-	staged.Result
-	settled settled.Report
+// PolicyFiles are judged as if they were applied.
+type PolicyFiles struct {
+	Paths     []string               // files and folders; "-" is Stdin
+	Namespace workspace.Flag[string] // of the objects that name none; empty: as with kubectl apply
+	Stdin     io.Reader
+	Warn      func(...source.Problem)
 }
 
-// judgeRecorded judges the history by the policies in force and those of the files.
-func (a *app) judgeRecorded(c *cobra.Command, q *disruptionQuery) (judgedRecord, error) {
-	options, err := q.agentOptions(c)
-	if err != nil {
-		return judgedRecord{}, err
-	}
-	check, err := a.readPoliciesOfCheck(c.Context(), q, options)
-	if err != nil {
-		return judgedRecord{}, err
-	}
-	if check.Record, err = q.ask(c.Context(), a); err != nil {
-		return judgedRecord{}, err
-	}
-
-	result, err := runOnAllNodes(check)
-	if err != nil {
-		return judgedRecord{}, err
-	}
-	result.Warnings = append(result.Warnings, denials.Summary(result.Denied, recordSource(true, q.cluster))...)
-
-	// This is advice, so its failure does not hide the verdicts.
-	report, err := settled.Judge(check.Record, result.Connections, check.Cluster, suggest.Options{DNS: true, Namespace: q.namespace})
-	if err != nil {
-		result.Warnings = append(result.Warnings, err.Error())
-	}
-	return judgedRecord{result, report}, nil
-}
-
-// readPoliciesOfCheck returns a check that lacks only its record.
-func (a *app) readPoliciesOfCheck(ctx context.Context, q *disruptionQuery, options workspace.Options) (check staged.Check, err error) {
-	if err := workspace.RefuseEmpty(q.files...); err != nil {
-		return check, err
-	}
-
-	check = staged.Check{Namespace: q.namespace, SkipOpen: q.files == nil && q.chained.Load()}
-	if q.cluster {
-		var objects []byte
-		if options.Cluster, objects, err = clusterInForce(ctx, &q.live); err == nil {
-			check.Cluster, check.Unread, err = q.live.cluster().InventoryOf(ctx, objects)
-		}
-	} else {
-		options.Cluster, err = a.agentObjects(ctx)
-	}
-	if err != nil {
-		return check, err
-	}
-
-	if check.InForce, err = readApplied(options); err != nil {
-		return check, errors.Join(errPoliciesInForce, err)
-	}
-	check.Staged = check.InForce
-	if q.files != nil {
-		check.Staged, err = readApplied(options, q.files...)
-	}
-	return check, err
-}
-
-// runOnAllNodes refuses a record that lacks a node.
-func runOnAllNodes(check staged.Check) (staged.Result, error) {
-	for _, n := range check.Record.Nodes {
-		if n.Problem != "" && len(n.Watched)+len(n.Modes) == 0 {
-			return staged.Result{}, fmt.Errorf("the connections of node %s are missing: %s", n.Node, n.Problem)
-		}
-	}
-
-	result, err := check.Run()
-	result.Warnings = append(result.Warnings, unseenStarts(check.Cluster, check.Record, check.Namespace)...)
-	return result, err
-}
-
-// agentOptions returns the options with which objects are read as the agents would read them.
-func (q *disruptionQuery) agentOptions(c *cobra.Command) (workspace.Options, error) {
-	config := q.config.Load()
+// readOptions returns the options with which objects are read as the agents would read them.
+func (a Agents) readOptions(config *gen.Config, files PolicyFiles) (workspace.Options, error) {
 	mode, err := policytypes.ParseMode(string(config.PolicyMode))
 	if err != nil {
 		return workspace.Options{}, fmt.Errorf("the agent's settings: %w", err)
@@ -117,22 +39,21 @@ func (q *disruptionQuery) agentOptions(c *cobra.Command) (workspace.Options, err
 
 	// An object without a namespace goes where kubectl apply would put it.
 	namespace := "default"
-	if q.cluster {
-		kube, err := kubeclient.New(q.live.options)
+	if a.Cluster != nil {
+		kube, err := kubeclient.New(a.Cluster.Options)
 		if err != nil {
 			return workspace.Options{}, err
 		}
 		namespace = kube.Namespace
 	}
 
-	var printer warningPrinter
 	return workspace.Options{
-		Namespace:   workspace.Flag[string]{Value: cmp.Or(q.namespace, namespace), Given: c.Flags().Changed("namespace")},
+		Namespace:   workspace.Flag[string]{Value: cmp.Or(files.Namespace.Value, namespace), Given: files.Namespace.Given},
 		ClusterName: workspace.Flag[string]{Value: config.ClusterName, Given: true},
 		IngressPods: config.IngressPods,
 		Enforcement: mode,
-		Streams:     &workspace.Streams{Stdin: c.InOrStdin()},
-		Warn:        func(warnings ...source.Problem) { printer.print(c, warnings) },
+		Streams:     &workspace.Streams{Stdin: files.Stdin},
+		Warn:        files.Warn,
 	}, nil
 }
 
@@ -156,16 +77,10 @@ func readApplied(options workspace.Options, files ...string) (simulate.Sketch, e
 	return enforced.Sketch, nil
 }
 
-// unseenStarts compares the clocks of the API server and the nodes, which is good enough for a warning.
-func unseenStarts(cluster *inventory.Inventory, record *history.Record, namespace string) []string {
-	begin := record.Summary(namespace).From
-	return cluster.UnseenStarts(namespace, func(pod inventory.Pod) bool { return pod.CreationTimestamp.After(begin) })
-}
-
 // clusterInForce reads the objects of a cluster, and also returns their text.
 // The policies of other plugins stay as they are, so they do not count.
-func clusterInForce(ctx context.Context, live *liveCluster) (*workspace.Cluster, []byte, error) {
-	objects, err := live.cluster().Objects(ctx)
+func clusterInForce(ctx context.Context, live *livecluster.Cluster) (*workspace.Cluster, []byte, error) {
+	objects, err := live.Objects(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -195,7 +110,7 @@ const localAgent = "the agent"
 
 // agentObjects returns the policies that the local agent has in force, and the other objects of its folder,
 // to which policies may refer.
-func (a *app) agentObjects(ctx context.Context) (*workspace.Cluster, error) {
+func (a Agents) agentObjects(ctx context.Context) (*workspace.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 
@@ -212,8 +127,8 @@ func (a *app) agentObjects(ctx context.Context) (*workspace.Cluster, error) {
 	return &workspace.Cluster{Name: localAgent, Objects: objects}, nil
 }
 
-func (a *app) agentObjectsButPolicies(ctx context.Context) ([]k8s.Document, error) {
-	sources, err := a.agent().Sources(ctx)
+func (a Agents) agentObjectsButPolicies(ctx context.Context) ([]k8s.Document, error) {
+	sources, err := a.Local.Sources(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -236,11 +151,8 @@ func (a *app) agentObjectsButPolicies(ctx context.Context) ([]k8s.Document, erro
 	return all, nil
 }
 
-func (a *app) agentPolicies(ctx context.Context) ([]k8s.Document, error) {
-	agent, err := flowServer{}.client(a.socket)
-	if err != nil {
-		return nil, err
-	}
+func (a Agents) agentPolicies(ctx context.Context) ([]k8s.Document, error) {
+	agent := transport.NewClient(a.Server)
 	defer agent.Close()
 
 	list, err := agent.ListPolicies(ctx, &flowv1.ListPoliciesRequest{})

@@ -1,0 +1,92 @@
+package recording
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// FillRequest gives a request the agents' history, and their policies after the files are applied.
+func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files PolicyFiles) (err error) {
+	// Selectors are chosen among all recorded pods, so the query has no time and no namespace.
+	if request.Record, err = a.History(ctx, Query{}); err != nil {
+		return err
+	}
+
+	// The settings of any one agent suffice. The coverage of the record names the nodes that are missing.
+	s := Check{Agents: a}.survey(ctx)
+	if s.config == nil {
+		return cmp.Or(s.unasked, errNoAgent)
+	}
+	options, err := a.readOptions(s.config, files)
+	if err != nil {
+		return err
+	}
+
+	if a.Cluster != nil {
+		var objects []byte
+		if options.Cluster, objects, err = clusterInForce(ctx, a.Cluster); err == nil {
+			request.Cluster, err = inventory.Read(objects)
+		}
+	} else {
+		options.Cluster, err = a.agentObjects(ctx)
+	}
+	if err != nil {
+		return err
+	}
+
+	request.Complete = true
+	request.Policies, err = readApplied(options, files.Paths...)
+	return err
+}
+
+// FillRequest gives a request the file's traffic, and the policies of the files if there are any.
+func (f File) FillRequest(request *denials.Request, files PolicyFiles) error {
+	in, err := f.Read()
+	request.Record = in.Record
+	if err != nil || files.Paths == nil {
+		return err
+	}
+
+	namespace := files.Namespace.Value
+	request.Policies, err = readApplied(workspace.Options{
+		Namespace: workspace.Flag[string]{Value: cmp.Or(namespace, "default"), Given: namespace != ""},
+		Warn:      files.Warn,
+	}, files.Paths...)
+	return err
+}
+
+// PlanDenied finds the rules for a filled request, and limits the coverage of its record to the time of the plan.
+func PlanDenied(request *denials.Request) (denials.Plan, error) {
+	plan, err := request.Plan()
+	if len(plan.Allowed) == 0 { // the missing node may have the denials, or the whole workload
+		err = errors.Join(err, missingNode(request.Record))
+	}
+	if err != nil {
+		return plan, err
+	}
+
+	if !request.Since.IsZero() || plan.Since.After(request.Record.Summary("").From) { // the default asks for no more than there is
+		request.Record.Since = plan.Since
+	}
+	return plan, nil
+}
+
+// missingNode returns an error if a node of the cluster has not given its newest rows.
+func missingNode(record *history.Record) error {
+	for _, n := range record.Nodes {
+		ofRelay := strings.HasPrefix(n.Node, "(") // its own losses, which concern only nodes that have left
+		if n.Problem != "" && !n.Gone && !ofRelay {
+			return fmt.Errorf("no rule to add was found, but the denials of node %s are missing: %s", spell.Printable(n.Node), spell.Printable(n.Problem))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package recording
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/traffic"
+)
+
+// Recording is a history, or events with the rows that they make.
+type Recording struct {
+	Record   *history.Record
+	Events   []gen.Event          // nil for a history
+	Cluster  *inventory.Inventory // may be nil
+	Warnings []string
+
+	source string                // the flag or argument that makes weir policy suggest read it again
+	joined []*traffic.Connection // see connections
+}
+
+func ofEvents(events []gen.Event) Recording {
+	r := Recording{Record: &history.Record{}, Events: append([]gen.Event{}, events...)}
+	for i := range events {
+		if row, ok := history.RowOf(&events[i], func(string) bool { return true }); ok {
+			r.Record.Add(row)
+		}
+	}
+	return r
+}
+
+// connections returns those with an end in a namespace; empty: all. Every call must name the same one.
+func (in *Recording) connections(namespace string) []*traffic.Connection {
+	if in.joined == nil {
+		in.joined = slices.DeleteFunc(in.Cluster.Connections(in.Record), func(c *traffic.Connection) bool {
+			return !touchesNamespace(c.From, c.To, namespace)
+		})
+	}
+	return in.joined
+}
+
+// touchesNamespace takes an empty namespace for all.
+func touchesNamespace(from, to *history.End, namespace string) bool {
+	return namespace == "" || from.Namespace() == namespace || to.Namespace() == namespace
+}
+
+// unseenStarts compares the clocks of the API server and the nodes, which is good enough for a warning.
+func unseenStarts(cluster *inventory.Inventory, record *history.Record, namespace string) []string {
+	begin := record.Summary(namespace).From
+	return cluster.UnseenStarts(namespace, func(pod inventory.Pod) bool { return pod.CreationTimestamp.After(begin) })
+}

@@ -1,0 +1,86 @@
+package recording
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/internal/offline/settled"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/offline/suggest"
+)
+
+// SuggestAndJudge is Suggest, and also says which workloads are settled.
+func (in Recording) SuggestAndJudge(o suggest.Options) (suggest.Result, settled.Report, error) {
+	awaitSettled := in.judgeSettled(o)
+	r, err := in.Suggest(o)
+	report, errSettled := awaitSettled()
+	return r, report, cmp.Or(err, errSettled)
+}
+
+// judgeSettled begins the test, which takes almost as long as the suggestion, and returns a function that waits for it.
+func (in *Recording) judgeSettled(o suggest.Options) (await func() (settled.Report, error)) {
+	record, cluster := in.Record, in.Cluster
+	connections := in.connections(o.Namespace)
+	await = sync.OnceValues(func() (settled.Report, error) { return settled.Judge(record, connections, cluster, o) })
+	go func() { _, _ = await() }()
+	return await
+}
+
+// Suggest returns the policies, with a warning for each connection that they do not allow.
+func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
+	connections := in.connections(o.Namespace)
+	if in.Events == nil {
+		r, err = suggest.FromHistory(connections, in.Cluster, o)
+		r.Notes = append(in.Record.Summary(o.Namespace).Lines(), r.Notes...)
+	} else {
+		events := slices.DeleteFunc(in.Events, func(e gen.Event) bool { return isIrrelevant(&e, o.Namespace) })
+		r, err = suggest.FromEvents(events, in.Cluster, o)
+	}
+	if err != nil {
+		return r, err
+	}
+
+	denied, err := in.deniedWarnings(connections, r)
+	if err != nil {
+		return r, err
+	}
+
+	unallowed, err := suggest.Unallowed(connections, r.Objects)
+	r.Warnings = slices.Concat(
+		in.Warnings,
+		r.Warnings,
+		unallowed,
+		denied,
+		in.Cluster.Unseen(connections, o.Namespace),
+		unseenStarts(in.Cluster, in.Record, o.Namespace),
+	)
+	return r, err
+}
+
+// isIrrelevant reports whether no policy of the namespace can follow from an event.
+func isIrrelevant(e *gen.Event, namespace string) bool {
+	if e.Source.IP != "" {
+		return !touchesNamespace(&history.End{Labels: e.Source.Labels}, &history.End{Labels: e.Destination.Labels}, namespace)
+	}
+
+	// A frame that the node cannot parse, such as IPv6 on a node without it, has no addresses.
+	lacksAnEnd := len(e.Source.Labels) == 0 || len(e.Destination.Labels) == 0
+	return e.Type == gen.EventDrop && e.Destination.IP == "" && lacksAnEnd
+}
+
+// deniedWarnings counts the connections that a suggestion leaves out because they never passed, and names the denied ones that it allows.
+func (in *Recording) deniedWarnings(connections []*traffic.Connection, r suggest.Result) (warnings []string, err error) {
+	reopened, err := denials.Reopened(in.Record, r.Objects)
+	for _, name := range reopened {
+		warnings = append(warnings, "a rule allows "+name+", which was denied at its last attempt; remove it if you closed that on purpose")
+	}
+
+	leftOut := slices.DeleteFunc(slices.Clone(connections), func(c *traffic.Connection) bool {
+		return c.Passed() || slices.Contains(reopened, c.String())
+	})
+	return append(warnings, denials.Summary(leftOut, in.source)...), err
+}
