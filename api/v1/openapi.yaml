@@ -505,7 +505,7 @@ paths:
         - {name: serverName, in: query, description: "The server name of a TLS ClientHello to judge, or - for one without a name.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: ech, in: query, description: "That ClientHello is encrypted.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
         - {name: flow, in: query, description: "An Event in JSON. Its ends are judged with the identities that they had, in place of from and to.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
-        - {name: each, in: query, description: "Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
+        - {name: each, in: query, description: "Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
       responses:
         "200":
           description: The verdict and its reasons.
@@ -1212,6 +1212,27 @@ components:
         predictedEgress: {description: "In place of egress if another node enforces it: the verdict by this node's copy of pods and policies.", x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         predictedIngress: {description: "In place of ingress if another node enforces it: the verdict by this node's copy of pods and policies.", x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/DirectionVerdict"}]}
         text: {type: string, description: "The whole explanation, in sentences."}
+        outline: {x-go-type-skip-optional-pointer: false, allOf: [{$ref: "#/components/schemas/Outline"}]}
+    Outline:
+      type: object
+      required: [question]
+      description: "With the parameter each: the pieces of the text that no other field has, for a caller that joins the answers of several nodes. Their wording may change. Agents up to 0.5.0 send none."
+      properties:
+        question: {type: string, description: "The first line, without the verdict. An explanation with parts has only this."}
+        notes: {type: array, items: {type: string}, description: "What the addresses stand for."}
+        egress: {$ref: "#/components/schemas/DirectionOutline"}
+        ingress: {$ref: "#/components/schemas/DirectionOutline"}
+        mayEndAtGateway: {type: boolean, description: "The destination may be an address of the egress gateway, which only that node knows."}
+        remarks: {type: array, items: {type: string}, description: "The last lines, about the way between the ends."}
+    DirectionOutline:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string, x-order: 1, description: "Of the end whose policy judges."}
+        decision: {type: string, x-order: 2, description: "The verdict and its cause. Absent if the end is not judged."}
+        reason: {type: string, x-order: 3, description: "Why the end is not judged. Absent if it is just not a pod of this node."}
+        details: {type: array, x-order: 4, items: {type: string}, description: "The lines below the decision, without the changes."}
+        audited: {type: boolean, x-order: 5, description: "The policy denies, but audit mode lets the connection pass."}
     AllowedRequests:
       type: object
       required: [rule, text]

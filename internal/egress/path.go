@@ -5,9 +5,6 @@ import "fmt"
 // EndsAtGateway is the Source of a connection to an address of the gateway itself.
 const EndsAtGateway = "the pod itself, and ends at that node"
 
-// MayEndAtGateway is the line of weir why for a destination that the gateway could have.
-const MayEndAtGateway = "if the gateway itself has this address, it sees the pod's own, and its host policy decides; weir why --live asks it"
-
 // Path says how a connection leaves the cluster, for people. It is zero if no policy selects the connection.
 type Path struct {
 	Policy  string `json:"policy"`

@@ -21,9 +21,9 @@ func (s State) String() string { return [...]string{"", "encrypted", "waiting", 
 // Explanation returns a line for people; it is empty for None.
 func (s State) Explanation() string {
 	return [...]string{
-		Encrypted: "  path: encrypted by WireGuard\n",
-		Waiting:   "  path: no packet passes before a WireGuard handshake; see weir encryption status\n",
-		Closed:    "  path: no packet passes, because it cannot be encrypted; see weir encryption status\n",
-		Plain:     "  path: not encrypted\n",
+		Encrypted: "path: encrypted by WireGuard",
+		Waiting:   "path: no packet passes before a WireGuard handshake; see weir encryption status",
+		Closed:    "path: no packet passes, because it cannot be encrypted; see weir encryption status",
+		Plain:     "path: not encrypted",
 	}[s]
 }

@@ -165,7 +165,7 @@ func (h *Handlers) GetWhy(_ context.Context, r gen.GetWhyRequestObject) (gen.Get
 	if err != nil {
 		return nil, err
 	}
-	if each := r.Params.Each; each != nil && *each && e.Many() {
+	if each := r.Params.Each; each != nil && *each {
 		return gen.GetWhy200JSONResponse(wire.Ungrouped(e)), nil
 	}
 	return gen.GetWhy200JSONResponse(wire.Explanations(e)[0]), nil

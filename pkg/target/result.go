@@ -51,17 +51,23 @@ func (a Answer) Verdict() string {
 }
 
 // Text prints the explanation with that verdict.
-func (a Answer) Text() string {
-	text := whytext.WithVerdict(a.Explanation.String(), a.Verdict())
+func (a Answer) Text() string { return a.Outline().String() }
+
+// Outline returns the pieces that Text prints.
+func (a Answer) Outline() whytext.Answer {
+	out := a.Explanation.Outline()
+	out.Verdict = a.Verdict()
 	if a.Gateway.Policy != "" {
-		text += "  it " + a.Gateway.WithPolicy() + "\n"
+		out.Gateway = a.Gateway.WithPolicy()
 	}
-	for _, line := range []string{a.Way, a.Doubt} {
-		if line != "" {
-			text += "  " + line + "\n"
+	for _, line := range []string{a.Way, a.Doubt, a.Encryption.Explanation()} {
+		if line == whytext.MayEndAtGateway {
+			out.MayEndAtGateway = true
+		} else if line != "" {
+			out.Remarks = append(out.Remarks, line)
 		}
 	}
-	return text + a.Encryption.Explanation()
+	return out
 }
 
 // deciders is equal for answers that have the same verdict for the same reasons.
@@ -136,7 +142,7 @@ func (r Result) String() string {
 	}
 	var parts []whytext.Explained
 	for _, p := range r.Parts() {
-		parts = append(parts, whytext.Explained{Verdict: p.Verdict(), Text: p.Text(), Names: p.Connections})
+		parts = append(parts, p.Outline().For(p.Connections))
 	}
 	return whytext.Summary(r.From+" -> "+r.To, r.Verdict(), parts, r.Notes)
 }

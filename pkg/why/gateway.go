@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/egress/plan"
 	"github.com/weirnet/weir/internal/identity/peerkind"
+	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/identity"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -65,7 +66,7 @@ func (x Explainer) withGateway(a target.Answer) target.Answer {
 	case a.Gateway.Source == egress.EndsAtGateway:
 		return x.withHostPolicyOfGateway(a)
 	case x.isOnLink(a.To.Addr):
-		a.Way = egress.MayEndAtGateway
+		a.Way = whytext.MayEndAtGateway
 	}
 	return a
 }

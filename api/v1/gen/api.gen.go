@@ -508,6 +508,24 @@ type DeleteResult struct {
 // Direction defines model for Direction.
 type Direction string
 
+// DirectionOutline defines model for DirectionOutline.
+type DirectionOutline struct {
+	// Name Of the end whose policy judges.
+	Name string `json:"name"`
+
+	// Decision The verdict and its cause. Absent if the end is not judged.
+	Decision string `json:"decision,omitempty,omitzero"`
+
+	// Reason Why the end is not judged. Absent if it is just not a pod of this node.
+	Reason string `json:"reason,omitempty,omitzero"`
+
+	// Details The lines below the decision, without the changes.
+	Details []string `json:"details,omitempty,omitzero"`
+
+	// Audited The policy denies, but audit mode lets the connection pass.
+	Audited bool `json:"audited,omitempty,omitzero"`
+}
+
 // DirectionVerdict Absent if the end is not a pod of this node.
 type DirectionVerdict struct {
 	// Changes The smallest changes that would reverse the verdict of the direction, at most one of each kind.
@@ -967,7 +985,8 @@ type Explanation struct {
 	Ingress *DirectionVerdict `json:"ingress,omitempty"`
 
 	// Notes Remarks on how the backends were found.
-	Notes []string `json:"notes,omitempty,omitzero"`
+	Notes   []string `json:"notes,omitempty,omitzero"`
+	Outline *Outline `json:"outline,omitempty"`
 
 	// Parts Present if an end stands for many (a Service, Ingress, outside host, CIDR or world). Each part explains the first of a set of connections that the same rules decide. The whole has the port of its first part, and each direction of that part in which all parts have the same verdict.
 	Parts []Explanation `json:"parts,omitempty,omitzero"`
@@ -1316,6 +1335,24 @@ type NodeProbe struct {
 	// Result One of ok, lost, one-way, mtu-hole, no-tcp and no-icmp.
 	Result string    `json:"result"`
 	Time   time.Time `json:"time"`
+}
+
+// Outline With the parameter each: the pieces of the text that no other field has, for a caller that joins the answers of several nodes. Their wording may change. Agents up to 0.5.0 send none.
+type Outline struct {
+	Egress  DirectionOutline `json:"egress,omitempty,omitzero"`
+	Ingress DirectionOutline `json:"ingress,omitempty,omitzero"`
+
+	// MayEndAtGateway The destination may be an address of the egress gateway, which only that node knows.
+	MayEndAtGateway bool `json:"mayEndAtGateway,omitempty,omitzero"`
+
+	// Notes What the addresses stand for.
+	Notes []string `json:"notes,omitempty,omitzero"`
+
+	// Question The first line, without the verdict. An explanation with parts has only this.
+	Question string `json:"question"`
+
+	// Remarks The last lines, about the way between the ends.
+	Remarks []string `json:"remarks,omitempty,omitzero"`
 }
 
 // Peer defines model for Peer.
@@ -1864,7 +1901,7 @@ type GetWhyParams struct {
 	// Flow An Event in JSON. Its ends are judged with the identities that they had, in place of from and to.
 	Flow *string `form:"flow,omitempty" json:"flow,omitempty"`
 
-	// Each Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line.
+	// Each Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.
 	Each *bool `form:"each,omitempty" json:"each,omitempty"`
 }
 

@@ -47,10 +47,7 @@ func (c Cluster) Explain(ctx context.Context, q Question) (gen.Explanation, erro
 		return whole, err
 	}
 
-	connections := whole.Parts
-	if len(connections) == 0 {
-		connections = []gen.Explanation{whole}
-	}
+	connections := connectionsOf(whole)
 	if len(connections) > maxConnections {
 		return whole, fmt.Errorf("%s and %s stand for more than %d connections; give a pod or a smaller CIDR", q.From, q.To, maxConnections)
 	}
@@ -58,14 +55,14 @@ func (c Cluster) Explain(ctx context.Context, q Question) (gen.Explanation, erro
 	c.complete(ctx, connections, egress, q.Request) // first, because its proxy may change the headers
 	c.askGateways(ctx, connections)
 	c.complete(ctx, connections, ingress, q.Request)
-	for i := range connections {
-		conclude(&connections[i])
+	for _, e := range connections {
+		conclude(e)
 	}
 
 	if len(whole.Parts) == 0 {
-		return connections[0], ctx.Err()
+		return connections[0].Explanation, ctx.Err()
 	}
-	return regroup(whole), ctx.Err()
+	return regroup(whole, connections), ctx.Err()
 }
 
 // leader returns the agent of the source, or else that of the destination, or else any.
@@ -125,11 +122,11 @@ func isSingle(end string) bool {
 }
 
 // complete fills in one direction of the connections, where another node judges it.
-func (c Cluster) complete(ctx context.Context, connections []gen.Explanation, d direction, r client.Request) {
-	byNode := map[string][]*gen.Explanation{}
-	for i := range connections {
-		if node := d.end(&connections[i]).JudgedOn; node != "" {
-			byNode[node] = append(byNode[node], &connections[i])
+func (c Cluster) complete(ctx context.Context, connections []*connection, d direction, r client.Request) {
+	byNode := map[string][]*connection{}
+	for _, e := range connections {
+		if node := d.end(e).JudgedOn; node != "" {
+			byNode[node] = append(byNode[node], e)
 		}
 	}
 
@@ -156,7 +153,7 @@ func (c Cluster) complete(ctx context.Context, connections []gen.Explanation, d 
 	_ = calls.Wait() // the explanations have the errors
 }
 
-func askOwner(ctx context.Context, owner *client.Client, e *gen.Explanation, d direction, r client.Request) error {
+func askOwner(ctx context.Context, owner *client.Client, e *connection, d direction, r client.Request) error {
 	if d == ingress && e.Egress != nil && e.Egress.ChangesHeaders {
 		r.Headers = e.Egress.Headers
 	}
@@ -170,7 +167,7 @@ func askOwner(ctx context.Context, owner *client.Client, e *gen.Explanation, d d
 	if e.Port == 0 && !strings.HasPrefix(e.Proto, "ICMP") { // a protocol without ports
 		port = ""
 	}
-	theirs, err := owner.WhyRequest(ctx, cmp.Or(e.From.Address, e.From.Name), cmp.Or(e.To.Address, e.To.Name), port, e.Proto, r)
+	theirs, err := owner.WhyEach(ctx, cmp.Or(e.From.Address, e.From.Name), cmp.Or(e.To.Address, e.To.Name), port, e.Proto, r)
 	if err != nil {
 		return err
 	}
@@ -178,11 +175,11 @@ func askOwner(ctx context.Context, owner *client.Client, e *gen.Explanation, d d
 	if len(theirs.Parts) > 0 { // a frontend without a backend
 		theirs = theirs.Parts[0]
 	}
-	return d.adopt(e, &theirs)
+	return d.adopt(e, newConnection(theirs))
 }
 
 // askThroughFrontend asks about the frontend and not the backend, because the way decides what each policy sees.
-func askThroughFrontend(ctx context.Context, owner *client.Client, e *gen.Explanation, d direction, r client.Request) error {
+func askThroughFrontend(ctx context.Context, owner *client.Client, e *connection, d direction, r client.Request) error {
 	text, _, _ := strings.Cut(e.Via, " ")
 	frontend, err := netip.ParseAddrPort(text)
 	if err != nil {
@@ -195,12 +192,14 @@ func askThroughFrontend(ctx context.Context, owner *client.Client, e *gen.Explan
 			continue
 		}
 
+		found := newConnection(part)
+
 		// No policy stops a pod's connection to itself.
-		if d.judgement(&part) == nil && e.From.Address == e.To.Address && part.Doubt == "" {
+		if d.judgement(found) == nil && e.From.Address == e.To.Address && part.Doubt == "" {
 			d.end(e).JudgedOn = ""
 			return nil
 		}
-		return d.adopt(e, &part)
+		return d.adopt(e, found)
 	}
-	return cmp.Or(err, fmt.Errorf("it does not know that %s leads to %s; ask again in a moment, or upgrade it", frontend, e.To.Name))
+	return cmp.Or(err, fmt.Errorf("it does not know that %s leads to this backend; ask again in a moment, or upgrade it", frontend))
 }

@@ -5,7 +5,7 @@
 //
 // Explain asks the source's agent for the connections of a question, because only that one knows the source's DNS answers.
 // It then asks the other end's agent about each connection by its addresses, as a packet would arrive there. That agent may be in
-// another cluster of the mesh.
+// another cluster of the mesh. The answers are joined as fields, and the text is printed last.
 //
 // # Neighbours
 //

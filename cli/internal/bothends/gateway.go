@@ -3,19 +3,16 @@ package bothends
 import (
 	"context"
 	"slices"
-	"strings"
 
-	"github.com/weirnet/weir/api/v1/gen"
 	gateway "github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/pkg/identity"
 )
 
 // askGateways finds the connections that end at their egress gateway, and leaves their ingress to it.
 // Only that node knows the addresses that its Node object lacks, such as a virtual one.
-func (c Cluster) askGateways(ctx context.Context, connections []gen.Explanation) {
+func (c Cluster) askGateways(ctx context.Context, connections []*connection) {
 	lost := map[string]bool{}
-	for i := range connections {
-		e := &connections[i]
+	for _, e := range connections {
 		node := e.Gateway.Gateway
 		if lost[node] || !slices.Contains(c.Nodes, node) || e.Gateway.Problem != "" || e.Via != "" {
 			continue
@@ -26,12 +23,10 @@ func (c Cluster) askGateways(ctx context.Context, connections []gen.Explanation)
 			lost[node] = true
 			continue
 		}
-		e.Text = strings.Replace(e.Text, "  "+gateway.MayEndAtGateway+"\n", "", 1)
+		e.answer.MayEndAtGateway = false
 
 		if has {
-			before := gateway.Path(e.Gateway).String()
 			e.Gateway.Source = gateway.EndsAtGateway
-			e.Text = strings.Replace(e.Text, before, gateway.Path(e.Gateway).String(), 1)
 			e.To.JudgedOn = node
 		}
 	}

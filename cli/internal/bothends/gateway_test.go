@@ -1,53 +1,40 @@
 package bothends
 
 import (
-	"encoding/json"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	gateway "github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/pkg/client"
 )
 
 func TestAGatewayJudgesItsAddress(t *testing.T) {
 	const virtual, outside = "192.0.2.100", "192.0.2.7"
-	socket := filepath.Join(t.TempDir(), "s")
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
-	require.NoError(t, err)
-
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer gen.Explanation
+	agent := fakeAgent(t, func(r *http.Request) (answer gen.Explanation) {
 		if strings.Contains(r.URL.RawQuery, virtual) {
 			answer.From.Identity = 1 // host
 		}
-		w.Header().Set(v1.VersionHeader, v1.Version)
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(answer) // the client notices a failure
-	}))
-	require.NoError(t, server.Listener.Close())
-	server.Listener = listener
-	server.Start()
-	defer server.Close()
+		return answer
+	})
 
-	path := gateway.Path{Policy: "all", Gateway: "n2", Source: "192.0.2.80"}
-	var connections []gen.Explanation
+	path := gen.EgressPath{Policy: "all", Gateway: "n2", Source: "192.0.2.80"}
+	var connections []*connection
 	for _, to := range []string{virtual, outside} {
-		text := path.String() + "\n  " + gateway.MayEndAtGateway + "\n"
-		connections = append(connections, gen.Explanation{To: gen.Peer{Address: to}, Gateway: gen.EgressPath(path), Text: text})
+		e := gen.Explanation{To: gen.Peer{Address: to}, Gateway: path, Outline: &gen.Outline{MayEndAtGateway: true}}
+		connections = append(connections, newConnection(e))
 	}
-	c := Cluster{Nodes: []string{"n2"}, Agent: func(string) (*client.Client, error) { return client.New(socket, "test"), nil }}
+	c := Cluster{Nodes: []string{"n2"}, Agent: func(string) (*client.Client, error) { return agent, nil }}
 	c.askGateways(t.Context(), connections)
 
+	afterDirections := func(e *connection) string {
+		conclude(e)
+		return strings.SplitN(e.Text, "\n", 4)[3]
+	}
 	require.Equal(t, "n2", connections[0].To.JudgedOn)
-	require.Equal(t, "leaves by n2 as the pod itself, and ends at that node\n", connections[0].Text)
+	require.Equal(t, "  it leaves by n2 as the pod itself, and ends at that node (CiliumEgressGatewayPolicy all)\n", afterDirections(connections[0]))
 	require.Empty(t, connections[1].To.JudgedOn)
-	require.Equal(t, "leaves by n2 as 192.0.2.80\n", connections[1].Text)
+	require.Equal(t, "  it leaves by n2 as 192.0.2.80 (CiliumEgressGatewayPolicy all)\n", afterDirections(connections[1]))
 }

@@ -2,10 +2,11 @@ package bothends
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/olderagent"
+	gateway "github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/why/consensus"
 	"github.com/weirnet/weir/internal/why/whytext"
@@ -20,38 +21,39 @@ const (
 	ingress direction = "ingress"
 )
 
-// paragraphs match the lines about one direction in the text of an explanation.
-var paragraphs = map[direction]*regexp.Regexp{
-	egress:  regexp.MustCompile(`(?m)^  egress of .*\n(    .*\n)*`),
-	ingress: regexp.MustCompile(`(?m)^  ingress of .*\n(    .*\n)*`),
-}
-
 // end returns the end whose policy judges the direction. Its JudgedOn is set until that node has answered.
-func (d direction) end(e *gen.Explanation) *gen.Peer {
+func (d direction) end(e *connection) *gen.Peer {
 	if d == egress {
 		return &e.From
 	}
 	return &e.To
 }
 
-func (d direction) judgement(e *gen.Explanation) *gen.DirectionVerdict {
+func (d direction) judgement(e *connection) *gen.DirectionVerdict {
 	if d == egress {
 		return e.Egress
 	}
 	return e.Ingress
 }
 
-func (d direction) notJudged(e *gen.Explanation, reason string) {
-	e.Text = paragraphs[d].ReplaceAllLiteralString(e.Text, fmt.Sprintf("  %s of %s: not judged, %s\n", d, d.end(e).Name, reason))
+func (d direction) paragraph(e *connection) *whytext.End {
+	if d == egress {
+		return &e.answer.Egress
+	}
+	return &e.answer.Ingress
+}
+
+func (d direction) notJudged(e *connection, reason string) {
+	*d.paragraph(e) = whytext.End{Judgement: whytext.Judgement{Name: d.end(e).Name, Reason: reason}}
 }
 
 // leaveOpen says why the end's node has given no verdict.
-func (d direction) leaveOpen(e *gen.Explanation, err error) {
+func (d direction) leaveOpen(e *connection, err error) {
 	d.notJudged(e, fmt.Sprintf("no verdict from the node %s: %v", d.end(e).JudgedOn, err))
 }
 
 // adopt copies the direction from the answer of the end's own node.
-func (d direction) adopt(e, theirs *gen.Explanation) error {
+func (d direction) adopt(e, theirs *connection) error {
 	end, found := d.end(e), d.end(theirs)
 	isNode := identity.NumericIdentity(found.Identity) == identity.ReservedHost
 	switch {
@@ -69,23 +71,23 @@ func (d direction) adopt(e, theirs *gen.Explanation) error {
 		e.Ingress = theirs.Ingress
 	}
 
-	paragraph := paragraphs[d].FindString(theirs.Text)
+	paragraph := d.paragraph(e)
+	*paragraph = *d.paragraph(theirs)
 	if peer := podname.Peer(end.JudgedOn); peer != "" {
-		paragraph = strings.Replace(paragraph, " of "+found.Name+":", " of "+end.Name+":", 1)
-		paragraph += fmt.Sprintf("    judged by the cluster %s, where the connection is %s -> %s\n", peer, theirs.From.Name, theirs.To.Name)
+		paragraph.Name = end.Name
+		paragraph.Origin = fmt.Sprintf("judged by the cluster %s, where the connection is %s -> %s", peer, theirs.From.Name, theirs.To.Name)
 	}
 
 	end.JudgedOn = ""
 	end.Endpoint = found.Endpoint
-	e.Text = paragraphs[d].ReplaceAllLiteralString(e.Text, paragraph)
 	if theirs.Egress == nil || theirs.Ingress == nil {
 		reviseChanges(e)
 	}
 	return nil
 }
 
-// conclude sets the verdict from those of the directions.
-func conclude(e *gen.Explanation) {
+// conclude sets the verdict from those of the directions, and prints the text.
+func conclude(e *connection) {
 	e.PredictedEgress, e.PredictedIngress = nil, nil // each node was asked
 	switch {
 	case denies(e.Egress) || denies(e.Ingress):
@@ -96,30 +98,27 @@ func conclude(e *gen.Explanation) {
 		e.Verdict = gen.VerdictAllow
 	}
 
-	e.Text = whytext.WithVerdict(strings.ReplaceAll(e.Text, "is not a pod of this node", "is not a pod"), string(e.Verdict))
+	e.answer.Verdict = string(e.Verdict)
+	if e.Gateway.Policy != "" {
+		e.answer.Gateway = gateway.Path(e.Gateway).WithPolicy()
+	}
+	e.Text = e.answer.String()
 }
 
 func denies(j *gen.DirectionVerdict) bool { return j != nil && j.Verdict != gen.VerdictAllow }
 
 // reviseChanges corrects the changes that each agent has suggested without knowing that the other end denies.
-func reviseChanges(e *gen.Explanation) {
+func reviseChanges(e *connection) {
 	for d, other := range map[direction]*gen.DirectionVerdict{egress: e.Ingress, ingress: e.Egress} {
 		j := d.judgement(e)
 		if j == nil || !denies(other) {
 			continue
 		}
 
-		for i, c := range j.Changes {
+		d.paragraph(e).OtherDenies = true
+		for i := range j.Changes {
 			j.Changes[i].Alone = false
-			allowed := "    would be allowed " + c.Text
-			e.Text = strings.ReplaceAll(e.Text, allowed+" (but the other end would still deny)", allowed) // the agent has predicted it
-			revision := strings.NewReplacer(
-				"    would be denied "+c.Text+"\n", "",
-				allowed+"\n", allowed+" (but the other end denies too)\n",
-			)
-			e.Text = revision.Replace(e.Text)
 		}
-
 		if !denies(j) {
 			j.Changes = nil
 		}
@@ -127,14 +126,14 @@ func reviseChanges(e *gen.Explanation) {
 }
 
 // deciders is equal for connections that have the same reasons in this direction, on whichever node.
-func (d direction) deciders(e *gen.Explanation) string {
-	text := paragraphs[d].FindString(e.Text)
+func (d direction) deciders(e *connection) string {
+	paragraph := d.paragraph(e)
 	j := d.judgement(e)
 	if j == nil {
-		return strings.ReplaceAll(text, d.end(e).Name, "")
+		return fmt.Sprintln(paragraph.Decision, paragraph.Reason)
 	}
 
-	reasons := fmt.Sprintln(j.Verdict, j.Rule.Text, j.Refusal, strings.Contains(text, "is in audit mode"))
+	reasons := fmt.Sprintln(j.Verdict, j.Rule.Text, j.Refusal, paragraph.Audited)
 	for _, r := range j.Requests {
 		reasons += fmt.Sprintln(r.Rule.Text, r.Text)
 	}
@@ -142,11 +141,9 @@ func (d direction) deciders(e *gen.Explanation) string {
 }
 
 // regroup turns a whole with one part for each connection into the usual form.
-func regroup(whole gen.Explanation) gen.Explanation {
-	each := whole.Parts
+func regroup(whole gen.Explanation, each []*connection) gen.Explanation {
 	var connections []whytext.Connection
-	for i := range each {
-		e := &each[i]
+	for _, e := range each {
 		family := target.IPv4
 		if strings.Contains(e.From.Address+e.To.Address, ":") {
 			family = target.IPv6
@@ -158,18 +155,20 @@ func regroup(whole gen.Explanation) gen.Explanation {
 		})
 	}
 
+	question := olderagent.Outline(&whole).Question
+	whole.Outline = nil
 	whole.Parts = nil
+
 	var verdicts []string
 	var explained []whytext.Explained
 	for _, group := range whytext.Group(connections) {
 		part := each[group.First]
 		part.Connections = group.Names
-		whole.Parts = append(whole.Parts, part)
+		whole.Parts = append(whole.Parts, part.Explanation)
 		verdicts = append(verdicts, string(part.Verdict))
-		explained = append(explained, whytext.Explained{Verdict: string(part.Verdict), Text: part.Text, Names: group.Names})
+		explained = append(explained, part.answer.For(group.Names))
 	}
 
-	question := strings.TrimSuffix(whole.Text, ": "+string(whole.Verdict)+"\n")
 	whole.Verdict = gen.Verdict(whytext.Overall(verdicts))
 	whole.Text = whytext.Summary(question, string(whole.Verdict), explained, whole.Notes)
 	consensus.Fill(&whole)

@@ -1,13 +1,14 @@
-// Package whytext groups and prints the answers to a question about many connections. It works on strings, so that the
+// Package whytext groups and prints the answers to a question about connections. It works on strings, so that the
 // answers of one agent and the joined answers of several look the same.
 //
 // # What
 //
+// An Answer holds the pieces of one explanation until it is printed.
 // Group finds the parts, Overall the verdict of the whole, and Summary prints both.
 //
 // # Neighbours
 //
-// pkg/target and cli/internal/bothends call it.
+// pkg/policy/explain, pkg/target and cli/internal/bothends call it.
 //
 // # Rules
 //

@@ -28,12 +28,6 @@ func Overall(verdicts []string) string {
 	return Unknown
 }
 
-// WithVerdict replaces the verdict, which ends the first line of an explanation.
-func WithVerdict(text, verdict string) string {
-	head, rest, _ := strings.Cut(text, "\n")
-	return head[:strings.LastIndex(head, " ")+1] + verdict + "\n" + rest
-}
-
 // Connection is one answer.
 type Connection struct {
 	Name, Family string
@@ -79,6 +73,12 @@ func Group(all []Connection) []Part {
 type Explained struct {
 	Verdict, Text string
 	Names         []string
+	Question      string // that Text answers
+}
+
+// For prints the answer as that of a part with these connections.
+func (a Answer) For(names []string) Explained {
+	return Explained{Verdict: a.Verdict, Text: a.String(), Names: names, Question: a.Question}
 }
 
 // maxListed is the number of connections of a part that Summary lists.
@@ -87,7 +87,7 @@ const maxListed = 10
 // Summary prints the question with the verdict of the whole, the connections of each part, and then the explanations.
 // If one explanation answers the question in the same words, as for a DNS name, it prints only that.
 func Summary(question, verdict string, parts []Explained, notes []string) string {
-	if only := parts[0]; len(parts) == 1 && len(notes) == 0 && strings.HasPrefix(only.Text, question) {
+	if only := parts[0]; len(parts) == 1 && len(notes) == 0 && strings.HasPrefix(only.Question, question) {
 		if len(only.Names) > 1 {
 			only.Text += fmt.Sprintf("  the same rules decide all %d connections, which -o json lists\n", len(only.Names))
 		}
@@ -115,7 +115,7 @@ func Summary(question, verdict string, parts []Explained, notes []string) string
 
 	for _, p := range parts {
 		b.WriteString("\n")
-		if len(p.Names) > 1 || !strings.HasPrefix(p.Text, p.Names[0]) {
+		if len(p.Names) > 1 || !strings.HasPrefix(p.Question, p.Names[0]) {
 			b.WriteString("for example ")
 		}
 		b.WriteString(p.Text)

@@ -17,7 +17,7 @@ func TestTheWholeIsAllowedOnlyIfEachPartIs(t *testing.T) {
 
 func TestTheVerdictOfADNSNameIsPrintedOnce(t *testing.T) {
 	const question = "t/a -> example.test 80/TCP"
-	part := Explained{Deny, question + ": deny\n", []string{question}}
+	part := Explained{Verdict: Deny, Text: question + ": deny\n", Names: []string{question}, Question: question}
 	require.Equal(t, part.Text, Summary(question, Deny, []Explained{part}, nil))
 	part.Names = []string{"first address", "second address"}
 	require.Equal(t, part.Text+"  the same rules decide all 2 connections, which -o json lists\n", Summary(question, Deny, []Explained{part}, nil))

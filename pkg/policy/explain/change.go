@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
@@ -32,10 +33,7 @@ type Change struct {
 
 // String prints the text, and says if the other end would still deny.
 func (c Change) String() string {
-	if c.Alone {
-		return c.Text
-	}
-	return c.Text + " (but the other end would still deny)"
+	return whytext.Change{Text: c.Text, Alone: c.Alone}.String()
 }
 
 // maxTries bounds how many candidates are tested for one kind of change.

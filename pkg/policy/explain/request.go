@@ -161,19 +161,19 @@ func (r *Request) match(s types.L7Set, server labels.LabelArray) (l7.Decision, e
 	return d, nil
 }
 
-func (p *Proxied) write(b *strings.Builder, where string) {
+func (p *Proxied) outline(out *whytext.End) {
 	switch {
 	case p.Refusal != "":
-		fmt.Fprintf(b, "  %s: deny in the %s proxy, because %s\n", where, p.Parser, p.Refusal)
+		out.Decision = fmt.Sprintf("deny in the %s proxy, because %s", p.Parser, p.Refusal)
 	case p.AllowedBy != nil:
-		fmt.Fprintf(b, "  %s: allow in the %s proxy by %s\n", where, p.Parser, p.AllowedBy)
+		out.Decision = fmt.Sprintf("allow in the %s proxy by %s", p.Parser, p.AllowedBy)
 	default:
-		fmt.Fprintf(b, "  %s: allow as far as the %s rules say\n", where, p.Parser)
+		out.Decision = fmt.Sprintf("allow as far as the %s rules say", p.Parser)
 	}
 	for _, r := range p.Rules {
-		fmt.Fprintf(b, "    allowed: %s by %s\n", r.Requests, r.Ref)
+		out.Details = append(out.Details, fmt.Sprintf("allowed: %s by %s", r.Requests, r.Ref))
 	}
 	for _, h := range p.Mismatches {
-		fmt.Fprintf(b, "    header %s does not match: %s\n", h.Name, h.Mismatch)
+		out.Details = append(out.Details, fmt.Sprintf("header %s does not match: %s", h.Name, h.Mismatch))
 	}
 }

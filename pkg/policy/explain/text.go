@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
@@ -21,73 +22,74 @@ func PortText(proto wtypes.Proto, port uint16) string {
 }
 
 // String prints the explanation for people.
-func (e Explanation) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s -> %s %s", e.From.Name, e.To.Name, PortText(e.Proto, e.Port))
+func (e Explanation) String() string { return e.Outline().String() }
+
+// Outline returns the pieces that String prints.
+func (e Explanation) Outline() whytext.Answer {
+	out := whytext.Answer{Question: fmt.Sprintf("%s -> %s %s", e.From.Name, e.To.Name, PortText(e.Proto, e.Port)), Verdict: e.Verdict.String()}
 	if e.Request != nil {
-		fmt.Fprintf(&b, ", %s", e.Request)
+		out.Question += fmt.Sprintf(", %s", e.Request)
 	}
-	fmt.Fprintf(&b, ": %s\n", e.Verdict)
 	if e.To.Names != nil {
-		fmt.Fprintf(&b, "  the address counts as %s after a lookup through the DNS proxy\n", strings.Join(e.To.Names, " and "))
+		out.Notes = append(out.Notes, fmt.Sprintf("the address counts as %s after a lookup through the DNS proxy", strings.Join(e.To.Names, " and ")))
 	}
 	if e.To.Unnamed != "" && e.Verdict == types.Deny {
-		fmt.Fprintf(&b, "  %s\n", e.To.Unnamed)
+		out.Notes = append(out.Notes, e.To.Unnamed)
 	}
 	if e.From.PrefixIdentity.IsForwarded() {
-		fmt.Fprintln(&b, "  the address stands for all outside clients that another node forwards, so it passes only where every outside address would")
+		out.Notes = append(out.Notes, "the address stands for all outside clients that another node forwards, so it passes only where every outside address would")
 	}
 	if e.From.Masqueraded {
-		fmt.Fprintln(&b, "  the address is the node's own, but stands for a client that the node has masqueraded, so it counts as world")
+		out.Notes = append(out.Notes, "the address is the node's own, but stands for a client that the node has masqueraded, so it counts as world")
 	}
-	e.Egress.write(&b, "egress of "+e.From.Name, e.From)
-	e.Ingress.write(&b, "ingress of "+e.To.Name, e.To)
+	out.Egress = e.Egress.outline(e.From)
+	out.Ingress = e.Ingress.outline(e.To)
 	if e.Egress != nil && e.Ingress != nil && e.Egress.Proxy != nil && e.Ingress.Proxy != nil && e.Egress.Proxy.Parser != e.Ingress.Proxy.Parser {
-		fmt.Fprintf(&b, "  the source has %s rules and the destination %s rules, and no traffic matches both\n", e.Egress.Proxy.Parser, e.Ingress.Proxy.Parser)
+		out.Remarks = append(out.Remarks, fmt.Sprintf("the source has %s rules and the destination %s rules, and no traffic matches both", e.Egress.Proxy.Parser, e.Ingress.Proxy.Parser))
 	}
-	return b.String()
+	return out
 }
 
-func (j *Judgement) write(b *strings.Builder, where string, end Peer) {
+func (j *Judgement) outline(end Peer) (out whytext.End) {
+	out.Name = end.Name
 	if j == nil {
-		reason := end.Reason
-		if reason == "" {
-			reason = end.Name + " is not a pod of this node"
-		}
-		fmt.Fprintf(b, "  %s: not judged, %s\n", where, reason)
-		return
+		out.Reason = end.Reason
+		return out
 	}
+	out.Denies = j.Verdict == types.Deny
 	if j.Proxy != nil {
-		j.Proxy.write(b, where)
+		j.Proxy.outline(&out)
 	} else {
-		fmt.Fprintf(b, "  %s: %s by %s\n", where, j.Verdict, j.Rule.Ref)
+		out.Decision = fmt.Sprintf("%s by %s", j.Verdict, j.Rule.Ref)
 	}
 	if end.Predicted != "" {
-		fmt.Fprintf(b, "    judged from this node's copy of pods and policies; node %s enforces it, and was not asked for policies or settings of its own\n", end.Predicted)
+		out.Details = append(out.Details, fmt.Sprintf("judged from this node's copy of pods and policies; node %s enforces it, and was not asked for policies or settings of its own", end.Predicted))
 	}
 	if end.Audit && j.Verdict == types.Deny && !j.closed() {
-		fmt.Fprintf(b, "    but let through, because %s is in audit mode\n", end.Name)
+		out.Audited = true
+		out.Details = append(out.Details, fmt.Sprintf("but let through, because %s is in audit mode", end.Name))
 	}
 	if end.Policy != nil && types.IsNode(end.Policy.Subject.Labels) && j.Verdict == types.Deny {
-		fmt.Fprintln(b, "    the built-in host rule still allows established TCP connections, and the agent's own connections to its stores")
+		out.Details = append(out.Details, "the built-in host rule still allows established TCP connections, and the agent's own connections to its stores")
 	}
 	for _, l := range j.Losers {
 		if l.Entry.Verdict == types.Pass && !l.Skipped && l.Entry.Beats(j.Rule.Entry) {
-			fmt.Fprintf(b, "    passed to the next tier by %s\n", l.Ref)
+			out.Details = append(out.Details, fmt.Sprintf("passed to the next tier by %s", l.Ref))
 			continue
 		}
-		fmt.Fprintf(b, "    overridden: %s by %s, %s\n", l.Entry.Verdict, l.Ref, l.Why)
+		out.Details = append(out.Details, fmt.Sprintf("overridden: %s by %s, %s", l.Entry.Verdict, l.Ref, l.Why))
 	}
 	if j.Rule.Ref.Kind == types.KindPolicy && len(j.Isolating) > 0 {
 		names := make([]string, len(j.Isolating))
 		for i, r := range j.Isolating {
 			names[i] = r.String()
 		}
-		fmt.Fprintf(b, "    isolated by %s\n", strings.Join(names, ", "))
+		out.Details = append(out.Details, fmt.Sprintf("isolated by %s", strings.Join(names, ", ")))
 	}
 	for _, c := range j.Changes {
-		fmt.Fprintf(b, "    would be %s %s\n", Outcome(opposite(j.Verdict)), c)
+		out.Changes = append(out.Changes, whytext.Change{Text: c.Text, Alone: c.Alone})
 	}
+	return out
 }
 
 // Outcome returns "allowed" or "denied", for a final verdict in a sentence.

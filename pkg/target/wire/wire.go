@@ -34,12 +34,42 @@ func Explanations(r target.Result) []gen.Explanation {
 }
 
 // Ungrouped converts a result about many ends with one part for each connection, and only the first line of the text.
+// Any other result gives the first of its Explanations. Each explanation has an outline.
 func Ungrouped(r target.Result) gen.Explanation {
+	if !r.Many() {
+		families := Explanations(r)
+		first := families[0]
+		first.Outline = outlineModel(r.Answers[0])
+		if len(families) > 1 {
+			first.Outline.Question = r.Answers[0].Family + " " + first.Outline.Question
+		}
+		return first
+	}
+
 	var parts []target.Part
 	for _, a := range r.Answers {
 		parts = append(parts, target.Part{Answer: a, Connections: []string{a.Connection}})
 	}
-	return wholeModel(r, parts, r.From+" -> "+r.To+": "+r.Verdict()+"\n")
+
+	question := r.From + " -> " + r.To
+	whole := wholeModel(r, parts, question+": "+r.Verdict()+"\n")
+	whole.Outline = &gen.Outline{Question: question}
+	for i, a := range r.Answers {
+		whole.Parts[i].Outline = outlineModel(a)
+	}
+	return whole
+}
+
+func outlineModel(a target.Answer) *gen.Outline {
+	o := a.Outline()
+	return &gen.Outline{
+		Question:        o.Question,
+		Notes:           o.Notes,
+		Egress:          gen.DirectionOutline(o.Egress.Judgement),
+		Ingress:         gen.DirectionOutline(o.Ingress.Judgement),
+		MayEndAtGateway: o.MayEndAtGateway,
+		Remarks:         o.Remarks,
+	}
 }
 
 func wholeModel(r target.Result, parts []target.Part, text string) gen.Explanation {
