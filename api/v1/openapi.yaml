@@ -1051,6 +1051,7 @@ components:
         protocol: {type: string}
         connections: {type: integer}
         rule: {type: string, description: "The direction and the rule that decides, for people."}
+        needsLookup: {type: boolean, description: "The connections were judged by their address, but a DNS name may allow them."}
         seen: {type: string, description: "Set by weir check enforcement for a line from the history, whose connections is 0: when it was seen, for people."}
         request: {type: string, description: "Likewise, for a request to the proxy."}
     NodePath:

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -137,7 +136,7 @@ func changesOf(result staged.Result, span string) map[string]*change {
 
 		if worse(a.Effect, c.effect) {
 			c.effect = a.Effect
-			c.row = rowAt(a.Connection, a.Disruption)
+			c.row = rowAt(a.Connection, a.Ingress)
 		}
 		if reason := a.Effect + ": " + a.Rule; !slices.Contains(c.reasons, reason) {
 			c.reasons = append(c.reasons, reason)
@@ -147,9 +146,9 @@ func changesOf(result staged.Result, span string) map[string]*change {
 }
 
 // rowAt returns a connection as the end has recorded it whose policy would disrupt it.
-func rowAt(c *traffic.Connection, d gen.Disruption) history.Row {
+func rowAt(c *traffic.Connection, ingress bool) history.Row {
 	row := c.Row
-	row.Ingress = strings.HasPrefix(d.Rule, string(gen.DirectionIngress)) || c.From.Namespace() == ""
+	row.Ingress = ingress || c.From.Namespace() == ""
 	row.Example.Rule = "" // it may be that of the other end
 
 	outcome := c.Outcomes[policytypes.Egress]

@@ -567,8 +567,11 @@ type Disruption struct {
 
 	// Namespace Of the pod whose policy decides.
 	Namespace string `json:"namespace"`
-	Port      int    `json:"port"`
-	Protocol  string `json:"protocol"`
+
+	// NeedsLookup The connections were judged by their address, but a DNS name may allow them.
+	NeedsLookup bool   `json:"needsLookup,omitempty,omitzero"`
+	Port        int    `json:"port"`
+	Protocol    string `json:"protocol"`
 
 	// Request Likewise, for a request to the proxy.
 	Request string `json:"request,omitempty,omitzero"`

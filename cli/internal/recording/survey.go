@@ -13,6 +13,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/livecluster"
+	"github.com/weirnet/weir/cli/internal/olderagent"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/pkg/client"
 )
@@ -51,6 +52,8 @@ func (c Check) surveyAgent(ctx context.Context, agent *client.Client) survey {
 	if err != nil && v1.CodeOf(err) != v1.CodeInvalid {
 		return survey{config: &config, unasked: err}
 	}
+	olderagent.MarkLookups(open)
+
 	s := survey{config: &config, chained: err == nil}
 	s.open = slices.DeleteFunc(open, func(d gen.Disruption) bool {
 		return !c.covers(d.Namespace) || (c.Files.Paths != nil && d.Effect != staged.Unjudged)

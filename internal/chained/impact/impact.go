@@ -202,6 +202,7 @@ func (r Reporter) disruptionsOf(g group, e explain.Explanation) (found []gen.Dis
 			add(atEnforcement, cut)
 			if end.Direction == policytypes.Egress && r.mayNeedLookup(e) {
 				found[len(found)-1].Rule += "; " + chained.LookupHint
+				found[len(found)-1].NeedsLookup = true
 			}
 		case tcp && !g.proxied && redirects(end.Judgement):
 			add(atEnforcement, reset)

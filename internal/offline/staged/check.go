@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/inventory"
@@ -62,13 +61,14 @@ func outsidePortOf(d gen.Disruption) outsidePort { return outsidePort{d.Namespac
 // Supersedes reports whether an agent has judged open connections by their address alone, and the result has
 // judged them with their DNS names.
 func (r Result) Supersedes(d gen.Disruption) bool {
-	return strings.HasSuffix(d.Rule, chained.LookupHint) && r.judgedByName[outsidePortOf(d)]
+	return d.NeedsLookup && r.judgedByName[outsidePortOf(d)]
 }
 
 // Affected is a connection with the effect of one end's policy.
 type Affected struct {
 	gen.Disruption
 	Connection *traffic.Connection
+	Ingress    bool // the destination has judged it
 }
 
 // end is a pod of this cluster with its verdict, which is nil if there is none.
@@ -148,7 +148,8 @@ func (q Check) Run() (Result, error) {
 				sum := lines[d]
 				sum.Merge(&c.Row)
 				lines[d] = sum
-				r.Affected = append(r.Affected, Affected{d, c})
+				ingress := v.Unjudged == nil && e.Direction == types.Ingress
+				r.Affected = append(r.Affected, Affected{d, c, ingress})
 			}
 		}
 	})

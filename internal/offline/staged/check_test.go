@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -75,12 +74,12 @@ func TestOnlyVerdictsThatLackedANameAreSuperseded(t *testing.T) {
 	r, err := Check{Record: callsOfWeb(t, gen.VerdictAllow, "pay.example.com"), Staged: policyOfWeb(t, payRule+","+dnsRule), SkipOpen: true}.Run()
 	require.NoError(t, err)
 
-	line := func(port int, rule string) gen.Disruption {
-		return gen.Disruption{Namespace: "shop", Protocol: "TCP", Port: port, Rule: rule}
+	line := func(port int, needsLookup bool) gen.Disruption {
+		return gen.Disruption{Namespace: "shop", Protocol: "TCP", Port: port, NeedsLookup: needsLookup}
 	}
-	require.True(t, r.Supersedes(line(443, "egress: default deny; "+chained.LookupHint)))
-	require.False(t, r.Supersedes(line(443, "egress: default deny")))
-	require.False(t, r.Supersedes(line(25, "egress: default deny; "+chained.LookupHint)), "the record has no such connection")
+	require.True(t, r.Supersedes(line(443, true)))
+	require.False(t, r.Supersedes(line(443, false)))
+	require.False(t, r.Supersedes(line(25, true)), "the record has no such connection")
 }
 
 func TestDenialsThatStayAreReturned(t *testing.T) {
