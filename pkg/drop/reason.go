@@ -18,7 +18,7 @@ const (
 )
 
 // text is the name and the explanation of a reason.
-type text struct{ name, explain string }
+type text struct{ name, cause, advice string }
 
 // String prints the short name, or "reason 17" for a number that is not known.
 func (r Reason) String() string {
@@ -38,18 +38,27 @@ func (r Reason) String() string {
 
 // Explain says what happened and what to try next.
 func (r Reason) Explain() string {
+	cause, advice := r.CauseAndAdvice()
+	if advice == "" {
+		return cause + "."
+	}
+	return cause + ". " + advice
+}
+
+// CauseAndAdvice returns the two parts of Explain. The cause is one sentence without its full stop.
+func (r Reason) CauseAndAdvice() (cause, advice string) {
 	switch r {
 	case Forwarded:
-		return "The packet passed."
+		return "The packet passed", ""
 	case EventLost:
-		return "The event ring was full, so a verdict or drop was counted but not reported. Raise event-buffer or lower the number of new connections."
+		return "The event ring was full, so a verdict or drop was counted but not reported", "Raise event-buffer or lower the number of new connections."
 	case EventLeftOut:
-		return "An endpoint had more drops or new connections than its share of the event ring, so this one was counted but not reported. `weir monitor` names the endpoint."
+		return "An endpoint had more drops or new connections than its share of the event ring, so this one was counted but not reported", "`weir monitor` names the endpoint."
 	}
 	if t, ok := texts[r]; ok {
-		return t.explain
+		return t.cause, t.advice
 	}
-	return "This version does not know the number. Compare the versions of agent and command with `weir version`."
+	return "This version does not know the number", "Compare the versions of agent and command with `weir version`."
 }
 
 // IsPolicy reports whether a policy decided. The event then has a rule number.

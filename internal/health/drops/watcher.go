@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -124,7 +123,7 @@ func (w *Watcher) warnings(now time.Time) []health.Warning {
 			continue
 		}
 
-		cause, advice, _ := strings.Cut(k.reason.Explain(), ". ")
+		cause, advice := k.reason.CauseAndAdvice()
 		byReason[k.reason] = health.Warning{
 			Subject: k.reason.String(),
 			Breaks:  health.BreaksPods,

@@ -14,7 +14,7 @@ var rcodes = map[int]string{-1: "no answer", 0: "NOERROR", 1: "FORMERR", 2: "SER
 // answer to a DNS query, the latency, and Weir's own drop reasons, which it shows as numbers.
 func result(f *flow.Flow) (text string) {
 	if f.Type == flow.Drop && !f.Reason.IsPolicy() && f.Source.Addr.IsValid() {
-		meaning, _, _ := strings.Cut(f.Reason.Explain(), ". ")
+		meaning, _ := f.Reason.CauseAndAdvice()
 		return fmt.Sprintf("; %s: %s", f.Reason, meaning)
 	}
 	if f.L7 == nil || f.L7.TLS != nil {
