@@ -164,20 +164,21 @@ func headline(s gen.Status) string {
 		}
 	}
 	var parts []string
+	var does string
 	for _, b := range []gen.Breaks{gen.BreaksEnforcement, gen.BreaksPods, gen.BreaksNothing} {
 		verb := "break"
 		if count[b] == 1 {
 			verb = "breaks"
 		}
 		if count[b] > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s %s", count[b], verb, b))
+			does = fmt.Sprintf("%s %s", verb, b)
+			parts = append(parts, fmt.Sprintf("%d %s", count[b], does))
 		}
 	}
 	switch {
 	case !s.Ready || warnings == 0 || len(parts) == 0:
 		return s.Summary
 	case len(parts) == 1:
-		_, does, _ := strings.Cut(parts[0], " ")
 		return fmt.Sprintf("%s, which %s", spell.Count(warnings, "warning"), does)
 	}
 	return fmt.Sprintf("%s: %s", spell.Count(warnings, "warning"), strings.Join(parts, ", "))

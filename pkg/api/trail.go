@@ -128,7 +128,7 @@ func (t Trail) follow(next gen.StrictHandlerFunc, operation string) gen.StrictHa
 			return answer, err // nothing changed: the endpoint existed already
 		}
 		if c.Err = err; err == nil {
-			done(&c, answer)
+			done(&c, request, answer)
 		}
 		t.Tell(c)
 		return answer, err
@@ -178,14 +178,14 @@ func asked(c *Change, request any) {
 }
 
 // done adds details that only the answer has.
-func done(c *Change, answer any) {
+func done(c *Change, request, answer any) {
 	switch a := answer.(type) {
 	case gen.PutPolicy200JSONResponse:
 		c.policies(gen.PolicyChange(a))
 	case gen.DeletePolicy200JSONResponse:
 		c.policies(gen.PolicyChange(a))
 	case gen.PatchEndpoint200JSONResponse:
-		_, settings, _ := strings.Cut(c.What, ": ")
+		settings := settingsText(request.(gen.PatchEndpointRequestObject).Body)
 		c.What, c.Revision = endpointName(gen.Endpoint(a))+": "+settings, a.Policy.Revision
 	case gen.PutEndpoint201JSONResponse:
 		c.What, c.Revision = strings.TrimSpace(fmt.Sprintf("%s %s %s", endpointName(gen.Endpoint(a)), a.Addressing.Ipv4, a.Addressing.Ipv6)), a.Policy.Revision
