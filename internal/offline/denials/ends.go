@@ -3,15 +3,11 @@ package denials
 import (
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
-
-// A row keeps only the text of its rule, as types.RuleRef prints it.
-var recordedDenyRule = regexp.MustCompile(`^\w+Policy \S+ \S+\[\d+\]`)
 
 // denyingEnds returns the verdicts of the ends that deny a judged connection.
 func (p *planner) denyingEnds(d denial) (ends []*explain.Judgement) {
@@ -68,7 +64,7 @@ func obstacle(d denial, j *explain.Judgement) error {
 	const denyRule = "the deny rule %s decides; narrow or remove that rule"
 	switch rule := j.Decider(); {
 	case j.Verdict == types.Allow: // the policies that denied it are not known
-		if d.Request.Protocol == "" && recordedDenyRule.MatchString(d.Example.Rule) {
+		if d.Request.Protocol == "" && history.IsPolicyRule(d.Example.Rule) {
 			return fmt.Errorf(denyRule, d.Example.Rule)
 		}
 	case j.Proxy != nil: // rules for requests only allow

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"sigs.k8s.io/yaml"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/offline/format"
@@ -95,7 +95,7 @@ func judgements(x *flowv1.ExplainResponse, e gen.Event) []*flowv1.Judgement {
 		Denied:    x.VerdictNow != "allow",
 		Rule:      &flowv1.Rule{Kind: string(e.Rule.Kind), Text: e.Rule.Text},
 	}
-	if e.Rule.Kind == "" && strings.HasPrefix(e.Rule.Text, "default deny") { // the history keeps only the text
+	if e.Rule.Kind == "" && history.IsDefaultDeny(e.Rule.Text) { // the history keeps only the text
 		recorded.Rule.Kind = string(gen.RuleDefaultDeny)
 	}
 	recorded.Baseline = e.Rule.Policy.Kind == "BaselineAdminNetworkPolicy"

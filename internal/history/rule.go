@@ -1,0 +1,15 @@
+package history
+
+import "regexp"
+
+// A row keeps only the text of its rule, as types.RuleRef prints it. So these beginnings belong to the stored format.
+var (
+	policyRule  = regexp.MustCompile(`^\w+Policy \S+ \S+\[\d+\]`)
+	defaultDeny = regexp.MustCompile(`^default deny`)
+)
+
+// IsPolicyRule reports whether the rule of an example is one that a policy spells out.
+func IsPolicyRule(rule string) bool { return policyRule.MatchString(rule) }
+
+// IsDefaultDeny reports whether the rule of an example is the default of an isolated pod.
+func IsDefaultDeny(rule string) bool { return defaultDeny.MatchString(rule) }
