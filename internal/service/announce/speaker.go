@@ -20,7 +20,6 @@ import (
 const (
 	codeSpeaker  = "speaker"
 	speakerGrace = time.Minute // for its start beside a new agent
-	speakerGone  = "the speaker of this node does not run; see the pods of the DaemonSet weir-speaker"
 )
 
 // Speaker is the agent's side of weir-speaker. It is safe for concurrent use.
@@ -83,19 +82,21 @@ func (s *Speaker) Run(ctx context.Context, warnings *health.Registry) {
 		}
 
 		status, problem := s.readStatus()
-		texts := slices.Clone(status.Warnings)
-		if problem != "" && time.Since(begin) > speakerGrace {
-			texts = append(texts, problem)
+		problems := status.AllProblems()
+		if problem != nil && time.Since(begin) > speakerGrace {
+			problems = append(problems, *problem)
 		}
 		if failed != nil {
-			texts = append(texts, fmt.Sprintf("the speaker cannot learn which addresses this node serves: %v; check the folder", failed))
+			problems = append(problems, files.Problem{
+				Subject: "the speaker cannot learn which addresses this node serves",
+				Cause:   failed.Error(),
+				Fix:     "check the folder",
+			})
 		}
 
 		var all []health.Warning
-		for _, text := range texts {
-			text, next, _ := strings.Cut(text, "; ")
-			subject, _, _ := strings.Cut(text, ": ")
-			all = append(all, health.Warning{Code: codeSpeaker, Subject: subject, Text: text, Next: next})
+		for _, p := range problems {
+			all = append(all, health.Warning{Code: codeSpeaker, Subject: p.Subject, Text: p.Text(), Next: p.Fix})
 		}
 		if names := slices.Compact(slices.Sorted(slices.Values(status.Unannounced))); len(names) > 0 {
 			all = append(all, health.Warning{
@@ -151,16 +152,20 @@ func (s *Speaker) collect() (_ files.Served, changed bool) {
 	return s.served, true
 }
 
-func (s *Speaker) readStatus() (_ files.Status, problem string) {
+func (s *Speaker) readStatus() (files.Status, *files.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, err := s.status.Read(); err != nil {
-		return files.Status{}, err.Error() + "; run the same version of agent and speaker"
+		return files.Status{}, &files.Problem{
+			Subject: "the speaker's status cannot be read",
+			Cause:   err.Error(),
+			Fix:     "run the same version of agent and speaker",
+		}
 	}
 	if !s.status.Fresh() {
-		return files.Status{}, speakerGone
+		return files.Status{}, &files.Problem{Subject: "the speaker of this node does not run", Fix: "see the pods of the DaemonSet weir-speaker"}
 	}
-	return s.status.Content, ""
+	return s.status.Content, nil
 }
 
 // Announcements returns what the speaker says about a Service. A nil Speaker says nothing.
@@ -169,8 +174,8 @@ func (s *Speaker) Announcements(service loadbalancer.Service) []files.Announceme
 		return nil
 	}
 	status, problem := s.readStatus()
-	if e := service.Exposure; problem != "" && e != nil && len(e.LoadBalancers)+len(e.ExternalIPs) > 0 {
-		return []files.Announcement{{Withheld: problem}}
+	if e := service.Exposure; problem != nil && e != nil && len(e.LoadBalancers)+len(e.ExternalIPs) > 0 {
+		return []files.Announcement{{Withheld: problem.String()}}
 	}
 	return status.Services[service.Key()]
 }

@@ -1,11 +1,13 @@
 package speaker
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/service/speaker/files"
 	"github.com/weirnet/weir/internal/service/speaker/neighbor"
 )
 
@@ -30,8 +32,10 @@ func (r *round) checkDevices() {
 	// On such a device, even the loose filter is strict.
 	for name := range lackIPv4 {
 		if filtersSources("all") || filtersSources(name) {
-			r.warn("%s has no IPv4 address, so rp_filter drops each client whose route leads through another device; "+
-				"give it an address, or set rp_filter to 0 for it and for all", name)
+			r.warn(files.Problem{
+				Subject: fmt.Sprintf("%s has no IPv4 address, so rp_filter drops each client whose route leads through another device", name),
+				Fix:     "give it an address, or set rp_filter to 0 for it and for all",
+			})
 		}
 	}
 }

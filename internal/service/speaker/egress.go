@@ -48,13 +48,19 @@ func (p *peers) describeGateway(r *round) {
 		r.own.Gateway = true
 		if why := cmp.Or(c.obstacle, c.unheard); why != "" {
 			r.own.Unfit = append(r.own.Unfit, plan.PolicyID(group.Name))
-			r.warn("this node cannot be the gateway of the egress policy %s: %s; see %s", group.Policy, why, files.EgressManual)
+			r.warn(files.Problem{
+				Subject: "this node cannot be the gateway of the egress policy " + group.Policy,
+				Cause:   why,
+				Fix:     "see " + files.EgressManual,
+			})
 		}
 
 		hasAddress := func(d neighbor.Device) bool { return slices.Contains(d.Addrs, group.Address) }
 		if i := slices.IndexFunc(p.devices, hasAddress); i >= 0 && c.obstacle == "" {
-			r.warn("the moving egress address %s is on %s, so this node answers for it beside the gateway; remove it from the device",
-				group.Address, p.devices[i].Name)
+			r.warn(files.Problem{
+				Subject: fmt.Sprintf("the moving egress address %s is on %s, so this node answers for it beside the gateway", group.Address, p.devices[i].Name),
+				Fix:     "remove it from the device",
+			})
 		}
 	}
 }
@@ -133,18 +139,25 @@ func (g *gateways) sync(r *round) {
 // checkGroup warns of what all nodes can see.
 func (r *round) checkGroup(group files.EgressGroup, gateway string) {
 	if r.members[gateway].IsUnfit(group.Name) {
-		r.warn("no living gateway can serve the egress policy %s; run weir status on %s", group.Policy, gateway)
+		r.warn(files.Problem{
+			Subject: "no living gateway can serve the egress policy " + group.Policy,
+			Fix:     "run weir status on " + gateway,
+		})
 	}
 	if !group.Address.IsValid() {
 		return
 	}
 
 	if a := r.Addresses[group.Address]; a != nil {
-		r.warn("the Service %s has the address %s of the egress policy %s, so only the gateway announces it; give one of them another address",
-			a.Services[0], group.Address, group.Policy)
+		r.warn(files.Problem{
+			Subject: fmt.Sprintf("the Service %s has the address %s of the egress policy %s, so only the gateway announces it", a.Services[0], group.Address, group.Policy),
+			Fix:     "give one of them another address",
+		})
 	} else if pool := r.PoolWith(group.Address); pool != "" {
-		r.warn("the CiliumLoadBalancerIPPool %s may give a Service the address %s of the egress policy %s; leave it out of the pool's blocks",
-			pool, group.Address, group.Policy)
+		r.warn(files.Problem{
+			Subject: fmt.Sprintf("the CiliumLoadBalancerIPPool %s may give a Service the address %s of the egress policy %s", pool, group.Address, group.Policy),
+			Fix:     "leave it out of the pool's blocks",
+		})
 	}
 }
 

@@ -72,7 +72,11 @@ func (l *layer2) sync(r *round) {
 	}
 
 	for link, err := range l.respond(wanted, r.disturbed) {
-		r.warn("the speaker cannot answer on %s: %v; check the device, and the capability NET_RAW", link.Name, err)
+		r.warn(files.Problem{
+			Subject: "the speaker cannot answer on " + link.Name,
+			Cause:   err.Error(),
+			Fix:     "check the device, and the capability NET_RAW",
+		})
 		for _, addr := range wanted[link] {
 			results[addr] = files.Announcement{Protocol: "L2", Node: l.Node, Withheld: "the speaker cannot answer on " + link.Name}
 		}
@@ -99,8 +103,11 @@ func (l *layer2) warnOfConflicts(r *round) {
 
 	if len(found) > 0 {
 		slices.Sort(found)
-		r.warn("other hosts answer for addresses that this node announces, and may get their clients: %.200s; "+
-			"see %s", strings.Join(found, ", "), conflictsManual)
+		r.warn(files.Problem{
+			Subject: "other hosts answer for addresses that this node announces, and may get their clients",
+			Cause:   fmt.Sprintf("%.200s", strings.Join(found, ", ")),
+			Fix:     "see " + conflictsManual,
+		})
 	}
 }
 
@@ -115,8 +122,11 @@ func (l *layer2) warnOfMissingLinks(r *round) {
 
 	if len(found) > 0 {
 		slices.Sort(found)
-		r.warn("this node announces addresses without a running device in their network: %.200s; "+
-			"check its links, or run the backends on a node of that network", strings.Join(found, ", "))
+		r.warn(files.Problem{
+			Subject: "this node announces addresses without a running device in their network",
+			Cause:   fmt.Sprintf("%.200s", strings.Join(found, ", ")),
+			Fix:     "check its links, or run the backends on a node of that network",
+		})
 	}
 }
 

@@ -2,6 +2,7 @@ package speaker
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/service/speaker/files"
 	"github.com/weirnet/weir/internal/service/speaker/gossip"
 	"github.com/weirnet/weir/internal/service/speaker/neighbor"
 	"github.com/weirnet/weir/internal/service/speaker/plan"
@@ -95,7 +97,11 @@ func (p *peers) readRollCall(r *round) {
 		return
 	}
 	for trouble, nodes := range news.Troubles {
-		r.warn("on other nodes, %s: %.200s; run weir status there", trouble, strings.Join(nodes, ", "))
+		r.warn(files.Problem{
+			Subject: "on other nodes, " + trouble,
+			Cause:   fmt.Sprintf("%.200s", strings.Join(nodes, ", ")),
+			Fix:     "run weir status there",
+		})
 	}
 }
 
@@ -124,8 +130,10 @@ func (p *peers) describe(r *round, inSync bool) {
 		r.selected[name] = neighbor.Select(p.devices, r.Policies[name].Interfaces)
 		if len(r.selected[name]) == 0 {
 			r.own.NoDevice = append(r.own.NoDevice, plan.PolicyID(name))
-			r.warn("no running device of this node matches CiliumL2AnnouncementPolicy %s; "+
-				"check the link, and the policy's interfaces and nodeSelector", name)
+			r.warn(files.Problem{
+				Subject: "no running device of this node matches CiliumL2AnnouncementPolicy " + name,
+				Fix:     "check the link, and the policy's interfaces and nodeSelector",
+			})
 		}
 	}
 
@@ -156,7 +164,11 @@ func (p *peers) exchange(r *round) {
 
 	// A healthy node with only BGP needs neither key nor port.
 	if err := p.join(r, expected); err != nil && (r.needsMembers() || !r.own.InSync) {
-		r.warn("the speaker cannot start its gossip: %v; check the Secret weir-speaker and the port %d", err, p.Port)
+		r.warn(files.Problem{
+			Subject: "the speaker cannot start its gossip",
+			Cause:   err.Error(),
+			Fix:     fmt.Sprintf("check the Secret weir-speaker and the port %d", p.Port),
+		})
 	}
 	if p.group == nil {
 		return
@@ -180,8 +192,11 @@ func (p *peers) exchange(r *round) {
 
 	if missing := missingIn(members, expected); len(missing) > 0 {
 		r.health.Alone = len(members) <= 1
-		r.warn("some speakers do not answer: %.200s; if they run, several nodes may announce an address, "+
-			"so open TCP and UDP port %d between the nodes", strings.Join(missing, ", "), p.Port)
+		r.warn(files.Problem{
+			Subject: "some speakers do not answer",
+			Cause:   fmt.Sprintf("%.200s", strings.Join(missing, ", ")),
+			Fix:     fmt.Sprintf("if they run, several nodes may announce an address, so open TCP and UDP port %d between the nodes", p.Port),
+		})
 	}
 }
 
@@ -252,7 +267,11 @@ func (p *peers) report(r *round) {
 		Nodes:      r.Nodes,
 	})
 	if err != nil && (r.needsMembers() || !r.own.InSync) {
-		r.warn("the speaker cannot ask the others what they announce: %v; check the device, and the capability NET_RAW", err)
+		r.warn(files.Problem{
+			Subject: "the speaker cannot ask the others what they announce",
+			Cause:   err.Error(),
+			Fix:     "check the device, and the capability NET_RAW",
+		})
 	}
 }
 

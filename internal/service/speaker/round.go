@@ -1,7 +1,7 @@
 package speaker
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -29,6 +29,7 @@ type round struct {
 
 	results    map[netip.Addr][]files.Announcement
 	warnings   []string
+	problems   []files.Problem     // see files.Status
 	claims     map[plan.Claim]bool // this node announces them, and others may rely on that
 	heldBack   map[netip.Addr]bool // in favour of a rival, or to ask for one
 	fellSilent bool                // it has just stopped answering for an address, in favour of a rival
@@ -73,13 +74,18 @@ func (r *round) decide(c plan.Claim, held, asked bool) plan.Decision {
 		r.heldBack[c.Addr] = true
 	}
 	if trouble := r.health.Trouble(); decision == plan.GiveWay && trouble != "" {
-		r.warn("this node leaves addresses to other nodes: %s; they return when that is mended", trouble)
+		r.warn(files.Problem{
+			Subject: "this node leaves addresses to other nodes",
+			Cause:   trouble,
+			Fix:     "they return when that is mended",
+		})
 	}
 	return decision
 }
 
-func (r *round) warn(format string, args ...any) {
-	r.warnings = append(r.warnings, fmt.Sprintf(format, args...))
+func (r *round) warn(p files.Problem) {
+	r.warnings = append(r.warnings, p.String())
+	r.problems = append(r.problems, p)
 }
 
 func (r *round) record(addr netip.Addr, a files.Announcement) {
@@ -100,9 +106,12 @@ func (r *round) isUnannounced(addr netip.Addr, node string) bool {
 
 func (r *round) status(node string) files.Status {
 	slices.Sort(r.warnings)
+	slices.SortFunc(r.problems, func(a, b files.Problem) int { return cmp.Compare(a.String(), b.String()) })
+
 	status := files.Status{
 		Services:    map[string][]files.Announcement{},
 		Warnings:    slices.Compact(r.warnings),
+		Problems:    slices.Compact(r.problems),
 		BareDevices: r.bareDevices,
 		Overdue:     r.overdue,
 		Gateways:    r.gateways,

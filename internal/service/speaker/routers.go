@@ -66,10 +66,15 @@ func (b *routers) sync(r *round) {
 
 		peer := cmp.Or(s.config.Peer, planned.Peer).String()
 		if err != nil {
-			r.warn("the BGP session with %s is out of date: %v", peer, err)
+			r.warn(files.Problem{
+				Subject: fmt.Sprintf("the BGP session with %s is out of date", peer),
+				Cause:   err.Error(),
+			})
 		} else if state.Name != bgp.Established {
-			r.warn("the BGP session with %s is down; check the router, both AS numbers, the password, and TCP port %d",
-				peer, planned.Transport.PeerPort)
+			r.warn(files.Problem{
+				Subject: fmt.Sprintf("the BGP session with %s is down", peer),
+				Fix:     fmt.Sprintf("check the router, both AS numbers, the password, and TCP port %d", planned.Transport.PeerPort),
+			})
 		}
 
 		for _, addr := range planned.Addresses {

@@ -168,13 +168,25 @@ func (s *speaker) announce(servedErr error) files.Status {
 	r.health = plan.Health{AgentDead: !s.servedFile.Fresh(), AgentOutdated: r.served.Outdated, NoAPI: apiErr != nil}
 
 	if apiErr != nil {
-		r.warn("the speaker keeps its last plan: %v; check the API server, and that the operator has installed the CRDs", apiErr)
+		r.warn(files.Problem{
+			Subject: "the speaker keeps its last plan",
+			Cause:   apiErr.Error(),
+			Fix:     "check the API server, and that the operator has installed the CRDs",
+		})
 	}
 	if s.planErr != nil {
-		r.warn("the speaker has no stored plan for a restart without the API server: %v; check the folder", s.planErr)
+		r.warn(files.Problem{
+			Subject: "the speaker has no stored plan for a restart without the API server",
+			Cause:   s.planErr.Error(),
+			Fix:     "check the folder",
+		})
 	}
 	if servedErr != nil {
-		r.warn("the speaker keeps what it knew from the agent: %v; restart the agent, in the speaker's version", servedErr)
+		r.warn(files.Problem{
+			Subject: "the speaker keeps what it knew from the agent",
+			Cause:   servedErr.Error(),
+			Fix:     "restart the agent, in the speaker's version",
+		})
 	}
 
 	// A session that began without knowledge would end a graceful restart, and so withdraw the routes.

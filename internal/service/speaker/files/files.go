@@ -64,6 +64,8 @@ func (s Served) Withheld(a netip.Addr) string {
 type Status struct {
 	Services map[string][]Announcement `json:"services"` // by NAMESPACE/NAME
 	Warnings []string                  `json:"warnings"` // each with the next step after a semicolon
+	// Problems repeat Warnings as fields; see AllProblems.
+	Problems []Problem `json:"problems,omitempty"`
 	// Unannounced are the Services with an address that should be announced by this node or by L2, and is not.
 	Unannounced []string `json:"unannounced,omitempty"`
 	// BareDevices are the devices without an address on which the speaker may answer. Agents up to 0.4.0 do not serve them.
