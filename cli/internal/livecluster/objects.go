@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -99,7 +100,8 @@ func (o Objects) AsCluster(exclude, skipKinds []string) (*workspace.Cluster, err
 	for _, u := range o.Unread {
 		gap := source.Problem{File: o.Name, Text: u.String(), Warning: !u.Policy || slices.Contains(skipKinds, u.Kind)}
 		if !gap.Warning {
-			gap.Text += "; to go on without them, give --skip-kind " + u.Kind
+			gap.Parts = diagnosis.Parts{Cause: u.String(), Fix: "to go on without them, give --skip-kind " + u.Kind}
+			gap.Text = gap.Parts.String()
 		}
 		objects.Gaps = append(objects.Gaps, gap)
 		if !u.Policy && u.Kind != egress.Kind {

@@ -4,7 +4,7 @@
 // # Neighbours
 //
 // pkg/filesource keeps these objects among those that it leaves out. cli/folder takes a cluster's peers
-// and shared Services from them, and internal/offline/repo names their changes.
+// and shared Services from them, and internal/offline/changes names their changes.
 //
 // # Rules
 //
