@@ -170,7 +170,7 @@ spec:
             - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
       initContainers:
       - name: install-cni
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -191,7 +191,7 @@ spec:
           mv -f .weir-cni.new weir-cni
       # The mount propagates to the node, so that pinned maps and programs outlive the pod.
       - name: mount-bpffs
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -205,7 +205,7 @@ spec:
       containers:
       - name: agent
         command: [weir-agent]
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -267,7 +267,7 @@ spec:
         - --bpf-root=/sys/fs/bpf/weir
         - --ready-file=/tmp/ready
         - --stay
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -311,7 +311,7 @@ spec:
       initContainers:
       - name: cleanup
         command: [weir-agent, cleanup]
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -327,7 +327,7 @@ spec:
         - {name: cni-conf, mountPath: "/etc/cni/net.d"}
       - name: remove-cni
         command: [rm, -f, weir-cni]
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -340,7 +340,7 @@ spec:
       containers:
       - name: done
         command: [sleep, "2147483647"]
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -394,7 +394,7 @@ spec:
         - --health-addr=127.0.0.1:9881
         - --own-kinds
         - --owner-role=weir-operator
-        image: "localhost/weir:0.5.0-dev"
+        image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:

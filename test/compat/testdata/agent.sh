@@ -10,7 +10,7 @@ json status
 json version
 json lab probe
 record weir lab exec shop/api -- sh -c 'exit 7'
-for noun in endpoint identity policy ip node source fqdn config; do json $noun list; done
+for noun in endpoint identity policy ip node source fqdn config egress; do json $noun list; done
 for map in ct endpoint ipcache metrics; do json bpf $map; done
 for pod in shop/api shop/nobody; do
 	for verb in get log timeline; do json endpoint $verb pod-name:$pod; done
@@ -23,6 +23,9 @@ json flows stats
 json flows history
 weir flows history -o history.jsonl
 json policy unused examples/shop --replay history.jsonl
+record weir policy suggest history.jsonl --output-dir suggested --shared --default-deny
+record weir policy suggest history.jsonl --denied --for ops/scanner
+record weir policy suggest history.jsonl --require-settled
 json node probes
 json fqdn cache
 json fqdn clean

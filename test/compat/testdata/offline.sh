@@ -29,6 +29,13 @@ for input in examples/shop missing; do record weir check migration $input -o jso
 cp -r examples/ci/base initialised
 for attempt in new existing; do record env ATTEMPT=$attempt weir policy init initialised -o json; done
 for head in green red; do record weir policy ci examples/ci/base examples/ci/$head --new-only -o json; done
+for command in lint test table; do record weir policy $command examples/mesh/east -o json; done
+record weir policy table examples/mesh/west --peer east=examples/mesh/east -o json
+record weir policy explain -f examples/mesh/east shop/web shop/api@west http -o json
+record weir mesh mcs
+record weir mesh join east west --kubeconfig missing
+record weir mesh status --kubeconfig missing
+record weir mesh leave west --kubeconfig missing
 record weir version -o json
 record weir status -o json
 record weir endpoint list -o json
