@@ -26,7 +26,10 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-var release = flag.String("release", "", "write testdata/COMMIT with the programs of this commit")
+var (
+	release       = flag.String("release", "", "write testdata/COMMIT with the programs of this commit")
+	builtPrograms = flag.String("programs", "", "absolute path of a folder that has the programs already")
+)
 
 const (
 	ownKinds       = "weirpools,weirnodes,weirclaims,weiridentities,weirendpointslices"
@@ -46,31 +49,35 @@ const (
 
 // The readers' tests do not notice a file that the agent now keeps in another place.
 func TestTheProgramsStoreAllThatTheLastReleaseStored(t *testing.T) {
-	var bin string
-	if *release == "" {
-		bin = filepath.Dir(box.Tree(t, "bin/weir"))
-	} else {
-		bin = releasedPrograms(t) // before the network is gone: Go may need to fetch modules
-	}
+	bin := programs(t)
 	env := testutils.Kernel(t, apiserver.Needs("etcdctl")...)
-	files := playScene(t, env, bin)
+	recordOrCompare(t, "", playScene(t, env, bin))
+}
+
+// recordOrCompare writes the files of a scene as the samples of -release. Without that flag, it
+// requires that they have all fields of the last release's samples.
+func recordOrCompare(t *testing.T, folder string, files map[string][]byte) {
 	if *release != "" {
-		require.NoDirExists(t, formats.Dir(*release))
+		for name := range files {
+			require.NoFileExists(t, filepath.Join(formats.Dir(*release), folder, name))
+		}
 		for name, text := range files {
-			path := filepath.Join(formats.Dir(*release), name)
+			path := filepath.Join(formats.Dir(*release), folder, name)
 			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 			require.NoError(t, os.WriteFile(path, text, 0o644))
 		}
 		return
 	}
+
 	stored := map[string]bool{}
 	for name, text := range files {
 		for _, field := range fieldsOf(t, name, text) {
 			stored[field] = true
 		}
 	}
+
 	releases := box.Releases(t)
-	last := formats.Open(t, releases[len(releases)-1])
+	last := formats.Open(t, releases[len(releases)-1]).Sub(folder)
 	for _, name := range last.Names("") {
 		for _, field := range fieldsOf(t, name, last.Original(name)) {
 			assert.True(t, stored[field], "%s is no longer stored", field)
@@ -92,8 +99,16 @@ func fieldsOf(t *testing.T, name string, text []byte) []string {
 	return fields
 }
 
-// releasedPrograms returns a folder with all programs of the release.
-func releasedPrograms(t *testing.T) string {
+// programs returns a folder with all programs of -release, or else of the tree. Call it before the
+// network is gone: Go may need to fetch modules.
+func programs(t *testing.T) string {
+	switch {
+	case *builtPrograms != "":
+		return *builtPrograms
+	case *release == "":
+		return filepath.Dir(box.Tree(t, "bin/weir"))
+	}
+
 	bin := t.TempDir()
 	build := exec.CommandContext(t.Context(), "sh", "-ec", `cp "$1/real/weir" "$1/real/weir-agent" "$1/real/weir-proxy" "$1/weir-cni" "$0"
 		go build -buildvcs=false -o "$0/weir-operator" ./operator
@@ -114,33 +129,42 @@ type scene struct {
 	files map[string][]byte
 }
 
-// playScene makes the programs of a folder write every format.
-func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
+// startScene runs "weir lab up" with the programs of a folder.
+func startScene(t *testing.T, env *testutils.Env, bin string, args ...string) *scene {
 	dir, err := os.MkdirTemp("/run", "weir-scene-") // short: a unix socket's path has 107 bytes
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(dir)) })
-	tools, weir := filepath.Dir(apiserver.Program("kube-apiserver")), filepath.Join(bin, "weir")
-	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
-	out, err := exec.CommandContext(t.Context(), weir, "lab", "up", "testdata/scene", "--dir", dir, "--bpffs", env.BPFRoot, "--nodes=2", "--store=kube",
-		"--encryption=wireguard", "--agent-flag=--kube-proxy-replacement=full",
-		"--agent-flag=--dns-servers=192.0.2.53", "--agent-flag=--conntrack-entries=8192").CombinedOutput()
+	t.Setenv("PATH", filepath.Dir(apiserver.Program("kube-apiserver"))+":"+os.Getenv("PATH"))
+
+	args = append([]string{"lab", "up", "--dir", dir, "--bpffs", env.BPFRoot, "--agent-flag=--conntrack-entries=8192"}, args...)
+	out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "weir"), args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
+
 	s := &scene{t: t, files: map[string][]byte{}}
 	s.lab, err = lab.Open(dir)
 	require.NoError(t, err)
 	s.node = s.lab.Nodes()[0]
 	t.Cleanup(func() { assert.NoError(t, s.lab.Down(context.Background())) })
+	return s
+}
+
+// playScene makes the programs of a folder write every format but those of the mesh and the egress gateway.
+func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
+	s := startScene(t, env, bin, "testdata/scene", "--nodes=2", "--store=kube", "--encryption=wireguard",
+		"--agent-flag=--kube-proxy-replacement=full", "--agent-flag=--dns-servers=192.0.2.53")
+	weir := filepath.Join(bin, "weir")
+
 	neutral := strings.NewReplacer(bin, "/usr/bin", env.BPFRoot, "/sys/fs/bpf",
 		s.lab.Record.Kube.Etcd, "/usr/bin/etcd", s.lab.Record.Kube.APIServer, "/usr/bin/kube-apiserver")
 	for _, name := range []string{"lab.json", "nodes/n1/lab.json"} {
-		s.files[name] = []byte(neutral.Replace(string(s.read(filepath.Join(dir, name)))))
+		s.files[name] = []byte(neutral.Replace(string(s.read(filepath.Join(s.lab.Dir(), name)))))
 	}
 	s.useOwnKinds()
 	s.useEtcd()
 	s.useHistory(bin)
 
 	agent := client.New(s.node.Socket(), "test")
-	_, err = agent.PutPolicy(t.Context(), "job.yaml", []byte(apiPolicy)) // its prefix appends a line to the identities
+	_, err := agent.PutPolicy(t.Context(), "job.yaml", []byte(apiPolicy)) // its prefix appends a line to the identities
 	require.NoError(t, err)
 	require.NoError(t, agent.ChangeSettings(t.Context(), map[string]string{"deny-response": "reject"}))
 	for setting, value := range map[string]string{"audit": "on", "quiet": "on", "enforcement": "always"} {
@@ -281,7 +305,8 @@ func (s *scene) read(path string) []byte {
 
 // await returns the first result of get that has all the words.
 func (s *scene) await(what string, get func() []byte, words ...string) []byte {
-	for limit := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	const patience = 2 * time.Minute // a speaker is overdue after one
+	for limit := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
 		text, complete := get(), true
 		for _, word := range words {
 			complete = complete && bytes.Contains(text, []byte(word))

@@ -68,13 +68,21 @@ func each(t *testing.T, file string, variants []string, test func(*testing.T, Fi
 	}
 }
 
+// Sub returns the samples in a folder.
+func (f Fixture) Sub(folder string) Fixture {
+	return Fixture{f.t, filepath.Join(f.original, folder), f.Path(folder)}
+}
+
 // Path returns the path of a file or folder in the copy.
 func (f Fixture) Path(name string) string { return filepath.Join(f.dir, name) }
 
-// Names returns the files that match a regular expression; at least one.
+// Names returns the files that match a regular expression; at least one. Those of the further scenes need Sub.
 func (f Fixture) Names(pattern string) (names []string) {
 	matcher := regexp.MustCompile(pattern)
 	require.NoError(f.t, fs.WalkDir(os.DirFS(f.original), ".", func(name string, entry fs.DirEntry, err error) error {
+		if name == "mesh" || name == "egress" {
+			return fs.SkipDir
+		}
 		if err == nil && !entry.IsDir() && matcher.MatchString(name) {
 			names = append(names, name)
 		}
