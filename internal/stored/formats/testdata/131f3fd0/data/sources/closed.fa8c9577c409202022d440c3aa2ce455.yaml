@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumNetworkPolicy","metadata":{"namespace":"default","name":"closed","uid":"0add6564-2bbc-4cb8-a9c8-38ce384cff89"},"spec":{"endpointSelector":{},"ingress":[{}]}}

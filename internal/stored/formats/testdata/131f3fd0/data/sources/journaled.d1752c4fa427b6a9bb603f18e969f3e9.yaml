@@ -1,0 +1,1 @@
+{"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy","metadata":{"namespace":"default","name":"journaled","uid":"2dab07c2-291f-46db-b175-df2e4ccf960d"},"spec":{"podSelector":{},"policyTypes":["Ingress"]}}

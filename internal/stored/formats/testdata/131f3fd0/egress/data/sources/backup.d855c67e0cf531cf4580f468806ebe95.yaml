@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"backup","uid":"583a9bc4-ef04-4cbb-aeb4-a7531b489e9f","annotations":{"weir.net/failover":"node"}},"spec":{"destinationCIDRs":["198.51.100.0/25"],"egressGateway":{"interface":"eth0","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

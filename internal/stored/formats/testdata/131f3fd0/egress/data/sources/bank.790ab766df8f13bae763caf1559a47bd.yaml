@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"bank","uid":"590f7c6c-734d-4a44-9b85-ecf96431a041","annotations":{"weir.net/failover":"address"}},"spec":{"destinationCIDRs":["203.0.113.0/24"],"egressGateway":{"egressIP":"198.19.0.70","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

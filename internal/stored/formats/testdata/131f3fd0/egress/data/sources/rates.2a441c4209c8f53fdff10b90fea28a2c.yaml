@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"rates","uid":"5c15619d-bb09-4218-8d3e-b3eb7415d3f0"},"spec":{"destinationCIDRs":["192.0.2.64/26"],"egressGateway":{"egressIP":"198.19.0.2","nodeSelector":{"matchLabels":{"kubernetes.io/hostname":"n2"}}},"excludedCIDRs":["192.0.2.96/28"],"selectors":[{"podSelector":{"matchLabels":{"app":"job"}}}]}}
