@@ -3,7 +3,7 @@
 //
 // # What
 //
-// Parts holds the kind, the cause and the fix of a problem.
+// Parts holds the kind, the cause and the fix of a problem. WithFix and Of carry the last two in an error.
 //
 // # Neighbours
 //
