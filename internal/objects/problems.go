@@ -74,6 +74,18 @@ func Tolerate(d k8s.Document, err error) (warning *source.Problem, text string) 
 	return &p, text
 }
 
+// PartsOf returns the text of Tolerate as fields: the cause begins with file, line and field. It is nil for nil.
+func PartsOf(warning *source.Problem) *diagnosis.Parts {
+	if warning == nil {
+		return nil
+	}
+
+	parts := warning.Parts.Or(warning.Text).Printable()
+	placed := source.Problem{File: warning.File, Line: warning.Line, Field: warning.Field, Text: parts.Cause}
+	parts.Cause = placed.String()
+	return &parts
+}
+
 // Duplicate is the problem of a definition that does not count.
 func Duplicate(id string, at Place, owner string) source.Problem {
 	text := fmt.Sprintf("%s is also defined in %s, so this definition is ignored; remove one of them", id, owner)

@@ -35,6 +35,7 @@ func Service(d k8s.Document, v *corev1.Service) (*workload.Service, *source.Prob
 	s.Balancing = balancing
 	s.Ports, err = servicePorts(d, v.Spec.Ports)
 	wrongPorts, s.Problem = Tolerate(d, err)
+	s.ProblemParts = PartsOf(wrongPorts)
 	return s, cmp.Or(wrongPorts, wrongBalancing), nil
 }
 
@@ -75,6 +76,7 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 	var err error
 	s.Ports, err = slicePorts(d, v.Ports)
 	tolerated, s.Problem = Tolerate(d, err)
+	s.ProblemParts = PartsOf(tolerated)
 	return s, tolerated, nil
 }
 

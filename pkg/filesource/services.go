@@ -8,6 +8,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -16,15 +17,15 @@ import (
 )
 
 // tolerate turns an error in the ports or the balancing of a Service, or in an Ingress, into a
-// warning, and returns its text; empty for nil. No policy depends on these fields, so a mistake
+// warning, and returns its text and parts; empty for nil. No policy depends on these fields, so a mistake
 // in them must not hold back the policies of the file. Only the uses of these fields fail.
 // breaksServices makes the one exception.
-func (c *contents) tolerate(d k8s.Document, id string, err error) string {
+func (c *contents) tolerate(d k8s.Document, id string, err error) (string, *diagnosis.Parts) {
 	p, text := objects.Tolerate(d, err)
 	if p != nil {
 		c.tolerated[id] = *p
 	}
-	return text
+	return text, objects.PartsOf(p)
 }
 
 // breaksServices returns, as errors, the tolerated mistakes that would replace a working Service
@@ -93,7 +94,7 @@ func (c *contents) addIngress(d k8s.Document) {
 		err = twice
 		c.ingresses = slices.DeleteFunc(c.ingresses, func(i *workload.Ingress) bool { return ingressID(i) == id })
 	}
-	row.Problem = c.tolerate(d, id, err)
+	row.Problem, row.ProblemParts = c.tolerate(d, id, err)
 	c.ingresses = append(c.ingresses, row)
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -70,7 +71,8 @@ func (c Catalog) Resolve(name string) (Resolved, error) {
 	key, cluster := CutCluster(key)
 	if cluster != "" {
 		if c.Clusters[cluster] == nil {
-			return Resolved{}, fmt.Errorf("%s: the Services of the cluster %s are not known here; leave out @%[2]s for the Service that local pods use", name, cluster)
+			cause := fmt.Errorf("%s: the Services of the cluster %s are not known here", name, cluster)
+			return Resolved{}, diagnosis.WithFix(cause, "leave out @"+cluster+" for the Service that local pods use")
 		}
 		c = *c.Clusters[cluster]
 	}
@@ -79,9 +81,9 @@ func (c Catalog) Resolve(name string) (Resolved, error) {
 	var err error
 	switch {
 	case kind == "" || key == "" || hasPort && port == "":
-		err = fmt.Errorf("%q names no Service or Ingress; write svc:NAMESPACE/NAME:PORT or ing:NAMESPACE/NAME", name)
+		err = diagnosis.WithFix(fmt.Errorf("%q names no Service or Ingress", name), "write svc:NAMESPACE/NAME:PORT or ing:NAMESPACE/NAME")
 	case kind == IngressPrefix && hasPort:
-		err = fmt.Errorf("%s: the rules of an Ingress choose the ports of its backends; leave out the port", name)
+		err = diagnosis.WithFix(fmt.Errorf("%s: the rules of an Ingress choose the ports of its backends", name), "leave out the port")
 	case kind == IngressPrefix:
 		err = r.ingress(key)
 	default:
@@ -104,11 +106,19 @@ func find[T any](kind string, objects map[string]*T, name string) (string, error
 	case len(fit) == 1:
 		return fit[0], nil
 	case len(fit) > 1:
-		return "", fmt.Errorf("%s %q can mean %s; write NAMESPACE/NAME", kind, name, strings.Join(fit, " or "))
+		return "", diagnosis.WithFix(fmt.Errorf("%s %q can mean %s", kind, name, strings.Join(fit, " or ")), "write NAMESPACE/NAME")
 	case len(all) == 0:
-		return "", fmt.Errorf("there is no %s %q; add its object to the folder", kind, name)
+		return "", diagnosis.WithFix(fmt.Errorf("there is no %s %q", kind, name), "add its object to the folder")
 	}
-	return "", fmt.Errorf("there is no %s %q; choose one of %s", kind, name, Some(all))
+	return "", diagnosis.WithFix(fmt.Errorf("there is no %s %q", kind, name), "choose one of "+Some(all))
+}
+
+// notKnown returns the error for an object with a Problem.
+func notKnown(what, problem string, parts *diagnosis.Parts) error {
+	if parts == nil {
+		parts = &diagnosis.Parts{Cause: problem}
+	}
+	return diagnosis.WithFix(fmt.Errorf("%s are not known: %s", what, parts.Cause), parts.Advice())
 }
 
 // resolver collects the result of one call of Resolve.
@@ -135,7 +145,7 @@ func (r *resolver) ingress(name string) error {
 	in := r.Ingresses[key]
 	switch {
 	case in.Problem != "":
-		return fmt.Errorf("the backends of Ingress %s are not known: %s", key, in.Problem)
+		return notKnown("the backends of Ingress "+key, in.Problem, in.ProblemParts)
 	case len(in.Backends) == 0:
 		return fmt.Errorf("Ingress %s %w: none of its rules names a Service; add one", key, ErrNoBackends)
 	}
@@ -147,7 +157,7 @@ func (r *resolver) ingress(name string) error {
 			err = r.port(s, Port{Name: b.Port.Name, Number: b.Port.Number, Proto: types.ProtoTCP}, false)
 		}
 		if err != nil {
-			return fmt.Errorf("Ingress %s: %w", key, err)
+			return diagnosis.Wrap("Ingress "+key, err)
 		}
 	}
 	return nil
@@ -161,7 +171,7 @@ func (r *resolver) usable(name string) (*workload.Service, error) {
 	}
 	s := r.Services[key]
 	if s.Problem != "" {
-		return nil, fmt.Errorf("the ports of Service %s are not known: %s", key, s.Problem)
+		return nil, notKnown("the ports of Service "+key, s.Problem, s.ProblemParts)
 	}
 	return s, nil
 }
@@ -175,7 +185,7 @@ func (r *resolver) service(name, port string) error {
 	r.Name = ServicePrefix + InCluster(s.Key(), r.Cluster)
 	if port == "" {
 		if len(s.Ports) == 0 {
-			return fmt.Errorf("Service %s declares no ports; write %s:PORT", s.Key(), r.Name)
+			return diagnosis.WithFix(fmt.Errorf("Service %s declares no ports", s.Key()), "write "+r.Name+":PORT")
 		}
 		for _, p := range s.Ports {
 			if err := r.backends(s, p, false); err != nil {
@@ -213,7 +223,7 @@ func (r *resolver) port(s *workload.Service, p Port, direct bool) error {
 	case i >= 0:
 		return r.backends(s, s.Ports[i], false)
 	case len(s.Ports) == 0:
-		return fmt.Errorf("Service %s has no port %s; add it to spec.ports", s.Key(), p)
+		return diagnosis.WithFix(fmt.Errorf("Service %s has no port %s", s.Key(), p), "add it to spec.ports")
 	}
 	var known []string
 	for _, d := range s.Ports {
@@ -223,7 +233,7 @@ func (r *resolver) port(s *workload.Service, p Port, direct bool) error {
 		}
 		known = append(known, text)
 	}
-	return fmt.Errorf("Service %s has no port %s; give one of %s", s.Key(), p, Some(known))
+	return diagnosis.WithFix(fmt.Errorf("Service %s has no port %s", s.Key(), p), "give one of "+Some(known))
 }
 
 // backends adds those of the Service's own cluster, and then the imported ones, which go by the name of the port.
@@ -281,18 +291,18 @@ func (r *resolver) alias(s *workload.Service, p Port) error {
 		(len(words) == 3 || words[3] == "cluster.local" || r.Services[words[1]+"/"+words[0]] != nil)
 	if !inside {
 		if strings.HasSuffix(host, ".cluster.local") {
-			return fmt.Errorf("Service %s is an alias of %s, which is in the cluster but is not a Service; ask about the pod instead", s.Key(), host)
+			return diagnosis.WithFix(fmt.Errorf("Service %s is an alias of %s, which is in the cluster but is not a Service", s.Key(), host), "ask about the pod instead")
 		}
 		r.add(Backend{Host: host, Proto: p.Proto, Port: p.Number})
 		return nil
 	}
 	if r.aliases++; r.aliases > maxAliases {
-		return fmt.Errorf("Service %s is part of a loop of aliases; correct its spec.externalName", s.Key())
+		return diagnosis.WithFix(fmt.Errorf("Service %s is part of a loop of aliases", s.Key()), "correct its spec.externalName")
 	}
 	defer func() { r.aliases-- }()
 	next, err := r.usable(words[1] + "/" + words[0])
 	if err != nil {
-		return fmt.Errorf("Service %s is an alias of %s: %w", s.Key(), host, err)
+		return diagnosis.Wrap("Service "+s.Key()+" is an alias of "+host, err)
 	}
 	return r.port(next, p, next.Headless)
 }
@@ -329,7 +339,7 @@ func (r *resolver) listed(s *workload.Service, p workload.ServicePort, direct bo
 	found := false
 	for _, slice := range s.Slices {
 		if slice.Problem != "" {
-			return fmt.Errorf("the backends of Service %s are not known: %s", s.Key(), slice.Problem)
+			return notKnown("the backends of Service "+s.Key(), slice.Problem, slice.ProblemParts)
 		}
 		number, ok := p.Port, true
 		if !direct {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -18,11 +19,12 @@ type Service struct {
 	Addresses       []netip.Addr      // of all its endpoint slices but those of the mesh, sorted
 	Slices          []*EndpointSlice
 	Ports           []ServicePort
-	Headless        bool   // it has no address of its own: clients connect to the backends directly
-	ExternalName    string // the DNS name for which it is an alias; empty: it is no alias
-	Problem         string // why its ports are not known, with file, line and field; empty: they are
-	UID             string // empty: the source gave none
-	FromAPIServer   bool   // its cluster IPs were allocated by the server, and kube-proxy sees it too
+	Headless        bool             // it has no address of its own: clients connect to the backends directly
+	ExternalName    string           // the DNS name for which it is an alias; empty: it is no alias
+	Problem         string           // why its ports are not known, with file, line and field; empty: they are
+	ProblemParts    *diagnosis.Parts `json:"-"` // Problem as fields; may be nil
+	UID             string           // empty: the source gave none
+	FromAPIServer   bool             // its cluster IPs were allocated by the server, and kube-proxy sees it too
 	Balancing
 }
 
@@ -113,6 +115,7 @@ type EndpointSlice struct {
 	Endpoints       []ServiceEndpoint // for the load balancer
 	Ports           []NamedPort       // of the backends, under the names of the service's ports
 	Problem         string            // why its ports are not known, with file, line and field; empty: they are
+	ProblemParts    *diagnosis.Parts  `json:"-"` // Problem as fields; may be nil
 	OfMesh          bool              // the operator has copied it, usually from a peer; toServices does not cover it
 }
 
@@ -141,6 +144,7 @@ type Ingress struct {
 	Namespace, Name string
 	Backends        []IngressBackend // of all rules and the default, each once
 	Problem         string           // why its backends are not known, with file, line and field; empty: they are
+	ProblemParts    *diagnosis.Parts `json:"-"` // Problem as fields; may be nil
 }
 
 // IngressBackend is a TCP port of a Service in the namespace of the Ingress.

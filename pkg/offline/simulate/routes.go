@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/target"
 )
 
@@ -189,7 +190,7 @@ func (d *differ) routes() error {
 		was, is := d.clusters[0].route(name), d.clusters[1].route(name)
 		change := RouteChange{Name: name, Old: was.texts(), New: is.texts()}
 		if is.err != nil && !errors.Is(is.err, target.ErrNoBackends) {
-			change.Problem, _, _ = strings.Cut(is.err.Error(), "; ")
+			change.Problem = diagnosis.Of(is.err).Cause
 		}
 		moved := !slices.Equal(change.Old, change.New)
 		if moved {
