@@ -53,10 +53,11 @@ func (a *app) printReplay(r replay.Result) error {
 	for _, c := range r.Changes {
 		changed += c.Count
 		fmt.Fprintln(a.out, changeLine(c))
-		for _, side := range [][3]string{{"egress", c.Old.Egress, c.New.Egress}, {"ingress", c.Old.Ingress, c.New.Ingress}} {
-			if verdict, _, _ := strings.Cut(side[1], ":"); !strings.HasPrefix(side[2], verdict) {
-				fmt.Fprintf(a.out, "  old %s %s\n  new %[1]s %[3]s\n", side[0], side[1], side[2])
-			}
+		if c.Old.EgressVerdict != "" && c.Old.EgressVerdict != c.New.EgressVerdict {
+			fmt.Fprintf(a.out, "  old egress %s\n  new egress %s\n", c.Old.Egress, c.New.Egress)
+		}
+		if c.Old.IngressVerdict != "" && c.Old.IngressVerdict != c.New.IngressVerdict {
+			fmt.Fprintf(a.out, "  old ingress %s\n  new ingress %s\n", c.Old.Ingress, c.New.Ingress)
 		}
 	}
 	for _, line := range replayCaveats(r) {

@@ -219,16 +219,25 @@ func isOpen(j *explain.Judgement) bool {
 }
 
 func answerOf(e explain.Explanation) Answer {
-	side := func(j *explain.Judgement) string {
-		switch {
-		case j == nil:
-			return ""
-		case isOpen(j):
-			return "proxy: " + j.Decider().String()
-		case j.Proxy != nil && j.Proxy.Refusal != "":
-			return "deny: " + j.Proxy.Refusal + ": " + j.Decider().String()
-		}
-		return j.Verdict.String() + ": " + j.Decider().String()
+	a := Answer{Verdict: verdictOf(e)}
+	a.EgressVerdict, a.Egress = directionOf(e.Egress)
+	a.IngressVerdict, a.Ingress = directionOf(e.Ingress)
+	return a
+}
+
+func directionOf(j *explain.Judgement) (verdict, text string) {
+	if j == nil {
+		return "", ""
 	}
-	return Answer{Verdict: verdictOf(e), Egress: side(e.Egress), Ingress: side(e.Ingress)}
+
+	verdict = j.Verdict.String()
+	reason := j.Decider().String()
+	switch {
+	case isOpen(j):
+		verdict = "proxy"
+	case j.Proxy != nil && j.Proxy.Refusal != "":
+		verdict = "deny"
+		reason = j.Proxy.Refusal + ": " + reason
+	}
+	return verdict, verdict + ": " + reason
 }

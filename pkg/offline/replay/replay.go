@@ -46,6 +46,10 @@ type Answer struct {
 	Verdict string `json:"verdict"` // allow, deny, or proxy: it depends on the request
 	Egress  string `json:"egress,omitempty"`
 	Ingress string `json:"ingress,omitempty"`
+
+	// The verdicts with which Egress and Ingress begin.
+	EgressVerdict  string `json:"-"`
+	IngressVerdict string `json:"-"`
 }
 
 // Unjudged counts the records that could not be judged for one reason.
