@@ -69,7 +69,7 @@ func aloneText(all []ci.AloneDiff) string {
 // changesText prints a difference without its summary.
 func changesText(d simulate.Difference) string {
 	var b strings.Builder
-	_ = render.DiffList(&b, d) // a Builder does not fail
+	_ = render.DiffList(&b, d, true) // a Builder does not fail
 	return b.String()
 }
 

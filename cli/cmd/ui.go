@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
@@ -135,9 +134,10 @@ func (o uiOptions) diff(id string, draft []byte) (string, error) {
 		return "", err
 	}
 	var text strings.Builder
-	fmt.Fprintf(&text, "Compared with the pods and policies in %s.\n\n", o.folder)
-	err = render.DiffText(&text, d)
-	changes, _, _ := strings.Cut(text.String(), "\n### ")                              // the summary in Markdown repeats them
-	changes = regexp.MustCompile(`(?m)^ .* --context\n`).ReplaceAllString(changes, "") // advice for the command line
-	return strings.ReplaceAll(changes, o.folder+"/", ""), err
+	fmt.Fprintf(&text, "Compared with the pods and policies in %s.\n", o.folder)
+	if !d.Empty() {
+		text.WriteString("\n") // the page marks what follows as changes
+	}
+	err = render.DiffList(&text, d, false)
+	return strings.ReplaceAll(text.String(), o.folder+"/", ""), err
 }

@@ -41,7 +41,8 @@ type Page struct {
 	// Filters parses the filter flags of weir observe.
 	Filters func(text string) (*flowv1.Filters, error)
 	// Diff describes the effect of replacing the policy kind/namespace/name by a draft in
-	// YAML. An empty draft deletes the policy.
+	// YAML. An empty draft deletes the policy. After an empty line, each line is a change, or if
+	// indented a detail of one.
 	Diff func(id string, draft []byte) (string, error)
 	// Folder is shown instead of flows.
 	Folder folder

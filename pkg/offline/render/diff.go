@@ -22,6 +22,14 @@ type item struct {
 	text    string
 	details []string
 	causes  []string // the rules and policies that it names
+	hint    string   // a flag to try; it stands before the details
+}
+
+func (it item) linesBelow(hints bool) []string {
+	if !hints || it.hint == "" {
+		return it.details
+	}
+	return append([]string{it.hint}, it.details...)
 }
 
 // style says how to write names and lists.
@@ -70,7 +78,7 @@ func (s style) sections(d simulate.Difference) []section {
 			continue
 		}
 		incomplete = append(incomplete, item{text: s.quote(u.Policy) + " changes for pods that are not in the input: " + effect(u.MayOpen),
-			details: []string{"to see the verdicts, add such pods with --context"}, causes: []string{u.Policy}})
+			hint: "to see the verdicts, add such pods with --context", causes: []string{u.Policy}})
 	}
 	for _, r := range d.Routes {
 		it := item{text: fmt.Sprintf("backends of %s: %s removed, %s added", s.quote(r.Name), s.list(without(r.Old, r.New), 0), s.list(without(r.New, r.Old), 0))}
@@ -241,7 +249,7 @@ func DiffHeadline(d simulate.Difference) string {
 
 // DiffText writes every change with its rules, and ends with a summary in Markdown.
 func DiffText(w io.Writer, d simulate.Difference) error {
-	if err := DiffList(w, d); err != nil || d.Empty() {
+	if err := DiffList(w, d, true); err != nil || d.Empty() {
 		return err
 	}
 	b := bufio.NewWriter(w)
@@ -250,8 +258,8 @@ func DiffText(w io.Writer, d simulate.Difference) error {
 	return b.Flush()
 }
 
-// DiffList is like DiffText, but leaves out the summary.
-func DiffList(w io.Writer, d simulate.Difference) error {
+// DiffList is like DiffText, but leaves out the summary. Without hints, it also leaves out the lines that only suggest a flag.
+func DiffList(w io.Writer, d simulate.Difference, hints bool) error {
 	b := bufio.NewWriter(w)
 	if d.Empty() {
 		fmt.Fprintln(b, DiffHeadline(d))
@@ -263,7 +271,7 @@ func DiffList(w io.Writer, d simulate.Difference) error {
 	for _, s := range textStyle.sections(d) {
 		for _, it := range s.items {
 			fmt.Fprintln(b, it.text)
-			for _, line := range it.details {
+			for _, line := range it.linesBelow(hints) {
 				fmt.Fprintln(b, "   ", line)
 			}
 		}
@@ -302,7 +310,7 @@ func DiffMarkdown(w io.Writer, d simulate.Difference) error {
 	omitted := 0
 	for _, s := range sections {
 		for _, it := range s.items {
-			text := "- " + strings.Join(append([]string{it.text}, it.details...), "\n  - ") + "\n"
+			text := "- " + strings.Join(append([]string{it.text}, it.linesBelow(true)...), "\n  - ") + "\n"
 			if omitted > 0 || details.Len()+len(text) > maxDetails {
 				omitted++
 			} else {

@@ -3,6 +3,17 @@ import { useState } from "./lib/hooks.js";
 import { baseName, call, Chips, count, fullName, html, link, Listing, Missing, Panel, Pending, place, Problem, useAnswer, viewLink } from "./common.js";
 import { shared } from "./server.js";
 
+// diffLines goes by the layout that Page.Diff describes.
+function diffLines(text = "") {
+  const lines = text.split("\n");
+  const gap = lines.indexOf("");
+  const classOf = (line, i) => {
+    if (line.startsWith(" ")) return "muted";
+    return gap >= 0 && i > gap ? "notice" : "";
+  };
+  return lines.map((line, i) => line && html`<p class=${classOf(line, i)}>${line}</p>`);
+}
+
 function Draft({ policy }) {
   const [draft, setDraft] = useState(policy.yaml);
   const [result, setResult] = useState({});
@@ -18,7 +29,7 @@ function Draft({ policy }) {
       <button onClick=${() => result.busy || compare("")}>What if it is deleted?</button>
     </p>
     <${Problem} text=${result.error} />
-    <div class="diff" aria-live="polite">${result.text?.split("\n").map((line) => line && html`<p class=${line.startsWith(" ") ? "muted" : line.includes(" becomes ") ? "notice" : ""}>${line}</p>`)}</div>`;
+    <div class="diff" aria-live="polite">${diffLines(result.text)}</div>`;
 }
 
 /** @param {{policy: {yaml: string}}} props */
