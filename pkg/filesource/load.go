@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -60,11 +59,6 @@ func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
 		return nil, nil, err
 	}
 	snap.Gaps, snap.Partial = all.Gaps, snap.Partial || all.Partial || slices.ContainsFunc(snap.Skipped, Skipped.mayCreatePods)
-	for i, p := range problems {
-		if o.Render != nil && !p.Warning && strings.Contains(p.Text, "${") && !slices.Contains(snap.Refused, p) {
-			problems[i].Text += "; give a variable its value with --var NAME=VALUE"
-		}
-	}
 	return snap, problems, nil
 }
 
@@ -125,6 +119,7 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 	snap.Refused = filter(problems, func(p source.Problem) bool {
 		return !p.Warning && (isRendered[p.File] || slices.Contains(snap.Refused, p))
 	})
+	suggestVariables(problems, snap.Refused, files)
 	return snap, append(problems, unknown...), nil
 }
 
@@ -176,6 +171,7 @@ type loaded struct {
 	entry
 	problems []source.Problem
 	rendered bool
+	lines    []string // only of a text with variables that --var could fill
 }
 
 // loadFile reads a file. Only a file that was given by name may be a stream, or longer than
@@ -196,6 +192,9 @@ func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 	}
 	if err == nil && o.Offline && len(bytes.TrimSpace(text)) == 0 {
 		f.problems = []source.Problem{{File: f.path, Warning: true, Text: emptyFile}}
+	}
+	if o.Render != nil {
+		f.lines = linesIfVariables(text)
 	}
 	if err == nil {
 		f.contents, err = o.Cache.read(text, f.path, o)
