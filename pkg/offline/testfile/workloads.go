@@ -129,8 +129,9 @@ func askWorkloads(c *simulate.Cluster, q target.Question, from, to *simulate.Wor
 	if from != nil && result.From != "" {
 		result.From = from.String()
 	}
-	if _, port, hasPort := strings.Cut(result.To, " "); to != nil && hasPort {
-		result.To = to.String() + " " + port
+	if to != nil && result.Many() && !target.HasBackends(q.To) {
+		port, _ := target.ParsePort(q.Port) // Ask has accepted it
+		result.To = to.String() + " " + port.String()
 	}
 	return result, err
 }
