@@ -201,5 +201,5 @@ func askThroughFrontend(ctx context.Context, owner *client.Client, e *connection
 		}
 		return d.adopt(e, found)
 	}
-	return cmp.Or(err, fmt.Errorf("it does not know that %s leads to this backend; ask again in a moment, or upgrade it", frontend))
+	return cmp.Or(err, fmt.Errorf("it does not know that %s leads to %s; ask again in a moment, or upgrade it", frontend, e.To.Name))
 }

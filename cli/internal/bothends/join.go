@@ -130,7 +130,8 @@ func (d direction) deciders(e *connection) string {
 	paragraph := d.paragraph(e)
 	j := d.judgement(e)
 	if j == nil {
-		return fmt.Sprintln(paragraph.Decision, paragraph.Reason)
+		// Reasons that differ only in the name of the end are the same, however they are worded.
+		return fmt.Sprintln(paragraph.Decision, strings.ReplaceAll(paragraph.Reason, d.end(e).Name, ""))
 	}
 
 	reasons := fmt.Sprintln(j.Verdict, j.Rule.Text, j.Refusal, paragraph.Audited)
