@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/service/speaker/bgp"
 	"github.com/weirnet/weir/internal/service/speaker/files"
 	"github.com/weirnet/weir/internal/service/speaker/plan"
@@ -66,9 +67,11 @@ func (b *routers) sync(r *round) {
 
 		peer := cmp.Or(s.config.Peer, planned.Peer).String()
 		if err != nil {
+			parts := diagnosis.Of(err)
 			r.warn(files.Problem{
 				Subject: fmt.Sprintf("the BGP session with %s is out of date", peer),
-				Cause:   err.Error(),
+				Cause:   parts.Cause,
+				Fix:     parts.Fix,
 			})
 		} else if state.Name != bgp.Established {
 			r.warn(files.Problem{
@@ -134,7 +137,7 @@ func (b *routers) configure(p plan.Peering, own []netip.Addr) (c bgp.Config, err
 
 	if p.Peer.IsUnspecified() {
 		if c.Peer, err = bgp.DefaultGateway(p.Peer.Is4()); err != nil {
-			return c, fmt.Errorf("%w; give a peerAddress", err)
+			return c, diagnosis.WithFix(err, "give a peerAddress")
 		}
 	}
 
@@ -143,8 +146,8 @@ func (b *routers) configure(p plan.Peering, own []netip.Addr) (c bgp.Config, err
 		text, err := os.ReadFile(filepath.Join(b.SecretsDir, p.AuthSecretRef, "password"))
 		c.Password = strings.TrimRight(string(text), "\r\n")
 		if err != nil || c.Password == "" || len(c.Password) > maxLength {
-			return c, fmt.Errorf("the Secret %s gives no password of 1 to 80 bytes; "+
-				"create it in Weir's namespace, and list it in the value loadBalancer.bgpSecrets", p.AuthSecretRef)
+			cause := fmt.Errorf("the Secret %s gives no password of 1 to 80 bytes", p.AuthSecretRef)
+			return c, diagnosis.WithFix(cause, "create it in Weir's namespace, and list it in the value loadBalancer.bgpSecrets")
 		}
 	}
 	return c, nil
