@@ -23,6 +23,7 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 	"k8s.io/klog/v2"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -223,9 +224,10 @@ func (r right) explain(err error) error {
 
 	switch {
 	case IsForbidden(err):
-		return fmt.Errorf("you need the right to %s %s %s (%w); ask the cluster's administrator for it", r.verb, r.resource, where, err)
+		cause := fmt.Errorf("you need the right to %s %s %s (%w)", r.verb, r.resource, where, err)
+		return diagnosis.WithFix(cause, "ask the cluster's administrator for it")
 	case apierrors.IsUnauthorized(err):
-		return fmt.Errorf("the API server does not accept your credentials (%w); log in again", err)
+		return diagnosis.WithFix(fmt.Errorf("the API server does not accept your credentials (%w)", err), "log in again")
 	}
 	return err
 }

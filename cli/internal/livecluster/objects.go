@@ -100,7 +100,8 @@ func (o Objects) AsCluster(exclude, skipKinds []string) (*workspace.Cluster, err
 	for _, u := range o.Unread {
 		gap := source.Problem{File: o.Name, Text: u.String(), Warning: !u.Policy || slices.Contains(skipKinds, u.Kind)}
 		if !gap.Warning {
-			gap.Parts = diagnosis.Parts{Cause: u.String(), Fix: "to go on without them, give --skip-kind " + u.Kind}
+			gap.Parts = diagnosis.Of(diagnosis.Wrap(u.Resource, u.Err))
+			gap.Parts.LastResort = "to go on without them, give --skip-kind " + u.Kind
 			gap.Text = gap.Parts.String()
 		}
 		objects.Gaps = append(objects.Gaps, gap)
