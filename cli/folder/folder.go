@@ -109,7 +109,11 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 			f.Broken = append(f.Broken, Broken{p.File, errors.New(p.String())})
 			f.Unread = append(f.Unread, p)
 		} else if slices.Contains(snap.Refused, p) {
-			p.Field, p.Text = "", "not read: "+strings.TrimPrefix(p.Field+": "+p.Text, ": ")
+			p.Parts = p.Parts.Or(p.Text)
+			if p.Field != "" {
+				p.Parts.Cause = p.Field + ": " + p.Parts.Cause
+			}
+			p.Field, p.Text = "", "not read: "+p.Parts.String()
 			f.Gaps = append(f.Gaps, p)
 		} else {
 			errs = append(errs, errors.New(p.String()))

@@ -54,7 +54,9 @@ func (c *contents) addClosedGateway(d k8s.Document, o Options, mistake error) bo
 
 	c.policies[object.ID()] = closed
 	warning, _ := objects.Tolerate(d, mistake)
-	warning.Text += "; without an earlier good version, " + form.String()
+	warning.Parts = warning.Parts.Or(warning.Text)
+	warning.Parts.LastResort = "without an earlier good version, " + form.String()
+	warning.Text = warning.Parts.String()
 	c.tolerated[object.ID()] = *warning
 	return true
 }

@@ -18,7 +18,7 @@ type Problem struct {
 	Warning bool
 	// NotTaken means, in a warning, that the value of the field is ignored.
 	NotTaken bool
-	// Parts has the cause and the fix as fields, for Weir's own commands. It may be empty, and Text may say more.
+	// Parts has the cause and the fix as fields, for Weir's own commands. It may be empty, and lacks a heading of Text such as "not read".
 	Parts diagnosis.Parts `json:"-"`
 }
 

@@ -125,10 +125,11 @@ func (p *Pair) checkRevisions() ([]source.Problem, error) {
 
 	accepted := p.reader.options.SkipRevisions
 	problems := p.reader.describeGaps(changes.Revisions(base, head))
-	for i := range problems {
+	for i, problem := range problems {
 		problems[i].Warning = accepted
 		if !accepted {
-			problems[i].Text += ", then give --skip-revisions"
+			problem.Parts.Fix += ", then give --skip-revisions"
+			problems[i] = notRead(problem.File, problem.Line, problem.Parts)
 		}
 	}
 	return Warnings(problems), RequireRead(problems)

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/spell"
@@ -59,8 +60,10 @@ func (t *tree) misspeltTestsIn(file string) (gaps []Gap) {
 		case !manifests.HasExtension(file) || filepath.Base(file)[0] == '.':
 			gap.Text = "this test is not run; give its file a name that ends in .yaml and does not begin with a dot"
 		case o.Kind() != k8s.KindTest && o.Kind() != "List":
-			gap.Cause = Failed
-			gap.Text = fmt.Sprintf("this looks like a test, but its kind is %.80q; write kind: %s", o.Kind(), k8s.KindTest)
+			gap = Failure(gap.File, gap.Line, diagnosis.Parts{
+				Cause: fmt.Sprintf("this looks like a test, but its kind is %.80q", o.Kind()),
+				Fix:   "write kind: " + k8s.KindTest,
+			})
 		default:
 			continue
 		}
