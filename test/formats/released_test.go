@@ -25,12 +25,32 @@ func TestReleasedCommitsHaveSamples(t *testing.T) {
 }
 
 func TestReleasedFlowsOpenWhole(t *testing.T) {
-	formats.Each(t, func(t *testing.T, f formats.Fixture) {
-		for line := range bytes.SplitSeq(bytes.TrimSpace(f.Original("flows.jsonl")), []byte("\n")) {
-			var event gen.Event
-			require.NoError(t, json.Unmarshal(line, &event))
-			formats.RequireWhole(t, line, event)
-		}
+	for _, name := range []string{"flows.jsonl", "egress/flows.jsonl"} {
+		formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+			for line := range bytes.Lines(f.Original(name)) {
+				var event gen.Event
+				require.NoError(t, json.Unmarshal(line, &event))
+				formats.RequireWhole(t, line, event)
+			}
+		})
+	}
+}
+
+func TestSuggestFindsItsReleasedFilesInAnotherFolder(t *testing.T) {
+	weir := box.Binary(t, "weir")
+	formats.EachWith(t, "mesh/suggested", func(t *testing.T, f formats.Fixture) {
+		f = f.Sub("mesh")
+		require.NoError(t, os.Rename(f.Path("suggested/shop"), f.Path("suggested/moved")))
+
+		out, err := exec.CommandContext(t.Context(), weir, "policy", "suggest", f.Path("history.jsonl"),
+			"--output-dir", f.Path("suggested"), "--shared", "--default-deny", "-o", "json").Output()
+		require.NoError(t, err)
+		var answer struct{ Policies, Superseded []any }
+		require.NoError(t, json.Unmarshal(out, &answer))
+
+		assert.Len(t, answer.Policies, len(f.Names("^suggested/")))
+		assert.Empty(t, answer.Superseded)
+		assert.NoDirExists(t, f.Path("suggested/shop"), "a policy was written a second time")
 	})
 }
 
@@ -79,7 +99,11 @@ func TestReleasedPackagesKeepTheNamesOfTheirJSONFields(t *testing.T) {
 	}
 	releases := box.Releases(t)
 	source := box.FormerSource(t, releases[len(releases)-1])
-	for _, dir := range []string{"cli/lab", "pkg/endpoint", "pkg/filesource/lastgood", "pkg/ipam", "pkg/k8s", "pkg/k8s/v1alpha1", "pkg/policy/types", "pkg/proxy/wire", "pkg/types"} {
+	for _, dir := range []string{
+		"cli/lab", "pkg/endpoint", "pkg/filesource/lastgood", "pkg/ipam", "pkg/k8s", "pkg/k8s/v1alpha1", "pkg/policy/types", "pkg/proxy/wire", "pkg/types",
+		"internal/mesh/meshapi", "internal/mesh/peers", "internal/mesh/serviceplan",
+		"internal/service/speaker/files", "internal/service/speaker/plan", "internal/service/speaker/rollcall",
+	} {
 		assert.Subset(t, fields(box.Tree(t, dir)), fields(filepath.Join(source, dir)), dir)
 	}
 }

@@ -1,0 +1,73 @@
+package serviceplan
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	mcs "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
+
+	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/internal/mesh/servicemark"
+	"github.com/weirnet/weir/internal/stored/formats"
+)
+
+const releasedEast, releasedWest = "mesh/east.json", "mesh/west.json"
+
+func TestReleasedCopiesAndImportsArePlannedAgain(t *testing.T) {
+	formats.EachWith(t, releasedEast, func(t *testing.T, f formats.Fixture) {
+		view := meshapi.View{
+			Peer:         formats.Objects[*meshapi.WeirPeer](f, releasedEast, meshapi.PeerKind)[0],
+			CheckAddress: func(netip.Addr) error { return nil },
+		}
+		t.Run("from the copies alone", func(t *testing.T) { assertReleasedPlan(t, f, view) })
+
+		view.Listed = true
+		view.Services = formats.Objects[*corev1.Service](f, releasedWest, "Service")
+		view.EndpointSlices = formats.Objects[*discoveryv1.EndpointSlice](f, releasedWest, "EndpointSlice")
+		t.Run("from the objects of the peer", func(t *testing.T) { assertReleasedPlan(t, f, view) })
+	})
+}
+
+func releasedLocal(f formats.Fixture) Local {
+	return Local{
+		Services:   formats.Objects[*corev1.Service](f, releasedEast, "Service"),
+		Slices:     formats.Objects[*discoveryv1.EndpointSlice](f, releasedEast, "EndpointSlice"),
+		Namespaces: map[string]bool{"default": true},
+		Exports:    formats.Objects[*mcs.ServiceExport](f, releasedEast, "ServiceExport"),
+		Imports:    formats.Objects[*mcs.ServiceImport](f, releasedEast, "ServiceImport"),
+	}
+}
+
+func assertReleasedPlan(t *testing.T, f formats.Fixture, view meshapi.View) {
+	peers := []Peer{{View: view, Probe: meshapi.Answering}}
+	global := Global(releasedLocal(f), peers)
+	set := ClusterSet(releasedLocal(f), peers)
+	assert.Empty(t, global.Refused)
+	assert.Empty(t, set.Refused)
+
+	released := releasedLocal(f)
+	assertPlanned(t, released.Slices, append(global.Slices, set.Slices...), func(s *discoveryv1.EndpointSlice) any { return []any{s.Ports, s.Endpoints} })
+	assertPlanned(t, released.Services, set.Services, func(s *corev1.Service) any { return s.Spec.Ports })
+	assertPlanned(t, released.Imports, set.Imports, func(i *mcs.ServiceImport) any { return i.Spec })
+}
+
+// assertPlanned compares the planned objects with those that the released operator has written.
+func assertPlanned[T metav1.Object](t *testing.T, released, planned []T, content func(T) any) {
+	describe := func(objects []T) map[Key][]any {
+		out := map[Key][]any{}
+		for _, o := range objects {
+			if o.GetLabels()[servicemark.Label] != "" {
+				out[KeyOf(o)] = []any{o.GetLabels(), o.GetAnnotations(), o.GetOwnerReferences(), content(o)}
+			}
+		}
+		return out
+	}
+
+	require.NotEmpty(t, describe(released))
+	assert.Equal(t, describe(released), describe(planned))
+}

@@ -1,0 +1,19 @@
+package crds
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"sigs.k8s.io/yaml"
+
+	"github.com/weirnet/weir/internal/stored/formats"
+)
+
+func TestTheReleasedCRDOfEgressPoliciesIsKept(t *testing.T) {
+	const name = "egress/crd.json"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		var current any
+		require.NoError(t, yaml.Unmarshal([]byte(egressGatewayCRD), &current))
+		formats.RequireCRDKept(t, f.Original(name), current)
+	})
+}
