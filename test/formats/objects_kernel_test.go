@@ -33,7 +33,7 @@ func TestReleasedObjectsOpenWhole(t *testing.T) {
 		_, err := server.Kubectl("", "get", ownKinds)
 		return err
 	})
-	formats.Each(t, func(t *testing.T, f formats.Fixture) {
+	formats.EachWith(t, "objects.json", func(t *testing.T, f formats.Fixture) {
 		defer kubectl(t, "delete", "--all", "--wait=false", ownKinds)
 		var list struct{ Items []map[string]any }
 		f.Decode("objects.json", &list)
