@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -97,7 +98,6 @@ spec:
 
 func TestEgressPoliciesOfAnAPIServer(t *testing.T) {
 	env := testutils.Kernel(t, append(needs(), apiserver.Needs()...)...)
-	former := box.FormerBinaries(t, "56abf84f") // 0.4.0
 	s := startSite(t, env, options{mode: native, kube: true})
 	pod := s.run(s.n1, "a", "billing")
 	bank := policy{name: "bank", app: "billing", destinations: bankCIDRs, egressIP: "wrong"}
@@ -128,7 +128,11 @@ func TestEgressPoliciesOfAnAPIServer(t *testing.T) {
 	t.Log("--live follows the setting of the installed agents")
 	s.checkLiveExplanation(t)
 
+	if !testmode.Long() { // the short forms build only the first and the last release
+		return
+	}
 	t.Log("release 0.4.0 starts on the stored policies")
+	former := box.FormerBinaries(t, "56abf84f")
 	require.NoError(t, s.n1.StopAgent())
 	record := &s.n1.Record
 	record.Agent = filepath.Join(former, "real", "weir-agent")

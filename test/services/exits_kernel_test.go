@@ -73,7 +73,7 @@ func TestOutsideTraffic(t *testing.T) {
 	checkAsOnTheStack("T19|closed port|forged|HTTP rules")
 	step("the bypass follows a narrow path", s.narrowPath)
 	step("no change of the value cuts a connection", s.changeOutsideTraffic)
-	step("the way back", s.leaveForAReleaseWithoutBypass)
+	step("the way back", s.leaveForAFormerRelease)
 	step("an uninstall cuts no connection that outlasts the drain", s.uninstallUnderTraffic)
 }
 
@@ -322,7 +322,7 @@ func (s *site) offline(command ...string) (out string, _ error) {
 	return out, err
 }
 
-func (s *site) leaveForAReleaseWithoutBypass() {
+func (s *site) leaveForAFormerRelease() {
 	b := s.Boxes[0]
 	open := s.open(s.outsideWays())
 	s.outrunWindows(open)
@@ -338,7 +338,11 @@ func (s *site) leaveForAReleaseWithoutBypass() {
 	out, err = s.offline(convert...)
 	require.NoError(s, err, out)
 
-	const release = "56abf84f" // 0.4.0
+	releases := box.Releases(s)
+	release := releases[len(releases)-1]
+	if testmode.Long() {
+		release = "56abf84f" // 0.4.0, the last one without the bypass
+	}
 	b.Record.Agent = filepath.Join(box.FormerBinaries(s.T, release), "weir-agent")
 	b.Record.AgentArgs = slices.DeleteFunc(b.Record.AgentArgs, func(flag string) bool { return strings.HasPrefix(flag, "--outside-traffic") })
 	s.restartWith()
