@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
@@ -106,20 +107,24 @@ func FormerBinaries(t *testing.T, commit string) (dir string) { return BuildForm
 // BuildFormer is FormerBinaries for benchmarks too.
 func BuildFormer(t testing.TB, commit string) (dir string) {
 	t.Helper()
-	dir, unlock := lockFormer(t, commit)
+	name, flag := commit, testmode.FormerBuildFlag
+	if _, measures := t.(*testing.B); measures { // so it needs the usual flags
+		name, flag = commit+".bench", "-gcflags="
+	}
+	dir, unlock := lockFormer(t, name)
 	defer unlock()
 	if _, err := os.Stat(filepath.Join(dir, "weir-agent")); err == nil {
 		return dir
 	}
 	source := FormerSource(t, commit)
 	// Without -buildvcs=false, Go would stamp the commit of the checkout around the folder.
-	runScript(t, source, `go run ./pkg/datapath/loader/builtin >/dev/null
+	runScript(t, source, `go run "$2" ./pkg/datapath/loader/builtin >/dev/null
 		rm -rf "$1"; mkdir -p "$1/real"
-		go build -buildvcs=false -o "$1/real/weir-agent" ./daemon
-		CGO_ENABLED=0 go build -buildvcs=false -o "$1/weir-cni" ./plugins/weir-cni
-		[ ! -d proxy ] || go build -buildvcs=false -o "$1/real/weir-proxy" ./proxy`, dir)
+		go build "$2" -ldflags=-w -buildvcs=false -o "$1/real/weir-agent" ./daemon
+		CGO_ENABLED=0 go build "$2" -ldflags=-w -buildvcs=false -o "$1/weir-cni" ./plugins/weir-cni
+		[ ! -d proxy ] || go build "$2" -ldflags=-w -buildvcs=false -o "$1/real/weir-proxy" ./proxy`, dir, flag)
 	if slices.Contains(Releases(t), commit) {
-		runScript(t, source, `go build -buildvcs=false -o "$1/real/weir" ./cli`, dir)
+		runScript(t, source, `go build "$2" -ldflags=-w -buildvcs=false -o "$1/real/weir" ./cli`, dir, flag)
 	}
 	unknown := ""
 	if strings.HasPrefix(commit, FirstVersion) {

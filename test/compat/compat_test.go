@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -117,8 +118,8 @@ func versions(t *testing.T) (released, current version) {
 func versionsSince(t *testing.T, commit string) (released, current version) {
 	source, bin := box.FormerSource(t, commit), filepath.Join(box.FormerBinaries(t, commit), "real")
 	shell(t, source, `ln -sf ../weir-cni "$0/"
-		for p in operator relay; do [ ! -d $p ] || go build -buildvcs=false -o "$0/weir-$p" ./$p; done
-		[ ! -d cmd/weir-speaker ] || go build -buildvcs=false -o "$0/" ./cmd/weir-speaker`, bin)
+		for p in operator relay; do [ ! -d $p ] || go build "$1" -buildvcs=false -o "$0/weir-$p" ./$p; done
+		[ ! -d cmd/weir-speaker ] || go build "$1" -buildvcs=false -o "$0/" ./cmd/weir-speaker`, bin, testmode.FormerBuildFlag)
 	examples := filepath.Join(source, "examples")
 	return version{source, bin, examples}, version{box.Tree(t, "."), filepath.Dir(box.Binary(t, "weir")), examples}
 }

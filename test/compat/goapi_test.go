@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
+
+	"github.com/weirnet/weir/internal/testmode"
 )
 
 const modulePath = "github.com/weirnet/weir"
@@ -20,7 +22,7 @@ var compatibleChange = regexp.MustCompile(`^\./api/v1/gen\.\w+Interface\.\w+: ad
 	`^\./(pkg/version\.Release|pkg/datapath/pinned\.Layout): value changed`)
 
 func goAPIBreaks(t *testing.T, released, current version) []string {
-	before, now := loadModule(t, released), loadModule(t, current)
+	before, now := loadModule(t, released, testmode.FormerBuildFlag), loadModule(t, current)
 	found := breaks(jsonTags(before), jsonTags(now))
 	for _, change := range apidiff.ModuleChanges(before, now).Changes {
 		if !change.Compatible && !compatibleChange.MatchString(change.Message) {
@@ -31,8 +33,8 @@ func goAPIBreaks(t *testing.T, released, current version) []string {
 }
 
 // loadModule returns the packages that another module can import.
-func loadModule(t *testing.T, v version) *apidiff.Module {
-	loaded, err := packages.Load(&packages.Config{Context: t.Context(), Dir: v.source, Mode: packages.NeedName | packages.NeedTypes}, "./...")
+func loadModule(t *testing.T, v version, buildFlags ...string) *apidiff.Module {
+	loaded, err := packages.Load(&packages.Config{Context: t.Context(), Dir: v.source, BuildFlags: buildFlags, Mode: packages.NeedName | packages.NeedTypes}, "./...")
 	require.NoError(t, err)
 	module := &apidiff.Module{Path: modulePath}
 	for _, p := range loaded {

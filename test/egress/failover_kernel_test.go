@@ -176,7 +176,7 @@ func (s *speakerSite) killSpeaker(t *testing.T) {
 func (s *speakerSite) runFormerSpeaker(t *testing.T) {
 	const release = "56abf84f" // 0.4.0
 	former := filepath.Join(s.dir, "former-speaker")
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", former, "./cmd/weir-speaker")
+	build := exec.CommandContext(t.Context(), "go", "build", testmode.FormerBuildFlag, "-buildvcs=false", "-o", former, "./cmd/weir-speaker")
 	build.Dir = box.FormerSource(t, release)
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -23,8 +24,8 @@ func runScript(t *testing.T, dir, script string, args ...string) {
 // packRelease writes the image of a release into a directory, and returns the path of its chart.
 func packRelease(t *testing.T, release, images string) (chart string) {
 	source := box.FormerSource(t, release)
-	runScript(t, source, `[ -e "$1/real/weir-operator" ] || go build -buildvcs=false -o "$1/real/weir-operator" ./operator
+	runScript(t, source, `[ -e "$1/real/weir-operator" ] || go build "$2" -buildvcs=false -o "$1/real/weir-operator" ./operator
 		install/image.sh "localhost/weir:$(sed -n 's/^appVersion: //p' install/chart/Chart.yaml)" "$0/weir.tar" \
-			"$1"/real/weir{,-agent,-proxy,-operator} "$1/weir-cni" nft`, images, box.FormerBinaries(t, release))
+			"$1"/real/weir{,-agent,-proxy,-operator} "$1/weir-cni" nft`, images, box.FormerBinaries(t, release), testmode.FormerBuildFlag)
 	return filepath.Join(source, "install/chart")
 }

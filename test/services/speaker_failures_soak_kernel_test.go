@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/test/box"
@@ -140,7 +141,7 @@ func (k *linkedSite) killAgentsOfBGP() {
 func TestEdgeUpgradeOfSpeakers(t *testing.T) {
 	releases := box.Releases(t)
 	released := filepath.Join(t.TempDir(), "weir-speaker")
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", released, "./cmd/weir-speaker")
+	build := exec.CommandContext(t.Context(), "go", "build", testmode.FormerBuildFlag, "-buildvcs=false", "-o", released, "./cmd/weir-speaker")
 	build.Dir = box.FormerSource(t, releases[len(releases)-1])
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
