@@ -137,6 +137,7 @@ vet-portable: go # check that make unit would compile for macOS, and weir for ma
 	@$(GO) run ./test/portable -os darwin $(PORTABLE) ./cmd/weir
 	@$(GO) run ./test/portable -os windows ./cmd/weir
 
+unit-race: export CGO_ENABLED = 1
 unit-race: go # the unit tests of the concurrent core, with the race detector
 	@$(call UNIT,-race $(CONCURRENT))
 

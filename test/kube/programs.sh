@@ -43,7 +43,7 @@ containerd() {
 
 podman_cni() {
 	echo "building podman with CNI; the first time takes some minutes"
-	"$go" build -C podman -buildvcs=false -tags cni,seccomp,containers_image_openpgp,exclude_graphdriver_btrfs -ldflags "-s -w" -o "$1/bin/" tool 2>&1 |
+	CGO_ENABLED=1 "$go" build -C podman -buildvcs=false -tags cni,seccomp,containers_image_openpgp,exclude_graphdriver_btrfs -ldflags "-s -w" -o "$1/bin/" tool 2>&1 |
 		sed '/^go: downloading /d' >&2
 }
 

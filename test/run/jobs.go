@@ -23,8 +23,8 @@ type job struct {
 
 // longest has the packages that start first, so that none of them is left alone at the end.
 var longest = []string{
-	"test/node", "test/twin", "test/cluster", "test/services", "test/l7", "test/encryption", "test/chained", "operator", "test/ops",
-	"install", "cli/cmd", "cli/internal/mesh", "test/mesh", "test/egress",
+	"test/twin", "test/compat", "test/services", "test/cluster", "test/node", "test/l7", "test/encryption", "test/egress", "test/mesh",
+	"test/apisource", "test/chained", "operator", "test/ops", "install", "test/docs", "test/hubble", "test/laptop", "test/routes",
 }
 
 // testsPerJob splits a package with more end-to-end tests into several processes. Within one process
@@ -60,7 +60,8 @@ func quickJobs(packages []testPackage) []job {
 	}
 
 	// One more package than cores uses the time in which a test waits.
-	flags := []string{fmt.Sprint("-p=", runtime.NumCPU()+1), "-skip=" + anyOf(skipped)}
+	// Compiling and linking take much of the rest, and are faster with more memory.
+	flags := []string{fmt.Sprint("-p=", runtime.NumCPU()+1), "-toolexec=env GOGC=400", "-skip=" + anyOf(skipped)}
 	return []job{{"quick tests", append(flags, paths...), kernelTests}}
 }
 

@@ -1,0 +1,16 @@
+# shellcheck shell=bash
+# CI begins with an empty build cache, so these flags shorten Go's builds.
+
+# As in a release. So the CNI plugin shares its packages with the other programs, and none needs the linker of C.
+export CGO_ENABLED=0
+
+# Go's tools trade memory for time, and write no debugging data.
+quick='-dwarf=false -c=1'
+GOFLAGS="$(go env GOFLAGS) -ldflags=-w '-toolexec=env GOGC=400'"
+
+# Most libraries hardly run, and compile in half the time without inlining. Weir and the busy ones keep it.
+GOFLAGS+=" '-gcflags=all=$quick -l'"
+for packages in std github.com/{weirnet,cilium/ebpf,go-json-experiment}/... golang.org/x/{net,sys}/... go.yaml.in/...; do
+	GOFLAGS+=" '-gcflags=$packages=$quick'"
+done
+export GOFLAGS
