@@ -61,7 +61,7 @@
 //
 // # Rules
 //
-// The tests have the build tag kube, so "make test" leaves them out. The node has its own namespaces and cgroups, and ends
+// The tests have the build tag kube, so "make e2e" leaves them out. The node has its own namespaces and cgroups, and ends
 // with the test's process, even if that is killed. Logs and reports stay in build/kube. Only hosts with cgroup v1 were tried.
 //
 // # Try it

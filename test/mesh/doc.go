@@ -11,7 +11,7 @@
 //
 // # Rules
 //
-// A mesh costs seconds of CPU, so "make test" has one, with the tunnel. WEIR_SOAK=1 adds native routing,
+// A mesh costs seconds of CPU, so "make e2e" has one, with the tunnel. WEIR_SOAK=1 adds native routing,
 // encryption and the slow failures. The tag soak adds a third cluster, random policies and a former
 // release. Loss is counted, never timed.
 package mesh

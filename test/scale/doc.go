@@ -15,7 +15,7 @@
 // The test asserts that all addresses arrive and that the policy is enforced, and no times. With etcd,
 // it times new pods twice: first only the real agents watch, then all nodes. etcd sends each change
 // to each simulated node, which only counts the bytes, because 1,000 real mirrors do not fit on one
-// machine. "make test" runs 10 nodes of 20 pods. WEIR_SOAK=1 runs 1,000 nodes with etcd and 200
+// machine. "make e2e" runs 10 nodes of 20 pods. WEIR_SOAK=1 runs 1,000 nodes with etcd and 200
 // with the API server, of 100 pods each.
 //
 // # Try it
