@@ -127,7 +127,7 @@ lab: node-binaries ## leave examples/shop running, until "bin/weir lab down" (ro
 test-debs: go bpffs
 	@install/debs.sh $(QUICK_DEBS)
 
-test: test-debs node-binaries ## the unit tests, the kernel tests beside the code, and one lab (root)
+test: test-debs build ## the unit tests, the kernel tests beside the code, and one lab (root)
 	@$(GO) run ./test/run -suite=quick
 
 unit: go ## the tests that need only Go; on macOS those of the portable packages
