@@ -177,7 +177,7 @@ soak-node: deps build # the long tests of one node: hundreds of restarts and of 
 	@$(LONG_TESTS) ./test/{addresses,chained,cni,differential,drift,faults,flows,hostpolicy,hubble,node,routes}
 
 soak-cluster: deps build kube # the long tests of several nodes and clusters (root)
-	@$(LONG_TESTS) ./operator ./test/{apisource/...,cluster,egress,encryption,mesh,scale,services}
+	@$(LONG_TESTS) ./operator ./test/{apisource/...,cluster,egress,encryption,formats,mesh,scale,services}
 	@$(LONG_TESTS) -run RareCombinations ./test/twin
 
 soak-packages: deps build # the long tests of single packages, and their properties with new seeds (root)
