@@ -2,6 +2,8 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := $(CURDIR)/bin
+# A build calls "git status", whose lock would touch .git. Go would then repeat the tests that look at that directory.
+export GIT_OPTIONAL_LOCKS := 0
 FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/proxy/http1 ./internal/proxy/tlsproxy ./internal/proxy/syngate
 FUZZTIME ?= 2m
 MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
@@ -102,7 +104,7 @@ objects: go
 node-binaries: objects
 	@echo "building weir-agent; the first time takes some minutes"
 	@$(GO) build $(RACE) -buildvcs=auto $(STAMP) -o $(BIN)/weir-agent ./daemon $(QUIET)
-	@ln -sf weir-agent $(BIN)/weir-agent-etcd
+	@[ -L $(BIN)/weir-agent-etcd ] || ln -sf weir-agent $(BIN)/weir-agent-etcd
 	@echo "building weir-proxy, weir-cni and weir"
 	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-proxy ./proxy $(QUIET)
 	@CGO_ENABLED=0 $(GO) build $(STAMP)" -s -w" -o $(BIN)/weir-cni ./plugins/weir-cni $(QUIET)
