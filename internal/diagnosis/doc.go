@@ -1,8 +1,6 @@
 // Package diagnosis keeps a problem of the input as fields, and makes its sentence last. Commands show
 // different parts of one problem; if they cut these out of its sentence, rewording would change their behaviour.
 //
-// # What
-//
 // Parts holds the kind, the cause and the fix of a problem. WithFix and Of carry the last two in an error.
 //
 // # Neighbours

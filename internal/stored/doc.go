@@ -1,8 +1,6 @@
 // Package stored reads the version of a stored JSON file without knowing its format, so that
 // a program can refuse the file of a newer release before it takes it for a damaged one.
 //
-// # What
-//
 // The version is the member "version" of the JSON object at the start of the file. A file
 // without it, such as an array, has version 1. So every later format begins with such an object.
 //
@@ -14,8 +12,4 @@
 // # Rules
 //
 // A file of a newer version is not read, renamed or replaced.
-//
-// # Try it
-//
-//	go test ./internal/stored
 package stored

@@ -1,8 +1,6 @@
 // Package workspace reads the input of the commands that need no agent. What a path deploys depends on the flags, on
 // its .weir.yaml and, in a comparison, on the other side. This package joins the three, so that no check has to.
 //
-// # What
-//
 // Open returns a Side: folders, files or streams that are read together. A Side renders its repository once, and gives
 // the objects as a snapshot (Load) or as a world that can be judged (Read).
 //
@@ -25,6 +23,5 @@
 //
 // # Try it
 //
-//	go test ./cli/internal/workspace
 //	bin/weir policy diff examples/ci/base examples/ci/green
 package workspace

@@ -1,8 +1,6 @@
 // Package changes finds the changes between two versions of a repository that their rendered objects cannot show.
 // A gate that compared only those objects would pass whatever it failed to render, so each changed file is accounted for.
 //
-// # What
-//
 // OtherEnvironments renders the roots, values and destinations that the options leave out, if the change touches them.
 // Revisions finds the objects of Flux and Argo CD that move to another branch or tag.
 //

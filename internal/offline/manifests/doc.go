@@ -1,8 +1,6 @@
 // Package manifests reads YAML without a schema. A repository holds objects of any kind, values and patches,
 // so documents stay trees of nodes, which also keep their lines.
 //
-// # What
-//
 // Parse returns the documents of a text, and Field and EachScalar look into them (object.go).
 // policies.go recognises policies, also inside templates and other objects. text.go searches a file before it is parsed.
 //

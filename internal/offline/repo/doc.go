@@ -1,8 +1,6 @@
 // Package repo turns a repository into the objects that it would put into a cluster. It uses
 // the libraries of kustomize and Helm, so the objects are those that these programs print.
 //
-// # What
-//
 // Read lists the files (scan.go) and finds the roots: the kustomizations, charts and folders
 // that nothing else uses (roots.go). It renders each root, and follows the objects of Flux and
 // Argo CD to local paths (cluster.go). Checkout writes a git revision into a folder.

@@ -2,8 +2,6 @@
 // It moves the state instead of copying it. The next upgrade is then an ordinary one, and
 // finds no outdated copy of a policy that was changed or deleted in between.
 //
-// # What
-//
 // Prepare reads the index of sources and lists the obstacles: all that is in force and that
 // the first release would not see or not understand. That release drops a whole file for one
 // unknown field, which opens traffic. Plan.Apply moves the policies of the API and the
@@ -17,8 +15,4 @@
 // # Rules
 //
 // Prepare changes nothing. After an interrupted Apply, both may be called again.
-//
-// # Try it
-//
-//	go test ./internal/stored/downgrade
 package downgrade

@@ -1,7 +1,5 @@
 // Package formats holds a sample of every stored format, as the programs of a release wrote it.
 //
-// # What
-//
 // testdata/COMMIT has what one node of the scene of test/formats stored: its directories data and
 // run, lab.json, an export of flows, the marks of its links, the keys of etcd and Weir's own
 // Kubernetes objects. Its folders mesh and egress come from two slower scenes, which have the tag soak.

@@ -1,8 +1,6 @@
 // Package consensus gives an explanation with parts the fields of a simple one, where the parts agree. A script that
 // reads "egress" of a question about a cluster IP then works, although the answer has a part for each set of backends.
 //
-// # What
-//
 // Fill sets the directions and the source of the whole.
 //
 // # Neighbours
@@ -12,8 +10,4 @@
 // # Rules
 //
 // The whole claims no verdict that one of its parts lacks or contradicts.
-//
-// # Try it
-//
-//	go test ./internal/why/consensus
 package consensus

@@ -1,8 +1,6 @@
 // Package whytext groups and prints the answers to a question about connections. It works on strings, so that the
 // answers of one agent and the joined answers of several look the same.
 //
-// # What
-//
 // An Answer holds the pieces of one explanation until it is printed.
 // Group finds the parts, Overall the verdict of the whole, and Summary prints both.
 //
@@ -13,8 +11,4 @@
 // # Rules
 //
 // The whole is allowed only if each part is.
-//
-// # Try it
-//
-//	go test ./internal/why/whytext
 package whytext
