@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2089,SC2090 # Go itself reads the quotes in GOFLAGS
 # CI begins with an empty build cache, so these flags shorten Go's builds.
 
 # As in a release. So the CNI plugin shares its packages with the other programs, and none needs the linker of C.
