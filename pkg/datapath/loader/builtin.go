@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -38,27 +39,29 @@ func BuildObjects(ctx context.Context, b Build, shapes []Shape) ([]string, error
 		return nil, err
 	}
 	defer cache.close()
-	var files []string
-	wanted := map[string]bool{}
-	for _, shape := range shapes {
-		if err := shape.check(); err != nil {
-			return nil, err
-		}
-	}
-	compiles, ctx := errgroup.WithContext(ctx)
+	files, failures := make([]string, len(shapes)), make([]error, len(shapes))
+	var compiles errgroup.Group
 	compiles.SetLimit(runtime.GOMAXPROCS(0))
-	for _, shape := range shapes {
+	for i, shape := range shapes {
+		if failures[i] = shape.check(); failures[i] != nil {
+			break
+		}
 		hash := cache.base.hashTemplate(wrap(configuration{Shape: shape}))
-		file := filepath.Join(b.Dir, filepath.Base(builtinPath(hash)))
-		compiles.Go(func() error { return buildObject(ctx, cache, shape, hash, file) })
-		files, wanted[file] = append(files, file), true
+		files[i] = filepath.Join(b.Dir, filepath.Base(builtinPath(hash)))
+		compiles.Go(func() error {
+			failures[i] = buildObject(ctx, cache, shape, hash, files[i])
+			return nil
+		})
 	}
-	if err := compiles.Wait(); err != nil {
-		return nil, err
+	_ = compiles.Wait() // failures has the errors
+	for i, err := range failures {
+		if err != nil {
+			return files[:i], err
+		}
 	}
 	old, err := filepath.Glob(filepath.Join(b.Dir, "*.o"))
 	for _, o := range old {
-		if !wanted[o] {
+		if !slices.Contains(files, o) {
 			err = errors.Join(err, os.Remove(o))
 		}
 	}

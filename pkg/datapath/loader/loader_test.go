@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -307,6 +308,9 @@ func TestABuiltInObjectNeedsNeitherClangNorDisk(t *testing.T) {
 	build.Clang = "/nowhere/clang"
 	if _, err := BuildObjects(t.Context(), build, BuiltinShapes()); err != nil {
 		t.Errorf("unchanged objects were built again: %v", err)
+	}
+	if before, err := BuildObjects(t.Context(), build, append(BuiltinShapes(), Shape{})); err == nil || !slices.Equal(before, files) {
+		t.Errorf("before a shape that fails: %v, %v", before, err)
 	}
 	state := t.TempDir()
 	cache := testCache(t, state, "/nowhere/clang", os.DirFS(filepath.Dir(dir)), nil)
