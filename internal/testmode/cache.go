@@ -1,6 +1,8 @@
 package testmode
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,13 +12,15 @@ import (
 // envKernel has no prefix WEIR_, because agents take such variables for settings.
 const envKernel = "TESTED_KERNEL"
 
-// KernelVariable returns an entry for the environment of "go test", which names the running kernel.
+// KernelVariable returns an entry for the environment of "go test", which names the running kernel and the installed
+// packages. Go ignores changes of files outside the module, such as an upgrade of clang.
 func KernelVariable() string {
-	version, _ := os.ReadFile("/proc/version") // without it, no kernel test runs
-	return envKernel + "=" + string(version)
+	version, _ := os.ReadFile("/proc/version")         // without it, no kernel test runs
+	packages, _ := os.ReadFile("/var/lib/dpkg/status") // only Debian and its relatives have it
+	return fmt.Sprintf("%s=%x", envKernel, sha256.Sum256(append(version, packages...)))
 }
 
-// DependOnKernel makes Go repeat the tests of a package on another kernel.
+// DependOnKernel makes Go repeat the tests of a package on another kernel, or with other tools.
 func DependOnKernel() { _ = os.Getenv(envKernel) }
 
 // DependOnFiles makes Go repeat the tests of a package after a change of these files, or below these
