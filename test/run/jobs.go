@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -84,6 +85,27 @@ func endToEndJobs(packages []testPackage, leftOut []string) []job {
 		}
 	}
 	return jobs
+}
+
+// matchingJobs returns one job for a pattern of "go test -run", whatever the suites of its tests.
+// It has only the packages with such a test, because linking all the others takes minutes.
+func matchingJobs(pattern string, packages []testPackage) ([]job, error) {
+	topLevel, _, _ := strings.Cut(pattern, "/")
+	wanted, err := regexp.Compile(topLevel)
+	if err != nil {
+		return nil, fmt.Errorf("the pattern of tests: %w", err)
+	}
+
+	var paths []string
+	for _, p := range packages {
+		if slices.ContainsFunc(p.tests, wanted.MatchString) {
+			paths = append(paths, modulePrefix+p.name)
+		}
+	}
+	if len(paths) == 0 {
+		return nil, fmt.Errorf("no test matches %q; check the pattern and the subject", pattern)
+	}
+	return []job{{name: pattern, args: append([]string{"-count=1", "-p=1", "-run=" + pattern}, paths...)}}, nil
 }
 
 func without(names, unwanted []string) []string {

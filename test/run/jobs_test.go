@@ -42,6 +42,17 @@ func TestNoJobRunsATestThatIsLeftOut(t *testing.T) {
 	require.Equal(t, tests, testsRun(t, suiteAll, p))
 }
 
+func TestAPatternLinksOnlyThePackagesThatItMatches(t *testing.T) {
+	packages := []testPackage{{name: "test/node", tests: []string{"TestRestart"}}, {name: "test/l7", tests: []string{"TestRedirect"}}}
+
+	jobs, err := matchingJobs("Restart/under_load", packages)
+	require.NoError(t, err)
+	require.Equal(t, []string{modulePrefix + "test/node"}, parseSelection(t, jobs[0].args).packages)
+
+	_, err = matchingJobs("Reboot", packages)
+	require.ErrorContains(t, err, "no test matches")
+}
+
 func TestATestBesideTheCodeIsEndToEndIfItReachesALabOrAServer(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "x_test.go"), []byte(`package x

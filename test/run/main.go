@@ -29,6 +29,7 @@ type event struct {
 type results struct {
 	mu      sync.Mutex
 	outcome map[string]string // "package.Test" to pass, fail or skip
+	slow    map[string]string // lines by package; only its end tells whether they come from the cache
 	output  map[string][]string
 	failed  []string // packages and tests, in order of failing
 	cached  int      // packages whose results came from Go's cache
@@ -61,14 +62,14 @@ func run(patterns []string) error {
 		return err
 	}
 	jobs, err := planJobs(*suite, packages)
+	if *only != "" {
+		jobs, err = matchingJobs(*only, packages)
+	}
 	if err != nil {
 		return err
 	}
-	if *only != "" {
-		jobs = []job{{name: *only, args: append([]string{"-count=1", "-p=1", "-run=" + *only}, patterns...)}}
-	}
 
-	res := &results{outcome: map[string]string{}, output: map[string][]string{}}
+	res := &results{outcome: map[string]string{}, slow: map[string]string{}, output: map[string][]string{}}
 	var callers []string
 	var group errgroup.Group
 	group.SetLimit(*parallel)
@@ -131,8 +132,9 @@ func (r *results) add(e event) {
 			if strings.Contains(strings.Join(r.output[key], ""), "\t(cached)") {
 				r.cached++
 			} else if e.Action != "skip" {
-				fmt.Printf("%-4s %s %.1fs\n", e.Action, e.Package, e.Elapsed)
+				fmt.Printf("%s%-4s %s %.1fs\n", r.slow[e.Package], e.Action, e.Package, e.Elapsed)
 			}
+			delete(r.slow, e.Package)
 			if e.Action == "fail" {
 				r.fail(key)
 			}
@@ -141,7 +143,7 @@ func (r *results) add(e event) {
 		if !strings.Contains(e.Test, "/") {
 			r.outcome[key] = e.Action
 			if e.Elapsed > slow.Seconds() {
-				fmt.Printf("slow %s %.1fs\n", key, e.Elapsed)
+				r.slow[e.Package] += fmt.Sprintf("slow %s %.1fs\n", key, e.Elapsed)
 			}
 		}
 		if e.Action == "fail" {
