@@ -249,10 +249,8 @@ func BenchmarkSuggestAndReplayHistory(b *testing.B) {
 	require.Len(b, record.Rows(), 500_000)
 	file := savedRecord(b, record)
 	for a := (&app{out: io.Discard, errOut: io.Discard}); b.Loop(); {
-		restore := collectLess()
 		in, err := a.recordedFile(file, nil).Read()
 		require.NoError(b, err)
 		require.NoError(b, a.runSuggest(in, suggest.Options{}, settledFlag{}, nil))
-		restore()
 	}
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/flow/filter"
 	"github.com/weirnet/weir/pkg/offline/suggest"
@@ -55,8 +54,6 @@ func (a *app) policySuggest() *cobra.Command {
 	gate.addSettledFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		defer workspace.CollectLess()()
-
 		output, err := openOutputDirectory(c, &o.Layout)
 		if err != nil {
 			return err
