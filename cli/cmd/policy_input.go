@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -147,6 +148,20 @@ func (n *namespaceFlag) Set(name string) error {
 		return errors.New("use at most 63 characters of a-z, 0-9 and -")
 	}
 	*n = namespaceFlag(name)
+	return nil
+}
+
+// pathsFlag is the value of -f, which may be repeated, as with kubectl. Its help calls it a string.
+type pathsFlag struct {
+	paths    []string
+	fallback string // for the help
+}
+
+func (p *pathsFlag) String() string { return cmp.Or(strings.Join(p.paths, ","), p.fallback) }
+func (p *pathsFlag) Type() string   { return "string" }
+
+func (p *pathsFlag) Set(path string) error {
+	p.paths = append(p.paths, path)
 	return nil
 }
 

@@ -31,7 +31,10 @@ func (in *input) usesLive(pathMissing bool) bool {
 // openArgs opens the given paths, and the cluster if it is asked for; or else the current folder.
 func (in *input) openArgs(options workspace.Options, paths []string) (*workspace.Side, error) {
 	if !in.usesLive(len(paths) == 0) {
-		return workspace.Open(options, folderArg(paths))
+		if len(paths) == 0 {
+			paths = []string{"."}
+		}
+		return workspace.Open(options, paths...)
 	}
 
 	options, err := in.withCluster(options)

@@ -63,7 +63,7 @@ func (o *offline) worldOptions() (workspace.Options, error) {
 	return options, nil
 }
 
-// readArgs reads the path, if there is one, and the cluster, if it is asked for. It is for the commands that are no gate.
+// readArgs reads the paths, if there are any, and the cluster, if it is asked for. It is for the commands that are no gate.
 func (o *offline) readArgs(args []string) (*folder.Folder, error) {
 	if err := workspace.RefuseEmpty(args...); err != nil {
 		return nil, err
@@ -81,7 +81,8 @@ func (o *offline) readArgs(args []string) (*folder.Folder, error) {
 
 func (a *app) policyExplain() *cobra.Command {
 	o := &offline{}
-	var dir, family string
+	var family string
+	folders := pathsFlag{fallback: "."}
 	var r client.Request
 	c := o.flags(&cobra.Command{Use: "explain [-f FOLDER] FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), folderNeedsFlag, atMostArgs(3)),
 		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), workloads, hosts, \"node\", or addresses.\n" +
@@ -91,10 +92,8 @@ func (a *app) policyExplain() *cobra.Command {
 		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)\n" +
 			"  weir policy explain -f examples/api web api http --http /admin   # denied by the proxy (exit 1)",
 		RunE: func(c *cobra.Command, args []string) error {
-			var given []string
-			if c.Flags().Changed("folder") {
-				given = []string{dir}
-			} else if o.contexts.current != "" {
+			given := folders.paths
+			if given == nil && o.contexts.current != "" {
 				given = []string{o.contexts.current}
 			}
 			f, err := o.readArgs(given)
@@ -129,7 +128,7 @@ func (a *app) policyExplain() *cobra.Command {
 			}
 			return a.showExplanations(c, explanations(result)...)
 		}})
-	c.Flags().StringVarP(&dir, "folder", "f", ".", "folder or file to read, or - for the standard input")
+	c.Flags().VarP(&folders, "folder", "f", "folder or file to read, or - for the standard input; may be repeated")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
 	return requestFlags(&r, o.peerFlags(o.liveFlags(c)))
 }

@@ -21,7 +21,7 @@ var tableFormats = map[string]func(io.Writer, []simulate.Table) error{
 
 func (a *app) policyTable() *cobra.Command {
 	o, s := &offline{}, &scope{}
-	var dir string
+	folders := pathsFlag{fallback: "."}
 	c := s.flags(o.liveFlags(o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "show who can reach whom, without an agent", Args: atMostArgs(1),
 		Long: "Shows who reaches whom: \".\" allowed, I denied at ingress, E denied at egress, B denied at both, \"-\" does not apply. A cell\n" +
 			"such as ./I differs between IPv4 and IPv6. Pods of a namespace that the policies treat alike share a row. Outside\n" +
@@ -38,7 +38,7 @@ func (a *app) policyTable() *cobra.Command {
 				if len(args) > 0 {
 					return usageError{"the folder is given twice; give either FOLDER or -f FOLDER"}
 				}
-				args = []string{dir}
+				args = folders.paths
 			}
 			whole := s.pod == "" && s.to == "" && s.ports == nil
 			if a.format == "summary" && !whole {
@@ -90,7 +90,7 @@ func (a *app) policyTable() *cobra.Command {
 			}
 			return a.show(tables, func() error { return tableFormats[a.format](a.out, tables) })
 		}})))
-	c.Flags().StringVarP(&dir, "folder", "f", ".", "the same as FOLDER: folder or file to read, or - for the standard input")
+	c.Flags().VarP(&folders, "folder", "f", "the same as FOLDER: folder or file to read, or - for the standard input; may be repeated")
 	o.parsed.Parsed = nil // each text is read once
 	return o.peerFlags(o.aloneFlag(c))
 }

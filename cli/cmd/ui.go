@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -32,7 +31,7 @@ import (
 type uiOptions struct {
 	flowServer
 	port                       uint16
-	folder                     string
+	folders                    pathsFlag
 	fragment                   string // of the printed address
 	node, cluster, enforcement string // with which the folder is read
 	ingressPods                string // likewise
@@ -49,7 +48,7 @@ func (a *app) ui() *cobra.Command {
 		RunE:    func(c *cobra.Command, args []string) error { return a.runUI(c.Context(), o, sources, args) }}
 	o.addFlags(c.Flags())
 	c.Flags().Uint16Var(&o.port, "port", 0, "port of the page; 0: any free one")
-	c.Flags().StringVarP(&o.folder, "folder", "f", "", "policies and pods on which the page tries changes; with --live, the map shows what they would cut (default: the agent's source-dir)")
+	c.Flags().VarP(&o.folders, "folder", "f", "policies and pods on which the page tries changes; with --live, the map shows what they would cut; may be repeated (default: the agent's source-dir)")
 	return sources.flags(c)
 }
 
@@ -61,7 +60,10 @@ func (a *app) serveUI(ctx context.Context, o uiOptions) error {
 		if err != nil {
 			return err
 		}
-		o.folder, o.node, o.cluster, o.enforcement = cmp.Or(o.folder, config.PolicyDir), config.NodeName, config.ClusterName, string(config.PolicyMode)
+		if o.folders.paths == nil && config.PolicyDir != "" {
+			o.folders.paths = []string{config.PolicyDir}
+		}
+		o.node, o.cluster, o.enforcement = config.NodeName, config.ClusterName, string(config.PolicyMode)
 		o.ingressPods = config.IngressPods
 	}
 	source, err := o.client(a.socket)
@@ -113,14 +115,15 @@ func parseFilters(text string) (*flowv1.Filters, error) {
 
 // diff compares the folder with a copy in which a draft replaces a policy.
 func (o uiOptions) diff(id string, draft []byte) (string, error) {
-	if o.folder == "" {
+	paths := o.folders.paths
+	if paths == nil {
 		return "", errors.New("trying a change needs a folder with the policies and pods: start weir ui with --folder, or run: weir policy diff OLD NEW")
 	}
 	mode, err := policytypes.ParseMode(o.enforcement)
 	if err != nil {
 		return "", err
 	}
-	old, err := folder.Read(o.folder, filesource.Options{ClusterName: o.cluster, IngressPods: o.ingressPods, NodeName: o.node, Labels: labels.DefaultFilter()}, mode)
+	old, err := folder.Read(paths[0], filesource.Options{ClusterName: o.cluster, IngressPods: o.ingressPods, NodeName: o.node, Labels: labels.DefaultFilter()}, mode, paths[1:]...)
 	if err != nil {
 		return "", err
 	}
@@ -134,10 +137,10 @@ func (o uiOptions) diff(id string, draft []byte) (string, error) {
 		return "", err
 	}
 	var text strings.Builder
-	fmt.Fprintf(&text, "Compared with the pods and policies in %s.\n", o.folder)
+	fmt.Fprintf(&text, "Compared with the pods and policies in %s.\n", strings.Join(paths, ", "))
 	if !d.Empty() {
 		text.WriteString("\n") // the page marks what follows as changes
 	}
 	err = render.DiffList(&text, d, false)
-	return strings.ReplaceAll(text.String(), o.folder+"/", ""), err
+	return strings.ReplaceAll(text.String(), paths[0]+"/", ""), err
 }

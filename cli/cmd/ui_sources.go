@@ -92,15 +92,15 @@ func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []strin
 		Diff:         o.diff,
 		SelectorKeys: kube.SelectorKeys,
 	}
-	if o.folder != "" {
-		page.Unapplied = recording.Unapplied{Cluster: s.live.cluster(), Files: policyFiles(s.live.command, o.folder)}
+	if o.folders.paths != nil {
+		page.Unapplied = recording.Unapplied{Cluster: s.live.cluster(), Files: policyFiles(s.live.command, o.folders.paths...)}
 	}
 	return a.servePage(ctx, page, o)
 }
 
 // serveFolderUI serves the table of a folder until ctx ends, or until a reading of the folder does not end.
 func (a *app) serveFolderUI(ctx context.Context, o uiOptions, s *uiSources, path string) error {
-	if o.Address != "" || o.folder != "" || s.live.chosen() {
+	if o.Address != "" || o.folders.paths != nil || s.live.chosen() {
 		return usageError{"FOLDER is shown without an agent; leave out --server, --folder and the flags of a cluster"}
 	}
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/internal/history"
@@ -16,15 +17,15 @@ import (
 // Unapplied is the -f of weir ui --live. It is judged as that of weir check enforcement is.
 type Unapplied struct {
 	Cluster *livecluster.Cluster
-	Files   PolicyFiles // with one path; the warnings go into the result instead of Warn
+	Files   PolicyFiles // the warnings go into the result instead of Warn
 }
 
-// Path names the folder on the page.
-func (u Unapplied) Path() string { return u.Files.Paths[0] }
+// Path names the folders on the page.
+func (u Unapplied) Path() string { return strings.Join(u.Files.Paths, ", ") }
 
 // Read asks the agents for their settings, and reads the folder and the cluster's objects.
 func (u Unapplied) Read(ctx context.Context) (func(*history.Record) (staged.Result, error), error) {
-	if u.Path() == "-" {
+	if slices.Contains(u.Files.Paths, "-") {
 		return nil, errors.New("the standard input cannot be read again at a reload; give -f a file or a folder")
 	}
 
