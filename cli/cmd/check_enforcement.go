@@ -23,13 +23,15 @@ func (a *app) checkEnforcement() *cobra.Command {
 			"NAMESPACE is that of the pod whose policy decides. A connection is cut if that policy denies it. It is reset if it must\n" +
 			"enter or leave the proxy, or needs a new lookup; its client can connect again at once. A line with the effect unjudged\n" +
 			"says why there is no verdict. The last lines count the connections that are denied already, and say what the record\n" +
-			"covers and which workloads are settled. Exit code 1 if enforcement would cut a connection.",
+			"covers and which workloads are settled. Exit code 1 if enforcement would cut a connection.\n" +
+			"A line \"no longer allowed\" names what the files take away from the policies in force, whether it was recorded or not.",
 		Args:    exactArgs(0),
 		Example: "  weir check enforcement -n shop --since 7d\n  weir check enforcement --live -f policies/shop.yaml   # before you apply it (needs a cluster)",
 		RunE:    func(c *cobra.Command, _ []string) error { return a.runCheckEnforcement(c, &query) },
 	}
 
 	c.Flags().StringArrayVarP(&query.files, "filename", "f", nil, "also judge by the policies in this `FILE` or folder; - is the standard input")
+	c.Flags().BoolVar(&query.failOnRemoval, "fail-on-removal", false, "exit with code 1 if the files stop allowing anything, even if it was not recorded")
 	query.flags(c, "only what the policies of the pods in this `NAMESPACE` cause (default: all)")
 	query.addSettledFlag(c)
 	return c
@@ -39,10 +41,14 @@ func (a *app) checkEnforcement() *cobra.Command {
 type enforcementFlags struct {
 	historyQuery
 	settledFlag
-	files []string
+	files         []string
+	failOnRemoval bool
 }
 
 func (a *app) runCheckEnforcement(c *cobra.Command, q *enforcementFlags) error {
+	if q.failOnRemoval && q.files == nil {
+		return usageError{"--fail-on-removal compares files with the policies in force; give -f"}
+	}
 	agents, err := q.agents(a)
 	if err != nil {
 		return err
@@ -63,7 +69,8 @@ func (a *app) runCheckEnforcement(c *cobra.Command, q *enforcementFlags) error {
 	err = cmp.Or(err, outcome.Unasked, q.checkCoverage(outcome.Coverage))
 	err = cmp.Or(err, a.printRecordedCaveats(outcome, q))
 
-	if err == nil && outcome.Cuts() {
+	removes := q.failOnRemoval && len(outcome.Withdrawn) > 0
+	if err == nil && (outcome.Cuts() || removes) {
 		return errNo
 	}
 	return err
@@ -76,6 +83,9 @@ func (a *app) printRecordedCaveats(recorded recording.Outcome, q *enforcementFla
 		out = a.errOut
 	}
 
+	for _, line := range recorded.Withdrawn {
+		_, _ = fmt.Fprintln(out, "no longer allowed:", printable(line))
+	}
 	for _, w := range recorded.Warnings {
 		_, _ = fmt.Fprintln(out, "warning:", printable(w))
 	}

@@ -61,6 +61,9 @@ func (u Unapplied) Read(ctx context.Context) (func(*history.Record) (staged.Resu
 		check.Record = record
 		result, err := runOnAllNodes(check)
 		result.Warnings = slices.Concat(warnings, result.Warnings)
+		if len(result.Withdrawn) > 0 {
+			result.Warnings = append(result.Warnings, "no longer allowed: "+strings.Join(result.Withdrawn, "; "))
+		}
 		return result, err
 	}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/replay"
@@ -41,6 +42,7 @@ type Check struct {
 type Result struct {
 	Disruptions []gen.Disruption
 	Affected    []Affected // what Disruptions sums up
+	Withdrawn   []string   // what the policies stop allowing, whether it was recorded or not
 	Judged      int
 	Warnings    []string
 	Coverage    history.Summary
@@ -92,6 +94,8 @@ func endsOf(c *traffic.Connection, v replay.Verdict) []end {
 func (q Check) Run() (Result, error) {
 	all := q.Cluster.Connections(q.Record)
 	r := Result{Coverage: q.Record.Summary(q.Namespace), Connections: all, judgedByName: map[outsidePort]bool{}}
+	r.Withdrawn = clauses.Withdrawn(q.InForce.Policies, q.Staged.Policies, q.Namespace)
+
 	passing, restricted, err := q.stillPassing(all)
 	if err != nil {
 		return r, err
