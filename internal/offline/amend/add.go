@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/yamlinsert"
+	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -43,7 +43,7 @@ func (f *Folder) Add(additions []denials.Addition, inForce simulate.Sketch) erro
 	}
 
 	for _, p := range places {
-		if err := p.extend(byPlace[p]); errors.Is(err, yamlinsert.ErrNoPlace) {
+		if err := p.extend(byPlace[p]); errors.Is(err, yamledit.ErrNoPlace) {
 			homeless = append(homeless, byPlace[p]...)
 		} else if err != nil {
 			return fmt.Errorf("adding rules to %s: %w", p.file.path, err)
@@ -55,7 +55,7 @@ func (f *Folder) Add(additions []denials.Addition, inForce simulate.Sketch) erro
 // places returns the policies that are whole documents of plain files.
 func (f *Folder) places(inForce simulate.Sketch) (all []*place) {
 	for _, file := range f.files {
-		nodes, _ := yamlinsert.Parse(file.text) // a file that is no YAML has no place
+		nodes, _ := yamledit.Parse(file.text) // a file that is no YAML has no place
 		for i, node := range nodes {
 			if policy := policyOf(node, file.path, inForce); policy != nil {
 				all = append(all, &place{policy, file, i})
@@ -68,7 +68,7 @@ func (f *Folder) places(inForce simulate.Sketch) (all []*place) {
 // policyOf returns nil unless a document is a namespaced policy with one selector.
 func policyOf(node *yaml.Node, path string, inForce simulate.Sketch) *types.Policy {
 	documents, err := k8s.FromNode(node, path)
-	if err != nil || yamlinsert.Child(node, "spec") == nil || yamlinsert.Child(node, "specs") != nil || len(documents) != 1 {
+	if err != nil || yamledit.Child(node, "spec") == nil || yamledit.Child(node, "specs") != nil || len(documents) != 1 {
 		return nil
 	}
 	d := documents[0]
@@ -122,14 +122,14 @@ func placeFor(a denials.Addition, places []*place) (*place, error) {
 func (p *place) isPlain() bool { return p.Resource.Kind == k8s.KindNetworkPolicy }
 
 func (p *place) neverIsolates(direction types.Direction) bool {
-	setting := yamlinsert.Child(p.field("enableDefaultDeny"), direction.String())
+	setting := yamledit.Child(p.field("enableDefaultDeny"), direction.String())
 	return setting != nil && setting.Value == "false"
 }
 
 // field returns a field of the policy's spec as it is now, or nil.
 func (p *place) field(name string) *yaml.Node {
-	nodes, _ := yamlinsert.Parse(p.file.text) // each edit has been read again
-	return yamlinsert.Child(yamlinsert.Child(nodes[p.document], "spec"), name)
+	nodes, _ := yamledit.Parse(p.file.text) // each edit has been read again
+	return yamledit.Child(yamledit.Child(nodes[p.document], "spec"), name)
 }
 
 // extend adds all the rules that the policy lacks, or none.
@@ -145,12 +145,12 @@ func (p *place) extend(additions []denials.Addition) error {
 	text, added := p.file.text, 0
 	for _, r := range written.Rules {
 		key := r.Direction.String()
-		isSame := func(listed *yaml.Node) bool { return yamlinsert.Equal(listed, r.Node) }
+		isSame := func(listed *yaml.Node) bool { return yamledit.Equal(listed, r.Node) }
 		if list := p.field(key); list != nil && slices.ContainsFunc(list.Content, isSame) {
 			continue
 		}
 
-		if text, err = yamlinsert.Item(text, p.document, []string{"spec", key}, r.Node); err != nil {
+		if text, err = yamledit.Item(text, p.document, []string{"spec", key}, r.Node); err != nil {
 			return err
 		}
 		added++
@@ -219,7 +219,7 @@ func (f *Folder) addByName(a denials.Addition, policy denials.Policy) {
 
 // add reports whether the file can take one more document.
 func (f *file) add(policy denials.Policy) bool {
-	text, err := yamlinsert.Document(f.text, policy.Text)
+	text, err := yamledit.Document(f.text, policy.Text)
 	// kubectl reads a text that begins with a brace as JSON.
 	if err != nil || strings.HasPrefix(strings.TrimLeft(string(f.text), "\ufeff \t\r\n"), "{") {
 		return false

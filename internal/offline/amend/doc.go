@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// Package denials finds the rules. Package yamlinsert keeps the rest of each text.
+// Package denials finds the rules. Package yamledit keeps the rest of each text.
 //
 // # Rules
 //

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	kubeyaml "sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/internal/offline/yamlinsert"
+	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -84,13 +84,13 @@ func NewPolicy(name string, plain bool, additions ...Addition) (p Policy, err er
 	if err != nil {
 		return p, err
 	}
-	documents, err := yamlinsert.Parse(text)
+	documents, err := yamledit.Parse(text)
 	if err != nil {
 		return p, err
 	}
 
 	for _, direction := range directions {
-		list := yamlinsert.Child(yamlinsert.Child(documents[0], "spec"), direction.String())
+		list := yamledit.Child(yamledit.Child(documents[0], "spec"), direction.String())
 		_, comments := mergedRules(additions, direction, plain)
 		for i, comment := range comments {
 			list.Content[i].HeadComment = comment

@@ -1,4 +1,4 @@
-// Package yamlinsert adds to a YAML text, and keeps every byte that it had.
+// Package yamledit adds to a YAML text, and keeps every byte that it had.
 //
 // Item adds an item to a list, and makes the list if it is missing. Document adds a document at the end.
 // The new text follows its neighbours in indentation, line ends, and block or flow style.
@@ -11,4 +11,4 @@
 //
 // Pure. The result is read again, and must mean the old text with just that addition. Otherwise the error is ErrNoPlace.
 // Nothing is added below an anchor, because its aliases would change too.
-package yamlinsert
+package yamledit

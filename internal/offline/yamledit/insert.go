@@ -1,4 +1,4 @@
-package yamlinsert
+package yamledit
 
 import (
 	"bytes"
