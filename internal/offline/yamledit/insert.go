@@ -6,13 +6,14 @@ import (
 	"io"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
 
-// ErrNoPlace means that the addition is not possible without a change to the rest of the text.
-var ErrNoPlace = errors.New("the text has no safe place for the addition")
+// ErrNoPlace means that the edit is not possible without a change to the rest of the text.
+var ErrNoPlace = errors.New("the text cannot be edited safely")
 
 // Parse returns the top node of each document.
 func Parse(text []byte) (documents []*yaml.Node, err error) {
@@ -52,28 +53,15 @@ func Equal(a, b *yaml.Node) bool {
 	return a.Decode(&first) == nil && b.Decode(&second) == nil && reflect.DeepEqual(first, second)
 }
 
-// Item adds an item to the list at a path of keys in a document, which counts from 0. Only the last key may be missing.
+// Item adds an item to the list at a path of keys and indexes in a document, which counts from 0. Only the last key may be missing.
 // The item comes last in a block list, with its comment. It comes first in a flow list.
 func Item(text []byte, document int, path []string, item *yaml.Node) ([]byte, error) {
-	documents, err := Parse(text)
+	documents, parent, err := parseTo(text, document, path[:len(path)-1])
 	if err != nil {
 		return nil, err
 	}
-	if document >= len(documents) {
-		return nil, ErrNoPlace
-	}
 
-	parent, key := documents[document], path[len(path)-1]
-	for _, step := range path[:len(path)-1] {
-		if !isOwnMapping(parent) {
-			return nil, ErrNoPlace
-		}
-		parent = Child(parent, step)
-	}
-	if !isOwnMapping(parent) {
-		return nil, ErrNoPlace
-	}
-
+	key := path[len(path)-1]
 	edits, err := newSource(text).editsFor(parent, key, item)
 	if err != nil {
 		return nil, err
@@ -96,6 +84,36 @@ func Item(text []byte, document int, path []string, item *yaml.Node) ([]byte, er
 	}
 	return nil, ErrNoPlace
 }
+
+// parseTo also returns the mapping at a path. It fails if a change of that mapping would show elsewhere too.
+func parseTo(text []byte, document int, path []string) (documents []*yaml.Node, mapping *yaml.Node, err error) {
+	if documents, err = Parse(text); err != nil {
+		return nil, nil, err
+	}
+	if document >= len(documents) {
+		return nil, nil, ErrNoPlace
+	}
+
+	mapping = documents[document]
+	for _, step := range path {
+		index, notNumber := strconv.Atoi(step)
+		switch {
+		case isOwnMapping(mapping):
+			mapping = Child(mapping, step)
+		case isOwnList(mapping) && notNumber == nil && index < len(mapping.Content):
+			mapping = mapping.Content[index]
+		default:
+			return nil, nil, ErrNoPlace
+		}
+	}
+
+	if !isOwnMapping(mapping) {
+		return nil, nil, ErrNoPlace
+	}
+	return documents, mapping, nil
+}
+
+func isOwnList(n *yaml.Node) bool { return n != nil && n.Kind == yaml.SequenceNode && n.Anchor == "" }
 
 // isOwnMapping reports whether a node is a mapping that shares its content with no other.
 func isOwnMapping(n *yaml.Node) bool {

@@ -53,6 +53,16 @@ func (s source) startOf(line int) int {
 	return s.starts[line-1]
 }
 
+// offsetOf returns where a node begins. Its column counts characters.
+func (s source) offsetOf(n *yaml.Node) int {
+	offset := s.startOf(n.Line)
+	for range n.Column - 1 {
+		_, size := utf8.DecodeRune(s.text[offset:])
+		offset += size
+	}
+	return offset
+}
+
 // editsFor returns the ways to add an item to the list under a key, the best first.
 func (s source) editsFor(parent *yaml.Node, key string, item *yaml.Node) ([]edit, error) {
 	list := Child(parent, key)
@@ -105,12 +115,7 @@ func (s source) flowEdits(parent *yaml.Node, key string, item *yaml.Node) ([]edi
 		return nil, ErrNoPlace
 	}
 
-	offset := s.startOf(into.Line)
-	for range into.Column {
-		_, size := utf8.DecodeRune(s.text[offset:])
-		offset += size
-	}
-
+	offset := min(s.offsetOf(into)+1, len(s.text))
 	if len(into.Content) > 0 {
 		text += ","
 		if offset < len(s.text) && s.text[offset] > ' ' {
