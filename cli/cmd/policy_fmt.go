@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/internal/offline/userfiles"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/format"
 )
@@ -67,7 +66,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 			if bytes.Equal(text, out) {
 				continue
 			}
-			if err := replaceFile(name, out); errors.Is(err, errLinked) {
+			if err := userfiles.Save(userfiles.Edit{Path: name, Before: text, After: out}); errors.Is(err, userfiles.ErrLinked) {
 				fmt.Fprintln(a.errOut, err)
 				no = true
 				continue
@@ -121,54 +120,4 @@ func fmtFiles(paths []string) ([]string, error) {
 		}
 	}
 	return files, nil
-}
-
-// replaceFile writes a temporary file and renames it over the old one, so that nobody
-// reads a half-written file. Links, owner and mode stay as they are. A file with
-// several names (hard links) is refused, because only one of them would get the new
-// text.
-func replaceFile(name string, text []byte) (err error) {
-	target, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", name, err)
-	}
-	info, err := atomicfile.Stat(target)
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", name, err)
-	}
-	if info.Links > 1 {
-		return fmt.Errorf("%s: %w", workspace.PrintableName(name), errLinked)
-	}
-	// The leading dot keeps agents from reading it.
-	tmp, err := os.CreateTemp(filepath.Dir(target), "."+filepath.Base(target)+".*")
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", name, err)
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(fmt.Errorf("writing %s: %w", name, err), os.Remove(tmp.Name()))
-		}
-	}()
-	_, err = tmp.Write(text)
-	err = errors.Join(err, keepOwner(tmp, info), tmp.Chmod(info.Mode()&modeBits), tmp.Sync(), tmp.Close())
-	if err != nil {
-		return err
-	}
-	// Windows renames only closed files and cannot sync a directory. Without that sync, a
-	// power cut leaves the old text or the new one, and both mean the same.
-	return os.Rename(tmp.Name(), target)
-}
-
-var errLinked = errors.New("has other names (hard links), which would keep the old text; format a copy, and copy its text back into the file")
-
-// modeBits are the mode bits that a replaced file keeps.
-const modeBits = os.ModePerm | os.ModeSetuid | os.ModeSetgid | os.ModeSticky
-
-// keepOwner gives a new file the owner and group of the one that it replaces.
-func keepOwner(f *os.File, old atomicfile.Info) error {
-	now, err := atomicfile.Stat(f.Name())
-	if err != nil || now.UID == old.UID && now.GID == old.GID {
-		return err
-	}
-	return f.Chown(old.UID, old.GID)
 }
