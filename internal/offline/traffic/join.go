@@ -31,6 +31,7 @@ func (c *Connection) IsHairpin() bool {
 // Join returns the connections of rows. An outside address counts under the names that the same workload has for it,
 // because a connection may be older than the first lookup that was seen.
 func Join(rows []*history.Row) (all []*Connection) {
+	rows = withPodsRecognised(rows)
 	named := namedEnds(rows)
 	leniency := func(outcome string) int {
 		return slices.Index([]string{history.Denied, history.Allowed, history.Audited}, outcome)

@@ -19,7 +19,7 @@ import (
 var (
 	errWidened    = errors.New("it stands for many addresses, ports or requests, and the policies allow only some of them")
 	errPodAddress = errors.New("the verdict depends on the address of a pod")
-	errUnknownPod = errors.New("a pod was too new for the node to know it")
+	errUnknownPod = errors.New("the node did not know a pod, which was too new or gone")
 )
 
 // AddRecord takes the rows of a history. It is for Weir's own programs.
