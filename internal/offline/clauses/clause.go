@@ -66,6 +66,9 @@ func each[T any](list []T) (pointers []*T) {
 // Allows reports whether the clause belongs to an allowing rule.
 func (c Clause) Allows() bool { return c.Rule != nil && c.Rule.Verdict == types.Allow }
 
+// HasPort reports whether the clause applies to a port.
+func (c Clause) HasPort(p types.Port) bool { return coversPort(c.Port, &p) }
+
 // effect is what two clauses must have in common before their selectors are worth comparing.
 type effect struct {
 	direction types.Direction

@@ -1,9 +1,6 @@
 package denials
 
 import (
-	"slices"
-	"time"
-
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -15,7 +12,7 @@ import (
 // Reopened names the connections whose last attempt was denied, and for which suggested policies have a rule at an end
 // that denied it. Somebody may have closed them on purpose after they had passed.
 func Reopened(record *history.Record, suggested []k8s.Object) (names []string, err error) {
-	closed := deniedLast(record.Rows())
+	closed := traffic.DeniedLast(record.Rows())
 	if len(closed) == 0 {
 		return nil, nil
 	}
@@ -36,34 +33,4 @@ func Reopened(record *history.Record, suggested []k8s.Object) (names []string, e
 		}
 	}
 	return sortedOnce(names), err
-}
-
-// deniedLast returns the denials after which the same end has not let the connection pass.
-func deniedLast(rows []*history.Row) []*traffic.Connection {
-	if !slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Outcome == history.Denied }) {
-		return nil
-	}
-
-	// The ends count by their names, because a new label or a toFQDNs rule gives them other rows.
-	type attempt struct {
-		history.Key
-		from, to string
-	}
-	attemptOf := func(r *history.Row) attempt {
-		a := attempt{Key: r.Key}
-		a.From, a.To = nil, nil
-		a.Outcome = ""
-		a.from, a.to = (&traffic.Connection{Row: *r}).Names()
-		return a
-	}
-
-	passed := map[attempt]time.Time{}
-	for _, r := range rows {
-		if a := attemptOf(r); r.Outcome != history.Denied && r.Last.After(passed[a]) {
-			passed[a] = r.Last
-		}
-	}
-	return traffic.Join(slices.DeleteFunc(slices.Clone(rows), func(r *history.Row) bool {
-		return r.Outcome != history.Denied || !r.Last.After(passed[attemptOf(r)])
-	}))
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	kubeyaml "sigs.k8s.io/yaml"
 
+	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/policy/api"
@@ -21,17 +22,11 @@ import (
 
 var directions = []types.Direction{types.Ingress, types.Egress}
 
-// Rule is a member of ingress or egress, with its comment.
-type Rule struct {
-	Direction types.Direction
-	Node      *yaml.Node
-}
-
 // Policy is a new object.
 type Policy struct {
 	Object k8s.Object
 	Text   string // with comments
-	Rules  []Rule
+	Rules  []proposal.Rule
 }
 
 // BySubject groups the additions that can share a policy.
@@ -94,7 +89,7 @@ func NewPolicy(name string, plain bool, additions ...Addition) (p Policy, err er
 		_, comments := mergedRules(additions, direction, plain)
 		for i, comment := range comments {
 			list.Content[i].HeadComment = comment
-			p.Rules = append(p.Rules, Rule{direction, list.Content[i]})
+			p.Rules = append(p.Rules, proposal.Rule{Direction: direction, Node: list.Content[i]})
 		}
 	}
 

@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"sigs.k8s.io/yaml"
+	"go.yaml.in/yaml/v3"
+	kubeyaml "sigs.k8s.io/yaml"
 
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -28,6 +31,11 @@ type Layout struct {
 	DefaultDeny bool
 	// Existing are the policies of a directory. They count like those of the cluster: suggested ones keep their names and kinds.
 	Existing []k8s.Object
+
+	// Grow keeps the earlier suggestions with all their rules, and adds only what they lack.
+	Grow bool
+	// Closed has the connections whose last attempt was denied. Earlier suggestions do not grow for them.
+	Closed traffic.Closed
 }
 
 // Proposal is the suggested policies with what a reviewer must know.
@@ -36,6 +44,7 @@ type Proposal struct {
 	Notes      []string         // those that belong to no rule
 	Open       []string         // what the policies leave open
 	Superseded []types.Resource // earlier suggestions whose pods have another policy now
+	HasGrown   bool             // Layout.Grow has found earlier suggestions
 }
 
 // Policy is the suggestion for one workload, or for a whole namespace.
@@ -43,6 +52,50 @@ type Policy struct {
 	k8s.Object
 	Owners   []string    // of its pods, as Kind/name
 	Comments [2][]string // by types.Direction, one for each rule; a comment may have several lines
+
+	IsKept bool   // it is an earlier suggestion
+	Added  [2]int // by types.Direction, how many of the last rules a kept policy has got
+}
+
+// Rule is a member of ingress or egress, with its comment.
+type Rule struct {
+	Direction types.Direction
+	Node      *yaml.Node
+}
+
+// Text returns the policy with its comments.
+func (p Policy) Text() (string, error) {
+	text, err := p.document()
+	if err == nil {
+		text, err = formatted(text)
+	}
+	return string(text), err
+}
+
+// AddedRules returns those of a kept policy.
+func (p Policy) AddedRules() (rules []Rule, err error) {
+	if p.Added == [2]int{} {
+		return nil, nil
+	}
+
+	text, err := Policy{Object: p.Object}.Text()
+	if err != nil {
+		return nil, err
+	}
+	documents, err := yamledit.Parse([]byte(text))
+	if err != nil {
+		return nil, err
+	}
+
+	for _, direction := range []types.Direction{types.Ingress, types.Egress} {
+		list := yamledit.Child(yamledit.Child(documents[0], "spec"), direction.String())
+		comments := p.Comments[direction]
+		for i := len(comments) - p.Added[direction]; i < len(comments); i++ {
+			list.Content[i].HeadComment = strings.TrimSpace(string(comment("", strings.Split(comments[i], "\n"))))
+			rules = append(rules, Rule{direction, list.Content[i]})
+		}
+	}
+	return rules, nil
 }
 
 // YAML returns all policies as one text, between two lists of comments.
@@ -65,7 +118,7 @@ func (p Proposal) YAML(before, after []string) ([]byte, error) {
 
 // document returns the policy with its comments, not yet formatted.
 func (p Policy) document() ([]byte, error) {
-	plain, err := yaml.Marshal(p.Value)
+	plain, err := kubeyaml.Marshal(p.Value)
 	if err != nil {
 		return nil, fmt.Errorf("writing %s: %w", p.Resource, err)
 	}

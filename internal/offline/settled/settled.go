@@ -48,6 +48,7 @@ func Judge(record *history.Record, connections []*traffic.Connection, cluster *i
 	}
 
 	if len(earlier) > 0 && len(recent) > 0 {
+		o.Layout.Grow = false // the earlier suggestions may know the whole record
 		suggested, err := suggest.FromHistory(earlier, cluster, o)
 		if err == nil {
 			err = t.replay(recent, suggested.Objects)

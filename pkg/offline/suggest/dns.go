@@ -67,11 +67,14 @@ func (s subject) usesNames() bool {
 	return slices.ContainsFunc(s.egress, func(f flow) bool { return f.to.name != "" })
 }
 
+func (m *maker) nameServers() end {
+	return end{namespace: dnsNamespace, cluster: m.cluster}.withLabels(map[string]string{dnsKey: dnsValue})
+}
+
 // dnsRule lets a subject ask the cluster's name servers.
 func (m *maker) dnsRule(s subject) rule {
 	m.ruleNote(dnsNote)
-	servers := end{namespace: dnsNamespace, cluster: m.cluster, labels: map[string]string{dnsKey: dnsValue}}
-	r := rule{peers: []end{servers}, ports: dnsPorts, comment: "the cluster's DNS, recorded or not"}
+	r := rule{peers: []end{m.nameServers()}, ports: dnsPorts, comment: "the cluster's DNS, recorded or not"}
 	if s.usesNames() {
 		all := requests{string(types.AnyName): true}
 		r.requests = map[port]requests{dnsPorts[0]: all, dnsPorts[1]: all}

@@ -9,6 +9,9 @@
 // looked up becomes toFQDNs. With the objects of a cluster, it also allows the calls that are
 // rare but certain, such as those of a webhook.
 //
+// A later run can keep the earlier suggestions (earlier.go). It then replays the record against them, and adds rules only
+// for what they deny (grow.go), so that a short record takes nothing away and the user's edits stay.
+//
 // # Neighbours
 //
 // api/v1/gen is the form of events; "weir policy suggest" reads them and prints

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 var (
@@ -41,19 +42,6 @@ func namesOf(r suggest.Result) (names []string) {
 		names = append(names, o.String())
 	}
 	return names
-}
-
-// writeTo suggests into a directory, and returns the paths of the files that changed.
-func writeTo(t *testing.T, files map[string][]byte, o suggest.Options, calls ...call) (suggest.Result, []string) {
-	dir, err := proposal.ReadDirectory(files)
-	require.NoError(t, err)
-	o.Layout.Files, o.Layout.Existing = true, dir.Objects
-
-	r := suggestFor(t, nil, o, calls...)
-	changed, err := dir.Files(r.Proposal)
-	require.NoError(t, err)
-	maps.Copy(files, changed)
-	return r, slices.Sorted(maps.Keys(changed))
 }
 
 func TestEachRuleHasItsEvidenceBesideIt(t *testing.T) {
@@ -106,44 +94,33 @@ func TestPrintedPoliciesKeepTheirNamesAndKinds(t *testing.T) {
 	}, namesOf(r))
 }
 
-func TestASecondRunChangesNoFile(t *testing.T) {
-	files := map[string][]byte{}
-	o := suggest.Options{DNS: true, Layout: proposal.Layout{Shared: true, DefaultDeny: true}}
-	_, changed := writeTo(t, files, o, shop...)
-	assert.Subset(t, changed, []string{"kube-system/coredns.yaml", "shop/web.yaml", "shop/shared-rules.yaml", "shop/default-deny.yaml"})
+func TestTheOrderOfTheRecordChangesNoText(t *testing.T) {
+	o := suggest.Options{DNS: true, Layout: proposal.Layout{Files: true, Shared: true, DefaultDeny: true}}
+	first := suggestFor(t, nil, o, shop...)
 
 	reversed := slices.Clone(shop)
 	slices.Reverse(reversed)
-	r, changed := writeTo(t, files, o, reversed...)
-	assert.Empty(t, changed)
-	assert.Empty(t, r.Proposal.Superseded)
-
-	_, changed = writeTo(t, files, o, append(reversed, call{from: web, to: redis, port: 6379})...)
-	assert.Equal(t, []string{"shop/redis.yaml", "shop/web.yaml"}, changed)
+	o.Layout.Existing = first.Objects
+	second := suggestFor(t, nil, o, reversed...)
+	assert.Equal(t, yamlOf(t, first), yamlOf(t, second))
+	assert.Empty(t, second.Proposal.Superseded)
 }
 
-func TestObjectsThatExistKeepTheirNamesKindsAndPlaces(t *testing.T) {
+func TestReplacedObjectsKeepTheirNamesAndKinds(t *testing.T) {
 	policy := func(name, selector string) string {
-		return fmt.Sprintf("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: %s, namespace: shop}, spec: {podSelector: {matchLabels: {%s}}}}\n", name, selector)
+		return fmt.Sprintf("---\n{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: %s, namespace: shop}, spec: {podSelector: {matchLabels: {%s}}}}\n", name, selector)
 	}
-	own := "# mine\n" + policy("mine", "app: other")
-	files := map[string][]byte{"all.yaml": []byte(strings.Join([]string{
-		own,
-		policy("suggested-41", "app: web, run: a"),
-		policy("suggested-41-2", "app: web, run: b"),
-		policy("suggested-orders", "app: orders"),
-	}, "---\n"))}
+	existing, err := k8s.Decode([]byte(policy("mine", "app: other")+policy("suggested-41", "app: web, run: a")+
+		policy("suggested-41-2", "app: web, run: b")+policy("suggested-orders", "app: orders")), "")
+	require.NoError(t, err)
 
-	r, changed := writeTo(t, files, suggest.Options{Namespace: "shop"}, shop...)
-	assert.Equal(t, []string{"all.yaml", "shop/redis.yaml"}, changed)
+	r := suggestFor(t, nil, suggest.Options{Namespace: "shop", Layout: proposal.Layout{Files: true, Existing: existing}}, shop...)
 	assert.Equal(t, []string{
 		"CiliumNetworkPolicy shop/suggested-orders", // a NetworkPolicy cannot name the outside host
 		"CiliumNetworkPolicy shop/suggested-redis",
 		"NetworkPolicy shop/suggested-41",
 	}, namesOf(r))
 	assert.Equal(t, "[NetworkPolicy shop/suggested-orders NetworkPolicy shop/suggested-41-2]", fmt.Sprint(r.Proposal.Superseded))
-	assert.True(t, strings.HasPrefix(string(files["all.yaml"]), own))
-	assert.Equal(t, 1, strings.Count(string(files["all.yaml"]), "name: suggested-orders"))
 }
 
 func TestSharedRulesCoverANewApplicationAndIsolateNoPod(t *testing.T) {

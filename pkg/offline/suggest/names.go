@@ -15,7 +15,8 @@ var applicationKeys = []string{"app.kubernetes.io/name", "app", "k8s-app", "name
 
 // The names of the policies for a whole namespace.
 const (
-	sharedName      = proposal.Prefix + "shared-rules"
+	sharedStem      = "shared-rules"
+	sharedName      = proposal.Prefix + sharedStem
 	defaultDenyName = proposal.Prefix + "default-deny"
 )
 
@@ -39,7 +40,9 @@ func (m *maker) nameSubjects(namespace string, subjects []*subject) {
 		taken[o.Name] = true
 	}
 
-	m.adoptExisting(namespace, subjects)
+	if m.growth == nil {
+		m.adoptExisting(namespace, subjects)
+	}
 	if !m.opts.Layout.Files {
 		m.keepPrintedNames(subjects, taken)
 	}

@@ -1,0 +1,259 @@
+package suggest
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/proposal"
+	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/offline/replay"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// keptPolicy is an earlier suggestion, which this run may only add rules to.
+type keptPolicy struct {
+	proposal.Policy               // its Value is a copy
+	before          *types.Policy // without the added rules
+	isInDirectory   bool
+}
+
+func (k *keptPolicy) isolates(dir types.Direction) bool {
+	if dir == types.Ingress {
+		return k.before.IsolatesIngress
+	}
+	return k.before.IsolatesEgress
+}
+
+// isShared also holds for the policies that later runs have put beside the first.
+func (k *keptPolicy) isShared() bool { return strings.HasPrefix(k.Name, sharedName) }
+
+func (k *keptPolicy) isForNamespace() bool { return k.isShared() || k.Name == defaultDenyName }
+
+// growth is what a run knows if there are earlier suggestions to keep.
+type growth struct {
+	kept      map[string][]*keptPolicy // by namespace
+	selecting map[*workload][]*keptPolicy
+	lacking   map[leg]bool // the flows of which they may not allow a recorded connection
+	pods      []labels.LabelArray
+}
+
+// keepEarlier sets m.growth, unless this is a first run or one that replaces.
+func (m *maker) keepEarlier(sightings []sighting) error {
+	if !m.opts.Layout.Grow {
+		return nil
+	}
+
+	g := &growth{kept: map[string][]*keptPolicy{}, selecting: map[*workload][]*keptPolicy{}, lacking: map[leg]bool{}}
+	var policies []*types.Policy
+	for namespace, objects := range m.suggestedBefore {
+		for i := 0; m.covers(namespace) && i < len(objects); i++ {
+			k := m.keep(objects[i])
+			g.kept[namespace] = append(g.kept[namespace], k)
+			policies = append(policies, k.before)
+		}
+	}
+	if policies == nil {
+		return nil
+	}
+
+	for _, w := range m.groups {
+		g.selecting[w] = slices.DeleteFunc(slices.Clone(g.kept[w.namespace]), func(k *keptPolicy) bool { return !k.selects(w) })
+		for _, p := range w.pods {
+			g.pods = append(g.pods, p.identity)
+		}
+	}
+
+	m.growth = g
+	m.result.Proposal.HasGrown = true
+	return m.judgeByEarlier(sightings, policies)
+}
+
+// keep takes an invalid policy for one without rules, and leaves it as it is.
+func (m *maker) keep(o k8s.Object) *keptPolicy {
+	k := &keptPolicy{Policy: proposal.Policy{Object: o, IsKept: true}}
+	k.isInDirectory = slices.ContainsFunc(m.opts.Layout.Existing, func(own k8s.Object) bool { return own.Resource == o.Resource })
+
+	policies, err := k8s.Translate(o, k8s.Options{ClusterName: m.clusterName()})
+	if err == nil {
+		k.before = policies[0]
+	} else {
+		nobody := labels.NewSelector(labels.Requirement{Key: labels.KeyPodNamespace, Operator: labels.In})
+		k.before = &types.Policy{Resource: o.Resource, Subject: nobody}
+		m.warn("%s is not valid, and stays as it is; weir policy lint explains it", o.Resource)
+	}
+
+	// An object of the cluster has fields that only the API server may set.
+	given, _ := inventory.Subject(o)
+	meta := metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, Labels: given.Labels, Annotations: given.Annotations}
+	var rules [2]int
+	switch value := o.Value.(type) {
+	case *networkingv1.NetworkPolicy:
+		k.Value = &networkingv1.NetworkPolicy{TypeMeta: value.TypeMeta, ObjectMeta: meta, Spec: *value.Spec.DeepCopy()}
+		rules[types.Ingress], rules[types.Egress] = len(value.Spec.Ingress), len(value.Spec.Egress)
+	case *api.CiliumNetworkPolicy:
+		k.Value = &api.CiliumNetworkPolicy{TypeMeta: value.TypeMeta, ObjectMeta: meta, Spec: value.Spec.DeepCopy(), Specs: value.Specs}
+		rules[types.Ingress], rules[types.Egress] = len(value.Spec.Ingress), len(value.Spec.Egress)
+	}
+
+	for dir, count := range rules {
+		k.Comments[dir] = slices.Repeat([]string{"kept from an earlier suggestion"}, count)
+	}
+	return k
+}
+
+func (m *maker) clusterName() string { return cmp.Or(m.cluster, "default") }
+
+// selects reports whether the policy applies to all pods of a workload.
+func (k *keptPolicy) selects(w *workload) bool {
+	return !slices.ContainsFunc(w.pods, func(p *pod) bool { return !k.before.Subject.Matches(p.identity) })
+}
+
+// find returns the kept policies of a namespace that meet a condition. Like the other methods, it takes a nil receiver.
+func (g *growth) find(namespace string, meets func(*keptPolicy) bool) (found []*keptPolicy) {
+	if g == nil {
+		return nil
+	}
+	for _, k := range g.kept[namespace] {
+		if meets(k) {
+			found = append(found, k)
+		}
+	}
+	return found
+}
+
+// hasOwnPolicy reports whether an earlier run has given a workload its policy. Rules that were only added after
+// denials do not count, if they isolate nothing.
+func (g *growth) hasOwnPolicy(w *workload) bool {
+	return g != nil && slices.ContainsFunc(g.selecting[w], func(k *keptPolicy) bool {
+		return !k.isForNamespace() && (k.isolates(types.Ingress) || k.isolates(types.Egress))
+	})
+}
+
+// judgeByEarlier marks what the earlier suggestions allow. The user's own policies do not count, as in a first run:
+// one that allows everything for the time of a migration would hide all missing rules.
+func (m *maker) judgeByEarlier(sightings []sighting, policies []*types.Policy) error {
+	var passed []*traffic.Connection
+	byRow := map[*traffic.Connection]*sighting{}
+	for i := range sightings {
+		switch s := &sightings[i]; {
+		case s.row == nil || !s.passed:
+		case m.opts.Layout.Closed.Has(s.row):
+			s.deny()
+		default:
+			passed = append(passed, s.row)
+			byRow[s.row] = s
+		}
+	}
+
+	sketch := simulate.Sketch{Cluster: m.clusterName(), Policies: policies}
+	_, err := replay.Judge(passed, sketch, func(c *traffic.Connection, v replay.Verdict) {
+		if v.Unjudged != nil {
+			return
+		}
+
+		s := byRow[c]
+		allows := func(j *explain.Judgement, own *end) bool {
+			hasRule := j != nil && j.Verdict == types.Allow && j.Decider().Kind == types.KindPolicy
+			return hasRule && own.pod != nil && m.growth.hasOwnPolicy(own.pod.workload)
+		}
+		s.allowedBefore[types.Ingress] = allows(v.Ingress, s.to)
+		s.allowedBefore[types.Egress] = allows(v.Egress, s.from) && (!v.NeedsName || staged.MayLookUp(v, c.To.Names))
+	})
+	return err
+}
+
+func (s *sighting) deny() {
+	s.passed = false
+	for dir, outcome := range s.outcomes {
+		if outcome != "" {
+			s.outcomes[dir] = history.Denied
+		}
+	}
+}
+
+// noteLacking takes a flow of a sighting. One to another backend of its Service was not judged.
+func (g *growth) noteLacking(s *sighting, f flow) {
+	if g == nil {
+		return
+	}
+	for _, dir := range directions {
+		if !s.allowedBefore[dir] || f.to.pod != s.to.pod {
+			g.lacking[leg{f.key(), dir}] = true
+		}
+	}
+}
+
+// keepIsolation lets a workload with a policy keep the directions of that policy, whatever this record has.
+// The user may have opened one on purpose.
+func (m *maker) keepIsolation() {
+	if m.growth == nil {
+		return
+	}
+
+	for w, selecting := range m.growth.selecting {
+		if !m.growth.hasOwnPolicy(w) {
+			continue
+		}
+		m.judged[w.id] = map[types.Direction]bool{}
+		for _, dir := range directions {
+			m.judged[w.id][dir] = slices.ContainsFunc(selecting, func(k *keptPolicy) bool { return k.isolates(dir) })
+		}
+	}
+}
+
+// allowsPort reports whether an earlier suggestion lets any client reach a port of a workload.
+func (g *growth) allowsPort(w *workload, p port) bool {
+	return g != nil && slices.ContainsFunc(clausesOf(g.selecting[w]), func(c clauses.Clause) bool {
+		return c.Allows() && c.Direction == types.Ingress && c.HasPort(types.Port{Proto: p.proto, Port: p.number})
+	})
+}
+
+// clausesOf leaves out the subjects, because the caller has chosen the policies for one.
+func clausesOf(kept []*keptPolicy) (all []clauses.Clause) {
+	for _, k := range kept {
+		all = append(all, clauses.Of(&types.Policy{Rules: k.before.Rules})...)
+	}
+	return all
+}
+
+// addKept enters the earlier suggestions into the result. One that only the cluster has is left out if it selects no
+// known pod, so that a workload that is gone does not get its file back.
+func (m *maker) addKept() {
+	if m.growth == nil {
+		return
+	}
+
+	p := &m.result.Proposal
+	for _, namespace := range slices.Sorted(maps.Keys(m.growth.kept)) {
+		for _, k := range m.growth.kept[namespace] {
+			isInUse := slices.ContainsFunc(m.growth.pods, k.before.Subject.Matches)
+			if k.isInDirectory || isInUse || !m.opts.Layout.Files {
+				p.Policies = append(p.Policies, k.Policy)
+			} else {
+				m.note("%s is only in the cluster, and selects no known pod; it stays as it is", k.Resource)
+			}
+		}
+	}
+
+	slices.SortStableFunc(p.Policies, func(a, b proposal.Policy) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
+	m.result.Objects = nil
+	for _, policy := range p.Policies {
+		m.result.Objects = append(m.result.Objects, policy.Object)
+	}
+}

@@ -1,0 +1,256 @@
+package suggest
+
+import (
+	"fmt"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// growWorkload adds the rules that the earlier suggestions for a workload lack.
+func (m *maker) growWorkload(s subject) error {
+	selecting := m.growth.selecting[s.workload]
+	recordedEgress := slices.Clone(s.egress)
+
+	// What the replay has found allowed needs no rule. A scraper's rule is wider than its calls, so it is always compared.
+	mayLack := func(flows []flow, dir types.Direction) []flow {
+		return slices.DeleteFunc(flows, func(f flow) bool {
+			_, isScrape := m.scrapes[scrapeOf(f)]
+			return !isScrape && !m.growth.lacking[leg{f.key(), dir}]
+		})
+	}
+	s.ingress, s.egress = mayLack(s.ingress, types.Ingress), mayLack(s.egress, types.Egress)
+	m.withoutScrapes(&s)
+
+	lookups := m.missingLookups(s, recordedEgress, selecting)
+	if lookups != nil {
+		s.egress = slices.DeleteFunc(s.egress, func(f flow) bool { return f.port.isDNS() && f.requests[string(types.AnyName)] })
+	}
+	if m.opts.Kind != k8s.KindNetworkPolicy {
+		s.ingress = append(s.ingress, s.declared...)
+		s.declared = nil
+	}
+
+	if err := m.dropCovered(&s, selecting); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.egress, func(f flow) bool { return m.coveredByDNS(f) && f.requests == nil }) {
+		m.warnOfLimitedLookups(s.workload)
+	}
+	if len(m.denyOutside(s)) > 0 { // a new deny rule would override the earlier rules
+		m.warn("%s: the rule for the pods that call its host port also allows outside clients", s.workload)
+	}
+
+	s.egress = append(s.egress, lookups...)
+	fresh, err := m.translate(m.quiet().ciliumPolicy(s, nil, nil))
+	if err != nil {
+		return err
+	}
+
+	// A policy with a wider selector would give the new rules to other pods too.
+	own := slices.DeleteFunc(slices.Clone(selecting), func(k *keptPolicy) bool {
+		return k.isForNamespace() || !clauses.Implies(k.before.Subject, fresh.Subject)
+	})
+	return m.addRules(s, own)
+}
+
+// growShared adds the scrapes that the earlier shared policies of a namespace lack. Their DNS rule stays as the user has left it.
+func (m *maker) growShared(s subject, shared []*keptPolicy) error {
+	if err := m.dropCovered(&s, shared); err != nil {
+		return err
+	}
+	if len(s.ingress) > 0 {
+		m.warnOfWidening(s, types.Ingress, "scrapes")
+	}
+
+	taken := names{}
+	for _, k := range shared {
+		taken[k.Name] = true
+	}
+	s.name = taken.take(sharedStem)
+	return m.addRules(s, shared)
+}
+
+// missingLookups returns the DNS flows without which the subject's new toFQDNs rules would open no address.
+func (m *maker) missingLookups(s subject, recorded []flow, selecting []*keptPolicy) (lookups []flow) {
+	policies := m.policiesOf(s.workload)
+	for _, k := range selecting {
+		policies = append(policies, k.before)
+	}
+	patterns := dnsPatternsOf(policies)
+
+	missing := requests{}
+	for _, f := range s.egress {
+		if f.to.name != "" && types.Selecting(patterns, types.NameMatch(f.to.name).Example()) == nil {
+			missing[f.to.name] = true
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	if patterns == nil { // a first DNS rule must not refuse the other lookups; beside a list, it must not allow more
+		missing = requests{string(types.AnyName): true}
+	}
+
+	add := func(server *end, p port) {
+		why := &evidence{notes: []string{"lookups pass the proxy, so that toFQDNs learns the addresses"}}
+		lookups = append(lookups, flow{from: &end{}, to: server, port: p, requests: missing, seen: why})
+	}
+	if m.opts.DNS {
+		add(new(m.nameServers()), dnsPorts[0])
+	}
+	for _, f := range recorded {
+		if f.port.isDNS() && !m.coveredByDNS(f) {
+			add(f.to, f.port)
+		}
+	}
+	return lookups
+}
+
+func dnsPatternsOf(policies []*types.Policy) (patterns []types.NameMatch) {
+	for _, p := range policies {
+		for _, r := range p.Rules {
+			if r.L7 != nil {
+				patterns = append(patterns, r.L7.DNS...)
+			}
+		}
+	}
+	return patterns
+}
+
+// dropCovered removes the flows for which a kept policy has a rule. The replay cannot tell that of a flow that was
+// not recorded, of an event, or of a row that it cannot judge.
+func (m *maker) dropCovered(s *subject, kept []*keptPolicy) (err error) {
+	allowed := clauses.Set{Clauses: clausesOf(kept), Pods: m.growth.pods}
+
+	isCovered := func(alone subject) bool {
+		alone.group, alone.workload = s.group, s.workload
+		alone.name = s.name
+		policy, failed := m.translate(m.quiet().policyOfRules(alone, m.opts.Kind == k8s.KindNetworkPolicy))
+		if failed != nil {
+			err = failed
+			return false
+		}
+		return len(allowed.Uncovered(clauses.Of(&types.Policy{Rules: policy.Rules}))) == 0
+	}
+
+	s.ingress = slices.DeleteFunc(s.ingress, func(f flow) bool { return isCovered(subject{ingress: []flow{f}}) })
+	s.egress = slices.DeleteFunc(s.egress, func(f flow) bool { return isCovered(subject{egress: []flow{f}}) })
+	s.declared = slices.DeleteFunc(s.declared, func(f flow) bool { return isCovered(subject{declared: []flow{f}}) })
+	return err
+}
+
+// quiet returns a copy for rules that are only written to be looked at. What it says about them is dropped.
+func (m *maker) quiet() *maker {
+	c := *m
+	c.result = Result{}
+	c.noted = map[string]bool{}
+	c.comments = [2][]string{}
+	c.portNotes = nil
+	return &c
+}
+
+// policyOfRules returns a policy with just the flows of a subject, and leaves its comments in m.comments.
+// As a CiliumNetworkPolicy, it isolates nothing.
+func (m *maker) policyOfRules(s subject, plain bool) any {
+	in, out := m.rules(s, types.Ingress), m.rules(s, types.Egress)
+	if len(s.declared) > 0 {
+		in = append(in, forEverybody(s.declared))
+	}
+
+	s.judged = map[types.Direction]bool{types.Ingress: len(in) > 0, types.Egress: len(out) > 0}
+	if plain {
+		return m.networkPolicy(s, in, out)
+	}
+	p := m.ciliumPolicy(s, in, out)
+	p.Spec.EnableDefaultDeny = api.DefaultDeny{Ingress: new(false), Egress: new(false)}
+	return p
+}
+
+func (m *maker) translate(policy any) (*types.Policy, error) {
+	object, err := k8s.NewObject(policy)
+	if err != nil {
+		return nil, err
+	}
+	policies, err := k8s.Translate(object, k8s.Options{ClusterName: m.clusterName()})
+	if err != nil {
+		return nil, fmt.Errorf("the policy made from the flows is not valid: %w", err)
+	}
+	return policies[0], nil
+}
+
+// addRules puts the flows of each direction into the first of the policies that can hold them, and the rest into a new one.
+func (m *maker) addRules(s subject, own []*keptPolicy) error {
+	rest := s
+	rest.ingress, rest.egress = nil, nil
+	rest.declared = nil
+
+	for _, dir := range directions {
+		part := s.only(dir)
+		if part.isEmpty() {
+			continue
+		}
+
+		i := slices.IndexFunc(own, func(k *keptPolicy) bool { return m.canHold(k, part, dir) })
+		if i >= 0 {
+			m.appendTo(own[i], part, dir)
+			continue
+		}
+		rest.ingress = append(rest.ingress, part.ingress...)
+		rest.egress = append(rest.egress, part.egress...)
+		rest.declared = append(rest.declared, part.declared...)
+	}
+
+	if rest.isEmpty() {
+		return nil
+	}
+	return m.add(rest, m.policyOfRules(rest, m.opts.Kind == k8s.KindNetworkPolicy))
+}
+
+// only returns the subject with the flows of one direction.
+func (s subject) only(dir types.Direction) subject {
+	if dir == types.Ingress {
+		s.egress = nil
+	} else {
+		s.ingress, s.declared = nil, nil
+	}
+	return s
+}
+
+func (s subject) isEmpty() bool { return len(s.ingress)+len(s.egress)+len(s.declared) == 0 }
+
+// canHold reports whether a policy can say the rules for some flows, and would isolate no further pod with them.
+func (m *maker) canHold(k *keptPolicy, s subject, dir types.Direction) bool {
+	cilium, isCilium := k.Value.(*api.CiliumNetworkPolicy)
+	if !isCilium {
+		return k.isolates(dir) && (m.opts.Kind == k8s.KindNetworkPolicy || !m.needsCilium(m.quiet().rules(s, dir)))
+	}
+
+	setting := cilium.Spec.EnableDefaultDeny.Ingress
+	if dir == types.Egress {
+		setting = cilium.Spec.EnableDefaultDeny.Egress
+	}
+	return k.isolates(dir) || (setting != nil && !*setting) || m.deniesByDefault(k.Namespace)
+}
+
+func (m *maker) appendTo(k *keptPolicy, s subject, dir types.Direction) {
+	switch kept := k.Value.(type) {
+	case *networkingv1.NetworkPolicy:
+		more := m.policyOfRules(s, true).(*networkingv1.NetworkPolicy).Spec
+		kept.Spec.Ingress = append(kept.Spec.Ingress, more.Ingress...)
+		kept.Spec.Egress = append(kept.Spec.Egress, more.Egress...)
+	case *api.CiliumNetworkPolicy:
+		more := m.policyOfRules(s, false).(*api.CiliumNetworkPolicy).Spec
+		kept.Spec.Ingress = append(kept.Spec.Ingress, more.Ingress...)
+		kept.Spec.Egress = append(kept.Spec.Egress, more.Egress...)
+	}
+
+	k.Comments[dir] = append(k.Comments[dir], m.comments[dir]...)
+	k.Added[dir] += len(m.comments[dir])
+	m.comments = [2][]string{}
+}
