@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/internal/offline/amend"
 	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -48,7 +50,7 @@ func (f *deniedFlags) check(c *cobra.Command) error {
 		return usageError{"--into is empty; give the folder that holds the policies"}
 	}
 
-	for _, name := range []string{"kind", "max-addresses", "dns", "output-dir", "shared", "default-deny", "require-settled"} {
+	for _, name := range []string{"kind", "max-addresses", "dns", "output-dir", "shared", "default-deny", "replace", "require-settled"} {
 		if c.Flags().Changed(name) {
 			return usageError{fmt.Sprintf("--%s is for whole policies, but --denied only adds rules; leave it out", name)}
 		}
@@ -68,10 +70,13 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	var folder *amend.Folder
 	files := policyFiles(c)
 	if f.into != "" {
-		if folder, err = amend.Open(f.into); err != nil {
+		if _, err := os.Stat(f.into); err != nil {
+			return fmt.Errorf("--into: %w; give the folder or the file that holds the policies", err)
+		}
+		if folder, err = a.openFolder(c, f.into, q, fromAgents && len(args) == 0); err != nil {
 			return fmt.Errorf("--into: %w", err)
 		}
-		if !folder.IsEmpty {
+		if !folder.IsEmpty() {
 			files.Paths = []string{f.into}
 		}
 	}
@@ -100,10 +105,10 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	if folder == nil {
 		result.policies, err = plan.Policies()
 	} else if err = folder.Add(plan.Additions, request.Policies); err == nil {
-		result.changes, err = folder.Save()
+		result.changes, err = folder.Save(traffic.Pods(request.Record.Rows()))
 	}
 	if err != nil {
-		return err
+		return a.withRefusedChanges(err)
 	}
 
 	if len(request.Record.Nodes) > 0 {
@@ -182,7 +187,7 @@ func (r deniedResult) describe(to io.Writer) error {
 		lines = append(lines, describeChange(c))
 	}
 	if len(r.changes)+len(r.policies) == 0 {
-		lines = append(lines, "the files have these rules already, so nothing was added; check that their chart or kustomization includes them")
+		lines = append(lines, "the files have these rules already, so nothing was added; check that no patch replaces them")
 	}
 	lines = append(lines, r.plan.Notes...)
 	lines = append(lines, "a denied call hides the calls behind it, so review and apply the rules, let the workload run, and repeat this command until it adds nothing")
@@ -208,15 +213,4 @@ func (r deniedResult) whyNothing() string {
 		return fmt.Sprintf("nothing to add for %s since %s; the warnings say what stays denied", r.plan.Workload, since)
 	}
 	return fmt.Sprintf("nothing to add: the record has no denied call of %s since %s; --since looks further back", r.plan.Workload, since)
-}
-
-func describeChange(c amend.Change) string {
-	line := fmt.Sprintf("added %s to %s", spell.Count(c.Rules, "rule"), c.Path)
-	if c.IsNew {
-		line += ", a new file"
-	}
-	if c.Kustomization != "" {
-		line += "; list it in " + c.Kustomization
-	}
-	return line
 }

@@ -40,8 +40,8 @@ func TestTheDayAfterOfTheManual(t *testing.T) {
 			require.Contains(t, string(firstWay), "\n"+line)
 		}
 
-		policies := savedText(t, "policies.yaml", closedDatabase)
-		args := strings.Fields(strings.NewReplacer("--live", newApplication, "policies.yaml", policies).Replace(found[1]))
+		policies := savedText(t, "pg.yaml", closedDatabase)
+		args := strings.Fields(strings.NewReplacer("--live", newApplication, "policies", filepath.Dir(policies)).Replace(found[1]))
 		code, out, errOut := runWeir(t, args...)
 		require.Equal(t, exitOK, code, errOut)
 		require.Regexp(t, `(?s)shop/wishlist +data/pg +5432/TCP +- +ingress .*added 1 rule to .*repeat this command`, out)

@@ -28,8 +28,9 @@ func (a *app) policySuggest() *cobra.Command {
 			"the connections that passed, also those that passed only in audit. Review the result: it allows unwanted ones too.\n" +
 			"Selectors have the labels that name a workload, and others only to keep its neighbours out. With --live the policies also\n" +
 			"allow what the cluster declares: webhooks, APIServices and public ports. Each rule has a comment with its evidence, and\n" +
-			"the output ends with what stays open. --output-dir writes files, and replaces the policies of an earlier run. The command\n" +
-			"replays the record against its output, and warns of each connection that it could not allow.\nSee https://weirnet.github.io/weir/suggest/#warnings\n" +
+			"the output ends with what stays open. The command replays the record against its output, and warns of each\n" +
+			"connection that it could not allow. A later run keeps the earlier suggestions of --output-dir and of the cluster, and\n" +
+			"only adds to them, unless you give --replace.\nSee https://weirnet.github.io/weir/suggest/#warnings\n" +
 			"Denied connections are only counted. With --denied --for WORKLOAD it writes just the rules for that workload's denied calls.",
 		Example: "  weir policy suggest flows.jsonl > policies/suggested.yaml\n" +
 			"  weir policy suggest --live --denied --for shop/deploy/reviews --into policies/   # (needs a cluster)",
@@ -43,6 +44,7 @@ func (a *app) policySuggest() *cobra.Command {
 	c.Flags().BoolVar(&o.Layout.Shared, "shared", false, "allow DNS and scrapes once for each namespace, and so also for new workloads")
 	c.Flags().BoolVar(&o.Layout.DefaultDeny, "default-deny", false, "also isolate all other pods of each namespace, in both directions")
 	c.Flags().String(outputDirFlag, "", "write `DIR`/NAMESPACE/WORKLOAD.yaml instead of printing; new policies are CiliumNetworkPolicies")
+	replace := c.Flags().Bool("replace", false, "write the earlier suggestions anew, without your edits and the rules that this record lacks")
 
 	var q historyQuery
 	fromAgent := c.Flags().Bool("history", false, "read the agent's history instead of a file")
@@ -54,25 +56,28 @@ func (a *app) policySuggest() *cobra.Command {
 	gate.addSettledFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		output, err := openOutputDirectory(c, &o.Layout)
-		if err != nil {
-			return err
-		}
-
 		var in recording.Recording
 		noInput := len(args) == 0 && term.IsTerminal(int(os.Stdin.Fd()))
 		asksAgents := *fromAgent || !q.Since.IsZero() || q.live.chosen() || (noInput && asPlugin())
 		switch {
-		case denied.given() && (output != nil || o.Layout.Shared || o.Layout.DefaultDeny):
+		case denied.given() && (c.Flags().Changed(outputDirFlag) || o.Layout.Shared || o.Layout.DefaultDeny):
 			return usageError{"--denied only adds rules; leave out --output-dir, --shared and --default-deny, and give --into"}
 		case denied.given():
 			return a.runDenied(c, args, asksAgents, &q, &denied, o)
-		case !asksAgents:
-			in, err = a.recordedFile(append(args, "-")[0], c.InOrStdin()).Read()
-		case len(args) > 0:
+		case asksAgents && len(args) > 0:
 			return usageError{"--history, --since and --live read from the agent; leave out FILE"}
-		default:
+		}
+
+		o.Layout.Grow = !*replace
+		output, err := a.openOutputDirectory(c, &q, asksAgents, &o.Layout)
+		if err != nil {
+			return err
+		}
+
+		if asksAgents {
 			in, err = a.askForRecording(c.Context(), &q, slices.ContainsFunc(o.KeepLabels, history.IsReleaseKey))
+		} else {
+			in, err = a.recordedFile(append(args, "-")[0], c.InOrStdin()).Read()
 		}
 		if err != nil {
 			return err
@@ -123,7 +128,7 @@ func (a *app) runSuggest(in recording.Recording, o suggest.Options, gate settled
 	answer["settled"] = report
 	switch {
 	case output != nil:
-		return a.writeSuggestion(output, r.Proposal, answer)
+		return a.writeSuggestion(output, r.Proposal, in.Record, answer)
 	case a.format == "json":
 		return a.printJSON(answer)
 	}
@@ -149,6 +154,7 @@ func (a *app) printSuggestedYAML(in recording.Recording, r suggest.Result, names
 		head = in.Record.Summary(namespace).Lines()
 	}
 	head = append(head, r.Proposal.Notes...)
+	head = append(head, growthLines(r.Proposal)...)
 	for _, w := range r.Warnings {
 		head = append(head, "warning: "+w)
 	}

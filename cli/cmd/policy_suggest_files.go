@@ -1,21 +1,18 @@
 package cmd
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"maps"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/amend"
 	"github.com/weirnet/weir/internal/offline/proposal"
-	"github.com/weirnet/weir/pkg/atomicfile"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -24,11 +21,11 @@ const outputDirFlag = "output-dir"
 // outputDirectory is where weir policy suggest writes its files.
 type outputDirectory struct {
 	path string
-	*proposal.Directory
+	*amend.Folder
 }
 
 // openOutputDirectory reads the directory of the flag, and enters its policies into the layout. It returns nil without the flag.
-func openOutputDirectory(c *cobra.Command, layout *proposal.Layout) (*outputDirectory, error) {
+func (a *app) openOutputDirectory(c *cobra.Command, q *historyQuery, asksAgents bool, layout *proposal.Layout) (*outputDirectory, error) {
 	flag := c.Flags().Lookup(outputDirFlag)
 	if !flag.Changed {
 		return nil, nil
@@ -37,30 +34,35 @@ func openOutputDirectory(c *cobra.Command, layout *proposal.Layout) (*outputDire
 	if path == "" {
 		return nil, usageError{"--output-dir is empty; give a directory"}
 	}
+	if info, err := os.Stat(path); err == nil && !info.IsDir() {
+		return nil, fmt.Errorf("reading --output-dir: %s is a file; give a directory", path)
+	}
 
-	existing, err := readSuggestedDirectory(path)
+	folder, err := a.openFolder(c, path, q, asksAgents)
+	if err == nil {
+		layout.Existing, err = folder.Policies()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading --output-dir: %w", err)
 	}
+
 	layout.Files = true
-	layout.Existing = existing.Objects
-	return &outputDirectory{path, existing}, nil
+	return &outputDirectory{path, folder}, nil
 }
 
-// writeSuggestion writes the files that have changed, and none unless it could make all. answer is for -o json.
-func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, answer map[string]any) error {
-	files, err := dir.Files(p)
+// writeSuggestion writes the files that have changed. answer is for -o json.
+func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, record *history.Record, answer map[string]any) error {
+	if err := dir.Suggest(p); err != nil {
+		return a.withRefusedChanges(err)
+	}
+	changes, err := dir.Save(traffic.Pods(record.Rows()))
 	if err != nil {
-		return err
+		return a.withRefusedChanges(err)
 	}
 
 	written := []string{}
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		path := filepath.Join(dir.path, filepath.FromSlash(name))
-		if err := writeSuggestedFile(path, files[name]); err != nil {
-			return fmt.Errorf("writing the policies, after %s: %w; correct that, and run the command again", spell.Count(len(written), "file"), err)
-		}
-		written = append(written, path)
+	for _, change := range changes {
+		written = append(written, change.Path)
 	}
 
 	answer["files"] = written
@@ -72,60 +74,30 @@ func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, answer 
 		for _, path := range written {
 			lines = append(lines, "wrote "+path)
 		}
+
+		lines = append(lines, growthLines(p)...)
 		lines = append(lines, fmt.Sprintf("%s in %s; %s changed", spell.Count(len(p.Policies), "policy"), dir.path, spell.Count(len(written), "file")))
+		return writePrintable(a.out, append(lines, closingLines(p)...))
+	})
+}
 
-		for _, line := range append(lines, closingLines(p)...) {
-			if _, err := fmt.Fprintln(a.out, printable(line)); err != nil {
-				return err
-			}
-		}
+// growthLines sums up a run that has kept earlier suggestions.
+func growthLines(p proposal.Proposal) []string {
+	if !p.HasGrown {
 		return nil
-	})
-}
-
-// readSuggestedDirectory reads the YAML files below a directory, which need not exist.
-func readSuggestedDirectory(dir string) (*proposal.Directory, error) {
-	info, err := os.Stat(dir)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return proposal.ReadDirectory(nil)
-	case err != nil:
-		return nil, err
-	case !info.IsDir():
-		return nil, fmt.Errorf("%s is a file; give a directory", dir)
 	}
 
-	files := map[string][]byte{}
-	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-		case entry.IsDir() && name != "." && strings.HasPrefix(entry.Name(), "."):
-			return fs.SkipDir
-		case !entry.IsDir() && slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(name)):
-			files[name], err = filesource.ReadFile(filepath.Join(dir, filepath.FromSlash(name)))
+	added, kept := 0, 0
+	for _, policy := range p.Policies {
+		all := len(policy.Comments[types.Ingress]) + len(policy.Comments[types.Egress])
+		if policy.IsKept {
+			kept += all - policy.Added[types.Ingress] - policy.Added[types.Egress]
 		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return proposal.ReadDirectory(files)
-}
-
-// writeSuggestedFile keeps the mode of a file that exists, and a link to it.
-func writeSuggestedFile(path string, text []byte) error {
-	mode := fs.FileMode(0o644)
-	if info, err := os.Stat(path); err == nil {
-		mode = info.Mode().Perm()
-		if path, err = filepath.EvalSymlinks(path); err != nil {
-			return err
-		}
+		added += all
 	}
 
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	return atomicfile.Write(path, text, mode)
+	const format = "added %s, and kept the earlier %d; --replace drops those that this record lacks"
+	return []string{fmt.Sprintf(format, spell.Count(added-kept, "rule"), kept)}
 }
 
 // closingLines end a suggestion with the objects to delete, and with what stays open.

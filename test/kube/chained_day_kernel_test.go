@@ -85,14 +85,14 @@ func (d trial) audit() {
 	d.scaleUpAndDown()
 	d.expect(`mkfifo out; { exec `+d.commands(chainedPage, "Watch the map")+`} >out & trap "kill $!" EXIT
 		exec <out; read -r _ page _; curl -fsS "${page}api/map"`, "stranger")
-	d.expect(d.commands(chainedPage, "Write policies")+"kubectl apply --dry-run=server -f policies.yaml; cat policies.yaml", "app: client2")
+	d.expect(d.commands(chainedPage, "Write policies")+"kubectl apply --dry-run=server -R -f policies; cat policies/*/*.yaml; rm -r policies/*", "app: client2")
 
 	// The suggestion allows the strangers too. The gateway has looked its server up before Weir could see that.
 	reviewed := d.must("helm template test/kube/testdata/day --show-only templates/proxied.yaml") + `
 ---
 {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: gateway},
   spec: {podSelector: {matchLabels: {role: gateway}}, egress: [{to: [{ipBlock: {cidr: 192.0.2.1/32}}], ports: [{port: 80}]}]}}`
-	require.NoError(d.t, os.WriteFile(filepath.Join(d.home, "policies.yaml"), []byte(reviewed), 0o600))
+	require.NoError(d.t, os.WriteFile(filepath.Join(d.home, "policies", "reviewed.yaml"), []byte(reviewed), 0o600))
 	d.expect("set +e\n"+d.commands(chainedPage, "See what enforcement would cut")+"[ $? = 1 ]", `(?s)NAMESPACE.*cut +\S*stranger.*reset +\S*partner`)
 	d.awaitDeniedFlowsPassing()
 }

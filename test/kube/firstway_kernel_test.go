@@ -40,7 +40,7 @@ func TestChainedFirstWay(t *testing.T) {
 	w.readme("rollout status")
 
 	w.t.Log(w.must(w.atHome("weir flows history --live")))
-	suggested := w.readme("policy suggest") + w.must(w.atHome("cat policies.yaml"))
+	suggested := w.readme("policy suggest") + w.must(w.atHome("cat policies/*/*.yaml"))
 	w.t.Log(suggested)
 	assert.Regexp(t, `no selector can last for the CronJob data/backup.* add a label`, suggested)
 	assert.NotRegexp(t, `/version|job-name|role:|toCIDR|fromCIDR|ipBlock`, suggested)
@@ -51,6 +51,12 @@ func TestChainedFirstWay(t *testing.T) {
 		assert.Contains(t, line, "data/backup ")
 	}
 	w.readme("kubectl apply", "chained.enforceNamespaces", "rollout status", "chained.mode=enforce", "rollout status")
+
+	// A second suggestion from a record that lacks most calls takes no rule away.
+	w.t.Log(w.must(w.atHome("weir policy suggest --live --shared --output-dir policies --since 2s")))
+	listed, _ = w.try(w.readmeScript("check enforcement")) // its exit code is about the record
+	assert.Contains(t, listed, "the record of")
+	assert.NotContains(t, listed, "no longer allowed")
 
 	w.changeEverything()
 	changed := time.Now()

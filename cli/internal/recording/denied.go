@@ -56,11 +56,11 @@ func (f File) FillRequest(request *denials.Request, files PolicyFiles) error {
 		return err
 	}
 
-	namespace := files.Namespace.Value
-	request.Policies, err = readApplied(workspace.Options{
-		Namespace: workspace.Flag[string]{Value: cmp.Or(namespace, "default"), Given: namespace != ""},
-		Warn:      files.Warn,
-	}, files.Paths...)
+	namespace, err := files.DefaultNamespace(nil)
+	if err != nil {
+		return err
+	}
+	request.Policies, err = readApplied(workspace.Options{Namespace: namespace, Warn: files.Warn}, files.Paths...)
 	return err
 }
 

@@ -30,6 +30,21 @@ type PolicyFiles struct {
 	Warn      func(...source.Problem)
 }
 
+// DefaultNamespace returns where kubectl apply would put an object that names none. cluster may be nil.
+func (f PolicyFiles) DefaultNamespace(cluster *livecluster.Cluster) (workspace.Flag[string], error) {
+	namespace := f.Namespace
+	if namespace.Value == "" && cluster != nil {
+		kube, err := kubeclient.New(cluster.Options)
+		if err != nil {
+			return namespace, err
+		}
+		namespace.Value = kube.Namespace
+	}
+
+	namespace.Value = cmp.Or(namespace.Value, "default")
+	return namespace, nil
+}
+
 // readOptions returns the options with which objects are read as the agents would read them.
 func (a Agents) readOptions(config *gen.Config, files PolicyFiles) (workspace.Options, error) {
 	mode, err := policytypes.ParseMode(string(config.PolicyMode))
@@ -37,18 +52,13 @@ func (a Agents) readOptions(config *gen.Config, files PolicyFiles) (workspace.Op
 		return workspace.Options{}, fmt.Errorf("the agent's settings: %w", err)
 	}
 
-	// An object without a namespace goes where kubectl apply would put it.
-	namespace := "default"
-	if a.Cluster != nil {
-		kube, err := kubeclient.New(a.Cluster.Options)
-		if err != nil {
-			return workspace.Options{}, err
-		}
-		namespace = kube.Namespace
+	namespace, err := files.DefaultNamespace(a.Cluster)
+	if err != nil {
+		return workspace.Options{}, err
 	}
 
 	return workspace.Options{
-		Namespace:   workspace.Flag[string]{Value: cmp.Or(files.Namespace.Value, namespace), Given: files.Namespace.Given},
+		Namespace:   namespace,
 		ClusterName: workspace.Flag[string]{Value: config.ClusterName, Given: true},
 		IngressPods: config.IngressPods,
 		Enforcement: mode,

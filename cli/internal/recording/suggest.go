@@ -33,6 +33,10 @@ func (in *Recording) judgeSettled(o suggest.Options) (await func() (settled.Repo
 // Suggest returns the policies, with a warning for each connection that they do not allow.
 func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	connections := in.connections(o.Namespace)
+	if o.Layout.Grow {
+		o.Layout.Closed = traffic.FindClosed(in.Record.Rows())
+	}
+
 	if in.Events == nil {
 		r, err = suggest.FromHistory(connections, in.Cluster, o)
 		r.Notes = append(in.Record.Summary(o.Namespace).Lines(), r.Notes...)
@@ -44,12 +48,22 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		return r, err
 	}
 
-	denied, err := in.deniedWarnings(connections, r)
+	// A later run adds no rule for what was denied at its last attempt, so that is no fault of the result.
+	var wanted, leftOut []*traffic.Connection
+	for _, c := range connections {
+		if c.Passed() && !(r.Proposal.HasGrown && o.Layout.Closed.Has(c)) {
+			wanted = append(wanted, c)
+		} else {
+			leftOut = append(leftOut, c)
+		}
+	}
+
+	denied, err := in.deniedWarnings(leftOut, r)
 	if err != nil {
 		return r, err
 	}
 
-	unallowed, err := suggest.Unallowed(connections, r.Objects)
+	unallowed, err := suggest.Unallowed(wanted, r.Objects)
 	r.Warnings = slices.Concat(
 		in.Warnings,
 		r.Warnings,
@@ -72,15 +86,13 @@ func isIrrelevant(e *gen.Event, namespace string) bool {
 	return e.Type == gen.EventDrop && e.Destination.IP == "" && lacksAnEnd
 }
 
-// deniedWarnings counts the connections that a suggestion leaves out because they never passed, and names the denied ones that it allows.
-func (in *Recording) deniedWarnings(connections []*traffic.Connection, r suggest.Result) (warnings []string, err error) {
+// deniedWarnings counts the connections that a suggestion leaves out, and names the denied ones that it allows.
+func (in *Recording) deniedWarnings(leftOut []*traffic.Connection, r suggest.Result) (warnings []string, err error) {
 	reopened, err := denials.Reopened(in.Record, r.Objects)
 	for _, name := range reopened {
 		warnings = append(warnings, "a rule allows "+name+", which was denied at its last attempt; remove it if you closed that on purpose")
 	}
 
-	leftOut := slices.DeleteFunc(slices.Clone(connections), func(c *traffic.Connection) bool {
-		return c.Passed() || slices.Contains(reopened, c.String())
-	})
+	leftOut = slices.DeleteFunc(leftOut, func(c *traffic.Connection) bool { return slices.Contains(reopened, c.String()) })
 	return append(warnings, denials.Summary(leftOut, in.source)...), err
 }

@@ -1,6 +1,7 @@
 package amend
 
 import (
+	"bytes"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
@@ -17,10 +18,12 @@ import (
 	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/source"
 )
 
 const (
@@ -140,16 +143,25 @@ func (s *site) passes(from, to gen.EventPeer, port uint16, protocol string) bool
 	return passed
 }
 
+// readPlain stands in for the renderer. The tests of the commands use the real one, with kustomizations and charts.
+func readPlain(path string) (Deployment, error) {
+	snap, problems, err := filesource.Load([]string{path}, filesource.Options{Offline: true, MayBeEmpty: true})
+	if err != nil {
+		return Deployment{}, err
+	}
+	return Deployment{Policies: snap.Objects, Problems: source.Errors(problems)}, nil
+}
+
 func (s *site) amend(inForce simulate.Sketch) ([]Change, error) {
 	plan, err := denials.Request{Record: s.record, Policies: inForce, Complete: true, For: "shop/wishlist"}.Plan()
 	require.NoError(s.t, err)
-	folder, err := Open(filepath.Join(s.dir, s.into))
+	folder, err := Open(filepath.Join(s.dir, s.into), readPlain)
 	require.NoError(s.t, err)
 
 	if err := folder.Add(plan.Additions, inForce); err != nil {
 		return nil, err
 	}
-	return folder.Save()
+	return folder.Save(nil)
 }
 
 func (s *site) mustAmend() []Change {
@@ -222,20 +234,6 @@ func TestWhatCannotBeEditedGetsANewPolicy(t *testing.T) {
 	}
 }
 
-func TestAFileThatItsKustomizationLacksGetsNoRuleTwice(t *testing.T) {
-	s := newSite(t, map[string]string{"deny.yaml": defaultDeny, "kustomization.yaml": "resources: [deny.yaml]"})
-	s.call(wishlist, dns, 53, "UDP")
-	rendered := s.policies()
-
-	changes, err := s.amend(rendered)
-	require.NoError(t, err)
-	require.Equal(t, filepath.Join(s.dir, "kustomization.yaml"), changes[0].Kustomization)
-
-	changes, err = s.amend(rendered)
-	require.NoError(t, err)
-	require.Empty(t, changes)
-}
-
 func TestAFailureChangesNoFile(t *testing.T) {
 	for want, obstacle := range map[string]func(dir string) error{
 		"read-only":       func(dir string) error { return os.Chmod(filepath.Join(dir, "db.yaml"), 0o400) },
@@ -266,4 +264,19 @@ func TestASingleFileTakesTheNewPoliciesToo(t *testing.T) {
 	require.True(t, s.passes(wishlist, db, 5432, "TCP"))
 	require.Len(t, s.files(), 1)
 	require.True(t, strings.HasPrefix(s.files()[s.into], before+ruleOfDB+"---\n"))
+}
+
+func TestANamespaceCannotLeadOutOfTheDirectory(t *testing.T) {
+	folder, err := Open(t.TempDir(), readPlain)
+	require.NoError(t, err)
+
+	err = folder.addPolicy(newPolicy{Resource: types.Resource{Namespace: ".."}, workload: "web", text: defaultDeny}, nil)
+	require.ErrorContains(t, err, "cannot be the name of a file")
+}
+
+func FuzzSplitLosesNothing(f *testing.F) {
+	f.Add([]byte("a: 1\n--- # next\r\nb: |\n  ---\n---"))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		require.Equal(t, string(text), string(bytes.Join(split(text), nil)))
+	})
 }

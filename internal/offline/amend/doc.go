@@ -1,15 +1,18 @@
-// Package amend adds rules to the policy files of a folder.
+// Package amend changes the policies in a user's folder. All commands that add, replace or remove rules use it.
 //
-// Open reads the plain YAML files. Add puts each rule into the workload's own policy. Without such a policy, as for
-// a template, the rule gets a new one, in the file NAMESPACE/WORKLOAD.yaml or beside the workload's other policies.
-// Save writes the files that have changed.
+// A text does not say what it deploys: it may be a patch, an example, or a base that an overlay changes. So Open has the
+// folder rendered, and only a document from which a deployed policy comes can be edited. Add, Suggest and Remove edit
+// the texts in memory. Save renders a copy with these edits, and writes them only if the deployed policies then differ
+// in just the way in which the edited documents do. Otherwise it returns a Refusal, which has the rules.
+//
+// A new policy goes beside the workload's others, or into NAMESPACE/WORKLOAD.yaml, which its kustomization then lists.
 //
 // # Neighbours
 //
-// Package denials finds the rules. Package yamledit keeps the rest of each text.
+// Packages denials and suggest find the rules, and cli/internal/workspace renders. Package yamledit keeps the rest
+// of each text, clauses compares the renderings, and userfiles writes all files or none.
 //
 // # Rules
 //
-// Files only grow, and get no rule twice. Templates and links are never changed. Each file is replaced as a whole;
-// if one cannot be written, the earlier ones are restored.
+// Templates are never changed. A file keeps its encoding and its line ends.
 package amend

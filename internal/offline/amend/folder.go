@@ -9,102 +9,127 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/internal/offline/proposal"
+	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source"
 )
 
-// Folder is the plain files of a folder, with the changes that are not saved yet.
+// Deployment is what a folder or a file puts into a cluster.
+type Deployment struct {
+	Policies   []k8s.Object    // each with the file and the line that it comes from
+	References *k8s.References // the objects to which they refer
+	Problems   []source.Problem
+
+	// Both are empty for plain files, which need no rendering.
+	Inputs []string // the absolute paths that the rendering has read
+	Top    string   // of the repository
+}
+
+// Renderer renders a folder or a file.
+type Renderer func(path string) (Deployment, error)
+
+// Folder is the files of a folder, with the changes that are not saved yet. A single file counts as a folder that can get no other.
 type Folder struct {
-	dir   string // empty if it is a single file
-	files []*file
-	// IsEmpty says that the folder has no file with objects, not even a template.
-	IsEmpty bool
+	path     string
+	isFile   bool
+	render   Renderer
+	deployed Deployment
+
+	names   []string // of all files that may hold objects
+	files   []*file  // those that can be edited
+	byName  map[string]*file
+	places  []*place
+	pending []string // the changes, for a user who must make them by hand
 }
 
-type file struct {
-	path       string
-	read, text []byte
-	mode       fs.FileMode
-	isNew      bool
-	rules      int // that were added
+// place is a document from which exactly one deployed policy comes, and which has nothing else.
+type place struct {
+	*part
+	written k8s.Object // as it was read, but in the namespace in which it is deployed
 }
 
-// Change is a file that has got rules.
-type Change struct {
-	Path  string `json:"path"`
-	Rules int    `json:"rules"`
-	IsNew bool   `json:"new"`
-	// Kustomization is the file that must list a new one, or empty.
-	Kustomization string `json:"kustomization,omitempty"`
-}
-
-// Open reads a folder and its subfolders, except hidden ones. A single file counts as a folder that can get no other.
-func Open(dir string) (*Folder, error) {
-	info, err := os.Stat(dir)
-	if err != nil {
-		return nil, fmt.Errorf("%w; give the folder or the file that holds the policies", err)
-	}
-	if !info.IsDir() {
-		return openFile(dir)
-	}
-
-	f := &Folder{dir: dir, IsEmpty: true}
-	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
-		hidden := name != "." && strings.HasPrefix(filepath.Base(name), ".")
-		switch {
-		case hidden && entry.IsDir():
-			return fs.SkipDir
-		case err != nil:
-			return err
-		case hidden || entry.IsDir() || !slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name))):
-			return nil
-		}
-
-		f.IsEmpty = false
-		return f.read(filepath.Join(dir, name))
-	})
-	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", dir, err)
-	}
-	return f, nil
-}
-
-func openFile(path string) (*Folder, error) {
-	f := &Folder{}
-	if err := f.read(path); err != nil {
+// Open reads and renders a file, or a folder with its subfolders. A path that does not exist counts as an empty folder.
+func Open(path string, render Renderer) (*Folder, error) {
+	f := &Folder{path: path, render: render, byName: map[string]*file{}}
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return f, nil
+	} else if err != nil {
 		return nil, err
 	}
-	if len(f.files) == 0 {
-		return nil, fmt.Errorf("%s is a template, a link, too large or not in UTF-8, so it cannot be edited; give its folder", path)
+
+	f.isFile = !info.IsDir()
+	if f.isFile {
+		err = f.read(path)
+	} else {
+		err = fs.WalkDir(os.DirFS(path), ".", f.visit)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("reading %s: %w", path, err)
+	case f.isFile && len(f.files) == 0:
+		return nil, fmt.Errorf("%s is a template, too large or no text, so it cannot be edited; give its folder", path)
 	}
 
-	f.IsEmpty = len(f.files[0].text) == 0
+	if f.deployed, err = render(path); err != nil {
+		return nil, err
+	}
+	f.findPlaces()
 	return f, nil
 }
 
-// read leaves out what cannot be edited as plain text.
-func (f *Folder) read(path string) error {
-	info, err := os.Lstat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Size() > k8s.MaxBytes {
+func (f *Folder) visit(name string, entry fs.DirEntry, err error) error {
+	hidden := name != "." && strings.HasPrefix(filepath.Base(name), ".")
+	hasObjects := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
+	switch {
+	case hidden && entry.IsDir():
+		return fs.SkipDir
+	case err != nil:
 		return err
+	case hidden || entry.IsDir() || !(hasObjects || isKustomization(name)):
+		return nil
 	}
-
-	text, err := os.ReadFile(path)
-	if err == nil && utf8.Valid(text) && !isTemplate(text) {
-		f.files = append(f.files, &file{path: path, read: text, text: text, mode: info.Mode().Perm()})
-	}
-	return err
+	return f.read(filepath.Join(f.path, name))
 }
 
-func isTemplate(text []byte) bool {
-	for line := range bytes.Lines(text) {
-		if !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) && bytes.Contains(line, []byte("{{")) {
-			return true
-		}
+// read follows a link, and knows a file with several names only once.
+func (f *Folder) read(path string) error {
+	f.names = append(f.names, path)
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > k8s.MaxBytes || f.fileAt(path) != nil {
+		return nil // the rendering reports what cannot be read
 	}
-	return false
+
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if file := newFile(path, raw); file != nil {
+		f.addFile(file)
+	}
+	return nil
+}
+
+func (f *Folder) addFile(file *file) {
+	f.files = append(f.files, file)
+	f.byName[realPath(file.path)] = file
+}
+
+// fileAt returns nil unless a path leads to a file that can be edited.
+func (f *Folder) fileAt(path string) *file { return f.byName[realPath(path)] }
+
+// realPath follows the links of a path as far as it exists.
+func realPath(path string) string {
+	path, _ = filepath.Abs(path) // it fails only without a working directory, where reading fails too
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	if dir := filepath.Dir(path); dir != path {
+		return filepath.Join(realPath(dir), filepath.Base(path))
+	}
+	return path
 }
 
 func exists(path string) bool {
@@ -112,81 +137,104 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Save writes all changed files, or none.
-func (f *Folder) Save() (changes []Change, err error) {
-	changed := slices.DeleteFunc(slices.Clone(f.files), func(file *file) bool { return file.rules == 0 })
-	for _, file := range changed {
-		if err := file.checkWritable(); err != nil {
-			return nil, fmt.Errorf("%w; no file was changed", err)
+// IsEmpty reports whether the folder has no file with objects, not even a template.
+func (f *Folder) IsEmpty() bool {
+	return len(f.names) == 0 || (f.isFile && len(f.files[0].read) == 0)
+}
+
+func (f *Folder) findPlaces() {
+	for _, o := range f.deployed.Policies {
+		if file := f.fileAt(o.File); file != nil {
+			p := file.partAt(o.Line)
+			p.deployed = append(p.deployed, o)
 		}
 	}
 
-	for i, file := range changed {
-		if err := file.write(file.text); err != nil {
-			return nil, restore(changed[:i], err)
-		}
-
-		change := Change{Path: file.path, Rules: file.rules, IsNew: file.isNew}
-		if file.isNew {
-			change.Kustomization = f.kustomizationAbove(file.path)
-		}
-		changes = append(changes, change)
-	}
-	return changes, nil
-}
-
-func (f *file) checkWritable() error {
-	if f.isNew {
-		return nil
-	}
-	if f.mode&0o200 == 0 {
-		return fmt.Errorf("%s is read-only, but needs a rule", f.path)
-	}
-
-	text, err := os.ReadFile(f.path)
-	if err == nil && !bytes.Equal(text, f.read) {
-		return fmt.Errorf("%s has changed meanwhile, so run the command again", f.path)
-	}
-	return err
-}
-
-func (f *file) write(text []byte) error {
-	if err := os.MkdirAll(filepath.Dir(f.path), 0o777); err != nil {
-		return err
-	}
-	if err := atomicfile.WriteSync(f.path, text, f.mode); err != nil || f.isNew {
-		return err
-	}
-	_ = os.Chmod(f.path, f.mode) // undoes the umask, where the file system has modes
-	return nil
-}
-
-// restore undoes the files that were written before an error, and returns that error with the outcome.
-func restore(written []*file, cause error) error {
-	var failures []error
-	for _, file := range written {
-		if file.isNew {
-			failures = append(failures, os.Remove(file.path))
-		} else {
-			failures = append(failures, file.write(file.read))
-		}
-	}
-
-	if err := errors.Join(failures...); err != nil {
-		return fmt.Errorf("%w; other files have their rules already, and cannot be restored: %w", cause, err)
-	}
-	return fmt.Errorf("%w; no file was changed", cause)
-}
-
-func (f *Folder) kustomizationAbove(path string) string {
-	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
-		for _, name := range []string{"kustomization.yaml", "kustomization.yml", "Kustomization"} {
-			if exists(filepath.Join(dir, name)) {
-				return filepath.Join(dir, name)
+	for _, file := range f.files {
+		for _, p := range file.parts {
+			if len(p.deployed) != 1 { // a base that several overlays use is not one workload's own
+				continue
+			}
+			if written, err := p.policyIn(p.read); err == nil && written.Kind == p.deployed[0].Kind {
+				f.places = append(f.places, &place{part: p, written: written})
 			}
 		}
-		if dir == filepath.Clean(f.dir) || dir == filepath.Dir(dir) {
-			return ""
+	}
+}
+
+var errNoPolicy = errors.New("the document is not one policy")
+
+// policyIn decodes a version of the part's text.
+func (p *part) policyIn(text []byte) (k8s.Object, error) {
+	nodes, err := yamledit.Parse(text)
+	if err != nil {
+		return k8s.Object{}, err
+	}
+	if len(nodes) != 1 || yamledit.Child(nodes[0], "items") != nil {
+		return k8s.Object{}, errNoPolicy
+	}
+
+	documents, _ := k8s.Split(text, p.file.path) // what is no object is no policy
+	if len(documents) != 1 || !documents[0].IsPolicy() {
+		return k8s.Object{}, errNoPolicy
+	}
+
+	document, _ := documents[0].WithoutStrayNamespace()
+	o, err := document.Policy()
+	if len(p.deployed) == 1 {
+		o.Namespace = p.deployed[0].Namespace
+	}
+	return o, err
+}
+
+// isPlaced reports whether a deployed policy can be edited.
+func (f *Folder) isPlaced(o k8s.Object) bool {
+	return slices.ContainsFunc(f.places, func(p *place) bool { return p.deployed[0].Resource == o.Resource })
+}
+
+// Policies returns what the folder deploys. Those that can be edited are as they are written, without the changes of a
+// kustomization. It fails if a suggested policy is damaged or doubled, because a later run would write that once more.
+func (f *Folder) Policies() ([]k8s.Object, error) {
+	if err := f.checkSuggestionsReadable(); err != nil {
+		return nil, err
+	}
+
+	written := map[string]k8s.Object{}
+	for _, p := range f.places {
+		written[p.deployed[0].ID()] = p.written
+	}
+
+	var all []k8s.Object
+	fileOf := map[string]string{}
+	for _, o := range f.deployed.Policies {
+		if other, twice := fileOf[o.ID()]; twice && strings.HasPrefix(o.Name, proposal.Prefix) {
+			return nil, fmt.Errorf("%s is in %s and in %s; delete one of them", o.Resource, other, o.File)
+		}
+		fileOf[o.ID()] = o.File
+
+		if own, isPlaced := written[o.ID()]; isPlaced {
+			o = own
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+func (f *Folder) checkSuggestionsReadable() error {
+	for _, problem := range f.deployed.Problems {
+		file := f.fileAt(problem.File)
+		if file == nil {
+			continue
+		}
+
+		for _, p := range file.parts {
+			if !bytes.Contains(p.read, []byte("name: "+proposal.Prefix)) {
+				continue
+			}
+			if _, err := p.policyIn(p.read); err != nil && !errors.Is(err, errNoPolicy) {
+				return fmt.Errorf("%s has a suggested policy that cannot be read: %w; correct or delete it", file.path, err)
+			}
 		}
 	}
+	return nil
 }

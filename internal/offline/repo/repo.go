@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"io"
 	"log"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -77,6 +78,10 @@ type Result struct {
 	Revisions         map[string]Revision
 	Coverage
 
+	// What a copy needs for the same result: the files and folders that were read, and where the repository begins.
+	Inputs []string
+	Top    string
+
 	scanned *inventory // nil for another environment
 }
 
@@ -133,6 +138,8 @@ func (t *tree) render() (*Result, error) {
 
 	r := c.result()
 	r.scanned = all
+	r.Inputs = slices.Sorted(maps.Keys(t.inputs))
+	r.Top = t.top
 	return r, nil
 }
 

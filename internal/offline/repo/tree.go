@@ -27,6 +27,7 @@ type tree struct {
 	kubeVersion *chartutil.KubeVersion
 	baseCounts  map[string]int    // see countBases
 	realDirs    map[string]string // see evalSymlinks
+	inputs      map[string]bool   // the paths that were resolved; nil: they are not noted
 }
 
 // openTree takes as the top the git repository around a path, or else the current folder if
@@ -39,6 +40,7 @@ func openTree(given string, o Options) (*tree, error) {
 
 	t := &tree{Options: o, given: given, dir: dir, top: dir, baseCounts: map[string]int{}, sources: map[string][]*object{}}
 	t.realDirs = map[string]string{}
+	t.inputs = map[string]bool{}
 	if here, err := realPath("."); err == nil && inside(here, dir) && here != filepath.Dir(here) {
 		t.top = here
 	}
@@ -126,6 +128,10 @@ func (t *tree) resolve(name string) (string, error) {
 		return "", fmt.Errorf("%s leaves the repository (without .git, give its top folder and --root)", t.shown(name))
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("%s does not exist", t.shown(name))
+	}
+
+	if t.inputs != nil {
+		t.inputs[name] = true
 	}
 	return target, err
 }

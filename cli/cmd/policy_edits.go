@@ -1,0 +1,52 @@
+package cmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/cli/internal/recording"
+	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/amend"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// openFolder opens the files that weir policy suggest changes.
+func (a *app) openFolder(c *cobra.Command, path string, q *historyQuery, asksAgents bool) (_ *amend.Folder, err error) {
+	var agents recording.Agents
+	if asksAgents {
+		if agents, err = q.agents(a); err != nil {
+			return nil, err
+		}
+	}
+
+	namespace, err := policyFiles(c).DefaultNamespace(agents.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	return amend.Open(path, workspace.Renderer(workspace.Options{Namespace: namespace}))
+}
+
+// withRefusedChanges returns an error, after it has printed the changes that the error leaves to the user.
+func (a *app) withRefusedChanges(err error) error {
+	if refusal, ok := errors.AsType[*amend.Refusal](err); ok {
+		_, _ = io.WriteString(a.errOut, refusal.Changes())
+	}
+	return err
+}
+
+func describeChange(c amend.Change) string {
+	switch {
+	case c.IsDeleted:
+		return "deleted " + c.Path
+	case c.Removed > 0:
+		return fmt.Sprintf("removed or narrowed %s in %s", spell.Count(c.Removed, "rule"), c.Path)
+	case c.Rules == 0:
+		return "changed " + c.Path
+	case c.IsNew:
+		return fmt.Sprintf("added %s to %s, a new file", spell.Count(c.Rules, "rule"), c.Path)
+	}
+	return fmt.Sprintf("added %s to %s", spell.Count(c.Rules, "rule"), c.Path)
+}

@@ -1,0 +1,39 @@
+package workspace
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/internal/offline/amend"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+// Renderer returns what tells the writer of files what a path deploys by itself, without a cluster, a context or peers.
+// A part that cannot be read does not stop it.
+func Renderer(options Options) amend.Renderer {
+	options.Cluster = nil
+	options.Context = ""
+	options.Peers = nil
+	options.Parsed = nil
+	options.Warn = nil
+
+	return func(path string) (amend.Deployment, error) {
+		side, err := Open(options, path)
+		if err != nil {
+			return amend.Deployment{}, err
+		}
+		snap, problems, err := side.LoadOrEmpty()
+		if err != nil {
+			return amend.Deployment{}, err
+		}
+
+		deployed := amend.Deployment{
+			Policies:   snap.Objects,
+			References: snap.References,
+			Problems:   source.Errors(slices.Concat(problems, snap.Gaps)),
+		}
+		if result := side.Repository(); result != nil {
+			deployed.Inputs, deployed.Top = result.Inputs, result.Top
+		}
+		return deployed, nil
+	}
+}

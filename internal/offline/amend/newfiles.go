@@ -1,0 +1,167 @@
+package amend
+
+import (
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/weirnet/weir/internal/offline/yamledit"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+var (
+	kustomizationNames = []string{"kustomization.yaml", "kustomization.yml", "Kustomization"}
+	resourcesPath      = []string{"resources"}
+)
+
+func isKustomization(path string) bool {
+	return slices.Contains(kustomizationNames, filepath.Base(path))
+}
+func isChart(dir string) bool { return exists(filepath.Join(dir, "Chart.yaml")) }
+
+// kustomizationIn returns "" if a directory has none.
+func kustomizationIn(dir string) string {
+	for _, name := range kustomizationNames {
+		if exists(filepath.Join(dir, name)) {
+			return filepath.Join(dir, name)
+		}
+	}
+	return ""
+}
+
+// newPolicy is a document that the folder lacks.
+type newPolicy struct {
+	types.Resource
+	workload string // names its file
+	text     string
+	rules    int
+}
+
+// addPolicy puts a policy into the given file, which may be nil, or else into NAMESPACE/WORKLOAD.yaml.
+func (f *Folder) addPolicy(p newPolicy, beside *file) error {
+	f.pending = append(f.pending, fmt.Sprintf("# a new policy, for a file that is deployed to the namespace %s\n%s", p.Namespace, p.text))
+	if f.isFile {
+		beside = f.files[0]
+	}
+
+	switch {
+	case beside != nil && beside.take(p):
+		return nil
+	case f.isFile:
+		return f.refuse("%s needs a new policy, but %s cannot take another document; give its folder", p.workload, f.path)
+	}
+
+	name := p.Namespace + "/" + p.workload
+	if !fs.ValidPath(name) || path.Dir(path.Dir(name)) != "." || strings.Contains(name, `\`) {
+		return fmt.Errorf("%q cannot be the name of a file; check the namespaces of the record", name)
+	}
+	if isChart(f.path) {
+		name = "templates/" + name
+	}
+
+	stem := filepath.Join(f.path, filepath.FromSlash(name))
+	for n := 1; ; n++ {
+		candidate := fmt.Sprintf("%s-%d.yaml", stem, n)
+		if n == 1 {
+			candidate = stem + ".yaml"
+		}
+
+		if f.fileAt(candidate) == nil && !exists(candidate) {
+			f.create(candidate)
+		}
+		if file := f.fileAt(candidate); file != nil && file.take(p) {
+			return nil
+		}
+	}
+}
+
+func (f *file) take(p newPolicy) bool {
+	if !f.appendDocument(p.text) {
+		return false
+	}
+	f.added += p.rules
+	return true
+}
+
+// create adds an empty file, and lists it in its kustomization. If that fails, Save finds that the file is not deployed.
+func (f *Folder) create(path string) {
+	file := newFile(path, nil)
+	file.isNew = true
+	f.addFile(file)
+
+	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
+		if name := kustomizationIn(dir); name != "" {
+			f.fileAt(name).list(path)
+			return
+		}
+		if dir == filepath.Clean(f.path) || dir == filepath.Dir(dir) {
+			return
+		}
+	}
+}
+
+// resources returns the part of a kustomization that has its fields, and the paths that it lists. The receiver may be nil.
+func (f *file) resources() (_ *part, paths []string) {
+	if f == nil {
+		return nil, nil
+	}
+
+	for _, p := range f.parts {
+		nodes, _ := yamledit.Parse(p.text) // the rendering reports a damaged one
+		if len(nodes) == 0 || nodes[0].Kind != yaml.MappingNode {
+			continue
+		}
+		for _, item := range items(nodes[0], resourcesPath[0]) {
+			paths = append(paths, filepath.Join(filepath.Dir(f.path), item.Value))
+		}
+		return p, paths
+	}
+	return nil, nil
+}
+
+// items returns those of the list under a key.
+func items(mapping *yaml.Node, key string) []*yaml.Node {
+	if list := yamledit.Child(mapping, key); list != nil && list.Kind == yaml.SequenceNode {
+		return list.Content
+	}
+	return nil
+}
+
+func (f *file) list(path string) {
+	p, listed := f.resources()
+	if p == nil || slices.Contains(listed, path) {
+		return
+	}
+
+	relative, _ := filepath.Rel(filepath.Dir(f.path), path) // both begin with the folder's path
+	if text, err := yamledit.Item(p.text, 0, resourcesPath, scalar(filepath.ToSlash(relative))); err == nil {
+		p.text = text
+	}
+}
+
+// unlist takes a file out of all kustomizations. If that fails, Save finds that they no longer build.
+func (f *Folder) unlist(path string) {
+	for _, file := range f.files {
+		if !isKustomization(file.path) {
+			continue
+		}
+
+		p, listed := file.resources()
+		index := slices.Index(listed, path)
+		if index < 0 {
+			continue
+		}
+		if text, err := yamledit.Remove(p.text, 0, resourcesPath, index); err == nil {
+			p.text = text
+		}
+	}
+}
+
+func scalar(text string) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+}
