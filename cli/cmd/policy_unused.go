@@ -1,15 +1,17 @@
 package cmd
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/internal/offline/census"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -17,27 +19,40 @@ import (
 func (a *app) policyUnused() *cobra.Command {
 	o := &offline{}
 	var recorded replayFlags
+	var remove bool
 	c := o.flags(&cobra.Command{
 		Use:   "unused [FOLDER] --replay FILE",
 		Short: "list the rules, peers and ports that no recorded connection needs",
 		Long: "Judges the connections in FILE by the policies of FOLDER, and lists each allowing rule, peer and port that none of them\n" +
 			"matches. Deny rules and host policies are never listed. A rule may serve something that did not happen while the\n" +
 			"record was made, such as a failover, so read the last lines. Rules for webhooks, APIServices and public ports count\n" +
-			"as used if weir policy suggest wrote them, or with --live. Exit code 1 if something is unused.",
-		Example: "  weir policy unused policies --replay flows.jsonl   # some rules are unused (exit 1)",
-		Args:    atMostArgs(1),
-		RunE:    func(c *cobra.Command, args []string) error { return a.runUnused(c, o, recorded, args) },
+			"as used if weir policy suggest wrote them, or with --live. So do its rules for DNS. Exit code 1 if something is unused.\n" +
+			"With --live it also names the workloads that are gone: no pod, template or recorded connection matches them.\n" +
+			"--remove takes only their rules out of the files, and exits with code 0.",
+		Example: "  weir policy unused policies --replay flows.jsonl   # some rules are unused (exit 1)\n" +
+			"  weir policy unused policies --live --replay month.jsonl.gz --remove   # (needs a cluster)",
+		Args: atMostArgs(1),
+		RunE: func(c *cobra.Command, args []string) error { return a.runUnused(c, o, recorded, remove, args) },
 	})
 
 	c.Flags().StringVar(&recorded.file, "replay", "", "the `FILE` of weir flows history, or of events; - is the standard input")
+	c.Flags().BoolVar(&remove, "remove", false, "with --live: take the rules of the workloads that are gone out of FOLDER")
 	recorded.addCoverageFlag(c)
 	return o.liveFlags(c)
 }
 
-func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, args []string) error {
+func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remove bool, args []string) error {
 	if recorded.file == "" {
 		return usageError{"give --replay FILE; weir flows history -o FILE writes one"}
 	}
+	isLive := o.usesLive(len(args) == 0)
+	switch {
+	case remove && (len(args) == 0 || filesource.IsStream(args[0])):
+		return usageError{"--remove changes files; give their folder"}
+	case remove && !isLive:
+		return usageError{"only the cluster can tell a workload that is gone from an idle one; give --live"}
+	}
+
 	f, err := o.readArgs(args)
 	if err != nil {
 		return err
@@ -56,7 +71,28 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, args
 		return nothingJudged(recorded.file)
 	}
 
-	declared, err := a.declaredCalls(c.Context(), o, f, len(args) == 0)
+	var cluster *inventory.Inventory
+	var pods *census.Census // nil unless all kinds of the cluster were read
+	if isLive {
+		var unread []string
+		if cluster, unread, err = o.live.cluster().Inventory(c.Context()); err != nil {
+			return err
+		}
+		for _, w := range unread {
+			_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
+		}
+		if unread == nil {
+			pods = takeCensus(f, cluster, in.Record)
+		}
+	}
+
+	if remove && pods == nil {
+		return errors.New("a part of the cluster was not read, so a workload that exists could look gone; nothing was removed")
+	} else if remove {
+		return a.removeGone(o, args[0], pods, f.Sketch.Policies, in.Record)
+	}
+
+	declared, err := cluster.Declared(f.Policies())
 	if err != nil {
 		return err
 	}
@@ -66,9 +102,15 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, args
 	}
 
 	answer := map[string]any{"unused": append([]replay.Unused{}, unused...), "coverage": coverage}
+	var gone []string
+	if pods != nil {
+		gone = pods.Gone(f.Sketch.Policies)
+		answer["gone"] = append([]string{}, gone...)
+	}
+
 	err = a.show(answer, func() error {
 		defer printCoverage(a.out, coverage)
-		return a.printUnused(unused, len(f.Sketch.Policies), len(connections))
+		return a.printUnused(unused, gone, len(f.Sketch.Policies), len(connections))
 	})
 	if err == nil && len(unused) > 0 {
 		return errNo
@@ -76,23 +118,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, args
 	return err
 }
 
-// declaredCalls returns the calls that are certain, although no record may have them.
-func (a *app) declaredCalls(ctx context.Context, o *offline, f *folder.Folder, pathMissing bool) (_ []*traffic.Connection, err error) {
-	var cluster *inventory.Inventory
-	var warnings []string
-	if o.usesLive(pathMissing) {
-		if cluster, warnings, err = o.live.cluster().Inventory(ctx); err != nil {
-			return nil, err
-		}
-	}
-
-	for _, w := range warnings {
-		_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
-	}
-	return cluster.Declared(f.Policies())
-}
-
-func (a *app) printUnused(unused []replay.Unused, policies, connections int) error {
+func (a *app) printUnused(unused []replay.Unused, gone []string, policies, connections int) error {
 	for _, u := range unused {
 		what := "the rule"
 		if u.Peer != "" {
@@ -108,6 +134,9 @@ func (a *app) printUnused(unused []replay.Unused, policies, connections int) err
 		_, _ = fmt.Fprintln(a.out, printable(line))
 	}
 
+	if gone != nil {
+		_, _ = fmt.Fprintln(a.out, printable("gone: "+strings.Join(gone, " ")+"; --remove takes their rules out of the files"))
+	}
 	_, err := fmt.Fprintf(a.out, "%d unused in %s, by %s\n",
 		len(unused), spell.Count(policies, "policy"), spell.Count(connections, "recorded connection"))
 	return err

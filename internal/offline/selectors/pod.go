@@ -42,6 +42,9 @@ var (
 	placeKey       = regexp.MustCompile(`(?i)^(.*[/._-])?(node|host|zone|region|rack)(-?name)?$`)
 )
 
+// IsNamingKey reports whether people name a workload by the label with this key.
+func IsNamingKey(key string) bool { return namingKey.MatchString(key) }
+
 // set is a set of labels.
 type set map[string]string
 

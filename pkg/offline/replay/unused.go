@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -132,6 +133,10 @@ func splitRules(policies []*types.Policy) (split []*types.Policy, parts []*part)
 				continue // a deny, or the empty rule that only isolates
 			}
 
+			if isSuggestedDNS(p, rule) {
+				continue
+			}
+
 			add := func(narrowed types.Rule, whole *part, peer, port string) *part {
 				parts = append(parts, &part{
 					Unused:    Unused{Rule: rule.Ref.String(), Peer: peer, Port: port},
@@ -160,6 +165,12 @@ func splitRules(policies []*types.Policy) (split []*types.Policy, parts []*part)
 		}
 	}
 	return split, parts
+}
+
+// isSuggestedDNS recognises the rule that each suggestion has, recorded or not. Many programs look names up only at their start.
+func isSuggestedDNS(p *types.Policy, r types.Rule) bool {
+	isOther := func(port types.Port) bool { return port.Port != 53 || port.End != 0 }
+	return strings.HasPrefix(p.Resource.Name, proposal.Prefix) && len(r.Ports) > 0 && !slices.ContainsFunc(r.Ports, isOther)
 }
 
 // groups yields the items by their names, sorted.

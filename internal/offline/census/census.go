@@ -1,0 +1,129 @@
+package census
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/proposal"
+	"github.com/weirnet/weir/internal/offline/selectors"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Census has all known pods of a cluster.
+type Census struct {
+	cluster    string
+	namespaces map[string]bool                // that exist
+	pods       map[string][]labels.LabelArray // by namespace
+}
+
+// New takes the namespaces and pods of a sketch, the members of a cluster, and the pods of a record.
+func New(s simulate.Sketch, cluster *inventory.Inventory, recorded []labels.LabelArray) *Census {
+	c := &Census{cluster: s.Cluster, namespaces: map[string]bool{}, pods: map[string][]labels.LabelArray{}}
+	add := func(namespace string, podLabels map[string]string) {
+		c.namespaces[namespace] = true
+		c.pods[namespace] = append(c.pods[namespace], labels.PodLabels(labels.Pod{Labels: podLabels}))
+	}
+
+	for namespace := range s.Namespaces {
+		c.namespaces[namespace] = true
+	}
+	for _, p := range s.Pods {
+		add(p.Namespace, p.Labels)
+	}
+	for _, p := range s.HostPods {
+		add(p.Namespace, p.Labels)
+	}
+	for _, namespace := range cluster.Namespaces() {
+		for _, m := range cluster.Members(namespace) {
+			add(namespace, m.Labels)
+		}
+	}
+
+	for _, pod := range recorded {
+		namespace, _ := pod.Get(labels.SourceK8s, labels.KeyPodNamespace)
+		c.pods[namespace] = append(c.pods[namespace], pod)
+	}
+	return c
+}
+
+// IsObsolete reports whether the pods that a policy was written for are gone. A clusterwide policy, and one that denies,
+// may be meant for pods that come later.
+func (c *Census) IsObsolete(p *types.Policy) bool {
+	denies := slices.ContainsFunc(p.Rules, func(r types.Rule) bool { return r.Verdict != types.Allow })
+	onlyRestricts := denies || !slices.ContainsFunc(clauses.Of(p), clauses.Clause.Allows)
+	if p.Resource.Namespace == "" || (onlyRestricts && !isSuggested(p) && c.namespaces[p.Resource.Namespace]) {
+		return false
+	}
+	return c.isGone(p.Subject, p)
+}
+
+// IsGone reports whether a peer of a policy is a workload that is gone.
+func (c *Census) IsGone(peer types.Peer, p *types.Policy) bool {
+	return peer.Labels != nil && c.isGone(*peer.Labels, p)
+}
+
+func isSuggested(p *types.Policy) bool { return strings.HasPrefix(p.Resource.Name, proposal.Prefix) }
+
+func (c *Census) isGone(s labels.Selector, p *types.Policy) bool {
+	namespace := clauses.Namespace(s)
+	if namespace == "" || p.Order != nil {
+		return false
+	}
+
+	var plain []labels.Requirement
+	namesWorkload := false
+	for r := range s.All() {
+		if r.Key == labels.KeyCluster && (r.Operator != labels.In || !slices.Equal(r.Values, []string{c.cluster})) {
+			return false
+		}
+		if isPlain(r) {
+			plain = append(plain, r)
+			namesWorkload = namesWorkload || isSuggested(p) || selectors.IsNamingKey(r.Key)
+		}
+	}
+
+	if !c.namespaces[namespace] && len(c.pods[namespace]) == 0 {
+		return true
+	}
+	return namesWorkload && !slices.ContainsFunc(c.pods[namespace], labels.NewSelector(plain...).Matches)
+}
+
+// isPlain reports whether a requirement asks for a label that templates, pods and records all have.
+func isPlain(r labels.Requirement) bool {
+	isDerived := r.Key == labels.KeyPodNamespace || strings.HasPrefix(r.Key, "io.cilium.k8s")
+	return r.Operator == labels.In && !isDerived && !history.IsReleaseKey(r.Key) && !history.IsJobKey(r.Key)
+}
+
+// Gone names the workloads that are gone, and that some policies still select or allow.
+func (c *Census) Gone(policies []*types.Policy) (names []string) {
+	for _, p := range policies {
+		if c.IsObsolete(p) {
+			names = append(names, clauses.Describe(p.Subject))
+		}
+		for _, clause := range clauses.Of(p) {
+			if clause.Allows() && clause.Peer != nil && c.IsGone(*clause.Peer, p) {
+				names = append(names, clauses.Describe(*clause.Peer.Labels))
+			}
+		}
+	}
+
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// OnlyRecorded returns the namespaces of some policies that no longer exist, but have pods in the record.
+func (c *Census) OnlyRecorded(policies []*types.Policy) (namespaces []string) {
+	for _, p := range policies {
+		if namespace := p.Resource.Namespace; !c.namespaces[namespace] && len(c.pods[namespace]) > 0 {
+			namespaces = append(namespaces, namespace)
+		}
+	}
+
+	slices.Sort(namespaces)
+	return slices.Compact(namespaces)
+}
