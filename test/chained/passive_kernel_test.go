@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -167,13 +168,24 @@ func TestAWatchedAnswerNamesFlowsAndOpensNothing(t *testing.T) {
 	const byName = "{toFQDNs: [{matchName: example.com}]}"
 	n.writePolicy(s.client, "egress: ["+byName+"]")
 	require.Equal(t, "audit", connect(s.client, 0).Outcome, "no rule allows the lookup")
-	n.writePolicy(s.client, "egress: ["+byName+", {toEntities: [world], toPorts: [{ports: [{port: '53', protocol: UDP}], rules: {dns: [{matchPattern: '*'}]}}]}]")
+	const withLookups = byName + ", {toEntities: [world], toPorts: [{ports: [{port: '53', protocol: UDP}], rules: {dns: [{matchPattern: '*'}]}}]}"
+	n.writePolicy(s.client, "egress: ["+withLookups+", {toFQDNs: [{matchName: rare.example.com}]}]")
 	e := connect(s.client, 0)
 	require.True(t, e.NeedsLookup && e.Outcome == "forwarded", "%+v", e)
 	out, code := n.runWeir("check", "enforcement")
 	require.Regexp(t, `enforcement +reset +x/client +example.com .*had no lookup through the proxy`, out)
 	require.NotRegexp(t, `enforcement +cut`, out)
 	require.Zero(t, code)
+
+	// A file takes away a rule that no recorded connection has used.
+	draft := filepath.Join(t.TempDir(), "draft.yaml")
+	require.NoError(t, os.WriteFile(draft, []byte("{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: client, namespace: x}, "+
+		"spec: {endpointSelector: {matchLabels: {pod: client}}, egress: ["+withLookups+"]}}"), 0o600))
+	for flag, want := range map[string]int{"--fail-on-removal=false": 0, "--fail-on-removal": 1} {
+		out, code = n.runWeir("check", "enforcement", "-f", draft, flag)
+		require.Contains(t, out, "no longer allowed: x/pod=client -> rare.example.com on all ports")
+		require.Equal(t, want, code, out)
+	}
 
 	s.lookUp(outsideAddrs[0], "example.com.", dns.TypeA)
 	n.restart("--chained-mode=enforce")
