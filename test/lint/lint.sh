@@ -19,7 +19,11 @@ while read -r file; do
 	[ -f "$file" ] || continue
 	case $file in
 	*/testdata/*.go | test/lint/rules/* | pkg/ui/page/lib/*) ;; # inputs of tests and of the linter, and copies of libraries
-	*.go) go_files[$(dirname "$("${GO:-go}" env -C "$(dirname "$file")" GOMOD)")]+=$top/$file$'\n' ;;
+	*.go)
+		module=$top/${file%/*}
+		until [ -e "$module/go.mod" ]; do module=${module%/*}; done
+		go_files[$module]+=$top/$file$'\n'
+		;;
 	*.test.js) javascript+=("$file") ;;
 	*.js | *.mjs | *.cjs) javascript+=("$file") javascript_source+=("$file") ;;
 	*.sh) scripts+=("$file") ;;
