@@ -183,7 +183,7 @@ soak-cluster: deps build kube # the long tests of several nodes and clusters (ro
 	@$(LONG_TESTS) -run RareCombinations ./test/twin
 
 soak-packages: deps build # the long tests of single packages, and their properties with new seeds (root)
-	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./cli/internal/mesh ./install ./internal/history/otlp ./internal/mesh/importer
+	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./bpf ./cli/internal/mesh ./install ./internal/history/otlp ./internal/mesh/importer
 
 soak-builds: deps build kube # a release for each platform, go install, and planted breaks of compatibility (root)
 	@$(LONG_TESTS) ./test/compat ./test/ops

@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
@@ -146,7 +147,10 @@ func TestTheFastPathChangesNoResult(t *testing.T) {
 		full.dropFastPath()
 		full.fullPath = true
 		acts := map[uint32]int{}
-		const steps = 40_000
+		steps := 10_000
+		if testmode.Long() {
+			steps = 100_000
+		}
 		for step := range steps {
 			got, want := fast.step(step), full.step(step)
 			if !reflect.DeepEqual(got, want) {
