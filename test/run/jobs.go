@@ -25,7 +25,16 @@ type job struct {
 // longest has the packages that start first, so that none of them is left alone at the end.
 var longest = []string{
 	"test/twin", "test/compat", "test/services", "test/cluster", "test/node", "test/l7", "test/encryption", "test/egress", "test/mesh",
-	"test/apisource", "test/chained", "operator", "test/ops", "install", "test/docs", "test/hubble", "test/laptop", "test/routes",
+	"test/apisource", "test/chained", "operator", "test/ops", "install", "test/docs", "test/hubble", "test/laptop", "test/formats",
+	"test/conntrack", "test/hostpolicy", "test/run", "test/routes", "test/scale", "test/drift", "test/addresses",
+}
+
+// longestQuick is the same for the quick suite.
+var longestQuick = []string{"bpf", "test/cases", "test/box", "cli/cmd"}
+
+func longestFirst(packages []testPackage, longest []string) []testPackage {
+	rank := func(p testPackage) int { return cmp.Or(slices.Index(longest, p.name)+1, len(longest)+1) }
+	return slices.SortedStableFunc(slices.Values(packages), func(a, b testPackage) int { return rank(a) - rank(b) })
 }
 
 // testsPerJob splits a package with more end-to-end tests into several processes. Within one process
@@ -48,7 +57,7 @@ func planJobs(suite string, packages []testPackage) ([]job, error) {
 // quickJobs returns at most one job, so that what several packages import is compiled once. Go caches its results.
 func quickJobs(packages []testPackage) []job {
 	var paths, skipped, kernelTests []string
-	for _, p := range packages {
+	for _, p := range longestFirst(packages, longestQuick) {
 		tests := without(p.tests, p.endToEnd)
 		if len(tests) > 0 {
 			paths = append(paths, modulePrefix+p.name)
@@ -68,11 +77,8 @@ func quickJobs(packages []testPackage) []job {
 
 // endToEndJobs returns jobs whose results are never cached, because they depend on many other programs.
 func endToEndJobs(packages []testPackage, leftOut []string) []job {
-	rank := func(p testPackage) int { return cmp.Or(slices.Index(longest, p.name)+1, len(longest)+1) }
-	longestFirst := slices.SortedStableFunc(slices.Values(packages), func(a, b testPackage) int { return rank(a) - rank(b) })
-
 	var jobs []job
-	for _, p := range longestFirst {
+	for _, p := range longestFirst(packages, longest) {
 		tests := without(p.endToEnd, leftOut)
 		for part := range slices.Chunk(tests, testsPerJob) {
 			name := p.name
