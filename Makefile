@@ -139,6 +139,8 @@ vet-portable: go # check that make unit would compile for macOS, and weir for ma
 	@$(GO) run ./test/portable -os darwin $(PORTABLE) ./cmd/weir
 	@$(GO) run ./test/portable -os windows ./cmd/weir
 
+# The detector makes properties five times slower, and "make test" runs all their cases.
+unit-race: export RAPID_CHECKS ?= 20
 unit-race: export CGO_ENABLED = 1
 unit-race: go # the unit tests of the concurrent core, with the race detector
 	@$(call UNIT,-race $(CONCURRENT))
@@ -198,7 +200,7 @@ test-metallb: deps build # Services without kube-proxy beside the real MetalLB (
 # Each test gets a process of its own, because the leak check of a kernel test covers its whole process.
 soak-l7: debs build # only the long tests of HTTP and DNS rules, side by side, with all real servers; 12 minutes (root)
 	@set -eo pipefail; PATH=$$PATH:$(L7_SERVERS); export WEIR_SOAK=1 WEIR_KERNEL_TESTS=1; \
-	{ $(GO) test -tags soak -list ^Test ./test/l7 | sed -n 's|^Test.*|-run ^&$$ ./test/l7|p'; echo ./pkg/proxy/... ./proxy/...; } | \
+	{ $(GO) test -vet=off -tags soak -list ^Test ./test/l7 | sed -n 's|^Test.*|-run ^&$$ ./test/l7|p'; echo ./pkg/proxy/... ./proxy/...; } | \
 		xargs -P 0 -L 1 $(call WHOLE,$(GO) test -tags soak -count=1 -v -timeout 1h)
 
 # Native routing without a store is the default, which soak and soak-l7 run.

@@ -14,4 +14,6 @@ GOFLAGS+=" '-gcflags=all=$quick -l'"
 for packages in std github.com/{weirnet,cilium/ebpf,go-json-experiment}/... golang.org/x/{net,sys}/... go.yaml.in/...; do
 	GOFLAGS+=" '-gcflags=$packages=$quick'"
 done
+GOFLAGS+=" '-gcflags=github.com/weirnet/weir/test/...=$quick -l'" # most of these only wait for other programs
+GOFLAGS+=" '-gcflags=github.com/weirnet/weir/test/cases=$quick'"
 export GOFLAGS
