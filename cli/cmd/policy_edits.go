@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/amend"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -26,7 +27,12 @@ func (a *app) openFolder(c *cobra.Command, path string, q *historyQuery, asksAge
 	if err != nil {
 		return nil, err
 	}
-	return amend.Open(path, workspace.Renderer(workspace.Options{Namespace: namespace}))
+
+	folder, err := amend.Open(path, workspace.Renderer(workspace.Options{Namespace: namespace}))
+	if roots, ok := errors.AsType[*repo.RootsError](err); ok { // its own advice is a flag that this command lacks
+		return nil, fmt.Errorf("%s holds several overlays or clusters (%s); give the directory of one, or let weir policy init choose", path, roots.Why)
+	}
+	return folder, err
 }
 
 // withRefusedChanges returns an error, after it has printed the changes that the error leaves to the user.

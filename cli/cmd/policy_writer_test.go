@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -208,8 +207,9 @@ func TestASuggestionDamagesNoOtherFile(t *testing.T) {
 		want  int
 	}{
 		"a linked folder, which kubectl does not read": {map[string]string{"apps/db.yaml": podNamed("db"), "out/shop": "-> ../apps"}, exitFailed},
-		"a template":             {map[string]string{"out/shop/db.yaml": "{{- if .Values.db }}\n" + podNamed("db") + "{{- end -}}\n"}, exitOK},
-		"a file that is no YAML": {map[string]string{"out/notes.yaml": "[\n"}, exitOK},
+		"a template":                          {map[string]string{"out/shop/db.yaml": "{{- if .Values.db }}\n" + podNamed("db") + "{{- end -}}\n"}, exitOK},
+		"a suggestion that became a template": {map[string]string{"out/db.yaml": "{{ if .db }}\nmetadata: {name: suggested-db}\n{{ end }}\n"}, exitFailed},
+		"a file that is no YAML":              {map[string]string{"out/notes.yaml": "[\n"}, exitOK},
 	} {
 		top := repositoryOf(t, c.files)
 		code, _, errOut := runWeir(t, "policy", "suggest", record, "--output-dir", filepath.Join(top, "out"))
@@ -260,8 +260,16 @@ func TestASuggestionFromAShorterRecordCutsNothing(t *testing.T) {
 		require.NotRegexp(t, `10\.244\.|cluster\.local`, text, name)
 	}
 
-	// A fresh suggestion has no unused rule for DNS.
-	require.False(t, slices.ContainsFunc(strings.Split(succeed("unused", old, "--replay", before), "\n"), func(line string) bool {
-		return strings.Contains(line, "no connection matches the rule") && strings.Contains(line, "egress")
-	}))
+	require.Contains(t, succeed("unused", old, "--replay", before), "0 unused in")
+}
+
+func TestAFileThatItsKustomizationDoesNotListGetsNoRule(t *testing.T) {
+	record := savedRecord(t, recordOf(verdictsOf(shopWeb, shopDB, 5432)))
+	files := map[string]string{"kustomization.yaml": "resources: [network/db.yaml]\n", "network/db.yaml": databaseForAPI}
+	top := repositoryOf(t, files)
+
+	code, _, errOut := runWeir(t, "policy", "suggest", record, "--output-dir", filepath.Join(top, "network"))
+	require.Equal(t, exitFailed, code)
+	require.Contains(t, errOut, "no kustomization lists it")
+	require.Equal(t, files, filesIn(t, top))
 }

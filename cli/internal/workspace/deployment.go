@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/internal/offline/amend"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/source"
 )
 
@@ -20,6 +21,11 @@ func Renderer(options Options) amend.Renderer {
 		side, err := Open(options, path)
 		if err != nil {
 			return amend.Deployment{}, err
+		}
+
+		// Other commands also read the folders that a kustomization leaves out, but kustomize does not deploy them.
+		if len(side.layout.Roots) == 0 && repo.KustomizationIn(path) != "" {
+			side.layout.Roots = []string{"."}
 		}
 		snap, problems, err := side.LoadOrEmpty()
 		if err != nil {

@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/offline/proposal"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/internal/offline/yamledit"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -88,7 +90,7 @@ func (f *Folder) visit(name string, entry fs.DirEntry, err error) error {
 		return fs.SkipDir
 	case err != nil:
 		return err
-	case hidden || entry.IsDir() || !(hasObjects || isKustomization(name)):
+	case hidden || entry.IsDir() || !(hasObjects || repo.IsKustomization(name)):
 		return nil
 	}
 	return f.read(filepath.Join(f.path, name))
@@ -220,20 +222,25 @@ func (f *Folder) Policies() ([]k8s.Object, error) {
 	return all, nil
 }
 
+// checkSuggestionsReadable looks into the files in which the rendering has found a problem.
 func (f *Folder) checkSuggestionsReadable() error {
+	isSuggestion := func(text []byte) bool { return bytes.Contains(text, []byte("name: "+proposal.Prefix)) }
+	isDamaged := func(p *part) bool {
+		_, err := p.policyIn(p.read)
+		return isSuggestion(p.read) && err != nil && !errors.Is(err, errNoPolicy)
+	}
+
 	for _, problem := range f.deployed.Problems {
-		file := f.fileAt(problem.File)
-		if file == nil {
-			continue
+		var found bool
+		if file := f.fileAt(problem.File); file != nil {
+			found = slices.ContainsFunc(file.parts, isDamaged)
+		} else {
+			text, _ := filesource.ReadFile(problem.File) // the problem may be about a folder
+			found = isSuggestion(text)
 		}
 
-		for _, p := range file.parts {
-			if !bytes.Contains(p.read, []byte("name: "+proposal.Prefix)) {
-				continue
-			}
-			if _, err := p.policyIn(p.read); err != nil && !errors.Is(err, errNoPolicy) {
-				return fmt.Errorf("%s has a suggested policy that cannot be read: %w; correct or delete it", file.path, err)
-			}
+		if found {
+			return fmt.Errorf("%s has a suggested policy that cannot be read: %s; correct or delete it", problem.File, problem)
 		}
 	}
 	return nil

@@ -10,29 +10,12 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-var (
-	kustomizationNames = []string{"kustomization.yaml", "kustomization.yml", "Kustomization"}
-	resourcesPath      = []string{"resources"}
-)
-
-func isKustomization(path string) bool {
-	return slices.Contains(kustomizationNames, filepath.Base(path))
-}
-func isChart(dir string) bool { return exists(filepath.Join(dir, "Chart.yaml")) }
-
-// kustomizationIn returns "" if a directory has none.
-func kustomizationIn(dir string) string {
-	for _, name := range kustomizationNames {
-		if exists(filepath.Join(dir, name)) {
-			return filepath.Join(dir, name)
-		}
-	}
-	return ""
-}
+var resourcesPath = []string{"resources"}
 
 // newPolicy is a document that the folder lacks.
 type newPolicy struct {
@@ -60,7 +43,7 @@ func (f *Folder) addPolicy(p newPolicy, beside *file) error {
 	if !fs.ValidPath(name) || path.Dir(path.Dir(name)) != "." || strings.Contains(name, `\`) {
 		return fmt.Errorf("%q cannot be the name of a file; check the namespaces of the record", name)
 	}
-	if isChart(f.path) {
+	if repo.IsChart(f.path) {
 		name = "templates/" + name
 	}
 
@@ -95,7 +78,7 @@ func (f *Folder) create(path string) {
 	f.addFile(file)
 
 	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
-		if name := kustomizationIn(dir); name != "" {
+		if name := repo.KustomizationIn(dir); name != "" {
 			f.fileAt(name).list(path)
 			return
 		}
@@ -147,7 +130,7 @@ func (f *file) list(path string) {
 // unlist takes a file out of all kustomizations. If that fails, Save finds that they no longer build.
 func (f *Folder) unlist(path string) {
 	for _, file := range f.files {
-		if !isKustomization(file.path) {
+		if !repo.IsKustomization(file.path) {
 			continue
 		}
 

@@ -20,7 +20,7 @@ type Refusal struct {
 }
 
 func (r *Refusal) Error() string {
-	return r.cause + "; no file was changed, so make the changes above by hand"
+	return r.cause + "\nno file was changed; the lines above have the changes, if you want to make them by hand"
 }
 
 // Changes returns all changes as YAML, each below a comment that says where it belongs.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/internal/offline/userfiles"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -46,7 +47,9 @@ func (f *Folder) verify(changed []*file, edits []userfiles.Edit, pods []labels.L
 
 	for _, v := range views {
 		after, err := f.render(trial.pathOf(v.path))
-		if err != nil {
+		if roots, ok := errors.AsType[*repo.RootsError](err); ok {
+			return f.refuse("%s would have a part that nothing deploys (%s); give a directory that is deployed", v.path, roots.Why)
+		} else if err != nil {
 			return f.refuse("%s could no longer be read: %s", v.path, trial.asOriginal(err.Error()))
 		}
 		if fault := wanted.faultIn(v, after); fault != "" {
@@ -120,10 +123,15 @@ func (i intent) faultIn(v view, after Deployment) string {
 	}
 
 	missing := clauses.Set{Clauses: now, Pods: i.pods}.Uncovered(i.added)
-	if len(missing) > 0 && v.mustDeploy {
-		return fmt.Sprintf("would not deploy %s from %s, which a patch may change, or which nothing includes", missing[0], missing[0].Policy.Resource.File)
+	if len(missing) == 0 || !v.mustDeploy {
+		return ""
 	}
-	return ""
+
+	why := "a patch may change it, or no kustomization lists it"
+	if len(v.Problems) > 0 {
+		why = "a part was not read: " + v.Problems[0].String()
+	}
+	return fmt.Sprintf("would not deploy %s from %s (%s)", missing[0], missing[0].Policy.Resource.File, why)
 }
 
 // enclosingView returns the kustomization or chart around a file or a plain folder, if there is one. What looks like a
@@ -131,7 +139,7 @@ func (i intent) faultIn(v view, after Deployment) string {
 func (f *Folder) enclosingView() []view {
 	own := realPath(f.path)
 	for dir := own; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if kustomizationIn(dir) == "" && !isChart(dir) {
+		if repo.KustomizationIn(dir) == "" && !repo.IsChart(dir) {
 			if exists(filepath.Join(dir, ".git")) {
 				return nil
 			}

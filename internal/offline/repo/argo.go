@@ -145,7 +145,7 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 
 func (c *cluster) renderFolder(o *object, s argoSource, dir, namespace string) ([]*object, error) {
 	switch v := s.Kustomize; {
-	case kustomizationIn(dir) != "":
+	case KustomizationIn(dir) != "":
 		return c.kustomize(dir, func(_ *build, k *types.Kustomization) {
 			v.apply(k, v.Namespace, types.Label{
 				Pairs:            v.CommonLabels,
@@ -153,7 +153,7 @@ func (c *cluster) renderFolder(o *object, s argoSource, dir, namespace string) (
 				IncludeTemplates: v.LabelIncludeTemplates,
 			})
 		})
-	case isChart(dir):
+	case IsChart(dir):
 		values, err := c.argoValues(o, s, dir)
 		if err != nil {
 			return nil, err

@@ -38,7 +38,7 @@ func (f *Folder) Candidates() (all []Candidate) {
 		if r.plain {
 			c.Files = f.names(r.paths)
 		} else {
-			c.IsChart = isChart(r.dir) && kustomizationIn(r.dir) == ""
+			c.IsChart = IsChart(r.dir) && KustomizationIn(r.dir) == ""
 		}
 		all = append(all, c)
 	}
@@ -110,7 +110,7 @@ func (f *Folder) deployChoice(t *tree, h Choice) (_ *cluster, err error) {
 	for _, name := range h.Files {
 		r.paths = append(r.paths, f.Path(name))
 	}
-	if !r.plain && (isChart(r.dir) || kustomizationIn(r.dir) != "") {
+	if !r.plain && (IsChart(r.dir) || KustomizationIn(r.dir) != "") {
 		r.paths = []string{r.dir}
 	}
 	return t.deploy(r), nil

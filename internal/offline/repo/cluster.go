@@ -141,7 +141,7 @@ func (c *cluster) renderRoot(path string, plain bool) ([]*object, error) {
 	switch {
 	case plain:
 		return c.readPlain(path)
-	case kustomizationIn(path) != "":
+	case KustomizationIn(path) != "":
 		return c.kustomize(path, nil)
 	}
 	c.RootCharts[path] = true

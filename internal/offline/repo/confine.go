@@ -184,7 +184,7 @@ func (b *build) inflateCharts(file string, k *types.Kustomization) error {
 		if h.Repo != "" && h.Version != "" {
 			chart = filepath.Join(home, h.Name+"-"+h.Version, h.Name)
 		}
-		if h.Repo != "" && !isChart(chart) {
+		if h.Repo != "" && !IsChart(chart) {
 			b.partial = true
 			b.noteRemoteOfFile(file, h.ReleaseName, "chart "+h.Name, h.Version, h.ValuesFile, h.AdditionalValuesFiles, h.ValuesInline)
 			b.noteKustomizeRelease(file, h)
@@ -245,7 +245,7 @@ func (b *build) tolerateMissingTargets(dir string, k *types.Kustomization) error
 			k.Patches = append(k.Patches, p)
 			continue
 		}
-		docs, err := b.inlineOrFile(kustomizationIn(dir), cmp.Or(p.Path, p.Patch))
+		docs, err := b.inlineOrFile(KustomizationIn(dir), cmp.Or(p.Path, p.Patch))
 		if err != nil {
 			return err
 		}
@@ -269,7 +269,7 @@ func (b *build) tolerateMissingTargets(dir string, k *types.Kustomization) error
 
 // remoteBelow reports whether a kustomization or one of its bases names something remote.
 func (b *build) remoteBelow(dir string, seen map[string]bool) bool {
-	file := kustomizationIn(dir)
+	file := KustomizationIn(dir)
 	if file == "" || seen[dir] {
 		return false
 	}

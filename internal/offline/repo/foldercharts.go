@@ -15,7 +15,7 @@ import (
 )
 
 // IsChart reports whether a folder has a Chart.yaml.
-func (f *Folder) IsChart(dir string) bool { return isChart(f.Path(dir)) }
+func (f *Folder) IsChart(dir string) bool { return IsChart(f.Path(dir)) }
 
 // ChartName is empty for a folder without a chart.
 func (f *Folder) ChartName(dir string) string { return f.tree.chartName(f.Path(dir)) }
@@ -42,7 +42,7 @@ func (f *Folder) DependenciesOf(dir string) (dirs []string) {
 	}
 
 	for _, candidate := range candidates {
-		if target, err := f.tree.resolve(f.Path(candidate)); err == nil && isChart(target) {
+		if target, err := f.tree.resolve(f.Path(candidate)); err == nil && IsChart(target) {
 			dirs = append(dirs, f.Name(target))
 		}
 	}

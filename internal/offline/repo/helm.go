@@ -332,7 +332,7 @@ func (f *chartFiles) complete(ch *chart.Chart, dir string) (err error) {
 			Version:     "0.0.0",
 			Annotations: map[string]string{absentChart: cmp.Or(d.Version, "*")},
 		}}
-		if local, ok := strings.CutPrefix(d.Repository, "file://"); !ok || (f.lenient && !isChart(filepath.Join(dir, local))) {
+		if local, ok := strings.CutPrefix(d.Repository, "file://"); !ok || (f.lenient && !IsChart(filepath.Join(dir, local))) {
 			d.Version = sub.Metadata.Version
 		} else if sub, err = f.load(filepath.Join(dir, local)); err != nil {
 			return err
@@ -345,7 +345,7 @@ func (f *chartFiles) complete(ch *chart.Chart, dir string) (err error) {
 // subchartFolder finds a subchart also in a folder of another name. For a packed one, the result does not exist.
 func (f *chartFiles) subchartFolder(dir, name string) string {
 	usual := filepath.Join(dir, "charts", name)
-	if isChart(usual) {
+	if IsChart(usual) {
 		return usual
 	}
 

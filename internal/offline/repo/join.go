@@ -28,7 +28,7 @@ func (t *tree) proposeRoots(all *inventory, roots []*root) (names, others []stri
 	sortRoots(roots)
 
 	candidates := t.withoutFixtures(all, roots)
-	charts := slices.DeleteFunc(slices.Clone(candidates), func(r *root) bool { return !isChart(r.dir) })
+	charts := slices.DeleteFunc(slices.Clone(candidates), func(r *root) bool { return !IsChart(r.dir) })
 	isCollection := len(charts) > 1
 	leavesOutFixture := slices.ContainsFunc(roots, func(r *root) bool { return r.decidesVerdicts() && !slices.Contains(candidates, r) })
 	if !mustChoose && !isCollection && !leavesOutFixture {
@@ -42,7 +42,7 @@ func (t *tree) proposeRoots(all *inventory, roots []*root) (names, others []stri
 
 	// Charts are installed one by one, so in a collection only a selector shows that one belongs with another root.
 	belong := func(a, b *root) bool {
-		if isCollection && (isChart(a.dir) || isChart(b.dir)) {
+		if isCollection && (IsChart(a.dir) || IsChart(b.dir)) {
 			return a.selectsPodOf(b) || b.selectsPodOf(a)
 		}
 		return b.hasPolicies() || (!mustChoose && b.hasObjects())

@@ -68,7 +68,7 @@ func (c *cluster) kustomize(dir string, edit func(*build, *types.Kustomization))
 
 // countBases returns how often a build would read a kustomization, up to just over the limit.
 func (t *tree) countBases(dir string) int {
-	if _, known := t.baseCounts[dir]; !known && !manifests.HasExtension(dir) && !t.excluded(dir) && kustomizationIn(dir) != "" {
+	if _, known := t.baseCounts[dir]; !known && !manifests.HasExtension(dir) && !t.excluded(dir) && KustomizationIn(dir) != "" {
 		t.baseCounts[dir] = 0 // kustomize reports a cycle
 		paths, _ := t.references(dir)
 		n := 1
@@ -151,7 +151,7 @@ func (b *build) ReadFile(name string) ([]byte, error) {
 		return marshal(objects)
 	}
 
-	generated := name == filepath.Join(b.dir, "kustomization.yaml") && b.edit != nil && kustomizationIn(b.dir) == ""
+	generated := name == filepath.Join(b.dir, "kustomization.yaml") && b.edit != nil && KustomizationIn(b.dir) == ""
 	if b.err != nil || isDir(name) || (IsKustomization(name) && !generated && !exists(name)) {
 		return nil, fs.ErrNotExist // kustomize tries each name of a kustomization, and each folder as a file
 	}
@@ -232,7 +232,7 @@ func (b *build) listResources(dir string) (out []string, err error) {
 	for _, e := range entries {
 		switch name := filepath.Join(dir, e.Name()); {
 		case slices.Contains([]string{".git", ".github", ".sops.yaml"}, e.Name()):
-		case e.IsDir() && kustomizationIn(name) == "":
+		case e.IsDir() && KustomizationIn(name) == "":
 			below, err := b.listResources(name)
 			if err != nil {
 				return nil, err

@@ -220,8 +220,8 @@ func (t *tree) appliedByFlux() bool {
 	}
 
 	dir := t.dir
-	for !applied[dir] && dir != t.top && kustomizationIn(dir) == "" {
+	for !applied[dir] && dir != t.top && KustomizationIn(dir) == "" {
 		dir = filepath.Dir(dir)
 	}
-	return applied[dir] && kustomizationIn(dir) == ""
+	return applied[dir] && KustomizationIn(dir) == ""
 }

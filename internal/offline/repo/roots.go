@@ -2,7 +2,6 @@ package repo
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -122,7 +121,7 @@ func (t *tree) roots(v *inventory) (kept []*root) {
 		}
 
 		undecided = undecided || (r.rank >= rankOrdinary && t.conflict(kept) != "")
-		if undecided && r.dir != v.dir && !isChart(r.dir) && !r.policies {
+		if undecided && r.dir != v.dir && !IsChart(r.dir) && !r.policies {
 			r.cluster = t.deploy()
 		} else {
 			r.cluster = t.deploy(r)
@@ -170,7 +169,7 @@ func (t *tree) choose(all *inventory) (*cluster, error) {
 		if t.excluded(dir) {
 			return nil, fmt.Errorf("--exclude leaves nothing of the root %s; remove one of the two flags", t.shown(dir))
 		}
-		if kustomizationIn(dir) != "" || isChart(dir) {
+		if KustomizationIn(dir) != "" || IsChart(dir) {
 			chosen = append(chosen, &root{dir: dir, paths: []string{dir}})
 			continue
 		}
@@ -293,7 +292,7 @@ func (r *root) count(is func(*object) bool) int {
 
 // deploysOthers also counts a chart of deployers, which may need values before it leads anywhere.
 func (r *root) deploysOthers() bool {
-	return r.cluster.followed || (r.rank <= rankDeployer && isChart(r.dir))
+	return r.cluster.followed || (r.rank <= rankDeployer && IsChart(r.dir))
 }
 
 // sortRoots puts the roots that deploy others first, and then those with the most policies.
@@ -344,5 +343,13 @@ func (t *tree) ask(roots []*root, why string) error {
 	if len(roots) > listed {
 		fmt.Fprintf(&text, "\n  and %d more", len(roots)-listed)
 	}
-	return errors.New(text.String())
+	return &RootsError{Why: spell.Printable(why), text: text.String()}
 }
+
+// RootsError says that a folder has several roots, which cannot be read together.
+type RootsError struct {
+	Why  string
+	text string // lists them, with the flag that chooses one
+}
+
+func (e *RootsError) Error() string { return e.text }

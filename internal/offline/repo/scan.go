@@ -39,9 +39,9 @@ func (t *tree) scan(dir string) *inventory {
 			if e.IsDir() {
 				return fs.SkipDir
 			}
-		case e.IsDir() && kustomizationIn(name) != "":
+		case e.IsDir() && KustomizationIn(name) != "":
 			v.kustomizations = append(v.kustomizations, name)
-		case e.IsDir() && isChart(name):
+		case e.IsDir() && IsChart(name):
 			if !v.inChart(name) {
 				v.charts = append(v.charts, name)
 			}
@@ -113,15 +113,16 @@ func mentionsPolicy(text []byte) bool {
 	return manifests.Contains(text, "NetworkPolicy", "NetworkSet", "CIDRGroup", "podSelector", "endpointSelector")
 }
 
-func isChart(dir string) bool { return exists(filepath.Join(dir, "Chart.yaml")) }
+// IsChart reports whether a folder is a Helm chart.
+func IsChart(dir string) bool { return exists(filepath.Join(dir, "Chart.yaml")) }
 
 // IsKustomization reports whether a file has one of the names that kustomize looks for.
 func IsKustomization(name string) bool {
 	return slices.Contains(konfig.RecognizedKustomizationFileNames(), filepath.Base(name))
 }
 
-// kustomizationIn returns the kustomization file of a folder, or "".
-func kustomizationIn(dir string) string {
+// KustomizationIn returns the kustomization file of a folder, or "".
+func KustomizationIn(dir string) string {
 	for _, name := range konfig.RecognizedKustomizationFileNames() {
 		if file := filepath.Join(dir, name); exists(file) && !isDir(file) {
 			return file
@@ -132,7 +133,7 @@ func kustomizationIn(dir string) string {
 
 // references returns the paths that a kustomization names, without building it.
 func (t *tree) references(dir string) (paths []string, component bool) {
-	for _, o := range t.source(kustomizationIn(dir)) {
+	for _, o := range t.source(KustomizationIn(dir)) {
 		component = o.Kind() == "Component"
 		manifests.EachScalar(o.Node, "", func(key string, n *yaml.Node) {
 			if isFileField(key) || slices.Contains([]string{"resources", "bases", "components", "generators", "transformers", "valuesFile"}, key) {

@@ -50,7 +50,7 @@ func (t *tree) valuesChoices(dir string) (files []string) {
 	for _, e := range entries {
 		name, file := e.Name(), filepath.Join(dir, e.Name())
 		namesValues := strings.Contains(name, "values") && name != "values.yaml" && !strings.Contains(name, "schema")
-		if namesValues && manifests.HasExtension(name) && isChart(dir) && !t.excluded(file) {
+		if namesValues && manifests.HasExtension(name) && IsChart(dir) && !t.excluded(file) {
 			files = append(files, file)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -42,7 +43,7 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 	s.Policies, parts = splitRules(s.Policies)
 	r := NewRecording()
 	j := newJudge(s)
-	r.addConnections(all, func(*traffic.Connection, error) {})
+	r.addConnections(slices.Concat(all, fromOtherNodes(all)), func(*traffic.Connection, error) {})
 
 	use := func(ref types.RuleRef) {
 		if ref.Kind == types.KindPolicy && ref.Part > 0 {
@@ -88,6 +89,18 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 		}
 	}
 	return found, err
+}
+
+// fromOtherNodes repeats each call from a pod's own node, which needs no rule. It needs one as soon as the client or the pod moves.
+func fromOtherNodes(all []*traffic.Connection) (moved []*traffic.Connection) {
+	otherNode := &history.End{Labels: []string{"reserved:" + labels.NameRemoteNode}}
+	for _, c := range all {
+		if traffic.Is(c.From, labels.NameHost) {
+			moved = append(moved, new(*c))
+			moved[len(moved)-1].From = otherNode
+		}
+	}
+	return moved
 }
 
 // withoutCopies keeps one of the equal parts that the alternatives of a selector of Calico give. It is used if any is.
