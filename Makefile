@@ -332,7 +332,6 @@ day: kube-node image # 20 minutes of load, rollouts, an upgrade and a reboot on 
 
 lint: go npm ## gofmt, go vet, the architecture, and the linters of new files
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	@$(GO) vet -tags kube,machines,soak ./...
 	@$(GO) vet -tags faults ./pkg/fault
 	@$(GO) test ./pkg/arch
 	@GO=$(GO) test/lint/lint.sh

@@ -75,10 +75,10 @@ func TestEachLinterFindsItsPlantedMistakeOnlyInNewFiles(t *testing.T) {
 		printf 'package spell\n\nimport "os"\n\nfunc init() { os.Remove("x") }\n' >pkg/spell/planted_test.go
 		printf '#!/bin/sh\nls $1\n' >install/planted
 		printf 'import "./common.js";\nconst unused = 1;\nexport const twice = (n) => 2 * n;\n' >pkg/ui/page/planted.js
-		echo 'func unusedInAnOldFile() {}' >>pkg/spell/doc.go
+		echo 'func unusedInAnOldFile() { return; println() }' >>pkg/spell/doc.go
 		! test/lint/lint.sh`)
 	assert.Contains(t, out, "failed: golangci-lint shellcheck eslint tsc")
-	for _, finding := range []string{`planted_test.go.*errcheck`, `In install/planted line 2`, `'unused'.*no-unused-vars`, `planted.js.*TS7006`} {
+	for _, finding := range []string{`planted_test.go.*errcheck`, `doc.go.*govet`, `In install/planted line 2`, `'unused'.*no-unused-vars`, `planted.js.*TS7006`} {
 		assert.Regexp(t, finding, out)
 	}
 	assert.NotRegexp(t, `unusedInAnOldFile|common.js\(`, out)

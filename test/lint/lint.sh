@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # lint.sh runs golangci-lint, shellcheck, ESLint and tsc on the files that the baseline did not have, committed or not,
-# and actionlint on the workflows.
+# the checks of go vet on all files, and actionlint on the workflows.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 top=$PWD baseline=0cac2f1c
@@ -13,7 +13,7 @@ git ls-tree -r --name-only $baseline >"$work/baseline"
 { git log --reverse --format= --name-status -M --diff-filter=R $baseline..HEAD && git diff --name-status -M --diff-filter=R HEAD; } |
 	awk -F '\t' 'NR == FNR { old[$0]; print; next } $2 in old { old[$3]; print $3 }' "$work/baseline" - >"$work/old"
 
-declare -A go_files # by module, one on each line
+declare -A go_packages=(["$top"]=./...$'\n') # by module, one on each line
 scripts=() javascript=() javascript_source=()
 while read -r file; do
 	[ -f "$file" ] || continue
@@ -22,7 +22,7 @@ while read -r file; do
 	*.go)
 		module=$top/${file%/*}
 		until [ -e "$module/go.mod" ]; do module=${module%/*}; done
-		go_files[$module]+=$top/$file$'\n'
+		[ "$module" = "$top" ] || go_packages[$module]+=$top/${file%/*}$'\n'
 		;;
 	*.test.js) javascript+=("$file") ;;
 	*.js | *.mjs | *.cjs) javascript+=("$file") javascript_source+=("$file") ;;
@@ -31,26 +31,24 @@ while read -r file; do
 	esac
 done < <(git ls-files --cached --others --exclude-standard | grep -vxFf "$work/old")
 
-# Each clone needs its own cache. A cached finding has the path of the clone that made it, which no patch of another matches.
+# Each clone needs its own cache. A cached finding has the path of the clone that made it, which the list of old files lacks.
 cache=${GOLANGCI_LINT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/golangci-lint}
 GOLANGCI_LINT_CACHE=$cache/clone-$(git hash-object --stdin <<<"$top")
 export GOLANGCI_LINT_CACHE
 
-# golangci-lint reads whole packages. A patch that adds the new files limits its findings to them.
+# golangci-lint has the checks of go vet too, so the libraries are read only once. Only those checks count in old files.
 # It runs in the top folder for each module, because it keeps a separate cache for the go.mod of each folder.
 lint_go() (
 	linter=$(install/tool.sh golangci-lint) || exit
-	packages=()
-	while read -r file; do
-		git diff --no-index --no-color --no-ext-diff --src-prefix=a/ --dst-prefix=b/ /dev/null "${file#"$top"/}"
-		packages+=("$(dirname "$file")")
-	done < <(printf %s "${go_files[$1]}") >"$work/patch"
+	mapfile -t packages < <(printf %s "${go_packages[$1]}")
 
 	# gocritic resolves the import of its rules beside the module that it checks, so a workspace joins the two.
 	rm -f "$work"/go.work*
 	export GOWORK=$work/go.work
 	printf 'go %s\nuse "%s"\nuse "%s"\n' "$go_version" "$1" "$top/test/lint/rules" >"$GOWORK"
-	"$linter" run --config="$top/.golangci.yml" --new-from-patch="$work/patch" "${packages[@]}"
+	"$linter" run --config="$top/.golangci.yml" --issues-exit-code=0 "${packages[@]}" >"$work/findings" || exit
+	awk -F : 'NR == FNR { old[$0]; next } $1 in old && /\((errcheck|gocritic|ineffassign|staticcheck|unused)\)$/ { next }
+		{ print; found = 1 } END { exit found }' "$work/old" "$work/findings"
 )
 
 # tsc also checks the files that the new ones import; those findings are left out.
@@ -62,7 +60,7 @@ check_types() {
 }
 
 failed=()
-for module in "${!go_files[@]}"; do lint_go "$module" || failed+=(golangci-lint); done
+for module in "${!go_packages[@]}"; do lint_go "$module" || failed+=(golangci-lint); done
 [ ${#scripts[@]} = 0 ] || shellcheck "${scripts[@]}" || failed+=(shellcheck)
 [ ${#javascript[@]} = 0 ] || pkg/ui/node_modules/.bin/eslint --config pkg/ui/eslint.config.js --max-warnings 0 "${javascript[@]}" || failed+=(eslint)
 [ ${#javascript_source[@]} = 0 ] || check_types "${javascript_source[@]}" || failed+=(tsc)
