@@ -8,11 +8,17 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// Withdrawn describes what the first policies allow and the second do not, in a line for each pair of ends. A new
-// policy isolates its pods on purpose, so only the isolation that a replaced one gains is listed.
+// Change is two versions of a cluster's policies.
+type Change struct {
+	Before, After []*types.Policy
+	Mode          types.Mode
+}
+
+// Withdrawn describes what the change stops allowing, in a line for each pair of ends. A new policy isolates its
+// pods on purpose, so only the isolation that a replaced one gains is listed.
 // A namespace limits the list to the policies that may select its pods.
-func Withdrawn(before, after []*types.Policy, namespace string) []string {
-	old, now := Of(before...), Of(after...)
+func (change Change) Withdrawn(namespace string) []string {
+	old, now := Of(change.Before...), Of(change.After...)
 	isElsewhere := func(c Clause) bool {
 		own := Namespace(c.Policy.Subject)
 		return namespace != "" && own != "" && own != namespace
@@ -24,9 +30,9 @@ func Withdrawn(before, after []*types.Policy, namespace string) []string {
 		ports[line] = append(ports[line], c.portAndRequest())
 	}
 
-	isolating := slices.DeleteFunc(slices.Clone(now), func(c Clause) bool { return c.Rule != nil })
+	isolating := slices.DeleteFunc(slices.Clone(now), func(c Clause) bool { return !c.deniesByDefault() })
 	for _, c := range slices.DeleteFunc(Set{Clauses: now}.Uncovered(old), isElsewhere) {
-		if c.Allows() && (c.Rule.Tier.Ordered() || mayBeIsolated(c, isolating)) {
+		if c.Allows() && (change.Mode == types.ModeAlways || c.Rule.Tier.Ordered() || mayBeIsolated(c, isolating)) {
 			add(c, fmt.Sprintf("which %s allows at %s today", c.Policy.Resource, c.Direction))
 		}
 	}
@@ -35,7 +41,7 @@ func Withdrawn(before, after []*types.Policy, namespace string) []string {
 	for _, c := range slices.DeleteFunc(Set{Clauses: old}.Uncovered(now), isElsewhere) {
 		isReplaced := func(p *types.Policy) bool { return p.Resource.ID() == c.Policy.Resource.ID() }
 		switch {
-		case c.Rule == nil && slices.ContainsFunc(before, isReplaced):
+		case c.Rule == nil && slices.ContainsFunc(change.Before, isReplaced):
 			lines = append(lines, fmt.Sprintf("any other %s of %s, which %s would isolate", c.Direction, Describe(c.Policy.Subject), c.Policy.Resource))
 		case c.Rule != nil && c.Rule.Verdict == types.Deny:
 			add(c, fmt.Sprintf("which %s would deny at %s", c.Policy.Resource, c.Direction))
@@ -48,6 +54,11 @@ func Withdrawn(before, after []*types.Policy, namespace string) []string {
 	}
 	slices.Sort(lines)
 	return lines
+}
+
+// deniesByDefault reports whether the clause may deny what no ordinary rule allows.
+func (c Clause) deniesByDefault() bool {
+	return c.Rule == nil || (c.Rule.Tier == types.TierBaseline && c.Rule.Verdict == types.Deny)
 }
 
 // mayBeIsolated is false if the pods of a lost rule are open anyway.

@@ -71,9 +71,9 @@ func TestWhatAReplacedPolicyLosesIsListed(t *testing.T) {
 		},
 	} {
 		before, after := translated(t, cilium("db", c.before)), translated(t, cilium("db", c.after))
-		assert.Equal(t, []string{c.want}, clauses.Withdrawn(before, after, "shop"), name)
-		assert.Empty(t, clauses.Withdrawn(before, after, "bank"), name)
-		assert.Empty(t, clauses.Withdrawn(after, before, ""), "%s, the other way", name)
+		assert.Equal(t, []string{c.want}, clauses.Change{Before: before, After: after}.Withdrawn("shop"), name)
+		assert.Empty(t, clauses.Change{Before: before, After: after}.Withdrawn("bank"), name)
+		assert.Empty(t, clauses.Change{Before: after, After: before}.Withdrawn(""), "%s, the other way", name)
 	}
 }
 
@@ -96,6 +96,23 @@ func TestWhatStaysAllowedIsNotListed(t *testing.T) {
   ingress: [{from: [{podSelector: ` + web + `, namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: front}}}]}]}}`,
 		},
 	} {
-		assert.Empty(t, clauses.Withdrawn(translated(t, c.before), translated(t, c.after), ""), name)
+		assert.Empty(t, clauses.Change{Before: translated(t, c.before), After: translated(t, c.after)}.Withdrawn(""), name)
 	}
+}
+
+func TestARuleGoesWithItsIsolationUnlessSomethingElseDenies(t *testing.T) {
+	const baseline = `---
+{apiVersion: policy.networking.k8s.io/v1alpha2, kind: ClusterNetworkPolicy, metadata: {name: floor},
+  spec: {tier: Baseline, priority: 1, subject: {namespaces: {}}, ingress: [{action: Deny, from: [{namespaces: {}}]}]}}
+`
+	before, after := cilium("db", fromWeb+", egress: [{}]"), cilium("db", "egress: [{}]")
+
+	change := clauses.Change{Before: translated(t, before), After: translated(t, after)}
+	assert.Empty(t, change.Withdrawn(""))
+
+	change.Mode = types.ModeAlways
+	assert.Len(t, change.Withdrawn(""), 1)
+
+	change = clauses.Change{Before: translated(t, before+baseline), After: translated(t, after+baseline)}
+	assert.Len(t, change.Withdrawn(""), 1)
 }

@@ -94,7 +94,7 @@ func endsOf(c *traffic.Connection, v replay.Verdict) []end {
 func (q Check) Run() (Result, error) {
 	all := q.Cluster.Connections(q.Record)
 	r := Result{Coverage: q.Record.Summary(q.Namespace), Connections: all, judgedByName: map[outsidePort]bool{}}
-	r.Withdrawn = clauses.Withdrawn(q.InForce.Policies, q.Staged.Policies, q.Namespace)
+	r.Withdrawn = clauses.Change{Before: q.InForce.Policies, After: q.Staged.Policies, Mode: q.Staged.Mode}.Withdrawn(q.Namespace)
 
 	passing, restricted, err := q.stillPassing(all)
 	if err != nil {
