@@ -71,7 +71,7 @@ func TestOnlyTheRulesOfGoneWorkloadsAreRemoved(t *testing.T) {
     - from: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: pr-101}}}]
       ports: [{port: 5432}]
 »    - from: [{podSelector: {matchLabels: {may-use-db: "yes"}}}, {namespaceSelector: {matchLabels: {purpose: preview}}}]
-    - from: [{podSelector: {matchLabels: {app: web, app.kubernetes.io/version: "9"}}}]
+    - from: [{podSelector: {matchLabels: {app: web, app.kubernetes.io/version: "9"}}}, {podSelector: {matchLabels: {app: worker, role: leader}}}]
 `),
 		"last-plain.yaml": policyText("NetworkPolicy", "shop", "last", ofDB+`  egress: [«{to: [{podSelector: {matchLabels: {app: legacy}}}]}»]
 ‹  policyTypes:

@@ -75,22 +75,26 @@ func (c *Census) isGone(s labels.Selector, p *types.Policy) bool {
 		return false
 	}
 
-	var plain []labels.Requirement
-	namesWorkload := false
+	var plain, naming []labels.Requirement
 	for r := range s.All() {
 		if r.Key == labels.KeyCluster && (r.Operator != labels.In || !slices.Equal(r.Values, []string{c.cluster})) {
 			return false
 		}
 		if isPlain(r) {
 			plain = append(plain, r)
-			namesWorkload = namesWorkload || isSuggested(p) || selectors.IsNamingKey(r.Key)
+		}
+		if isPlain(r) && selectors.IsNamingKey(r.Key) {
+			naming = append(naming, r)
 		}
 	}
 
 	if !c.namespaces[namespace] && len(c.pods[namespace]) == 0 {
 		return true
 	}
-	return namesWorkload && !slices.ContainsFunc(c.pods[namespace], labels.NewSelector(plain...).Matches)
+	if naming == nil && isSuggested(p) { // its selectors are those of workloads, whatever their labels are called
+		naming = plain
+	}
+	return naming != nil && !slices.ContainsFunc(c.pods[namespace], labels.NewSelector(naming...).Matches)
 }
 
 // isPlain reports whether a requirement asks for a label that templates, pods and records all have.

@@ -4,7 +4,7 @@
 // an outage, so each doubt counts as "not gone":
 //
 //   - Only a selector for one namespace of the own cluster can be gone. Any other may be waiting for future namespaces.
-//   - Only its plain labels count. A record lacks those of a release, and a template those that a controller adds.
+//   - Only the labels that name the workload count. A record lacks those of a release, and a template those that a controller adds.
 //   - In a namespace that exists, it must name a workload. A rule for all pods, or for a label by which pods opt in, stays.
 //
 // Package amend removes the rules.
