@@ -57,6 +57,7 @@ func (s *site) check(pattern string) {
 		{"no backend, and a closed port", s.refusals},
 		{"T25 both nodes choose the same backend", s.maglev},
 		{"affinity", s.affinity},
+		{"a pod's affinity at another node's port ends", s.affinityEnds},
 		{"fragments, large transfers and checksums", s.largePackets},
 		{"one client port, two frontends", s.onePort},
 		{"forged addresses of pods", s.forgedPods},
@@ -228,6 +229,22 @@ func (s *site) affinity() {
 			require.Equal(s, first, s.ask(w), "%s", w)
 		}
 	}
+}
+
+func (s *site) affinityEnds() {
+	s.service("sessionAffinity: ClientIP, sessionAffinityConfig: {clientIP: {timeoutSeconds: 1}}", s.near, s.third)
+	sticky := ways(s.far, s.n1.addrs, nodePort)
+	first := map[string]string{}
+	for _, w := range sticky {
+		first[w.String()] = s.ask(w).name
+	}
+
+	// Each round chooses between two backends, so thirty fail by chance once in a billion times.
+	for round := 0; round < 30 && len(sticky) > 0; round++ {
+		time.Sleep(2 * time.Second)
+		sticky = slices.DeleteFunc(sticky, func(w way) bool { return s.ask(w).name != first[w.String()] })
+	}
+	require.Empty(s, sticky, "these have kept their backend")
 }
 
 func (s *site) largePackets() {
