@@ -51,7 +51,8 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	// A later run adds no rule for what was denied at its last attempt, so that is no fault of the result.
 	var wanted, leftOut []*traffic.Connection
 	for _, c := range connections {
-		if c.Passed() && !(r.Proposal.HasGrown && o.Layout.Closed.Has(c)) {
+		isClosed := r.Proposal.HasGrown && o.Layout.Closed.Has(c)
+		if c.Passed() && !isClosed {
 			wanted = append(wanted, c)
 		} else {
 			leftOut = append(leftOut, c)

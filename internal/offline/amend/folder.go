@@ -84,13 +84,13 @@ func Open(path string, render Renderer) (*Folder, error) {
 
 func (f *Folder) visit(name string, entry fs.DirEntry, err error) error {
 	hidden := name != "." && strings.HasPrefix(filepath.Base(name), ".")
-	hasObjects := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
+	hasObjects := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name))) || repo.IsKustomization(name)
 	switch {
 	case hidden && entry.IsDir():
 		return fs.SkipDir
 	case err != nil:
 		return err
-	case hidden || entry.IsDir() || !(hasObjects || repo.IsKustomization(name)):
+	case hidden || entry.IsDir() || !hasObjects:
 		return nil
 	}
 	return f.read(filepath.Join(f.path, name))

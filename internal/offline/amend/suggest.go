@@ -3,6 +3,7 @@ package amend
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -89,7 +90,7 @@ func (f *Folder) writeSuggestion(at *place, isDeployed bool, policy proposal.Pol
 		return f.addPolicy(newPolicy{Resource: policy.Resource, workload: workload, text: text, rules: rules}, nil)
 	}
 
-	f.pending = append(f.pending, "# in place of the former "+policy.Resource.String()+"\n"+text)
+	f.pending = append(f.pending, fmt.Sprintf("# in place of the former %s\n%s", policy.Resource, text))
 	if at == nil || filepath.Ext(at.file.path) == ".json" {
 		return f.refuseToEdit(policy.Resource)
 	}
