@@ -155,7 +155,7 @@ workloads() {
 # The CNI plugin is the last version that the CNI project released; flannel has continued it in a module of its own.
 flannel() {
 	echo "building flannel and its CNI plugin"
-	"$go" build -C flannel -buildvcs=false -ldflags "-s -w" -o "$1/bin/flanneld" tool
+	CGO_ENABLED=1 "$go" build -C flannel -buildvcs=false -ldflags "-s -w" -o "$1/bin/flanneld" tool
 	GOBIN=$1/bin "$("$go" env GOROOT)/bin/go" install -ldflags "-s -w" github.com/containernetworking/plugins/plugins/meta/flannel@v0.9.1
 }
 
