@@ -140,10 +140,11 @@ vet-portable: go # check that make unit would compile for macOS, and weir for ma
 	@$(GO) run ./test/portable -os windows ./cmd/weir
 
 # The detector makes properties five times slower, and "make test" runs all their cases.
+# It also runs the test of a big cluster, which has only one goroutine.
 unit-race: export RAPID_CHECKS ?= 20
 unit-race: export CGO_ENABLED = 1
 unit-race: go # the unit tests of the concurrent core, with the race detector
-	@$(call UNIT,-race $(CONCURRENT))
+	@$(call UNIT,-race -skip ^TestABigClusterIsValidInput $(CONCURRENT))
 
 ifeq ($(SUBJECT),)
 E2E_TESTS := -suite=e2e
