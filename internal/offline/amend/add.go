@@ -82,7 +82,7 @@ func holderFor(a denials.Addition, holders []*holder) (*holder, error) {
 	}
 
 	isolating := slices.IndexFunc(own, func(h *holder) bool {
-		return denials.Isolates(h.Policy, a.Direction) && (a.IsPlain() || !h.isPlain())
+		return h.Isolates(a.Direction) && (a.IsPlain() || !h.isPlain())
 	})
 	if isolating >= 0 {
 		return own[isolating], nil

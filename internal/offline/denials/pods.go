@@ -43,7 +43,7 @@ func knownPods(rows []*history.Row, sketch simulate.Sketch) (pods []knownPod) {
 // isolatesAll reports whether the policies isolate every known pod that a selector matches.
 func (p *planner) isolatesAll(subject labels.Selector, direction types.Direction) bool {
 	for _, pod := range p.pods {
-		isolates := func(policy *types.Policy) bool { return Isolates(policy, direction) && policy.Selects(pod.labels) }
+		isolates := func(policy *types.Policy) bool { return policy.Isolates(direction) && policy.Selects(pod.labels) }
 		if podname.Peer(pod.workload.name) == "" && subject.Matches(pod.labels) && !slices.ContainsFunc(p.Policies.Policies, isolates) {
 			return false
 		}
@@ -51,13 +51,6 @@ func (p *planner) isolatesAll(subject labels.Selector, direction types.Direction
 	return true
 }
 
-// Isolates reports whether a policy turns on default deny in a direction.
-func Isolates(policy *types.Policy, direction types.Direction) bool {
-	if direction == types.Ingress {
-		return policy.IsolatesIngress
-	}
-	return policy.IsolatesEgress
-}
 
 // BelongsIn reports whether a policy is the workload's own, so that a rule in it gives no right to another one.
 // A policy for a whole namespace never is, even if the workload is alone there.

@@ -77,7 +77,7 @@ func mayAgree(policies []*types.Policy, r *types.Rule, own, other simulate.Pod) 
 
 	isolated := false
 	for _, p := range policies {
-		isolated = isolated || (dir == types.Ingress && p.IsolatesIngress) || (dir == types.Egress && p.IsolatesEgress)
+		isolated = isolated || p.Isolates(dir)
 		for i := range p.Rules {
 			o := &p.Rules[i]
 			if o.Direction != dir || (o.Verdict != types.Allow && (o.Verdict != types.Pass || p.Order == nil)) {

@@ -124,7 +124,7 @@ func (r *Recording) cautionFor(p *part, parts []*part, j *judge) string {
 		cautions = append(cautions, "the record has no pod that its policy selects")
 	}
 
-	isolates := (p.direction == types.Ingress && p.policy.IsolatesIngress) || (p.direction == types.Egress && p.policy.IsolatesEgress)
+	isolates := p.policy.Isolates(p.direction)
 	if isolates && !slices.ContainsFunc(parts, func(o *part) bool { return o.used && o.policy == p.policy && o.direction == p.direction }) {
 		cautions = append(cautions, fmt.Sprintf("keep the policy's isolation of %s, or the pods may become open", p.direction))
 	}

@@ -76,7 +76,7 @@ func (c *Cluster) mayTurn(subject, peer End, dir types.Direction, k portKey, v e
 		})
 	}
 	isolates := func(p *types.Policy) bool {
-		return (dir == types.Ingress && p.IsolatesIngress) || (dir == types.Egress && p.IsolatesEgress)
+		return p.Isolates(dir)
 	}
 
 	switch {

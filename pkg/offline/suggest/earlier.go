@@ -31,12 +31,6 @@ type keptPolicy struct {
 	isInDirectory   bool
 }
 
-func (k *keptPolicy) isolates(dir types.Direction) bool {
-	if dir == types.Ingress {
-		return k.before.IsolatesIngress
-	}
-	return k.before.IsolatesEgress
-}
 
 // isShared also holds for the policies that later runs have put beside the first.
 func (k *keptPolicy) isShared() bool { return strings.HasPrefix(k.Name, sharedName) }
@@ -60,13 +54,15 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 	g := &growth{kept: map[string][]*keptPolicy{}, selecting: map[*workload][]*keptPolicy{}, lacking: map[leg]bool{}}
 	var policies []*types.Policy
 	for namespace, objects := range m.suggestedBefore {
-		for i := 0; m.covers(namespace) && i < len(objects); i++ {
-			k := m.keep(objects[i])
+		for _, o := range objects {
+			k := m.keep(o)
 			g.kept[namespace] = append(g.kept[namespace], k)
-			policies = append(policies, k.before)
+			if m.covers(namespace) {
+				policies = append(policies, k.before)
+			}
 		}
 	}
-	if policies == nil {
+	if len(g.kept) == 0 {
 		return nil
 	}
 
@@ -78,6 +74,10 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 	}
 
 	m.growth = g
+	if policies == nil { // only other namespaces have some, whose rules may name pods of this one
+		return nil
+	}
+
 	m.result.Proposal.HasGrown = true
 	return m.judgeByEarlier(sightings, policies)
 }
@@ -139,7 +139,7 @@ func (g *growth) find(namespace string, meets func(*keptPolicy) bool) (found []*
 // denials do not count, if they isolate nothing.
 func (g *growth) hasOwnPolicy(w *workload) bool {
 	return g != nil && slices.ContainsFunc(g.selecting[w], func(k *keptPolicy) bool {
-		return !k.isForNamespace() && (k.isolates(types.Ingress) || k.isolates(types.Egress))
+		return !k.isForNamespace() && (k.before.Isolates(types.Ingress) || k.before.Isolates(types.Egress))
 	})
 }
 
@@ -210,7 +210,7 @@ func (m *maker) keepIsolation() {
 		}
 		m.judged[w.id] = map[types.Direction]bool{}
 		for _, dir := range directions {
-			m.judged[w.id][dir] = slices.ContainsFunc(selecting, func(k *keptPolicy) bool { return k.isolates(dir) })
+			m.judged[w.id][dir] = slices.ContainsFunc(selecting, func(k *keptPolicy) bool { return k.before.Isolates(dir) })
 		}
 	}
 }
@@ -239,9 +239,11 @@ func (m *maker) addKept() {
 
 	p := &m.result.Proposal
 	for _, namespace := range slices.Sorted(maps.Keys(m.growth.kept)) {
+		if !m.covers(namespace) {
+			continue
+		}
 		for _, k := range m.growth.kept[namespace] {
-			isInUse := slices.ContainsFunc(m.growth.pods, k.before.Subject.Matches)
-			if k.isInDirectory || isInUse || !m.opts.Layout.Files {
+			if k.isInDirectory || !m.opts.Layout.Files || slices.ContainsFunc(m.growth.pods, k.before.Subject.Matches) {
 				p.Policies = append(p.Policies, k.Policy)
 			} else {
 				m.note("%s is only in the cluster, and selects no known pod; it stays as it is", k.Resource)

@@ -57,7 +57,7 @@ func (m *maker) isolatedBy(w *workload, dir types.Direction) *types.Policy {
 		if p.Order != nil {
 			continue // see listCalico
 		}
-		if (dir == types.Ingress && p.IsolatesIngress) || (dir == types.Egress && p.IsolatesEgress) {
+		if p.Isolates(dir) {
 			return p
 		}
 	}

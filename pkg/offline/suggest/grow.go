@@ -228,14 +228,14 @@ func (s subject) isEmpty() bool { return len(s.ingress)+len(s.egress)+len(s.decl
 func (m *maker) canHold(k *keptPolicy, s subject, dir types.Direction) bool {
 	cilium, isCilium := k.Value.(*api.CiliumNetworkPolicy)
 	if !isCilium {
-		return k.isolates(dir) && (m.opts.Kind == k8s.KindNetworkPolicy || !m.needsCilium(m.quiet().rules(s, dir)))
+		return k.before.Isolates(dir) && (m.opts.Kind == k8s.KindNetworkPolicy || !m.needsCilium(m.quiet().rules(s, dir)))
 	}
 
 	setting := cilium.Spec.EnableDefaultDeny.Ingress
 	if dir == types.Egress {
 		setting = cilium.Spec.EnableDefaultDeny.Egress
 	}
-	return k.isolates(dir) || (setting != nil && !*setting) || m.deniesByDefault(k.Namespace)
+	return k.before.Isolates(dir) || (setting != nil && !*setting) || m.deniesByDefault(k.Namespace)
 }
 
 func (m *maker) appendTo(k *keptPolicy, s subject, dir types.Direction) {

@@ -151,3 +151,28 @@ func TestLaterRunsLoseNothingAllowTheirRecordAndThenRest(t *testing.T) {
 		}
 	})
 }
+
+func TestAFirstPolicyAdmitsThePeersWhoseKeptRulesNameIt(t *testing.T) {
+	report := app("stats/report")
+	rare := []call{{from: web, to: report, port: 8080}, {from: report, to: redis, port: 6379}}
+	earlier := suggestFor(t, nil, suggest.Options{DNS: true, Namespace: "shop"}, rare...).Objects
+
+	for _, namespace := range []string{"", "stats"} {
+		options := growing(earlier, proposal.Layout{Files: true})
+		options.Namespace = namespace
+		r := suggestFor(t, nil, options, call{from: prometheus, to: report, port: 9090}, call{from: report, to: outsider, port: 443})
+
+		assert.Empty(t, cut(t, r, rare...))
+		assert.Len(t, cut(t, r, call{from: web, to: report, port: 9090}, call{from: orders, to: report, port: 8080}), 2)
+	}
+}
+
+func TestAFirstPolicyNamesAKeptRuleThatItCannotRepeat(t *testing.T) {
+	earlier, err := k8s.Decode([]byte(`---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: suggested-web, namespace: shop},
+  spec: {podSelector: {matchLabels: {app: web}}, egress: [{to: [{podSelector: {matchLabels: {app: redis}}}], ports: [{port: redis}]}]}}`), "")
+	require.NoError(t, err)
+
+	r := suggestFor(t, nil, growing(earlier, proposal.Layout{}), call{from: orders, to: redis, port: 6379})
+	assert.Contains(t, fmt.Sprint(r.Warnings), "shop/redis gets isolated, which may cut what NetworkPolicy shop/suggested-web egress[0]")
+}

@@ -390,6 +390,14 @@ type Policy struct {
 	Gateway *egress.Policy `json:",omitempty"`
 }
 
+// Isolates reports whether the policy turns on default deny in a direction.
+func (p *Policy) Isolates(dir Direction) bool {
+	if dir == Ingress {
+		return p.IsolatesIngress
+	}
+	return p.IsolatesEgress
+}
+
 // HiddenKeys returns the label keys that the selectors of the policies name and the filter
 // leaves out, sorted and each once. They must count for identities while the policies are
 // in force.
