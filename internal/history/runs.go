@@ -19,8 +19,8 @@ const (
 	ranks
 )
 
-// isRun reports whether an end is a pod without a controller that is known to start it again, such as that of a Job.
-func (e *End) isRun() bool {
+// IsRun reports whether an end is a pod without a controller that is known to start it again, such as that of a Job.
+func (e *End) IsRun() bool {
 	switch kind, _, _ := strings.Cut(e.Workload, "/"); kind {
 	case "CronJob", "Deployment", "StatefulSet", "DaemonSet":
 		return false
@@ -66,7 +66,7 @@ func likeLabels(e *End) *End {
 func groupRuns(rows []*Row, like func(*End) *End) [][]*Row {
 	hashes := map[*End]uint64{}
 	hashOf := func(e *End) uint64 {
-		if !e.isRun() {
+		if !e.IsRun() {
 			return maphash.Comparable(seed, e)
 		}
 		if hashes[e] == 0 {
@@ -115,7 +115,7 @@ func byRank(rows []*Row) (ranked [ranks][]*Row) {
 		switch {
 		case lasting[e]:
 			return rankLasting
-		case e.isRun():
+		case e.IsRun():
 			return rankOneOff
 		}
 		return rankYoung

@@ -5,7 +5,6 @@ import (
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -46,10 +45,10 @@ func (s *snapshot) findRoutine() map[edgeKey]string {
 		key := keyOf(s.edgeOf(r))
 		c, listed := all[key]
 		c.direct = (c.direct || !listed) && isDirect(r)
-		c.fromOwnNode = traffic.Is(r.From, labels.NameHost) && !r.From.Forwarded
+		c.fromOwnNode = r.From.Is(labels.NameHost) && !r.From.Forwarded
 		c.fromOutside = c.fromOutside || (r.From.Namespace() == "" && !c.fromOwnNode && r.Outcome != history.Denied)
 		c.toPod = r.To.Namespace() != ""
-		c.toNode = traffic.Is(r.To, labels.NameHost) || traffic.Is(r.To, labels.NameRemoteNode)
+		c.toNode = r.To.Is(labels.NameHost) || r.To.Is(labels.NameRemoteNode)
 		all[key] = c
 	}
 

@@ -92,15 +92,15 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 
 	row := &c.Row
 	from, to := c.Names()
-	end, owner := row.From, clientOf(row)
+	end, owner := row.From, row.Client()
 	peer := to
 	if direction == types.Ingress {
-		end, owner = row.To, serverOf(row)
+		end, owner = row.To, row.Server()
 		peer = from
 	}
 
 	a = Addition{
-		Namespace:  owner.namespace,
+		Namespace:  owner.Namespace,
 		Direction:  direction,
 		Comment:    spell.Printable(peer) + ", added after a denial",
 		Isolated:   p.isolatesAll(policies[0].Subject, direction),

@@ -83,10 +83,10 @@ func (p *planner) lookupRules(d denial) (all []Addition, err error) {
 		return nil, nil
 	}
 
-	client := clientOf(&d.Row)
+	client := d.Client()
 	var lookups []*traffic.Connection
 	for _, c := range p.all {
-		if !isDNS(c) || clientOf(&c.Row) != client || c.Widened() {
+		if !isDNS(c) || c.Client() != client || c.Widened() {
 			continue
 		}
 		if c.Request.Protocol == "DNS" && !p.Complete { // the client has a DNS rule that is not known here

@@ -4,41 +4,17 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/target"
 )
 
-// workload is the owner of pods, or a pod without one.
-type workload struct{ namespace, kind, name string }
-
-// workloadOf returns the zero value for an end that is no pod.
-func workloadOf(e *history.End, pod string) workload {
-	namespace := e.Namespace()
-	if namespace == "" {
-		return workload{}
-	}
-	if podname.Peer(pod) != "" { // its controller is not known
-		return workload{namespace, "Pod", path.Base(podname.Group(pod, e.Labels))}
-	}
-	if kind, name, owned := strings.Cut(e.Workload, "/"); owned {
-		return workload{namespace, kind, name}
-	}
-	return workload{namespace, "Pod", path.Base(pod)}
-}
-
-func clientOf(r *history.Row) workload { return workloadOf(r.From, r.Example.FromPod) }
-func serverOf(r *history.Row) workload { return workloadOf(r.To, r.Example.ToPod) }
-
-// String returns the name as --for and --from take it.
-func (w workload) String() string { return w.namespace + "/" + strings.ToLower(w.kind) + "/" + w.name }
+type workload = history.Workload
 
 // directory has the workloads of a record.
 type directory struct {
@@ -49,8 +25,8 @@ type directory struct {
 func newDirectory(rows []*history.Row, defaultNamespace string) directory {
 	d := directory{map[workload]bool{}, defaultNamespace}
 	for _, r := range rows {
-		d.workloads[clientOf(r)] = true
-		d.workloads[serverOf(r)] = true
+		d.workloads[r.Client()] = true
+		d.workloads[r.Server()] = true
 	}
 	delete(d.workloads, workload{})
 	return d
@@ -58,28 +34,28 @@ func newDirectory(rows []*history.Row, defaultNamespace string) directory {
 
 // find returns the workload that [NAMESPACE/][KIND/]NAME means.
 func (d directory) find(text string) (workload, error) {
-	asked := workload{namespace: d.defaultNamespace}
+	asked := workload{Namespace: d.defaultNamespace}
 	parts := strings.Split(text, "/")
 	switch {
 	case len(parts) > 3 || slices.Contains(parts, ""):
 		return asked, fmt.Errorf("%q is no workload; give [NAMESPACE/][KIND/]NAME, as in shop/deploy/reviews", text)
 	case len(parts) == 3:
-		asked.namespace, asked.kind = parts[0], parts[1]
+		asked.Namespace, asked.Kind = parts[0], parts[1]
 	case len(parts) == 2 && d.has(parts[0], parts[1]): // also if the namespace is called like a kind
-		asked.namespace = parts[0]
+		asked.Namespace = parts[0]
 	case len(parts) == 2 && (target.WorkloadKind(parts[0]) != "" || parts[0] == "pod"):
-		asked.kind = parts[0]
+		asked.Kind = parts[0]
 	case len(parts) == 2:
-		asked.namespace = parts[0]
+		asked.Namespace = parts[0]
 	}
-	asked.name = parts[len(parts)-1]
+	asked.Name = parts[len(parts)-1]
 
 	var matching, similar []workload
 	for w := range d.workloads {
-		hasKind := asked.kind == "" || strings.EqualFold(w.kind, asked.kind) || w.kind == target.WorkloadKind(asked.kind)
-		if w.namespace == asked.namespace && w.name == asked.name && hasKind {
+		hasKind := asked.Kind == "" || strings.EqualFold(w.Kind, asked.Kind) || w.Kind == target.WorkloadKind(asked.Kind)
+		if w.Namespace == asked.Namespace && w.Name == asked.Name && hasKind {
 			matching = append(matching, w)
-		} else if spell.Distance(w.name, asked.name) <= 2 || strings.HasPrefix(asked.name, w.name+"-") {
+		} else if spell.Distance(w.Name, asked.Name) <= 2 || strings.HasPrefix(asked.Name, w.Name+"-") {
 			similar = append(similar, w)
 		}
 	}
@@ -90,14 +66,14 @@ func (d directory) find(text string) (workload, error) {
 	case len(matching) > 1:
 		return asked, fmt.Errorf("%q has several meanings; give one of %s", text, listed(matching))
 	case len(similar) > 0:
-		return asked, fmt.Errorf("the record has no workload %q in the namespace %s; it has %s", text, asked.namespace, listed(similar))
+		return asked, fmt.Errorf("the record has no workload %q in the namespace %s; it has %s", text, asked.Namespace, listed(similar))
 	}
-	return asked, fmt.Errorf("the record has no workload %q in the namespace %s; weir flows history lists those that it has", text, asked.namespace)
+	return asked, fmt.Errorf("the record has no workload %q in the namespace %s; weir flows history lists those that it has", text, asked.Namespace)
 }
 
 func (d directory) has(namespace, name string) bool {
 	for w := range d.workloads {
-		if w.namespace == namespace && w.name == name {
+		if w.Namespace == namespace && w.Name == name {
 			return true
 		}
 	}
@@ -142,8 +118,8 @@ func (d directory) findCallers(texts []string) (callers, error) {
 }
 
 func (c callers) include(r *history.Row) bool {
-	return c.workloads[clientOf(r)] || c.includeAsWorld(r) ||
-		slices.ContainsFunc(c.entities, func(entity string) bool { return traffic.Is(r.From, entity) }) ||
+	return c.workloads[r.Client()] || c.includeAsWorld(r) ||
+		slices.ContainsFunc(c.entities, func(entity string) bool { return r.From.Is(entity) }) ||
 		(r.From.Prefix.IsSingleIP() && slices.ContainsFunc(c.blocks, func(b netip.Prefix) bool { return b.Contains(r.From.Prefix.Addr()) }))
 }
 
@@ -153,7 +129,7 @@ func (c callers) includeAsWorld(r *history.Row) bool {
 
 // callerName returns the client of a row as --from takes it.
 func callerName(r *history.Row) string {
-	if w := clientOf(r); w != (workload{}) {
+	if w := r.Client(); w != (workload{}) {
 		return w.String()
 	}
 	if r.From.Prefix.IsValid() || r.From.Forwarded {
@@ -161,11 +137,11 @@ func callerName(r *history.Row) string {
 	}
 
 	for _, entity := range nodeEntities {
-		if traffic.Is(r.From, entity) {
+		if r.From.Is(entity) {
 			return entity
 		}
 	}
-	return traffic.UnknownPod
+	return history.UnknownPod
 }
 
 // Summary returns a warning that counts denied connections and names the command that allows them; none if there are none.

@@ -147,7 +147,7 @@ type denial struct {
 func (p *planner) sortDenials() (chosen, others []denial, err error) {
 	isRecent := func(r *history.Row) bool { return r.Outcome != history.Allowed && !r.Last.Before(p.plan.Since) }
 	isChosen := func(r *history.Row) bool {
-		return clientOf(r) == p.workload || (serverOf(r) == p.workload && p.callers.include(r))
+		return r.Client() == p.workload || (r.Server() == p.workload && p.callers.include(r))
 	}
 
 	own := traffic.JoinChosen(p.Record.Rows(), func(r *history.Row) bool { return isRecent(r) && isChosen(r) })
@@ -269,7 +269,7 @@ func (p *planner) reportOthers(others []denial) error {
 	for _, d := range results {
 		if p.whyStillDenied(d) == nil {
 			p.warn("the rules also allow %s, which was denied, because their selectors match its pods too", d)
-		} else if serverOf(&d.Row) == p.workload {
+		} else if d.Server() == p.workload {
 			unnamed[callerName(&d.Row)] = true
 		}
 	}
@@ -284,7 +284,7 @@ func (p *planner) reportOthers(others []denial) error {
 func (p *planner) notePeers() {
 	for _, c := range p.all {
 		peer := podname.Peer(c.Example.ToPod)
-		if peer != "" && c.Passed() && !c.Last.Before(p.plan.Since) && clientOf(&c.Row) == p.workload {
+		if peer != "" && c.Passed() && !c.Last.Before(p.plan.Since) && c.Client() == p.workload {
 			p.note("%s calls the cluster %s, whose denials are not in this record; suggest there too", p.workload, peer)
 		}
 	}

@@ -25,7 +25,7 @@ func knownPods(rows []*history.Row, sketch simulate.Sketch) (pods []knownPod) {
 		seen[e] = true
 
 		if all, err := labels.ParseArray(e.Labels...); err == nil && e.Namespace() != "" {
-			pods = append(pods, knownPod{all, workloadOf(e, name)})
+			pods = append(pods, knownPod{all, history.WorkloadOf(e, name)})
 		}
 	}
 	for _, r := range rows {
@@ -44,13 +44,12 @@ func knownPods(rows []*history.Row, sketch simulate.Sketch) (pods []knownPod) {
 func (p *planner) isolatesAll(subject labels.Selector, direction types.Direction) bool {
 	for _, pod := range p.pods {
 		isolates := func(policy *types.Policy) bool { return policy.Isolates(direction) && policy.Selects(pod.labels) }
-		if podname.Peer(pod.workload.name) == "" && subject.Matches(pod.labels) && !slices.ContainsFunc(p.Policies.Policies, isolates) {
+		if podname.Peer(pod.workload.Name) == "" && subject.Matches(pod.labels) && !slices.ContainsFunc(p.Policies.Policies, isolates) {
 			return false
 		}
 	}
 	return true
 }
-
 
 // BelongsIn reports whether a policy is the workload's own, so that a rule in it gives no right to another one.
 // A policy for a whole namespace never is, even if the workload is alone there.

@@ -32,7 +32,7 @@ func (inv *Inventory) Connections(r *history.Record) []*traffic.Connection {
 	}
 
 	return slices.DeleteFunc(all, func(c *traffic.Connection) bool { // the same connections, as their backends saw them
-		return (c.From.Forwarded || traffic.Is(c.From, labels.NameRemoteNode)) && served[backend(c)] && !inv.IsPublic(c.To, c.Port)
+		return (c.From.Forwarded || c.From.Is(labels.NameRemoteNode)) && served[backend(c)] && !inv.IsPublic(c.To, c.Port)
 	})
 }
 

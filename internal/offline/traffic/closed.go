@@ -13,7 +13,7 @@ func DeniedLast(rows []*history.Row) []*Connection {
 		return nil
 	}
 
-	rows = withPodsRecognised(rows)
+	rows = history.WithPodsRecognised(rows)
 
 	// The ends count by their names, because a new label or a toFQDNs rule gives them other rows.
 	type attempt struct {

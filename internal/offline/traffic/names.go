@@ -10,7 +10,7 @@ import (
 // JoinChosen is Join for some of the rows. A denied outside address counts under its names too, if the same workload
 // has any for it, because a rule for the name is what mends the denial.
 func JoinChosen(rows []*history.Row, chosen func(*history.Row) bool) []*Connection {
-	rows = withPodsRecognised(rows)
+	rows = history.WithPodsRecognised(rows)
 	named := namedEnds(rows)
 
 	var own []*history.Row

@@ -138,7 +138,7 @@ func (j *judge) judgeSighting(s *sighting) (e explain.Explanation, err error) {
 		}
 	}
 
-	if e.Verdict == types.Deny && (traffic.IsUnidentified(s.row.From) || traffic.IsUnidentified(s.row.To)) {
+	if e.Verdict == types.Deny && (s.row.From.IsUnidentified() || s.row.To.IsUnidentified()) {
 		return e, errUnknownPod
 	}
 	if j.dependsOnPodAddress(e) {

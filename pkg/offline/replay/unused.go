@@ -95,7 +95,7 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 func fromOtherNodes(all []*traffic.Connection) (moved []*traffic.Connection) {
 	otherNode := &history.End{Labels: []string{"reserved:" + labels.NameRemoteNode}}
 	for _, c := range all {
-		if traffic.Is(c.From, labels.NameHost) {
+		if c.From.Is(labels.NameHost) {
 			moved = append(moved, new(*c))
 			moved[len(moved)-1].From = otherNode
 		}

@@ -1,20 +1,19 @@
-package traffic
+package history
 
 import (
 	"net/netip"
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/labels"
 )
 
 // formerPod stands for an address that a node took for an outside one, although the record knows it as a pod's.
-var formerPod = &history.End{Labels: []string{"reserved:" + UnknownPod}}
+var formerPod = &End{Labels: []string{"reserved:" + UnknownPod}}
 
-// withPodsRecognised returns the rows with an unknown pod in place of each outside end that is really a pod. A node
+// WithPodsRecognised returns the rows with an unknown pod in place of each outside end that is really a pod. A node
 // takes a pod for the outside while it does not know the pod's network: just after its start, and after the pod's node has left.
-func withPodsRecognised(rows []*history.Row) []*history.Row {
+func WithPodsRecognised(rows []*Row) []*Row {
 	addresses := map[netip.Addr]bool{}
 	names := map[string]bool{}
 	for _, r := range rows {
@@ -27,9 +26,9 @@ func withPodsRecognised(rows []*history.Row) []*history.Row {
 	}
 
 	// A host with another name may really be outside, because some networks give pods and machines the same addresses.
-	isPod := func(e *history.End) bool {
+	isPod := func(e *End) bool {
 		if e.Prefix.IsSingleIP() {
-			return addresses[e.Prefix.Addr()] && !Is(e, labels.NameKubeAPIServer)
+			return addresses[e.Prefix.Addr()] && !e.Is(labels.NameKubeAPIServer)
 		}
 		return slices.ContainsFunc(e.Names, func(name string) bool { return names[podOfName(name)] })
 	}

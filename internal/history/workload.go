@@ -1,0 +1,35 @@
+package history
+
+import (
+	"path"
+	"strings"
+
+	"github.com/weirnet/weir/internal/mesh/podname"
+)
+
+// Workload is the owner of pods, or a pod without one.
+type Workload struct{ Namespace, Kind, Name string }
+
+// WorkloadOf takes an end and one of its pods. It returns the zero value for an end that is no pod.
+func WorkloadOf(e *End, pod string) Workload {
+	namespace := e.Namespace()
+	if namespace == "" {
+		return Workload{}
+	}
+	if podname.Peer(pod) != "" { // its controller is not known
+		return Workload{namespace, "Pod", path.Base(podname.Group(pod, e.Labels))}
+	}
+	if kind, name, owned := strings.Cut(e.Workload, "/"); owned {
+		return Workload{namespace, kind, name}
+	}
+	return Workload{namespace, "Pod", path.Base(pod)}
+}
+
+// Client returns the workload that has opened the connection.
+func (r *Row) Client() Workload { return WorkloadOf(r.From, r.Example.FromPod) }
+
+// Server returns the workload that was called.
+func (r *Row) Server() Workload { return WorkloadOf(r.To, r.Example.ToPod) }
+
+// String returns the name as commands take it.
+func (w Workload) String() string { return w.Namespace + "/" + strings.ToLower(w.Kind) + "/" + w.Name }
