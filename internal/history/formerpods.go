@@ -39,7 +39,9 @@ func WithPodsRecognised(rows []*Row) []*Row {
 			recognised[i] = new(*recognised[i])
 			recognised[i].From = formerPod
 		}
-		if isPod(r.To) {
+		// The agent remembers the networks of nodes that have left.
+		isInPodNetwork := r.Review == ReviewUnknownPod && r.To.IsOutside()
+		if isPod(r.To) || isInPodNetwork {
 			recognised[i] = new(*recognised[i])
 			recognised[i].To = formerPod
 		}

@@ -93,6 +93,21 @@ func (t *Table) fit(rows []*Row, free room) []*Row {
 	return kept
 }
 
+// fitDenied has no ranks, and keeps the newest rows. The denial that matters most is the fresh one of a new workload,
+// and neither a scan nor last month's denials may leave it without room.
+func (t *Table) fitDenied(rows []*Row, free room) []*Row {
+	if free.excess(rows) == 0 {
+		return rows
+	}
+
+	rows = t.widenLargest(mergeRuns(rows), free)
+	slices.SortStableFunc(rows, func(a, b *Row) int { return b.Last.Compare(a.Last) })
+
+	kept := shareRoom(rows, free.holds(rows), namespaceOf, workloadOf, (*Row).Caller)
+	t.dropped += uint64(len(rows) - len(kept))
+	return kept
+}
+
 // widenLargest widens the workloads with the most rows further, until the rows fit.
 func (t *Table) widenLargest(rows []*Row, free room) []*Row {
 	excess := free.excess(rows)

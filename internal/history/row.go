@@ -35,6 +35,9 @@ func (e *End) Namespace() string {
 	return ""
 }
 
+// IsOutside reports whether the end has an address or a name outside the cluster.
+func (e *End) IsOutside() bool { return e.Prefix.IsValid() || len(e.Names) > 0 }
+
 // HasPattern reports whether widening has made the name of the end. In the rows of 0.4.0, other asterisks are a pod's own text.
 func (e *End) HasPattern() bool {
 	if len(e.Names) != 1 {
@@ -90,6 +93,9 @@ type Row struct {
 	Open       bool `json:"open,omitzero"`
 	OpenDirect bool `json:"openDirect,omitzero"`
 
+	// Review is set only in an answer to a request for it, and only on denied rows.
+	Review Review `json:"review,omitempty"`
+
 	Example Example `json:"example"`
 }
 
@@ -129,6 +135,7 @@ func (r *Row) Merge(o *Row) {
 	r.Presumed = r.Presumed || o.Presumed
 	r.Open = r.Open || o.Open
 	r.OpenDirect = r.OpenDirect || o.OpenDirect
+	r.Review = r.Review.Merge(o.Review)
 }
 
 // DaysSince counts the days on which the row was seen, from that of a time on.

@@ -112,3 +112,8 @@ func (s *Set) Bytes() int { return s.bytes }
 
 // Rows returns the rows, which a later Add may replace.
 func (s *Set) Rows() []*Row { return slices.Clip(s.rows) }
+
+// Where returns the rows that meet a condition, which both sets then share.
+func (s *Set) Where(meets func(*Row) bool) Set {
+	return setOf(slices.DeleteFunc(slices.Clone(s.rows), func(r *Row) bool { return !meets(r) }))
+}

@@ -196,7 +196,7 @@ func (t *Table) trim() {
 	}
 
 	all := room{t.Limit, cmp.Or(t.Bytes, math.MaxInt)}
-	denied = t.fit(denied, room{all.rows / 5, all.bytes / 5})
+	denied = t.fitDenied(denied, room{all.rows / 5, all.bytes / 5})
 	t.replace(append(t.fit(passed, all.without(denied)), denied...))
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/pkg/labels"
 )
 
 // Workload is the owner of pods, or a pod without one.
@@ -33,3 +34,23 @@ func (r *Row) Server() Workload { return WorkloadOf(r.To, r.Example.ToPod) }
 
 // String returns the name as commands take it.
 func (w Workload) String() string { return w.Namespace + "/" + strings.ToLower(w.Kind) + "/" + w.Name }
+
+// NodeEntities are the names of nodes, the narrower first.
+var NodeEntities = []string{labels.NameKubeAPIServer, labels.NameRemoteNode, labels.NameHost}
+
+// Caller returns the client of a row as --from takes it.
+func (r *Row) Caller() string {
+	if w := r.Client(); w != (Workload{}) {
+		return w.String()
+	}
+	if r.From.Prefix.IsValid() || r.From.Forwarded {
+		return labels.NameWorld
+	}
+
+	for _, entity := range NodeEntities {
+		if r.From.Is(entity) {
+			return entity
+		}
+	}
+	return UnknownPod
+}

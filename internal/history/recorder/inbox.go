@@ -19,11 +19,13 @@ const (
 // inbox holds the flows that are not in the table yet.
 type inbox struct {
 	filled chan struct{}
+	denied chan struct{}
 
 	mu       sync.Mutex
 	verdicts map[signature]*sighting
 	requests map[requestSignature]*sighting
-	all      []*sighting // in the order of their arrival
+	all      []*sighting       // in the order of their arrival
+	denials  map[*flow.End]int // how many of all are denials, by client
 	lost     uint64
 }
 
@@ -95,6 +97,8 @@ func note[K comparable](in *inbox, known map[K]*sighting, key K, f *flow.Flow) {
 	switch s := known[key]; {
 	case s == nil && len(in.all) >= inboxLimit:
 		in.lost++
+	case s == nil && isDenial(f) && in.denials[f.Source.End] >= inboxLimit-len(in.all):
+		in.lost++ // a scan gets no more room than it leaves to others
 	case s == nil:
 		s = &sighting{flow: *f, first: f.Time, last: f.Time}
 		known[key] = s
@@ -102,12 +106,18 @@ func note[K comparable](in *inbox, known map[K]*sighting, key K, f *flow.Flow) {
 		if len(in.all) == inboxBatch {
 			wait.Signal(in.filled)
 		}
+		if isDenial(f) {
+			in.denials[f.Source.End]++
+			wait.Signal(in.denied)
+		}
 	case f.Time.After(s.last):
 		s.last = f.Time
 	case f.Time.Before(s.first):
 		s.first = f.Time
 	}
 }
+
+func isDenial(f *flow.Flow) bool { return f.Outcome() == "dropped" }
 
 // take empties the inbox.
 func (in *inbox) take() (all []*sighting, lost uint64) {
@@ -118,6 +128,7 @@ func (in *inbox) take() (all []*sighting, lost uint64) {
 	in.verdicts = map[signature]*sighting{}
 	in.requests = map[requestSignature]*sighting{}
 	in.all = nil
+	in.denials = map[*flow.End]int{}
 	in.lost = 0
 	return all, lost
 }

@@ -82,6 +82,7 @@ func New(node Node, days int, dir string, warnings *health.Registry, log *slog.L
 		table:    history.Table{Limit: maxRows, Bytes: history.MemoryShare()},
 	}
 	r.inbox.filled = make(chan struct{}, 1)
+	r.inbox.denied = make(chan struct{}, 1)
 	r.inbox.take()
 	return r
 }
@@ -92,6 +93,12 @@ func (r *Recorder) Observe(f *flow.Flow) {
 		r.inbox.put(f)
 	}
 }
+
+// Denied has a value after a denial that the last call of Rows did not see. It is for one reader.
+func (r *Recorder) Denied() <-chan struct{} { return r.inbox.denied }
+
+// Loaded is closed once Rows no longer waits.
+func (r *Recorder) Loaded() <-chan struct{} { return r.loaded }
 
 // Run records until ended is closed, which must follow the last event.
 func (r *Recorder) Run(ended <-chan struct{}) {

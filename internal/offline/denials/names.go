@@ -96,13 +96,10 @@ type callers struct {
 	blocks    []netip.Prefix
 }
 
-// nodeEntities are the names of nodes, the narrower first.
-var nodeEntities = []string{labels.NameKubeAPIServer, labels.NameRemoteNode, labels.NameHost}
-
 func (d directory) findCallers(texts []string) (callers, error) {
 	c := callers{workloads: map[workload]bool{}}
 	for _, text := range texts {
-		if text == labels.NameWorld || slices.Contains(nodeEntities, text) {
+		if text == labels.NameWorld || slices.Contains(history.NodeEntities, text) {
 			c.entities = append(c.entities, text)
 		} else if addr, err := netip.ParseAddr(text); err == nil {
 			c.blocks = append(c.blocks, netip.PrefixFrom(addr, addr.BitLen()))
@@ -127,23 +124,6 @@ func (c callers) includeAsWorld(r *history.Row) bool {
 	return slices.Contains(c.entities, labels.NameWorld) && (r.From.Prefix.IsValid() || r.From.Forwarded)
 }
 
-// callerName returns the client of a row as --from takes it.
-func callerName(r *history.Row) string {
-	if w := r.Client(); w != (workload{}) {
-		return w.String()
-	}
-	if r.From.Prefix.IsValid() || r.From.Forwarded {
-		return labels.NameWorld
-	}
-
-	for _, entity := range nodeEntities {
-		if r.From.Is(entity) {
-			return entity
-		}
-	}
-	return history.UnknownPod
-}
-
 // Summary returns a warning that counts denied connections and names the command that allows them; none if there are none.
 // source is what that command needs to read the same record, such as --live.
 func Summary(denied []*traffic.Connection, source string) []string {
@@ -151,7 +131,7 @@ func Summary(denied []*traffic.Connection, source string) []string {
 	clients := map[string]bool{}
 	for _, c := range denied {
 		distinct[c.String()] = true
-		clients[callerName(&c.Row)] = true
+		clients[c.Caller()] = true
 	}
 	if len(distinct) == 0 {
 		return nil

@@ -23,7 +23,7 @@ import (
 )
 
 // DefaultAge is how far before the end of a record denials are taken.
-const DefaultAge = time.Hour
+const DefaultAge = history.DenialLifetime
 
 // Request asks for the rules that a workload lacks.
 type Request struct {
@@ -270,7 +270,7 @@ func (p *planner) reportOthers(others []denial) error {
 		if p.whyStillDenied(d) == nil {
 			p.warn("the rules also allow %s, which was denied, because their selectors match its pods too", d)
 		} else if d.Server() == p.workload {
-			unnamed[callerName(&d.Row)] = true
+			unnamed[d.Caller()] = true
 		}
 	}
 

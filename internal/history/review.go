@@ -1,0 +1,68 @@
+package history
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// DenialLifetime is how long a denial stays open after its last attempt.
+const DenialLifetime = time.Hour
+
+// Review is what an agent says about a denied row when it judges it again. Empty: no agent has done so.
+type Review string
+
+// The results of a review. All but the last close the denial.
+const (
+	ReviewGone       Review = "gone"        // a workload at one end has no pod any more
+	ReviewUnknownPod Review = "unknown-pod" // an end had the address of a pod, but no known pod had it
+	ReviewAllowed    Review = "allowed"     // the next attempt passes this end
+	ReviewDenyRule   Review = "deny-rule"   // somebody has written a rule that denies it
+	ReviewOpen       Review = "open"
+)
+
+// Merge returns the review that counts if two nodes, or two rows of a connection, disagree.
+func (r Review) Merge(o Review) Review {
+	order := []Review{ReviewGone, ReviewUnknownPod, ReviewAllowed, ReviewDenyRule, ReviewOpen}
+	if o != "" && slices.Index(order, o) > slices.Index(order, r) {
+		return o
+	}
+	return r
+}
+
+// StillDenied reports whether the row is a denial that nothing is known to have closed, however old it is.
+func (r *Row) StillDenied() bool {
+	if r.Outcome != Denied || r.From.IsUnknownPod() || r.To.IsUnknownPod() {
+		return false
+	}
+	return r.Review == "" || r.Review == ReviewOpen
+}
+
+// AllowCommand returns the command that writes the rules for a denied row, or "" if no end is a pod of this cluster.
+// source is the flag that makes it read the same history, such as --live.
+func (r *Row) AllowCommand(source string) string {
+	command := "weir policy suggest " + source + " --denied --for "
+	switch {
+	case r.From.Namespace() != "" && podname.Peer(r.Example.FromPod) == "":
+		return command + shellWord(r.Client().String())
+	case r.To.Namespace() == "":
+		return ""
+	case r.From.Prefix.IsSingleIP():
+		return command + shellWord(r.Server().String()) + " --from " + r.From.Prefix.Addr().String()
+	}
+	return command + shellWord(r.Server().String()) + " --from " + shellWord(r.Caller())
+}
+
+var plainWord = regexp.MustCompile(`^[\w./@-]+$`)
+
+// shellWord quotes a name if necessary. The author of a pod can give its owner any name, and an administrator copies the command.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(spell.Printable(text), "'", `'\''`) + "'"
+}
