@@ -615,6 +615,7 @@ components:
         summary: {type: string, description: One sentence for people.}
         components: {type: array, items: {$ref: "#/components/schemas/Component"}}
         endpoints: {$ref: "#/components/schemas/EndpointCounts"}
+        openDenials: {type: integer, description: "Connections that this node has denied in the last hour, and that still lack a rule. They are no warning."}
         version: {type: string, description: Software version of the agent.}
         apiVersion: {type: string}
         started: {type: string, format: date-time}

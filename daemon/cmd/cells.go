@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/chained"
+	denialscell "github.com/weirnet/weir/internal/history/opendenials/cell"
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
 	"github.com/weirnet/weir/pkg/bpf"
@@ -50,6 +51,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Chained: c.chained.On, HistoryDays: c.history.days, HistoryOTLP: c.history.otlp, DataDir: c.DataDir, Boot: boot,
 			HoldsPods: c.chained.Mode == chained.Enforce, UDPIdle: c.udpIdle,
 		}.Module(),
+		denialscell.Config{Kubernetes: c.kubernetes.client, Events: c.history.events}.Module(),
 		{ID: "settings", Does: "the settings in force", Provide: []any{c.openSettings}},
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{

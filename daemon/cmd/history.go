@@ -12,8 +12,9 @@ import (
 
 // historySettings are those of the record of distinct connections.
 type historySettings struct {
-	days int
-	otlp string
+	days   int
+	otlp   string
+	events bool
 }
 
 func (h *historySettings) flags(set *pflag.FlagSet) {
@@ -21,6 +22,7 @@ func (h *historySettings) flags(set *pflag.FlagSet) {
 		"days for which distinct connections are kept in data-dir, at most 64; 0: none are recorded")
 	set.StringVar(&h.otlp, "history-otlp-url", "",
 		"URL to which the rows of the history are sent as OTLP logs, such as http://192.0.2.1:4318/v1/logs; empty: none")
+	set.BoolVar(&h.events, "denial-events", true, "write a Kubernetes Event on a pod whose calls are denied for lack of a rule")
 }
 
 func (h *historySettings) validate() error {

@@ -32,6 +32,8 @@ type State struct {
 	Warnings  []health.Warning
 	Endpoints []*endpoint.Row
 	Notes     []gen.Component // that are no warnings
+
+	OpenDenials int
 }
 
 // Settings are the settings of the agent that other modules or commands need.
@@ -70,7 +72,10 @@ func (a Agent) Status(context.Context) gen.Status {
 	}
 	if s.Summary = "all is well"; worst != "" {
 		s.Summary = worst
+	} else if now.OpenDenials > 0 {
+		s.Summary = "the agent is well, but has denied connections"
 	}
+	s.OpenDenials = now.OpenDenials
 	return s
 }
 

@@ -49,7 +49,7 @@ type prefixes interface {
 	Placed() int
 }
 
-// Sources are what the metrics are read from. All but Store, Backups and Encryption are required.
+// Sources are what the metrics are read from. All but Store, Backups, Encryption and OpenDenials are required.
 type Sources struct {
 	Packets        packets
 	Connections    connections
@@ -67,6 +67,7 @@ type Sources struct {
 	Probes         func() []nodehealth.Probe
 	Backups        func() backupmap.Usage
 	Encryption     func() *encryption.Status
+	OpenDenials    func() map[string]int // by the namespace of the client
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -124,7 +125,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
 		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched, unprotected, lostOpen, nodeProbes,
 		storeConnected, storeEndpoints, storeIdentities, storeLosses, storeMended, storeShared, storeBehind,
-		encryptionPaths, encryptionGeneration, encryptionRotating,
+		encryptionPaths, encryptionGeneration, encryptionRotating, openDenials,
 	} {
 		to <- d
 	}
@@ -147,6 +148,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		counter(to, lostOpen, uint64(u.Lost))
 	}
 	c.pools(to)
+	c.denials(to)
 	c.store(to)
 	c.probes(to)
 	c.encryption(to)

@@ -112,10 +112,7 @@ func (x *Explainer) recordedEnd(p gen.EventPeer, seen time.Time) (target.End, er
 // formerPod adds the identity of a pod that is gone or has other labels. A replica lends it the names of its ports.
 func (x *Explainer) formerPod(p gen.EventPeer, namespace string, addr netip.Addr, had labels.LabelArray) target.End {
 	out := x.address(addr)
-	for replica := range x.Pods.Tables.Pods.All(x.Pods.Tables.DB.ReadTxn()) {
-		if replica.Namespace != namespace {
-			continue
-		}
+	for replica := range x.Pods.Tables.PodsOf(x.Pods.Tables.DB.ReadTxn(), namespace) {
 		if replica.Key() == p.Pod || (p.Workload != "" && history.Owner(replica.Workload, time.Now()) == p.Workload) {
 			out.Ports = x.asPod(out, replica).Ports
 			break

@@ -42,6 +42,9 @@ type Question struct {
 	Proto    types.Proto
 	Request  *explain.Request // nil: the question is about the connection
 	Flow     *gen.Event       // if set, its ends count in place of From and To
+
+	// VerdictOnly spares a question about a Flow the call to the proxy, which only adds DNS names to the explanation.
+	VerdictOnly bool
 }
 
 // Side is one end of the question: a pod, a node, an endpoint, an address, or many ends.
@@ -91,6 +94,9 @@ func (x Explainer) Explain(q Question) (target.Result, error) {
 	x.ownAddresses = sync.OnceValues(device.Addresses)
 	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
 	if q.Flow != nil {
+		if q.VerdictOnly {
+			x.learned = func() (fqdn.View, error) { return fqdn.View{}, nil }
+		}
 		return doubtUnjudged(x.explainFlow(q))
 	}
 	return doubtUnjudged(x.explainWorkloads(q))

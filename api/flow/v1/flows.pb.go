@@ -26,9 +26,11 @@ const (
 
 type GetHistoryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Since         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`         // not set: all rows
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"` // only rows with an end in it; empty: all
-	Open          bool                   `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`          // first record the connections that are open now, and mark their rows
+	Since         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`                              // not set: all rows
+	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`                      // only rows with an end in it; empty: all
+	Open          bool                   `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`                               // first record the connections that are open now, and mark their rows
+	Review        bool                   `protobuf:"varint,4,opt,name=review,proto3" json:"review,omitempty"`                           // judge the denied rows again, and mark them with the result
+	OnlyDenied    bool                   `protobuf:"varint,5,opt,name=only_denied,json=onlyDenied,proto3" json:"only_denied,omitempty"` // the other rows may be left out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -80,6 +82,20 @@ func (x *GetHistoryRequest) GetNamespace() string {
 func (x *GetHistoryRequest) GetOpen() bool {
 	if x != nil {
 		return x.Open
+	}
+	return false
+}
+
+func (x *GetHistoryRequest) GetReview() bool {
+	if x != nil {
+		return x.Review
+	}
+	return false
+}
+
+func (x *GetHistoryRequest) GetOnlyDenied() bool {
+	if x != nil {
+		return x.OnlyDenied
 	}
 	return false
 }
@@ -1616,11 +1632,14 @@ var File_flow_v1_flows_proto protoreflect.FileDescriptor
 
 const file_flow_v1_flows_proto_rawDesc = "" +
 	"\n" +
-	"\x13flow/v1/flows.proto\x12\fweir.flow.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"w\n" +
+	"\x13flow/v1/flows.proto\x12\fweir.flow.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\x01\n" +
 	"\x11GetHistoryRequest\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04open\x18\x03 \x01(\bR\x04open\"(\n" +
+	"\x04open\x18\x03 \x01(\bR\x04open\x12\x16\n" +
+	"\x06review\x18\x04 \x01(\bR\x06review\x12\x1f\n" +
+	"\vonly_denied\x18\x05 \x01(\bR\n" +
+	"onlyDenied\"(\n" +
 	"\x12GetHistoryResponse\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\"_\n" +
 	"\aFilters\x12*\n" +

@@ -1695,6 +1695,9 @@ type Status struct {
 	Components []Component    `json:"components"`
 	Endpoints  EndpointCounts `json:"endpoints,omitempty,omitzero"`
 
+	// OpenDenials Connections that this node has denied in the last hour, and that still lack a rule. They are no warning.
+	OpenDenials int `json:"openDenials,omitempty,omitzero"`
+
 	// Ready The agent takes CNI requests.
 	Ready   bool      `json:"ready"`
 	Started time.Time `json:"started,omitempty,omitzero"`

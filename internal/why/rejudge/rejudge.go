@@ -37,3 +37,11 @@ func HTTPRequest(r gen.FlowRequest) string {
 	}
 	return strings.TrimSpace(r.Method + " " + r.Path)
 }
+
+// Request returns the request of a flow as a question; nil: it has none.
+func Request(r gen.FlowRequest) (*explain.Request, error) {
+	if r.Protocol == "TLS" {
+		return explain.WithServerName(nil, cmp.Or(r.ServerName, explain.NoServerName), r.Ech)
+	}
+	return explain.ParseRequest(HTTPRequest(r), r.Host, nil, r.Query)
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/internal/chained/masquerade"
 	"github.com/weirnet/weir/internal/egress/router"
 	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/history/opendenials"
 	"github.com/weirnet/weir/internal/service/announce"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
@@ -116,7 +117,7 @@ func (m asked) handsOver(at workload.Frontend) (direct, oneLink bool) {
 	})
 }
 
-func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
+func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenials.Tracker) handlers {
 	pods, predicting := explainer.Pods, explainer
 	predicting.SourceStates = m.Source.Sources
 	predicting.Frontends = &why.Frontends{Full: c.NodePorts, SNATForwarded: c.SNATForwarded, Chained: c.Chained, HandsOver: m.handsOver,
@@ -130,11 +131,16 @@ func (c Config) newHandlers(m asked, explainer why.Explainer) handlers {
 		leases.AwaitPod = func(context.Context, gen.PodRef) error { return foreign.NotChained() }
 		disruptions, state = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading}.Disruptions, m.chainedState
 	}
+	withDenials := func() api.State {
+		s := state()
+		s.OpenDenials = denials.Count()
+		return s
+	}
 	endpoints := endpointapi.NewEndpointAPI(shown, shown, shown)
 	endpoints.Absent = pods.Absent
 	return handlers{
 		api.NewHandlers(api.Sources{
-			Status:     api.Agent{State: state, Settings: c.Settings, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
+			Status:     api.Agent{State: withDenials, Settings: c.Settings, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
 			Identities: api.Identities{Cache: m.Identities},
 			Policies:   &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses},
 			Editor:     editor{m.Source, m.Endpoints},

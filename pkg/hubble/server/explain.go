@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -161,10 +160,6 @@ func questionOf(e *gen.Event) (q why.Question, err error) {
 	if q.Proto, err = types.ParseProto(e.Proto); err != nil {
 		return q, err
 	}
-	if r := e.L7; r.Protocol == "TLS" {
-		q.Request, err = explain.WithServerName(nil, cmp.Or(r.ServerName, explain.NoServerName), r.Ech)
-	} else {
-		q.Request, err = explain.ParseRequest(rejudge.HTTPRequest(r), r.Host, nil, r.Query)
-	}
+	q.Request, err = rejudge.Request(e.L7)
 	return q, err
 }

@@ -17,12 +17,24 @@ type recorder interface {
 	History(ctx context.Context, since time.Time, namespace string, open bool) *history.Record
 }
 
+// reviewer judges denied rows again; internal/history/opendenials has one.
+type reviewer interface {
+	Mark(*history.Record)
+}
+
 // GetHistory returns the record of this node.
 func (s *Server) GetHistory(ctx context.Context, r *flowv1.GetHistoryRequest, out *connect.ServerStream[flowv1.GetHistoryResponse]) error {
 	if s.Recorder == nil {
 		return connect.NewError(connect.CodeUnimplemented, errors.New("this server has no recorder"))
 	}
 	return transport.ServeHistory(r, out, func(since time.Time) (*history.Record, error) {
-		return s.Recorder.History(ctx, since, r.Namespace, r.Open), nil
+		record := s.Recorder.History(ctx, since, r.Namespace, r.Open)
+		if r.OnlyDenied {
+			record.Set = record.Where(func(row *history.Row) bool { return row.Outcome == history.Denied })
+		}
+		if r.Review && s.Denials != nil {
+			s.Denials.Mark(record)
+		}
+		return record, nil
 	})
 }

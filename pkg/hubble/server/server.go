@@ -46,6 +46,7 @@ type Server struct {
 	Addr   netip.AddrPort // on TCP; invalid: none. All nodes use the same port.
 
 	Recorder recorder // nil: GetHistory is not served
+	Denials  reviewer // nil: no row is judged again
 }
 
 // ServerStatus describes the history. The rate is that of the last minute.

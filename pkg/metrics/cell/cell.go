@@ -11,6 +11,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/internal/history/opendenials"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/id"
@@ -90,6 +91,7 @@ type counted struct {
 	Sharing    *sharing.Sharing
 	Prober     *nodehealth.Prober
 	Encryption *encryption.Manager
+	Denials    *opendenials.Tracker
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
@@ -99,6 +101,7 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
 		ConntrackSize: max(m.Maps.CT4.Map().MaxEntries(), m.Maps.CT6.Map().MaxEntries()), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
 		Repairs: m.Keeper.Repairs, MissedServices: m.Balancer.Missed, Probes: m.Prober.Probes, Backups: m.Maps.Backups.Usage, Encryption: m.Encryption.Status,
+		OpenDenials: m.Denials.ByNamespace,
 	}}
 	if m.Sharing != nil {
 		s.From.Store = m.Sharing.Status

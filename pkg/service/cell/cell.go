@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/cilium/hive/cell"
-	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/weirnet/weir/internal/service/announce"
@@ -98,14 +97,9 @@ func (c Config) discoverRanges(ctx context.Context, m reported) error {
 func (c Config) writeEvents(ctx context.Context, m reported) error {
 	if c.Kubernetes != nil {
 		nodes := func() int { return m.Tables.Nodes.NumObjects(m.Tables.DB.ReadTxn()) }
-		kubeservice.Recorder{Create: c.createEvent, Node: m.Node.Name(), Plan: m.Balancer.ListRemarks, Nodes: nodes, Log: m.Log}.Run(ctx)
+		kubeservice.Recorder{Create: c.Kubernetes.CreateEvent, Node: m.Node.Name(), Plan: m.Balancer.ListRemarks, Nodes: nodes, Log: m.Log}.Run(ctx)
 	}
 	return nil
-}
-
-func (c Config) createEvent(ctx context.Context, e corev1.Event) error {
-	_, err := k8s.At[corev1.Event](c.Kubernetes, "/api/v1/namespaces/"+e.Namespace+"/events").Create(ctx, e)
-	return k8s.IgnoreRace(err)
 }
 
 type hooked struct {

@@ -11,6 +11,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/history/opendenials"
 	"github.com/weirnet/weir/internal/history/recorder"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
@@ -53,6 +54,7 @@ type modules struct {
 	Warnings  *health.Registry
 	Flows     *ring.Ring
 	Recorder  *recorder.Recorder
+	Denials   *opendenials.Tracker
 	Tables    *tables.Tables
 	Policies  *repository.Repository
 	Explainer why.Explainer
@@ -63,7 +65,7 @@ type modules struct {
 
 func (c Config) serve(_ context.Context, m modules) error {
 	m.Explainer.SourceStates = m.Source.Sources
-	h := transport.Handler(&server.Server{Flows: m.Flows, Agent: agent{m.Explainer, m}, Socket: c.Socket, Addr: c.Addr, Recorder: m.Recorder})
+	h := transport.Handler(&server.Server{Flows: m.Flows, Agent: agent{m.Explainer, m}, Socket: c.Socket, Addr: c.Addr, Recorder: m.Recorder, Denials: m.Denials})
 	local := server.Listener{Setting: "hubble-socket-path", Warnings: m.Warnings, Log: m.Log,
 		Listen: func() (net.Listener, error) { return api.Listen(c.Socket, c.SocketGroup) }}
 	m.Start.Go("flows on the socket", local.Open(h))
@@ -91,7 +93,9 @@ func (a agent) Endpoints() []*endpoint.Row         { return a.m.Endpoints.Rows()
 func (a agent) PolicyText(id string) (string, int) { return a.m.Source.PolicyText(id) }
 
 func (a agent) Status(ctx context.Context) gen.Status {
-	state := func() api.State { return api.State{Doing: a.m.Start.Doing(), Warnings: a.m.Warnings.List()} }
+	state := func() api.State {
+		return api.State{Doing: a.m.Start.Doing(), Warnings: a.m.Warnings.List(), OpenDenials: a.m.Denials.Count()}
+	}
 	return api.Agent{State: state}.Status(ctx)
 }
 

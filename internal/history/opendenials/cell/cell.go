@@ -1,0 +1,73 @@
+package cell
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/internal/history/denialevents"
+	"github.com/weirnet/weir/internal/history/opendenials"
+	"github.com/weirnet/weir/internal/history/recorder"
+	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/why"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// Config of the module.
+type Config struct {
+	Kubernetes *k8s.Client // may be nil
+	Events     bool
+}
+
+// Module judges denied connections again, and reports the open ones.
+func (c Config) Module() startup.Module {
+	return startup.Module{
+		ID:      "denials",
+		Does:    "the denied connections that lack a rule",
+		Provide: []any{newTracker},
+		Steps: []startup.Step{
+			startup.Loop("remembering the pod networks", followNetworks, startup.Sources),
+			startup.Loop("judging denials again", c.track, startup.Runtime),
+		},
+	}
+}
+
+func newTracker(rows *recorder.Recorder, explainer why.Explainer) (*opendenials.Tracker, *opendenials.PodNetworks) {
+	explainer.Encryption, explainer.Gateways = nil, nil // the path changes no verdict
+	judge := opendenials.Judge{Explainer: explainer, Networks: &opendenials.PodNetworks{}}
+
+	tracker := opendenials.New(rows, judge.Judge)
+	explainer.Policies.ObserveObjects(func(_, _ []*types.Policy, _ uint64) { tracker.PoliciesChanged() })
+	return tracker, judge.Networks
+}
+
+type modules struct {
+	cell.In
+	Log      *slog.Logger
+	Tables   *tables.Tables
+	Recorder *recorder.Recorder
+	Tracker  *opendenials.Tracker
+	Networks *opendenials.PodNetworks
+}
+
+func followNetworks(ctx context.Context, m modules) error {
+	m.Networks.Follow(ctx, m.Tables)
+	return nil
+}
+
+func (c Config) track(ctx context.Context, m modules) error {
+	report := func(context.Context, []opendenials.Denial) {}
+	if c.Events && c.Kubernetes != nil {
+		report = (&denialevents.Writer{Create: c.Kubernetes.CreateEvent, Log: m.Log}).Report
+	}
+
+	select {
+	case <-m.Recorder.Loaded():
+		m.Tracker.Run(ctx, report)
+	case <-ctx.Done():
+	}
+	return nil
+}

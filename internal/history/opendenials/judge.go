@@ -1,0 +1,134 @@
+package opendenials
+
+import (
+	"net/netip"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/why/rejudge"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/why"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// Judge judges rows by the present state of the agent.
+type Judge struct {
+	Explainer why.Explainer
+	Networks  *PodNetworks
+}
+
+// Judge is a JudgeFunc. It asks only the end that has denied; the other one has a row of its own once it denies too.
+func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
+	if row.To.IsOutside() && j.Networks.Contains(row.Example.ToAddr) {
+		return Verdict{Review: history.ReviewUnknownPod}
+	}
+
+	client := j.presentEnd(row.From, row.Example.FromPod, row.Example.FromAddr)
+	server := j.presentEnd(row.To, row.Example.ToPod, row.Example.ToAddr)
+
+	// A run that has failed is over, but the next one will fail too.
+	mayCallAgain := client.runs || client.pod != nil || row.Client().Kind == "CronJob"
+	if !mayCallAgain || !server.runs {
+		return Verdict{Review: history.ReviewGone}
+	}
+
+	// A new label mends a denial as well as a new rule does.
+	event := row.Event()
+	event.Source.Labels, event.Destination.Labels = client.labels, server.labels
+	return Verdict{Review: j.review(row, event, isCurrent), Pod: client.pod}
+}
+
+func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history.Review {
+	if !isCurrent {
+		event.Outcome = "" // the explainer then supposes a new lookup of the name
+	}
+	request, err := rejudge.Request(event.L7)
+	if err != nil {
+		return history.ReviewOpen
+	}
+	result, err := j.Explainer.Explain(why.Question{Flow: &event, Proto: row.Protocol, Request: request, VerdictOnly: true})
+	if err != nil {
+		return history.ReviewOpen
+	}
+
+	answer := result.Answers[0]
+	subject, judgement := answer.From, answer.Explanation.Egress
+	if row.Ingress {
+		subject, judgement = answer.To, answer.Explanation.Ingress
+	}
+
+	// Such a row lacks what may have decided, such as a query. So the verdict of its last attempt is the better evidence.
+	isPartial := row.Widened() || row.Request.Protocol != ""
+
+	switch {
+	case judgement == nil || subject.Audit:
+		return history.ReviewAllowed
+	case isDenyRule(judgement):
+		return history.ReviewDenyRule
+	case judgement.Verdict != types.Allow, isPartial && isCurrent:
+		return history.ReviewOpen
+	}
+	return history.ReviewAllowed
+}
+
+// isDenyRule is false for the tier Baseline, which is a default deny that the policies of a namespace are meant to override.
+func isDenyRule(j *explain.Judgement) bool {
+	byRule := j.Verdict != types.Allow && j.Proxy == nil && j.Rule.Ref.Kind == types.KindPolicy
+	return byRule && j.Rule.Tier != types.TierBaseline
+}
+
+// presentEnd is what has become of an end of a row.
+type presentEnd struct {
+	runs   bool          // also true for what is no pod
+	pod    *workload.Pod // it may have ended
+	labels []string
+}
+
+func (j Judge) presentEnd(e *history.End, name string, addr netip.Addr) presentEnd {
+	present := presentEnd{runs: true, labels: e.Labels}
+	if e.Namespace() == "" {
+		return present
+	}
+
+	present.pod = j.podOrReplica(e, name)
+	switch {
+	case present.pod == nil: // a peer's pod has no object here, nor has a container outside Kubernetes
+		now := j.labelsAt(addr)
+		present.runs = !slices.ContainsFunc(e.Labels, func(l string) bool { return !slices.Contains(now, l) })
+	case present.pod.Ended():
+		present.runs = false
+	case len(present.pod.IPs) > 0:
+		if now := (history.End{Labels: j.labelsAt(present.pod.IPs[0])}); now.Namespace() == e.Namespace() {
+			present.labels = now.Labels
+		}
+	}
+	return present
+}
+
+// podOrReplica returns the recorded pod, or else another one of its workload, or nil. It prefers one that has not ended.
+func (j Judge) podOrReplica(e *history.End, name string) *workload.Pod {
+	rows := j.Explainer.Pods.Tables
+	txn := rows.DB.ReadTxn()
+
+	pod, _, exists := rows.Pod(txn, e.Namespace(), path.Base(name))
+	if e.Workload == "" || (exists && !pod.Ended()) {
+		return pod
+	}
+
+	now := time.Now()
+	for replica := range rows.PodsOf(txn, e.Namespace()) {
+		if !replica.Ended() && history.Owner(replica.Workload, now) == e.Workload {
+			return replica
+		}
+	}
+	return pod
+}
+
+func (j Judge) labelsAt(addr netip.Addr) []string {
+	found, _ := j.Explainer.Policies.Index().Labels(j.Explainer.Addresses.Lookup(addr).Identity)
+	return found.Strings()
+}

@@ -1,0 +1,218 @@
+package opendenials
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+const (
+	reviewEvery = 10 * time.Second
+	// settleTime lets a change of policies reach the kernel, and the first denials of a pod come together.
+	settleTime = 2 * time.Second
+
+	// The time for judging in one review.
+	routineBudget = 200 * time.Millisecond
+	answerBudget  = 2 * time.Second
+)
+
+// Recorder has the history of the node.
+type Recorder interface {
+	Rows() []*history.Row
+	Denied() <-chan struct{}
+}
+
+// Verdict is the result of judging a row again.
+type Verdict struct {
+	Review history.Review
+	Pod    *workload.Pod // the client, or a replica of it; nil: there is no such object
+}
+
+// JudgeFunc judges a denied row. isCurrent says that its last attempt has met the present policies.
+type JudgeFunc func(row *history.Row, isCurrent bool) Verdict
+
+// Denial is an open one.
+type Denial struct {
+	*history.Row
+	Pod *workload.Pod // as in Verdict; also nil until the row is judged
+}
+
+type datedVerdict struct {
+	Verdict
+	judged  time.Time
+	attempt time.Time // the last one of the row at that time
+}
+
+// Tracker is safe for concurrent use.
+type Tracker struct {
+	recorder Recorder
+	judge    JudgeFunc
+
+	changed   chan struct{}
+	changedAt atomic.Int64             // of the policies, in Unix nanoseconds
+	open      atomic.Pointer[[]Denial] // one for each connection, the newest first
+
+	mu       sync.Mutex // held during a review
+	verdicts map[history.Key]datedVerdict
+}
+
+// New returns a tracker that knows no denial until it runs.
+func New(recorder Recorder, judge JudgeFunc) *Tracker {
+	t := &Tracker{recorder: recorder, judge: judge, changed: make(chan struct{}, 1)}
+	t.open.Store(&[]Denial{})
+	return t
+}
+
+// PoliciesChanged asks for a review. It never waits.
+func (t *Tracker) PoliciesChanged() {
+	t.changedAt.Store(time.Now().UnixNano())
+	wait.Signal(t.changed)
+}
+
+// Run reports the open denials after each review, until ctx ends.
+func (t *Tracker) Run(ctx context.Context, report func(context.Context, []Denial)) {
+	for wait.Sleep(ctx, settleTime) {
+		_, hasRecent := t.review(time.Now().Add(-history.DenialLifetime), routineBudget)
+		report(ctx, *t.open.Load())
+
+		if !hasRecent {
+			select {
+			case <-t.recorder.Denied():
+			case <-ctx.Done():
+			}
+			continue
+		}
+
+		select {
+		case <-time.After(reviewEvery - settleTime):
+		case <-t.changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Mark gives the denied rows of the recorder's answer their reviews.
+func (t *Tracker) Mark(record *history.Record) {
+	if !slices.ContainsFunc(record.Rows(), isDenied) {
+		return
+	}
+
+	verdicts, _ := t.review(record.Since, answerBudget)
+	for _, row := range record.Rows() {
+		if review := verdicts[row.Key].Review; review != "" {
+			marked := *row
+			marked.Review = review
+			record.Add(marked)
+		}
+	}
+}
+
+// Count returns the number of open denials at the last review.
+func (t *Tracker) Count() int { return len(*t.open.Load()) }
+
+// ByNamespace counts them by the namespaces of their clients, and those of nodes under "". It leaves out outside
+// clients, because anybody can cause their denials.
+func (t *Tracker) ByNamespace() map[string]int {
+	counts := map[string]int{}
+	for _, d := range *t.open.Load() {
+		if d.Caller() != labels.NameWorld {
+			counts[d.From.Namespace()]++
+		}
+	}
+	return counts
+}
+
+func isDenied(r *history.Row) bool { return r.Outcome == history.Denied }
+
+// review judges the rows that were denied since a time. Nobody changes the map that it returns.
+func (t *Tracker) review(since time.Time, budget time.Duration) (_ map[history.Key]datedVerdict, hasRecent bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	denied := t.loadDenied()
+	begin := time.Now()
+	for _, row := range t.inTurns(denied, since) {
+		if time.Since(begin) > budget {
+			break
+		}
+		t.verdicts[row.Key] = datedVerdict{t.judge(row, t.isCurrent(row)), time.Now(), row.Last}
+	}
+
+	recent := slices.DeleteFunc(denied, func(r *history.Row) bool { return begin.Sub(r.Last) > history.DenialLifetime })
+	t.open.Store(new(t.openAmong(recent)))
+	return t.verdicts, len(recent) > 0
+}
+
+// loadDenied returns the denied rows between known ends, the newest first. It begins a new map with the verdicts that still count.
+func (t *Tracker) loadDenied() (denied []*history.Row) {
+	rows := t.recorder.Rows()
+	former := t.verdicts
+	t.verdicts = map[history.Key]datedVerdict{}
+	if !slices.ContainsFunc(rows, isDenied) {
+		return nil
+	}
+
+	for i, recognised := range history.WithPodsRecognised(rows) {
+		switch row := rows[i]; {
+		case !isDenied(row):
+		case recognised.StillDenied():
+			denied = append(denied, row)
+			t.verdicts[row.Key] = former[row.Key]
+		default:
+			t.verdicts[row.Key] = datedVerdict{Verdict: Verdict{Review: history.ReviewUnknownPod}}
+		}
+	}
+
+	slices.SortStableFunc(denied, func(a, b *history.Row) int { return b.Last.Compare(a.Last) })
+	return denied
+}
+
+// inTurns orders rows for judging: one of each client in turn, and of these first the one that has waited longest.
+func (t *Tracker) inTurns(denied []*history.Row, since time.Time) []*history.Row {
+	rows := slices.DeleteFunc(slices.Clone(denied), func(r *history.Row) bool { return r.Last.Before(since) })
+	judged := map[*history.Row]time.Time{}
+	for _, r := range rows {
+		judged[r] = t.verdicts[r.Key].judged
+	}
+	slices.SortStableFunc(rows, func(a, b *history.Row) int { return judged[a].Compare(judged[b]) })
+
+	turns := map[*history.Row]int{}
+	taken := map[history.Workload]int{}
+	for _, r := range rows {
+		turns[r] = taken[r.Client()]
+		taken[r.Client()]++
+	}
+	slices.SortStableFunc(rows, func(a, b *history.Row) int { return turns[a] - turns[b] })
+	return rows
+}
+
+// isCurrent is false for a row that was allowed after its last attempt, so that an expired DNS answer does not open it again.
+func (t *Tracker) isCurrent(row *history.Row) bool {
+	former := t.verdicts[row.Key]
+	if former.Review == history.ReviewAllowed && former.attempt.Equal(row.Last) {
+		return false
+	}
+	return row.Last.After(time.Unix(0, t.changedAt.Load()).Add(settleTime))
+}
+
+func (t *Tracker) openAmong(rows []*history.Row) (open []Denial) {
+	listed := map[string]bool{}
+	for _, row := range rows {
+		v := t.verdicts[row.Key]
+		if v.Review != "" && v.Review != history.ReviewOpen {
+			continue
+		}
+		if name := row.Connection(); !listed[name] {
+			listed[name] = true
+			open = append(open, Denial{row, v.Pod})
+		}
+	}
+	return open
+}
