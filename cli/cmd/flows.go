@@ -25,7 +25,7 @@ func (a *app) flows() *cobra.Command {
 		}}
 	stats.Flags().IntVar(&p.Top, "top", 10, "length of the lists")
 	stats.Flags().Func("since", "only flows since `TIME`: an age such as 5m, or a time in RFC 3339", setTime(&since))
-	return group("flows", "sum up the buffer of recent flows, and show the history of the last weeks", stats, a.flowsHistory())
+	return group("flows", "list open denials, sum up recent flows, and show the history of the last weeks", stats, a.flowsHistory(), a.flowsDenied())
 }
 
 func (a *app) printFlowStats(s gen.FlowStats) error {

@@ -75,6 +75,7 @@ func (a *app) runStatus(c *cobra.Command, all bool, wait time.Duration) error {
 		fmt.Fprintf(a.out, "%s: %s\n", s.Verdict, headline(s))
 		fmt.Fprintf(a.out, "endpoints: %d, ready %d, degraded %d\n", s.Endpoints.Total, s.Endpoints.Ready, s.Endpoints.Degraded)
 		a.printWarnings(s, all)
+		a.printOpenDenials(s, "weir flows denied")
 		return nil
 	})
 	return cmp.Or(err, exitOf(&s))
@@ -92,6 +93,7 @@ func (a *app) showStatusOfNodes(nodes []remote.NodeStatus, all bool) error {
 			} else {
 				fmt.Fprintf(a.out, "== %s: %s: %s; %d of %d endpoints are ready\n", n.Node, s.Verdict, headline(*s), s.Endpoints.Ready, s.Endpoints.Total)
 				a.printWarnings(*s, all)
+				a.printOpenDenials(*s, "weir flows denied --live")
 			}
 		}
 		return nil

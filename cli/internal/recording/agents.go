@@ -34,6 +34,9 @@ type Agents struct {
 type Query struct {
 	Since     time.Time
 	Namespace string
+
+	review     bool // the agents judge the denied rows again
+	onlyDenied bool
 }
 
 // flag returns what makes weir policy suggest ask the same agents.
@@ -62,7 +65,7 @@ func (a Agents) History(ctx context.Context, q Query) (*history.Record, error) {
 	}
 	defer source.Close()
 
-	request := &flowv1.GetHistoryRequest{Namespace: q.Namespace, Open: true}
+	request := &flowv1.GetHistoryRequest{Namespace: q.Namespace, Open: !q.onlyDenied, Review: q.review, OnlyDenied: q.onlyDenied}
 	if !q.Since.IsZero() {
 		request.Since = timestamppb.New(q.Since)
 	}

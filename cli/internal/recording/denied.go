@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/history"
@@ -17,7 +18,7 @@ import (
 // FillRequest gives a request the agents' history, and their policies after the files are applied.
 func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files PolicyFiles) (err error) {
 	// Selectors are chosen among all recorded pods, so the query has no time and no namespace.
-	if request.Record, err = a.History(ctx, Query{}); err != nil {
+	if request.Record, err = a.History(ctx, Query{review: true}); err != nil {
 		return err
 	}
 
@@ -68,16 +69,23 @@ func (f File) FillRequest(request *denials.Request, files PolicyFiles) error {
 func PlanDenied(request *denials.Request) (denials.Plan, error) {
 	plan, err := request.Plan()
 	if len(plan.Allowed) == 0 { // the missing node may have the denials, or the whole workload
-		err = errors.Join(err, missingNode(request.Record))
+		if missing := missingNode(request.Record); missing != nil {
+			err = errors.Join(err, fmt.Errorf("no rule to add was found, but %w", missing))
+		}
 	}
 	if err != nil {
 		return plan, err
 	}
 
-	if !request.Since.IsZero() || plan.Since.After(request.Record.Summary("").From) { // the default asks for no more than there is
-		request.Record.Since = plan.Since
-	}
+	limitCoverage(request.Record, plan.Since, !request.Since.IsZero())
 	return plan, nil
+}
+
+// limitCoverage lets the summary of a record begin at a time. A default time asks for no more than there is.
+func limitCoverage(record *history.Record, since time.Time, isGiven bool) {
+	if isGiven || since.After(record.Summary("").From) {
+		record.Since = since
+	}
 }
 
 // missingNode returns an error if a node of the cluster has not given its newest rows.
@@ -85,7 +93,7 @@ func missingNode(record *history.Record) error {
 	for _, n := range record.Nodes {
 		ofRelay := strings.HasPrefix(n.Node, "(") // its own losses, which concern only nodes that have left
 		if n.Problem != "" && !n.Gone && !ofRelay {
-			return fmt.Errorf("no rule to add was found, but the denials of node %s are missing: %s", spell.Printable(n.Node), spell.Printable(n.Problem))
+			return fmt.Errorf("the denials of node %s are missing: %s", spell.Printable(n.Node), spell.Printable(n.Problem))
 		}
 	}
 	return nil

@@ -1,0 +1,111 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/recording"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// denialsPerClient keeps a scan from pushing the other clients off the screen.
+const denialsPerClient = 10
+
+func (a *app) flowsDenied() *cobra.Command {
+	var q historyQuery
+	c := &cobra.Command{
+		Use:   "denied",
+		Short: "list the denied connections that still lack a rule",
+		Args:  exactArgs(0),
+		Long: "Lists the connections that were denied in the last hour, each client with the command that allows its calls. A denial\n" +
+			"leaves the list once a rule allows it, a deny rule matches it, or one of its workloads is gone.\n" +
+			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing.\n" +
+			"See https://weirnet.github.io/weir/denials/",
+		Example: "  weir flows denied --live -n shop   # (needs a cluster)",
+		RunE:    func(c *cobra.Command, _ []string) error { return a.runFlowsDenied(c.Context(), &q) },
+	}
+	q.server.addFlags(c.Flags())
+	q.flags(c, "only connections with an end in this `NAMESPACE`")
+	return c
+}
+
+func (a *app) runFlowsDenied(ctx context.Context, q *historyQuery) error {
+	agents, err := q.agents(a)
+	if err != nil {
+		return err
+	}
+	open, err := agents.OpenDenials(ctx, q.Query)
+	if err != nil {
+		return err
+	}
+
+	err = a.show(open, func() error {
+		defer printCoverage(a.errOut, open.Coverage)
+		return writePrintable(a.out, append(denialLines(open), denialTotals(open)...))
+	})
+	if err := cmp.Or(err, open.Unasked, q.checkCoverage(open.Coverage)); err != nil {
+		return err
+	}
+	if len(open.Denials) > 0 {
+		return errNo
+	}
+	return nil
+}
+
+// denialLines groups the denials by the command that allows them.
+func denialLines(open recording.OpenDenials) (lines []string) {
+	byCommand := map[string][]recording.OpenDenial{}
+	for _, d := range open.Denials {
+		byCommand[d.Command] = append(byCommand[d.Command], d)
+	}
+
+	for _, command := range slices.Sorted(maps.Keys(byCommand)) {
+		group := byCommand[command]
+		for _, d := range group[:min(len(group), denialsPerClient)] {
+			line := fmt.Sprintf("%s -> %s %s, at %s, %s ago",
+				d.From, d.To, strings.TrimSpace(d.Port+" "+d.Request), strings.Join(d.At, " and "), age(open.Coverage.Until.Sub(d.Last)))
+			if d.Unreviewed {
+				line += " (not judged again, so it may be allowed by now)"
+			}
+			lines = append(lines, line)
+		}
+
+		if len(group) > denialsPerClient {
+			lines = append(lines, fmt.Sprintf("  and %d more; -o json lists all", len(group)-denialsPerClient))
+		}
+		lines = append(lines, "  to allow: "+cmp.Or(command, "add a rule to the host policy"))
+	}
+	return lines
+}
+
+// denialTotals also says what the list leaves out.
+func denialTotals(open recording.OpenDenials) []string {
+	lines := []string{spell.Count(len(open.Denials), "open denial")}
+	if open.Unasked != nil {
+		lines[0] += " on the nodes that answered"
+	}
+
+	if open.Older > 0 {
+		lines = append(lines, "not listed: "+spell.Count(open.Older, "earlier denial")+" without a rule; --since looks further back")
+	}
+	if open.ByRule > 0 {
+		lines = append(lines, "not listed: "+spell.Count(open.ByRule, "connection")+" that a deny rule stops; see weir flows history")
+	}
+	if len(open.Audited) > 0 {
+		lines = append(lines, "not listed: what audit mode lets through in "+spell.FirstFew(open.Audited, 5)+"; see weir check enforcement")
+	}
+	return lines
+}
+
+func (a *app) printOpenDenials(s gen.Status, command string) {
+	if s.OpenDenials > 0 {
+		_, _ = fmt.Fprintf(a.out, "open denials: %d; see %s\n", s.OpenDenials, command)
+	}
+}

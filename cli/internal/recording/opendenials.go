@@ -1,0 +1,115 @@
+package recording
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// OpenDenial is a connection that was denied, and still lacks a rule.
+type OpenDenial struct {
+	From    string    `json:"from"`
+	To      string    `json:"to"`
+	Port    string    `json:"port"`
+	Request string    `json:"request,omitempty"`
+	At      []string  `json:"at"` // the directions that deny it
+	Last    time.Time `json:"last"`
+	Command string    `json:"command,omitempty"` // writes its rules
+	// Unreviewed says that no agent has judged it again, so it may be allowed by now.
+	Unreviewed bool `json:"unreviewed,omitempty"`
+}
+
+// OpenDenials are those of some agents since a time.
+type OpenDenials struct {
+	Denials  []OpenDenial    `json:"denials"`
+	Older    int             `json:"older"`      // connections that still lack a rule, but were last tried earlier
+	ByRule   int             `json:"byDenyRule"` // connections that a deny rule has stopped in this time
+	Audited  []string        `json:"audited"`    // the namespaces with pods whose denials are let through
+	Coverage history.Summary `json:"coverage"`
+
+	Unasked error `json:"-"` // names a node whose denials are missing
+}
+
+// OpenDenials looks back for history.DenialLifetime, unless the query has a time.
+func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
+	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: true})
+	if err != nil {
+		return OpenDenials{}, err
+	}
+	return openDenialsOf(record, q, a.flag()), nil
+}
+
+func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
+	since := record.Until.Add(-history.DenialLifetime)
+	if !q.Since.IsZero() {
+		since = q.Since
+		source += " --since " + since.UTC().Format(time.RFC3339)
+	}
+
+	open := map[string][]*history.Row{}
+	older := map[string]bool{}
+	byRule := map[string]bool{}
+	for _, r := range history.WithPodsRecognised(record.Rows()) {
+		switch isRecent := !r.Last.Before(since); {
+		case r.StillDenied() && isRecent:
+			open[r.Connection()] = append(open[r.Connection()], r)
+		case r.StillDenied():
+			older[r.Connection()] = true
+		case r.Review == history.ReviewDenyRule && isRecent:
+			byRule[r.Connection()] = true
+		}
+	}
+
+	denials := []OpenDenial{}
+	for _, name := range slices.Sorted(maps.Keys(open)) {
+		denials = append(denials, openDenialOf(open[name], source))
+		delete(older, name)
+	}
+
+	limitCoverage(record, since, !q.Since.IsZero())
+	return OpenDenials{
+		Denials:  denials,
+		Older:    len(older),
+		ByRule:   len(byRule),
+		Audited:  auditedNamespaces(record, q),
+		Coverage: record.Summary(q.Namespace),
+		Unasked:  missingNode(record),
+	}
+}
+
+// openDenialOf sums up the rows of one connection.
+func openDenialOf(rows []*history.Row, source string) OpenDenial {
+	newest := slices.MaxFunc(rows, func(a, b *history.Row) int { return a.Last.Compare(b.Last) })
+	d := OpenDenial{
+		Port:       newest.Ports(),
+		Request:    newest.RequestText(),
+		Last:       newest.Last,
+		Command:    newest.AllowCommand(source),
+		Unreviewed: !slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Review != "" }),
+	}
+	d.From, d.To = newest.Names()
+
+	for _, direction := range []types.Direction{types.Egress, types.Ingress} {
+		if slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Ingress == (direction == types.Ingress) }) {
+			d.At = append(d.At, direction.String())
+		}
+	}
+	return d
+}
+
+func auditedNamespaces(record *history.Record, q Query) []string {
+	audited := []string{}
+	for _, n := range record.Nodes {
+		for namespace, mode := range n.Modes {
+			if mode != "enforce" && !n.Gone && q.covers(namespace) {
+				audited = append(audited, namespace)
+			}
+		}
+	}
+	slices.Sort(audited)
+	return slices.Compact(audited)
+}
