@@ -6,7 +6,8 @@
 // Page passes its questions to an agent, a relay or a folder. The map is never scaled: graph.js
 // sums connections up to one of three levels, places.js gives each card a place that it keeps,
 // and drawing.js draws them. The server says which connections are routine (routine.go), which audited ones are
-// allowed by now (audits.go), which workloads are settled, and what unapplied files would cut.
+// allowed by now (audits.go), which denied ones need no action (denials.go), which workloads share a card (cards.go),
+// which are settled, and what unapplied files would cut.
 //
 // # Neighbours
 //

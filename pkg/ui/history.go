@@ -12,6 +12,7 @@ import (
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/hubble/transport"
@@ -50,6 +51,13 @@ type snapshot struct {
 	rows    map[string]*history.Row // by name
 	ends    map[*history.End]*flow.End
 
+	isWhole bool             // no node's rows are missing
+	cards   map[card]string  // the names of those that are shared
+	outside map[edgeKey]bool // of the edges that were recorded with an outside end: whether that is no pod
+
+	denials map[edgeKey]pastDenial
+	working map[edgeKey]string // see findWorking
+
 	routine    map[edgeKey]string // the kinds of probes and scrapes
 	allowedNow map[edgeKey]string // of an audited edge: the name of a row that shows that it is allowed by now, or ""
 	unreviewed int                // audited rows that no agent has judged again yet
@@ -71,33 +79,68 @@ func (c *historyCache) get(ctx context.Context, span string) (*snapshot, error) 
 		}
 	}
 
-	record, err := c.source.History(ctx, &flowv1.GetHistoryRequest{Since: begin, Open: true})
+	record, err := c.source.History(ctx, &flowv1.GetHistoryRequest{Since: begin, Open: true, Review: true})
 	if err != nil {
 		return nil, err
 	}
 
-	s := &snapshot{
-		Record: record,
-		span:   span,
-		rows:   map[string]*history.Row{},
-		ends:   map[*history.End]*flow.End{},
-	}
-	for _, row := range record.Rows() {
-		for _, e := range []*history.End{row.From, row.To} {
-			if s.ends[e] == nil {
-				s.ends[e] = endOf(e)
-			}
-		}
-		s.rows[fmt.Sprintf("%s%s:%x", rowPrefix, span, hashOf(row))] = row
-	}
-
-	s.routine = s.findRoutine()
+	s := newSnapshot(record, span)
 	lifetime := max(minAge, 10*time.Since(asked))
 	c.audits.review(context.WithoutCancel(ctx), s) // other viewers get this snapshot too
 
 	s.expires = time.Now().Add(lifetime)
 	c.keep(s)
 	return s, nil
+}
+
+func newSnapshot(record *history.Record, span string) *snapshot {
+	s := &snapshot{
+		Record:  record,
+		span:    span,
+		rows:    map[string]*history.Row{},
+		ends:    map[*history.End]*flow.End{},
+		outside: map[edgeKey]bool{},
+		denials: map[edgeKey]pastDenial{},
+	}
+	s.isWhole = !slices.ContainsFunc(record.Nodes, func(n history.Coverage) bool { return n.Problem != "" && !n.Gone })
+
+	recorded := record.Rows()
+	for _, row := range recorded {
+		for _, e := range []*history.End{row.From, row.To} {
+			if s.ends[e] == nil {
+				s.ends[e] = endOf(e)
+			}
+		}
+	}
+
+	// The keys of all edges depend on the cards.
+	connections := traffic.Join(recorded)
+	s.cards = s.findSharedCards(connections)
+
+	for i, row := range history.WithPodsRecognised(recorded) {
+		s.addRow(row, recorded[i])
+	}
+	s.working = s.findWorking(connections)
+	s.routine = s.findRoutine()
+	return s
+}
+
+// addRow takes a row with its pods recognised, and as its node has recorded it, which is how the rings have it.
+func (s *snapshot) addRow(row, recorded *history.Row) {
+	s.rows[s.nameOf(row)] = row
+	if row.Outcome == history.Denied {
+		s.noteDenial(keyOf(s.edgeOf(row)), row)
+	}
+
+	if recorded.From.IsOutside() || recorded.To.IsOutside() || recorded.From.Forwarded {
+		key := keyOf(s.edgeOf(recorded))
+		s.outside[key] = s.outside[key] || row == recorded
+		s.noteDenial(key, row)
+	}
+}
+
+func (s *snapshot) nameOf(row *history.Row) string {
+	return fmt.Sprintf("%s%s:%x", rowPrefix, s.span, hashOf(row))
 }
 
 // hashOf is the same for a row in all records, although the pointers to its ends are not.
@@ -129,6 +172,9 @@ func endOf(e *history.End) *flow.End {
 	id, _ := identity.LookupReservedByLabels(ls)
 	if ls.HasReserved(labels.NameHost) {
 		id = identity.ReservedHost
+	}
+	if e.IsUnknownPod() && !id.IsUnknownPod() {
+		id = identity.ReservedUnknownPod
 	}
 	return &flow.End{Identity: id, Labels: ls, Workload: e.Workload, Names: e.Names}
 }
@@ -211,6 +257,7 @@ func (s *snapshot) edgeOf(row *history.Row) *flowv1.Edge {
 	if row.LastPort != 0 {
 		edge.Port = fmt.Sprintf("%d-%d/%s", row.Port, row.LastPort, row.Protocol)
 	}
+	s.shareCards(edge)
 	return edge
 }
 

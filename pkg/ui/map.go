@@ -21,7 +21,7 @@ import (
 var rowFields = regexp.MustCompile(`^((source_|destination_)?(ip|pod|label|fqdn|service|workload|namespace|cluster_name)` +
 	`|(destination_)?port|type|protocol|verdict|traffic_direction|ip_version)$`)
 
-// drawMap answers with the edges of the history and the rings, and adds the fields "modes", "routine", "unreviewed",
+// drawMap answers with the edges of the history and the rings, and adds the fields "modes", "routine", "closed", "unreviewed",
 // and "coverage" or "ringOnly".
 func (p *Page) drawMap(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
@@ -67,8 +67,13 @@ func (p *Page) mapOf(ctx context.Context, filter, span, namespace string) ([]byt
 		e.Time = nil // a flow of the ring is the better example, because it has its rule
 	}
 	for _, e := range m.Edges {
-		edges.Add(e)
+		s.shareCards(e)
+		if fields["ringOnly"] != nil || !s.takesPodForOutside(e) {
+			edges.Add(e)
+		}
 	}
+
+	fields["closed"] = s.closeDenials(edges)
 	s.clearAudits(edges)
 	edges.Fill(m)
 

@@ -14,8 +14,9 @@ import (
 
 // The page's namespaces for the ends that have none.
 const (
-	nodes   = "(nodes)"
-	outside = "(outside)"
+	nodes       = "(nodes)"
+	outside     = "(outside)"
+	unknownPods = "(unknown pods)"
 )
 
 // peerPrefix begins the page's namespace for all pods of a peer: "(cluster west)".
@@ -52,6 +53,8 @@ func menuFilters(r *http.Request) []*flowpb.FlowFilter {
 		selector = []string{"k8s:" + labels.KeyCluster + "=" + strings.TrimSuffix(peer, ")")}
 	case namespace == outside:
 		selector = []string{"!" + key + ",!reserved:host,!reserved:remote-node,!reserved:kube-apiserver"}
+	case namespace == unknownPods:
+		selector = []string{"!" + key + ",!reserved:host,!reserved:remote-node,!reserved:world,!reserved:world-ipv4,!reserved:world-ipv6"}
 	case namespace == nodes:
 		selector = []string{"reserved:host", "reserved:remote-node", "reserved:kube-apiserver"}
 	default:

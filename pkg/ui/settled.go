@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -28,7 +29,8 @@ type settledCache struct {
 
 type cachedReport struct {
 	settled.Report
-	problem string // why there is no Report
+	ofCards []settled.Workload // under the names of their cards
+	problem string             // why there is no Report
 	expires time.Time
 }
 
@@ -51,7 +53,7 @@ func (p *Page) settledWorkloads(w http.ResponseWriter, r *http.Request) {
 		lines = []string{report.problem}
 	}
 
-	text, err := json.Marshal(map[string]any{"workloads": report.Workloads, "lines": lines})
+	text, err := json.Marshal(map[string]any{"workloads": report.ofCards, "lines": lines})
 	reply(w, "application/json", text, err)
 }
 
@@ -74,6 +76,13 @@ func (c *settledCache) get(ctx context.Context, records *historyCache, span stri
 		r.problem = "the record is too large to tell here which workloads are settled; weir check enforcement tells it"
 	} else if r.Report, err = settled.Judge(s.Record, traffic.Join(s.Rows()), nil, suggest.Options{DNS: true}); err != nil {
 		r.problem = err.Error()
+	}
+
+	for _, w := range r.Workloads {
+		if name := s.cards[card{w.Namespace, path.Base(w.Name)}]; name != "" {
+			w.Name = w.Namespace + "/" + name
+		}
+		r.ofCards = append(r.ofCards, w)
 	}
 
 	r.expires = time.Now().Add(max(minReportAge, 10*time.Since(begun)))

@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,6 +53,13 @@ func group(e *flow.End, seen time.Time) *flowv1.Workload {
 	if strings.HasPrefix(e.Workload, "Job/") {
 		e = new(*e) // other flows share it
 		e.Workload = history.Owner(e.Workload, seen)
+	}
+	if e.Identity.IsUnknownPod() { // it has no labels, but a pod that was just deleted still has its name
+		namespace, pod, isNamed := strings.Cut(e.Pod, "/")
+		if !isNamed {
+			return &flowv1.Workload{Name: e.Identity.String()}
+		}
+		return &flowv1.Workload{Namespace: Printable(namespace), Name: Printable(path.Base(cmp.Or(e.Workload, pod)))}
 	}
 	namespace := Printable(e.Namespace())
 	return &flowv1.Workload{Namespace: namespace, Name: strings.Replace(Printable(e.Group()), namespace+"/", "", 1)}

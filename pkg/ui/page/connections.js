@@ -37,12 +37,12 @@ export function Connections({ edges, chosen, ofArrow }) {
   const onScroll = ({ target: list }) => list.scrollTop + 2 * list.clientHeight > list.scrollHeight && most < found.length && setMost(most + batch);
   return html`<section class="connections" aria-label="Connections">
     <div class="bar">
-      <h2>${count(found.length, "connection")}${outcomes.map((o, i) => o != "allowed" && groups[i].length > 0 && html`,${" "}
+      <h2>${count(found.length, "connection")}${outcomes.map((o, i) => o in tallies && groups[i].length > 0 && html`,${" "}
         <span class=${o}>${groups[i].length.toLocaleString("en")} ${tallies[o]}</span>`)}</h2>
       ${ofArrow && html`<a href=${link({ arrow: "" })}>Show all</a>`}
       <input type="search" aria-label="Search connections" placeholder="Search" onInput=${(/** @type {{target: HTMLInputElement}} */ e) => setSearch(e.target.value)} />
     </div>
-    <ul onScroll=${onScroll}>${found.slice(0, most).map((e) => html`<li key=${edgeName(e)} class=${e.outcome == "allowed" ? "" : "denials"}>
+    <ul onScroll=${onScroll}>${found.slice(0, most).map((e) => html`<li key=${edgeName(e)} class=${e.outcome in tallies ? "denials" : ""}>
       <a href=${edgeLink(e)} class=${edgeName(e) == chosen ? "selected" : ""} title=${pairName(e)}>
         <span>${pairName(e)}</span> <span class=${e.outcome}>${e.port}${remarks(e)}</span>
       </a></li>`)}</ul>

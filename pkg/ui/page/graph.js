@@ -3,7 +3,8 @@ import { count, fullName } from "./common.js";
 
 /**
  * @typedef {{namespace: string, name: string}} Workload
- * @typedef {"cut" | "denied" | "unjudged" | "audit" | "allowed"} Outcome cut and unjudged are about unapplied files
+ * @typedef {"cut" | "denied" | "unjudged" | "audit" | "allowed" | "closed"} Outcome
+ *   cut and unjudged are about unapplied files, and closed is a denial that needs no action
  * @typedef {{source: Workload, destination: Workload, port: string, outcome: Outcome, flow: string, kind?: string, note?: string, recorded?: Outcome}} Edge
  *   kind says why it is routine, and note follows its port in the list
  * @typedef {{namespace?: string, workload?: string}} Scope
@@ -16,10 +17,14 @@ import { count, fullName } from "./common.js";
 export const outside = "(outside)";
 export const nodes = "(nodes)";
 
-/** @type {Outcome[]} */
-export const outcomes = ["cut", "denied", "unjudged", "audit", "allowed"];
+/** The namespace of pods whose labels their peer's node did not know. */
+const unknownPods = "(unknown pods)";
+const unknownPodName = /^(unknown|unknown-pod|unknown-peer-pod|init|identity \d+)$/;
 
-const noEdges = { cut: 0, denied: 0, unjudged: 0, audit: 0, allowed: 0 };
+/** @type {Outcome[]} */
+export const outcomes = ["cut", "denied", "unjudged", "audit", "allowed", "closed"];
+
+const noEdges = { cut: 0, denied: 0, unjudged: 0, audit: 0, allowed: 0, closed: 0 };
 
 export const alphabetical = new Intl.Collator("en", { numeric: true }).compare;
 
@@ -32,6 +37,7 @@ const peerOf = (w) => (w.namespace ? w.name.split("@")[1] : undefined);
  */
 export function namespaceOf(w) {
   if (peerOf(w)) return `(cluster ${peerOf(w)})`;
+  if (!w.namespace && unknownPodName.test(w.name)) return unknownPods;
   return w.namespace || (["host", "remote-node", "kube-apiserver"].includes(w.name) ? nodes : outside);
 }
 
@@ -60,7 +66,7 @@ export const touches = (scope, e) => holds(scope, e.source) || holds(scope, e.de
 export function subtitle(card, scope) {
   if (card.scope.workload) return card.scope.namespace == scope.namespace ? "" : card.scope.namespace ?? "";
   if (scope.namespace && card.members.size <= 2) return [...card.members].sort().join(", ");
-  return count(card.members.size, [outside, nodes].includes(card.title) ? "peer" : "workload");
+  return count(card.members.size, [outside, nodes, unknownPods].includes(card.title) ? "peer" : "workload");
 }
 
 /**

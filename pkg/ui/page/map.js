@@ -38,6 +38,7 @@ export function Levels({ edges, now, empty, modes, settled, staged }) {
         ${isCrowded(graph) && !scope.workload && html`<span class="muted">Point at a card to see its arrows.</span>`}
         <span class="legend">
           <span class="allowed">allowed</span><span class="denied">denied</span><span class="audit" title="denied, but let through">audit</span>
+          ${graph.edges.some((e) => e.outcome == "closed") && html`<span class="closed" title="denied, but it needs no action">closed</span>`}
           ${staged && html`<span class="cut">would be cut</span><span class="unjudged">not judged</span>`}
         </span>
         <button title="Cards keep their places until you arrange them anew" onClick=${() => (layouts.delete(level), redraw({}))}>Arrange</button>
@@ -52,6 +53,9 @@ export function Levels({ edges, now, empty, modes, settled, staged }) {
 /** @type {(e: {denied: string, audited: string}) => string} */
 const outcomeOf = (e) => (e.denied > 0 ? "denied" : e.audited > 0 ? "audit" : "allowed");
 
+/** @type {(note?: string) => object} the fields of a denied edge that needs no action for this reason */
+const closedBy = (note) => (note ? { outcome: "closed", recorded: "denied", note } : {});
+
 export function MapView({ now }) {
   const { filter: q = "", since = "", namespace = "" } = now;
   const { data, error } = useAnswer("map", new URLSearchParams({ q, since, namespace }), 3000);
@@ -60,7 +64,7 @@ export function MapView({ now }) {
   const results = useMemo(() => resultsOf(settled.data), [settled.data]);
 
   const { edges, hidden, kept } = useMemo(() => {
-    const recorded = data?.edges.map((e) => ({ ...e, outcome: outcomeOf(e), kind: data.routine[e.flow] })) ?? [];
+    const recorded = data?.edges.map((e) => ({ ...e, outcome: outcomeOf(e), kind: data.routine[e.flow], ...closedBy(data.closed?.[e.flow]) })) ?? [];
     return applySwitches(withEffects(recorded, unapplied.data), now);
   }, [data, unapplied.data, now.hide, now.ports]);
   if (!data) return html`<${Pending} error=${error} />`;

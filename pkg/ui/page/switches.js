@@ -1,4 +1,4 @@
-// The switches that hide routine connections and fold ports. The address holds them as hide=KIND,KIND and ports=all.
+// The switches that hide routine connections and fold ports. The address holds them as hide=KIND,KIND or hide=none, and ports=all.
 import { count, html, link } from "./common.js";
 import { hasVerdict, touches } from "./graph.js";
 import { foldPorts } from "./ports.js";
@@ -13,16 +13,16 @@ const kinds = [
 ];
 
 /** @type {(now: Record<string, string>) => string[]} */
-const hiddenKinds = (now) => (now.hide ?? "").split(",").filter(Boolean);
+const hiddenKinds = (now) => (now.hide ?? "probes,scrapes").split(",").filter((kind) => kind != "none");
 
 /**
- * Only an allowed connection is hidden. The others of its kind are in kept, and also in edges.
+ * Only a connection that needs no action is hidden. The others of its kind are in kept, and also in edges.
  * @type {(all: Edge[], now: Record<string, string>) => {edges: Edge[], hidden: Edge[], kept: Edge[]}}
  */
 export function applySwitches(all, now) {
   const chosen = hiddenKinds(now);
   const isChosen = (/** @type {Edge} */ e) => chosen.includes(e.kind ?? "");
-  const isHidden = (/** @type {Edge} */ e) => isChosen(e) && e.outcome == "allowed" && !e.note;
+  const isHidden = (/** @type {Edge} */ e) => isChosen(e) && (e.outcome == "closed" || (e.outcome == "allowed" && !e.note));
 
   const shown = all.filter((e) => !isHidden(e));
   return { edges: now.ports == "all" ? shown : foldPorts(shown), hidden: all.filter(isHidden), kept: shown.filter(isChosen) };
@@ -35,7 +35,7 @@ const Switch = ({ label, title, checked, changes }) => html`
 /** @param {{now: Record<string, string>, hidden: Edge[], kept: Edge[]}} props */
 export function Switches({ now, hidden, kept }) {
   const chosen = hiddenKinds(now);
-  const toggled = (/** @type {string} */ kind) => (chosen.includes(kind) ? chosen.filter((k) => k != kind) : [...chosen, kind]).join(",");
+  const toggled = (/** @type {string} */ kind) => (chosen.includes(kind) ? chosen.filter((k) => k != kind) : [...chosen, kind]).join(",") || "none";
   const folds = now.ports != "all";
 
   const scope = { namespace: now.namespace, workload: now.namespace && now.workload };
