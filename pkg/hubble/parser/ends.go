@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/monitor"
 )
 
@@ -105,7 +106,12 @@ func (e *ends) who(p *monitor.Peer, at time.Time) *flow.End {
 	if t := e.tenants[p.Addr].at(at); t != nil {
 		return e.podEnd(t, p.Identity)
 	}
-	return e.other(p.Identity, at)
+	end := e.other(p.Identity, at)
+	if end.Labels == nil && p.Identity.Scope() == identity.ScopeLocal {
+		// The policy with its prefix or name was deleted while the event waited. The address is still an outside one.
+		return &flow.End{Identity: p.Identity, Labels: labels.NewLabelArray(labels.WorldLabel(p.Addr))}
+	}
+	return end
 }
 
 // at returns the tenant that had the address at a time, or nil. The oldest known tenant
