@@ -14,6 +14,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has the warning {{ $labels.code }}. Run weir status there."
+      - alert: WeirConnectionsDenied
+        expr: sum by (source_namespace) (weir_open_denials) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Network policy denies calls from {{ or $labels.source_namespace "a node" }}. Run weir flows denied --live.'
       - alert: WeirBuildsFail
         expr: rate(weir_endpoint_builds_total{outcome="fail"}[5m]) > 0
         for: 10m
