@@ -77,6 +77,7 @@ rules:
 - {verbs: [update], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status, ciliumcidrgroups/status]}
 - {verbs: [update], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}
 - {verbs: [create], apiGroups: [""], resources: [events]}
+- {verbs: [delete], apiGroups: [cilium.io], resources: [ciliumclusterwidenetworkpolicies], resourceNames: [weir-learn]}
 - {verbs: [get, update], apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], resourceNames: [weir]}
 - verbs: [get, create, patch]
   apiGroups: [apiextensions.k8s.io]

@@ -663,6 +663,7 @@ components:
         ipv4: {type: boolean}
         ipv6: {type: boolean}
         policyMode: {type: string, enum: [default, always, never], x-enum-varnames: [ModeDefault, ModeAlways, ModeNever]}
+        endsLearning: {type: boolean, description: "The agent drops the policy of `weir policy learn` at its deadline."}
         defaultPool: {type: string}
         pools: {type: array, items: {$ref: "#/components/schemas/Pool"}}
         gateway: {$ref: "#/components/schemas/Addressing"}

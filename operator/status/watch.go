@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -89,7 +90,8 @@ func (k kind) follow(ctx context.Context, client dynamic.Interface, log *slog.Lo
 		}
 		o, exists, err := informer.GetStore().GetByKey(key)
 		if exists {
-			err = k.report(ctx, client, o.(*unstructured.Unstructured).DeepCopy())
+			policy := o.(*unstructured.Unstructured).DeepCopy()
+			err = cmp.Or(k.deleteExpired(ctx, client, policy, func(d time.Duration) { queue.AddAfter(key, d) }), k.report(ctx, client, policy))
 		}
 		switch {
 		case err == nil || apierrors.IsNotFound(err):

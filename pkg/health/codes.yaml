@@ -366,6 +366,9 @@
     - code: flow-export
       cause: The settings of the exports are wrong, or flows cannot be written.
       next: Correct the file, or free space; see [flows](flows.md#export).
+    - code: policy-learning
+      cause: A workload is [learning](denials.md#let-a-workload-learn), so the policies of its servers do not stop it.
+      next: Wait for the deadline, or delete the CiliumClusterwideNetworkPolicy `weir-learn`.
     - code: history-unsaved
       cause: "The [history of connections](history.md#failures) is only in memory: the disk is full, or a newer version wrote its file."
       next: Make room in `data-dir`, or upgrade the agent.

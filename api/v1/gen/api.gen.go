@@ -457,12 +457,15 @@ type Config struct {
 	APIVersion string `json:"apiVersion"`
 
 	// BpffsRoot Folder on bpffs that holds maps, shapes and endpoints.
-	BpffsRoot   string     `json:"bpffsRoot"`
-	ClusterName string     `json:"clusterName"`
-	CniConfDir  string     `json:"cniConfDir,omitempty,omitzero"`
-	ConfigFile  string     `json:"configFile,omitempty,omitzero"`
-	DefaultPool string     `json:"defaultPool,omitempty,omitzero"`
-	Gateway     Addressing `json:"gateway"`
+	BpffsRoot   string `json:"bpffsRoot"`
+	ClusterName string `json:"clusterName"`
+	CniConfDir  string `json:"cniConfDir,omitempty,omitzero"`
+	ConfigFile  string `json:"configFile,omitempty,omitzero"`
+	DefaultPool string `json:"defaultPool,omitempty,omitzero"`
+
+	// EndsLearning The agent drops the policy of `weir policy learn` at its deadline.
+	EndsLearning bool       `json:"endsLearning,omitempty,omitzero"`
+	Gateway      Addressing `json:"gateway"`
 
 	// IngressPods The entries of the setting ingress-pods, joined by commas.
 	IngressPods string `json:"ingressPods,omitempty,omitzero"`

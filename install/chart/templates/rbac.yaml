@@ -25,6 +25,7 @@ rules:
 - {verbs: [update], apiGroups: [{{ $group }}], resources: [{{ join "/status, " $kinds }}/status]}
 {{- end }}
 - {verbs: [create], apiGroups: [""], resources: [events]}
+- {verbs: [delete], apiGroups: [cilium.io], resources: [ciliumclusterwidenetworkpolicies], resourceNames: [weir-learn]}
 - {verbs: [get, update], apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], resourceNames: [weir]}
 - verbs: [get, create, patch]
   apiGroups: [apiextensions.k8s.io]

@@ -9,6 +9,7 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/weirnet/weir/internal/chained"
+	"github.com/weirnet/weir/internal/learning/expiry"
 	"github.com/weirnet/weir/internal/mesh/peers"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/filesource"
@@ -69,7 +70,7 @@ func (c Config) newTables(lc cell.Lifecycle) (*tables.Tables, error) {
 func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirror *k8s.Mirror, warnings *health.Registry, log *slog.Logger) *filesource.Source {
 	cfg := filesource.Config{
 		Options: c.Options, Dirs: c.Dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: c.Boot,
-		Tables: rows, Policies: repo, Warnings: warnings, Logger: log, Changed: tellTrail(log),
+		Tables: rows, Policies: &expiry.Repository{Repository: repo, Warnings: warnings}, Warnings: warnings, Logger: log, Changed: tellTrail(log),
 	}
 	if mirror != nil {
 		cfg.Mirror = mirror

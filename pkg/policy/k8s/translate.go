@@ -71,6 +71,7 @@ func (t *translator) policies() (ps []*types.Policy) {
 		ps = t.cilium(v.Spec, v.Specs)
 	case *api.CiliumClusterwideNetworkPolicy:
 		ps = t.cilium(v.Spec, v.Specs)
+		t.markLearning(ps, v.Annotations)
 	case *npapi.ClusterNetworkPolicy:
 		ps = []*types.Policy{t.clusterNetworkPolicy(&v.Spec)}
 	case *AdminPolicy:

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/pkg/labels"
@@ -388,6 +389,8 @@ type Policy struct {
 	// Gateway marks a member of the selectors of a CiliumEgressGatewayPolicy. That has no rules, and
 	// isolates no pod.
 	Gateway *egress.Policy `json:",omitempty"`
+	// Expires marks the policy of "weir policy learn", which agents apply only until then.
+	Expires time.Time `json:",omitzero"`
 }
 
 // Isolates reports whether the policy turns on default deny in a direction.
