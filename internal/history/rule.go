@@ -1,6 +1,11 @@
 package history
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+
+	"github.com/weirnet/weir/internal/learning"
+)
 
 // A row keeps only the text of its rule, as types.RuleRef prints it. So these beginnings belong to the stored format.
 var (
@@ -13,3 +18,8 @@ func IsPolicyRule(rule string) bool { return policyRule.MatchString(rule) }
 
 // IsDefaultDeny reports whether the rule of an example is the default of an isolated pod.
 func IsDefaultDeny(rule string) bool { return defaultDeny.MatchString(rule) }
+
+// IsLearningRule reports whether the rule of an example belongs to the policy of "weir policy learn".
+func IsLearningRule(rule string) bool {
+	return strings.HasPrefix(rule, learning.Kind+" "+learning.Name+" ")
+}

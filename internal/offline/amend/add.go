@@ -28,6 +28,11 @@ func (f *Folder) Add(additions []denials.Addition, inForce simulate.Sketch) erro
 	byHolder := map[*holder][]denials.Addition{}
 	var homeless []denials.Addition
 	for _, a := range additions {
+		if a.NeedsNewPolicy(additions) {
+			homeless = append(homeless, a)
+			continue
+		}
+
 		h, err := holderFor(a, holders)
 		if err != nil {
 			return err

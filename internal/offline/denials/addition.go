@@ -25,6 +25,8 @@ type Addition struct {
 	Comment   string
 	// Isolated says that policies isolate all its pods in the direction, so that one more policy cuts nothing.
 	Isolated bool
+	// Isolates says that it allows nothing, but turns on default deny. All additions for its pods then make one new policy.
+	Isolates bool
 
 	cilium, plain rule // plain is nil if a NetworkPolicy cannot say it
 	selector      metav1.LabelSelector
@@ -39,7 +41,16 @@ type rule = map[string]any
 // IsPlain reports whether a NetworkPolicy can hold the rule.
 func (a Addition) IsPlain() bool { return a.plain != nil }
 
+func (a Addition) hasRequests() bool {
+	ports := holderOfPorts(a.cilium)
+	return ports["rules"] != nil || ports["serverNames"] != nil
+}
+
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+func objectName(workload string) string {
+	return cmp.Or(strings.Trim(notInName.ReplaceAllString(strings.ToLower(workload), "-"), "-"), "pods")
+}
 
 // rulesFor returns the rules that allow a row in one direction.
 func (p *planner) rulesFor(row *history.Row, direction types.Direction) ([]Addition, error) {
@@ -63,7 +74,7 @@ func (p *planner) rulesFor(row *history.Row, direction types.Direction) ([]Addit
 	if err != nil {
 		return nil, err
 	}
-	template.Name = cmp.Or(strings.Trim(notInName.ReplaceAllString(strings.ToLower(name), "-"), "-"), "pods")
+	template.Name = objectName(name)
 	template.selector = specs[0].EndpointSelector
 
 	rules := specs[0].rules(direction)
@@ -99,10 +110,15 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 		peer = from
 	}
 
+	origin := "added after a denial"
+	if p.isLearning {
+		origin = "seen while learning"
+	}
+
 	a = Addition{
 		Namespace:  owner.Namespace,
 		Direction:  direction,
-		Comment:    spell.Printable(peer) + ", added after a denial",
+		Comment:    spell.Printable(peer) + ", " + origin,
 		Isolated:   p.isolatesAll(policies[0].Subject, direction),
 		subject:    policies[0].Subject,
 		pod:        knownPod{workload: owner},
@@ -147,4 +163,9 @@ func holderOfPorts(r rule) map[string]any {
 
 func hasDirection(additions []Addition, direction types.Direction) bool {
 	return slices.ContainsFunc(additions, func(a Addition) bool { return a.Direction == direction })
+}
+
+// NeedsNewPolicy reports whether one of all additions isolates the same pods.
+func (a Addition) NeedsNewPolicy(all []Addition) bool {
+	return slices.ContainsFunc(all, func(o Addition) bool { return o.Isolates && o.subject.Key() == a.subject.Key() })
 }

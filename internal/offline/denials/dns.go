@@ -2,7 +2,10 @@ package denials
 
 import (
 	"errors"
+	"reflect"
 	"slices"
+
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/staged"
@@ -133,7 +136,7 @@ func (p *planner) nameServers(lookups []*traffic.Connection) (servers []*traffic
 		}
 
 		mayAsk := d.Passed() && d.verdict.Egress.Verdict == types.Allow
-		if mayAsk || (!d.Last.Before(p.plan.Since) && obstacle(d, d.verdict.Egress) == nil) {
+		if mayAsk || (!d.Last.Before(p.plan.Since) && p.obstacle(d, d.verdict.Egress) == nil) {
 			servers = append(servers, d.Connection)
 		}
 	}
@@ -142,4 +145,18 @@ func (p *planner) nameServers(lookups []*traffic.Connection) (servers []*traffic
 		err = errors.New("toFQDNs needs a DNS rule, but the record has no name server of the client; restart it, and suggest again")
 	}
 	return servers, err
+}
+
+// withoutPlainLookups drops a rule for a name server if another one allows every query to it.
+func withoutPlainLookups(additions []Addition) []Addition {
+	everyQuery := map[string]any{"dns": []any{map[string]any{"matchPattern": string(types.AnyName)}}}
+
+	return slices.DeleteFunc(slices.Clone(additions), func(a Addition) bool {
+		if a.hasRequests() || holderOfPorts(a.cilium) == nil {
+			return false
+		}
+		proxied := runtime.DeepCopyJSON(a.cilium)
+		holderOfPorts(proxied)["rules"] = everyQuery
+		return slices.ContainsFunc(additions, func(o Addition) bool { return o.hasRequests() && reflect.DeepEqual(o.cilium, proxied) })
+	})
 }

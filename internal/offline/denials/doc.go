@@ -4,6 +4,9 @@
 // each by the policies, and returns a rule for every end that denies. Summary counts the denials that another command
 // leaves out.
 //
+// For "weir policy learn", Request.Opening writes the policy that lets a workload's calls pass, and Request.Learn
+// treats these calls as denials.
+//
 // # Neighbours
 //
 // Package suggest writes the rules, and package replay judges. Package amend puts the rules into files.
@@ -11,5 +14,5 @@
 // # Rules
 //
 // A denial may be an attack, so nothing is allowed that the user has not named, and no widened row. A connection gets
-// rules for all its ends or for none, and none under a deny rule. A new policy isolates no pod that was open.
+// rules for all its ends or for none, and none under a deny rule. A new policy isolates no pod that was open, except the learner.
 package denials

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/learning"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -35,7 +36,7 @@ func (p *planner) additionsFor(d denial) (all []Addition, err error) {
 
 	needsLookup := d.verdict.NeedsName
 	for _, j := range p.denyingEnds(d) {
-		if err := obstacle(d, j); err != nil {
+		if err := p.obstacle(d, j); err != nil {
 			return nil, err
 		}
 
@@ -60,13 +61,18 @@ func (p *planner) additionsFor(d denial) (all []Addition, err error) {
 }
 
 // obstacle returns nil if an end denies only because it lacks a rule.
-func obstacle(d denial, j *explain.Judgement) error {
+func (p *planner) obstacle(d denial, j *explain.Judgement) error {
 	const denyRule = "the deny rule %s decides; narrow or remove that rule"
 	switch rule := j.Decider(); {
 	case j.Verdict == types.Allow: // the policies that denied it are not known
 		if d.Request.Protocol == "" && history.IsPolicyRule(d.Example.Rule) {
 			return fmt.Errorf(denyRule, d.Example.Rule)
 		}
+	case p.isLearning && !d.Passed() && learning.IsUnopened(d.Example.ToAddr):
+		return errors.New("learning opens no link-local address; if the workload needs it, write its rule by hand")
+	case isBaseline(j) && p.isLearning:
+	case isBaseline(j):
+		return fmt.Errorf(denyRule+", or override it with weir policy learn", rule)
 	case j.Proxy != nil: // rules for requests only allow
 	case rule.Kind == types.KindPolicy:
 		return fmt.Errorf(denyRule, rule)
@@ -74,4 +80,8 @@ func obstacle(d denial, j *explain.Judgement) error {
 		return fmt.Errorf("no missing rule is the cause: %s", rule)
 	}
 	return nil
+}
+
+func isBaseline(j *explain.Judgement) bool {
+	return j.Rule.Ref.Kind == types.KindPolicy && j.Rule.Tier == types.TierBaseline
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/spell"
@@ -20,16 +21,34 @@ type workload = history.Workload
 type directory struct {
 	workloads        map[workload]bool
 	defaultNamespace string
+
+	place, advice string // for the error about a workload that it lacks
 }
 
 func newDirectory(rows []*history.Row, defaultNamespace string) directory {
-	d := directory{map[workload]bool{}, defaultNamespace}
+	d := directory{
+		workloads:        map[workload]bool{},
+		defaultNamespace: defaultNamespace,
+		place:            "the record",
+		advice:           "weir flows history lists those that it has",
+	}
 	for _, r := range rows {
 		d.workloads[r.Client()] = true
 		d.workloads[r.Server()] = true
 	}
 	delete(d.workloads, workload{})
 	return d
+}
+
+// addMembers adds the workloads of a cluster, which need not have run yet.
+func (d *directory) addMembers(cluster *inventory.Inventory) {
+	for _, namespace := range cluster.Namespaces() {
+		for _, m := range cluster.Members(namespace) {
+			d.workloads[m.Workload(namespace)] = true
+		}
+	}
+	d.place = "the cluster"
+	d.advice = "deploy it first, if need be with 0 replicas; one with hostNetwork counts as remote-node"
 }
 
 // find returns the workload that [NAMESPACE/][KIND/]NAME means.
@@ -66,9 +85,9 @@ func (d directory) find(text string) (workload, error) {
 	case len(matching) > 1:
 		return asked, fmt.Errorf("%q has several meanings; give one of %s", text, listed(matching))
 	case len(similar) > 0:
-		return asked, fmt.Errorf("the record has no workload %q in the namespace %s; it has %s", text, asked.Namespace, listed(similar))
+		return asked, fmt.Errorf("%s has no workload %q in the namespace %s; it has %s", d.place, text, asked.Namespace, listed(similar))
 	}
-	return asked, fmt.Errorf("the record has no workload %q in the namespace %s; weir flows history lists those that it has", text, asked.Namespace)
+	return asked, fmt.Errorf("%s has no workload %q in the namespace %s; %s", d.place, text, asked.Namespace, d.advice)
 }
 
 func (d directory) has(namespace, name string) bool {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirnet/weir/internal/history"
@@ -38,6 +39,8 @@ type Request struct {
 	For   string    // the workload whose calls are taken
 	From  []string  // its callers whose calls are taken too: workloads, addresses, world or an entity of nodes
 	Since time.Time // zero: DefaultAge before the end of the record
+
+	Skip []string // calls that get no rule, as Allowed.String returns them
 }
 
 // Plan is what a Request would allow.
@@ -50,6 +53,7 @@ type Plan struct {
 	AlreadyAllowed int
 	Warnings       []string // what stays denied, and what is allowed besides
 	Notes          []string
+	Silent         []string // after Learn: the named callers that have no call
 }
 
 // Allowed is a connection that the additions allow.
@@ -62,6 +66,10 @@ type Allowed struct {
 	Last    time.Time `json:"last"` // when it was denied
 }
 
+func (c Allowed) String() string {
+	return strings.TrimSpace(fmt.Sprintf("%s -> %s %s %s", c.From, c.To, c.Port, c.Request))
+}
+
 // planner has the state of one Request.
 type planner struct {
 	Request
@@ -71,23 +79,41 @@ type planner struct {
 	all      []*traffic.Connection // of the record
 	pods     []knownPod
 	adder    *suggest.Adder
+
+	isLearning bool
 }
 
 // Plan finds the additions. It changes nothing.
-func (q Request) Plan() (_ Plan, err error) {
+func (q Request) Plan() (Plan, error) {
+	p, err := q.newPlanner(q.recordedWorkloads())
+	if err != nil {
+		return Plan{}, err
+	}
+
+	chosen, others, err := p.sortDenials()
+	if err != nil {
+		return Plan{}, err
+	}
+	return p.complete(chosen, others)
+}
+
+func (q Request) recordedWorkloads() directory {
+	return newDirectory(q.Record.Rows(), cmp.Or(q.Options.Namespace, "default"))
+}
+
+func (q Request) newPlanner(known directory) (_ *planner, err error) {
 	rows := q.Record.Rows()
-	known := newDirectory(rows, cmp.Or(q.Options.Namespace, "default"))
 	p := &planner{Request: q, all: q.Cluster.Connections(q.Record)}
 	if p.workload, err = known.find(q.For); err != nil {
-		return Plan{}, fmt.Errorf("--for: %w", err)
+		return nil, fmt.Errorf("--for: %w", err)
 	}
 	if p.callers, err = known.findCallers(q.From); err != nil {
-		return Plan{}, fmt.Errorf("--from: %w", err)
+		return nil, fmt.Errorf("--from: %w", err)
 	}
 
 	selectorOptions := suggest.Options{IgnoreLabels: q.Options.IgnoreLabels, KeepLabels: q.Options.KeepLabels}
 	if p.adder, err = suggest.NewAdder(p.all, q.Cluster, selectorOptions); err != nil {
-		return Plan{}, err
+		return nil, err
 	}
 	p.adder.MayOpenToWorld = slices.Contains(p.callers.entities, labels.NameWorld)
 
@@ -98,10 +124,11 @@ func (q Request) Plan() (_ Plan, err error) {
 	}
 	p.plan = Plan{Workload: p.workload.String(), Since: cmp.Or(q.Since, endOf(q.Record).Add(-DefaultAge))}
 
-	chosen, others, err := p.sortDenials()
-	if err != nil {
-		return Plan{}, err
-	}
+	return p, nil
+}
+
+// complete allows the chosen denials, and reports on the others.
+func (p *planner) complete(chosen, others []denial) (Plan, error) {
 	if err := p.allow(chosen); err != nil {
 		return Plan{}, err
 	}
@@ -110,6 +137,7 @@ func (q Request) Plan() (_ Plan, err error) {
 	}
 	p.notePeers()
 
+	p.plan.Additions = withoutPlainLookups(p.plan.Additions)
 	p.plan.Warnings = sortedOnce(p.plan.Warnings)
 	p.plan.Notes = sortedOnce(p.plan.Notes)
 	return p.plan, nil
@@ -173,20 +201,29 @@ func judge(connections []*traffic.Connection, policies simulate.Sketch) ([]denia
 	return all, err
 }
 
-// judgeWith judges denials again, as if some additions were applied.
-func (p *planner) judgeWith(additions []Addition, denials []denial) ([]denial, error) {
+// policiesWith returns the policies as if some additions were applied. Those come last.
+func (p *planner) policiesWith(additions []Addition) (simulate.Sketch, error) {
 	after := p.Policies
 	after.Policies = slices.Clone(after.Policies)
 	for i, a := range additions {
 		object, err := newObject(fmt.Sprint("weir-addition-", i), false, a)
 		if err != nil {
-			return nil, err
+			return after, err
 		}
 		policies, err := k8s.Translate(object, k8s.Options{ClusterName: after.Cluster})
 		if err != nil {
-			return nil, err
+			return after, err
 		}
 		after.Policies = append(after.Policies, policies...)
+	}
+	return after, nil
+}
+
+// judgeWith judges denials again, as if some additions were applied.
+func (p *planner) judgeWith(additions []Addition, denials []denial) ([]denial, error) {
+	after, err := p.policiesWith(additions)
+	if err != nil {
+		return nil, err
 	}
 
 	var connections []*traffic.Connection
@@ -239,6 +276,13 @@ func (p *planner) whyStillDenied(d denial) error {
 func (p *planner) accept(d denial, additions []Addition) {
 	line := Allowed{Port: d.Ports(), Request: d.RequestText(), Last: d.Last}
 	line.From, line.To = d.Names()
+	if p.isLearning && !slices.ContainsFunc(additions, Addition.hasRequests) {
+		line.Request = "" // only the opening has sent it through the proxy
+	}
+	if slices.Contains(p.Skip, line.String()) {
+		return
+	}
+
 	for _, a := range additions {
 		line.At = append(line.At, a.Direction.String())
 	}
@@ -251,7 +295,7 @@ func (p *planner) accept(d denial, additions []Addition) {
 	if d.To.Prefix.IsValid() && d.Port != dnsPort {
 		p.note("no DNS lookup was seen for %s, so its rule has the address; if it has a name, restart the client and suggest again", line.To)
 	}
-	if len(d.To.Names) > 0 {
+	if len(d.To.Names) > 0 && !p.isLearning {
 		p.note("toFQDNs opens an address only after a new lookup, so restart a client that keeps addresses, as nginx does")
 	}
 	if peer := podname.Peer(d.Example.ToPod); peer != "" {

@@ -66,8 +66,8 @@ func (p Plan) Policies() (all []Policy, err error) {
 	return all, nil
 }
 
-// NewPolicy writes additions as a NetworkPolicy if plain is set, and otherwise as a CiliumNetworkPolicy that isolates no pod.
-// It has the selector of the first addition.
+// NewPolicy writes additions as a NetworkPolicy if plain is set, and otherwise as a CiliumNetworkPolicy that isolates
+// only where an addition says so. It has the selector of the first addition.
 func NewPolicy(name string, plain bool, additions ...Addition) (p Policy, err error) {
 	if p.Object, err = newObject(name, plain, additions...); err != nil {
 		return p, err
@@ -119,7 +119,7 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 	} else {
 		whole["apiVersion"], whole["kind"] = api.APIVersion, api.KindNamespaced
 		spec["endpointSelector"] = additions[0].selector
-		spec["enableDefaultDeny"] = map[string]bool{"ingress": false, "egress": false}
+		spec["enableDefaultDeny"] = isolatedDirections(additions)
 	}
 
 	text, err := json.Marshal(whole)
@@ -133,10 +133,21 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 	return objects[0], nil
 }
 
+func isolatedDirections(additions []Addition) map[string]bool {
+	isolated := map[string]bool{"ingress": false, "egress": false}
+	for _, a := range additions {
+		if a.Isolates {
+			isolated[a.Direction.String()] = true
+		}
+	}
+	return isolated
+}
+
 // mergedRules returns the rules of a direction with their comments. Those that differ only in their ports become one.
 func mergedRules(additions []Addition, direction types.Direction, plain bool) (rules []rule, comments []string) {
 	for _, a := range additions {
-		if a.Direction != direction {
+		// An addition that isolates comes last, and its empty rule is needed only if there is no other.
+		if a.Direction != direction || (a.Isolates && len(rules) > 0) {
 			continue
 		}
 

@@ -13,6 +13,7 @@ import (
 	kubelabels "k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/types"
@@ -24,6 +25,14 @@ type Member struct {
 	Owner  string // as a history has it
 	Labels map[string]string
 	Ports  []ServedPort
+}
+
+// Workload names the member as the history does.
+func (m Member) Workload(namespace string) history.Workload {
+	if kind, name, owned := strings.Cut(m.Owner, "/"); owned {
+		return history.Workload{Namespace: namespace, Kind: kind, Name: name}
+	}
+	return history.Workload{Namespace: namespace, Kind: "Pod", Name: m.Name}
 }
 
 // ServedPort is a port of a pod to which a Service leads.

@@ -15,6 +15,8 @@ type Connection struct {
 	history.Row
 	// Outcomes has the most lenient outcome by policytypes.Direction; empty: that end has no row.
 	Outcomes [2]string
+	// ByLearning says that the policy of "weir policy learn" was the last to allow it at one end.
+	ByLearning bool
 }
 
 // Passed reports whether no end has always denied the connection.
@@ -57,6 +59,7 @@ func Join(rows []*history.Row) (all []*Connection) {
 		service := cmp.Or(c.Example.Service, r.Example.Service) // only the client's node knows it
 		c.Merge(r)
 		c.Example.Service = service
+		c.ByLearning = c.ByLearning || history.IsLearningRule(r.Example.Rule)
 		if leniency(r.Outcome) > leniency(c.Outcomes[direction]) {
 			c.Outcomes[direction] = r.Outcome
 		}

@@ -31,7 +31,6 @@ type keptPolicy struct {
 	isInDirectory   bool
 }
 
-
 // isShared also holds for the policies that later runs have put beside the first.
 func (k *keptPolicy) isShared() bool { return strings.HasPrefix(k.Name, sharedName) }
 

@@ -37,7 +37,7 @@ func (m *maker) readExisting() {
 			m.note("what %s allows and isolates is not known here; weir policy lint explains it", o.Resource)
 		}
 		for _, p := range policies {
-			if !p.Nodes && p.Gateway == nil {
+			if !p.Nodes && p.Gateway == nil && p.Expires.IsZero() {
 				m.usersPolicies[o.Namespace] = append(m.usersPolicies[o.Namespace], p)
 			}
 		}
@@ -72,7 +72,7 @@ func (m *maker) adoptExisting(namespace string, subjects []*subject) {
 
 	bySelector := map[string]*subject{}
 	for _, s := range subjects {
-		bySelector[metav1.FormatLabelSelector(new(selectorOf(s.workload.selector)))] = s
+		bySelector[metav1.FormatLabelSelector(new(s.workload.selector.LabelSelector()))] = s
 	}
 
 	var changed []k8s.Object

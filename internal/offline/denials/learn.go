@@ -1,0 +1,222 @@
+package denials
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/selectors"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// learner is a planner for all pods that the selector of its workload matches, because the opening is for all of them.
+type learner struct {
+	*planner
+	own     Addition // has the selector, but no direction
+	matches map[*history.End]bool
+}
+
+func (q Request) newLearner() (*learner, error) {
+	known := q.recordedWorkloads()
+	known.addMembers(q.Cluster)
+	if _, err := known.find(q.For); err != nil { // the planner's error would name a flag
+		return nil, err
+	}
+
+	p, err := q.newPlanner(known)
+	if err != nil {
+		return nil, err
+	}
+	p.isLearning = true
+
+	chosen, err := p.selectable(p.workload)
+	if err != nil {
+		return nil, err
+	}
+	own := Addition{
+		Namespace:  p.workload.Namespace,
+		Name:       objectName(cmp.Or(chosen.Name, p.workload.Name)),
+		Comment:    "nothing was seen while learning",
+		Isolates:   true,
+		cilium:     rule{},
+		selector:   chosen.Selector.LabelSelector(),
+		neighbours: p.pods,
+	}
+
+	isolated, err := p.policiesWith([]Addition{own})
+	if err != nil {
+		return nil, err
+	}
+	own.subject = isolated.Policies[len(isolated.Policies)-1].Subject
+	if i := slices.IndexFunc(p.pods, func(pod knownPod) bool { return own.subject.Matches(pod.labels) }); i >= 0 {
+		own.pod = p.pods[i]
+	}
+	return &learner{planner: p, own: own, matches: map[*history.End]bool{}}, nil
+}
+
+// selectable returns the selector of a present or recorded workload.
+func (p *planner) selectable(w workload) (*selectors.Workload, error) {
+	chosen := p.adder.WorkloadNamed(w)
+	for i := 0; chosen == nil && i < len(p.all); i++ {
+		if p.all[i].Client() == w {
+			chosen = p.adder.WorkloadOf(p.all[i].From)
+		}
+	}
+
+	switch {
+	case podname.Peer(w.Name) != "":
+		return nil, fmt.Errorf("%s runs in another cluster; allow its calls with weir policy suggest --denied", w)
+	case chosen == nil || chosen.Selector.IsOpen():
+		return nil, fmt.Errorf("no lasting label selects just the pods of %s; give its pod template one", w)
+	case chosen.Doubt != "":
+		p.warn("%s: %s", w, chosen.Doubt)
+	}
+	return chosen, nil
+}
+
+func (l *learner) isLearner(e *history.End, pod string) bool {
+	matches, known := l.matches[e]
+	if !known {
+		parsed, err := labels.ParseArray(e.Labels...)
+		matches = err == nil && l.own.subject.Matches(parsed)
+		l.matches[e] = matches
+	}
+	return matches && podname.Peer(pod) == ""
+}
+
+func (l *learner) isToLearner(r *history.Row) bool { return l.isLearner(r.To, r.Example.ToPod) }
+
+// isWanted reports whether the opening is meant for a call.
+func (l *learner) isWanted(r *history.Row) bool {
+	return l.isLearner(r.From, r.Example.FromPod) || (l.isToLearner(r) && l.callers.include(r))
+}
+
+// isolation returns the additions that close the learner's open directions. A policy of its own that leaves egress open
+// is a decision, and stays. Ingress has been closed since learning began.
+func (l *learner) isolation() (additions []Addition) {
+	hasOwnPolicy := slices.ContainsFunc(l.Policies.Policies, func(p *types.Policy) bool { return p.IsolatesIngress && l.own.BelongsIn(p) })
+
+	for _, direction := range directions {
+		if !hasOwnPolicy && !l.isolatesAll(l.own.subject, direction) {
+			a := l.own
+			a.Direction = direction
+			additions = append(additions, a)
+		}
+	}
+	return additions
+}
+
+// Learn is Plan for all calls since a time, whatever their outcome was. The policies must be complete, and lack the
+// opening. A workload that is not isolated gets a policy of its own, as soon as it has a call.
+func (q Request) Learn() (Plan, error) {
+	l, err := q.newLearner()
+	if err != nil {
+		return Plan{}, err
+	}
+
+	wanted, others, err := l.sortCalls()
+	if err != nil {
+		return Plan{}, err
+	}
+	l.listSilentCallers(wanted)
+
+	// The learner's own ends need rules for the time after its isolation.
+	isolation := l.isolation()
+	if l.Policies, err = l.policiesWith(isolation); err != nil {
+		return Plan{}, err
+	}
+	if wanted, err = l.judgeWith(nil, wanted); err != nil {
+		return Plan{}, err
+	}
+
+	plan, err := l.complete(wanted, others)
+	if len(wanted) > 0 {
+		plan.Additions = append(plan.Additions, isolation...)
+	}
+	return plan, err
+}
+
+// sortCalls returns the wanted calls, and the other recent ones to the learner that were denied.
+func (l *learner) sortCalls() (wanted, others []denial, err error) {
+	var recent, earlier []*traffic.Connection
+	for _, c := range l.all {
+		switch isRecent := !c.Last.Before(l.Since); {
+		case c.From.IsUnknownPod() || c.To.IsUnknownPod():
+		case l.isWanted(&c.Row) && isRecent:
+			recent = append(recent, c)
+		case l.isWanted(&c.Row) && c.Passed():
+			earlier = append(earlier, c)
+		case l.isToLearner(&c.Row) && isRecent && !c.From.Is(labels.NameHost):
+			others = append(others, denial{Connection: c})
+		}
+	}
+
+	if others, err = l.deniedAtIngress(others); err != nil || len(recent) == 0 {
+		return nil, others, err
+	}
+	if wanted, err = judge(withBothDNSProtocols(byName(recent)), l.Policies); err != nil {
+		return nil, nil, err
+	}
+	for _, d := range wanted {
+		l.warnOfLiftedRules(d)
+	}
+
+	// Some minutes do not show a nightly call. What worked before must not be cut by the workload's first policy.
+	working, err := judge(byName(earlier), l.Policies)
+	working = slices.DeleteFunc(working, func(d denial) bool { return l.whyStillDenied(d) != nil })
+	return append(wanted, working...), others, err
+}
+
+// deniedAtIngress keeps the calls that do not pass once the learner's ingress is isolated.
+func (l *learner) deniedAtIngress(calls []denial) ([]denial, error) {
+	ingress := l.own
+	ingress.Direction = types.Ingress
+
+	judged, err := l.judgeWith([]Addition{ingress}, calls)
+	return slices.DeleteFunc(judged, func(d denial) bool { return l.whyStillDenied(d) == nil }), err
+}
+
+// warnOfLiftedRules names the restrictions that give way to the rules for a call.
+func (l *learner) warnOfLiftedRules(d denial) {
+	if d.verdict.Unjudged != nil || !d.Passed() {
+		return
+	}
+
+	for _, j := range l.denyingEnds(d) {
+		switch {
+		case d.To.Is(labels.NameHost):
+			l.warn("the rule for %s covers that port at all addresses of the node, also at its link-local ones", d)
+		case isBaseline(j):
+			l.warn("allowing %s overrides the baseline %s", d, j.Decider())
+		case j.Proxy != nil:
+			l.warn("allowing %s goes beyond the requests of %s", d, j.Decider())
+		case j.Direction == types.Ingress:
+			l.warnOfRequestRules(d)
+		}
+	}
+}
+
+// warnOfRequestRules names the rules by which the server limits the requests of its other clients.
+func (l *learner) warnOfRequestRules(d denial) {
+	for _, r := range d.verdict.To.Policy.Ingress.Rules {
+		mayHavePort := slices.ContainsFunc(r.Ports, func(p types.Port) bool {
+			return p.Port == 0 || (p.Port <= d.Port && d.Port <= max(p.Port, p.End))
+		})
+		if r.L7 != nil && mayHavePort {
+			l.warn("%s gets all requests, while %s allows other clients only some", d, r.Ref)
+		}
+	}
+}
+
+func (l *learner) listSilentCallers(wanted []denial) {
+	for caller := range l.callers.workloads {
+		if !slices.ContainsFunc(wanted, func(d denial) bool { return d.Client() == caller }) {
+			l.plan.Silent = append(l.plan.Silent, caller.String())
+		}
+	}
+	slices.Sort(l.plan.Silent)
+}

@@ -1,0 +1,159 @@
+package denials
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Opening is what a workload may do while it learns.
+type Opening struct {
+	Workload history.Workload
+	Selector string   // of its pods, for people
+	Callers  []string // that it admits
+	Cut      []string // the other callers that reach it today, only because nothing isolates it
+	Warnings []string
+
+	specs []api.Rule
+}
+
+// Opening prepares the learning of the request's workload. It changes nothing.
+func (q Request) Opening() (Opening, error) {
+	l, err := q.newLearner()
+	if err != nil {
+		return Opening{}, err
+	}
+
+	pods := inNamespace(l.own.selector, l.own.Namespace)
+	o := Opening{
+		Workload: l.workload,
+		Selector: metav1.FormatLabelSelector(&l.own.selector),
+		specs:    []api.Rule{learnerSpec(pods), serversSpec(pods), namesSpec()},
+	}
+	if err := l.admitCallers(&o, pods); err != nil {
+		return Opening{}, fmt.Errorf("--from: %w", err)
+	}
+
+	o.Warnings = sortedOnce(l.plan.Warnings)
+	o.Cut, err = l.cutCallers()
+	return o, err
+}
+
+// Policy returns the object for the API server.
+func (o Opening) Policy(deadline time.Time) *api.CiliumClusterwideNetworkPolicy {
+	return &api.CiliumClusterwideNetworkPolicy{
+		TypeMeta: metav1.TypeMeta{APIVersion: api.APIVersion, Kind: learning.Kind},
+		ObjectMeta: metav1.ObjectMeta{
+			Name:        learning.Name,
+			Annotations: map[string]string{learning.Annotation: deadline.UTC().Format(time.RFC3339)},
+		},
+		Specs: o.specs,
+	}
+}
+
+func inNamespace(s metav1.LabelSelector, namespace string) metav1.LabelSelector {
+	s = *s.DeepCopy()
+	return *metav1.AddLabelToSelector(&s, "k8s:"+labels.KeyPodNamespace, namespace)
+}
+
+// openSpec begins a spec that isolates no pod.
+func openSpec(pods metav1.LabelSelector) api.Rule {
+	return api.Rule{EndpointSelector: &pods, EnableDefaultDeny: api.DefaultDeny{Ingress: new(false), Egress: new(false)}}
+}
+
+// learnerSpec opens the learner's egress, and isolates its ingress: it can reach everything, so nobody else may reach it.
+func learnerSpec(pods metav1.LabelSelector) api.Rule {
+	blocks := []api.CIDRRule{{CIDR: "0.0.0.0/0"}, {CIDR: "::/0"}}
+	for _, p := range learning.Unopened() {
+		block := &blocks[0]
+		if p.Addr().Is6() {
+			block = &blocks[1]
+		}
+		block.Except = append(block.Except, p.String())
+	}
+
+	lookups := api.PortRule{
+		Ports: []api.PortProtocol{{Port: "53", Protocol: "UDP"}, {Port: "53", Protocol: "TCP"}},
+		Rules: &api.L7Rules{DNS: []api.FQDNSelector{{MatchPattern: string(types.AnyName)}}},
+	}
+
+	spec := openSpec(pods)
+	spec.EnableDefaultDeny.Ingress = new(true)
+	spec.Egress = []api.EgressRule{
+		{EgressPeers: api.EgressPeers{ToCIDRSet: blocks}},
+		{EgressPeers: api.EgressPeers{ToEndpoints: []metav1.LabelSelector{{}}}, ToPorts: []api.PortRule{lookups}},
+	}
+	return spec
+}
+
+func serversSpec(learner metav1.LabelSelector) api.Rule {
+	spec := openSpec(metav1.LabelSelector{})
+	spec.Ingress = []api.IngressRule{{IngressPeers: api.IngressPeers{FromEndpoints: []metav1.LabelSelector{learner}}}}
+	return spec
+}
+
+// namesSpec makes the agents keep the name of each address in use, so that an open connection goes on under its new
+// toFQDNs rule. It selects no pod, because a name may lead to a link-local address.
+func namesSpec() api.Rule {
+	noPod := metav1.LabelSelectorRequirement{Key: "k8s:" + labels.KeyPodNamespace, Operator: metav1.LabelSelectorOpDoesNotExist}
+	spec := openSpec(metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{noPod}})
+	spec.Egress = []api.EgressRule{{EgressPeers: api.EgressPeers{ToFQDNs: []api.FQDNSelector{{MatchPattern: string(types.AnyName)}}}}}
+	return spec
+}
+
+// admitCallers opens both ends for the callers that the user has named.
+func (l *learner) admitCallers(o *Opening, learner metav1.LabelSelector) error {
+	admit := func(name string, peers api.IngressPeers) {
+		o.Callers = append(o.Callers, name)
+		o.specs[0].Ingress = append(o.specs[0].Ingress, api.IngressRule{IngressPeers: peers})
+	}
+
+	for _, entity := range l.callers.entities {
+		admit(entity, api.IngressPeers{FromEntities: []string{entity}})
+	}
+	for _, block := range l.callers.blocks {
+		admit(block.Masked().String(), api.IngressPeers{FromCIDR: []string{block.Masked().String()}})
+	}
+
+	alphabetically := func(a, b workload) int { return cmp.Compare(a.String(), b.String()) }
+	for _, w := range slices.SortedFunc(maps.Keys(l.callers.workloads), alphabetically) {
+		chosen, err := l.selectable(w)
+		if err != nil {
+			return err
+		}
+		pods := inNamespace(chosen.Selector.LabelSelector(), w.Namespace)
+		admit(w.String(), api.IngressPeers{FromEndpoints: []metav1.LabelSelector{pods}})
+
+		spec := openSpec(pods)
+		spec.Egress = []api.EgressRule{{EgressPeers: api.EgressPeers{ToEndpoints: []metav1.LabelSelector{learner}}}}
+		o.specs = append(o.specs, spec)
+	}
+	return nil
+}
+
+func (l *learner) cutCallers() (names []string, err error) {
+	unnamed := slices.DeleteFunc(slices.Clone(l.all), func(c *traffic.Connection) bool {
+		return !c.Passed() || c.From.IsUnknownPod() || !l.isToLearner(&c.Row) || l.isWanted(&c.Row)
+	})
+	judged, err := judge(unnamed, l.Policies)
+	if err != nil {
+		return nil, err
+	}
+
+	cut, err := l.deniedAtIngress(slices.DeleteFunc(judged, func(d denial) bool { return l.whyStillDenied(d) != nil }))
+	for _, d := range cut {
+		names = append(names, d.Caller())
+	}
+	return sortedOnce(names), err
+}
