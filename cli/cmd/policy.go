@@ -35,7 +35,7 @@ func (a *app) policy() *cobra.Command {
 	c := group("policy", "lint, test, compare and suggest policies, and show those in force")
 	addCommands(c, "Test policies, without an agent", validate, a.policyLint(), a.policyFmt(),
 		a.policyTest(), a.policyTable(), a.policyExplain(), a.policyDiff(), a.policyCI(), a.policyInit())
-	addCommands(c, "Learn from recorded traffic", a.policySuggest(), a.policyUnused())
+	addCommands(c, "Learn from recorded traffic", a.policySuggest(), a.policyLearn(), a.policyUnused())
 	addCommands(c, "Show and change the policies of an agent", a.policyListCommand(), a.policyStatusCommand(), get, apply, remove)
 	return c
 }

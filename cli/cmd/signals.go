@@ -10,6 +10,9 @@ import (
 // letSignalsEnd lets SIGINT and SIGTERM end a command at once if it has nothing to
 // undo. Most such commands only compute or read, and do not check a context.
 func letSignalsEnd(c *cobra.Command) {
+	if c.Name() == "learn" {
+		return
+	}
 	if kernel := c.Flag("kernel"); c.HasParent() && c.Parent().Name() == "policy" && (kernel == nil || !kernel.Changed) {
 		signal.Reset(syscall.SIGINT, syscall.SIGTERM)
 	}

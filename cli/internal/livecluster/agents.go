@@ -2,6 +2,10 @@ package livecluster
 
 import (
 	"context"
+	"maps"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/cli/internal/clusterflows"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
@@ -45,4 +49,37 @@ func ConnectAgent(ctx context.Context, kube *kubeclient.Client, pod kubeclient.P
 		return nil, err
 	}
 	return client.Over(conn, node, version.String(), client.WithTimeout(kube.Timeout())), nil
+}
+
+// Answer is what the agent of a node has said.
+type Answer[T any] struct {
+	Node  string
+	Value T
+	Err   error
+}
+
+// AskAgents calls the REST API of all agents, and sorts the answers by node.
+func AskAgents[T any](ctx context.Context, c *Cluster, ask func(context.Context, *client.Client) (T, error)) ([]Answer[T], error) {
+	kube, pods, err := c.Agents(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	answers := make([]Answer[T], len(pods.Agents))
+	var calls errgroup.Group
+	calls.SetLimit(ExecsAtOnce)
+	for i, node := range slices.Sorted(maps.Keys(pods.Agents)) {
+		calls.Go(func() error {
+			ctx, hangUp := context.WithCancel(ctx)
+			defer hangUp()
+
+			agent, err := ConnectAgent(ctx, kube, pods.Agents[node], node)
+			if err == nil {
+				answers[i].Value, err = ask(ctx, agent)
+			}
+			answers[i].Node, answers[i].Err = node, err
+			return nil
+		})
+	}
+	return answers, calls.Wait()
 }

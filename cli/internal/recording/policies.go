@@ -84,7 +84,11 @@ func readApplied(options workspace.Options, files ...string) (simulate.Sketch, e
 	if len(enforced.Sketch.Policies) < len(f.Sketch.Policies) {
 		side.Warn(source.Problem{File: f.Path, Warning: true, Text: calicoDoesNotCount})
 	}
-	return enforced.Sketch, nil
+
+	// The policy of weir policy learn will soon be gone.
+	sketch := enforced.Sketch
+	sketch.Policies = slices.DeleteFunc(slices.Clone(sketch.Policies), func(p *policytypes.Policy) bool { return !p.Expires.IsZero() })
+	return sketch, nil
 }
 
 // clusterInForce reads the objects of a cluster, and also returns their text.

@@ -7,6 +7,7 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Recording is a history, or events with the rows that they make.
@@ -36,6 +37,13 @@ func (in *Recording) connections(namespace string) []*traffic.Connection {
 		in.joined = slices.DeleteFunc(in.Cluster.Connections(in.Record), func(c *traffic.Connection) bool {
 			return !touchesNamespace(c.From, c.To, namespace)
 		})
+
+		// The user has reviewed the rules of a learner, and may have removed some.
+		all := len(in.joined)
+		in.joined = slices.DeleteFunc(in.joined, func(c *traffic.Connection) bool { return c.ByLearning })
+		if learned := all - len(in.joined); learned > 0 {
+			in.Warnings = append(in.Warnings, "this leaves out "+spell.Count(learned, "connection")+" that last passed by weir policy learn")
+		}
 	}
 	return in.joined
 }

@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-
-	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
@@ -67,38 +64,23 @@ func (c Check) surveyAgent(ctx context.Context, agent *client.Client) survey {
 
 // surveyCluster joins the answers of all agents.
 func (c Check) surveyCluster(ctx context.Context) survey {
-	kube, pods, err := c.Agents.Cluster.Agents(ctx)
+	answers, err := livecluster.AskAgents(ctx, c.Agents.Cluster, func(ctx context.Context, agent *client.Client) (survey, error) {
+		s := c.surveyAgent(ctx, agent)
+		return s, s.unasked
+	})
 	if err != nil {
 		return survey{unasked: err}
 	}
 
-	nodes := slices.Sorted(maps.Keys(pods.Agents))
-	answers := make([]survey, len(nodes))
-	var calls errgroup.Group
-	calls.SetLimit(livecluster.ExecsAtOnce)
-	for i, node := range nodes {
-		calls.Go(func() error {
-			ctx, hangUp := context.WithCancel(ctx)
-			defer hangUp()
-
-			if agent, err := livecluster.ConnectAgent(ctx, kube, pods.Agents[node], node); err != nil {
-				answers[i].unasked = err
-			} else {
-				answers[i] = c.surveyAgent(ctx, agent)
-			}
-			return nil
-		})
-	}
-	_ = calls.Wait() // the answers have the errors
-
 	var all survey
-	for i, s := range answers {
+	for _, answer := range answers {
+		s := answer.Value
 		all.open = append(all.open, s.open...)
 		all.config = cmp.Or(all.config, s.config)
 		all.chained = all.chained || s.chained
 		all.foundPod = all.foundPod || s.foundPod
-		if s.unasked != nil {
-			all.unasked = errors.Join(all.unasked, fmt.Errorf("the connections of node %s are missing: %w", nodes[i], s.unasked))
+		if answer.Err != nil {
+			all.unasked = errors.Join(all.unasked, fmt.Errorf("the connections of node %s are missing: %w", answer.Node, answer.Err))
 		}
 	}
 
