@@ -62,11 +62,19 @@ func newScene(t *testing.T, env *testutils.Env) *scene {
 		AgentFlags: []string{"--deny-response=reject", "--host-policy=enforce", "--host-policy-grace=0", "--service-cidrs=10.96.0.0/16"}}, lab.NodeSpecs(2), pods...)
 	s.InForce(2)
 
+	for _, node := range []string{"n1", "n2"} {
+		s.create(t, "nodes", "{metadata: {name: "+node+"}, status: {addresses: [{type: InternalIP, address: 127.0.0.1}]}}")
+	}
+	s.connectLaptop(t)
+	return s
+}
+
+// connectLaptop gives the agents their pods, and the laptop its programs and its kubeconfig.
+func (s *scene) connectLaptop(t *testing.T) {
 	s.kubelet.Weir, s.kubelet.RelaySocket = box.Binary(t, "weir"), filepath.Join(filepath.Dir(s.Boxes[0].Socket()), "relay.sock")
 	s.kubelet.Serve(t, lab.Netns(s.netns))
 	for i, b := range s.Boxes {
 		node := fmt.Sprint("n", i+1)
-		s.create(t, "nodes", "{metadata: {name: "+node+"}, status: {addresses: [{type: InternalIP, address: 127.0.0.1}]}}")
 		s.addPod(t, "weir-"+node, "weir", node)
 		s.kubelet.Sockets.Store("weir-"+node, b.Socket())
 	}
@@ -75,7 +83,6 @@ func newScene(t *testing.T, env *testutils.Env) *scene {
 		require.NoError(t, os.MkdirAll(filepath.Dir(link), 0o700))
 		require.NoError(t, os.Symlink(to, link))
 	}
-	return s
 }
 
 func (s *scene) create(t *testing.T, path, object string) {

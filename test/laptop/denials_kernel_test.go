@@ -1,0 +1,154 @@
+package laptop
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+func TestLivingUnderEnforcement(t *testing.T) {
+	s := newEnforced(t, testutils.Kernel(t, apiserver.Needs()...))
+
+	t.Run("the command of an Event mends its denial", s.eventsMendDenials)
+	t.Run("a deny rule, a new label and a deleted workload each close a denial", s.denialsClose)
+	t.Run("a new application learns its rules", s.newApplicationLearns)
+	t.Run("learning opens no link-local address, and ends at Ctrl-C", s.linkLocalStaysClosed)
+	t.Run("learning ends at its deadline without the command and the operator", s.deadlineHolds)
+	t.Run("a scan causes no flood and hides no denial", s.scanHidesNothing)
+	t.Run("a setting turns the Events off, and a silent node is no all-clear", s.withoutEventsOrAgent)
+}
+
+const listDenials = "weir flows denied --live"
+
+func eventsOf(pod *lab.AttachedPod) string {
+	return fmt.Sprintf("kubectl -n %s describe pod %s | grep PolicyDenied", pod.Namespace, pod.Name)
+}
+
+func (s *enforced) denialMetrics(t *testing.T, node int) string {
+	return box.Sh(t, s.Boxes[node].Node(), "curl --noproxy '*' -s %s/metrics | grep ^weir_open_denials", metricsAddr)
+}
+
+func (s *enforced) eventsMendDenials(t *testing.T) {
+	api, mailer := s.deploy(t, 0, "shop", "api"), s.deploy(t, 0, "shop", "mailer")
+	s.run(t, 0, listDenials, "^0 open denials")
+
+	require.False(t, s.reaches(api, s.lookUp(t, api, "pay.example.test")))
+	require.False(t, s.reaches(mailer, s.db.Addresses[0]))
+	events := s.await(t, eventsOf(api), "pay.example.test on 80/TCP") + s.await(t, eventsOf(mailer), "another namespace on 80/TCP")
+
+	assert.NotRegexp(t, `vault|\bdb\b|n2|`+regexp.QuoteMeta(s.db.Addresses[0].String()), s.run(t, 0, "kubectl -n shop get events -o yaml"))
+	s.run(t, 0, "kubectl -n vault get events", "No resources")
+	s.run(t, 1, listDenials, "shop/api -> pay.example.test 80/TCP, at egress", "shop/mailer -> vault/db 80/TCP, at ingress", "2 open denials")
+	assert.NotContains(t, s.run(t, 0, "weir status --live", `(?s)n1: ok: .*open denials: 1;.*n2: .*open denials: 1;`), "all is well")
+	assert.Contains(t, s.denialMetrics(t, 1), `{source_namespace="shop"} 1`)
+
+	// No call is repeated before the list is empty, as with a nightly job.
+	for _, command := range regexp.MustCompile(`weir policy suggest .*`).FindAllString(events, -1) {
+		s.run(t, 0, command+" | kubectl apply -f -")
+	}
+	s.await(t, listDenials, "^0 open denials")
+	assert.NotContains(t, s.run(t, 0, "weir status --live"), "denials")
+	assert.NotContains(t, s.denialMetrics(t, 1), "shop")
+
+	s.Boxes[0].Eventually("both calls pass", func() bool {
+		return s.reaches(api, s.lookUp(t, api, "pay.example.test")) && s.reaches(mailer, s.db.Addresses[0])
+	})
+}
+
+func (s *enforced) denialsClose(t *testing.T) {
+	for _, name := range []string{"unwanted", "mislabelled", "deleted"} {
+		require.False(t, s.reaches(s.deploy(t, 0, "vault", name), s.db.Addresses[0]))
+	}
+	s.run(t, 1, listDenials, "3 open denials")
+
+	s.server.Apply(`---
+{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: unwanted, namespace: vault},
+  spec: {endpointSelector: {matchLabels: {app: db}}, ingressDeny: [{fromEndpoints: [{matchLabels: {app: unwanted}}]}]}}`)
+	s.run(t, 0, "kubectl -n vault label --overwrite pod mislabelled app=backup; kubectl -n vault delete --force pod deleted")
+	s.await(t, listDenials, "^0 open denials\nnot listed: 1 connection that a deny rule stops")
+}
+
+func (s *enforced) scanHidesNothing(t *testing.T) {
+	count := 100
+	if testmode.Long() {
+		count = 1000
+	}
+
+	// The targets are only objects, because no packet leaves the scanner's node.
+	s.create(t, "nodes", "{metadata: {name: n3}, spec: {podCIDRs: [10.99.0.0/20]}, status: {addresses: [{type: InternalIP, address: "+s.nodes[1].Uplink[0].Next().String()+"}]}}")
+	var targets []netip.Addr
+	for i := range count {
+		name := fmt.Sprint("target-", i)
+		targets = append(targets, netip.AddrFrom4([4]byte{10, 99, byte(i / 200), byte(10 + i%200)}))
+		s.schedule(t, "n3", "shop", name)
+		s.reportRunning(t, "shop", name, targets[i])
+	}
+	s.awaitIdentity(t, 0, fmt.Sprint("target-", count-1))
+
+	scanner, late := s.deploy(t, 0, "shop", "scanner"), s.deploy(t, 0, "shop", "late")
+	closed := s.deploy(t, 0, "shop", "closed")
+	s.server.Apply(`{"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "closed", "namespace": "shop"},
+		"spec": {"podSelector": {"matchLabels": {"app": "closed"}}}}`)
+	s.await(t, "weir why --live shop/late shop/closed:80", "^.*: deny")
+	s.Boxes[0].Settle()
+
+	scan(t, scanner, targets[:1], func() {})
+	scan(t, scanner, targets, func() { require.False(t, s.reaches(late, closed.Addresses[0])) })
+	s.await(t, eventsOf(late), "shop/closed on 80/TCP")
+
+	// Each further scan has news for an Event, so only the limit stops these.
+	for i := 1; testmode.Long() && i <= 5; i++ {
+		scan(t, scanner, targets[i:], func() { time.Sleep(10 * time.Second) })
+	}
+	assert.LessOrEqual(t, strings.Count(s.await(t, eventsOf(scanner), "PolicyDenied"), "\n"), 3)
+	assert.Equal(t, 2, strings.Count(s.denialMetrics(t, 0), "weir_open_denials"), "the series of nodes and of shop")
+	assert.Less(t, strings.Count(s.run(t, 1, listDenials, "shop/late -> shop/closed 80/TCP, at ingress, [^(]*\n"), "\n"), 40)
+}
+
+// scan sends a datagram to each of 65,000 ports, which it spreads over the targets.
+func scan(t *testing.T, from *lab.AttachedPod, targets []netip.Addr, halfway func()) {
+	var c *net.UDPConn
+	require.NoError(t, from.Netns.Do(func() (err error) {
+		c, err = net.ListenUDP("udp4", nil)
+		return err
+	}))
+	defer func() { _ = c.Close() }()
+
+	for i := range 65_000 {
+		_, _ = c.WriteToUDPAddrPort(nil, netip.AddrPortFrom(targets[i%len(targets)], uint16(100+i)))
+		if i%500 == 0 {
+			time.Sleep(10 * time.Millisecond) // or the kernel would spare the agent most of the events
+		}
+		if i == 65_000/2 {
+			halfway()
+		}
+	}
+}
+
+func (s *enforced) withoutEventsOrAgent(t *testing.T) {
+	s.restartAgent(t, s.Boxes[1], "--denial-events=false")
+	quiet := s.deploy(t, 1, "blog", "quiet")
+	require.False(t, s.reaches(quiet, s.db.Addresses[0]))
+
+	// The same review that sets the metric would write the Event.
+	s.Boxes[1].Eventually("the metric has it", func() bool { return strings.Contains(s.denialMetrics(t, 1), `"blog"`) })
+	s.run(t, 1, listDenials+" -n blog", "blog/quiet -> vault/db")
+	s.run(t, 1, eventsOf(quiet))
+
+	require.NoError(t, s.Boxes[1].KillAgent())
+	s.run(t, 2, listDenials+" -n kube-system", "0 open denials on the nodes that answered", "the denials of node n2 are missing")
+	s.run(t, 2, "weir policy learn --live blog/quiet --into policies", "that of node n2 does not answer")
+}

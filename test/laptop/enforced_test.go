@@ -1,0 +1,209 @@
+package laptop
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+// Only the server's end stops a call to db, and only the client's end one of api, gateway or scanner.
+const enforcedPolicies = `---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: vault-door, namespace: vault},
+  spec: {podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: backup}}}]}]}}
+---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: only-dns, namespace: shop},
+  spec: {podSelector: {matchExpressions: [{key: app, operator: In, values: [api, gateway, scanner]}]},
+    policyTypes: [Egress], egress: [{to: [{namespaceSelector: {}}], ports: [{port: 53, protocol: UDP}]}]}}
+`
+
+// The lab's own hosts have these addresses. The last two stand for metadata servers, beyond the node and on it.
+var (
+	payments   = netip.MustParseAddr("203.0.113.50")
+	beyondNode = netip.MustParseAddr("169.254.77.1")
+	onNode     = netip.MustParseAddr("169.254.77.2")
+
+	zone = map[string]netip.Addr{"pay.example.test.": payments, "beyond.example.test.": beyondNode, "node.example.test.": onNode}
+)
+
+const (
+	serverAddr  = "127.0.0.1:6443"
+	metricsAddr = "127.0.0.1:9962"
+)
+
+// enforced is a scene whose agents read the API server. No operator runs.
+type enforced struct {
+	*scene
+	nodes    []lab.NodeSpec
+	resolver *lab.AttachedPod
+	db       *lab.AttachedPod
+}
+
+func newEnforced(t *testing.T, env *testutils.Env) *enforced {
+	s := &enforced{scene: &scene{netns: env.Path(), home: t.TempDir()}, nodes: lab.NodeSpecs(2)}
+	s.server = apiserver.Start(t, apiserver.Options{Netns: s.netns})
+	s.Cluster = box.StartCluster(t, box.Options{
+		BPFRoot:    env.BPFRoot,
+		Hosts:      []lab.Host{{Name: "outside", Addresses: []netip.Addr{payments, beyondNode}, Ports: []lab.Port{tcp80}}},
+		Files:      map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}, // a lab starts from a folder
+		AgentFlags: []string{"--deny-response=reject", "--prometheus-serve-addr=" + metricsAddr},
+	}, s.nodes)
+
+	for _, namespace := range []string{"network", "shop", "vault", "blog"} {
+		s.create(t, "namespaces", "{metadata: {name: "+namespace+"}}")
+	}
+	s.connectLaptop(t)
+	require.NoError(t, os.WriteFile(filepath.Join(s.home, "first.yaml"), []byte(enforcedPolicies), 0o600))
+	s.run(t, 0, fmt.Sprintf(`cat %s/cilium*.yaml | sed 's/^apiVersion/---\n&/' | kubectl create -f -
+		mkdir policies; mv first.yaml policies; kubectl apply -f policies`, box.Tree(t, "operator/crds")))
+
+	for i, b := range s.Boxes {
+		n := s.nodes[i]
+		s.create(t, "nodes", fmt.Sprintf(`{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [
+  {type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}`,
+			n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1]))
+		box.Sh(t, lab.Netns(s.netns), "ip address add %s dev lo", n.Uplink[0]) // where the server looks for the kubelet
+		s.forwardToServer(t, b.Node())
+		s.restartAgent(t, b, "--source-dir=", "--kubeconfig="+s.server.Admin)
+	}
+
+	s.db = s.deploy(t, 1, "vault", "db")
+	s.resolver = s.deploy(t, 1, "kube-system", "dns")
+	s.serveZone(t)
+	return s
+}
+
+func (s *enforced) restartAgent(t *testing.T, b *box.Box, flags ...string) {
+	b.Record.AgentArgs = append(b.Record.AgentArgs, flags...)
+	require.NoError(t, b.KillAgent())
+	require.NoError(t, b.StartAgent())
+	require.NoError(t, box.WaitReady(b.Socket()))
+}
+
+// serve handles the connections to an address of a network namespace until the test ends.
+func serve(t *testing.T, netns lab.Netns, address string, handle func(net.Conn)) {
+	var l net.Listener
+	require.NoError(t, netns.Do(func() (err error) {
+		l, err = net.Listen("tcp", address)
+		return err
+	}))
+	t.Cleanup(func() { _ = l.Close() })
+
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			go func() {
+				handle(c)
+				_ = c.Close()
+			}()
+		}
+	}()
+}
+
+func (s *enforced) forwardToServer(t *testing.T, node lab.Netns) {
+	serve(t, node, serverAddr, func(agent net.Conn) {
+		server, err := s.server.Dial(t.Context(), "tcp", serverAddr)
+		if err != nil {
+			return
+		}
+		go func() {
+			_, _ = io.Copy(server, agent)
+			_ = server.Close()
+		}()
+		_, _ = io.Copy(agent, server)
+	})
+}
+
+func (s *enforced) serveZone(t *testing.T) {
+	server := &dns.Server{Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		name := query.Question[0].Name
+		answer := new(dns.Msg).SetReply(query)
+		answer.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 60}, A: zone[name].AsSlice()}}
+		_ = w.WriteMsg(answer)
+	})}
+	require.NoError(t, s.resolver.Netns.Do(func() (err error) {
+		server.PacketConn, err = net.ListenPacket("udp4", ":53")
+		return err
+	}))
+
+	go func() { _ = server.ActivateAndServe() }()
+	t.Cleanup(func() { _ = server.Shutdown() })
+}
+
+func (s *enforced) lookUp(t *testing.T, from *lab.AttachedPod, name string) netip.Addr {
+	require.NoError(t, from.Netns.Do(func() error {
+		client := dns.Client{Timeout: 20 * time.Second}
+		_, _, err := client.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), s.resolver.Addresses[0].String()+":53")
+		return err
+	}))
+	return zone[name+"."]
+}
+
+// schedule creates the only pod of a Deployment, and returns its UID.
+func (s *enforced) schedule(t *testing.T, node, namespace, name string) string {
+	code, text := s.server.Do("POST", "/api/v1/namespaces/"+namespace+"/pods", fmt.Sprintf(`---
+{metadata: {name: %s, labels: {app: %[1]s, pod-template-hash: 5d8b8ccc4},
+    ownerReferences: [{apiVersion: apps/v1, kind: ReplicaSet, name: %[1]s-5d8b8ccc4, uid: a, controller: true}]},
+  spec: {nodeName: %s, containers: [{name: c, image: c}]}}`, name, node))
+	require.Equal(t, http.StatusCreated, code, text)
+
+	var pod corev1.Pod
+	require.NoError(t, json.Unmarshal([]byte(text), &pod))
+	return string(pod.UID)
+}
+
+func (s *enforced) reportRunning(t *testing.T, namespace, name string, addr netip.Addr) {
+	code, text := s.server.Do("PATCH", "/api/v1/namespaces/"+namespace+"/pods/"+name+"/status",
+		fmt.Sprintf("status: {phase: Running, podIP: %q, podIPs: [{ip: %[1]q}]}", addr))
+	require.Equal(t, http.StatusOK, code, text)
+}
+
+// deploy does the work of the controllers and the kubelet, and returns when both nodes know the pod.
+func (s *enforced) deploy(t *testing.T, node int, namespace, name string) *lab.AttachedPod {
+	b := s.Boxes[node]
+	pod, err := b.PreparePod(lab.Pod{Namespace: namespace, Name: name, UID: s.schedule(t, s.nodes[node].Name, namespace, name)})
+	require.NoError(t, err)
+	b.Eventually(name+" starts", func() bool { return b.Attach(t.Context(), pod) == nil })
+	b.Serve(pod.Netns, tcp80)
+
+	s.reportRunning(t, namespace, name, pod.Addresses[0])
+	s.awaitIdentity(t, 1-node, name)
+	return pod
+}
+
+func (s *enforced) awaitIdentity(t *testing.T, node int, app string) {
+	s.await(t, "weir identity list --socket "+s.Boxes[node].Socket(), `app=`+app+`\b`)
+	s.Boxes[node].Settle()
+}
+
+func (s *enforced) reaches(from *lab.AttachedPod, to netip.Addr) bool {
+	return s.Boxes[0].Try(from.Netns, from.Addresses[0], to, tcp80) == nil
+}
+
+// await repeats a script until its output matches, and returns that.
+func (s *enforced) await(t *testing.T, script, pattern string) string {
+	t.Helper()
+	var out []byte
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
+		if out, _ = s.command(t.Context(), script).CombinedOutput(); regexp.MustCompile(pattern).Match(out) {
+			break
+		}
+	}
+	require.Regexp(t, pattern, string(out), script)
+	return string(out)
+}
