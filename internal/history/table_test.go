@@ -176,3 +176,21 @@ func TestOnlyDaysWithRowsCountSoAJumpOfTheClockErasesNothing(t *testing.T) {
 		require.Equal(t, noon.AddDate(0, 0, 69), table.all()[0].Last)
 	}
 }
+
+func TestAFullTableKeepsTheFreshDenialOfANewWorkload(t *testing.T) {
+	table := Table{Limit: 100}
+	deny := func(r Row) *Row {
+		r.Outcome = Denied
+		table.see(r)
+		return &r
+	}
+
+	for i := range 200 {
+		deny(on(-i%3, row(pod("scanner"), pod(fmt.Sprint(i/3)), 80)))
+		deny(on(-9, row(pod("web"), pod(fmt.Sprint(i)), 80)))
+	}
+	ofNew, ofKnown := deny(row(pod("blog"), pod("db"), 5432)), deny(row(pod("web"), pod("db"), 5432))
+
+	require.Contains(t, table.all(), ofNew)
+	require.Contains(t, table.all(), ofKnown)
+}

@@ -299,7 +299,7 @@ func TestACallThatAPeerMayHaveDeniedGetsANote(t *testing.T) {
 
 func TestANamespaceMayBeCalledLikeAKind(t *testing.T) {
 	sync, backup := workload{"job", "Deployment", "sync"}, workload{"default", "Job", "backup"}
-	known := directory{map[workload]bool{sync: true, backup: true}, "default"}
+	known := directory{workloads: map[workload]bool{sync: true, backup: true}, defaultNamespace: "default"}
 	for text, want := range map[string]workload{"job/sync": sync, "job/backup": backup} {
 		found, err := known.find(text)
 		require.NoError(t, err)

@@ -1,0 +1,108 @@
+package denialevents
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/history/opendenials"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// server keeps the Events, except those of the namespace that it refuses.
+type server struct {
+	events   []corev1.Event
+	refused  string
+	requests int
+}
+
+func (s *server) newWriter() *Writer {
+	create := func(_ context.Context, e corev1.Event) error {
+		s.requests++
+		if e.Namespace == s.refused {
+			return errors.New("forbidden")
+		}
+		s.events = append(s.events, e)
+		return nil
+	}
+	return &Writer{Create: create, Log: slog.New(slog.DiscardHandler)}
+}
+
+func endOf(namespace, owner string) *history.End {
+	return &history.End{Workload: owner, Labels: []string{"k8s:io.kubernetes.pod.namespace=" + namespace}}
+}
+
+// denial returns one at the database of the namespace bank, just now.
+func denial(namespace, owner string, port int) opendenials.Denial {
+	row := &history.Row{Last: time.Now(), Example: history.Example{ToPod: "bank/ledger-0", Service: "bank/ledger", Rule: "bank/door"}}
+	row.From, row.To = endOf(namespace, owner), endOf("bank", "StatefulSet/ledger")
+	row.Protocol, row.Port = types.ProtoTCP, uint16(port)
+	return opendenials.Denial{Row: row, Pod: &workload.Pod{Namespace: namespace, Name: path.Base(owner), UID: "a"}}
+}
+
+// reportFor reports every ten seconds, and returns the number of Events by pod.
+func (s *server) reportFor(t *testing.T, span time.Duration, open func(round int) []opendenials.Denial) map[string]int {
+	synctest.Test(t, func(t *testing.T) {
+		w := s.newWriter()
+		for round := range int(span / (10 * time.Second)) {
+			w.Report(t.Context(), open(round))
+			time.Sleep(10 * time.Second)
+		}
+	})
+
+	counts := map[string]int{}
+	for _, e := range s.events {
+		counts[e.InvolvedObject.Name]++
+	}
+	return counts
+}
+
+func TestAScanGetsThreeEventsInHalfAnHourAndACrashLoopOne(t *testing.T) {
+	counts := new(server).reportFor(t, time.Hour, func(round int) []opendenials.Denial {
+		return []opendenials.Denial{denial("shop", "Deployment/scanner", round+1), denial("shop", "Deployment/crashing", 80)}
+	})
+	assert.Equal(t, map[string]int{"scanner": 6, "crashing": 2}, counts)
+}
+
+func TestAFloodOfJobsIsBoundedAndHidesNoDeployment(t *testing.T) {
+	counts := new(server).reportFor(t, window, func(round int) []opendenials.Denial {
+		if round == 100 {
+			return []opendenials.Denial{denial("ci", "Deployment/runner", 80), denial("shop", "Job/migrate", 80)}
+		}
+		return []opendenials.Denial{denial("ci", fmt.Sprint("Job/build-", round), 80)}
+	})
+	assert.Len(t, counts, perRuns+2)
+	assert.Subset(t, counts, map[string]int{"runner": 1, "migrate": 1})
+}
+
+func TestARefusedEventIsRepeatedSlowlyAndDelaysNoOther(t *testing.T) {
+	s := &server{refused: "ending"}
+	counts := s.reportFor(t, 5*time.Minute, func(int) []opendenials.Denial {
+		return []opendenials.Denial{denial("ending", "Deployment/old", 80), denial("shop", "Deployment/web", 80)}
+	})
+	assert.Equal(t, map[string]int{"web": 1}, counts)
+	assert.Equal(t, 5+1, s.requests)
+}
+
+func TestAMessageNamesNothingOfAnotherNamespaceAndNoPath(t *testing.T) {
+	d := denial("shop", "Deployment/web", 80)
+	d.Request = history.Request{Protocol: "HTTP", Method: "POST", Path: "/hooks/secret"}
+
+	assert.Equal(t, "Network policy denies calls to another namespace on 80/TCP (POST). To allow them, review and apply the output of: "+
+		"weir policy suggest --live --denied --for shop/deployment/web", message([]opendenials.Denial{d}))
+	assert.Contains(t, message([]opendenials.Denial{denial("bank", "Deployment/web", 80)}), "calls to bank/ledger on 80/TCP")
+}
+
+func TestTheNameOfAnOwnerStaysOneWordOfTheCommand(t *testing.T) {
+	assert.Contains(t, message([]opendenials.Denial{denial("shop", "Thing/it's; $HOME", 80)}), `--for 'shop/thing/it'\''s; $HOME'`)
+}
