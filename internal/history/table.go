@@ -119,6 +119,20 @@ func (t *Table) RestoreNames(r *Row) {
 	}
 }
 
+// HasPassed reports whether a connection has a row that was not denied, at either end.
+func (t *Table) HasPassed(k Key) bool {
+	k.From, k.To = t.set.own(k.From), t.set.own(k.To)
+
+	for _, k.Outcome = range []string{Allowed, Audited} {
+		for _, k.Ingress = range []bool{false, true} {
+			if row, _ := t.set.find(k); row != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Rows returns all rows, within the bounds.
 func (t *Table) Rows() []*Row {
 	t.trim()

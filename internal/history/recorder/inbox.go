@@ -61,7 +61,7 @@ func signatureOf(f *flow.Flow) signature {
 		day:      uint32(history.Day(f.Time)),
 		port:     to.Port,
 		small:    [6]uint8{uint8(f.Type), uint8(f.Verdict), uint8(f.Reason), uint8(f.Direction), uint8(f.Protocol), f.ICMPType},
-		flags:    [8]bool{to.Addr.Is4(), from.Forwarded, f.ViaService, f.Flags.Has(flow.Presumed), f.L7 != nil && f.L7.Audit},
+		flags:    [8]bool{to.Addr.Is4(), from.Forwarded, f.ViaService, f.Flags.Has(flow.Presumed), f.L7 != nil && f.L7.Audit, continuesConnection(f)},
 	}
 }
 

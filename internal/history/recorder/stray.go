@@ -1,0 +1,37 @@
+package recorder
+
+import (
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// firstClientPort begins the range from which Linux takes the ports of clients.
+const firstClientPort = 32768
+
+// continuesConnection reports whether the packet of a flow is a TCP segment that opens none.
+func continuesConnection(f *flow.Flow) bool {
+	const rst, ack = 0x04, 0x10
+	return f.TCPFlags&(rst|ack) != 0
+}
+
+// isLateReply reports whether a denied packet only answers a connection that has ended. Its row would have the server
+// as its client, raise an alarm, and suggest a rule for a port that never comes again. It needs r.mu.
+func (r *Recorder) isLateReply(f *flow.Flow, row *history.Row) bool {
+	mayBeReply := f.Protocol == types.ProtoUDP || continuesConnection(f)
+	if row.Outcome != history.Denied || f.L7 != nil || !mayBeReply || f.Source.Port == row.Port {
+		return false
+	}
+	if r.table.HasPassed(row.Key) { // a new policy has cut it
+		return false
+	}
+
+	call := history.Row{Key: row.Key, Example: history.Example{ToAddr: f.Source.Addr}}
+	call.From, call.To = row.To, row.From
+	call.Port = f.Source.Port
+	call.Outcome = history.Allowed
+	r.table.RestoreNames(&call)
+
+	// Another pod may have the client's address by now, and then no row has the call.
+	return r.table.HasPassed(call.Key) || (continuesConnection(f) && row.Port >= firstClientPort)
+}
