@@ -24,6 +24,8 @@ func TestLivingUnderEnforcement(t *testing.T) {
 
 	t.Run("the command of an Event mends its denial", s.eventsMendDenials)
 	t.Run("a deny rule, a new label and a deleted workload each close a denial", s.denialsClose)
+	t.Run("a failed Job stays in the list without its pod", s.failedJobStays)
+	t.Run("the pods of a node that has left are no outside addresses", s.departedPodsStayPods)
 	t.Run("a new application learns its rules", s.newApplicationLearns)
 	t.Run("learning opens no link-local address, and ends at Ctrl-C", s.linkLocalStaysClosed)
 	t.Run("learning ends at its deadline without the command and the operator", s.deadlineHolds)
@@ -81,6 +83,41 @@ func (s *enforced) denialsClose(t *testing.T) {
 	s.await(t, listDenials, "^0 open denials\nnot listed: 1 connection that a deny rule stops")
 }
 
+func (s *enforced) failedJobStays(t *testing.T) {
+	job := s.deploy(t, 0, "blog", "migrate")
+	s.run(t, 0, `kubectl -n blog patch pod migrate --type=merge -p '{"metadata": {"labels": {"app": "hook"},
+		"ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "migrate", "uid": "a", "controller": true}]}}'`)
+	s.awaitIdentity(t, 1, "hook")
+	require.False(t, s.reaches(job, s.db.Addresses[0]))
+	s.run(t, 1, listDenials, "--for blog/job/migrate")
+
+	s.run(t, 0, "kubectl -n blog delete --force pod migrate")
+	s.await(t, "weir why --socket "+s.Boxes[1].Socket()+" blog/migrate vault/db:80", "^weir: ")
+	s.run(t, 1, listDenials, "--for blog/job/migrate")
+
+	s.run(t, 0, "weir policy suggest --live --denied --for blog/job/migrate | kubectl apply -f -")
+	s.await(t, listDenials, "^0 open denials")
+}
+
+// addNode adds a Node without an agent, and returns when n1 knows it.
+func (s *enforced) addNode(t *testing.T, name, podCIDR string) {
+	s.create(t, "nodes", fmt.Sprintf("{metadata: {name: %s}, spec: {podCIDRs: [%s]}, status: {addresses: [{type: InternalIP, address: %s}]}}",
+		name, podCIDR, s.nodes[1].Uplink[0].Next()))
+	s.await(t, "weir bpf ipcache --socket "+s.Boxes[0].Socket(), podCIDR)
+}
+
+func (s *enforced) departedPodsStayPods(t *testing.T) {
+	sentinel := s.deployIsolated(t, "sentinel")
+	s.addNode(t, "leaving", "10.98.0.0/24")
+	s.run(t, 0, "kubectl delete node leaving")
+	s.await(t, "weir bpf ipcache --socket "+s.Boxes[0].Socket()+" | grep -c 10.98.0", "^0")
+
+	require.False(t, s.reaches(sentinel, netip.MustParseAddr("10.98.0.7")))
+	s.run(t, 0, "weir flows history --live", "10.98.0.7")
+	assert.NotContains(t, s.run(t, 1, listDenials, payments.String()), "10.98.0.7")
+	assert.NotContains(t, s.run(t, 0, "weir policy suggest --live --denied --for shop/sentinel", payments.String()), "10.98.0.7")
+}
+
 func (s *enforced) scanHidesNothing(t *testing.T) {
 	count := 100
 	if testmode.Long() {
@@ -88,7 +125,7 @@ func (s *enforced) scanHidesNothing(t *testing.T) {
 	}
 
 	// The targets are only objects, because no packet leaves the scanner's node.
-	s.create(t, "nodes", "{metadata: {name: n3}, spec: {podCIDRs: [10.99.0.0/20]}, status: {addresses: [{type: InternalIP, address: "+s.nodes[1].Uplink[0].Next().String()+"}]}}")
+	s.addNode(t, "n3", "10.99.0.0/20")
 	var targets []netip.Addr
 	for i := range count {
 		name := fmt.Sprint("target-", i)

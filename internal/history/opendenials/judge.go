@@ -30,8 +30,7 @@ func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
 	client := j.presentEnd(row.From, row.Example.FromPod, row.Example.FromAddr)
 	server := j.presentEnd(row.To, row.Example.ToPod, row.Example.ToAddr)
 
-	// A run that has failed is over, but the next one will fail too.
-	mayCallAgain := client.runs || client.pod != nil || row.Client().Kind == "CronJob"
+	mayCallAgain := client.runs || client.pod != nil || j.mayRunAgain(row.Client())
 	if !mayCallAgain || !server.runs {
 		return Verdict{Review: history.ReviewGone}
 	}
@@ -40,6 +39,13 @@ func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
 	event := row.Event()
 	event.Source.Labels, event.Destination.Labels = client.labels, server.labels
 	return Verdict{Review: j.review(row, event, isCurrent), Pod: client.pod}
+}
+
+// mayRunAgain holds for a Job in a namespace that still exists. Its failed pods are often deleted at once, and its next run will fail too.
+func (j Judge) mayRunAgain(w history.Workload) bool {
+	rows := j.Explainer.Pods.Tables
+	_, _, hasNamespace := rows.Namespace(rows.DB.ReadTxn(), w.Namespace)
+	return hasNamespace && (w.Kind == "Job" || w.Kind == "CronJob")
 }
 
 func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history.Review {
