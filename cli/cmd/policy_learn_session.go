@@ -50,8 +50,10 @@ func (s *learnSession) once(to io.Writer, prefix string, lines []string) {
 func (s *learnSession) warn(lines ...string) { s.once(s.app.errOut, "warning: ", lines) }
 
 func (s *learnSession) run(ctx context.Context, deadline time.Time) error {
-	watching, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
+	// A context with a deadline would give the agents less and less time to answer.
+	watching, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	defer time.AfterFunc(time.Until(deadline), func() { stop(context.DeadlineExceeded) }).Stop()
 
 	if err := s.Open(watching, deadline); err != nil {
 		return errors.Join(err, s.Close(ctx))
@@ -64,7 +66,7 @@ func (s *learnSession) run(ctx context.Context, deadline time.Time) error {
 		s.say("learning has ended, because " + reason)
 	}
 
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), lastRoundTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastRoundTimeout)
 	defer cancel()
 	return cmp.Or(unclosed, s.finish(ctx))
 }
@@ -87,7 +89,7 @@ func (s *learnSession) watch(ctx context.Context) (reason string) {
 		pause = max(learnPause, 2*time.Since(begin))
 	}
 
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		return "its time is over"
 	}
 	return "you have stopped it"
@@ -116,7 +118,7 @@ func (s *learnSession) round(ctx context.Context) (isDone bool, err error) {
 
 func (s *learnSession) read(ctx context.Context) error {
 	plan, err := s.Lacking(ctx)
-	if err != nil {
+	if err := cmp.Or(ctx.Err(), err); err != nil {
 		return err
 	}
 
