@@ -39,7 +39,7 @@ func (q Request) Opening() (Opening, error) {
 	o := Opening{
 		Workload: l.workload,
 		Selector: metav1.FormatLabelSelector(&l.own.selector),
-		specs:    []api.Rule{learnerSpec(pods), serversSpec(pods), namesSpec()},
+		specs:    []api.Rule{learnerSpec(pods, l.nameServerPods()), serversSpec(pods), namesSpec()},
 	}
 	if err := l.admitCallers(&o, pods); err != nil {
 		return Opening{}, fmt.Errorf("--from: %w", err)
@@ -73,7 +73,7 @@ func openSpec(pods metav1.LabelSelector) api.Rule {
 }
 
 // learnerSpec opens the learner's egress, and isolates its ingress: it can reach everything, so nobody else may reach it.
-func learnerSpec(pods metav1.LabelSelector) api.Rule {
+func learnerSpec(pods metav1.LabelSelector, nameServers []metav1.LabelSelector) api.Rule {
 	blocks := []api.CIDRRule{{CIDR: "0.0.0.0/0"}, {CIDR: "::/0"}}
 	for _, p := range learning.Unopened() {
 		block := &blocks[0]
@@ -92,9 +92,25 @@ func learnerSpec(pods metav1.LabelSelector) api.Rule {
 	spec.EnableDefaultDeny.Ingress = new(true)
 	spec.Egress = []api.EgressRule{
 		{EgressPeers: api.EgressPeers{ToCIDRSet: blocks}},
-		{EgressPeers: api.EgressPeers{ToEndpoints: []metav1.LabelSelector{{}}}, ToPorts: []api.PortRule{lookups}},
+		{EgressPeers: api.EgressPeers{ToEndpoints: nameServers}, ToPorts: []api.PortRule{lookups}},
 	}
 	return spec
+}
+
+// nameServerPods selects the namespaces that serve DNS to others. A DNS rule for all pods would let any of them
+// give a link-local address to a name that the learner's own toFQDNs rules allow.
+func (l *learner) nameServerPods() (pods []metav1.LabelSelector) {
+	namespaces := []string{metav1.NamespaceSystem}
+	for _, c := range l.all {
+		if server := c.To.Namespace(); isDNS(c) && c.Passed() && c.ViaService && server != "" && server != c.From.Namespace() {
+			namespaces = append(namespaces, server)
+		}
+	}
+
+	for _, namespace := range sortedOnce(namespaces) {
+		pods = append(pods, inNamespace(metav1.LabelSelector{}, namespace))
+	}
+	return pods
 }
 
 func serversSpec(learner metav1.LabelSelector) api.Rule {

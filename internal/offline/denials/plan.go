@@ -245,6 +245,9 @@ func (p *planner) allow(chosen []denial) error {
 			p.warn("%s stays denied: %v", d, err)
 		case len(additions) == 0:
 			p.plan.AlreadyAllowed++
+			if d.verdict.NeedsName && d.Review == history.ReviewOpen {
+				p.note("%s has a rule, which needs a new lookup of the name; restart a client that keeps addresses, as nginx does", d)
+			}
 		default:
 			tried = append(tried, d)
 			all = append(all, additions...)

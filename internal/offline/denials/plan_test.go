@@ -332,3 +332,13 @@ func TestOnlyARuleForWhatWasDeniedLastReopensIt(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"shop/web -> shop/db 1/TCP"}, names)
 }
+
+func TestAClientThatKeepsItsAddressIsToldToRestart(t *testing.T) {
+	row := denied(pod("web"), outside("cdn.example.com"), 443)
+	row.Review = history.ReviewOpen
+
+	plan, _, text := planned(t, requestFor(t, []string{`endpointSelector: {}, egress: [{toFQDNs: [{matchName: cdn.example.com}]},
+  {toEndpoints: [{}], toPorts: [{ports: [{port: "53"}], rules: {dns: [{matchPattern: "*"}]}}]}]`}, row))
+	require.Empty(t, text)
+	require.Contains(t, fmt.Sprint(plan.Notes), "needs a new lookup of the name; restart")
+}
