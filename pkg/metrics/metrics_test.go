@@ -75,6 +75,7 @@ func (f fake) sources() Sources {
 		Encryption: func() *encryption.Status {
 			return &encryption.Status{Generation: 5, Rotating: true, Peers: []encryption.Peer{{State: pathstate.Encrypted}, {State: pathstate.Encrypted}, {State: pathstate.Closed}}}
 		},
+		OpenDenials:    func() map[string]int { return map[string]int{"shop": 4} },
 		MissedServices: func() uint64 { return 2 },
 		Repairs:        func() map[string]uint64 { return map[string]uint64{"route": 3} },
 		Pools:          func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}

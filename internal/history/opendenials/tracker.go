@@ -82,18 +82,17 @@ func (t *Tracker) Run(ctx context.Context, report func(context.Context, []Denial
 		_, hasRecent := t.review(time.Now().Add(-history.DenialLifetime), routineBudget)
 		report(ctx, *t.open.Load())
 
+		select {
+		case <-time.After(reviewEvery - settleTime):
+		case <-t.changed:
+		case <-ctx.Done():
+		}
+
 		if !hasRecent {
 			select {
 			case <-t.recorder.Denied():
 			case <-ctx.Done():
 			}
-			continue
-		}
-
-		select {
-		case <-time.After(reviewEvery - settleTime):
-		case <-t.changed:
-		case <-ctx.Done():
 		}
 	}
 }
