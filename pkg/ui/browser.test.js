@@ -64,7 +64,7 @@ const steps = {
     await click(".denials a", "world → shop/db");
     await see("aside .badge", "denied");
     await see(".card", new RegExp(`NetworkPolicy shop/db.*policies.yaml:${lineOf("  name: db") - 3}YAML`));
-    await click(".denials a", "ops/scanner → shop/api 9000/TCP");
+    await click(".connections a", "ops/scanner → shop/api 9000/TCP (by a deny rule)");
     await see("aside h3", "Denied by the rule ingressDeny[0]");
     await see(".card", "CiliumNetworkPolicy shop/operators");
     await see(".place", `policies.yaml:${lineOf("  ingressDeny:") + 1}`);
@@ -98,7 +98,7 @@ const steps = {
   },
 
   async "the address holds the state"() {
-    await click(".denials a", "ops/scanner → shop/api 9000/TCP");
+    await click(".connections a", "ops/scanner → shop/api 9000/TCP (by a deny rule)");
     await filter("--from ops/ --to shop/");
     await page.waitForURL(/filter=/);
     await page.reload();
@@ -169,7 +169,7 @@ const steps = {
 
   async "the page works through a relay"() {
     await page.goto(relayed);
-    await click(".denials a", "ops/scanner → shop/db");
+    await click(".connections a", /ops\/scanner → shop\/db .*by a deny rule/);
     await see(".place", `policies.yaml:${lineOf("  ingressDeny:") + 1}`);
     await find("nav a", "Flows").press("Enter");
     await filter("--from scanner --verdict deny");

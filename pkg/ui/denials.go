@@ -39,7 +39,10 @@ func (s *snapshot) noteDenial(key edgeKey, r *history.Row) {
 	if r.StillDenied() {
 		review = history.ReviewOpen
 	}
-	isOpen := r.StillDenied() && s.Until.Sub(r.Last) <= history.DenialLifetime
+
+	// A time from the menu acts like --since of weir flows denied.
+	isRecent := s.span != "" || s.Until.Sub(r.Last) <= history.DenialLifetime
+	isOpen := r.StillDenied() && isRecent
 
 	keys := []edgeKey{key}
 	if r.LastPort != 0 {

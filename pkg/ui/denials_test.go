@@ -60,6 +60,7 @@ func TestOnlyOpenDenialsAreRed(t *testing.T) {
 
 	old := recordedAt(noon.Add(2*time.Hour), call(web, db, 80, denied(history.ReviewOpen)))
 	assert.Equal(t, "denied over an hour ago", drawn(old)[pair])
+	assert.Equal(t, "red", drawn(newSnapshot(old.Record, "24h"))[pair], "the viewer has chosen that time")
 
 	half := recordedAt(noon, call(web, db, 80, denied(history.ReviewAllowed)), call(web, db, 80, atIngress, denied(history.ReviewOpen)))
 	assert.Equal(t, "red", drawn(half)[pair], "only one end is mended")

@@ -121,7 +121,7 @@ const steps = {
   },
 
   async "30 days come from the history, with modes and gaps"() {
-    await page.goto(`${month.url}#since=1h`);
+    await page.goto(`${month.url}#since=1h&hide=none`);
     await see(".coverage", "60 minutes");
     await choose("Time", "Last 30 days");
     await see(".coverage.notice", /2 nodes.*30 days.*node n2 did not record for 1h/);
@@ -168,7 +168,7 @@ const steps = {
 
   async "an audit that was allowed later is not yellow, and many ports are one range"() {
     writeUnapplied(unappliedPolicies);
-    await page.goto(`${busy.url}#namespace=shop`);
+    await page.goto(`${busy.url}#namespace=shop&hide=none`);
     await see(".connections h2", /^16 connections,\s+1 would be cut,\s+1 denied,\s+1 not judged,\s+1 audited$/);
     await see(".denials", "shop/web → shop/api 8443/TCP (audit)");
     await see(".connections li:not(.denials)", "shop/web → shop/api 8080/TCP");
@@ -190,7 +190,9 @@ const steps = {
   },
 
   async "probes, scrapes and DNS are hidden, unless they are denied or would be cut"() {
-    for (const [label, hidden] of [["Hide probes", 3], ["Hide scrapes", 5], ["Hide DNS", 8]]) {
+    await page.goto(`${busy.url}#namespace=shop`);
+    await see(".switches p", "5 connections hidden");
+    for (const [label, hidden] of [["Hide scrapes", 3], ["Hide scrapes", 5], ["Hide DNS", 8]]) {
       await page.getByLabel(label).click();
       await see(".switches p", `${hidden} connections hidden`);
     }

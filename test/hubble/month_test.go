@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -72,6 +73,7 @@ func serveMonth(t *testing.T, ns lab.Netns) site {
 	for _, id := range []identity.NumericIdentity{identity.ReservedHost, identity.ReservedWorldIPv4} {
 		f := allowed("none/none", "shop/web", 8080)
 		f.Source.End = &flow.End{Identity: id, Labels: identity.ReservedIdentities()[id]}
+		f.Source.Addr = netip.MustParseAddr("192.0.2.1")
 		add(f, time.Minute)
 	}
 	pooled, audited, named := allowed("shop/api", "shop/db", 5432), denied("shop/api", "pay/gateway", 9090), allowed("pay/gateway", "none/none", 443)

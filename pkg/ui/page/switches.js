@@ -46,7 +46,7 @@ export function Switches({ now, hidden, kept }) {
     ${kinds.map(({ kind, label, title }) => html`<${Switch} label=${label} title=${title} checked=${chosen.includes(kind)} changes=${{ hide: toggled(kind) }} />`)}
     <${Switch} label="Fold ports" title="Many high ports of one pair become a range" checked=${folds} changes=${{ ports: folds ? "all" : "" }} />
     ${chosen.length > 0 && html`<p class="muted">
-      ${count(hiddenHere, "connection")} hidden${keptHere > 0 && `; ${keptHere} more shown, because only allowed ones are hidden`}
+      ${count(hiddenHere, "connection")} hidden${keptHere > 0 && `; ${keptHere} more shown, because they may need action`}
     </p>`}
   </div>`;
 }
