@@ -17,9 +17,6 @@ const (
 // MaxDuration is how far ahead a deadline may be.
 const MaxDuration = time.Hour
 
-// WarningCode is that of an agent's warning while it applies the policy.
-const WarningCode = "policy-learning"
-
 // EndCommand ends the learning of any session.
 const EndCommand = "kubectl delete ciliumclusterwidenetworkpolicy " + Name
 

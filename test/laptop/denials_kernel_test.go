@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -31,6 +32,7 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	t.Run("learning ends at its deadline without the command and the operator", s.deadlineHolds)
 	t.Run("a scan causes no flood and hides no denial", s.scanHidesNothing)
 	t.Run("a setting turns the Events off, and a silent node is no all-clear", s.withoutEventsOrAgent)
+	t.Run("an agent of 0.5.0 has its denials listed, and forbids learning", s.withOlderAgent)
 }
 
 const listDenials = "weir flows denied --live"
@@ -188,4 +190,18 @@ func (s *enforced) withoutEventsOrAgent(t *testing.T) {
 	require.NoError(t, s.Boxes[1].KillAgent())
 	s.run(t, 2, listDenials+" -n kube-system", "0 open denials on the nodes that answered", "the denials of node n2 are missing")
 	s.run(t, 2, "weir policy learn --live blog/quiet --into policies", "that of node n2 does not answer")
+
+	require.NoError(t, s.Boxes[1].StartAgent())
+	require.NoError(t, box.WaitReady(s.Boxes[1].Socket()))
+}
+
+func (s *enforced) withOlderAgent(t *testing.T) {
+	const release = "131f3fd0"
+	b := s.Boxes[0]
+	b.Record.Agent = filepath.Join(box.FormerBinaries(t, release), "weir-agent")
+	s.restartAgent(t, b)
+
+	s.deployIsolated(t, "legacy")
+	s.await(t, listDenials, `shop/legacy -> .*not judged again`)
+	s.run(t, 2, "weir policy learn --live shop/legacy --into policies", "node n1 .* would ignore the deadline")
 }

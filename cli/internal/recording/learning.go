@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/internal/learning/expiry"
 	"github.com/weirnet/weir/internal/offline/amend"
 	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/internal/offline/inventory"
@@ -144,7 +145,7 @@ func awaitOpening(ctx context.Context, agent *client.Client) (applies bool, err 
 			return false, err
 		}
 
-		if slices.ContainsFunc(status.Components, func(c gen.Component) bool { return c.Name == learning.WarningCode }) {
+		if slices.ContainsFunc(status.Components, func(c gen.Component) bool { return c.Name == expiry.CodeLearning }) {
 			needed = cmp.Or(needed, revision.Revision)
 		}
 		if needed != 0 && revision.Realized >= needed {

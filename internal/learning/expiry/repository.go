@@ -11,6 +11,9 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
+// CodeLearning is that of an agent's warning while it applies the policy.
+const CodeLearning = "policy-learning"
+
 // clockSkew is how far the clock of the user's machine may be ahead.
 const clockSkew = 5 * time.Minute
 
@@ -72,7 +75,7 @@ func (r *Repository) schedule(resource string, policies []*types.Policy) {
 	r.resource, r.timer = resource, timer
 
 	r.Warnings.Set(health.Warning{
-		Code: learning.WarningCode,
+		Code: CodeLearning,
 		Text: fmt.Sprintf("the pods %s are learning until %s, and may call almost anything", policies[0].Subject, deadline.Format(time.RFC3339)),
 		Next: "to end it now: " + learning.EndCommand,
 	})
@@ -83,5 +86,5 @@ func (r *Repository) cancel() {
 		r.timer.Stop()
 	}
 	r.resource, r.timer = "", nil
-	r.Warnings.Clear(learning.WarningCode, "")
+	r.Warnings.Clear(CodeLearning, "")
 }
