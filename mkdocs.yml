@@ -27,6 +27,7 @@ nav:
       - testing.md
       - ci.md
       - suggest.md
+      - denials.md
       - HTTP rules: http.md
       - FQDN rules: fqdn.md
       - SNI rules: tls.md
@@ -63,6 +64,7 @@ nav:
       - calico.md
       - lint.md
       - testing-reference.md
+      - denials-reference.md
       - GitOps repositories: repositories.md
       - Charts judged alone: charts-alone.md
       - why.md

@@ -27,7 +27,7 @@ func (a *app) flowsDenied() *cobra.Command {
 		Long: "Lists the connections that were denied in the last hour, each client with the command that allows its calls. A denial\n" +
 			"leaves the list once a rule allows it, a deny rule matches it, or one of its workloads is gone.\n" +
 			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing.\n" +
-			"See https://weirnet.github.io/weir/denials/",
+			"See https://weirnet.github.io/weir/denials/#see-what-is-denied",
 		Example: "  weir flows denied --live -n shop   # (needs a cluster)",
 		RunE:    func(c *cobra.Command, _ []string) error { return a.runFlowsDenied(c.Context(), &q) },
 	}
