@@ -298,7 +298,7 @@ func TestACallThatAPeerMayHaveDeniedGetsANote(t *testing.T) {
 }
 
 func TestANamespaceMayBeCalledLikeAKind(t *testing.T) {
-	sync, backup := workload{"job", "Deployment", "sync"}, workload{"default", "Job", "backup"}
+	sync, backup := workload{Namespace: "job", Kind: "Deployment", Name: "sync"}, workload{Namespace: "default", Kind: "Job", Name: "backup"}
 	known := directory{workloads: map[workload]bool{sync: true, backup: true}, defaultNamespace: "default"}
 	for text, want := range map[string]workload{"job/sync": sync, "job/backup": backup} {
 		found, err := known.find(text)
