@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -68,7 +69,7 @@ func (p *planner) obstacle(d denial, j *explain.Judgement) error {
 		if d.Request.Protocol == "" && history.IsPolicyRule(d.Example.Rule) {
 			return fmt.Errorf(denyRule, d.Example.Rule)
 		}
-	case p.isLearning && !d.Passed() && learning.IsUnopened(d.Example.ToAddr):
+	case p.isLearning && learning.IsUnopened(d.Example.ToAddr) && p.wasDeniedLast(d):
 		return errors.New("learning opens no link-local address; if the workload needs it, write its rule by hand")
 	case isBaseline(j) && p.isLearning:
 	case isBaseline(j):
@@ -80,6 +81,14 @@ func (p *planner) obstacle(d denial, j *explain.Judgement) error {
 		return fmt.Errorf("no missing rule is the cause: %s", rule)
 	}
 	return nil
+}
+
+// wasDeniedLast also holds for a connection that passed weeks ago, before somebody closed it.
+func (p *planner) wasDeniedLast(d denial) bool {
+	if p.closed == nil {
+		p.closed = traffic.FindClosed(p.Record.Rows())
+	}
+	return !d.Passed() || p.closed.Has(d.Connection)
 }
 
 func isBaseline(j *explain.Judgement) bool {

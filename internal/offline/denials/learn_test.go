@@ -95,3 +95,15 @@ func TestAWorkloadWithoutLabelsCannotLearn(t *testing.T) {
 	_, err := requestFor(t, []string{denyAll}, denied(web, pod("db"), 80)).Opening()
 	assert.ErrorContains(t, err, "no lasting label selects just the pods of shop/deployment/web")
 }
+
+func TestALinkLocalAddressKeepsItsVerdict(t *testing.T) {
+	metadata := outside()
+	metadata.IP = "169.254.77.1"
+
+	_, calls, _ := learned(t, requestFor(t, nil, calledAgo(pod("web"), metadata, 80, 0)))
+	assert.Equal(t, []string{"shop/web -> 169.254.77.1 80/TCP"}, calls, "its first policy would cut it")
+
+	plan, calls, _ := learned(t, requestFor(t, []string{denyAll}, calledAgo(pod("web"), metadata, 80, 99*time.Hour), denied(pod("web"), metadata, 80)))
+	assert.Empty(t, calls)
+	assert.Contains(t, fmt.Sprint(plan.Warnings), "learning opens no link-local address")
+}

@@ -81,6 +81,7 @@ type planner struct {
 	adder    *suggest.Adder
 
 	isLearning bool
+	closed     traffic.Closed // see wasDeniedLast
 }
 
 // Plan finds the additions. It changes nothing.
