@@ -86,10 +86,7 @@ func (s *enforced) denialsClose(t *testing.T) {
 }
 
 func (s *enforced) failedJobStays(t *testing.T) {
-	job := s.deploy(t, 0, "blog", "migrate")
-	s.run(t, 0, `kubectl -n blog patch pod migrate --type=merge -p '{"metadata": {"labels": {"app": "hook"},
-		"ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "migrate", "uid": "a", "controller": true}]}}'`)
-	s.awaitIdentity(t, 1, "hook")
+	job := s.deploy(t, 0, "blog", jobName)
 	require.False(t, s.reaches(job, s.db.Addresses[0]))
 	s.run(t, 1, listDenials, "--for blog/job/migrate")
 
@@ -135,7 +132,7 @@ func (s *enforced) scanHidesNothing(t *testing.T) {
 		s.schedule(t, "n3", "shop", name)
 		s.reportRunning(t, "shop", name, targets[i])
 	}
-	s.awaitIdentity(t, 0, fmt.Sprint("target-", count-1))
+	s.awaitAddress(t, 0, targets[count-1])
 
 	scanner, late := s.deploy(t, 0, "shop", "scanner"), s.deploy(t, 0, "shop", "late")
 	closed := s.deploy(t, 0, "shop", "closed")

@@ -154,12 +154,20 @@ func (s *enforced) lookUp(t *testing.T, from *lab.AttachedPod, name string) neti
 	return zone[name+"."]
 }
 
-// schedule creates the only pod of a Deployment, and returns its UID.
+// jobName is that of the only workload that is a Job, and no Deployment.
+const jobName = "migrate"
+
+// schedule creates the only pod of a workload, and returns its UID.
 func (s *enforced) schedule(t *testing.T, node, namespace, name string) string {
+	owner := "apiVersion: apps/v1, kind: ReplicaSet, name: " + name + "-5d8b8ccc4"
+	if name == jobName {
+		owner = "apiVersion: batch/v1, kind: Job, name: " + name
+	}
+
 	code, text := s.server.Do("POST", "/api/v1/namespaces/"+namespace+"/pods", fmt.Sprintf(`---
 {metadata: {name: %s, labels: {app: %[1]s, pod-template-hash: 5d8b8ccc4},
-    ownerReferences: [{apiVersion: apps/v1, kind: ReplicaSet, name: %[1]s-5d8b8ccc4, uid: a, controller: true}]},
-  spec: {nodeName: %s, containers: [{name: c, image: c}]}}`, name, node))
+    ownerReferences: [{%s, uid: a, controller: true}]},
+  spec: {nodeName: %s, containers: [{name: c, image: c}]}}`, name, owner, node))
 	require.Equal(t, http.StatusCreated, code, text)
 
 	var pod corev1.Pod
@@ -182,12 +190,12 @@ func (s *enforced) deploy(t *testing.T, node int, namespace, name string) *lab.A
 	b.Serve(pod.Netns, tcp80)
 
 	s.reportRunning(t, namespace, name, pod.Addresses[0])
-	s.awaitIdentity(t, 1-node, name)
+	s.awaitAddress(t, 1-node, pod.Addresses[0])
 	return pod
 }
 
-func (s *enforced) awaitIdentity(t *testing.T, node int, app string) {
-	s.await(t, "weir identity list --socket "+s.Boxes[node].Socket(), `app=`+app+`\b`)
+func (s *enforced) awaitAddress(t *testing.T, node int, addr netip.Addr) {
+	s.await(t, "weir bpf ipcache --socket "+s.Boxes[node].Socket(), regexp.QuoteMeta(addr.String())+`\b`)
 	s.Boxes[node].Settle()
 }
 

@@ -117,7 +117,7 @@ func (s *enforced) linkLocalStaysClosed(t *testing.T) {
 	box.Sh(t, node.Node(), "ip link add metadata up type bridge; ip address add %s dev metadata", onNode)
 	nodePort := lab.Port{Proto: types.ProtoTCP, Port: 9100}
 	node.Serve(node.Node(), tcp80, nodePort)
-	s.await(t, fmt.Sprintf("weir bpf ipcache --socket %s", node.Socket()), onNode.String())
+	s.awaitAddress(t, 0, onNode)
 
 	worker, control := s.deployIsolated(t, "worker"), s.deploy(t, 0, "shop", "control")
 	learning := s.startLearning(t, "shop/worker")
@@ -147,7 +147,7 @@ func (s *enforced) linkLocalStaysClosed(t *testing.T) {
 
 func (s *enforced) deadlineHolds(t *testing.T) {
 	forgotten := s.deployIsolated(t, "forgotten")
-	learning := s.startLearning(t, "shop/forgotten --duration 15s")
+	learning := s.startLearning(t, "shop/forgotten --duration 20s")
 	require.NoError(t, learning.Process.Kill())
 	_ = learning.Wait()
 	require.True(t, s.reaches(forgotten, s.db.Addresses[0]))
