@@ -68,7 +68,7 @@ func busyFlows() (flows []flow.Flow) {
 		always(allowed("ops/collector", workload, 9100))
 		always(viaService(workload, "kube-system/resolver", 53))
 	}
-	add(denied("shop/sync", "kube-system/resolver", 53), time.Hour)
+	add(denied("shop/sync", "kube-system/resolver", 53), time.Minute)
 
 	always(allowed("shop/sync", "data/files", 21))
 	for i := range 12 {

@@ -170,7 +170,7 @@ func TestABadFileLeavesTheLastGoodVersionInForce(t *testing.T) {
 	b.Eventually("the stranger is denied again", func() bool { _, any := reaches(b, stranger, web, http80); return !any })
 
 	b.Write("web.yaml", webOnly)
-	whole("all is well")
+	whole("ok: the agent is well, but has denied connections") // those of the stranger
 
 	// A file that cannot be read: root may read everything, so it leads nowhere.
 	path := filepath.Join(b.Source, "web.yaml")
@@ -275,7 +275,7 @@ func TestAPolicyThatDoesNotFitItsMapStillDenies(t *testing.T) {
 	}
 	b.Write("web.yaml", webOnly)
 	b.Eventually("the client reaches the web pod again", func() bool { all, _ := reaches(b, client, web, http80); return all })
-	b.Eventually("all is well", func() bool { code, out := weirStatus(t, b); return code == 0 && strings.Contains(out, "all is well") })
+	b.Eventually("no warning is left", func() bool { code, out := weirStatus(t, b); return code == 0 && strings.HasPrefix(out, "ok: ") })
 }
 
 // A request cannot take an interface of the node, or that of another endpoint.
