@@ -10,7 +10,7 @@ import (
 // letSignalsEnd lets SIGINT and SIGTERM end a command at once if it has nothing to
 // undo. Most such commands only compute or read, and do not check a context.
 func letSignalsEnd(c *cobra.Command) {
-	if c.Name() == "learn" {
+	if c.Name() == "learn" { // it must delete its opening
 		return
 	}
 	if kernel := c.Flag("kernel"); c.HasParent() && c.Parent().Name() == "policy" && (kernel == nil || !kernel.Changed) {

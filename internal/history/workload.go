@@ -20,10 +20,15 @@ func WorkloadOf(e *End, pod string) Workload {
 	if podname.Peer(pod) != "" { // its controller is not known
 		return Workload{namespace, "Pod", path.Base(podname.Group(pod, e.Labels))}
 	}
-	if kind, name, owned := strings.Cut(e.Workload, "/"); owned {
+	return NewWorkload(namespace, e.Workload, path.Base(pod))
+}
+
+// NewWorkload takes the owner of a pod as Kind/name; empty: it has none.
+func NewWorkload(namespace, owner, pod string) Workload {
+	if kind, name, owned := strings.Cut(owner, "/"); owned {
 		return Workload{namespace, kind, name}
 	}
-	return Workload{namespace, "Pod", path.Base(pod)}
+	return Workload{namespace, "Pod", pod}
 }
 
 // Client returns the workload that has opened the connection.

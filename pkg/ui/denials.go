@@ -66,13 +66,18 @@ func (s *snapshot) closeDenials(edges wire.Map) map[string]string {
 
 		lacksPeer := d.review == history.ReviewGone || d.review == history.ReviewUnknownPod
 		deniedAgain := e.Time.AsTime().After(s.Until)
-		switch {
-		case deniedAgain && !lacksPeer && d.review != history.ReviewDenyRule:
-		case d.review == history.ReviewAllowed, lacksPeer && s.working[key] != "":
+
+		// A denial after the record outdates its review. Only a missing peer or a deny rule explains that one too.
+		if deniedAgain && !lacksPeer && d.review != history.ReviewDenyRule {
+			continue
+		}
+
+		works := d.review == history.ReviewAllowed || (lacksPeer && s.working[key] != "")
+		if works {
 			e.Allowed += e.Denied
 			e.Denied = 0
 			e.Flow = cmp.Or(s.working[key], e.Flow)
-		default:
+		} else {
 			notes[e.Flow] = closedNotes[d.review]
 		}
 	}

@@ -39,7 +39,7 @@ type Learning struct {
 	uid     string          // of the opening, once it exists
 }
 
-// PrepareLearning reads the cluster and the files, and changes nothing. request needs only its names.
+// PrepareLearning reads the cluster and its history, and changes nothing. request needs only its names.
 func (a Agents) PrepareLearning(ctx context.Context, request denials.Request, files PolicyFiles) (*Learning, error) {
 	config, err := a.configOfLearningAgents(ctx)
 	if err != nil {

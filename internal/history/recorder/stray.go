@@ -10,6 +10,7 @@ import (
 const firstClientPort = 32768
 
 // continuesConnection reports whether the packet of a flow is a TCP segment that opens none.
+// Unlike flow.Midstream, it also holds for a SYN-ACK.
 func continuesConnection(f *flow.Flow) bool {
 	const rst, ack = 0x04, 0x10
 	return f.TCPFlags&(rst|ack) != 0

@@ -47,6 +47,7 @@ func (q Request) newLearner() (*learner, error) {
 		neighbours: p.pods,
 	}
 
+	// Only a translation gives the selector the form by which the other additions are grouped.
 	isolated, err := p.policiesWith([]Addition{own})
 	if err != nil {
 		return nil, err
@@ -166,9 +167,14 @@ func (l *learner) sortCalls() (wanted, others []denial, err error) {
 	}
 
 	// Some minutes do not show a nightly call. What worked before must not be cut by the workload's first policy.
-	working, err := judge(byName(earlier), l.Policies)
-	working = slices.DeleteFunc(working, func(d denial) bool { return l.whyStillDenied(d) != nil })
+	working, err := l.stillAllowed(byName(earlier))
 	return append(wanted, working...), others, err
+}
+
+// stillAllowed keeps the calls that the policies allow today.
+func (l *learner) stillAllowed(calls []*traffic.Connection) ([]denial, error) {
+	judged, err := judge(calls, l.Policies)
+	return slices.DeleteFunc(judged, func(d denial) bool { return l.whyStillDenied(d) != nil }), err
 }
 
 // deniedAtIngress keeps the calls that do not pass once the learner's ingress is isolated.

@@ -27,12 +27,7 @@ func learned(t *testing.T, q Request) (plan Plan, calls []string, text string) {
 		calls = append(calls, c.String())
 	}
 
-	policies, err := plan.Policies()
-	require.NoError(t, err)
-	for _, p := range policies {
-		text += "---\n" + p.Text
-	}
-	return plan, calls, text
+	return plan, calls, textOfPolicies(t, plan)
 }
 
 func TestALearnersFirstPolicyKeepsWhatWorkedBefore(t *testing.T) {

@@ -162,12 +162,12 @@ func (l *learner) cutCallers() (names []string, err error) {
 	unnamed := slices.DeleteFunc(slices.Clone(l.all), func(c *traffic.Connection) bool {
 		return !c.Passed() || c.From.IsUnknownPod() || !l.isToLearner(&c.Row) || l.isWanted(&c.Row)
 	})
-	judged, err := judge(unnamed, l.Policies)
+	working, err := l.stillAllowed(unnamed)
 	if err != nil {
 		return nil, err
 	}
 
-	cut, err := l.deniedAtIngress(slices.DeleteFunc(judged, func(d denial) bool { return l.whyStillDenied(d) != nil }))
+	cut, err := l.deniedAtIngress(working)
 	for _, d := range cut {
 		names = append(names, d.Caller())
 	}

@@ -75,12 +75,16 @@ func planned(t *testing.T, q Request) (plan Plan, lines []string, text string) {
 		lines = append(lines, strings.Join(strings.Fields(fmt.Sprintln(a.From, a.To, a.Port, a.Request, a.At)), " "))
 	}
 
+	return plan, lines, textOfPolicies(t, plan)
+}
+
+func textOfPolicies(t *testing.T, plan Plan) (text string) {
 	policies, err := plan.Policies()
 	require.NoError(t, err)
 	for _, p := range policies {
 		text += "---\n" + p.Text
 	}
-	return plan, lines, text
+	return text
 }
 
 func TestOnlyTheEndsThatDenyGetRules(t *testing.T) {

@@ -29,10 +29,7 @@ type Member struct {
 
 // Workload names the member as the history does.
 func (m Member) Workload(namespace string) history.Workload {
-	if kind, name, owned := strings.Cut(m.Owner, "/"); owned {
-		return history.Workload{Namespace: namespace, Kind: kind, Name: name}
-	}
-	return history.Workload{Namespace: namespace, Kind: "Pod", Name: m.Name}
+	return history.NewWorkload(namespace, m.Owner, m.Name)
 }
 
 // ServedPort is a port of a pod to which a Service leads.
