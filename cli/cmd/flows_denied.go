@@ -98,6 +98,9 @@ func denialTotals(open recording.OpenDenials) []string {
 	if open.ByRule > 0 {
 		lines = append(lines, "not listed: "+spell.Count(open.ByRule, "connection")+" that a deny rule stops; see weir flows history")
 	}
+	if open.Gone > 0 { // a workload that is scaled to zero, or the pod of a workflow, may come back
+		lines = append(lines, "not listed: "+spell.Count(open.Gone, "denial")+" whose client or server has no pod now; see weir flows history")
+	}
 	if len(open.Audited) > 0 {
 		lines = append(lines, "not listed: what audit mode lets through in "+spell.FirstFew(open.Audited, 5)+"; see weir check enforcement")
 	}

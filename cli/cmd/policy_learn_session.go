@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/internal/learning"
 	"github.com/weirnet/weir/internal/offline/amend"
 	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
@@ -164,6 +165,8 @@ func (s *learnSession) finish(ctx context.Context) error {
 	switch {
 	case len(s.lacking.Additions) > 0:
 		s.say("the cluster still lacks some of the rules; review and apply the files")
+	case s.lacking.StillDenied > 0:
+		s.say("no rule was written for " + spell.Count(s.lacking.StillDenied, "call") + " that the cluster denies; the warnings say why")
 	case s.lacking.AlreadyAllowed == 0:
 		s.say("no call was learned; let the workload run while it learns")
 	default:

@@ -29,6 +29,7 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	t.Run("the pods of a node that has left are no outside addresses", s.departedPodsStayPods)
 	t.Run("a new application learns its rules", s.newApplicationLearns)
 	t.Run("learning opens no link-local address, and ends at Ctrl-C", s.linkLocalStaysClosed)
+	t.Run("learning fails if a call stays denied", s.deniedCallFailsLearning)
 	t.Run("learning ends at its deadline without the command and the operator", s.deadlineHolds)
 	t.Run("a scan causes no flood and hides no denial", s.scanHidesNothing)
 	t.Run("a setting turns the Events off, and a silent node is no all-clear", s.withoutEventsOrAgent)
@@ -83,6 +84,7 @@ func (s *enforced) denialsClose(t *testing.T) {
   spec: {endpointSelector: {matchLabels: {app: db}}, ingressDeny: [{fromEndpoints: [{matchLabels: {app: unwanted}}]}]}}`)
 	s.run(t, 0, "kubectl -n vault label --overwrite pod mislabelled app=backup; kubectl -n vault delete --force pod deleted")
 	s.await(t, listDenials, "^0 open denials\nnot listed: 1 connection that a deny rule stops")
+	s.await(t, listDenials, "not listed: 1 denial whose client or server has no pod")
 }
 
 func (s *enforced) failedJobStays(t *testing.T) {

@@ -164,3 +164,22 @@ func (s *enforced) deadlineHolds(t *testing.T) {
 	apiserver.Run(t, operator, filepath.Join(t.TempDir(), "operator.log"))
 	s.await(t, findOpening, "No resources")
 }
+
+func (s *enforced) deniedCallFailsLearning(t *testing.T) {
+	uploader := s.deploy(t, 0, "shop", "uploader")
+	s.server.Apply(`---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: uploader, namespace: shop},
+  spec: {podSelector: {matchLabels: {app: uploader}}, egress: [{to: [{ipBlock: {cidr: 203.0.113.0/24}}]}]}}`)
+	s.Boxes[0].Eventually("it is isolated", func() bool { return !s.reaches(uploader, s.resolver.Addresses[0]) })
+
+	learning := s.startLearning(t, "shop/uploader")
+	require.True(t, s.reaches(uploader, payments))
+	require.False(t, s.reaches(uploader, beyondNode))
+
+	require.NoError(t, learning.Process.Signal(os.Interrupt))
+	assert.ErrorContains(t, learning.Wait(), "exit status 1")
+	s.run(t, 0, learnLog, "no rule was written for 1 call")
+
+	s.awaitEndOfOpening(t)
+	s.run(t, 0, "kubectl -n shop delete --force pod uploader")
+}

@@ -28,6 +28,7 @@ type OpenDenials struct {
 	Denials  []OpenDenial    `json:"denials"`
 	Older    int             `json:"older"`      // connections that still lack a rule, but were last tried earlier
 	ByRule   int             `json:"byDenyRule"` // connections that a deny rule has stopped in this time
+	Gone     int             `json:"gone"`       // connections of this time whose client or server has no pod now
 	Audited  []string        `json:"audited"`    // the namespaces with pods whose denials are let through
 	Coverage history.Summary `json:"coverage"`
 
@@ -53,6 +54,7 @@ func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
 	open := map[string][]*history.Row{}
 	older := map[string]bool{}
 	byRule := map[string]bool{}
+	gone := map[string]bool{}
 	for _, r := range history.WithPodsRecognised(record.Rows()) {
 		switch isRecent := !r.Last.Before(since); {
 		case r.StillDenied() && isRecent:
@@ -61,6 +63,8 @@ func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
 			older[r.Connection()] = true
 		case r.Review == history.ReviewDenyRule && isRecent:
 			byRule[r.Connection()] = true
+		case r.Review == history.ReviewGone && isRecent:
+			gone[r.Connection()] = true
 		}
 	}
 
@@ -75,6 +79,7 @@ func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
 		Denials:  denials,
 		Older:    len(older),
 		ByRule:   len(byRule),
+		Gone:     len(gone),
 		Audited:  auditedNamespaces(record, q),
 		Coverage: record.Summary(q.Namespace),
 		Unasked:  missingNode(record),

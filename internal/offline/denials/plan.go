@@ -51,6 +51,7 @@ type Plan struct {
 	Additions []Addition
 	// AlreadyAllowed counts the denied connections that the policies allow by now.
 	AlreadyAllowed int
+	StillDenied    int      // the chosen connections that get no rule; Warnings says why
 	Warnings       []string // what stays denied, and what is allowed besides
 	Notes          []string
 	Silent         []string // after Learn: the named callers that have no call
@@ -243,6 +244,7 @@ func (p *planner) allow(chosen []denial) error {
 		additions, err := p.additionsFor(d)
 		switch {
 		case err != nil:
+			p.plan.StillDenied++
 			p.warn("%s stays denied: %v", d, err)
 		case len(additions) == 0:
 			p.plan.AlreadyAllowed++
@@ -259,6 +261,7 @@ func (p *planner) allow(chosen []denial) error {
 	results, err := p.judgeWith(all, tried)
 	for _, d := range results {
 		if problem := p.whyStillDenied(d); problem != nil {
+			p.plan.StillDenied++
 			p.warn("%s stays denied, also with a rule for it: %v", d, problem)
 		} else {
 			p.accept(d, additionsOf[d.Connection])
