@@ -143,6 +143,10 @@ func (s *enforced) scanHidesNothing(t *testing.T) {
 	s.await(t, "weir why --live shop/late shop/closed:80", "^.*: deny")
 	s.Boxes[0].Settle()
 
+	// The denials of earlier steps end when the agent notices that their pods are gone.
+	series := regexp.MustCompile(`(?m)^\S+`)
+	expected := append(series.FindAllString(s.denialMetrics(t, 0), -1), `weir_open_denials{source_namespace="shop"}`)
+
 	scan(t, scanner, targets[:1], func() {})
 	scan(t, scanner, targets, func() { require.False(t, s.reaches(late, closed.Addresses[0])) })
 	s.await(t, eventsOf(late), "shop/closed on 80/TCP")
@@ -152,7 +156,7 @@ func (s *enforced) scanHidesNothing(t *testing.T) {
 		scan(t, scanner, targets[i:], func() { time.Sleep(10 * time.Second) })
 	}
 	assert.LessOrEqual(t, strings.Count(s.await(t, eventsOf(scanner), "PolicyDenied"), "\n"), 3)
-	assert.Equal(t, 2, strings.Count(s.denialMetrics(t, 0), "weir_open_denials"), "the series of nodes and of shop")
+	assert.Subset(t, expected, series.FindAllString(s.denialMetrics(t, 0), -1))
 	assert.Less(t, strings.Count(s.run(t, 1, listDenials, "shop/late -> shop/closed 80/TCP, at ingress, [^(]*\n"), "\n"), 40)
 }
 

@@ -170,7 +170,9 @@ func (s *enforced) deniedCallFailsLearning(t *testing.T) {
 	s.server.Apply(`---
 {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: uploader, namespace: shop},
   spec: {podSelector: {matchLabels: {app: uploader}}, egress: [{to: [{ipBlock: {cidr: 203.0.113.0/24}}]}]}}`)
-	s.Boxes[0].Eventually("it is isolated", func() bool { return !s.reaches(uploader, s.resolver.Addresses[0]) })
+
+	// A probe to any other address could be learned, if learning begins within the same second.
+	s.Boxes[0].Eventually("it is isolated", func() bool { return !s.reaches(uploader, beyondNode) })
 
 	learning := s.startLearning(t, "shop/uploader")
 	require.True(t, s.reaches(uploader, payments))
