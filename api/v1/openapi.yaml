@@ -1269,6 +1269,7 @@ components:
         expires: {type: string, format: date-time, description: "End of the TTL or of the minimum TTL, whichever is later. Use prolongs it, and open connections outlive it."}
         server: {type: string, description: Address and port of the DNS server. Absent for an answer that counts for all pods.}
         askedBy: {type: string, description: The pod that asked. Absent with server.}
+        kept: {type: boolean, description: "It is in that pod's latest answer, so expires moves on until the pod asks again."}
     FQDNCleaned:
       type: object
       required: [addresses]

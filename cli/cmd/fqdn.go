@@ -12,6 +12,7 @@ import (
 
 func (a *app) fqdn() *cobra.Command {
 	const columns = "TTL is the server's. An address stays for at least dns-min-ttl after its answer or its last use, so EXPIRES may be later; open connections outlive it.\n" +
+		"With next-lookup, it stays until its pod asks for the name again.\n" +
 		"SELECTORS match this or another name of the address. SERVER gave the answer to the pod ASKED-BY."
 	list := &cobra.Command{Use: "list", Short: "list the names and patterns of toFQDNs, with the number of their addresses", Args: exactArgs(0),
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -49,8 +50,12 @@ func (a *app) showNames(c *cobra.Command, args []string) error {
 	}
 	var lines [][]string
 	for _, n := range names.Addresses {
+		expires := max(0, time.Until(n.Expires)).Round(time.Second).String()
+		if n.Kept {
+			expires = "next-lookup"
+		}
 		lines = append(lines, []string{n.Name, n.Address, fmt.Sprintf("%ds", n.TTL), time.Since(n.Seen).Round(time.Second).String(),
-			max(0, time.Until(n.Expires)).Round(time.Second).String(), or(strings.Join(n.Selectors, ",")), or(n.Server), or(n.AskedBy)})
+			expires, or(strings.Join(n.Selectors, ",")), or(n.Server), or(n.AskedBy)})
 	}
 	err = a.show(names.Addresses, func() error { return a.rows("NAME ADDRESS TTL AGE EXPIRES SELECTORS SERVER ASKED-BY", lines) })
 	if err == nil && len(args) > 0 && len(lines) == 0 {

@@ -28,6 +28,7 @@ func (p *proxySettings) flags(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&p.servers, "dns-servers", nil, "addresses of outside DNS servers whose answers count for toFQDNs even if the DNS rule allows any server (default: those of /etc/resolv.conf)")
 	fs.StringSliceVar(&p.dns.Namespaces, "dns-namespaces", nil, "namespaces of trusted DNS servers, such as kube-system; if set, only their pods, nodes and dns-servers give addresses for toFQDNs")
 	fs.DurationVar(&p.dns.MinTTL, "dns-min-ttl", 5*time.Minute, "least time for which toFQDNs allows new connections to an address, after its DNS answer or its last use")
+	fs.BoolVar(&p.dns.KeepLatest, "dns-keep-latest", true, "let toFQDNs allow the addresses of a pod's latest answer for a name until that pod asks again")
 	fs.BoolVar(&p.dns.NameError, "dns-name-error", false, "answer every forbidden DNS query with NXDOMAIN instead of REFUSED, not only those from a search list")
 	fs.BoolVar(&p.logQuery, "l7-query", false, "keep the query strings of HTTP requests in flows; they may hold passwords and tokens")
 }

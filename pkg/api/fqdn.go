@@ -37,7 +37,7 @@ func (h *Handlers) GetFQDN(ctx context.Context, r gen.GetFQDNRequestObject) (gen
 		if n.Addr != addr.Unmap() && !match.Matches(n.Name.Name) {
 			continue
 		}
-		one := gen.FQDNAddress{Name: n.Name.Name, Address: n.Addr.String(), Identity: n.Identity, TTL: int(n.TTL.Seconds()), Seen: n.Seen, Expires: n.Expires}
+		one := gen.FQDNAddress{Name: n.Name.Name, Address: n.Addr.String(), Identity: n.Identity, TTL: int(n.TTL.Seconds()), Seen: n.Seen, Expires: n.Expires, Kept: n.Kept}
 		if n.Server.IsValid() {
 			one.Server, one.AskedBy = n.Server.String(), n.Client
 		}

@@ -206,6 +206,13 @@ func (p *proxy) learn(a wire.Answer) (hold func()) {
 	}
 }
 
+// NoAddresses ends the addresses that a pod has kept from its former answer.
+func (p *proxy) NoAddresses(endpoint uint16, name string, ipv4 bool) {
+	if pods := p.pods.Load(); pods != nil {
+		pods.NoAddresses(endpoint, name, ipv4)
+	}
+}
+
 func (p *proxy) listNames() []wire.Name {
 	list := p.names.List()
 	pods := p.pods.Load()

@@ -91,7 +91,7 @@ func startNamesLab(t testing.TB, env *testutils.Env) *namesLab {
 	outside := addrs("203.0.113.10", "2001:db8::10")
 	l := &namesLab{files: t.TempDir(), Box: box.Start(t, box.Options{
 		BPFRoot: env.BPFRoot, Hosts: []lab.Host{{Name: "outside", Addresses: outside}},
-		AgentFlags: []string{"--dns-min-ttl=1s"},
+		AgentFlags: []string{"--dns-min-ttl=1s", "--dns-keep-latest=false"},
 		Files: map[string]string{"rules.yaml": nameRules,
 			"pods.yaml": box.PodYAML("t", "client", "", "") + box.PodYAML("t", "neighbour", "", "") + box.PodYAML("t", "dns", "", "")},
 	})}

@@ -320,7 +320,7 @@ func (l *tenantsLab) clean(t *testing.T) {
 
 func (l *tenantsLab) restartWithNamespaces(t *testing.T) {
 	planted, kept := l.askTenantServers(t, 70), askSite(t, l.tenant, l.dns.Addresses[0], 72)
-	l.killBoth(t, "--dns-namespaces=kube-system", "--dns-min-ttl=3s")
+	l.killBoth(t, "--dns-namespaces=kube-system", "--dns-min-ttl=3s", "--dns-keep-latest=false")
 	l.awaitClosed(t, planted...)
 	requireClosed(t, l.tenant, planted...)
 	requireOpen(t, l.tenant, kept)

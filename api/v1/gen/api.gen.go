@@ -1028,7 +1028,10 @@ type FQDNAddress struct {
 
 	// Identity Absent if the kernel does not have the address.
 	Identity uint32 `json:"identity,omitempty,omitzero"`
-	Name     string `json:"name"`
+
+	// Kept It is in that pod's latest answer, so expires moves on until the pod asks again.
+	Kept bool   `json:"kept,omitempty,omitzero"`
+	Name string `json:"name"`
 
 	// Seen Time of the last answer.
 	Seen time.Time `json:"seen"`

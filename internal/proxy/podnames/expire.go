@@ -20,10 +20,13 @@ type tombstone struct {
 // clock is rounded down.
 func (t *Table) idle() uint32 { return t.minTTL + 1 }
 
+// lifetime is the time for which an answer counts.
+func (t *Table) lifetime(ttl uint32) uint32 { return max(min(ttl, maxTTL)+1, t.idle()) }
+
 // expire removes the records that have run out, unless the pod uses the address.
 func (t *Table) expire(e *entry, now uint32) {
 	last := e.lastSelected()
-	t.remove(e, func(r *record) bool { return max(r.Expires, e.usedUntil) <= now })
+	t.remove(e, func(r *record) bool { return max(r.end(), e.usedUntil) <= now })
 	if last == nil || e.lastSelected() != nil || e.value.Identity == 0 {
 		return
 	}
@@ -73,6 +76,10 @@ func (t *Table) Sweep() (open int) {
 			delete(t.clients, id)
 		}
 
+		if c.nextKeep <= now {
+			t.keepLatest(c, now)
+		}
+
 		expiresSoon := false
 		for _, e := range c.entries {
 			expiresSoon = expiresSoon || e.due <= now+renewAhead
@@ -84,7 +91,7 @@ func (t *Table) Sweep() (open int) {
 			}
 		}
 		if expiresSoon {
-			t.keepLatestAnswers(c, now)
+			t.keepNamesInUse(c, now)
 		}
 	}
 

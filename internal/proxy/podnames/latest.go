@@ -19,10 +19,14 @@ func questionOf(e *entry, r *record) question { return question{r.Names[0], e.ad
 
 // ownRecords visits the records of a pod's own lookups that open an address.
 func (c *client) ownRecords() iter.Seq2[*entry, *record] {
+	return c.records(func(r *record) bool { return r.class == classOwn && !r.Unnamed })
+}
+
+func (c *client) records(wanted func(*record) bool) iter.Seq2[*entry, *record] {
 	return func(yield func(*entry, *record) bool) {
 		for _, e := range c.entries {
 			for _, r := range e.records {
-				if r.class == classOwn && !r.Unnamed && !yield(e, r) {
+				if wanted(r) && !yield(e, r) {
 					return
 				}
 			}
@@ -51,23 +55,22 @@ func (c *client) findOwn(wanted func(*entry, *record) bool) (found []ownRecord) 
 		return nil
 	}
 
-	order := func(r *record) uint64 { return uint64(r.Seen)<<32 | uint64(r.serial) }
 	for e, r := range c.ownRecords() {
 		q := questionOf(e, r)
 		if last, needed := latest[q]; needed {
-			latest[q] = max(last, order(r))
+			latest[q] = max(last, r.order())
 		}
 	}
 	for i, r := range found {
-		found[i].latest = order(r.record) == latest[questionOf(r.entry, r.record)]
+		found[i].latest = r.order() == latest[questionOf(r.entry, r.record)]
 	}
 	return found
 }
 
-// keepLatestAnswers prolongs all addresses of a name's latest answer while the pod uses any address of that name.
-// A client that has resolved once needs the others to fail over.
-func (t *Table) keepLatestAnswers(c *client, now uint32) {
-	endsSoon := func(e *entry, r *record) bool { return max(r.Expires, e.usedUntil) <= now+renewAhead }
+// keepNamesInUse prolongs all addresses of a name's latest answer while the pod uses any address of that name.
+// A client that has resolved once needs the others to fail over. This serves the records that keepLatest does not.
+func (t *Table) keepNamesInUse(c *client, now uint32) {
+	endsSoon := func(e *entry, r *record) bool { return max(r.end(), e.usedUntil) <= now+renewAhead }
 	ending := map[*record]*entry{}
 	usedUntil := map[string]uint32{}
 	for _, r := range c.findOwn(endsSoon) {
@@ -100,7 +103,10 @@ func (t *Table) makeRoom(c *client, now uint32) {
 	}
 
 	rank := func(r ownRecord) uint64 {
-		if r.latest {
+		switch {
+		case r.keptUntil != 0:
+			return 2<<32 + uint64(r.Seen)
+		case r.latest:
 			return 1<<32 + uint64(r.Seen)
 		}
 		return uint64(r.Seen)

@@ -24,6 +24,7 @@ func (t *Table) Learn(a wire.Answer) (hold func(context.Context)) {
 		return nil
 	}
 
+	t.keepSoon(c)
 	t.answers++
 	r := record{
 		Names:    a.Names,
@@ -31,7 +32,7 @@ func (t *Table) Learn(a wire.Answer) (hold func(context.Context)) {
 		Server:   a.Server,
 		TTL:      a.TTL,
 		Seen:     now,
-		Expires:  now + max(min(a.TTL, maxTTL)+1, t.idle()),
+		Expires:  now + t.lifetime(a.TTL),
 		epoch:    t.epoch,
 		serial:   t.answers,
 	}
@@ -99,6 +100,7 @@ func (t *Table) share(from *client, addr netip.Addr, r record, to map[*client]bo
 	}
 
 	r.Copy = true
+	r.keptUntil = 0
 	r.Asker = from.String()
 	for c := range to {
 		if c != from && c.selectsAny(r.selectors) {

@@ -39,6 +39,7 @@ func (t *Table) List() (names []wire.Name) {
 			TTL:      time.Duration(r.TTL) * time.Second,
 			Seen:     time.Unix(boot+int64(r.Seen), 0),
 			Expires:  time.Unix(boot+int64(r.Expires), 0),
+			Kept:     r.keptUntil != 0,
 		}
 
 		for _, n.Name = range r.Names {
@@ -75,7 +76,7 @@ func (t *Table) snapshot() []listedRecord {
 			}
 			for _, r := range e.records {
 				l := listedRecord{*r, e.addr, e.value.Identity}
-				l.Expires = max(r.Expires, e.usedUntil)
+				l.Expires = max(r.end(), e.usedUntil)
 				if !r.Copy {
 					l.Asker = name
 				}

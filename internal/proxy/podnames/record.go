@@ -31,7 +31,17 @@ type record struct {
 	epoch     uint32            // of the last answer
 	serial    uint32            // of the last answer; it orders those of one second
 	class     class             // under which the quota counts it
+
+	// keptUntil prolongs the record for its own pod alone, whereas Expires also counts for copies.
+	keptUntil uint32
+	outdated  bool // its question has got a later answer
 }
+
+// end is the time until which the record opens its address without a use.
+func (r *record) end() uint32 { return max(r.Expires, r.keptUntil) }
+
+// order is greater for a later answer.
+func (r *record) order() uint64 { return uint64(r.Seen)<<32 | uint64(r.serial) }
 
 // matches reports whether the record has, or may have had, a name that m selects.
 func (r *record) matches(m types.NameMatch) bool {
@@ -103,6 +113,7 @@ func (t *Table) renew(e *entry, old, r *record) bool {
 		old.TTL = r.TTL
 		old.Seen = r.Seen
 		old.serial = r.serial
+		old.outdated = false
 	}
 
 	if r.Expires <= old.Expires {

@@ -91,6 +91,9 @@ func New(config Config, policy wire.Policy, saved State) (*Table, error) {
 	for key, value := range inKernel {
 		t.adopt(key, value, expiredNames[key])
 	}
+	for _, c := range t.clients {
+		t.keepLatest(c, config.Now())
+	}
 	return t, nil // the first Sweep syncs the entries, after it has seen the open flows
 }
 
@@ -161,8 +164,10 @@ func (t *Table) adopt(key podnamesmap.Key, value podnamesmap.Entry, expiredName 
 		unsaved = slices.DeleteFunc(unsaved, func(s types.NameMatch) bool {
 			return slices.ContainsFunc(e.records, func(r *record) bool { return contains(r.selectors, s) })
 		})
-		if last := e.lastSelected(); len(unsaved) == 0 {
-			last.Expires = max(last.Expires, value.Expires)
+		// The pod may have asked again after the last save. But the later end can also stem
+		// from keepLatest, so it counts as a use, which no other pod gains.
+		if last := e.lastSelected(); len(unsaved) == 0 && value.Expires > last.Expires {
+			e.usedUntil = min(value.Expires, t.config.Now()+t.lifetime(last.TTL))
 		}
 	}
 
@@ -176,7 +181,7 @@ func (t *Table) adopt(key podnamesmap.Key, value podnamesmap.Entry, expiredName 
 
 	e.value = value
 	e.written = selectors
-	e.usedUntil = value.UsedUntil
+	e.usedUntil = max(e.usedUntil, value.UsedUntil)
 }
 
 // recordOf makes a record of what the kernel knows.

@@ -113,7 +113,7 @@ func (t *Table) desired(e *entry, now uint32) podnamesmap.Entry {
 	var selectors []types.NameMatch
 	e.due = math.MaxUint32
 	for _, r := range e.records {
-		e.due = min(e.due, max(r.Expires, e.usedUntil))
+		e.due = min(e.due, max(r.end(), e.usedUntil))
 		selectors = append(selectors, r.selectors...)
 	}
 
@@ -127,7 +127,7 @@ func (t *Table) desired(e *entry, now uint32) podnamesmap.Entry {
 		return podnamesmap.Entry{}
 	}
 
-	value := podnamesmap.Entry{Identity: id, Expires: last.Expires, UsedUntil: e.usedUntil, Idle: t.idle()}
+	value := podnamesmap.Entry{Identity: id, Expires: last.end(), UsedUntil: e.usedUntil, Idle: t.idle()}
 	if r := t.resolvers[last.Resolver]; r != nil {
 		value.Server = last.Server.Addr().As16()
 		value.ServerPort = uint32(r.Port)
@@ -139,7 +139,7 @@ func (t *Table) desired(e *entry, now uint32) podnamesmap.Entry {
 // lastSelected returns the record that opens the address longest, or nil.
 func (e *entry) lastSelected() (last *record) {
 	for _, r := range e.records {
-		if r.class != classRemembered && (last == nil || r.Expires > last.Expires) {
+		if r.class != classRemembered && (last == nil || r.end() > last.end()) {
 			last = r
 		}
 	}

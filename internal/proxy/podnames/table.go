@@ -50,12 +50,13 @@ type Table struct {
 	mu           sync.Mutex
 	sets         sets
 	minTTL       uint32
+	keepsLatest  bool
 	clients      map[clientID]*client
 	resolvers    map[uint64]*resolver
 	byServer     map[serverKey]*resolver // those that are not gone
 	lastResolver uint64
 	epoch        uint32 // counts the calls of Resolvers
-	answers      uint32 // counts the calls of Learn
+	answers      uint32 // counts the calls of Learn and NoAddresses
 	quota        quota
 	tombstones   int
 	dirty        []*entry          // for the next flush
@@ -79,6 +80,9 @@ type client struct {
 	epoch      uint32 // in which it appeared
 	fullAt     uint32 // when makeRoom last ran out of records
 	deleted    bool
+
+	nextKeep     uint32              // when keepLatest is due
+	emptyAnswers map[question]uint64 // the order of each, since keepLatest has run
 }
 
 func (c *client) key(addr netip.Addr) podnamesmap.Key {
@@ -102,6 +106,8 @@ func (t *Table) client(endpoint uint16, ifindex uint32) *client {
 			Client:  wire.Client{Endpoint: endpoint, IfIndex: ifindex},
 			entries: map[netip.Addr]*entry{},
 			epoch:   t.epoch,
+
+			emptyAnswers: map[question]uint64{},
 		}
 	}
 	return t.clients[id]
@@ -131,6 +137,12 @@ func (t *Table) SetPolicy(p wire.Policy) {
 		t.minTTL = minTTL
 		t.nextScan = 0
 		renumber = true
+	}
+	if reselect || t.keepsLatest != p.DNS.KeepLatest {
+		t.keepsLatest = p.DNS.KeepLatest
+		for _, c := range t.clients {
+			t.keepSoon(c)
+		}
 	}
 
 	for e := range t.entries() {

@@ -144,6 +144,9 @@ func (t *Table) setClients(all []wire.Client) (listed, reselected map[*client]bo
 		t.unsaved = t.unsaved || reselected[c]
 		t.quota.setNamespace(c, info.Namespace)
 		c.Client = info
+		if reselected[c] {
+			t.keepSoon(c)
+		}
 	}
 
 	for _, c := range t.clients {
@@ -152,6 +155,7 @@ func (t *Table) setClients(all []wire.Client) (listed, reselected map[*client]bo
 			continue
 		}
 		c.deleted = deleted
+		c.nextKeep = 0
 		for _, e := range c.entries {
 			t.reselect(e)
 		}

@@ -136,7 +136,11 @@ func (s *Server) answer(q *query, h head, data []byte, held *sync.WaitGroup) {
 	record.TTL = a.TTL
 	record.Addrs = slices.Clone(a.Addrs[:min(len(a.Addrs), maxLoggedAddrs)])
 	switch {
-	case len(a.Addrs)+len(others) == 0 || h.end == 0:
+	case h.end == 0:
+	case len(a.Addrs)+len(others) == 0:
+		if err == nil && q.trusted {
+			s.noteEmptyAnswer(q, data)
+		}
 	case q.trusted:
 		start := time.Now()
 		holds := s.learn(q, a, nil)

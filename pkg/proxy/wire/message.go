@@ -75,6 +75,8 @@ type DNSConfig struct {
 	Namespaces []string `json:"namespaces,omitempty"`
 	// MinTTL is the least time for which a learned address is usable. 0 means 5 minutes.
 	MinTTL time.Duration `json:"minTTL,omitempty"`
+	// KeepLatest keeps the addresses of a pod's latest answer for a name until it asks again.
+	KeepLatest bool `json:"keepLatest,omitempty"`
 	// NameError answers a forbidden query with NXDOMAIN instead of REFUSED.
 	NameError bool `json:"nameError,omitempty"`
 }
@@ -125,6 +127,7 @@ type Name struct {
 	TTL      time.Duration `json:"ttl"`                // as the server gave it
 	Seen     time.Time     `json:"seen"`
 	Expires  time.Time     `json:"expires"`
+	Kept     bool          `json:"kept,omitempty"` // Expires moves on until the pod asks again
 
 	// Both are unknown for an answer that counts for all pods.
 	Server netip.AddrPort `json:"server,omitzero"`
