@@ -80,6 +80,6 @@ func TestG20_TheTokenOfAnAgentChangesOnlyOwnKindsAndReadsNoSecret(t *testing.T) 
 		"weiridentities.weir.net [] [] [get list watch create]", crd + "[weiridentities.weir.net] [get]",
 		"weirclaims.weir.net [] [] [get create]", crd + "[weirclaims.weir.net] [get]",
 		"weirendpointslices.weir.net [] [] [list watch create update]", crd + "[weirendpointslices.weir.net] [get]",
-		"servicecidrs.networking.k8s.io [] [] [list]", "events [] [] [create]",
+		"servicecidrs.networking.k8s.io [] [] [list]", "events [] [] [create]", "weirhistories.weir.net [] [] [patch]",
 	}, others)
 }

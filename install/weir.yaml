@@ -27,6 +27,7 @@ data:
     cni-exclusive: true
     cni-portmap: true
     health-addr: 127.0.0.1:9880
+    history-copy: true
     identity-store: crd
     in-cluster: true
     ipam: kubernetes
@@ -38,6 +39,17 @@ data:
     service-cidrs:
     - 10.96.0.0/12
     snat-forwarded-clients: true
+---
+# Source: weir/templates/history.yaml
+# This role owns the CRD, so Kubernetes deletes all copies of the history with it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: weir-history}
+rules:
+- {verbs: [get, list, watch, create, update, patch, delete], apiGroups: [weir.net], resources: [weirhistories]}
+- {verbs: [get, create, patch], apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [weirhistories.weir.net]}
+- {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-history]}
+- {verbs: [get], apiGroups: [""], resources: [nodes]}
 ---
 # Source: weir/templates/own-kinds.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -62,6 +74,7 @@ rules:
 - {verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
 - {verbs: [create], apiGroups: [""], resources: [events]}
+- {verbs: [patch], apiGroups: [weir.net], resources: [weirhistories]}
 - {verbs: [list, watch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
 - {verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
 - {verbs: [list, watch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
@@ -98,6 +111,13 @@ rules:
 - {verbs: [patch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-operator]}
 ---
+# Source: weir/templates/history.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: weir-history}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weir-history}
+subjects: [{kind: ServiceAccount, name: weir-operator, namespace: kube-system}]
+---
 # Source: weir/templates/own-kinds.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -127,6 +147,7 @@ rules:
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
 - {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
 - {verbs: [get, update, patch], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
+- {verbs: [list, watch], apiGroups: [""], resources: [pods]}
 ---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -154,7 +175,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: 63e0f3962b4e4c957ac096d567163e0ac4c2f357b671ee3f33645b2854c9b3c5
+        weir.dev/settings: 445ce0713ea41e6f0dfeafe9d110c2cf9b9fbc4194f903dedb35349654cb0176
       labels:
         app.kubernetes.io/name: weir
     spec:
@@ -394,6 +415,8 @@ spec:
         - --webhook-addr=:9443
         - --health-addr=127.0.0.1:9881
         - --own-kinds
+        - --history-days=35
+        - --history-owner-role=weir-history
         - --owner-role=weir-operator
         image: "localhost/weir:0.6.0-dev"
         imagePullPolicy: IfNotPresent
@@ -425,6 +448,22 @@ webhooks:
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
 ---
+# Source: weir/templates/history.yaml
+# All agents share one account, but the token of each names its node. A refused patch does not show the object.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: weir-own-history}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [weir.net], apiVersions: ["*"], operations: [UPDATE], resources: [weirhistories]}]
+  matchConditions:
+  - {name: agents, expression: 'request.userInfo.username == "system:serviceaccount:kube-system:weir"'}
+  validations:
+  - expression: request.name == request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    message: an agent may write only the WeirHistory of its own node
+  - expression: object.spec == oldObject.spec
+    message: only the operator may change the spec of a WeirHistory
+---
 # Source: weir/templates/own-kinds.yaml
 # All agents share one account, but the token of each names its node.
 apiVersion: admissionregistration.k8s.io/v1
@@ -447,6 +486,12 @@ spec:
     message: an agent may write only the WeirEndpointSlices of its own node
   - expression: request.kind.kind != "WeirClaim" || variables.name.startsWith("identity-")
     message: an agent may claim only identity numbers
+---
+# Source: weir/templates/history.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: weir-own-history}
+spec: {policyName: weir-own-history, validationActions: [Deny]}
 ---
 # Source: weir/templates/own-kinds.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/chained"
+	copycell "github.com/weirnet/weir/internal/history/copies/writer/cell"
 	denialscell "github.com/weirnet/weir/internal/history/opendenials/cell"
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
@@ -52,6 +53,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			HoldsPods: c.chained.Mode == chained.Enforce, UDPIdle: c.udpIdle,
 		}.Module(),
 		denialscell.Config{Kubernetes: c.kubernetes.client, Events: c.history.events}.Module(),
+		copycell.Config{On: c.history.copy && c.history.days > 0, Node: c.NodeName, Kubernetes: c.kubernetes.client}.Module(),
 		{ID: "settings", Does: "the settings in force", Provide: []any{c.openSettings}},
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{

@@ -15,6 +15,7 @@ type historySettings struct {
 	days   int
 	otlp   string
 	events bool
+	copy   bool
 }
 
 func (h *historySettings) flags(set *pflag.FlagSet) {
@@ -22,6 +23,8 @@ func (h *historySettings) flags(set *pflag.FlagSet) {
 		"days for which distinct connections are kept in data-dir, at most 64; 0: none are recorded")
 	set.StringVar(&h.otlp, "history-otlp-url", "",
 		"URL to which the rows of the history are sent as OTLP logs, such as http://192.0.2.1:4318/v1/logs; empty: none")
+	set.BoolVar(&h.copy, "history-copy", false,
+		"keep a copy of the history in the API server, which outlives the node; it needs weir-operator with --history-days, and the chart turns both on")
 	set.BoolVar(&h.events, "denial-events", true, "write a Kubernetes Event on a pod whose calls are denied for lack of a rule")
 }
 

@@ -14,6 +14,7 @@ type Record struct {
 	Since time.Time // that was asked for; zero: all that the nodes have
 	Until time.Time
 	Nodes []Coverage
+	Notes []string // of an answer: what cannot be known, although no loss was seen
 	Set
 
 	// Position is where an agent stopped reading the kernel's events. Only the file that it writes at its exit has one.
@@ -28,6 +29,10 @@ type Coverage struct {
 	Joined  time.Time  `json:"joined,omitzero"`   // nothing is missing before this; zero: not known
 	Watched []Interval `json:"watched,omitempty"` // sorted
 	Unseen  []string   `json:"unseen,omitempty"`  // quiet or unmanaged pods, as namespace/name
+	// Left is when a node that is Gone lost its agent; zero: not known.
+	Left time.Time `json:"left,omitzero"`
+	// FromCopy says that its agent does not answer, so that the rows are those of its copy in the API server.
+	FromCopy bool `json:"fromCopy,omitzero"`
 	// HidesClients says that kube-proxy masquerades the connections of its audited pods to Services.
 	HidesClients bool `json:"hidesClients,omitzero"`
 	// Modes has audit, enforce or mixed for the namespaces of the node's present pods.
@@ -47,6 +52,7 @@ type Summary struct {
 	Until time.Time `json:"until"`
 	Nodes int       `json:"nodes"`
 	Gaps  []string  `json:"gaps"` // what the record cannot show
+	Notes []string  `json:"notes,omitempty"`
 }
 
 // Begin returns the first time that any node has watched, but none before Since.
@@ -76,7 +82,7 @@ func formatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04 
 
 // Summary judges the coverage by the node that knows least. Only the unseen pods of a namespace count; empty: of all.
 func (r *Record) Summary(namespace string) Summary {
-	s := Summary{From: r.Begin(), Until: r.Until, Nodes: len(r.Nodes), Gaps: []string{}}
+	s := Summary{From: r.Begin(), Until: r.Until, Nodes: len(r.Nodes), Gaps: []string{}, Notes: r.Notes}
 	gap := func(format string, args ...any) {
 		s.Gaps = append(s.Gaps, spell.Printable(fmt.Sprintf(format, args...)))
 	}
@@ -157,6 +163,9 @@ func (s Summary) Lines() []string {
 	}
 	if len(s.Gaps) > shown {
 		lines = append(lines, fmt.Sprintf("and %d more gaps", len(s.Gaps)-shown))
+	}
+	for _, note := range s.Notes {
+		lines = append(lines, spell.Printable(note))
 	}
 	return lines
 }

@@ -32,6 +32,7 @@ type header struct {
 	Until    time.Time `json:"until"`
 	Rows     int       `json:"rows"`
 	Position string    `json:"position,omitempty"`
+	Notes    []string  `json:"notes,omitempty"`
 }
 
 type line struct {
@@ -48,7 +49,7 @@ func IsFile(beginning []byte) bool { return bytes.HasPrefix(beginning, []byte(`{
 func (r *Record) Write(to io.Writer) error {
 	buffer := bufio.NewWriterSize(to, 64<<10)
 	out := jsontext.NewEncoder(buffer, jsontext.AllowInvalidUTF8(true))
-	err := json.MarshalEncode(out, header{Version: Version, Since: r.Since, Until: r.Until, Rows: len(r.Rows()), Position: r.Position})
+	err := json.MarshalEncode(out, header{Version: Version, Since: r.Since, Until: r.Until, Rows: len(r.Rows()), Position: r.Position, Notes: r.Notes})
 	write := func(l line) {
 		if err == nil {
 			err = json.MarshalEncode(out, &l)
@@ -123,7 +124,7 @@ func read(to receiver, from io.Reader) (*Record, error) {
 		return nil, fmt.Errorf("the history has %d rows, but the limit is %d; ask for a shorter time or one namespace", h.Rows, MaxRows)
 	}
 
-	r := &Record{Since: h.Since, Until: h.Until, Position: h.Position}
+	r := &Record{Since: h.Since, Until: h.Until, Position: h.Position, Notes: h.Notes}
 	var rows, ends int
 	for number := 2; lines.Scan(); number++ {
 		if len(bytes.TrimSpace(lines.Bytes())) == 0 {

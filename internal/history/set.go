@@ -28,6 +28,13 @@ func (e *End) hash() uint64 {
 	return sum
 }
 
+// Hash is equal for equal keys of any sets, within one process.
+func (k Key) Hash() uint64 {
+	ends := [2]uint64{k.From.hash(), k.To.hash()}
+	k.From, k.To = nil, nil
+	return maphash.Comparable(seed, ends) ^ maphash.Comparable(seed, k)
+}
+
 func (e *End) equal(o *End) bool {
 	return e.Workload == o.Workload && e.Prefix == o.Prefix && e.Forwarded == o.Forwarded && e.Anonymous == o.Anonymous &&
 		slices.Equal(e.Labels, o.Labels) && slices.Equal(e.Omitted, o.Omitted) && slices.Equal(e.Names, o.Names)

@@ -70,6 +70,16 @@ func (t *Table) Add(r Row, now time.Time) bool {
 	return known == nil
 }
 
+// AddAll merges the rows of another table. They are in memory already, so it trims only when it has them all.
+func (t *Table) AddAll(rows []*Row) {
+	for _, r := range rows {
+		t.set.Add(*r)
+		t.noteDays(r)
+	}
+	t.added += len(rows)
+	t.trim()
+}
+
 // sightings holds the bitmaps of Row.Days by the day of Row.Last.
 type sightings map[int64]uint64
 
@@ -143,9 +153,12 @@ func (t *Table) Rows() []*Row {
 // Later calls do not affect the result, whose rows nobody may change.
 func (t *Table) Select(since time.Time, namespace string) Set {
 	t.trim()
-	return setOf(slices.DeleteFunc(slices.Clone(t.set.rows), func(r *Row) bool {
-		return r.Last.Before(since) || (namespace != "" && r.From.Namespace() != namespace && r.To.Namespace() != namespace)
-	}))
+	return setOf(slices.DeleteFunc(slices.Clone(t.set.rows), func(r *Row) bool { return !r.IsSelected(since, namespace) }))
+}
+
+// IsSelected is the condition of Table.Select.
+func (r *Row) IsSelected(since time.Time, namespace string) bool {
+	return !r.Last.Before(since) && (namespace == "" || r.From.Namespace() == namespace || r.To.Namespace() == namespace)
 }
 
 // TakeDropped returns the number of rows since its last call that found no room even when widened.

@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
 
+	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/kube/failover"
 	"github.com/weirnet/weir/operator/certs"
 	"github.com/weirnet/weir/operator/crds"
@@ -43,6 +44,8 @@ type operator struct {
 	egressGateway                       bool
 	speakerSecret                       string
 	enforceNamespaces                   []string
+	historyDays                         int
+	historyRole                         string
 	gcAfter                             time.Duration
 	certificates                        webhook.Certificates
 	log                                 *slog.Logger
@@ -80,6 +83,8 @@ func New() *cobra.Command {
 	f.BoolVar(&o.loadBalancer, "load-balancer", false, "give Services of type LoadBalancer their addresses from CiliumLoadBalancerIPPools, and check the objects for L2 and BGP")
 	f.StringVar(&o.speakerSecret, "speaker-secret", "", "with --load-balancer, an existing Secret in which the speakers' key is kept; empty: none")
 	f.BoolVar(&o.egressGateway, "egress-gateway", false, "install the CRD of CiliumEgressGatewayPolicy, and report refused ones by Events")
+	f.IntVar(&o.historyDays, "history-days", 0, "give each agent a WeirHistory, and keep the history of departed nodes for this many days; agents with history-copy need it")
+	f.StringVar(&o.historyRole, "history-owner-role", "", "with --history-days, a ClusterRole whose deletion also deletes all WeirHistories; empty: none")
 	c.CompletionOptions.DisableDefaultCmd = true
 	c.AddCommand(newCerts(), newCollect(), newUninstall())
 	return c
@@ -105,6 +110,9 @@ func (o *operator) run(ctx context.Context) error {
 	o.metrics = newMetrics(&o.certificates)
 	if o.gcAfter < time.Second {
 		return fmt.Errorf("--gc-after: %s is shorter than a second", o.gcAfter)
+	}
+	if o.historyDays < 0 || o.historyDays > history.MaxDays {
+		return fmt.Errorf("--history-days: %d is out of range; give 1 to %d, or 0 for none", o.historyDays, history.MaxDays)
 	}
 	config, err := o.connect()
 	if err != nil {
@@ -139,6 +147,9 @@ func (o *operator) run(ctx context.Context) error {
 	}
 	if o.ownKinds || o.taints || o.loadBalancer {
 		g.Go(func() error { return o.control(ctx, config) })
+	}
+	if o.historyDays > 0 {
+		g.Go(func() error { return o.keepHistories(ctx, config, client) })
 	}
 	if o.flowsSecret != "" {
 		g.Go(o.keep(ctx, "flows-certificate", period, func(ctx context.Context) error {

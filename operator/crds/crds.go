@@ -68,6 +68,18 @@ func read(file string) (*unstructured.Unstructured, error) {
 	return crd, yaml.Unmarshal(text, crd)
 }
 
+func ensureText(ctx context.Context, client dynamic.Interface, kind, text string) error {
+	crd := &unstructured.Unstructured{}
+	err := yaml.Unmarshal([]byte(text), crd)
+	if err == nil {
+		err = ensure(ctx, client.Resource(Resource), crd)
+	}
+	if err != nil {
+		return fmt.Errorf("install the CRD of %s: %w", kind, err)
+	}
+	return nil
+}
+
 func ensure(ctx context.Context, crds dynamic.ResourceInterface, want *unstructured.Unstructured) error {
 	options := metav1.ApplyOptions{FieldManager: "weir-operator"}
 	switch have, err := crds.Get(ctx, want.GetName(), metav1.GetOptions{}); {

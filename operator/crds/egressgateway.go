@@ -2,11 +2,8 @@ package crds
 
 import (
 	"context"
-	"fmt"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"
-	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 )
@@ -34,13 +31,5 @@ spec:
 
 // EnsureEgressGateway does what Ensure does, for CiliumEgressGatewayPolicy.
 func EnsureEgressGateway(ctx context.Context, client dynamic.Interface) error {
-	crd := &unstructured.Unstructured{}
-	err := yaml.Unmarshal([]byte(egressGatewayCRD), crd)
-	if err == nil {
-		err = ensure(ctx, client.Resource(Resource), crd)
-	}
-	if err != nil {
-		return fmt.Errorf("install the CRD of CiliumEgressGatewayPolicy: %w", err)
-	}
-	return nil
+	return ensureText(ctx, client, "CiliumEgressGatewayPolicy", egressGatewayCRD)
 }

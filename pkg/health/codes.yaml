@@ -372,6 +372,9 @@
     - code: history-unsaved
       cause: "The [history of connections](history.md#failures) is only in memory: the disk is full, or a newer version wrote its file."
       next: Make room in `data-dir`, or upgrade the agent.
+    - code: history-uncopied
+      cause: For ten minutes, the agent could not write the [copy of its history](history.md#nodes-that-come-and-go) into the API server.
+      next: See the log of the operator, or set `history-copy` to false.
     - code: history-export
       cause: The collector does not accept the [rows of the history](history.md#otlp).
       next: Check it and `history-otlp-url`; the agent sends them later.

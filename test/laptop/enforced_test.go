@@ -202,16 +202,3 @@ func (s *enforced) awaitAddress(t *testing.T, node int, addr netip.Addr) {
 func (s *enforced) reaches(from *lab.AttachedPod, to netip.Addr) bool {
 	return s.Boxes[0].Try(from.Netns, from.Addresses[0], to, tcp80) == nil
 }
-
-// await repeats a script until its output matches, and returns that.
-func (s *enforced) await(t *testing.T, script, pattern string) string {
-	t.Helper()
-	var out []byte
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		if out, _ = s.command(t.Context(), script).CombinedOutput(); regexp.MustCompile(pattern).Match(out) {
-			break
-		}
-	}
-	require.Regexp(t, pattern, string(out), script)
-	return string(out)
-}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -78,21 +79,26 @@ func (s *scene) connectLaptop(t *testing.T) {
 		s.addPod(t, "weir-"+node, "weir", node)
 		s.kubelet.Sockets.Store("weir-"+node, b.Socket())
 	}
-	for link, to := range map[string]string{"bin/weir": s.kubelet.Weir, "bin/kubectl-weir": s.kubelet.Weir, "bin/kubectl": apiserver.Program("kubectl"), ".kube/config": s.server.Admin} {
+	s.installPrograms(t)
+}
+
+func (s *scene) installPrograms(t testing.TB) {
+	weir := box.Binary(t, "weir")
+	for link, to := range map[string]string{"bin/weir": weir, "bin/kubectl-weir": weir, "bin/kubectl": apiserver.Program("kubectl"), ".kube/config": s.server.Admin} {
 		link = filepath.Join(s.home, link)
 		require.NoError(t, os.MkdirAll(filepath.Dir(link), 0o700))
 		require.NoError(t, os.Symlink(to, link))
 	}
 }
 
-func (s *scene) create(t *testing.T, path, object string) {
+func (s *scene) create(t testing.TB, path, object string) {
 	t.Helper()
 	code, text := s.server.Do("POST", "/api/v1/"+path, "---\n"+object)
 	require.Equal(t, http.StatusCreated, code, text)
 }
 
 // addPod adds a ready pod of Weir.
-func (s *scene) addPod(t *testing.T, name, label, node string) {
+func (s *scene) addPod(t testing.TB, name, label, node string) {
 	s.create(t, "namespaces/network/pods", fmt.Sprintf(`{metadata: {name: %s, labels: {app.kubernetes.io/name: %s}},
   spec: {nodeName: %s, hostNetwork: true, containers: [{name: agent, image: weir}]}}`, name, label, node))
 	code, text := s.server.Do("PATCH", "/api/v1/namespaces/network/pods/"+name+"/status", `{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}`)
@@ -107,7 +113,7 @@ func (s *scene) command(ctx context.Context, script string) *exec.Cmd {
 }
 
 // run checks the exit code of a script, and that its output matches the patterns.
-func (s *scene) run(t *testing.T, code int, script string, patterns ...string) string {
+func (s *scene) run(t testing.TB, code int, script string, patterns ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -127,4 +133,17 @@ func (s *scene) grant(t *testing.T, user, verb, resource string) {
 	s.run(t, 0, fmt.Sprintf(`kubectl -n network create role %[1]s-%[2]s --verb=%[2]s --resource=%[3]s
 		kubectl -n network create rolebinding %[1]s-%[2]s --role=%[1]s-%[2]s --user=%[1]s
 		until kubectl -n network auth can-i --as=%[1]s %[2]s %[4]s --subresource=%[5]s; do sleep 0.1; done`, user, verb, resource, kind, part))
+}
+
+// await repeats a script until its output matches, and returns that.
+func (s *scene) await(t testing.TB, script, pattern string) string {
+	t.Helper()
+	var out []byte
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
+		if out, _ = s.command(t.Context(), script).CombinedOutput(); regexp.MustCompile(pattern).Match(out) {
+			break
+		}
+	}
+	require.Regexp(t, pattern, string(out), script)
+	return string(out)
 }

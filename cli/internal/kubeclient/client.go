@@ -54,6 +54,7 @@ type Client struct {
 	base    *url.URL
 	http    *http.Client
 	timeout time.Duration
+	accept  string // empty: JSON
 }
 
 // silenceKlog keeps client-go from logging the end of each stream as an error.
@@ -136,7 +137,7 @@ func (c *Client) request(ctx context.Context, method, path string, query url.Val
 	if err != nil {
 		return nil, err
 	}
-	request.Header.Set("Accept", "application/json, */*")
+	request.Header.Set("Accept", cmp.Or(c.accept, "application/json, */*"))
 	request.Header.Set("Content-Type", "application/json")
 	if method == http.MethodPatch {
 		request.Header.Set("Content-Type", applyPatch)
@@ -184,6 +185,14 @@ func (c *Client) Get(ctx context.Context, path string, into any) error {
 // List calls each with the items of the collection at a path.
 func (c *Client) List(ctx context.Context, path string, each func(json.RawMessage)) error {
 	return list(ctx, c, path, "", each)
+}
+
+// ListMetadata lists a collection without fetching the contents of its items.
+func (c *Client) ListMetadata(ctx context.Context, path string) (all []metav1.ObjectMeta, err error) {
+	only := *c
+	only.accept = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+	err = list(ctx, &only, path, "", func(o metav1.PartialObjectMetadata) { all = append(all, o.ObjectMeta) })
+	return all, err
 }
 
 // list calls each with the items of a collection, page by page.

@@ -37,6 +37,7 @@ type Query struct {
 
 	review     bool // the agents judge the denied rows again
 	onlyDenied bool
+	onlyAgents bool // no copy in the API server is read
 }
 
 // flag returns what makes weir policy suggest ask the same agents.
@@ -64,6 +65,9 @@ func (a Agents) History(ctx context.Context, q Query) (*history.Record, error) {
 		return nil, err
 	}
 	defer source.Close()
+	if q.onlyAgents {
+		source.SetHistoryCopies(nil)
+	}
 
 	request := &flowv1.GetHistoryRequest{Namespace: q.Namespace, Open: !q.onlyDenied, Review: q.review, OnlyDenied: q.onlyDenied}
 	if !q.Since.IsZero() {
@@ -98,7 +102,7 @@ func (a Agents) Recording(ctx context.Context, q Query, allLabels bool, newest N
 	}
 
 	hasHistory := slices.ContainsFunc(in.Record.Nodes, func(n history.Coverage) bool { return len(n.Watched) > 0 })
-	missing := slices.IndexFunc(in.Record.Nodes, func(n history.Coverage) bool { return len(n.Watched) == 0 })
+	missing := slices.IndexFunc(in.Record.Nodes, func(n history.Coverage) bool { return len(n.Watched) == 0 && !n.Gone })
 	switch {
 	case allLabels || !hasHistory:
 		in, err = ofNewestFlows(newest)

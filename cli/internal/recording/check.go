@@ -140,7 +140,8 @@ func (c Check) readPolicies(ctx context.Context, s survey) (check staged.Check, 
 // runOnAllNodes refuses a record that lacks a node.
 func runOnAllNodes(check staged.Check) (staged.Result, error) {
 	for _, n := range check.Record.Nodes {
-		if n.Problem != "" && len(n.Watched)+len(n.Modes) == 0 {
+		// A copy lacks the open connections.
+		if n.FromCopy || (n.Problem != "" && !n.Gone && len(n.Watched)+len(n.Modes) == 0) {
 			return staged.Result{}, fmt.Errorf("the connections of node %s are missing: %s", n.Node, n.Problem)
 		}
 	}

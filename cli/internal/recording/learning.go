@@ -179,7 +179,7 @@ func (l *Learning) Lacking(ctx context.Context) (denials.Plan, error) {
 	if err := l.readCluster(ctx); err != nil {
 		return denials.Plan{}, err
 	}
-	recent, err := l.agents.History(ctx, Query{Since: l.request.Since, Namespace: l.Workload.Namespace})
+	recent, err := l.agents.History(ctx, Query{Since: l.request.Since, Namespace: l.Workload.Namespace, onlyAgents: true})
 	if err != nil {
 		return denials.Plan{}, err
 	}

@@ -37,7 +37,7 @@ type OpenDenials struct {
 
 // OpenDenials looks back for history.DenialLifetime, unless the query has a time.
 func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
-	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: true})
+	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: true, onlyAgents: true})
 	if err != nil {
 		return OpenDenials{}, err
 	}

@@ -170,6 +170,7 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
   "node-probe" "1m"
+  "history-copy" (gt (int .Values.operator.replicas) 0)
   "cgroup-root" "/host/cgroup"
   "proxy" (ternary "external" "/bin/weir-proxy" .Values.proxy.ownPod)
   "cni-conf-dir" .Values.cni.confDir
@@ -266,6 +267,13 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- define "weir.ownKinds" -}}
 {{- $settings := include "weir.settings" . | fromYaml }}
 {{- if or (eq (get $settings "ipam") "cluster-pool") (eq (get $settings "identity-store") "crd") (include "weir.encryption" .) }}true{{ end }}
+{{- end }}
+
+{{/* The days for which the API server keeps the history of departed nodes; empty: it keeps none. */}}
+{{- define "weir.historyDays" -}}
+{{- $settings := include "weir.settings" . | fromYaml }}
+{{- $days := dig "history-days" 35 $settings | toString }}
+{{- if and (eq (get $settings "history-copy" | toString) "true") (ne $days "0") }}{{ $days }}{{ end }}
 {{- end }}
 
 {{/* The folders in which the agent finds the network namespaces of running pods. */}}

@@ -54,6 +54,10 @@ spec:
         - {{ printf "--enforce-namespaces=%s" (join "," .) | quote }}
         {{- end }}
         {{- end }}
+        {{- with include "weir.historyDays" . }}
+        - --history-days={{ . }}
+        - --history-owner-role=weir-history
+        {{- end }}
         {{- if $operator.taints }}
         - --taints
         {{- end }}

@@ -7,6 +7,9 @@ rules:
 - {verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
 - {verbs: [create], apiGroups: [""], resources: [events]}
+{{- if include "weir.historyDays" . }}
+- {verbs: [patch], apiGroups: [weir.net], resources: [weirhistories]}
+{{- end }}
 {{- range $group, $kinds := $policies }}
 - {verbs: [list, watch], apiGroups: [{{ $group }}], resources: [{{ join ", " $kinds }}]}
 {{- end }}
@@ -77,7 +80,7 @@ rules:
 - {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
 - {verbs: [get, update, patch], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
 {{- end }}
-{{- if .Values.operator.taints }}
+{{- if or .Values.operator.taints (include "weir.historyDays" .) }}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
 {{- end }}
 {{- if and (include "weir.relay" .) (not .Values.relay.agentSecret) }}

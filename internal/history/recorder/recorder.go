@@ -65,6 +65,7 @@ type Recorder struct {
 	until    time.Time        // where the next interval begins
 	lost     uint64           // since until
 	unsaved  bool             // there is a new row that passed
+	passed   uint64           // counts those rows
 }
 
 // New returns a recorder that keeps a number of days in a directory. Call it before the first event is read.
@@ -182,6 +183,7 @@ func (r *Recorder) rowOf(f *flow.Flow, selected map[string]bool) (history.Row, b
 func (r *Recorder) add(row history.Row) {
 	if r.days > 0 && r.table.Add(row, r.now()) && row.Outcome != history.Denied {
 		r.unsaved = true
+		r.passed++
 	}
 }
 
@@ -286,6 +288,11 @@ func (r *Recorder) recordToSave(due bool) *history.Record {
 
 	r.unsaved = false
 	r.coverage.Forget(r.table.Expire(r.days, r.until))
+	return r.snapshot()
+}
+
+// snapshot needs r.mu.
+func (r *Recorder) snapshot() *history.Record {
 	self := r.node.Coverage()
 	self.Watched = append(self.Watched, r.coverage.Watched...)
 	return &history.Record{Until: r.until, Nodes: []history.Coverage{self}, Set: r.table.Select(time.Time{}, "")}

@@ -64,6 +64,7 @@ type Client struct {
 	HTTP *http.Client
 
 	history flowv1.HistoryClient
+	copies  historyCopies // may be nil
 }
 
 // NewClient returns a client, which connects at its first call.
@@ -85,7 +86,7 @@ func newClient(t Target, dial func(ctx context.Context, network, address string)
 	}
 	options := connect.WithClientOptions(connect.WithGRPC(), connect.WithReadMaxBytes(32<<20))
 	return &Client{t, observerpb.NewObserverClient(h, base, options), peerpb.NewPeerClient(h, base, options), flowv1.NewFlowsClient(h, base, options), h,
-		flowv1.NewHistoryClient(h, base, options)}
+		flowv1.NewHistoryClient(h, base, options), nil}
 }
 
 // Close closes the connections on which no call is running.

@@ -13,8 +13,20 @@ import (
 
 // History returns the record of an agent or a relay. It is for Weir's own programs.
 func (c *Client) History(ctx context.Context, r *flowv1.GetHistoryRequest) (*history.Record, error) {
-	return c.ReadHistory(ctx, r, history.Read)
+	record, err := c.ReadHistory(ctx, r, history.Read)
+	if err == nil && c.copies != nil {
+		c.copies.Complete(ctx, record, r.Namespace, r.Review)
+	}
+	return record, err
 }
+
+// historyCopies has the rows of the nodes that cannot answer.
+type historyCopies interface {
+	Complete(ctx context.Context, answer *history.Record, namespace string, reviewed bool)
+}
+
+// SetHistoryCopies lets History complete its answers; nil: it does not. It is for Weir's own programs.
+func (c *Client) SetHistoryCopies(copies historyCopies) { c.copies = copies }
 
 // ReadHistory is History with another reader of the text. It is for Weir's own programs.
 func (c *Client) ReadHistory(ctx context.Context, r *flowv1.GetHistoryRequest,

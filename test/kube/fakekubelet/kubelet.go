@@ -25,10 +25,13 @@ type Kubelet struct {
 	Weir, RelaySocket string
 	Sockets           sync.Map     // of the agents, by the names of running pods
 	Running           atomic.Int32 // commands
+
+	// Simulate, if set, gets the input and output of each exec in place of a command.
+	Simulate func(pod string, in io.Reader, out io.Writer)
 }
 
 // Serve answers on all addresses of the API server's namespace until the test ends.
-func (k *Kubelet) Serve(t *testing.T, ns lab.Netns) {
+func (k *Kubelet) Serve(t testing.TB, ns lab.Netns) {
 	server := &httptest.Server{Config: &http.Server{Handler: k.handler()}}
 	require.NoError(t, ns.Do(func() (err error) {
 		server.Listener, err = net.Listen("tcp4", ":10250")
@@ -93,6 +96,10 @@ func (k *Kubelet) exec(w http.ResponseWriter, r *http.Request) {
 	upgrade(w, r, "v4.channel.k8s.io", 3+len(query["input"]), func(streams map[string]httpstream.Stream) {
 		k.Running.Add(1)
 		defer k.Running.Add(-1)
+		if k.Simulate != nil {
+			k.Simulate(r.PathValue("pod"), streams["stdin"], streams["stdout"])
+			return
+		}
 
 		cmd := exec.Command(k.Weir, query["command"][1:]...)
 		cmd.Env = []string{fmt.Sprint("WEIR_SOCKET_PATH=", socket)}

@@ -1,0 +1,92 @@
+package copies
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/internal/history"
+)
+
+// The names of the kind.
+const (
+	APIVersion = "weir.net/v1alpha1"
+	Kind       = "WeirHistory"
+	CRD        = "weirhistories.weir.net"
+	Path       = "/apis/" + APIVersion + "/weirhistories"
+)
+
+// JoinedAnnotation has the time at which the Node was created. A list of metadata shows it without the rows.
+const JoinedAnnotation = "weir.net/joined"
+
+// Archives is the number of objects that hold the rows of all departed nodes.
+const Archives = 8
+
+const archivePrefix = "weir-departed-"
+
+// drainedFor is the longest time between a drained node's last copy and its departure. After it, pods may have come back.
+const drainedFor = time.Hour
+
+// Object is a WeirHistory: that of a node, which has its name, or an archive.
+type Object struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+
+	Spec Spec `json:"spec"`
+	Copy Copy `json:"copy"`
+}
+
+// Spec is written by the operator.
+type Spec struct {
+	MaxBytes int       `json:"maxBytes"`      // of Copy.Record
+	Left     time.Time `json:"left,omitzero"` // since when the node has had no agent
+}
+
+// Copy is written by the agent, or for an archive by the operator.
+type Copy struct {
+	Record  string `json:"record"`  // a history file in gzip and base64; empty: none yet
+	Drained bool   `json:"drained"` // the node was about to go, and ran no workload any more
+}
+
+// ArchiveName returns the name of an archive, counted from 0.
+func ArchiveName(i int) string { return fmt.Sprint(archivePrefix, i) }
+
+// IsArchive tells an archive from the object of a node.
+func IsArchive(name string) bool { return strings.HasPrefix(name, archivePrefix) }
+
+func joinedOf(object *metav1.ObjectMeta) time.Time {
+	joined, _ := time.Parse(time.RFC3339, object.Annotations[JoinedAnnotation]) // zero: not known
+	return joined
+}
+
+// AsDeparted returns the record of a node that has left by a time. It has one coverage, which says what is lost.
+// The error is that of Unpack; the record can be used all the same.
+func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
+	record, err := Unpack(o.Copy.Record)
+	node := history.Coverage{Node: o.Name, Gone: true, Joined: joinedOf(&o.ObjectMeta), Left: left}
+	if len(record.Nodes) == 1 {
+		node.Watched = record.Nodes[0].Watched
+		node.HidesClients = record.Nodes[0].HidesClients
+	}
+
+	switch {
+	case err != nil:
+		node.Problem = fmt.Sprintf("it left by %s, and its record is lost: %v", formatTime(left), err)
+	case len(node.Watched) == 0:
+		node.Problem = fmt.Sprintf("it left by %s, and its record is lost, because it had written no copy", formatTime(left))
+	case !o.Copy.Drained || left.Sub(record.Until) > drainedFor:
+		node.Problem = fmt.Sprintf("it left by %s, and its record ends at %s", formatTime(left), formatTime(record.Until))
+	}
+
+	record.Nodes = []history.Coverage{node}
+	return record, err
+}
+
+// Loss stands for departed nodes whose names are not known. It is a gap of all answers that reach back before a time.
+func Loss(at time.Time, problem string) history.Coverage {
+	return history.Coverage{Node: "(departed)", Gone: true, Left: at, Problem: problem}
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }

@@ -1,0 +1,182 @@
+package copies
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/internal/history"
+)
+
+// slack is the time in which the parts of an installation start, and in which a departure is noticed.
+const slack = 5 * time.Minute
+
+// Server is the API server. Its errors are those of apimachinery.
+type Server interface {
+	ListMetadata(ctx context.Context, path string) ([]metav1.ObjectMeta, error)
+	Get(ctx context.Context, path string, into any) error
+}
+
+// Reader adds the copies to the answers of the agents.
+type Reader struct{ Server Server }
+
+// completion is one call of Complete.
+type completion struct {
+	answer    *history.Record
+	namespace string
+	reviewed  bool
+
+	answered map[string]int // the places in answer.Nodes before the call
+	departed []history.Coverage
+}
+
+// Complete adds the rows of the nodes that have left or do not answer, if they have an end in a namespace; empty: in any.
+// reviewed says that the agents have judged their denials again. The coverage names what cannot be read.
+func (r Reader) Complete(ctx context.Context, answer *history.Record, namespace string, reviewed bool) {
+	objects, err := r.Server.ListMetadata(ctx, Path)
+	keptSince := newestArchive(objects)
+
+	switch {
+	case apierrors.IsForbidden(err):
+		answer.Notes = append(answer.Notes, "nodes that have left are unknown, because you may not list "+CRD)
+		return
+	case err != nil && !apierrors.IsNotFound(err):
+		answer.Nodes = append(answer.Nodes, Loss(answer.Until, fmt.Sprintf("the copies of the history cannot be listed: %v", err)))
+		return
+	case keptSince.IsZero() && len(objects) == 0:
+		answer.Notes = append(answer.Notes, "nodes that have left are unknown unless a relay keeps them, because the cluster has no "+Kind)
+		return
+	}
+
+	c := completion{answer: answer, namespace: namespace, reviewed: reviewed, answered: map[string]int{}}
+	for i, n := range answer.Nodes {
+		c.answered[n.Node] = i
+	}
+
+	for _, o := range objects {
+		present := c.presentNode(o.Name)
+		if present != nil {
+			present.Joined = joinedOf(&o)
+		}
+		if !IsArchive(o.Name) && (present == nil || len(present.Watched) == 0) {
+			r.read(ctx, &c, o.Name, c.addNode)
+		}
+	}
+
+	// The archives come last, because the operator may have moved a node there meanwhile.
+	for i := range Archives {
+		r.read(ctx, &c, ArchiveName(i), c.addArchive)
+	}
+	c.finish(keptSince)
+}
+
+// newestArchive returns the time since which departed nodes have been kept. The operator replaces a deleted archive.
+func newestArchive(objects []metav1.ObjectMeta) (newest time.Time) {
+	for _, o := range objects {
+		if IsArchive(o.Name) && o.CreationTimestamp.After(newest) {
+			newest = o.CreationTimestamp.Time
+		}
+	}
+	return newest
+}
+
+func (r Reader) read(ctx context.Context, c *completion, name string, add func(*Object) error) {
+	var o Object
+	err := r.Server.Get(ctx, Path+"/"+name, &o)
+	if apierrors.IsNotFound(err) && !IsArchive(name) {
+		return
+	}
+	if err == nil {
+		err = add(&o)
+	}
+	if err != nil {
+		c.departed = append(c.departed, Loss(c.answer.Until, fmt.Sprintf("the %s %s cannot be read: %v", Kind, name, err)))
+	}
+}
+
+// presentNode returns nil for a node without an agent.
+func (c *completion) presentNode(name string) *history.Coverage {
+	if i, found := c.answered[name]; found && !c.answer.Nodes[i].Gone {
+		return &c.answer.Nodes[i]
+	}
+	return nil
+}
+
+func (c *completion) addNode(o *Object) error {
+	record, _ := o.AsDeparted(cmp.Or(o.Spec.Left, c.answer.Until)) // its coverage has the error
+	c.addRows(record)
+
+	switch silent := c.presentNode(o.Name); {
+	case silent == nil:
+		c.departed = append(c.departed, record.Nodes[0])
+	case len(record.Nodes[0].Watched) > 0:
+		silent.Watched = record.Nodes[0].Watched
+		silent.FromCopy = true
+		silent.Problem = fmt.Sprintf("its record ends at %s, and %s", formatTime(record.Until), silent.Problem)
+	}
+	return nil
+}
+
+func (c *completion) addArchive(o *Object) error {
+	record, err := Unpack(o.Copy.Record)
+	c.addRows(record)
+	c.departed = append(c.departed, record.Nodes...)
+	return err
+}
+
+func (c *completion) addRows(record *history.Record) {
+	for _, row := range record.Rows() {
+		if !row.IsSelected(c.answer.Since, c.namespace) {
+			continue
+		}
+
+		added := *row
+		if c.reviewed && added.Outcome == history.Denied {
+			added.Review = history.ReviewGone // no agent could ever close it
+		}
+		c.answer.Add(added)
+	}
+}
+
+func (c *completion) finish(keptSince time.Time) {
+	c.departed = slices.DeleteFunc(c.departed, func(n history.Coverage) bool {
+		return n.Left.Before(c.answer.Since) || c.isCoveredByAnswer(n)
+	})
+	c.answer.Nodes = append(c.answer.Nodes, NewestFirst(c.departed)...)
+
+	// A node that joined earlier may have replaced one that nobody knows, so it must shorten the covered period.
+	for i, n := range c.answer.Nodes {
+		ofRelay := n.Gone && n.Left.IsZero()
+		if n.Joined.Before(keptSince) && !ofRelay {
+			c.answer.Nodes[i].Joined = time.Time{}
+		}
+	}
+	if c.answer.Begin().Before(keptSince.Add(-slack)) {
+		c.answer.Notes = append(c.answer.Notes, "nodes that left before "+formatTime(keptSince)+" are unknown unless a relay keeps them")
+	}
+}
+
+// isCoveredByAnswer reports whether a departed node has come back with its record, or a relay has followed it to its end.
+func (c *completion) isCoveredByAnswer(departed history.Coverage) bool {
+	i, found := c.answered[departed.Node]
+	if !found || len(c.answer.Nodes[i].Watched) == 0 {
+		return false
+	}
+
+	watched := c.answer.Nodes[i].Watched
+	return watched[0].From.Before(departed.Left) && watched[len(watched)-1].To.After(departed.Left.Add(-slack))
+}
+
+// NewestFirst sorts departed nodes, and removes those that were added twice.
+func NewestFirst(departed []history.Coverage) []history.Coverage {
+	compare := func(a, b history.Coverage) int {
+		return cmp.Or(b.Left.Compare(a.Left), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Problem, b.Problem))
+	}
+	slices.SortFunc(departed, compare)
+	return slices.CompactFunc(departed, func(a, b history.Coverage) bool { return compare(a, b) == 0 })
+}

@@ -1,0 +1,82 @@
+package cell
+
+import (
+	"context"
+	"strings"
+
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/internal/history/copies"
+	"github.com/weirnet/weir/internal/history/copies/writer"
+	"github.com/weirnet/weir/internal/history/recorder"
+	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// Config of the module.
+type Config struct {
+	On         bool
+	Node       string
+	Kubernetes *k8s.Client // may be nil
+}
+
+// Module copies the history into the API server.
+func (c Config) Module() startup.Module {
+	return startup.Module{
+		ID:    "history-copy",
+		Does:  "the copy of the history in the API server",
+		Steps: []startup.Step{startup.Loop("copying the history", c.run, startup.Runtime)},
+	}
+}
+
+type modules struct {
+	cell.In
+	Tables   *tables.Tables
+	Recorder *recorder.Recorder
+	Warnings *health.Registry
+}
+
+func (c Config) run(ctx context.Context, m modules) error {
+	if !c.On || c.Kubernetes == nil {
+		return nil
+	}
+
+	w := writer.Writer{
+		Node:      c.Node,
+		Recorder:  m.Recorder,
+		Objects:   k8s.At[copies.Object](c.Kubernetes, copies.Path),
+		Warnings:  m.Warnings,
+		IsLeaving: func() bool { return c.isLeaving(m.Tables) },
+		IsDrained: func() bool { return c.isDrained(m.Tables) },
+	}
+	select {
+	case <-m.Recorder.Loaded():
+		w.Run(ctx)
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+func (c Config) isLeaving(rows *tables.Tables) bool {
+	for node := range rows.Nodes.All(rows.DB.ReadTxn()) {
+		if node.Name == c.Node {
+			return node.Draining
+		}
+	}
+	return false
+}
+
+// isDrained ignores the pods that a drain leaves on a node.
+func (c Config) isDrained(rows *tables.Tables) bool {
+	for pod := range rows.Pods.All(rows.DB.ReadTxn()) {
+		if pod.Node != c.Node || pod.HostNetwork || pod.Phase == "Succeeded" || pod.Phase == "Failed" {
+			continue
+		}
+		if kind, _, _ := strings.Cut(pod.Workload, "/"); kind != "DaemonSet" && kind != "Node" {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,2 @@
+// Package cell runs the writer of the history's copy in the agent.
+package cell
