@@ -169,7 +169,7 @@ func TestSuggestionsCoverOrNameWhatTheRecordLacks(t *testing.T) {
 	require.Regexp(t, `shop/backup -> shop/db 90/TCP shop/backup -> 192.0.2.7 80/TCP]`, fmt.Sprint(cluster.Connections(record)))
 	r, err := recording.Recording{Record: record, Cluster: cluster}.Suggest(suggest.Options{})
 	require.NoError(t, err)
-	require.Regexp(t, `^a pod of shop has no labels.*\n.*scale up: shop/db\n.*probes.*: shop/edge\ninit containers.*: shop/web$`, strings.Join(r.Warnings, "\n"))
+	require.Regexp(t, `^init containers.*: shop/web\na pod of shop has no labels.*\n.*scale up: shop/db\n.*probes.*: shop/edge$`, strings.Join(r.Warnings, "\n"))
 }
 
 func TestATimeBeyondTheRecordIsAnsweredWithItsCoverage(t *testing.T) {

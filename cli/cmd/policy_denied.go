@@ -19,31 +19,49 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-// deniedFlags are the flags of weir policy suggest --denied.
+// deniedFlags are the flags of weir policy suggest --denied and --configured.
 type deniedFlags struct {
-	chosen   bool
-	workload string
-	callers  []string
-	into     string
+	chosen     bool
+	configured bool
+	to         []string
+	workload   string
+	callers    []string
+	into       string
 }
 
 func (f *deniedFlags) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.BoolVar(&f.chosen, "denied", false, "suggest only the rules that allow the denied calls of one workload, by default those of the last hour")
-	fl.StringVar(&f.workload, "for", "", "with --denied: the `WORKLOAD` that made the calls, as [NAMESPACE/][KIND/]NAME")
+	fl.BoolVar(&f.configured, "configured", false, "with --live: suggest only the rules for the Services of its own namespace that the configuration of one workload names")
+	fl.StringSliceVar(&f.to, "to", nil, "with --configured: also allow its configured calls to this `DESTINATION`: a Service as NAMESPACE/NAME, or an outside host")
+	fl.StringVar(&f.workload, "for", "", "with --denied or --configured: the `WORKLOAD` that makes the calls, as [NAMESPACE/][KIND/]NAME")
 	fl.StringSliceVar(&f.callers, "from", nil, "with --denied: also allow the calls of this `CLIENT` to it: a workload, an address, world, remote-node or kube-apiserver")
-	fl.StringVar(&f.into, "into", "", "with --denied: add the rules to the policies in this `DIR` or file, instead of printing new policies")
+	fl.StringVar(&f.into, "into", "", "with --denied or --configured: add the rules to the policies in this `DIR` or file, instead of printing new policies")
 }
 
 // given reports whether the command has any of these flags.
 func (f *deniedFlags) given() bool {
-	return f.chosen || f.workload != "" || f.callers != nil || f.into != ""
+	return f.chosen || f.configured || f.to != nil || f.workload != "" || f.callers != nil || f.into != ""
 }
 
-func (f *deniedFlags) check(c *cobra.Command) error {
+// mode returns the flag that chooses the calls.
+func (f *deniedFlags) mode() string {
+	if f.configured {
+		return "--configured"
+	}
+	return "--denied"
+}
+
+func (f *deniedFlags) check(c *cobra.Command, isLive bool) error {
 	switch {
-	case !f.chosen:
-		return usageError{"--for, --from and --into need --denied"}
+	case f.configured && (f.chosen || f.callers != nil):
+		return usageError{"--configured takes its calls from the cluster's objects; leave out --denied and --from"}
+	case f.configured && (!isLive || f.workload == ""):
+		return usageError{"--configured needs a cluster and a workload, as in --live --for shop/deploy/reviews"}
+	case f.to != nil && !f.configured:
+		return usageError{"--to needs --configured"}
+	case !f.chosen && !f.configured:
+		return usageError{"--for, --from and --into need --denied or --configured"}
 	case f.workload == "":
 		return usageError{"a denial may be an attack, so --denied needs the workload whose calls you want, as in --for shop/deploy/reviews"}
 	case f.into == "" && c.Flags().Changed("into"):
@@ -52,7 +70,7 @@ func (f *deniedFlags) check(c *cobra.Command) error {
 
 	for _, name := range []string{"kind", "max-addresses", "dns", "output-dir", "shared", "default-deny", "replace", "require-settled"} {
 		if c.Flags().Changed(name) {
-			return usageError{fmt.Sprintf("--%s is for whole policies, but --denied only adds rules; leave it out", name)}
+			return usageError{fmt.Sprintf("--%s is for whole policies, but %s only adds rules; leave it out", name, f.mode())}
 		}
 	}
 	return nil
@@ -60,7 +78,7 @@ func (f *deniedFlags) check(c *cobra.Command) error {
 
 // runDenied reads the recording that args names, or else asks the agents if fromAgents is set.
 func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *historyQuery, f *deniedFlags, o suggest.Options) (err error) {
-	if err := f.check(c); err != nil {
+	if err := f.check(c, q.live.chosen()); err != nil {
 		return err
 	}
 	if len(args) > 0 && (q.live.chosen() || c.Flags().Changed("history")) {
@@ -84,7 +102,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	o.Namespace = q.Namespace
 	request := denials.Request{Options: o, For: f.workload, From: f.callers, Since: q.Since}
 	if fromAgents && len(args) == 0 {
-		err = a.askForDenials(c.Context(), q, &request, files)
+		err = a.askForDenials(c.Context(), q, f, &request, files)
 	} else {
 		err = a.recordedFile(append(args, "-")[0], c.InOrStdin()).FillRequest(&request, files)
 	}
@@ -92,7 +110,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 		return err
 	}
 
-	plan, err := recording.PlanDenied(&request)
+	plan, err := f.plan(&request)
 	if err != nil {
 		return err
 	}
@@ -101,7 +119,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 		return err
 	}
 
-	result := deniedResult{plan: plan}
+	result := deniedResult{plan: plan, configured: f.configured}
 	if folder == nil {
 		result.policies, err = plan.Policies()
 	} else if err = folder.Add(plan.Additions, request.Policies); err == nil {
@@ -117,19 +135,30 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	return a.printDenied(result, folder != nil)
 }
 
-func (a *app) askForDenials(ctx context.Context, q *historyQuery, request *denials.Request, files recording.PolicyFiles) error {
+func (f *deniedFlags) plan(request *denials.Request) (denials.Plan, error) {
+	if f.configured {
+		return request.PlanConfigured(f.to)
+	}
+	return recording.PlanDenied(request)
+}
+
+func (a *app) askForDenials(ctx context.Context, q *historyQuery, f *deniedFlags, request *denials.Request, files recording.PolicyFiles) error {
 	agents, err := q.agents(a)
 	if err != nil {
 		return err
+	}
+	if f.configured {
+		agents.Cluster = agents.Cluster.WithConfiguration()
 	}
 	return agents.FillRequest(ctx, request, files)
 }
 
 // deniedResult is a plan with either its new policies or the files that it has changed.
 type deniedResult struct {
-	plan     denials.Plan
-	policies []denials.Policy
-	changes  []amend.Change
+	plan       denials.Plan
+	policies   []denials.Policy
+	changes    []amend.Change
+	configured bool // the calls were not denied yet
 }
 
 func (a *app) printDenied(r deniedResult, intoFiles bool) error {
@@ -172,13 +201,21 @@ func (r deniedResult) describe(to io.Writer) error {
 		return writePrintable(to, append([]string{r.whyNothing()}, r.plan.Notes...))
 	}
 
+	evidence := "DENIED"
+	next := "a denied call hides the calls behind it, so review and apply the rules, let the workload run, and repeat this command until it adds nothing"
+	if r.configured {
+		evidence = "CONFIGURED"
+		next = "review and apply the rules; addresses in code and in Secrets are not seen, so the workload may need more"
+	}
+
 	var rows [][]string
 	for _, c := range r.plan.Allowed {
 		rows = append(rows, []string{
-			printable(c.From), printable(c.To), c.Port, or(printable(c.Request)), strings.Join(c.At, ","), c.Last.Local().Format(time.DateTime),
+			printable(c.From), printable(c.To), c.Port, or(printable(c.Request)), strings.Join(c.At, ","),
+			cmp.Or(printable(c.Place), c.Last.Local().Format(time.DateTime)),
 		})
 	}
-	if err := (&app{out: to}).rows("FROM TO PORT REQUEST RULES DENIED", rows); err != nil {
+	if err := (&app{out: to}).rows("FROM TO PORT REQUEST RULES "+evidence, rows); err != nil {
 		return err
 	}
 
@@ -190,7 +227,7 @@ func (r deniedResult) describe(to io.Writer) error {
 		lines = append(lines, "the files have these rules already, so nothing was added; check that no patch replaces them")
 	}
 	lines = append(lines, r.plan.Notes...)
-	lines = append(lines, "a denied call hides the calls behind it, so review and apply the rules, let the workload run, and repeat this command until it adds nothing")
+	lines = append(lines, next)
 	return writePrintable(to, lines)
 }
 
@@ -206,6 +243,8 @@ func writePrintable(to io.Writer, lines []string) error {
 func (r deniedResult) whyNothing() string {
 	since := r.plan.Since.Local().Format("2006-01-02 15:04")
 	switch {
+	case r.configured:
+		return fmt.Sprintf("nothing to add for %s; addresses in code and in Secrets are not seen", r.plan.Workload)
 	case r.plan.AlreadyAllowed > 0:
 		return fmt.Sprintf("nothing to add for %s: the policies allow its %s since %s; apply them, if you have not",
 			r.plan.Workload, spell.Count(r.plan.AlreadyAllowed, "denied connection"), since)

@@ -31,7 +31,8 @@ func (a *app) policySuggest() *cobra.Command {
 			"the output ends with what stays open. The command replays the record against its output, and warns of each\n" +
 			"connection that it could not allow. A later run keeps the earlier suggestions of --output-dir and of the cluster, and\n" +
 			"only adds to them, unless you give --replace.\nSee https://weirnet.github.io/weir/testing-reference/#warnings-of-a-suggestion\n" +
-			"Denied connections are only counted. With --denied --for WORKLOAD it writes just the rules for that workload's denied calls.",
+			"Denied connections are only counted. With --denied --for WORKLOAD it writes just the rules for that workload's denied calls.\n" +
+			"With --configured --for WORKLOAD it does so for the calls that the workload's variables, arguments and ConfigMaps name.",
 		Example: "  weir policy suggest flows.jsonl > policies/suggested.yaml\n" +
 			"  weir policy suggest --live --denied --for shop/deploy/reviews --into policies/   # (needs a cluster)",
 		Args: atMostArgs(1)}
@@ -61,7 +62,7 @@ func (a *app) policySuggest() *cobra.Command {
 		asksAgents := *fromAgent || !q.Since.IsZero() || q.live.chosen() || (noInput && asPlugin())
 		switch {
 		case denied.given() && (c.Flags().Changed(outputDirFlag) || o.Layout.Shared || o.Layout.DefaultDeny):
-			return usageError{"--denied only adds rules; leave out --output-dir, --shared and --default-deny, and give --into"}
+			return usageError{denied.mode() + " only adds rules; leave out --output-dir, --shared and --default-deny, and give --into"}
 		case denied.given():
 			return a.runDenied(c, args, asksAgents, &q, &denied, o)
 		case asksAgents && len(args) > 0:
@@ -138,7 +139,7 @@ func (a *app) runSuggest(in recording.Recording, o suggest.Options, gate settled
 // nothingToSuggest says why a result has no policy.
 func nothingToSuggest(in recording.Recording, r suggest.Result, namespace string) error {
 	switch {
-	case len(r.Warnings) > len(in.Warnings):
+	case len(r.Warnings) > min(1, len(in.Warnings)): // those of the input share one line
 		return errors.New("there is nothing to suggest: " + printable(strings.Join(r.Warnings, "; ")))
 	case namespace != "":
 		return fmt.Errorf("no event is about a pod of the namespace %s, so there is nothing to suggest; check --namespace", namespace)

@@ -96,6 +96,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	if err != nil {
 		return err
 	}
+	declared = append(declared, cluster.NewExamples(f.Sketch.Cluster).OfRoutes(connections)...)
 	unused, err := replay.FindUnused(slices.Concat(connections, declared), f.Sketch)
 	if err != nil {
 		return err

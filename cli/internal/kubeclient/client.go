@@ -41,6 +41,9 @@ type Options struct {
 	AsGroups                             []string
 	Timeout                              time.Duration
 
+	// Configuration makes Objects keep the variables and arguments of containers, which may hold passwords.
+	Configuration bool
+
 	// Dial replaces the connections of this process, for a server in another network namespace.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -55,6 +58,8 @@ type Client struct {
 	http    *http.Client
 	timeout time.Duration
 	accept  string // empty: JSON
+
+	keepsConfiguration bool
 }
 
 // silenceKlog keeps client-go from logging the end of each stream as an error.
@@ -74,7 +79,7 @@ func New(o Options) (*Client, error) {
 		return nil, ErrNoConfig
 	}
 
-	c := &Client{Context: cmp.Or(o.Context, file.CurrentContext), timeout: cmp.Or(o.Timeout, DefaultTimeout)}
+	c := &Client{Context: cmp.Or(o.Context, file.CurrentContext), timeout: cmp.Or(o.Timeout, DefaultTimeout), keepsConfiguration: o.Configuration}
 	chosen := file.Contexts[c.Context]
 	if chosen == nil {
 		return nil, fmt.Errorf("the kubeconfig has no context %q; give --kube-context with a name from: kubectl config get-contexts", c.Context)

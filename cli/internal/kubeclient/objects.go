@@ -126,7 +126,7 @@ func (c *Client) readKind(ctx context.Context, k kinds.Kind, groups []metav1.API
 	err = list(ctx, c, k.Path(version), "", func(o object) {
 		whole := object{"apiVersion": k.APIVersion(version), "kind": k.Name} // the items of built-in kinds lack them
 		maps.Copy(whole, o)
-		trim(k, whole)
+		trim(k, whole, c.keepsConfiguration && !hasTemplate(whole))
 		document, err := yaml.Marshal(whole)
 		text = append(text, "---\n"...)
 		text = append(text, document...)
@@ -157,7 +157,7 @@ func keepOnly(o object, names ...string) {
 }
 
 // trim removes large fields that decide no verdict. Some may hold secrets, such as the environment of a container.
-func trim(k kinds.Kind, o object) {
+func trim(k kinds.Kind, o object, keepsConfiguration bool) {
 	delete(field(o, "metadata"), "managedFields")
 	delete(field(o, "metadata", "annotations"), "kubectl.kubernetes.io/last-applied-configuration")
 	if k.Stored {
@@ -168,25 +168,33 @@ func trim(k kinds.Kind, o object) {
 	if k.Name == "CustomResourceDefinition" {
 		keepOnly(field(o, "spec"), "conversion")
 	}
-
+	if k.Name == "ConfigMap" {
+		trimConfigMap(o)
+	}
 	for _, name := range []string{"images", "containerStatuses", "initContainerStatuses"} {
 		delete(field(o, "status"), name)
 	}
 
-	trimPodSpec(field(o, "spec"))
-	trimPodSpec(field(o, "spec", "template", "spec"))
-	trimPodSpec(field(o, "spec", "jobTemplate", "spec", "template", "spec"))
+	trimPodSpec(field(o, "spec"), keepsConfiguration)
+	trimPodSpec(field(o, "spec", "template", "spec"), keepsConfiguration)
+	trimPodSpec(field(o, "spec", "jobTemplate", "spec", "template", "spec"), keepsConfiguration)
 }
 
-func trimPodSpec(pod object) {
-	delete(pod, "volumes")
+func trimPodSpec(pod object, keepsConfiguration bool) {
+	kept := []string{"name", "image", "ports", "restartPolicy", "startupProbe", "readinessProbe", "livenessProbe"}
+	if keepsConfiguration {
+		kept = append(kept, "command", "args", "env", "envFrom", "volumeMounts")
+	} else {
+		delete(pod, "volumes")
+	}
+
 	delete(pod, "ephemeralContainers")
 
 	for _, name := range []string{"containers", "initContainers"} {
 		containers, _ := pod[name].([]any)
 		for _, item := range containers {
 			container, _ := item.(object)
-			keepOnly(container, "name", "image", "ports", "restartPolicy", "startupProbe", "readinessProbe", "livenessProbe")
+			keepOnly(container, kept...)
 			for _, name := range []string{"startupProbe", "readinessProbe", "livenessProbe"} {
 				probe := field(container, name)
 				keepOnly(probe, "httpGet", "tcpSocket", "grpc")

@@ -40,6 +40,13 @@ func (c *Cluster) Objects(ctx context.Context) (Objects, error) {
 	return Objects{Name: "cluster " + kube.Context, Text: text, Unread: unread, ContextNamespace: kube.Namespace}, nil
 }
 
+// WithConfiguration returns a cluster whose objects and inventory also show the calls that are configured.
+func (c *Cluster) WithConfiguration() *Cluster {
+	with := *c
+	with.Options.Configuration = true
+	return &with
+}
+
 // Inventory reads the objects, webhooks and APIServices of a cluster. The warnings name what could not be listed.
 func (c *Cluster) Inventory(ctx context.Context) (cluster *inventory.Inventory, warnings []string, err error) {
 	kube, err := kubeclient.New(c.Options)
@@ -64,7 +71,13 @@ func (c *Cluster) InventoryOf(ctx context.Context, objects []byte) (cluster *inv
 	callers, unread, err := kube.APICallers(ctx)
 	warnings = mayBeUnknown("the ports of webhooks and APIServices", unread, err)
 
-	cluster, err = inventory.Read(slices.Concat(objects, callers))
+	var configuration []byte
+	if c.Options.Configuration {
+		configuration, unread, err = kube.Configuration(ctx)
+		warnings = append(warnings, mayBeUnknown("configured calls", unread, err)...)
+	}
+
+	cluster, err = inventory.Read(slices.Concat(objects, callers, configuration))
 	return cluster, warnings, cmp.Or(ctx.Err(), err)
 }
 

@@ -115,7 +115,7 @@ func (a Agents) Recording(ctx context.Context, q Query, allLabels bool, newest N
 	// What cannot be read of the cluster's objects is only worth a warning.
 	if err == nil && a.Cluster != nil {
 		var unread []string
-		in.Cluster, unread, err = a.Cluster.Inventory(ctx)
+		in.Cluster, unread, err = a.Cluster.WithConfiguration().Inventory(ctx)
 		in.Warnings = append(in.Warnings, unread...)
 	}
 	return in, err

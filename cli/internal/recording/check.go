@@ -115,7 +115,8 @@ func (c Check) readPolicies(ctx context.Context, s survey) (check staged.Check, 
 	}
 
 	check = staged.Check{Namespace: c.Namespace, SkipOpen: c.Files.Paths == nil && s.chained}
-	if live := c.Agents.Cluster; live != nil {
+	if c.Agents.Cluster != nil {
+		live := c.Agents.Cluster.WithConfiguration()
 		var objects []byte
 		if options.Cluster, objects, err = clusterInForce(ctx, live); err == nil {
 			check.Cluster, check.Unread, err = live.InventoryOf(ctx, objects)
@@ -146,7 +147,5 @@ func runOnAllNodes(check staged.Check) (staged.Result, error) {
 		}
 	}
 
-	result, err := check.Run()
-	result.Warnings = append(result.Warnings, unseenStarts(check.Cluster, check.Record, check.Namespace)...)
-	return result, err
+	return check.Run()
 }

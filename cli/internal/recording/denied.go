@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -35,7 +36,7 @@ func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files
 	if a.Cluster != nil {
 		var objects []byte
 		if options.Cluster, objects, err = clusterInForce(ctx, a.Cluster); err == nil {
-			request.Cluster, err = inventory.Read(objects)
+			request.Cluster, err = a.inventoryOf(ctx, objects, files)
 		}
 	} else {
 		options.Cluster, err = a.agentObjects(ctx)
@@ -47,6 +48,19 @@ func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files
 	request.Complete = true
 	request.Policies, err = readApplied(options, files.Paths...)
 	return err
+}
+
+// inventoryOf lists further kinds only for configured calls.
+func (a Agents) inventoryOf(ctx context.Context, objects []byte, files PolicyFiles) (*inventory.Inventory, error) {
+	if !a.Cluster.Options.Configuration {
+		return inventory.Read(objects)
+	}
+
+	cluster, unread, err := a.Cluster.InventoryOf(ctx, objects)
+	for _, text := range unread {
+		files.Warn(source.Problem{Warning: true, Text: text})
+	}
+	return cluster, err
 }
 
 // FillRequest gives a request the file's traffic, and the policies of the files if there are any.

@@ -52,9 +52,3 @@ func (in *Recording) connections(namespace string) []*traffic.Connection {
 func touchesNamespace(from, to *history.End, namespace string) bool {
 	return namespace == "" || from.Namespace() == namespace || to.Namespace() == namespace
 }
-
-// unseenStarts compares the clocks of the API server and the nodes, which is good enough for a warning.
-func unseenStarts(cluster *inventory.Inventory, record *history.Record, namespace string) []string {
-	begin := record.Summary(namespace).From
-	return cluster.UnseenStarts(namespace, func(pod inventory.Pod) bool { return pod.CreationTimestamp.After(begin) })
-}

@@ -9,8 +9,13 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/internal/offline/settled"
+	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // SuggestAndJudge is Suggest, and also says which workloads are settled.
@@ -64,16 +69,42 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		return r, err
 	}
 
-	unallowed, err := suggest.Unallowed(wanted, r.Objects)
-	r.Warnings = slices.Concat(
-		in.Warnings,
-		r.Warnings,
-		unallowed,
-		denied,
-		in.Cluster.Unseen(connections, o.Namespace),
-		unseenStarts(in.Cluster, in.Record, o.Namespace),
-	)
+	unallowed, err := staged.Unallowed(wanted, r.Objects, in.Cluster)
+	if err != nil {
+		return r, err
+	}
+
+	check := staged.Check{Record: in.Record, Cluster: in.Cluster, Namespace: o.Namespace, Staged: in.afterApplying(r, o)}
+	risks, err := check.Risks(connections)
+	if in.Events == nil { // events have their names in separate DNS answers
+		risks = append(risks, check.UnnamedAddresses(wanted)...)
+	}
+
+	r.Warnings = slices.Concat(warnings.Of(warnings.Unread, in.Warnings...), r.Proposal.Warnings, unallowed, denied, risks).Lines()
 	return r, err
+}
+
+// afterApplying returns the policies that the cluster will have with a suggestion and the rest of its directory.
+func (in *Recording) afterApplying(r suggest.Result, o suggest.Options) simulate.Sketch {
+	after := simulate.Sketch{Cluster: "default"}
+	if in.Cluster == nil {
+		return after
+	}
+
+	isReplaced := map[string]bool{}
+	for _, former := range r.Proposal.Superseded {
+		isReplaced[former.ID()] = true
+	}
+	for _, object := range slices.Concat(r.Objects, o.Layout.Existing, in.Cluster.Policies()) {
+		if !isReplaced[object.ID()] {
+			policies, _ := k8s.Translate(object, k8s.Options{ClusterName: after.Cluster}) // a note of the suggestion names it
+			after.Policies = append(after.Policies, policies...)
+		}
+		isReplaced[object.ID()] = true
+	}
+
+	after.Policies = slices.DeleteFunc(after.Policies, func(p *types.Policy) bool { return !p.Expires.IsZero() || p.Gateway != nil })
+	return after
 }
 
 // isIrrelevant reports whether no policy of the namespace can follow from an event.
@@ -88,12 +119,13 @@ func isIrrelevant(e *gen.Event, namespace string) bool {
 }
 
 // deniedWarnings counts the connections that a suggestion leaves out, and names the denied ones that it allows.
-func (in *Recording) deniedWarnings(leftOut []*traffic.Connection, r suggest.Result) (warnings []string, err error) {
+func (in *Recording) deniedWarnings(leftOut []*traffic.Connection, r suggest.Result) (list warnings.List, err error) {
 	reopened, err := denials.Reopened(in.Record, r.Objects)
 	for _, name := range reopened {
-		warnings = append(warnings, "a rule allows "+name+", which was denied at its last attempt; remove it if you closed that on purpose")
+		text := "a rule allows " + name + ", which was denied at its last attempt; remove it if you closed that on purpose"
+		list = append(list, warnings.Warning{Kind: warnings.Reopened, Subject: name, Text: text})
 	}
 
 	leftOut = slices.DeleteFunc(leftOut, func(c *traffic.Connection) bool { return slices.Contains(reopened, c.String()) })
-	return append(warnings, denials.Summary(leftOut, in.source)...), err
+	return append(list, warnings.Of(warnings.LeftOut, denials.Summary(leftOut, in.source)...)...), err
 }

@@ -113,6 +113,8 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 	origin := "added after a denial"
 	if p.isLearning {
 		origin = "seen while learning"
+	} else if p.configured != nil {
+		origin = "configured in " + spell.Printable(cmp.Or(p.configured[c.Key].Place, p.workload.String()))
 	}
 
 	a = Addition{

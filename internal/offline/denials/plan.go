@@ -63,8 +63,9 @@ type Allowed struct {
 	To      string    `json:"to"`
 	Port    string    `json:"port"`
 	Request string    `json:"request,omitempty"`
-	At      []string  `json:"at"`   // the directions that get a rule
-	Last    time.Time `json:"last"` // when it was denied
+	At      []string  `json:"at"`              // the directions that get a rule
+	Last    time.Time `json:"last,omitzero"`   // when it was denied
+	Place   string    `json:"place,omitempty"` // where it is configured
 }
 
 func (c Allowed) String() string {
@@ -81,6 +82,7 @@ type planner struct {
 	pods     []knownPod
 	adder    *suggest.Adder
 
+	configured map[history.Key]inventory.Call // nil unless these are the calls to allow
 	isLearning bool
 	closed     traffic.Closed // see wasDeniedLast
 }
@@ -103,9 +105,14 @@ func (q Request) recordedWorkloads() directory {
 	return newDirectory(q.Record.Rows(), cmp.Or(q.Options.Namespace, "default"))
 }
 
-func (q Request) newPlanner(known directory) (_ *planner, err error) {
+// newPlanner takes connections that the record lacks, and whose ends need selectors too.
+func (q Request) newPlanner(known directory, expected ...*traffic.Connection) (_ *planner, err error) {
 	rows := q.Record.Rows()
-	p := &planner{Request: q, all: q.Cluster.Connections(q.Record)}
+	for _, c := range expected {
+		rows = append(rows, &c.Row)
+	}
+
+	p := &planner{Request: q, all: append(q.Cluster.Connections(q.Record), expected...)}
 	if p.workload, err = known.find(q.For); err != nil {
 		return nil, fmt.Errorf("--for: %w", err)
 	}
@@ -281,7 +288,7 @@ func (p *planner) whyStillDenied(d denial) error {
 }
 
 func (p *planner) accept(d denial, additions []Addition) {
-	line := Allowed{Port: d.Ports(), Request: d.RequestText(), Last: d.Last}
+	line := Allowed{Port: d.Ports(), Request: d.RequestText(), Last: d.Last, Place: p.configured[d.Key].Place}
 	line.From, line.To = d.Names()
 	if p.isLearning && !slices.ContainsFunc(additions, Addition.hasRequests) {
 		line.Request = "" // only the opening has sent it through the proxy
@@ -299,7 +306,7 @@ func (p *planner) accept(d denial, additions []Addition) {
 	p.plan.Additions = append(p.plan.Additions, additions...)
 	p.plan.Warnings = append(p.plan.Warnings, p.adder.Warnings(d.Connection)...)
 
-	if d.To.Prefix.IsValid() && d.Port != dnsPort {
+	if d.To.Prefix.IsValid() && d.Port != dnsPort && p.configured == nil {
 		p.note("no DNS lookup was seen for %s, so its rule has the address; if it has a name, restart the client and suggest again", line.To)
 	}
 	if len(d.To.Names) > 0 && !p.isLearning {

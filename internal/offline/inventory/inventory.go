@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/configured"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
@@ -34,6 +35,12 @@ type Inventory struct {
 
 	members    map[string][]Member    // by namespace
 	apiCallers map[servicePort]string // why the API server calls a port
+
+	namespaces map[string]map[string]string     // their labels
+	configMaps map[string]configured.ConfigMaps // by namespace
+	routes     []route
+	monitors   []monitor
+	grants     map[string][]referenceGrant // by namespace
 }
 
 // Pod is the metadata of a pod.
@@ -41,7 +48,8 @@ type Pod = metav1.ObjectMeta
 
 type presentPod struct {
 	Pod
-	spec corev1.PodSpec
+	spec     corev1.PodSpec
+	hasEnded bool
 }
 
 type name struct{ namespace, workload string } // Kind/name
@@ -66,6 +74,9 @@ func Read(text []byte) (*Inventory, error) {
 		members:    map[string][]Member{},
 		apiCallers: map[servicePort]string{},
 		backends:   map[string][]netip.Addr{},
+		namespaces: map[string]map[string]string{},
+		configMaps: map[string]configured.ConfigMaps{},
+		grants:     map[string][]referenceGrant{},
 	}
 
 	documents := yaml.NewYAMLToJSONDecoder(bytes.NewReader(text))
@@ -92,6 +103,7 @@ type object struct {
 	Spec       json.RawMessage
 	Endpoints  []struct{ Addresses []string }
 	Webhooks   []webhook
+	Status     struct{ Phase string }
 
 	text json.RawMessage
 }
@@ -117,13 +129,25 @@ func (inv *Inventory) add(o object) (err error) {
 		template := spec.JobTemplate.Spec.Template
 		inv.owners[at] = owner{labels: template.Labels, pod: template.Spec, schedule: spec.Schedule}
 	case "Pod":
-		p := presentPod{Pod: o.Metadata}
+		p := presentPod{Pod: o.Metadata, hasEnded: o.Status.Phase == "Succeeded" || o.Status.Phase == "Failed"}
 		if o.Spec != nil {
 			err = json.Unmarshal(o.Spec, &p.spec)
 		}
 		inv.pods[at.namespace] = append(inv.pods[at.namespace], p)
 	case "ValidatingWebhookConfiguration", "MutatingWebhookConfiguration", "CustomResourceDefinition", "APIService":
 		err = inv.addAPICallers(o)
+	case "Namespace":
+		inv.namespaces[o.Metadata.Name] = o.Metadata.Labels
+
+	case "ConfigMap":
+		err = inv.addConfigMap(at.namespace, o)
+
+	case "Ingress", "HTTPRoute", "GRPCRoute", "ReferenceGrant":
+		err = inv.addRoutes(at.namespace, o)
+
+	case "ServiceMonitor", "PodMonitor":
+		err = inv.addMonitor(at.namespace, o)
+
 	case "EndpointSlice":
 		service := at.namespace + "/" + o.Metadata.Labels["kubernetes.io/service-name"]
 		for _, e := range o.Endpoints {

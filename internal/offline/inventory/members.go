@@ -25,6 +25,9 @@ type Member struct {
 	Owner  string // as a history has it
 	Labels map[string]string
 	Ports  []ServedPort
+
+	spec *corev1.PodSpec
+	pod  *presentPod // nil for a template
 }
 
 // Workload names the member as the history does.
@@ -54,6 +57,38 @@ func (inv *Inventory) Namespaces() []string {
 	return slices.Sorted(maps.Keys(inv.members))
 }
 
+// NamespaceLabels returns those of each Namespace object. It is empty if these were not read.
+func (inv *Inventory) NamespaceLabels() map[string]map[string]string {
+	if inv == nil {
+		return nil
+	}
+	return inv.namespaces
+}
+
+// IsGone reports whether the pods of an owner, as Kind/name, will not come back. Those of a Job or without an owner may,
+// while their namespace lasts.
+func (inv *Inventory) IsGone(namespace, owner string) bool {
+	if inv == nil || len(inv.pods) == 0 {
+		return false
+	}
+	if _, exists := inv.namespaces[namespace]; !exists && len(inv.namespaces) > 0 {
+		return true
+	}
+
+	hasObject := slices.ContainsFunc([]string{"Deployment", "StatefulSet", "DaemonSet", "CronJob"}, name{workload: owner}.is)
+	return hasObject && !slices.ContainsFunc(inv.members[namespace], func(m Member) bool { return m.Owner == owner })
+}
+
+// MayRun reports whether a workload has a pod that runs, or the pods are not known.
+func (inv *Inventory) MayRun(w history.Workload) bool {
+	if inv == nil || len(inv.pods) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(inv.members[w.Namespace], func(m Member) bool { return m.runs() && m.Workload(w.Namespace) == w })
+}
+
+func (m Member) runs() bool { return m.pod != nil && !m.pod.hasEnded }
+
 // Members returns those of a namespace.
 func (inv *Inventory) Members(namespace string) []Member {
 	if inv == nil {
@@ -80,25 +115,27 @@ func (inv *Inventory) ServiceSelector(service string) map[string]string {
 
 // listMembers runs once all objects are read.
 func (inv *Inventory) listMembers() {
-	add := func(namespace string, m Member, spec corev1.PodSpec) {
+	add := func(namespace string, m Member, spec *corev1.PodSpec) {
 		if !spec.HostNetwork {
-			m.Ports = inv.servedPorts(namespace, m.Labels, owner{pod: spec})
+			m.spec = spec
+			m.Ports = inv.servedPorts(namespace, m.Labels, owner{pod: *spec})
 			inv.members[namespace] = append(inv.members[namespace], m)
 		}
 	}
 
 	hasPod := map[name]bool{}
 	for namespace, pods := range inv.pods {
-		for _, p := range pods {
-			m := Member{Name: p.Name, Owner: inv.workloadOf(namespace, &p.Pod), Labels: p.Labels}
+		for i := range pods {
+			p := &pods[i]
+			m := Member{Name: p.Name, Owner: inv.workloadOf(namespace, &p.Pod), Labels: p.Labels, pod: p}
 			hasPod[name{namespace, m.Owner}] = true
-			add(namespace, m, p.spec)
+			add(namespace, m, &p.spec)
 		}
 	}
 
 	for at, o := range inv.owners {
 		if !hasPod[at] {
-			add(at.namespace, Member{Owner: at.workload, Labels: kubelabels.Merge(o.labels, o.selector)}, o.pod)
+			add(at.namespace, Member{Owner: at.workload, Labels: kubelabels.Merge(o.labels, o.selector)}, &o.pod)
 		}
 	}
 

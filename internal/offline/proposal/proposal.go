@@ -10,6 +10,7 @@ import (
 	kubeyaml "sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -45,6 +46,7 @@ type Proposal struct {
 	Open       []string         // what the policies leave open
 	Superseded []types.Resource // earlier suggestions whose pods have another policy now
 	HasGrown   bool             // Layout.Grow has found earlier suggestions
+	Warnings   warnings.List
 }
 
 // Policy is the suggestion for one workload, or for a whole namespace.

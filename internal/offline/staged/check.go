@@ -3,7 +3,6 @@ package staged
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy"
@@ -116,9 +116,9 @@ func (q Check) Run() (Result, error) {
 	}
 
 	lines := map[gen.Disruption]history.Row{}
-	needLookup := map[string]bool{}                  // by client
+	var list warnings.List
 	cutElsewhere := map[string]*traffic.Connection{} // by namespace
-	r.Warnings, err = Judge(passing, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
+	unseenLabels, err := Judge(passing, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
 		if v.Unjudged == nil {
 			r.Judged++
 		}
@@ -133,8 +133,8 @@ func (q Check) Run() (Result, error) {
 				continue
 			}
 
-			if v.NeedsName && !slices.ContainsFunc(c.To.Labels, func(l string) bool { return strings.HasPrefix(l, "fqdn:") }) {
-				needLookup[d.From] = true
+			if v.NeedsName && q.mayKeepAddress(c) {
+				list.Add(warnings.NeedsLookup, d.From)
 			}
 
 			d.Effect, d.Rule = effectOn(c, v, e)
@@ -176,18 +176,27 @@ func (q Check) Run() (Result, error) {
 		)
 	})
 
-	for _, client := range slices.Sorted(maps.Keys(needLookup)) {
-		r.Warnings = append(r.Warnings,
-			client+" is allowed by toFQDNs only after a new lookup; if it keeps addresses, as nginx does, restart it when you enforce")
+	for namespace, c := range cutElsewhere {
+		text := fmt.Sprintf("the policies of namespace %s would cut %s; check with -n %[1]s too", namespace, c)
+		list = append(list, warnings.Warning{Kind: warnings.CutElsewhere, Subject: fmt.Sprintf("%s (%s)", namespace, c), Text: text})
 	}
-	for _, namespace := range slices.Sorted(maps.Keys(cutElsewhere)) {
-		r.Warnings = append(r.Warnings,
-			fmt.Sprintf("the policies of namespace %s would cut %s; check with -n %[1]s too", namespace, cutElsewhere[namespace]))
-	}
-	r.Warnings = append(r.Warnings, lifted...)
-	r.Warnings = append(r.Warnings, q.Unread...)
-	r.Warnings = append(r.Warnings, q.Cluster.Unseen(all, q.Namespace)...)
-	return r, err
+	risks, errRisks := q.Risks(all)
+	r.Warnings = slices.Concat(
+		list,
+		risks,
+		q.UnnamedAddresses(passing),
+		warnings.Of(warnings.UnseenLabels, unseenLabels...),
+		warnings.Of(warnings.Lifted, lifted...),
+		warnings.Of(warnings.Unread, q.Unread...),
+	).Lines()
+	return r, cmp.Or(err, errRisks)
+}
+
+// mayKeepAddress reports whether a pod that will still run has its address from a lookup that did not pass the proxy.
+func (q Check) mayKeepAddress(c *traffic.Connection) bool {
+	client := c.Client()
+	passedProxy := slices.ContainsFunc(c.To.Labels, func(l string) bool { return strings.HasPrefix(l, "fqdn:") })
+	return !passedProxy && client.Kind != "Job" && client.Kind != "CronJob" && q.Cluster.MayRun(client)
 }
 
 // stillPassing leaves out what never passed, and what an enforced policy has cut since.

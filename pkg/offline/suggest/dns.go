@@ -3,6 +3,7 @@ package suggest
 import (
 	"slices"
 
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
@@ -57,7 +58,8 @@ func (m *maker) warnOfLimitedLookups(w *workload) {
 	}
 
 	if limiting != nil {
-		m.warn("%s gets a rule for all DNS names, although %s allows only some; remove that rule to keep the limit", w, limiting.Resource)
+		m.warnOf(w, warnings.AnyLookup, limiting.Resource.String(),
+			"%s gets a rule for all DNS names, although %s allows only some; remove that rule to keep the limit", w, limiting.Resource)
 	}
 }
 

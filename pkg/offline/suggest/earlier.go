@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -92,7 +93,7 @@ func (m *maker) keep(o k8s.Object) *keptPolicy {
 	} else {
 		nobody := labels.NewSelector(labels.Requirement{Key: labels.KeyPodNamespace, Operator: labels.In})
 		k.before = &types.Policy{Resource: o.Resource, Subject: nobody}
-		m.warn("%s is not valid, and stays as it is; weir policy lint explains it", o.Resource)
+		m.warn(warnings.InvalidPolicy, o.Resource.String(), "%s is not valid, and stays as it is; weir policy lint explains it", o.Resource)
 	}
 
 	// An object of the cluster has fields that only the API server may set.

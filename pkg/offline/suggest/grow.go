@@ -7,6 +7,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -43,7 +44,7 @@ func (m *maker) growWorkload(s subject) error {
 		m.warnOfLimitedLookups(s.workload)
 	}
 	if len(m.denyOutside(s)) > 0 { // a new deny rule would override the earlier rules
-		m.warn("%s: the rule for the pods that call its host port also allows outside clients", s.workload)
+		m.warnOf(s.workload, warnings.OpenHostPort, "", "%s: the rule for the pods that call its host port also allows outside clients", s.workload)
 	}
 
 	s.egress = append(s.egress, lookups...)

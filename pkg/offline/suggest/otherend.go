@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/selectors"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -48,7 +49,7 @@ func (m *maker) withOtherEndOf(flows []flow, w *workload, k *keptPolicy, r types
 	peer := k.workload()
 	lacksNumber := func(p types.Port) bool { return p.Port == 0 && !p.ICMPType }
 	if peer == nil || r.Ports == nil || slices.ContainsFunc(r.Ports, lacksNumber) {
-		m.warn("%s gets isolated, which may cut what %s allows; repeat that rule in its policy", w, r.Ref)
+		m.warnOf(w, warnings.OtherEnd, r.Ref.String(), "%s gets isolated, which may cut what %s allows; repeat that rule in its policy", w, r.Ref)
 		return flows
 	}
 

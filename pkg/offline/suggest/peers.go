@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/internal/offline/selectors"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/target"
 )
 
@@ -49,7 +50,7 @@ func (m *maker) choosePeerSelectors(namespace, peer string, pods []*pod) {
 		if w := workloads[id]; w.selector.IsOpen() {
 			doubt := "a pod of " + target.InCluster(namespace, peer) + " has no labels, so its selector matches other pods there too"
 			w.doubts = append(w.doubts, doubt)
-			m.warn("%s", doubt)
+			m.addWarning(warnings.Warning{Kind: warnings.DoubtfulSelector, Text: doubt})
 		}
 	}
 }
@@ -59,6 +60,6 @@ func (m *maker) warnIfGlobal(s *sighting) {
 	if s.service == "" || s.to.pod == nil || (s.to.pod.peer == "" && !m.inventory.IsGlobal(s.service)) {
 		return
 	}
-	m.warn("the Service %s has backends in several clusters, and the rules allow only those that were recorded; "+
+	m.warn(warnings.GlobalService, s.service, "the Service %s has backends in several clusters, and the rules allow only those that were recorded; "+
 		"check that a failover is allowed with: weir policy lint --peer", s.service)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
@@ -116,11 +117,13 @@ func (m *maker) spanRandomPorts(s subject, dir types.Direction, p *peerPorts) {
 			m.ruleNote("%s of %s with %s: the ports keep changing, so %s is allowed", dir, s.workload, p.peer.title(), span)
 			p.peer.seen = p.peer.seen.withNote(fmt.Sprintf("the ports from %d to %d keep changing; put the server's own range here", lowest, highest))
 			if rising {
-				m.warn("%s: %s with %s used %d high ports in rising order, so the next ones may lie beyond %s; allow the server's own range",
+				m.warnOf(s.workload, warnings.HighPorts, "with "+p.peer.title(),
+					"%s: %s with %s used %d high ports in rising order, so the next ones may lie beyond %s; allow the server's own range",
 					s.workload, dir, p.peer.title(), ports, span)
 			}
 		case ports >= portsForWarning: // no margin holds for a server that counts upwards
-			m.warn("%s: %s with %s used %d high ports, each only once, and only these are allowed; if the server chooses them, as for passive FTP, allow its range",
+			m.warnOf(s.workload, warnings.HighPorts, "with "+p.peer.title(),
+				"%s: %s with %s used %d high ports, each only once, and only these are allowed; if the server chooses them, as for passive FTP, allow its range",
 				s.workload, dir, p.peer.title(), ports)
 		}
 	}
@@ -165,8 +168,9 @@ func (m *maker) withoutCoveredNames(s subject, flows []flow) []flow {
 			patterns = append(patterns, i)
 		}
 		if f.to.name == string(types.AnyName) {
-			m.warn(`%s: it called more names than the history lists, so matchPattern: "*" lets it reach every outside host on %s; `+
-				"replace that by the domains that it needs", s.workload, f.port)
+			m.warnOf(s.workload, warnings.AnyOutsideHost, f.port.String(),
+				`%s: it called more names than the history lists, so matchPattern: "*" lets it reach every outside host on %s; `+
+					"replace that by the domains that it needs", s.workload, f.port)
 		}
 	}
 	if patterns == nil {

@@ -1,0 +1,74 @@
+package denials
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// PlanConfigured is Plan for the calls in the configuration of the workload. Tenants write that themselves, so only firm
+// calls within its namespace get rules unasked. to names further destinations: Services as NAMESPACE/NAME, and outside hosts.
+func (q Request) PlanConfigured(to []string) (Plan, error) {
+	known := newDirectory(nil, cmp.Or(q.Options.Namespace, "default"))
+	known.addMembers(q.Cluster)
+	client, err := known.find(q.For)
+	if err != nil {
+		return Plan{}, fmt.Errorf("--for: %w", err)
+	}
+
+	own := slices.DeleteFunc(q.Cluster.ConfiguredCalls(), func(c inventory.Call) bool { return c.Client != client })
+	for _, destination := range to {
+		if !slices.ContainsFunc(own, func(c inventory.Call) bool { return c.Destination() == destination }) {
+			return Plan{}, fmt.Errorf("--to: the configuration of %s does not name %q; leave out --to for a list of its denied calls", client, destination)
+		}
+	}
+
+	var connections []*traffic.Connection
+	calls := map[history.Key]inventory.Call{}
+	examples := q.Cluster.NewExamples(q.Policies.Cluster)
+	for _, call := range own {
+		for _, c := range examples.Of(call) {
+			if _, isRepeated := calls[c.Key]; !isRepeated {
+				calls[c.Key] = call
+				c.Outcomes[types.Egress] = history.Denied
+				connections = append(connections, c)
+			}
+		}
+	}
+
+	p, err := q.newPlanner(known, connections...)
+	if err != nil {
+		return Plan{}, err
+	}
+	p.configured = calls
+
+	judged, err := judge(connections, p.Policies)
+	if err != nil {
+		return Plan{}, err
+	}
+	return p.complete(slices.DeleteFunc(judged, func(d denial) bool { return !p.mayAllow(d, to) }), nil)
+}
+
+// mayAllow warns of a denied call that gets no rule.
+func (p *planner) mayAllow(d denial, to []string) bool {
+	call := p.configured[d.Key]
+	isLocal := strings.HasPrefix(call.Service, p.workload.Namespace+"/")
+
+	switch {
+	case d.verdict.Unjudged == nil && len(p.denyingEnds(d)) == 0 && !d.verdict.NeedsName:
+		return true
+	case call.Host != "" && call.Port == 0:
+		p.warn("%s gets no rule, because its port is not known; write the rule by hand", call)
+	case slices.Contains(to, call.Destination()), isLocal && !call.IsWeak:
+		return true
+	case !d.verdict.NeedsName:
+		p.warn("%s gets no rule unless you give --to %s", call, call.Destination())
+	}
+	return false
+}

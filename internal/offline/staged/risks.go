@@ -1,0 +1,176 @@
+package staged
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/offline/replay"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// Risks warns of what the staged policies may cut although no recorded connection shows it. It does not need InForce.
+func (q Check) Risks(recorded []*traffic.Connection) (warnings.List, error) {
+	denied, err := q.deniedCalls(recorded)
+	return slices.Concat(
+		denied,
+		q.missingNamespaces(),
+		q.Cluster.Unseen(recorded, q.Namespace),
+		q.Cluster.UnseenStarts(recorded, q.Namespace, q.Record.Summary(q.Namespace).From),
+	), err
+}
+
+func (q Check) covers(namespace string) bool { return q.Namespace == "" || q.Namespace == namespace }
+
+// deniedCalls names the calls that are configured but not recorded, and that no backend would accept.
+func (q Check) deniedCalls(recorded []*traffic.Connection) (list warnings.List, err error) {
+	calls := slices.Concat(q.Cluster.ConfiguredCalls(), q.Cluster.RouteCalls(recorded), q.Cluster.MonitorCalls())
+	calls = slices.DeleteFunc(calls, func(c inventory.Call) bool {
+		serverNamespace, _, _ := strings.Cut(c.Destination(), "/")
+		return (c.IsWeak && c.Host == "") || (!q.covers(c.Client.Namespace) && !q.covers(serverNamespace))
+	})
+	if len(calls) == 0 {
+		return nil, nil
+	}
+	calls = inventory.Unrecorded(calls, recorded)
+
+	examples := q.Cluster.NewExamples(q.Staged.Cluster)
+	mayPass := make([]bool, len(calls))
+	callOf := map[*traffic.Connection]int{}
+	var judged []*traffic.Connection
+	for i, call := range calls {
+		for _, c := range examples.Of(call) {
+			if c.From == nil {
+				mayPass[i] = mayPass[i] || isOpenToSomebody(c, q.Staged.Policies)
+				continue
+			}
+			callOf[c] = i
+			judged = append(judged, c)
+		}
+	}
+	_, err = replay.Judge(judged, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
+		if v.Unjudged != nil || v.Verdict == types.Allow {
+			mayPass[callOf[c]] = true
+		}
+	})
+
+	for i, call := range calls {
+		switch {
+		case mayPass[i]:
+		case call.Host != "":
+			list.Add(warnings.PossibleCall, call.String())
+		case call.Controller != nil || call.Client == history.Workload{}:
+			list.Add(warnings.ClosedBackend, call.String())
+		default:
+			list.Add(warnings.ConfiguredCall, call.String())
+		}
+	}
+	return list, err
+}
+
+// isOpenToSomebody takes a named port for the port of the connection.
+func isOpenToSomebody(c *traffic.Connection, policies []*types.Policy) bool {
+	server, _ := labels.ParseArray(c.To.Labels...) // they were made from labels
+	opens := func(clause clauses.Clause) bool {
+		hasPort := clause.HasPort(types.Port{Proto: c.Protocol, Port: c.Port}) || clause.Port.Name != ""
+		return clause.Allows() && clause.Direction == types.Ingress && hasPort
+	}
+
+	isIsolated := false
+	for _, p := range policies {
+		if !p.Selects(server) {
+			continue
+		}
+		if slices.ContainsFunc(clauses.Of(p), opens) {
+			return true
+		}
+		isIsolated = isIsolated || p.Isolates(types.Ingress)
+	}
+	return !isIsolated
+}
+
+func (q Check) missingNamespaces() (list warnings.List) {
+	existing := q.Cluster.NamespaceLabels()
+	for _, p := range q.Staged.Policies {
+		namespace := p.Resource.Namespace
+		_, exists := existing[namespace]
+		_, isCreated := q.Staged.Namespaces[namespace]
+		if len(existing) > 0 && namespace != "" && q.covers(namespace) && !exists && !isCreated {
+			list.Add(warnings.MissingNamespace, namespace)
+		}
+	}
+	return list
+}
+
+// maxUnnamed is the number of addresses that a warning lists for one client.
+const maxUnnamed = 32
+
+// UnnamedAddresses warns of the outside hosts that pods have reached without a lookup that was seen.
+func (q Check) UnnamedAddresses(recorded []*traffic.Connection) (list warnings.List) {
+	byClient := map[string]map[string]bool{}
+	for _, c := range recorded {
+		// A resolver, a Service's backend and an address of the link are meant to be called by address.
+		isFixed := c.Port == 53 || c.ViaService || c.To.Is(labels.NameKubeAPIServer) || !c.Example.ToAddr.IsGlobalUnicast()
+		if !c.To.Prefix.IsValid() || isFixed || !c.Passed() || !q.mayCallAgain(c) {
+			continue
+		}
+
+		client, address := c.Names()
+		if byClient[client] == nil {
+			byClient[client] = map[string]bool{}
+		}
+		byClient[client][address] = true
+	}
+
+	for client, addresses := range byClient {
+		list.Add(warnings.UnnamedAddress, fmt.Sprintf("%s (%s)", client, spell.FirstFew(slices.Sorted(maps.Keys(addresses)), maxUnnamed)))
+	}
+	return list
+}
+
+func (q Check) mayCallAgain(c *traffic.Connection) bool {
+	client := c.Client()
+	if client.Namespace == "" || !q.covers(client.Namespace) {
+		return false
+	}
+	if client.Kind == "Pod" || client.Kind == "Job" {
+		return q.Cluster.MayRun(client)
+	}
+	return !q.Cluster.IsGone(client.Namespace, c.From.Workload)
+}
+
+// Unallowed replays connections against suggested policies, and warns of those that passed and now may not. cluster may be nil.
+func Unallowed(all []*traffic.Connection, objects []k8s.Object, cluster *inventory.Inventory) (list warnings.List, err error) {
+	s := simulate.Sketch{Cluster: "default", Namespaces: cluster.NamespaceLabels()}
+	s.Policies, err = k8s.TranslateAll(objects, k8s.Options{ClusterName: s.Cluster})
+	if err != nil {
+		return nil, err
+	}
+
+	isGone := func(e *history.End) bool { return e.Namespace() != "" && cluster.IsGone(e.Namespace(), e.Workload) }
+	passed := slices.DeleteFunc(slices.Clone(all), func(c *traffic.Connection) bool { return !c.Passed() })
+	_, err = Judge(passed, s, func(c *traffic.Connection, v replay.Verdict) {
+		if v.Unjudged == nil && v.Verdict == types.Allow {
+			return
+		}
+
+		w := warnings.Warning{Kind: warnings.NotAllowed, Subject: c.String(), IsGone: isGone(c.From) || isGone(c.To)}
+		if v.Unjudged != nil {
+			w.Kind = warnings.Unjudged
+			w.Subject = fmt.Sprintf("%s (%v)", c, v.Unjudged)
+			w.Text = fmt.Sprintf("may not be allowed: %s, because %v", c, v.Unjudged)
+		}
+		list = append(list, w)
+	})
+	return list, err
+}

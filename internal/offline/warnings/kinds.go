@@ -1,0 +1,113 @@
+package warnings
+
+// Kind is the cause of a warning.
+type Kind int
+
+// The kinds, the most harmful first.
+const (
+	// The answer itself is incomplete.
+
+	Unread Kind = iota
+
+	// A call will fail.
+
+	Unselectable
+	NotAllowed
+	CutElsewhere
+	MissingNamespace
+	ConfiguredCall
+	ClosedBackend
+	InvalidPolicy
+
+	// A call will fail at an ordinary event.
+
+	NotRun
+	IdleCronJob
+	UnnamedAddress
+	LikeNamespaces
+	UnmovedPolicy
+	UnseenInit
+	PossibleCall
+	NeedsLookup
+	DoubtfulSelector
+
+	// The policies allow more than one would expect.
+
+	Lifted
+	Reopened
+	AnyOutsideHost
+	OpenHostPort
+	AnyLookup
+	WidensIsolated
+
+	// A call may fail.
+
+	Unjudged
+	UnseenLabels
+	NothingAllowed
+	OtherEnd
+	DeclaredButIsolated
+	HighPorts
+	DefaultDenied
+	UncalledPort
+	GlobalService
+	UnseenStart
+	SingleReplica
+	SingleInstance
+	HostNetwork
+
+	// Nothing that works today will fail.
+
+	NoPresentPod
+	LeftOut
+)
+
+// headings stand before the subjects of a kind. The warnings of the other kinds each have their own advice.
+var headings = map[Kind]string{
+	Unselectable: "no selector can last for workloads whose pods have only labels that change, so their connections are not allowed; " +
+		"add a label such as app.kubernetes.io/name to their pod templates",
+	NotAllowed:   "not allowed",
+	CutElsewhere: "the policies of other namespaces would cut calls; check those with -n too",
+	MissingNamespace: "kubectl apply fails, because the policies need namespaces that do not exist; " +
+		"create them, or run weir policy unused --live --remove",
+	ConfiguredCall: "these calls are configured but not recorded, and would be denied; " +
+		"to allow those of one workload, run weir policy suggest --live --configured --for WORKLOAD",
+	ClosedBackend: "a route or a monitor leads to these ports, and would be denied; let it call them, and suggest again",
+	InvalidPolicy: "these policies are not valid, and stay as they are; weir policy lint explains them",
+	NotRun:        "these workloads have not run within the record, so their calls have no rules; let them run, and suggest again",
+	IdleCronJob:   "these CronJobs have no connection in the record; if they need one, wait for their next run",
+	UnnamedAddress: "no name is known for these outside addresses, so their rules fail when a host moves; " +
+		"if they have names, restart their clients and suggest again",
+	UnmovedPolicy: "these policies have rules that their group of namespaces lacks, so they stay, and fail kubectl apply once their namespace is deleted; " +
+		"move the rules by hand",
+	UnseenInit: "init containers ran before the record began; if they use the network, restart their workload and suggest again",
+	PossibleCall: "possible calls to outside hosts are configured but not recorded, and would be denied; " +
+		"to allow one, run weir policy suggest --live --configured --for WORKLOAD --to HOST",
+	NeedsLookup: "toFQDNs allows these only after a new lookup; if one keeps addresses, as nginx does, restart it when you enforce",
+	Reopened:    "rules allow calls that were denied at their last attempt; remove those that you closed on purpose",
+	AnyOutsideHost: "these called more names than the history lists, so matchPattern: \"*\" lets them reach every outside host; " +
+		"replace that by the domains that they need",
+	OpenHostPort: "the rules for the pods that call these host ports also allow outside clients",
+	AnyLookup:    "these get a rule for all DNS names, although a policy allows only some; remove that rule to keep the limit",
+	WidensIsolated: "policies for a whole namespace also apply to pods that your own policies isolate; " +
+		"if they must not, narrow their selectors",
+	Unjudged: "may not be allowed",
+	NothingAllowed: "these policies allow nothing that was recorded, because the connections of their pods were denied or came from their node; " +
+		"if they need more, record again in audit mode",
+	OtherEnd:            "these workloads get isolated, which may cut what a rule of their peer allows; repeat that rule in their policies",
+	DeclaredButIsolated: "your own policies isolate these ports already, so no rule is added; check that they allow the named clients",
+	HighPorts:           "these used many high ports, and the next ones may not be allowed; if the server chooses them, allow its range",
+	DefaultDenied: "the policy of --default-deny also isolates these workloads, which have no recorded connection; " +
+		"if they need one, let them run and suggest again",
+	UncalledPort: "these ports of Services have no recorded call, so they get no rule; " +
+		"if they have clients, let them call and suggest again",
+	GlobalService: "these Services have backends in several clusters, and the rules allow only those that were recorded; " +
+		"check a failover with weir policy lint --peer",
+	UnseenStart: "these workloads started before the record began, so it lacks what they call only at their start; " +
+		"restart them, and suggest again",
+	SingleReplica:  "the only replica of a StatefulSet shows no calls between replicas; allow those before you scale up",
+	SingleInstance: "the only pod of an operator's server shows no calls between replicas; allow those before you scale up",
+	HostNetwork: "calls from a node's network to a probed port on the same node are taken for probes, and are cut when a pod moves; " +
+		"if these make any without a cluster IP, allow the entity remote-node",
+	NoPresentPod: "the selectors of these workloads match no present pod; leave their former pods out with --since",
+}

@@ -1,0 +1,70 @@
+package warnings
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Warning needs a Subject if its kind has a heading, and otherwise a Text.
+type Warning struct {
+	Kind    Kind
+	Subject string // a workload or a call
+	Text    string // a whole sentence, for the only warning of its kind
+	IsGone  bool   // its pods will not come back
+}
+
+// List has warnings in any order.
+type List []Warning
+
+// Of returns a warning for each text.
+func Of(kind Kind, texts ...string) (list List) {
+	for _, text := range texts {
+		list = append(list, Warning{Kind: kind, Text: text})
+	}
+	return list
+}
+
+// Add appends a warning that its heading explains.
+func (l *List) Add(kind Kind, subject string) { *l = append(*l, Warning{Kind: kind, Subject: subject}) }
+
+// String returns the sentence of a warning that stands alone.
+func (w Warning) String() string {
+	if w.Text != "" {
+		return w.Text
+	}
+	return headings[w.Kind] + ": " + w.Subject
+}
+
+// Sentences returns one for each warning, sorted.
+func (l List) Sentences() []string { return l.sorted(Warning.String) }
+
+func (l List) sorted(textOf func(Warning) string) (texts []string) {
+	for _, w := range l {
+		texts = append(texts, textOf(w))
+	}
+	slices.Sort(texts)
+	return slices.Compact(texts)
+}
+
+// Lines returns one for each kind, and leaves out what is gone.
+func (l List) Lines() (lines []string) {
+	byKind := map[Kind]List{}
+	for _, w := range l {
+		if !w.IsGone {
+			byKind[w.Kind] = append(byKind[w.Kind], w)
+		}
+	}
+
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		sentences := byKind[kind].Sentences()
+		if len(sentences) == 1 || headings[kind] == "" {
+			lines = append(lines, strings.Join(sentences, ". Also, "))
+			continue
+		}
+
+		subjects := byKind[kind].sorted(func(w Warning) string { return w.Subject })
+		lines = append(lines, headings[kind]+": "+strings.Join(subjects, ", "))
+	}
+	return lines
+}

@@ -1,0 +1,50 @@
+package suggest
+
+import (
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/policy/types"
+	wtypes "github.com/weirnet/weir/pkg/types"
+)
+
+// addRoutes lets the controller of each Ingress and route call its backends, although nobody has visited them.
+func (m *maker) addRoutes(sightings []sighting) {
+	if m.inventory == nil {
+		return
+	}
+
+	var recorded []*traffic.Connection
+	clients := map[*history.End]*end{}
+	for i := range sightings {
+		if s := &sightings[i]; s.row != nil {
+			recorded = append(recorded, s.row)
+			clients[s.row.From] = s.from
+		}
+	}
+
+	for _, call := range inventory.Unrecorded(m.inventory.RouteCalls(recorded), recorded) {
+		controller := clients[call.Controller]
+		if controller == nil || controller.unselectable {
+			continue
+		}
+		for _, b := range m.backends[call.Service] {
+			if b.ServicePort == int32(call.Port) && b.Protocol == wtypes.ProtoTCP {
+				m.addRoute(controller, b, call.Place)
+			}
+		}
+	}
+}
+
+// addRoute leaves an end alone if a policy of the user isolates it. The warnings then say whether that allows the call.
+func (m *maker) addRoute(controller *end, b backend, place string) {
+	why := &evidence{notes: []string{"the " + place + " leads to the Service " + b.Service}}
+	f := flow{from: controller, to: m.endFor(b.pod.workload), port: portOf(b.ServedPort), seen: why}
+
+	for dir, w := range [2]*workload{types.Ingress: b.pod.workload, types.Egress: controller.pod.workload} {
+		if m.isolatedBy(w, types.Direction(dir)) == nil {
+			m.addFlow(w.id, types.Direction(dir), f)
+		}
+	}
+	m.growth.noteLacking(&sighting{flow: f}, f)
+}
