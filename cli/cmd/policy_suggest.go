@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/pkg/flow/filter"
 	"github.com/weirnet/weir/pkg/offline/suggest"
 )
@@ -45,6 +46,7 @@ func (a *app) policySuggest() *cobra.Command {
 	c.Flags().BoolVar(&o.Layout.Shared, "shared", false, "allow DNS and scrapes once for each namespace, and so also for new workloads")
 	c.Flags().BoolVar(&o.Layout.DefaultDeny, "default-deny", false, "also isolate all other pods of each namespace, in both directions")
 	c.Flags().String(outputDirFlag, "", "write `DIR`/NAMESPACE/WORKLOAD.yaml instead of printing; new policies are CiliumNetworkPolicies")
+	groups := c.Flags().StringSlice("group-namespaces", nil, "give all namespaces with this `KEY=VALUE` the same policies, also the future ones; later runs keep the group")
 	replace := c.Flags().Bool("replace", false, "write the earlier suggestions anew, without your edits and the rules that this record lacks")
 
 	var q historyQuery
@@ -70,6 +72,9 @@ func (a *app) policySuggest() *cobra.Command {
 		}
 
 		o.Layout.Grow = !*replace
+		if o.Layout.Groups, err = parseGroups(*groups); err != nil {
+			return err
+		}
 		output, err := a.openOutputDirectory(c, &q, asksAgents, &o.Layout)
 		if err != nil {
 			return err
@@ -91,6 +96,17 @@ func (a *app) policySuggest() *cobra.Command {
 		return a.runSuggest(in, o, gate, output)
 	}
 	return c
+}
+
+func parseGroups(labels []string) (groups []nsgroup.Group, err error) {
+	for _, label := range labels {
+		group, err := nsgroup.Parse(label)
+		if err != nil {
+			return nil, usageError{"--group-namespaces: " + err.Error()}
+		}
+		groups = append(groups, group)
+	}
+	return groups, nil
 }
 
 func (a *app) askForRecording(ctx context.Context, q *historyQuery, allLabels bool) (recording.Recording, error) {

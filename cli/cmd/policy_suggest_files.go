@@ -71,8 +71,12 @@ func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, record 
 		for _, note := range p.Notes {
 			lines = append(lines, "note: "+note)
 		}
-		for _, path := range written {
-			lines = append(lines, "wrote "+path)
+		for _, change := range changes {
+			if change.IsDeleted {
+				lines = append(lines, "deleted "+change.Path)
+			} else {
+				lines = append(lines, "wrote "+change.Path)
+			}
 		}
 
 		lines = append(lines, growthLines(p)...)
@@ -103,13 +107,19 @@ func growthLines(p proposal.Proposal) []string {
 // closingLines end a suggestion with the objects to delete, and with what stays open.
 func closingLines(p proposal.Proposal) (lines []string) {
 	for _, old := range p.Superseded {
-		line := fmt.Sprintf("superseded: %s; after you apply, run kubectl delete %s %s -n %s", old, strings.ToLower(old.Kind), old.Name, old.Namespace)
+		line := fmt.Sprintf("superseded: %s; after you apply, run kubectl delete %s %s", old, strings.ToLower(old.Kind), old.Name)
+		if old.Namespace != "" {
+			line += " -n " + old.Namespace
+		}
 		if old.File != "" {
 			line += ", and see that " + old.File + " no longer has it"
 		}
 		lines = append(lines, line)
 	}
 
+	if len(p.Retired) > 0 {
+		lines = append(lines, "a group replaces "+spell.Count(len(p.Retired), "policy")+" of single namespaces; in the cluster, those end with their namespaces")
+	}
 	for _, open := range p.Open {
 		lines = append(lines, "stays open: "+open)
 	}

@@ -2,6 +2,7 @@ package recording
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -51,6 +52,10 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	}
 	if err != nil {
 		return r, err
+	}
+
+	if unknown := r.Proposal.UnknownGroups; unknown != nil {
+		return r, fmt.Errorf("--group-namespaces: no known namespace has the label %s; see kubectl get namespaces --show-labels", unknown[0])
 	}
 
 	// A later run adds no rule for what was denied at its last attempt, so that is no fault of the result.

@@ -3,11 +3,13 @@ package amend
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -16,7 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// holder is a namespaced policy with one selector, which can get rules.
+// holder is a policy of a namespace or of a group of them, with one selector, which can get rules.
 type holder struct {
 	*place
 	*types.Policy // as it is deployed
@@ -65,12 +67,9 @@ func (f *Folder) Add(additions []denials.Addition, inForce simulate.Sketch) erro
 
 func (f *Folder) holders(cluster string) (all []*holder) {
 	for _, p := range f.places {
-		if p.written.Kind != k8s.KindNetworkPolicy && p.written.Kind != api.KindNamespaced {
-			continue
-		}
-
 		policies, err := k8s.Translate(p.deployed[0], k8s.Options{ClusterName: cluster})
-		if err == nil && len(policies) == 1 && p.spec() != nil {
+		isNamespaced := p.written.Kind == k8s.KindNetworkPolicy || p.written.Kind == api.KindNamespaced
+		if (isNamespaced || nsgroup.OfAll(policies) != nil) && err == nil && len(policies) == 1 && p.spec() != nil {
 			all = append(all, &holder{p, policies[0]})
 		}
 	}
@@ -137,19 +136,19 @@ func (f *Folder) extend(p *place, rules []proposal.Rule) (err error) {
 func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, inForce simulate.Sketch) error {
 	taken := map[string]bool{}
 	for _, p := range inForce.Policies {
-		taken[p.Resource.Namespace+"/"+p.Resource.Name] = true
+		taken[path.Join(p.Resource.Namespace, p.Resource.Name)] = true
 	}
 	for _, h := range holders {
-		taken[h.written.Namespace+"/"+h.written.Name] = true
+		taken[path.Join(h.written.Namespace, h.written.Name)] = true
 	}
 
 	for _, group := range denials.BySubject(additions) {
 		a := group[0]
 		name := proposal.Prefix + a.Name
-		for n := 2; taken[a.Namespace+"/"+name]; n++ {
+		for n := 2; taken[path.Join(a.PolicyNamed(name))]; n++ {
 			name = fmt.Sprintf("%s%s-%d", proposal.Prefix, a.Name, n)
 		}
-		taken[a.Namespace+"/"+name] = true
+		taken[path.Join(a.PolicyNamed(name))] = true
 
 		policy, err := denials.NewPolicy(name, denials.FitNetworkPolicy(group), group...)
 		if err != nil {

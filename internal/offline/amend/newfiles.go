@@ -26,8 +26,16 @@ type newPolicy struct {
 }
 
 // addPolicy puts a policy into the given file, which may be nil, or else into NAMESPACE/WORKLOAD.yaml.
+// A clusterwide one goes into the directory of its group of namespaces, with whose name its own ends.
 func (f *Folder) addPolicy(p newPolicy, beside *file) error {
-	f.pending = append(f.pending, fmt.Sprintf("# a new policy, for a file that is deployed to the namespace %s\n%s", p.Namespace, p.text))
+	heading := "# a new policy, for a file that is deployed to the namespace " + p.Namespace
+	name := p.Namespace + "/" + p.workload
+	if group := path.Ext(p.Name); p.Namespace == "" {
+		heading = "# a new clusterwide policy"
+		name = strings.TrimPrefix(group, ".") + "/" + strings.TrimSuffix(p.workload, group)
+	}
+	f.pending = append(f.pending, heading+"\n"+p.text)
+
 	if f.isFile {
 		beside = f.files[0]
 	}
@@ -39,7 +47,6 @@ func (f *Folder) addPolicy(p newPolicy, beside *file) error {
 		return f.refuse("%s needs a new policy, but %s cannot take another document; give its folder", p.workload, f.path)
 	}
 
-	name := p.Namespace + "/" + p.workload
 	if !fs.ValidPath(name) || path.Dir(path.Dir(name)) != "." || strings.Contains(name, `\`) {
 		return fmt.Errorf("%q cannot be the name of a file; check the namespaces of the record", name)
 	}

@@ -46,6 +46,12 @@ func (f *Folder) Suggest(p proposal.Proposal) error {
 		}
 		refused = cmp.Or(refused, err)
 	}
+
+	for _, retired := range p.Retired {
+		if at := places[retired.ID()]; at != nil {
+			f.deletePolicy(at)
+		}
+	}
 	return refused
 }
 

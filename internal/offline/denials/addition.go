@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -31,6 +32,7 @@ type Addition struct {
 	cilium, plain rule // plain is nil if a NetworkPolicy cannot say it
 	selector      metav1.LabelSelector
 	subject       labels.Selector
+	group         nsgroup.Group // zero: it is for one namespace
 	pod           knownPod
 	neighbours    []knownPod
 }
@@ -40,6 +42,17 @@ type rule = map[string]any
 
 // IsPlain reports whether a NetworkPolicy can hold the rule.
 func (a Addition) IsPlain() bool { return a.plain != nil }
+
+// IsClusterwide reports whether the rule is for a group of namespaces.
+func (a Addition) IsClusterwide() bool { return a.group != nsgroup.Group{} }
+
+// PolicyNamed returns the namespace and the name of a new policy for the rule.
+func (a Addition) PolicyNamed(name string) (namespace, whole string) {
+	if a.IsClusterwide() {
+		return "", a.group.PolicyName(name)
+	}
+	return a.Namespace, name
+}
 
 func (a Addition) hasRequests() bool {
 	ports := holderOfPorts(a.cilium)
@@ -126,6 +139,7 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 		pod:        knownPod{workload: owner},
 		neighbours: p.pods,
 	}
+	a.group, _ = nsgroup.Of(policies[0])
 	a.pod.labels, err = labels.ParseArray(end.Labels...)
 	return a, err
 }

@@ -42,7 +42,13 @@ func (q Request) PlanConfigured(to []string) (Plan, error) {
 		}
 	}
 
-	p, err := q.newPlanner(known, connections...)
+	// A rule for a name needs one for its lookup, and the workload may never have made any.
+	var lookups []*traffic.Connection
+	if len(own) > 0 {
+		lookups = examples.LookupsFor(own[0])
+	}
+
+	p, err := q.newPlanner(known, slices.Concat(connections, lookups)...)
 	if err != nil {
 		return Plan{}, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/internal/offline/selectors"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
@@ -45,6 +46,12 @@ func (q Request) newLearner() (*learner, error) {
 		cilium:     rule{},
 		selector:   chosen.Selector.LabelSelector(),
 		neighbours: p.pods,
+	}
+
+	for _, group := range nsgroup.OfAll(p.Policies.Policies) {
+		if group.Has(p.Policies.Namespaces[own.Namespace]) {
+			own.group, own.selector = group, group.Confine(own.selector)
+		}
 	}
 
 	// Only a translation gives the selector the form by which the other additions are grouped.

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
@@ -121,6 +122,7 @@ func (q Request) newPlanner(known directory, expected ...*traffic.Connection) (_
 	}
 
 	selectorOptions := suggest.Options{IgnoreLabels: q.Options.IgnoreLabels, KeepLabels: q.Options.KeepLabels}
+	selectorOptions.Layout.Groups = nsgroup.OfAll(q.Policies.Policies)
 	if p.adder, err = suggest.NewAdder(p.all, q.Cluster, selectorOptions); err != nil {
 		return nil, err
 	}
@@ -299,6 +301,9 @@ func (p *planner) accept(d denial, additions []Addition) {
 
 	for _, a := range additions {
 		line.At = append(line.At, a.Direction.String())
+		if a.IsClusterwide() {
+			p.note("the rules apply to all namespaces with the label %s", a.group)
+		}
 	}
 	line.At = sortedOnce(line.At)
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -58,7 +59,7 @@ func (a Addition) BelongsIn(policy *types.Policy) bool {
 		value, has := a.selector.MatchLabels[r.Key]
 		return has && r.Operator == labels.In && slices.Equal(r.Values, []string{value})
 	})
-	if !namesWorkload || !policy.Selects(a.pod.labels) {
+	if group, _ := nsgroup.Of(policy); group != a.group || !namesWorkload || !policy.Selects(a.pod.labels) {
 		return false
 	}
 

@@ -111,7 +111,8 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 		}
 	}
 
-	whole := map[string]any{"metadata": map[string]string{"name": name, "namespace": additions[0].Namespace}, "spec": spec}
+	namespace, name := additions[0].PolicyNamed(name)
+	whole := map[string]any{"metadata": map[string]string{"name": name, "namespace": namespace}, "spec": spec}
 	if plain {
 		whole["apiVersion"], whole["kind"] = "networking.k8s.io/v1", k8s.KindNetworkPolicy
 		spec["podSelector"] = additions[0].selector
@@ -120,6 +121,9 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 		whole["apiVersion"], whole["kind"] = api.APIVersion, api.KindNamespaced
 		spec["endpointSelector"] = additions[0].selector
 		spec["enableDefaultDeny"] = isolatedDirections(additions)
+	}
+	if additions[0].IsClusterwide() {
+		whole["kind"] = api.KindClusterwide
 	}
 
 	text, err := json.Marshal(whole)

@@ -48,6 +48,18 @@ func (x *Examples) Of(call Call) (all []*traffic.Connection) {
 	return all
 }
 
+// LookupsFor returns the connections of a call's client to the cluster's name servers.
+func (x *Examples) LookupsFor(call Call) []*traffic.Connection {
+	const namespace = "kube-system"
+	lookup := Call{Client: call.Client, client: call.client}
+	for _, m := range x.inventory.members[namespace] {
+		if m.Labels["k8s-app"] == "kube-dns" {
+			lookup.targets = withTarget(lookup.targets, target{m, namespace, types.ProtoUDP, 53})
+		}
+	}
+	return x.Of(lookup)
+}
+
 // OfRoutes returns the connections of the routes whose controller the record shows.
 func (x *Examples) OfRoutes(recorded []*traffic.Connection) (all []*traffic.Connection) {
 	for _, call := range x.inventory.RouteCalls(recorded) {

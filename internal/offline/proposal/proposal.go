@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	kubeyaml "sigs.k8s.io/yaml"
 
+	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/internal/offline/yamledit"
@@ -30,6 +31,8 @@ type Layout struct {
 	Shared bool
 	// DefaultDeny isolates all pods of each namespace in both directions.
 	DefaultDeny bool
+	// Groups are namespaces that share their policies. Those of earlier suggestions need not be listed.
+	Groups []nsgroup.Group
 	// Existing are the policies of a directory. They count like those of the cluster: suggested ones keep their names and kinds.
 	Existing []k8s.Object
 
@@ -45,8 +48,11 @@ type Proposal struct {
 	Notes      []string         // those that belong to no rule
 	Open       []string         // what the policies leave open
 	Superseded []types.Resource // earlier suggestions whose pods have another policy now
+	Retired    []types.Resource // earlier suggestions for one namespace, which its group has replaced
 	HasGrown   bool             // Layout.Grow has found earlier suggestions
 	Warnings   warnings.List
+
+	UnknownGroups []nsgroup.Group // of the Layout, that have neither a namespace nor a policy
 }
 
 // Policy is the suggestion for one workload, or for a whole namespace.

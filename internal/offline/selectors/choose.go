@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/weirnet/weir/internal/offline/warnings"
 )
 
 // Selector selects pods in their namespace.
@@ -41,6 +43,10 @@ type Workload struct {
 	Name     string // without generated parts; empty if the pods have no names
 	Selector Selector
 	Doubt    string // why the selector may not last or is too wide, and the next step
+
+	// For a line that lists several doubts.
+	DoubtKind   warnings.Kind
+	DoubtDetail string
 }
 
 // Choose returns the workload of each pod of a namespace.
@@ -59,7 +65,8 @@ func Choose(given []Pod, o Options) []*Workload {
 	byGroup := map[*group]*Workload{}
 	for _, g := range n.groups {
 		c := n.choose(g)
-		byGroup[g] = &Workload{Name: g.name(), Selector: c.Selector, Doubt: c.doubt()}
+		doubt := c.doubt()
+		byGroup[g] = &Workload{Name: g.name(), Selector: c.Selector, Doubt: doubt.Text, DoubtKind: doubt.Kind, DoubtDetail: doubt.Subject}
 	}
 
 	workloads := make([]*Workload, len(pods))

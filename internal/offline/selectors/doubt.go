@@ -5,29 +5,35 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/weirnet/weir/internal/offline/warnings"
 )
 
 // doubt says why the selector may not last or is too wide. An open selector is left to the caller.
-func (c *choice) doubt() string {
+func (c *choice) doubt() warnings.Warning {
 	if c.IsOpen() {
-		return ""
+		return warnings.Warning{}
 	}
 
 	if unproven := set(c.Labels).where(c.isUnproven); len(unproven) > 0 {
-		return fmt.Sprintf("it is selected by %s, which may change, and then its next pods are cut; give them a label that stays", unproven)
+		text := fmt.Sprintf("it is selected by %s, which may change, and then its next pods are cut; give them a label that stays", unproven)
+		return warnings.Warning{Kind: warnings.ChangingLabel, Subject: strings.Join(unproven.keys(), ","), Text: text}
 	}
 	if len(c.neighbours) > 0 {
 		other := c.neighbours[0]
-		return fmt.Sprintf("no label separates it from %s, which gets its rights and its limits; give one of them a label of its own",
-			cmp.Or(other.Owner, other.Name, set(other.Labels).String()))
+		name := cmp.Or(other.Owner, other.Name, set(other.Labels).String())
+		text := fmt.Sprintf("no label separates it from %s, which gets its rights and its limits; give one of them a label of its own", name)
+		return warnings.Warning{Kind: warnings.Inseparable, Subject: name, Text: text}
 	}
 
 	added := set(c.Labels).where(func(key, value string) bool { return !c.first.naming.has(key, value) && !c.first.kept.has(key, value) })
 	if len(added) > 0 && c.isOneOfASeries() {
-		return fmt.Sprintf("similar pods have other connections, so it is selected by %s, and the next of their kind matches no policy; "+
-			"if they are one workload, give --ignore-label %s", added, strings.Join(added.keys(), ","))
+		keys := strings.Join(added.keys(), ",")
+		text := fmt.Sprintf("similar pods have other connections, so it is selected by %s, and the next of their kind matches no policy; "+
+			"if they are one workload, give --ignore-label %s", added, keys)
+		return warnings.Warning{Kind: warnings.OneOfASeries, Subject: "--ignore-label " + keys, Text: text}
 	}
-	return ""
+	return warnings.Warning{}
 }
 
 // isUnproven reports whether a label may change. A value that looks generated has proved itself if pods of two owners had it.

@@ -29,10 +29,13 @@ const (
 	UnseenInit
 	PossibleCall
 	NeedsLookup
-	DoubtfulSelector
+	ChangingLabel
+	OneOfASeries
 
 	// The policies allow more than one would expect.
 
+	NoLabels
+	Inseparable
 	Lifted
 	Reopened
 	AnyOutsideHost
@@ -83,7 +86,12 @@ var headings = map[Kind]string{
 	UnseenInit: "init containers ran before the record began; if they use the network, restart their workload and suggest again",
 	PossibleCall: "possible calls to outside hosts are configured but not recorded, and would be denied; " +
 		"to allow one, run weir policy suggest --live --configured --for WORKLOAD --to HOST",
-	NeedsLookup: "toFQDNs allows these only after a new lookup; if one keeps addresses, as nginx does, restart it when you enforce",
+	NeedsLookup:   "toFQDNs allows these only after a new lookup; if one keeps addresses, as nginx does, restart it when you enforce",
+	ChangingLabel: "these are selected by labels that may change, and then their next pods are cut; give them a label that stays",
+	OneOfASeries:  "these differ from similar pods, so the next of their kind matches no policy; if they are one workload, give the flag",
+	NoLabels: "pods of these namespaces have no labels, so their selectors also match future workloads there; " +
+		"label or delete them, and suggest again with --since",
+	Inseparable: "no label separates these from another workload, which gets their rights and their limits; give one a label of its own",
 	Reopened:    "rules allow calls that were denied at their last attempt; remove those that you closed on purpose",
 	AnyOutsideHost: "these called more names than the history lists, so matchPattern: \"*\" lets them reach every outside host; " +
 		"replace that by the domains that they need",

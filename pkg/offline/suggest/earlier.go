@@ -85,7 +85,8 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 // keep takes an invalid policy for one without rules, and leaves it as it is.
 func (m *maker) keep(o k8s.Object) *keptPolicy {
 	k := &keptPolicy{Policy: proposal.Policy{Object: o, IsKept: true}}
-	k.isInDirectory = slices.ContainsFunc(m.opts.Layout.Existing, func(own k8s.Object) bool { return own.Resource == o.Resource })
+	written := m.asWritten(o).Resource
+	k.isInDirectory = slices.ContainsFunc(m.opts.Layout.Existing, func(own k8s.Object) bool { return own.Resource == written })
 
 	policies, err := k8s.Translate(o, k8s.Options{ClusterName: m.clusterName()})
 	if err == nil {
@@ -153,6 +154,7 @@ func (m *maker) judgeByEarlier(sightings []sighting, policies []*types.Policy) e
 		case s.row == nil || !s.passed:
 		case m.opts.Layout.Closed.Has(s.row):
 			s.deny()
+		case m.nsGroups.isGroup(s.from.namespace) || m.nsGroups.isGroup(s.to.namespace): // a rule for one member is not enough
 		default:
 			passed = append(passed, s.row)
 			byRow[s.row] = s

@@ -27,6 +27,7 @@ func (m *maker) readExisting() {
 		}
 		seen[o.ID()] = true
 
+		o = m.asSuggestionOfGroup(o)
 		if _, selector := inventory.Subject(o); selector != nil && strings.HasPrefix(o.Name, proposal.Prefix) {
 			m.suggestedBefore[o.Namespace] = append(m.suggestedBefore[o.Namespace], o)
 			continue
@@ -46,6 +47,9 @@ func (m *maker) readExisting() {
 
 // policiesOf returns the user's own policies that select a pod of a workload.
 func (m *maker) policiesOf(w *workload) []*types.Policy {
+	if m.nsGroups.isGroup(w.namespace) {
+		return m.policiesInGroup(w)
+	}
 	return slices.DeleteFunc(slices.Concat(m.usersPolicies[w.namespace], m.usersPolicies[""]), func(policy *types.Policy) bool {
 		return !slices.ContainsFunc(w.pods, func(p *pod) bool { return policy.Subject.Matches(p.identity) })
 	})

@@ -9,7 +9,6 @@ import (
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/selectors"
 	"github.com/weirnet/weir/internal/offline/warnings"
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -24,7 +23,7 @@ func (m *maker) withKeptCalls(flows []flow, w *workload, dir types.Direction) []
 	}
 
 	// A rule for all pods, such as that of a scraper, says nothing about this workload.
-	anyPod := labels.PodLabels(labels.Pod{Namespace: w.namespace, Cluster: m.cluster})
+	anyPod := m.identityIn(w.namespace, nil)
 	namesWorkload := func(peer types.Peer) bool {
 		if peer.Labels == nil || peer.Labels.Matches(anyPod) {
 			return false

@@ -50,7 +50,7 @@ func (m *maker) choosePeerSelectors(namespace, peer string, pods []*pod) {
 		if w := workloads[id]; w.selector.IsOpen() {
 			doubt := "a pod of " + target.InCluster(namespace, peer) + " has no labels, so its selector matches other pods there too"
 			w.doubts = append(w.doubts, doubt)
-			m.addWarning(warnings.Warning{Kind: warnings.DoubtfulSelector, Text: doubt})
+			m.addWarning(warnings.Warning{Kind: warnings.NoLabels, Subject: target.InCluster(namespace, peer), Text: doubt})
 		}
 	}
 }

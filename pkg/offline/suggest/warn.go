@@ -28,6 +28,8 @@ func (m *maker) addWarning(w warnings.Warning) {
 }
 
 func (m *maker) isGone(pods ...*pod) bool {
-	mayRun := func(p *pod) bool { return p.present || !m.inventory.IsGone(p.namespace, p.Owner) }
+	mayRun := func(p *pod) bool {
+		return p.present || m.nsGroups.isGroup(p.namespace) || !m.inventory.IsGone(p.namespace, p.Owner)
+	}
 	return len(pods) > 0 && !slices.ContainsFunc(pods, mayRun)
 }
