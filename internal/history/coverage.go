@@ -53,6 +53,8 @@ type Summary struct {
 	Nodes int       `json:"nodes"`
 	Gaps  []string  `json:"gaps"` // what the record cannot show
 	Notes []string  `json:"notes,omitempty"`
+
+	lost []string // the departed nodes among the Gaps
 }
 
 // Begin returns the first time that any node has watched, but none before Since.
@@ -95,6 +97,9 @@ func (r *Record) Summary(namespace string) Summary {
 			gap("node %s has recorded nothing", n.Node)
 		}
 
+		if n.Problem != "" && !n.Left.IsZero() {
+			s.lost = append(s.lost, spell.Printable(n.Node))
+		}
 		if len(n.Watched) > 0 {
 			began := n.Watched[0].From
 			if began.Equal(s.From) || (began.After(s.From) && !n.watchedFromTheStart()) {
@@ -163,6 +168,9 @@ func (s Summary) Lines() []string {
 	}
 	if len(s.Gaps) > shown {
 		lines = append(lines, fmt.Sprintf("and %d more gaps", len(s.Gaps)-shown))
+	}
+	if len(s.Gaps) > shown && s.lost != nil {
+		lines = append(lines, "departed nodes whose record is lost or cut short: "+strings.Join(s.lost, ", "))
 	}
 	for _, note := range s.Notes {
 		lines = append(lines, spell.Printable(note))

@@ -64,7 +64,7 @@ func (s *enforced) previewsShareRules(t *testing.T) {
 
 	require.True(t, s.reaches(s.preview(t, "pr-103"), payments))
 	require.True(t, s.reaches(s.deploy(t, 0, "pr-103", "seeder"), s.db.Addresses[0]))
-	assert.NotContains(t, s.run(t, 0, suggestFiles+" >/dev/null 2>&1; find policies"), "pr-10")
+	assert.NotContains(t, s.run(t, 0, suggestFiles+" >/dev/null 2>&1; find policies -type f"), "pr-10")
 }
 
 const idleWorker = `---

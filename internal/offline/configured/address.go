@@ -38,6 +38,9 @@ var (
 	hostAndPort = regexp.MustCompile(`^([a-z0-9][a-z0-9.-]{0,252}|\[[0-9a-f:]+\])(?::(\d+|\x00))?$`)
 	outsideName = regexp.MustCompile(`^([a-z0-9-]+\.)+[a-z]{2,}\.?$`)
 	exampleName = regexp.MustCompile(`(^|\.)(localhost|invalid|example|example\.(com|net|org))\.?$`)
+
+	// A password in base64 can begin with two slashes, and then its user looks like a scheme.
+	schemeInCredentials = regexp.MustCompile(`://[^\s,;/@"']*://.*@`)
 )
 
 // addressesIn reads one value. In a text of several lines, each has its own key, and an item of a list has the key above it.
@@ -69,6 +72,7 @@ func (k key) addressesIn(line string) []Address {
 		return nil
 	}
 
+	line = schemeInCredentials.ReplaceAllString(line, "://")
 	schemes := urlStart.FindAllString(line, -1)
 	parts := urlStart.Split(line, -1)
 	found := k.wordsIn(parts[0])

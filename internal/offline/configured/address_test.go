@@ -33,6 +33,7 @@ func TestTheFormsOfAnAddress(t *testing.T) {
 		"PostgreSQL's DSN":    {"DSN", "host=db dbname=cache password=a.net:1", []string{"db 0"}},
 		"a list of hosts":     {"KAFKA_BROKERS", "a, b:9092", []string{"a 0", "b 9092"}},
 		"a key in one word":   {"PGHOST", "db", []string{"db 0"}},
+		"a server of images":  {"IMAGE_PROVIDER_HOST", "images", []string{"images 0"}},
 		"a mail address":      {"MAIL_ADDRESS", "shop@corp.net", nil},
 		"a password":          {"PGPASSWORD", "a.net:1", nil},
 		"a bucket":            {"URL", "s3://backups.corp.net/a", nil},
@@ -46,7 +47,7 @@ func TestTheFormsOfAnAddress(t *testing.T) {
 }
 
 func FuzzNoPasswordIsTakenForAnAddress(f *testing.F) {
-	for _, separator := range []string{"", "/", "1/", "@", " ", "'", ",", "#", " #", "?", "a://", "1,", "1 ", "1'", "@a://"} {
+	for _, separator := range []string{"", "/", "1/", "@", " ", "'", ",", "#", " #", "?", "a://", "1,", "1 ", "1'", "//a ", "//"} {
 		f.Add(separator, separator)
 	}
 	f.Fuzz(func(t *testing.T, before, after string) {

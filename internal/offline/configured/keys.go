@@ -44,7 +44,8 @@ func (k key) isSecret() bool {
 
 // holdsNoCall is true for a listener, a filter such as NO_PROXY, prose and credentials.
 func (k key) holdsNoCall() bool {
-	return k.isSecret() || k.has("advertise", "advertised", "listen", "bind", "allowed", "trusted", "cors", "no", "description", "image")
+	return k.isSecret() || k.last().has("description", "image") ||
+		k.has("advertise", "advertised", "listen", "bind", "allowed", "trusted", "cors", "no")
 }
 
 func (k key) isForBrowsers() bool {

@@ -25,7 +25,6 @@ type Mention struct {
 	Address
 	Place     string // for people, as in "env DB_HOST"
 	ConfigMap string // if the pod takes it whole, so that it may not use each key
-	InFile    bool
 }
 
 // ConfigMaps has the data of those in one namespace, by name.
@@ -91,6 +90,9 @@ func (c *container) expand(text string) string {
 		if v, isSet := c.variables[name]; isSet && len(v.value) <= maxVariableBytes && !keyOf(name).isSecret() {
 			return v.value
 		}
+		if ref == "$schema" { // a key of JSON
+			return name
+		}
 		return unknown
 	})
 }
@@ -147,7 +149,7 @@ func (c *container) readFiles(configMap string, files []corev1.KeyToPath, subPat
 	for _, file := range files {
 		isMounted := subPath == "" || strings.HasPrefix(file.Path+"/", subPath+"/")
 		if isMounted && !slices.Contains(notSettings, path.Ext(file.Path)) {
-			c.read(file.Key, data[file.Key], Mention{Place: "ConfigMap " + configMap + " " + file.Key, ConfigMap: configMap, InFile: true})
+			c.read(file.Key, data[file.Key], Mention{Place: "ConfigMap " + configMap + " " + file.Key, ConfigMap: configMap})
 		}
 	}
 }

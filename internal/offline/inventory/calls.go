@@ -23,7 +23,7 @@ type Call struct {
 	Host    string           // outside the cluster
 	Port    uint16           // as the client gives it; 0: not known
 	Place   string           // where it is written
-	IsWeak  bool             // the client may well not make it
+	IsWeak  bool             // it is in a ConfigMap that several workloads share, or leads to the client itself
 
 	// Controller is the recorded end of the Client of a route.
 	Controller *history.End
@@ -168,16 +168,11 @@ func (inv *Inventory) resolve(call *Call, m configured.Mention) bool {
 	}
 	call.Host = strings.TrimSuffix(m.Host, ".")
 	call.Port = cmp.Or(m.Port, m.SchemePort)
-	call.IsWeak = call.IsWeak || m.InFile
-	for _, r := range inv.routes {
-		if slices.Contains(r.hosts, call.Host) {
-			call.IsWeak = true
-			if slices.ContainsFunc(inv.targetsOf(r.service, 0), isClient) { // its own public name
-				return false
-			}
-		}
+
+	isOwnPublicName := func(r route) bool {
+		return slices.Contains(r.hosts, call.Host) && slices.ContainsFunc(inv.targetsOf(r.service, 0), isClient)
 	}
-	return true
+	return !slices.ContainsFunc(inv.routes, isOwnPublicName)
 }
 
 // serviceNamed returns the Service that the cluster's DNS finds for a pod of a namespace, or "".

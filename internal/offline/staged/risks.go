@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -157,14 +158,17 @@ func Unallowed(all []*traffic.Connection, objects []k8s.Object, cluster *invento
 		return nil, err
 	}
 
-	isGone := func(e *history.End) bool { return e.Namespace() != "" && cluster.IsGone(e.Namespace(), e.Workload) }
+	isGone := func(e *history.End, pod string) bool {
+		return e.Namespace() != "" && podname.Peer(pod) == "" && cluster.IsGone(e.Namespace(), e.Workload)
+	}
 	passed := slices.DeleteFunc(slices.Clone(all), func(c *traffic.Connection) bool { return !c.Passed() })
 	_, err = Judge(passed, s, func(c *traffic.Connection, v replay.Verdict) {
 		if v.Unjudged == nil && v.Verdict == types.Allow {
 			return
 		}
 
-		w := warnings.Warning{Kind: warnings.NotAllowed, Subject: c.String(), IsGone: isGone(c.From) || isGone(c.To)}
+		w := warnings.Warning{Kind: warnings.NotAllowed, Subject: c.String()}
+		w.IsGone = isGone(c.From, c.Example.FromPod) || isGone(c.To, c.Example.ToPod)
 		if v.Unjudged != nil {
 			w.Kind = warnings.Unjudged
 			w.Subject = fmt.Sprintf("%s (%v)", c, v.Unjudged)

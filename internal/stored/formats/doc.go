@@ -22,6 +22,7 @@
 // No command writes the keys of mesh/repository/.weir.yaml, so the release has only read that file.
 // The folder of a release never changes. A new format needs a step in the scene that writes it.
 // testdata/history-1 belongs to no release: it is a made-up history of version 1, with widened rows and requests.
+// internal/history/copies has its own sample of a WeirHistory.
 //
 // # Try it
 //
