@@ -65,6 +65,7 @@ nav:
       - lint.md
       - testing-reference.md
       - denials-reference.md
+      - rare-calls.md
       - GitOps repositories: repositories.md
       - Charts judged alone: charts-alone.md
       - why.md

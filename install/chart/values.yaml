@@ -114,7 +114,7 @@ relay:
   enabled: false   # the agents then listen on port 4244 of their nodes
   agentSecret: ""  # for agents and relay, with the DNS name weir-agent; empty: the operator makes and renews one
   serverSecret: "" # for clients of the Service weir-relay; empty: no Service, so only kubectl port-forward reaches the relay
-  historyClaim: "" # a PersistentVolumeClaim in which the relay keeps the connections of nodes that leave
+  historyClaim: "" # a PersistentVolumeClaim in which the relay keeps more rows of departed nodes than the API server does
   resources: {requests: {cpu: 10m, memory: 64Mi}}
   podLabels: {}
   podAnnotations: {}
