@@ -57,7 +57,7 @@ func newFleet(t testing.TB, netns string) *fleet {
 	f.kubelet.Serve(t, lab.Netns(netns))
 	f.installPrograms(t)
 
-	f.run(t, 0, fmt.Sprintf(`kubectl create namespace network
+	f.run(t, 0, fmt.Sprintf(`for name in network team-3 team-5; do kubectl create namespace $name; done
 		%s template weir %s -n network --kube-version 1.33.0 -s templates/rbac.yaml -s templates/history.yaml | kubectl apply -f -`,
 		apiserver.Program("helm"), box.Tree(t, "install/chart")))
 	return f

@@ -94,6 +94,7 @@ func (c Check) judgeRecorded(ctx context.Context, s survey) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
+	result.Denied = slices.DeleteFunc(result.Denied, check.Cluster.HasGoneEnd)
 	result.Warnings = append(result.Warnings, denials.Summary(result.Denied, c.Agents.flag())...)
 
 	// This is advice, so its failure does not hide the verdicts.

@@ -5,7 +5,6 @@ import (
 	"os"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -119,24 +118,4 @@ func TestAnUnvisitedBackendGetsARuleOnlyForItsKnownController(t *testing.T) {
 			assert.Equal(t, c.getsRule, subjectsOf(t, r, "a route or a monitor") == nil)
 		})
 	}
-}
-
-func podOf(app string, age time.Duration) string {
-	return fmt.Sprintf(`{kind: Pod, metadata: {namespace: shop, name: %s-1, labels: {app: %[1]s}, creationTimestamp: %q,
-  ownerReferences: [{kind: Deployment, name: %[1]s, controller: true}]}}`, app, recordBegan.Add(-age).Format(time.RFC3339))
-}
-
-func TestWarningsNameWhatTheRecordLacksInOrderOfHarm(t *testing.T) {
-	objects := []string{"{kind: Namespace, metadata: {name: shop}}", podOf("web", time.Hour), podOf("db", time.Hour), podOf("api", -time.Minute)}
-	for _, app := range []string{"web", "db", "api", "mailer", "canary"} {
-		objects = append(objects, deployed("shop/"+app, "ClusterIP"))
-	}
-	r := suggestion(t, clusterWith(t, objects...), suggest.Options{},
-		"shop/web shop/api 8080", "shop/api shop/db 8080", "shop/web 203.0.113.12 80", "shop/removed 203.0.113.13 80", "deleted/web shop/db 8080")
-
-	require.Len(t, r.Warnings, 4)
-	assert.Regexp(t, `^kubectl apply fails.*: deleted$`, r.Warnings[0])
-	assert.Regexp(t, `have not run.*: shop/canary, shop/mailer$`, r.Warnings[1])
-	assert.Regexp(t, `^no name is known.*: shop/web \(203.0.113.12\)$`, r.Warnings[2])
-	assert.Regexp(t, `started before the record.*: shop/db, shop/web$`, r.Warnings[3])
 }

@@ -131,6 +131,8 @@ func (in *Recording) deniedWarnings(leftOut []*traffic.Connection, r suggest.Res
 		list = append(list, warnings.Warning{Kind: warnings.Reopened, Subject: name, Text: text})
 	}
 
-	leftOut = slices.DeleteFunc(leftOut, func(c *traffic.Connection) bool { return slices.Contains(reopened, c.String()) })
+	leftOut = slices.DeleteFunc(leftOut, func(c *traffic.Connection) bool {
+		return slices.Contains(reopened, c.String()) || in.Cluster.HasGoneEnd(c)
+	})
 	return append(list, warnings.Of(warnings.LeftOut, denials.Summary(leftOut, in.source)...)...), err
 }

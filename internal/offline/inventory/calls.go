@@ -224,7 +224,7 @@ func impliedPort(s corev1.Service, ofScheme uint16) uint16 {
 	if slices.Contains(ports, ofScheme) {
 		return ofScheme
 	}
-	if ports = slices.Compact(ports); len(ports) == 1 {
+	if len(slices.Compact(ports)) == 1 {
 		return ports[0]
 	}
 	return 0

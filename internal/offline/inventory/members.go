@@ -57,38 +57,6 @@ func (inv *Inventory) Namespaces() []string {
 	return slices.Sorted(maps.Keys(inv.members))
 }
 
-// NamespaceLabels returns those of each Namespace object. It is empty if these were not read.
-func (inv *Inventory) NamespaceLabels() map[string]map[string]string {
-	if inv == nil {
-		return nil
-	}
-	return inv.namespaces
-}
-
-// IsGone reports whether the pods of an owner, as Kind/name, will not come back. Those of a Job or without an owner may,
-// while their namespace lasts.
-func (inv *Inventory) IsGone(namespace, owner string) bool {
-	if inv == nil || len(inv.pods) == 0 {
-		return false
-	}
-	if _, exists := inv.namespaces[namespace]; !exists && len(inv.namespaces) > 0 {
-		return true
-	}
-
-	hasObject := slices.ContainsFunc([]string{"Deployment", "StatefulSet", "DaemonSet", "CronJob"}, name{workload: owner}.is)
-	return hasObject && !slices.ContainsFunc(inv.members[namespace], func(m Member) bool { return m.Owner == owner })
-}
-
-// MayRun reports whether a workload has a pod that runs, or the pods are not known.
-func (inv *Inventory) MayRun(w history.Workload) bool {
-	if inv == nil || len(inv.pods) == 0 {
-		return true
-	}
-	return slices.ContainsFunc(inv.members[w.Namespace], func(m Member) bool { return m.runs() && m.Workload(w.Namespace) == w })
-}
-
-func (m Member) runs() bool { return m.pod != nil && !m.pod.hasEnded }
-
 // Members returns those of a namespace.
 func (inv *Inventory) Members(namespace string) []Member {
 	if inv == nil {

@@ -76,7 +76,8 @@ func Of(p *types.Policy) (g Group, found bool) {
 		if p.Resource.Kind != api.KindClusterwide || !isOfNamespace || r.Operator != labels.In || len(r.Values) != 1 {
 			continue
 		}
-		if g = (Group{key, r.Values[0]}); strings.HasSuffix(p.Resource.Name, g.PolicyName("")) {
+		g = Group{key, r.Values[0]}
+		if strings.HasSuffix(p.Resource.Name, g.PolicyName("")) {
 			return g, true
 		}
 	}
@@ -96,13 +97,22 @@ func OfAll(policies []*types.Policy) (groups []Group) {
 // Clusterwide takes a CiliumNetworkPolicy in the namespace that stands for the group. Its peers must name their namespaces.
 func (g Group) Clusterwide(o k8s.Object) k8s.Object {
 	p := api.CiliumClusterwideNetworkPolicy(*o.Value.(*api.CiliumNetworkPolicy))
-	p.Kind, p.Namespace, p.Name = api.KindClusterwide, "", g.PolicyName(p.Name)
+	o.Resource = g.ClusterwideResource(o.Resource)
+	p.Kind = o.Kind
+	p.Namespace, p.Name = o.Namespace, o.Name
+
 	p.Spec = p.Spec.DeepCopy()
 	p.Spec.EndpointSelector = new(g.Confine(*p.Spec.EndpointSelector))
 
-	o.Kind, o.Namespace, o.Name = p.Kind, p.Namespace, p.Name
 	o.Value = &p
 	return o
+}
+
+// ClusterwideResource names the result of Clusterwide.
+func (g Group) ClusterwideResource(r types.Resource) types.Resource {
+	r.Kind = api.KindClusterwide
+	r.Namespace, r.Name = "", g.PolicyName(r.Name)
+	return r
 }
 
 // Confine limits a selector of cilium.io to the group.
@@ -119,11 +129,13 @@ func (g Group) Namespaced(o k8s.Object) (_ k8s.Object, ok bool) {
 	}
 
 	p := api.CiliumNetworkPolicy(*given)
-	p.Kind, p.Namespace, p.Name = api.KindNamespaced, g.Name(), strings.TrimSuffix(p.Name, g.PolicyName(""))
+	p.Kind = api.KindNamespaced
+	p.Namespace, p.Name = g.Name(), strings.TrimSuffix(p.Name, g.PolicyName(""))
 	p.Spec = p.Spec.DeepCopy()
 	delete(p.Spec.EndpointSelector.MatchLabels, "k8s:"+g.PodKey())
 
-	o.Kind, o.Namespace, o.Name = p.Kind, p.Namespace, p.Name
+	o.Kind = p.Kind
+	o.Namespace, o.Name = p.Namespace, p.Name
 	o.Value = &p
 	return o, true
 }

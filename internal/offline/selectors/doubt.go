@@ -3,6 +3,7 @@ package selectors
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -19,8 +20,8 @@ func (c *choice) doubt() warnings.Warning {
 		text := fmt.Sprintf("it is selected by %s, which may change, and then its next pods are cut; give them a label that stays", unproven)
 		return warnings.Warning{Kind: warnings.ChangingLabel, Subject: strings.Join(unproven.keys(), ","), Text: text}
 	}
-	if len(c.neighbours) > 0 {
-		other := c.neighbours[0]
+	if i := slices.IndexFunc(c.neighbours, c.isStranger); i >= 0 {
+		other := c.neighbours[i]
 		name := cmp.Or(other.Owner, other.Name, set(other.Labels).String())
 		text := fmt.Sprintf("no label separates it from %s, which gets its rights and its limits; give one of them a label of its own", name)
 		return warnings.Warning{Kind: warnings.Inseparable, Subject: name, Text: text}
@@ -34,6 +35,14 @@ func (c *choice) doubt() warnings.Warning {
 		return warnings.Warning{Kind: warnings.OneOfASeries, Subject: "--ignore-label " + keys, Text: text}
 	}
 	return warnings.Warning{}
+}
+
+// isStranger is false for a replica that a node has met before it knew the pod's owner.
+func (c *choice) isStranger(other *pod) bool {
+	lacksOwner := func(bare, owned *pod) bool {
+		return bare.Owner == "" && owned.hasTemplate() && hasWords(bare.Name, owned.ownerName) && maps.Equal(bare.usable, owned.usable)
+	}
+	return !lacksOwner(other, c.first) && !lacksOwner(c.first, other)
 }
 
 // isUnproven reports whether a label may change. A value that looks generated has proved itself if pods of two owners had it.

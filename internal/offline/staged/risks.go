@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -101,12 +101,10 @@ func isOpenToSomebody(c *traffic.Connection, policies []*types.Policy) bool {
 }
 
 func (q Check) missingNamespaces() (list warnings.List) {
-	existing := q.Cluster.NamespaceLabels()
 	for _, p := range q.Staged.Policies {
 		namespace := p.Resource.Namespace
-		_, exists := existing[namespace]
 		_, isCreated := q.Staged.Namespaces[namespace]
-		if len(existing) > 0 && namespace != "" && q.covers(namespace) && !exists && !isCreated {
+		if namespace != "" && q.covers(namespace) && q.Cluster.LacksNamespace(namespace) && !isCreated {
 			list.Add(warnings.MissingNamespace, namespace)
 		}
 	}
@@ -116,13 +114,31 @@ func (q Check) missingNamespaces() (list warnings.List) {
 // maxUnnamed is the number of addresses that a warning lists for one client.
 const maxUnnamed = 32
 
+const rolloutTime = time.Minute
+
 // UnnamedAddresses warns of the outside hosts that pods have reached without a lookup that was seen.
 func (q Check) UnnamedAddresses(recorded []*traffic.Connection) (list warnings.List) {
+	type clientPort struct {
+		history.Workload
+		port uint16
+	}
+	newestName := map[clientPort]time.Time{}
+	for _, c := range recorded {
+		if at := (clientPort{c.Client(), c.Port}); len(c.To.Names) > 0 && c.First.After(newestName[at]) {
+			newestName[at] = c.First
+		}
+	}
+
 	byClient := map[string]map[string]bool{}
 	for _, c := range recorded {
 		// A resolver, a Service's backend and an address of the link are meant to be called by address.
 		isFixed := c.Port == 53 || c.ViaService || c.To.Is(labels.NameKubeAPIServer) || !c.Example.ToAddr.IsGlobalUnicast()
 		if !c.To.Prefix.IsValid() || isFixed || !c.Passed() || !q.mayCallAgain(c) {
+			continue
+		}
+
+		// The client was restarted as advised, and its new pod has got another address for the name. They overlap in a rollout.
+		if newestName[clientPort{c.Client(), c.Port}].After(c.Last.Add(-rolloutTime)) && !q.Cluster.HasPod(c.Example.FromPod) {
 			continue
 		}
 
@@ -158,17 +174,13 @@ func Unallowed(all []*traffic.Connection, objects []k8s.Object, cluster *invento
 		return nil, err
 	}
 
-	isGone := func(e *history.End, pod string) bool {
-		return e.Namespace() != "" && podname.Peer(pod) == "" && cluster.IsGone(e.Namespace(), e.Workload)
-	}
 	passed := slices.DeleteFunc(slices.Clone(all), func(c *traffic.Connection) bool { return !c.Passed() })
 	_, err = Judge(passed, s, func(c *traffic.Connection, v replay.Verdict) {
 		if v.Unjudged == nil && v.Verdict == types.Allow {
 			return
 		}
 
-		w := warnings.Warning{Kind: warnings.NotAllowed, Subject: c.String()}
-		w.IsGone = isGone(c.From, c.Example.FromPod) || isGone(c.To, c.Example.ToPod)
+		w := warnings.Warning{Kind: warnings.NotAllowed, Subject: c.String(), IsGone: cluster.HasGoneEnd(c)}
 		if v.Unjudged != nil {
 			w.Kind = warnings.Unjudged
 			w.Subject = fmt.Sprintf("%s (%v)", c, v.Unjudged)

@@ -72,7 +72,7 @@ var headings = map[Kind]string{
 	NotAllowed:   "not allowed",
 	CutElsewhere: "the policies of other namespaces would cut calls; check those with -n too",
 	MissingNamespace: "kubectl apply fails, because the policies need namespaces that do not exist; " +
-		"create them, or run weir policy unused --live --remove",
+		"create them, or delete those policies",
 	ConfiguredCall: "these calls are configured but not recorded, and would be denied; " +
 		"to allow those of one workload, run weir policy suggest --live --configured --for WORKLOAD",
 	ClosedBackend: "a route or a monitor leads to these ports, and would be denied; let it call them, and suggest again",

@@ -94,7 +94,7 @@ func (m *maker) keep(o k8s.Object) *keptPolicy {
 	} else {
 		nobody := labels.NewSelector(labels.Requirement{Key: labels.KeyPodNamespace, Operator: labels.In})
 		k.before = &types.Policy{Resource: o.Resource, Subject: nobody}
-		m.warn(warnings.InvalidPolicy, o.Resource.String(), "%s is not valid, and stays as it is; weir policy lint explains it", o.Resource)
+		m.warn(warnings.InvalidPolicy, o.String(), "%s is not valid, and stays as it is; weir policy lint explains it", o.Resource)
 	}
 
 	// An object of the cluster has fields that only the API server may set.

@@ -138,7 +138,7 @@ func (m *maker) listOpen() (lines []string) {
 	var unisolated [2][]string
 	wider := map[string][]string{} // workloads, by the text about a policy
 	for _, w := range m.groups {
-		if !m.covers(w.namespace) {
+		if !m.covers(w.namespace) || m.isDeleted(w.namespace) {
 			continue
 		}
 

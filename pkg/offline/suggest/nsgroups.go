@@ -14,7 +14,6 @@ import (
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -212,8 +211,7 @@ func (m *maker) finishGroups() error {
 	}
 	for i, former := range p.Superseded {
 		if group, isGroup := m.nsGroups.byName[former.Namespace]; isGroup {
-			former.Kind, former.Namespace, former.Name = api.KindClusterwide, "", group.PolicyName(former.Name)
-			p.Superseded[i] = former
+			p.Superseded[i] = group.ClusterwideResource(former)
 		}
 	}
 
