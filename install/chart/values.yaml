@@ -136,6 +136,6 @@ metrics:
   operatorPort: 9963
   flows: false # metrics of flows; independent of enabled
   flowsPort: 9965
-  alerts:
-    enabled: false # a PrometheusRule with Weir's alerts, and a PodMonitor for the agents; needs the Prometheus Operator
-    labels: {}     # by which your Prometheus selects both, such as {release: kube-prometheus-stack}
+  # alerts:
+  #   enabled: false # a PrometheusRule with Weir's alerts, and a PodMonitor for the agents; needs the Prometheus Operator
+  #   labels: {}     # by which your Prometheus selects both, such as {release: kube-prometheus-stack}
