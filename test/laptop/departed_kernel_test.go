@@ -109,7 +109,11 @@ func (f *keptFleet) withoutTheRight(t *testing.T) {
 func (f *keptFleet) nodesDepart(t *testing.T) {
 	drained, dead := f.join(t, "drained", 30), f.join(t, "dead", 50)
 	f.join(t, "brief")
-	f.awaitObjects(t, 4)
+	for _, o := range f.awaitObjects(t, 4) {
+		if !copies.IsArchive(o.Name) {
+			assert.Equal(t, o.Name == "stays", copies.JoinedOf(&o.ObjectMeta).IsZero(), o.Name)
+		}
+	}
 	drained.drained = true
 	drained.writeCopy(t.Context())
 	dead.writeCopy(t.Context())

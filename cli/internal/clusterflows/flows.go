@@ -11,8 +11,8 @@ import (
 	"time"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/cli/internal/departed"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/internal/history/copies"
 	"github.com/weirnet/weir/pkg/hubble/relay"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/wait"
@@ -71,7 +71,7 @@ func (s *source) connect(dial dialFunc) (*transport.Client, error) {
 	defer cancel()
 
 	client := transport.NewClientOver(Address, dial)
-	client.SetHistoryCopies(copies.Reader{Server: s.kube})
+	client.SetHistoryCopies(departed.Reader{Server: s.kube})
 	status, err := client.GetStatus(ctx, &flowv1.GetStatusRequest{})
 	nodes := status.GetNodes()
 	if len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n *flowv1.NodeStatus) bool { return n.State != "unavailable" }) {

@@ -115,7 +115,7 @@ func (c Check) readPolicies(ctx context.Context, s survey) (check staged.Check, 
 		return check, err
 	}
 
-	check = staged.Check{Namespace: c.Namespace, SkipOpen: c.Files.Paths == nil && s.chained}
+	check = staged.Check{Namespace: c.Namespace, StartedAt: startedAt, SkipOpen: c.Files.Paths == nil && s.chained}
 	if c.Agents.Cluster != nil {
 		live := c.Agents.Cluster.WithConfiguration()
 		var objects []byte

@@ -2,6 +2,7 @@ package recording
 
 import (
 	"slices"
+	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
@@ -52,3 +53,6 @@ func (in *Recording) connections(namespace string) []*traffic.Connection {
 func touchesNamespace(from, to *history.End, namespace string) bool {
 	return namespace == "" || from.Namespace() == namespace || to.Namespace() == namespace
 }
+
+// startedAt is by the clock of the API server. Comparing that with those of the nodes is good enough for a warning.
+func startedAt(pod inventory.Pod) time.Time { return pod.CreationTimestamp.Time }

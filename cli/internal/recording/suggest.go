@@ -79,7 +79,7 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		return r, err
 	}
 
-	check := staged.Check{Record: in.Record, Cluster: in.Cluster, Namespace: o.Namespace, Staged: in.afterApplying(r, o)}
+	check := staged.Check{Record: in.Record, Cluster: in.Cluster, StartedAt: startedAt, Namespace: o.Namespace, Staged: in.afterApplying(r, o)}
 	risks, err := check.Risks(connections)
 	if in.Events == nil { // events have their names in separate DNS answers
 		risks = append(risks, check.UnnamedAddresses(wanted)...)

@@ -4,7 +4,7 @@
 // database, so the copies are small, rarely written, and read only when their node cannot answer.
 //
 //	agent --copies/writer--> WeirHistory NODE --copies/keeper (operator)--> WeirHistory weir-departed-N
-//	                               \---------------> Reader (CLI) <---------------/
+//	                               \-----------> cli/internal/departed <----------/
 //
 // # Rules
 //

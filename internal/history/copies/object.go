@@ -1,7 +1,9 @@
 package copies
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +20,8 @@ const (
 	Path       = "/apis/" + APIVersion + "/weirhistories"
 )
 
-// JoinedAnnotation has the time at which the Node was created. A list of metadata shows it without the rows.
+// JoinedAnnotation has the time at which a Node got its agent, unless the Node is older than the archives.
+// A list of metadata shows it without the rows.
 const JoinedAnnotation = "weir.net/joined"
 
 // Archives is the number of objects that hold the rows of all departed nodes.
@@ -56,7 +59,8 @@ func ArchiveName(i int) string { return fmt.Sprint(archivePrefix, i) }
 // IsArchive tells an archive from the object of a node.
 func IsArchive(name string) bool { return strings.HasPrefix(name, archivePrefix) }
 
-func joinedOf(object *metav1.ObjectMeta) time.Time {
+// JoinedOf reads JoinedAnnotation.
+func JoinedOf(object *metav1.ObjectMeta) time.Time {
 	joined, _ := time.Parse(time.RFC3339, object.Annotations[JoinedAnnotation]) // zero: not known
 	return joined
 }
@@ -65,7 +69,7 @@ func joinedOf(object *metav1.ObjectMeta) time.Time {
 // The error is that of Unpack; the record can be used all the same.
 func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
 	record, err := Unpack(o.Copy.Record)
-	node := history.Coverage{Node: o.Name, Gone: true, Joined: joinedOf(&o.ObjectMeta), Left: left}
+	node := history.Coverage{Node: o.Name, Gone: true, Joined: JoinedOf(&o.ObjectMeta), Left: left}
 	if len(record.Nodes) == 1 {
 		node.Watched = record.Nodes[0].Watched
 		node.HidesClients = record.Nodes[0].HidesClients
@@ -73,11 +77,11 @@ func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
 
 	switch {
 	case err != nil:
-		node.Problem = fmt.Sprintf("it left by %s, and its record is lost: %v", formatTime(left), err)
+		node.Problem = fmt.Sprintf("it left by %s, and its record is lost: %v", FormatTime(left), err)
 	case len(node.Watched) == 0:
-		node.Problem = fmt.Sprintf("it left by %s, and its record is lost, because it had written no copy", formatTime(left))
+		node.Problem = fmt.Sprintf("it left by %s, and its record is lost, because it had written no copy", FormatTime(left))
 	case !o.Copy.Drained || left.Sub(record.Until) > drainedFor:
-		node.Problem = fmt.Sprintf("it left by %s, and its record ends at %s", formatTime(left), formatTime(record.Until))
+		node.Problem = fmt.Sprintf("it left by %s, and its record ends at %s", FormatTime(left), FormatTime(record.Until))
 	}
 
 	record.Nodes = []history.Coverage{node}
@@ -89,4 +93,14 @@ func Loss(at time.Time, problem string) history.Coverage {
 	return history.Coverage{Node: "(departed)", Gone: true, Left: at, Problem: problem}
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
+// FormatTime is for texts that are stored, and so have no local zone.
+func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
+
+// NewestFirst sorts departed nodes, and removes those that were added twice.
+func NewestFirst(departed []history.Coverage) []history.Coverage {
+	compare := func(a, b history.Coverage) int {
+		return cmp.Or(b.Left.Compare(a.Left), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Problem, b.Problem))
+	}
+	slices.SortFunc(departed, compare)
+	return slices.CompactFunc(departed, func(a, b history.Coverage) bool { return compare(a, b) == 0 })
+}

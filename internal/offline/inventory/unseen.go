@@ -61,8 +61,8 @@ func (inv *Inventory) Unseen(connections []*traffic.Connection, namespace string
 }
 
 // UnseenStarts warns of the lasting workloads of which no pod is known to have started since the record began.
-// It compares the clocks of the API server and the nodes, which is good enough for a warning.
-func (inv *Inventory) UnseenStarts(connections []*traffic.Connection, namespace string, begin time.Time) (list warnings.List) {
+func (inv *Inventory) UnseenStarts(connections []*traffic.Connection, namespace string, begin time.Time,
+	startedAt func(Pod) time.Time) (list warnings.List) {
 	if inv == nil || len(inv.pods) == 0 {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (inv *Inventory) UnseenStarts(connections []*traffic.Connection, namespace 
 		}
 	}
 
-	isNew := func(m Member) bool { return m.pod != nil && m.pod.CreationTimestamp.After(begin) }
+	isNew := func(m Member) bool { return m.pod != nil && startedAt(m.pod.Pod).After(begin) }
 	runsOnce := func(c corev1.Container) bool { return c.RestartPolicy == nil }
 	for at, members := range inv.byOwner(namespace) {
 		o, hasTemplate := inv.owners[at]

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
@@ -31,8 +32,9 @@ const (
 // Check is a question about a record.
 type Check struct {
 	Record          *history.Record
-	Cluster         *inventory.Inventory // may be nil
-	Unread          []string             // warnings about what Cluster lacks
+	Cluster         *inventory.Inventory          // may be nil
+	StartedAt       func(inventory.Pod) time.Time // needed with a Cluster
+	Unread          []string                      // warnings about what Cluster lacks
 	InForce, Staged simulate.Sketch
 	Namespace       string // of the pods whose policies count; empty: all
 	SkipOpen        bool   // the caller lists the open connections itself, except those that Result.Supersedes

@@ -27,7 +27,7 @@ func (q Check) Risks(recorded []*traffic.Connection) (warnings.List, error) {
 		denied,
 		q.missingNamespaces(),
 		q.Cluster.Unseen(recorded, q.Namespace),
-		q.Cluster.UnseenStarts(recorded, q.Namespace, q.Record.Summary(q.Namespace).From),
+		q.Cluster.UnseenStarts(recorded, q.Namespace, q.Record.Summary(q.Namespace).From, q.StartedAt),
 	), err
 }
 

@@ -85,11 +85,13 @@ func (k *Keeper) Sync(ctx context.Context) error {
 		}
 	}
 
-	var ofNodes []summary
+	var ofNodes, archives []summary
 	exists := map[string]bool{}
 	for _, o := range stored {
 		exists[o.Name] = true
-		if !copies.IsArchive(o.Name) {
+		if copies.IsArchive(o.Name) {
+			archives = append(archives, o)
+		} else {
 			ofNodes = append(ofNodes, o)
 		}
 	}
@@ -100,7 +102,7 @@ func (k *Keeper) Sync(ctx context.Context) error {
 	return errors.Join(
 		k8s.IgnoreRace(k.createArchives(ctx, exists)),
 		k8s.IgnoreRace(k.noteDepartures(ctx, ofNodes, present)),
-		k8s.IgnoreRace(k.shareRoom(ctx, ofNodes, joined)),
+		k8s.IgnoreRace(k.shareRoom(ctx, ofNodes, archives, joined)),
 		k8s.IgnoreRace(k.foldIfDue(ctx, ofNodes)),
 	)
 }
@@ -152,7 +154,7 @@ func (k *Keeper) noteDepartures(ctx context.Context, ofNodes []summary, present 
 }
 
 // shareRoom creates the objects of new nodes, but only after the others have made room for them.
-func (k *Keeper) shareRoom(ctx context.Context, ofNodes []summary, joined map[string]bool) error {
+func (k *Keeper) shareRoom(ctx context.Context, ofNodes, archives []summary, joined map[string]bool) error {
 	share := roomOfAllNodes/max(1, len(ofNodes)+len(joined)) - metadataBytes
 
 	// A new size rewrites every object, so it leaves room to grow and to shrink.
@@ -166,18 +168,25 @@ func (k *Keeper) shareRoom(ctx context.Context, ofNodes []summary, joined map[st
 	}
 
 	for name := range joined {
-		object := newObject(name, maxBytes)
-		if node, err := k.nodes.Get(ctx, name); err == nil {
-			object.Annotations = map[string]string{copies.JoinedAnnotation: node.CreationTimestamp.UTC().Format(time.RFC3339)}
-		} else if !k8s.NotFound(err) {
+		node, err := k.nodes.Get(ctx, name)
+		if err != nil && !k8s.NotFound(err) {
 			return err
 		}
 
+		// A Node from before the installation has run pods that no agent saw.
+		object := newObject(name, maxBytes)
+		if err == nil && len(archives) > 0 && !isOlder(&node.ObjectMeta, &archives[0].ObjectMeta) {
+			object.Annotations = map[string]string{copies.JoinedAnnotation: k.Now().UTC().Format(time.RFC3339)}
+		}
 		if _, err := k.objects.Create(ctx, object); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func isOlder(a, b *metav1.ObjectMeta) bool {
+	return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) < 0
 }
 
 func (k *Keeper) resize(ctx context.Context, name string, maxBytes int) error {

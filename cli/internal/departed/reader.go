@@ -1,4 +1,4 @@
-package copies
+package departed
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/history/copies"
 )
 
 // slack is the time in which the parts of an installation start, and in which a departure is noticed.
@@ -38,18 +39,18 @@ type completion struct {
 // Complete adds the rows of the nodes that have left or do not answer, if they have an end in a namespace; empty: in any.
 // reviewed says that the agents have judged their denials again. The coverage names what cannot be read.
 func (r Reader) Complete(ctx context.Context, answer *history.Record, namespace string, reviewed bool) {
-	objects, err := r.Server.ListMetadata(ctx, Path)
+	objects, err := r.Server.ListMetadata(ctx, copies.Path)
 	keptSince := newestArchive(objects)
 
 	switch {
 	case apierrors.IsForbidden(err):
-		answer.Notes = append(answer.Notes, "nodes that have left are unknown, because you may not list "+CRD)
+		answer.Notes = append(answer.Notes, "nodes that have left are unknown, because you may not list "+copies.CRD)
 		return
 	case err != nil && !apierrors.IsNotFound(err):
-		answer.Nodes = append(answer.Nodes, Loss(answer.Until, fmt.Sprintf("the copies of the history cannot be listed: %v", err)))
+		answer.Nodes = append(answer.Nodes, copies.Loss(answer.Until, fmt.Sprintf("the copies of the history cannot be listed: %v", err)))
 		return
 	case keptSince.IsZero() && len(objects) == 0:
-		answer.Notes = append(answer.Notes, "nodes that have left are unknown unless a relay keeps them, because the cluster has no "+Kind)
+		answer.Notes = append(answer.Notes, "nodes that have left are unknown unless a relay keeps them, because the cluster has no "+copies.Kind)
 		return
 	}
 
@@ -61,16 +62,16 @@ func (r Reader) Complete(ctx context.Context, answer *history.Record, namespace 
 	for _, o := range objects {
 		present := c.presentNode(o.Name)
 		if present != nil {
-			present.Joined = joinedOf(&o)
+			present.Joined = copies.JoinedOf(&o)
 		}
-		if !IsArchive(o.Name) && (present == nil || len(present.Watched) == 0) {
+		if !copies.IsArchive(o.Name) && (present == nil || len(present.Watched) == 0) {
 			r.read(ctx, &c, o.Name, c.addNode)
 		}
 	}
 
 	// The archives come last, because the operator may have moved a node there meanwhile.
-	for i := range Archives {
-		r.read(ctx, &c, ArchiveName(i), c.addArchive)
+	for i := range copies.Archives {
+		r.read(ctx, &c, copies.ArchiveName(i), c.addArchive)
 	}
 	c.finish(keptSince)
 }
@@ -78,24 +79,24 @@ func (r Reader) Complete(ctx context.Context, answer *history.Record, namespace 
 // newestArchive returns the time since which departed nodes have been kept. The operator replaces a deleted archive.
 func newestArchive(objects []metav1.ObjectMeta) (newest time.Time) {
 	for _, o := range objects {
-		if IsArchive(o.Name) && o.CreationTimestamp.After(newest) {
+		if copies.IsArchive(o.Name) && o.CreationTimestamp.After(newest) {
 			newest = o.CreationTimestamp.Time
 		}
 	}
 	return newest
 }
 
-func (r Reader) read(ctx context.Context, c *completion, name string, add func(*Object) error) {
-	var o Object
-	err := r.Server.Get(ctx, Path+"/"+name, &o)
-	if apierrors.IsNotFound(err) && !IsArchive(name) {
+func (r Reader) read(ctx context.Context, c *completion, name string, add func(*copies.Object) error) {
+	var o copies.Object
+	err := r.Server.Get(ctx, copies.Path+"/"+name, &o)
+	if apierrors.IsNotFound(err) && !copies.IsArchive(name) {
 		return
 	}
 	if err == nil {
 		err = add(&o)
 	}
 	if err != nil {
-		c.departed = append(c.departed, Loss(c.answer.Until, fmt.Sprintf("the %s %s cannot be read: %v", Kind, name, err)))
+		c.departed = append(c.departed, copies.Loss(c.answer.Until, fmt.Sprintf("the %s %s cannot be read: %v", copies.Kind, name, err)))
 	}
 }
 
@@ -107,7 +108,7 @@ func (c *completion) presentNode(name string) *history.Coverage {
 	return nil
 }
 
-func (c *completion) addNode(o *Object) error {
+func (c *completion) addNode(o *copies.Object) error {
 	record, _ := o.AsDeparted(cmp.Or(o.Spec.Left, c.answer.Until)) // its coverage has the error
 	c.addRows(record)
 
@@ -117,13 +118,13 @@ func (c *completion) addNode(o *Object) error {
 	case len(record.Nodes[0].Watched) > 0:
 		silent.Watched = record.Nodes[0].Watched
 		silent.FromCopy = true
-		silent.Problem = fmt.Sprintf("its record ends at %s, and %s", formatTime(record.Until), silent.Problem)
+		silent.Problem = fmt.Sprintf("its record ends at %s, and %s", copies.FormatTime(record.Until), silent.Problem)
 	}
 	return nil
 }
 
-func (c *completion) addArchive(o *Object) error {
-	record, err := Unpack(o.Copy.Record)
+func (c *completion) addArchive(o *copies.Object) error {
+	record, err := copies.Unpack(o.Copy.Record)
 	c.addRows(record)
 	c.departed = append(c.departed, record.Nodes...)
 	return err
@@ -147,7 +148,7 @@ func (c *completion) finish(keptSince time.Time) {
 	c.departed = slices.DeleteFunc(c.departed, func(n history.Coverage) bool {
 		return n.Left.Before(c.answer.Since) || c.isCoveredByAnswer(n)
 	})
-	c.answer.Nodes = append(c.answer.Nodes, NewestFirst(c.departed)...)
+	c.answer.Nodes = append(c.answer.Nodes, copies.NewestFirst(c.departed)...)
 
 	// A node that joined earlier may have replaced one that nobody knows, so it must shorten the covered period.
 	for i, n := range c.answer.Nodes {
@@ -157,7 +158,7 @@ func (c *completion) finish(keptSince time.Time) {
 		}
 	}
 	if c.answer.Begin().Before(keptSince.Add(-slack)) {
-		c.answer.Notes = append(c.answer.Notes, "nodes that left before "+formatTime(keptSince)+" are unknown unless a relay keeps them")
+		c.answer.Notes = append(c.answer.Notes, "nodes that left before "+copies.FormatTime(keptSince)+" are unknown unless a relay keeps them")
 	}
 }
 
@@ -170,13 +171,4 @@ func (c *completion) isCoveredByAnswer(departed history.Coverage) bool {
 
 	watched := c.answer.Nodes[i].Watched
 	return watched[0].From.Before(departed.Left) && watched[len(watched)-1].To.After(departed.Left.Add(-slack))
-}
-
-// NewestFirst sorts departed nodes, and removes those that were added twice.
-func NewestFirst(departed []history.Coverage) []history.Coverage {
-	compare := func(a, b history.Coverage) int {
-		return cmp.Or(b.Left.Compare(a.Left), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Problem, b.Problem))
-	}
-	slices.SortFunc(departed, compare)
-	return slices.CompactFunc(departed, func(a, b history.Coverage) bool { return compare(a, b) == 0 })
 }
