@@ -54,7 +54,7 @@ func newFleet(t testing.TB, netns string) *fleet {
 	f := &fleet{scene: &scene{netns: netns, home: t.TempDir()}}
 	f.server = apiserver.Start(t, apiserver.Options{Netns: netns})
 	f.kubelet.Simulate = f.exec
-	f.kubelet.Serve(t, lab.Netns(netns))
+	f.kubelet.ServeTB(t, lab.Netns(netns))
 	f.installPrograms(t)
 
 	f.run(t, 0, fmt.Sprintf(`for name in network team-3 team-5; do kubectl create namespace $name; done

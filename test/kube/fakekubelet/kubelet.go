@@ -31,7 +31,10 @@ type Kubelet struct {
 }
 
 // Serve answers on all addresses of the API server's namespace until the test ends.
-func (k *Kubelet) Serve(t testing.TB, ns lab.Netns) {
+func (k *Kubelet) Serve(t *testing.T, ns lab.Netns) { k.ServeTB(t, ns) }
+
+// ServeTB is Serve, also for a benchmark.
+func (k *Kubelet) ServeTB(t testing.TB, ns lab.Netns) {
 	server := &httptest.Server{Config: &http.Server{Handler: k.handler()}}
 	require.NoError(t, ns.Do(func() (err error) {
 		server.Listener, err = net.Listen("tcp4", ":10250")
