@@ -24,6 +24,7 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 	defer c.Close()
 	defer context.AfterFunc(p.active, func() { c.Close() })()
 	defer p.agent.CompareAndSwap(c, nil)
+	serial := p.controlConns.Add(1)
 	reply := wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, PID: os.Getpid(), Version: version.String(), Build: p.build, PerPod: true}}
 	for c.Send(reply) == nil {
 		m, err := c.Receive()
@@ -32,8 +33,7 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 		case err != nil:
 			return
 		case m.Policy != nil:
-			p.agent.Store(c)
-			if !p.whileActive(func() { reply.Ack = p.apply(*m.Policy) }) {
+			if !p.fromAgent(c, serial, func() { reply.Ack = p.apply(*m.Policy) }) {
 				return
 			}
 		case m.ListNames:
@@ -72,6 +72,20 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 			p.guard.Log(a)
 		}
 	}
+}
+
+// fromAgent is whileActive for a policy. A proxy that was stuck may read the last policy of an abandoned
+// connection after the first of the next one, and the agent would never send the newer one again.
+func (p *proxy) fromAgent(c *wire.Conn, serial uint64, apply func()) bool {
+	p.agentOrder.Lock()
+	defer p.agentOrder.Unlock()
+	if serial < p.agentSerial {
+		return false
+	}
+
+	p.agentSerial = serial
+	p.agent.Store(c)
+	return p.whileActive(apply)
 }
 
 func ackOf(err error) *wire.Ack {

@@ -55,7 +55,12 @@ type proxy struct {
 	early       earlydial.Policy
 	gate        syngate.Gate
 	gateProblem atomic.Value // a string
-	tunnels     tunnels.Registry
+
+	controlConns atomic.Uint64
+	agentOrder   sync.Mutex
+	agentSerial  uint64 // of the newest control connection that has sent a policy
+
+	tunnels tunnels.Registry
 
 	connections, requests, queries *guard.Quota
 	addresses                      atomic.Int64 // at the last sweep
