@@ -103,3 +103,11 @@ func TestABadGroupIsRefused(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestAGroupWithoutPodsStillSaysWhatItsNamespacesReachInEachOther(t *testing.T) {
+	first := suggestion(t, nil, after(suggest.Result{}, previews...), callsOf("pr-101")...)
+	later := suggestion(t, nil, after(first), "edge/proxy data/db 5432")
+
+	require.True(t, allows(t, later, "pr-102/api pr-103/cache 6379"))
+	assert.Regexp(t, `into any other: .*api.* -> .*cache.* 6379/TCP\]$`, later.Proposal.Open)
+}

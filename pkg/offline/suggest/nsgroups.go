@@ -250,16 +250,27 @@ func (m *maker) openInGroup(name string, policies []*types.Policy) string {
 
 	text := fmt.Sprintf("the rights of %s, for each namespace that gets the label %s; ", name, m.nsGroups.byName[name])
 	if calls == nil {
-		return text + "these namespaces reach only those pods of each other whose ingress is open"
+		return text + "by the policies of this suggestion, these namespaces reach only those pods of each other whose ingress is open"
 	}
 	return text + "these calls also pass from one such namespace into any other: " + strings.Join(slices.Compact(calls), ", ")
 }
 
+// workloadsIn names those of a group that a selector matches.
 func (m *maker) workloadsIn(namespace string, s labels.Selector) (names []string) {
 	for _, w := range m.byNamespace[namespace] {
 		if slices.ContainsFunc(w.pods, func(p *pod) bool { return s.Matches(p.identity) }) {
 			names = append(names, w.name)
 		}
+	}
+
+	// A kept rule also serves the next namespace while no member has such a pod.
+	group := m.nsGroups.byName[namespace]
+	isLabelOfGroup := func(r labels.Requirement) bool {
+		return r.Key == group.PodKey() && r.Operator == labels.In && slices.Contains(r.Values, group.Value)
+	}
+	if names == nil && slices.ContainsFunc(s.Requirements(), isLabelOfGroup) {
+		ofPods := slices.DeleteFunc(slices.Clone(s.Requirements()), isLabelOfGroup)
+		return []string{clauses.Describe(labels.NewSelector(ofPods...))}
 	}
 	return names
 }
