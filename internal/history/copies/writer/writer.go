@@ -63,7 +63,7 @@ func (w *Writer) Run(ctx context.Context) {
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exitLimit)
 	defer cancel()
-	if w.copied != nil {
+	if w.copied != nil { // an object that was never read must not delay the exit
 		_ = w.sync(ctx, time.Now(), true) // the file has the rows, and an answer names a copy that ends early
 	}
 }
@@ -123,8 +123,12 @@ func (w *Writer) writeIfDue(ctx context.Context, now time.Time, isExit bool) err
 	}
 
 	age := now.Sub(w.written).Abs() // the clock may have been set back
-	isChangeDue := !w.changedAt.IsZero() && (isExit || (now.Sub(w.changedAt) >= gatherFor && age >= minPause))
-	isOld := age >= maxPause && (w.changedAt.IsZero() || isChangeDue)
+	hasChange := !w.changedAt.IsZero()
+	hasWaited := now.Sub(w.changedAt) >= gatherFor && age >= minPause
+	isChangeDue := hasChange && (isExit || hasWaited)
+
+	// The daily write waits for a pending change. Otherwise a new node would write an empty copy, and its first rows only after minPause.
+	isOld := age >= maxPause && (!hasChange || isChangeDue)
 
 	// A copy stops claiming that its node is drained as soon as a pod comes back.
 	isDrained := (isExit || w.object.Copy.Drained || w.IsLeaving()) && w.IsDrained()
