@@ -198,10 +198,28 @@ type looked struct {
 }
 
 func (c Config) sharedServices(m looked) (out []loadbalancer.Service) {
-	if c.SNATForwarded || len(m.Cluster.Nodes()) > 1 {
+	if c.SNATForwarded || c.masqueradesClients() || len(m.Cluster.Nodes()) > 1 {
 		out, _ = m.Balancer.ListExposed()
 	}
 	return out
+}
+
+// masqueradesClients reports whether kube-proxy gives outside clients the addresses of nodes.
+func (c Config) masqueradesClients() bool { return c.Kubernetes && !c.NodePorts && !c.SNATForwarded }
+
+// otherNode returns the field of that name of conditions.Conditions.
+func (c Config) otherNode(rows *tables.Tables) func() *workload.Node {
+	if !c.masqueradesClients() {
+		return nil
+	}
+	return func() *workload.Node {
+		for n := range rows.Nodes.All(rows.DB.ReadTxn()) {
+			if !n.APIServer && n.Name != c.NodeName {
+				return n
+			}
+		}
+		return nil
+	}
 }
 
 func (m looked) hostPolicy() *policy.SelectorPolicy {
@@ -228,6 +246,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, AuditIsMeant: c.Chained,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, SNATForwarded: c.SNATForwarded,
+		OtherNode:     c.otherNode(m.Tables),
 		OutdatedProxy: m.Proxy.OutdatedWarnings,
 	}
 }
