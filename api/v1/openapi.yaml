@@ -872,6 +872,7 @@ components:
         index: {type: integer, description: Position in the section from 0., x-go-type-skip-optional-pointer: false}
         line: {type: integer, description: First line of the rule in the policy's file.}
         log: {type: string, description: Text that the policy adds to the events of its rules.}
+        service: {type: string, description: "The Service, as namespace/name, whose DNS cache or load balancer the rule allows because it allows all backends."}
         isolating: {type: array, items: {$ref: "#/components/schemas/PolicyRef"}, description: Policies that cause the default deny.}
         says: {type: string, enum: [allow, deny, pass], x-enum-varnames: [SaysAllow, SaysDeny, SaysPass], description: "The rule's own verdict; only in explanations."}
         why: {type: string, description: "Why the rule did not decide; only for the losers in an explanation."}

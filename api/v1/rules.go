@@ -24,6 +24,7 @@ func RuleModel(id types.RuleID, ref types.RuleRef) gen.Rule {
 		index := ref.Index
 		out.Policy, out.Section, out.Index, out.Line = RefModel(ref.Resource), ref.Section, &index, ref.Line
 		out.Log = ref.Log
+		out.Service = ref.Service
 	case types.KindDefaultDeny:
 		out.Isolating = RefModels(ref.Isolated)
 	}

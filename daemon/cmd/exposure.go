@@ -21,6 +21,7 @@ type exposure struct {
 	snatForwarded                  bool
 	announceTable                  route.Table
 	speaker                        bool
+	serviceAddresses               bool
 }
 
 func (e *exposure) flags(fs *pflag.FlagSet) {
@@ -41,6 +42,8 @@ func (e *exposure) flags(fs *pflag.FlagSet) {
 		"routing table that gets a route for each load balancer address that this node can serve, for a routing daemon to announce; 0: none")
 	fs.BoolVar(&e.speaker, "speaker", false,
 		"tell weir-speaker which addresses this node serves, and show its announcements; the chart value loadBalancer.enabled sets it")
+	fs.BoolVar(&e.serviceAddresses, "allow-service-addresses", true,
+		"let an egress rule that allows all backends of a Service also allow its load balancer addresses, and for DNS the node's cache")
 	fs.BoolVar(&e.snatForwarded, "snat-forwarded-clients", false,
 		"with an API server and kube-proxy, give the clients that kube-proxy masquerades a source that policies take for world, "+
 			"instead of the node's address; all nodes must know this setting; it is ignored where keep-local-store takes effect")

@@ -51,6 +51,9 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 			add(&e.LoadBalancers, fmt.Sprintf("status.loadBalancer.ingress[%d].ip", i), in.IP)
 		} else if balanced {
 			e.Proxied = true
+			if a, ok := plainAddr(in.IP); ok {
+				e.ProxyAddresses = append(e.ProxyAddresses, a)
+			}
 		}
 	}
 	for i, text := range spec.LoadBalancerSourceRanges {

@@ -209,7 +209,7 @@ func (p *planner) fill(s *Service) {
 	default:
 		for _, a := range s.ClusterIPs {
 			if s.FromAPIServer && slices.Contains(p.Own, a) && !slices.Contains(p.listed, a) {
-				appendOnce(&s.Notices, fmt.Sprintf("a device of the node has the cluster IP %s, as for a DNS cache, so Weir leaves it to the node; egress policies must allow the entity host", a))
+				appendOnce(&s.Notices, fmt.Sprintf("a device of the node has the cluster IP %s, as for a DNS cache, so Weir leaves it to the node; egress policies must allow the entity host, or for DNS all backends", a))
 			} else if why := p.badClusterIP(s.Service, a); why != "" {
 				s.refusef("the cluster IP %s is refused: it %s", a, why)
 			} else {

@@ -32,6 +32,9 @@
 // Where one of Calico's policies applies, the tiers and policies of the subject are numbered in Calico's
 // order, and each tier is a stage (tiers.go). The kernel follows only three stages, so no agent reads these kinds.
 //
+// An egress rule that allows all backends of a Service gets a copy for each address that stands for that
+// Service (standins.go). The copies exist only in a SelectorPolicy, and have the key of their rule.
+//
 // An unknown pod and a forwarded outside client each stand for many possible peers. They pass only
 // where all of those would.
 //

@@ -50,9 +50,10 @@ func (d *DirectionPolicy) noteParsers(numberOf func(types.RuleRef) types.RuleID)
 }
 
 // NeedsLookup reports whether the server names of a rule hold for an outside address only after a
-// DNS answer with it. Rules for the API server are exempt: its name resolves to a Service.
+// DNS answer with it. Rules for the API server are exempt: its name resolves to a Service. So are
+// those for a stand-in, which leads to pods.
 func (d *DirectionPolicy) NeedsLookup(r *ResolvedRule) bool {
-	return d.hasDNSRule && r.L7 != nil && r.L7.Parser == types.ParserTLS && slices.ContainsFunc(peersOf(&r.Rule), func(p types.Peer) bool {
+	return d.hasDNSRule && r.original == nil && r.L7 != nil && r.L7.Parser == types.ParserTLS && slices.ContainsFunc(peersOf(&r.Rule), func(p types.Peer) bool {
 		return p.Labels == nil || p.Labels.Matches(nil) || !p.Labels.Matches(labels.LabelArray{labels.Reserved(labels.NameKubeAPIServer)})
 	})
 }
@@ -135,7 +136,7 @@ func (d *DirectionPolicy) L7Set(rules []*ResolvedRule) types.L7Set {
 			rule.ServerNamespace = onlyNamespace(peersOf(&r.Rule))
 		}
 		if r.Direction == types.Egress && r.L7 != nil {
-			rule.NamedServers = !slices.ContainsFunc(peersOf(&r.Rule), isWide)
+			rule.NamedServers = !slices.ContainsFunc(peersOf(cmp.Or(r.original, &r.Rule)), isWide)
 		}
 		s.Rules = append(s.Rules, rule)
 	}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -26,6 +27,8 @@ type Subject struct {
 	EgressPort uint16
 	Cluster    string     // the name that all pods have as a label; empty: not known
 	Peers      PeerRanges // of a node
+	// StandIns are the addresses that stand for Services on the node of a pod; nil: none.
+	StandIns *standin.Set `json:"-"`
 }
 
 // ResolvedRule is a rule of the subject with its place among the others.
@@ -39,6 +42,7 @@ type ResolvedRule struct {
 	named      []types.NamedPort          // at egress: the numbers depend on the destination
 	unresolved []types.NamedPort          // at ingress: names that the subject does not have
 	planes     []identity.NumericIdentity // of the unidentified peers that it selects
+	original   *types.Rule                // of a rule for a stand-in: the one that it extends
 }
 
 // entry is the line that the rule writes.
@@ -195,6 +199,9 @@ func (d *DirectionPolicy) finish(dir types.Direction, s Subject, mode types.Mode
 	d.Default = DefaultOf(mode, s.Labels, d.Isolating)
 	if tiered {
 		d.Default = defaultAfterTiers(d.numberTiers(), mode, s.Labels)
+	}
+	if dir == types.Egress {
+		d.addStandIns(s, numberOf)
 	}
 	if _, own := s.Enforcement.Own(); own {
 		d.Default.Ref.Kind = d.Default.Ref.Kind.OfEndpoint()

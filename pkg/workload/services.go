@@ -51,7 +51,8 @@ type Exposure struct {
 	HealthPort    uint16         // healthCheckNodePort; 0: none
 	Proxied       bool           // a load balancer may connect to the node ports from its own addresses
 
-	ForwardingMode string // the value of Cilium's annotation, such as dsr or snat
+	ProxyAddresses []netip.Addr // of the load balancers with ipMode Proxy
+	ForwardingMode string       // the value of Cilium's annotation, such as dsr or snat
 }
 
 // Key is namespace/name.

@@ -1513,6 +1513,9 @@ type Rule struct {
 	// Section ingress, ingressDeny, egress or egressDeny.
 	Section string `json:"section,omitempty,omitzero"`
 
+	// Service The Service, as namespace/name, whose DNS cache or load balancer the rule allows because it allows all backends.
+	Service string `json:"service,omitempty,omitzero"`
+
 	// Text One line for people.
 	Text string `json:"text"`
 

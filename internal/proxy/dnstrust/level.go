@@ -3,6 +3,7 @@ package dnstrust
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
@@ -67,11 +68,24 @@ func (s server) levelFor(p *policy.SelectorPolicy, settings wire.DNSConfig) (bes
 		}
 		for _, m := range matches {
 			if m.Ref.Kind == types.KindPolicy && m.Entry.Verdict == types.Allow && !m.Skipped {
-				best = max(best, s.levelOfRule(&p.Egress.Rules[m.Entry.Rank-1].Rule, ofCluster))
+				best = max(best, min(limitOf(m.Ref, settings), s.levelOfRule(&p.Egress.Rules[m.Entry.Rank-1].Rule, ofCluster)))
 			}
 		}
 	}
 	return best
+}
+
+// limitOf bounds the level of a rule for an address that stands for a Service. The rule has that very
+// address, but its author has not chosen it: the Service may be any tenant's.
+func limitOf(rule types.RuleRef, settings wire.DNSConfig) level {
+	namespace, _, _ := strings.Cut(rule.Service, "/")
+	switch {
+	case rule.Service == "" || namespace == clusterNamespace || slices.Contains(settings.Namespaces, namespace):
+		return shared
+	case len(settings.Namespaces) > 0:
+		return none
+	}
+	return own
 }
 
 // withNamedPorts lets each named port of a DNS rule mean the server's port. The real names end

@@ -79,6 +79,7 @@ func (c Config) newExporter(flows *ring.Ring, warnings *health.Registry) *export
 func (c Config) newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Tables, addresses *ipcache.IPCache, balancer *service.Balancer, e *encryption.Manager, gateways *router.Router) *parser.Parser {
 	p := parser.New(ids, repo, cluster{rows, addresses, balancer})
 	p.UDPIdle = c.UDPIdle
+	p.StandIns = repo.StandIns
 	if e.Mode.On() {
 		p.Encryption = e.Between
 	}

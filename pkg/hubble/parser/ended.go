@@ -50,6 +50,7 @@ func (p *Parser) Ended(c ctmap.Flow, now time.Time, clock time.Duration) flow.Fl
 		p.services.name(&f)
 	}
 	p.names.name(&f, at)
+	p.nameStandIn(&f)
 	p.notePath(&f)
 	return f
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/internal/pathstate"
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/flow"
@@ -48,6 +49,8 @@ type Parser struct {
 	Encryption func(a, b netip.Addr) pathstate.State
 	// Gateway returns the way of a local pod through an egress gateway, or nil. It may be nil too.
 	Gateway func(pod, destination netip.Addr) *egress.Path
+	// StandIns returns the addresses that stand for Services. It may be nil too.
+	StandIns func() *standin.Set
 	// UDPIdle is the setting udp-idle-timeout; 0: its default.
 	UDPIdle time.Duration
 
@@ -126,6 +129,7 @@ func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 	if e.Service {
 		p.services.name(&f)
 	}
+	p.nameStandIn(&f)
 	r := p.rules.get(e.Rule)
 	f.Ref, f.Match = r.Ref, r.match
 	p.notePath(&f)

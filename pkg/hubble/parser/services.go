@@ -33,9 +33,29 @@ func (s *services) name(f *flow.Flow) {
 	to := &f.Destination
 	f.ViaService = true
 	key := served{to.End, s.serviceAt(workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, to.Port), Proto: f.Protocol}), f.Flags.Has(flow.Several)}
-	if key.service == "" && !key.anyPod {
+	if key.service != "" || key.anyPod {
+		s.setEnd(to, key)
+	}
+}
+
+// nameStandIn adds the Service to a flow from a local pod to its load balancer or DNS cache. That flow is not
+// ViaService, because its destination is no backend.
+func (p *Parser) nameStandIn(f *flow.Flow) {
+	to := &f.Destination
+	if p.StandIns == nil || f.ViaService || f.Source.Endpoint == 0 || to.Endpoint != 0 {
 		return
 	}
+
+	frontend := p.StandIns().At(workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, to.Port), Proto: f.Protocol})
+	if frontend != nil {
+		p.services.mu.Lock()
+		defer p.services.mu.Unlock()
+		p.services.setEnd(to, served{end: to.End, service: frontend.Service})
+	}
+}
+
+// setEnd needs s.mu.
+func (s *services) setEnd(to *flow.Peer, key served) {
 	if to.End = s.ends[key]; to.End == nil {
 		if s.ends == nil || len(s.ends) >= maxCached {
 			s.ends = map[served]*flow.End{}

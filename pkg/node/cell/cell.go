@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/internal/outside"
 	"github.com/weirnet/weir/internal/routerpod/tracker"
+	"github.com/weirnet/weir/internal/service/standin/follower"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/loader"
@@ -58,6 +59,8 @@ type Config struct {
 	Probe         time.Duration // how often other nodes are probed; 0: never
 	Chained       bool          // another plugin connects the pods
 
+	ServiceAddresses bool // the setting allow-service-addresses
+
 	// OpenKeyExchange is called if the node has encryption. One that is off may have no exchange.
 	OpenKeyExchange func() (encryption.Exchange, error)
 }
@@ -70,9 +73,9 @@ func (c Config) Module() startup.Module {
 	}
 	return startup.Module{
 		ID: "node", Does: "address leases and settings of the node",
-		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, c.newRouterTracker, newPorts},
+		Provide: []any{c.newLeases, c.newKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, c.newRouterTracker, c.newStandIns, newPorts},
 		Steps: append(c.commonSteps(),
-			startup.Do(startup.Node, start, startup.Sources),
+			startup.Do(startup.Node, start, stepStandIns),
 			startup.Loop("exchanging keys", exchangeKeys, startup.Sources),
 			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { p.Run(ctx); return nil }, startup.Requests),
 			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
@@ -85,6 +88,7 @@ func (c Config) Module() startup.Module {
 // commonSteps are the steps that chained mode has too.
 func (c Config) commonSteps() []startup.Step {
 	return []startup.Step{
+		startup.Do(stepStandIns, c.startStandIns, startup.Sources),
 		startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
 		startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
 		startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
@@ -180,9 +184,10 @@ func (c Config) newKeeper(l *ipam.PodLeases, nodes *cluster.Cluster, warnings *h
 	return upkeep.New(log, warnings, append(c.upkeep(l.SetRouters, nodes), upkeep.AddressConflicts(l, func(a netip.Addr) uint16 { return l.User(a) }))...)
 }
 
-func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, ports *node.Ports, repo *repository.Repository, log *slog.Logger) (*node.Node, error) {
+func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, ports *node.Ports, standIns *follower.Follower, repo *repository.Repository, log *slog.Logger) (*node.Node, error) {
 	former := func(a netip.Addr) labels.LabelArray { return ids.Held(found.IdentityAt(a)) }
 	cfg := node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips}
+	cfg.OnAddresses = func([]netip.Addr) { standIns.AddressesChanged() }
 	cfg.OnHostLabels = func(a labels.LabelArray) { ids.SetHostLabels(a); repo.SetHostLabels(a) }
 	var gateways []netip.Addr // also if the settings name others
 	if c.Routing.MultiNode || c.Chained {

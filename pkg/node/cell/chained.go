@@ -17,8 +17,8 @@ import (
 func (c Config) chainedModule() startup.Module {
 	return startup.Module{
 		ID: "node", Does: "identities of nodes and their pods",
-		Provide: []any{newEmptyLeases, newChainedKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, newPorts},
-		Steps:   append(c.commonSteps(), startup.Do(startup.Node, startChained, startup.Sources)),
+		Provide: []any{newEmptyLeases, newChainedKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, c.newStandIns, newPorts},
+		Steps:   append(c.commonSteps(), startup.Do(startup.Node, startChained, stepStandIns)),
 	}
 }
 

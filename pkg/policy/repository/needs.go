@@ -26,7 +26,8 @@ type need struct {
 	keys     map[string]bool // keys of the peers; true: the rule has named ports of the destination
 	names    map[types.NamedPort]bool
 	rules    []types.RuleID
-	answers  map[string]*answer // by subjectKey
+	policy   *policy.SelectorPolicy // of one answer; all have the same egress rules
+	answers  map[string]*answer     // by subjectKey
 }
 
 // register records the dependencies of the subject's answer. It returns the peers that
@@ -40,7 +41,7 @@ func (n needs) register(s policy.Subject, policies uint64, sp *policy.SelectorPo
 		return nil, nil
 	}
 	now := &need{labelKey: s.Labels.Key(), identity: s.Identity, labels: s.Labels, policies: policies, keys: map[string]bool{},
-		names: map[types.NamedPort]bool{}, rules: ruleIDs(sp), answers: map[string]*answer{subjectKey(s): {policy: sp}}}
+		names: map[types.NamedPort]bool{}, rules: ruleIDs(sp), policy: sp, answers: map[string]*answer{subjectKey(s): {policy: sp}}}
 	for p, named := range sp.Peers() {
 		now.peers = append(now.peers, p)
 		now.keys[policy.PeerKey(p)] = now.keys[policy.PeerKey(p)] || named

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
@@ -82,11 +83,12 @@ type Repository struct {
 // state is the content of the repository at one moment. Immutable.
 type state struct {
 	revision uint64
-	policies uint64          // counts the changes of list
+	policies uint64          // counts the changes of list, peers and standIns
 	list     []*types.Policy // sorted by their resource, then key
 	keys     []string        // the key of each policy in list: the resource with which it was replaced
 	index    *policy.Index
 	peers    policy.PeerRanges
+	standIns *standin.Set
 }
 
 // New reads the rule numbers of earlier processes; a damaged file is set aside. The

@@ -25,7 +25,7 @@ func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 	for {
 		s, kept, last := r.kept(subject)
 		if kept == nil { // the policies have changed, not only the index
-			subject.Peers = s.peers
+			subject.Peers, subject.StandIns = s.peers, s.standIns
 			sp := r.selectRules(subject, s.list, r.rules.number)
 			if err := r.keepNumbers(sp); err != nil {
 				return Resolved{}, err
@@ -41,13 +41,17 @@ func (r *Repository) Resolve(subject policy.Subject) (Resolved, error) {
 			last.derived = &atomic.Value{}
 		}
 		r.put(kept, state, last.derived, s.revision)
-		return Resolved{last.policy.At(s.revision), state, s.revision, last.derived}, nil
+
+		sp := last.policy.At(s.revision)
+		sp.Subject.StandIns = s.standIns // an explanation resolves the subject again, with other rules
+		return Resolved{sp, state, s.revision, last.derived}, nil
 	}
 }
 
 // Preview returns the policy that a subject would have under some policies. It stores nothing, so its rules have no numbers.
 func (r *Repository) Preview(subject policy.Subject, policies []*types.Policy) *policy.SelectorPolicy {
 	subject.Cluster, subject.Peers = r.cluster, r.current.Load().peers
+	subject.StandIns = r.StandIns()
 	return r.selectRules(subject, policies, func(types.RuleRef) types.RuleID { return 0 })
 }
 

@@ -43,6 +43,8 @@ type rulesFile struct {
 	Version int          `json:"version"`
 	Next    types.RuleID `json:"next"`
 	Rules   []savedRule  `json:"rules"`
+	// StandIns are the rules with a Service. Among the others, 0.5.0 would take them for duplicates, and the file for damaged.
+	StandIns []savedRule `json:"standIns,omitempty"`
 }
 
 type savedRule struct {
@@ -105,7 +107,7 @@ func (t *ruleTable) read(text []byte) error {
 	if t.next = max(f.Next, 1); t.next == math.MaxUint32 {
 		return fmt.Errorf("all %d numbers are in use", t.next)
 	}
-	for _, r := range f.Rules {
+	for _, r := range slices.Concat(f.Rules, f.StandIns) {
 		key := ruleText(r.Ref)
 		if _, twice := t.refs[r.ID]; twice || r.ID == 0 || t.byText[key] != 0 {
 			return fmt.Errorf("number %d is invalid: it is 0, or the number or its rule occurs twice", r.ID)
@@ -186,7 +188,11 @@ func (t *ruleTable) flush() error {
 	}
 	f := rulesFile{Version: rulesVersion, Next: t.next, Rules: make([]savedRule, 0, len(t.refs))}
 	for _, id := range slices.Sorted(maps.Keys(t.refs)) {
-		f.Rules = append(f.Rules, savedRule{id, t.refs[id]})
+		if ref := t.refs[id]; ref.Service == "" {
+			f.Rules = append(f.Rules, savedRule{id, ref})
+		} else {
+			f.StandIns = append(f.StandIns, savedRule{id, ref})
+		}
 	}
 	text, err := json.Marshal(f)
 	if err == nil {

@@ -199,6 +199,8 @@ type RuleRef struct {
 	Log      string     `json:",omitempty"` // text that events of the rule show, set by the author
 	Node     bool       `json:",omitempty"` // for KindDefaultDeny and KindNotIsolated: the subject is a node
 	Order    *Order     `json:"-"`          // of a rule of Calico's policies, and of the defaults that these imply
+	// Service is namespace/name of a Service if the rule allows an address only because it stands for that Service.
+	Service string `json:",omitempty"`
 }
 
 // Compare orders rules by resource, section and index; rules without a
@@ -249,6 +251,9 @@ func (r RuleRef) String() string {
 		}
 		if line := cmp.Or(r.Line, r.Resource.Line); r.Resource.File != "" && line != 0 {
 			s += fmt.Sprintf(" (%s:%d)", r.Resource.File, line)
+		}
+		if r.Service != "" {
+			s += ", for the backends of Service " + r.Service
 		}
 		return s
 	case KindDefaultDeny:

@@ -1,0 +1,193 @@
+package follower
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/cilium/statedb"
+
+	"github.com/weirnet/weir/internal/service/standin"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+// podDelay is how much later than its slice the address of a pod may arrive.
+const podDelay = 5 * time.Second
+
+// service is a Service with its published frontends.
+type service struct {
+	*workload.Service
+	claims    []standin.Claim
+	frontends []*standin.Frontend // one for each claim
+	outdated  bool
+
+	// pods has the owner of each backend. A deleted pod stays while a slice lists its address.
+	pods map[netip.Addr]owner
+	// trustedUntil is zero while no slice has a serving address without a pod.
+	trustedUntil time.Time
+}
+
+// owner is a pod with the labels that policies see.
+type owner struct {
+	*workload.Pod
+	labels labels.LabelArray
+}
+
+func (s *service) dependsOn(pod *workload.Pod) bool {
+	isBackend := func(a netip.Addr) bool { return s.pods[a].Pod != nil || slices.Contains(s.Addresses, a) }
+	return pod.Namespace == s.Namespace && (s.Selects(pod.Labels) || slices.ContainsFunc(pod.IPs, isBackend))
+}
+
+// renew makes the frontends again.
+func (s *service) renew(claims []standin.Claim, l lookup) {
+	s.claims = claims
+	s.outdated = false
+	if len(claims) == 0 {
+		s.frontends, s.pods = nil, nil
+		return
+	}
+
+	trusted := s.isTrusted(s.findPods(l))
+	s.frontends = nil
+	for _, claim := range claims {
+		f := &standin.Frontend{Frontend: claim.Frontend, Service: s.Key(), DNSCache: claim.DNSCache}
+		if trusted || claim.DNSCache { // the slices of the cluster's DNS are no tenant's, and do not lead the packets
+			f.Backends = s.backends(claim)
+		}
+		s.frontends = append(s.frontends, f)
+	}
+}
+
+// isTrusted reports whether the known pods may stand for all backends. A Service that was open so far
+// gets some time for a missing pod to arrive, and stays outdated meanwhile.
+func (s *service) isTrusted(complete bool) bool {
+	if complete {
+		s.trustedUntil = time.Time{}
+		return true
+	}
+
+	wasOpen := slices.ContainsFunc(s.frontends, func(f *standin.Frontend) bool { return len(f.Backends) > 0 })
+	if wasOpen && s.trustedUntil.IsZero() {
+		s.trustedUntil = time.Now().Add(podDelay)
+	}
+	s.outdated = time.Now().Before(s.trustedUntil)
+	return s.outdated
+}
+
+// findPods renews s.pods, and reports whether each backend that may get connections is a pod of the namespace.
+func (s *service) findPods(l lookup) (complete bool) {
+	former := s.pods
+	s.pods = map[netip.Addr]owner{}
+
+	if len(s.Slices) == 0 { // as in a directory, where no controller writes any
+		for a, pod := range l.podsByAddress(s.Namespace) {
+			if s.Selects(pod.Labels) {
+				s.pods[a] = l.ownerOf(a, pod)
+			}
+		}
+	}
+
+	complete = true
+	for _, slice := range s.Slices {
+		complete = complete && slice.Problem == ""
+		for _, e := range slice.Endpoints {
+			switch pod := l.podOf(s.Namespace, e); {
+			case pod != nil:
+				s.pods[e.Addr] = l.ownerOf(e.Addr, pod)
+			case former[e.Addr].Pod != nil:
+				s.pods[e.Addr] = former[e.Addr]
+			case e.Condition != workload.NotReady:
+				complete = false
+			}
+		}
+	}
+	return complete
+}
+
+// backends includes those that are not ready, so that a denied one closes the frontend before it gets connections.
+func (s *service) backends(claim standin.Claim) (out []standin.Backend) {
+	add := func(a netip.Addr, port uint16) {
+		pod, known := s.pods[a]
+		if !known || port == 0 || !claim.Leads(a) {
+			return
+		}
+		b := standin.Backend{Addr: netip.AddrPortFrom(a, port), Labels: pod.labels}
+		if !pod.HostNetwork {
+			b.NamedPorts = pod.NamedPorts
+		}
+		out = append(out, b)
+	}
+
+	if len(s.Slices) == 0 {
+		for a, pod := range s.pods {
+			port, _ := claim.Port.TargetIn(pod.NamedPorts)
+			add(a, port)
+		}
+	}
+	for _, slice := range s.Slices {
+		port, _ := workload.PortNumber(slice.Ports, claim.Port.Name, claim.Port.Proto)
+		for _, e := range slice.Endpoints {
+			add(e.Addr, port)
+		}
+	}
+	return out
+}
+
+// lookup finds the pods of one namespace in one snapshot of the tables.
+type lookup struct {
+	*Config
+	txn       statedb.ReadTxn
+	byAddress map[netip.Addr]*workload.Pod // filled when it is needed
+}
+
+func (l *lookup) podOf(namespace string, e workload.ServiceEndpoint) *workload.Pod {
+	pod, _, found := l.Tables.Pods.Get(l.txn, tables.PodByKey.Query(e.Pod))
+	if found && pod.Namespace == namespace && !pod.Ended() && slices.Contains(pod.IPs, e.Addr) {
+		return pod
+	}
+	return l.podsByAddress(namespace)[e.Addr]
+}
+
+func (l *lookup) podsByAddress(namespace string) map[netip.Addr]*workload.Pod {
+	if l.byAddress != nil {
+		return l.byAddress
+	}
+
+	l.byAddress = map[netip.Addr]*workload.Pod{}
+	for pod := range l.Tables.PodsOf(l.txn, namespace) {
+		for _, a := range pod.IPs {
+			if !pod.Ended() {
+				l.byAddress[a] = pod
+			}
+		}
+	}
+	return l.byAddress
+}
+
+// ownerOf does not filter the labels: each key that a policy names counts for identities too.
+func (l *lookup) ownerOf(a netip.Addr, pod *workload.Pod) owner {
+	if pod.HostNetwork {
+		return owner{pod, l.nodeLabels(a, pod.Node)}
+	}
+
+	parts := labels.Pod{Namespace: pod.Namespace, ServiceAccount: pod.ServiceAccount, Cluster: l.Cluster, Labels: pod.Labels.Map()}
+	if namespace, _, found := l.Tables.Namespace(l.txn, pod.Namespace); found {
+		parts.NamespaceLabels = namespace.Labels
+	}
+	return owner{pod, labels.PodLabels(parts)}
+}
+
+func (l *lookup) nodeLabels(a netip.Addr, node string) labels.LabelArray {
+	out := labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))
+	if node == l.Node {
+		out = labels.NewLabelArray(labels.Reserved(labels.NameHost))
+	}
+
+	apiServer, _, found := l.Tables.Services.Get(l.txn, tables.ServiceByKey.Query(workload.APIServerService))
+	if found && slices.Contains(apiServer.Addresses, a) {
+		return out.With(labels.Reserved(labels.NameKubeAPIServer))
+	}
+	return out
+}
