@@ -162,6 +162,7 @@ func (f *Folder) Cluster() (*simulate.Cluster, error) {
 func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 	s := simulate.Sketch{Cluster: cluster, Namespaces: map[string]map[string]string{}}
 	s.Services, s.Ingresses = snap.References.Services, snap.Ingresses
+	s.Setup = snap.Setup
 	for name, n := range snap.Namespaces {
 		s.Namespaces[name] = n.Labels
 	}

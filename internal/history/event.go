@@ -99,7 +99,7 @@ func RowOf(e *gen.Event, selected func(key string) bool) (Row, bool) {
 		First:      e.Time,
 		Last:       e.Time,
 		Days:       1,
-		ViaService: e.ViaService || e.Destination.Service != "",
+		ViaService: e.ViaService || (e.Destination.Service != "" && !AsksDNSCache(e)),
 		Presumed:   e.Presumed,
 		Example: Example{
 			FromAddr: from,

@@ -18,11 +18,14 @@ type plugin struct {
 	routesOnly bool
 }
 
-const calicoPlugin = "Calico"
+const (
+	calicoPlugin = "Calico"
+	weirPlugin   = "Weir"
+)
 
 var plugins = []plugin{
 	{name: calicoPlugin, signs: []string{"calico", "calico-node", "canal", "tigera-operator", "rke2-calico", "rke2-canal"}},
-	{name: "Weir", signs: []string{"weir"}},
+	{name: weirPlugin, signs: []string{"weir"}},
 	{name: "Cilium", signs: []string{"cilium", "cilium-agent", "rke2-cilium"}},
 	{name: "Antrea", signs: []string{"antrea"}},
 	{name: "OVN", signs: []string{"ovnkube-node", "kube-ovn", "kube-ovn-cni"}},
@@ -48,9 +51,8 @@ func appendSighting(all []sighting, object string, signs ...string) []sighting {
 	return all
 }
 
-// otherEngine names an object which shows that the cluster runs something else than Calico; "" if there is none.
-func (s *Snapshot) otherEngine(charts []func() []string) string {
-	var seen []sighting
+// pluginSightings returns the objects that install a plugin.
+func (s *Snapshot) pluginSightings(charts []func() []string) (seen []sighting) {
 	for _, list := range charts {
 		for _, chart := range list() {
 			seen = appendSighting(seen, "the chart "+chart, chart)
@@ -68,6 +70,18 @@ func (s *Snapshot) otherEngine(charts []func() []string) string {
 		}
 	}
 
+	return seen
+}
+
+// runsWeir reports whether the input installs Weir, and no other plugin that enforces policies.
+func (s *Snapshot) runsWeir(charts []func() []string) bool {
+	engines := slices.DeleteFunc(s.pluginSightings(charts), func(one sighting) bool { return one.routesOnly })
+	return len(engines) > 0 && !slices.ContainsFunc(engines, func(one sighting) bool { return one.name != weirPlugin })
+}
+
+// otherEngine names an object which shows that the cluster runs something else than Calico; "" if there is none.
+func (s *Snapshot) otherEngine(charts []func() []string) string {
+	seen := s.pluginSightings(charts)
 	hasCalico := slices.ContainsFunc(seen, func(one sighting) bool { return one.name == calicoPlugin })
 	for _, one := range seen {
 		if one.name != calicoPlugin && (!one.routesOnly || !hasCalico) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -48,6 +49,8 @@ type Snapshot struct {
 	LeftOut []LeftOut
 	// Partial means that objects which may create pods were not read.
 	Partial bool
+	// Setup is what the objects show of the nodes. It needs Options.Offline.
+	Setup standin.Setup
 
 	nodePlaces  map[string]Place // where the nodes stand
 	spacePlaces map[string]Place // where the namespaces stand

@@ -116,6 +116,8 @@ func lintWorld(snap *filesource.Snapshot, cluster string) lint.World {
 		Speakers: announces || failsOver,
 		Services: sketch.Services,
 		Ports:    sketch.Ports(),
+		StandIns: sketch.StandIns(),
+		RunsWeir: sketch.Setup.RunsWeir,
 	}
 	sketch.Filter = sketch.IdentityFilter()
 

@@ -201,7 +201,7 @@ func (l *learner) warnOfLiftedRules(d denial) {
 
 	for _, j := range l.denyingEnds(d) {
 		switch {
-		case d.To.Is(labels.NameHost) && !d.ViaService:
+		case d.To.Is(labels.NameHost) && !d.ViaService && !d.AsksDNSCache():
 			l.warn("the rule for %s covers that port at all addresses of the node, also at its link-local ones", d)
 		case isBaseline(j):
 			l.warn("allowing %s overrides the baseline %s", d, j.Decider())

@@ -53,6 +53,8 @@ var (
 	oneEnd         = Code{"WL304", "one-end", "A rule allows connections with certain pods, whose own policies deny all of them."}
 	denyMissesPeer = Code{"WL305", "deny-misses-peer", "A deny for outside addresses or for this cluster's pods does not cover a peer's pods, which are allowed."}
 	unevenService  = Code{"WL306", "uneven-service", "A global or exported Service admits a client in only some of its clusters."}
+	serviceAddress = Code{"WL307", "service-address", "A rule for the backends of a Service also allows its load balancer or the node's DNS cache in Weir, but not in every plugin."}
+	clientAddress  = Code{"WL308", "client-address", "A rule admits outside clients by address, but nodes replace the addresses of a Service's clients."}
 
 	OpenToWorld   = Code{"WL401", "open-to-world", "A rule lets the whole internet in, on every port or to every pod of a namespace."}
 	OpenToOutside = Code{"WL402", "open-to-outside", "A rule allows connections from or to a range of public addresses."}
@@ -91,7 +93,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case Refused, ExceptOutside, NotRead:
 		return Error
-	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains, startTLS, notEnforced:
+	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains, startTLS, notEnforced, serviceAddress, clientAddress:
 		return Note
 	}
 	if c.FailsWhenNew() {
@@ -112,7 +114,7 @@ func Codes() []Code {
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
 		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
-		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService,
+		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
 		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort, ServerNameUnchecked, QUICBypass, SearchDomains, startTLS,
 		LocksOutSSH, LocksOutAPIServer, locksOutSpeakers,

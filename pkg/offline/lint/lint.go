@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/api"
@@ -35,6 +36,8 @@ type World struct {
 	Ports      func(pod string) []simulate.Port // the declared ones; needed with Services
 	Speakers   bool                             // the nodes announce addresses by ARP and NDP, or choose egress gateways
 	Mesh       *simulate.Sketch                 // the same cluster with its peers; nil: none is known
+	StandIns   *standin.Set                     // the addresses that stand for Services
+	RunsWeir   bool                             // the input shows that Weir enforces the policies
 }
 
 // Namespace is a Namespace object, or a namespace of pods without one.
@@ -112,6 +115,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 		l.labelKeys(p)
 	}
 	l.servicePorts()
+	l.frontends()
 	l.otherEnds()
 	l.mesh(opts)
 	l.doubtAbsences()

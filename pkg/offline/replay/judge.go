@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -28,11 +29,13 @@ type judge struct {
 	inMesh    func() []*types.Policy // those of all clusters, each limited to its own pods
 	hasPeers  bool                   // among the placed ends
 	byRelease []releaseSelector
+	standIns  map[netip.Addr]*standin.Set // by the address of the DNS cache, which may be zero
 }
 
 func newJudge(s simulate.Sketch) *judge {
 	s.Filter = s.IdentityFilter()
 	j := &judge{sketch: s, ports: map[string]types.NamedPorts{}, byRelease: releaseSelectors(s.Policies)}
+	j.standIns = map[netip.Addr]*standin.Set{}
 	j.inMesh = sync.OnceValue(s.MeshPolicies)
 	j.addPorts(s, "")
 	for _, peer := range s.Peers {
@@ -130,6 +133,7 @@ func (j *judge) judge(c connection) (e explain.Explanation, err error) {
 		q.From.PrefixIdentity, q.To.Policy = identity.ForwardedOf(c.from.addr), q.To.Policy.WithForwardedClients()
 	}
 	q.Proto, q.Port, q.Policies = c.proto, c.port, nil
+	q = j.withStandIn(q, c)
 	if q.Request, err = c.request.with(nil); err != nil {
 		return e, errRequest
 	}

@@ -63,6 +63,7 @@ func (r *Recording) addConnections(all []*traffic.Connection, unreadable func(*t
 		}
 
 		s := &sighting{connection: connection{from: from, to: to, proto: c.Protocol, port: c.Port}, count: 1, last: c.Last, row: c}
+		s.standIn = standInKindOf(c.AsksDNSCache(), c.Example.Service, c.To.Workload)
 		switch q := c.Request; q.Protocol {
 		case "HTTP":
 			s.request = request{method: q.Method, host: q.Name, path: q.Path}

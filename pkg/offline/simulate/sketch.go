@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
@@ -33,6 +34,7 @@ type Sketch struct {
 	Partial    bool                  // see World
 	PodRanges  []PodRange            // for pods without addresses; a family without one has the pool of a lab
 	Workloads  []Workload
+	Setup      standin.Setup
 
 	Peers   []Sketch           // the other clusters of a mesh; see WithPeer
 	Joined  []string           // the clusters whose pods it imports, also if they are not among Peers; nil: all
@@ -127,6 +129,7 @@ func (s Sketch) worldOf(m member, used map[netip.Addr]bool) (World, error) {
 	w.Workloads, w.namespaces = s.Workloads, s.Namespaces
 	w.members = []member{m}
 	s.Filter = s.IdentityFilter() // once for all pods
+	w.standIns, w.runsWeir = s.StandIns(), s.Setup.RunsWeir
 	node := Host{Name: NodeName, Node: s.Node, Subject: types.NodeLabels(nil), Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost))}
 	if !slices.ContainsFunc(s.Hosts, func(h SketchedHost) bool { return h.Name == NodeName }) {
 		node.Addrs = []netip.Addr{first4, first6}

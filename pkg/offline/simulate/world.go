@@ -3,6 +3,7 @@ package simulate
 import (
 	"net/netip"
 
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -26,6 +27,8 @@ type World struct {
 
 	namespaces map[string]map[string]string // labels by name; from a Sketch
 	members    []member                     // its own cluster, and then the peers; from a Sketch
+	standIns   *standin.Set                 // from a Sketch
+	runsWeir   bool                         // likewise
 }
 
 // Pod is a managed pod.

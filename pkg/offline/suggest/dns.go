@@ -19,6 +19,12 @@ var dnsPorts = []port{{wtypes.ProtoTCP, 53, 0}, {wtypes.ProtoUDP, 53, 0}}
 
 func (g group) servesDNS() bool { return g.namespace == dnsNamespace && g.labels[dnsKey] == dnsValue }
 
+// isUsualDNS reports whether the rule for nameServers allows all backends of a Service.
+func (m *maker) isUsualDNS(service string) bool {
+	selector := m.inventory.ServiceSelector(service)
+	return selector[dnsKey] == dnsValue || (selector == nil && service == dnsNamespace+"/kube-dns")
+}
+
 // coveredByDNS reports whether the rules of withDNS allow a flow.
 func (m *maker) coveredByDNS(f flow) bool {
 	return m.opts.DNS && f.from.isPod() && f.from.cluster == m.cluster && f.to.cluster == m.cluster &&

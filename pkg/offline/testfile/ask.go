@@ -19,9 +19,10 @@ func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
 	return cluster{Cluster: c}.ask(q)
 }
 
-// ask adds the egress gateways to the answers of target.Ask.
+// ask adds the frontends of Services and the egress gateways to the answers of target.Ask.
 func (c cluster) ask(q target.Question) (target.Result, error) {
 	result, err := target.Ask(c, q)
+	c.followFrontends(result.Answers, c.serviceOf(q))
 	for i, a := range result.Answers {
 		if a.Explanation.Verdict == types.Allow {
 			result.Answers[i].Gateway = c.Gateway(c.End(a.From.Addr), c.End(a.To.Addr))
