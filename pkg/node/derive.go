@@ -30,13 +30,6 @@ var (
 	remote = ipcache.Metadata{Identity: identity.ReservedRemoteNode}
 )
 
-// probeSources are the sources that Istio's ambient mode gives to the kubelet's probes. Like the node's own
-// addresses, they count as host only in packets that were made on the node.
-var probeSources = []netip.Addr{
-	netip.MustParseAddr("169.254.7.127"),
-	netip.MustParseAddr("fd16:9254:7127:1337:ffff:ffff:ffff:ffff"),
-}
-
 func say(source ipcache.Source, m ipcache.Metadata, addrs []netip.Addr) said {
 	return said{source, m, addrs}
 }
@@ -210,7 +203,6 @@ func (n *Node) sayNodes(txn statedb.ReadTxn, want map[string]said) {
 	}
 	local := n.Addresses()
 	put("node/local", say(ipcache.SourceLocal, host, local))
-	put("node/probes", say(ipcache.SourceLocal, host, probeSources))
 	own, others := map[netip.Addr]bool{}, map[netip.Addr]bool{}
 	for _, a := range local {
 		own[a] = true

@@ -202,6 +202,7 @@ func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPC
 	if err != nil {
 		return nil, err
 	}
+	publishProbeSources(ips)
 	l.Own = func() []netip.Addr { return append(n.Addresses(), gateways...) }
 	lc.Append(cell.Hook{OnStop: func(cell.HookContext) error { n.Stop(); return nil }})
 	return n, nil
