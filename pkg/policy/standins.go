@@ -68,7 +68,7 @@ func (d *DirectionPolicy) extensions(frontends []*standin.Frontend) (out []exten
 
 		for _, f := range frontends {
 			isLeftOut := func(b standin.Backend) bool { return !r.matchesBackend(b, f.Proto) || !d.takesEffect(r, b, f.Proto) }
-			if len(f.Backends) > 0 && !slices.ContainsFunc(f.Backends, isLeftOut) && !r.matchesAddress(f.Frontend) {
+			if len(f.Backends) > 0 && !slices.ContainsFunc(f.Backends, isLeftOut) && r.needsCopy(f.Frontend) {
 				out = append(out, extension{i, f})
 			}
 		}
@@ -91,9 +91,10 @@ func (r *ResolvedRule) matchesBackend(b standin.Backend, proto wtypes.Proto) boo
 	})
 }
 
-// matchesAddress reports whether the rule matches a frontend as it is written.
-func (r *ResolvedRule) matchesAddress(f workload.Frontend) bool {
-	return r.hasPort(f.Proto, f.Addr.Port()) && r.selectsAddress(f.Addr.Addr())
+// needsCopy is false if the rule allows a frontend as it is written. Its server names would need a lookup then.
+func (r *ResolvedRule) needsCopy(f workload.Frontend) bool {
+	hasServerNames := r.L7 != nil && r.L7.Parser == types.ParserTLS
+	return hasServerNames || !r.hasPort(f.Proto, f.Addr.Port()) || !r.selectsAddress(f.Addr.Addr())
 }
 
 func (r *ResolvedRule) hasPort(proto wtypes.Proto, number uint16) bool {

@@ -7,6 +7,7 @@
 // labels and addresses, without identities, map keys or caches.
 //
 // A connection that is redirected gets a Proxy, which judges plain requests and queries.
+// An egress rule for all backends of a Service also matches the addresses that stand for it.
 //
 // # Neighbours
 //

@@ -41,7 +41,7 @@ func (v Verdict) Allowed() bool {
 func Judge(w *World, policies []*types.Policy, mode types.Mode, c Connection) Verdict {
 	src, dst := w.at(c.Src), w.at(c.Dst)
 	return Verdict{
-		Egress:  strictest(w.candidates(c.Dst), func(peer end) Judgement { return judge(policies, mode, types.Egress, src, peer, c, peer) }),
+		Egress:  strictest(w.candidates(c.Dst), func(peer end) Judgement { return w.judgeEgress(policies, mode, src, peer, c) }),
 		Ingress: strictest(w.candidates(c.Src), func(peer end) Judgement { return judge(policies, mode, types.Ingress, dst, peer, c, dst) }),
 	}
 }
@@ -80,7 +80,8 @@ func judge(policies []*types.Policy, mode types.Mode, dir types.Direction, subje
 		for i := range p.Rules {
 			r := &p.Rules[i]
 			hasDNSRule = hasDNSRule || r.Direction == dir && r.L7 != nil && r.L7.Parser == types.ParserDNS
-			if r.Direction != dir || !peersMatch(r.Peers, peer) || !portsMatch(r.Ports, c, dst) {
+			matches := r.Direction == dir && peersMatch(r.Peers, peer) && portsMatch(r.Ports, c, dst)
+			if !matches && !slices.Contains(peer.extended, r) {
 				continue
 			}
 			if matching = append(matching, r); best[r.Tier] == nil || stronger(r, best[r.Tier]) {

@@ -16,8 +16,9 @@ func (p *Proxy) addServerNames(r *types.Rule, peer end, hasDNSRule bool) {
 		})
 	}
 
+	needsLookup := hasDNSRule && peer.outside && !onlyAPIServer && !slices.Contains(peer.extended, r)
 	for _, m := range r.L7.ServerNames {
-		if hasDNSRule && peer.outside && !onlyAPIServer && !slices.Contains(peer.labels, m.Label()) {
+		if needsLookup && !slices.Contains(peer.labels, m.Label()) {
 			continue
 		}
 		p.ServerNames = append(p.ServerNames, m)

@@ -36,6 +36,8 @@ type Node struct {
 	// PeerNodes and PeerPods are the ranges of the other clusters of its mesh. Their pods are in
 	// World.Pods, with the name of their cluster as a label. Their nodes are outside addresses.
 	PeerNodes, PeerPods []netip.Prefix
+	// DNSCache holds those of Addrs on which its DNS cache listens. Only that of the local node counts.
+	DNSCache []netip.Addr
 }
 
 // World holds everything that has an address. An address that nobody has is outside the
@@ -52,6 +54,8 @@ type World struct {
 	Forwarded map[netip.Addr][]netip.Addr
 	// APIServers are the endpoints of the Service default/kubernetes.
 	APIServers []netip.Addr
+	// Services are those for which a load balancer or a DNS cache may stand.
+	Services []Service
 }
 
 // end is one end of a connection.
@@ -62,6 +66,8 @@ type end struct {
 	node    *Node // nil: not a node
 	local   bool  // the local node
 	outside bool
+	// extended holds the rules that match this destination because it stands for a Service.
+	extended []*types.Rule
 }
 
 // at finds out who has an address.
