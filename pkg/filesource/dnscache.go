@@ -1,43 +1,44 @@
 package filesource
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
-	"github.com/weirnet/weir/pkg/workload"
 )
 
-var (
-	// dnsCacheNames are those of NodeLocal DNSCache, as a chart and in the labels of its pods.
-	dnsCacheNames = []string{"node-local-dns", "nodelocaldns"}
-	// usualDNSCache is the address in Kubernetes' instructions.
-	usualDNSCache = netip.MustParseAddr("169.254.20.10")
-)
+// usualDNSCaches has the address of NodeLocal DNSCache by its name, as a chart or in the labels of its pods.
+var usualDNSCaches = map[string]netip.Addr{
+	"node-local-dns": netip.MustParseAddr("169.254.20.10"),
+	"nodelocaldns":   netip.MustParseAddr("169.254.25.10"), // as Kubespray installs it
+}
 
 // dnsCache returns the addresses of NodeLocal DNSCache if the input installs it.
-func (s *Snapshot) dnsCache(charts []func() []string) []netip.Addr {
-	for _, object := range s.LeftOut {
-		if object.Document.Kind != "DaemonSet" {
-			continue
-		}
-		if addrs := localIPs(object.Document); len(addrs) > 0 {
-			return addrs
+func (s *Snapshot) dnsCache(workloads []*template, charts []func() []string) []netip.Addr {
+	for _, w := range workloads {
+		if len(w.dnsCache) > 0 {
+			return w.dnsCache
 		}
 	}
 
-	// A remote chart and the pods of a running cluster come without their arguments.
-	isCache := func(name string) bool { return slices.Contains(dnsCacheNames, name) }
-	found := slices.ContainsFunc(charts, func(list func() []string) bool { return slices.ContainsFunc(list(), isCache) })
-	for _, pod := range s.Pods {
-		found = found || (pod.HostNetwork && slices.ContainsFunc(pod.Labels, func(l workload.Label) bool { return isCache(l.Value) }))
+	// A remote chart and a bare pod come without their arguments.
+	var names []string
+	for _, list := range charts {
+		names = append(names, list()...)
 	}
-	if !found {
+	for _, key := range s.PodOrder {
+		if pod := s.Pods[key]; pod.HostNetwork {
+			names = slices.AppendSeq(names, maps.Values(pod.Labels.Map()))
+		}
+	}
+	i := slices.IndexFunc(names, func(name string) bool { return usualDNSCaches[name].IsValid() })
+	if i < 0 {
 		return nil
 	}
 
-	addrs := []netip.Addr{usualDNSCache}
+	addrs := []netip.Addr{usualDNSCaches[names[i]]}
 	if dns := s.References.Services["kube-system/kube-dns"]; dns != nil {
 		addrs = append(addrs, dns.ClusterIPs...)
 	}

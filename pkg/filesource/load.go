@@ -101,7 +101,8 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 	j := join(entries, nil)
 	applyToLive(j)
 	snap, more := merge(j, o)
-	snap.derive(familyOf(j), o.Replicas)
+	workloads := familyOf(j)
+	snap.derive(workloads, o.Replicas)
 	snap.Skipped = skippedIn(entries)
 	unknown := unknownKinds(snap.Skipped)
 	if len(rendered) > 0 {
@@ -116,7 +117,7 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 		snap.Objects, snap.Tests = append(snap.Objects, f.contents.objects...), append(snap.Tests, f.contents.tests...)
 	}
 	problems = slices.Concat(problems, more, snap.addCalico(j, o))
-	snap.Setup.DNSCache, snap.Setup.RunsWeir = snap.dnsCache(o.charts), snap.runsWeir(o.charts)
+	snap.Setup.DNSCache, snap.Setup.RunsWeir = snap.dnsCache(workloads.templates, o.charts), snap.runsWeir(o.charts)
 	snap.Refused = filter(problems, func(p source.Problem) bool {
 		return !p.Warning && (isRendered[p.File] || slices.Contains(snap.Refused, p))
 	})

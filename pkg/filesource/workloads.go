@@ -3,6 +3,7 @@ package filesource
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -90,10 +91,11 @@ type template struct {
 	pod      workload.Pod // without its name and the labels that the controller adds
 	ports    []workload.NamedPort
 	replicas int
-	first    int  // the first ordinal of a StatefulSet
-	manual   bool // the controller adds no job-name to the pods of this Job
-	indexed  bool // the pods of this Job are numbered
-	foreign  bool // of an unknown kind; see addPodTemplates
+	first    int          // the first ordinal of a StatefulSet
+	manual   bool         // the controller adds no job-name to the pods of this Job
+	indexed  bool         // the pods of this Job are numbered
+	foreign  bool         // of an unknown kind; see addPodTemplates
+	dnsCache []netip.Addr // the addresses at which it runs NodeLocal DNSCache
 }
 
 // template returns a workload with one replica.
@@ -138,6 +140,9 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 	}
 	if o.Replicas && t.replicas > maxReplicas {
 		return objects.Problem(d, at, fmt.Sprintf("asks for %d pods, but at most %d are derived from one workload; leave out --replicas", t.replicas, maxReplicas))
+	}
+	if pod.HostNetwork {
+		t.dnsCache = localIPs(d)
 	}
 	c.templates = append(c.templates, t)
 	c.noteOwner(t.ref, w.Metadata.OwnerReferences)
