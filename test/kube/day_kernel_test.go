@@ -98,7 +98,7 @@ func startNodesOfDay(t *testing.T, kubeProxy bool, network string) *day {
 	require.NoError(t, err, "run make day")
 	d.debian = strings.TrimSuffix(nginx, "/usr/sbin/nginx")
 	runScript(t, tree, `LD_LIBRARY_PATH=$1/libraries install/image.sh localhost/day:1 "$0/day.tar" "$1"/bin/* "${@:2}"`,
-		images, d.debian, apiserver.Program("coredns"), apiserver.Program("traffic"), apiserver.Program("app"))
+		images, d.debian, apiserver.Program("coredns"), apiserver.Program("traffic"), apiserver.Program("app"), "nft")
 	if release := os.Getenv("RELEASE"); release == "" {
 		runScript(t, tree, `ln -sr build/weir-image.tar "$0"`, images)
 	} else {

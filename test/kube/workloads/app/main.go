@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"log"
@@ -51,6 +52,8 @@ func main() {
 				rate, _ := strconv.Atoi(control("rate"))
 				return rate / 5
 			})
+		case "lookup":
+			go t.lookUp()
 		case "stream", "udp":
 			go t.hold(map[string]string{"stream": "tcp4", "udp": "udp4"}[kind], func() { time.Sleep(time.Second) })
 		case "pool":
@@ -63,6 +66,20 @@ func main() {
 	}
 
 	select {}
+}
+
+// lookUp asks for a name t.number times a second. It gives up before the resolver would ask again.
+func (t task) lookUp() {
+	for range time.Tick(time.Second / time.Duration(t.number)) {
+		go func() {
+			begin := time.Now()
+			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+			defer cancel()
+
+			_, err := new(net.Resolver).LookupIP(ctx, "ip4", t.address)
+			_ = t.report(begin, err)
+		}()
+	}
 }
 
 func control(file string) string {

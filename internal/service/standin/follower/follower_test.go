@@ -1,0 +1,205 @@
+package follower
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cilium/statedb"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/internal/service/standin"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
+)
+
+const balancer = "192.0.2.20:80"
+
+// scene has the pod shop/old at 10.0.0.1.
+type scene struct {
+	*Follower
+	devices map[string][]netip.Addr
+	set     *standin.Set
+}
+
+func inScene(t *testing.T, play func(*testing.T, *scene)) {
+	synctest.Test(t, func(t *testing.T) {
+		rows, err := tables.New(statedb.New())
+		require.NoError(t, err)
+
+		s := &scene{}
+		s.Follower = New(Config{
+			Node:    "here",
+			Tables:  rows,
+			Devices: func() (map[string][]netip.Addr, error) { return s.devices, nil },
+			Publish: func(set *standin.Set) { s.set = set },
+		})
+		require.NoError(t, s.Start())
+		go s.Run(t.Context())
+
+		s.putPod("shop", "old", "10.0.0.1")
+		play(t, s)
+	})
+}
+
+func addrs(texts ...string) (out []netip.Addr) {
+	for _, text := range texts {
+		out = append(out, netip.MustParseAddr(text))
+	}
+	return out
+}
+
+func (s *scene) write(change func(*tables.Txn)) {
+	txn := s.cfg.Tables.Write()
+	change(txn)
+	txn.Commit()
+	synctest.Wait()
+}
+
+func (s *scene) putPod(namespace, name, addr string) {
+	pod := &workload.Pod{Namespace: namespace, Name: name, IPs: addrs(addr), Labels: workload.LabelsOf(map[string]string{"app": "web"})}
+	s.write(func(txn *tables.Txn) { txn.PutPod(pod) })
+}
+
+func (s *scene) put(service *workload.Service) {
+	s.write(func(txn *tables.Txn) { txn.PutService(service) })
+}
+
+func (s *scene) setDevices(devices map[string][]netip.Addr) {
+	s.devices = devices
+	s.AddressesChanged()
+	synctest.Wait()
+}
+
+func (s *scene) wait(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func (s *scene) backendsOf(frontend string) (out []string) {
+	if f := s.set.At(workload.Frontend{Addr: netip.MustParseAddrPort(frontend), Proto: types.ProtoTCP}); f != nil {
+		for _, b := range f.Backends {
+			out = append(out, b.Addr.String())
+		}
+	}
+	return out
+}
+
+func gateway(backends ...string) *workload.Service {
+	slice := &workload.EndpointSlice{Ports: []workload.NamedPort{{Proto: types.ProtoTCP, Port: 8080}}}
+	for _, a := range addrs(backends...) {
+		slice.Endpoints = append(slice.Endpoints, workload.ServiceEndpoint{Addr: a})
+	}
+	return &workload.Service{
+		Namespace: "shop",
+		Name:      "gateway",
+		Selector:  map[string]string{"app": "web"},
+		Addresses: addrs(backends...),
+		Slices:    []*workload.EndpointSlice{slice},
+		Ports:     []workload.ServicePort{{NamedPort: workload.NamedPort{Proto: types.ProtoTCP, Port: 80}}},
+		Balancing: workload.Balancing{ClusterIPs: addrs("10.96.0.10"), Exposure: &workload.Exposure{LoadBalancers: addrs("192.0.2.20")}},
+	}
+}
+
+func TestNoEditOfAServiceOpensAnotherDestination(t *testing.T) {
+	for name, edit := range map[string]func(*workload.Service){
+		"an external IP": func(s *workload.Service) { s.Exposure = &workload.Exposure{ExternalIPs: addrs("192.0.2.20")} },
+		"no selector":    func(s *workload.Service) { s.Selector = nil },
+		"no backend":     func(s *workload.Service) { *s = *gateway() },
+		"another proxy": func(s *workload.Service) {
+			s.Labels = map[string]string{"service.kubernetes.io/service-proxy-name": "x"}
+		},
+		"another family": func(s *workload.Service) { s.ClusterIPs = addrs("fd00::10") },
+		"a rival": func(s *workload.Service) {
+			s.Name, s.Exposure = "rival", &workload.Exposure{ExternalIPs: addrs("192.0.2.20")}
+		},
+	} {
+		inScene(t, func(t *testing.T, s *scene) {
+			s.put(gateway("10.0.0.1"))
+			require.Equal(t, []string{"10.0.0.1:8080"}, s.backendsOf(balancer))
+
+			edited := gateway("10.0.0.1")
+			edit(edited)
+			s.put(edited)
+			require.Empty(t, s.backendsOf(balancer), name)
+		})
+	}
+}
+
+func TestASliceThatLeadsElsewhereClosesTheLoadBalancer(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.putPod("bank", "vault", "10.0.0.9")
+		s.put(gateway("10.0.0.1", "10.0.0.9"))
+		require.Empty(t, s.backendsOf(balancer), "a new Service gets no time")
+
+		s.put(gateway("10.0.0.1"))
+		s.put(gateway("10.0.0.1", "203.0.113.5"))
+		s.wait(podDelay + time.Second)
+		require.Empty(t, s.backendsOf(balancer))
+	})
+}
+
+func TestARolloutKeepsTheLoadBalancerOpenInAnyOrderOfEvents(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.put(gateway("10.0.0.1"))
+		s.put(gateway("10.0.0.1", "10.0.0.3"))
+		require.Equal(t, []string{"10.0.0.1:8080"}, s.backendsOf(balancer), "the slice is ahead of the pod")
+
+		s.putPod("shop", "late", "10.0.0.3")
+		s.write(func(txn *tables.Txn) { txn.DeletePod("shop", "old") })
+		s.wait(time.Hour)
+		require.Equal(t, []string{"10.0.0.1:8080", "10.0.0.3:8080"}, s.backendsOf(balancer), "no controller renews the slice")
+	})
+}
+
+func TestBackendsFollowTheLabelsOfTheirNamespace(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.put(gateway("10.0.0.1"))
+		s.write(func(txn *tables.Txn) {
+			txn.PutNamespace(&workload.Namespace{Name: "shop", Labels: map[string]string{"team": "red"}})
+		})
+
+		team, _ := s.set.All()[0].Backends[0].Labels.Get(labels.SourceK8s, labels.KeyNamespaceLabels+".team")
+		require.Equal(t, "red", team)
+	})
+}
+
+func TestOnlyAProxyingLoadBalancerCountsWithoutKubeProxy(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.cfg.ReplacesKubeProxy = true
+		service := gateway("10.0.0.1")
+		service.Exposure.ProxyAddresses = addrs("192.0.2.21")
+		s.put(service)
+
+		require.Empty(t, s.backendsOf(balancer))
+		require.NotEmpty(t, s.backendsOf("192.0.2.21:80"))
+	})
+}
+
+func TestTheDNSCacheIsFoundByItsDeviceAndOutlastsARestart(t *testing.T) {
+	for name, devices := range map[string]map[string][]netip.Addr{
+		"as with IPVS":        {"nodelocaldns": addrs("169.254.25.10"), "eth0": addrs("198.19.0.1", "169.254.1.1")},
+		"with any other name": {"cache0": addrs("169.254.25.10", "10.96.0.10", "198.19.0.1"), "eth0": addrs("169.254.1.1")},
+	} {
+		inScene(t, func(t *testing.T, s *scene) {
+			s.putPod("kube-system", "coredns", "10.0.0.53")
+			dns := gateway("10.0.0.53")
+			dns.Namespace = "kube-system"
+			dns.Ports[0].Port = 53
+			s.put(dns)
+
+			s.setDevices(devices)
+			require.Empty(t, s.backendsOf("198.19.0.1:53"), name)
+			require.Empty(t, s.backendsOf("169.254.1.1:53"), name)
+
+			s.setDevices(nil)
+			s.wait(linger / 2)
+			require.NotEmpty(t, s.backendsOf("169.254.25.10:53"), name)
+			s.wait(linger)
+			require.Empty(t, s.backendsOf("169.254.25.10:53"), name)
+		})
+	}
+}
