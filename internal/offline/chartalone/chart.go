@@ -8,21 +8,23 @@ import (
 	"strings"
 	"text/template/parse"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	commonutil "helm.sh/helm/v4/pkg/chart/common/util"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
+	"helm.sh/helm/v4/pkg/engine"
 )
 
 // Input is a chart with the settings of a release.
 type Input struct {
 	Chart        *chart.Chart // as it was loaded; it is not changed
 	Values       map[string]any
-	Release      chartutil.ReleaseOptions
-	Capabilities *chartutil.Capabilities
+	Release      common.ReleaseOptions
+	Capabilities *common.Capabilities
 	OnDefaults   bool // nothing tells with which values the chart is installed
 
 	// FileOf returns the path of a template's file, with slashes.
-	FileOf func(*chart.File) string
+	FileOf func(*common.File) string
 	// WhyUnread says why the objects of a file were not compared with these settings; "" if they were.
 	WhyUnread func(file string) string
 	// Limit is called before each rendering of a template, and its result afterwards.
@@ -139,7 +141,7 @@ func (p *Parser) Open(in Input) (*Chart, error) {
 // withDependencies returns a copy of the chart in which Helm has resolved aliases, conditions and imported values.
 func withDependencies(in Input, all bool) (*chart.Chart, error) {
 	ch := cloneChart(in.Chart, all)
-	return ch, chartutil.ProcessDependenciesWithMerge(ch, cloneValues(in.Values))
+	return ch, chartutil.ProcessDependencies(ch, cloneValues(in.Values))
 }
 
 func cloneChart(ch *chart.Chart, withoutConditions bool) *chart.Chart {
@@ -173,8 +175,8 @@ func cloneValue(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		return cloneValues(v)
-	case chartutil.Values:
-		return chartutil.Values(cloneValues(v))
+	case common.Values:
+		return common.Values(cloneValues(v))
 	case []any:
 		out := make([]any, len(v))
 		for i, item := range v {
@@ -189,14 +191,14 @@ func cloneValue(v any) any {
 type keeper struct{ context map[string]any }
 
 // Keep is called by that template.
-func (k *keeper) Keep(context chartutil.Values) string {
+func (k *keeper) Keep(context common.Values) string {
 	k.context = context
 	return ""
 }
 
 // contextOf returns the dot that Helm gives to the templates of a chart. Those of the subcharts lie below Subcharts.
 func contextOf(ch *chart.Chart, in Input) (map[string]any, error) {
-	top, err := chartutil.ToRenderValuesWithSchemaValidation(ch, cloneValues(in.Values), in.Release, in.Capabilities, true)
+	top, err := commonutil.ToRenderValuesWithSchemaValidation(ch, cloneValues(in.Values), in.Release, in.Capabilities, true)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +210,7 @@ func contextOf(ch *chart.Chart, in Input) (map[string]any, error) {
 
 	probe := withoutTemplates(ch)
 	probe.Metadata.Type = "" // Helm renders nothing of a library
-	probe.Templates = []*chart.File{{Name: "templates/probe", Data: []byte("{{ .Release.Keeper.Keep . }}")}}
+	probe.Templates = []*common.File{{Name: "templates/probe", Data: []byte("{{ .Release.Keeper.Keep . }}")}}
 	_, err = engine.Render(probe, top)
 	return k.context, err
 }
@@ -229,7 +231,7 @@ func (c *Chart) addDefinitions(ch *chart.Chart, fullPath string) {
 		c.addDefinitions(sub, path.Join(fullPath, "charts", sub.Name()))
 	}
 
-	templates := slices.SortedFunc(slices.Values(ch.Templates), func(a, b *chart.File) int {
+	templates := slices.SortedFunc(slices.Values(ch.Templates), func(a, b *common.File) int {
 		return cmp.Or(strings.Count(b.Name, "/")-strings.Count(a.Name, "/"), cmp.Compare(b.Name, a.Name))
 	})
 	for _, t := range templates {

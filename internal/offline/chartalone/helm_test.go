@@ -9,10 +9,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	commonutil "helm.sh/helm/v4/pkg/chart/common/util"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
 )
 
 func eachProject(t *testing.T, test func(*testing.T, *chart.Chart)) {
@@ -32,7 +33,7 @@ func byHelm(ch *chart.Chart) (map[string][]Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	top, err := chartutil.ToRenderValuesWithSchemaValidation(whole, nil, in.Release, in.Capabilities, true)
+	top, err := commonutil.ToRenderValuesWithSchemaValidation(whole, nil, in.Release, in.Capabilities, true)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func editsOf(ch *chart.Chart) map[string]*chart.Chart {
 			text := slices.Concat(lines[:n], []string{lastWord.ReplaceAllString(line, "${1}1$2")}, lines[n+1:])
 			edited := cloneChart(ch, false)
 			edited.Templates = slices.Clone(ch.Templates)
-			edited.Templates[i] = &chart.File{Name: template.Name, Data: []byte(strings.Join(text, "\n"))}
+			edited.Templates[i] = &common.File{Name: template.Name, Data: []byte(strings.Join(text, "\n"))}
 			all[path.Join(template.Name, strings.Repeat("+", n), line)] = edited
 		}
 	}

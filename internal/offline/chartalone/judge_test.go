@@ -8,9 +8,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/loader/archive"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
 )
 
 // files holds the texts of a chart by their names. An empty text deletes a file.
@@ -24,9 +25,9 @@ func (f files) with(edits files) files {
 }
 
 func (f files) load() (*chart.Chart, error) {
-	var all []*loader.BufferedFile
+	var all []*archive.BufferedFile
 	for name, text := range (files{"Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0}"}).with(f) {
-		all = append(all, &loader.BufferedFile{Name: name, Data: []byte(text)})
+		all = append(all, &archive.BufferedFile{Name: name, Data: []byte(text)})
 	}
 	return loader.LoadFiles(all)
 }
@@ -34,9 +35,9 @@ func (f files) load() (*chart.Chart, error) {
 func inputOf(ch *chart.Chart, whyUnread string) Input {
 	return Input{
 		Chart:        ch,
-		Release:      chartutil.ReleaseOptions{Name: "r", Namespace: "ns"},
-		Capabilities: chartutil.DefaultCapabilities,
-		FileOf:       func(t *chart.File) string { return t.Name },
+		Release:      common.ReleaseOptions{Name: "r", Namespace: "ns"},
+		Capabilities: common.DefaultCapabilities,
+		FileOf:       func(t *common.File) string { return t.Name },
 		WhyUnread:    func(string) string { return whyUnread },
 		Limit:        func(string) func() { return func() {} },
 	}

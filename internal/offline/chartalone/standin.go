@@ -11,7 +11,7 @@ import (
 	"strings"
 	"text/template/parse"
 
-	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v4/pkg/chart/common"
 	"sigs.k8s.io/yaml"
 )
 
@@ -52,7 +52,7 @@ func ReadValues(text []byte, isTemplate bool) (map[string]any, error) {
 	if isTemplate {
 		text = anyAction.ReplaceAllFunc(actionLine.ReplaceAll(text, nil), func(action []byte) []byte { return []byte(standInFor(string(action))) })
 	}
-	return chartutil.ReadValues(text)
+	return common.ReadValues(text)
 }
 
 func isStandIn(text string) bool { return strings.Contains(text, standInPrefix) }

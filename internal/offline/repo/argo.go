@@ -12,8 +12,7 @@ import (
 	"strings"
 
 	"github.com/gobwas/glob"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/strvals"
+	"helm.sh/helm/v4/pkg/strvals"
 	"sigs.k8s.io/kustomize/api/types"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
@@ -103,7 +102,7 @@ func argoDestination(o *object) string {
 func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*object, error) {
 	switch {
 	case s.Chart != "":
-		inline, _ := chartutil.ReadValues([]byte(s.Helm.Values)) // Argo CD deploys nothing if they are wrong
+		inline, _ := parseValues([]byte(s.Helm.Values)) // Argo CD deploys nothing if they are wrong
 		single := map[string]any{}
 		for _, p := range s.Helm.Parameters {
 			single[p.Name] = p.Value
@@ -177,7 +176,7 @@ func (c *cluster) argoValues(o *object, s argoSource, dir string) (values map[st
 
 	inline := s.Helm.ValuesObject
 	if inline == nil {
-		inline, err = chartutil.ReadValues([]byte(s.Helm.Values))
+		inline, err = parseValues([]byte(s.Helm.Values))
 	}
 	values = mergeValues(values, inline)
 

@@ -9,8 +9,7 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/strvals"
+	"helm.sh/helm/v4/pkg/strvals"
 	"sigs.k8s.io/kustomize/api/types"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
@@ -272,7 +271,7 @@ func (c *cluster) releaseValues(o *object, from []reference, inline map[string]a
 		case ref.TargetPath != "":
 			err = strvals.ParseInto(ref.TargetPath+"="+text, single)
 		default:
-			values, err = chartutil.ReadValues([]byte(text))
+			values, err = parseValues([]byte(text))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("the key %s of %s %s holds no valid values", key, ref.Kind, ref.Name) // err may quote a secret

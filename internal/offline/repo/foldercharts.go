@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v4/pkg/chart/common"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
 
 	"github.com/weirnet/weir/internal/offline/chartalone"
 	"github.com/weirnet/weir/internal/offline/manifests"
@@ -79,7 +79,7 @@ func (f *Folder) RenderTemplates(
 	dir string, r ChartSettings, values []byte, wanted func(name string, text []byte) bool,
 ) (out []*manifests.Object, err error) {
 	if values != nil {
-		if r.Values, err = chartutil.ReadValues(values); err != nil {
+		if r.Values, err = parseValues(values); err != nil {
 			return nil, err
 		}
 	}
@@ -92,7 +92,7 @@ func (f *Folder) RenderTemplates(
 }
 
 func keepTemplates(ch *chart.Chart, wanted func(name string, text []byte) bool) {
-	ch.Templates = slices.DeleteFunc(slices.Clone(ch.Templates), func(t *chart.File) bool { return !wanted(t.Name, t.Data) })
+	ch.Templates = slices.DeleteFunc(slices.Clone(ch.Templates), func(t *common.File) bool { return !wanted(t.Name, t.Data) })
 	for _, d := range ch.Dependencies() {
 		keepTemplates(d, wanted)
 	}

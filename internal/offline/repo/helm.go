@@ -11,10 +11,14 @@ import (
 	"slices"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/ignore"
+	"helm.sh/helm/v4/pkg/chart/common"
+	commonutil "helm.sh/helm/v4/pkg/chart/common/util"
+	"helm.sh/helm/v4/pkg/chart/loader/archive"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
+	"helm.sh/helm/v4/pkg/engine"
+	"helm.sh/helm/v4/pkg/ignore"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
@@ -62,8 +66,8 @@ func (e *templateError) Unwrap() error { return e.error }
 // chartFiles loads a chart and its dependencies. Helm's own loader would follow links out of the repository.
 type chartFiles struct {
 	*cluster
-	paths map[*chart.File]string // of the templates
-	open  []string               // the folders that are being loaded
+	paths map[*common.File]string // of the templates
+	open  []string                // the folders that are being loaded
 	bytes int
 
 	lenient bool // it goes on without the local dependencies and further files that are missing
@@ -71,7 +75,7 @@ type chartFiles struct {
 
 // helm renders a chart with the values of a release and those of the user.
 func (c *cluster) helm(dir string, r ChartSettings) ([]*object, error) {
-	if _, err := chartutil.ParseKubeVersion(cmp.Or(r.kubeVersion, defaultKubeVersion)); err != nil {
+	if _, err := common.ParseKubeVersion(cmp.Or(r.kubeVersion, defaultKubeVersion)); err != nil {
 		return nil, fmt.Errorf("kubeVersion %q: %w", r.kubeVersion, err)
 	}
 
@@ -92,31 +96,31 @@ func (c *cluster) helm(dir string, r ChartSettings) ([]*object, error) {
 
 // renderChart checks no schema, because a schema may refer to a URL. edit may be nil.
 func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Chart)) (out []*object, err error) {
-	files := &chartFiles{cluster: c, paths: map[*chart.File]string{}}
+	files := &chartFiles{cluster: c, paths: map[*common.File]string{}}
 	ch, err := files.load(dir)
 	if err != nil || ch.Metadata.Type == "library" {
 		return nil, err
 	}
 	values := mergeValues(r.Values) // Helm changes them
-	if err := chartutil.ProcessDependenciesWithMerge(ch, values); err != nil {
+	if err := chartutil.ProcessDependencies(ch, values); err != nil {
 		return nil, err
 	}
-	templates := map[string]*chart.File{}
+	templates := map[string]*common.File{}
 	absent := listTemplates(ch, templates)
 
 	if edit != nil {
 		edit(ch)
 	}
-	steadied := steadyTemplates(templates)
-
-	top, err := chartutil.ToRenderValuesWithSchemaValidation(ch, values, c.releaseOptions(r), c.capabilities(r), true)
+	top, err := commonutil.ToRenderValuesWithSchemaValidation(ch, values, c.releaseOptions(r), c.capabilities(r), true)
 	if err != nil {
 		return nil, err
 	}
-	merged, _ := top["Values"].(chartutil.Values)
+	merged, _ := top["Values"].(common.Values)
 	c.noteAbsent(dir, r.name, ch, merged)
 
-	texts, leftOut, err := c.renderTemplates(ch, top, templates, fmt.Sprintf("the chart %q in %s", ch.Name(), c.shown(dir)))
+	var steadied bool
+	helm := engine.Engine{CustomTemplateFuncs: steadyFunctions(&steadied)}
+	texts, leftOut, err := c.renderTemplates(helm, ch, top, templates, fmt.Sprintf("the chart %q in %s", ch.Name(), c.shown(dir)))
 	if err != nil {
 		return nil, aloneOrNot(dir, templates, renderError(err, absent))
 	}
@@ -143,7 +147,7 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 			continue
 		}
 
-		template := cmp.Or(templates[name], &chart.File{})
+		template := cmp.Or(templates[name], &common.File{})
 		file := cmp.Or(files.paths[template], filepath.Join(dir, strings.TrimPrefix(name, ch.Name())))
 		objects, err := parseRendered(texts[name], file)
 		c.Visited[file] = true
@@ -166,7 +170,7 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 }
 
 // aloneOrNot makes a templateError, unless the chart deploys other things, which would stay unread with it.
-func aloneOrNot(dir string, templates map[string]*chart.File, err error) error {
+func aloneOrNot(dir string, templates map[string]*common.File, err error) error {
 	for _, t := range templates {
 		if manifests.Contains(t.Data, "fluxcd.", "argoproj.io/") && deployerKind.Match(t.Data) && !manifests.Contains(t.Data, "CustomResourceDefinition") {
 			return err
@@ -175,10 +179,10 @@ func aloneOrNot(dir string, templates map[string]*chart.File, err error) error {
 	return &templateError{err, dir}
 }
 
-func (t *tree) capabilities(r ChartSettings) *chartutil.Capabilities {
-	capabilities := chartutil.DefaultCapabilities.Copy()
+func (t *tree) capabilities(r ChartSettings) *common.Capabilities {
+	capabilities := common.DefaultCapabilities.Copy()
 	capabilities.KubeVersion = *t.kubeVersion
-	if own, err := chartutil.ParseKubeVersion(r.kubeVersion); err == nil {
+	if own, err := common.ParseKubeVersion(r.kubeVersion); err == nil {
 		capabilities.KubeVersion = *own
 	}
 
@@ -192,8 +196,8 @@ func (t *tree) capabilities(r ChartSettings) *chartutil.Capabilities {
 	return capabilities
 }
 
-func (t *tree) releaseOptions(r ChartSettings) chartutil.ReleaseOptions {
-	return chartutil.ReleaseOptions{
+func (t *tree) releaseOptions(r ChartSettings) common.ReleaseOptions {
+	return common.ReleaseOptions{
 		Name:      cmp.Or(r.name, "release-name"),
 		Namespace: cmp.Or(r.namespace, t.Namespace),
 		Revision:  1,
@@ -233,7 +237,7 @@ func parseRendered(text, file string) (out []*object, err error) {
 
 func renderError(err error, absent []string) error {
 	const longest = 400 // a template that includes itself repeats its name 1,000 times
-	text := err.Error()
+	text := strings.Join(strings.Fields(err.Error()), " ")
 	if len(text) > longest {
 		text = text[:longest/2] + " ... " + text[len(text)-longest/2:]
 	}
@@ -247,7 +251,7 @@ func renderError(err error, absent []string) error {
 
 // listTemplates collects templates by the names that the engine gives them. It returns the
 // dependencies that are enabled but not in the repository.
-func listTemplates(ch *chart.Chart, into map[string]*chart.File) (absent []string) {
+func listTemplates(ch *chart.Chart, into map[string]*common.File) (absent []string) {
 	if ch.Metadata.Annotations[absentChart] != "" {
 		absent = append(absent, ch.Name())
 	}
@@ -368,7 +372,7 @@ func (t *tree) chartName(dir string) string {
 }
 
 // list reads the files of a folder that has the name prefix in its chart.
-func (f *chartFiles) list(dir, prefix string, rules *ignore.Rules) (out []*loader.BufferedFile, err error) {
+func (f *chartFiles) list(dir, prefix string, rules *ignore.Rules) (out []*archive.BufferedFile, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		file, name := filepath.Join(dir, e.Name()), path.Join(prefix, e.Name())
@@ -378,7 +382,7 @@ func (f *chartFiles) list(dir, prefix string, rules *ignore.Rules) (out []*loade
 		}
 
 		var text []byte
-		var found []*loader.BufferedFile
+		var found []*archive.BufferedFile
 		if err == nil && info.IsDir() {
 			if file, err = f.enter(file); err == nil {
 				found, err = f.list(file, name, rules)
@@ -386,7 +390,7 @@ func (f *chartFiles) list(dir, prefix string, rules *ignore.Rules) (out []*loade
 			f.leave()
 		} else {
 			text, err = f.read(file)
-			found = append(found, &loader.BufferedFile{Name: name, Data: bytes.TrimPrefix(text, []byte("\ufeff"))})
+			found = append(found, &archive.BufferedFile{Name: name, Data: bytes.TrimPrefix(text, []byte("\ufeff"))})
 		}
 
 		f.bytes += max(len(text), 4096)

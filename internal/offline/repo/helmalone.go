@@ -9,18 +9,18 @@ import (
 	"slices"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chart"
+	"helm.sh/helm/v4/pkg/chart/common"
 
 	"github.com/weirnet/weir/internal/offline/chartalone"
 )
 
 // loadAlone fills in all that the releases of a chart share.
 func (t *tree) loadAlone(dir string) (chartalone.Input, error) {
-	files := &chartFiles{cluster: t.deploy(), paths: map[*chart.File]string{}, lenient: true}
+	files := &chartFiles{cluster: t.deploy(), paths: map[*common.File]string{}, lenient: true}
 	ch, err := files.load(dir)
 
 	// A dependency may be a link to a chart elsewhere, under whose name its changes are known.
-	names := map[*chart.File]string{}
+	names := map[*common.File]string{}
 	for template, file := range files.paths {
 		target, err := t.resolve(filepath.Dir(file))
 		if err != nil { // it is packed
@@ -32,7 +32,7 @@ func (t *tree) loadAlone(dir string) (chartalone.Input, error) {
 	return chartalone.Input{
 		Chart:        ch,
 		Capabilities: t.capabilities(ChartSettings{}),
-		FileOf:       func(template *chart.File) string { return names[template] },
+		FileOf:       func(template *common.File) string { return names[template] },
 		Limit:        func(file string) func() { return limitTemplate("the template " + t.shown(filepath.Join(t.dir, file))) },
 	}, err
 }

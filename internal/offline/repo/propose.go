@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v4/pkg/chart/common"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
@@ -144,7 +144,7 @@ func (t *tree) proposeKubeVersion(all *inventory, given *cluster) *cluster {
 	minor, _ := strconv.Atoi(newest.Minor) // it is the default
 	for minor--; minor >= oldestProposedMinor; minor-- {
 		t.KubeVersion = fmt.Sprint("1.", minor)
-		t.kubeVersion, _ = chartutil.ParseKubeVersion(t.KubeVersion) // it has the right form
+		t.kubeVersion, _ = common.ParseKubeVersion(t.KubeVersion) // it has the right form
 		if c, err := t.choose(all); err == nil && !c.failed[dir] {
 			return c
 		}

@@ -1,124 +1,75 @@
 package repo
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"maps"
-	"regexp"
-	"slices"
+	"reflect"
 	"strings"
-	syntax "text/template/parse"
+	"sync"
+	"text/template"
 	"time"
 
-	"helm.sh/helm/v3/pkg/chart"
+	"github.com/Masterminds/sprig/v3"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
-var randomFunction = regexp.MustCompile(`\b(rand(AlphaNum|Alpha|Numeric|Ascii|Int)|uuidv4|now)\b`)
-
 // started is what the function now gives to all charts.
 var started = time.Now()
 
-// steadyTemplates gives each call of a random function a fixed result, so that both sides of a comparison get the
-// same names. Helm's engine takes no other functions, so the texts are edited. It reports whether there was such a call.
-func steadyTemplates(templates map[string]*chart.File) (found bool) {
-	for _, name := range slices.Sorted(maps.Keys(templates)) {
-		t := templates[name]
-		if !manifests.Contains(t.Data, "rand", "uuidv4", "now") || !randomFunction.Match(t.Data) {
-			continue
+// steadyFunctions replaces the random functions of charts, so that both sides of a comparison get the same names.
+// A result must not depend on earlier calls, because a change may add one. called is set by those that can make a name.
+func steadyFunctions(called *bool) template.FuncMap {
+	text := func(alphabet string) func(int) string {
+		return func(length int) string {
+			*called = true
+			return strings.Repeat(alphabet, 1+length/len(alphabet))[:length]
 		}
-
-		text := string(t.Data)
-		calls := randomCalls(text)
-		for i, call := range slices.Backward(calls) {
-			replacement, definition := steadyCall(call.Ident, fmt.Sprint(name, i))
-			text = text[:call.Pos] + replacement + text[int(call.Pos)+len(call.Ident):] + definition
-		}
-		t.Data = []byte(text)
-		found = found || len(calls) > 0
 	}
-	return found
+	letters := text("xkqzvbwmtd")
+
+	functions := maps.Clone(slowFunctions())
+	maps.Copy(functions, template.FuncMap{
+		"randAlphaNum": letters,
+		"randAlpha":    letters,
+		"randAscii":    letters,
+		"randNumeric":  text("739184625"),
+		"uuidv4":       func() string { return text("c4e1a7b9")(8) + "-0000-4000-8000-000000000000" },
+		"randInt": func(least, _ int) int {
+			*called = true
+			return least
+		},
+		"now": func() time.Time { return started },
+	})
+	return functions
 }
 
-// steadyCall returns what replaces the name of a function, and a definition that this needs.
-func steadyCall(function, seed string) (replacement, definition string) {
-	sum := sha256.Sum256([]byte(seed))
-	switch function {
-	case "now":
-		return fmt.Sprintf("(toDate %q %q)", time.RFC3339, started.Format(time.RFC3339)), ""
-	case "uuidv4":
-		return fmt.Sprintf(`(print "%x-%x-%x-%x-%x")`, sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16]), ""
-	case "randInt":
-		return "min", ""
-	}
-
-	alphabet := "bcdfghjklmnpqrstvwxz"
-	if function == "randNumeric" {
-		alphabet = "123456789"
-	}
-	var letters strings.Builder
-	for _, b := range sum {
-		letters.WriteByte(alphabet[int(b)%len(alphabet)])
-	}
-
-	name := fmt.Sprintf("weir.random.%x", sum[:8])
-	return fmt.Sprintf("include %q", name), fmt.Sprintf(`{{ define %q }}{{ repeat (int (add1 (div . 32))) %q | trunc (int .) }}{{ end }}`, name, letters.String())
-}
-
-// randomCalls returns the names of random functions in a template, in their order. A wrong template has none.
-func randomCalls(text string) (calls []*syntax.IdentifierNode) {
-	var visit func(n syntax.Node)
-	visitBranch := func(b *syntax.BranchNode) {
-		visit(b.Pipe)
-		visit(b.List)
-		if b.ElseList != nil {
-			visit(b.ElseList)
+// slowFunctions make keys and hashes only once, because the gate renders a chart many times.
+var slowFunctions = sync.OnceValue(func() template.FuncMap {
+	functions := template.FuncMap{}
+	for name, function := range sprig.TxtFuncMap() {
+		if strings.HasPrefix(name, "gen") || name == "bcrypt" || name == "htpasswd" || name == "derivePassword" {
+			functions[name] = remembering(reflect.ValueOf(function)).Interface()
 		}
 	}
-	visit = func(n syntax.Node) {
-		switch n := n.(type) {
-		case *syntax.IdentifierNode:
-			if randomFunction.MatchString(n.Ident) {
-				calls = append(calls, n)
-			}
-		case *syntax.ListNode:
-			for _, child := range n.Nodes {
-				visit(child)
-			}
-		case *syntax.PipeNode:
-			for _, command := range n.Cmds {
-				for _, arg := range command.Args {
-					visit(arg)
-				}
-			}
-		case *syntax.ActionNode:
-			visit(n.Pipe)
-		case *syntax.ChainNode:
-			visit(n.Node)
-		case *syntax.IfNode:
-			visitBranch(&n.BranchNode)
-		case *syntax.WithNode:
-			visitBranch(&n.BranchNode)
-		case *syntax.RangeNode:
-			visitBranch(&n.BranchNode)
-		}
-	}
+	return functions
+})
 
-	trees := map[string]*syntax.Tree{}
-	body := syntax.New("")
-	body.Mode = syntax.SkipFuncCheck
-	if _, err := body.Parse(text, "", "", trees); err != nil {
-		return nil // Helm reports it
-	}
-	for _, tree := range trees {
-		visit(tree.Root)
-	}
-	slices.SortFunc(calls, func(a, b *syntax.IdentifierNode) int { return int(a.Pos - b.Pos) })
-	return calls
+// remembering returns a function that calls another one once for equal arguments.
+func remembering(function reflect.Value) reflect.Value {
+	var results sync.Map
+	return reflect.MakeFunc(function.Type(), func(args []reflect.Value) []reflect.Value {
+		var key []byte
+		for _, arg := range args {
+			key = fmt.Appendf(key, "%#v ", arg.Interface())
+		}
+
+		call, _ := results.LoadOrStore(string(key), sync.OnceValue(func() []reflect.Value { return function.Call(args) }))
+		return call.(func() []reflect.Value)()
+	})
 }
 
-// separateNames numbers the workloads to which one random call, as in a loop, has given the same name.
+// separateNames numbers the workloads to which the random functions have given the same name.
 func separateNames(objects []*object) {
 	count := map[string]int{}
 	for _, o := range objects {

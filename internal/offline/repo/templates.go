@@ -1,19 +1,20 @@
 package repo
 
 import (
+	"context"
 	"path"
 	"regexp"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/engine"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
 
 var (
-	failedTemplate = regexp.MustCompile(`^(?:template: |execution error (?:at|in) \()([^:)]+)`)
+	failedTemplate = regexp.MustCompile(`^(?:template: |execution error (?:at|in) \()?([^:)]+)`)
 	literalKind    = regexp.MustCompile(`(?m)^kind: *["']?\w`)
 	insertsText    = regexp.MustCompile(`\b(include|template|tpl|toYaml|toJson|Files)\b`)
 	insertsPolicy  = regexp.MustCompile(`(?m)^kind: *["']?\{\{|\b(include|template) +"[^"]*(?i:net(work)?[-_.]?pol)`)
@@ -22,11 +23,11 @@ var (
 // renderTemplates runs Helm's engine, which stops at the first error. Under PartialCharts it goes
 // on without each failing template that makes no policy, and returns the names of those.
 func (t *tree) renderTemplates(
-	ch *chart.Chart, values chartutil.Values, templates map[string]*chart.File, title string,
+	helm engine.Engine, ch *chart.Chart, values common.Values, templates map[string]*common.File, title string,
 ) (texts map[string]string, leftOut []string, err error) {
 	for {
 		done := limitTemplate(title)
-		texts, err = engine.Render(ch, values)
+		texts, err = helm.RenderWithContext(context.Background(), ch, values) // only lookup would use the context
 		done()
 		if err == nil || !t.PartialCharts {
 			return texts, leftOut, err
@@ -43,7 +44,7 @@ func (t *tree) renderTemplates(
 }
 
 // canLeaveOut reports whether the text of a template shows that it makes no policy.
-func canLeaveOut(t *chart.File) bool {
+func canLeaveOut(t *common.File) bool {
 	if t == nil || strings.HasPrefix(path.Base(t.Name), "_") {
 		return false
 	}

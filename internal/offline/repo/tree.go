@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v4/pkg/chart/common"
 )
 
 const maxFileBytes = 32 << 20
@@ -24,7 +24,7 @@ type tree struct {
 	top         string               // nothing outside is read
 	sources     map[string][]*object // parsed files, for their lines
 	values      map[string]any       // of ValueFiles and Set
-	kubeVersion *chartutil.KubeVersion
+	kubeVersion *common.KubeVersion
 	baseCounts  map[string]int    // see countBases
 	realDirs    map[string]string // see evalSymlinks
 	inputs      map[string]bool   // the paths that were resolved; nil: they are not noted
@@ -56,7 +56,7 @@ func openTree(given string, o Options) (*tree, error) {
 			return nil, fmt.Errorf("--exclude %q: %w", pattern, err)
 		}
 	}
-	if t.kubeVersion, err = chartutil.ParseKubeVersion(cmp.Or(o.KubeVersion, defaultKubeVersion)); err != nil {
+	if t.kubeVersion, err = common.ParseKubeVersion(cmp.Or(o.KubeVersion, defaultKubeVersion)); err != nil {
 		return nil, fmt.Errorf("--kube-version %q: %w; give a version such as 1.33", o.KubeVersion, err)
 	}
 	t.values, err = t.givenValues()

@@ -1,14 +1,15 @@
 package repo
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/strvals"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/strvals"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
@@ -21,7 +22,11 @@ func (t *tree) givenValues() (map[string]any, error) {
 	}
 
 	for _, file := range t.ValueFiles {
-		values, err := chartutil.ReadValuesFile(file)
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return nil, fmt.Errorf("--values %s: %w", file, err)
+		}
+		values, err := parseValues(text)
 		if err != nil {
 			return nil, fmt.Errorf("--values %s: %w", file, err)
 		}
@@ -91,7 +96,7 @@ func (c *cluster) readValues(dir string, names ...string) (map[string]any, error
 		if err != nil {
 			return nil, err
 		}
-		values, err := chartutil.ReadValues(text)
+		values, err := parseValues(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.shown(filepath.Join(dir, name)), err)
 		}
@@ -129,4 +134,9 @@ func mergeValues(layers ...map[string]any) map[string]any {
 		}
 	}
 	return out
+}
+
+// parseValues merges all documents of a file, as Helm 4 does.
+func parseValues(text []byte) (map[string]any, error) {
+	return loader.LoadValues(bytes.NewReader(text))
 }
