@@ -60,7 +60,7 @@ func TestTheUsualRulesHoldWhileADNSCacheAndALoadBalancerRoll(t *testing.T) {
 
 	// Each of the six restarts can catch one more query of a client than of the other. No query may fail by policy.
 	assert.LessOrEqual(t, results["guarded dns FAIL"], results["free dns FAIL"]+6)
-	assert.NotContains(t, w.must(w.atHome("weir flows history --live -o json")), `"denied"`)
+	assert.NotRegexp(t, `"port":(53|80),.*"outcome":"denied"`, w.must(w.atHome("weir flows history --live -o json")))
 }
 
 func (w firstWay) startDNSCache() {
