@@ -67,7 +67,7 @@ nav:
       - denials-reference.md
       - rare-calls.md
       - GitOps repositories: repositories.md
-      - Charts judged alone: charts-alone.md
+      - Changes of charts: charts-alone.md
       - why.md
       - l7.md
       - dns.md

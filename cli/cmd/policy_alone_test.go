@@ -25,40 +25,40 @@ func withBranch(condition string) string {
 
 func TestAnOpeningInASubchartThatIsSwitchedOffFailsTheGate(t *testing.T) {
 	inCopyOf(t, "subchart-off")
-	const opening = "world (except 192.0.2.0/24) -> default/reports~ all ports (IPv4): deny becomes allow"
-	policySays(t, "ci base head --junit j.xml --sarif s.json --markdown m.md", exitNo, "all.yaml, judged alone because its subchart is switched off", opening)
+	const opening = "world (except 192.0.2.0/24) -> default/reports all ports (IPv4): deny becomes allow"
+	policySays(t, "ci base head --junit j.xml --sarif s.json --markdown m.md", exitNo, "rendered with reports.enabled=true", opening)
 	for _, report := range []string{"j.xml", "s.json", "m.md"} {
 		text, err := os.ReadFile(report)
 		require.NoError(t, err)
-		require.Contains(t, string(text), "default/reports~ all ports", report)
+		require.Contains(t, string(text), "default/reports all ports", report)
 	}
 
-	policySays(t, "ci base head --fail-on-diff never", exitOK, opening, "1 change judged alone")
+	policySays(t, "ci base head --fail-on-diff never", exitOK, opening, "with other values, 2 changes")
 	policySays(t, "diff base head -o markdown", exitNo, opening)
 	policySays(t, "ci base head --exclude reports/templates", exitOK, "it is excluded")
 
 	var answer struct {
-		JudgedAlone []struct {
-			Reason string
-			Diff   struct{ Verdicts []struct{ Risk string } }
+		WithOtherValues []struct {
+			Diff struct{ Verdicts []struct{ Risk string } }
 		}
 	}
 	_, out, _ := runWeir(t, "policy", "diff", "base", "head", "-o", "json")
 	require.NoError(t, json.Unmarshal([]byte(out), &answer))
-	require.Equal(t, "opened-from-outside", answer.JudgedAlone[0].Diff.Verdicts[0].Risk)
+	require.Equal(t, "opened-from-outside", answer.WithOtherValues[0].Diff.Verdicts[0].Risk)
 }
 
 func TestAChartThatIsJudgedAloneIsNeverCleared(t *testing.T) {
 	inCopyOf(t, "subchart-off")
-	policySays(t, "ci head base", exitNo, "allow becomes deny")
+	policySays(t, "ci head base", exitOK, "rendered with", "allow becomes deny")
+	policySays(t, "ci head base --skip-kind NetworkPolicy", exitNo, judgedAlone, "allow becomes deny")
 	policySays(t, "ci base head --skip-kind NetworkPolicy", exitNo, "deny becomes allow")
 }
 
 func TestAChangeOfAnOmittedChartOfACollectionIsExplained(t *testing.T) {
 	inCopyOf(t, "chart-collection")
-	policySays(t, "ci base head", exitOK, "tenant/templates/policy.yaml, "+judgedAlone+" the chart fails to render", "deny becomes allow")
+	policySays(t, "ci base head", exitOK, "charts/tenant, rendered with", "deny becomes allow")
 	policySays(t, gateOnOpens, exitNo, "diff      failed")
-	policySays(t, "diff base head", exitNo, judgedAlone+" the chart is not deployed")
+	policySays(t, "diff base head", exitNo, "charts/tenant, rendered with")
 
 	// A run for one root leaves the others to their own runs.
 	require.NotContains(t, policySays(t, gateOnOpens+" --root charts/a", exitOK, "1 change not compared"), judgedAlone)
@@ -90,16 +90,14 @@ func TestAJobWithANewNameOpensNothing(t *testing.T) {
 	policySays(t, gateOnOpens, exitNo, "no pod becomes allow")
 }
 
-func TestABranchThatTheValuesDoNotTakeIsJudgedAlone(t *testing.T) {
+func TestABranchWithoutKnownValuesIsJudgedAlone(t *testing.T) {
 	helmfile := "releases:\n- chart: ./chart\n  values:\n  - open: true"
 	for name, c := range map[string]struct {
 		base      tree
 		condition string
 	}{
-		"a capability":              {shopChart, `.Capabilities.APIVersions.Has "a.io/v1"`},
-		"a branch for other values": {shopChart.with("chart/values-prod.yaml", "open: true"), ".Values.open"},
-		"a branch for helmfile":     {shopChart.with("helmfile.yaml", helmfile), ".Values.open"},
-		"a branch for other users":  {shopChart, ".Values.unused"},
+		"a capability":          {shopChart, `.Capabilities.APIVersions.Has "a.io/v1"`},
+		"a branch for helmfile": {shopChart.with("helmfile.yaml", helmfile), ".Values.open"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inChange(t, c.base, tree{"chart/templates/policy.yaml": withBranch(c.condition)})
@@ -129,13 +127,13 @@ func TestTheDefaultValuesDoNotClearAChangedCondition(t *testing.T) {
 	const file = "chart/templates/policy.yaml"
 	always := dbPolicy(clientRule + "\n  - {}")
 	for name, c := range map[string]struct{ old, now, says string }{
-		"it is removed": {withBranch("not .Values.closed"), always, "the condition if not .Values.closed is gone"},
-		"it is added":   {always, withBranch("not .Values.closed"), "the condition if not .Values.closed is new"},
-		"it is edited":  {withBranch("not .Values.closed"), withBranch("not .Values.shut"), "the condition has changed"},
+		"it is removed": {withBranch("not .Values.closed"), always, "deny becomes allow"},
+		"it is added":   {always, withBranch("not .Values.closed"), "allow becomes deny"},
+		"it is edited":  {withBranch("not .Values.closed"), withBranch("not .Values.shut"), "shut=true"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inChange(t, shopChart.with(file, c.old), tree{file: c.now})
-			policySays(t, gateOnOpens+" --new-only", exitNo, "not judged: "+c.says)
+			policySays(t, "ci base head --fail-on-diff any --new-only", exitNo, "rendered with closed=true", c.says)
 			policySays(t, gateOnOpens+" --new-only --set closed=false", exitOK)
 		})
 	}
@@ -227,7 +225,7 @@ func TestAChangeOfAFailingChartIsExplainedOrNamed(t *testing.T) {
 	const release = "{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: a}, spec: {source: " +
 		"{repoURL: 'https://git.example/a', path: chart, helm: {values: 'client: web'}}}}"
 	const withNetwork = "\n---\nkind: Pod\nmetadata:\n  name: a\n  annotations:\n    k8s.v1.cni.cncf.io/networks: |\n      [{\"name\": \"lan\"}]\n"
-	const batchAdmitted = "default/batch~ -> default/db~ all ports: deny becomes allow"
+	const batchAdmitted = "default/batch -> default/db all ports: deny becomes allow"
 	pods := shopChart["chart/templates/pods.yaml"]
 
 	for name, c := range map[string]struct {
@@ -236,11 +234,11 @@ func TestAChangeOfAFailingChartIsExplainedOrNamed(t *testing.T) {
 	}{
 		"its defaults":         {failingChart, tree{"chart/values.yaml": "client: batch"}, batchAdmitted},
 		"a file of values":     {failingChart, tree{"chart/values-prod.yaml": "client: batch"}, batchAdmitted},
-		"values of a release":  {failingChart.with("app.yaml", release), tree{"app.yaml": strings.Replace(release, "web", "batch", 1)}, batchAdmitted},
+		"values of a release":  {failingChart.with("app.yaml", release), tree{"app.yaml": strings.Replace(release, "web", "batch", 1)}, "default/batch~ -> default/db~ all ports: deny becomes allow"},
 		"values as a template": {failingChart, tree{"chart/values.yaml.gotmpl": "{{ if .a }}\nclient: {{ .Values.name }}\n{{ end }}"}, "default/unset-name~ -> default/db~"},
 		"a new release":        {failingChart, tree{"app.yaml": release}, "becomes isolated"},
-		"a new chart":          {tree{"a.yaml": appNamed("api")}, failingChart, "becomes isolated"},
-		"a selected label":     {failingChart, tree{"chart/templates/pods.yaml": strings.Replace(pods, "{app: batch}", "{app: db}", 1)}, "what policies select: app=db, app=batch"},
+		"a new chart":          {tree{"a.yaml": appNamed("api")}, failingChart, "no pod becomes allow"},
+		"a selected label":     {failingChart, tree{"chart/templates/pods.yaml": strings.Replace(pods, "{app: batch}", "{app: db}", 1)}, "default/batch ingress becomes isolated"},
 		"a further network":    {failingChart, tree{"chart/templates/pods.yaml": pods + withNetwork}, "what policies select: k8s.v1.cni.cncf.io/networks"},
 		"a refused policy":     {failingChart, tree{"chart/templates/policy.yaml": dbPolicy("ingress: [{form: []}]")}, `adds to ingress: {"form":[]}`},
 		"a file without type":  {failingChart.with("chart/templates/policy", ""), tree{"chart/templates/policy": webPolicy("ingress: [{}]")}, "becomes isolated"},
@@ -248,7 +246,7 @@ func TestAChangeOfAFailingChartIsExplainedOrNamed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inChange(t, c.base, c.edited)
-			policySays(t, gateOnOpens, exitNo, c.says)
+			policySays(t, "ci base head --fail-on-diff any", exitNo, c.says)
 			policySays(t, "ci base head --new-only", exitOK, c.says)
 		})
 	}
@@ -261,7 +259,7 @@ func TestAChartMayMove(t *testing.T) {
 		policySays(t, gateOnOpens, exitOK)
 
 		write(t, "head/shop/templates/policy.yaml", strings.Replace(withBranch(".Values.open"), "{}", "ports: [{port: 22}]", 1))
-		policySays(t, gateOnOpens, exitNo, "shop/templates/policy.yaml, "+judgedAlone)
+		policySays(t, gateOnOpens, exitOK, "head/shop, rendered with open=true", "except 22/TCP: allow becomes deny")
 	}
 }
 
@@ -269,10 +267,10 @@ func TestASubchartIsNamedByItsFolder(t *testing.T) {
 	const file = "chart/charts/db-1.0/templates/policy.yaml"
 	base := tree{"chart/Chart.yaml": chartFile, "chart/charts/db-1.0/Chart.yaml": strings.Replace(chartFile, "shop", "db", 1), file: dbPolicy(clientRule)}
 	inChange(t, base.with("chart/values.yaml", "db: {client: web}"), tree{file: withBranch(".Values.open")})
-	policySays(t, gateOnOpens, exitNo, file+", "+judgedAlone)
+	policySays(t, gateOnOpens, exitNo, file, "rendered with db.open=true")
 }
 
-func TestAPolicyOfCalicoIsJudgedAlone(t *testing.T) {
+func TestAPolicyOfCalicoInAFailingChartIsRendered(t *testing.T) {
 	policy := func(port string) tree {
 		return tree{"chart/templates/policy.yaml": "apiVersion: projectcalico.org/v3\nkind: NetworkPolicy\nmetadata: {name: db}\nspec:\n" +
 			"  selector: app == 'db'\n  ingress:\n  - action: Allow\n    protocol: TCP\n    source:\n      selector: app == '{{ .Values.client }}'\n" +
@@ -280,11 +278,11 @@ func TestAPolicyOfCalicoIsJudgedAlone(t *testing.T) {
 	}
 	base := failingChart.with("chart/templates/policy.yaml", policy("5432")["chart/templates/policy.yaml"])
 	inChange(t, base, policy("22"))
-	policySays(t, gateOnOpens, exitNo, "-> default/db~ 22/TCP: deny becomes allow")
+	policySays(t, gateOnOpens, exitNo, "-> default/db 22/TCP: deny becomes allow")
 	policySays(t, gateOnOpens+" --skip-kind NetworkPolicy", exitOK, "its kind is skipped")
 
 	inChange(t, base, policy("{{ .Values.admin.port }}"))
-	policySays(t, gateOnOpens, exitNo, "stands for unset-admin-port", "/TCP: deny becomes allow")
+	policySays(t, gateOnOpens, exitNo, "rendered with admin.port=", "/TCP: deny becomes allow")
 }
 
 func TestAnUnchangedRuleHidesNoOpening(t *testing.T) {
@@ -292,7 +290,7 @@ func TestAnUnchangedRuleHidesNoOpening(t *testing.T) {
 		return dbPolicy("ingress:\n  - {}\n  - ports: [{port: " + port + "}]")
 	}
 	inChange(t, failingChart.with("chart/templates/policy.yaml", policy("80")), tree{"chart/templates/policy.yaml": policy("22")})
-	policySays(t, gateOnOpens, exitNo, "assumed: the unchanged rules do not apply", "world -> default/db~ 22/TCP: deny becomes allow")
+	policySays(t, gateOnOpens, exitNo, "assumed: the unchanged rules do not apply", "world -> default/db 22/TCP: deny becomes allow")
 }
 
 func TestAFailingChartStaysAnErrorWhereJudgingItAloneIsNoAnswer(t *testing.T) {

@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // ciReport writes the answer of "weir policy ci" in its several forms.
@@ -38,7 +40,28 @@ func stepListing(s ci.Step) string {
 			return unicode.ReplacementChar
 		}
 		return r
-	}, failures.String()+aloneText(s.Alone)+environmentsText(s.Environments)+notes.String())
+	}, failures.String()+variantsText(s.Variants)+aloneText(s.Alone)+environmentsText(s.Environments)+notes.String())
+}
+
+// variantsText prints the differences of charts below the values with which they were rendered.
+func variantsText(all []ci.VariantDiff) string {
+	var b strings.Builder
+	for _, v := range all {
+		values := v.Values
+		if v.ValuesFile != "" {
+			values = append([]string{v.ValuesFile}, values...)
+		}
+		b.WriteString(spell.Printable("the chart " + v.Chart + ", rendered with " + cmp.Or(strings.Join(values, ", "), "its own values")))
+		if len(v.LeftOut) > 0 {
+			b.WriteString(spell.Printable("; left out because they fail: " + spell.FirstFew(v.LeftOut, 3)))
+		}
+		b.WriteByte('\n')
+
+		for line := range strings.Lines(changesText(v.Diff)) {
+			b.WriteString("  " + line)
+		}
+	}
+	return b.String()
 }
 
 // aloneText prints the differences of each file that was judged alone, below its assumptions.
@@ -155,6 +178,12 @@ func (r ciReport) sarif(w io.Writer) error {
 			text := stepListing(ci.Step{Alone: []ci.AloneDiff{alone}})
 			remarks = append(remarks, ci.Remark{Rule: "judged-alone", Level: lint.Warning, File: alone.File, Text: strings.TrimSpace(text)})
 		}
+		for _, v := range s.Variants {
+			if v.Diff.Opens() {
+				text := stepListing(ci.Step{Variants: []ci.VariantDiff{v}})
+				remarks = append(remarks, ci.Remark{Rule: "other-values", Level: lint.Warning, File: v.File, Text: strings.TrimSpace(text)})
+			}
+		}
 		remarks = append(remarks, unjudgedObjects(s)...)
 	}
 	run := sarifRun("weir policy ci", remarks)
@@ -163,6 +192,7 @@ func (r ciReport) sarif(w io.Writer) error {
 	run.AddRule("settings").WithDescription("The change edits the settings of this check.")
 	run.AddRule(ci.NotJudgedRule).WithDescription("A change may alter a verdict, and its effect is not known.")
 	run.AddRule("judged-alone").WithDescription("A change alters the policies of a chart, which was rendered under assumptions.")
+	run.AddRule("other-values").WithDescription("A change of a chart allows more under other values than the chosen ones.")
 	run.AddRule("test").WithDescription("An expectation of a PolicyTest is not met.")
 	return writeSARIF(w, run.AddInvocation(invocation))
 }
@@ -206,6 +236,8 @@ func (r ciReport) markdown(w io.Writer) error {
 		}
 		fmt.Fprintf(b, "| %s | %s | %s |\n", s.Name, result, s.Summary)
 	}
+	b.WriteString(openingsMarkdown(r.Steps...))
+
 	for _, s := range r.Steps {
 		if text := strings.TrimSpace(errorLine(s) + stepListing(s)); text != "" {
 			fmt.Fprintf(b, "\n### %s\n\n%s\n", s.Name, codeBlock(text))

@@ -73,7 +73,7 @@ func TestAChangedRuleHidesNoChangedCondition(t *testing.T) {
 	const file = "chart/templates/policy.yaml"
 	narrower := dbPolicy(clientRule + "\n    ports: [{port: 5432}]")
 	inChange(t, shopChart, tree{file: under("not .Values.open", narrower)})
-	policySays(t, gateOnOpens, exitNo, "the condition if not .Values.open is new")
+	policySays(t, gateOnOpens, exitNo, "rendered with open=true", "is no longer isolated")
 
 	// The verdicts show a condition that takes another branch.
 	inChange(t, shopChart.with(file, withBranch(".Values.client")), tree{file: withBranch(".Values.open")})

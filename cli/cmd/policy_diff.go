@@ -65,7 +65,7 @@ func (a *app) policyDiff() *cobra.Command {
 			if a.format == "markdown" {
 				write = answer.markdown
 			}
-			if err := a.show(answer, func() error { return write(a.out) }); err != nil || (d.Empty() && len(rest.Alone) == 0) {
+			if err := a.show(answer, func() error { return write(a.out) }); err != nil || (d.Empty() && !rest.Differs()) {
 				return err
 			}
 			return errNo
@@ -82,19 +82,20 @@ func (a *app) policyDiff() *cobra.Command {
 // diffAnswer is the answer of "weir policy diff".
 type diffAnswer struct {
 	simulate.Difference
-	NotJudged []ci.Remark    `json:"notJudged,omitempty"`
-	Alone     []ci.AloneDiff `json:"judgedAlone,omitempty"`
+	NotJudged []ci.Remark      `json:"notJudged,omitempty"`
+	Alone     []ci.AloneDiff   `json:"judgedAlone,omitempty"`
+	Variants  []ci.VariantDiff `json:"withOtherValues,omitempty"`
 
 	headline string
 }
 
 func newDiffAnswer(d simulate.Difference, rest ci.Rest) diffAnswer {
-	return diffAnswer{Difference: d, NotJudged: rest.Remarks(lint.Warning), Alone: rest.Alone, headline: rest.Headline(d)}
+	return diffAnswer{Difference: d, NotJudged: rest.Remarks(lint.Warning), Alone: rest.Alone, Variants: rest.Variants, headline: rest.Headline(d)}
 }
 
 // listing prints what the verdicts cannot show.
 func (d diffAnswer) listing() string {
-	return stepListing(ci.Step{Remarks: d.NotJudged, Alone: d.Alone})
+	return stepListing(ci.Step{Remarks: d.NotJudged, Alone: d.Alone, Variants: d.Variants})
 }
 
 // hasVerdicts reports whether the difference has more to say than the headline.
@@ -113,6 +114,9 @@ func (d diffAnswer) text(w io.Writer) error {
 
 func (d diffAnswer) markdown(w io.Writer) error {
 	var b strings.Builder
+	if openings := openingsMarkdown(ci.Step{Diff: &d.Difference, Alone: d.Alone, Variants: d.Variants}); openings != "" {
+		b.WriteString(strings.TrimLeft(openings, "\n") + "\n")
+	}
 	if d.hasVerdicts() {
 		_ = render.DiffMarkdown(&b, d.Difference) // a Builder does not fail
 	} else {

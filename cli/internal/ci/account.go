@@ -19,6 +19,7 @@ type Rest struct {
 	Notes     []source.Problem // harmless or accepted changes
 	NotJudged []source.Problem // changes that may alter a verdict
 	Alone     []AloneDiff
+	Variants  []VariantDiff
 }
 
 // AloneDiff is what a change does to a file that is judged apart from any cluster.
@@ -34,7 +35,14 @@ type AloneDiff struct {
 // Account returns the rest of a change. Its arguments and its error are those of Pair.CheckUnseen.
 func Account(ctx context.Context, sides *workspace.Pair, refused []source.Problem, compared []workspace.Environment) (Rest, error) {
 	unseen, err := sides.CheckUnseen(ctx, refused, compared)
-	return Rest{Notes: unseen.Notes, NotJudged: unseen.NotJudged, Alone: explainAlone(sides.Head, unseen.Changes.Alone)}, err
+	rest := Rest{Notes: unseen.Notes, NotJudged: unseen.NotJudged, Alone: explainAlone(sides.Head, unseen.Changes.Alone)}
+	rest.addVariants(sides.Head, unseen.Changes.Variants)
+	return rest, err
+}
+
+// Differs reports whether a verdict differs under other values, or in a file that was judged alone.
+func (r Rest) Differs() bool {
+	return len(r.Alone) > 0 || !sumOf(r.Variants).Empty()
 }
 
 // MayAlterVerdicts reports whether a gate that forbids differences must fail.
@@ -43,6 +51,9 @@ func (r Rest) MayAlterVerdicts() bool { return len(r.NotJudged)+len(r.Alone) > 0
 // Headline sums up a difference. It says "nothing differs" only if there is no rest.
 func (r Rest) Headline(d simulate.Difference) string {
 	counts := r.counts()
+	if d.Empty() && len(r.Variants) > 0 {
+		return "no verdict differs with the chosen values" + counts
+	}
 	if d.Empty() && counts != "" {
 		return "no verdict differs in what was read" + counts
 	}
@@ -50,6 +61,9 @@ func (r Rest) Headline(d simulate.Difference) string {
 }
 
 func (r Rest) counts() (text string) {
+	if len(r.Variants) > 0 {
+		text += "; with other values, " + render.DiffHeadline(sumOf(r.Variants))
+	}
 	if n := len(r.Alone); n > 0 {
 		text += "; " + spell.Count(n, "change") + " judged alone"
 	}

@@ -21,6 +21,8 @@ import (
 const (
 	maxAssumed = 8
 	maxRules   = 20
+
+	withoutUnchangedRules = "the unchanged rules do not apply"
 )
 
 // explainAlone puts into words what differs between the two sides of each template.
@@ -38,14 +40,13 @@ func explainAlone(side *workspace.Side, all []changes.Alone) (diffs []AloneDiff)
 		}
 
 		// An unchanged rule may hide the change, although other values may drop that rule.
-		if err == nil && !d.Opens() {
-			old, now := a.ChangedRules()
-			if bare, err := compareAlone(side, a, old, now); err == nil && (bare.Opens() || (d.Empty() && !bare.Empty())) {
+		if changed := a.ChangedRules(); err == nil && !d.Opens() && len(changed) > 0 {
+			if bare, err := compareAlone(side, a, changed[0].Old, changed[0].Now); err == nil && (bare.Opens() || (d.Empty() && !bare.Empty())) {
 				if !d.Empty() {
 					diffs = append(diffs, out)
 				}
 				out.Diff = bare
-				out.Assumed = append(slices.Clip(out.Assumed), "the unchanged rules do not apply")
+				out.Assumed = append(slices.Clip(out.Assumed), withoutUnchangedRules)
 			}
 		}
 
@@ -89,20 +90,28 @@ func compareAlone(side *workspace.Side, a changes.Alone, old, now []chartalone.P
 	return Compare(before, after, nil)
 }
 
-// readAlone fails for a policy that Weir refuses.
-func readAlone(side *workspace.Side, a changes.Alone, policies []chartalone.Policy) (*folder.Folder, error) {
-	var documents []k8s.Document
+func documentsOf(policies []chartalone.Policy, file, namespace string) (documents []k8s.Document, err error) {
 	for _, p := range policies {
 		text, err := json.Marshal(p)
 		if err != nil {
 			return nil, err
 		}
-		found, err := repo.WithoutLines(text, a.File)
+		found, err := repo.WithoutLines(text, file)
 		if err != nil {
 			return nil, err
 		}
-		found[0].DefaultNamespace = a.Namespace
+		found[0].DefaultNamespace = namespace
 		documents = append(documents, found...)
+	}
+
+	return documents, nil
+}
+
+// readAlone fails for a policy that Weir refuses.
+func readAlone(side *workspace.Side, a changes.Alone, policies []chartalone.Policy) (*folder.Folder, error) {
+	documents, err := documentsOf(policies, a.File, a.Namespace)
+	if err != nil {
+		return nil, err
 	}
 
 	f, err := side.ReadAlone(a.File, documents)

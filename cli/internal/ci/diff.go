@@ -27,7 +27,7 @@ func (r *run) diff(ctx context.Context) (Step, error) {
 		return Step{}, err
 	}
 	rest, unread := Account(ctx, r.sides, r.refused, others)
-	if unread != nil && step.Diff.Empty() && !rest.MayAlterVerdicts() {
+	if unread != nil && step.Diff.Empty() && !rest.MayAlterVerdicts() && !rest.Differs() {
 		return Step{}, unread
 	}
 
@@ -38,10 +38,13 @@ func (r *run) diff(ctx context.Context) (Step, error) {
 		step.Result = Failed
 		level = lint.Error
 	}
+	if r.failsOn(sumOf(rest.Variants)) {
+		step.Result = Failed
+	}
+
 	step.Summary = r.headline(*step.Diff, rest)
 	step.Remarks = slices.Concat(rest.Remarks(level), notesOf(rest.Notes), step.Remarks)
-	step.Alone = rest.Alone
-
+	step.Alone, step.Variants = rest.Alone, rest.Variants
 	if unread != nil { // the reviewer still needs what was found
 		step.Result, step.Error = Error, unread.Error()
 		step.Summary = "could not compare everything; " + step.Summary
@@ -57,7 +60,7 @@ func (r *run) headline(d simulate.Difference, rest Rest) string {
 	if d.Empty() && othersDiffer {
 		text = "no verdict differs in the chosen environment" + rest.counts()
 	}
-	if !peering.HasPolicy(r.head.Sketch) {
+	if !peering.HasPolicy(r.head.Sketch) && len(rest.Variants) == 0 {
 		text += "; no policy was read"
 	}
 	return text

@@ -30,9 +30,10 @@ type Step struct {
 	Diff    *simulate.Difference `json:"diff,omitempty"`
 	Old     int                  `json:"old,omitempty"` // the remarks that NewOnly leaves out
 
-	Alone        []AloneDiff       `json:"judgedAlone,omitempty"`  // of the step diff
-	Environments []EnvironmentDiff `json:"environments,omitempty"` // of the step others
-	Suites       []testfile.Suite  `json:"-"`                      // of the step test
+	Alone        []AloneDiff       `json:"judgedAlone,omitempty"`     // of the step diff
+	Variants     []VariantDiff     `json:"withOtherValues,omitempty"` // of the step diff
+	Environments []EnvironmentDiff `json:"environments,omitempty"`    // of the step others
+	Suites       []testfile.Suite  `json:"-"`                         // of the step test
 }
 
 // Remark is a problem, a finding or a failed test, with its place.

@@ -57,8 +57,8 @@ func (s *Side) withFailingCharts() *filesource.Rendered {
 	return &objects
 }
 
-// ReadAlone returns a world of nothing but some policies, translated like those of the side.
-func (s *Side) ReadAlone(name string, policies []k8s.Document) (*folder.Folder, error) {
+// ReadAlone returns a world of nothing but some objects, translated like those of the side.
+func (s *Side) ReadAlone(name string, objects []k8s.Document) (*folder.Folder, error) {
 	o, err := s.fileOptions()
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (s *Side) ReadAlone(name string, policies []k8s.Document) (*folder.Folder, 
 	o.Labels = labels.DefaultFilter()
 	o.FileName = nil
 	o.Render = func(string) (*filesource.Rendered, error) {
-		return &filesource.Rendered{Documents: policies, Partial: true}, nil
+		return &filesource.Rendered{Documents: objects, Partial: true}, nil
 	}
 	return folder.Read(name, o, s.reader.options.Enforcement)
 }

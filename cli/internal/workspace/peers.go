@@ -309,6 +309,7 @@ func (p *Pair) checkOutsidePeers(ctx context.Context, all *Unseen) error {
 		all.Notes = append(all.Notes, unseen.Notes...)
 		all.NotJudged = append(all.NotJudged, unseen.NotJudged...)
 		all.Changes.Alone = append(all.Changes.Alone, unseen.Changes.Alone...)
+		all.Changes.Variants = append(all.Changes.Variants, unseen.Changes.Variants...)
 		if err != nil {
 			return err
 		}

@@ -37,6 +37,7 @@ type judgedCharts struct {
 	files    map[string]bool   // further files that went into them
 	findings map[string]bool   // charts with a finding in one of their own files
 	denies   func() []chartalone.DefaultDeny
+	origins  map[chartalone.Release]origin // of the opened releases
 }
 
 // judgeCharts judges alone each change of a chart that its deployed renderings do not cover.
@@ -48,6 +49,7 @@ func (c *comparison) judgeCharts() *judgedCharts {
 		opened:     map[string]bool{},
 		files:      map[string]bool{},
 		findings:   map[string]bool{},
+		origins:    map[chartalone.Release]origin{},
 	}
 
 	j.moved = c.movedCharts(j.graph)
@@ -61,11 +63,14 @@ func (c *comparison) judgeCharts() *judgedCharts {
 		}
 	}
 
-	findings, labels := chartalone.Judge(releases)
-	for _, f := range findings {
+	judged := chartalone.Judge(releases)
+	for _, v := range judged.Variants {
+		j.reportVariant(v)
+	}
+	for _, f := range judged.Findings {
 		j.report(f)
 	}
-	j.reportLabels(labels)
+	j.reportLabels(judged.Labels)
 	j.checkPassedValues()
 	return j
 }
@@ -123,8 +128,10 @@ func keysOf(old, now map[string]repo.ChartUse) []string {
 // chartSide is how one side of a release is opened.
 type chartSide struct {
 	repo.ChartSettings
-	whyUnread func(file string) string
-	use       repo.ChartUse // zero if the side is not deployed
+	whyUnread  func(file string) string
+	use        repo.ChartUse // zero if the side is not deployed
+	valuesFile string        // a changed one that nothing deploys; may be empty
+	onlyValues bool          // see chartalone.Input
 }
 
 func undeployed(r repo.ChartSettings) *chartSide {
@@ -167,7 +174,7 @@ func (j *judgedCharts) settingsOf(dir string) (all [][2]*chartSide) {
 		all = append(all, [2]*chartSide{old, now})
 	}
 
-	return append(all, j.changedChoices(dir, works)...)
+	return slices.Concat(all, j.changedChoices(dir, works), j.changedDefaults(dir))
 }
 
 // changedChoices returns a release for each changed file of values in a chart. A plain file of a chart that
@@ -200,13 +207,14 @@ func withFile(values map[string]any, name string) *chartSide {
 	return &chartSide{
 		ChartSettings: repo.ChartSettings{Values: values},
 		whyUnread:     func(string) string { return "nothing renders the chart with " + name },
+		valuesFile:    name,
 	}
 }
 
 func (j *judgedCharts) holdsValues(dir, name string) bool {
 	inChart := nameInChart(dir, name)
 	isChoice := strings.Contains(inChart, "values") && inChart != "values.yaml" && !strings.Contains(inChart, "schema")
-	if !isChoice || !manifests.HasExtension(strings.TrimSuffix(name, ".gotmpl")) || strings.HasPrefix(inChart, "templates/") || j.now.isFixture(name) {
+	if !isChoice || !manifests.HasExtension(strings.TrimSuffix(name, ".gotmpl")) || strings.HasPrefix(inChart, "templates/") || j.now.isFixture(name) || j.now.isUnitTest(name) {
 		return false
 	}
 	return !j.now.Excludes(name) && !manifests.Contains(append([]byte("\n"), j.now.text(name)...), "\napiVersion:")
@@ -228,7 +236,6 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 	var files []string
 	for _, settings := range j.settingsOf(dir) {
 		var r chartalone.Release
-		var namespaces [2]string
 		for i, setting := range settings {
 			in := inputs[i]
 			if in.Chart == nil || setting == nil {
@@ -236,9 +243,9 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 			}
 			in = sides[i].Configure(in, setting.ChartSettings)
 			in.WhyUnread = setting.whyUnread
+			in.OnlyValues = setting.onlyValues
 			in.OnDefaults = setting.use.IsRoot() && len(setting.Values) == 0
-			namespaces[i] = in.Release.Namespace
-
+			in.Render = j.helmFor(sides[i], j.foldersOf(dir)[i], setting)
 			var err error
 			if r[i], err = j.parser.Open(in); err != nil {
 				j.notJudged(path.Join(dir, "Chart.yaml"), 0, "the chart has changed, and Helm refuses its values: "+err.Error())
@@ -248,8 +255,10 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 		}
 		releases = append(releases, r)
 
+		j.origins[r] = origin{dir: dir, valuesFile: cmp.Or(settings[:]...).valuesFile}
 		if now := settings[1]; now != nil && now.use.IsRoot() {
-			j.compareUnderDefaultDeny(r, now.use, namespaces[1])
+			deployed, file := r.Deployed()
+			j.compareUnderDefaultDeny(deployed, file, r.Namespace(), func(deny string) bool { return now.use.By.Visited[j.now.Path(deny)] })
 		}
 	}
 
@@ -297,7 +306,7 @@ func (j *judgedCharts) reportLabels(changes []chartalone.LabelChange) {
 	byFile := map[string][]chartalone.LabelChange{}
 	for _, l := range changes {
 		isKnown := slices.ContainsFunc(byFile[l.File], func(known chartalone.LabelChange) bool { return known.Label == l.Label })
-		if !isKnown && (l.Selected || (l.ConcernsOtherCharts && l.SelectedIn(j.policySpecs()))) {
+		if !isKnown && (l.Selected || (l.ConcernsOtherCharts && j.isSelectedElsewhere(l))) {
 			byFile[l.File] = append(byFile[l.File], l)
 		}
 	}
@@ -312,12 +321,21 @@ func (j *judgedCharts) reportLabels(changes []chartalone.LabelChange) {
 	}
 }
 
+// isSelectedElsewhere reports whether a policy names a label, other than those with which its pod was rendered.
+func (j *judgedCharts) isSelectedElsewhere(l chartalone.LabelChange) bool {
+	if selected := l.SelectedIn(j.policySpecs()); !selected || l.RenderedIn == nil {
+		return selected
+	}
+	rendered := j.graph.family(j.origins[*l.RenderedIn].dir)
+	return l.SelectedIn(j.old.specsOfPolicies(rendered...) + j.now.specsOfPolicies(rendered...))
+}
+
 // specsOfPolicies returns the texts of all policies, also of those in templates, from their specs on.
-func (s *side) specsOfPolicies() string {
+func (s *side) specsOfPolicies(exceptCharts ...string) string {
 	var b strings.Builder
 	for name := range s.files {
 		text := s.text(name)
-		if !manifests.Contains(text, "NetworkPolicy") || s.Excludes(name) {
+		if !manifests.Contains(text, "NetworkPolicy") || s.Excludes(name) || slices.Contains(exceptCharts, s.chartOf(name)) {
 			continue
 		}
 		for part := range strings.SplitSeq(policyText(text), "kind:") {
@@ -354,7 +372,7 @@ func (j *judgedCharts) accountFor(name string) bool {
 	}
 
 	inChart := nameInChart(dir, name)
-	isUnitTest := strings.Contains("/"+inChart, "/tests/") && manifests.Contains(slices.Concat(j.old.text(name), j.now.text(name)), "asserts:")
+	isUnitTest := j.old.isUnitTest(name) || j.now.isUnitTest(name)
 	return j.files[name] || isUnitTest || strings.HasPrefix(inChart, "templates/") || path.Dir(inChart) == "charts" ||
 		slices.Contains([]string{"Chart.yaml", "requirements.yaml", "values.yaml", "values.schema.json"}, inChart)
 }

@@ -48,8 +48,8 @@ func (j *judgedCharts) findDefaultDenies() (all []chartalone.DefaultDeny) {
 
 // compareUnderDefaultDeny adds a second comparison for a chart of a collection. On its own, a chart's first policy for
 // a pod can only deny. If another chart has isolated that pod, the same policy opens it.
-func (j *judgedCharts) compareUnderDefaultDeny(r chartalone.Release, use repo.ChartUse, namespace string) {
-	deployed, file := r.Deployed()
+// isIncluded tells the files of the default denies that the first comparison has.
+func (j *judgedCharts) compareUnderDefaultDeny(deployed chartalone.Rendering, file, namespace string, isIncluded func(string) bool) {
 	isKnown := slices.ContainsFunc(j.Alone, func(a Alone) bool { return reflect.DeepEqual(a.Without, &deployed) })
 	if file == "" || isKnown {
 		return
@@ -57,7 +57,7 @@ func (j *judgedCharts) compareUnderDefaultDeny(r chartalone.Release, use repo.Ch
 
 	done := map[string]bool{} // directions
 	for _, deny := range j.denies() {
-		if done[deny.Direction] || use.By.Visited[j.now.Path(deny.File)] { // then the first comparison has it
+		if done[deny.Direction] || isIncluded(deny.File) {
 			continue
 		}
 

@@ -32,8 +32,9 @@ type comparison struct {
 
 // Report is what differs between two sides, apart from their rendered objects.
 type Report struct {
-	Gaps  []repo.Gap
-	Alone []Alone
+	Gaps     []repo.Gap
+	Alone    []Alone
+	Variants []Variant
 }
 
 // Unread returns a gap for each change that was not rendered: Failed if it changes a policy

@@ -15,7 +15,7 @@ import (
 var (
 	valuesName = regexp.MustCompile(`values|helmfile`)
 	// chartFixture matches the folders in which a chart keeps the values of its own tests.
-	chartFixture = regexp.MustCompile(`^(tests|ci|\.?fixtures)/`)
+	chartFixture = regexp.MustCompile(`^((unit)?tests|ci|\.?fixtures)/`)
 )
 
 // chartOf returns the folder of the nearest chart around a file, or "".
@@ -59,6 +59,12 @@ func (s *side) isTemplate(name string) bool {
 func (s *side) isFixture(name string) bool {
 	dir := s.chartOf(name)
 	return dir != "" && chartFixture.MatchString(nameInChart(dir, name))
+}
+
+// isUnitTest reports whether a file is a suite of helm-unittest, wherever it lies.
+func (s *side) isUnitTest(name string) bool {
+	text := append([]byte("\n"), s.text(name)...)
+	return manifests.Contains(text, "\ntests:") && manifests.Contains(text, "asserts:")
 }
 
 // variant is a file of values that the user did not ask for; nil: those with which the chart was rendered.
@@ -126,7 +132,8 @@ func (c *comparison) checkBranches(dir string, changed []string) {
 	var templates []string
 	for _, name := range changed {
 		old, now := policyText(c.old.text(name)), policyText(c.now.text(name))
-		if c.now.isTemplate(name) && old != now {
+		isRendered := slices.ContainsFunc(c.Variants, func(v Variant) bool { return slices.Contains(v.Files, c.now.Shown(name)) })
+		if c.now.isTemplate(name) && old != now && !isRendered {
 			templates = append(templates, name)
 		}
 	}

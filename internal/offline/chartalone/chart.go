@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"text/template/parse"
 
 	"helm.sh/helm/v4/pkg/chart/common"
@@ -22,6 +24,7 @@ type Input struct {
 	Release      common.ReleaseOptions
 	Capabilities *common.Capabilities
 	OnDefaults   bool // nothing tells with which values the chart is installed
+	OnlyValues   bool // another release covers the labels, and the edits of templates
 
 	// FileOf returns the path of a template's file, with slashes.
 	FileOf func(*common.File) string
@@ -29,6 +32,8 @@ type Input struct {
 	WhyUnread func(file string) string
 	// Limit is called before each rendering of a template, and its result afterwards.
 	Limit func(file string) (done func())
+	// Render runs Helm with further values. nil: no such rendering could clear a change.
+	Render func(values map[string]any) (Objects, error)
 }
 
 // Chart is one side of a release, with its subcharts.
@@ -39,6 +44,8 @@ type Chart struct {
 	texts       map[string]bool        // of the definitions
 	reached     map[*parse.Tree]bool   // by the walk of a template
 	units       map[string]*unit       // by the path of the template
+	values      any                    // of the release, merged with the defaults
+	namedValues func() map[string]bool
 }
 
 // member is the chart itself, or one of its subcharts.
@@ -46,6 +53,10 @@ type member struct {
 	path    string // as Helm names it, with aliases, but without the name of the top chart
 	enabled bool
 	context map[string]any // what its templates see as the dot
+
+	prefix   []string     // of its values, in those of the top chart
+	loaded   *chart.Chart // as in Input
+	switches switches     // that turn it on
 }
 
 // definition is a template, or a named part of one.
@@ -126,16 +137,31 @@ func (p *Parser) Open(in Input) (*Chart, error) {
 	c := &Chart{
 		input:       in,
 		parser:      p,
+		values:      context["Values"],
 		definitions: map[string]*definition{},
 		texts:       map[string]bool{},
 		reached:     map[*parse.Tree]bool{},
 		units:       map[string]*unit{},
 	}
+	c.namedValues = sync.OnceValue(c.findNamedValues)
 	c.addDefinitions(whole, whole.Name())
-	top := &member{enabled: true, context: context}
+	top := &member{enabled: true, context: context, loaded: in.Chart}
 	c.addUnits(whole, chosen, top)
 	c.addUnreached(whole, top)
 	return c, nil
+}
+
+var topValue = regexp.MustCompile(`\.Values\.(\w+)`)
+
+// findNamedValues returns the first keys of the values that the templates name.
+func (c *Chart) findNamedValues() map[string]bool {
+	named := map[string]bool{}
+	for _, d := range c.definitions {
+		for _, m := range topValue.FindAllStringSubmatch(c.parser.textOf(d.tree), -1) {
+			named[m[1]] = true
+		}
+	}
+	return named
 }
 
 // withDependencies returns a copy of the chart in which Helm has resolved aliases, conditions and imported values.
@@ -265,9 +291,42 @@ func (c *Chart) addUnits(whole, chosen *chart.Chart, m *member) {
 				enabled = chosen.Dependencies()[i]
 			}
 		}
-		context, _ := contexts[sub.Name()].(map[string]any)
-		c.addUnits(sub, enabled, &member{path: path.Join(m.path, "charts", sub.Name()), enabled: enabled != nil, context: context})
+		child := m.subchart(sub.Name(), enabled != nil)
+		child.context, _ = contexts[sub.Name()].(map[string]any)
+		c.addUnits(sub, enabled, child)
 	}
+}
+
+// subchart returns the member with a name or an alias, without its context.
+func (m *member) subchart(name string, enabled bool) *member {
+	sub := &member{
+		path:     path.Join(m.path, "charts", name),
+		enabled:  enabled,
+		prefix:   append(slices.Clip(m.prefix), name),
+		switches: m.switches,
+		loaded:   &chart.Chart{Metadata: &chart.Metadata{}},
+	}
+
+	dependency := &chart.Dependency{Name: name}
+	for _, d := range m.loaded.Metadata.Dependencies {
+		if cmp.Or(d.Alias, d.Name) == name {
+			dependency = d
+		}
+	}
+	for _, loaded := range m.loaded.Dependencies() {
+		if loaded.Name() == dependency.Name {
+			sub.loaded = loaded
+		}
+	}
+
+	switch first, _, _ := strings.Cut(dependency.Condition, ","); {
+	case enabled:
+	case first != "":
+		sub.switches = sub.switches.with(m.absolute(strings.Split(strings.TrimSpace(first), ".")), true)
+	case len(dependency.Tags) > 0:
+		sub.switches = sub.switches.with([]string{"tags", dependency.Tags[0]}, true)
+	}
+	return sub
 }
 
 // addUnreached stands in for users that are not in the repository: it includes the chart's own definitions that hold a policy
@@ -292,7 +351,7 @@ func (c *Chart) addUnit(name string, m *member, d *definition) {
 	base := path.Join(c.input.Chart.Name(), m.path, "templates")
 	context["Template"] = map[string]any{"Name": path.Join(c.input.Chart.Name(), name), "BasePath": base}
 
-	u := &unit{chart: c, name: name, definition: d, context: context, member: m}
+	u := &unit{chart: c, name: name, definition: d, context: context, member: m, selecting: map[*piece]string{}, indirect: map[*piece]bool{}}
 	u.analyse()
 	if len(u.pieces)+len(u.labels) > 0 {
 		c.units[name] = u

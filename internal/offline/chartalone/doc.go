@@ -7,7 +7,14 @@
 //	flow.go     follows values and files to the pieces that read them
 //	unit.go     keeps the pieces that can affect a policy, or a label of a pod
 //	change.go   finds the pieces whose text or values differ
-//	judge.go    drops those that ran in a deployed rendering, and forces the branches around the others
+//	judge.go    drops those that ran in a deployed rendering
+//	trials.go   decides what must run, so that each of the others takes effect
+//	solve.go    searches for the values under which it does (switches.go)
+//	variants.go lets Helm render the whole chart with these values
+//
+// For an edit without such values, the template is judged alone:
+//
+//	explain.go  forces the branches around it
 //	run.go      renders the template, with a stand-in for each action that fails
 //	standin.go  gives each stand-in the form that its key needs
 //
@@ -21,10 +28,11 @@
 //
 // # Rules
 //
-// Only equal pieces clear a change. Equal renderings never do, because other values may tell them apart.
+// The solver only proposes values. They count if Helm prints the same rules with them.
+// A rendering with forced branches explains a change, but never clears it.
 // A stand-in depends on the text of its action alone, so it is equal on both sides.
 //
-// Helm's engine takes no further functions, so it can neither force a branch nor tell which ones ran. Templates
+// Helm's engine parses all templates of a chart at each call, and cannot force a branch. Single templates
 // therefore run on text/template, but Helm makes the objects that they see.
 //
 // # Try it

@@ -126,7 +126,7 @@ func TestNoEditIsClearedThatChangesThePoliciesOfHelm(t *testing.T) {
 		for _, name := range slices.Sorted(maps.Keys(edits)) {
 			now, err := parser.Open(inputOf(edits[name], notDeployed))
 			require.NoError(t, err)
-			if findings, _ := Judge([]Release{{old, now}}); len(findings) > 0 {
+			if findings := Judge([]Release{{old, now}}).Findings; len(findings) > 0 {
 				continue
 			}
 			if is, err := byHelm(edits[name]); err == nil {

@@ -37,27 +37,104 @@ type Doubt struct {
 	Text string
 }
 
-// Judge returns what a change does to the policies and the pod labels of a chart, apart from what its deployed
-// renderings show. An edit counts as shown if it has run in any of the releases.
-func Judge(releases []Release) (findings []Finding, labels []LabelChange) {
-	var changes []*change
-	shown := map[string]bool{}
-	for _, r := range releases {
-		selectors := r.selectors()
-		for _, pair := range r.pairs() {
-			labels = append(labels, changedLabels(pair[before], pair[after], selectors)...)
+// Judgement is what a change does to the policies and the pod labels of charts, apart from what their deployed renderings show.
+type Judgement struct {
+	Variants []Variant
+	// These have the rest, for which no values were found.
+	Findings []Finding
+	Labels   []LabelChange
+}
 
+// Judge counts an edit as shown if it has run in any of the releases.
+func Judge(releases []Release) (j Judgement) {
+	changes := make([][]*change, len(releases))
+	shown := map[string]bool{}
+	for i, r := range releases {
+		for _, pair := range r.pairs() {
 			c := compare(pair[before], pair[after])
 			c.dropIncidental(r)
+			if c.unit().chart.input.OnlyValues {
+				c.edits = slices.DeleteFunc(c.edits, func(e edit) bool { return len(e.values) == 0 })
+			}
 			c.noteShown(shown)
-			changes = append(changes, c)
+			changes[i] = append(changes[i], c)
 		}
 	}
 
+	all := slices.Concat(changes...)
+	for _, c := range all {
+		c.dropShown(shown)
+	}
+
+	s := newSolver()
+	for i, r := range releases {
+		j.addVariants(s, r, changes[i], shown)
+	}
+	for _, c := range all {
+		c.dropShown(shown)
+	}
+
+	j.Findings = explainAll(all)
+	return j
+}
+
+func (c *change) dropShown(shown map[string]bool) {
+	c.edits = slices.DeleteFunc(c.edits, func(e edit) bool { return c.isShown(e, shown) })
+}
+
+// addVariants renders a release with the values that bring its changes out, and records the edits that this shows.
+func (j *Judgement) addVariants(s *solver, r Release, changes []*change, shown map[string]bool) {
+	var all []*trial
+	var settle []func() // once Helm has run
+	plan := func(trials []*trial, complete bool, done func(exact bool)) {
+		all = append(all, trials...)
+		settle = append(settle, func() { done(complete && !slices.ContainsFunc(trials, func(t *trial) bool { return t.failed })) })
+	}
+
+	selectors := r.selectors()
+	for _, c := range changes {
+		for _, l := range labelEdits(c.units) {
+			change := l.change(selectors)
+			if !r.hasHelm() || l.evadesPolicies() || !change.Selected {
+				if !l.isShown {
+					j.Labels = append(j.Labels, change)
+				}
+				continue
+			}
+
+			trials, complete := s.trialsOfLabel(r, l)
+			plan(trials, complete, func(exact bool) {
+				if exact {
+					change.Selected, change.RenderedIn = false, &r
+				}
+				j.Labels = append(j.Labels, change)
+			})
+		}
+
+		if !r.hasHelm() {
+			continue
+		}
+		for _, e := range c.edits {
+			trials, complete := s.trialsOf(c, e)
+			plan(trials, complete, func(exact bool) {
+				for _, key := range c.keysOf(e) {
+					shown[key] = shown[key] || exact
+				}
+			})
+		}
+	}
+
+	j.Variants = append(j.Variants, s.render(r, all, maxVariants-len(j.Variants))...)
+	for _, done := range settle {
+		done()
+	}
+}
+
+// explainAll forces the branches around the edits, once for the changes that are equal.
+func explainAll(changes []*change) (findings []Finding) {
 	groups := map[string][]*change{}
 	var order []string
 	for _, c := range changes {
-		c.edits = slices.DeleteFunc(c.edits, func(e edit) bool { return c.isShown(e, shown) })
 		if len(c.edits) == 0 {
 			continue
 		}
@@ -75,7 +152,7 @@ func Judge(releases []Release) (findings []Finding, labels []LabelChange) {
 	for _, key := range order {
 		findings = append(findings, explainOne(groups[key]))
 	}
-	return findings, labels
+	return findings
 }
 
 // explainOne explains the first of equal changes, or the next ones if it makes no difference there.

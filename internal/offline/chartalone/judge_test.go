@@ -61,7 +61,8 @@ func judged(t *testing.T, old, now files, whyUnread string) string {
 	}
 
 	var lines []string
-	findings, labels := Judge([]Release{release})
+	judged := Judge([]Release{release})
+	findings, labels := judged.Findings, judged.Labels
 	for _, f := range findings {
 		require.NotZero(t, len(f.Renderings)+len(f.Doubts), "a finding says something")
 		for _, r := range f.Renderings {

@@ -1,6 +1,7 @@
 package chartalone
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -220,16 +221,39 @@ type LabelChange struct {
 	Selected bool // by a policy of its subchart or, if it concerns them, of the others
 
 	ConcernsOtherCharts bool
+	RenderedIn          *Release // whose variants show what it does to their own policies; nil: none
 }
 
-// changedLabels leaves out the labels that a deployed rendering shows on either side.
-func changedLabels(old, now *unit, selectors map[string]string) (changes []LabelChange) {
-	if now == nil && old.isDeployed() {
+// labelEdit is a label that only one side of a template gives.
+type labelEdit struct {
+	podLabel
+	unit    *unit
+	side    int
+	isShown bool // by a deployed rendering, on either side
+}
+
+// concerns reports whether the policies of a subchart may select the label.
+func (l labelEdit) concerns(subchart, selectors string) bool {
+	return (subchart == l.unit.member.path || l.concernsOtherCharts(l.side)) && l.SelectedIn(selectors)
+}
+
+func (l labelEdit) change(selectors map[string]string) LabelChange {
+	change := LabelChange{Label: l.Label, File: l.unit.file, ConcernsOtherCharts: !l.isShown && l.concernsOtherCharts(l.side)}
+	for subchart, text := range selectors {
+		change.Selected = change.Selected || l.concerns(subchart, text)
+	}
+	if l.side == after && l.piece.in.file == l.unit.file {
+		change.Line = l.piece.line()
+	}
+	return change
+}
+
+func labelEdits(units [2]*unit) (edits []labelEdit) {
+	if (units[after] == nil && units[before].isDeployed()) || cmp.Or(units[:]...).chart.input.OnlyValues {
 		return nil
 	}
-	units := [2]*unit{old, now}
-	differing := differingLabels(units)
 
+	differing := differingLabels(units)
 	isShown := func(l podLabel) bool {
 		for side, labels := range differing {
 			for _, other := range labels {
@@ -242,23 +266,11 @@ func changedLabels(old, now *unit, selectors map[string]string) (changes []Label
 	}
 
 	for side, labels := range slices.Backward(differing[:]) {
-		u := units[side]
 		for _, l := range labels {
-			if isShown(l) {
-				continue
-			}
-
-			change := LabelChange{Label: l.Label, File: u.file, ConcernsOtherCharts: l.concernsOtherCharts(side)}
-			for subchart, text := range selectors {
-				change.Selected = change.Selected || ((subchart == u.member.path || change.ConcernsOtherCharts) && l.SelectedIn(text))
-			}
-			if side == after && l.piece.in.file == u.file {
-				change.Line = l.piece.line()
-			}
-			changes = append(changes, change)
+			edits = append(edits, labelEdit{podLabel: l, unit: units[side], side: side, isShown: isShown(l)})
 		}
 	}
-	return changes
+	return edits
 }
 
 // differingLabels returns for each side those that the other lacks, or that the values give on only this one.

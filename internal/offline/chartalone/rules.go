@@ -39,9 +39,9 @@ func onlyIn(list, other any) []any {
 	})
 }
 
-// ChangedRules returns both sides without the rules that they share, so that none of these can hide a change.
-// It keeps only kinds whose rules have no order.
-func (r Rendering) ChangedRules() (old, now []Policy) {
+// ChangedRules returns each changed direction of a policy without the rules that both sides share, so that none of
+// these can hide a change. It keeps only kinds whose rules have no order.
+func (r Rendering) ChangedRules() (changed []Rendering) {
 	for _, is := range r.Now {
 		was := findPolicy(r.Old, is)
 		isKubernetes := is.isKubernetes()
@@ -53,15 +53,14 @@ func (r Rendering) ChangedRules() (old, now []Policy) {
 			removed := onlyIn(was.spec()[direction], is.spec()[direction])
 			added := onlyIn(is.spec()[direction], was.spec()[direction])
 			if len(removed)+len(added) > 0 {
-				old = append(old, was.withRules(direction, removed, isKubernetes))
-				now = append(now, is.withRules(direction, added, isKubernetes))
+				changed = append(changed, Rendering{
+					Old: []Policy{was.withRules(direction, removed, isKubernetes)},
+					Now: []Policy{is.withRules(direction, added, isKubernetes)},
+				})
 			}
 		}
-		if len(now) > 0 { // the isolation by a second policy could hide the first one's change
-			return old[:1], now[:1]
-		}
 	}
-	return nil, nil
+	return changed
 }
 
 // withRules returns a policy that isolates the same pods in one direction only.

@@ -75,6 +75,8 @@ type run struct {
 	result
 	unit *unit
 	plan plan
+	// switches is not nil for a run that prints what Helm would with these values, and so makes nothing up.
+	switches switches
 
 	set     *template.Template
 	names   map[*parse.Tree]string // of the wrapped trees in set
@@ -88,7 +90,9 @@ type run struct {
 }
 
 // render takes nil for a side without the template.
-func (u *unit) render(p plan) *result {
+func (u *unit) render(p plan) *result { return u.run(p, nil) }
+
+func (u *unit) run(p plan, set switches) *result {
 	if u == nil {
 		return &result{}
 	}
@@ -97,7 +101,7 @@ func (u *unit) render(p plan) *result {
 	}
 	defer u.chart.input.Limit(u.file)()
 
-	r := &run{unit: u, plan: p, names: map[*parse.Tree]string{}}
+	r := &run{unit: u, plan: p, switches: set, names: map[*parse.Tree]string{}}
 	r.failed = map[place]bool{}
 	r.set = template.New("").Option("missingkey=zero").Funcs(helmFunctions()).Funcs(template.FuncMap{
 		"weirEnter": r.enter,
@@ -137,6 +141,7 @@ func (r *run) attempt() (string, error) {
 
 	context := maps.Clone(r.unit.context)
 	context["Values"] = cloneValue(context["Values"]) // a template may change them
+	r.switches.applyTo(context["Values"], r.unit.member.prefix)
 	text, err := r.execute(r.unit.tree, context)
 	return strings.ReplaceAll(text, "<no value>", ""), err
 }
@@ -206,6 +211,9 @@ func (r *run) leave(v any) any {
 	r.open = r.open[:len(r.open)-1]
 	if s.word != "" {
 		return r.decide(s, v)
+	}
+	if r.switches != nil && !r.failed[s.place] {
+		return v
 	}
 
 	text, _ := v.(string)

@@ -1,6 +1,7 @@
 package chartalone
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"hash/crc32"
@@ -11,7 +12,7 @@ import (
 	"strings"
 	"text/template/parse"
 
-	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"sigs.k8s.io/yaml"
 )
 
@@ -52,7 +53,7 @@ func ReadValues(text []byte, isTemplate bool) (map[string]any, error) {
 	if isTemplate {
 		text = anyAction.ReplaceAllFunc(actionLine.ReplaceAll(text, nil), func(action []byte) []byte { return []byte(standInFor(string(action))) })
 	}
-	return common.ReadValues(text)
+	return loader.LoadValues(bytes.NewReader(text))
 }
 
 func isStandIn(text string) bool { return strings.Contains(text, standInPrefix) }

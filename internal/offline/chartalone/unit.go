@@ -20,6 +20,8 @@ type unit struct {
 	kinds     []string // see Finding
 	selectors string   // the text in which its policies may name labels
 	labels    []podLabel
+	selecting map[*piece]string // the same text, by the last piece of each line
+	indirect  map[*piece]bool   // the printed pieces that are hooks, or from which another program makes policies
 
 	natural *result // see unforced; nil until it is needed
 }
@@ -197,20 +199,29 @@ func (u *unit) addPolicy(d *document) {
 		u.kinds = append(u.kinds, "")
 	}
 	hasKind := d.has(policyKind)
-
+	isWrapped := len(d.kinds) > 0 && !slices.ContainsFunc(d.kinds, IsPolicyKind) && kind != "List"
 	for i, l := range d.lines {
 		if isDecoration(d.paths[i], kind) && !namesHook(l.text) { // a hook is installed only for a while
 			continue
 		}
 		for _, p := range l.pieces {
 			markNeeds(p, p)
+			u.indirect[p] = u.indirect[p] || isWrapped || namesHook(l.text)
 			if policyKind.MatchString(l.text) || (!hasKind && (i == 0 || d.paths[i] == "")) {
 				u.openers = append(u.openers, p)
 			}
 		}
 		if !isBelow(d.paths[i], ".metadata") {
-			u.selectors += l.text + "\n" + tablesOf(l)
+			u.addSelector(l)
 		}
+	}
+}
+
+func (u *unit) addSelector(l *line) {
+	text := l.text + "\n" + tablesOf(l)
+	u.selectors += text
+	if len(l.pieces) > 0 {
+		u.selecting[l.pieces[len(l.pieces)-1]] += text
 	}
 }
 
@@ -230,6 +241,7 @@ func (u *unit) addOther(d *document) {
 		if isSetting {
 			for _, p := range l.pieces {
 				markNeeds(p, p)
+				u.indirect[p] = true
 			}
 		}
 	}

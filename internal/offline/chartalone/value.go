@@ -16,10 +16,11 @@ type datum struct {
 	name    string // such as .Values.image.tag; empty for the whole
 	key     string // the last part of the name
 	content any
+	parent  *datum // nil for the whole
 }
 
 func (d datum) child(key string) datum {
-	out := datum{name: d.name + "." + key, key: key}
+	out := datum{name: d.name + "." + key, key: key, parent: &d}
 	v := reflect.Indirect(reflect.ValueOf(d.content))
 
 	var found reflect.Value
@@ -43,6 +44,14 @@ func (d datum) child(key string) datum {
 		out.content = string(file)
 	}
 	return out
+}
+
+// path returns the keys that lead to the datum. Unlike in the name, a key may have dots.
+func (d datum) path() []string {
+	if d.parent == nil {
+		return nil
+	}
+	return append(d.parent.path(), d.key)
 }
 
 // keys returns those of a table, or the positions of a list.

@@ -344,7 +344,21 @@ func (w *walker) insert(function string, args []value, caller *piece, f frame) b
 	if len(found) == 0 {
 		caller.read(args[1].withoutContexts(), whole)
 	}
+	if len(found) == 0 && function == "include" {
+		caller.read(w.foreignValues(), whole)
+	}
 	return len(found) > 0
+}
+
+// foreignValues returns those that no template names. Only a library that was not fetched can be their reader.
+func (w *walker) foreignValues() (foreign value) {
+	subcharts := w.root.field("Subcharts").data[0].keys()
+	for _, d := range w.root.field("Values").elements().data {
+		if !w.chart.namedValues()[d.key] && !slices.Contains(subcharts, d.key) && d.key != "global" {
+			foreign.data = append(foreign.data, d)
+		}
+	}
+	return foreign
 }
 
 var formatVerb = regexp.MustCompile(`%\w`)

@@ -1,12 +1,13 @@
 package repo
 
 import (
+	"cmp"
+	"encoding/json"
+	"maps"
 	"os"
 	"path"
 	"slices"
-	"strings"
 
-	"go.yaml.in/yaml/v3"
 	"helm.sh/helm/v4/pkg/chart/common"
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 
@@ -29,14 +30,9 @@ func (f *Folder) DependenciesOf(dir string) (dirs []string) {
 	}
 
 	for _, name := range []string{"Chart.yaml", "requirements.yaml"} {
-		if text, _ := f.ReadFile(path.Join(dir, name)); manifests.Contains(text, "file://") {
-			documents, _ := parse(text, name) // loading the chart reports it
-			for _, d := range documents {
-				manifests.EachScalar(d.Node, "", func(key string, n *yaml.Node) {
-					if local, ok := strings.CutPrefix(n.Value, "file://"); ok && key == "repository" {
-						candidates = append(candidates, path.Join(dir, local))
-					}
-				})
+		for _, d := range f.tree.metadataOf(f.Path(dir), name).Dependencies {
+			if local := f.tree.localChart(f.Path(dir), cmp.Or(d, &chart.Dependency{})); local != "" {
+				candidates = append(candidates, f.Name(local))
 			}
 		}
 	}
@@ -96,4 +92,35 @@ func keepTemplates(ch *chart.Chart, wanted func(name string, text []byte) bool) 
 	for _, d := range ch.Dependencies() {
 		keepTemplates(d, wanted)
 	}
+}
+
+// ValuesWithoutSet is GivenValues without Options.Set.
+func (f *Folder) ValuesWithoutSet() map[string]any {
+	t := *f.tree
+	t.Set = nil
+	values, _ := t.givenValues() // Open has read the same files
+	return values
+}
+
+// RenderWith renders a release with further values, for chartalone.Input. Call it inside Guarded.
+func (f *Folder) RenderWith(dir string, r ChartSettings, values map[string]any) (out chartalone.Objects, err error) {
+	r.Values = mergeValues(r.Values, values)
+	r.lenient = true
+	c := f.tree.deploy()
+	c.objects, err = c.renderChart(f.Path(dir), r, nil)
+	if err != nil {
+		return out, err
+	}
+
+	for _, o := range c.objects {
+		if o.IsPolicy() {
+			specs := []any{manifests.PlainValue(manifests.Field(o.Node, "spec")), manifests.PlainValue(manifests.Field(o.Node, "specs"))}
+			text, _ := json.Marshal(specs) // without it, the rendering does not count
+			out.Specs = append(out.Specs, string(text))
+		}
+	}
+	out.Documents = c.documents()
+	out.Partial = slices.ContainsFunc(c.gaps, func(g Gap) bool { return g.Cause != Unused && g.Cause != Noted })
+	out.LeftOut = f.names(slices.Sorted(maps.Keys(c.failed)))
+	return out, nil
 }

@@ -38,6 +38,7 @@ type ChartSettings struct {
 	kubeVersion     string
 	apiVersions     []string
 	skipCRDs        bool
+	lenient         bool // it answers required and fail, and goes on without failing templates that make no policy
 }
 
 // ChartUse is a release of the chart in a folder.
@@ -120,7 +121,10 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 
 	var steadied bool
 	helm := engine.Engine{CustomTemplateFuncs: steadyFunctions(&steadied)}
-	texts, leftOut, err := c.renderTemplates(helm, ch, top, templates, fmt.Sprintf("the chart %q in %s", ch.Name(), c.shown(dir)))
+	if r.lenient {
+		maps.Copy(helm.CustomTemplateFuncs, lenientFunctions)
+	}
+	texts, leftOut, err := c.renderTemplates(helm, c.PartialCharts || r.lenient, ch, top, templates, fmt.Sprintf("the chart %q in %s", ch.Name(), c.shown(dir)))
 	if err != nil {
 		return nil, aloneOrNot(dir, templates, renderError(err, absent))
 	}
@@ -336,10 +340,16 @@ func (f *chartFiles) complete(ch *chart.Chart, dir string) (err error) {
 			Version:     "0.0.0",
 			Annotations: map[string]string{absentChart: cmp.Or(d.Version, "*")},
 		}}
-		if local, ok := strings.CutPrefix(d.Repository, "file://"); !ok || (f.lenient && !IsChart(filepath.Join(dir, local))) {
+		local := f.localChart(dir, d)
+		if local != "" && (!f.lenient || IsChart(local)) {
+			sub, err = f.load(local)
+			if err != nil {
+				return err
+			}
+			f.noteOtherVersion(dir, d, sub)
+		}
+		if !strings.HasPrefix(d.Repository, "file://") || sub.Metadata.Annotations[absentChart] != "" {
 			d.Version = sub.Metadata.Version
-		} else if sub, err = f.load(filepath.Join(dir, local)); err != nil {
-			return err
 		}
 		ch.AddDependency(sub)
 	}

@@ -5,6 +5,7 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"text/template"
 
 	"helm.sh/helm/v4/pkg/chart/common"
 	chart "helm.sh/helm/v4/pkg/chart/v2"
@@ -20,16 +21,16 @@ var (
 	insertsPolicy  = regexp.MustCompile(`(?m)^kind: *["']?\{\{|\b(include|template) +"[^"]*(?i:net(work)?[-_.]?pol)`)
 )
 
-// renderTemplates runs Helm's engine, which stops at the first error. Under PartialCharts it goes
+// renderTemplates runs Helm's engine, which stops at the first error. If partial is true, it goes
 // on without each failing template that makes no policy, and returns the names of those.
 func (t *tree) renderTemplates(
-	helm engine.Engine, ch *chart.Chart, values common.Values, templates map[string]*common.File, title string,
+	helm engine.Engine, partial bool, ch *chart.Chart, values common.Values, templates map[string]*common.File, title string,
 ) (texts map[string]string, leftOut []string, err error) {
 	for {
 		done := limitTemplate(title)
 		texts, err = helm.RenderWithContext(context.Background(), ch, values) // only lookup would use the context
 		done()
-		if err == nil || !t.PartialCharts {
+		if err == nil || !partial {
 			return texts, leftOut, err
 		}
 
@@ -41,6 +42,17 @@ func (t *tree) renderTemplates(
 		templates[m[1]].Name = dir + "_" + base // Helm takes only the definitions of such a file
 		leftOut = append(leftOut, m[1])
 	}
+}
+
+// lenientFunctions let a chart render although it lacks a password or the like.
+var lenientFunctions = template.FuncMap{
+	"fail": func(string) string { return "" },
+	"required": func(_ string, v any) any {
+		if v == nil || v == "" {
+			return "unset-value"
+		}
+		return v
+	},
 }
 
 // canLeaveOut reports whether the text of a template shows that it makes no policy.

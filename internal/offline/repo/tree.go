@@ -25,9 +25,10 @@ type tree struct {
 	sources     map[string][]*object // parsed files, for their lines
 	values      map[string]any       // of ValueFiles and Set
 	kubeVersion *common.KubeVersion
-	baseCounts  map[string]int    // see countBases
-	realDirs    map[string]string // see evalSymlinks
-	inputs      map[string]bool   // the paths that were resolved; nil: they are not noted
+	baseCounts  map[string]int       // see countBases
+	realDirs    map[string]string    // see evalSymlinks
+	inputs      map[string]bool      // the paths that were resolved; nil: they are not noted
+	libraries   map[string][]library // see librariesNamed
 }
 
 // openTree takes as the top the git repository around a path, or else the current folder if

@@ -279,6 +279,16 @@ func DiffList(w io.Writer, d simulate.Difference, hints bool) error {
 	return b.Flush()
 }
 
+// DiffLines returns one line for each change, without its rules.
+func DiffLines(d simulate.Difference) (lines []string) {
+	for _, s := range textStyle.sections(d) {
+		for _, it := range s.items {
+			lines = append(lines, it.text)
+		}
+	}
+	return lines
+}
+
 // Limits in bytes. GitHub refuses a comment of more than 65,536 characters.
 const (
 	maxSection = 2500

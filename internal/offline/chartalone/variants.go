@@ -1,0 +1,139 @@
+package chartalone
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
+)
+
+// maxVariants limits the runs of Helm for each side of all releases.
+const maxVariants = 60
+
+// Objects is what Helm prints for a chart.
+type Objects struct {
+	Documents []k8s.Document
+	Specs     []string // of each policy: the fields spec and specs, as a list in JSON
+	LeftOut   []string // the files of templates that fail and make no policy
+	Partial   bool     // the pods of these, or of remote dependencies, are missing
+}
+
+// Variant is a release as Helm renders it with values that bring a change out.
+type Variant struct {
+	Release  Release
+	Values   []string // as for --set-json
+	Files    []string // of the templates that these values are for
+	Objects  [2]Objects
+	Policies Rendering // those of Objects
+}
+
+// MayMissPods reports whether the change may concern pods that Helm has not printed. No pod of another chart has the
+// version of this one as a label.
+func (v Variant) MayMissPods() bool {
+	old, now := compact(v.Policies.Old), compact(v.Policies.Now)
+	if was, is := v.Release[before], v.Release[after]; was != nil && is != nil {
+		old = strings.ReplaceAll(old, was.input.Chart.Metadata.Version, is.input.Chart.Metadata.Version)
+	}
+	return (v.Objects[before].Partial || v.Objects[after].Partial) && old != now
+}
+
+// hasHelm reports whether a rendering can clear a change of the release.
+func (r Release) hasHelm() bool {
+	return !slices.ContainsFunc(r[:], func(c *Chart) bool { return c != nil && c.input.Render == nil })
+}
+
+// Namespace returns that of the objects that name none.
+func (r Release) Namespace() string { return cmp.Or(r[after], r[before]).input.Release.Namespace }
+
+// group is some trials with values that serve them all.
+type group struct {
+	switches
+	trials []*trial
+}
+
+func (s *solver) showsAll(trials []*trial, set switches) bool {
+	return !slices.ContainsFunc(trials, func(t *trial) bool { return !s.shows(t, set) })
+}
+
+// join puts the trials of a release into few groups.
+func (s *solver) join(trials []*trial) (groups []*group) {
+	for _, t := range trials {
+		i := slices.IndexFunc(groups, func(g *group) bool {
+			both := t.and(g.switches)
+			return both.String() == g.and(t.switches).String() && s.shows(t, both) && (len(both) == len(g.switches) || s.showsAll(g.trials, both))
+		})
+		if i < 0 {
+			i = len(groups)
+			groups = append(groups, &group{})
+		}
+		groups[i].switches = groups[i].and(t.switches)
+		groups[i].trials = append(groups[i].trials, t)
+	}
+	return groups
+}
+
+// render lets Helm render at most room variants of a release. It marks the other trials as failed.
+func (s *solver) render(r Release, trials []*trial, room int) (variants []Variant) {
+	s.frozen = nil
+	for _, g := range s.join(trials) {
+		if len(variants) < room {
+			if v, ok := s.renderGroup(r, g); ok {
+				variants = append(variants, v)
+				continue
+			}
+		}
+		for _, t := range g.trials {
+			t.failed = true
+		}
+	}
+	return variants
+}
+
+func (s *solver) renderGroup(r Release, g *group) (v Variant, ok bool) {
+	isOn := func(u *unit) bool {
+		return u != nil && len(u.pieces) > 0 && u.tree != nil && u.tree.Name == bodyName && (u.member.enabled || g.and(u.member.switches).String() == g.String())
+	}
+	pairs := slices.DeleteFunc(r.pairs(), func(pair [2]*unit) bool { return !slices.ContainsFunc(pair[:], isOn) })
+
+	// The same switches turn on other policies, which may need values too.
+	for _, pair := range pairs {
+		g.switches, _ = s.repair(pair, g.switches, func(set switches) bool { return s.showsAll(g.trials, set) })
+	}
+
+	v = Variant{Release: r, Values: g.list()}
+	for _, pair := range pairs {
+		v.Policies.Old = append(v.Policies.Old, s.run(pair[before], g.switches).policies...)
+		v.Policies.Now = append(v.Policies.Now, s.run(pair[after], g.switches).policies...)
+	}
+	for _, t := range g.trials {
+		for _, goal := range t.goals {
+			v.Files = joined(v.Files, []string{goal.unit.file}, func(file string) string { return file })
+		}
+	}
+
+	for side, c := range r {
+		if c == nil {
+			continue
+		}
+		objects, err := c.input.Render(g.forHelm(c.values))
+		isLeftOut := func(file string) bool { return slices.Contains(objects.LeftOut, file) }
+		if err != nil || slices.ContainsFunc(v.Files, isLeftOut) || !s.agrees(objects, side, g) {
+			return v, false
+		}
+		v.Objects[side] = objects
+	}
+	return v, true
+}
+
+// agrees reports whether Helm has printed the very rules that the solver saw. That proves that the branches have run.
+func (s *solver) agrees(objects Objects, side int, g *group) bool {
+	for _, t := range g.trials {
+		for _, p := range s.run(t.units[side], g.switches).policies {
+			if !slices.Contains(objects.Specs, compact([]any{p["spec"], p["specs"]})) {
+				return false
+			}
+		}
+	}
+	return true
+}
