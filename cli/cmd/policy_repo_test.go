@@ -291,3 +291,11 @@ func TestAnEmptyFileIsRefusedOnlyIfItIsAllThatIsChecked(t *testing.T) {
 		policySays(t, command+" empty.yaml", exitFailed, "empty.yaml is empty")
 	}
 }
+
+func TestTheFirstPolicyOfARemotePodOnlyClosesBesideAHostPolicy(t *testing.T) {
+	const hosts = "{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPolicy, metadata: {name: hosts}, " +
+		"spec: {nodeSelector: {}, ingress: [{fromEntities: [cluster]}]}}"
+	base := tree{".weir.yaml": "{new-only: true, skip-remote: true}", "all.yaml": appNamed("web") + remoteRelease + hosts}
+	inChange(t, base, tree{"db.yaml": dbPolicy(ingressFromWeb)})
+	policySays(t, gateOnOpens, exitOK)
+}

@@ -283,7 +283,9 @@ func (c ownedClause) impliedBy(o ownedClause) bool {
 
 // mayBeRestrictedBy reports whether another clause may keep some traffic of the same pods from passing.
 func (c ownedClause) mayBeRestrictedBy(o ownedClause) bool {
-	return c.direction == o.direction && (o.verdict == types.Deny || o.request != "") && !areDisjoint(c.of.Subject, o.of.Subject)
+	restricts := o.verdict == types.Deny || o.request != ""
+	mayShareSubject := c.of.Nodes == o.of.Nodes && !areDisjoint(c.of.Subject, o.of.Subject)
+	return c.direction == o.direction && restricts && mayShareSubject
 }
 
 var withoutSources = strings.NewReplacer(
