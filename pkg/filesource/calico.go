@@ -74,7 +74,8 @@ func newCalicoObject(d k8s.Document) calicoObject {
 		k8s.Partial
 		Metadata struct {
 			k8s.Partial
-			Labels map[string]string `json:"labels"`
+			Labels      map[string]string `json:"labels"`
+			Annotations map[string]string `json:"annotations"`
 		} `json:"metadata"`
 		Spec any `json:"spec"`
 	}
@@ -85,7 +86,7 @@ func newCalicoObject(d k8s.Document) calicoObject {
 	}
 
 	if !strings.HasSuffix(d.Kind, "Policy") {
-		object.labels = loose.Metadata.Labels
+		object.labels, _ = calico.Labels(d.Group(), loose.Metadata.Labels, loose.Metadata.Annotations) // d.Calico reports it
 	}
 	content, _ := json.Marshal([]any{object.labels, loose.Spec}) // it was decoded from JSON
 	object.content = string(content)

@@ -122,10 +122,10 @@ func Parse(text []byte) (out []*Object, err error) {
 		}
 
 		o := &Object{Node: expand(doc.Content[0], 0, &budget)}
-		switch items := Field(o.Node, "items").Content; {
+		switch items := o.items(); {
 		case budget < 0:
 			return nil, ErrOversize
-		case strings.HasSuffix(o.Kind(), "List") && len(items) > 0 && KeyIndex(items[0], "kind") >= 0:
+		case len(items) > 0:
 			for _, item := range items {
 				out = append(out, &Object{Node: item})
 			}
@@ -133,6 +133,22 @@ func Parse(text []byte) (out []*Object, err error) {
 			out = append(out, o)
 		}
 	}
+}
+
+// items returns the objects in a list of Kubernetes, or in a plain list as calicoctl takes it.
+func (o *Object) items() []*yaml.Node {
+	isOther := func(item *yaml.Node) bool {
+		return !k8s.Document{APIVersion: Field(item, "apiVersion").Value}.IsCalico()
+	}
+	if o.Node.Kind == yaml.SequenceNode && !slices.ContainsFunc(o.Node.Content, isOther) {
+		return o.Node.Content
+	}
+
+	items := Field(o.Node, "items").Content
+	if strings.HasSuffix(o.Kind(), "List") && len(items) > 0 && KeyIndex(items[0], "kind") >= 0 {
+		return items
+	}
+	return nil
 }
 
 // expand returns a copy without aliases and merge keys. The budget ends below zero if it was too small.

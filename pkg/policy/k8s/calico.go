@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/weirnet/weir/internal/calico"
 	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/labels"
@@ -15,6 +17,24 @@ import (
 // IsCalico reports whether the document is in one of Calico's API groups.
 func (d Document) IsCalico() bool {
 	return d.Group() == calico.Group || d.Group() == calico.StoredGroup
+}
+
+// isCalicoList reports whether a node is a plain list of Calico's objects, which calicoctl applies.
+func isCalicoList(n *yaml.Node) bool {
+	isOther := func(item *yaml.Node) bool {
+		return item.Kind != yaml.MappingNode || !Document{APIVersion: text(child(item, "apiVersion"))}.IsCalico()
+	}
+	return n.Kind == yaml.SequenceNode && len(n.Content) > 0 && !slices.ContainsFunc(n.Content, isOther)
+}
+
+// calicoDocuments makes the documents of such a list.
+func calicoDocuments(list *yaml.Node, file string) (all []Document, err error) {
+	for _, item := range list.Content {
+		docs, failed := newDocuments(item, file, "", "")
+		all = append(all, docs...)
+		err = errors.Join(err, failed)
+	}
+	return all, err
 }
 
 // Calico decodes a policy, network set or tier of Calico. Translate takes the policies; the
@@ -49,6 +69,9 @@ func (d Document) Calico() (Object, error) {
 	switch v := o.Value.(type) {
 	case *calico.Set:
 		v.Namespace = o.Namespace
+		if v.Labels, err = calico.Labels(d.Group(), v.Labels, v.Annotations); err != nil {
+			t.fail("metadata.annotations", "%v; export the object again", err)
+		}
 		v.Blocks = t.prefixes(v.Spec.Nets, "spec.nets")
 		if len(v.Spec.Domains) > 0 {
 			t.unsupported("spec.allowedEgressDomains", "it belongs to Calico's paid editions")

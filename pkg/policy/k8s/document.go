@@ -90,6 +90,9 @@ func FromNode(n *yaml.Node, file string) ([]Document, error) { return newDocumen
 // newDocuments makes the documents of a YAML node. If the node is an item of a list, at
 // is its path in the list and list is the list's kind. A list inside a list is refused.
 func newDocuments(n *yaml.Node, file, at, list string) ([]Document, error) {
+	if at == "" && isCalicoList(n) {
+		return calicoDocuments(n, file)
+	}
 	d := Document{File: file, Line: n.Line, node: n}
 	if n.Kind != yaml.MappingNode {
 		return nil, &FieldError{File: file, Line: n.Line, Path: at, Problem: "is " + describe(n) + ", not a Kubernetes object with apiVersion and kind; remove it from the input, or correct it"}
