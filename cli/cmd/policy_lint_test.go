@@ -55,9 +55,9 @@ func lintJSON(t *testing.T, wantCode int, path string) []lintFinding {
 }
 
 func TestLintFindsEveryTrapOnceAndNothingElse(t *testing.T) {
-	want := slices.Concat(wantedIn(t, "testdata/traps"), wantedIn(t, "testdata/unread"), wantedIn(t, "testdata/calico"), wantedIn(t, "testdata/meshtraps/east"), wantedIn(t, "testdata/meshtraps/west"), wantedIn(t, "testdata/servicetraps"))
+	want := slices.Concat(wantedIn(t, "testdata/traps"), wantedIn(t, "testdata/unread"), wantedIn(t, "testdata/calico"), wantedIn(t, "testdata/meshtraps/east"), wantedIn(t, "testdata/meshtraps/west"), wantedIn(t, "testdata/servicetraps"), wantedIn(t, "testdata/broadtraps"))
 	var got, codes []string
-	for _, f := range slices.Concat(lintJSON(t, exitNo, "testdata/traps"), lintJSON(t, exitNo, "testdata/unread"), lintJSON(t, exitOK, "testdata/calico"), lintJSON(t, exitNo, "testdata/meshtraps/east"), lintJSON(t, exitOK, "testdata/servicetraps")) {
+	for _, f := range slices.Concat(lintJSON(t, exitNo, "testdata/traps"), lintJSON(t, exitNo, "testdata/unread"), lintJSON(t, exitOK, "testdata/calico"), lintJSON(t, exitNo, "testdata/meshtraps/east"), lintJSON(t, exitOK, "testdata/servicetraps"), lintJSON(t, exitNo, "testdata/broadtraps")) {
 		got = append(got, fmt.Sprintf("%s:%d: %s", f.File, f.Line, f.Code))
 		codes = append(codes, f.Code)
 		require.NotEmpty(t, f.Reason)
@@ -72,6 +72,10 @@ func TestLintFindsEveryTrapOnceAndNothingElse(t *testing.T) {
 	}
 	slices.Sort(codes)
 	require.Equal(t, all, codes, "the folder has one instance of every code")
+}
+
+func TestIgnoringShadowedRulesAlsoIgnoresTheBroadOne(t *testing.T) {
+	policySays(t, "lint testdata/broadtraps --ignore WL302", exitOK)
 }
 
 func TestLintFindsNothingInTheExamples(t *testing.T) {

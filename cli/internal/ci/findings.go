@@ -53,6 +53,9 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 	slices.SortStableFunc(found, lint.Compare)
 
 	ignore = slices.Concat(ignore, side.Settings().Ignore)
+	if slices.Contains(ignore, lint.Shadowed.ID) {
+		ignore = append(ignore, "WL309") // it sums up shadowed rules
+	}
 	found = slices.DeleteFunc(withoutRepeats(found), func(f lint.Finding) bool { return slices.Contains(ignore, f.Code.ID) })
 	return LintResult{Findings: found, LeftOut: leftOut, Policies: len(snap.Objects), Pods: len(snap.Pods)}, nil
 }

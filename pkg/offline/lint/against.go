@@ -45,6 +45,7 @@ func (l *linter) against() {
 		l.leftOut = append(l.leftOut, "there are too many kinds of pods and packets to say which rules are shadowed (WL301, WL302); lint fewer namespaces at a time")
 	}
 	needed := l.neededSources(w)
+	var idle []idleRule
 	for _, p := range l.parts {
 		for _, r := range p.rules {
 			f := w.rules[r.Ref.Key()]
@@ -53,7 +54,8 @@ func (l *linter) against() {
 			}
 			switch {
 			case f.matched && !f.decided && !unsure[r.Ref.Key()] && !w.over && !needed[p.sourceOf(r)]:
-				l.shadowed(p, r, f)
+				l.idle[r] = true
+				idle = append(idle, idleRule{placedRule{p, r}, f})
 			case len(f.undone) > 0 && p.isCalico():
 				l.report(p, ExceptIsNoDeny, p.rulePath(r), "deny it with an earlier rule, or exclude it from the other rule too",
 					"notNets only excludes %s from this rule, but %s allows it", strings.Join(f.undone, ", "), f.undoer)
@@ -63,6 +65,7 @@ func (l *linter) against() {
 			}
 		}
 	}
+	l.reportIdle(idle)
 }
 
 // sourceOf is equal for the copies of a rule that a template or a base gives to several namespaces.
@@ -84,7 +87,6 @@ func (l *linter) neededSources(w *watch) map[string]bool {
 }
 
 func (l *linter) shadowed(p part, r *types.Rule, f *fate) {
-	l.idle[r] = true
 	if r.Verdict == types.Allow && !f.byAllow && p.isCalico() {
 		l.report(p, Overridden, p.rulePath(r), "remove the rule, or let it come earlier", "everything that this rule would allow is denied before it, by %s", strings.Join(f.by, " and "))
 		return

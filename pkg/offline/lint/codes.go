@@ -34,6 +34,7 @@ var (
 	BlockOfPods       = Code{"WL117", "block-of-pods", "An ipBlock for the whole internet also matches the pods of the cluster; in Cilium it does not."}
 	strayDash         = Code{"WL118", "stray-dash", "A namespace and the labels of pods are two peers where one was probably meant, so the whole namespace is allowed."}
 	notEnforced       = Code{"WL119", "not-enforced", "The cluster seems to run Weir or another plugin that does not enforce Calico's policies."}
+	everyNamespace    = Code{"WL120", "every-namespace", "An empty peer selector in a clusterwide policy matches the pods of all namespaces, not those of the same one."}
 	NoNamespace       = Code{"WL201", "no-namespace", "The selector matches no known namespace."}
 	NoSubject         = Code{"WL202", "no-subject", "The policy selects none of the known pods."}
 	NoPeer            = Code{"WL203", "no-peer", "A peer selects none of the known pods."}
@@ -55,6 +56,7 @@ var (
 	unevenService  = Code{"WL306", "uneven-service", "A global or exported Service admits a client in only some of its clusters."}
 	serviceAddress = Code{"WL307", "service-address", "A rule for the backends of a Service also allows its load balancer or the node's DNS cache in Weir, but not in every plugin."}
 	clientAddress  = Code{"WL308", "client-address", "A rule admits outside clients by address, but nodes replace the addresses of a Service's clients."}
+	broadRule      = Code{"WL309", "broad-rule", "A rule allows so much that narrower rules of other policies have no effect."}
 
 	OpenToWorld   = Code{"WL401", "open-to-world", "A rule lets the whole internet in, on every port or to every pod of a namespace."}
 	OpenToOutside = Code{"WL402", "open-to-outside", "A rule allows connections from or to a range of public addresses."}
@@ -104,7 +106,7 @@ func (c Code) Severity() Severity {
 
 // FailsWhenNew reports whether a note is a probable mistake, which counts as a warning for the change that adds it.
 func (c Code) FailsWhenNew() bool {
-	return c == strayDash || c == servicePort || c == nearNamespace || c == oneEnd
+	return c == strayDash || c == everyNamespace || c == servicePort || c == nearNamespace || c == oneEnd
 }
 
 // Codes returns all codes, in order.
@@ -112,9 +114,9 @@ func Codes() []Code {
 	return []Code{
 		Refused, ExceptOutside, UnknownCode, NotTaken, NotRead,
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
-		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced,
+		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
-		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress,
+		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
 		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort, ServerNameUnchecked, QUICBypass, SearchDomains, startTLS,
 		LocksOutSSH, LocksOutAPIServer, locksOutSpeakers,

@@ -113,6 +113,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 	for _, p := range l.parts {
 		l.exposure(p, exposed)
 		l.labelKeys(p)
+		l.emptyClusterwidePeers(p)
 	}
 	l.servicePorts()
 	l.frontends()
@@ -153,6 +154,8 @@ func Unheeded(file string, line int, field, text string) Finding {
 // linter collects findings.
 type linter struct {
 	hasGateway bool // ingress-pods is set
+
+	broad map[string]bool // rules that are blamed for those that they cover, by RuleRef.String
 
 	peers        []peerCluster
 	selectsPeers map[string]bool // keys of the selectors that may match pods of those
