@@ -38,6 +38,10 @@ func (c *comparison) checkOpaque() {
 			if _, remains := c.now.Opaque[key]; remains {
 				c.reportInstallRules(input, old, now)
 			}
+		case input.Why == repo.UnreadFields:
+			if _, remains := c.now.Opaque[key]; remains {
+				c.notJudged(input.File, input.Line, input.Name+" changes "+firstChangedPath(old, now)+", which is not read")
+			}
 		case input.Why == repo.RootWorkload:
 			c.checkUncovered(input, old, now)
 		case input.Why == repo.PartialChart:
@@ -58,9 +62,12 @@ func (c *comparison) checkOpaque() {
 
 // reportInstallRules names the first annotation that differs.
 func (c *comparison) reportInstallRules(input repo.OpaqueInput, old, now leaves) {
-	path := changedLabel(old, now, func(_, _ string) bool { return true })
-	text := fmt.Sprintf("%s changes its %s, with which it may be installed only for a while, or never", input.Name, strings.TrimPrefix(path, "."))
+	text := fmt.Sprintf("%s changes its %s, with which it may be installed only for a while, or never", input.Name, firstChangedPath(old, now))
 	c.notJudged(input.File, input.Line, text)
+}
+
+func firstChangedPath(old, now leaves) (path string) {
+	return strings.TrimPrefix(changedLabel(old, now, func(_, _ string) bool { return true }), ".")
 }
 
 // checkRemotePods judges a change of a remote source that sets no policy, by what it does to the pods.

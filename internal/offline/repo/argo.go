@@ -8,11 +8,13 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/gobwas/glob"
 	"helm.sh/helm/v4/pkg/strvals"
+	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/kustomize/api/types"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
@@ -30,7 +32,8 @@ type argoSource struct {
 	Kustomize struct {
 		overlay
 		Namespace                                   string
-		CommonLabels                                map[string]string
+		CommonLabels, CommonAnnotations             map[string]string
+		CommonAnnotationsEnvsubst                   bool
 		LabelWithoutSelector, LabelIncludeTemplates bool
 	}
 	Helm struct {
@@ -57,37 +60,88 @@ func (s argoSource) revision() string {
 
 func (c *cluster) application(o *object) (out []*object, err error) {
 	var spec struct {
-		Source      argoSource
-		Sources     []argoSource
-		Destination struct{ Namespace string }
+		Source         argoSource
+		Sources        []argoSource
+		SourceHydrator *struct{ DrySource argoSource }
+		Destination    struct{ Namespace string }
 	}
 	if err := decode(manifests.Field(o.Node, "spec"), &spec); err != nil {
 		return nil, err
 	}
-	if len(spec.Sources) == 0 {
+	if spec.SourceHydrator != nil {
+		spec.Sources = []argoSource{spec.SourceHydrator.DrySource}
+	} else if len(spec.Sources) == 0 {
 		spec.Sources = []argoSource{spec.Source}
 	}
 
 	to := spec.Destination
 	for _, s := range spec.Sources {
 		objects, failed := c.renderSource(o, s, to.Namespace)
-		out = append(out, objects...)
+		out = append(withoutOverridden(out, objects, to.Namespace), objects...)
 		err = errors.Join(err, failed)
 	}
 	for _, built := range out {
 		built.DefaultNamespace = to.Namespace
 	}
 
-	if labels := manifests.Field(o.Node, "spec", "syncPolicy", "managedNamespaceMetadata", "labels"); len(labels.Content) > 0 {
-		namespace, failed := generated(o, fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: %q, labels: {}}}", to.Namespace))
+	if managed := manifests.Field(o.Node, "spec", "syncPolicy", "managedNamespaceMetadata"); len(manifests.Field(managed, "labels").Content) > 0 {
+		namespace, failed := generated(o, fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: %q}}", to.Namespace))
 		if failed != nil {
 			return nil, failed
 		}
-		manifests.AddMissing(manifests.Field(namespace[0].Node, "metadata", "labels"), labels)
+		setMetadata(namespace, managed)
 		out = append(out, namespace...)
 	}
 
 	return c.deployedTo(argoDestination(o), out), err
+}
+
+// withoutOverridden removes the objects that a later source of an Application defines again.
+func withoutOverridden(earlier, later []*object, namespace string) []*object {
+	again := map[string]bool{}
+	for _, o := range later {
+		if o.Name() != "" && o.leftOutBy == "" {
+			again[o.id(namespace)] = true
+		}
+	}
+	return slices.DeleteFunc(earlier, func(o *object) bool { return again[o.id(namespace)] })
+}
+
+// expand fills in the variables of Argo CD's build environment.
+func (s argoSource) expand(app *object, text string) string {
+	if !strings.Contains(text, "$") {
+		return text
+	}
+
+	commit := strings.Repeat("a", 40) // equal for both sides of a comparison
+	known := map[string]string{
+		"$":                                 "$",
+		"ARGOCD_APP_NAME":                   app.Name(),
+		"ARGOCD_APP_NAMESPACE":              app.Text("spec", "destination", "namespace"),
+		"ARGOCD_APP_PROJECT_NAME":           app.Text("spec", "project"),
+		"ARGOCD_APP_REVISION":               commit,
+		"ARGOCD_APP_REVISION_SHORT":         commit[:7],
+		"ARGOCD_APP_REVISION_SHORT_8":       commit[:8],
+		"ARGOCD_APP_SOURCE_PATH":            s.Path,
+		"ARGOCD_APP_SOURCE_REPO_URL":        s.RepoURL,
+		"ARGOCD_APP_SOURCE_TARGET_REVISION": s.revision(),
+	}
+
+	return os.Expand(text, func(name string) string {
+		value, found := known[name]
+		if use := "${" + name + "}"; !found && strings.Contains(text, use) {
+			return use // whatever installs the Application may fill it, so a policy that gets it asks for --var
+		}
+		return value
+	})
+}
+
+func (s argoSource) expandValues(app *object, pairs map[string]string) map[string]string {
+	out := map[string]string{}
+	for key, value := range pairs {
+		out[key] = s.expand(app, value)
+	}
+	return out
 }
 
 // argoDestination returns the name of the cluster to which an Application deploys.
@@ -129,6 +183,7 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 	for _, name := range []string{".argocd-source.yaml", ".argocd-source-" + o.Name() + ".yaml"} {
 		for _, override := range c.source(filepath.Join(dir, name)) {
 			c.Visited[filepath.Join(dir, name)] = true
+			c.noteUnread(override, relative(c.dir, override.file), name, unreadFields(override.Node, knownFields("source"), ""))
 			if err := decode(override.Node, &s); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
@@ -143,11 +198,21 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 }
 
 func (c *cluster) renderFolder(o *object, s argoSource, dir, namespace string) ([]*object, error) {
+	// Options choose the tool. Only without them do the files tell.
+	asksForHelm := IsChart(dir) && !reflect.ValueOf(s.Helm).IsZero()
 	switch v := s.Kustomize; {
-	case KustomizationIn(dir) != "":
+	case !reflect.ValueOf(s.Directory).IsZero():
+		if KustomizationIn(dir) != "" || IsChart(dir) {
+			c.Visited[dir] = true // so that it is no root of its own
+		}
+	case KustomizationIn(dir) != "" && !asksForHelm:
+		if v.CommonAnnotationsEnvsubst {
+			v.CommonAnnotations = s.expandValues(o, v.CommonAnnotations)
+		}
 		return c.kustomize(dir, func(_ *build, k *types.Kustomization) {
-			v.apply(k, v.Namespace, types.Label{
-				Pairs:            v.CommonLabels,
+			k.CommonAnnotations = labels.Merge(k.CommonAnnotations, v.CommonAnnotations)
+			v.apply(k, dir, v.Namespace, types.Label{
+				Pairs:            s.expandValues(o, v.CommonLabels),
 				IncludeSelectors: !v.LabelWithoutSelector,
 				IncludeTemplates: v.LabelIncludeTemplates,
 			})
@@ -185,6 +250,7 @@ func (c *cluster) argoValues(o *object, s argoSource, dir string) (values map[st
 		if p.ForceString {
 			set = strvals.ParseIntoString
 		}
+		p.Value = s.expand(o, p.Value)
 		if !strings.HasPrefix(p.Value, "{") {
 			p.Value = strings.NewReplacer(`\,`, `\,`, ",", `\,`).Replace(p.Value)
 		}
@@ -193,7 +259,7 @@ func (c *cluster) argoValues(o *object, s argoSource, dir string) (values map[st
 
 	for _, p := range s.Helm.FileParameters {
 		read := func([]rune) (any, error) {
-			text, err := c.readBesideChart(dir, c.argoPath(o, dir, p.Path))
+			text, err := c.readBesideChart(dir, c.argoPath(o, s, dir, p.Path))
 			return string(text), err
 		}
 		err = errors.Join(err, strvals.ParseIntoFile(p.Name+"="+p.Path, values, read))
@@ -202,10 +268,15 @@ func (c *cluster) argoValues(o *object, s argoSource, dir string) (values map[st
 }
 
 // argoPath returns the path from the chart to a file or pattern that an Application names. A URL stays as it is.
-func (c *cluster) argoPath(o *object, dir, name string) string {
+func (c *cluster) argoPath(o *object, s argoSource, dir, name string) string {
+	if ref, rest, _ := strings.Cut(name, "/"); strings.HasPrefix(ref, "$") && !strings.Contains(ref, "ARGOCD_APP_") {
+		name = "/" + rest
+	}
+	name = s.expand(o, name)
+
 	switch {
-	case strings.HasPrefix(name, "$") || strings.HasPrefix(name, "/"): // from the top of a source
-		_, name, _ = strings.Cut(name, "/")
+	case strings.HasPrefix(name, "/"): // from the top of a source
+		name = name[1:]
 		base, _ := c.baseOf(o, beforeWildcards(name))
 		return relative(dir, filepath.Join(base, name))
 	case remoteBase.MatchString(name):
@@ -218,7 +289,7 @@ func (c *cluster) argoPath(o *object, dir, name string) string {
 func (c *cluster) argoValueFiles(o *object, s argoSource, dir string) (names []string) {
 	var entries []string
 	for _, name := range s.Helm.ValueFiles {
-		entries = append(entries, c.argoPath(o, dir, name))
+		entries = append(entries, c.argoPath(o, s, dir, name))
 	}
 
 	for _, entry := range entries {

@@ -73,7 +73,13 @@ func (t *tree) deploy(roots ...*root) *cluster {
 
 		known := len(c.gaps)
 		objects, err := c.follower(o)(o)
-		c.noteRemoteRelease(o, objects, c.gaps[known:])
+		isRemote := slices.ContainsFunc(c.gaps[known:], func(g Gap) bool { return g.Cause == Remote })
+		if isRemote {
+			c.noteRemoteRelease(o, objects)
+		}
+		if !isRemote || len(objects) > 0 {
+			c.noteUnreadFields(o)
+		}
 		if err != nil {
 			c.fail(o.file, o.Node.Line, fmt.Errorf("%s %s: %w", o.Kind(), o.Name(), err))
 		}
@@ -84,9 +90,8 @@ func (t *tree) deploy(roots ...*root) *cluster {
 }
 
 // noteRemoteRelease records a deployer whose pods are all unknown, because they come from remote input.
-func (c *cluster) noteRemoteRelease(o *object, objects []*object, gaps []Gap) {
-	isRemote := slices.ContainsFunc(gaps, func(g Gap) bool { return g.Cause == Remote })
-	if !isRemote || slices.ContainsFunc(objects, (*object).IsWorkload) {
+func (c *cluster) noteRemoteRelease(o *object, objects []*object) {
+	if slices.ContainsFunc(objects, (*object).IsWorkload) {
 		return
 	}
 
@@ -223,6 +228,7 @@ func (c *cluster) add(objects []*object) {
 			key := o.Kind() + "/" + o.Name()
 			c.objects = append(c.objects, o)
 			c.byName[key] = append(c.byName[key], o)
+			c.addArtifacts(o)
 			continue
 		}
 		if id := deployerID(o); !c.seen[id] {
@@ -262,7 +268,7 @@ func (c *cluster) deployedTo(destination string, objects []*object) []*object {
 		if o.IsPolicy() {
 			c.noteOpaque(o, " of the cluster "+destination, OtherCluster)
 		}
-		return c.follower(o) == nil && !slices.Contains([]string{"ConfigMap", "Secret", "GitRepository"}, o.Kind())
+		return c.follower(o) == nil && !slices.Contains([]string{"ConfigMap", "Secret", "GitRepository", "HelmChart", artifactGenerator}, o.Kind())
 	})
 }
 

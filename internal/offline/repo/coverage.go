@@ -52,6 +52,7 @@ const (
 	PartialChart         // the values of a chart of which templates were left out
 	InstallRules         // the annotations that say whether a policy is installed
 	RootWorkload         // a workload of a chart that is a root, whose policies may be elsewhere
+	UnreadFields         // those of an object of Flux or Argo CD, by their paths
 )
 
 func newCoverage() Coverage {

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -19,7 +20,7 @@ import (
 type reference struct {
 	Kind, Namespace, Name string
 	ValuesKey, TargetPath string
-	Optional              bool
+	Optional, Literal     bool
 }
 
 // nextDeployer prefers the pending deployer that misses the fewest of its settings and
@@ -34,14 +35,17 @@ func (c *cluster) nextDeployer() (best int) {
 		spec := manifests.Field(o.Node, "spec")
 		refs := slices.Concat(manifests.Field(spec, "postBuild", "substituteFrom").Content, manifests.Field(spec, "valuesFrom").Content,
 			[]*yaml.Node{manifests.Field(spec, "sourceRef"), manifests.Field(spec, "chart", "spec", "sourceRef")})
+		if chart := manifests.Field(spec, "chartRef"); manifests.Field(chart, "kind").Value != "OCIRepository" {
+			refs = append(refs, chart)
+		}
 
 		missing := 0
 		for _, ref := range refs {
 			kind, name := manifests.Field(ref, "kind").Value, manifests.Field(ref, "name").Value
 			if name != "" && c.find(kind, cmp.Or(manifests.Field(ref, "namespace").Value, o.Namespace()), name) == nil {
 				missing++
-				if strings.HasSuffix(kind, "Repository") && name != "flux-system" {
-					missing += 100 // without its URL, another repository would be taken for this one
+				if kind != "ConfigMap" && kind != "Secret" && name != "flux-system" {
+					missing += 100 // without its source, nothing tells which files are meant
 				}
 			}
 		}
@@ -110,14 +114,20 @@ type overlay struct {
 	NamePrefix, NameSuffix string
 	Patches                []types.Patch
 	Components             []string
+
+	IgnoreMissingComponents bool
 }
 
-func (v overlay) apply(k *types.Kustomization, namespace string, labels types.Label) {
+func (v overlay) apply(k *types.Kustomization, dir, namespace string, labels types.Label) {
 	k.Namespace = cmp.Or(namespace, k.Namespace)
 	k.NamePrefix = cmp.Or(v.NamePrefix, k.NamePrefix)
 	k.NameSuffix = cmp.Or(v.NameSuffix, k.NameSuffix)
 	k.Patches = append(k.Patches, v.Patches...)
-	k.Components = append(k.Components, v.Components...)
+	for _, name := range v.Components {
+		if !v.IgnoreMissingComponents || remoteBase.MatchString(name) || exists(filepath.Join(dir, name)) {
+			k.Components = append(k.Components, name)
+		}
+	}
 	if len(labels.Pairs) > 0 {
 		k.Labels = append(k.Labels, labels)
 	}
@@ -134,24 +144,51 @@ func (c *cluster) fluxKustomization(o *object) ([]*object, error) {
 		return nil, err
 	}
 
-	dir, err := c.locate(o, c.sourceURL(o, spec.SourceRef), spec.Path)
-	if dir == "" {
+	from, err := c.locateForFlux(o, spec.SourceRef, spec.Path)
+	if from.dir == "" {
 		return nil, err
 	}
-	c.noteSourceRevision(o, spec.SourceRef)
 
-	objects, err := c.kustomize(dir, func(_ *build, k *types.Kustomization) {
-		spec.apply(k, spec.TargetNamespace, types.Label{Pairs: stringMap(manifests.Field(o.Node, "spec", "commonMetadata", "labels"))})
+	objects, err := c.kustomize(from.dir, func(_ *build, k *types.Kustomization) {
+		spec.apply(k, from.dir, spec.TargetNamespace, types.Label{})
 	})
 	if err != nil {
-		c.fail(dir, 0, err)
+		c.fail(from.dir, 0, err)
 	}
-	c.markIgnored(o, spec.SourceRef, spec.Path, objects)
+	err = c.keepToSource(o, from, objects)
 
+	setMetadata(objects, manifests.Field(o.Node, "spec", "commonMetadata"))
 	if spec.PostBuild != nil {
 		c.postBuild(o, spec.PostBuild.SubstituteFrom, objects)
 	}
-	return c.deployedTo(o.Text("spec", "kubeConfig", "secretRef", "name"), objects), nil
+	return c.deployedTo(fluxDestination(o), objects), err
+}
+
+func fluxDestination(o *object) string {
+	return cmp.Or(o.Text("spec", "kubeConfig", "secretRef", "name"), o.Text("spec", "kubeConfig", "configMapRef", "name"))
+}
+
+// setMetadata gives objects the labels and annotations of common, which overrule their own.
+func setMetadata(objects []*object, common *yaml.Node) {
+	for _, o := range objects {
+		metadata := manifests.Field(o.Node, "metadata")
+		given := manifests.Clone(common)
+		setLine(given, metadata.Line)
+
+		for _, key := range []string{"labels", "annotations"} {
+			merged := manifests.Field(given, key)
+			if merged.Kind != yaml.MappingNode || metadata.Kind != yaml.MappingNode {
+				continue
+			}
+
+			if i := manifests.KeyIndex(metadata, key); i >= 0 {
+				manifests.AddMissing(merged, metadata.Content[i+1])
+				metadata.Content[i+1] = merged
+			} else {
+				metadata.Content = append(metadata.Content, given.Content[manifests.KeyIndex(given, key)], merged)
+			}
+		}
+	}
 }
 
 // postBuild substitutes the variables of a Flux Kustomization in its objects.
@@ -174,8 +211,60 @@ func (c *cluster) postBuild(o *object, from []reference, objects []*object) {
 	}
 }
 
+// fluxChart is the spec of a HelmChart.
+type fluxChart struct {
+	Chart                    string
+	SourceRef                reference
+	ValuesFiles              []string
+	IgnoreMissingValuesFiles bool
+}
+
+// chartOf returns the chart that a HelmRelease describes or refers to.
+func (c *cluster) chartOf(o *object) (chart fluxChart, err error) {
+	var ref reference
+	if err := decode(manifests.Field(o.Node, "spec", "chartRef"), &ref); err != nil {
+		return chart, err
+	}
+
+	switch named := c.find(ref.Kind, cmp.Or(ref.Namespace, o.Namespace()), ref.Name); {
+	case ref.Kind == externalArtifact && named != nil:
+		chart.SourceRef = ref
+	case ref.Kind == "HelmChart" && named != nil:
+		c.noteUnreadFields(named)
+		err = decode(manifests.Field(named.Node, "spec"), &chart)
+		chart.SourceRef.Namespace = named.Namespace()
+	case o.Text("spec", "chart", "spec", "sourceRef", "kind") == "GitRepository":
+		err = decode(manifests.Field(o.Node, "spec", "chart", "spec"), &chart)
+	}
+	return chart, err
+}
+
+// chartDefaults returns the values that Flux packs in place of the chart's values.yaml, or nil.
+func (c *cluster) chartDefaults(o *object, chart fluxChart, from fluxFolder) (map[string]any, error) {
+	if from.artifact != nil {
+		return c.readValues(from.dir, from.valuesFiles...)
+	}
+	if len(chart.ValuesFiles) == 0 {
+		return nil, nil
+	}
+
+	base, _ := c.baseOf(o, chart.Chart)
+	isIgnored := func(name string) bool { return chart.IgnoreMissingValuesFiles && !exists(filepath.Join(base, name)) }
+	return c.readValues(base, slices.DeleteFunc(chart.ValuesFiles, isIgnored)...)
+}
+
+// skipsCRDs reports whether neither the installation nor an upgrade of a HelmRelease applies the folder crds.
+func skipsCRDs(o *object) bool {
+	atInstall := o.Text("spec", "install", "crds") == "Skip" || o.Text("spec", "install", "skipCRDs") == "true"
+	return atInstall && cmp.Or(o.Text("spec", "upgrade", "crds"), "Skip") == "Skip"
+}
+
 func (c *cluster) helmRelease(o *object) ([]*object, error) {
-	if o.Text("spec", "chart", "spec", "sourceRef", "kind") != "GitRepository" {
+	chart, err := c.chartOf(o)
+	if err != nil {
+		return nil, err
+	}
+	if kind := chart.SourceRef.Kind; kind != "GitRepository" && kind != externalArtifact {
 		c.noteRemote(o, "", "HelmRelease "+o.Name(), c.remoteSettings(o)...)
 		c.noteFluxRelease(o)
 		return nil, nil
@@ -183,30 +272,21 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 
 	var spec struct {
 		ReleaseName, TargetNamespace string
-		Chart                        struct {
-			Spec struct {
-				Chart       string
-				SourceRef   reference
-				ValuesFiles []string
-			}
-		}
-		Values        map[string]any
-		ValuesFrom    []reference
-		PostRenderers []struct{ Kustomize overlay }
+		Values                       map[string]any
+		ValuesFrom                   []reference
+		PostRenderers                []struct{ Kustomize overlay }
 	}
 	if err := decode(manifests.Field(o.Node, "spec"), &spec); err != nil {
 		return nil, err
 	}
 
-	chart := spec.Chart.Spec
-	dir, err := c.locate(o, c.sourceURL(o, chart.SourceRef), chart.Chart)
+	from, err := c.locateForFlux(o, chart.SourceRef, chart.Chart)
+	dir := from.dir
 	if dir == "" {
 		return nil, err
 	}
-	c.noteSourceRevision(o, chart.SourceRef)
 
-	base, _ := c.baseOf(o, chart.Chart)
-	defaults, err := c.readValues(base, chart.ValuesFiles...)
+	defaults, err := c.chartDefaults(o, chart, from)
 	if err != nil {
 		return nil, err
 	}
@@ -217,18 +297,25 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 
 	name := cmp.Or(spec.ReleaseName, strings.TrimPrefix(spec.TargetNamespace+"-"+o.Name(), "-"))
 	namespace := cmp.Or(spec.TargetNamespace, o.Namespace())
-	objects, err := c.helm(dir, ChartSettings{name: name, namespace: namespace, Values: mergeValues(defaults, values)})
+	objects, err := c.helm(dir, ChartSettings{
+		name:      name,
+		namespace: namespace,
+		Values:    mergeValues(defaults, values),
+		defaults:  defaults,
+		skipCRDs:  skipsCRDs(o),
+	})
 	for i := 0; err == nil && i < len(spec.PostRenderers); i++ {
 		objects, err = c.kustomize(dir, func(b *build, k *types.Kustomization) {
 			*k = types.Kustomization{Resources: []string{b.addVirtual(dir, objects)}, Patches: spec.PostRenderers[i].Kustomize.Patches}
 		})
 	}
 
-	c.markIgnored(o, chart.SourceRef, chart.Chart, objects)
+	err = cmp.Or(c.keepToSource(o, from, objects), err)
+	setMetadata(objects, manifests.Field(o.Node, "spec", "commonMetadata"))
 	for _, built := range objects {
 		built.DefaultNamespace = namespace
 	}
-	return c.deployedTo(o.Text("spec", "kubeConfig", "secretRef", "name"), objects), err
+	return c.deployedTo(fluxDestination(o), objects), err
 }
 
 // remoteSettings returns the spec of a deployer, the version of its chart, and the values that it refers to.
@@ -242,6 +329,9 @@ func (c *cluster) remoteSettings(o *object) []any {
 	out := []any{manifests.PlainValue(manifests.Field(o.Node, "spec"))}
 	if source := c.find(spec.ChartRef.Kind, cmp.Or(spec.ChartRef.Namespace, o.Namespace()), spec.ChartRef.Name); source != nil {
 		out = append(out, manifests.PlainValue(manifests.Field(source.Node, "spec", "ref")))
+		if source.Kind() == "HelmChart" {
+			out = append(out, manifests.PlainValue(manifests.Field(source.Node, "spec")))
+		}
 	}
 	for _, ref := range spec.ValuesFrom {
 		key := cmp.Or(ref.ValuesKey, "values.yaml")
@@ -268,6 +358,8 @@ func (c *cluster) releaseValues(o *object, from []reference, inline map[string]a
 		case !found && ref.Optional:
 		case !found || text == "${"+key+"}":
 			c.gap(Remote, o.file, o.Node.Line, fmt.Sprintf("values in %s %s", ref.Kind, ref.Name))
+		case ref.TargetPath != "" && ref.Literal:
+			err = strvals.ParseLiteralInto(ref.TargetPath+"="+text, single)
 		case ref.TargetPath != "":
 			err = strvals.ParseInto(ref.TargetPath+"="+text, single)
 		default:

@@ -38,7 +38,8 @@ type ChartSettings struct {
 	kubeVersion     string
 	apiVersions     []string
 	skipCRDs        bool
-	lenient         bool // it answers required and fail, and goes on without failing templates that make no policy
+	lenient         bool           // it answers required and fail, and goes on without failing templates that make no policy
+	defaults        map[string]any // in place of the chart's values.yaml, unless nil
 }
 
 // ChartUse is a release of the chart in a folder.
@@ -102,6 +103,7 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 	if err != nil || ch.Metadata.Type == "library" {
 		return nil, err
 	}
+	ch = r.withDefaults(ch)
 	values := mergeValues(r.Values) // Helm changes them
 	if err := chartutil.ProcessDependencies(ch, values); err != nil {
 		return nil, err

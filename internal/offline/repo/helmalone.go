@@ -39,6 +39,7 @@ func (t *tree) loadAlone(dir string) (chartalone.Input, error) {
 
 // configure adds the settings of one release to a loaded chart.
 func (t *tree) configure(in chartalone.Input, r ChartSettings) chartalone.Input {
+	in.Chart = r.withDefaults(in.Chart)
 	in.Values = r.Values
 	in.Release = t.releaseOptions(r)
 	in.Capabilities = t.capabilities(r)

@@ -61,6 +61,11 @@ func (c *cluster) locate(o *object, url, name string) (string, error) {
 		c.noteRemote(o, "", o.Kind()+" "+o.Name(), c.remoteSettings(o)...)
 		return "", nil
 	}
+	return c.follow(dir)
+}
+
+// follow resolves the local folder of a deployer. It returns "" for an excluded one.
+func (c *cluster) follow(dir string) (string, error) {
 	if c.excluded(dir) {
 		return "", nil
 	}

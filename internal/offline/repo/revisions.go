@@ -23,15 +23,16 @@ func (c *cluster) noteRevision(o *object, part, revision string) {
 	}
 }
 
-// noteSourceRevision records the revision of a Flux deployer's source. The fields are in Flux's order of precedence.
-func (c *cluster) noteSourceRevision(o *object, ref reference) {
+// noteSource records the revision and the unread fields of a Flux deployer's source. The keys are in Flux's order of precedence.
+func (c *cluster) noteSource(o *object, part string, ref reference) {
 	revision := ""
 	if source := c.find(ref.Kind, cmp.Or(ref.Namespace, o.Namespace()), ref.Name); source != nil {
+		c.noteUnreadFields(source)
 		for _, key := range []string{"commit", "digest", "name", "semver", "tag", "branch"} {
 			revision = cmp.Or(revision, source.Text("spec", "ref", key))
 		}
 	} else if operator := c.find("FluxInstance", "", "flux"); operator != nil {
 		revision = operator.Text("spec", "sync", "ref")
 	}
-	c.noteRevision(o, "", revision)
+	c.noteRevision(o, part, revision)
 }

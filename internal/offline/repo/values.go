@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	chart "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/strvals"
 
@@ -118,6 +119,17 @@ func (c *cluster) readBesideChart(dir, name string) ([]byte, error) {
 	}
 	c.Visited[file] = true
 	return text, nil
+}
+
+// withDefaults returns the chart as the deployer packs it.
+func (r ChartSettings) withDefaults(ch *chart.Chart) *chart.Chart {
+	if r.defaults == nil || ch == nil {
+		return ch
+	}
+
+	packed := *ch
+	packed.Values = mergeValues(r.defaults)
+	return &packed
 }
 
 // mergeValues returns new values, in which later layers win. A null stays, because it removes
