@@ -68,6 +68,7 @@ nav:
       - rare-calls.md
       - GitOps repositories: repositories.md
       - Changes of charts: charts-alone.md
+      - render.md
       - why.md
       - l7.md
       - dns.md

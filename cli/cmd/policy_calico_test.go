@@ -79,7 +79,7 @@ func TestANetworkSetThatIsNotReadAsWrittenIsNamed(t *testing.T) {
 	inCalicoChange(t, "", "")
 	write(t, "base/set.tf", "kind: GlobalNetworkSet\nspec: {nets: [10.1.0.0/24]}")
 	write(t, "head/set.tf", "kind: GlobalNetworkSet\nspec: {nets: [0.0.0.0/0]}")
-	policySays(t, "ci base head", exitFailed, "set.tf")
+	policySays(t, gateOnOpens, exitNo, "set.tf", "not judged")
 
 	inRepository(t, "kustomization.yaml", "resources: [a.yaml]", "a.yaml", webAndDB+partners("'${LAN}'"))
 	policySays(t, "validate .", exitNo, "give --var LAN=VALUE")

@@ -45,7 +45,6 @@ var (
 )
 
 func TestAChangeThatWasNotReadStopsTheGateOnlyIfItMayChangeAPolicy(t *testing.T) {
-	helmfile := func(values string) string { return "releases:\n- chart: ./chart\n  values:\n  - " + values }
 	argo := func(values string) string {
 		return "{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: a}, spec: {source: {chart: a, helm: {values: '" + values + "'}}}}"
 	}
@@ -59,10 +58,6 @@ func TestAChangeThatWasNotReadStopsTheGateOnlyIfItMayChangeAPolicy(t *testing.T)
 	}{
 		"values for production":        {shopChart.with("chart/values-prod.yaml", "client: web"), "chart/values-prod.yaml", "client: batch", "{client: web, image: v2}", "--values"},
 		"values elsewhere":             {shopChart, "envs/prod.yaml", "client: batch", "image: v2", "changes client"},
-		"values as a template":         {shopChart, "envs/values.yaml.gotmpl", "client: {{ env \"C\" }}", "image: {{ env \"I\" }}", "changes client"},
-		"helmfile":                     {shopChart.with("helmfile.yaml", helmfile("client: web")), "helmfile.yaml", helmfile("client: batch"), helmfile("{client: web, image: v2}"), "helmfile template |"},
-		"Terraform":                    {shopApp, "net.tf", "resource \"kubectl_manifest\" \"db\" {\n yaml_body = <<Y\n" + openDB + "Y\n}", "# kind: NetworkPolicy\nlocals {}", "Terraform is not run"},
-		"Jsonnet":                      {shopApp, "prod/main.jsonnet", "{ kind: 'NetworkPolicy', spec: { ingress: [{}] } }", "{ kind: 'Service' }", "jsonnet -y"},
 		"a hidden folder":              {shopApp, ".k8s/policy.yaml", openDB, appNamed("web"), "--root"},
 		"hidden beside plain files":    {tree{"a.yaml": webAndDB}, ".k8s/policy.yaml", openDB, appNamed("web"), "--root"},
 		"a policy in a release":        {shopApp.with("r.yaml", remoteRelease), "r.yaml", releaseWith("extra: [{kind: NetworkPolicy, spec: {ingress: [{}]}}]"), releaseWith("replicas: 2"), "HelmRelease shop is remote"},

@@ -62,9 +62,11 @@ func (a *app) runInit(f *initFlags, dir string) error {
 		return usageError{"--" + err.Error()}
 	}
 
-	linted, err := ci.Lint(workspace.OpenWithSettings(options, dir, settings), nil)
-	if err != nil {
-		return err
+	var linted ci.LintResult
+	if settings.Render == "" { // the user must read a command before it runs
+		if linted, err = ci.Lint(workspace.OpenWithSettings(options, dir, settings), nil); err != nil {
+			return err
+		}
 	}
 	runsCiliumGateway := slices.ContainsFunc(linted.Findings, func(f lint.Finding) bool { return f.Code == lint.EntityIngress })
 	if runsCiliumGateway {
@@ -125,6 +127,7 @@ func (f *initFlags) settings(p repo.Proposal, options workspace.Options) gate.Se
 		KubeVersion:   gate.Version(p.KubeVersion),
 		APIVersions:   p.APIVersions,
 		IngressPods:   options.IngressPods,
+		Render:        p.Command,
 	}
 
 	if p.Namespace != "default" {
@@ -135,6 +138,11 @@ func (f *initFlags) settings(p repo.Proposal, options workspace.Options) gate.Se
 
 // initSummary returns the lines that follow the text of the file.
 func initSummary(file string, linted ci.LintResult, p repo.Proposal) string {
+	if p.Command != "" {
+		return "wrote " + file + ": add your environment to the command of render, and give the other commands --run-render\n" +
+			"see https://weirnet.github.io/weir/render/#in-ci before you do that in CI\n"
+	}
+
 	problems := 0
 	for _, f := range linted.Findings {
 		if f.Severity() == lint.Error {

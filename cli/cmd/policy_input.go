@@ -7,10 +7,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/rendercmd"
 	"github.com/weirnet/weir/internal/service/ingresspods"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -29,6 +32,9 @@ type input struct {
 	contexts contexts
 	live     *liveCluster // nil for a command that reads no cluster
 
+	runRender bool
+	runner    *rendercmd.Runner
+
 	command  *cobra.Command
 	streams  *workspace.Streams // shared by the runs for all contexts
 	warnings warningPrinter     // likewise
@@ -37,6 +43,7 @@ type input struct {
 // flags adds them to a command.
 func (in *input) flags(c *cobra.Command) *cobra.Command {
 	in.command = c
+	in.runner = &rendercmd.Runner{}
 	o := &in.parsed
 	o.Namespace.Value = "default"
 	o.Vars = map[string]string{}
@@ -65,6 +72,8 @@ func (in *input) flags(c *cobra.Command) *cobra.Command {
 	f.StringSliceVar(&o.UnknownVars, "unknown-var", nil, "accept a made-up value for the variable with this `NAME`")
 	f.StringVar(&o.KubeVersion, "kube-version", "", "the `VERSION` of Kubernetes that charts see (default 1.37)")
 	f.StringSliceVar(&o.APIVersions, "api-versions", nil, "a further `API` that charts see, such as monitoring.coreos.com/v1")
+	f.BoolVar(&in.runRender, "run-render", false, "run the command that .weir.yaml has as render; it can do all that you can")
+	f.DurationVar(&in.runner.Timeout, "render-timeout", 5*time.Minute, "the time limit of that command")
 	return c
 }
 
@@ -88,6 +97,11 @@ func (in *input) options() workspace.Options {
 	o.Streams = in.streams
 	o.Warn = in.warn
 	o.Context = in.contexts.current
+	if in.runRender {
+		o.RunRender = func(dir, command string) ([]*manifests.Object, error) {
+			return in.runner.Objects(in.command.Context(), dir, command)
+		}
+	}
 
 	given := in.command.Flags().Changed
 	o.Namespace.Given = given("namespace")

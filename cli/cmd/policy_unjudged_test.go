@@ -338,24 +338,23 @@ func TestALabelInAChartWithoutPoliciesStopsNothing(t *testing.T) {
 	policySays(t, "ci base head", exitOK, "changes the label app, which policies select, but it is not deployed together with a policy")
 }
 
-func TestValuesOfHelmfileCountOnlyWhereAPolicyUsesThem(t *testing.T) {
+func TestNoChangeInATemplateOfValuesIsJudged(t *testing.T) {
 	const values = "stack:\n  alerts: {{ env \"A\" }}\n  db:\n    client: web\n    zone: a\n  networkPolicy:\n    enabled: true\n  size: 1\n"
 	policy := "{{- $stack := index .Values \"stack\" }}\n" + dbPolicy(strings.Replace(clientRule, ".Values.client", "$stack.db.client", 1))
 	base := shopChart.with("chart/templates/policy.yaml", policy).with("chart/values.yaml", "stack: {db: {client: web}}").with("envs/values.yaml.gotmpl", values)
 
 	for _, c := range []struct {
 		old, now string
-		code     int
 	}{
-		{"client: web", "client: batch", exitFailed},
-		{"    client: web\n", "    {{ if .a }}\n    client: web\n    {{ end }}\n", exitFailed},
-		{"enabled: true", "enabled: false", exitFailed},
-		{"zone: a", "zone: b", exitOK},
-		{"size: 1", "size: 2", exitOK},
-		{`env "A"`, `env "B"`, exitOK},
+		{"client: web", "client: batch"},
+		{"    client: web\n", "    {{ if .a }}\n    client: web\n    {{ end }}\n"},
+		{"enabled: true", "enabled: false"},
+		{"zone: a", "zone: b"},
+		{"size: 1", "size: 2"},
+		{`env "A"`, `env "B"`},
 	} {
 		inChange(t, base, tree{"envs/values.yaml.gotmpl": strings.Replace(values, c.old, c.now, 1)})
-		policySays(t, "ci base head --fail-on-diff any", c.code)
+		policySays(t, "ci base head --fail-on-diff any", exitNo, "not judged")
 	}
 }
 

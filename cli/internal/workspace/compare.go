@@ -104,7 +104,7 @@ func (p *Pair) CheckUnseen(ctx context.Context, refused []source.Problem, compar
 	if err != nil {
 		return Unseen{}, err
 	}
-	problems := p.reader.describeGaps(report.Gaps)
+	problems := p.reader.describeGaps(append(p.ignoredCommand(), report.Gaps...))
 
 	unseen := Unseen{Notes: append(warnings, Warnings(problems)...), Changes: report}
 	for _, g := range report.Gaps {

@@ -23,6 +23,8 @@ func Renderer(options Options) amend.Renderer {
 			return amend.Deployment{}, err
 		}
 
+		side.layout.Render = "" // printed objects have no file to edit
+
 		// Other commands also read the folders that a kustomization leaves out, but kustomize does not deploy them.
 		if len(side.layout.Roots) == 0 && repo.KustomizationIn(path) != "" {
 			side.layout.Roots = []string{"."}

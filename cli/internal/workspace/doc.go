@@ -7,6 +7,7 @@
 // OpenPair, OpenChange and OpenApplied return a Pair: the two sides of a comparison. They check out git revisions
 // (revision.go) and decide which settings count for which side (settings.go). A Pair also finds the changes that its
 // sides cannot show, and the other environments that a change touches (compare.go).
+// Both sides run the command that the base has in its setting render (command.go).
 //
 // Each Side has a further Side for each peer of its mesh (peers.go). Read joins their worlds.
 //

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 
+	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -36,6 +37,9 @@ type Options struct {
 	PartialCharts Flag[bool]
 	Alone         bool
 	AlwaysRender  bool // also plain files
+
+	// RunRender returns what the command of the setting render prints in a folder; nil: no command may run.
+	RunRender func(dir, command string) ([]*manifests.Object, error)
 
 	// The world that is made of the objects.
 	ClusterName Flag[string]

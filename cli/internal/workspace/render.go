@@ -54,6 +54,7 @@ func (s *Side) Repository() *repo.Result {
 // RepoOptions returns the options with which the side's own path is rendered.
 func (s *Side) RepoOptions() repo.Options {
 	o := s.reader.repoOptions(s.layout)
+	o.Output = s.output()
 	if s.valueFiles != nil {
 		o.ValueFiles = s.valueFiles
 	}
@@ -79,7 +80,9 @@ func (s *Side) renderPath(path string) (*filesource.Rendered, error) {
 		return nil, err
 	}
 	o := r.repoOptions(orEmpty(settings))
-	if isContext := !slices.Contains(s.more, path); isContext {
+	isContext := !slices.Contains(s.more, path)
+	o.Output = r.output(path, orEmpty(settings).Render, !isContext)
+	if isContext {
 		o.Roots = orEmpty(settings).Roots // --root is about the command's own paths
 	}
 

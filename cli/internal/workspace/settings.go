@@ -88,6 +88,7 @@ func (p *Pair) chooseSettings(ctx context.Context, baseArg, headArg string) erro
 		base.UnknownVars = slices.Concat(base.UnknownVars, head.UnknownVars)
 		p.Base.layout = base
 	}
+	p.useCommandOfBase(orEmpty(old).Render)
 
 	if p.Base.path == baseArg {
 		p.Base.standsFor = cmp.Or(p.Head.standsFor, p.Head.path)

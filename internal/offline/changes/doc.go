@@ -4,7 +4,8 @@
 // OtherEnvironments renders the roots, values and destinations that the options leave out, if the change touches them.
 // Revisions finds the objects of Flux and Argo CD that move to another branch or tag.
 //
-// Unread assesses the rest: by the words of a file (mentions.go), and by rendering a chart in other ways (variants.go).
+// Unread sets aside the input of the setting render (output.go), and of the tools that are not run (tools.go).
+// It assesses the rest: by the words of a file (mentions.go), and by rendering a chart in other ways (variants.go).
 // These are held against what the policies select (selection.go): the objects that the reader left out (leftout.go,
 // objectchange.go), the values of remote charts (opaque.go), and the files that no verdict shows (unreadlabels.go).
 // The changes of charts that no rendering covers go to internal/offline/chartalone (alone.go).

@@ -181,27 +181,3 @@ func keepBlock(lines []string, at int, keep []bool) {
 		keep[i] = keep[i] || !isSetting || inSetting || isAction(lines[i])
 	}
 }
-
-// outline stands in for the leaves of YAML that is a template: each line has the path of the keys above it.
-func outline(text []byte) leaves {
-	type level struct {
-		indent int
-		path   string
-	}
-	l := leaves{}
-	above := []level{{indent: -1}}
-
-	for i, line := range strings.Split(string(text), "\n") {
-		content := strings.TrimLeft(line, " -")
-		if content == "" || content[0] == '#' {
-			continue
-		}
-		if key, _, isField := strings.Cut(content, ":"); isField && content[0] != '{' {
-			indent := len(line) - len(content)
-			above = slices.DeleteFunc(above, func(v level) bool { return v.indent >= indent })
-			above = append(above, level{indent, above[len(above)-1].path + "." + key})
-		}
-		l[fmt.Sprintf("[%d]%s", i, above[len(above)-1].path)] = content
-	}
-	return l
-}

@@ -28,10 +28,11 @@ type side struct {
 	*repo.Folder
 	repo.Options
 	repo.Coverage
-	plain   bool // an agent's reader has read it
-	refused []string
-	idle    map[string]bool // files that only environments without policies read
-	files   map[string]bool // from which a tool may deploy something; relative
+	plain    bool // an agent's reader has read it
+	followed bool // Flux or Argo CD deploys it, and fills in its variables
+	refused  []string
+	idle     map[string]bool // files that only environments without policies read
+	files    map[string]bool // from which a tool may deploy something; relative
 }
 
 // openSides lists the files of both sides. A missing folder has none.
@@ -45,6 +46,7 @@ func openSides(ctx context.Context, given ...Side) (sides [2]*side, err error) {
 
 		if !s.plain {
 			s.Coverage = g.Result.Coverage
+			s.followed = g.Result.Followed
 		}
 		s.idle = s.onlyInIdle(g.Others)
 		s.Coverage = s.WithEnvironments(g.Others)

@@ -56,14 +56,16 @@ func Unread(ctx context.Context, old, now Side, whole bool) (Report, error) {
 	maps.Copy(c.selected, c.now.Selected)
 
 	return repo.Guarded(now.Options.FileName(now.Path), func() Report {
+		c.changed = c.leaveToCommand()
+		leftToTools := c.checkToolInputs()
 		charts := c.judgeCharts()
 		byChart := map[string][]string{}
 		for _, name := range c.changed {
 			if !c.now.hasRead(name) && (!c.old.hasRead(name) || c.now.isBroken(name)) {
-				if !charts.accountFor(name) {
+				if !leftToTools[name] && !charts.accountFor(name) {
 					c.checkUnread(name)
 				}
-			} else if chart := c.now.renderedChartOf(name); chart != "" && !charts.haveFindingIn(chart) {
+			} else if chart := c.now.renderedChartOf(name); chart != "" && !leftToTools[name] && !charts.haveFindingIn(chart) {
 				byChart[chart] = append(byChart[chart], name)
 			}
 		}
@@ -163,7 +165,6 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 	old, oldErr := manifests.Parse(oldText)
 	now, newErr := manifests.Parse(newText)
 
-	var changed [][2]string
 	if oldErr != nil || newErr != nil || !manifests.HasExtension(name) || c.now.isTemplate(name) {
 		was, is := policyText(oldText), policyText(newText)
 		if manifests.HasExtension(strings.TrimSuffix(name, ".gotmpl")) {
@@ -172,16 +173,11 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 		if was != is {
 			return changesPolicy, false
 		}
-		if !valuesName.MatchString(name) {
-			return "", false
-		}
-		changed = changedLeaves(outline(oldText), outline(newText))
-		isValues = true
-	} else {
-		changed = changedLeaves(documentLeaves(old), documentLeaves(now))
-		isValues = !repo.IsKustomization(name) && !slices.ContainsFunc(append(old, now...), isObject)
+		return "", false
 	}
 
+	changed := changedLeaves(documentLeaves(old), documentLeaves(now))
+	isValues = !repo.IsKustomization(name) && !slices.ContainsFunc(append(old, now...), isObject)
 	if setting := policySetting(changed, c.selected); setting != "" {
 		return "the file changes " + setting, isValues
 	}

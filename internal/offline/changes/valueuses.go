@@ -108,14 +108,5 @@ func mayChange(leaf [2]string, use string, nested bool) bool {
 	if at := strings.Index(leaf[0]+".", use+"."); at == 0 || (at > 0 && nested) {
 		return true
 	}
-	if !strings.Contains(leaf[1], "{{") {
-		return false
-	}
-
-	// In an outline, an action on a line of its own has the path of the field before it.
-	around := leaf[0]
-	if strings.HasPrefix(leaf[1], "{{") {
-		around = around[:max(0, strings.LastIndex(around, "."))]
-	}
-	return around != "" && strings.HasPrefix(use, around+".")
+	return strings.Contains(leaf[1], "{{") && strings.HasPrefix(use, leaf[0]+".")
 }

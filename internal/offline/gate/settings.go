@@ -49,6 +49,7 @@ type Settings struct {
 	ClusterName   string            `json:"cluster-name,omitempty"`
 	Peers         map[string]string `json:"peer,omitempty"` // paths by name
 	KnownAs       string            `json:"known-as,omitempty"`
+	Render        string            `json:"render,omitempty"` // a command of the shell; it has no flag
 }
 
 // ForRoot returns the settings for another cluster of the same folder. They lack all that describes one cluster.

@@ -144,6 +144,8 @@ func deployerID(o *object) string { return o.id("") + o.file + o.Text("spec", "p
 
 func (c *cluster) renderRoot(path string, plain bool) ([]*object, error) {
 	switch {
+	case c.Output != nil && path == c.outputFile():
+		return c.readOutput()
 	case plain:
 		return c.readPlain(path)
 	case KustomizationIn(path) != "":

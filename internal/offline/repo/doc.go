@@ -18,8 +18,8 @@
 //
 // # Rules
 //
-// Nothing is fetched, and no program of the repository is run. Every file is read by
-// tree.read, which stays inside the repository. Whatever could hold a policy and is left out
+// Nothing is fetched, and no program of the repository is run; the caller may bring the output of one (output.go).
+// Every file is read by tree.read, which stays inside the repository. Whatever could hold a policy and is left out
 // becomes a Gap. So does each field of Flux or Argo CD that fields.yaml does not list.
 //
 // # Try it

@@ -28,15 +28,16 @@ func (c *cluster) addUnvisited(all *inventory) {
 	}
 
 	for _, file := range all.foreign {
-		tool := ToolOf(file)
-		c.gap(Unused, file, 0, fmt.Sprintf("left to %s, which is not run (%s)", tool.Name, tool.Advice()))
+		if tool := ToolOf(file); !c.Runs(tool) {
+			c.gap(Unused, file, 0, fmt.Sprintf("left to %s, which is not run (%s)", tool.Name, tool.Advice()))
+		}
 	}
 	for _, dir := range all.submodules {
 		c.gap(Remote, dir, 0, "submodule "+relative(c.top, dir))
 	}
 
 	for file, mentions := range all.policies {
-		if mentions && !c.Visited[file] && slices.ContainsFunc(c.source(file), (*object).IsPolicy) {
+		if mentions && !c.Visited[file] && slices.ContainsFunc(c.source(file), c.isMissingPolicy) {
 			c.gap(Unused, file, 0, "not deployed by the roots that were read")
 		}
 	}

@@ -126,6 +126,9 @@ func (b blob) write(root *os.Root, content []byte) error {
 	if b.mode == "120000" {
 		return root.Symlink(string(content), b.path)
 	}
+	if b.mode == "100755" { // the setting render may name a script
+		return root.WriteFile(b.path, content, 0o700)
+	}
 	return root.WriteFile(b.path, content, 0o600)
 }
 

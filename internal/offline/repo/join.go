@@ -220,13 +220,21 @@ func (t *tree) policyTemplatesOf(all *inventory, r *root) int {
 
 // policyTemplates counts the templates of policies among the wanted files.
 func (t *tree) policyTemplates(all *inventory, wanted func(file string) bool) (n int) {
-	for file, mentions := range all.policies {
-		if mentions && wanted(file) && strings.Contains("/"+relative(t.dir, file), "/templates/") {
-			text, _ := t.read(file) // it was read before
-			if manifests.PolicyKindLine.Match(text) && !manifests.Contains(text, "CustomResourceDefinition") {
-				n++
-			}
+	for _, file := range all.templates {
+		isLibrary := strings.HasPrefix(filepath.Base(file), "_") // its users count
+		if !isLibrary && wanted(file) && t.isPolicyTemplate(file) {
+			n++
 		}
 	}
 	return n
+}
+
+var includesPolicy = regexp.MustCompile(`(include|template) +"[^"]*(?i:net(work)?[-_.]?pol)`)
+
+func (t *tree) isPolicyTemplate(file string) bool {
+	text, _ := t.read(file) // rendering reports the error
+	if !manifests.Contains(text, "Pol", "pol") || manifests.Contains(text, "CustomResourceDefinition") {
+		return false
+	}
+	return manifests.PolicyKindLine.Match(text) || (!literalKind.Match(text) && includesPolicy.Match(text))
 }

@@ -18,6 +18,7 @@ import (
 // Proposal holds options with which a repository can be read.
 type Proposal struct {
 	Options
+	Command           string   // that prints the objects; if there is one, nothing else is proposed
 	Remote            bool     // something is remote
 	AppliedByFlux     bool     // Flux would take a file of settings in the folder for a manifest
 	OtherRoots        []string // that have policies, and do not fit into the same cluster
@@ -37,6 +38,7 @@ func Propose(path string, o Options) (Proposal, error) {
 func (t *tree) propose() (p Proposal, err error) {
 	defer lockLibraries()()
 
+	given := t.Options
 	all := t.scan(t.dir)
 	t.PartialCharts = len(all.charts) > 0 // sooner or later a chart requires a secret
 	p.AppliedByFlux = t.appliedByFlux()
@@ -46,6 +48,9 @@ func (t *tree) propose() (p Proposal, err error) {
 	var roots []*root
 	if len(t.Roots) == 0 {
 		roots = t.roots(all)
+		if command := t.proposeCommand(all, roots); command != "" && len(given.Set)+len(given.OwnValues) == 0 {
+			return Proposal{Options: given, Command: command}, nil
+		}
 		t.Roots, p.OtherRoots = t.proposeRoots(all, roots)
 	}
 
@@ -67,7 +72,8 @@ func (t *tree) propose() (p Proposal, err error) {
 
 	p.Options = t.Options
 	p.OtherCharts = c.otherCharts(all, roots)
-	if len(p.Set)+len(p.OwnValues) == 0 && !c.followed && !slices.ContainsFunc(c.objects, (*object).IsPolicy) {
+	isCluster := c.followed && len(c.seen) > 1 // the makers of a chart often add one deployer as a sample
+	if len(p.Set)+len(p.OwnValues) == 0 && !isCluster && !slices.ContainsFunc(c.objects, (*object).IsPolicy) {
 		p.Set = c.policySwitches(all)
 	}
 	// ci reads the other roots with the same settings.
@@ -121,8 +127,11 @@ func (t *tree) proposeValues(all *inventory) (err error) {
 	})
 	if file := production(append(t.valuesChoices(charts[0]), elsewhere...)); file != "" {
 		t.OwnValues = []string{relative(t.dir, file)}
-		t.values, err = t.givenValues()
 	}
+	if all.deployers[charts[0]] {
+		t.completeAppOfApps(all, charts[0])
+	}
+	t.values, err = t.givenValues()
 	return err
 }
 
@@ -171,15 +180,32 @@ var policySwitch = regexp.MustCompile(`\.Values\.((\w+\.)*(?i:net(work)?pol)\w*\
 
 // policySwitches returns the values that turn on the policies of charts, which most leave off by default.
 func (c *cluster) policySwitches(all *inventory) (set []string) {
-	for file, mentions := range all.policies {
-		if mentions && c.Visited[file] {
-			text, _ := c.read(file) // it was read before
-			for _, m := range policySwitch.FindAllSubmatch(text, -1) {
-				set = append(set, string(m[1])+"=true")
+	for _, file := range all.templates {
+		if !c.Visited[file] {
+			continue
+		}
+		text, _ := c.read(file) // it was read before
+		if !mentionsPolicy(text) && !c.isPolicyTemplate(file) {
+			continue
+		}
+
+		// (.Values.a).b is .Values.a.b.
+		for _, m := range policySwitch.FindAllStringSubmatch(strings.ReplaceAll(string(text), ").", "."), -1) {
+			if !c.isSetByRelease(m[1]) {
+				set = append(set, m[1]+"=true")
 			}
 		}
 	}
 	return sortedUnion(set, nil)
+}
+
+func (c *cluster) isSetByRelease(path string) bool {
+	for _, use := range c.ChartUses {
+		if _, err := common.Values(use.Values).PathValue(path); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // dispensable returns what cannot be rendered, and has no sign of a policy, a test or a deployer.

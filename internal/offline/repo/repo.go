@@ -32,6 +32,8 @@ type Options struct {
 	PartialCharts bool // see renderTemplates
 	HasSettings   bool // the folder has a file of settings; if that names no root, see withoutTurnedOff
 	Alone         bool // see helmAlone
+	// Output replaces the search for roots, unless it is nil.
+	Output Output
 	// Always renders plain files too, so that a wrong object does not take the others with it.
 	Always bool
 	// FileName returns the name of a file for messages. Its argument begins like the path given to Read.
@@ -110,11 +112,14 @@ func Read(path string, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := t.awaitOutput(); err != nil {
+		return nil, err
+	}
 	return withinLimits(o.FileName(path), t.render)
 }
 
 func (t *tree) render() (*Result, error) {
-	tailored := t.Always || len(t.Roots)+len(t.Exclude)+len(t.Vars) > 0
+	tailored := t.Always || t.Output != nil || len(t.Roots)+len(t.Exclude)+len(t.Vars) > 0
 	if text, _ := t.read(t.dir); !isDir(t.dir) && (!tailored || len(bytes.TrimSpace(text)) == 0) {
 		return nil, nil
 	}
@@ -134,7 +139,9 @@ func (t *tree) render() (*Result, error) {
 
 	c.applyKyverno()
 	c.addUnvisited(all)
-	c.noteOtherCharts(all)
+	if t.Output == nil {
+		c.noteOtherCharts(all)
+	}
 
 	r := c.result()
 	r.scanned = all

@@ -187,7 +187,10 @@ func (t *tree) choose(all *inventory) (*cluster, error) {
 		chosen = append(chosen, below...)
 	}
 
-	if len(t.Roots) > 0 {
+	if t.Output != nil {
+		chosen = append(chosen, &root{dir: t.dir, paths: []string{t.outputFile()}})
+	}
+	if len(chosen) > 0 {
 		return t.together(chosen), nil
 	}
 

@@ -21,6 +21,7 @@ import (
 type inventory struct {
 	dir                        string
 	kustomizations, charts     []string // folders
+	templates                  []string // of charts
 	submodules                 []string // that are not checked out
 	foreign                    []string // files from which other tools may make policies
 	files                      []string // other YAML and JSON, and folders that cannot be listed
@@ -32,6 +33,10 @@ var deployerKind = regexp.MustCompile(`kind"?: *["']?(Kustomization|HelmRelease|
 func (t *tree) scan(dir string) *inventory {
 	v := &inventory{dir: dir, deployers: map[string]bool{}, policies: map[string]bool{}, tests: map[string]bool{}}
 	_ = filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error { // the function returns no error
+		if err == nil && !e.IsDir() && v.inChart(name) && strings.Contains("/"+relative(dir, name), "/templates/") && !t.excluded(name) {
+			v.templates = append(v.templates, name)
+		}
+
 		switch {
 		case err != nil:
 			v.files = append(v.files, name) // reading it reports the gap

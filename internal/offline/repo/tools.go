@@ -16,17 +16,27 @@ type Tool struct {
 // Helmfile is the one tool that gives values to the charts of a repository.
 var Helmfile = Tool{"helmfile", "helmfile template"}
 
+// Terraform is the one tool that cannot print its objects.
+var Terraform = Tool{Name: "Terraform"}
+
+// HelmfileFolder is the name of a folder in which every file is a helmfile.
+const HelmfileFolder = "helmfile.d"
+
+// Runs reports whether Output stands for the objects of a tool.
+func (o Options) Runs(t Tool) bool { return o.Output != nil && t != Terraform }
+
 // ToolOf returns the tool that a file is for, or the zero value.
 func ToolOf(file string) Tool {
+	isHelmfile := strings.HasPrefix(filepath.Base(file), "helmfile.") || filepath.Base(filepath.Dir(file)) == HelmfileFolder
 	switch ext := filepath.Ext(file); {
-	case strings.HasPrefix(filepath.Base(file), "helmfile.") && (manifests.HasExtension(file) || ext == ".gotmpl"):
+	case isHelmfile && (manifests.HasExtension(file) || ext == ".gotmpl"):
 		return Helmfile
 	case ext == ".jsonnet" || ext == ".libsonnet":
 		return Tool{"Jsonnet", "jsonnet -y FILE"}
 	case ext == ".cue":
 		return Tool{"CUE", "cue export --out yaml"}
-	case ext == ".tf" || ext == ".tfvars":
-		return Tool{Name: "Terraform"}
+	case ext == ".tf" || ext == ".tfvars" || strings.HasSuffix(file, ".tfvars.json") || filepath.Base(file) == "terragrunt.hcl":
+		return Terraform
 	}
 	return Tool{}
 }
@@ -36,5 +46,5 @@ func (t Tool) Advice() string {
 	if t.command == "" {
 		return "keep the policies in YAML files that " + t.Name + " loads, or read the cluster with --live"
 	}
-	return "give Weir its output, as in: " + t.command + " | weir policy table -"
+	return "set render in .weir.yaml, or give Weir its output, as in: " + t.command + " | weir policy table -"
 }

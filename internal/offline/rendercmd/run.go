@@ -1,0 +1,118 @@
+package rendercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+const (
+	maxOutputBytes  = 32 << 20
+	maxMessageBytes = 1000
+)
+
+// Runner runs a command once in each folder, however often that is read.
+type Runner struct {
+	Timeout time.Duration
+
+	runs sync.Map
+}
+
+// Objects returns a new copy of what a command prints, without Secrets. It fails if nothing is left.
+func (r *Runner) Objects(ctx context.Context, dir, command string) ([]*manifests.Object, error) {
+	once := sync.OnceValues(func() ([]byte, error) { return r.run(ctx, dir, command) })
+	first, _ := r.runs.LoadOrStore([2]string{dir, command}, once)
+	text, err := first.(func() ([]byte, error))()
+	if err != nil {
+		return nil, err
+	}
+
+	objects, err := manifests.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("the output is %s; send messages to the standard error", spell.Printable(err.Error()))
+	}
+
+	objects = slices.DeleteFunc(objects, func(o *manifests.Object) bool { return o.Kind() == "Secret" })
+	if !slices.ContainsFunc(objects, func(o *manifests.Object) bool { return o.Kind() != "" && o.Kind() != "List" }) {
+		return nil, errors.New("the command printed no objects; check that it chooses an environment with releases")
+	}
+	return objects, nil
+}
+
+func (r *Runner) run(ctx context.Context, dir, command string) ([]byte, error) {
+	home, err := os.MkdirTemp("", "weir-render-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = os.RemoveAll(home) }() // the output holds even if a tool has left read-only files
+
+	// The signals of the terminal do not reach the command.
+	ctx, release := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer release()
+
+	tooSlow := fmt.Errorf("the command takes more than %s; raise --render-timeout", r.Timeout)
+	ctx, stop := context.WithTimeoutCause(ctx, r.Timeout, tooSlow)
+	defer stop()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	output := &boundedOutput{cancel: cancel}
+	var messages tail
+	cmd := exec.CommandContext(ctx, "sh", "-ec", command)
+	cmd.Dir = dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home}
+	cmd.Stdout = output
+	cmd.Stderr = &messages
+	cmd.WaitDelay = 5 * time.Second
+	cancelWithChildren(cmd)
+
+	err = cmd.Run()
+	if errors.Is(err, exec.ErrWaitDelay) {
+		_ = cmd.Cancel() // the children may have ended by now
+	}
+
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err != nil:
+		said := spell.Printable(strings.Join(strings.Fields(string(messages)), " "))
+		return nil, fmt.Errorf("the command failed (%w) and said %q; try it with no variable but PATH", err, said)
+	}
+	return output.text, nil
+}
+
+// boundedOutput cancels a command that prints too much.
+type boundedOutput struct {
+	text   []byte
+	cancel context.CancelCauseFunc
+}
+
+func (b *boundedOutput) Write(p []byte) (int, error) {
+	if len(b.text)+len(p) > maxOutputBytes {
+		err := fmt.Errorf("the command prints more than %d MiB; leave out the CustomResourceDefinitions", maxOutputBytes>>20)
+		b.cancel(err)
+		return 0, err
+	}
+	b.text = append(b.text, p...)
+	return len(p), nil
+}
+
+// tail keeps the end of a text, where tools name their error.
+type tail []byte
+
+func (t *tail) Write(p []byte) (int, error) {
+	*t = append(*t, p...)
+	*t = (*t)[max(0, len(*t)-maxMessageBytes):]
+	return len(p), nil
+}
