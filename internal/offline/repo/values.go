@@ -108,6 +108,9 @@ func (c *cluster) readValues(dir string, names ...string) (map[string]any, error
 
 // readBesideChart returns a file that a deployer gives to the chart in dir.
 func (c *cluster) readBesideChart(dir, name string) ([]byte, error) {
+	if local, ok := strings.CutPrefix(name, "secrets://"); ok && !remoteBase.MatchString(local) {
+		return c.readEncrypted(filepath.Join(dir, local))
+	}
 	if remoteBase.MatchString(name) {
 		return nil, fmt.Errorf("%s is not fetched, so copy it into the repository", name)
 	}
@@ -130,6 +133,21 @@ func (r ChartSettings) withDefaults(ch *chart.Chart) *chart.Chart {
 	packed := *ch
 	packed.Values = mergeValues(r.defaults)
 	return &packed
+}
+
+// readEncrypted returns values of the plugin helm-secrets as they are. A ciphertext of SOPS is no valid label, CIDR
+// or port, so a policy that holds one is refused. The file does not count as visited, so that its changes are looked at.
+func (c *cluster) readEncrypted(file string) ([]byte, error) {
+	text, err := c.read(file)
+	if err != nil {
+		return nil, err
+	}
+	if manifests.Contains(text, ",type:bool]") { // its ciphertext would always be true
+		return nil, &fixableError{cause: c.shown(file) + " has an encrypted switch", fix: "move its booleans into a plain file of values"}
+	}
+
+	c.gap(Noted, file, 0, "values at secrets:// are not decrypted, so charts see their ciphertext")
+	return text, nil
 }
 
 // mergeValues returns new values, in which later layers win. A null stays, because it removes
