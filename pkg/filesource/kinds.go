@@ -70,7 +70,7 @@ var harmlessKinds = map[string][]string{
 
 // harmlessGroups are API groups of which no kind creates pods or changes a verdict, although many are called policies.
 var harmlessGroups = []string{"audit.k8s.io", "kyverno.io", "policies.kyverno.io", "policy.cert-manager.io", "policy.sigstore.dev", "metallb.io",
-	"image.toolkit.fluxcd.io", "notification.toolkit.fluxcd.io", "source.toolkit.fluxcd.io"}
+	"image.toolkit.fluxcd.io", "notification.toolkit.fluxcd.io", "source.toolkit.fluxcd.io", "source.extensions.fluxcd.io"}
 
 // policyGroups are the API groups whose objects may allow or deny traffic.
 var policyGroups = []string{"networking.k8s.io", "policy.networking.k8s.io", "cilium.io", "crd.projectcalico.org", "projectcalico.org", "crd.antrea.io"}
