@@ -1,6 +1,7 @@
 package chartalone
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -107,10 +108,13 @@ func (w *walker) method(receiver value, args []value, p *piece) value {
 func (w *walker) call(name string, args []value, p *piece, f frame) (result value) {
 	switch withoutMust(name) {
 	case "include", "tpl":
-		w.capture(name, args, p, f)
+		text := w.capture(name, args, p, f)
 		w.followTexts(p, f)
-		return value{computed: true}
-
+		return value{computed: true, text: text}
+	case "fromYaml":
+		if table, ok := tableOf(args, p); ok {
+			return table
+		}
 	case "dict":
 		for pair := range slices.Chunk(args, 2) {
 			result = result.union(entry(pair[0], pair[len(pair)-1], p))
@@ -175,6 +179,39 @@ func (w *walker) call(name string, args []value, p *piece, f frame) (result valu
 		result.data = joined(result.data, arg.data, func(d datum) string { return d.name })
 	}
 	return result
+}
+
+var (
+	topKey     = regexp.MustCompile(`^(\w+):( |$)`)
+	yamlAnchor = regexp.MustCompile(`: +[&*]`)
+)
+
+// tableOf follows each key of an included text by itself. Charts compute all their switches in one such table,
+// and each policy would otherwise depend on all of them.
+func tableOf(args []value, p *piece) (table value, ok bool) {
+	if len(args) != 1 || args[0].text == nil {
+		return table, false
+	}
+
+	table = value{fields: map[string]value{}, isParsed: true}
+	var key string
+	var moved []*piece
+	for _, l := range args[0].text.lines {
+		m := topKey.FindStringSubmatch(l.text)
+		switch content := strings.TrimSpace(l.text); {
+		case content == "" || content[0] == '#':
+			continue
+		case yamlAnchor.MatchString(content), m == nil && (key == "" || l.text[0] != ' '):
+			return table, false
+		case m != nil:
+			key = m[1]
+		}
+		table.fields[key] = table.fields[key].union(value{computed: true, from: l.pieces})
+		moved = append(moved, l.pieces...)
+	}
+
+	p.needs = slices.DeleteFunc(p.needs, func(needed *piece) bool { return slices.Contains(moved, needed) })
+	return table, len(moved) > 0
 }
 
 // withoutMust returns the function of which a name such as mustMerge is the strict form.

@@ -91,6 +91,20 @@ func (j *Judgement) addVariants(s *solver, r Release, changes []*change, shown m
 		settle = append(settle, func() { done(complete && !slices.ContainsFunc(trials, func(t *trial) bool { return t.failed })) })
 	}
 
+	for _, c := range changes {
+		for _, e := range c.edits {
+			if !r.hasHelm() {
+				break
+			}
+			trials, complete := s.trialsOf(c, e)
+			plan(trials, complete, func(exact bool) {
+				for _, key := range c.keysOf(e) {
+					shown[key] = shown[key] || exact
+				}
+			})
+		}
+	}
+
 	selectors := r.selectors()
 	for _, c := range changes {
 		for _, l := range labelEdits(c.units) {
@@ -111,17 +125,6 @@ func (j *Judgement) addVariants(s *solver, r Release, changes []*change, shown m
 			})
 		}
 
-		if !r.hasHelm() {
-			continue
-		}
-		for _, e := range c.edits {
-			trials, complete := s.trialsOf(c, e)
-			plan(trials, complete, func(exact bool) {
-				for _, key := range c.keysOf(e) {
-					shown[key] = shown[key] || exact
-				}
-			})
-		}
 	}
 
 	j.Variants = append(j.Variants, s.render(r, all, maxVariants-len(j.Variants))...)

@@ -52,7 +52,7 @@ func (r Rendering) ChangedRules() (changed []Rendering) {
 		for _, direction := range directions {
 			removed := onlyIn(was.spec()[direction], is.spec()[direction])
 			added := onlyIn(is.spec()[direction], was.spec()[direction])
-			if len(removed)+len(added) > 0 {
+			if len(removed)+len(added) > 0 && was.spec()[direction] != nil { // otherwise no rule is unchanged
 				changed = append(changed, Rendering{
 					Old: []Policy{was.withRules(direction, removed, isKubernetes)},
 					Now: []Policy{is.withRules(direction, added, isKubernetes)},

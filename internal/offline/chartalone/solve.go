@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxRuns      = 6000 // of templates, for all searches of a change
+	maxRuns      = 3000 // of templates, for all searches of a change
 	maxDraws     = 64   // of values for one condition
 	brokenFaults = 1000 // of a template whose output is no YAML
 )

@@ -171,7 +171,7 @@ func choicesFor(r read, p *piece) (choices []any) {
 		choices = append(choices, emptyLike(r.content))
 	case r.content == nil && strings.HasPrefix(p.text, "range "):
 		choices = append(choices, []any{exampleText})
-	case r.content == nil:
+	case r.content == nil && !slices.Contains(r.parent.keys(), r.key): // a declared null is rarely a switch
 		choices = append(choices, true, false) // hasKey tells false from nothing
 	default:
 		choices = append(choices, formsLike(r.content)[0])
@@ -220,7 +220,7 @@ func formsLike(v any) []any {
 	selector := table{"matchLabels": labels}
 	peer := table{"podSelector": selector}
 
-	scalars := []any{exampleText, port, cidr, "198.18.0.1", "TCP"}
+	scalars := []any{exampleText, port, cidr, "198.18.0.1", "TCP", "example.test:40000"}
 	tables := []any{labels, selector, peer, table{"cidr": cidr}, table{"port": port}}
 	rules := []any{
 		table{"from": []any{peer}},

@@ -209,10 +209,13 @@ func (s *solver) trialsOfLabel(r Release, l labelEdit) (trials []*trial, complet
 			continue
 		}
 
+		var tried *piece
 		for _, p := range u.pieces {
-			if !l.SelectedIn(u.selecting[p]) || (l.isShown && u.deployedResult().ran(p)) {
+			if (tried != nil && slices.Equal(tried.guards, p.guards)) || !l.SelectedIn(u.selecting[p]) || (l.isShown && u.deployedResult().ran(p)) {
 				continue
 			}
+			tried = p
+
 			t := s.attempt(pair, nil, goal{l.unit, l.piece}, goal{u, p})
 			if t != nil {
 				trials = append(trials, t)

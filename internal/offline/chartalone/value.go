@@ -126,7 +126,7 @@ func (p *piece) read(v value, depth depth) {
 			p.reads = append(p.reads, read{d, depth})
 		}
 	}
-	if depth == whole {
+	if depth == whole || v.isParsed {
 		for _, key := range slices.Sorted(maps.Keys(v.fields)) {
 			p.read(v.fields[key], whole)
 		}
@@ -140,11 +140,15 @@ type value struct {
 	literals []string
 	computed bool     // a function has made a text of it
 	from     []*piece // they have a part in it
+	text     *page    // if it is the very result of an include
+	isParsed bool     // from a text, so its fields also decide which keys it has
 }
 
 const anyKey = "\x00"
 
 func (v value) union(other value) value {
+	v.text = nil
+	v.isParsed = v.isParsed || other.isParsed
 	v.computed = v.computed || other.computed
 	v.data = joined(v.data, other.data, func(d datum) string { return d.name })
 	v.literals = joined(v.literals, other.literals, func(text string) string { return text })

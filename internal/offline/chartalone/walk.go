@@ -411,7 +411,7 @@ func (w *walker) textsOf(v value, caller *piece, in *definition) (found []*defin
 }
 
 // capture walks an include or tpl whose text goes into a function, a variable or the middle of a line.
-func (w *walker) capture(function string, args []value, caller *piece, f frame) {
+func (w *walker) capture(function string, args []value, caller *piece, f frame) *page {
 	f.page = &page{}
 	f.indent = 0
 	w.insert(function, args, caller, f)
@@ -419,6 +419,7 @@ func (w *walker) capture(function string, args []value, caller *piece, f frame) 
 	for _, l := range f.page.lines {
 		caller.needs = append(caller.needs, l.pieces...)
 	}
+	return f.page
 }
 
 // followTexts walks the templates inside the values that a piece reads, because tpl may get them.
