@@ -75,7 +75,8 @@ func TestAChangedRuleHidesNoChangedCondition(t *testing.T) {
 	inChange(t, shopChart, tree{file: under("not .Values.open", narrower)})
 	policySays(t, gateOnOpens, exitNo, "rendered with open=true", "is no longer isolated")
 
-	// The verdicts show a condition that takes another branch.
+	// The verdicts show a condition that takes another branch, and other values show the reverse.
 	inChange(t, shopChart.with(file, withBranch(".Values.client")), tree{file: withBranch(".Values.open")})
-	policySays(t, gateOnOpens+" --new-only", exitOK, "allow becomes deny")
+	exactly(t, gateOnOpens+" --new-only", exitNo, "allow becomes deny", `rendered with client="", open=true`)
+	policySays(t, gateOnOpens+" --new-only --set open=false", exitOK, "allow becomes deny")
 }

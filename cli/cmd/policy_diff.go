@@ -50,6 +50,7 @@ func (a *app) policyDiff() *cobra.Command {
 				return err
 			}
 			if recorded.file != "" {
+				rest.DropRepetitions(simulate.Difference{})
 				c.PrintErr(newDiffAnswer(simulate.Difference{}, rest).listing())
 				return a.replay(recorded, c.InOrStdin(), old, now)
 			}
@@ -60,6 +61,7 @@ func (a *app) policyDiff() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			rest.DropRepetitions(d)
 			answer := newDiffAnswer(d, rest)
 			write := answer.text
 			if a.format == "markdown" {

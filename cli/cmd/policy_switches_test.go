@@ -130,3 +130,21 @@ func TestTheCommentLeadsWithTheOpeningsAndCountsThoseWithoutRoom(t *testing.T) {
 	require.Regexp(t, `\|\n\n### 1 opening\n\n    192.0.2.0/23 .* -> default/a89~ 1089/TCP.*deny becomes allow`, comment(1))
 	require.Regexp(t, `(?s)### 90 openings.*no room for \d+ further openings`, comment(90))
 }
+
+func TestARenderedEditOfAPublishedChartIsTriedWithFurtherSwitches(t *testing.T) {
+	policy := func(types string) string {
+		return dbPolicy(types + "\n{{- if .Values.egress }}\n  egress: [{ports: [{port: 53}]}]\n{{- end }}")
+	}
+	inChange(t, shopChart.with(policyTemplate, policy("ingress: []")), tree{policyTemplate: policy("ingress: []\n  policyTypes: [Ingress]")})
+	exactly(t, gateOnOpens+" --new-only", exitNo, "rendered with egress=true", "default/db egress is no longer isolated")
+
+	inChange(t, switchedOff, tree{policyTemplate: under("true", dbPolicy(clientRule))})
+	exactly(t, gateOnOpens+" --set policy.enabled=true", exitOK, "rendered with its own values", "becomes isolated")
+}
+
+func TestAPortThatASwitchedOffPolicyNamesCounts(t *testing.T) {
+	const pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: db, labels: {app: db} }\nspec:\n  containers:\n  - name: c\n    ports:\n    - name: sql\n      containerPort: "
+	base := switchedOff.with(podsTemplate, pod+"5432").with(policyTemplate, under(".Values.policy.enabled", dbPolicy("ingress: [{ports: [{port: sql}]}]")))
+	inChange(t, base, tree{podsTemplate: pod + "22"})
+	exactly(t, gateOnOpens, exitNo, "world -> default/db 22/TCP: deny becomes allow")
+}

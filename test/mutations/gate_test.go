@@ -72,6 +72,8 @@ func (g gate) ask(t *testing.T, dir string) answer {
 		if step.Name == "diff" {
 			a.silent = step.Result == "passed" && allClear.MatchString(step.Summary)
 			a.opens = step.Result == "failed" && strings.Contains(step.Summary, "newly allowed")
+		} else if step.Name == "others" && !strings.HasSuffix(step.Summary, " 0 with differences") {
+			a.silent = false
 		} else if step.Result == "passed" || step.Result == "skipped" {
 			continue
 		}

@@ -27,6 +27,7 @@ func (r *run) diff(ctx context.Context) (Step, error) {
 		return Step{}, err
 	}
 	rest, unread := Account(ctx, r.sides, r.refused, others)
+	rest.DropRepetitions(*step.Diff)
 	if unread != nil && step.Diff.Empty() && !rest.MayAlterVerdicts() && !rest.Differs() {
 		return Step{}, unread
 	}

@@ -26,9 +26,8 @@ type VariantDiff struct {
 	Diff       simulate.Difference `json:"diff"`
 }
 
-// addVariants compares the sides of each variant, and keeps those that show something new.
+// addVariants compares the sides of each variant.
 func (r *Rest) addVariants(side *workspace.Side, variants []changes.Variant) {
-	shown := map[string]bool{}
 	for _, v := range variants {
 		d, refused, err := compareVariant(side, v, [2][]k8s.Document{v.Objects[0].Documents, v.Objects[1].Documents})
 		if err != nil {
@@ -40,27 +39,41 @@ func (r *Rest) addVariants(side *workspace.Side, variants []changes.Variant) {
 			r.addHiddenOpening(side, v)
 		}
 
-		d.Changes = withoutShown(d.Changes, v.Chart, shown)
-		d.Isolations = withoutShown(d.Isolations, v.Chart, shown)
-		d.Rewritten = withoutShown(d.Rewritten, v.Chart, shown)
-		if !d.Empty() || len(d.Rewritten) > 0 {
-			leftOut := slices.Concat(v.Objects[1].LeftOut, refused)
-			r.Variants = append(r.Variants, VariantDiff{
-				Chart:      v.Chart,
-				File:       v.Files[0],
-				ValuesFile: v.ValuesFile,
-				Values:     v.Values,
-				LeftOut:    slices.Compact(leftOut),
-				Diff:       d,
-			})
-		}
+		leftOut := slices.Concat(v.Objects[1].LeftOut, refused)
+		r.Variants = append(r.Variants, VariantDiff{
+			Chart:      v.Chart,
+			File:       v.Files[0],
+			ValuesFile: v.ValuesFile,
+			Values:     v.Values,
+			LeftOut:    slices.Compact(leftOut),
+			Diff:       d,
+		})
 	}
 }
 
-func withoutShown[T any](items []T, chart string, shown map[string]bool) []T {
-	return slices.DeleteFunc(items, func(item T) bool {
+// DropRepetitions leaves each variant only what neither the deployed difference nor an earlier variant shows.
+func (r *Rest) DropRepetitions(deployed simulate.Difference) {
+	shown := map[string]bool{}
+	rest := func(d simulate.Difference) simulate.Difference {
+		d.Changes = withoutShown(d.Changes, shown)
+		d.Isolations = withoutShown(d.Isolations, shown)
+		d.Routes = withoutShown(d.Routes, shown)
+		d.Came, d.Gone = withoutShown(d.Came, shown), withoutShown(d.Gone, shown)
+		d.Rewritten = withoutShown(d.Rewritten, shown)
+		return d
+	}
+
+	rest(deployed)
+	for i, v := range r.Variants {
+		r.Variants[i].Diff = rest(v.Diff)
+	}
+	r.Variants = slices.DeleteFunc(r.Variants, func(v VariantDiff) bool { return v.Diff.Empty() && len(v.Diff.Rewritten) == 0 })
+}
+
+func withoutShown[T any](items []T, shown map[string]bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool {
 		text, _ := json.Marshal(item) // it is a part of the report
-		key := chart + string(text)
+		key := string(text)
 		isShown := shown[key]
 		shown[key] = true
 		return isShown

@@ -131,7 +131,7 @@ type chartSide struct {
 	whyUnread  func(file string) string
 	use        repo.ChartUse // zero if the side is not deployed
 	valuesFile string        // a changed one that nothing deploys; may be empty
-	onlyValues bool          // see chartalone.Input
+	isSecond   bool          // see chartalone.Input
 }
 
 func undeployed(r repo.ChartSettings) *chartSide {
@@ -243,8 +243,8 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 			}
 			in = sides[i].Configure(in, setting.ChartSettings)
 			in.WhyUnread = setting.whyUnread
-			in.OnlyValues = setting.onlyValues
-			in.OnDefaults = setting.use.IsRoot() && len(setting.Values) == 0
+			in.IsSecond = setting.isSecond
+			in.IsPublished = setting.use.IsRoot()
 			in.Render = j.helmFor(sides[i], j.foldersOf(dir)[i], setting)
 			var err error
 			if r[i], err = j.parser.Open(in); err != nil {

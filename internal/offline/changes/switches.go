@@ -40,12 +40,15 @@ func (j *judgedCharts) helmFor(s *side, dir string, setting *chartSide) func(map
 // changedDefaults returns a release without the values of --set, which would hide the change of a default from the
 // users of a published chart.
 func (j *judgedCharts) changedDefaults(dir string) [][2]*chartSide {
-	hasChanged := func(member string) bool { return slices.Contains(j.changed, path.Join(member, "values.yaml")) }
+	mayAlterDefaults := func(name string) bool {
+		mayHoldSwitch := path.Base(name) == "values.yaml" || (j.now.isTemplate(name) && policyWord.Match(j.old.text(name)))
+		return mayHoldSwitch && slices.Contains(j.graph.family(dir), j.graph.ownerOf(name))
+	}
 	isInstalled := false
 	for _, use := range j.now.usesOf(dir) {
 		isInstalled = isInstalled || !use.IsRoot()
 	}
-	if len(j.now.Set) == 0 || isInstalled || !slices.ContainsFunc(j.graph.family(dir), hasChanged) {
+	if len(j.now.Set) == 0 || isInstalled || !slices.ContainsFunc(j.changed, mayAlterDefaults) {
 		return nil
 	}
 
@@ -54,7 +57,7 @@ func (j *judgedCharts) changedDefaults(dir string) [][2]*chartSide {
 		pair[i] = &chartSide{
 			ChartSettings: repo.ChartSettings{Values: s.ValuesWithoutSet()},
 			whyUnread:     func(string) string { return "the values of --set hide a changed default" },
-			onlyValues:    true,
+			isSecond:      true,
 		}
 	}
 	return [][2]*chartSide{pair}

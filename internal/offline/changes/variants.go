@@ -158,12 +158,7 @@ func (c *comparison) checkBranches(dir string, changed []string) {
 	}
 
 	for _, name := range templates {
-		const what = "the template has changed, but its policies have not with these values"
-		if c.now.hasHelmfile() {
-			c.notJudged(name, 0, what+", and those of helmfile are not read; "+repo.Helmfile.Advice())
-		} else {
-			c.note(name, 0, what+"; try others with --set or --values")
-		}
+		c.note(name, 0, "the template has changed, but its policies have not with these values; try others with --set or --values")
 	}
 }
 

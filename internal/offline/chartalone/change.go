@@ -23,9 +23,10 @@ type valueChange struct{ name, old, now string }
 
 // change is what differs between the two sides of a template.
 type change struct {
-	units [2]*unit          // nil on a side that lacks it
-	twins map[*piece]*piece // equal pieces, and conditions that replace each other; in both directions
-	edits []edit
+	units   [2]*unit          // nil on a side that lacks it
+	twins   map[*piece]*piece // equal pieces, and conditions that replace each other; in both directions
+	edits   []edit
+	covered []edit // those that a deployed rendering shows
 }
 
 func (u *unit) allPieces() []*piece {

@@ -23,8 +23,8 @@ type Input struct {
 	Values       map[string]any
 	Release      common.ReleaseOptions
 	Capabilities *common.Capabilities
-	OnDefaults   bool // nothing tells with which values the chart is installed
-	OnlyValues   bool // another release covers the labels, and the edits of templates
+	IsPublished  bool // nothing in the repository installs the chart, so its users have further values
+	IsSecond     bool // it only adds the chart's defaults to a release that covers the labels and the templates
 
 	// FileOf returns the path of a template's file, with slashes.
 	FileOf func(*common.File) string
@@ -351,7 +351,9 @@ func (c *Chart) addUnit(name string, m *member, d *definition) {
 	base := path.Join(c.input.Chart.Name(), m.path, "templates")
 	context["Template"] = map[string]any{"Name": path.Join(c.input.Chart.Name(), name), "BasePath": base}
 
-	u := &unit{chart: c, name: name, definition: d, context: context, member: m, selecting: map[*piece]string{}, indirect: map[*piece]bool{}}
+	u := &unit{chart: c, name: name, definition: d, context: context, member: m}
+	u.selecting = map[*piece]string{}
+	u.indirect, u.isSubject = map[*piece]bool{}, map[*piece]bool{}
 	u.analyse()
 	if len(u.pieces)+len(u.labels) > 0 {
 		c.units[name] = u

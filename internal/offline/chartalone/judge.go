@@ -53,9 +53,6 @@ func Judge(releases []Release) (j Judgement) {
 		for _, pair := range r.pairs() {
 			c := compare(pair[before], pair[after])
 			c.dropIncidental(r)
-			if c.unit().chart.input.OnlyValues {
-				c.edits = slices.DeleteFunc(c.edits, func(e edit) bool { return len(e.values) == 0 })
-			}
 			c.noteShown(shown)
 			changes[i] = append(changes[i], c)
 		}
@@ -68,7 +65,15 @@ func Judge(releases []Release) (j Judgement) {
 
 	s := newSolver()
 	for i, r := range releases {
-		j.addVariants(s, r, changes[i], shown)
+		if r.hasHelm() {
+			j.addVariants(s, r, changes[i], shown)
+			continue
+		}
+		for _, c := range changes[i] {
+			for _, l := range labelEdits(c.units) {
+				j.addLabel(r, l, false)
+			}
+		}
 	}
 	for _, c := range all {
 		c.dropShown(shown)
@@ -79,58 +84,15 @@ func Judge(releases []Release) (j Judgement) {
 }
 
 func (c *change) dropShown(shown map[string]bool) {
-	c.edits = slices.DeleteFunc(c.edits, func(e edit) bool { return c.isShown(e, shown) })
-}
-
-// addVariants renders a release with the values that bring its changes out, and records the edits that this shows.
-func (j *Judgement) addVariants(s *solver, r Release, changes []*change, shown map[string]bool) {
-	var all []*trial
-	var settle []func() // once Helm has run
-	plan := func(trials []*trial, complete bool, done func(exact bool)) {
-		all = append(all, trials...)
-		settle = append(settle, func() { done(complete && !slices.ContainsFunc(trials, func(t *trial) bool { return t.failed })) })
-	}
-
-	for _, c := range changes {
-		for _, e := range c.edits {
-			if !r.hasHelm() {
-				break
-			}
-			trials, complete := s.trialsOf(c, e)
-			plan(trials, complete, func(exact bool) {
-				for _, key := range c.keysOf(e) {
-					shown[key] = shown[key] || exact
-				}
-			})
+	var rest []edit
+	for _, e := range c.edits {
+		if c.isShown(e, shown) || (c.unit().chart.input.IsSecond && len(e.values) == 0) {
+			c.covered = append(c.covered, e)
+		} else {
+			rest = append(rest, e)
 		}
 	}
-
-	selectors := r.selectors()
-	for _, c := range changes {
-		for _, l := range labelEdits(c.units) {
-			change := l.change(selectors)
-			if !r.hasHelm() || l.evadesPolicies() || !change.Selected {
-				if !l.isShown {
-					j.Labels = append(j.Labels, change)
-				}
-				continue
-			}
-
-			trials, complete := s.trialsOfLabel(r, l)
-			plan(trials, complete, func(exact bool) {
-				if exact {
-					change.Selected, change.RenderedIn = false, &r
-				}
-				j.Labels = append(j.Labels, change)
-			})
-		}
-
-	}
-
-	j.Variants = append(j.Variants, s.render(r, all, maxVariants-len(j.Variants))...)
-	for _, done := range settle {
-		done()
-	}
+	c.edits = rest
 }
 
 // explainAll forces the branches around the edits, once for the changes that are equal.
@@ -291,7 +253,7 @@ func (c *change) noteShown(shown map[string]bool) {
 		own := results[e.side]
 		ran := own.ran(e.piece) || (len(e.values) > 0 && results[before].ran(c.twins[e.piece]))
 
-		isForOtherValues := len(e.values) == 0 && c.units[e.side].chart.input.OnDefaults
+		isForOtherValues := len(e.values) == 0 && c.units[e.side].chart.isOnDefaults()
 		switch {
 		case !ran || !c.decides(e):
 		case slices.ContainsFunc(needsOf([]*piece{e.piece}), (*piece).readsHistory):
@@ -310,6 +272,9 @@ func (c *change) noteShown(shown map[string]bool) {
 		}
 	}
 }
+
+// isOnDefaults reports whether nothing tells with which values the chart is installed.
+func (c *Chart) isOnDefaults() bool { return c.input.IsPublished && len(c.input.Values) == 0 }
 
 // flips reports whether an edited condition chooses other lines than the other side does.
 func (c *change) flips(e edit, results [2]*result) bool {

@@ -15,6 +15,7 @@ import (
 const (
 	serviceAccountKey = "io.cilium.k8s.policy.serviceaccount"
 	hostNetworkKey    = "hostNetwork"
+	portKey           = "port" // of a container, which a policy may name
 )
 
 // Label is one of a pod or a namespace. Its Value is empty if a template computes it.
@@ -103,6 +104,9 @@ var labelPair = regexp.MustCompile(`["']?([A-Za-z][\w./-]*)["']?: +["']?((?:[\w.
 func labelsIn(l *line, path string, kinds []string) (found []podLabel) {
 	if len(l.pieces) == 0 {
 		return nil
+	}
+	if strings.Contains(path, "ontainers.ports") && !strings.HasSuffix(path, ".ports") {
+		return []podLabel{{Label: Label{Key: portKey}, piece: l.pieces[len(l.pieces)-1], sources: l.pieces}}
 	}
 	keyOf := labelKeys(l, path, kinds)
 	if keyOf == nil {
@@ -249,7 +253,7 @@ func (l labelEdit) change(selectors map[string]string) LabelChange {
 }
 
 func labelEdits(units [2]*unit) (edits []labelEdit) {
-	if (units[after] == nil && units[before].isDeployed()) || cmp.Or(units[:]...).chart.input.OnlyValues {
+	if (units[after] == nil && units[before].isDeployed()) || cmp.Or(units[:]...).chart.input.IsSecond {
 		return nil
 	}
 

@@ -116,7 +116,7 @@ var literalOperand = regexp.MustCompile(`"([\w./:-]+)"|[ (](\d{1,5})\b`)
 func (u *unit) variablesOf(pieces ...*piece) (all []variable, foreign bool) {
 	positions := map[string]int{}
 	for _, p := range sourcesOf(pieces) {
-		foreign = foreign || p.readsHistory() || strings.Contains(p.text, ".Capabilities")
+		foreign = foreign || p.readsCluster()
 		for _, r := range p.reads {
 			path := r.path()
 			if len(path) < 2 || path[0] != "Values" {
@@ -131,6 +131,10 @@ func (u *unit) variablesOf(pieces ...*piece) (all []variable, foreign bool) {
 		}
 	}
 	return all, foreign
+}
+
+func (p *piece) readsCluster() bool {
+	return p.readsHistory() || strings.Contains(p.text, ".Capabilities")
 }
 
 // sourcesOf is like needsOf, but leaves out the conditions around the given pieces themselves.

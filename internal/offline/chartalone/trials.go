@@ -1,6 +1,7 @@
 package chartalone
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -77,21 +78,16 @@ func (s *solver) trialsOf(c *change, e edit) (trials []*trial, complete bool) {
 		return nil, false
 	}
 
-	s.frozen = nil
-	for _, v := range e.values {
-		if name, ok := strings.CutPrefix(v.name, ".Values."); ok {
-			s.frozen = append(s.frozen, strings.Join(u.member.absolute(strings.Split(name, ".")), "."))
-		}
-	}
+	s.frozen = c.changedPaths(e)
 
 	// First turn on the line of the policy that needs the edit, and then go on to the edit itself.
 	user := s.attemptOnEither(c, e.side, e.user, nil)
 	if user == nil {
-		return nil, false
+		return nil, s.isDead(u, e.user) && e.user == e.piece
 	}
 	own := s.attemptOnEither(c, e.side, e.piece, user.switches)
 	if own == nil {
-		return nil, false
+		return []*trial{user}, s.isDead(u, e.piece)
 	}
 	trials = []*trial{user, own}
 
@@ -111,6 +107,23 @@ func (s *solver) trialsOf(c *change, e edit) (trials []*trial, complete bool) {
 	}
 	more, complete := s.variations(c, e, own)
 	return append(trials, more...), complete && !s.isSpent()
+}
+
+// isDead reports whether a piece lies in a branch that no input can take, as for an argument that a caller never gives.
+func (s *solver) isDead(u *unit, p *piece) bool {
+	readsInput := func(p *piece) bool { return len(p.reads) > 0 || p.readsCluster() }
+	for _, g := range p.guards {
+		if strings.HasPrefix(g.condition.text, "range ") { // the fields of its entries are not known
+			return false
+		}
+		if slices.ContainsFunc(sourcesOf([]*piece{g.condition}), readsInput) {
+			continue
+		}
+		if set, found := s.reach(u, g.condition, nil); found && !s.run(u, set).hasFailed(g.condition) && !s.run(u, set).lists[g.list()] {
+			return true
+		}
+	}
+	return false
 }
 
 // isShownByObjects is false for a piece whose effect no rendering of a first installation has among its policies.
@@ -155,6 +168,10 @@ func (s *solver) variations(c *change, e edit, base *trial) (trials []*trial, co
 		if s.isSpent() {
 			return trials, false
 		}
+		if e.kind == condition && len(farthest) == 1 && !s.meets(base.goals, try) {
+			try = s.reachAgain(base.goals[0], try, variables)
+		}
+
 		taken := branches(try)
 		known, isSeen := farthest[taken]
 		if !s.meets(base.goals, try) || (isSeen && s.distance(c.units, try) <= known) {
@@ -182,6 +199,31 @@ func (s *solver) variations(c *change, e edit, base *trial) (trials []*trial, co
 	return trials, hasTakenBoth && (differs || (complete && !foreign))
 }
 
+// reachAgain looks for another way to a condition whose variables also occur in those around it.
+func (s *solver) reachAgain(g goal, set switches, kept []variable) switches {
+	defer func(frozen []string) { s.frozen = frozen }(s.frozen)
+	s.freeze(kept)
+
+	more, _ := s.reach(g.unit, g.piece, set)
+	return set.and(more)
+}
+
+func (s *solver) freeze(variables []variable) {
+	for _, v := range variables {
+		s.frozen = append(slices.Clip(s.frozen), strings.Join(v.path, "."))
+	}
+}
+
+// changedPaths returns the dotted paths of the values that an edit changes.
+func (c *change) changedPaths(e edit) (paths []string) {
+	for _, v := range e.values {
+		if name, ok := strings.CutPrefix(v.name, ".Values."); ok {
+			paths = append(paths, strings.Join(c.units[e.side].member.absolute(strings.Split(name, ".")), "."))
+		}
+	}
+	return paths
+}
+
 func mergeVariables(all, more []variable) []variable {
 	for _, v := range more {
 		i := slices.IndexFunc(all, func(known variable) bool { return slices.Equal(known.path, v.path) })
@@ -194,13 +236,17 @@ func mergeVariables(all, more []variable) []variable {
 	return all
 }
 
+var namedPort = regexp.MustCompile(`port: *["']?[a-z{]`)
+
 // trialsOfLabel returns the trials in which a pod has a changed label while a policy of its chart selects by it.
 func (s *solver) trialsOfLabel(r Release, l labelEdit) (trials []*trial, complete bool) {
+	if l.evadesPolicies() {
+		return nil, false
+	}
+
 	s.frozen = nil
 	variables, _ := l.unit.variablesOf(l.sources...)
-	for _, v := range variables {
-		s.frozen = append(s.frozen, strings.Join(v.path, "."))
-	}
+	s.freeze(variables)
 
 	complete = true
 	for _, pair := range r.pairs() {
@@ -212,6 +258,9 @@ func (s *solver) trialsOfLabel(r Release, l labelEdit) (trials []*trial, complet
 		var tried *piece
 		for _, p := range u.pieces {
 			if (tried != nil && slices.Equal(tried.guards, p.guards)) || !l.SelectedIn(u.selecting[p]) || (l.isShown && u.deployedResult().ran(p)) {
+				continue
+			}
+			if l.Key == portKey && !namedPort.MatchString(u.selecting[p]) {
 				continue
 			}
 			tried = p

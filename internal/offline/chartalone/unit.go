@@ -22,6 +22,7 @@ type unit struct {
 	labels    []podLabel
 	selecting map[*piece]string // the same text, by the last piece of each line
 	indirect  map[*piece]bool   // the printed pieces that are hooks, or from which another program makes policies
+	isSubject map[*piece]bool   // those that choose the pods or the directions of a policy
 
 	natural *result // see unforced; nil until it is needed
 }
@@ -187,6 +188,7 @@ func (u *unit) isPolicy(d *document) bool {
 }
 
 var (
+	subjectPath  = regexp.MustCompile(`^\.spec\.(\w*[sS]elector|policyTypes|types)`)
 	literalGroup = regexp.MustCompile(`apiVersion"?: *["']?[\w.]+/`)
 	ownGroup     = regexp.MustCompile(`apiVersion"?: *["']?(networking\.k8s\.io|cilium\.io|extensions|\{\{)`)
 )
@@ -206,6 +208,7 @@ func (u *unit) addPolicy(d *document) {
 		}
 		for _, p := range l.pieces {
 			markNeeds(p, p)
+			u.isSubject[p] = subjectPath.MatchString(d.paths[i])
 			u.indirect[p] = u.indirect[p] || isWrapped || namesHook(l.text)
 			if policyKind.MatchString(l.text) || (!hasKind && (i == 0 || d.paths[i] == "")) {
 				u.openers = append(u.openers, p)

@@ -46,6 +46,73 @@ func (r Release) hasHelm() bool {
 // Namespace returns that of the objects that name none.
 func (r Release) Namespace() string { return cmp.Or(r[after], r[before]).input.Release.Namespace }
 
+// evidence is the trials for an edit or a label.
+type evidence struct {
+	trials   []*trial
+	complete bool
+}
+
+// isExact must be called after Helm has run.
+func (e evidence) isExact() bool {
+	return e.complete && !slices.ContainsFunc(e.trials, func(t *trial) bool { return t.failed })
+}
+
+// addVariants renders a release with the values that bring its changes out, and records the edits that this shows.
+// The searches share a limit, so the most important ones come first.
+func (j *Judgement) addVariants(s *solver, r Release, changes []*change, shown map[string]bool) {
+	var all []*trial
+	plan := func(trials []*trial, complete bool) evidence {
+		all = append(all, trials...)
+		return evidence{trials, complete}
+	}
+
+	byEdit := map[string][]evidence{}
+	var labels []labelEdit
+	for _, c := range changes {
+		labels = append(labels, labelEdits(c.units)...)
+		for _, e := range c.edits {
+			found := plan(s.trialsOf(c, e))
+			for _, key := range c.keysOf(e) {
+				byEdit[key] = append(byEdit[key], found)
+			}
+		}
+	}
+
+	var byLabel []evidence
+	for _, l := range labels {
+		byLabel = append(byLabel, plan(s.trialsOfLabel(r, l)))
+	}
+
+	for _, c := range changes {
+		if in := c.unit().chart.input; in.IsSecond {
+			all = append(all, s.trialOfDefaults(c, c.covered)...)
+		} else if in.IsPublished {
+			all = append(all, s.furtherTrials(c, c.covered)...)
+		}
+	}
+
+	j.Variants = append(j.Variants, s.render(r, all, maxVariants-len(j.Variants))...)
+	for key, found := range byEdit {
+		shown[key] = shown[key] || slices.ContainsFunc(found, evidence.isExact)
+	}
+	for i, l := range labels {
+		j.addLabel(r, l, byLabel[i].isExact())
+	}
+}
+
+// addLabel names a changed label, unless a rendering shows all that it does.
+func (j *Judgement) addLabel(r Release, l labelEdit, isRendered bool) {
+	if l.Label == (Label{Key: portKey}) || (l.isShown && (!r.hasHelm() || l.evadesPolicies())) {
+		return
+	}
+
+	change := l.change(r.selectors())
+	if isRendered {
+		change.Selected, change.RenderedIn = false, &r
+	}
+	j.Labels = append(j.Labels, change)
+}
+
 // group is some trials with values that serve them all.
 type group struct {
 	switches
