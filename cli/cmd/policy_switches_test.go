@@ -148,3 +148,10 @@ func TestAPortThatASwitchedOffPolicyNamesCounts(t *testing.T) {
 	inChange(t, base, tree{podsTemplate: pod + "22"})
 	exactly(t, gateOnOpens, exitNo, "world -> default/db 22/TCP: deny becomes allow")
 }
+
+func TestAChecksumOfAPolicyIsNoSecondPolicy(t *testing.T) {
+	const checksum = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: sums}\ndata:\n  sum: a{{ include (print $.Template.BasePath \"/policy.yaml\") . | sha256sum }}"
+	narrower := under(".Values.policy.enabled", dbPolicy(clientRule+"\n    ports: [{port: 5432}]"))
+	inChange(t, switchedOff.with("chart/templates/sums.yaml", checksum), tree{policyTemplate: narrower})
+	exactly(t, gateOnOpens, exitOK, "allow becomes deny")
+}

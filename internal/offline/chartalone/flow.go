@@ -111,6 +111,8 @@ func (w *walker) call(name string, args []value, p *piece, f frame) (result valu
 		text := w.capture(name, args, p, f)
 		w.followTexts(p, f)
 		return value{computed: true, text: text}
+	case "sha256sum": // a checksum passes no policy on
+		w.texts = slices.DeleteFunc(w.texts, func(text *page) bool { return len(args) == 1 && text == args[0].text })
 	case "fromYaml":
 		if table, ok := tableOf(args, p); ok {
 			return table

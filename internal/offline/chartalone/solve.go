@@ -8,14 +8,16 @@ import (
 	"strings"
 	"sync"
 	"text/template"
+	"time"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 const (
-	maxRuns      = 3000 // of templates, for all searches of a change
-	maxDraws     = 64   // of values for one condition
-	brokenFaults = 1000 // of a template whose output is no YAML
+	maxRuns      = 3000             // of templates, for all searches of a change
+	maxSearch    = 30 * time.Second // for huge templates; it leaves the fallback its time
+	maxDraws     = 64               // of values for one condition
+	brokenFaults = 1000             // of a template whose output is no YAML
 )
 
 // solver searches for values under which pieces run. It knows nothing of the logic of a condition: it draws
@@ -23,6 +25,7 @@ const (
 type solver struct {
 	random  *rand.Rand
 	results map[runKey]*outcome
+	begun   time.Time
 	frozen  []string // dotted paths of the values whose change is being judged
 }
 
@@ -39,10 +42,10 @@ type outcome struct {
 }
 
 func newSolver() *solver {
-	return &solver{random: rand.New(rand.NewPCG(1, 1)), results: map[runKey]*outcome{}}
+	return &solver{random: rand.New(rand.NewPCG(1, 1)), results: map[runKey]*outcome{}, begun: time.Now()}
 }
 
-func (s *solver) isSpent() bool { return len(s.results) >= maxRuns }
+func (s *solver) isSpent() bool { return len(s.results) >= maxRuns || time.Since(s.begun) > maxSearch }
 
 func (s *solver) run(u *unit, set switches) *outcome {
 	key := runKey{u, set.String()}

@@ -138,22 +138,17 @@ func (p *piece) readsCluster() bool {
 }
 
 // sourcesOf is like needsOf, but leaves out the conditions around the given pieces themselves.
-func sourcesOf(pieces []*piece) (all []*piece) {
-	seen := map[*piece]bool{}
+func sourcesOf(pieces []*piece) []*piece {
+	around := map[*piece]bool{}
 	for _, p := range pieces {
 		for _, g := range p.guards {
-			seen[g.condition] = !slices.Contains(pieces, g.condition)
+			around[g.condition] = true
 		}
 	}
-
-	for queue := slices.Clone(pieces); len(queue) > 0; queue = queue[1:] {
-		if p := queue[0]; !seen[p] {
-			seen[p] = true
-			all = append(all, p)
-			queue = append(queue, p.dependencies()...)
-		}
+	for _, p := range pieces {
+		delete(around, p)
 	}
-	return all
+	return closure(pieces, around)
 }
 
 var comparison = regexp.MustCompile(`\b(eq|ne|lt|le|gt|ge|has|hasKey|hasPrefix|hasSuffix|contains|regexMatch)\b`)

@@ -47,6 +47,9 @@ func (s *solver) distance(units [2]*unit, set switches) (count int) {
 
 // attempt returns a trial in which all goals run and both sides are valid, or nil.
 func (s *solver) attempt(units [2]*unit, set switches, goals ...goal) *trial {
+	if s.isSpent() {
+		return nil
+	}
 	for _, g := range goals {
 		var found bool
 		set, found = s.reach(g.unit, g.piece, set)
@@ -74,7 +77,7 @@ func (s *solver) attemptOnEither(c *change, side int, p *piece, set switches) *t
 // trialsOf returns the trials that bring out an edit, and whether they show all that values can make of it.
 func (s *solver) trialsOf(c *change, e edit) (trials []*trial, complete bool) {
 	u := c.units[e.side]
-	if e.list == nil || u.tree.Name != bodyName || !u.isShownByObjects(e.piece) {
+	if s.isSpent() || e.list == nil || u.tree.Name != bodyName || !u.isShownByObjects(e.piece) {
 		return nil, false
 	}
 
@@ -240,7 +243,7 @@ var namedPort = regexp.MustCompile(`port: *["']?[a-z{]`)
 
 // trialsOfLabel returns the trials in which a pod has a changed label while a policy of its chart selects by it.
 func (s *solver) trialsOfLabel(r Release, l labelEdit) (trials []*trial, complete bool) {
-	if l.evadesPolicies() {
+	if s.isSpent() || l.evadesPolicies() {
 		return nil, false
 	}
 

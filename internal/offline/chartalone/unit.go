@@ -270,13 +270,26 @@ func (p *piece) dependencies() []*piece {
 }
 
 // needsOf returns the pieces, and all on which they depend.
-func needsOf(pieces []*piece) (all []*piece) {
-	seen := map[*piece]bool{}
-	for queue := slices.Clone(pieces); len(queue) > 0; queue = queue[1:] {
-		if p := queue[0]; !seen[p] {
+func needsOf(pieces []*piece) []*piece { return closure(pieces, map[*piece]bool{}) }
+
+// closure is needsOf, but stops at the pieces that count as seen.
+func closure(pieces []*piece, seen map[*piece]bool) (all []*piece) {
+	add := func(p *piece) {
+		if !seen[p] {
 			seen[p] = true
 			all = append(all, p)
-			queue = append(queue, p.dependencies()...)
+		}
+	}
+
+	for _, p := range pieces {
+		add(p)
+	}
+	for i := 0; i < len(all); i++ {
+		for _, needed := range all[i].needs {
+			add(needed)
+		}
+		for _, g := range all[i].guards {
+			add(g.condition)
 		}
 	}
 	return all
