@@ -1,3 +1,4 @@
+#!/bin/sh
 # Runs CoreDNS as NodeLocal DNSCache runs it: the device comes first, then the server, then the rules. Rules and device go before the server.
 set -e
 addresses='{ 169.254.20.10, 10.96.0.10 }'
