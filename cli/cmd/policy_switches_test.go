@@ -155,3 +155,19 @@ func TestAChecksumOfAPolicyIsNoSecondPolicy(t *testing.T) {
 	inChange(t, switchedOff.with("chart/templates/sums.yaml", checksum), tree{policyTemplate: narrower})
 	exactly(t, gateOnOpens, exitOK, "allow becomes deny")
 }
+
+func TestAChangedEntryIsTurnedOnAlthoughTheLoopRunsForOthers(t *testing.T) {
+	const rules = "ingress:\n{{- range .Values.ports }}{{ if .enabled }}\n  - ports: [{port: {{ .number }} }]\n{{- end }}{{ end }}"
+	const values = "ports: {sql: {enabled: true, number: 5432}, metrics: {enabled: false, number: %d} }"
+	base := shopChart.with(policyTemplate, dbPolicy(rules)).with(chartValues, fmt.Sprintf(values, 9187))
+	inChange(t, base, tree{chartValues: fmt.Sprintf(values, 22)})
+	exactly(t, gateOnOpens, exitNo, "ports.metrics.enabled=true", "world -> default/db 22/TCP: deny becomes allow")
+}
+
+func TestAWiderSubjectMayReachThePodsOfOthers(t *testing.T) {
+	const pod = "{apiVersion: v1, kind: Pod, metadata: {name: db, labels: {app: db, release: shop} } }"
+	wide := under(".Values.policy.enabled", dbPolicy("ingress: [{ports: [{port: 5432}]}]"))
+	narrow := strings.Replace(wide, "app: db", "app: db, release: shop", 1)
+	inChange(t, switchedOff.with(podsTemplate, pod).with(policyTemplate, narrow), tree{policyTemplate: wide})
+	exactly(t, gateOnOpens, exitNo, "it may allow more")
+}

@@ -63,6 +63,22 @@ func (r Rendering) ChangedRules() (changed []Rendering) {
 	return changed
 }
 
+// widensSubject reports whether a policy asks less of the pods that it selects, so that those of others may match.
+func (r Rendering) widensSubject() bool {
+	return slices.ContainsFunc(r.Now, func(is Policy) bool { return is.requirements() < findPolicy(r.Old, is).requirements() })
+}
+
+// requirements counts the labels and expressions by which a policy selects its pods.
+func (p Policy) requirements() (count int) {
+	for _, field := range p.spec() {
+		selector, _ := field.(map[string]any)
+		labels, _ := selector["matchLabels"].(map[string]any)
+		expressions, _ := selector["matchExpressions"].([]any)
+		count += len(labels) + len(expressions)
+	}
+	return count
+}
+
 // withRules returns a policy that isolates the same pods in one direction only.
 func (p Policy) withRules(direction string, rules []any, isKubernetes bool) Policy {
 	spec := maps.Clone(p.spec())

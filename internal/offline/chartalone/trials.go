@@ -151,7 +151,7 @@ func (u *unit) readersOf(source *piece) (readers []*piece) {
 // variations tries the switches that an edited expression reads. It returns those under which the two sides differ in
 // a further way.
 func (s *solver) variations(c *change, e edit, base *trial) (trials []*trial, complete bool) {
-	variables, foreign := c.units[e.side].variablesOf(e.piece)
+	variables, foreign := c.units[e.side].variablesOf(append(entryFilters(e.piece), e.piece)...)
 	if twin := c.twins[e.piece]; twin != nil {
 		more, _ := c.units[1-e.side].variablesOf(twin)
 		variables = mergeVariables(variables, more)
@@ -200,6 +200,19 @@ func (s *solver) variations(c *change, e edit, base *trial) (trials []*trial, co
 		return t.distance > 0 && (taken[0] != taken[1] || c.twins[e.piece] == nil)
 	})
 	return trials, hasTakenBoth && (differs || (complete && !foreign))
+}
+
+// entryFilters returns the conditions between a loop and a piece in it. The piece may have run for some entries,
+// while only one that is turned off makes a difference.
+func entryFilters(p *piece) (conditions []*piece) {
+	inLoop := false
+	for _, g := range p.guards {
+		if inLoop {
+			conditions = append(conditions, g.condition)
+		}
+		inLoop = inLoop || strings.HasPrefix(g.condition.text, "range ")
+	}
+	return conditions
 }
 
 // reachAgain looks for another way to a condition whose variables also occur in those around it.

@@ -31,6 +31,10 @@ type Variant struct {
 // MayMissPods reports whether the change may concern pods that Helm has not printed. No pod of another chart has the
 // version of this one as a label.
 func (v Variant) MayMissPods() bool {
+	if v.Policies.widensSubject() {
+		return true
+	}
+
 	old, now := compact(v.Policies.Old), compact(v.Policies.Now)
 	if was, is := v.Release[before], v.Release[after]; was != nil && is != nil {
 		old = strings.ReplaceAll(old, was.input.Chart.Metadata.Version, is.input.Chart.Metadata.Version)
