@@ -17,7 +17,9 @@ func (s *solver) furtherTrials(c *change, edits []edit) (trials []*trial) {
 	}
 
 	for _, e := range edits {
-		if len(e.values) > 0 || !c.decides(e) {
+		choosesLines := len(e.values) == 0 && c.decides(e)
+		skipsEntries := e.kind == action && len(entryFilters(e.piece)) > 0
+		if !choosesLines && !skipsEntries {
 			continue
 		}
 		if base := s.attemptOnEither(c, e.side, e.piece, nil); base != nil {
