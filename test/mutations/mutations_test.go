@@ -162,7 +162,7 @@ func (tr trial) run(t *testing.T, id string, m mutation) outcome {
 	dir := filepath.Join(cmp.Or(*keepDir, t.TempDir()), id, tr.gate.Name)
 	require.NoError(t, os.RemoveAll(dir))
 	if *keepDir == "" {
-		defer os.RemoveAll(dir)
+		defer func() { _ = os.RemoveAll(dir) }()
 	}
 
 	a := tr.ask(t, dir, m.apply(tr.project.files, m.new))

@@ -84,7 +84,7 @@ func (p project) renderCached(t *testing.T, files map[string]string) renderings 
 
 func (p project) render(t *testing.T, files map[string]string) renderings {
 	dir, outside := t.TempDir(), t.TempDir()
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	writeFiles(t, dir, files)
 
 	valuesFile := filepath.Join(outside, "switches.yaml")
