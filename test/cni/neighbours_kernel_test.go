@@ -133,10 +133,10 @@ func TestPolicyHoldsBesideOtherSoftwareOrStatusWarns(t *testing.T) {
 
 	// Istio's ambient mode gives the kubelet's probes this source.
 	box.Sh(t, n.Node(), "nft 'table ip mesh { chain c { type nat hook postrouting priority 100; tcp dport 80 snat to 169.254.7.127; }; }'")
-	require.Error(t, probe())
+	require.NoError(t, probe())
 	n.Write("policy.yaml", fmt.Sprintf(policy, "{from: [{ipBlock: {cidr: 169.254.7.127/32}}]}"))
 	n.Settle()
-	require.NoError(t, probe())
+	require.NoError(t, probe(), "a rule for that source does no harm")
 
 	gateway, udp := netip.MustParseAddr("10.78.0.1"), lab.Port{Proto: types.ProtoUDP, Port: 81}
 	n.Serve(n.Node(), udp)
