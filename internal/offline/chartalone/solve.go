@@ -241,7 +241,7 @@ func (s *solver) suspects(units [2]*unit, set switches) []variable {
 		}
 
 		printing := slices.DeleteFunc(slices.Clone(u.pieces), func(p *piece) bool {
-			return !r.ran(p) || (p.kind != action && !r.hasFailed(p) && !strings.HasPrefix(p.text, "range "))
+			return !r.ran(p) || (p.kind != action && !r.hasFailed(p) && !p.isLoop())
 		})
 		variables, _ := u.variablesOf(printing...)
 		for _, v := range s.free(variables) {

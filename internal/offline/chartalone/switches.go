@@ -133,6 +133,8 @@ func (u *unit) variablesOf(pieces ...*piece) (all []variable, foreign bool) {
 	return all, foreign
 }
 
+func (p *piece) isLoop() bool { return strings.HasPrefix(p.text, "range ") }
+
 func (p *piece) readsCluster() bool {
 	return p.readsHistory() || strings.Contains(p.text, ".Capabilities")
 }
@@ -168,7 +170,7 @@ func choicesFor(r read, p *piece) (choices []any) {
 		return nil
 	case isTrue:
 		choices = append(choices, emptyLike(r.content))
-	case r.content == nil && strings.HasPrefix(p.text, "range "):
+	case r.content == nil && p.isLoop():
 		choices = append(choices, []any{exampleText})
 	case r.content == nil && !slices.Contains(r.parent.keys(), r.key): // a declared null is rarely a switch
 		choices = append(choices, true, false) // hasKey tells false from nothing

@@ -116,7 +116,7 @@ func (s *solver) trialsOf(c *change, e edit) (trials []*trial, complete bool) {
 func (s *solver) isDead(u *unit, p *piece) bool {
 	readsInput := func(p *piece) bool { return len(p.reads) > 0 || p.readsCluster() }
 	for _, g := range p.guards {
-		if strings.HasPrefix(g.condition.text, "range ") { // the fields of its entries are not known
+		if g.condition.isLoop() { // the fields of its entries are not known
 			return false
 		}
 		if slices.ContainsFunc(sourcesOf([]*piece{g.condition}), readsInput) {
@@ -210,7 +210,7 @@ func entryFilters(p *piece) (conditions []*piece) {
 		if inLoop {
 			conditions = append(conditions, g.condition)
 		}
-		inLoop = inLoop || strings.HasPrefix(g.condition.text, "range ")
+		inLoop = inLoop || g.condition.isLoop()
 	}
 	return conditions
 }
