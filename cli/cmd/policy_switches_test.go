@@ -171,3 +171,20 @@ func TestAWiderSubjectMayReachThePodsOfOthers(t *testing.T) {
 	inChange(t, switchedOff.with(podsTemplate, pod).with(policyTemplate, narrow), tree{policyTemplate: wide})
 	exactly(t, gateOnOpens, exitNo, "it may allow more")
 }
+
+func TestValuesThatTheChartRefusesAreAvoided(t *testing.T) {
+	const name = `{{ if .Values.policy.confirmed }}name: db{{ else }}{{ fail "set policy.confirmed" }}{{ end }}`
+	guarded := func(rules string) string {
+		return under(".Values.policy.enabled", strings.Replace(dbPolicy(rules), "name: db", " "+name+" ", 1))
+	}
+	inChange(t, switchedOff.with(policyTemplate, guarded(clientRule)), tree{policyTemplate: guarded(clientRule + "\n    ports: [{port: 5432}]")})
+	exactly(t, gateOnOpens, exitOK, "policy.confirmed=", "allow becomes deny")
+}
+
+func TestASwitchThatAHelperStoresInTheContextIsFollowed(t *testing.T) {
+	const helper = `{{ define "switch" }}{{ $_ := set . "scanned" (eq .Values.mode "full") }}{{ end }}`
+	const call = `{{ template "switch" . }}`
+	base := shopChart.with("chart/templates/_switch.tpl", helper).with(chartValues, "{client: web, mode: full}")
+	inChange(t, base.with(policyTemplate, call+withBranch(".scanned")), tree{policyTemplate: call + withBranch("true")})
+	exactly(t, gateOnOpens, exitNo, `mode=""`, "deny becomes allow")
+}

@@ -275,4 +275,23 @@ func (w *walker) noteMutation(name string, nodes []parse.Node, args []value, res
 		p.read(arg.withoutContexts(), whole)
 	}
 	w.effects = append(w.effects, p)
+
+	if name == "set" && len(args) == 3 {
+		for _, d := range lookUp(args[0], args[1:2], p).data {
+			p.writes = append(p.writes, d.name)
+		}
+	}
+}
+
+// linkWrites makes each piece need those that set what it reads, as in: set . "enabled" (or .Values.a .Values.b)
+func (w *walker) linkWrites() {
+	writers := map[string][]*piece{}
+	for _, p := range w.pieces {
+		for _, r := range p.reads {
+			p.needs = append(p.needs, writers[r.name]...)
+		}
+		for _, name := range p.writes {
+			writers[name] = append(writers[name], p)
+		}
+	}
 }

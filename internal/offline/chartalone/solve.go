@@ -74,6 +74,9 @@ func (u *unit) faultsOf(r *result) (faults int) {
 	}
 	for _, p := range r.policies {
 		faults += len(uselessValue.FindAllString(compact(p.fields()), -1)) + problemsOf(p)
+		if p.lacksName() {
+			faults++
+		}
 	}
 	return faults + len(r.assumed)
 }
@@ -216,7 +219,7 @@ func (s *solver) repair(units [2]*unit, set switches, holds func(switches) bool)
 func (s *solver) improve(units [2]*unit, set switches, holds func(switches) bool) switches {
 	for _, v := range s.suspects(units, set) {
 		best := set
-		for _, form := range formsLike(v.current) {
+		for _, form := range slices.Concat(formsLike(v.current), v.choices) {
 			if s.isSpent() || s.faults(units, best) == 0 {
 				break
 			}
@@ -243,6 +246,12 @@ func (s *solver) suspects(units [2]*unit, set switches) []variable {
 		printing := slices.DeleteFunc(slices.Clone(u.pieces), func(p *piece) bool {
 			return !r.ran(p) || (p.kind != action && !r.hasFailed(p) && !p.isLoop())
 		})
+		for _, p := range printing {
+			if strings.HasPrefix(p.text, "{{ fail ") && len(p.guards) > 0 { // the chart itself says which value it lacks
+				printing = append(printing, p.guards[len(p.guards)-1].condition)
+			}
+		}
+
 		variables, _ := u.variablesOf(printing...)
 		for _, v := range s.free(variables) {
 			_, isSet := set[strings.Join(v.path, ".")]

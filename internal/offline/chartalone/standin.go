@@ -171,6 +171,13 @@ type shaper struct {
 
 func (s *shaper) isCilium() bool { return strings.HasPrefix(s.kind, "Cilium") }
 
+const missingName = standInPrefix + "name"
+
+func (p Policy) lacksName() bool {
+	metadata, _ := p["metadata"].(map[string]any)
+	return metadata["name"] == missingName
+}
+
 var notName = regexp.MustCompile(`[^a-z0-9.-]+`)
 
 func (s *shaper) policy(object map[string]any) Policy {
@@ -180,7 +187,7 @@ func (s *shaper) policy(object map[string]any) Policy {
 		return strings.Trim(notName.ReplaceAllString(strings.ToLower(text), "-"), "-.")
 	}
 
-	metadata := map[string]any{"name": cmp.Or(nameOf(given["name"]), standInPrefix+"name")}
+	metadata := map[string]any{"name": cmp.Or(nameOf(given["name"]), missingName)}
 	if namespace := nameOf(given["namespace"]); namespace != "" {
 		metadata["namespace"] = namespace
 	}

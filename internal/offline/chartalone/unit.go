@@ -49,6 +49,7 @@ func (u *unit) analyse() {
 		u.addUnwalked()
 		return
 	}
+	w.linkWrites()
 
 	for _, d := range documentsOf(top) {
 		if u.isPolicy(d) {

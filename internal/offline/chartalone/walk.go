@@ -34,9 +34,10 @@ type piece struct {
 	branch  *parse.BranchNode // of a condition
 	printed bool              // its text goes straight into the document
 
-	reads []read
-	needs []*piece // they compute what it uses
-	user  *piece   // a printed piece of a policy that needs it; set by the unit
+	reads  []read
+	writes []string // the names of the data that it sets
+	needs  []*piece // they compute what it uses
+	user   *piece   // a printed piece of a policy that needs it; set by the unit
 }
 
 func (p *piece) line() int { return p.in.lineAt(p.offset) }
