@@ -6,10 +6,12 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/weirnet/weir/internal/mesh/servicemark"
 )
 
 // PeerLabel marks a copy. Its value is the name of the WeirPeer.
-const PeerLabel = "weir.net/peer"
+const PeerLabel = servicemark.PeerLabel
 
 // WitnessLabel is on the slice that stands for a WeirPeer itself. Its value is the UID of one of the
 // peer's Nodes, by which the peer recognises itself.

@@ -1,5 +1,5 @@
 // Package servicemark names the marks on the objects that the operator writes for the Services of a mesh.
 //
-// It has no imports, so the agent and the commands recognise these objects without the types of the
+// It imports no API types, so the agent and the commands recognise these objects without the types of the
 // Multi-Cluster Services API. internal/mesh/serviceplan sets the marks.
 package servicemark

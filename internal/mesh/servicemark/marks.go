@@ -1,5 +1,7 @@
 package servicemark
 
+import "strings"
+
 const (
 	// Label is on every such object. Its value is the object's purpose.
 	Label = "weir.net/mesh-service"
@@ -11,7 +13,32 @@ const (
 	// PreferredLabel is on the EndpointSlices whose ready backends take all new connections, by the affinity remote.
 	PreferredLabel = "weir.net/preferred"
 
+	// PeerLabel names the peer from which a slice was copied. The copies of this cluster's own exports lack it.
+	PeerLabel = "weir.net/peer"
+	// ImportLabel names the ServiceImport to which an object belongs, and so the exported Services.
+	ImportLabel = "multicluster.kubernetes.io/service-name"
+
+	// StandbyAnnotation lists, with commas, the addresses of a slice that are ready in their own cluster but wait here.
+	// No condition can say that: each combination means "usable" to some reader, or "not ready" to all.
+	StandbyAnnotation = "weir.net/standby"
+	// WithheldAnnotation lists, with commas, the hostnames that a peer's backends do not get because another cluster had them.
+	WithheldAnnotation = "weir.net/withheld-hostnames"
+
 	// PeerPod is the kind in the targetRef of a peer's backend, whose name is POD@PEER. With the kind Pod,
 	// other controllers would take a local pod of the same name for the backend.
 	PeerPod = "PeerPod"
 )
+
+// Listed returns the items of an annotation with commas.
+func Listed(annotations map[string]string, key string) map[string]bool {
+	text := annotations[key]
+	if text == "" {
+		return nil
+	}
+
+	items := map[string]bool{}
+	for item := range strings.SplitSeq(text, ",") {
+		items[item] = true
+	}
+	return items
+}

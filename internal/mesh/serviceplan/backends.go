@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -30,46 +29,6 @@ var (
 	errNoAddress = errors.New("an endpoint has no address")
 	errNoFit     = errors.New("no backend has both a port's name and protocol and an IP family of the Service in this cluster")
 )
-
-// rank orders the clusters of a Service. Ready backends put those of a later rank on standby.
-type rank int
-
-const (
-	rankPreferred rank = iota
-	rankOrdinary
-	rankStale // its backends probably work, but the list may be outdated
-	rankSilent
-)
-
-func (p *Peer) rank() rank {
-	switch {
-	case p.Probe == meshapi.Silent:
-		return rankSilent
-	case p.Peer.Status.KnownAs == "":
-		// It has not joined back, so it has no route to the pods here. With native routing it still answers probes.
-		return rankSilent
-	case p.Stale:
-		return rankStale
-	}
-	return rankOrdinary
-}
-
-// share is what one cluster adds to a Service.
-type share struct {
-	rank   rank
-	silent *netipx.IPSet // the addresses on its silent nodes; nil for this cluster
-	slices []*discoveryv1.EndpointSlice
-}
-
-func (sh share) rankOf(e discoveryv1.Endpoint) rank {
-	if sh.silent == nil {
-		return sh.rank
-	}
-	if addr, err := netip.ParseAddr(e.Addresses[0]); err == nil && sh.silent.Contains(addr) {
-		return rankSilent
-	}
-	return sh.rank
-}
 
 // target describes the slices that one cluster's backends become.
 type target struct {
@@ -153,6 +112,9 @@ func (p *Plan) importShare(peer *Peer, key Key, from []*discoveryv1.EndpointSlic
 
 // copyEndpoints copies the endpoints whose address is the peer's. The error names the first other one.
 func (p *Peer) copyEndpoints(to, from *discoveryv1.EndpointSlice) (first error) {
+	isCopy := from.Labels[servicemark.Label] != ""
+	standby := servicemark.Listed(from.Annotations, servicemark.StandbyAnnotation)
+
 	for _, e := range from.Endpoints {
 		addr, err := p.addressOf(e, from.AddressType)
 		if err != nil {
@@ -160,10 +122,14 @@ func (p *Peer) copyEndpoints(to, from *discoveryv1.EndpointSlice) (first error) 
 			continue
 		}
 
+		if isCopy && (standby[addr.String()] || wasStandby(e.Conditions)) {
+			e.Conditions.Ready = new(true)
+		}
+
 		// The names of nodes are left out, because a local node may have the same one.
 		out := discoveryv1.Endpoint{
 			Addresses:  []string{addr.String()},
-			Conditions: conditionsOf(e.Conditions, from.Labels[servicemark.Label] != ""),
+			Conditions: conditionsOf(e.Conditions),
 			Hostname:   e.Hostname,
 			Zone:       e.Zone,
 		}
@@ -193,12 +159,16 @@ func (p *Peer) addressOf(e discoveryv1.Endpoint, family discoveryv1.AddressType)
 	return addr, p.CheckAddress(addr)
 }
 
-// conditionsOf reduces conditions to ready, draining or neither. So in a copy, an endpoint that serves but is
-// neither ready nor terminating is on standby, and it counts as ready here.
-func conditionsOf(c discoveryv1.EndpointConditions, isCopy bool) discoveryv1.EndpointConditions {
+// wasStandby reports whether a copy has the conditions by which 0.5.0 marked a standby backend.
+func wasStandby(c discoveryv1.EndpointConditions) bool {
+	return valueOf(c.Serving) && !valueOf(c.Terminating)
+}
+
+// conditionsOf reduces conditions to ready, draining or neither.
+func conditionsOf(c discoveryv1.EndpointConditions) discoveryv1.EndpointConditions {
 	terminating := valueOf(c.Terminating)
 	serving := c.Serving == nil || *c.Serving
-	if isReady(c) || (isCopy && serving && !terminating) {
+	if isReady(c) {
 		return discoveryv1.EndpointConditions{Ready: new(true), Serving: new(true), Terminating: new(false)}
 	}
 	return discoveryv1.EndpointConditions{Ready: new(false), Serving: new(serving && terminating), Terminating: &terminating}
@@ -209,60 +179,4 @@ func isReady(c discoveryv1.EndpointConditions) bool {
 		return !valueOf(c.Terminating)
 	}
 	return *c.Ready
-}
-
-// frontend is what a slice serves: a port in a family.
-type frontend struct {
-	family   discoveryv1.AddressType
-	port     string
-	protocol corev1.Protocol
-}
-
-func frontendsOf(s *discoveryv1.EndpointSlice) (out []frontend) {
-	if _, headless := s.Labels[corev1.IsHeadlessService]; headless { // DNS gives addresses without ports
-		return []frontend{{family: s.AddressType}}
-	}
-	for _, p := range s.Ports {
-		out = append(out, frontend{s.AddressType, valueOf(p.Name), protocolOf(p)})
-	}
-	return out
-}
-
-func protocolOf(p discoveryv1.EndpointPort) corev1.Protocol {
-	return cmp.Or(valueOf(p.Protocol), corev1.ProtocolTCP)
-}
-
-// addShares adds the slices of the peers. It puts a backend on standby if each of its frontends has a ready backend
-// of an earlier rank. own must have the first rank, and is not changed.
-func (p *Plan) addShares(own share, peers []share) {
-	best := map[frontend]rank{}
-	for _, sh := range append([]share{own}, peers...) {
-		for _, s := range sh.slices {
-			frontends := frontendsOf(s)
-			for _, e := range s.Endpoints {
-				if !isReady(e.Conditions) {
-					continue
-				}
-				r := sh.rankOf(e)
-				for _, f := range frontends {
-					if known, ok := best[f]; !ok || r < known {
-						best[f] = r
-					}
-				}
-			}
-		}
-	}
-
-	for _, sh := range peers {
-		for _, s := range sh.slices {
-			frontends := frontendsOf(s)
-			for i, e := range s.Endpoints {
-				r := sh.rankOf(e)
-				if !slices.ContainsFunc(frontends, func(f frontend) bool { return best[f] == r }) {
-					s.Endpoints[i].Conditions.Ready = new(false)
-				}
-			}
-			p.Slices = append(p.Slices, s)
-		}
-	}
 }

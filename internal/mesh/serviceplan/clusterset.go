@@ -22,26 +22,43 @@ type clusterSet struct {
 	Plan
 	services map[Key]*corev1.Service
 	imports  map[Key]*mcs.ServiceImport
-	owners   []metav1.OwnerReference // all peers, so that nothing outlasts the last one
+	exports  map[Key]*mcs.ServiceExport
+	peers    []metav1.OwnerReference
 }
 
-// ClusterSet plans the objects of the Multi-Cluster Services API. Without peers there are none.
+// ownersOf lets the objects of an import last as long as any peer, or this cluster's own export.
+func (c *clusterSet) ownersOf(key Key) []metav1.OwnerReference {
+	own := c.exports[key]
+	if own == nil {
+		return c.peers
+	}
+	return append(slices.Clip(c.peers), metav1.OwnerReference{
+		APIVersion: mcs.GroupVersion.String(),
+		Kind:       mcs.ServiceExportKindName,
+		Name:       own.Name,
+		UID:        own.UID,
+	})
+}
+
+// ClusterSet plans the objects of the Multi-Cluster Services API.
 func ClusterSet(local Local, peers []Peer) Plan {
-	c := &clusterSet{services: byKey(local.Services), imports: byKey(local.Imports)}
+	c := &clusterSet{services: byKey(local.Services), imports: byKey(local.Imports), exports: byKey(local.Exports)}
 	c.Conditions = map[Key][]metav1.Condition{}
 	for i := range peers {
-		c.owners = append(c.owners, peers[i].owners()...)
+		c.peers = append(c.peers, peers[i].owners()...)
 	}
 
 	exports := map[Key][]*export{}
 	own := originals(local.Slices)
+	peers = refusingOwnServers(peers, own)
+	name := ownName(local, peers)
 	for _, from := range local.Exports {
 		key := KeyOf(from)
 		if e := c.accept(from); e != nil && local.Namespaces[key.Namespace] {
-			e.cluster = ownName(peers)
+			e.cluster = name
 			e.slices = own[key]
 			exports[key] = append(exports[key], e)
-			c.Slices = append(c.Slices, e.announcement(key.Namespace, c.owners))
+			c.Slices = append(c.Slices, e.announcement(key.Namespace, c.ownersOf(key)))
 		}
 	}
 	for i := range peers {
@@ -58,17 +75,25 @@ func ClusterSet(local Local, peers []Peer) Plan {
 }
 
 // ownName returns what the peers call this cluster, so that a pod has the same DNS name in each of them.
-func ownName(peers []Peer) string {
+// While no peer knows the cluster, its last name stays.
+func ownName(local Local, peers []Peer) string {
 	var names []string
 	for i := range peers {
 		if name := peers[i].Peer.Status.KnownAs; name != "" {
 			names = append(names, name)
 		}
 	}
-	if names == nil {
-		return "local"
+	if names != nil {
+		return slices.Min(names)
 	}
-	return slices.Min(names)
+
+	for _, s := range local.Slices {
+		isOwnCopy := s.Labels[servicemark.Label] != "" && s.Labels[servicemark.PeerLabel] == ""
+		if last := s.Labels[mcs.LabelSourceCluster]; isOwnCopy && last != "" {
+			return last
+		}
+	}
+	return "local"
 }
 
 // accept sets the conditions Valid and Ready of a ServiceExport, and returns nil unless it is ready.
@@ -98,11 +123,7 @@ func (c *clusterSet) accept(from *mcs.ServiceExport) *export {
 	}
 
 	readiness := condition(ready, true, mcs.ServiceExportReasonReady, "peers can import the Service")
-	switch {
-	case len(c.owners) == 0:
-		readiness = condition(ready, false, mcs.ServiceExportReasonPending, "the cluster has no peer; run weir mesh join")
-		e = nil
-	case c.hasForeignImport(key):
+	if c.hasForeignImport(key) {
 		readiness = condition(ready, false, mcs.ServiceExportReasonFailed, errForeignImport.Error())
 		e = nil
 	}
@@ -170,7 +191,7 @@ func (c *clusterSet) derivedService(key Key, from mcs.ServiceImportSpec) *corev1
 			Namespace:       key.Namespace,
 			Name:            nameWithHash("import-"+key.Name, string(from.Type)),
 			Labels:          map[string]string{servicemark.Label: servicemark.ClusterSet, mcs.LabelServiceName: key.Name},
-			OwnerReferences: c.owners,
+			OwnerReferences: c.ownersOf(key),
 		},
 		Spec: spec,
 	}
@@ -205,11 +226,13 @@ func (c *clusterSet) addBackends(key Key, derived *corev1.Service, exports []*ex
 		to := target{
 			service:  derived,
 			labels:   map[string]string{servicemark.Label: servicemark.ClusterSet, mcs.LabelServiceName: key.Name, mcs.LabelSourceCluster: e.cluster},
-			owners:   c.owners,
+			owners:   c.ownersOf(key),
 			usesPort: func(p discoveryv1.EndpointPort) bool { return e.serves(p, derived) },
 		}
 		if e.peer != nil {
-			peers = append(peers, c.importShare(e.peer, key, e.slices, to))
+			imported := c.importShare(e.peer, key, e.slices, to)
+			imported.publishNotReady = e.PublishNotReady
+			peers = append(peers, imported)
 			continue
 		}
 
@@ -255,7 +278,7 @@ func (c *clusterSet) serviceImport(key Key, spec mcs.ServiceImportSpec, exports 
 			Name:            key.Name,
 			Labels:          with(exports[0].Labels, servicemark.Label, servicemark.ClusterSet),
 			Annotations:     with(exports[0].Annotations, exportsAnnotation, toJSON(ofPeers)),
-			OwnerReferences: c.owners,
+			OwnerReferences: c.ownersOf(key),
 		},
 		Spec:   spec,
 		Status: status,

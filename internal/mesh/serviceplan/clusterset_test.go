@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	mcs "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
@@ -153,11 +152,19 @@ func TestAnExportThatCannotServeSaysWhy(t *testing.T) {
 	}
 }
 
-func TestNothingIsLeftWithoutPeers(t *testing.T) {
+func TestOnlyOwnExportsOutlastTheLastPeer(t *testing.T) {
 	east := exporter(1, 100)
-	plan := ClusterSet(stored(east, settled(east, seenAs("west", 2, exporter(2, 200)))), nil)
+	east = stored(east, settled(east, seenAs("west", 2, exporter(2, 200))))
+
+	plan := ClusterSet(east, nil)
+	require.Equal(t, []string{"10.1.0.5"}, backends(plan))
+	require.Equal(t, []string{"10.96.0.7"}, plan.Imports[0].Spec.IPs)
+	require.Equal(t, []mcs.ClusterStatus{{Cluster: "east"}}, plan.Imports[0].Status.Clusters)
+	require.Equal(t, "ServiceExport", plan.Services[0].OwnerReferences[0].Kind)
+
+	east.Exports = nil
+	plan = ClusterSet(east, nil)
 	require.Equal(t, Plan{Conditions: plan.Conditions}, plan)
-	require.True(t, meta.IsStatusConditionFalse(plan.Conditions[api], "Ready"))
 }
 
 func TestAHeadlessImportHasNoAddress(t *testing.T) {

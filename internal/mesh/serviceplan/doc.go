@@ -8,7 +8,7 @@
 // endpoints (export.go), and each merges the announcements by itself, with the same result.
 //
 // Nothing is kept between two plans. For a peer that could not be read yet, the present copies stand in for
-// its objects: a copy on standby still tells which of its backends were ready (backends.go).
+// its objects: a copy on standby still tells which of its backends were ready (standby.go).
 //
 // internal/mesh/services gathers the input and writes the result.
 package serviceplan

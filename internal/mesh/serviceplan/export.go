@@ -40,6 +40,7 @@ type export struct {
 	Spec              mcs.ServiceImportSpec `json:"spec"`
 	Labels            map[string]string     `json:"labels,omitempty"`
 	Annotations       map[string]string     `json:"annotations,omitempty"`
+	PublishNotReady   bool                  `json:"publishNotReady,omitempty"`
 
 	cluster string
 	peer    *Peer // nil: it is this cluster's
@@ -78,6 +79,7 @@ func exportOf(from *mcs.ServiceExport, s *corev1.Service) *export {
 		Spec:              spec,
 		Labels:            from.Spec.ExportedLabels,
 		Annotations:       from.Spec.ExportedAnnotations,
+		PublishNotReady:   s.Spec.PublishNotReadyAddresses,
 	}
 }
 

@@ -48,6 +48,8 @@ func Global(local Local, peers []Peer) Plan {
 
 	var plan Plan
 	own := originals(local.Slices)
+	peers = refusingOwnServers(peers, own)
+	withheld := withheldHostnames(local.Slices)
 	for _, service := range local.Services {
 		if !isGlobal(service) {
 			continue
@@ -58,7 +60,7 @@ func Global(local Local, peers []Peer) Plan {
 		var shares []share
 		for j := range peers {
 			imported := plan.importShare(&peers[j], key, offers[j][key], globalTarget(service, affinity))
-			dropHostnames(imported)
+			imported.publishNotReady = service.Spec.PublishNotReadyAddresses
 			shares = append(shares, imported)
 		}
 
@@ -66,6 +68,7 @@ func Global(local Local, peers []Peer) Plan {
 		if affinity == "local" {
 			ownShare.rank = rankPreferred
 		}
+		withholdHostnames(ownShare, shares, withheld[key])
 		plan.addShares(ownShare, shares)
 
 		for j := range peers {
@@ -133,13 +136,4 @@ func globalTarget(service *corev1.Service, affinity string) target {
 	}
 
 	return target{service: service, labels: labels, usesPort: func(p discoveryv1.EndpointPort) bool { return usesPort(service, p) }}
-}
-
-// dropHostnames keeps a name such as db-0.db.shop.svc for the local pod. The peer's StatefulSet has the same names.
-func dropHostnames(sh share) {
-	for _, s := range sh.slices {
-		for i := range s.Endpoints {
-			s.Endpoints[i].Hostname = nil
-		}
-	}
 }

@@ -73,6 +73,8 @@ func backends(p Plan) (out []string) {
 			case *c.Serving && *c.Terminating:
 				text += " draining"
 			case *c.Serving:
+				text += " usable by Traefik"
+			case servicemark.Listed(s.Annotations, servicemark.StandbyAnnotation)[text]:
 				text += " standby"
 			default:
 				text += " unready"
@@ -160,7 +162,9 @@ func TestWhichBackendsOfPeersServeAGlobalService(t *testing.T) {
 
 		"a silent peer is on standby":             {func(c C) { c.west.Probe = meshapi.Silent }, westOnStandby, ""},
 		"a stale peer is on standby":              {func(c C) { c.west.Stale = true }, westOnStandby, ""},
-		"a firewall may drop all probes":          {func(c C) { c.west.Probe = meshapi.Unanswered }, both, ""},
+		"a peer that has never answered":          {func(c C) { c.west.Probe = meshapi.Unanswered }, westOnStandby, ""},
+		"a peer that was not probed yet":          {func(c C) { c.west.Probe = "" }, westOnStandby, ""},
+		"a family that has never answered":        {func(c C) { c.west.SilentFamilies = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")} }, westOnStandby, ""},
 		"a peer that has not joined back":         {func(c C) { c.west.Peer.Status.KnownAs = "" }, westOnStandby, ""},
 		"a healthy peer goes before it":           {func(c C) { c.west.Probe, c.Slices = meshapi.Silent, nil }, westOnStandby, ""},
 		"a stale peer before a silent one":        {func(c C) { c.west.Probe, c.north.Stale, c.Slices = meshapi.Silent, true, nil }, westOnStandby, ""},
@@ -181,6 +185,16 @@ func TestWhichBackendsOfPeersServeAGlobalService(t *testing.T) {
 			c.Services[0] = service(global, affinityLocal)
 			c.Slices[0].Endpoints[0].Conditions.Terminating = new(true)
 		}, both, ""},
+		"a standby backend that terminates does not drain": {func(c C) {
+			c.west.Stale = true
+			c.west.EndpointSlices[0].Endpoints[0].Conditions.Terminating = new(true)
+		}, []string{"10.2.0.5 unready", "10.3.0.5"}, ""},
+		"the address of the own API server": {func(c C) {
+			server := slice("10.2.0.5")
+			server.Namespace = "default"
+			server.Labels[discoveryv1.LabelServiceName] = "kubernetes"
+			c.Slices = append(c.Slices, server)
+		}, onlyNorth, "is an API server of this cluster"},
 		"affinity local counts each port": {func(c C) {
 			c.Services[0] = service(global, affinityLocal)
 			c.Slices[0].Ports[0].Name = new("other")
@@ -249,6 +263,7 @@ func TestACopyNamesNoLocalNodeOrPod(t *testing.T) {
 	e := &c.west.EndpointSlices[0].Endpoints[0]
 	e.NodeName = new("n1")
 	e.Hostname = new("db-0")
+	c.Slices[0].Endpoints[0].Hostname = e.Hostname
 	e.Hints = &discoveryv1.EndpointHints{ForZones: zones, ForNodes: []discoveryv1.ForNode{{Name: "n1"}}}
 	e.TargetRef = &corev1.ObjectReference{Kind: "Pod", Namespace: "shop", Name: "db-0"}
 

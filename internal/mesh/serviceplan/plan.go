@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -34,6 +36,8 @@ type Peer struct {
 	meshapi.View
 	Probe       meshapi.ProbeState
 	SilentNodes []string // sorted
+	// SilentFamilies has 0.0.0.0/0 or ::/0 if no node has ever answered in that family.
+	SilentFamilies []netip.Prefix
 
 	silent *netipx.IPSet // nil until silentAddresses has made it
 }
@@ -45,6 +49,9 @@ func (p *Peer) silentAddresses() *netipx.IPSet {
 	}
 
 	var b netipx.IPSetBuilder
+	for _, family := range p.SilentFamilies {
+		b.AddPrefix(family)
+	}
 	for _, n := range p.Nodes {
 		if _, silent := slices.BinarySearch(p.SilentNodes, n.Spec.Node); silent {
 			for _, prefix := range n.Spec.Prefixes() {
@@ -54,6 +61,28 @@ func (p *Peer) silentAddresses() *netipx.IPSet {
 	}
 	p.silent, _ = b.IPSet() // it leaves invalid prefixes out
 	return p.silent
+}
+
+// refusingOwnServers returns peers that may not name this cluster's API servers as backends. These are often no
+// nodes, but lie in a network that the clusters share.
+func refusingOwnServers(peers []Peer, own map[Key][]*discoveryv1.EndpointSlice) []Peer {
+	var servers []string
+	for _, s := range own[Key{Namespace: "default", Name: "kubernetes"}] {
+		for _, e := range s.Endpoints {
+			servers = append(servers, e.Addresses...)
+		}
+	}
+
+	peers = slices.Clone(peers)
+	for i, p := range peers {
+		peers[i].CheckAddress = func(a netip.Addr) error {
+			if slices.Contains(servers, a.String()) {
+				return fmt.Errorf("%s is an API server of this cluster", a)
+			}
+			return p.CheckAddress(a)
+		}
+	}
+	return peers
 }
 
 func (p *Peer) name() string { return p.Peer.Name }

@@ -2,6 +2,7 @@ package serviceplan
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -51,9 +52,26 @@ func assertReleasedPlan(t *testing.T, f formats.Fixture, view meshapi.View) {
 	assert.Empty(t, set.Refused)
 
 	released := releasedLocal(f)
+	require.Positive(t, moveStandbyToAnnotations(released.Slices))
 	assertPlanned(t, released.Slices, append(global.Slices, set.Slices...), func(s *discoveryv1.EndpointSlice) any { return []any{s.Ports, s.Endpoints} })
 	assertPlanned(t, released.Services, set.Services, func(s *corev1.Service) any { return s.Spec.Ports })
 	assertPlanned(t, released.Imports, set.Imports, func(i *mcs.ServiceImport) any { return i.Spec })
+}
+
+// moveStandbyToAnnotations gives the slices of 0.5.0 today's form, and counts their backends on standby.
+func moveStandbyToAnnotations(all []*discoveryv1.EndpointSlice) (moved int) {
+	for _, s := range all {
+		var waiting []string
+		for _, e := range s.Endpoints {
+			if c := e.Conditions; s.Labels[meshapi.PeerLabel] != "" && !*c.Ready && *c.Serving && !*c.Terminating {
+				*c.Serving = false
+				waiting = append(waiting, e.Addresses[0])
+			}
+		}
+		annotate(s, "weir.net/standby", waiting)
+		moved += len(waiting)
+	}
+	return moved
 }
 
 // assertPlanned compares the planned objects with those that the released operator has written.
@@ -62,7 +80,9 @@ func assertPlanned[T metav1.Object](t *testing.T, released, planned []T, content
 		out := map[Key][]any{}
 		for _, o := range objects {
 			if o.GetLabels()[servicemark.Label] != "" {
-				out[KeyOf(o)] = []any{o.GetLabels(), o.GetAnnotations(), o.GetOwnerReferences(), content(o)}
+				isExport := func(owner metav1.OwnerReference) bool { return owner.Kind == "ServiceExport" } // new since 0.5.0
+				peers := slices.DeleteFunc(slices.Clone(o.GetOwnerReferences()), isExport)
+				out[KeyOf(o)] = []any{o.GetLabels(), o.GetAnnotations(), peers, content(o)}
 			}
 		}
 		return out

@@ -56,7 +56,7 @@ func New(ctx context.Context, group *sync.WaitGroup, client *k8s.Client, log *sl
 	}
 }
 
-// Sync brings the objects up to date, if their input has changed. Without peers it removes them all. Call it
+// Sync brings the objects up to date, if their input has changed. Without peers only own exports remain. Call it
 // at the same pace after an error: a failover must not wait because some other object is rejected.
 func (c *Controller) Sync(ctx context.Context, views []meshapi.View) error {
 	c.probes.follow(views)
@@ -69,8 +69,9 @@ func (c *Controller) Sync(ctx context.Context, views []meshapi.View) error {
 	input := fmt.Sprintln(c.services.Revision(), c.slices.Revision())
 	for i, v := range views {
 		probed := c.probes.result(v.Peer.Name)
-		peers[i] = serviceplan.Peer{View: v, Probe: probed.State, SilentNodes: probed.SilentNodes}
-		input += fmt.Sprintln(v.Peer.UID, v.Revision, v.Listed, v.Stale, v.Peer.Status.KnownAs, probed.State, probed.SilentNodes)
+		families := c.probes.silentFamilies(v.Peer.Name)
+		peers[i] = serviceplan.Peer{View: v, Probe: probed.State, SilentNodes: probed.SilentNodes, SilentFamilies: families}
+		input += fmt.Sprintln(v.Peer.UID, v.Revision, v.Listed, v.Stale, v.Peer.Status.KnownAs, probed.State, probed.SilentNodes, families)
 	}
 
 	err := c.global.update(input, func() error { return c.syncGlobal(ctx, peers) })

@@ -1,4 +1,4 @@
-// Package services gives a cluster the Services of its peers. It runs in the operator's leader, while there is a peer.
+// Package services gives a cluster the Services of its peers. It runs in the operator's leader, while there is a peer or an import.
 //
 // The Controller gathers the local objects, lets internal/mesh/serviceplan decide, and writes the differences.
 // It also probes each peer's nodes on the path of the pods, because a peer's API server says nothing about that

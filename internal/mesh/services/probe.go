@@ -102,6 +102,20 @@ func (p *prober) result(peer string) (result meshapi.Probe) {
 	return result
 }
 
+// silentFamilies returns all addresses of a family in which a peer has never answered, although it has in the other.
+func (p *prober) silentFamilies(peer string) (all []netip.Prefix) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	paths := p.peers[peer].paths
+	for i, zero := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+		if !paths[i].answered.IsValid() && paths[1-i].answered.IsValid() {
+			all = append(all, netip.PrefixFrom(zero, 0))
+		}
+	}
+	return all
+}
+
 func (p *prober) round(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -193,7 +207,7 @@ func gatewaysOf(node meshapi.NodeSpec) (out []netip.Addr) {
 }
 
 // record takes the answers of a round. One family that has stopped answering makes the peer silent. One that has
-// never answered does not, because a firewall may drop the probes and pass the pods.
+// never answered does not, because a network may carry only the other family.
 func (p *probed) record(answered []netip.Addr) {
 	var broken, unproven []netip.Addr
 	var anyBroken, anyAnswer bool

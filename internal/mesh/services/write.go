@@ -125,6 +125,11 @@ func updatedMeta(present, wanted metav1.ObjectMeta) metav1.ObjectMeta {
 		delete(present.Labels, servicemark.PreferredLabel)
 	}
 	present.Annotations = merged(present.Annotations, wanted.Annotations)
+	for _, key := range []string{servicemark.StandbyAnnotation, servicemark.WithheldAnnotation} {
+		if wanted.Annotations[key] == "" {
+			delete(present.Annotations, key)
+		}
+	}
 	present.OwnerReferences = wanted.OwnerReferences
 	return present
 }
