@@ -48,6 +48,7 @@ func (c *Config) checkVersions() error {
 		{c.StateDir, "leases.json", 1},
 		{c.StateDir, "local_allocator_state.json", 1},
 		{c.StateDir, "lost-events.json", 1},
+		{c.StateDir, "mesh-paths.json", 1},
 		{c.StateDir, "outside/health-checks.json", 1},
 		{c.StateDir, "remote-pods.json", 1},
 		{c.StateDir, "rules.json", 1},

@@ -47,7 +47,13 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 	}
 
 	s := &workload.EndpointSlice{Namespace: v.Namespace, Name: v.Name, Service: v.Labels[discoveryv1.LabelServiceName]}
-	s.OfMesh = v.Labels[servicemark.Label] != ""
+	var standby map[string]bool
+	if v.Labels[servicemark.Label] != "" {
+		s.OfMesh = true
+		s.Peer = v.Labels[servicemark.PeerLabel]
+		standby = servicemark.Listed(v.Annotations, servicemark.StandbyAnnotation)
+	}
+
 	switch v.AddressType {
 	case discoveryv1.AddressTypeFQDN:
 		v.Endpoints = nil
@@ -67,6 +73,9 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 			if _, headless := v.Labels[corev1.IsHeadlessService]; j == 0 && !headless { // kube-proxy ignores such slices too
 				endpoint := endpointOf(e, v.Namespace, a.Unmap())
 				endpoint.Preferred = v.Labels[servicemark.PreferredLabel] == "true"
+				if s.Peer != "" && endpoint.Condition == workload.NotReady {
+					endpoint.Standby = standby[text] || orZero(e.Conditions.Serving) // as an operator of 0.5.0 marks it
+				}
 				s.Endpoints = append(s.Endpoints, endpoint)
 			}
 		}

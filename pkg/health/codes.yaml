@@ -327,6 +327,9 @@
     - code: mesh-silent
       cause: The nodes of a peer have stopped answering on the path of the pods.
       next: Check the peer, and the network between the clusters.
+    - code: mesh-unproved
+      cause: Nodes of a peer do not answer this node on the path of the pods, so their backends are its last resort.
+      next: Check those nodes, and the ports and routes between them and this one.
     - code: mesh-refused
       cause: A peer has the name or addresses of this cluster, or of an older peer.
       next: Correct the WeirPeer.

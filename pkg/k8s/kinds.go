@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/egress"
 	table "github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/internal/mesh/servicemark"
 	"github.com/weirnet/weir/internal/objects"
 )
 
@@ -103,7 +104,8 @@ func (k kind) read(version string, object []byte) (metadata, string, error) {
 
 func readsAnnotation(key string) bool {
 	return strings.HasPrefix(key, "weir.dev/") || key == "kubernetes.io/ingress-bandwidth" || key == "kubernetes.io/egress-bandwidth" ||
-		key == objects.ForwardingAnnotation || key == egress.FailoverAnnotation || key == learning.Annotation || slices.Contains(objects.TunnelAnnotations, key)
+		key == objects.ForwardingAnnotation || key == egress.FailoverAnnotation || key == learning.Annotation ||
+		key == servicemark.StandbyAnnotation || slices.Contains(objects.TunnelAnnotations, key)
 }
 
 // typed decodes an object into a struct that has only the fields that Weir reads. The full type

@@ -12,9 +12,10 @@ import (
 // candidate is an endpoint with its number of one port.
 type candidate struct {
 	workload.ServiceEndpoint
-	port    uint16 // 0: it lacks the port
-	unused  string
-	refused bool
+	port     uint16 // 0: it lacks the port
+	unused   string
+	refused  bool
+	unproved bool // it is in a peer, and its node does not answer this one
 }
 
 type candidates []candidate
@@ -50,7 +51,7 @@ func (cs candidates) followHints(hints func(candidate) []string, name, reason st
 
 // candidates returns the endpoints of one family for a port, sorted.
 func (p *planner) candidates(s *Service, port workload.ServicePort, ipv4 bool) candidates {
-	cs, name := listed(s, port), port.Name
+	cs, name := p.inSlices(s, port), port.Name
 	if len(s.Slices) == 0 {
 		cs, name = p.selected(s, port), port.Target.Name
 	}
@@ -92,13 +93,14 @@ func (bs Backends) Draining() (out Backends) {
 	return out
 }
 
-// narrow applies the traffic policy of a field, the conditions, the affinity for peers and the hints, in this order.
+// narrow applies the traffic policy of a field, the conditions, the paths and affinity for peers and the hints, in this order.
 func (p *planner) narrow(all candidates, localOnly bool, field string) Backends {
 	cs := slices.Clone(all)
 	if localOnly {
 		cs.keep(func(c candidate) bool { return c.Node == p.Node }, "it is not on this node, and "+field+" is Local")
 	}
-	cs.keep(func(c candidate) bool { return c.Condition != workload.NotReady }, "it is not ready")
+	cs.keep(func(c candidate) bool { return c.Condition != workload.NotReady || c.Standby }, "it is not ready")
+	cs.chooseInMesh()
 	if cs.some(candidate.ready) {
 		cs.keep(candidate.ready, terminating)
 		if cs.some(candidate.preferred) {
@@ -124,15 +126,16 @@ func (p *planner) badBackend(a netip.Addr) string {
 	return workload.NoHostAddress(a)
 }
 
-// listed returns the endpoints of the slices. Their ports count, not the targetPort.
-func listed(s *Service, port workload.ServicePort) (out candidates) {
-	for _, slice := range s.Slices {
+// inSlices returns the endpoints of the slices. Their ports count, not the targetPort.
+func (p *planner) inSlices(s *Service, port workload.ServicePort) (out candidates) {
+	for _, slice := range p.slicesOf(s, port) {
 		if slice.Problem != "" {
 			s.refusef("%s", slice.Problem)
 		}
 		number, _ := workload.PortNumber(slice.Ports, port.Name, port.Proto)
 		for _, e := range slice.Endpoints {
-			out = append(out, candidate{ServiceEndpoint: e, port: number})
+			unproved := isOfPeer(slice) && p.proved != nil && !p.proved(e.Addr)
+			out = append(out, candidate{ServiceEndpoint: e, port: number, unproved: unproved})
 		}
 	}
 	return out

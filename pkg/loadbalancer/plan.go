@@ -92,6 +92,7 @@ func (bs Backends) Used() (out []netip.AddrPort) {
 // planner is a Cluster with indexes instead of its objects.
 type planner struct {
 	Cluster
+	services  map[string]*entry // by namespace/name
 	zones     map[string]string // by node
 	nodeAt    counter[netip.Addr]
 	podsAt    counter[netip.Addr]
@@ -102,6 +103,7 @@ type planner struct {
 	allocated counter[netip.Addr]               // cluster IPs from an API server
 	apiServer map[workload.Frontend]bool        // its endpoints
 	peerPods  []netip.Prefix                    // of the other clusters of a mesh
+	proved    func(netip.Addr) bool             // see SetProvedPaths
 	listed    []netip.Addr                      // in the object of this node
 
 	asked []netip.Addr // the backends that the present plan has checked

@@ -18,7 +18,7 @@ type Planner struct {
 	planner
 	own nodeAddresses
 
-	services  map[string]*entry        // by namespace/name
+	imports   map[string][]*entry      // by the namespace/name of their exported Service
 	hostPods  map[*workload.Pod]*entry // the local pods with host ports
 	claimants map[netip.Addr][]*entry  // by cluster IP
 	users     map[netip.Addr][]*entry  // whose plans depend on who has an address
@@ -52,6 +52,7 @@ func NewPlanner(c Cluster) *Planner {
 	p := &Planner{
 		planner: planner{
 			Cluster:   c,
+			services:  map[string]*entry{},
 			zones:     map[string]string{},
 			nodeAt:    counter[netip.Addr]{},
 			podsAt:    counter[netip.Addr]{},
@@ -61,7 +62,7 @@ func NewPlanner(c Cluster) *Planner {
 			podsIn:    map[string]counter[*workload.Pod]{},
 			serviceAt: map[netip.Addr]string{},
 		},
-		services:  map[string]*entry{},
+		imports:   map[string][]*entry{},
 		hostPods:  map[*workload.Pod]*entry{},
 		claimants: map[netip.Addr][]*entry{},
 		users:     map[netip.Addr][]*entry{},
@@ -256,6 +257,7 @@ func (p *Planner) SetService(key string, s *workload.Service) {
 	e.source = s
 	p.dirty[e] = true
 	p.indexService(e, true)
+	p.markAll(p.imports[key])
 	p.services[key] = e
 	if s == nil {
 		delete(p.services, key)
@@ -298,6 +300,9 @@ func (p *Planner) indexService(e *entry, add bool) {
 	}
 	if len(s.Slices) == 0 && len(s.Selector) > 0 {
 		link(p.selecting, s.Namespace, e, add)
+	}
+	if exported := exportedBy(s); exported != "" {
+		link(p.imports, exported, e, add)
 	}
 }
 

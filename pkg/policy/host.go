@@ -64,7 +64,8 @@ func (d *DirectionPolicy) addBuiltIn(dir types.Direction, node Subject) {
 	}
 }
 
-// peerProbePort is knocked at by the operator, from the address of its node to the gateway address of a peer's node.
+// peerProbePort is knocked at on the gateway address of a peer's node: by the operator from the address of its node,
+// and by each agent from its own gateway address.
 const peerProbePort = 4240
 
 // PeerRanges are the addresses of the other clusters of a mesh, for the built-in rules of a node.
@@ -72,7 +73,7 @@ type PeerRanges struct{ Nodes, Pods []netip.Prefix }
 
 func (r PeerRanges) probing(dir types.Direction) []types.Peer {
 	if dir == types.Ingress {
-		return blockPeers(r.Nodes, false)
+		return blockPeers(slices.Concat(r.Nodes, r.Pods), false)
 	}
 	return blockPeers(r.Pods, true)
 }

@@ -240,7 +240,7 @@ func TestAnIsolatedNodeKeepsTheTunnelAndTheProbesOfPeersOpen(t *testing.T) {
 	require.NoError(t, err)
 
 	var open []string
-	for _, peer := range []netip.Addr{node, pod, stranger} {
+	for _, peer := range []netip.Addr{node, pod, stranger, addr("10.2.0.1")} {
 		id, where := c.locate(peer)
 		for _, proto := range []wtypes.Proto{wtypes.ProtoTCP, wtypes.ProtoUDP} {
 			for _, port := range []uint16{22, 4240, 8472} {
@@ -259,5 +259,6 @@ func TestAnIsolatedNodeKeepsTheTunnelAndTheProbesOfPeersOpen(t *testing.T) {
 	}
 	assert.ElementsMatch(t, []string{
 		"ingress 198.51.100.7 8472/UDP", "egress 198.51.100.7 8472/UDP", "ingress 198.51.100.7 4240/TCP", "egress 10.2.0.2 4240/TCP",
+		"ingress 10.2.0.1 4240/TCP", "egress 10.2.0.1 4240/TCP", // the gateway address of the peer's node
 	}, open)
 }

@@ -88,11 +88,15 @@ type Balancer struct {
 	missed atomic.Uint64 // see Missed
 
 	discovered []netip.Prefix // ranges of the API server; guarded by mu
+
+	proved atomic.Pointer[func(netip.Addr) bool] // for the next round; nil: as before
+	paths  chan struct{}                         // proved has changed
 }
 
 // New returns a Balancer that does nothing before Run.
 func New(cfg Config) *Balancer {
 	b := &Balancer{cfg: cfg, kick: make(chan struct{}, 1), again: make(chan struct{}, 1), first: make(chan struct{})}
+	b.paths = make(chan struct{}, 1)
 	for _, side := range b.sides() {
 		if maps, ok := side.frontends.(interface{ SetGrace(time.Duration) }); ok {
 			maps.SetGrace(grace)
@@ -119,6 +123,12 @@ func (b *Balancer) SetDiscoveredRanges(ranges []netip.Prefix) {
 	defer b.mu.Unlock()
 	b.discovered = ranges
 	wait.Signal(b.again)
+}
+
+// SetProvedPaths gives the next round the backends of peers that this node reaches; see loadbalancer.Planner.
+func (b *Balancer) SetProvedPaths(proved func(netip.Addr) bool) {
+	b.proved.Store(&proved)
+	wait.Signal(b.paths)
 }
 
 // AwaitFirstRound returns when Run has written the Services once, or after 5 s. So the first
@@ -187,6 +197,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 		case <-in.morePods:
 		case <-in.moreNodes:
 		case <-in.morePeers:
+		case <-b.paths:
 		}
 	}
 }
@@ -210,6 +221,10 @@ func (b *Balancer) run(in *input, r round) (wrote, finished bool) {
 	}
 	addresses := b.cfg.Addresses()
 	in.planner.Configure(addresses, ranges)
+	if proved := b.proved.Swap(nil); proved != nil {
+		in.proved = *proved
+		in.planner.SetProvedPaths(in.proved)
+	}
 	ownNode := in.gather(r.endpoints)
 	if r.whole && !r.afresh {
 		in.planner.Invalidate()

@@ -31,7 +31,8 @@ type input struct {
 	// These have the rows of each table that the planner knows; nil: it knows none.
 	knownServices, knownPods, knownNodes statedb.ReadTxn
 
-	peerPods []netip.Prefix // that the planner knows
+	peerPods []netip.Prefix        // that the planner knows
+	proved   func(netip.Addr) bool // likewise
 
 	local     map[uint16]*workload.Pod
 	localKeys map[string]bool // of the Pod objects that the endpoints may have

@@ -31,6 +31,7 @@ func (in *input) replacePlanner(addresses []netip.Addr, ranges []netip.Prefix) {
 		p.SetNode(nil, n)
 	}
 	p.SetPeerPods(in.peerPods)
+	p.SetProvedPaths(in.proved)
 	for pod := range t.Pods.All(in.knownPods) {
 		p.SetPod(nil, in.withoutEndpoint(pod))
 	}

@@ -118,6 +118,7 @@ type EndpointSlice struct {
 	Problem         string            // why its ports are not known, with file, line and field; empty: they are
 	ProblemParts    *diagnosis.Parts  `json:"-"` // Problem as fields; may be nil
 	OfMesh          bool              // the operator has copied it, usually from a peer; toServices does not cover it
+	Peer            string            `json:",omitempty"` // from which it was copied; empty: its backends are in this cluster
 }
 
 // ServiceEndpoint is an endpoint of an EndpointSlice. All fields but Addr may be empty.
@@ -128,6 +129,7 @@ type ServiceEndpoint struct {
 	Node               string
 	ForZones, ForNodes []string // hints: whose clients should use it
 	Preferred          bool     // while such an endpoint is ready, the others are not used
+	Standby            bool     `json:",omitempty"` // it is NotReady here only because the operator knew better ones
 }
 
 // Condition says whether a backend takes new connections.

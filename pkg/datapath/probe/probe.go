@@ -24,7 +24,16 @@ const (
 
 // TCP reports whether a host answers a SYN within a time, if only by a reset.
 func TCP(ctx context.Context, host netip.Addr, limit time.Duration) bool {
-	c, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", netip.AddrPortFrom(host, tcpPort).String())
+	return TCPFrom(ctx, netip.Addr{}, host, limit)
+}
+
+// TCPFrom is TCP from an address of this host. With the zero value, the kernel chooses one.
+func TCPFrom(ctx context.Context, source, host netip.Addr, limit time.Duration) bool {
+	dialer := net.Dialer{Timeout: limit}
+	if source.IsValid() {
+		dialer.LocalAddr = &net.TCPAddr{IP: source.AsSlice()}
+	}
+	c, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(host, tcpPort).String())
 	if err == nil {
 		c.Close()
 	}

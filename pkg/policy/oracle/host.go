@@ -65,7 +65,7 @@ func builtIn(dir types.Direction, node *Node, peer end, c Connection) string {
 	case udp && (otherNode || peerNode) && c.Port != 0 && (c.Port == node.TunnelPort || c.Port == node.EgressPort),
 		udp && (otherNode || peerNode) && node.EncryptionPort != 0 && c.Port-node.EncryptionPort < 2:
 		return types.BuiltInTunnel
-	case probe && dir == types.Ingress && peerNode, probe && dir == types.Egress && slices.ContainsFunc(node.PeerPods, inside):
+	case probe && dir == types.Ingress && peerNode, probe && (dir == types.Egress || peer.outside) && slices.ContainsFunc(node.PeerPods, inside):
 		return types.BuiltInPeerProbe
 	}
 	return ""
