@@ -1,11 +1,13 @@
 package ingest
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
 
 	"github.com/weirnet/weir/internal/ingest/kinds"
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -94,7 +96,9 @@ func (ps *policies) swapReference(id string, row any) any {
 	case kinds.CIDRGroup:
 		return swap(ps.references.Groups, key, row)
 	case kinds.Namespace:
-		return swap(ps.namespaces, key, row)
+		old := swap(ps.namespaces, key, row)
+		ps.references.ClusterNames = cmp.Or(ps.namespaces[clustername.Namespace], &workload.Namespace{}).ClusterNames
+		return old
 	case "Ingress":
 		return swap(ps.ingresses, key, row)
 	}

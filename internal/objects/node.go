@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -17,7 +18,11 @@ import (
 
 // Namespace returns the row of a namespace.
 func Namespace(d k8s.Document, n *corev1.Namespace) (*workload.Namespace, error) {
-	return &workload.Namespace{Name: n.Name, Labels: n.Labels}, checkNames(d, n.Name, n.Name)
+	row := &workload.Namespace{Name: n.Name, Labels: n.Labels}
+	if n.Name == clustername.Namespace {
+		row.ClusterNames = clustername.Parse(n.Annotations[clustername.Annotation])
+	}
+	return row, checkNames(d, n.Name, n.Name)
 }
 
 // Contradiction warns if the label with a namespace's name has another value. The API server sets

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/mesh/meshobjects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // LeftOut is an object of which at most the pod templates count for verdicts.
@@ -27,19 +29,23 @@ func (c *contents) leaveOut(object LeftOut, o Options) {
 	}
 }
 
-// leftOutIn returns the objects that files leave out, in the order of the files.
-func leftOutIn(entries []entry) (all []LeftOut) {
-	for _, e := range inOrder(entries) {
-		if !e.rest {
-			all = append(all, e.contents.leftOut...)
+// leftOutIn returns the objects that files leave out, in the order of the files. Of a cluster's objects it
+// returns the global Services that no file replaces.
+func leftOutIn(j joined) (all []LeftOut) {
+	for _, e := range j.entries {
+		for _, l := range e.contents.leftOut {
+			d := l.Document
+			if !e.rest || (meshobjects.IsService(d) && j.owner[serviceID(&workload.Service{Namespace: d.Namespace, Name: d.Name})] == e.path) {
+				all = append(all, l)
+			}
 		}
 	}
 	return all
 }
 
 // takeLeftOut also marks the snapshot as partial if a controller is not known, because it may make further pods.
-func (s *Snapshot) takeLeftOut(entries []entry) (warnings []source.Problem) {
-	s.LeftOut = leftOutIn(entries)
+func (s *Snapshot) takeLeftOut(j joined) (warnings []source.Problem) {
+	s.LeftOut = leftOutIn(j)
 	s.Partial = slices.ContainsFunc(s.LeftOut, func(l LeftOut) bool { return len(l.templates) > 0 })
 
 	inexact := filter(s.LeftOut, func(l LeftOut) bool { return l.inexact })

@@ -108,7 +108,7 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 	if len(rendered) > 0 {
 		unknown = summarizeUnknown(snap.Skipped)
 	}
-	unknown = append(unknown, snap.takeLeftOut(entries)...)
+	unknown = append(unknown, snap.takeLeftOut(j)...)
 	snap.Unread = slices.Concat(recipes, empty, unknown)
 	for _, f := range files {
 		if f.rest { // of a cluster

@@ -2,7 +2,10 @@ package filesource
 
 import (
 	"maps"
+	"slices"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
+	"github.com/weirnet/weir/internal/mesh/meshobjects"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -58,4 +61,17 @@ func (r *collector) all(nodes map[string]*workload.Node) *k8s.References {
 	}
 	maps.Copy(r.refs.Nodes, nodes)
 	return r.refs
+}
+
+// clusterNames also reads the WeirPeers, because a repository lacks what the operator copies from them.
+func clusterNames(namespaces map[string]*workload.Namespace, j joined) (names []string) {
+	if system := namespaces[clustername.Namespace]; system != nil {
+		names = slices.Clone(system.ClusterNames)
+	}
+	for _, l := range leftOutIn(j) {
+		if meshobjects.IsPeer(l.Document) {
+			names = append(names, clustername.Parse(meshobjects.PeerOf(l.Document).JoinedAs)...)
+		}
+	}
+	return names
 }

@@ -123,6 +123,7 @@ func merge(j joined, o Options) (*Snapshot, []source.Problem) {
 	}
 	problems = append(problems, s.dropForeign(references, o)...)
 	s.References = references.all(s.Nodes)
+	s.References.ClusterNames = clusterNames(s.Namespaces, j)
 	warnings := map[string][]source.Problem{}
 	for id, p := range policies {
 		resolved, missing := p.Resolve(s.References, o.conversion())

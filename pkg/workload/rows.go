@@ -87,6 +87,8 @@ type HostPort struct {
 type Namespace struct {
 	Name   string
 	Labels map[string]string
+
+	ClusterNames []string `json:",omitempty"` // under which the cluster has joined others; only kube-system has them
 }
 
 // Node is a row of the table "nodes".

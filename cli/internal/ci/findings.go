@@ -45,6 +45,11 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 	if world.Mesh, err = side.Mesh(snap); err != nil {
 		return LintResult{}, err
 	}
+	if world.Mesh != nil {
+		references := *snap.References
+		references.ClusterNames = slices.Concat(references.ClusterNames, world.Mesh.JoinedAs)
+		options.References = &references
+	}
 	checked, leftOut := lint.Check(snap.Objects, world, options)
 
 	// An object that the reader refuses is reported once, as its problem.

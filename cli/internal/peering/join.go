@@ -38,6 +38,8 @@ func Join(f *folder.Folder, hint string, peers ...Peer) error {
 		names[knownAs] = f.Sketch.Cluster
 
 		sketch := p.Folder.Sketch
+		sketch.AnswerTo(p.Name)
+		f.Sketch.AnswerTo(knownAs)
 		usePodCIDRs(&sketch, weirPeer(f, p.Name))
 		usePodCIDRs(&f.Sketch, weirPeer(p.Folder, knownAs))
 

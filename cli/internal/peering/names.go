@@ -16,7 +16,8 @@ func (p Peer) nameForPeer(other Peer) string { return cmp.Or(p.Calls[other.Name]
 
 // nameFor returns what the peer calls the folder's cluster; "" if it names no cluster that this could be.
 func (p Peer) nameFor(f *folder.Folder, hint string, peers []Peer) (string, error) {
-	if name := cmp.Or(p.Calls[""], weirPeer(f, p.Name).KnownAs); name != "" {
+	object := weirPeer(f, p.Name)
+	if name := cmp.Or(p.Calls[""], object.KnownAs, object.JoinedAs); name != "" {
 		return name, nil
 	}
 

@@ -28,7 +28,7 @@ type Config struct {
 
 // Services copies the backends of peers, and probes them. Its methods are called concurrently.
 type Services interface {
-	// Sync gets all peers by name, twice a second. Without peers it is called until it succeeds.
+	// Sync gets all peers by name, twice a second. It is called without peers too.
 	Sync(ctx context.Context, peers []meshapi.View) error
 	// Status returns the results for one peer. An empty probe leaves the stored one.
 	Status(peer string) (meshapi.Probe, []meshapi.Refusal)
@@ -70,7 +70,16 @@ func run(ctx context.Context, s settings) {
 		}
 	}
 
-	for await(true); ctx.Err() == nil; await(true) {
+	awaitMesh := func() {
+		alone, end := context.WithCancel(ctx)
+		var group sync.WaitGroup
+		group.Go(func() { keepOwnExports(alone, s) })
+		await(true)
+		end()
+		group.Wait()
+	}
+
+	for awaitMesh(); ctx.Err() == nil; awaitMesh() {
 		s.Log.Info("the cluster mesh is on")
 		term, end := context.WithCancel(ctx)
 		var group sync.WaitGroup

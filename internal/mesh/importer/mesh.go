@@ -106,6 +106,7 @@ func (m *mesh) start(ctx context.Context, group *sync.WaitGroup) {
 	}
 	group.Go(func() { m.runPeers(ctx) })
 	group.Go(func() { m.sweep(ctx) })
+	group.Go(func() { m.publishNames(ctx) })
 
 	at := func(path string) k8s.Resource[object] { return k8s.At[object](m.cfg.Client, path) }
 	m.mu.Lock()
@@ -204,8 +205,11 @@ func (m *mesh) sweep(ctx context.Context) {
 // CRD, and perhaps with the operator's rights.
 func (m *mesh) awaitClean(ctx context.Context) {
 	for range cleanTicks {
-		_, servicesDue := m.views()
-		clean := len(m.orphans()) == 0 && (m.services == nil || !servicesDue)
+		m.mu.Lock()
+		servicesClean := m.services == nil || m.peers == nil || m.servicesClean
+		m.mu.Unlock()
+
+		clean := len(m.orphans()) == 0 && servicesClean
 		if clean || !wait.Sleep(ctx, m.cfg.tick) {
 			return
 		}
@@ -256,8 +260,8 @@ func (m *mesh) isGone(name string, uid types.UID) bool {
 func (m *mesh) syncServices(ctx context.Context) {
 	var failure repeats
 	for wait.Sleep(ctx, m.cfg.tick/2) {
-		views, due := m.views()
-		if !due {
+		views, known := m.views()
+		if !known {
 			continue
 		}
 
@@ -273,12 +277,12 @@ func (m *mesh) syncServices(ctx context.Context) {
 	}
 }
 
-// views returns the peers, and whether the controller of Services needs them.
-func (m *mesh) views() (views []meshapi.View, due bool) {
+// views returns the peers, and whether they are known yet.
+func (m *mesh) views() (views []meshapi.View, known bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, name := range sortedKeys(m.peers) {
 		views = append(views, m.peers[name].view(time.Now()))
 	}
-	return views, m.peers != nil && (len(views) > 0 || !m.servicesClean)
+	return views, m.peers != nil
 }

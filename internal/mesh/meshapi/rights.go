@@ -3,6 +3,7 @@ package meshapi
 import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 )
 
@@ -26,7 +27,11 @@ func AgentRules() []rbacv1.PolicyRule {
 
 // OperatorRules are the cluster-wide rights that the operator gains with the first peer.
 func OperatorRules() []rbacv1.PolicyRule {
+	nameCluster := rule("", []string{"namespaces"}, "get", "patch")
+	nameCluster.ResourceNames = []string{clustername.Namespace}
+
 	return []rbacv1.PolicyRule{
+		nameCluster,
 		rule(v1alpha1.Group, []string{PeerResource}, "list", "watch"),
 		rule(v1alpha1.Group, []string{PeerResource + "/status"}, "update"),
 		rule(v1alpha1.Group, []string{NodeResource, "weirendpointslices"}, "list", "watch", "create", "update", "delete"),

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -29,6 +30,7 @@ func IsService(d k8s.Document) bool { return d.APIVersion == "v1" && d.Kind == k
 type Peer struct {
 	Name     string
 	KnownAs  string // what the peer calls this cluster, if the object comes from an API server
+	JoinedAs string // the same, as the join has noted it
 	PodCIDRs []netip.Prefix
 }
 
@@ -47,7 +49,7 @@ func PeerOf(d k8s.Document) Peer {
 	}
 	_ = d.Decode(&object) // see the package's rules
 
-	p := Peer{Name: d.Name, KnownAs: object.Status.KnownAs}
+	p := Peer{Name: d.Name, KnownAs: object.Status.KnownAs, JoinedAs: annotationsOf(d)[clustername.PeerAnnotation]}
 	for _, text := range object.Spec.PodCIDRs {
 		if prefix, err := netip.ParsePrefix(text); err == nil {
 			p.PodCIDRs = append(p.PodCIDRs, prefix.Masked())
@@ -76,7 +78,10 @@ func SharingOf(d k8s.Document) (global, shared bool) {
 	if !IsService(d) {
 		return false, false
 	}
+	return Sharing(annotationsOf(d))
+}
 
+func annotationsOf(d k8s.Document) map[string]string {
 	var object struct {
 		k8s.Partial
 		Metadata struct {
@@ -85,5 +90,5 @@ func SharingOf(d k8s.Document) (global, shared bool) {
 		} `json:"metadata"`
 	}
 	_ = d.Decode(&object) // see the package's rules
-	return Sharing(object.Metadata.Annotations)
+	return object.Metadata.Annotations
 }

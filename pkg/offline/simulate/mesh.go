@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
@@ -47,6 +48,14 @@ func (s Sketch) WithPeer(name string, peer Sketch, names map[string]string) Sket
 	return s
 }
 
+// AnswerTo lets the policies select the cluster's own pods by a name under which it has joined another.
+func (s *Sketch) AnswerTo(name string) {
+	if name != "" && name != s.Cluster {
+		s.JoinedAs = append(slices.Clip(s.JoinedAs), name)
+		s.Policies = clustername.Resolve(s.Policies, s.Cluster, name)
+	}
+}
+
 func translateAll(names []string, translate func(string) string) []string {
 	names = slices.Clone(names) // nil stays nil
 	for i := range names {
@@ -55,31 +64,13 @@ func translateAll(names []string, translate func(string) string) []string {
 	return names
 }
 
-func translatePolicy(p types.Policy, cluster string, translate func(string) string) *types.Policy {
-	translated := func(s labels.Selector) labels.Selector {
-		all := s.Requirements()
-		for i, r := range all {
-			if r.Key == labels.KeyCluster && !r.Operator.ComparesPart() {
-				all[i].Values = translateAll(r.Values, translate)
-			}
-		}
-		return labels.NewSelector(all...)
-	}
-
+func translatePolicy(original types.Policy, cluster string, translate func(string) string) *types.Policy {
+	p := clustername.Rename(original, translate)
 	p.Resource.Cluster = cluster
-	p.Subject = translated(p.Subject)
-	p.Rules = slices.Clone(p.Rules)
 	for i := range p.Rules {
-		r := &p.Rules[i]
-		r.Ref.Resource.Cluster = cluster
-		r.Peers = slices.Clone(r.Peers)
-		for j, peer := range r.Peers {
-			if peer.Labels != nil {
-				r.Peers[j].Labels = new(translated(*peer.Labels))
-			}
-		}
+		p.Rules[i].Ref.Resource.Cluster = cluster
 	}
-	return &p
+	return p
 }
 
 // Members returns the sketch's own cluster, and then its peers.

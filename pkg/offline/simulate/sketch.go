@@ -36,9 +36,10 @@ type Sketch struct {
 	Workloads  []Workload
 	Setup      standin.Setup
 
-	Peers   []Sketch           // the other clusters of a mesh; see WithPeer
-	Joined  []string           // the clusters whose pods it imports, also if they are not among Peers; nil: all
-	Sharing map[string]Sharing // by namespace/name of a Service
+	Peers    []Sketch           // the other clusters of a mesh; see WithPeer
+	Joined   []string           // the clusters whose pods it imports, also if they are not among Peers; nil: all
+	JoinedAs []string           // the names that AnswerTo has got
+	Sharing  map[string]Sharing // by namespace/name of a Service
 }
 
 // SketchedPod is a pod without numbers. One without addresses gets one of each

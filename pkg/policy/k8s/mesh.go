@@ -6,9 +6,24 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/diagnosis"
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
+
+var clusterNamesUse = Use{Kind: "Namespace", Name: clustername.Namespace}
+
+// resolveClusterNames lets the joined names of the cluster select its own pods.
+func (t *translator) resolveClusterNames(policies []*types.Policy) []*types.Policy {
+	isOther := func(name string) bool { return name != t.cluster }
+	namesOther := func(p *types.Policy) bool { return clustername.Names(p, isOther) }
+	if t.cluster == "" || len(t.errs) > 0 || !slices.ContainsFunc(policies, namesOther) {
+		return policies
+	}
+
+	t.uses[clusterNamesUse] = true
+	return clustername.Resolve(policies, t.cluster, t.refs.ClusterNames...)
+}
 
 // RefuseHiddenPeerLabels finds the selectors for pods of other clusters that name a label which the
 // filter leaves out. A policy makes such a label count in its own cluster, but a peer's pods arrive

@@ -27,11 +27,13 @@ type References struct {
 	Services map[string]*workload.Service   // by namespace/name
 	Nodes    map[string]*workload.Node      // by name
 	Calico   *calico.References             // only offline; may be nil
+
+	ClusterNames []string // under which the cluster has joined others; selectors may use them for its own pods
 }
 
 // Use is an object, or a kind of objects, on which a policy depends.
 type Use struct {
-	Kind string // api.KindCIDRGroup, KindService or KindNode
+	Kind string // api.KindCIDRGroup, KindService, KindNode or Namespace
 	Name string // "namespace/name" of a service; empty: all objects of the kind, because a selector looks at all
 }
 
@@ -56,6 +58,9 @@ func (r *References) Stale(before *References) func(uses []Use) bool {
 	}
 	changed := append(changes(api.KindCIDRGroup, old.Groups, now.Groups), changes(KindService, old.Services, now.Services)...)
 	changed = append(changed, changes(KindNode, old.Nodes, now.Nodes)...)
+	if !slices.Equal(old.ClusterNames, now.ClusterNames) {
+		changed = append(changed, clusterNamesUse)
+	}
 	return func(uses []Use) bool {
 		return slices.ContainsFunc(uses, func(u Use) bool { return slices.ContainsFunc(changed, u.dependsOn) })
 	}
