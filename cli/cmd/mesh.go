@@ -2,7 +2,9 @@ package cmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,8 +43,9 @@ func (a *app) meshStatus() *cobra.Command {
 		Short: "show the peers of a cluster",
 		Args:  exactArgs(0),
 		Long: "Prints a line for each peer of the kubeconfig's cluster: when its API server was last read, whether its pods can be\n" +
-			"reached, and how many of its objects are copied or refused. It also asks each peer about this cluster, if the\n" +
-			"kubeconfig has the context of the join. Exit code 1 if either side has a problem.",
+			"reached, and how many of its objects are copied or refused. The shared Services follow, with their backends.\n" +
+			"It also asks each peer about this cluster, if the kubeconfig has the context of the join.\n" +
+			"Exit code 1 if either side has a problem.",
 		Example: "  weir mesh status --context east   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			kube, err := kubeclient.New(options)
@@ -54,10 +57,16 @@ func (a *app) meshStatus() *cobra.Command {
 				return err
 			}
 			for i := range peers {
-				peers[i].CheckOtherSide(c.Context(), otherContexts(options))
+				peers[i].CheckBothSides(c.Context(), kube, otherContexts(options))
+			}
+			if len(peers) == 0 {
+				a.say(fmt.Sprintf("the context %q has no peers; add one with weir mesh join", kube.Context))
+			} else {
+				found, _ := kube.Find(c.Context(), "") // without agents, their paths are named as not checked
+				mesh.AddNodeProbes(c.Context(), peers, meshAgents(kube, found))
 			}
 
-			if err := a.show(peers, func() error { return a.printPeers(kube.Context, peers) }); err != nil {
+			if err := a.show(peers, func() error { return a.printPeers(peers) }); err != nil {
 				return err
 			}
 			for _, p := range peers {
@@ -70,13 +79,13 @@ func (a *app) meshStatus() *cobra.Command {
 	}, &options)
 }
 
-func (a *app) printPeers(context string, peers []mesh.Peer) error {
+func (a *app) printPeers(peers []mesh.Peer) error {
 	if len(peers) == 0 {
-		return a.printLines(fmt.Sprintf("the context %q has no peers; add one with weir mesh join", context))
+		return nil
 	}
 
-	var rows [][]string
-	var problems, unchecked []string
+	var rows, services [][]string
+	var problems, warnings, unchecked []string
 	for _, p := range peers {
 		s := p.Status
 		contact := "never"
@@ -89,15 +98,37 @@ func (a *app) printPeers(context string, peers []mesh.Peer) error {
 			fmt.Sprint(s.Nodes), fmt.Sprint(s.Pods), fmt.Sprint(s.RefusedCount), or(printable(s.KnownAs)),
 		})
 		problems = append(problems, p.Problems...)
+		for _, text := range p.Warnings {
+			warnings = append(warnings, "warning: "+text)
+		}
 		for _, what := range p.Unchecked {
-			unchecked = append(unchecked, "not checked: "+what)
+			if line := "not checked: " + what; !slices.Contains(unchecked, line) {
+				unchecked = append(unchecked, line)
+			}
+		}
+		for _, s := range p.Services {
+			services = append(services, []string{printable(s.Name), s.Kind, s.Local.String(), p.Name, s.OfPeer.String()})
 		}
 	}
 
 	if err := a.rows("PEER STATE CONTACT PROBE NODES PODS REFUSED KNOWS-US-AS", rows); err != nil {
 		return err
 	}
-	return a.printLines(append(problems, unchecked...)...)
+	if len(services) > 0 {
+		slices.SortFunc(services, slices.Compare)
+		if err := cmp.Or(a.printLines(""), a.rows("SERVICE KIND HERE PEER THERE", services)); err != nil {
+			return err
+		}
+	}
+	return a.printLines(slices.Concat(problems, warnings, unchecked)...)
+}
+
+func meshAgents(api *kubeclient.Client, found kubeclient.Installation) map[string]mesh.Agent {
+	agents := map[string]mesh.Agent{}
+	for node, pod := range found.Agents {
+		agents[node] = func(ctx context.Context, args ...string) ([]byte, error) { return api.Run(ctx, pod, args...) }
+	}
+	return agents
 }
 
 // printLines prints texts that may come from a cluster.

@@ -17,11 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/weirnet/weir/cli/internal/joindiff"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/mesh"
-	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/spell"
 )
 
 const meshStepTimeout = time.Minute
@@ -34,27 +31,24 @@ type joinOptions struct {
 	timeout                      time.Duration
 }
 
-// joinReport is the result of a join.
-type joinReport struct {
-	*mesh.Plan
-	Changes []joindiff.Change `json:"changes"`
-	// NotCompared says why Changes may be incomplete.
-	NotCompared string   `json:"notCompared,omitempty"`
-	Joined      bool     `json:"joined"`
-	Problems    []string `json:"problems,omitempty"` // after the join
-}
-
 func (a *app) meshJoin() *cobra.Command {
 	var o joinOptions
 	c := &cobra.Command{
-		Use:   "join [NAME=]CONTEXT [NAME=]CONTEXT",
+		Use:   "join [NAME=]CONTEXT [NAME=]CONTEXT...",
 		Short: "join the clusters of two contexts, in both directions",
-		Args:  exactArgs(2),
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 2 && a.format == "yaml" {
+				return nil
+			}
+			return exactArgs(2)(c, args)
+		},
 		Long: "Checks that the clusters fit, shows the verdicts that would change and asks, and then writes the objects of the mesh into both.\n" +
-			"If an operator cannot read its peer, the join is undone. Repeat the command to add the ranges of new nodes.\n" +
+			"If an operator cannot read its peer, or the pods have no path, the join is undone.\n" +
+			"Repeat the command to add ranges, and after a peer was rebuilt or got a new address or signing key.\n" +
 			"Policies know a cluster by NAME. The default is its setting cluster-name, or else the context.\n" +
-			"With -o yaml, nothing is changed, and the objects of the first cluster are printed; see https://weirnet.github.io/weir/mesh-reference/#gitops\n" +
-			"Exit code 1 if the clusters do not fit, if changes are not confirmed, or if a problem remains after the join.",
+			"With -o yaml, nothing is changed, and the objects of the first cluster are printed. Name all its peers then;\n" +
+			"see https://weirnet.github.io/weir/mesh-reference/#gitops\n" +
+			"Exit code 1 if the clusters do not fit or have no path, if changes are not confirmed, or if a problem remains after the join.",
 		Example: "  weir mesh join east west   # (needs a cluster)\n" +
 			"  weir mesh join east=admin@a west=admin@b --server west=https://192.0.2.1:6443   # (needs a cluster)",
 		Annotations: map[string]string{moreFormats: "yaml"},
@@ -68,12 +62,12 @@ func (a *app) meshJoin() *cobra.Command {
 	}
 
 	fl := c.Flags()
-	fl.BoolVarP(&o.yes, "yes", "y", false, "join without asking, also if verdicts change")
+	fl.BoolVarP(&o.yes, "yes", "y", false, "join without asking, also if verdicts change or a peer is replaced")
 	fl.BoolVar(&o.dryRun, "dry-run", false, "only check the clusters and show the changes; exit code 1 if there are any")
-	fl.BoolVar(&o.secret, "secret", false, "with -o yaml, print only the Secret with the second cluster's token")
+	fl.BoolVar(&o.secret, "secret", false, "with -o yaml, print only the Secrets with the peers' tokens")
 	fl.StringArrayVar(&o.servers, "server", nil, "`CLUSTER=URL` at which the other cluster's operator reaches an API server; may be repeated")
 	fl.StringArrayVar(&o.podCIDRs, "pod-cidr", nil, "`CLUSTER=CIDR` of pods, beside those that are found; may be repeated")
-	fl.StringArrayVar(&o.nodeCIDRs, "node-cidr", nil, "`CLUSTER=CIDR` of nodes (default: the /24 or /64 of each); may be repeated")
+	fl.StringArrayVar(&o.nodeCIDRs, "node-cidr", nil, "`CLUSTER=CIDR` of nodes (default: the /16 or /48 around each); may be repeated")
 	fl.DurationVar(&o.timeout, "timeout", meshStepTimeout, "how long each step may take, such as the first contact")
 	fl.StringVar(&o.agentNamespace, "agent-namespace", "", "namespace of Weir in both clusters (default: kube-system, or else all are searched)")
 	fl.StringVar(&o.kube.Kubeconfig, "kubeconfig", "", "the kubeconfig `FILE` (default: KUBECONFIG, or ~/.kube/config)")
@@ -103,35 +97,20 @@ func (a *app) join(ctx context.Context, o joinOptions, args []string, in io.Read
 	if err != nil {
 		return err
 	}
-	plan, err := mesh.Prepare(ctx, clusters[0], clusters[1])
+	switch {
+	case o.secret:
+		return a.printPeerSecrets(ctx, clusters, o.timeout)
+	case a.format == "yaml":
+		return a.printJoinObjects(ctx, clusters, o.timeout)
+	}
+
+	report, err := a.previewJoin(ctx, clusters[0], clusters[1])
 	if err != nil {
 		return err
 	}
+	plan := report.Plan
 
-	if o.secret {
-		secret, err := plan.Secret(ctx, 0, o.timeout)
-		if err != nil {
-			return err
-		}
-		return a.printObjects(secret)
-	}
-
-	report := joinReport{Plan: plan, Changes: []joindiff.Change{}}
-	if plan.AddsPods() {
-		report.compare(ctx, clusters)
-	}
-	for _, line := range report.preview() {
-		a.say(line)
-	}
-
-	if a.format == "yaml" {
-		if err := plan.CheckKeys(ctx, o.timeout); err != nil {
-			return err
-		}
-		return a.printObjects(plan.Objects(0)...)
-	}
-
-	harmless := len(report.Changes) == 0 && report.NotCompared == ""
+	harmless := len(report.Changes) == 0 && report.NotCompared == "" && !plan.Replaces()
 	switch {
 	case o.dryRun:
 		return a.endJoin(report, harmless, "nothing was changed")
@@ -171,6 +150,44 @@ func (a *app) endJoin(report joinReport, well bool, lines ...string) error {
 	return err
 }
 
+// printJoinObjects prints one file for all peers of the first cluster, because these share the CRDs and some rights.
+func (a *app) printJoinObjects(ctx context.Context, clusters []mesh.Cluster, limit time.Duration) error {
+	var plans []*mesh.Plan
+	for _, peer := range clusters[1:] {
+		report, err := a.previewJoin(ctx, clusters[0], peer)
+		if err == nil {
+			err = report.CheckKeys(ctx, limit)
+		}
+		if err != nil {
+			return err
+		}
+		plans = append(plans, report.Plan)
+	}
+
+	objects, err := mesh.Objects(plans...)
+	if err != nil {
+		return err
+	}
+	a.tell("note: a cluster takes only one such file; to add a peer, repeat the command with the contexts of all its peers")
+	return a.printObjects(objects...)
+}
+
+func (a *app) printPeerSecrets(ctx context.Context, clusters []mesh.Cluster, limit time.Duration) error {
+	var secrets []mesh.Object
+	for _, peer := range clusters[1:] {
+		plan, err := mesh.Prepare(ctx, clusters[0], peer)
+		if err != nil {
+			return err
+		}
+		secret, err := plan.Secret(ctx, 0, limit)
+		if err != nil {
+			return err
+		}
+		secrets = append(secrets, secret)
+	}
+	return a.printObjects(secrets...)
+}
+
 func (a *app) printObjects(objects ...mesh.Object) error {
 	text, err := mesh.YAML(objects...)
 	if err == nil {
@@ -199,70 +216,8 @@ func (a *app) confirm(ctx context.Context, in io.Reader, question string) bool {
 	}
 }
 
-// compare finds the verdicts that the join changes.
-func (r *joinReport) compare(ctx context.Context, clusters [2]mesh.Cluster) {
-	var both [2]joindiff.Cluster
-	var gaps []string
-	for i, m := range r.Members {
-		objects, unread, err := clusters[i].API.Objects(ctx)
-		if err != nil {
-			r.NotCompared = fmt.Sprintf("read %s: %v", m.Name, err)
-			return
-		}
-		for _, u := range unread {
-			gaps = append(gaps, m.Name+": "+u.String())
-		}
-
-		enforcement, err := types.ParseMode(r.Setting(i, "policy-enforcement"))
-		if err != nil {
-			gaps = append(gaps, m.Name+": "+err.Error())
-		}
-
-		both[i] = joindiff.Cluster{
-			Name:        m.Name,
-			OwnName:     r.Setting(i, "cluster-name"),
-			IngressPods: r.Setting(i, "ingress-pods"),
-			Enforcement: enforcement,
-			Objects:     objects,
-			PodCIDRs:    m.PodCIDRs,
-		}
-	}
-
-	changes, err := joindiff.Changes(both[0], both[1])
-	if err != nil {
-		gaps = append(gaps, err.Error())
-	}
-	r.Changes = append(r.Changes, changes...)
-	r.NotCompared = strings.Join(gaps, "; ")
-}
-
-// preview returns the lines that a user sees before the question.
-func (r *joinReport) preview() []string {
-	lines := []string{r.Members[0].String(), r.Members[1].String()}
-	for _, note := range r.Notes {
-		lines = append(lines, "note: "+note)
-	}
-
-	switch {
-	case len(r.Changes) > 0:
-		lines = append(lines, "the join changes "+spell.Count(len(r.Changes), "verdict")+":")
-	case !r.AddsPods():
-		lines = append(lines, "the clusters are joined already, with these pod CIDRs")
-	case r.NotCompared == "":
-		lines = append(lines, "the join changes no verdict of the present pods and workloads")
-	}
-	for _, change := range r.Changes {
-		lines = append(lines, "  "+change.String())
-	}
-
-	if r.NotCompared != "" {
-		lines = append(lines, "not all verdicts could be compared, so the join may widen policies: "+r.NotCompared)
-	}
-	return lines
-}
-
 // clusters reads the arguments and flags, and then finds the agents.
-func (o joinOptions) clusters(ctx context.Context, args []string) (clusters [2]mesh.Cluster, _ error) {
+func (o joinOptions) clusters(ctx context.Context, args []string) ([]mesh.Cluster, error) {
 	clusters, contexts, err := o.parse(args)
 	if err != nil {
 		return clusters, err
@@ -284,17 +239,15 @@ func (o joinOptions) clusters(ctx context.Context, args []string) (clusters [2]m
 		}
 
 		c.Namespace = found.Namespace
-		c.Agents = map[string]mesh.Agent{}
-		for node, pod := range found.Agents {
-			c.Agents[node] = func(ctx context.Context, args ...string) ([]byte, error) { return c.API.Run(ctx, pod, args...) }
-		}
+		c.Agents = meshAgents(c.API, found)
 	}
 	return clusters, nil
 }
 
-func (o joinOptions) parse(args []string) (clusters [2]mesh.Cluster, contexts [2]string, _ error) {
+func (o joinOptions) parse(args []string) (clusters []mesh.Cluster, contexts []string, _ error) {
+	clusters = make([]mesh.Cluster, len(args))
+	contexts = slices.Clone(args)
 	for i, arg := range args {
-		contexts[i] = arg
 		if name, context, named := strings.Cut(arg, "="); named {
 			clusters[i].Name = name
 			contexts[i] = context
@@ -308,9 +261,9 @@ func (o joinOptions) parse(args []string) (clusters [2]mesh.Cluster, contexts [2
 	each := func(flag string, values []string, take func(c *mesh.Cluster, value string) error) error {
 		for _, given := range values {
 			key, value, _ := strings.Cut(given, "=")
-			i := max(slices.Index(contexts[:], key), slices.Index([]string{clusters[0].Name, clusters[1].Name}, key))
+			i := max(slices.Index(contexts, key), slices.IndexFunc(clusters, func(c mesh.Cluster) bool { return c.Name == key }))
 			if i < 0 || key == "" {
-				return usageError{fmt.Sprintf("--%s %q names neither cluster; begin it with %s= or %s=", flag, given, contexts[0], contexts[1])}
+				return usageError{fmt.Sprintf("--%s %q names none of the clusters; begin it with %s=", flag, given, strings.Join(contexts, "= or "))}
 			}
 			if err := take(&clusters[i], value); err != nil {
 				return usageError{fmt.Sprintf("--%s for %s: %v", flag, key, err)}

@@ -15,7 +15,7 @@ func TestTheFlagsOfAJoinNameAClusterOrItsContext(t *testing.T) {
 	clusters, contexts, err := o.parse([]string{"east", "west=admin@b"})
 	require.NoError(t, err)
 
-	assert.Equal(t, [2]string{"east", "admin@b"}, contexts)
+	assert.Equal(t, []string{"east", "admin@b"}, contexts)
 	assert.Equal(t, "west", clusters[1].Name)
 	assert.Equal(t, []string{"https://a:1", "https://b:1"}, clusters[1].Servers)
 	assert.Equal(t, []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, clusters[0].NodeCIDRs)

@@ -24,6 +24,10 @@ type Cluster struct {
 	Enforcement types.Mode
 	Objects     []byte         // YAML, as kubeclient reads it
 	PodCIDRs    []netip.Prefix // for the workloads that have no pod at the moment
+
+	Joined          bool // it imports the other one's pods already
+	Masquerades     bool // until the join, its pods reach the other one's nodes from the address of their node
+	ServesNodePorts bool // Weir does, instead of kube-proxy
 }
 
 // Change is a verdict that differs after the join, or a rule that gains the other cluster's pods.
@@ -34,32 +38,89 @@ type Change struct {
 
 func (c Change) String() string { return c.Text }
 
-// Changes returns what a join changes, the openings first.
-func Changes(a, b Cluster) ([]Change, error) {
+// Preview is what a join changes.
+type Preview struct {
+	Changes []Change // the openings first
+	Notes   []string // changes that no verdict shows
+}
+
+// Compare judges two clusters before and after their join.
+func Compare(a, b Cluster) (Preview, error) {
 	// Both are peers of an empty cluster, so that all names have a suffix. No WeirPeer can have its name.
 	apart, joined := simulate.Sketch{Cluster: "-", Mode: a.Enforcement}, simulate.Sketch{Cluster: "-", Mode: a.Enforcement}
 	for _, pair := range [][2]Cluster{{a, b}, {b, a}} {
 		own, other := pair[0], pair[1]
 		s, err := own.read()
 		if err != nil {
-			return nil, fmt.Errorf("read the policies of %s: %w", own.Name, err)
+			return Preview{}, fmt.Errorf("read the policies of %s: %w", own.Name, err)
 		}
 
 		names := map[string]string{other.Name: other.Name}
 		s.Joined = []string{}
+		if own.Joined {
+			s.Joined = []string{other.Name}
+		}
 		apart = apart.WithPeer(own.Name, s, names)
+
+		s.AnswerTo(own.Name)
 		s.Joined = []string{other.Name}
 		joined = joined.WithPeer(own.Name, s, names)
 	}
 
-	d, err := compare(apart, joined)
+	preview, err := compare(apart, joined, [2]Cluster{a, b})
 	if err != nil {
-		return nil, fmt.Errorf("judge %s and %s together: %w", a.Name, b.Name, err)
+		return Preview{}, fmt.Errorf("judge %s and %s together: %w", a.Name, b.Name, err)
+	}
+	slices.SortStableFunc(preview.Changes, func(x, y Change) int { return bit(y.Widens) - bit(x.Widens) })
+	return preview, nil
+}
+
+func compare(apart, joined simulate.Sketch, both [2]Cluster) (p Preview, _ error) {
+	before, err := (&folder.Folder{Path: "before the join", Sketch: apart}).Cluster()
+	if err != nil {
+		return p, err
+	}
+	after, err := (&folder.Folder{Path: "after the join", Sketch: joined}).Cluster()
+	if err != nil {
+		return p, err
+	}
+	d, err := simulate.Diff(before, after, simulate.Query{})
+	if err != nil {
+		return p, err
 	}
 
-	changes := append(verdictChanges(d), widenedRules(joined, d)...)
-	slices.SortStableFunc(changes, func(x, y Change) int { return bit(y.Widens) - bit(x.Widens) })
-	return changes, nil
+	p.Changes = verdictChanges(d)
+	if both[0].Joined {
+		return p, nil
+	}
+	p.Changes = append(p.Changes, widenedRules(joined, d)...)
+	p.Notes = sharedServices(d)
+
+	for i, clients := range both {
+		if clients.Masquerades {
+			u := unmasquerading{before: before, after: after, clients: joined.Peers[i], servers: joined.Peers[1-i]}
+			p.Changes = slices.Concat(p.Changes, u.nodePorts(both[1-i].ServesNodePorts), u.hostRules())
+		}
+	}
+	if both[0].Masquerades || both[1].Masquerades {
+		p.Notes = append(p.Notes, "pods will reach the other cluster's nodes from their own addresses; host ports and firewalls are not compared")
+	}
+	return p, nil
+}
+
+// sharedServices names the Services that gain backends.
+func sharedServices(d simulate.Difference) []string {
+	var names []string
+	for _, r := range d.Routes {
+		if name, isService := strings.CutPrefix(r.Name, target.ServicePrefix); isService {
+			name, _, _ = strings.Cut(name, ":")
+			names = append(names, name)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return []string{spell.Printable("these global Services get the other cluster's backends: " + spell.FirstFew(slices.Compact(names), 10))}
 }
 
 func bit(b bool) int {
@@ -92,28 +153,23 @@ func (c Cluster) read() (simulate.Sketch, error) {
 	return f.WithoutCalico().Sketch, nil
 }
 
-func compare(apart, joined simulate.Sketch) (simulate.Difference, error) {
-	before, err := (&folder.Folder{Path: "before the join", Sketch: apart}).Cluster()
-	if err != nil {
-		return simulate.Difference{}, err
-	}
-	after, err := (&folder.Folder{Path: "after the join", Sketch: joined}).Cluster()
-	if err != nil {
-		return simulate.Difference{}, err
-	}
-	return simulate.Diff(before, after, simulate.Query{})
-}
-
 func verdictChanges(d simulate.Difference) (out []Change) {
 	for _, c := range d.Changes {
-		if target.HasBackends(c.To[0]) { // its backends have their own changes
+		opens := c.Risk != simulate.Closed
+		if target.HasBackends(c.To[0]) {
+			if !opens { // an opening shows at its backend
+				out = append(out, brokenService(c))
+			}
 			continue
 		}
 
-		opens := c.Risk != simulate.Closed
-		verb, cause := "no longer admits", "which was world: allowed by "+strings.Join(c.Old.Rules, " and ")
+		_, from := target.CutCluster(c.From[0])
+		_, to := target.CutCluster(c.To[0])
+		verb, cause := "no longer admits", "by "+strings.Join(c.New.Rules, " and ")
 		if opens {
-			verb, cause = "now admits", "by "+strings.Join(c.New.Rules, " and ")
+			verb = "now admits"
+		} else if from != to {
+			cause = "which was world: allowed by " + strings.Join(c.Old.Rules, " and ")
 		}
 		if c.New.Verdict != "allow" && c.New.Verdict != "deny" {
 			verb += " some requests of"
@@ -127,6 +183,16 @@ func verdictChanges(d simulate.Difference) (out []Change) {
 		out = append(out, Change{Text: spell.Count(d.NotAsked, "further pair") + " of pods not compared, because too many differ", Widens: true})
 	}
 	return out
+}
+
+// brokenService describes a Service whose new backends deny a client.
+func brokenService(c simulate.Change) Change {
+	gained := slices.DeleteFunc(slices.Clone(c.New.Rules), func(rule string) bool { return slices.Contains(c.Old.Rules, rule) })
+	text := fmt.Sprintf("connections of %s to %s fail whenever they go to the other cluster's backends", spell.FirstFew(c.From, 3), spell.FirstFew(c.To, 3))
+	if len(gained) > 0 {
+		text += ", by " + strings.Join(gained, " and ")
+	}
+	return Change{Text: spell.Printable(text)}
 }
 
 // widenedRules returns the allows that gain the other cluster, although no verdict between today's pods shows that.

@@ -2,7 +2,7 @@
 //
 // Before a join, each cluster takes the other's pods for outside addresses. After it, it knows them by their
 // labels. So rules for the world and Cilium's CIDRs lose them, and selectors that name their cluster gain them.
-// Changes compares both states of the same objects.
+// Global Services gain backends, and node ports see other addresses. Compare judges both states of the same objects.
 //
 // # Neighbours
 //

@@ -16,11 +16,15 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/spell"
@@ -56,6 +60,10 @@ type side struct {
 	uid      string                       // of kube-system; it tells clusters apart
 	settings map[string]map[string]string // by node
 	peers    []meshapi.WeirPeer
+	names    []string // under which it has joined others
+
+	owners         []metav1.OwnerReference // by which an uninstall removes objects; none without the chart
+	singleOperator bool
 
 	nodes         int
 	internal      []netip.Addr   // of the nodes
@@ -90,7 +98,7 @@ func (s *side) nodesWithOldAgents() (nodes []string) {
 
 func read(ctx context.Context, c Cluster) (*side, error) {
 	s := &side{Cluster: c}
-	for _, step := range []func(context.Context) error{s.readPeers, s.readSettings, s.readNodes, s.readRanges, s.readServers} {
+	for _, step := range []func(context.Context) error{s.readPeers, s.readChart, s.readSettings, s.readNodes, s.readRanges, s.readServers} {
 		if err := step(ctx); err != nil {
 			return nil, fmt.Errorf("read the cluster of the context %q: %w", c.API.Context, err)
 		}
@@ -98,10 +106,11 @@ func read(ctx context.Context, c Cluster) (*side, error) {
 	return s, nil
 }
 
-func clusterUID(ctx context.Context, api *kubeclient.Client) (string, error) {
+// identify returns the UID of a cluster, and the names under which it has joined others.
+func identify(ctx context.Context, api *kubeclient.Client) (uid string, names []string, _ error) {
 	var system corev1.Namespace
 	err := api.Get(ctx, systemPath, &system)
-	return string(system.UID), err
+	return string(system.UID), clustername.Parse(system.Annotations[clustername.Annotation]), err
 }
 
 // listPeers returns none if the cluster lacks the kind.
@@ -113,11 +122,31 @@ func listPeers(ctx context.Context, api *kubeclient.Client) ([]meshapi.WeirPeer,
 }
 
 func (s *side) readPeers(ctx context.Context) (err error) {
-	if s.uid, err = clusterUID(ctx, s.API); err != nil {
+	s.uid, s.names, err = identify(ctx, s.API)
+	if err != nil {
 		return err
 	}
 	s.peers, err = listPeers(ctx, s.API)
 	return err
+}
+
+// readChart reads the operator's ClusterRole and Deployment. A lab has neither.
+func (s *side) readChart(ctx context.Context) error {
+	var role metav1.PartialObjectMetadata
+	switch err := s.API.Get(ctx, clusterRole(operatorAccount, nil).path(), &role); {
+	case err == nil:
+		s.owners = []metav1.OwnerReference{{APIVersion: rbacVersion, Kind: "ClusterRole", Name: role.Name, UID: role.UID}}
+	case apierrors.IsForbidden(err):
+		s.notes = append(s.notes, "an uninstall will not remove its tokens, because you may not read the ClusterRole "+operatorAccount)
+	case !apierrors.IsNotFound(err):
+		return err
+	}
+
+	var operator appsv1.Deployment
+	if s.API.Get(ctx, "/apis/apps/v1/namespaces/"+s.Namespace+"/deployments/"+operatorAccount, &operator) == nil {
+		s.singleOperator = operator.Spec.Replicas != nil && *operator.Spec.Replicas == 1
+	}
+	return nil
 }
 
 // askAgents returns the JSON that a command prints on each node, and why the other nodes gave none.

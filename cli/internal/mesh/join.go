@@ -1,7 +1,6 @@
 package mesh
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,17 +8,16 @@ import (
 	"slices"
 	"time"
 
-	authenticationv1 "k8s.io/api/authentication/v1"
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
 	pollEvery = 500 * time.Millisecond
-	labToken  = 365 * 24 * time.Hour
+	nameTakes = 10 * time.Second // until an operator has published it
 )
 
 // await asks until check succeeds, and returns its last error when the time is over.
@@ -36,38 +34,57 @@ func await(ctx context.Context, limit time.Duration, check func() error) error {
 	}
 }
 
-// Apply joins the clusters, and returns when both operators have read their peer. If that fails, it undoes its changes.
+// Apply joins the clusters. It returns when both operators have read their peer, and new peers answer on the path
+// of the pods. If that fails, it undoes its changes; without a path the error is then a *Refusal.
 // limit is the time for each step, and say is told of the steps that a user may not expect.
 func (p *Plan) Apply(ctx context.Context, limit time.Duration, say func(string)) error {
+	var secrets [2][]Object
+	for i := range secrets {
+		var err error
+		if secrets[i], err = p.formerSecret(ctx, i); err != nil {
+			return err
+		}
+	}
 	if err := p.alignKeys(ctx, limit, say); err != nil {
 		return err
 	}
 
-	touched, err := p.write(ctx, limit)
+	touched, err := p.write(ctx, limit, say)
 	if err == nil {
-		return nil
+		err = p.awaitPaths(ctx, limit)
+	}
+	if err == nil {
+		return p.finish(ctx, limit, say)
 	}
 
 	say("undoing the join")
 	ctx = context.WithoutCancel(ctx) // each request has a time limit
 	var remains []error
 	for i := range touched {
-		if err := p.undo(ctx, i); err != nil {
+		if err := p.undo(ctx, i, secrets[i]); err != nil {
 			remains = append(remains, fmt.Errorf("%s may keep a part of the join: %w; repeat the join, or run: weir mesh leave %s --context %s",
 				p.Members[i].Name, err, p.Members[1-i].Name, p.Members[i].Context))
 		}
 	}
 
-	if len(remains) > 0 {
+	switch {
+	case len(remains) > 0:
 		return errors.Join(err, errors.Join(remains...))
+	case errors.Is(err, errNoPath):
+		return &Refusal{Reasons: []string{err.Error()}}
 	}
 	return fmt.Errorf("%w\nthe clusters are as they were before", err)
 }
 
 // write returns the number of members that it may have changed. The WeirPeers come last, because only they change traffic.
-func (p *Plan) write(ctx context.Context, limit time.Duration) (touched int, _ error) {
-	for i := range p.sides {
-		for _, o := range p.prerequisites(i) {
+func (p *Plan) write(ctx context.Context, limit time.Duration, say func(string)) (touched int, _ error) {
+	for i, s := range p.sides {
+		access := accessObjects(s.Namespace, p.Members[1-i].Name)
+		for _, o := range access {
+			o.SetOwnerReferences(s.owners)
+		}
+
+		for _, o := range append(sharedObjects(s.Namespace), access...) {
 			err := p.put(ctx, i, o)
 			if !apierrors.IsForbidden(err) {
 				touched = i + 1
@@ -78,10 +95,11 @@ func (p *Plan) write(ctx context.Context, limit time.Duration) (touched int, _ e
 		}
 	}
 
-	for i := range p.sides {
-		secret, err := p.Secret(ctx, i, limit)
-		if err == nil {
-			err = p.put(ctx, i, secret)
+	for i, m := range p.Members {
+		err := p.copyToken(ctx, i, limit)
+		if errors.Is(err, errDeadToken) {
+			say(fmt.Sprintf("%s no longer accepts the token of %s, which gets a new one", p.Members[1-i].Name, m.Name))
+			err = p.renewToken(ctx, i, limit)
 		}
 		if err != nil {
 			return touched, err
@@ -89,13 +107,48 @@ func (p *Plan) write(ctx context.Context, limit time.Duration) (touched int, _ e
 	}
 
 	for i := range p.sides {
-		if err := p.putPeer(ctx, i, limit); err != nil {
+		peer := p.peer(1 - i)
+		delete(peer.Annotations, clustername.PeerAnnotation) // see finish
+		if err := p.putPeer(ctx, i, peer, limit); err != nil {
 			return touched, err
 		}
 	}
 
 	first, second := p.contactCheck(ctx, 0), p.contactCheck(ctx, 1)
 	return touched, await(ctx, limit, func() error { return cmp.Or(first(), second()) })
+}
+
+// finish does the steps that cannot be undone: the clusters get their names, and a replaced one loses its token.
+func (p *Plan) finish(ctx context.Context, limit time.Duration, say func(string)) error {
+	for i, m := range p.Members {
+		err := p.putPeer(ctx, i, p.peer(1-i), limit)
+		if err == nil && m.Replaces {
+			err = p.renewToken(ctx, i, limit)
+		}
+		if err != nil {
+			return fmt.Errorf("the clusters are joined, but a last step has failed: %w; repeat the join", err)
+		}
+	}
+
+	for i, m := range p.Members {
+		unnamed := await(ctx, min(limit, nameTakes), func() error {
+			_, names, err := identify(ctx, p.sides[i].API)
+			if err == nil && !slices.Contains(names, m.Name) {
+				return errors.New("that needs an operator newer than 0.5.0")
+			}
+			return err
+		})
+		if unnamed != nil {
+			say(fmt.Sprintf("note: %s does not answer to that name in its own policies yet: %v", m.Name, unnamed))
+		}
+	}
+	return nil
+}
+
+// putOwned writes an object that Kubernetes deletes after an uninstall of Weir.
+func (p *Plan) putOwned(ctx context.Context, member int, o Object) error {
+	o.SetOwnerReferences(p.sides[member].owners)
+	return p.put(ctx, member, o)
 }
 
 func (p *Plan) put(ctx context.Context, member int, o Object) error {
@@ -106,10 +159,10 @@ func (p *Plan) put(ctx context.Context, member int, o Object) error {
 }
 
 // putPeer waits until the server has taken the new CRD.
-func (p *Plan) putPeer(ctx context.Context, member int, limit time.Duration) error {
+func (p *Plan) putPeer(ctx context.Context, member int, peer meshapi.WeirPeer, limit time.Duration) error {
 	var refused error
 	err := await(ctx, limit, func() error {
-		refused = p.put(ctx, member, peerObject(p.peer(1-member)))
+		refused = p.putOwned(ctx, member, peerObject(peer))
 		if apierrors.IsNotFound(refused) {
 			return refused
 		}
@@ -118,56 +171,19 @@ func (p *Plan) putPeer(ctx context.Context, member int, limit time.Duration) err
 	return cmp.Or(err, refused)
 }
 
-func (p *Plan) undo(ctx context.Context, member int) error {
+func (p *Plan) undo(ctx context.Context, member int, formerSecret []Object) error {
 	other := p.Members[1-member]
-	if other.former != nil {
-		return p.put(ctx, member, peerObject(*other.former))
-	}
-	_, err := remove(ctx, p.sides[member].API, other.Name)
-	return err
-}
-
-// Secret returns the Secret by which a member reads the other one. That must have its Objects already.
-func (p *Plan) Secret(ctx context.Context, member int, limit time.Duration) (Object, error) {
-	peer := p.sides[1-member]
-	peerName := p.Members[1-member].Name
-	reader := readerName(p.Members[member].Name)
-
-	token, authority, err := peer.token(ctx, reader, limit)
-	if apierrors.IsNotFound(err) {
-		err = errors.New("it does not exist; first apply that cluster's objects there")
-	}
-	if err != nil {
-		return Object{}, fmt.Errorf("read the Secret %s in %s: %w", reader, peerName, err)
+	if other.former == nil {
+		_, err := remove(ctx, p.sides[member].API, other.Name)
+		return err
 	}
 
-	// The address of the kubeconfig may have another authority than the addresses of the servers themselves.
-	if !bytes.Contains(authority, bytes.TrimSpace(peer.authority)) {
-		authority = slices.Concat(peer.authority, []byte("\n"), authority)
-	}
-	return peerSecret(p.sides[member].Namespace, peerName, token, authority), nil
-}
-
-// token returns the token of a service account, and the cluster's authority.
-func (s *side) token(ctx context.Context, account string, limit time.Duration) (token, authority []byte, _ error) {
-	namespace := "/api/v1/namespaces/" + s.Namespace
-	if s.WithoutControllers {
-		request := authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: new(int64(labToken.Seconds()))}}
-		err := s.API.Post(ctx, namespace+"/serviceaccounts/"+account+"/token", request, &request)
-		return []byte(request.Status.Token), nil, err
-	}
-
-	// A requested token would expire, on some platforms after a day.
-	var secret corev1.Secret
-	var unread error
-	err := await(ctx, limit, func() error {
-		unread = s.API.Get(ctx, namespace+"/secrets/"+account, &secret)
-		if unread == nil && len(secret.Data[corev1.ServiceAccountTokenKey]) == 0 {
-			return errors.New("it gets no token; check that kube-controller-manager runs, with its controller serviceaccount-token")
+	for _, o := range append(formerSecret, peerObject(*other.former)) {
+		if err := p.putOwned(ctx, member, o); err != nil {
+			return err
 		}
-		return nil
-	})
-	return secret.Data[corev1.ServiceAccountTokenKey], secret.Data[corev1.ServiceAccountRootCAKey], cmp.Or(err, unread)
+	}
+	return nil
 }
 
 // stored returns the WeirPeer in a member's cluster.
@@ -194,7 +210,7 @@ func (p *Plan) contactCheck(ctx context.Context, member int) func() error {
 		first = cmp.Or(first, &status)
 
 		switch {
-		case status.State != meshapi.Connected || status.Problem != "":
+		case !isRead(status):
 			return fmt.Errorf("the operator of %s cannot read %s: %s; if it needs another address, give --server %[2]s=URL",
 				m.Name, other.Name, cmp.Or(status.Problem, "it has not answered yet"))
 		case other.former != nil && first.LastContact.Equal(status.LastContact): // it may be by the former servers

@@ -150,9 +150,11 @@ func TestAMeshInALab(t *testing.T) {
 		t.Logf("%s\n%s", line, c.run(code, line))
 	}
 
+	c.statusListsTheSharedServices()
 	c.leaveLeavesNothing()
 	c.aFailedJoinLeavesNothing()
 	if testmode.Long() {
+		c.aJoinWithoutAPathIsUndone()
 		c.aRepeatedJoinWidensOrIsUndone()
 		c.statusSeesACut()
 	}
@@ -160,6 +162,49 @@ func TestAMeshInALab(t *testing.T) {
 
 	c.run(0, lines[len(lines)-1])
 	assert.NoDirExists(t, c.dir)
+}
+
+func (c *twoClusters) statusListsTheSharedServices() {
+	share := func(cluster Cluster, name string) {
+		s := newObject("v1", "Service", "shop", name, fields{"spec": fields{"ports": []fields{{"port": 80}}}})
+		s.SetAnnotations(map[string]string{"service.cilium.io/global": "true"})
+		require.NoError(c.t, cluster.API.Apply(c.t.Context(), s.path(), s.Object))
+	}
+	both := c.clusters()
+	share(both[0], "mutual")
+	share(both[1], "mutual")
+	share(both[0], "here")
+	share(both[1], "there")
+
+	backends := newObject("discovery.k8s.io/v1", "EndpointSlice", "shop", "mutual", fields{
+		"addressType": "IPv4",
+		"ports":       []fields{{"port": 8080}},
+		"endpoints":   []fields{{"addresses": []string{"10.78.1.3"}}},
+	})
+	backends.SetLabels(map[string]string{"kubernetes.io/service-name": "mutual"})
+	require.NoError(c.t, both[1].API.Apply(c.t.Context(), backends.path(), backends.Object))
+
+	status := fmt.Sprintf(inLab, "status")
+	c.eventually(0, status+" | grep -E 'shop/mutual +global +0 ready +west +1 ready'")
+	out := c.run(0, status)
+	assert.Contains(c.t, out, "shop/here is global here but not in west")
+	assert.Contains(c.t, out, "shop/there is global in west but not here")
+	assert.NotContains(c.t, out, "shop/mutual is")
+}
+
+func (c *twoClusters) aJoinWithoutAPathIsUndone() {
+	c.run(0, fmt.Sprintf(inLab, "leave west"))
+	c.run(0, "weir lab cut n1 n2")
+	_, err := c.join(20*time.Second, unchanged)
+	require.ErrorAs(c.t, err, new(*Refusal))
+	require.ErrorContains(c.t, err, "the pods have no path from east to west")
+	for _, cluster := range c.clusters() {
+		assert.Empty(c.t, c.traces(cluster))
+	}
+
+	c.run(0, "weir lab heal")
+	_, err = c.join(patience, unchanged)
+	require.NoError(c.t, err)
 }
 
 func (c *twoClusters) leaveLeavesNothing() {
@@ -170,7 +215,8 @@ func (c *twoClusters) leaveLeavesNothing() {
 	assert.Contains(c.t, c.run(0, fmt.Sprintf(inLab, "leave west")), "neither cluster has anything")
 	assert.Empty(c.t, c.traces(both[0]))
 	assert.Empty(c.t, c.traces(both[1]))
-	assert.Equal(c.t, "[]\n", c.run(0, fmt.Sprintf(inLab, "status -o json")))
+	assert.Equal(c.t, "[]\n", c.run(0, fmt.Sprintf(inLab, "status -o json 2>/dev/null")))
+	assert.Contains(c.t, c.run(0, fmt.Sprintf(inLab, "status -o json")), "has no peers")
 	c.eventually(1, "weir lab exec node -- ip route | grep 10.78.")
 }
 

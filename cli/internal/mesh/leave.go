@@ -14,7 +14,6 @@ import (
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
-	"github.com/weirnet/weir/internal/mesh/servicemark"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -119,7 +118,7 @@ func readerAccounts(ctx context.Context, api *kubeclient.Client) ([]metav1.Parti
 	return kubeclient.ListAs[metav1.PartialObjectMetadata](ctx, api, "/api/v1/serviceaccounts", accessLabel)
 }
 
-// deleteShared removes the ServiceImports, the CRDs and the shared rights, unless another peer has a WeirPeer or an account.
+// deleteShared removes the peers' ServiceImports, the CRDs and the shared rights, unless another peer has a WeirPeer or an account.
 func deleteShared(ctx context.Context, api *kubeclient.Client) error {
 	peers, unlistedPeers := listPeers(ctx, api)
 	accounts, unlistedAccounts := readerAccounts(ctx, api)
@@ -127,8 +126,7 @@ func deleteShared(ctx context.Context, api *kubeclient.Client) error {
 		return err
 	}
 
-	// Kubernetes could not collect these after the CRD of their owners has gone.
-	if _, err := deleteAll(ctx, api, importKinds, servicemark.Label); err != nil {
+	if err := deletePeersImports(ctx, api); err != nil {
 		return err
 	}
 	for _, o := range slices.Backward(sharedObjects("")) {
@@ -168,7 +166,7 @@ func Leave(ctx context.Context, api *kubeclient.Client, name, peerContext string
 		return parting, fmt.Errorf("%q is no name of a peer; weir mesh status lists them", name)
 	}
 
-	own, err := clusterUID(ctx, api)
+	own, _, err := identify(ctx, api)
 	if err != nil {
 		return parting, err
 	}

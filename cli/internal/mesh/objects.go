@@ -3,7 +3,6 @@ package mesh
 import (
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -118,14 +117,12 @@ func sharedObjects(namespace string) []Object {
 // accessObjects let a peer read this cluster, and this cluster's operator read the peer's token.
 func accessObjects(namespace, peer string) []Object {
 	reader := readerName(peer)
-	token := newObject("v1", "Secret", namespace, reader, fields{"type": string(corev1.SecretTypeServiceAccountToken)})
-	token.SetAnnotations(map[string]string{corev1.ServiceAccountNameKey: reader})
 	readSecret := newObject(rbacVersion, "Role", namespace, secretName(peer), fields{"rules": meshapi.SecretRules(secretName(peer))})
 
 	objects := []Object{
 		// The account comes first, because Kubernetes deletes the token of one that does not exist.
 		newObject("v1", "ServiceAccount", namespace, reader, fields{"automountServiceAccountToken": false}),
-		token,
+		readerSecret(namespace, peer),
 		binding(reader, clusterRole(readerRole, nil), namespace, reader),
 		readSecret,
 		binding(secretName(peer), readSecret, namespace, operatorAccount),
@@ -134,6 +131,14 @@ func accessObjects(namespace, peer string) []Object {
 		o.SetLabels(map[string]string{accessLabel: peer})
 	}
 	return objects
+}
+
+// readerSecret gets the token of a peer's account from Kubernetes.
+func readerSecret(namespace, peer string) Object {
+	secret := newObject("v1", "Secret", namespace, readerName(peer), fields{"type": string(corev1.SecretTypeServiceAccountToken)})
+	secret.SetAnnotations(map[string]string{corev1.ServiceAccountNameKey: readerName(peer)})
+	secret.SetLabels(map[string]string{accessLabel: peer})
+	return secret
 }
 
 func peerSecret(namespace, peer string, token, authority []byte) Object {
@@ -155,13 +160,19 @@ func peerObject(peer meshapi.WeirPeer) Object {
 	return o
 }
 
-// prerequisites are the objects of a member that need no token.
-func (p *Plan) prerequisites(member int) []Object {
-	namespace := p.sides[member].Namespace
-	return slices.Concat(sharedObjects(namespace), accessObjects(namespace, p.Members[1-member].Name))
-}
-
-// Objects returns all that a member gets, except its Secret.
-func (p *Plan) Objects(member int) []Object {
-	return append(p.prerequisites(member), peerObject(p.peer(1-member)))
+// Objects returns all that a cluster gets for its peers, except the Secrets. It is the first member of each plan.
+// They have no owner, because that is named by a UID, which a rebuilt cluster does not have.
+func Objects(plans ...*Plan) ([]Object, error) {
+	namespace := plans[0].sides[0].Namespace
+	objects := sharedObjects(namespace)
+	refusal := &Refusal{}
+	for i, p := range plans {
+		peer := p.Members[1]
+		for _, earlier := range plans[:i] {
+			refusal.checkApart(earlier.Members[1], peer)
+		}
+		objects = append(objects, accessObjects(namespace, peer.Name)...)
+		objects = append(objects, peerObject(p.peer(1)))
+	}
+	return objects, refusal.orNil()
 }

@@ -30,7 +30,7 @@ func connectToPeer(ctx context.Context, connect Connect, peerContext string, pee
 	if err != nil {
 		return nil, err
 	}
-	reached, err := clusterUID(ctx, api)
+	reached, _, err := identify(ctx, api)
 	if err != nil {
 		return nil, err
 	}
@@ -40,27 +40,35 @@ func connectToPeer(ctx context.Context, connect Connect, peerContext string, pee
 	return api, nil
 }
 
-// CheckOtherSide adds the problems that the peer has with this cluster, such as a stopped operator.
+// CheckBothSides adds the shared Services, and the problems that the peer has with this cluster, such as a stopped operator.
 // A peer that has problems already is not asked, because it is often out of reach.
-func (p *Peer) CheckOtherSide(ctx context.Context, connect Connect) {
-	if len(p.Problems) > 0 {
-		return
+func (p *Peer) CheckBothSides(ctx context.Context, here *kubeclient.Client, connect Connect) {
+	var there *kubeclient.Client
+	if len(p.Problems) == 0 {
+		there = p.checkOtherSide(ctx, connect)
 	}
+	p.addServices(ctx, here, there)
+}
 
-	problems, err := p.problemsThere(ctx, connect)
+// checkOtherSide returns nil if it cannot reach the peer.
+func (p *Peer) checkOtherSide(ctx context.Context, connect Connect) *kubeclient.Client {
+	var problems []string
+	there, err := connectToPeer(ctx, connect, joinContext(p.object), p.object)
+	if err == nil {
+		problems, err = p.problemsThere(ctx, there)
+	}
 	if err != nil {
 		p.Unchecked = append(p.Unchecked, fmt.Sprintf("whether %s still reads this cluster (%v); run weir mesh status there", p.Name, err))
+		return nil
 	}
+
 	for _, problem := range problems {
 		p.Problems = append(p.Problems, "in "+p.Name+": "+problem)
 	}
+	return there
 }
 
-func (p *Peer) problemsThere(ctx context.Context, connect Connect) ([]string, error) {
-	api, err := connectToPeer(ctx, connect, joinContext(p.object), p.object)
-	if err != nil {
-		return nil, err
-	}
+func (p *Peer) problemsThere(ctx context.Context, api *kubeclient.Client) ([]string, error) {
 	theirs, err := Status(ctx, api)
 	if err != nil {
 		return nil, err

@@ -1,7 +1,6 @@
 package mesh
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,18 +9,18 @@ import (
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
 // The annotations of a WeirPeer that a join has written.
 const (
-	uidAnnotation     = "weir.net/cluster-uid" // of the peer's namespace kube-system
-	contextAnnotation = "weir.net/context"     // by which the peer was reached
+	uidAnnotation     = "weir.net/cluster-uid"   // of the peer's namespace kube-system
+	contextAnnotation = "weir.net/context"       // by which the peer was reached
+	foundAnnotation   = "weir.net/found-servers" // the servers, if the join has chosen them; empty: a user has
 )
 
 const (
@@ -35,18 +34,6 @@ type Plan struct {
 	Notes   []string  `json:"notes,omitempty"`
 
 	sides [2]*side
-}
-
-// Member is a cluster as the other one will know it.
-type Member struct {
-	Name      string         `json:"name"`
-	Context   string         `json:"context"`
-	Nodes     int            `json:"nodes"`
-	Servers   []string       `json:"servers"`
-	PodCIDRs  []netip.Prefix `json:"podCIDRs"`
-	NodeCIDRs []netip.Prefix `json:"nodeCIDRs"`
-
-	former *meshapi.WeirPeer // in the other cluster; nil: none
 }
 
 // Refusal says why two clusters cannot join.
@@ -107,67 +94,20 @@ func decide(a, b *side) (*Plan, error) {
 // Setting returns a setting of the agents of a member.
 func (p *Plan) Setting(member int, name string) string { return p.sides[member].setting(name) }
 
-// AddsPods reports whether a cluster will take further addresses for pods of the other one. Otherwise no verdict changes.
+// AddsPods reports whether a cluster will take further addresses for pods of the other one.
 func (p *Plan) AddsPods() bool {
 	return slices.ContainsFunc(p.Members[:], func(m Member) bool {
-		return m.former == nil || !slices.Equal(m.PodCIDRs, union(v1alpha1.Prefixes(m.former.Spec.PodCIDRs)))
+		return m.isNew() || !slices.Equal(m.PodCIDRs, union(v1alpha1.Prefixes(m.former.Spec.PodCIDRs)))
 	})
 }
 
-// describe returns a cluster as the other one will know it, without the ranges that its nodes add.
-func describe(s, other *side) Member {
-	m := Member{Name: chooseName(s, other), Context: s.API.Context, Nodes: s.nodes}
-
-	var former meshapi.PeerSpec
-	if i := slices.IndexFunc(other.peers, func(p meshapi.WeirPeer) bool { return p.Name == m.Name }); i >= 0 {
-		m.former = &other.peers[i]
-		former = m.former.Spec
-	}
-
-	m.PodCIDRs = union(s.podRanges, s.nodePrefixes, v1alpha1.Prefixes(former.PodCIDRs))
-	m.NodeCIDRs = union(s.NodeCIDRs, v1alpha1.Prefixes(former.NodeCIDRs))
-	for _, servers := range [][]string{s.Servers, former.Servers, s.foundServers} {
-		if len(m.Servers) == 0 {
-			m.Servers = servers
-		}
-	}
-	return m
+// AddsNames reports whether a cluster will begin to answer to its joined name.
+func (p *Plan) AddsNames() bool {
+	return !slices.Contains(p.sides[0].names, p.Members[0].Name) || !slices.Contains(p.sides[1].names, p.Members[1].Name)
 }
 
-// chooseName prefers cluster-name to the context, because policies that were written for Cilium name that.
-func chooseName(s, other *side) string {
-	var joinedAs string
-	for _, peer := range other.peers {
-		if peer.Annotations[uidAnnotation] == s.uid {
-			joinedAs = peer.Name
-		}
-	}
-
-	own := s.setting("cluster-name")
-	if own == unnamed || own == other.setting("cluster-name") {
-		own = ""
-	}
-	return cmp.Or(s.Name, joinedAs, own, s.API.Context)
-}
-
-func (p *Plan) addNodeRanges(i int) {
-	m, s := &p.Members[i], p.sides[i]
-	avoid := slices.Concat(p.Members[0].PodCIDRs, p.Members[1].PodCIDRs)
-	m.NodeCIDRs = nodeRanges(m.NodeCIDRs, s.internal, s.external, avoid)
-}
-
-func (p *Plan) addNotes(i int) {
-	m, s := p.Members[i], p.sides[i]
-	for _, note := range s.notes {
-		p.Notes = append(p.Notes, m.Name+": "+note)
-	}
-
-	onlyOfNodes := slices.Equal(m.PodCIDRs, union(s.nodePrefixes))
-	if len(s.podRanges) == 0 && onlyOfNodes {
-		p.Notes = append(p.Notes, fmt.Sprintf("%s: only the pod CIDRs of its present nodes are known, so a new node needs another join; "+
-			"give the whole range with --pod-cidr %[1]s=CIDR", m.Name))
-	}
-}
+// Replaces reports whether a cluster takes the place of another one.
+func (p *Plan) Replaces() bool { return p.Members[0].Replaces || p.Members[1].Replaces }
 
 // IsName reports whether a peer can have a name.
 func IsName(name string) bool { return name != unnamed && len(validation.IsDNS1123Label(name)) == 0 }
@@ -181,8 +121,9 @@ func (p *Plan) checkName(i int, refusal *Refusal) {
 		refusal.add("%q is no name for a cluster, which has at most 63 lower-case letters, digits and dashes; %s", m.Name, rename)
 	case m.Name == unnamed || m.Name == p.Setting(1-i, "cluster-name"):
 		refusal.add("%s is the cluster-name of other pods than those of the context %q; %s", m.Name, m.Context, rename)
-	case m.former != nil && cmp.Or(m.former.Annotations[uidAnnotation], p.sides[i].uid) != p.sides[i].uid:
-		refusal.add("%s knows another cluster as %s; %s, or first run: weir mesh leave %[2]s --context %[4]s", other.Name, m.Name, rename, other.Context)
+	case m.Name != other.Name && slices.Contains(p.sides[1-i].names, m.Name):
+		refusal.add("the policies of %s know their own cluster as %s too; %s, or remove it from the annotation %s of kube-system there",
+			other.Name, m.Name, rename, clustername.Annotation)
 	}
 }
 
@@ -271,16 +212,21 @@ func (p *Plan) checkRanges(i int, refusal *Refusal) {
 
 const renumber = "one cluster needs other addresses, because Weir translates none"
 
-// checkPair has the checks that are the same in both directions.
-func (p *Plan) checkPair(refusal *Refusal) {
-	a, b := p.Members[0], p.Members[1]
+// checkApart refuses two clusters of a mesh that cannot be told apart.
+func (r *Refusal) checkApart(a, b Member) {
 	if a.Name == b.Name {
-		refusal.add("both clusters would have the name %s; give two names as NAME=CONTEXT", a.Name)
+		r.add("both clusters would have the name %s; give two names as NAME=CONTEXT", a.Name)
 	}
 
 	if first, second, found := overlap(a.PodCIDRs, b.PodCIDRs); found {
-		refusal.add("the pods of %s (%s) overlap those of %s (%s); %s", a.Name, first, b.Name, second, renumber)
+		r.add("the pods of %s (%s) overlap those of %s (%s); %s", a.Name, first, b.Name, second, renumber)
 	}
+}
+
+// checkPair has the checks that are the same in both directions.
+func (p *Plan) checkPair(refusal *Refusal) {
+	a, b := p.Members[0], p.Members[1]
+	refusal.checkApart(a, b)
 	if i := slices.IndexFunc(p.sides[0].internal, func(addr netip.Addr) bool { return slices.Contains(p.sides[1].internal, addr) }); i >= 0 {
 		refusal.add("both clusters have a node with the address %s; %s", p.sides[0].internal[i], renumber)
 	}
@@ -290,32 +236,4 @@ func (p *Plan) checkPair(refusal *Refusal) {
 			refusal.add("the setting %s is %q in %s and %q in %s; make it equal", name, p.Setting(0, name), a.Name, p.Setting(1, name), b.Name)
 		}
 	}
-}
-
-// peer returns the WeirPeer that stands for a member in the other cluster.
-func (p *Plan) peer(member int) meshapi.WeirPeer {
-	m := p.Members[member]
-	peer := meshapi.WeirPeer{
-		TypeMeta: metav1.TypeMeta{APIVersion: meshapi.APIVersion, Kind: meshapi.PeerKind},
-		ObjectMeta: metav1.ObjectMeta{
-			Name:        m.Name,
-			Annotations: map[string]string{uidAnnotation: p.sides[member].uid, contextAnnotation: m.Context},
-		},
-		Spec: meshapi.PeerSpec{
-			Servers:   m.Servers,
-			Secret:    secretName(m.Name),
-			PodCIDRs:  v1alpha1.Texts(m.PodCIDRs),
-			NodeCIDRs: v1alpha1.Texts(m.NodeCIDRs),
-		},
-	}
-	if m.former != nil {
-		peer.Spec.ExpireAfter = m.former.Spec.ExpireAfter
-	}
-	return peer
-}
-
-// String is a line for people.
-func (m Member) String() string {
-	return fmt.Sprintf("%s: %s in %s; pods in %s; API server %s",
-		m.Name, spell.Count(m.Nodes, "node"), listed(m.NodeCIDRs), listed(m.PodCIDRs), strings.Join(m.Servers, ", "))
 }

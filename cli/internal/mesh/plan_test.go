@@ -86,7 +86,7 @@ func TestClustersThatDoNotFitAreRefused(t *testing.T) {
 		{"a context that is no name", func(_, west *side) { west.API.Context = "admin@west" }, "NAME=admin@west"},
 		{"the context of k3s", func(_, west *side) { west.API.Context = "default" }, "NAME=default"},
 		{"the other's own name", func(east, west *side) { east.set("cluster-name=a"); west.Name = "a" }, "a is the cluster-name of other pods"},
-		{"a rebuilt cluster", func(east, _ *side) { east.knows("west", "former", meshapi.PeerSpec{}) }, "weir mesh leave west --context east"},
+		{"the other's joined name", func(east, _ *side) { east.names = []string{"east", "west"} }, "know their own cluster as west too"},
 		{"no server", func(_, west *side) { west.foundServers = nil }, "--server west=URL"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -122,6 +122,7 @@ func TestARepeatedJoinOnlyWidens(t *testing.T) {
 	east, west := ordinary("east", 1), ordinary("west", 2)
 	west.podRanges = nil
 	west.Servers = []string{"https://given"}
+	west.NodeCIDRs = prefixesIn("192.168.2.0/24")
 
 	first, err := decide(east, west)
 	require.NoError(t, err)
@@ -132,6 +133,7 @@ func TestARepeatedJoinOnlyWidens(t *testing.T) {
 	west.peers = append(west.peers, first.peer(0))
 	east.peers[0].Spec.ExpireAfter = &metav1.Duration{Duration: time.Hour}
 	west.Servers = nil
+	west.NodeCIDRs = nil
 
 	same, err := decide(east, west)
 	require.NoError(t, err)
@@ -166,7 +168,7 @@ func TestAPeerGetsNoURLThatOnlyTheUserCanUse(t *testing.T) {
 
 func TestTheRangeOfNodesAvoidsPods(t *testing.T) {
 	nodes := []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.1.1"), netip.MustParseAddr("fd00::1")}
-	assert.Equal(t, "10.0.0.1/32, 10.0.1.0/28, fd00::/64", listed(nodeRanges(prefixesIn("10.0.1.0/28"), nodes, nil, prefixesIn("10.0.0.128/25"))))
+	assert.Equal(t, "10.0.0.0/25, 10.0.1.0/28, fd00::/48", listed(nodeRanges(prefixesIn("10.0.1.0/28"), nodes, nil, site, prefixesIn("10.0.0.128/25"))))
 }
 
 func TestAUnionHasTheSameAddressesAndCannotShrink(t *testing.T) {

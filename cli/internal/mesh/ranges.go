@@ -8,11 +8,27 @@ import (
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 )
 
-// The API does not tell the network of a node, so its usual length is assumed.
-const (
-	networkBits4 = 24
-	networkBits6 = 64
+// lengths are those of a prefix in each family. The API does not tell the network of a node, so usual ones are assumed.
+type lengths struct{ ipv4, ipv6 int }
+
+var (
+	site   = lengths{ipv4: 16, ipv6: 48} // as of a cloud's private network, in which an autoscaler adds nodes
+	subnet = lengths{ipv4: 24, ipv6: 64}
 )
+
+// around returns the network of an address, or its widest part without the addresses to avoid.
+func (l lengths) around(a netip.Addr, avoid []netip.Prefix) netip.Prefix {
+	bits := l.ipv6
+	if a.Is4() {
+		bits = l.ipv4
+	}
+
+	network := netip.PrefixFrom(a, bits).Masked()
+	for !network.IsSingleIP() && slices.ContainsFunc(avoid, network.Overlaps) {
+		network = netip.PrefixFrom(a, network.Bits()+1).Masked()
+	}
+	return network
+}
 
 // prefixesIn reads a list with commas.
 func prefixesIn(list string) []netip.Prefix { return v1alpha1.Prefixes(strings.Split(list, ",")) }
@@ -58,21 +74,12 @@ func overlap(these, those []netip.Prefix) (a, b netip.Prefix, found bool) {
 }
 
 // nodeRanges adds a range for each address that the known ones lack. An internal address stands for its network,
-// so that new nodes need no new join, unless that network has one of the addresses to avoid.
-func nodeRanges(known []netip.Prefix, internal, external []netip.Addr, avoid []netip.Prefix) []netip.Prefix {
+// so that new nodes need no new join.
+func nodeRanges(known []netip.Prefix, internal, external []netip.Addr, network lengths, avoid []netip.Prefix) []netip.Prefix {
 	var more []netip.Prefix
 	for _, a := range internal {
-		network := netip.PrefixFrom(a, networkBits6).Masked()
-		if a.Is4() {
-			network = netip.PrefixFrom(a, networkBits4).Masked()
-		}
-
-		switch {
-		case covers(known, a):
-		case slices.ContainsFunc(avoid, network.Overlaps):
-			more = append(more, single(a))
-		default:
-			more = append(more, network)
+		if !covers(known, a) {
+			more = append(more, network.around(a, avoid))
 		}
 	}
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
 )
 
@@ -20,6 +21,9 @@ type Peer struct {
 	Problems []string           `json:"problems"` // empty: none was seen
 	// Unchecked names what could be wrong without showing in Problems.
 	Unchecked []string `json:"unchecked,omitempty"`
+	// Warnings are findings that do not change the exit code.
+	Warnings []string  `json:"warnings,omitempty"`
+	Services []Service `json:"services,omitempty"`
 
 	object meshapi.WeirPeer
 }
@@ -54,8 +58,7 @@ func Status(ctx context.Context, api *kubeclient.Client) ([]Peer, error) {
 		if slices.Contains(frozen, p.Name) {
 			problems = []string{"the status of " + p.Name + " is no longer updated, and neither are its copies; check that weir-operator runs"}
 		}
-		unchecked := []string{"the paths to " + p.Name + " from other nodes than the operator's; weir status --live shows them"}
-		out = append(out, Peer{Name: p.Name, Spec: p.Spec, Status: p.Status, Problems: problems, Unchecked: unchecked, object: p})
+		out = append(out, Peer{Name: p.Name, Spec: p.Spec, Status: p.Status, Problems: problems, Warnings: warningsOf(p), object: p})
 	}
 	return out, nil
 }
@@ -75,6 +78,17 @@ func withFrozenStatus(first, peers []meshapi.WeirPeer, now time.Time) (names []s
 	return names
 }
 
+func warningsOf(p meshapi.WeirPeer) (warnings []string) {
+	s := p.Status
+	if s.Probe.State == meshapi.Answering && s.Probe.Message != "" {
+		warnings = append(warnings, fmt.Sprintf("%s answers in only one IP family: %s", p.Name, s.Probe.Message))
+	}
+	if s.KnownAs != "" && p.Annotations[clustername.PeerAnnotation] == "" {
+		warnings = append(warnings, fmt.Sprintf("this cluster's policies know it as %s only if that is its cluster-name; repeat weir mesh join", s.KnownAs))
+	}
+	return warnings
+}
+
 // problemsOf returns a sentence for each thing that is wrong with a peer.
 func problemsOf(p meshapi.WeirPeer) []string {
 	s := p.Status
@@ -85,7 +99,7 @@ func problemsOf(p meshapi.WeirPeer) []string {
 	case s.State == "" || s.ObservedGeneration < p.Generation:
 		add("no operator has seen the WeirPeer %s as it is now; check that weir-operator runs", p.Name)
 		return problems
-	case s.State != meshapi.Connected || s.Problem != "":
+	case !isRead(s):
 		add("%s is not read: %s", p.Name, cmp.Or(s.Problem, "it has not answered yet"))
 	case s.KnownAs == "":
 		add("%s has not joined this cluster, so its pods cannot answer; apply its objects there, or run weir mesh join", p.Name)

@@ -1,0 +1,112 @@
+package cmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/weirnet/weir/cli/internal/joindiff"
+	"github.com/weirnet/weir/cli/internal/mesh"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// joinReport is the result of a join.
+type joinReport struct {
+	*mesh.Plan
+	Changes []joindiff.Change `json:"changes"`
+	// NotCompared says why Changes may be incomplete.
+	NotCompared string   `json:"notCompared,omitempty"`
+	Joined      bool     `json:"joined"`
+	Problems    []string `json:"problems,omitempty"` // after the join
+}
+
+// previewJoin changes nothing, and tells the user what a join would change.
+func (a *app) previewJoin(ctx context.Context, first, second mesh.Cluster) (joinReport, error) {
+	plan, err := mesh.Prepare(ctx, first, second)
+	if err != nil {
+		return joinReport{}, err
+	}
+
+	report := joinReport{Plan: plan, Changes: []joindiff.Change{}}
+	if plan.AddsPods() || plan.AddsNames() {
+		report.compare(ctx, [2]mesh.Cluster{first, second})
+	}
+	for _, line := range report.preview() {
+		a.say(line)
+	}
+	return report, nil
+}
+
+// compare finds the verdicts that the join changes.
+func (r *joinReport) compare(ctx context.Context, clusters [2]mesh.Cluster) {
+	var both [2]joindiff.Cluster
+	var gaps []string
+	for i, m := range r.Members {
+		objects, unread, err := clusters[i].API.Objects(ctx)
+		if err != nil {
+			r.NotCompared = fmt.Sprintf("read %s: %v", m.Name, err)
+			return
+		}
+		for _, u := range unread {
+			gaps = append(gaps, m.Name+": "+u.String())
+		}
+
+		enforcement, err := types.ParseMode(r.Setting(i, "policy-enforcement"))
+		if err != nil {
+			gaps = append(gaps, m.Name+": "+err.Error())
+		}
+
+		both[i] = joindiff.Cluster{
+			Name:            m.Name,
+			OwnName:         r.Setting(i, "cluster-name"),
+			IngressPods:     r.Setting(i, "ingress-pods"),
+			Enforcement:     enforcement,
+			Objects:         objects,
+			PodCIDRs:        m.PodCIDRs,
+			Joined:          !r.AddsPods(),
+			Masquerades:     r.Setting(i, "masquerade") != "off",
+			ServesNodePorts: r.Setting(i, "kube-proxy-replacement") == "full",
+		}
+	}
+
+	preview, err := joindiff.Compare(both[0], both[1])
+	if err != nil {
+		gaps = append(gaps, err.Error())
+	}
+	r.Changes = append(r.Changes, preview.Changes...)
+	r.Notes = append(r.Notes, preview.Notes...)
+	r.NotCompared = strings.Join(gaps, "; ")
+}
+
+// preview returns the lines that a user sees before the question.
+func (r *joinReport) preview() []string {
+	lines := []string{r.Members[0].String(), r.Members[1].String()}
+	for _, note := range r.Notes {
+		lines = append(lines, "note: "+note)
+	}
+
+	for i, m := range r.Members {
+		if m.Replaces {
+			lines = append(lines, fmt.Sprintf("%s knows another cluster as %s; the one of the context %q replaces it, and its pods get what policies allow %[2]s",
+				r.Members[1-i].Name, m.Name, m.Context))
+		}
+	}
+
+	switch {
+	case len(r.Changes) > 0:
+		lines = append(lines, "the join changes "+spell.Count(len(r.Changes), "verdict")+":")
+	case !r.AddsPods():
+		lines = append(lines, "the clusters are joined already, with these pod CIDRs")
+	case r.NotCompared == "":
+		lines = append(lines, "the join changes no verdict of the present pods and workloads")
+	}
+	for _, change := range r.Changes {
+		lines = append(lines, "  "+change.String())
+	}
+
+	if r.NotCompared != "" {
+		lines = append(lines, "not all verdicts could be compared, so the join may widen policies: "+r.NotCompared)
+	}
+	return lines
+}

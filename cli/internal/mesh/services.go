@@ -1,0 +1,150 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/internal/mesh/meshobjects"
+	"github.com/weirnet/weir/internal/mesh/servicemark"
+)
+
+// Service is a global Service or a ServiceImport, as this cluster has it.
+type Service struct {
+	Name   string   `json:"name"` // namespace/name
+	Kind   string   `json:"kind"` // global or import
+	Local  Backends `json:"local"`
+	OfPeer Backends `json:"peer"`
+}
+
+// Backends counts the backends in one cluster, in the Service's first IP family.
+type Backends struct {
+	Ready    int `json:"ready"`
+	Standby  int `json:"standby"`
+	NotReady int `json:"notReady"`
+}
+
+func (b Backends) String() string {
+	text := fmt.Sprint(b.Ready, " ready")
+	if b.Standby > 0 {
+		text += fmt.Sprintf(", %d on standby", b.Standby)
+	}
+	if b.NotReady > 0 {
+		text += fmt.Sprintf(", %d not ready", b.NotReady)
+	}
+	return text
+}
+
+func (b *Backends) add(s discoveryv1.EndpointSlice) {
+	standby := servicemark.Listed(s.Annotations, servicemark.StandbyAnnotation)
+	for _, e := range s.Endpoints {
+		switch {
+		case e.Conditions.Ready == nil || *e.Conditions.Ready:
+			b.Ready++
+		case standby[cmp.Or(e.Addresses...)]:
+			b.Standby++
+		default:
+			b.NotReady++
+		}
+	}
+}
+
+func listServices(ctx context.Context, api *kubeclient.Client) ([]corev1.Service, error) {
+	if api == nil {
+		return nil, errors.New("it was not asked")
+	}
+	return kubeclient.ListAs[corev1.Service](ctx, api, "/api/v1/services", "")
+}
+
+// addServices takes nil for a peer that is out of reach.
+func (p *Peer) addServices(ctx context.Context, here, there *kubeclient.Client) {
+	own, unlisted := listServices(ctx, here)
+	backends, err := kubeclient.ListAs[discoveryv1.EndpointSlice](ctx, here, "/apis/discovery.k8s.io/v1/endpointslices", "")
+	if err = cmp.Or(unlisted, err); err != nil {
+		p.Unchecked = append(p.Unchecked, fmt.Sprintf("the shared Services (%v)", err))
+		return
+	}
+
+	p.Services = sharedServices(p.Name, own, backends)
+	if len(p.Services) > 0 {
+		p.Unchecked = append(p.Unchecked, "whether the policies of all clusters admit the clients of these Services; weir why --live shows that")
+	}
+
+	theirs, err := listServices(ctx, there)
+	if err != nil {
+		p.Unchecked = append(p.Unchecked, fmt.Sprintf("which Services are global in %s (%v)", p.Name, err))
+		return
+	}
+	for _, name := range onlyGlobalIn(own, theirs) {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the Service %s is global here but not in %s, so they share no backends", name, p.Name))
+	}
+	for _, name := range onlyGlobalIn(theirs, own) {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the Service %s is global in %s but not here, so they share no backends", name, p.Name))
+	}
+}
+
+func isGlobal(s corev1.Service) bool {
+	global, _ := meshobjects.Sharing(s.Annotations)
+	return global
+}
+
+func keyOf(s corev1.Service) string { return s.Namespace + "/" + s.Name }
+
+func onlyGlobalIn(these, others []corev1.Service) (names []string) {
+	matched := map[string]bool{}
+	for _, s := range others {
+		matched[keyOf(s)] = isGlobal(s)
+	}
+	for _, s := range these {
+		if isGlobal(s) && !matched[keyOf(s)] {
+			names = append(names, keyOf(s))
+		}
+	}
+	return names
+}
+
+func sharedServices(peer string, all []corev1.Service, backends []discoveryv1.EndpointSlice) (shared []Service) {
+	slicesOf := map[string][]discoveryv1.EndpointSlice{}
+	for _, s := range backends {
+		key := s.Namespace + "/" + s.Labels[discoveryv1.LabelServiceName]
+		slicesOf[key] = append(slicesOf[key], s)
+	}
+
+	for _, s := range all {
+		row := Service{Name: keyOf(s), Kind: "global"}
+		if s.Labels[servicemark.Label] == servicemark.ClusterSet {
+			row = Service{Name: s.Namespace + "/" + s.Labels[servicemark.ImportLabel], Kind: "import"}
+		} else if !isGlobal(s) {
+			continue
+		}
+
+		// An import has all families of this cluster, also those that nobody exports.
+		own := slicesOf[keyOf(s)]
+		for _, family := range s.Spec.IPFamilies {
+			if row.count(peer, own, discoveryv1.AddressType(family)) {
+				break
+			}
+		}
+		shared = append(shared, row)
+	}
+	return shared
+}
+
+// count adds the backends of one family, and reports whether there are any.
+func (s *Service) count(peer string, all []discoveryv1.EndpointSlice, family discoveryv1.AddressType) bool {
+	for _, slice := range all {
+		switch from := slice.Labels[servicemark.PeerLabel]; {
+		case slice.AddressType != family:
+		case from == "":
+			s.Local.add(slice)
+		case from == peer:
+			s.OfPeer.add(slice)
+		}
+	}
+	return s.Local != Backends{} || s.OfPeer != Backends{}
+}
