@@ -243,15 +243,12 @@ func (s *solver) suspects(units [2]*unit, set switches) []variable {
 			continue
 		}
 
+		// A chart may print a name only in the branches that it does not refuse by fail.
+		needsBranch := slices.ContainsFunc(r.policies, Policy.lacksName)
 		printing := slices.DeleteFunc(slices.Clone(u.pieces), func(p *piece) bool {
-			return !r.ran(p) || (p.kind != action && !r.hasFailed(p) && !p.isLoop())
+			isSuspect := p.kind == action || r.hasFailed(p) || p.isLoop() || (needsBranch && p.kind == condition)
+			return !r.ran(p) || !isSuspect
 		})
-		for _, p := range printing {
-			if strings.HasPrefix(p.text, "{{ fail ") && len(p.guards) > 0 { // the chart itself says which value it lacks
-				printing = append(printing, p.guards[len(p.guards)-1].condition)
-			}
-		}
-
 		variables, _ := u.variablesOf(printing...)
 		for _, v := range s.free(variables) {
 			_, isSet := set[strings.Join(v.path, ".")]
