@@ -182,6 +182,7 @@ soak-node: deps build # the long tests of one node: hundreds of restarts and of 
 	@$(LONG_TESTS) ./test/{addresses,chained,cni,differential,drift,faults,flows,hostpolicy,hubble,laptop,node,routes}
 
 soak-cluster: deps build kube # the long tests of several nodes and clusters (root)
+	@test/kube/programs.sh edge
 	@$(LONG_TESTS) ./operator ./test/{apisource/...,cluster,egress,encryption,formats,mesh,scale,services}
 	@$(LONG_TESTS) -run RareCombinations ./test/twin
 
@@ -298,7 +299,7 @@ test-encryption: kube image # switch encryption on and off under load on two kub
 	@$(MAKE) day FORM=short VALUES="encryption=wireguard,podCIDRs={10.244.0.0/16}"
 
 .PHONY: test-mesh
-test-mesh: kube image # join two clusters with kubelets: the page's steps, and the upstream specs (root)
+test-mesh: kube image # join two clusters with kubelets: the page's steps, upgrades, and the upstream specs (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 1 -timeout 4h -run "^TestMesh$(CLUSTER)" ./test/kube
 
 .PHONY: test-edge

@@ -34,10 +34,10 @@ func TestMeshByTheGuide(t *testing.T) {
 	g.equalLabelsGainNothing()
 	g.firstPacketGainsNothing()
 
-	g.follow("Allow a client")
+	g.follow("Allow the clients")
 	g.eventually(reach("east", "deployment/web", "west", "api"))
 	g.must(reach("east", "batch", "west", "api") + timesOut)
-	g.must(reach("west", "deployment/web", "east", "api") + timesOut)
+	g.eventually(reach("west", "deployment/web", "east", "api"))
 
 	g.follow("Share a Service")
 	g.eventually(`kubectl -n shop get endpointslices -l weir.net/peer=west -o name | grep api`)
@@ -82,10 +82,17 @@ const (
 	weirContainers = `for c in east west; do
 		kubectl --context $c -n kube-system get pods -o jsonpath='{.items[*].status.containerStatuses[*].containerID}'
 	done`
+	awaitNoOperator = "kubectl -n kube-system wait pod -l app.kubernetes.io/name=weir-operator --for=delete --timeout=2m"
 	// askService prints the clusters that answer the client in one of them.
 	askService = `ip=$(kubectl --context %[1]s -n shop get service api -o jsonpath={.spec.clusterIP})
-		kubectl --context %[1]s -n shop exec deployment/web -- sh -ec "for i in \$(seq 20); do wget -qO- $ip; echo; done" | sort -u`
+		kubectl --context %[1]s -n shop exec deployment/web -- sh -ec "for i in \$(seq 20); do timeout 5 wget -qO- $ip; echo; done" | sort -u`
 )
+
+// awaitAnswers waits until just these clusters answer the client in one of them, and no call fails.
+func (g *meshGuide) awaitAnswers(context, clusters string) {
+	g.t.Helper()
+	g.eventually(fmt.Sprintf(`set -o pipefail; said=$(%s); echo $said | grep -x '%s'`, fmt.Sprintf(askService, context), clusters))
+}
 
 // addresses is shell text for the addresses of an app's pod, with the port.
 func addresses(context, app string) string {
@@ -162,8 +169,7 @@ func (g *meshGuide) equalLabelsGainNothing() {
 
 // firstPacketGainsNothing starts a pod while west's operator is down, so that west cannot know it.
 func (g *meshGuide) firstPacketGainsNothing() {
-	g.west.must(`kubectl -n kube-system scale deployment weir-operator --replicas=0
-		kubectl -n kube-system wait pod -l app.kubernetes.io/name=weir-operator --for=delete --timeout=2m`)
+	g.west.must("kubectl -n kube-system scale deployment weir-operator --replicas=0; " + awaitNoOperator)
 
 	var script string
 	for _, app := range []string{"api", "inside", "shared"} {

@@ -5,6 +5,7 @@ package kube
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,7 +16,8 @@ import (
 )
 
 const (
-	releaseWithoutMesh = "56abf84f"
+	releaseWithoutMesh   = "56abf84f"
+	firstReleaseWithMesh = "131f3fd0"
 
 	awaitRollout = "kubectl -n kube-system rollout status daemonset/weir deployment/weir-operator"
 	rotateInEast = "weir encryption rotate --live --context east --wait 2m"
@@ -42,7 +44,7 @@ func TestMeshWithEncryptionAfterAnUpgrade(t *testing.T) {
 	}
 	g.join()
 	g.equalLabelsGainNothing()
-	g.follow("Allow a client")
+	g.follow("Allow the clients")
 	g.eventually(reach("east", "deployment/web", "west", "api"))
 
 	g.eventually(rotateInEast)
@@ -57,6 +59,50 @@ func TestMeshWithEncryptionAfterAnUpgrade(t *testing.T) {
 	g.eventually("weir status --live; weir encryption status --live")
 	g.must(reach("east", "deployment/web", "east", "api"))
 	g.must(reach("east", "batch", "east", "api") + timesOut)
+}
+
+func TestMeshIsUpgradedOneClusterAtATime(t *testing.T) {
+	images := t.TempDir()
+	chart := packRelease(t, firstReleaseWithMesh, images)
+	more := extras{images: fmt.Sprintf("build/weir-image.tar %q/*.tar", images)}
+	g := &meshGuide{mesh: startMeshWithChart(t, more, chart, "routing=vxlan")}
+	g.openShops()
+
+	g.must(box.FormerBinaries(t, firstReleaseWithMesh) + "/real/weir mesh join east west")
+	g.follow("Allow the clients")
+	g.follow("Share a Service")
+	usual := func() {
+		g.awaitAnswers("east", "east")
+		g.awaitAnswers("west", "east west")
+	}
+	usual()
+
+	fromEast, fromWest := g.keepCalling(g.east), g.keepCalling(g.west)
+	for _, c := range []*cluster{g.east, g.west} {
+		c.must("helm upgrade weir install/chart -n kube-system --reuse-values; " + awaitRollout)
+		g.eventually("weir mesh status --context " + c.site.context)
+		usual()
+	}
+	assert.Contains(t, g.must("weir mesh status"), "repeat weir mesh join")
+	g.t.Log(g.must("weir mesh join east west"))
+	assert.Equal(t, "east", fromEast())
+	assert.Equal(t, "east west", fromWest())
+
+	g.east.must("kubectl -n kube-system scale deployment weir-operator --replicas=0; " + awaitNoOperator)
+	require.Equal(t, "west", lastLine(g.follow("Fail over")))
+}
+
+// keepCalling starts a client of the Service api. answers returns who has answered it, and "failed" if a call has.
+func (g *meshGuide) keepCalling(c *cluster) (answers func() string) {
+	ip := c.must("kubectl -n shop get service api -o jsonpath={.spec.clusterIP}")
+	script := "while sleep 0.1; do echo $(timeout 5 wget -qO- " + ip + " 2>/dev/null || echo failed); done >/calls 2>&1 </dev/null &"
+	c.must("kubectl -n shop exec deployment/web -- sh -c '" + script + "'")
+
+	return func() string {
+		const calls = "kubectl -n shop exec deployment/web -- cat /calls | sort | "
+		g.t.Logf("calls from %s:\n%s", c.site.context, c.must(calls+"uniq -c"))
+		return strings.TrimSpace(c.must(calls + "uniq | xargs"))
+	}
 }
 
 // captureLink watches the link of the nodes. stop checks that pods' packets crossed it only inside WireGuard.

@@ -13,5 +13,5 @@
 //
 // A mesh costs seconds of CPU, so "make e2e" has one, with the tunnel. WEIR_SOAK=1 adds native routing,
 // encryption and the slow failures. The tag soak adds a third cluster, random policies and a former
-// release. Loss is counted, never timed.
+// release. Loss is counted, and only the soak times the promised failover.
 package mesh

@@ -38,6 +38,7 @@ type shop struct {
 	local    *pod // the entity cluster
 	everyPod *pod // the entity cluster-mesh
 	edge     *pod // the entity world
+	byName   *pod // web of west, which is the name under which its own cluster joins
 }
 
 // admits returns a policy for the pods with a label app.
@@ -69,6 +70,7 @@ func startShop(t *testing.T, env *testutils.Env, o options) *shop {
 	s.local = server("local", "fromEntities: [cluster]")
 	s.everyPod = server("every-pod", "fromEntities: [cluster-mesh]")
 	s.edge = server("edge", "fromEntities: [world]")
+	s.byName = server("by-name", podsOf("west", "web"))
 	return s
 }
 
@@ -178,7 +180,9 @@ func (s *shop) joinAdmitsTheNamed(t *testing.T) {
 	stream(t, s.namesake, s.db)
 	chatter(t, s.web, s.ownOnly()...)
 
+	awaitClosed(t, s.namesake, s.byName)
 	s.join(s.east, s.west)
+	awaitOpen(t, s.namesake, s.byName)
 	stream(t, s.namesake, s.web)
 	stream(t, s.namesake, s.node)
 	stream(t, s.node, s.edge)
@@ -229,6 +233,7 @@ func (s *shop) unimportedPod(t *testing.T) {
 func (s *shop) restartInPartition(t *testing.T) {
 	stream(t, s.web, s.api)
 	stream(t, s.namesake, s.job)
+	stream(t, s.namesake, s.byName)
 	chatter(t, s.web, s.ownOnly()...)
 	s.cutAPI(s.west, s.east)
 	s.cutAPI(s.east, s.west)
@@ -253,6 +258,8 @@ func (s *shop) nothingRemains(t *testing.T) {
 	stream(t, s.namesake, s.db)
 	chatter(t, s.web, s.ownOnly()...)
 	s.leave(s.east, s.west)
+	awaitOpen(t, s.namesake, s.byName)
+	s.west.ownExportOutlastsThePeers(s.namesake, s.everyPod)
 	s.east.awaitNoMeshServices()
 	s.west.awaitNoMeshServices()
 

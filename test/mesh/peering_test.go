@@ -60,7 +60,8 @@ func (c *cluster) addPeer(peer *cluster) {
 // setPeer creates a WeirPeer, or merges fields into its spec.
 func (c *cluster) setPeer(peer *cluster, spec string) {
 	c.t.Helper()
-	c.apply(fmt.Sprintf("{apiVersion: %s, kind: WeirPeer, metadata: {name: %s}, spec: %s}", meshapi.APIVersion, peer.name, spec))
+	c.apply(fmt.Sprintf("{apiVersion: %s, kind: WeirPeer, metadata: {name: %s, annotations: {weir.net/known-as: %s}}, spec: %s}",
+		meshapi.APIVersion, peer.name, c.name, spec))
 }
 
 // peer returns the WeirPeer that c has for another cluster.

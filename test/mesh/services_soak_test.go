@@ -311,8 +311,11 @@ func (w *twins) quiet(t *testing.T) {
 
 func (w *twins) nothingRemains(t *testing.T) {
 	w.leave(w.east, w.west)
-	w.east.awaitNoMeshServices()
-	w.west.awaitNoMeshServices()
+	w.imported.await(t, w.near)
+	for _, c := range w.clusters {
+		c.delete(mcsPath + "serviceexports/front")
+		c.awaitNoMeshServices()
+	}
 	w.balanced.await(t, w.near)
 	w.kubeProxy.await(t, w.near)
 	assert.NotContains(t, w.agentServices(t), "@west")

@@ -43,10 +43,10 @@ func (c *cluster) setBackend(p *pod, ready bool) {
 	c.t.Helper()
 	for i, family := range []string{"IPv4", "IPv6"} {
 		c.apply(fmt.Sprintf(`{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, addressType: %s,
-  metadata: {name: front-%d, namespace: shop, labels: {kubernetes.io/service-name: front}},
+  metadata: {name: front-%s, namespace: shop, labels: {kubernetes.io/service-name: front}},
   ports: [{name: tcp, port: %d}, {name: udp, port: %[3]d, protocol: UDP}],
   endpoints: [{addresses: [%q], conditions: {ready: %t}, targetRef: {kind: Pod, namespace: shop, name: %s}}]}`,
-			family, i, port, p.Addresses[i], ready, p.Name))
+			family, fmt.Sprint(p.Name, i), port, p.Addresses[i], ready, p.Name))
 	}
 }
 
@@ -106,15 +106,9 @@ func clientOf(name string, from lab.Netns, port uint16, addresses ...string) cli
 	return c
 }
 
-// sample returns an error unless just these pods answer, to each protocol at each address.
-func (c client) sample(want ...*pod) error {
+// answers returns who answers new connections, for each protocol at each address.
+func (c client) answers() map[string]map[string]bool {
 	const connections = 16 // to each; one of two backends is missed once in 30,000 times
-	var wanted []string
-	for _, p := range want {
-		wanted = append(wanted, p.id)
-	}
-	slices.Sort(wanted)
-
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	answers := map[string]map[string]bool{}
@@ -133,8 +127,18 @@ func (c client) sample(want ...*pod) error {
 		}
 	}
 	asking.Wait()
+	return answers
+}
 
-	for way, ids := range answers {
+// sample returns an error unless just these pods answer.
+func (c client) sample(want ...*pod) error {
+	var wanted []string
+	for _, p := range want {
+		wanted = append(wanted, p.id)
+	}
+	slices.Sort(wanted)
+
+	for way, ids := range c.answers() {
 		if got := slices.Sorted(maps.Keys(ids)); !slices.Equal(got, wanted) {
 			return fmt.Errorf("through %s, %s has the answers %q instead of %q", c.name, way, got, wanted)
 		}
@@ -167,18 +171,44 @@ func (s *shop) servicesFailOver(t *testing.T) {
 
 	s.east.annotateFront("affinity", "local")
 	global.await(t, s.job)
+
+	// The node promotes the standby backend by itself.
+	s.east.stopOperator()
+	s.east.setBackend(s.job, false)
+	global.await(t, s.everyPod)
+	s.east.setBackend(s.job, true)
+	global.await(t, s.job)
+	s.east.startOperator()
+
 	s.east.annotateFront("affinity", "remote")
 	global.await(t, s.everyPod)
 
-	s.east.awaitProbe(s.west, meshapi.Answering)
+	// It also finds a broken path by itself.
+	s.east.stopOperator()
 	s.cut(s.east, s.west)
 	begin := time.Now()
 	global.await(t, s.job)
 	t.Log("new connections avoid the peer after", time.Since(begin))
+	s.east.awaitWarning("mesh-unproved")
 	s.heal()
+	s.east.startOperator()
 	global.await(t, s.everyPod)
 
 	imported := clientOf("the ServiceImport", s.web.Netns, 80, s.east.awaitImport("west").Spec.IPs...)
 	imported.await(t, s.everyPod)
 	s.west.awaitProbe(s.east, meshapi.Answering)
+}
+
+// ownExportOutlastsThePeers checks a cluster that has left its last peer, and then ends its export.
+func (c *cluster) ownExportOutlastsThePeers(from, backend *pod) {
+	c.t.Helper()
+	imported := clientOf("the own export", from.Netns, 80, c.awaitImport(c.name).Spec.IPs...)
+	imported.await(c.t, backend)
+
+	// The next operator sees no sign of a mesh but the import.
+	c.stopOperator()
+	c.delete("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/weirpeers.weir.net")
+	c.startOperator()
+	imported.await(c.t, backend)
+	c.delete(mcsPath + "serviceexports/front")
 }

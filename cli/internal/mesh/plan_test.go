@@ -240,3 +240,16 @@ func TestAnOperatorWithAnotherClockIsNotTakenForStopped(t *testing.T) {
 	assert.Empty(t, withFrozenStatus(contact(time.Hour), contact(time.Hour-time.Second), now))
 	assert.Equal(t, []string{"west"}, withFrozenStatus(contact(time.Hour), contact(time.Hour), now))
 }
+
+func TestStatusSaysWhenOnlySmallPacketsPassAndWhichNodesItHasNotSeen(t *testing.T) {
+	const hole = "small packets pass"
+	p := Peer{Name: "west"}
+	p.addNodeProbes(map[string][]gen.Node{"n1": {
+		{Name: "n2", Probes: []gen.NodeProbe{{Path: "pods", Meaning: "nothing answers"}}},
+		{Name: "n1@west", Probes: []gen.NodeProbe{{Path: "pods", Address: "10.2.1.1", Meaning: hole}}},
+	}}, 3)
+
+	assert.Equal(t, []string{hole + " at the last probe from n1 to n1@west (10.2.1.1)"}, p.Warnings)
+	assert.Contains(t, fmt.Sprint(p.Unchecked), "from 2 of 3 nodes")
+	assert.Empty(t, p.Problems)
+}
