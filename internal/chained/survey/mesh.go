@@ -10,7 +10,7 @@ import (
 	"github.com/weirnet/weir/internal/mesh/meshapi"
 )
 
-// checkMesh finds the peers of an installation that is gone. Helm does not own their objects, so an uninstall leaves them.
+// checkMesh finds the peers of an installation that is gone. An uninstall leaves those of GitOps and of a join by 0.5.0.
 func (c *cluster) checkMesh(ctx context.Context) {
 	if slices.ContainsFunc(c.Findings, func(f Finding) bool { return f.Code == "installed" }) {
 		return
