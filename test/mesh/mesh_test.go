@@ -259,9 +259,7 @@ func (s *shop) nothingRemains(t *testing.T) {
 	chatter(t, s.web, s.ownOnly()...)
 	s.leave(s.east, s.west)
 	awaitOpen(t, s.namesake, s.byName)
-	s.west.ownExportOutlastsThePeers(s.namesake, s.everyPod)
 	s.east.awaitNoMeshServices()
-	s.west.awaitNoMeshServices()
 
 	traces := []string{"@east", "=east", "10.1.", "fd00:1:", "198.19.0.11", "unknown-peer-pod"}
 	for _, n := range s.west.nodes {
@@ -285,6 +283,9 @@ func (s *shop) nothingRemains(t *testing.T) {
 		})
 		assert.NoFileExists(t, filepath.Join(n.Dir(), "data", peers.FileName))
 	}
+
+	s.west.ownExportOutlastsThePeers(s.namesake, s.everyPod)
+	s.west.awaitNoMeshServices()
 
 	awaitClosed(t, s.web, s.api)
 	assert.Equal(t, []string{s.namesake.id}, s.db.callers())

@@ -45,7 +45,7 @@ func (c *cluster) setBackend(p *pod, ready bool) {
 		c.apply(fmt.Sprintf(`{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, addressType: %s,
   metadata: {name: front-%s, namespace: shop, labels: {kubernetes.io/service-name: front}},
   ports: [{name: tcp, port: %d}, {name: udp, port: %[3]d, protocol: UDP}],
-  endpoints: [{addresses: [%q], conditions: {ready: %t}, targetRef: {kind: Pod, namespace: shop, name: %s}}]}`,
+  endpoints: [{addresses: [%q], conditions: {ready: %t, serving: %[5]t}, targetRef: {kind: Pod, namespace: shop, name: %s}}]}`,
 			family, fmt.Sprint(p.Name, i), port, p.Addresses[i], ready, p.Name))
 	}
 }
