@@ -110,7 +110,7 @@ func (m *mesh) runMCSSuite() {
 	}
 }
 
-// leaveWithExports shows that no object of an import outlasts the last peer.
+// leaveWithExports shows that only a cluster's own exports outlast its last peer.
 func (m *mesh) leaveWithExports() {
 	const ours = "kubectl get -A -o name -l weir.net/mesh-service services,endpointslices,serviceimports"
 	for _, c := range []*cluster{m.east, m.west} {
@@ -121,8 +121,11 @@ func (m *mesh) leaveWithExports() {
 	require.NotEmpty(m.t, m.must(ours))
 
 	m.must("weir mesh leave west")
-	assert.Empty(m.t, m.east.must(ours))
-	assert.Empty(m.t, m.west.must(ours))
+	for name, c := range map[string]*cluster{"east": m.east, "west": m.west} {
+		c.eventually(`test "$(kubectl -n shop get serviceimport api -o jsonpath='{.status.clusters[*].cluster}')" = ` + name)
+		c.must("kubectl -n shop delete serviceexport api")
+		c.eventually(`left=$(` + ours + `); test -z "$left"`)
+	}
 
 	m.must(m.commands(mcsPage, "Turn it off"))
 }
