@@ -61,7 +61,6 @@ extern int bpf_ct_change_status(struct nf_conn *ct, __u32 status) __ksym;
 extern void bpf_ct_release(struct nf_conn *ct) __ksym;
 
 /* Bits of the status, from linux/netfilter/nf_conntrack_common.h. */
-#define IPS_SEEN_REPLY    (1 << 1)
 #define IPS_ASSURED       (1 << 2)
 #define IPS_SRC_NAT       (1 << 4)
 #define IPS_DST_NAT       (1 << 5)
@@ -70,6 +69,10 @@ extern void bpf_ct_release(struct nf_conn *ct) __ksym;
 #define IPS_FIXED_TIMEOUT (1 << 10)
 #define IPS_HELPER        (1 << 13)
 #define IPS_OFFLOAD       (1 << 14)
+
+/* As in pkg/datapath/ruleset: the mark of a connection of which a reply has passed the firewall. The status
+ * cannot tell, because conntrack also counts the replies that are dropped after it. */
+#define CONNMARK_ACCEPTED 0x0f000000
 
 #define TCP_CONNTRACK_ESTABLISHED 3
 #define RESET_TIMEOUT 10000 /* milliseconds; netfilter's default for a connection that was reset */
@@ -89,13 +92,13 @@ static __always_inline struct nf_conn *find_nfconn(struct __sk_buff *skb, const 
 	return ct;
 }
 
-/* Whether a connection is established, and netfilter need not see its packets. A mark may select a
+/* Whether a connection is accepted, and netfilter need not see its packets. Any other mark may select a
  * route or a class of traffic. */
 static __always_inline bool is_ordinary(const struct nf_conn *ct, const __u8 protocol)
 {
 	const __u32 special = IPS_SEQ_ADJUST | IPS_DYING | IPS_FIXED_TIMEOUT | IPS_HELPER | IPS_OFFLOAD;
 
-	if ((ct->status & (IPS_SEEN_REPLY | special)) != IPS_SEEN_REPLY || (bpf_core_field_exists(ct->mark) && ct->mark))
+	if ((ct->status & special) || !bpf_core_field_exists(ct->mark) || ct->mark != CONNMARK_ACCEPTED)
 		return false;
 	return protocol != IPPROTO_TCP || ct->proto.tcp.state == TCP_CONNTRACK_ESTABLISHED;
 }

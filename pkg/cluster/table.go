@@ -85,6 +85,7 @@ func (c *Cluster) rules() ruleset.Rules {
 	r := ruleset.Rules{Pools: c.cfg.Pools, PodLinks: link.HostPrefix, Masquerade: c.cfg.Masquerade, Persistent: c.cfg.Persistent}
 	r.KubeProxy = c.kubeProxyRules()
 	r.Egress = c.cfg.Egress
+	r.Shortcut = c.cfg.OutsideTraffic == outside.Shortcut || c.cfg.OutsideTraffic == outside.Bypass
 	if r.Masquerade {
 		r.Inside = c.inside()
 		r.Bypassed = c.cfg.OutsideTraffic == outside.Bypass

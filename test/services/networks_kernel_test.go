@@ -1,20 +1,16 @@
 package services
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/vishvananda/netlink"
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -220,23 +216,12 @@ func (s *site) servesAll(all []way, client pair) {
 // joinByTun gives two hosts a tun device each, and copies the packets between them until the check
 // ends. It returns their new addresses.
 func (s *site) joinByTun(network int, hosts ...end) (out [2]pair) {
-	var files [2]*os.File
+	name := fmt.Sprint("tun", network)
+	box.JoinByTun(s.T, name, hosts[0].ns, hosts[1].ns)
 	for i, e := range hosts {
-		tun := &netlink.Tuntap{Mode: netlink.TUNTAP_MODE_TUN, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true}
-		tun.Name = fmt.Sprint("tun", network)
-		require.NoError(s, e.ns.Do(func() error { return netlink.LinkAdd(tun) }))
-		files[i], out[i] = tun.Fds[0], addrs(fmt.Sprintf("198.18.%d.%d", network, i+1), fmt.Sprintf("fd00:18:%d::%d", network, i+1))
-		box.Sh(s, e.ns, "ip link set %s up; ip address add %s/24 dev %[1]s; ip address add %[3]s/64 dev %[1]s nodad", tun.Name, out[i][0], out[i][1])
+		out[i] = addrs(fmt.Sprintf("198.18.%d.%d", network, i+1), fmt.Sprintf("fd00:18:%d::%d", network, i+1))
+		box.Sh(s, e.ns, "ip address add %[2]s/24 dev %[1]s; ip address add %[3]s/64 dev %[1]s nodad", name, out[i][0], out[i][1])
 	}
-	var copying sync.WaitGroup
-	for i := range files {
-		// The wrappers keep Copy to one write for each read. It ends when the files are closed.
-		copying.Go(func() { _, _ = io.Copy(struct{ io.Writer }{files[i]}, struct{ io.Reader }{files[1-i]}) })
-	}
-	s.Cleanup(func() {
-		require.NoError(s, errors.Join(files[0].Close(), files[1].Close()))
-		copying.Wait()
-	})
 	return out
 }
 

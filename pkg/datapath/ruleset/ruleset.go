@@ -33,6 +33,8 @@ type Rules struct {
 	Inside     []netip.Prefix // destinations without masquerading; they may overlap
 	Bypassed   bool           // replies whose requests have bypassed the stack are not masqueraded
 
+	Shortcut bool // connections get the mark that lets them skip the stack
+
 	Learning  Learning
 	KubeProxy KubeProxy
 	Plaintext Plaintext
@@ -58,7 +60,8 @@ type Tunnel struct {
 
 // Empty reports whether no table is needed. A routing loop alone is no reason to demand nftables.
 func (r Rules) Empty() bool {
-	return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade && len(r.KubeProxy.Sources) == 0 && len(r.Plaintext.Pods) == 0
+	return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade && !r.Shortcut &&
+		len(r.KubeProxy.Sources) == 0 && len(r.Plaintext.Pods) == 0
 }
 
 // Apply makes r the content of the table. Empty rules remove the table.

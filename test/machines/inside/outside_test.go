@@ -55,6 +55,9 @@ func (s *shop) checkOutsideTraffic(t *testing.T) {
 				require.NoError(t, err)
 				open = append(open, conn)
 			}
+			for _, forwarded := range []string{"198.19.0.1:30002", "[fd00:198:19::1]:30002"} { // these have no bypass
+				s.waitForFirewallToSee(t, strings.Replace(c.seen, "nothing", "a handshake", 1), forwarded)
+			}
 			s.checkNodePorts(t)
 			for _, a := range customer.Addrs {
 				checkEcho(t, scanner, net.JoinHostPort(a.String(), fmt.Sprint(echoPort)))
