@@ -23,6 +23,18 @@ type Transit struct {
 	EgressDevice string // empty: the egress gateway is off
 	// RemotePods returns the prefixes of other nodes, to which it forwards the clients of node ports; nil: it forwards none.
 	RemotePods func() []netip.Prefix
+	// OtherPods is the same for any node; nil: there are no other nodes.
+	OtherPods func() []netip.Prefix
+}
+
+func (t Transit) otherPods() []netip.Prefix {
+	switch {
+	case t.RemotePods != nil:
+		return t.RemotePods()
+	case t.OtherPods != nil:
+		return t.OtherPods()
+	}
+	return nil
 }
 
 // ForwardWith is like Forward, and also covers the transit.
@@ -39,13 +51,11 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 		return s, err
 	}
 
-	var judged []netip.Prefix // the RemotePods of the last look
+	var judged []netip.Prefix // the other pods of the last look
 	return Step{Name: "Packet filter", Topic: TopicFilter, Codes: []string{code},
-		Due: func() bool { return transit.RemotePods != nil && !slices.Equal(judged, transit.RemotePods()) },
+		Due: func() bool { return !slices.Equal(judged, transit.otherPods()) },
 		Ensure: func(ctx context.Context) (r Result, err error) {
-			if transit.RemotePods != nil {
-				judged = transit.RemotePods()
-			}
+			judged = transit.otherPods()
 			s, err := look(ctx)
 			if err != nil {
 				// A packet filter that cannot be read must not stop the agent.
@@ -122,10 +132,14 @@ func (t Transit) effect(s filter.State, c filter.Chain, missing []filter.Rule) (
 	for _, r := range missing {
 		switch {
 		case r.Chain != c:
+		case r.Prefix.IsValid() && s.PassesCallsFrom(c, append(t.otherPods(), r.Prefix)):
+			effects = append(effects, "hosts outside the cluster cannot open connections to the addresses of pods")
 		case r.Prefix.IsValid():
 			return "pods and hosts outside the node cannot reach each other", health.BreaksPods
 		case r.Device != "":
 			effects = append(effects, "the node cannot be an egress gateway for the pods of other nodes")
+		case slices.ContainsFunc(missing, func(m filter.Rule) bool { return m.Chain == c && m.Prefix.IsValid() }):
+			return "clients of node ports and load balancers cannot reach their backends", health.BreaksPods
 		case slices.ContainsFunc(t.RemotePods(), func(p netip.Prefix) bool { return s.Drops(c, p) }):
 			effects = append(effects, "clients of node ports and load balancers cannot reach backends on other nodes")
 			breaks = health.BreaksPods

@@ -35,3 +35,22 @@ func TestAFirewallThatDropsForwardedClientsGetsAWarning(t *testing.T) {
 	require.True(t, step.Due())
 	requireWarning("backends on other nodes", health.BreaksPods)
 }
+
+func TestAZoneThatTrustsAllPodsBreaksNone(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("nft"))
+	const firewall = `table inet firewalld {
+		chain filter_FWD_trusted { accept; }
+		chain filter_FORWARD_POLICIES { ip saddr 10.0.0.0/16 goto filter_FWD_trusted; }
+		chain filter_FORWARD { type filter hook forward priority 10
+			ct state { established, related } accept; jump filter_FORWARD_POLICIES; reject with icmpx admin-prohibited; }; }`
+	require.NoError(t, exec.CommandContext(t.Context(), "nft", firewall).Run())
+
+	pools := []Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}
+	for otherNode, breaks := range map[string]health.Breaks{"10.0.2.0/24": health.BreaksNothing, "10.1.2.0/24": health.BreaksPods} {
+		transit := Transit{OtherPods: func() []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(otherNode)} }}
+		r, err := ForwardWith(pools, false, transit).Ensure(t.Context())
+		require.NoError(t, err)
+		require.Len(t, r.Warnings, 1)
+		require.Equal(t, breaks, r.Warnings[0].Breaks, r.Warnings[0].Text)
+	}
+}

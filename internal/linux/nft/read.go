@@ -115,6 +115,8 @@ func decode(f nftables.TableFamily, a attributes) Expr {
 		e.Decoded = &expr.Meta{}
 	case "payload":
 		e.Decoded = &expr.Payload{}
+	case "ct":
+		e.Decoded = &expr.Ct{}
 	case "bitwise":
 		e.Decoded = &expr.Bitwise{}
 	case "cmp":

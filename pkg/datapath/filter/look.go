@@ -32,6 +32,7 @@ type accepts struct {
 	toPods     bool
 	everything bool
 	nodePorts  bool   // by their mark
+	replies    bool   // by the state of their connection
 	devices    []Rule // without their chain
 }
 
@@ -39,6 +40,7 @@ func (a *accepts) add(b accepts) {
 	a.from, a.to = append(a.from, b.from...), append(a.to, b.to...)
 	a.devices = append(a.devices, b.devices...)
 	a.nodePorts = a.nodePorts || b.nodePorts
+	a.replies = a.replies || b.replies
 	a.fromPods, a.toPods, a.everything = a.fromPods || b.fromPods, a.toPods || b.toPods, a.everything || b.everything
 }
 

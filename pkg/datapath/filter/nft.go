@@ -3,6 +3,7 @@ package filter
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
@@ -102,6 +103,14 @@ func (s *seen) walk(conn nft.Conn, chain, podLinks string, depth int) error {
 			if err := s.walk(conn, verdict.Chain, podLinks, depth+1); err != nil {
 				return err
 			}
+		case len(a.from)+len(a.to)+len(a.devices) > 0 && depth < 8 && verdict.Chain != "": // as to a zone of firewalld
+			zone := seen{chain: s.chain}
+			if err := zone.walk(conn, verdict.Chain, podLinks, depth+1); err != nil {
+				return err
+			}
+			if zone.accepts.everything {
+				s.accepts.add(a)
+			}
 		case a.everything && depth == 0 && verdict.Kind == expr.VerdictDrop:
 			s.chain.Drops = cmp.Or(s.chain.Drops, "last rule")
 			return nil
@@ -146,6 +155,9 @@ func match(rest []expr.Any, family nftables.TableFamily, podLinks string) (a acc
 	if matchesMark(rest) {
 		return accepts{nodePorts: true}
 	}
+	if matchesEstablished(rest) {
+		return accepts{replies: true}
+	}
 	meta, load, mask, equal := take[*expr.Meta](&rest), take[*expr.Payload](&rest), take[*expr.Bitwise](&rest), take[*expr.Cmp](&rest)
 	switch {
 	case equal == nil || equal.Op != expr.CmpOpEq:
@@ -163,6 +175,17 @@ func match(rest []expr.Any, family nftables.TableFamily, podLinks string) (a acc
 		a.devices = []Rule{{Device: strings.TrimRight(string(equal.Data), "\x00"), To: meta.Key == expr.MetaKeyOIFNAME}}
 	}
 	return a
+}
+
+// matchesEstablished takes any set of states to have that one.
+func matchesEstablished(rest []expr.Any) bool {
+	if ct := take[*expr.Ct](&rest); ct == nil || ct.Key != expr.CtKeySTATE {
+		return false
+	}
+	if mask := take[*expr.Bitwise](&rest); mask != nil {
+		return len(rest) == 1 && len(mask.Mask) == 4 && binary.NativeEndian.Uint32(mask.Mask)&expr.CtStateBitESTABLISHED != 0
+	}
+	return take[*expr.Lookup](&rest) != nil && len(rest) == 0
 }
 
 // matchPrefix knows both forms of a prefix: a masked address, and the first bytes of an address.

@@ -48,6 +48,14 @@ func (s State) Drops(chain Chain, p netip.Prefix) bool {
 	})
 }
 
+// PassesCallsFrom reports whether a chain passes the connections that the hosts of all these prefixes open.
+func (s State) PassesCallsFrom(chain Chain, prefixes []netip.Prefix) bool {
+	return slices.ContainsFunc(s.dropping, func(c seen) bool {
+		isRefused := func(p netip.Prefix) bool { return chain.sees(p) && !(accepts{from: c.accepts.from}).holds(p, false) }
+		return c.chain == chain && c.accepts.replies && !slices.ContainsFunc(prefixes, isRefused)
+	})
+}
+
 // iptablesNft returns the iptables that manages a chain of nftables; empty: none does.
 func (c Chain) iptablesNft() string {
 	if c.Table != "filter" || c.Name != "FORWARD" {

@@ -238,17 +238,16 @@ func (c Config) upkeep(routers func([]netip.Addr), nodes *cluster.Cluster) []upk
 
 func (c Config) transit(nodes *cluster.Cluster) upkeep.Transit {
 	t := upkeep.Transit{EgressDevice: c.Routing.Egress.Device}
-	if !c.Routing.NodePorts {
-		return t
-	}
-
-	t.RemotePods = func() (prefixes []netip.Prefix) {
+	t.OtherPods = func() (prefixes []netip.Prefix) {
 		for _, n := range nodes.Nodes() {
 			if !n.Local {
 				prefixes = append(prefixes, n.PodCIDRs...)
 			}
 		}
 		return prefixes
+	}
+	if c.Routing.NodePorts {
+		t.RemotePods = t.OtherPods
 	}
 	return t
 }
