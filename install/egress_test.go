@@ -10,7 +10,9 @@ import (
 
 func TestOneValueTurnsTheEgressGatewayOn(t *testing.T) {
 	for _, off := range []string{"{}", "egressGateway: null"} {
-		assert.NotRegexp(t, "egress-?gateway", mustRender(t, off))
+		before, after, found := strings.Cut(mustRender(t, off), "{verbs: [list], apiGroups: [cilium.io], resources: [ciliumegressgatewaypolicies]}")
+		assert.True(t, found, "the agent warns of ignored policies")
+		assert.NotRegexp(t, "egress-?gateway", before+after)
 	}
 
 	on := mustRender(t, "egressGateway: {enabled: true}")

@@ -78,6 +78,7 @@ rules:
 - {verbs: [list, watch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
 - {verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [networkpolicies]}
 - {verbs: [list, watch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}
+- {verbs: [list], apiGroups: [cilium.io], resources: [ciliumegressgatewaypolicies]} # to warn that they are ignored
 ---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

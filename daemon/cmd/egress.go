@@ -3,6 +3,7 @@ package cmd
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/spf13/pflag"
@@ -56,12 +57,22 @@ func (c *Config) egressModule() startup.Module {
 	for _, g := range c.routers.Grants {
 		inside = append(inside, g.Prefix)
 	}
-	return egresscell.Config{On: c.egress.on, Settings: router.Settings{
-		Node:         c.NodeName,
-		Port:         c.egress.port,
-		Pools:        c.cluster.Pools,
-		Inside:       inside,
-		UnderlayIPv6: c.cluster.Tunnel.IPv6,
-		StateDir:     c.StateDir,
+	unmasqueraded := c.cluster.NonMasquerade
+	if !c.cluster.Masquerade {
+		unmasqueraded = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
+	}
+
+	server := c.kubernetes.client
+	if c.chained.On { // the other plugin may obey the policies
+		server = nil
+	}
+	return egresscell.Config{On: c.egress.on, Kubernetes: server, Settings: router.Settings{
+		Node:          c.NodeName,
+		Port:          c.egress.port,
+		Pools:         c.cluster.Pools,
+		Inside:        inside,
+		Unmasqueraded: unmasqueraded,
+		UnderlayIPv6:  c.cluster.Tunnel.IPv6,
+		StateDir:      c.StateDir,
 	}}.Module()
 }

@@ -2,6 +2,7 @@ package egress
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/weirnet/weir/pkg/labels"
 )
@@ -40,6 +41,23 @@ type Policy struct {
 
 // Refused reports whether the policy is the closed form of one with a mistake.
 func (p *Policy) Refused() bool { return len(p.Gateways) == 0 }
+
+// DestinationsIn returns those of one family.
+func (p *Policy) DestinationsIn(ipv6 bool) []netip.Prefix {
+	return slices.DeleteFunc(slices.Clone(p.Destinations), func(d netip.Prefix) bool { return d.Addr().Is6() != ipv6 })
+}
+
+// OpenFamily returns IPv4 or IPv6 if the policy takes all destinations of the other family, but none of all policies
+// of its pods has one of this family.
+func (p *Policy) OpenFamily(ofPods []*Policy) string {
+	for name, ipv6 := range map[string]bool{"IPv4": false, "IPv6": true} {
+		takesOther := slices.ContainsFunc(p.DestinationsIn(!ipv6), func(d netip.Prefix) bool { return d.Bits() == 0 })
+		if takesOther && !slices.ContainsFunc(ofPods, func(other *Policy) bool { return len(other.DestinationsIn(ipv6)) > 0 }) {
+			return name
+		}
+	}
+	return ""
+}
 
 // Gateway is the field egressGateway, or a member of egressGateways.
 type Gateway struct {

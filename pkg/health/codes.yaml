@@ -247,11 +247,17 @@
       cause: The speaker does not run, cannot reach a router or other speakers, or has refused an object; or a node is [cut off or outdated](load-balancer-failures.md).
       next: Follow the message; see [load balancer addresses](load-balancers.md#finding-faults).
     - code: egress-gateway
-      cause: An egress policy has no gateway, the gateway lacks its address or route or does not answer, or the kernel refuses the rules. The packets are dropped.
+      cause: An egress policy has no gateway, the gateway lacks its address or route or does not answer, or the kernel refuses the rules. The packets are dropped. It also names an open IP family and a shared address.
       next: Follow the message; see [failures of egress gateways](egress-reference.md#failures).
     - code: egress-connections
       cause: The agent cannot remove connections whose egress address has changed, so they hang.
       next: Load the kernel module `nf_conntrack_netlink`.
+    - code: egress-ports
+      cause: The source ports of an egress address for one destination have run out, so the gateway drops new flows.
+      next: Let the pods reuse their connections, or give the policy several `egressGateways`.
+    - code: egress-off
+      cause: The cluster has egress gateway policies, but the feature is off.
+      next: Set `egressGateway.enabled`, or delete the policies.
     - code: egress-failover
       cause: The node's speaker names no gateway for an egress policy with failover, or two policies move one address among different nodes.
       next: Follow the message; see [failover of egress gateways](egress-failover.md).

@@ -15,6 +15,8 @@ rules:
 {{- end }}
 {{- if include "weir.egressGateway" . }}
 - {verbs: [list, watch], apiGroups: [cilium.io], resources: [ciliumegressgatewaypolicies]}
+{{- else if not (include "weir.chained" .) }}
+- {verbs: [list], apiGroups: [cilium.io], resources: [ciliumegressgatewaypolicies]} # to warn that they are ignored
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

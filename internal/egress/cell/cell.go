@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -28,7 +29,8 @@ const stepStart = "writing the egress gateway policies"
 
 // Config of the egress gateway.
 type Config struct {
-	On bool
+	On         bool
+	Kubernetes *k8s.Client // is asked for ignored policies while the gateway is off; may be nil
 	router.Settings
 }
 
@@ -37,7 +39,10 @@ func (c Config) Module() startup.Module {
 	m := startup.Module{ID: "egress-gateway", Does: "fixed addresses for packets that leave the cluster"}
 	if !c.On {
 		m.Provide = []any{func() *router.Router { return nil }}
-		m.Steps = []startup.Step{startup.Do("removing a former egress gateway", c.removeFormer)}
+		m.Steps = []startup.Step{
+			startup.Do("removing a former egress gateway", c.removeFormer),
+			startup.Loop("looking for ignored egress policies", c.warnOfIgnored, startup.Sources),
+		}
 		return m
 	}
 
@@ -47,6 +52,7 @@ func (c Config) Module() startup.Module {
 		startup.Do(stepStart, func(ctx context.Context, m running) error { return m.Keeper.Add(ctx, m.Router.Step()) }, startup.Endpoints),
 		startup.Loop("following the egress gateway policies", func(ctx context.Context, r *router.Router) error { r.Run(ctx); return nil }, stepStart),
 		startup.Loop("ending connections with a former egress address", func(ctx context.Context, r *router.Router) error { r.EndConnections(ctx); return nil }, stepStart),
+		startup.Loop("watching the ports of egress addresses", func(ctx context.Context, r *router.Router) error { r.WatchPorts(ctx); return nil }, stepStart),
 		startup.Loop("following the living gateways", func(ctx context.Context, m running) error { m.Follower.Run(ctx, m.Router.Wake); return nil }, stepStart),
 	}
 	return m

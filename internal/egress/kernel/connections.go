@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/weirnet/weir/internal/conntrack/nfct"
 )
@@ -29,12 +30,22 @@ func (s *State) isStale(e nfct.Entry, groups map[netip.Addr]Group) bool {
 	peer := e.Reply.From.Addr() // after kube-proxy's translation
 	sentFrom := e.Reply.To.Addr()
 
+	hadGateway := e.Mark&markMask == ofLocalPod
+	if s.Network.Inside.Contains(peer) {
+		return hadGateway
+	}
 	r := groups[pod].Lookup(peer)
-	if r == nil || s.Network.Inside.Contains(peer) {
-		return e.Mark&markMask == ofLocalPod
+	if r == nil {
+		return hadGateway || s.isBorrowed(pod, sentFrom, peer)
 	}
 	if _, own := s.ownSource(*r, pod.BitLen()); own.IsValid() {
 		return sentFrom != own
 	}
 	return sentFrom != pod
+}
+
+// isBorrowed reports whether masquerading gave a local pod an address before that was reserved.
+func (s *State) isBorrowed(pod, sentFrom, peer netip.Addr) bool {
+	return slices.ContainsFunc(s.Network.Pools, func(p netip.Prefix) bool { return p.Contains(pod) }) &&
+		slices.ContainsFunc(s.Reserved, func(r Reservation) bool { return r.Address == sentFrom && r.Destinations.Contains(peer) })
 }

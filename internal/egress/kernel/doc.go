@@ -21,6 +21,8 @@
 //   - The inner MACs have the multicast bit. Linux forwards such a packet only if a rule knows it.
 //   - The routes of a table are disjoint, and keep their MAC. Other destinations or addresses get a new
 //     table, which is filled before a rule names it. Only the gateway changes in place.
+//   - An address of a further device gets a table with that device's routes, and a guard drops it on any other.
+//   - A packet finds the rules of its address and its route by a lookup, so their number costs nothing.
 //   - A pod is in the nftables table while it has a routing rule.
 //   - Each connection has a conntrack mark, so the programs for outside traffic leave it to the stack.
 //   - Everything happens in the network namespace of the calling thread.

@@ -92,11 +92,15 @@ func (s routeSocket) put(key routeKey, to target) error {
 
 	if to != (target{}) {
 		m.Data[atType] = unix.RTN_UNICAST
-		if to.nextHop.Is4() {
+		if to.nextHop.Is4() || to.nextHop.IsGlobalUnicast() {
 			binary.NativeEndian.PutUint32(m.Data[atFlags:], unix.RTNH_F_ONLINK)
 		}
 		attrs.Uint32(unix.RTA_OIF, uint32(to.device))
+	}
+	if to.nextHop.IsValid() {
 		attrs.Bytes(unix.RTA_GATEWAY, to.nextHop.AsSlice())
+	}
+	if to.path.Remote.IsValid() {
 		to.path.encode(attrs)
 	}
 

@@ -78,6 +78,7 @@ func (s *State) routing(device int) routing {
 	}
 
 	s.Steering.addRules(want.rules, s.Network.Pools)
+	s.Steering.addRoutes(want.routes)
 
 	if len(s.Translations) == 0 || device == 0 {
 		return want

@@ -17,7 +17,8 @@ type State struct {
 	Network      Network
 	Translations []Translation // with distinct MACs
 	Steering     Steering      // of their addresses
-	Named        []netip.Addr  // the egressIPs that this node should have
+	Named        []netip.Addr  // the egressIPs that this node should have, and all that move
+	Reserved     []Reservation // with distinct addresses
 	Groups       []Group       // with distinct tables and pods
 }
 
@@ -33,6 +34,8 @@ type Network struct {
 	Nodes  []netip.Addr   // of all nodes, which alone may send to the port
 	Inside *netipx.IPSet  // the destinations that no policy concerns
 
+	Unmasqueraded []netip.Prefix // further destinations that see the addresses of pods
+
 	Returns map[netip.Prefix]Path // to the pods of other nodes
 }
 
@@ -42,10 +45,20 @@ type Path struct{ Local, Remote netip.Addr }
 // Translation is a choice for which this node can be the gateway.
 type Translation struct {
 	MAC       types.MAC
-	Addresses []netip.Addr // at most one for each family
-	Interface string       // by which packets must leave; empty: any
-	Moving    bool         // the address is on no device
-	Failover  bool         // another gateway may carry a connection for a while
+	Addresses []netip.Addr          // at most one for each family
+	Devices   map[netip.Addr]string // by which the packets of an address must leave; empty: any
+	Moving    bool                  // the address is on no device
+	Failover  bool                  // another gateway may carry a connection for a while
+}
+
+// Reservation keeps an egress address from the pods that its policies do not select.
+type Reservation struct {
+	Address      netip.Addr
+	Destinations *netipx.IPSet // of its policies
+
+	// Substitute is what those pods get if they leave by Device; invalid: masquerading chooses for them.
+	Substitute netip.Addr
+	Device     string
 }
 
 // Group is the local pods that have the same routes.
@@ -76,6 +89,10 @@ func (g Group) Table() int {
 	for _, r := range g.Routes {
 		content = fmt.Appendln(content, r.Exit, r.MAC, r.Destinations.Ranges())
 	}
+	return tableFor(content)
+}
+
+func tableFor(content []byte) int {
 	sum := sha256.Sum256(content)
 	return returnTable + 1 + int(binary.BigEndian.Uint32(sum[:])%tableCount)
 }

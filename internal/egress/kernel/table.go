@@ -49,7 +49,8 @@ func (s *State) podSets() map[string][]netip.Addr {
 func (s *State) hasRulesOf(other *State) bool {
 	sameRoutes := func(a, b Group) bool { return reflect.DeepEqual(a.Routes, b.Routes) }
 	return reflect.DeepEqual(s.Network, other.Network) && reflect.DeepEqual(s.Translations, other.Translations) &&
-		reflect.DeepEqual(s.Steering, other.Steering) && slices.Equal(s.Named, other.Named) && slices.EqualFunc(s.Groups, other.Groups, sameRoutes)
+		reflect.DeepEqual(s.Steering, other.Steering) && reflect.DeepEqual(s.Reserved, other.Reserved) &&
+		slices.Equal(s.Named, other.Named) && slices.EqualFunc(s.Groups, other.Groups, sameRoutes)
 }
 
 // nftTable maintains the nftables table.

@@ -136,9 +136,17 @@ func (w *Writer) Check(ctx context.Context, r *upkeep.Result) error {
 
 // Traffic is what the node has counted.
 type Traffic struct {
-	Drops    map[string]uint64   // packets, by reason
-	Gateways map[string]Exchange // by the name of another node
+	Drops    map[string]uint64 // packets, by reason
+	Gateways map[Link]Exchange
 }
+
+// Link is the way through another node in one family. A filter may break only one.
+type Link struct {
+	Gateway string
+	IPv6    bool
+}
+
+func linkTo(gateway string, f nft.Family) Link { return Link{gateway, f.Bits() == 128} }
 
 // Exchange counts the packets between local pods and one gateway.
 type Exchange struct{ SYNs, Replies uint64 }
@@ -146,10 +154,13 @@ type Exchange struct{ SYNs, Replies uint64 }
 // Traffic reads the counters.
 func (w *Writer) Traffic(ctx context.Context) Traffic {
 	counted := w.table.counters(ctx)
-	t := Traffic{Drops: counted, Gateways: map[string]Exchange{}}
+	t := Traffic{Drops: counted, Gateways: map[Link]Exchange{}}
 	if w.state != nil {
 		for _, name := range w.state.gateways() {
-			t.Gateways[name] = Exchange{counted[counterOf(countedSYNs, name)], counted[counterOf(countedReplies, name)]}
+			for _, f := range nft.Families {
+				link := linkTo(name, f)
+				t.Gateways[link] = Exchange{counted[counterOf(countedSYNs, link)], counted[counterOf(countedReplies, link)]}
+			}
 		}
 	}
 

@@ -136,11 +136,17 @@ func (p *Plan) Lookup(pod Pod, destination netip.Addr) *Exit {
 	return Choose(p.ExitsOf(pod), netip.PrefixFrom(destination, destination.BitLen()))
 }
 
+// linkLocal means another host on each node, such as a cloud's data of that instance. Only a destination within it takes it.
+var linkLocal = netip.MustParsePrefix("169.254.0.0/16")
+
 // Prefixes returns the destinations and the excluded prefixes of exits, sorted and each once.
 func Prefixes(exits []*Exit) (out []netip.Prefix) {
 	for _, e := range exits {
 		out = append(out, e.Policy.Destinations...)
 		out = append(out, e.Policy.Excluded...)
+		if longestMatch(e.Policy.Destinations, linkLocal) >= 0 {
+			out = append(out, linkLocal)
+		}
 	}
 	slices.SortFunc(out, netip.Prefix.Compare)
 	return slices.Compact(out)
@@ -160,6 +166,10 @@ func Routes(exits []*Exit) (out []Route) {
 // Choose returns the one of a pod's exits that takes a prefix, apart from longer prefixes in it, or nil.
 func Choose(exits []*Exit, prefix netip.Prefix) (chosen *Exit) {
 	longest := -1
+	if linkLocal.Contains(prefix.Addr()) && prefix.Bits() >= linkLocal.Bits() {
+		longest = linkLocal.Bits() - 1
+	}
+
 	for _, e := range exits {
 		bits := longestMatch(e.Policy.Destinations, prefix)
 		if bits > longest && bits > longestMatch(e.Policy.Excluded, prefix) {

@@ -3,15 +3,17 @@ package router
 import (
 	"cmp"
 	"errors"
-	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/egress/plan"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/internal/egress/kernel"
 	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/route"
@@ -20,10 +22,15 @@ import (
 
 // host has the addresses and routes of this node. Only a gateway needs them.
 type host struct {
-	addresses   []device.Address // also those of the loopback device
+	addresses   []device.Address // in the kernel's order; also those of the loopback device
+	own         []netip.Addr     // of the Node object
 	deviceTo    func(netip.Addr) string
 	ruledDevice func(from, to netip.Addr) string
 	rules       []netlink.Rule
+
+	sourceTo  func(netip.Addr) netip.Addr // which the kernel chooses
+	routesOf  func(device.Device) []kernel.DeviceRoute
+	holdsOnly func(device.Device) bool // it has addresses, but carries no packets
 }
 
 // lazyHost reads the kernel at its first call. own are the addresses of the Node object.
@@ -35,30 +42,69 @@ func lazyHost(own []netip.Addr) func() (host, error) {
 			addresses = append(addresses, device.Address{Device: device.Device{Name: "lo"}, Addr: a})
 		}
 
-		// The kernel lists the newest IPv6 address first, so a further one would change the source of a policy.
-		isOwn := func(a device.Address) bool { return a.Addr.Is6() && slices.Contains(own, a.Addr) }
-		if i := slices.IndexFunc(addresses, isOwn); i >= 0 {
-			addresses = slices.Insert(addresses, 0, addresses[i])
-		}
-
 		rules, rulesErr := nldump.Rules(netlink.FAMILY_ALL)
-		h := host{addresses: addresses, deviceTo: routedDevices(), ruledDevice: ruledDevices(), rules: rules}
+		h := host{
+			addresses:   addresses,
+			own:         own,
+			deviceTo:    memoize(routedDevice),
+			ruledDevice: ruledDevices(),
+			rules:       rules,
+			sourceTo:    memoize(preferredSource),
+			routesOf:    memoize(routesThrough),
+			holdsOnly:   memoize(isDummy),
+		}
 		return h, errors.Join(err, loopbackErr, rulesErr)
 	})
 }
 
-// routedDevices returns a function that names the device of the route to an address; empty: there is
-// none. The unspecified address stands for the default route. It asks the kernel once for each.
-func routedDevices() func(netip.Addr) string {
-	known := map[netip.Addr]string{}
-	return func(a netip.Addr) string {
-		if _, asked := known[a]; !asked {
-			known[a] = routedDevice(a)
+// memoize asks the kernel once for each argument.
+func memoize[K comparable, V any](ask func(K) V) func(K) V {
+	known := map[K]V{}
+	return func(key K) V {
+		if _, asked := known[key]; !asked {
+			known[key] = ask(key)
 		}
-		return known[a]
+		return known[key]
 	}
 }
 
+func preferredSource(to netip.Addr) (source netip.Addr) {
+	if routes, _ := rtnl.Handle().RouteGet(to.AsSlice()); len(routes) > 0 { // it fails without a route
+		source, _ = netipx.FromStdIP(routes[0].Src)
+	}
+	return source
+}
+
+func isDummy(d device.Device) bool {
+	l, err := netlink.LinkByName(d.Name)
+	return err == nil && (l.Type() == "dummy" || l.Attrs().Flags&net.FlagLoopback != 0)
+}
+
+// routesThrough returns the best route of the main table through a device to each destination, in both families.
+func routesThrough(d device.Device) (out []kernel.DeviceRoute) {
+	filter := &netlink.Route{Table: route.MainTable, Type: unix.RTN_UNICAST}
+	all, _ := nldump.FilteredRoutes(netlink.FAMILY_ALL, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE) // none after an error
+	slices.SortStableFunc(all, func(a, b netlink.Route) int { return cmp.Compare(a.Priority, b.Priority) })
+
+	taken := map[netip.Prefix]bool{}
+	for _, r := range all {
+		if r.Dst == nil || r.Protocol == route.Protocol {
+			continue
+		}
+		to, _ := netip.ParsePrefix(r.Dst.String())
+		for _, hop := range append(r.MultiPath, &netlink.NexthopInfo{LinkIndex: r.LinkIndex, Gw: r.Gw, Via: r.Via}) {
+			if hop.LinkIndex == d.Index && hop.Via == nil && !taken[to] && !to.Addr().IsLinkLocalUnicast() {
+				taken[to] = true
+				via, _ := netipx.FromStdIP(hop.Gw)
+				out = append(out, kernel.DeviceRoute{To: to, Device: d.Index, Via: via})
+			}
+		}
+	}
+	return out
+}
+
+// routedDevice names the device of the route to an address; empty: there is none. The unspecified address stands
+// for the default route.
 func routedDevice(a netip.Addr) string {
 	if a.IsUnspecified() {
 		defaults, _ := route.Defaults() // none after an error
@@ -78,14 +124,8 @@ func routedDevice(a netip.Addr) string {
 // ruledDevices returns a function that names the device to which a routing rule for a source diverts
 // packets; empty: none does. It asks the kernel once for each pair.
 func ruledDevices() func(from, to netip.Addr) string {
-	known := map[[2]netip.Addr]string{}
-	return func(from, to netip.Addr) string {
-		pair := [2]netip.Addr{from, to}
-		if _, asked := known[pair]; !asked {
-			known[pair] = ruledDevice(from, to)
-		}
-		return known[pair]
-	}
+	ask := memoize(func(pair [2]netip.Addr) string { return ruledDevice(pair[0], pair[1]) })
+	return func(from, to netip.Addr) string { return ask([2]netip.Addr{from, to}) }
 }
 
 func ruledDevice(from, to netip.Addr) string {
@@ -110,93 +150,6 @@ func linkName(index int) string {
 		return ""
 	}
 	return l.Attrs().Name
-}
-
-// missedRule describes a routing rule for one of the sources; empty: there is none. Forwarded packets
-// miss it without a kernel.Steering.
-func (h host) missedRule(sources []netip.Addr, destinations []netip.Prefix) string {
-	for _, from := range sources {
-		for _, p := range destinations {
-			if p.Addr().Is6() != from.Is6() {
-				continue
-			}
-			if name := h.ruledDevice(from, sample(p)); name != "" {
-				return fmt.Sprintf("the route to %s leads through %s only by a routing rule for the source %s", p, name, from)
-			}
-		}
-	}
-	return ""
-}
-
-// sources returns the addresses from which this node sends the packets of an exit, and why it must
-// drop some. It looks only at the families that pods have. steer makes an address follow its routing rules, if it can.
-func (h host) sources(e *plan.Exit, hasFamily func(ipv6 bool) bool, steer func(netip.Addr) bool) (addresses []netip.Addr, problem string) {
-	for _, ipv6 := range []bool{false, true} {
-		destinations := slices.DeleteFunc(slices.Clone(e.Policy.Destinations), func(p netip.Prefix) bool { return p.Addr().Is6() != ipv6 })
-		if len(destinations) == 0 || !hasFamily(ipv6) {
-			continue
-		}
-
-		address, err := h.source(e, ipv6)
-		if err == nil {
-			addresses = append(addresses, address)
-			err = h.checkRoutes(e.Interface, address, steer(address), destinations)
-		}
-		if err != nil && problem == "" {
-			problem = err.Error()
-		}
-	}
-	return addresses, problem
-}
-
-func (h host) source(e *plan.Exit, ipv6 bool) (netip.Addr, error) {
-	family, unspecified := "IPv4", netip.IPv4Unspecified()
-	if ipv6 {
-		family, unspecified = "IPv6", netip.IPv6Unspecified()
-	}
-
-	name := e.Interface
-	switch {
-	case e.Policy.Failover == egress.FailoverAddress:
-		return e.Address, nil
-	case e.Address.IsValid():
-		i := slices.IndexFunc(h.addresses, func(a device.Address) bool { return a.Addr == e.Address })
-		if i < 0 {
-			return netip.Addr{}, fmt.Errorf("no device has the address %s", e.Address)
-		}
-		if e.Address.Is6() == ipv6 {
-			return e.Address, nil
-		}
-		name = h.addresses[i].Device.Name
-	case name == "":
-		name = h.deviceTo(unspecified)
-		if name == "" {
-			return netip.Addr{}, fmt.Errorf("there is no default route of %s", family)
-		}
-	}
-
-	i := slices.IndexFunc(h.addresses, func(a device.Address) bool { return a.Device.Name == name && a.Addr.Is6() == ipv6 })
-	if i < 0 {
-		return netip.Addr{}, fmt.Errorf("there is no device %s with an %s address", name, family)
-	}
-	return h.addresses[i].Addr, nil
-}
-
-// checkRoutes tries one address of each destination. The name may be empty.
-func (h host) checkRoutes(name string, from netip.Addr, steered bool, destinations []netip.Prefix) error {
-	if name == "" {
-		return nil
-	}
-	for _, p := range destinations {
-		routed := h.deviceTo(sample(p))
-		if steered {
-			routed = cmp.Or(h.ruledDevice(from, sample(p)), routed)
-		}
-		if routed != name {
-			return fmt.Errorf("the route to %s does not lead through %s", p, name)
-		}
-	}
-	return nil
 }
 
 // firstPublic has an address of each family that only a route to the internet covers.

@@ -24,7 +24,9 @@ type exit struct {
 
 	// As a gateway.
 	candidate     bool
-	sources       []netip.Addr
+	ways          []wayOut
+	sources       []netip.Addr // of the ways
+	borrower      borrower
 	sourceProblem string
 	missedRule    string // no problem of the gateway, because some networks carry the packets all the same
 
@@ -33,6 +35,7 @@ type exit struct {
 	path        kernel.Path
 	pathProblem string // why packets do not get to a gateway
 	pods        int
+	openFamily  string // which a pod's policies leave alone, although this one has all destinations of the other
 }
 
 // localPod is an endpoint with the exits of the policies that select it.
@@ -49,6 +52,7 @@ type layout struct {
 	byID    map[string]*exit
 
 	steering kernel.Steering
+	reserved map[netip.Addr]kernel.Reservation
 
 	state  *kernel.State
 	groups map[netip.Addr]kernel.Group // by pod
@@ -56,8 +60,11 @@ type layout struct {
 
 // newLayout finds this node's addresses for the exits that it may serve.
 func newLayout(p *plan.Plan, n network, readHost func() (host, error)) *layout {
-	l := &layout{network: n, byID: map[string]*exit{}}
-	hasFamily := func(ipv6 bool) bool { return (ipv6 && n.IPv6) || (!ipv6 && n.IPv4) }
+	l := &layout{network: n, byID: map[string]*exit{}, reserved: map[netip.Addr]kernel.Reservation{}}
+	var egressIPs []netip.Addr
+	for _, planned := range p.Exits() {
+		egressIPs = append(egressIPs, planned.Address)
+	}
 
 	for _, planned := range p.Exits() {
 		e := &exit{Exit: planned, candidate: slices.Contains(planned.Nodes, n.Node)}
@@ -70,9 +77,8 @@ func newLayout(p *plan.Plan, n network, readHost func() (host, error)) *layout {
 		if h, err := readHost(); err != nil {
 			e.sourceProblem = err.Error()
 		} else {
-			steer := func(a netip.Addr) bool { return l.steering.Add(a, h.rules) }
-			e.sources, e.sourceProblem = h.sources(planned, hasFamily, steer)
-			e.missedRule = h.missedRule(slices.DeleteFunc(slices.Clone(e.sources), steer), planned.Policy.Destinations)
+			h.findWays(e, n, &l.steering)
+			l.reserve(h, e, egressIPs)
 		}
 	}
 	return l
@@ -137,6 +143,7 @@ func (l *layout) place(pods []localPod) error {
 		if !known {
 			g = l.group(pod.exits)
 			byExits[key] = g
+			l.noteOpenFamily(pod.exits)
 		}
 		if pod.former != nil && pod.former.Table != g.Table() {
 			g = closed(g, pod.former.Destinations)
@@ -157,10 +164,28 @@ func (l *layout) place(pods []localPod) error {
 	}
 
 	l.state = &kernel.State{Network: l.network.Network, Translations: l.translations(), Steering: l.steering, Named: l.namedAddresses()}
+	for _, a := range slices.SortedFunc(maps.Keys(l.reserved), netip.Addr.Compare) {
+		l.state.Reserved = append(l.state.Reserved, l.reserved[a])
+	}
 	for _, table := range slices.Sorted(maps.Keys(byTable)) {
 		l.state.Groups = append(l.state.Groups, byTable[table])
 	}
 	return nil
+}
+
+func (l *layout) noteOpenFamily(exits []*plan.Exit) {
+	if !l.network.IPv4 || !l.network.IPv6 {
+		return
+	}
+
+	var policies []*egress.Policy
+	for _, e := range exits {
+		policies = append(policies, e.Policy)
+	}
+	for _, planned := range exits {
+		e := l.byID[planned.ID()]
+		e.openFamily = cmp.Or(e.openFamily, e.Policy.OpenFamily(policies))
+	}
 }
 
 // count adds a pod to its exits, and returns their IDs.
@@ -211,7 +236,7 @@ func closed(g kernel.Group, former []netip.Prefix) kernel.Group {
 
 func (l *layout) namedAddresses() (out []netip.Addr) {
 	for _, e := range l.exits {
-		if e.candidate && e.Address.IsValid() {
+		if e.Address.IsValid() && (e.candidate || e.Policy.Failover == egress.FailoverAddress) {
 			out = append(out, e.Address)
 		}
 	}
@@ -227,11 +252,16 @@ func (l *layout) translations() (out []kernel.Translation) {
 		i := slices.IndexFunc(out, func(t kernel.Translation) bool { return t.MAC == e.mac() })
 		if i < 0 {
 			i = len(out)
-			out = append(out, kernel.Translation{MAC: e.mac(), Interface: e.Interface})
+			out = append(out, kernel.Translation{MAC: e.mac(), Devices: map[netip.Addr]string{}})
 		}
 
 		t := &out[i]
 		t.Addresses = distinct(slices.Concat(t.Addresses, e.sources))
+		for _, w := range e.ways {
+			if w.bound {
+				t.Devices[w.Addr] = w.Device.Name
+			}
+		}
 		t.Moving = t.Moving || e.Policy.Failover == egress.FailoverAddress
 		t.Failover = t.Failover || e.Policy.Failover != egress.FailoverNone
 	}

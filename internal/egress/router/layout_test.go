@@ -44,7 +44,13 @@ var threeNodes = []cluster.Node{node(1, "192.0.2.1"), node(2, "192.0.2.2"), node
 
 // twoLinks has its default routes through eth0.
 func twoLinks() (host, error) {
-	h := host{deviceTo: func(netip.Addr) string { return "eth0" }, ruledDevice: func(_, _ netip.Addr) string { return "" }}
+	h := host{
+		deviceTo:    func(netip.Addr) string { return "eth0" },
+		ruledDevice: func(_, _ netip.Addr) string { return "" },
+		sourceTo:    func(netip.Addr) netip.Addr { return addr("192.0.2.1") },
+		routesOf:    func(device.Device) []kernel.DeviceRoute { return nil },
+		holdsOnly:   func(device.Device) bool { return false },
+	}
 	for _, words := range [][2]string{{"eth0", "192.0.2.1"}, {"eth0", "192.0.2.80"}, {"eth1", "198.51.100.1"}, {"eth0", "2001:db8::1"}} {
 		h.addresses = append(h.addresses, device.Address{Device: device.Device{Name: words[0]}, Addr: addr(words[1])})
 	}
@@ -118,7 +124,7 @@ func TestTheSourcesOfAGateway(t *testing.T) {
 		{name: "the default route", sources: "[192.0.2.1 2001:db8::1]"},
 		{name: "an address, and its device for the other family", gateway: "egressIP: 192.0.2.80", sources: "[192.0.2.80 2001:db8::1]"},
 		{name: "a missing address", gateway: "egressIP: 192.0.2.81", sources: "[]", problem: "no device has the address 192.0.2.81"},
-		{name: "a device without IPv6", gateway: "egressIP: 198.51.100.1", sources: "[198.51.100.1]", problem: "there is no device eth1 with an IPv6 address"},
+		{name: "an address without the route", gateway: "egressIP: 198.51.100.1", sources: "[198.51.100.1]", problem: "the route to 0.0.0.0/0 does not lead through eth1"},
 		{name: "an interface", gateway: "interface: eth0", sources: "[192.0.2.1 2001:db8::1]"},
 		{name: "an interface without the route", gateway: "interface: eth1", sources: "[198.51.100.1]", problem: "the route to 0.0.0.0/0 does not lead through eth1"},
 		{name: "a missing interface", gateway: "interface: eth2", sources: "[]", problem: "there is no device eth2 with an IPv4 address"},
@@ -129,6 +135,21 @@ func TestTheSourcesOfAGateway(t *testing.T) {
 			assert.Equal(t, c.problem, e.sourceProblem)
 		})
 	}
+}
+
+func TestADeviceWithoutAFamilyIsAProblem(t *testing.T) {
+	e := layoutOf(t, planOf(t, policyText("p", `destinationCIDRs: ["::/0"]`, "n1", "interface: eth1")), nil).exits[0]
+	assert.Equal(t, "there is no device eth1 with an IPv6 address", e.sourceProblem)
+}
+
+func TestTheNodesOwnAddressCannotBeReserved(t *testing.T) {
+	further := layoutOf(t, planOf(t, policyText("p", toBank, "n1", "egressIP: 192.0.2.80")), nil)
+	assert.Len(t, further.state.Reserved, 1)
+	assert.Empty(t, further.exits[0].gaps())
+
+	own := layoutOf(t, planOf(t, policyText("p", toBank, "n1", "egressIP: 192.0.2.1")), nil)
+	assert.Empty(t, own.state.Reserved)
+	assert.Contains(t, fmt.Sprint(own.exits[0].gaps()), "its other pods may leave with it too")
 }
 
 const toBank = "destinationCIDRs: [203.0.113.0/24]"
@@ -205,7 +226,7 @@ func TestOnlyLastingSilenceIsAWarning(t *testing.T) {
 	after := func(d time.Duration, n2 kernel.Exchange) int {
 		now = now.Add(d)
 		healthy := kernel.Exchange{SYNs: n2.SYNs, Replies: n2.SYNs}
-		w.note(kernel.Traffic{Gateways: map[string]kernel.Exchange{"n2": n2, "n3": healthy}}, now)
+		w.note(kernel.Traffic{Gateways: map[kernel.Link]kernel.Exchange{{Gateway: "n2", IPv6: true}: n2, {Gateway: "n2"}: healthy, {Gateway: "n3"}: healthy}}, now)
 		return len(w.warnings(8473, now))
 	}
 
@@ -218,15 +239,19 @@ func TestOnlyLastingSilenceIsAWarning(t *testing.T) {
 }
 
 func TestAVPNThatOverridesTheDefaultRouteCarriesAllDestinations(t *testing.T) {
-	h := host{deviceTo: func(a netip.Addr) string {
+	h, _ := twoLinks()
+	h.deviceTo = func(a netip.Addr) string {
 		if a.IsUnspecified() {
 			return "eth0"
 		}
 		return "tun0"
-	}}
+	}
+
 	for _, text := range []string{"0.0.0.0/0", "0.0.0.0/1", "::/0"} {
-		all := []netip.Prefix{netip.MustParsePrefix(text)}
-		require.NoError(t, h.checkRoutes("tun0", netip.Addr{}, false, all))
-		require.ErrorContains(t, h.checkRoutes("eth0", netip.Addr{}, false, all), "does not lead through eth0")
+		w := wayOut{bound: true, destinations: []netip.Prefix{prefix(text)}}
+		w.Device.Name = "tun0"
+		require.Zero(t, h.steerToDevice(w, false, nil))
+		w.Device.Name = "eth0"
+		require.Equal(t, prefix(text), h.steerToDevice(w, false, nil))
 	}
 }

@@ -22,6 +22,8 @@ type network struct {
 	silent map[string]bool
 }
 
+func (n network) hasFamily(ipv6 bool) bool { return (ipv6 && n.IPv6) || (!ipv6 && n.IPv4) }
+
 // network needs the MTU of pods, and that of their routes, which is 0 without a tunnel.
 func (s Settings) network(nodes []cluster.Node, podMTU, routeMTU int) network {
 	n := network{
@@ -35,6 +37,7 @@ func (s Settings) network(nodes []cluster.Node, podMTU, routeMTU int) network {
 		local = nodes[i].Node
 	}
 	n.Pools = s.Pools
+	n.Unmasqueraded = s.Unmasqueraded
 	n.Own = distinct(local.Addresses)
 
 	outerIPv6 := false

@@ -31,12 +31,13 @@ const sweepPause = time.Second
 
 // Settings of the egress gateway.
 type Settings struct {
-	Node         string
-	Port         uint16
-	Pools        []netip.Prefix // of this node's pods
-	Inside       []netip.Prefix // of the cluster, beside those of the nodes
-	UnderlayIPv6 bool           // the outer family if both nodes have both
-	StateDir     string
+	Node          string
+	Port          uint16
+	Pools         []netip.Prefix // of this node's pods
+	Inside        []netip.Prefix // of the cluster, beside those of the nodes
+	Unmasqueraded []netip.Prefix // outside destinations that see the addresses of pods
+	UnderlayIPv6  bool           // the outer family if both nodes have both
+	StateDir      string
 }
 
 // Config is what a Router needs. All fields are required.
@@ -60,6 +61,8 @@ type Router struct {
 
 	wanted  atomic.Pointer[kernel.State] // is stored before it is written
 	current atomic.Pointer[outcome]      // nil: there was no sync
+
+	withoutPort atomic.Uint64 // see WatchPorts
 
 	mu       sync.Mutex // for one sync at a time, and for the fields below
 	writer   *kernel.Writer
@@ -198,9 +201,9 @@ func (r *Router) sync(ctx context.Context) *outcome {
 		// A build that is cancelled must not leave the state of the others half written.
 		o.err = r.writer.Apply(context.WithoutCancel(ctx), o.state)
 
-		sameTranslations := before != nil && reflect.DeepEqual(before.Translations, o.state.Translations)
+		sameTranslations := before != nil && reflect.DeepEqual(before.Translations, o.state.Translations) && reflect.DeepEqual(before.Reserved, o.state.Reserved)
 		if !sameTranslations {
-			r.traffic.unknown = streak{}
+			r.traffic.drops = nil
 		}
 		if !sameTranslations || last.err != nil || !reflect.DeepEqual(before.Groups, o.state.Groups) || !before.Network.Inside.Equal(o.state.Network.Inside) {
 			wait.Signal(r.stale)

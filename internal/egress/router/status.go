@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/weirnet/weir/internal/egress"
@@ -35,11 +33,14 @@ func (r *Router) Status() (s egress.Status) {
 			ID:        e.ID(),
 			Gateway:   e.gateway,
 			Addresses: e.sources,
-			Problem:   cmp.Or(o.problem(), e.pathProblem, e.sourceProblem, r.traffic.problem(e.gateway, time.Now())),
+			Problem:   cmp.Or(o.problem(), e.pathProblem, e.sourceProblem, r.traffic.problem(e, time.Now())),
 			Pods:      e.pods,
 		})
 	}
 	s.Drops = r.writer.Traffic(context.Background()).Drops
+	if dropped := r.withoutPort.Load(); dropped > 0 {
+		s.Drops[kernel.DropNoPort] = dropped
+	}
 	return s
 }
 
@@ -69,6 +70,7 @@ func (o *outcome) warnings() (all []health.Warning) {
 	}
 
 	for _, e := range o.exits {
+		all = append(all, e.gaps()...)
 		name := e.Resource.Name
 		switch {
 		case e.sourceProblem != "":
@@ -89,6 +91,29 @@ func (o *outcome) warnings() (all []health.Warning) {
 	return all
 }
 
+// gaps returns the warnings about packets that pass, but perhaps not as the author of the policy thinks.
+func (e *exit) gaps() (all []health.Warning) {
+	warn := func(subject, next, format string, args ...any) {
+		all = append(all, health.Warning{Code: code, Subject: e.ID() + " " + subject, Text: fmt.Sprintf(format, args...), Next: next})
+	}
+
+	name := e.Resource.Name
+	if e.openFamily != "" {
+		warn(e.openFamily, "give destinationCIDRs both 0.0.0.0/0 and ::/0, or write a second policy",
+			"the egress policy %s takes all destinations of one family, but its pods also have %s, in which they leave as without it", name, e.openFamily)
+	}
+
+	switch e.borrower {
+	case everybody:
+		warn("shared", "give the policy a further address of the device, or leave egressIP out if the address need not be exclusive",
+			"the address %s of the egress policy %s is this node's own, so its other pods may leave with it too", e.Address, name)
+	case hostOnly:
+		warn("shared", "add an IPv6 address with preferred_lft 0, and an IPv4 address after the node's own",
+			"the kernel prefers the address %s of the egress policy %s, so this node's processes and hostNetwork pods leave with it too", e.Address, name)
+	}
+	return all
+}
+
 func (r *Router) warnOfSweep(err error) {
 	if err == nil {
 		r.cfg.Warnings.Replace(codeSweep)
@@ -100,87 +125,4 @@ func (r *Router) warnOfSweep(err error) {
 		Text:   "connections whose egress policy has changed hang instead of ending: " + err.Error(),
 		Next:   "remove the cause; the agent tries again by itself",
 	})
-}
-
-// A streak counts once it has lasted longer than nodes need to agree on a change, and until its pause is long.
-const (
-	streakBegins = 5 * time.Second
-	streakEnds   = time.Minute
-)
-
-// streak is a time in which a counter grows again and again.
-type streak struct{ first, last time.Time }
-
-func (s *streak) extend(now time.Time) {
-	if now.Sub(s.last) > streakEnds {
-		s.first = now
-	}
-	s.last = now
-}
-
-func (s streak) lasts(now time.Time) bool {
-	return s.last.Sub(s.first) >= streakBegins && now.Sub(s.last) <= streakEnds
-}
-
-// trafficWatch finds the failures that only packets show.
-type trafficWatch struct {
-	last       *kernel.Traffic
-	unknown    streak            // of packets with an unknown choice
-	unanswered map[string]streak // of SYNs to a gateway, while nothing comes back
-}
-
-func (w *trafficWatch) note(t kernel.Traffic, now time.Time) {
-	last := cmp.Or(w.last, &t)
-	w.last = &t
-
-	if t.Drops[kernel.DropUnknownAddress] > last.Drops[kernel.DropUnknownAddress] {
-		w.unknown.extend(now)
-	}
-
-	unanswered := map[string]streak{}
-	for gateway, counted := range t.Gateways {
-		before, known := last.Gateways[gateway]
-		if !known || counted.Replies != before.Replies {
-			continue
-		}
-		s := w.unanswered[gateway]
-		if counted.SYNs > before.SYNs {
-			s.extend(now)
-		}
-		unanswered[gateway] = s
-	}
-	w.unanswered = unanswered
-}
-
-// problem is empty unless a gateway has long been silent.
-func (w *trafficWatch) problem(gateway string, now time.Time) string {
-	if !w.unanswered[gateway].lasts(now) {
-		return ""
-	}
-	return gateway + " or the destinations behind it do not answer"
-}
-
-func (w *trafficWatch) warnings(port uint16, now time.Time) (all []health.Warning) {
-	if w.unknown.lasts(now) {
-		all = append(all, health.Warning{
-			Code:    code,
-			Subject: "unknown address",
-			Breaks:  health.BreaksPods,
-			Text:    "other nodes ask this gateway for an egress address that it does not have, so it drops their packets",
-			Next:    "run weir egress list: the node lacks the address, or has another version of the policy",
-		})
-	}
-	for _, gateway := range slices.Sorted(maps.Keys(w.unanswered)) {
-		if !w.unanswered[gateway].lasts(now) {
-			continue
-		}
-		all = append(all, health.Warning{
-			Code:    code,
-			Subject: "no answer from " + gateway,
-			Breaks:  health.BreaksPods,
-			Text:    "pods of this node try to connect through the egress gateway " + gateway + ", but no packet comes back",
-			Next:    fmt.Sprintf("run weir status on the gateway, open the UDP port %d between the nodes, and check that the destination admits the egress address", port),
-		})
-	}
-	return all
 }

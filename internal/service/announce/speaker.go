@@ -96,7 +96,11 @@ func (s *Speaker) Run(ctx context.Context, warnings *health.Registry) {
 
 		var all []health.Warning
 		for _, p := range problems {
-			all = append(all, health.Warning{Code: codeSpeaker, Subject: p.Subject, Text: p.Text(), Next: p.Fix})
+			w := health.Warning{Code: codeSpeaker, Subject: p.Subject, Text: p.Text(), Next: p.Fix}
+			if p.CutsTraffic {
+				w.Breaks = health.BreaksPods
+			}
+			all = append(all, w)
 		}
 		if names := slices.Compact(slices.Sorted(slices.Values(status.Unannounced))); len(names) > 0 {
 			all = append(all, health.Warning{

@@ -58,8 +58,9 @@ func (p *peers) describeGateway(r *round) {
 		hasAddress := func(d neighbor.Device) bool { return slices.Contains(d.Addrs, group.Address) }
 		if i := slices.IndexFunc(p.devices, hasAddress); i >= 0 && c.obstacle == "" {
 			r.warn(files.Problem{
-				Subject: fmt.Sprintf("the moving egress address %s is on %s, so this node answers for it beside the gateway", group.Address, p.devices[i].Name),
-				Fix:     "remove it from the device",
+				Subject:     fmt.Sprintf("the moving egress address %s is on %s, so this node answers for it beside the gateway", group.Address, p.devices[i].Name),
+				Fix:         "remove it from the device",
+				CutsTraffic: true,
 			})
 		}
 	}
@@ -140,8 +141,9 @@ func (g *gateways) sync(r *round) {
 func (r *round) checkGroup(group files.EgressGroup, gateway string) {
 	if r.members[gateway].IsUnfit(group.Name) {
 		r.warn(files.Problem{
-			Subject: "no living gateway can serve the egress policy " + group.Policy,
-			Fix:     "run weir status on " + gateway,
+			Subject:     "no living gateway can serve the egress policy " + group.Policy,
+			Fix:         "run weir status on " + gateway,
+			CutsTraffic: true,
 		})
 	}
 	if !group.Address.IsValid() {

@@ -7,6 +7,8 @@ type Problem struct {
 	Subject string `json:"subject"` // what is wrong; it stays the same while the problem lasts
 	Cause   string `json:"cause,omitempty"`
 	Fix     string `json:"fix,omitempty"`
+
+	CutsTraffic bool `json:"cutsTraffic,omitempty"`
 }
 
 // Text is the problem without its fix.

@@ -1,0 +1,152 @@
+package router
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/internal/egress/kernel"
+	"github.com/weirnet/weir/internal/egress/plan"
+	"github.com/weirnet/weir/pkg/datapath/device"
+)
+
+// wayOut is how a gateway sends the packets of an exit in one family.
+type wayOut struct {
+	device.Address      // a moving one has the device of its network, or none
+	bound          bool // its packets may leave only by that device
+	destinations   []netip.Prefix
+}
+
+// findWays gives an exit its ways in the families that pods have, and says why this node must drop some packets.
+func (h host) findWays(e *exit, n network, steering *kernel.Steering) {
+	for _, ipv6 := range []bool{false, true} {
+		w := wayOut{destinations: e.Policy.DestinationsIn(ipv6)}
+		if len(w.destinations) == 0 || !n.hasFamily(ipv6) {
+			continue
+		}
+
+		var err error
+		if w.Address, err = h.source(e.Exit, ipv6); err != nil {
+			e.sourceProblem = cmp.Or(e.sourceProblem, err.Error())
+			continue
+		}
+
+		followsRules := steering.Add(w.Addr, h.rules)
+		missedRule := ""
+		if !followsRules {
+			missedRule = h.missedRule(w)
+		}
+
+		w.bound = e.Interface != "" || (e.Policy.Failover != egress.FailoverAddress && h.needsOwnDevice(w))
+		if astray := h.steerToDevice(w, followsRules, steering); w.bound && astray.IsValid() {
+			e.sourceProblem = cmp.Or(e.sourceProblem, missedRule, fmt.Sprintf("the route to %s does not lead through %s", astray, w.Device.Name))
+		}
+		e.missedRule = cmp.Or(e.missedRule, missedRule)
+		e.ways = append(e.ways, w)
+		e.sources = append(e.sources, w.Addr)
+	}
+}
+
+// isUplink reports whether the node's usual way to the internet is the device of an address.
+func (h host) isUplink(a device.Address) bool {
+	return h.deviceTo(sample(netip.PrefixFrom(a.Addr, 0).Masked())) == a.Device.Name
+}
+
+// needsOwnDevice reports whether an address is valid only behind its own device. That of the uplink follows the node's
+// routes, unless the uplink is a VPN, whose packets would leave unencrypted when its route goes.
+func (h host) needsOwnDevice(w wayOut) bool {
+	isRuledElsewhere := func(p netip.Prefix) bool {
+		return cmp.Or(h.ruledDevice(w.Addr, sample(p)), w.Device.Name) != w.Device.Name
+	}
+	if h.holdsOnly(w.Device) || slices.ContainsFunc(w.destinations, isRuledElsewhere) {
+		return false
+	}
+	return w.Device.L3 || !h.isUplink(w.Address)
+}
+
+// steerToDevice makes the packets use the routes of their device where the node prefers another one, as with a second
+// default route. It returns a destination for which that fails. It tries one address of each.
+func (h host) steerToDevice(w wayOut, followsRules bool, steering *kernel.Steering) (astray netip.Prefix) {
+	if w.Device.Name == "" || (!w.bound && !h.needsOwnDevice(w)) {
+		return astray
+	}
+
+	for _, p := range w.destinations {
+		routed := h.deviceTo(sample(p))
+		if followsRules {
+			routed = cmp.Or(h.ruledDevice(w.Addr, sample(p)), routed)
+		}
+		if routed == w.Device.Name {
+			continue
+		}
+
+		routes := slices.DeleteFunc(slices.Clone(h.routesOf(w.Device)), func(r kernel.DeviceRoute) bool { return r.To.Addr().Is6() != w.Addr.Is6() })
+		leadsThere := slices.ContainsFunc(routes, func(r kernel.DeviceRoute) bool { return r.To.Contains(sample(p)) })
+		if !leadsThere || !steering.Bind(w.Addr, routes) {
+			astray = cmp.Or(astray, p)
+		}
+	}
+	return astray
+}
+
+// missedRule describes a routing rule for the source; empty: there is none. Forwarded packets
+// miss it without a kernel.Steering.
+func (h host) missedRule(w wayOut) string {
+	for _, p := range w.destinations {
+		if name := h.ruledDevice(w.Addr, sample(p)); name != "" {
+			return fmt.Sprintf("the route to %s leads through %s only by a routing rule for the source %s", p, name, w.Addr)
+		}
+	}
+	return ""
+}
+
+// first prefers the addresses of the Node object, because the kernel's order changes when one is added again.
+func (h host) first(match func(device.Address) bool) (found device.Address) {
+	for _, a := range h.addresses {
+		switch {
+		case !match(a):
+		case slices.Contains(h.own, a.Addr):
+			return a
+		default:
+			found = cmp.Or(found, a)
+		}
+	}
+	return found
+}
+
+func (h host) source(e *plan.Exit, ipv6 bool) (device.Address, error) {
+	family, unspecified := "IPv4", netip.IPv4Unspecified()
+	if ipv6 {
+		family, unspecified = "IPv6", netip.IPv6Unspecified()
+	}
+
+	name := e.Interface
+	switch {
+	case e.Policy.Failover == egress.FailoverAddress:
+		moving := h.first(func(a device.Address) bool { return a.Network.Contains(e.Address) })
+		moving.Addr = e.Address
+		return moving, nil
+	case e.Address.IsValid():
+		named := h.first(func(a device.Address) bool { return a.Addr == e.Address })
+		if !named.Addr.IsValid() {
+			return named, fmt.Errorf("no device has the address %s", e.Address)
+		}
+		if e.Address.Is6() == ipv6 {
+			return named, nil
+		}
+		name = named.Device.Name
+	case name == "":
+		name = h.deviceTo(unspecified)
+		if name == "" {
+			return device.Address{}, fmt.Errorf("there is no default route of %s", family)
+		}
+	}
+
+	found := h.first(func(a device.Address) bool { return a.Device.Name == name && a.Addr.Is6() == ipv6 })
+	if !found.Addr.IsValid() {
+		return found, fmt.Errorf("there is no device %s with an %s address", name, family)
+	}
+	return found, nil
+}
