@@ -42,12 +42,16 @@ func (l *liveCluster) agentSettings(ctx context.Context) (settings agentSettings
 // hasIdleGateways reports whether the cluster has egress gateway policies that nothing obeys.
 // In chained mode, the other plugin may obey them.
 func (l *liveCluster) hasIdleGateways(ctx context.Context, o livecluster.Objects) bool {
-	if !bytes.Contains(o.Text, []byte("kind: "+egress.Kind)) && !slices.ContainsFunc(o.Unread, isUnreadGateway) {
+	if !hasGatewayPolicies(o) && !slices.ContainsFunc(o.Unread, isUnreadGateway) {
 		return false
 	}
 
 	settings, err := l.agentSettings(ctx)
 	return err == nil && fmt.Sprint(settings.EgressGateway) != "true" && fmt.Sprint(settings.Chained) != "true"
+}
+
+func hasGatewayPolicies(o livecluster.Objects) bool {
+	return bytes.Contains(o.Text, []byte("kind: "+egress.Kind))
 }
 
 func isUnreadGateway(u kubeclient.Unread) bool { return u.Kind == egress.Kind }

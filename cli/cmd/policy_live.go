@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/source"
 )
 
 // liveFlags lets a command read a cluster.
@@ -66,6 +67,10 @@ func (in *input) withCluster(options workspace.Options) (workspace.Options, erro
 	if in.live.hasIdleGateways(ctx, objects) {
 		objects.Unread = slices.DeleteFunc(objects.Unread, isUnreadGateway)
 		options.SkipKinds = append(slices.Clip(options.SkipKinds), egress.Kind)
+		if options.Warn != nil && hasGatewayPolicies(objects) {
+			const text = "its CiliumEgressGatewayPolicies have no effect, because the chart's value egressGateway.enabled is off"
+			options.Warn(source.Problem{File: "the cluster", Warning: true, Text: text})
+		}
 	}
 
 	options.Cluster, err = objects.AsCluster(options.Exclude, options.SkipKinds)

@@ -35,6 +35,7 @@ var (
 	strayDash         = Code{"WL118", "stray-dash", "A namespace and the labels of pods are two peers where one was probably meant, so the whole namespace is allowed."}
 	notEnforced       = Code{"WL119", "not-enforced", "The cluster seems to run Weir or another plugin that does not enforce Calico's policies."}
 	everyNamespace    = Code{"WL120", "every-namespace", "An empty peer selector in a clusterwide policy matches the pods of all namespaces, not those of the same one."}
+	oneFamily         = Code{"WL121", "one-family", "An egress gateway policy takes all destinations of one IP family, so pods with both leave by the other as before."}
 	NoNamespace       = Code{"WL201", "no-namespace", "The selector matches no known namespace."}
 	NoSubject         = Code{"WL202", "no-subject", "The policy selects none of the known pods."}
 	NoPeer            = Code{"WL203", "no-peer", "A peer selects none of the known pods."}
@@ -95,7 +96,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case Refused, ExceptOutside, NotRead:
 		return Error
-	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains, startTLS, notEnforced, serviceAddress, clientAddress:
+	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains, startTLS, notEnforced, serviceAddress, clientAddress, oneFamily:
 		return Note
 	}
 	if c.FailsWhenNew() {
@@ -114,7 +115,7 @@ func Codes() []Code {
 	return []Code{
 		Refused, ExceptOutside, UnknownCode, NotTaken, NotRead,
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
-		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace,
+		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace, oneFamily,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
 		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,

@@ -114,6 +114,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 		l.exposure(p, exposed)
 		l.labelKeys(p)
 		l.emptyClusterwidePeers(p)
+		l.openFamily(p)
 	}
 	l.servicePorts()
 	l.frontends()

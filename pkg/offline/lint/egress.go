@@ -1,0 +1,32 @@
+package lint
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+)
+
+// openFamily finds an egress gateway policy that pods with both IP families can go around.
+func (l *linter) openFamily(p part) {
+	if p.policy.Gateway == nil {
+		return
+	}
+
+	var ofPods []*egress.Policy
+	for _, other := range l.parts {
+		if other.policy.Gateway != nil && l.sharePods(p, other) {
+			ofPods = append(ofPods, other.policy.Gateway)
+		}
+	}
+	if family := p.policy.Gateway.OpenFamily(ofPods); family != "" {
+		l.report(p, oneFamily, "spec.destinationCIDRs", "in a dual-stack cluster, list both 0.0.0.0/0 and ::/0",
+			"no destination is of %s, so pods with such an address leave in it without the gateway", family)
+	}
+}
+
+func (l *linter) sharePods(a, b part) bool {
+	first, second := a.policy.Subject, b.policy.Subject
+	return first.Key() == second.Key() ||
+		slices.ContainsFunc(l.world.Pods, func(pod simulate.Pod) bool { return first.Matches(pod.Labels) && second.Matches(pod.Labels) })
+}
