@@ -128,6 +128,10 @@ func TestEgressPoliciesOfAnAPIServer(t *testing.T) {
 	t.Log("--live follows the setting of the installed agents")
 	s.checkLiveExplanation(t)
 
+	t.Log("an agent with the feature off names the stored policies")
+	restart(t, s.n3, "--enable-egress-gateway=false")
+	awaitWarning(t, s.n3, "the egress gateway is off, so the pods of these policies leave with their usual address: bank-4")
+
 	if !testmode.Long() { // the short forms build only the first and the last release
 		return
 	}

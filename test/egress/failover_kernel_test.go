@@ -48,6 +48,7 @@ func TestFailover(t *testing.T) {
 				}
 			}
 
+			step("a planned move resets no busy connection on any node", s.moveUnderLoad)
 			step("each gateway dies and returns while the API server is down", s.cutGateways)
 			if !testmode.Long() || o.mode != native {
 				return
@@ -147,15 +148,46 @@ func (s *speakerSite) moveAndReturn(t *testing.T, fault func(gateway *box.Box) (
 
 func (s *speakerSite) maintainGateway(t *testing.T) {
 	s.moveAndReturn(t, func(gateway *box.Box) func() {
-		label := func(value string) {
-			code, answer := s.api.Do(http.MethodPatch, "/api/v1/nodes/"+gateway.Record.NodeName, "---\nmetadata: {labels: {role: "+value+"}}")
-			require.Equal(t, http.StatusOK, code, answer)
-		}
-		label("null")
-		return func() { label("egress") }
+		s.setRole(t, gateway, "null")
+		return func() { s.setRole(t, gateway, "egress") }
 	})
 }
 
+func (s *speakerSite) setRole(t *testing.T, n *box.Box, value string) {
+	code, answer := s.api.Do(http.MethodPatch, "/api/v1/nodes/"+n.Record.NodeName, "---\nmetadata: {labels: {role: "+value+"}}")
+	require.Equal(t, http.StatusOK, code, answer)
+}
+
+// moveUnderLoad takes the label from each gateway, and gives it back.
+func (s *speakerSite) moveUnderLoad(t *testing.T) {
+	onLink := s.exits[:2]
+	var pods []*lab.AttachedPod
+	var open pool
+	for i, n := range s.Boxes {
+		// Of two connections with one port, a gateway changes one, which its successor cannot know.
+		pod := s.run(n, fmt.Sprint("busy", i), onLink[0].app)
+		box.Sh(t, pod.Netns, "sysctl -w net.ipv4.ip_local_port_range='2%d000 2%[1]d999'", i)
+		pods = append(pods, pod)
+		for _, e := range onLink {
+			open = append(open, s.openPool(t, e, pod, 8)...)
+		}
+	}
+	defer open.keepBusy(t)()
+
+	rounds := 1
+	if testmode.Long() {
+		rounds = 4
+	}
+	for _, pair := range slices.Repeat([][2]*box.Box{{s.n2, s.n3}, {s.n3, s.n2}}, rounds) {
+		s.setRole(t, pair[0], "null")
+		for _, pod := range pods {
+			s.awaitGateway(t, onLink[0], pod, pair[1])
+			s.awaitGateway(t, onLink[1], pod, pair[1])
+		}
+		s.setRole(t, pair[0], "egress")
+		s.awaitCalm(t)
+	}
+}
 func (s *speakerSite) restartSpeaker(t *testing.T) {
 	s.moveAndReturn(t, func(gateway *box.Box) func() {
 		s.stopSpeaker(t, gateway, syscall.SIGTERM)

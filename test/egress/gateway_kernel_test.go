@@ -53,6 +53,8 @@ func (s *story) gatewayIsCalled(t *testing.T) {
 	t.Log("a DNS cache on the pod's node is reached without the gateway")
 	cache := netip.MustParseAddr("169.254.20.10")
 	box.Sh(t, s.n1.Node(), "ip addr add %s/32 dev lo", cache)
+	s.apply("cache", policy{name: "cache", app: "billing", destinations: []string{"169.254.20.0/24"}}.String())
+	defer s.remove("cache")
 	awaitOutput(t, s.n3, "unless the pod's node has", "policy", "explain", "-f", s.Record.SourceDir, "t/remote", cache.String(), "53")
 	eventually(t, func() error {
 		e, err := s.n1.Agent.Why(t.Context(), "t/remote", cache.String(), "53", "UDP")

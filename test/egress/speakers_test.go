@@ -290,6 +290,30 @@ func (p pool) talk(size int) pool {
 	return slices.DeleteFunc(working, func(conn net.Conn) bool { return conn == nil })
 }
 
+// keepBusy sends on each connection until stop, and then expects the echo of all. The test fails if one breaks.
+func (p pool) keepBusy(t *testing.T) (stop func()) {
+	var stopped atomic.Bool
+	var all sync.WaitGroup
+	for _, conn := range p {
+		all.Go(func() {
+			err := conn.SetDeadline(time.Now().Add(5 * patience))
+			var sent int64
+			for ; err == nil && !stopped.Load(); sent++ {
+				time.Sleep(20 * time.Millisecond)
+				_, err = conn.Write([]byte{'x'})
+			}
+			if err == nil {
+				_, err = io.CopyN(io.Discard, conn, sent)
+			}
+			assert.NoError(t, err)
+		})
+	}
+	return func() {
+		stopped.Store(true)
+		all.Wait()
+	}
+}
+
 // survivors returns the connections that go on after a move. It may cost one.
 func (p pool) survivors(t *testing.T) pool {
 	t.Helper()

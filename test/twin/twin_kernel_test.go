@@ -110,6 +110,8 @@ type twin struct {
 	idling    []*play
 	suspects  []*play
 	counts    map[string]int
+
+	afterFirstPhase func() // may be nil
 }
 
 // play is a scenario with its client on each cluster.
@@ -192,6 +194,9 @@ func (w *twin) playRound(scenarios []*scenario, restart bool) (plays []*play) {
 	w.awaitObjects()
 	w.eachCluster((*cluster).enlargeWireGuardBuffers)
 	w.talk(plays, firstPhase, false)
+	if w.afterFirstPhase != nil {
+		w.afterFirstPhase()
+	}
 	w.eachCluster(func(c *cluster) {
 		if c.removed = c.name == auditRemoved.name; c.removed || c.audits() && restart { // so the backends change without agents
 			c.killAgents()
