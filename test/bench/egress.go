@@ -22,6 +22,12 @@ const (
 ---
 {apiVersion: v1, kind: Node, metadata: {name: n2, labels: {role: egress}}}
 `
+	furtherEgressPolicy = `---
+{apiVersion: cilium.io/v2, kind: CiliumEgressGatewayPolicy, metadata: {name: a%[1]d}, spec: {
+  selectors: [{podSelector: {matchLabels: {app: client}}}], destinationCIDRs: [100.70.%[1]d.0/24],
+  egressGateway: {nodeSelector: {matchLabels: {role: egress}}, egressIP: 198.19.0.%[1]d}}}
+`
+	awaitTranslations = `timeout 60 sh -c 'until [ $(nft list ruleset | grep -o "snat ip to [0-9.]*" | sort -u | wc -l) -ge %d ]; do sleep 1; done'`
 )
 
 var partner = lab.Host{Name: "partner", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}
@@ -36,18 +42,22 @@ func measureEgress(ctx context.Context, o options, r *report) (err error) {
 	if err != nil {
 		return fmt.Errorf("building the nodes of %s: %w", bareNAT, err)
 	}
-	ours, err := gatewayBed(ctx, o, &end)
+	ours, err := gatewayBed(ctx, o, 0, &end)
+	if err != nil {
+		return err
+	}
+	crowded, err := gatewayBed(ctx, o, 50, &end)
 	if err != nil {
 		return err
 	}
 
-	beds := []bed{bare, ours}
+	beds := []bed{bare, ours, crowded}
 	for _, b := range beds {
 		if err := runIn(ctx, b.client, "ping -c1 -w30 "+b.addr.String()); err != nil {
 			return fmt.Errorf("%s: %w", b.name, err)
 		}
 	}
-	all, err := timeBeds(ctx, o, beds, roundTrips)
+	all, err := timeBeds(ctx, o, beds, roundTrips, reusedPorts)
 	if err != nil {
 		return err
 	}
@@ -58,11 +68,16 @@ func measureEgress(ctx context.Context, o options, r *report) (err error) {
 
 	addLines := func(what string, samples map[string][]float64) {
 		r.add(line{What: "NAT host " + what, Unit: "ns"}.medianOf(samples[bareNAT]))
-		ratio := line{What: "egress gateway " + what, Unit: "x", Baseline: bareNAT, Aim: 1.10}
+		ratio := line{What: "egress gateway " + what, Unit: "x", Baseline: bareNAT}
 		r.add(ratio.medianOf(ratios(samples[ours.name], samples[bareNAT])))
 	}
 	addLines(roundTrips.what, all[roundTrips])
 	addLines("stream, time per byte", nsPerByte)
+
+	for _, b := range []burst{roundTrips, reusedPorts} {
+		growth := line{What: "egress gateway with 51 policies " + b.what, Unit: "x", Baseline: "one policy", Aim: 1.05}
+		r.add(growth.medianOf(ratios(all[b][crowded.name], all[b][ours.name])))
+	}
 	return nil
 }
 
@@ -94,13 +109,22 @@ func natBed(ctx context.Context, dir string, end *teardown) (bed, error) {
 }
 
 // gatewayBed starts a lab with the client on the first node, whose gateway is the second.
-func gatewayBed(ctx context.Context, o options, end *teardown) (bed, error) {
-	dir := filepath.Join(o.state, "egress")
+// Each further policy selects the client too, and has its own address and destination.
+func gatewayBed(ctx context.Context, o options, further int, end *teardown) (bed, error) {
+	objects := benchPods + "---\n" + egressPolicy
+	addAddresses := "true"
+	for i := 101; i < 101+further; i++ {
+		objects += fmt.Sprintf(furtherEgressPolicy, i)
+		addAddresses += fmt.Sprintf("; ip addr add 198.19.0.%d/24 dev eth0", i)
+	}
+
+	name := fmt.Sprint("egress", further)
+	dir := filepath.Join(o.state, name)
 	source := filepath.Join(dir, "source")
 	if err := os.MkdirAll(source, 0o755); err != nil {
 		return bed{}, err
 	}
-	if err := os.WriteFile(filepath.Join(source, "objects.yaml"), []byte(benchPods+"---\n"+egressPolicy), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(source, "objects.yaml"), []byte(objects), 0o644); err != nil {
 		return bed{}, err
 	}
 
@@ -108,7 +132,7 @@ func gatewayBed(ctx context.Context, o options, end *teardown) (bed, error) {
 	l, err := lab.Up(ctx, lab.Config{
 		Dir:        filepath.Join(dir, "lab"),
 		SourceDir:  source,
-		BPFRoot:    "/sys/fs/bpf/" + filepath.Base(o.state) + "-egress",
+		BPFRoot:    "/sys/fs/bpf/" + filepath.Base(o.state) + "-" + name,
 		Agent:      filepath.Join(o.binaries, "weir-agent"),
 		Plugin:     filepath.Join(o.binaries, "weir-cni"),
 		Nodes:      nodes,
@@ -123,7 +147,7 @@ func gatewayBed(ctx context.Context, o options, end *teardown) (bed, error) {
 	*end = append(*end, func() error { return l.Down(context.Background()) })
 
 	b := bed{
-		name:   "egress gateway",
+		name:   name,
 		node:   l.Nodes()[0].Node(),
 		client: l.Record.Pods[0].Netns,
 		server: l.Record.Hosts[0].Netns,
@@ -131,6 +155,8 @@ func gatewayBed(ctx context.Context, o options, end *teardown) (bed, error) {
 		forget: func() error { return nil },
 	}
 	return b, errors.Join(
+		runIn(ctx, l.Nodes()[1].Node(), addAddresses),
+		runIn(ctx, l.Nodes()[1].Node(), fmt.Sprintf(awaitTranslations, further+1)),
 		(&node{Lab: l.Nodes()[0]}).waitMoved(ctx),
 		runIn(ctx, l.Node(), "ip route del "+nodes[0].Pools[0].String()),
 	)

@@ -110,6 +110,7 @@ func BenchmarkPackets(b *testing.B) {
 		beside := c.newNode("beside-" + mode).withKubeProxy().withAgent("outsideTraffic=" + mode).serve()
 		rows = append(rows,
 			row{mode + "/node port beside kube-proxy", beside.nodePort, linux.nodePort},
+			row{mode + "/remote backend beside kube-proxy", beside.remoteBackend, linux.remoteBackend},
 			row{mode + "/masqueraded", beside.masqueraded, linux.masqueraded},
 			row{mode + "/pods to ptp", beside.local, ptp.local})
 	}
