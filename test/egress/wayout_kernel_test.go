@@ -27,7 +27,8 @@ func (s *story) removeOtherPolicy(t *testing.T) {
 	awaitSource(t, s.onGateway, s.other, own(2)...)
 }
 
-// addressLink gives addresses to a link between n2 and the router. The router counts those of n2 on its other links.
+// addressLink gives addresses to a link between n2 and the router. The router counts those of n2 on its other links,
+// except the resets by which the node itself answers a connection that has ended.
 func (s *story) addressLink(t *testing.T, name string) (gateway, router []netip.Addr) {
 	gateway = addresses("198.19.3.2", "fd00:198:3::2")
 	router = addresses("198.19.3.1", "fd00:198:3::1")
@@ -35,7 +36,7 @@ func (s *story) addressLink(t *testing.T, name string) (gateway, router []netip.
 		box.Sh(t, ns, "ip link set %s up; ip addr add %s/24 dev %[1]s; ip addr add %[3]s/64 dev %[1]s nodad", name, a[0], a[1])
 	}
 
-	box.Sh(t, s.Node(), `nft 'table inet sources { counter astray {}; chain c { type filter hook forward priority 0; iifname %s accept
+	box.Sh(t, s.Node(), `nft 'table inet sources { counter astray {}; chain c { type filter hook forward priority 0; iifname %s accept; tcp flags rst drop
 ip saddr %s counter name astray drop; ip6 saddr %s counter name astray drop; }; }'`, name, gateway[0], gateway[1])
 	return gateway, router
 }
