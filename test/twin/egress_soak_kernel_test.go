@@ -115,7 +115,7 @@ func newEgressScenario(seed uint64, index int) *scenario {
 	}
 
 	// A node that forwards a client to an outside backend uses its own address, with or without a gateway.
-	if slices.Contains(selectedPods, s.client) && s.backends[0].node == 0 {
+	if s.client.isPod() && s.backends[0].node == 0 {
 		for i, kind := range s.ways {
 			if kind.balanced() || kind == hostPort {
 				s.ways[i] = clusterIP
