@@ -166,7 +166,7 @@ func TestAMeshInALab(t *testing.T) {
 
 func (c *twoClusters) statusListsTheSharedServices() {
 	share := func(cluster Cluster, name string) {
-		s := newObject("v1", "Service", "shop", name, fields{"spec": fields{"ports": []fields{{"port": 80}}}})
+		s := newObject("v1", "Service", "default", name, fields{"spec": fields{"ports": []fields{{"port": 80}}}})
 		s.SetAnnotations(map[string]string{"service.cilium.io/global": "true"})
 		require.NoError(c.t, cluster.API.Apply(c.t.Context(), s.path(), s.Object))
 	}
@@ -176,7 +176,7 @@ func (c *twoClusters) statusListsTheSharedServices() {
 	share(both[0], "here")
 	share(both[1], "there")
 
-	backends := newObject("discovery.k8s.io/v1", "EndpointSlice", "shop", "mutual", fields{
+	backends := newObject("discovery.k8s.io/v1", "EndpointSlice", "default", "mutual", fields{
 		"addressType": "IPv4",
 		"ports":       []fields{{"port": 8080}},
 		"endpoints":   []fields{{"addresses": []string{"10.78.1.3"}}},
@@ -185,11 +185,11 @@ func (c *twoClusters) statusListsTheSharedServices() {
 	require.NoError(c.t, both[1].API.Apply(c.t.Context(), backends.path(), backends.Object))
 
 	status := fmt.Sprintf(inLab, "status")
-	c.eventually(0, status+" | grep -E 'shop/mutual +global +0 ready +west +1 ready'")
+	c.eventually(0, status+" | grep -E 'default/mutual +global +0 ready +west +1 ready'")
 	out := c.run(0, status)
-	assert.Contains(c.t, out, "shop/here is global here but not in west")
-	assert.Contains(c.t, out, "shop/there is global in west but not here")
-	assert.NotContains(c.t, out, "shop/mutual is")
+	assert.Contains(c.t, out, "default/here is global here but not in west")
+	assert.Contains(c.t, out, "default/there is global in west but not here")
+	assert.NotContains(c.t, out, "default/mutual is")
 }
 
 func (c *twoClusters) aJoinWithoutAPathIsUndone() {
