@@ -128,7 +128,6 @@ func TestTheOutsideNeverSeesAWrongAddress(t *testing.T) {
 				step{"an open IP family gets a warning", s.openFamilyIsNamed, false},
 				step{"a reverse path filter passes the packets", s.reversePathFilterPasses, false},
 				step{"exhausted ports get a warning", s.exhaustedPortsAreNamed, false},
-				step{"nft loads the table that it lists", s.rulesetCanBeSaved, false},
 				step{"host policy admits the tunnel", s.hostPolicy, true},
 				step{"pods reach further addresses of their gateway", s.gatewayIsCalled, true},
 				step{"only nodes can use a gateway", s.forgeries, true},

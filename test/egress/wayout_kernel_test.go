@@ -88,6 +88,14 @@ func (s *story) secondUplinkCarries(t *testing.T) {
 	s.apply("other", otherPolicy.as(second))
 	s.awaitOtherSees(t, second...)
 	awaitNoWarning(t, s.n2, "does not lead through")
+	s.rulesetCanBeSaved(t)
+
+	t.Log("the gateway's ICMP errors take that way too")
+	for _, a := range s.other.addrs {
+		flow := dial(t, s.remote.Netns, "udp", a, echoPort)
+		eventually(t, func() error { return echo(flow, 1440, 300*time.Millisecond) })
+	}
+	s.withReversePathFilter(t, func() { s.awaitOtherSees(t, second...) })
 
 	s.removeOtherPolicy(t)
 	box.Sh(t, s.Node(), "ip link del eth3")
@@ -164,15 +172,19 @@ func (s *story) openFamilyIsNamed(t *testing.T) {
 	awaitSource(t, s.web, s.other, own(3)...)
 }
 
-// reversePathFilterPasses has the rule of firewalld's IPv6_rpfilter.
 func (s *story) reversePathFilterPasses(t *testing.T) {
+	s.withReversePathFilter(t, func() { s.awaitUsual(t) })
+}
+
+// withReversePathFilter has the rule of firewalld's IPv6_rpfilter.
+func (s *story) withReversePathFilter(t *testing.T, check func()) {
 	const rule = `nft 'table inet fw { chain c { type filter hook prerouting priority 10
 icmpv6 type { nd-router-advert, nd-neighbor-solicit } accept; meta nfproto ipv6 fib saddr . mark . iif oif missing drop; }; }'`
 	for _, n := range s.Boxes {
 		box.Sh(t, n.Node(), rule)
 		defer box.Sh(t, n.Node(), "nft delete table inet fw")
 	}
-	s.awaitUsual(t)
+	check()
 }
 
 // exhaustedPortsAreNamed uses source ports below 1024, which have a small range of their own.

@@ -142,9 +142,9 @@ func (b *Batch) rule(place netlink.HeaderFlags, c *nftables.Chain, comment strin
 	b.err = errors.Join(b.err, err)
 }
 
-// encode is expr.Marshal, but keeps the flags of a masquerade with ports, and knows CtOriginal.
+// encode is expr.Marshal, but keeps the flags of a masquerade with ports, and knows DirectedCt.
 func encode(family byte, e expr.Any) ([]byte, error) {
-	if ct, ok := e.(CtOriginal); ok {
+	if ct, ok := e.(DirectedCt); ok {
 		return ct.encode()
 	}
 	masq, ok := e.(*expr.Masq)
@@ -175,13 +175,11 @@ func encode(family byte, e expr.Any) ([]byte, error) {
 	return out.Encode()
 }
 
-// CtOriginal reads or sets a property of a connection's original direction. The library encodes a
+// DirectedCt reads or sets a property of one direction of a connection, by default the original one. The library encodes a
 // direction only for some keys.
-type CtOriginal struct{ *expr.Ct }
+type DirectedCt struct{ *expr.Ct }
 
-func (ct CtOriginal) encode() ([]byte, error) {
-	const original = 0
-
+func (ct DirectedCt) encode() ([]byte, error) {
 	registerAttr := uint16(unix.NFTA_CT_DREG)
 	if ct.SourceRegister {
 		registerAttr = unix.NFTA_CT_SREG
@@ -193,7 +191,7 @@ func (ct CtOriginal) encode() ([]byte, error) {
 	out.Nested(unix.NFTA_EXPR_DATA, func(data *netlink.AttributeEncoder) error {
 		data.Uint32(unix.NFTA_CT_KEY, uint32(ct.Key))
 		data.Uint32(registerAttr, ct.Register)
-		data.Uint8(unix.NFTA_CT_DIRECTION, original)
+		data.Uint8(unix.NFTA_CT_DIRECTION, uint8(ct.Direction))
 		return nil
 	})
 	return out.Encode()
