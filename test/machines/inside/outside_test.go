@@ -5,7 +5,6 @@ package inside
 import (
 	"fmt"
 	"net"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// counter counts the forwarded packets of known connections, for which the kernel loads nf_conntrack.
+// counter counts the forwarded packets of known connections.
 const counter = `nft 'table inet guard { chain forward { type filter hook forward priority 0; ct state new,established counter; }; }'`
 
 // checkOutsideTraffic must come before anything else loads nf_conntrack. Linux 6.1 keeps to the stack.
@@ -25,15 +24,12 @@ func (s *shop) checkOutsideTraffic(t *testing.T) {
 	restart(t, s.n1, "--outside-traffic=shortcut")
 	if isLinux61(t) {
 		s.waitForWarning(t, oldKernel)
-	} else {
-		s.waitForWarning(t, "because the kernel module nf_conntrack is not loaded")
 	}
 	s.checkNodePorts(t)
 
+	require.FileExists(t, "/sys/module/nf_conntrack/refcnt", "the rule that marks accepted connections has loaded the module")
 	sh(t, s.n1.Node(), counter)
 	defer sh(t, s.n1.Node(), "nft delete table inet guard")
-	_, err := os.Stat("/sys/module/nf_conntrack/refcnt")
-	require.NoError(t, err, "nf_conntrack is a module")
 	if !isLinux61(t) {
 		s.waitForFirewallToSee(t, "a handshake", "198.19.0.1:30001") // without a restart
 	}
