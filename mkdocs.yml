@@ -64,6 +64,7 @@ nav:
       - calico.md
       - lint.md
       - testing-reference.md
+      - suggest-reference.md
       - denials-reference.md
       - rare-calls.md
       - GitOps repositories: repositories.md
@@ -72,7 +73,6 @@ nav:
       - why.md
       - l7.md
       - dns.md
-      - host-policy-reference.md
       - mesh-policies.md
   - Network reference:
       - chained-reference.md
@@ -80,21 +80,17 @@ nav:
       - services.md
       - kube-proxy replacement and DSR: node-ports.md
       - outside-traffic.md
-      - pools.md
       - migrate-reference.md
       - Load balancer failures and maintenance: load-balancer-failures.md
       - egress-reference.md
       - Failover of egress gateways: egress-failover.md
-      - encryption-reference.md
       - mesh-reference.md
       - mesh-services.md
       - plain-linux.md
   - Component reference:
       - node.md
-      - kubectl-reference.md
       - kubernetes-source.md
       - operator.md
       - flows.md
       - history.md
       - hubble.md
-      - ui-reference.md

@@ -214,7 +214,7 @@
       cause: The host policy reports its denials, but drops nothing.
       next: Wait for the end of the grace period, or set `host-policy` to `enforce`.
     - code: host-policy-stored
-      cause: The host policy from [before the reboot](host-policy-reference.md#after-a-reboot) applies, or cannot be used.
+      cause: The host policy from [before the reboot](host-policy.md#after-a-reboot) applies, or cannot be used.
       next: Bring the API server back.
     - code: host-policy-labels
       cause: A host policy selects by labels, but this node has no Node object.
@@ -314,7 +314,7 @@
       next: Follow the warning; see [the requirements](encryption.md#requirements).
     - code: encryption-closed
       cause: Paths to other nodes carry no packets, because a key or a handshake is missing.
-      next: "`weir encryption status` gives [the reason](encryption-reference.md#see-what-is-encrypted) for each."
+      next: "`weir encryption status` gives [the reason](encryption.md#see-what-is-encrypted) for each."
     - code: encryption-plain
       cause: "With `encryption: migrate`, some paths are not encrypted yet."
       next: Finish [the rollout](encryption.md#a-running-cluster).
@@ -323,7 +323,7 @@
       next: Start their agents, or allow both UDP ports.
     - code: encryption-store
       cause: Public keys cannot be read or written, or have vanished. The known ones stay in force.
-      next: Check [their store](encryption-reference.md#keys).
+      next: Check [their store](encryption.md#keys).
 
 - subject: Cluster mesh
   warnings:
