@@ -31,7 +31,7 @@ func TestTheDayAfterOfTheManual(t *testing.T) {
 	firstWay, err := os.ReadFile("../../docs/chained.md")
 	require.NoError(t, err)
 
-	for _, page := range []string{"README.md", "docs/denials.md"} {
+	for _, page := range []string{"README.md", "docs/denials.md", "docs/enforcement.md"} {
 		text, err := os.ReadFile(filepath.Join("../..", page))
 		require.NoError(t, err)
 		found := block.FindStringSubmatch(string(text))

@@ -113,6 +113,18 @@ func TestCommandsOfThePages(t *testing.T) {
 	}
 }
 
+// These commands need a cluster; test/day runs their like.
+func TestTheCommandsOfTheGuideToEnforcementExist(t *testing.T) {
+	for _, b := range readPage(t, "docs/enforcement.md").blocks {
+		for _, command := range found(`(?m)^weir (.*)`, b.text) {
+			var out strings.Builder
+			words := strings.Fields(command)
+			require.Zero(t, cmd.Execute(append(words, "--help"), &out, &out), "%s: %s", command, &out)
+			require.Contains(t, out.String(), "weir "+words[0]+" "+words[1])
+		}
+	}
+}
+
 func TestWrongCommandsAndOutputsAreFound(t *testing.T) {
 	s := userShell(t)
 	for commands, want := range map[string]string{
