@@ -9,7 +9,7 @@ site_dir: build/site
 theme:
   name: material
   font: false
-  features: [navigation.sections, search.highlight]
+  features: [navigation.tabs, search.highlight]
 markdown_extensions:
   - pymdownx.superfences
   - toc:
@@ -22,75 +22,76 @@ nav:
       - Concepts: concepts.md
       - Publish the image: image.md
       - CNI chaining: chained.md
+      - chained-reference.md
       - Install as the CNI plugin: kubernetes.md
-  - Policies:
-      - testing.md
-      - ci.md
-      - suggest.md
-      - denials.md
+      - migrate.md
+      - migrate-reference.md
+  - Write policies:
+      - policy.md
       - HTTP rules: http.md
       - FQDN rules: fqdn.md
       - SNI rules: tls.md
+      - l7.md
+      - dns.md
       - host-policy.md
-  - Networking:
-      - routing.md
-      - Load balancers with L2 and BGP: load-balancers.md
-      - bare-metal.md
-      - encryption.md
-      - Egress gateway: egress.md
-      - Cluster mesh: mesh.md
-      - router-pods.md
-      - migrate.md
-  - Operations:
-      - kubectl.md
-      - ui.md
-      - drops.md
-      - upgrade.md
-      - Package, logs and bug reports: operations.md
-      - one-machine.md
-  - Reference:
-      - troubleshooting.md
-      - CLI: cli.md
-      - helm-values.md
-      - settings.md
-      - metrics.md
-      - security.md
-      - what-happens-when.md
-      - platforms.md
-      - performance.md
-      - compatibility.md
-  - Policy reference:
-      - policy.md
-      - calico.md
-      - lint.md
+  - Test and generate:
+      - testing.md
       - testing-reference.md
-      - suggest-reference.md
-      - denials-reference.md
-      - rare-calls.md
+      - ci.md
       - GitOps repositories: repositories.md
       - Changes of charts: charts-alone.md
       - render.md
-      - why.md
-      - l7.md
-      - dns.md
-      - mesh-policies.md
-  - Network reference:
-      - chained-reference.md
+      - calico.md
+      - suggest.md
+      - suggest-reference.md
+      - rare-calls.md
+      - denials.md
+      - denials-reference.md
+  - Networking:
+      - routing.md
       - cluster.md
       - services.md
       - kube-proxy replacement and DSR: node-ports.md
       - outside-traffic.md
-      - migrate-reference.md
+      - Load balancers with L2 and BGP: load-balancers.md
+      - bare-metal.md
       - Load balancer failures and maintenance: load-balancer-failures.md
-      - egress-reference.md
+      - encryption.md
+      - router-pods.md
+      - Egress gateway: egress.md
       - Failover of egress gateways: egress-failover.md
-      - mesh-reference.md
+      - egress-reference.md
+      - Cluster mesh: mesh.md
+      - mesh-policies.md
       - mesh-services.md
-      - plain-linux.md
-  - Component reference:
-      - node.md
-      - kubernetes-source.md
-      - operator.md
+      - mesh-reference.md
+  - Observe:
+      - kubectl.md
+      - ui.md
+      - drops.md
+      - why.md
       - flows.md
       - history.md
       - hubble.md
+      - metrics.md
+  - Operate:
+      - enforcement.md
+      - upgrade.md
+      - Package, logs and bug reports: operations.md
+      - one-machine.md
+      - node.md
+      - operator.md
+      - kubernetes-source.md
+      - what-happens-when.md
+  - Trust:
+      - security.md
+      - platforms.md
+      - plain-linux.md
+      - performance.md
+      - compatibility.md
+  - Look up:
+      - troubleshooting.md
+      - CLI: cli.md
+      - helm-values.md
+      - settings.md
+      - lint.md

@@ -9,6 +9,7 @@ done
 rm -rf build/docs
 mkdir -p build
 cp -r docs build/docs
-# The words after a fence's language are for test/docs, and the site lacks the files outside docs/.
-sed -i -E -e 's/^( *`{3}[a-z]+) .*/\1/' -e "s|\]\(\.\./|]($repository/blob/main/|g" build/docs/*.md
+# A path after a fence's language becomes its title; other words there are for test/docs. The site lacks the files outside docs/.
+sed -i -E -e 's/^( *`{3}[a-z]+) (.*\..*)/\1 title="\2"/; t' -e 's/^( *`{3}[a-z]+) .*/\1/' \
+	-e "s|\]\(\.\./|]($repository/blob/main/|g" build/docs/*.md
 mkdocs build --strict

@@ -44,6 +44,9 @@ func TestEachLimitHasOneHome(t *testing.T) {
 		if p.name == "docs/lint.md" {
 			text = generatedText.ReplaceAllString(text, "")
 		}
+		if p.name == "docs/mesh.md" { // its table of ports must suffice to set up a firewall
+			text = strings.Replace(text, "| UDP 8472", "", 1)
+		}
 		texts[strings.TrimPrefix(p.name, "docs/")] = strings.Join(strings.Fields(text), " ")
 	}
 
@@ -59,26 +62,30 @@ func TestEachLimitHasOneHome(t *testing.T) {
 	}
 }
 
-func TestTheGuidesStayBelow20000Words(t *testing.T) {
+// With -v, it prints the words of each part.
+func TestTheManualStaysShort(t *testing.T) {
+	const mostWords = 115_000
+
 	nav := found(`(?s)\nnav:\n(.*)`, readPage(t, "mkdocs.yml").text)
 	require.Len(t, nav, 1)
-	var sections []map[string]any
-	require.NoError(t, yaml.Unmarshal([]byte(nav[0]), &sections))
+	var parts []map[string]any
+	require.NoError(t, yaml.Unmarshal([]byte(nav[0]), &parts))
 
-	words := 0
-	for _, section := range sections {
-		for title, entries := range section {
-			if strings.HasSuffix(strings.ToLower(title), "reference") {
-				continue
-			}
+	total := 0
+	for _, part := range parts {
+		for title, entries := range part {
 			list, err := yaml.Marshal(entries)
 			require.NoError(t, err)
+
+			words := 0
 			for _, name := range found(`(\S+\.md)\n`, string(list)) {
 				words += len(strings.Fields(readPage(t, "docs/"+name).text))
 			}
+			t.Logf("%6d words: %s", words, title)
+			assert.Positive(t, words, title)
+			total += words
 		}
 	}
-	t.Logf("the guides have %d words", words)
-	assert.Positive(t, words)
-	assert.Less(t, words, 20_000, "move details from the guides to the reference")
+	t.Logf("%6d words in all", total)
+	assert.Less(t, total, mostWords, "a sentence belongs in the manual only if it changes what a user does or must expect")
 }

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,6 +22,7 @@ func TestTheSiteInChromium(t *testing.T) {
 	require.NoError(t, err)
 	out, err := exec.CommandContext(t.Context(), top+"/install/site.sh").CombinedOutput()
 	require.NoError(t, err, "%s", out)
+	requireNamedFiles(t)
 
 	err = lab.Netns(env.Path()).Do(func() (err error) {
 		server := httptest.NewServer(http.FileServer(http.Dir(top + "/build/site")))
@@ -28,4 +31,16 @@ func TestTheSiteInChromium(t *testing.T) {
 		return err
 	})
 	require.NoError(t, err, "%s", out)
+}
+
+// requireNamedFiles checks that the built site shows the name under which a reader must save each example.
+func requireNamedFiles(t *testing.T) {
+	for _, p := range readPages(t, "docs/*.md") {
+		for _, b := range p.blocks {
+			if b.isFile() {
+				built := readPage(t, "build/site/"+strings.TrimSuffix(filepath.Base(p.name), ".md")+"/index.html")
+				require.Contains(t, found(`class="filename">([^<]*)<`, built.text), b.use, "%s:%d", p.name, b.line)
+			}
+		}
+	}
 }
