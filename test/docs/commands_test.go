@@ -113,7 +113,7 @@ func TestCommandsOfThePages(t *testing.T) {
 	}
 }
 
-// These commands need a cluster; test/day runs their like.
+// These commands need a cluster, so only their names and flags are checked.
 func TestTheCommandsOfTheGuideToEnforcementExist(t *testing.T) {
 	for _, b := range readPage(t, "docs/enforcement.md").blocks {
 		for _, command := range found(`(?m)^weir (.*)`, b.text) {
