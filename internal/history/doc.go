@@ -5,4 +5,20 @@
 // identities or rules, which are local. A Record also says what its nodes could not see.
 //
 // A Table bounds a set by rows and bytes. It merges runs, then widens, and at last drops what is least likely to come again.
+//
+// The bytes are a quarter of the Go runtime's limit: GOMEMLIMIT, or three quarters of what BPF maps leave of the cgroup's limit.
+//
+// # A full table
+//
+// Runs are Jobs and the like whose names have the same stem. If their labels differ only in the Job's name, the last four
+// keep their rows, and the fourth gets the days of the earlier ones. Next, the limits of widening shrink to an eighth,
+// beginning with the largest workload. If that is not enough, rows get room in this order:
+//
+//  1. CronJobs, and workloads that were seen for more than a day.
+//  2. Other Deployments, StatefulSets and DaemonSets.
+//  3. Other pods, such as those of Jobs.
+//  4. Such pods, if four later runs have made the same connection.
+//
+// A row between two pods has the later rank of the two. Within a rank, the largest namespaces and workloads lose their
+// newest rows. Denied rows have no ranks: their clients get equal shares, and keep their newest rows.
 package history

@@ -2,4 +2,7 @@
 //
 // A pooled connection or a stream of datagrams has one verdict in weeks, an adopted one none while it is idle, and a pod's call to itself
 // none at all. The kernel's tables have their addresses, which are judged by the policies in force.
+//
+// A TCP connection is open if it was answered, neither end has closed it, and no enforced policy denies it. Another protocol
+// needs no answer, if it has sent several packets and the last within a minute.
 package openconns

@@ -2,8 +2,11 @@
 //
 // The reader of events only notes each distinct flow in a map, so a flood of equal connections costs one lookup each
 // and displaces nothing. Another goroutine makes rows of those flows, adds the open connections, and saves the table.
+// It adds open connections at the start, every ten minutes and on request. It saves every ten minutes, at the exit, and
+// within a minute of a new row that was not denied.
 //
 // # After a restart
 //
 // The saved rows are loaded. The time without an agent is a gap, unless all its events have waited in the kernel.
+// An address whose DNS name is forgotten gets the name by which the same client last reached that address and port.
 package recorder

@@ -5,13 +5,17 @@
 // A Relay knows the nodes, from Set or from the Peer service of an agent. It passes each
 // request to all of them, adds their answers up, and merges their streams by time.
 //
+// With KeepHistory, it also fetches the changed rows of the nodes' histories each minute. It
+// saves them every ten minutes, at its exit, and when a node stops answering. The empty file
+// history.jsonl.gz.incomplete tells the next start of a loss, until a save has succeeded.
+//
 // # Neighbours
 //
 // relay/cmd runs it; pkg/hubble/server answers on the nodes.
 //
 // # Rules
 //
-// The relay keeps no history. No request waits for a node longer than the timeout. A stream
+// The relay stores no flows. No request waits for a node longer than the timeout. A stream
 // names each node that fails, comes back or leaves. A stream that follows waits 100 ms for a
 // quiet node; a flow that comes later is sent out of order, not dropped. A slow client slows
 // only its own streams down, and the agents then tell it of lost flows.
