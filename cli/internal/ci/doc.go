@@ -14,6 +14,10 @@
 // With Rules.NewOnly, the first three only count what BASE has too. Lint, Compare and Account also serve the
 // commands that run one check alone.
 //
+// The step diff calls a change uncertain if a made-up pod gains or loses a rule that no other implies, if labels move a
+// pod or a namespace into or out of a rule, or if the rule names a Service or CIDR group that was not read.
+// If an unchanged rule hides the change of a chart that is not deployed, only the changed rules are compared.
+//
 // # Neighbours
 //
 // cli/internal/workspace reads the sides. cli/cmd fills the Rules from flags, and writes the Report as text, JUnit,

@@ -10,6 +10,11 @@
 // objectchange.go), the values of remote charts (opaque.go), and the files that no verdict shows (unreadlabels.go).
 // The changes of charts that no rendering covers go to internal/offline/chartalone (alone.go).
 //
+// A chart's other environments are its files *values*.yaml, and the files beside a chosen one that have mostly its keys.
+// Values in its folders tests, ci and .fixtures are only named, and so is the repair of a refused policy.
+// A new release or custom resource is not judged if a rule allows all pods of its namespace.
+// A chart that Flux, Argo CD or kustomize installs is not compared under the default deny of another.
+//
 // # Neighbours
 //
 // cli/internal/workspace calls it. internal/offline/repo reads and renders for it, and does not import it.

@@ -18,6 +18,10 @@
 //	run.go      renders the template, with a stand-in for each action that fails
 //	standin.go  gives each stand-in the form that its key needs
 //
+// That is needed for conditions on lookup or on the history of the release, for remote libraries, and for a chart that
+// is installed with unknown values. The functions required and fail are ignored. Comments do not count as a change, nor
+// do the labels and annotations of a policy, except those of hooks. A pod's serviceAccountName counts like a label.
+//
 // Policies renders one side in the same way, for commands that compare nothing.
 // defaultdeny.go prepares the comparison of a deployed chart under the default deny of another.
 //

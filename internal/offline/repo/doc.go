@@ -7,6 +7,10 @@
 // Propose chooses options for a repository (its roots in join.go).
 // MisspeltTests finds the tests that would not be run.
 //
+// Propose joins two charts only if a policy of one selects a pod of the other. It excludes unused roots in testdata, and
+// what fails without a sign of a policy. In a repository without git remotes, the first source URL whose path exists
+// counts as its own. A field from a patch gets the line of the field around it, and a chart's object that of its kind.
+//
 // Two types serve those who compare repositories. The Coverage of a result says what the rendering has seen
 // (coverage.go). A Folder reads single files (folder.go), and renders charts (foldercharts.go) and
 // environments (choice.go) in other ways.
