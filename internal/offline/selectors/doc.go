@@ -5,6 +5,10 @@
 // from its neighbours. It judges a label by its value and by the other pods, and has no list of
 // keys for each controller: such a list would always lack the next controller.
 //
+// The naming labels are those of IsNamingKey and those whose value is the owner's name, or else those whose value is in
+// the pod's name. A label is a last resort if its value looks generated, holds the pod's name, or is a role or a track,
+// if its key names a node or a zone, or if only some pods have it. Keys for versions, revisions and hashes are left out.
+//
 // # Neighbours
 //
 // Package suggest writes the selectors into policies and remedies.
