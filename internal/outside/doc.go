@@ -5,6 +5,10 @@
 // saves much. But the stack does things that the programs of bpf/bpf_outside.c cannot. So each check
 // looks for Obstacles first, and while there is one, all packets keep to the stack.
 //
+// Only the stack applies IPsec, the guards of encryption, and the marks that a firewall sets for
+// routing rules. The programs see a route's MTU only if it is locked. They read the translation from
+// netfilter's entries, by an unstable interface that needs BTF, and call functions that Linux 6.1 lacks.
+//
 // # Neighbours
 //
 // pkg/cluster runs Exits.Ensure as a step, and keeps its program on the uplinks while the exits are in

@@ -7,6 +7,8 @@
 // # Neighbours
 //
 // internal/service/announce exchanges the files, and internal/service/speaker chooses and announces.
+// All speakers rank the candidates by their health, and then by a hash of the address or the policy.
+// With BGP, a successor's route has a lower MED, so it wins while the router still holds the dead one.
 //
 // # Rules
 //

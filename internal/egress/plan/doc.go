@@ -4,6 +4,7 @@
 //
 // Among the policies that select a pod, the longest destination prefix wins, and then the first
 // name. An excluded prefix takes addresses only from its own policy.
+// Among several gateways, a hash of the pod's namespace and name chooses.
 //
 // Addresses inside the cluster never leave by a gateway. The plan does not know them, so its
 // callers exempt them.

@@ -23,11 +23,12 @@
 //   - Copies are never read from a peer, so a mesh is not transitive.
 //   - A label set gets the WeirPeer's name as its cluster, whatever the peer says.
 //   - An address that two clusters claim stays with this one, or with the peer that had it first.
-//   - The token goes only to spec.servers, and is removed from the text of errors.
+//   - The token goes only to spec.servers, follows no redirect, and is removed from the text of errors.
 //   - One lock guards all tables. No request is sent while it is held.
 //
 // # After a restart
 //
 // Nothing is kept but the copies and the status. The time without contact begins again,
 // because the clock of the former leader may differ.
+// What is left of a WeirPeer that was deleted meanwhile is deleted too.
 package importer
