@@ -38,6 +38,8 @@
 //
 // DATA-DIR/api-server has the identity of the store, the deadlines of held policies, and the
 // pod prefixes. The policies themselves are stored by internal/ingest.
+// Pods, Nodes and Services are not stored. They would be older than the kernel's maps, so a start
+// from them could give a reused address its former identity, or bring removed backends back.
 //
 // # Try it
 //
