@@ -31,7 +31,8 @@
 //   - An uplink has its program before weir_nodes names it, and loses it afterwards.
 //   - Packets from the prefix of a node on the same link are dropped until the node's MAC is
 //     known. A node that stops answering keeps its route and its last MAC.
-//   - A further MAC or link counts for a node only if the reply to a probe has come from it.
+//   - A further MAC or link counts for a node only if the reply to a probe has come from it. It outlasts
+//     a restart, and is forgotten after 10 minutes without a reply (senders.go).
 //
 // # After a restart
 //

@@ -13,8 +13,9 @@
 //
 // # Rules
 //
-// A result changes nothing in the data plane, and its warning breaks nothing: a firewall may drop
-// probes and pass pods. Up to 50 nodes with a fault are asked beside the 50 that are chosen at random.
+// A result changes nothing in the data plane, and only a fault of the pods' path fails the status: a firewall
+// may drop probes and pass pods. The other node's kernel answers, if only with a reset, so it needs no agent.
+// Up to 50 nodes with a fault are asked beside the 50 that are chosen at random.
 //
 // # After a restart
 //
