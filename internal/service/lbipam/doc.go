@@ -5,6 +5,9 @@
 // Services, the oldest first. An address outside the pools stays, unless the Service was relabelled
 // (labels.go) or has that of a node; even then it stays until a pool has a successor.
 //
+// The condition weir.net/AddressLabels records the labels that a Service had, so that a relabelled
+// Service can be told from an edited pool.
+//
 // # Neighbours
 //
 // lboperator writes the result.

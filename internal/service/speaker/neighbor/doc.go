@@ -4,6 +4,9 @@
 // Devices lists the candidates, and a Responder serves one family on one of them. A Channel carries the
 // roll call.
 //
+// To find conflicts, a Responder asks for each of its own addresses every 30 seconds. Without a conflict,
+// it sends at most one probe a second. It keeps answering during a conflict.
+//
 // # Neighbours
 //
 // The package speaker chooses addresses and devices.

@@ -5,6 +5,11 @@
 // That suffices while all nodes are healthy. Situation.Decide says when one that is cut off or outdated
 // gives way, with L2 and with BGP. Gateway chooses the node through which egress traffic leaves.
 //
+// A hash chooses the owner among the living nodes that match the policy and have a running device.
+// A node gives way only to one that already announces the address and has a better Standing. Silence is
+// no evidence, so a failure of all nodes withdraws nothing. If two nodes with the same Standing are both
+// alone and answer for one address, the first by name keeps it.
+//
 // # Neighbours
 //
 // lbconfig has the objects, and the package speaker applies the plan.

@@ -8,6 +8,7 @@
 // A Call asks while its node stands worse than the best, or holds an address back. Only the speakers that
 // stand better answer, so an outage of the API server for all causes no answers. Their equals answer too
 // while the asker holds something back, or has no company. A healthy cluster sends nothing.
+// The question is repeated twice a second.
 //
 // # Neighbours
 //
