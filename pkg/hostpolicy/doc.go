@@ -25,6 +25,7 @@
 // directory holds the end of the grace, and the node's last labels, which count while its Node
 // object is missing. If that file is damaged, or the kernel enforces already, the grace is over.
 // After a reboot, the TCP connections that the policy denies are reset once the programs run.
+// One counts as inbound if a socket listens on its local port, or if only the peer's port is 32768 or higher.
 // An agent that must wait for an API server first calls Restore, which enforces the snapshot in
 // host-policy-boot.json.
 //

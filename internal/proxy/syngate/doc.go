@@ -7,6 +7,8 @@
 //
 // A dial lasts only while its client repeats the SYN. The raw socket also gets resets, so that the server's
 // connection ends with a handshake that the client breaks off.
+// If the client vanishes instead, it ends after 1.5 seconds. An ICMP error counts as a failed dial.
+// At the limit of handshakes, dials older than a second make room until their next SYN.
 //
 // # Neighbours
 //

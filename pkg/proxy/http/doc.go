@@ -22,6 +22,11 @@
 //
 // HTTP/2 is relayed by frames, and only heads are judged. So pings, resets, GOAWAY and windows keep
 // their meaning. Heads are encoded anew, and the frames of a stream that was not allowed never pass.
+// A denial has no body if the client's window has no room for it.
+//
+// These cases of h2spec 2.6 fail because of the proxy: 3.5/2, since an invalid preface is taken for HTTP/1;
+// 5.3.1/1 and 2, since priorities are dropped; and, under a rule for one path, 8.1.2.2/1 and 2 and 8.1.2.3/1 to 4,
+// which get status 400 with the reason instead of a reset. 5.1.1/2 passes even if the server alone fails it.
 //
 // # Try it
 //
