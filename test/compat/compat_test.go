@@ -69,14 +69,14 @@ func TestTheAgentAnswersAsThatOfTheLastRelease(t *testing.T) {
 }
 
 func assertKept(t *testing.T, name string, released, current version) {
-	for _, problem := range applyExceptions(name, checks[name](t, released, current), readFile(t, "exceptions.txt"), readFile(t, current.source, "docs/compatibility.md")) {
+	for _, problem := range applyExceptions(name, checks[name](t, released, current), readFile(t, "exceptions.txt"), readFile(t, current.source, "CHANGELOG.md")) {
 		t.Error(problem)
 	}
 }
 
 // applyExceptions returns the findings of a check that the list does not excuse, and the list's own faults.
-func applyExceptions(name string, findings []string, list, manual string) (problems []string) {
-	_, corrections, _ := strings.Cut(manual, "## Corrected results\n")
+func applyExceptions(name string, findings []string, list, changelog string) (problems []string) {
+	_, corrections, _ := strings.Cut(changelog, "\n## ")
 	corrections, _, _ = strings.Cut(corrections, "\n## ")
 	for _, finding := range findings {
 		problems = append(problems, name+": "+finding)
@@ -89,7 +89,7 @@ func applyExceptions(name string, findings []string, list, manual string) (probl
 		case i < 0:
 			problems = append(problems, "no check finds this; delete it from exceptions.txt: "+finding)
 		case words == "" || !strings.Contains(corrections, words):
-			problems[i] = `docs/compatibility.md lacks a line under "Corrected results" for ` + finding
+			problems[i] = "the newest release in CHANGELOG.md lacks a line for " + finding
 		default:
 			problems = slices.Delete(problems, i, i+1)
 		}
@@ -97,10 +97,10 @@ func applyExceptions(name string, findings []string, list, manual string) (probl
 	return problems
 }
 
-func TestAnExceptionNeedsAFindingAndALineInTheManual(t *testing.T) {
-	const manual = "## Corrected results\n- x was wrong\n\n## Other\n- elsewhere"
+func TestAnExceptionNeedsAFindingAndALineInTheChangelog(t *testing.T) {
+	const changelog = "# Changelog\n## Newest\n- x was wrong\n\n## Other\n- elsewhere"
 	apply := func(list string) string {
-		return strings.Join(applyExceptions("rest", []string{"gone: x"}, list, manual), "\n")
+		return strings.Join(applyExceptions("rest", []string{"gone: x"}, list, changelog), "\n")
 	}
 	assert.Empty(t, apply("# comment\n\nrest: gone: x # x was wrong\nchart: gone: y # y"))
 	assert.Equal(t, "rest: gone: x", apply("chart: gone: x # x was wrong"))

@@ -10,7 +10,7 @@
 //
 // # Rules
 //
-// exceptions.txt is only for corrections of wrong results. Each needs its line in docs/compatibility.md.
+// exceptions.txt is only for corrections of wrong results. Each needs its line in CHANGELOG.md.
 //
 // # Try it
 //
