@@ -1,4 +1,4 @@
-// Command weir-proxy enforces the HTTP and DNS rules of one node.
+// Command weir-proxy enforces the HTTP, DNS and TLS rules of one node.
 //
 // # What
 //

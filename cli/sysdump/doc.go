@@ -5,6 +5,8 @@
 // An archive is a ZIP file of at most 20 MB with one file for each part. The ZIP comment of a
 // part says why it is missing or incomplete.
 //
+// The nftables rules are stored in the kernel's raw form, and also as nft prints them if it is installed.
+//
 // # Neighbours
 //
 // cli/cmd chooses the parts, and reads archives with archive/zip.

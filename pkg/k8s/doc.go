@@ -10,6 +10,8 @@
 // Workloads come as protobuf through the reflector of client-go (reflector.go). That cannot apply the
 // lists of several kinds as one change, so the kinds of policies have lists and watches of our own (reflect.go).
 //
+// The server checks permissions only when a watch begins, so a lost one shows at the next watch.
+//
 // # Neighbours
 //
 // internal/ingest takes the changes, and is the only writer of tables and policies.

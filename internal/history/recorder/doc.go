@@ -5,6 +5,9 @@
 // It adds open connections at the start, every ten minutes and on request. It saves every ten minutes, at the exit, and
 // within a minute of a new row that was not denied.
 //
+// In chained audit, every restart of the agent is a gap: pods start without the agent, so a short Job may leave no
+// event.
+//
 // # After a restart
 //
 // The saved rows are loaded. The time without an agent is a gap, unless all its events have waited in the kernel.

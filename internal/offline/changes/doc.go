@@ -14,6 +14,11 @@
 // Values in its folders tests, ci and .fixtures are only named, and so is the repair of a refused policy.
 // A new release or custom resource is not judged if a rule allows all pods of its namespace.
 // A chart that Flux, Argo CD or kustomize installs is not compared under the default deny of another.
+// Neither is a chart whose policy has a fixed namespace that differs from the fixed one of the default deny.
+//
+// A changed values file in a chart counts as a further release if the chart does not render, or if the file ends in
+// .gotmpl. A change of an unknown kind is not even named if it touches only images, versions, replicas, resources or
+// annotations.
 //
 // # Neighbours
 //

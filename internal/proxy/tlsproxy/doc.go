@@ -11,7 +11,7 @@
 //
 // # Rules
 //
-//   - The server gets no byte before the verdict. It is not dialled either, unless no verdict could deny.
+//   - The server gets no byte before the verdict. It may be dialled before, where internal/proxy/earlydial allows that.
 //   - The kernel updates the rules of a flow at its next packet, so they are checked before each
 //     piece of data is passed on.
 //   - A connection whose name has matched outlives its DNS answer, and has no time limit.

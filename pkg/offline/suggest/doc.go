@@ -12,6 +12,11 @@
 // A later run can keep the earlier suggestions (earlier.go). It then replays the record against them, and adds rules only
 // for what they deny (grow.go), so that a short record takes nothing away and the user's edits stay.
 //
+// For a group of namespaces, selectors leave out the labels that contain a namespace's name or number, such as
+// app.kubernetes.io/instance: pr-101. A range of random ports gets a margin at both ends. No margin suffices for a
+// server that counts upwards, so consecutive ports get only a warning, and ports used in rising order get a range and
+// a warning.
+//
 // # Neighbours
 //
 // api/v1/gen is the form of events; "weir policy suggest" reads them and prints
