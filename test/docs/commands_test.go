@@ -98,9 +98,22 @@ func (s shell) run(t *testing.T, p page) error {
 	return nil
 }
 
-// shows reports whether the lines of want follow each other in printed. "..." stands for any text.
+// varying is what differs between two runs of a command.
+var varying = regexp.MustCompile(strings.Join([]string{
+	`\w{3} +\d+ \d\d:\d\d:\d\d\.\d+`, // the time of a flow
+	`\d+ times, last at [\d :-]+`,
+	`\b(\d+m)?\d+s +`,     // a duration in a table
+	`[\d.]+:51870 .*`,     // the counters behind a WireGuard endpoint
+	`[\d.]*:\d{5}\b`,      // a client's end
+	`\(/\S*/examples/`,    // the folder of the clone
+	`id: \d+|curl/[\d.]+`, // of dig and curl
+}, "|"))
+
+// shows reports whether the lines of want follow each other in printed. A line "..." stands for any lines.
 func shows(printed, want string) bool {
-	pattern := strings.NewReplacer(`\.\.\.`+"\n", `(?:.*\n)?`, `\.\.\.`, `.*`, "\n", ` *\n`).Replace(regexp.QuoteMeta(want))
+	printed = varying.ReplaceAllString(printed, "*")
+	want = varying.ReplaceAllString(want, "*")
+	pattern := strings.NewReplacer("\n"+`\.\.\.`+"\n", ` *\n(?:.*\n)?`, "\n", ` *\n`).Replace(regexp.QuoteMeta(want))
 	return regexp.MustCompile(`(?ms)^` + pattern).MatchString(printed)
 }
 

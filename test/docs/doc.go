@@ -6,7 +6,7 @@
 //
 //	sh                    commands; each ends with 0, or with the N of a comment "# ... (exit N)"
 //	sh root               the same as root, with the programs of "make build", in new namespaces
-//	text output           lines that the block before it printed; "..." stands for any text
+//	text output           lines that the block before it printed; a line "..." leaves some out
 //	LANGUAGE PATH         a file for the commands after it
 //	LANGUAGE test=NAME    the test NAME reads the page and checks the block
 //	yaml config           settings of another program (also json); only the syntax is checked

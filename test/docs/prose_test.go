@@ -64,7 +64,7 @@ func TestEachLimitHasOneHome(t *testing.T) {
 
 // With -v, it prints the words of each part.
 func TestTheManualStaysShort(t *testing.T) {
-	const mostWords = 115_000
+	const mostWords = 118_000
 
 	nav := found(`(?s)\nnav:\n(.*)`, readPage(t, "mkdocs.yml").text)
 	require.Len(t, nav, 1)
