@@ -26,6 +26,8 @@
 //   - A damaged or duplicate record closes its path at once. A vanished one stays for Settings.Grace,
 //     because its node writes it again after the store has lost its data.
 //   - A rotation cuts off only nodes that have not made the new key, and only while the store answers.
+//   - The key of a node in another cluster is refused if a local node has it too, or if it is more than
+//     100,000 generations ahead. A join with an even difference of generations replaces keys that are in use.
 //
 // # After a restart
 //

@@ -18,6 +18,7 @@
 //   - Each write fails if its object has changed or was made anew since the list.
 //   - A claim is marked as expiring one period before it goes. Nobody begins to use such a
 //     claim, and it loses the mark if its holder has begun to use it before.
+//   - If an agent begins to use an identity just as it is deleted, the agent creates it again with the same number.
 //
 // # Try it
 //

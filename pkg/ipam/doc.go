@@ -35,6 +35,7 @@
 // stays with its owner until it is released.
 //
 // address-history.json outlives a reboot. Run syncs it after each change, and no lease waits for that.
+// So a power cut can lose its last changes, but the addresses in the status of Pod objects are protected even then.
 //
 // # Try it
 //

@@ -27,6 +27,7 @@
 //   - An endpoint that is older than the epoch comes from a snapshot. Readers ignore it, and its
 //     node writes it again if it is still true.
 //   - A node that finds its lease gone after an outage reads all keys, as after a loss.
+//     If the outage ends while only some leases have expired, the pods of those nodes are unknown until they are written again.
 //   - The keys are counted regularly, and listed again if a change was missed. Only the full list, about
 //     every 12 hours, finds a lost change of an existing key. A compaction beyond the watch causes a list too.
 //   - No key holds a time, so the clocks of the nodes may differ.

@@ -28,6 +28,7 @@
 //     nf_conntrack_tcp_be_liberal lets a gateway take a connection back from another.
 //   - A packet finds the rules of its address and its route by a lookup, so their number costs nothing.
 //   - A pod is in the nftables table while it has a routing rule.
+//   - Pods with the same policies share a routing table.
 //   - Each connection has a conntrack mark, so the programs for outside traffic leave it to the stack.
 //   - Everything happens in the network namespace of the calling thread.
 //

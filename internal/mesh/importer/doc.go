@@ -8,6 +8,7 @@
 //
 // Run waits until discovery shows the CRD of WeirPeer. Each peer then has one goroutine that
 // compares the changed objects with their copies, and writes the differences.
+// Without a mesh, the importer has no rights or watches, and only asks discovery every five seconds.
 //
 // # Neighbours
 //
@@ -31,4 +32,5 @@
 // Nothing is kept but the copies and the status. The time without contact begins again,
 // because the clock of the former leader may differ.
 // What is left of a WeirPeer that was deleted meanwhile is deleted too.
+// The WeirClaims of its numbers hold only hashes, and expire like all others.
 package importer

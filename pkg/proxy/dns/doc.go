@@ -18,6 +18,8 @@
 // its domain. An answer that is held delays no other. The proxy answers only forbidden queries itself:
 // a server's refusal or silence reaches the client as such.
 //
+// The server sees the pod's source port, or that of another of its queries from the last 100 ms.
+//
 // # Try it
 //
 //	go test ./pkg/proxy/dns

@@ -19,10 +19,12 @@
 //
 // A server never waits for a client that has gone or was refused. A refusal closes a connection that was dialled
 // early and has had no request, and a reset of the client passes also while its reader waits for the server.
+// That takes at most a second. A refused client keeps its own connection, and its next allowed request dials again.
 //
 // HTTP/2 is relayed by frames, and only heads are judged. So pings, resets, GOAWAY and windows keep
 // their meaning. Heads are encoded anew, and the frames of a stream that was not allowed never pass.
 // A denial has no body if the client's window has no room for it.
+// Priorities are dropped, because RFC 9113 deprecates them.
 //
 // These cases of h2spec 2.6 fail because of the proxy: 3.5/2, since an invalid preface is taken for HTTP/1;
 // 5.3.1/1 and 2, since priorities are dropped; and, under a rule for one path, 8.1.2.2/1 and 2 and 8.1.2.3/1 to 4,
