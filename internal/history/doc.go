@@ -8,6 +8,9 @@
 //
 // The bytes are a quarter of the Go runtime's limit: GOMEMLIMIT, or three quarters of what BPF maps leave of the cgroup's limit.
 //
+// Of two times that are 64 days or more apart, a Table trusts the one around which it has recorded on more days. So
+// known rows keep their dates while the clock is far behind. Only days that have rows count towards the retention.
+//
 // # A full table
 //
 // Runs are Jobs and the like whose names have the same stem. If their labels differ only in the Job's name, the last four
@@ -21,4 +24,6 @@
 //
 // A row between two pods has the later rank of the two. Within a rank, the largest namespaces and workloads lose their
 // newest rows. Denied rows have no ranks: their clients get equal shares, and keep their newest rows.
+// Rows are widened for room only if their own rank does not fit. Runs with labels of their own, such as a run's ID, are
+// not merged, so they end in rank 4.
 package history

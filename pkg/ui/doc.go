@@ -9,6 +9,14 @@
 // allowed by now (audits.go), which denied ones need no action (denials.go), which workloads share a card (cards.go),
 // which are settled, and what unapplied files would cut.
 //
+// The agents are asked about 200 audited rows at each reading of the history, and the tags of settled workloads are
+// renewed every minute. Ports are folded if they are at most 4,096 apart; a range of the history is folded with any
+// such port. The table of a folder shows 40 rows and columns at a time.
+//
+// The panel does not judge an allowed request again, because its flow lacks the headers. For an older connection, it
+// shows the present rule if the verdict is still the same. A suggested policy has at most the labels of the workload's
+// spec.selector, which is why the UI may list workloads.
+//
 // # Neighbours
 //
 // cli/cmd gives it the parser of filters, the comparison of policies and the unapplied files. test/hubble

@@ -18,6 +18,10 @@
 // pod or a namespace into or out of a rule, or if the rule names a Service or CIDR group that was not read.
 // If an unchanged rule hides the change of a chart that is not deployed, only the changed rules are compared.
 //
+// If such a chart's policy is refused, or no verdict differs, its changed fields are listed. The filters --pod, --to
+// and --port do not hide a changed rule whose Service or CIDR group was not read. An uncertain change whose rules also
+// cause a reported one stands below that, as "also for pods that were not read".
+//
 // # Neighbours
 //
 // cli/internal/workspace reads the sides. cli/cmd fills the Rules from flags, and writes the Report as text, JUnit,

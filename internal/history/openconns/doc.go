@@ -5,4 +5,7 @@
 //
 // A TCP connection is open if it was answered, neither end has closed it, and no enforced policy denies it. Another protocol
 // needs no answer, if it has sent several packets and the last within a minute.
+//
+// If Weir chooses the backend, the kernel does not store when a pod last called itself. So that call counts as recent
+// for as long as the pod is a backend.
 package openconns

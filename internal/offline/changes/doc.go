@@ -20,6 +20,15 @@
 // .gotmpl. A change of an unknown kind is not even named if it touches only images, versions, replicas, resources or
 // annotations.
 //
+// If only one chart is chosen, a file elsewhere is an environment too if it has mostly the chart's keys and its change
+// alters the policies. Each environment is rendered in every run, except a chart that the change cannot reach. The
+// input of a helmfile includes the values and charts below its folder.
+//
+// A change is unread if it edits a value outside a chart that a policy's template uses, or a selected pod label in the
+// values of a partial chart. It is not judged if it removes an object with unknown rules, edits a values file that is a
+// template, or sets a label of a remote chart to a variable. A kustomization with a remote base is treated like a
+// remote chart.
+//
 // # Neighbours
 //
 // cli/internal/workspace calls it. internal/offline/repo reads and renders for it, and does not import it.

@@ -25,6 +25,11 @@
 // Policies renders one side in the same way, for commands that compare nothing.
 // defaultdeny.go prepares the comparison of a deployed chart under the default deny of another.
 //
+// A deployed rendering shows only the first installation into an empty cluster. It also misses a changed default that
+// --set hides, and a changed condition whose default values take the same branch as before. A subchart gets its values
+// through its parent, under each alias. The stand-in for a list of rules or peers is one entry that selects a stand-in
+// label, and that for a CIDR has the length that the template gives.
+//
 // # Neighbours
 //
 // internal/offline/repo loads the charts, and internal/offline/changes chooses those to judge.

@@ -7,6 +7,9 @@
 // For "weir policy learn", Request.Opening writes the policy that lets a workload's calls pass, and Request.Learn
 // treats these calls as denials.
 //
+// A new policy is a NetworkPolicy if that kind can hold the rules and all its pods are isolated already. With a saved
+// history, an end that the known policies do not isolate gets a rule only if it has recorded a denial.
+//
 // # Neighbours
 //
 // Package suggest writes the rules, and package replay judges. Package amend puts the rules into files.

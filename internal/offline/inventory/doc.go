@@ -1,4 +1,7 @@
 // Package inventory reads from a cluster's objects what its traffic cannot show: which pods are present, which labels
 // stay with a workload, which ports are probed, public or called by the API server, and which CronJobs and policies exist.
 // A nil Inventory knows nothing.
+//
+// The controller of a route is the only workload that takes calls from outside, and that calls the pods of such
+// backends directly and few other pods.
 package inventory

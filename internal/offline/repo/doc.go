@@ -15,6 +15,11 @@
 // (coverage.go). A Folder reads single files (folder.go), and renders charts (foldercharts.go) and
 // environments (choice.go) in other ways.
 //
+// Propose takes folders such as tests, e2e and examples only if there is nothing else. Flux's postBuild gets its
+// variables from the repository's ConfigMaps and Secrets. An ArtifactGenerator may replace or merge a chart's
+// values.yaml. For Argo CD, the files .argocd-source*.yaml count, and a file with +argocd:skip-file-rendering is
+// skipped.
+//
 // # Neighbours
 //
 // cli/internal/workspace calls it, and gives the documents to pkg/filesource. The agent must not link it.

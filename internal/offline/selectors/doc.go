@@ -9,6 +9,9 @@
 // the pod's name. A label is a last resort if its value looks generated, holds the pod's name, or is a role or a track,
 // if its key names a node or a zone, or if only some pods have it. Keys for versions, revisions and hashes are left out.
 //
+// Pods with the same naming labels are also one workload if they have the same connections, or stand behind a Service
+// that was called. The name of a Job is left out of selectors.
+//
 // # Neighbours
 //
 // Package suggest writes the selectors into policies and remedies.

@@ -5,6 +5,8 @@
 // internet, and the namespaces. Write cuts them to a width and a few lines each.
 // Where pods are missing, the first section lists remote releases instead of made-up peers (missing.go).
 //
+// A made-up pod counts only if a policy isolates it.
+//
 // # Neighbours
 //
 // pkg/offline/simulate judges. weir policy table prints the sections, and the page of a folder shows them.

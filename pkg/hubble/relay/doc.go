@@ -9,6 +9,9 @@
 // saves them every ten minutes, at its exit, and when a node stops answering. The empty file
 // history.jsonl.gz.incomplete tells the next start of a loss, until a save has succeeded.
 //
+// Without a shared store, each node has its own identity numbers. So flows through a relay always carry a hash of the
+// labels instead.
+//
 // # Neighbours
 //
 // relay/cmd runs it; pkg/hubble/server answers on the nodes.

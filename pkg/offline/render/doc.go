@@ -5,6 +5,9 @@
 // Text, Lab, CSV, Markdown, Dot, SVG and HTML write tables. DiffText and DiffMarkdown write
 // a difference with its summary, in which the most dangerous changes come first.
 //
+// Connections that change in the same way share a line, which is followed by the rules of the end whose verdict
+// changed.
+//
 // # Neighbours
 //
 // offline/simulate computes tables and differences; "weir policy" chooses the format.

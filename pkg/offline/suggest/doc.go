@@ -17,6 +17,14 @@
 // server that counts upwards, so consecutive ports get only a warning, and ports used in rising order get a range and
 // a warning.
 //
+// A port counts as random if it is 10000 or higher and was used for less than a minute. Three such ports of one peer
+// get a warning, and ten a range. A client on the pod's own node is taken for the kubelet if it used no cluster IP, and
+// the port has a probe or the pod's probes are unknown.
+//
+// New policies for a folder, or beside shared rules, are CiliumNetworkPolicies, so that no later rule changes their
+// kind. When policies are replaced, one is superseded if its pods have another, or if its kind cannot express its
+// rules. With the objects of a cluster, the warnings leave out workloads that are gone.
+//
 // # Neighbours
 //
 // api/v1/gen is the form of events; "weir policy suggest" reads them and prints
