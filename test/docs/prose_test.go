@@ -44,8 +44,8 @@ func TestEachLimitHasOneHome(t *testing.T) {
 		if p.name == "docs/lint.md" {
 			text = generatedText.ReplaceAllString(text, "")
 		}
-		if p.name == "docs/mesh.md" { // its table of ports must suffice to set up a firewall
-			text = strings.Replace(text, "| UDP 8472", "", 1)
+		if p.name == "docs/kubernetes.md" || p.name == "docs/mesh.md" { // their tables must suffice to set up a firewall
+			text = regexp.MustCompile(`\| (TCP and )?UDP \d+`).ReplaceAllString(text, "")
 		}
 		texts[strings.TrimPrefix(p.name, "docs/")] = strings.Join(strings.Fields(text), " ")
 	}
