@@ -76,7 +76,9 @@ func TestNoApplicationCanTellTheEgressGatewayFromPlainLinux(t *testing.T) {
 func startEgressTwin(t *testing.T, out wayOut) *twin {
 	w := startAPI(t)
 	w.setRole(nodes[1], "egress")
-
+	if out.moves {
+		w.installSpeakerCRDs()
+	}
 	linux := w.addCluster(&cluster{mode: plainLinux})
 	linux.addWayOut(out)
 	linux.routeThroughNAT(out)

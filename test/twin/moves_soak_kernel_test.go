@@ -5,6 +5,7 @@ package twin
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,7 +15,24 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
 )
+
+// installSpeakerCRDs then ends the operator, which would take over the addresses of the scenarios' load balancers.
+func (w *twin) installSpeakerCRDs() {
+	cmd := exec.CommandContext(w.t.Context(), "nsenter", "--net="+string(w.apiNetns), box.Binary(w.t, "weir-operator"),
+		"--kubeconfig="+w.api.Admin, "--load-balancer", "--leader-elect=false", "--webhook-addr=", "--health-addr=")
+	operator := apiserver.Run(w.t, cmd, filepath.Join(w.t.TempDir(), "operator.log"))
+	defer operator.Kill()
+
+	operator.Await(w.t, func() error {
+		const kinds = "ciliumloadbalancerippools,ciliuml2announcementpolicies,ciliumbgpclusterconfigs,ciliumbgppeerconfigs,ciliumbgpadvertisements"
+		_, err := w.api.Kubectl("", "get", kinds)
+		return err
+	})
+}
 
 func (c *cluster) startSpeakers() {
 	key := filepath.Join(c.dir, "gossip")
