@@ -2,7 +2,9 @@ package egress
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/netip"
 	"os/exec"
@@ -48,7 +50,7 @@ func TestFailover(t *testing.T) {
 				}
 			}
 
-			step("a planned move resets no busy connection on any node", s.moveUnderLoad)
+			step("a planned move cuts no busy or waiting connection on any node", s.moveUnderLoad)
 			step("each gateway dies and returns while the API server is down", s.cutGateways)
 			if !testmode.Long() || o.mode != native {
 				return
@@ -158,6 +160,29 @@ func (s *speakerSite) setRole(t *testing.T, n *box.Box, value string) {
 	require.Equal(t, http.StatusOK, code, answer)
 }
 
+// openWaiting returns both ends of connections to the bank whose clients send nothing, not even keepalives.
+func (s *speakerSite) openWaiting(t *testing.T, pods []*lab.AttachedPod) (serverOf map[net.Conn]net.Conn) {
+	var listener *net.TCPListener
+	require.NoError(t, s.bank.ns.Do(func() (err error) {
+		listener, err = net.ListenTCP("tcp", &net.TCPAddr{})
+		return err
+	}))
+	defer func() { _ = listener.Close() }()
+	require.NoError(t, listener.SetDeadline(time.Now().Add(patience)))
+
+	serverOf = map[net.Conn]net.Conn{}
+	for _, pod := range pods {
+		for _, a := range s.bank.addrs {
+			client := dial(t, pod.Netns, "tcp", a, listener.Addr().(*net.TCPAddr).AddrPort().Port())
+			server, err := listener.Accept()
+			require.NoError(t, errors.Join(err, client.(*net.TCPConn).SetKeepAlive(false)))
+			t.Cleanup(func() { _ = server.Close() })
+			serverOf[client] = server
+		}
+	}
+	return serverOf
+}
+
 // moveUnderLoad takes the label from each gateway, and gives it back.
 func (s *speakerSite) moveUnderLoad(t *testing.T) {
 	onLink := s.exits[:2]
@@ -179,11 +204,19 @@ func (s *speakerSite) moveUnderLoad(t *testing.T) {
 		rounds = 4
 	}
 	for _, pair := range slices.Repeat([][2]*box.Box{{s.n2, s.n3}, {s.n3, s.n2}}, rounds) {
+		waiting := s.openWaiting(t, pods)
 		s.setRole(t, pair[0], "null")
 		for _, pod := range pods {
 			s.awaitGateway(t, onLink[0], pod, pair[1])
 			s.awaitGateway(t, onLink[1], pod, pair[1])
 		}
+		for client, server := range waiting {
+			_, err := server.Write([]byte{0})
+			require.NoError(t, errors.Join(err, client.SetDeadline(time.Now().Add(patience))))
+			_, err = client.Read(make([]byte, 1))
+			require.NoError(t, err, "the server speaks first after the move")
+		}
+
 		s.setRole(t, pair[0], "egress")
 		s.awaitCalm(t)
 	}

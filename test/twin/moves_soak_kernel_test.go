@@ -46,7 +46,7 @@ func (c *cluster) startSpeakers() {
 // serverOf gives each selected pod its own server. So no gateway must change a port, which its successor could not know.
 func serverOf(pod host) host { return []host{outside, narrow}[pod.node-1] }
 
-// newMovingScenario has no silence, because a moved connection resumes only when its pod sends.
+// newMovingScenario has no silence, because a moved UDP flow resumes only when its pod sends.
 func newMovingScenario(seed uint64, index int) *scenario {
 	s := newEgressScenario(seed, index)
 	s.idle = 0

@@ -75,6 +75,7 @@ type Route struct {
 	Gateway      string // the name of its node
 	Path         Path   // to the gateway
 	Own          bool   // this node is the gateway
+	Moving       bool   // the address follows the gateway, so connections outlast its change
 }
 
 // The tables lie far above those that people and other programs choose.

@@ -215,7 +215,15 @@ func (l *layout) group(exits []*plan.Exit) (g kernel.Group) {
 
 		set, _ := destinations.IPSet() // all are valid
 		if e := l.byID[planned.ID()]; len(set.Ranges()) > 0 {
-			g.Routes = append(g.Routes, kernel.Route{Exit: e.ID(), Destinations: set, MAC: e.mac(), Gateway: e.gateway, Path: e.path, Own: e.gateway == l.network.Node})
+			g.Routes = append(g.Routes, kernel.Route{
+				Exit:         e.ID(),
+				Destinations: set,
+				MAC:          e.mac(),
+				Gateway:      e.gateway,
+				Path:         e.path,
+				Own:          e.gateway == l.network.Node,
+				Moving:       e.Policy.Failover == egress.FailoverAddress,
+			})
 		}
 	}
 	return g

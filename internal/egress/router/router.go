@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"reflect"
@@ -114,8 +115,9 @@ func (r *Router) Run(ctx context.Context) {
 	}
 }
 
-// EndConnections ends those that a change has made stale, until ctx ends.
+// EndConnections ends those that a change has made stale, and hands moved ones to their new gateway, until ctx ends.
 func (r *Router) EndConnections(ctx context.Context) {
+	var swept *kernel.State
 	for {
 		select {
 		case <-ctx.Done():
@@ -123,7 +125,17 @@ func (r *Router) EndConnections(ctx context.Context) {
 		case <-r.stale:
 		}
 
-		err := kernel.EndStaleConnections(r.wanted.Load)
+		r.mu.Lock() // so the state is in the kernel
+		written := r.wanted.Load()
+		r.mu.Unlock()
+
+		handover, err := kernel.FindHandover(swept, written)
+		swept = written
+		err = errors.Join(err, kernel.EndStaleConnections(r.wanted.Load))
+		if err := handover.Send(); err != nil {
+			r.cfg.Log.Warn("Some connections resume on their new egress gateway only when their pod sends", "error", err)
+		}
+
 		r.warnOfSweep(err)
 		if err != nil {
 			wait.Signal(r.stale)
