@@ -130,6 +130,7 @@ func (s *shop) awaitMeshStatus(t *testing.T, in *cluster, problem string) {
 
 func (s *shop) nodeCutOff(t *testing.T) {
 	s.west.serveFront(s.namesake) // on west2
+	s.west.setBackend(s.everyPod, false)
 	global := clientOf("the global Service", s.web.Netns, 80, s.east.serveFront(s.job).Spec.ClusterIPs...)
 	s.east.annotateFront("affinity", "remote")
 	global.await(t, s.namesake)
@@ -143,7 +144,8 @@ func (s *shop) nodeCutOff(t *testing.T) {
 	s.heal()
 	global.await(t, s.namesake)
 	s.awaitMeshStatus(t, s.east, "")
-	s.west.serveFront(s.everyPod)
+	s.west.setBackend(s.everyPod, true)
+	s.west.setBackend(s.namesake, false)
 }
 
 func (s *shop) nodeOutsideTheRanges(t *testing.T) {
