@@ -93,6 +93,9 @@ func ownName(local Local, peers []Peer) string {
 			return last
 		}
 	}
+	if len(local.JoinedNames) > 0 {
+		return local.JoinedNames[0]
+	}
 	return "local"
 }
 

@@ -26,9 +26,10 @@ type Local struct {
 	Slices   []*discoveryv1.EndpointSlice
 
 	// Only ClusterSet reads these.
-	Namespaces map[string]bool // those that take new objects
-	Exports    []*mcs.ServiceExport
-	Imports    []*mcs.ServiceImport
+	Namespaces  map[string]bool // those that take new objects
+	Exports     []*mcs.ServiceExport
+	Imports     []*mcs.ServiceImport
+	JoinedNames []string // of this cluster, sorted
 }
 
 // Peer is another cluster.

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	mcs "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/internal/mesh/servicemark"
 	"github.com/weirnet/weir/internal/mesh/serviceplan"
 	"github.com/weirnet/weir/pkg/k8s"
@@ -125,6 +126,9 @@ func (c *clusterSet) addTo(local *serviceplan.Local) error {
 	local.Namespaces = map[string]bool{}
 	for _, n := range namespaces {
 		local.Namespaces[n.Name] = n.DeletionTimestamp == nil
+		if n.Name == clustername.Namespace {
+			local.JoinedNames = clustername.Parse(n.Annotations[clustername.Annotation])
+		}
 	}
 	return errors.Join(errExports, errImports, errNamespaces)
 }
