@@ -312,6 +312,8 @@ func (w *twins) quiet(t *testing.T) {
 func (w *twins) nothingRemains(t *testing.T) {
 	w.leave(w.east, w.west)
 	w.imported.await(t, w.near)
+
+	w.west.delete("/apis/multicluster.x-k8s.io/v1beta1/namespaces/full/serviceexports/front")
 	for _, c := range w.clusters {
 		c.delete(mcsPath + "serviceexports/front")
 		c.awaitNoMeshServices()
