@@ -239,5 +239,5 @@ func TestAChangeCannotHideInAPeersFolder(t *testing.T) {
 	policySays(t, "ci HEAD east --accept-settings", exitOK)
 
 	write(t, "west/all.yaml", webAndDB+dbAdmits("web", "west"))
-	policySays(t, "diff HEAD east", exitNo, "does not give it this cluster-name")
+	policySays(t, "diff HEAD east", exitNo, "default/web@west -> default/db@west all ports: deny becomes allow")
 }
