@@ -81,5 +81,6 @@ func TestG20_TheTokenOfAnAgentChangesOnlyOwnKindsAndReadsNoSecret(t *testing.T) 
 		"weirclaims.weir.net [] [] [get create]", crd + "[weirclaims.weir.net] [get]",
 		"weirendpointslices.weir.net [] [] [list watch create update]", crd + "[weirendpointslices.weir.net] [get]",
 		"servicecidrs.networking.k8s.io [] [] [list]", "events [] [] [create]", "weirhistories.weir.net [] [] [patch]",
+		"ciliumegressgatewaypolicies.cilium.io [] [] [list]",
 	}, others)
 }

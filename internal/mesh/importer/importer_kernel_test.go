@@ -84,7 +84,13 @@ func TestImporterOnRealAPIServers(t *testing.T) {
 }
 
 func (p pair) withoutJoin(t *testing.T) {
+	p.east.requests.Clear()
 	p.east.startImporter(usual)
+
+	// It asks once whether a former mesh may have left imports.
+	p.east.await(func(t *assert.CollectT) {
+		assert.ElementsMatch(t, []string{"GET /apis/weir.net/v1alpha1", "GET /apis/multicluster.x-k8s.io/v1beta1"}, p.east.sent())
+	})
 	for range 3 {
 		p.east.requests.Clear()
 		p.east.await(func(t *assert.CollectT) { assert.NotEmpty(t, p.east.sent()) })
