@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"os/exec"
@@ -125,6 +126,34 @@ func BenchmarkPackets(b *testing.B) {
 	time.Sleep(10 * time.Second) // the agents move the programs of new pods to TCX
 	for _, row := range rows {
 		b.Run(row.name, func(b *testing.B) { c.comparePackets(b, row.weir, row.baseline) })
+	}
+}
+
+// BenchmarkForwardedClients has Weir also on the backend's node, where it enforces the policy. The baseline's has only ptp.
+func BenchmarkForwardedClients(b *testing.B) {
+	c := startCluster(b)
+	linux := c.newNode("linux").withPTP().withRouting().withKubeProxy().serve()
+
+	// No ipBlock matches a client that another node has forwarded.
+	c.create("/apis/networking.k8s.io/v1/namespaces/default/networkpolicies",
+		"{metadata: {name: forwarded}, spec: {podSelector: {}, ingress: [{ports: [{port: 6000, endPort: 6001}, {port: 6002, protocol: UDP}]}]}}")
+
+	rows := map[string]way{}
+	for _, mode := range []string{"stack", "shortcut"} {
+		values := "outsideTraffic=" + mode
+		beside := c.newPair("beside-" + mode).withKubeProxy().withAgent(values)
+		beside.neighbour.withAPILink().withAgent(values)
+		rows[mode+"/beside kube-proxy"] = beside.serve().remoteBackend
+
+		values += ",kubeProxy=false,apiServer.host=198.19.0.254"
+		alone := c.newPair("alone-" + mode).withAgent(values)
+		alone.neighbour.withAPILink().withAgent(values)
+		rows[mode+"/without kube-proxy"] = alone.serve().remoteBackend
+	}
+
+	time.Sleep(10 * time.Second) // the agents move the programs of new pods to TCX
+	for _, name := range slices.Sorted(maps.Keys(rows)) {
+		b.Run(name, func(b *testing.B) { c.comparePackets(b, rows[name], linux.remoteBackend) })
 	}
 }
 
