@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -69,13 +68,7 @@ func TestB35KillsDuringAddsLeaveNothingHalfDone(t *testing.T) {
 	before := quiet(t, b)
 	var old []*lab.AttachedPod
 	failed, attached := 0, 0
-	one := time.Now()
-	warm := prepare(t, b, "churn", churned-1)
-	if err := errors.Join(b.Attach(t.Context(), warm), b.Detach(t.Context(), warm)); err != nil {
-		t.Fatal(err)
-	}
-	removeAll(t, b, []*lab.AttachedPod{warm})
-	span := 2 * time.Since(one) // within which an agent dies: some ADDs have ended by then, some have not
+	var span time.Duration // until the first ADD of a round has ended
 	for round := range 15 {
 		fresh := make([]*lab.AttachedPod, 4)
 		for i := range fresh {
@@ -83,14 +76,27 @@ func TestB35KillsDuringAddsLeaveNothingHalfDone(t *testing.T) {
 		}
 		errs := make([]error, len(fresh))
 		var wg sync.WaitGroup
+		begin := time.Now()
+		ended := make(chan struct{}, len(fresh))
 		for i, p := range fresh {
-			wg.Go(func() { errs[i] = b.Attach(t.Context(), p) })
+			wg.Go(func() {
+				errs[i] = b.Attach(t.Context(), p)
+				ended <- struct{}{}
+			})
 		}
 		delErrs := make([]error, len(old))
 		for i, p := range old {
 			wg.Go(func() { delErrs[i] = b.Detach(t.Context(), p) })
 		}
-		time.Sleep(time.Duration(random.Int64N(int64(span))) >> (round % 3 * 2)) // some kills come early
+		switch round % 3 {
+		case 0: // the machine's load changes, so only this wait ensures that some ADDs succeed
+			<-ended
+			span = time.Since(begin)
+		case 1:
+			time.Sleep(time.Duration(random.Int64N(int64(span))))
+		case 2:
+			time.Sleep(time.Duration(random.Int64N(int64(span / 4))))
+		}
 		if err := unix.Kill(b.Record.AgentPID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
