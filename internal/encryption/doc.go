@@ -22,6 +22,7 @@
 //
 //   - A path that has been encrypted returns to plaintext only if one of its nodes is switched off, never by a timeout.
 //   - A key is on the disk before a device has it, and another node's record before it is in force.
+//   - Only the records of nodes with a Node object count, so deleting that object revokes the key.
 //   - A device accepts a peer before any route leads there, and until none does.
 //   - A damaged or duplicate record closes its path at once. A vanished one stays for Settings.Grace,
 //     because its node writes it again after the store has lost its data.

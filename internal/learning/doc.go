@@ -8,4 +8,5 @@
 //     its link-local addresses", and clouds serve credentials at these.
 //
 // internal/offline/denials writes the policy and finds the rules, and cli/internal/recording runs the session.
+// "weir policy suggest" and "weir check enforcement" ignore the policy, because it will soon be gone.
 package learning

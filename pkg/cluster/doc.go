@@ -21,6 +21,7 @@
 //   - A prefix moves to another node or address by one write.
 //   - If the prefixes of two nodes overlap and only one node has Ready=Unknown, the other gets the prefix.
 //     Otherwise the one with a route keeps it, or else the first node by name gets it.
+//   - A node is unreachable if it has no route, or if it is on the same link and stops answering ARP or neighbour discovery.
 //   - A prefix is refused if it would take over this node's pool, one of its networks or
 //     routers, or, unless it has its route already, the address of another node.
 //   - The nodes of a peer in a mesh get paths like any other. But they and their gateway addresses are

@@ -2,8 +2,8 @@
 //
 // # What
 //
-// In each round, a Prober asks up to 50 nodes by ICMP and TCP, in each family of the pods: at the
-// node's address, and at its gateway address, whose packets take the path of the pods. It tells a
+// In each round, a Prober asks up to 50 nodes by ICMP and TCP, in each family of the pods in which the node has an address.
+// It asks at the node's address, and at its gateway address, whose packets take the path of the pods. It tells a
 // lost path from one that fails in one direction, for one protocol, or only for full packets.
 //
 // # Neighbours

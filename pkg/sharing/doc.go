@@ -31,6 +31,7 @@
 //     labels for its address, nor with a new set before the store was read once.
 //   - One goroutine claims and releases, and another publishes. Each repeats a write until it succeeds.
 //     After a start or a loss the claims come first; otherwise a pod is published while its claim runs.
+//     If etcd has no free number, each claim searches until it times out after 10 seconds, and eight run at a time.
 //   - An agent that starts with another store, or with none, removes its endpoints from the former one.
 //
 // # After a restart

@@ -3,6 +3,7 @@
 //
 // List asks netfilter's conntrack, which knows directions and translations. Where netfilter has missed the
 // handshake, the pod's sockets decide. Import writes the result into Weir's conntrack.
+// The list is held in memory, so a node with many open connections needs more memory while it is made.
 //
 // # Neighbours
 //

@@ -10,6 +10,7 @@
 // # Rules
 //
 // A translation is read from, and deleted in, both its table and the backups.
+// One that began under enforcement or in an earlier version continues in audit, until its connection ends.
 //
 // # After a restart
 //

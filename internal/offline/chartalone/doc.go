@@ -29,6 +29,8 @@
 // --set hides, and a changed condition whose default values take the same branch as before. A subchart gets its values
 // through its parent, under each alias. The stand-in for a list of rules or peers is one entry that selects a stand-in
 // label, and that for a CIDR has the length that the template gives.
+// The history of a release is IsInstall, IsUpgrade and Revision of .Release. Values, .Chart, .Files and the texts given
+// to tpl are followed through variables, with, range and the arguments of include.
 //
 // # Neighbours
 //

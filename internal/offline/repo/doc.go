@@ -10,6 +10,7 @@
 // Propose joins two charts only if a policy of one selects a pod of the other. It excludes unused roots in testdata, and
 // what fails without a sign of a policy. In a repository without git remotes, the first source URL whose path exists
 // counts as its own. A field from a patch gets the line of the field around it, and a chart's object that of its kind.
+// "weir policy init" warns if Flux would take .weir.yaml for a manifest and .sourceignore does not list it.
 //
 // Two types serve those who compare repositories. The Coverage of a result says what the rendering has seen
 // (coverage.go). A Folder reads single files (folder.go), and renders charts (foldercharts.go) and

@@ -21,6 +21,7 @@
 //   - A pod's latest answers stay until it asks again, up to a count, and for that pod alone. A hostile
 //     pod gains nothing by this, since one connection in each minTTL keeps an address too.
 //   - At a limit, unused records past their TTL make room; otherwise new ones stay out.
+//     The answer then still reaches the pod, but its new addresses stay closed.
 //     No namespace gets more than it leaves free for others.
 //
 // # After a restart
