@@ -10,6 +10,6 @@ rm -rf build/docs
 mkdir -p build
 cp -r docs build/docs
 # A path after a fence's language becomes its title; other words there are for test/docs. The site lacks the files outside docs/.
-sed -i -E -e 's/^( *`{3}[a-z]+) (.*\..*)/\1 title="\2"/; t' -e 's/^( *`{3}[a-z]+) .*/\1/' \
-	-e "s|\]\(\.\./|]($repository/blob/main/|g" build/docs/*.md
+sed -i -E -e 's/^( *`{3}[a-z]+) (.*\..*)/\1 title="\2"/; t' -e 's/^( *`{3}text) output$/\1 title="From the output"/; t' \
+	-e 's/^( *`{3}[a-z]+) .*/\1/' -e "s|\]\(\.\./|]($repository/blob/main/|g" build/docs/*.md
 mkdocs build --strict

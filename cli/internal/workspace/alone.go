@@ -48,7 +48,7 @@ func (s *Side) withFailingCharts() *filesource.Rendered {
 	for i, g := range gaps {
 		if slices.Contains(accepted, g) {
 			gaps[i].Cause = repo.Noted
-			gaps[i].Text = "not read, so a change of this chart is judged alone: " + g.Parts.WithoutLastResort()
+			gaps[i].Text = "not read, so a change of this chart is judged with other values, or alone: " + g.Parts.WithoutLastResort()
 		}
 	}
 
