@@ -7,6 +7,9 @@
 // through which the node's own processes use the same maps. NodePorts keeps the programs that
 // serve outside clients on the node's devices.
 //
+// The hooks translate a socket in its system calls, where its source port cannot change. So a process of the node cannot
+// use one port for two addresses of the same backend at the same time.
+//
 // # Neighbours
 //
 // It reads pkg/workload/tables and the endpoints of this node. pkg/loadbalancer makes the

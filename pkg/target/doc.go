@@ -11,6 +11,8 @@
 // Ask judges every connection for which a question stands: from each source to each
 // backend, address or region. The Result groups them into parts that the same rules decide.
 //
+// For a headless Service, the name of a port means its targetPort, because that is the number in its SRV record.
+//
 // # Neighbours
 //
 // offline/testfile implements Cluster for a folder, and why for a running agent.

@@ -17,6 +17,10 @@
 // shows the present rule if the verdict is still the same. A suggested policy has at most the labels of the workload's
 // spec.selector, which is why the UI may list workloads.
 //
+// The menus and the filter line apply together. They are part of the URL, like the view and the selection, so reloading
+// and the back button work. For a folder, a notice lists what was not read. All polls of a table of flows must reach the
+// process that holds its feed, which is why the UI in a cluster has only one replica.
+//
 // # Neighbours
 //
 // cli/cmd gives it the parser of filters, the comparison of policies and the unapplied files. test/hubble

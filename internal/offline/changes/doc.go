@@ -29,6 +29,9 @@
 // template, or sets a label of a remote chart to a variable. A kustomization with a remote base is treated like a
 // remote chart.
 //
+// A changed policy of another root or destination counts as unread if the folder has a .weir.yaml, no flag chooses the
+// root or destination, and no other environment has read it.
+//
 // # Neighbours
 //
 // cli/internal/workspace calls it. internal/offline/repo reads and renders for it, and does not import it.

@@ -10,6 +10,9 @@
 // A new policy is a NetworkPolicy if that kind can hold the rules and all its pods are isolated already. With a saved
 // history, an end that the known policies do not isolate gets a rule only if it has recorded a denial.
 //
+// "weir policy suggest --denied" judges by the policies in force together with those of --into, so a second run adds
+// nothing.
+//
 // # Neighbours
 //
 // Package suggest writes the rules, and package replay judges. Package amend puts the rules into files.

@@ -4,4 +4,7 @@
 //
 // The controller of a route is the only workload that takes calls from outside, and that calls the pods of such
 // backends directly and few other pods.
+//
+// One pod shows no calls between replicas. So Unseen warns of a StatefulSet with one replica, and of a single pod that
+// stands behind a Service and whose owner is not of a built-in kind, such as an operator's database.
 package inventory

@@ -21,6 +21,10 @@
 // values.yaml. For Argo CD, the files .argocd-source*.yaml count, and a file with +argocd:skip-file-rendering is
 // skipped.
 //
+// A warning names the files of tools that are not run, such as helmfile. Another warning says that every selector of an
+// ApplicationSet matches if the cluster's labels are not known. Every namespace except default is assumed to be younger
+// than Kyverno's rules, so default gets their policies only with generateExisting.
+//
 // # Neighbours
 //
 // cli/internal/workspace calls it, and gives the documents to pkg/filesource. The agent must not link it.

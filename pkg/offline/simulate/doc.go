@@ -18,6 +18,9 @@
 // A connection on which the proxy refuses some requests is limited. Each name or pattern of
 // toFQDNs is a destination of its own.
 //
+// A made-up pod may lack labels of the real one. So a denial is uncertain if further labels could allow the connection,
+// and an allow is uncertain if they could isolate the pod or match a deny rule.
+//
 // # Neighbours
 //
 // policy resolves, policy/explain explains. offline/casefile and "weir policy"

@@ -25,6 +25,9 @@
 // kind. When policies are replaced, one is superseded if its pods have another, or if its kind cannot express its
 // rules. With the objects of a cluster, the warnings leave out workloads that are gone.
 //
+// If a NetworkPolicy must allow an outside host by its address, the rule's comment has the host's name. The calls that a
+// cluster's objects declare are added even if --keep-label limits the input to the recent flows.
+//
 // # Neighbours
 //
 // api/v1/gen is the form of events; "weir policy suggest" reads them and prints
