@@ -152,3 +152,18 @@ func TestN64TheLabNamesThePodsThatItDoesNotAttach(t *testing.T) {
 	require.ErrorContains(t, err, "holds no pod to attach; add Pod objects")
 	require.ErrorContains(t, err, "# ops/anywhere is the node: it uses the network of its node")
 }
+
+func TestANodeOfTheControlPlaneCanBeNamedAsAnEnd(t *testing.T) {
+	objects := savedText(t, "all.yaml", `{apiVersion: v1, kind: List, items: [
+  {apiVersion: v1, kind: Node, metadata: {name: cp1}, status: {addresses: [{type: InternalIP, address: 192.0.2.1}]}},
+  {apiVersion: v1, kind: Node, metadata: {name: cp2}, status: {addresses: [{type: InternalIP, address: 192.0.2.2}]}},
+  {apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: k, labels: {kubernetes.io/service-name: kubernetes}},
+   addressType: IPv4, endpoints: [{addresses: [192.0.2.1, 192.0.2.2]}]},
+  {apiVersion: v1, kind: Pod, metadata: {name: db, namespace: shop, labels: {app: db}}}]}`)
+	policy := policyOfDB(t, "egress: [{toEntities: [kube-apiserver]}]")
+
+	code, out, errOut := runWeir(t, "policy", "explain", "-f", objects, "-f", policy, "shop/db", "cp2", "6443", "-o", "json")
+	require.Equal(t, exitOK, code, errOut)
+	require.Contains(t, out, "192.0.2.2")
+	require.NotContains(t, out, "192.0.2.1")
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -144,6 +145,17 @@ func fits(want string, r types.RuleRef) bool {
 	return want == r.String()
 }
 
+// apiServersOn returns the addresses of a node that count as those of the API server.
+func apiServersOn(c *simulate.Cluster, node string) []simulate.End {
+	name := labels.NameKubeAPIServer
+	if _, cluster := target.CutCluster(node); cluster != "" {
+		name += "@" + cluster
+	}
+
+	all, _ := c.Ends(name)
+	return slices.DeleteFunc(slices.Clone(all), func(e simulate.End) bool { return e.Node != node })
+}
+
 // ends finds a pod, the pods of a workload, a host or an address.
 func ends(c *simulate.Cluster, name string) ([]simulate.End, error) {
 	if a, err := netip.ParseAddr(name); err == nil {
@@ -155,6 +167,9 @@ func ends(c *simulate.Cluster, name string) ([]simulate.End, error) {
 	found, ok := c.Ends(name)
 	if !ok {
 		found, ok = c.HostPod(name)
+	}
+	if ok && len(found) == 0 {
+		found = apiServersOn(c, name)
 	}
 	switch {
 	case ok && len(found) == 0:
