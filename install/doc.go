@@ -8,6 +8,8 @@
 // licenses.sh collects the licences for all of them. publish.sh pushes a release to a registry ("make publish"), and site.sh builds the manual ("make docs").
 // go.sh, debs.sh and tool.sh install Go, Debian packages and build tools ("make deps").
 //
+// An upgrade reads the installed identity store from the ConfigMap weir.
+//
 // # Neighbours
 //
 // docs/kubernetes.md explains them. test/kube installs both on a real kubelet.

@@ -6,6 +6,8 @@
 // directly and through a Service, and tries a port that a NetworkPolicy denies. For each cell with the wrong result,
 // the flows of both agents tell where the connection ended.
 //
+// The report names the rule that dropped such a connection, or else the last place where it was seen.
+//
 // # Neighbours
 //
 // "weir check connectivity" calls it, and cli/remote reaches the cluster.

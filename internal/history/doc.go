@@ -11,6 +11,8 @@
 // Of two times that are 64 days or more apart, a Table trusts the one around which it has recorded on more days. So
 // known rows keep their dates while the clock is far behind. Only days that have rows count towards the retention.
 //
+// A Job counts as a CronJob's if its name ends with a time from 64 days before the connection to one day after it.
+//
 // # A full table
 //
 // Runs are Jobs and the like whose names have the same stem. If their labels differ only in the Job's name, the last four

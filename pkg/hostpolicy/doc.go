@@ -6,6 +6,8 @@
 // weir_epconfig. The programs of bpf/bpf_host.c are attached from the start of the agent, so they
 // know the node's flows before a policy selects it.
 //
+// A full table of flows keeps the established ones.
+//
 // # Neighbours
 //
 // pkg/policy/repository calls it after each change, pkg/upkeep for repairs, pkg/why for questions.

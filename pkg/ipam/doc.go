@@ -5,6 +5,9 @@
 // A lease is one address of each requested family. They are leased and released together.
 // A lease made for a CNI ADD expires unless Confirm says that an endpoint uses it.
 //
+// The history keeps the order of the last 1,024 freed addresses. Reuse is put off because other nodes recognize a pod by
+// its address, and learn of a change late.
+//
 // # Neighbours
 //
 // Asked by the REST API for the CNI plugin and by the endpoint's creator

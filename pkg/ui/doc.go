@@ -21,6 +21,14 @@
 // and the back button work. For a folder, a notice lists what was not read. All polls of a table of flows must reach the
 // process that holds its feed, which is why the UI in a cluster has only one replica.
 //
+// The line below the map gives the time that the shortest record of any node covers, and says why a workload has no tag.
+// If more than three arrows carry only allowed DNS, they are drawn faintly, unless there are no others or the map
+// shows one workload.
+//
+// A scraper calls three workloads on one port, or five on any ports. A later flow clears an audited row only if the same
+// end has allowed it, and never that of an HTTP request, which needs the verdict of an agent. Both ways need a history.
+// The panel of an older connection says on how many days it was seen.
+//
 // # Neighbours
 //
 // cli/cmd gives it the parser of filters, the comparison of policies and the unapplied files. test/hubble

@@ -8,4 +8,6 @@
 //
 // If Weir chooses the backend, the kernel does not store when a pod last called itself. So that call counts as recent
 // for as long as the pod is a backend.
+//
+// A pod's call to itself is recorded as an egress row whose two ends and addresses are equal.
 package openconns

@@ -10,6 +10,8 @@
 // compares the changed objects with their copies, and writes the differences.
 // Without a mesh, the importer has no rights or watches, and only asks discovery every five seconds.
 //
+// The empty slice PEER.mesh tells the agents and the peer of the join.
+//
 // # Neighbours
 //
 // operator/cmd calls Run in the leader. internal/mesh/meshapi has the kinds and the rights.

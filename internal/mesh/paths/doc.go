@@ -6,6 +6,8 @@
 // A probe goes from this node's address in its pod prefix to that of the other node. It therefore needs the routes,
 // the tunnel and the keys that pods need, in both directions.
 //
+// A round of probes begins every two seconds, and uses TCP port 4240.
+//
 // # Rules
 //
 //   - A round costs at most 64 probes for each peer and family, however many nodes that has (sweep.go).

@@ -3,6 +3,8 @@
 // Read takes the JSON of weir observe, weir monitor and exports, and that of hubble observe
 // and Hubble's exporter. It gives all of them the form of Weir's events.
 //
+// The DNS answers among Hubble's records are read for their addresses.
+//
 // # Neighbours
 //
 // cli/cmd passes the events to packages suggest and replay.

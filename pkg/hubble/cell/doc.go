@@ -6,6 +6,8 @@
 // with ended connections, requests of the proxy and changes of the agent. It also runs the exports,
 // and the recorder of distinct connections.
 //
+// A starting agent leaves events in the kernel until it knows the pods of other nodes, but for at most 15 seconds.
+//
 // # Neighbours
 //
 // The api and metrics cells read the history.

@@ -11,6 +11,8 @@
 // rules. Watched DNS answers use no share of drops or verdicts, and those that are left out do not count as lost. An
 // allow that the other end overruled keeps its flow if the event of the drop is lost.
 //
+// A watched DNS answer counts only if it comes from a server that the pod has asked.
+//
 // # Neighbours
 //
 // Takes events from package monitor; its flows go to hubble/ring. It gets changes of

@@ -3,4 +3,6 @@
 //
 // It follows the agents' pods and not the Nodes, because a Node that never had an agent has lost nothing.
 // Each write names the version that it has read, so several replicas need no leader.
+//
+// Departed nodes expire by the operator's own clock.
 package keeper
