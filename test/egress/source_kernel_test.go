@@ -136,6 +136,7 @@ func TestTheOutsideNeverSeesAWrongAddress(t *testing.T) {
 				step{"the gateway has another version", s.versionsDiffer, true},
 				step{"the gateway is cut off", s.gatewayIsCutOff, true},
 				step{"one of two gateways has its port blocked", s.onePortIsBlocked, true},
+				step{"a partner drops one of two addresses", s.oneAddressIsDropped, true},
 				step{"the gateway's firewall drops forwarded packets", s.firewallDrops, true},
 				step{"a policy is refused", s.refusals, true},
 				step{"objects are deleted while no agent runs", s.damageWithoutAgent, true},

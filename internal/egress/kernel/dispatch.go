@@ -60,8 +60,16 @@ type routeMatch struct {
 	address     netip.Addr // from which this node sends the packets; invalid: it does not
 }
 
+// loadAddress loads an address of a packet or of its connection.
+type loadAddress func(nft.Family) nft.Exprs
+
 // eachRoute lets fill add rules for the packets of each route of local pods. One of pods must load the pod's address.
-func (b *builder) eachRoute(c *nftables.Chain, fill func(add addRule, r routeMatch), pods ...func(nft.Family) nft.Exprs) {
+func (b *builder) eachRoute(c *nftables.Chain, fill func(add addRule, r routeMatch), pods ...loadAddress) {
+	b.eachRouteBy(c, destination, fill, pods...)
+}
+
+// eachRouteBy is eachRoute for packets whose outside address is not their destination.
+func (b *builder) eachRouteBy(c *nftables.Chain, outside loadAddress, fill func(add addRule, r routeMatch), pods ...loadAddress) {
 	for i, g := range b.Groups {
 		name := fmt.Sprintf("%s_%d", c.Name, g.Table())
 		targets := b.routeChains(name, g, fill)
@@ -72,7 +80,7 @@ func (b *builder) eachRoute(c *nftables.Chain, fill func(add addRule, r routeMat
 		for _, f := range nft.Families {
 			jump := b.DispatchRanges(table, name, f, targets)
 			for _, pod := range pods {
-				b.Append(c, "", pod(f), b.pods[i][f], destination(f), jump)
+				b.Append(c, "", pod(f), b.pods[i][f], outside(f), jump)
 			}
 		}
 	}

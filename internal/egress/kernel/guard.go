@@ -54,12 +54,7 @@ func (b *builder) guardDevice() *nftables.Chain {
 	for _, f := range nft.Families {
 		b.Append(syns, "", lowerMSS(f, b.Network.MTU))
 	}
-	b.eachRoute(syns, func(add addRule, r routeMatch) {
-		if r.Path.Remote.IsValid() {
-			add(counterOf(countedSYNs, linkTo(r.Gateway, r.family)), isOriginal, count)
-		}
-	}, source)
-
+	b.eachRoute(syns, countSYNs, source)
 	// Until its sweep, a connection keeps the translation from the time when this node was its gateway.
 	// On the new gateway, such a packet would take the connection's own port.
 	c := b.Chain(table, "guard_device")
@@ -89,6 +84,7 @@ func (b *builder) guardPods(c *nftables.Chain) {
 	}
 	b.eachRoute(selected, func(add addRule, r routeMatch) {
 		if r.address.IsValid() {
+			countSYNs(add, r)
 			acceptTranslated(add, r.translation, r.address, setConnectionMark(ofLocalPod))
 		}
 		add(DropWrongWay, drop)

@@ -137,19 +137,6 @@ func (s *State) movingAddresses() (out []netip.Addr) {
 	return out
 }
 
-// gateways returns the other nodes to which local pods send, sorted.
-func (s *State) gateways() (names []string) {
-	for _, g := range s.Groups {
-		for _, r := range g.Routes {
-			if r.Path.Remote.IsValid() {
-				names = append(names, r.Gateway)
-			}
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
 // groupsByPod indexes the groups.
 func (s *State) groupsByPod() map[netip.Addr]Group {
 	byPod := map[netip.Addr]Group{}

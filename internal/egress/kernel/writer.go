@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/internal/conntrack/nfct"
 	"github.com/weirnet/weir/internal/linux/nft"
@@ -132,42 +130,6 @@ func (w *Writer) Check(ctx context.Context, r *upkeep.Result) error {
 	w.device = device
 	w.routing = &has
 	return tableErr
-}
-
-// Traffic is what the node has counted.
-type Traffic struct {
-	Drops    map[string]uint64 // packets, by reason
-	Gateways map[Link]Exchange
-}
-
-// Link is the way through another node in one family. A filter may break only one.
-type Link struct {
-	Gateway string
-	IPv6    bool
-}
-
-func linkTo(gateway string, f nft.Family) Link { return Link{gateway, f.Bits() == 128} }
-
-// Exchange counts the packets between local pods and one gateway.
-type Exchange struct{ SYNs, Replies uint64 }
-
-// Traffic reads the counters.
-func (w *Writer) Traffic(ctx context.Context) Traffic {
-	counted := w.table.counters(ctx)
-	t := Traffic{Drops: counted, Gateways: map[Link]Exchange{}}
-	if w.state != nil {
-		for _, name := range w.state.gateways() {
-			for _, f := range nft.Families {
-				link := linkTo(name, f)
-				t.Gateways[link] = Exchange{counted[counterOf(countedSYNs, link)], counted[counterOf(countedReplies, link)]}
-			}
-		}
-	}
-
-	maps.DeleteFunc(t.Drops, func(comment string, packets uint64) bool {
-		return packets == 0 || strings.HasPrefix(comment, countedSYNs) || strings.HasPrefix(comment, countedReplies)
-	})
-	return t
 }
 
 // Former is the routing table that the last agent has left for a pod.

@@ -226,7 +226,7 @@ func TestOnlyLastingSilenceIsAWarning(t *testing.T) {
 	after := func(d time.Duration, n2 kernel.Exchange) int {
 		now = now.Add(d)
 		healthy := kernel.Exchange{SYNs: n2.SYNs, Replies: n2.SYNs}
-		w.note(kernel.Traffic{Gateways: map[kernel.Link]kernel.Exchange{{Gateway: "n2", IPv6: true}: n2, {Gateway: "n2"}: healthy, {Gateway: "n3"}: healthy}}, now)
+		w.note(kernel.Traffic{Links: map[kernel.Link]kernel.Exchange{{Gateway: "n2", IPv6: true}: n2, {Gateway: "n2"}: healthy, {Gateway: "n3"}: healthy}}, now)
 		return len(w.warnings(8473, now))
 	}
 

@@ -51,24 +51,24 @@ func (w *trafficWatch) note(t kernel.Traffic, now time.Time) {
 	w.drops = drops
 
 	unanswered := map[kernel.Link]streak{}
-	for gateway, counted := range t.Gateways {
-		before, known := last.Gateways[gateway]
+	for link, counted := range t.Links {
+		before, known := last.Links[link]
 		if !known || counted.Replies != before.Replies {
 			continue
 		}
-		s := w.unanswered[gateway]
+		s := w.unanswered[link]
 		if counted.SYNs > before.SYNs {
 			s.extend(now)
 		}
-		unanswered[gateway] = s
+		unanswered[link] = s
 	}
 	w.unanswered = unanswered
 }
 
-// problem is empty unless the gateway of an exit has long been silent in one of its families.
+// problem is empty unless an exit has long been silent in one of its families.
 func (w *trafficWatch) problem(e *exit, now time.Time) string {
 	for link, s := range w.unanswered {
-		if link.Gateway == e.gateway && s.lasts(now) && len(e.Policy.DestinationsIn(link.IPv6)) > 0 {
+		if link.Exit == e.ID() && link.Gateway == e.gateway && s.lasts(now) {
 			return e.gateway + " or the destinations behind it do not answer"
 		}
 	}
@@ -102,16 +102,9 @@ func (w *trafficWatch) warnings(port uint16, now time.Time) (all []health.Warnin
 	}
 
 	for link, s := range w.unanswered {
-		if !s.lasts(now) {
-			continue
+		if s.lasts(now) {
+			all = append(all, silenceWarning(link, port))
 		}
-		family := map[bool]string{false: "IPv4", true: "IPv6"}[link.IPv6]
-		all = append(all, health.Warning{
-			Subject: "no answer from " + link.Gateway + " in " + family,
-			Text:    "pods of this node try to connect through the egress gateway " + link.Gateway + ", but no packet comes back in " + family,
-			Next: fmt.Sprintf("run weir status on the gateway, open the UDP port %d between the nodes, exempt %s from a reverse path filter there, "+
-				"and check that the destination admits the egress address", port, kernel.Device),
-		})
 	}
 
 	for i := range all {
@@ -119,4 +112,20 @@ func (w *trafficWatch) warnings(port uint16, now time.Time) (all []health.Warnin
 		all[i].Breaks = health.BreaksPods
 	}
 	return all
+}
+
+// silenceWarning is the same for all exits of a gateway.
+func silenceWarning(link kernel.Link, port uint16) health.Warning {
+	next := "run weir egress list for the policy, and check that the network and the destination admit its egress address"
+	if !link.Own {
+		next += fmt.Sprintf("; then run weir status on the gateway, open the UDP port %d between the nodes, "+
+			"and exempt %s from a reverse path filter there", port, kernel.Device)
+	}
+
+	family := map[bool]string{false: "IPv4", true: "IPv6"}[link.IPv6]
+	return health.Warning{
+		Subject: "no answer from " + link.Gateway + " in " + family,
+		Text:    "pods of this node try to connect through the egress gateway " + link.Gateway + ", but no packet comes back in " + family,
+		Next:    next,
+	}
 }
