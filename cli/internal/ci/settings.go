@@ -25,7 +25,7 @@ func (r *run) checkSettings(ctx context.Context) (Step, error) {
 			step.Result = Failed
 			remark.Level = lint.Error
 			remark.Text += ", which may hide the change of " + spell.Printable(spell.FirstFew(changed, 2)) +
-				"; merge the settings alone first, or give --accept-settings"
+				"; merge the settings separately, at a time when all files that they name exist, or give --accept-settings"
 		}
 		step.Remarks = append(step.Remarks, remark)
 	}

@@ -74,7 +74,7 @@ func (p *Pair) chooseSettings(ctx context.Context, baseArg, headArg string) erro
 		return err
 	}
 	p.reader.useSettings(now)
-	p.SettingsEdits = gate.Changes(orEmpty(old), orEmpty(now))
+	p.SettingsEdits = gate.Changes(p.followRenames(orEmpty(old), orEmpty(now)), orEmpty(now))
 
 	head := orEmpty(now)
 	head.Roots = presentRoots(p.Head.path, head.Roots)
@@ -95,6 +95,25 @@ func (p *Pair) chooseSettings(ctx context.Context, baseArg, headArg string) erro
 	}
 	p.reader.folderName = p.Head.nameOfFolder()
 	return p.openPeers()
+}
+
+// followRenames gives the old settings the new names of renamed roots and values. Such an edit cannot be merged
+// separately. It hides nothing, because each side is read with its own names.
+func (p *Pair) followRenames(old, now gate.Settings) gate.Settings {
+	has := func(s *Side, name string) bool { return Exists(filepath.Join(s.path, name)) }
+	isSame := func(was, is string) bool {
+		isGone := has(p.Base, was) && !has(p.Head, was)
+		isNew := has(p.Head, is) && !has(p.Base, is)
+		return was == is || (isGone && isNew)
+	}
+
+	if slices.EqualFunc(old.Roots, now.Roots, isSame) {
+		old.Roots = now.Roots
+	}
+	if slices.EqualFunc(old.Values, now.Values, isSame) {
+		old.Values = now.Values
+	}
+	return old
 }
 
 // findSettings returns the settings before and after the change. Either may be nil.
