@@ -245,6 +245,7 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 			in.WhyUnread = setting.whyUnread
 			in.IsSecond = setting.isSecond
 			in.IsPublished = setting.use.IsRoot()
+			in.Mentions = func(word string) bool { return j.mentions(sides[i], j.foldersOf(dir)[i], word) }
 			in.Render = j.helmFor(sides[i], j.foldersOf(dir)[i], setting)
 			var err error
 			if r[i], err = j.parser.Open(in); err != nil {

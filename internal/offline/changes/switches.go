@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"bytes"
 	"maps"
 	"path"
 	"reflect"
@@ -35,6 +36,17 @@ func (j *judgedCharts) helmFor(s *side, dir string, setting *chartSide) func(map
 	return func(values map[string]any) (chartalone.Objects, error) {
 		return s.RenderWith(dir, setting.ChartSettings, values)
 	}
+}
+
+// mentions is chartalone.Input.Mentions for the chart in dir. Unrelated charts may have options of the same name.
+func (j *judgedCharts) mentions(s *side, dir, word string) bool {
+	owners := append([]string{""}, j.graph.family(dir)...)
+	for name := range s.files {
+		if slices.Contains(owners, j.graph.ownerOf(name)) && bytes.Contains(s.text(name), []byte(word)) {
+			return true
+		}
+	}
+	return false
 }
 
 // changedDefaults returns a release without the values of --set, which would hide the change of a default from the

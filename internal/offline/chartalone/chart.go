@@ -30,6 +30,8 @@ type Input struct {
 	FileOf func(*common.File) string
 	// WhyUnread says why the objects of a file were not compared with these settings; "" if they were.
 	WhyUnread func(file string) string
+	// Mentions reports whether a word occurs in a file that may give values to the chart. nil: that is not known.
+	Mentions func(word string) bool
 	// Limit is called before each rendering of a template, and its result afterwards.
 	Limit func(file string) (done func())
 	// Render runs Helm with further values. nil: no such rendering could clear a change.

@@ -7,7 +7,7 @@
 //	flow.go     follows values and files to the pieces that read them
 //	unit.go     keeps the pieces that can affect a policy, or a label of a pod
 //	change.go   finds the pieces whose text or values differ
-//	judge.go    drops those that ran in a deployed rendering
+//	judge.go    drops those that ran in a deployed rendering, and new options that nobody uses (options.go)
 //	trials.go   decides what must run, so that each of the others takes effect (and published.go)
 //	solve.go    searches for the values under which it does (switches.go)
 //	variants.go lets Helm render the whole chart with these values

@@ -53,6 +53,7 @@ func Judge(releases []Release) (j Judgement) {
 		for _, pair := range r.pairs() {
 			c := compare(pair[before], pair[after])
 			c.dropIncidental(r)
+			c.dropEmptyOptions(r)
 			c.noteShown(shown)
 			changes[i] = append(changes[i], c)
 		}
