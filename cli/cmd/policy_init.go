@@ -160,6 +160,13 @@ func initSummary(file string, linted ci.LintResult, p repo.Proposal) string {
 	if len(p.OtherDestinations) > 0 {
 		text += fmt.Sprintf("not chosen: --destination %s; ci compares them too\n", spell.Printable(spell.FirstFew(p.OtherDestinations, 5)))
 	}
+	if len(p.OtherValues) > 0 {
+		text += fmt.Sprintf("not chosen: --values %s; ci takes each for another environment, so list those under values that you install together\n",
+			spell.Printable(spell.FirstFew(p.OtherValues, 5)))
+	}
+	if len(p.Dispensable) > 0 {
+		text += fmt.Sprintf("excluded: %s; rendering fails there, and nothing points to a policy\n", spell.Printable(spell.FirstFew(p.Dispensable, 5)))
+	}
 	return text + otherChartsText(p.OtherCharts)
 }
 

@@ -1,11 +1,14 @@
 package changes
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"path"
+	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -37,12 +40,15 @@ func OtherEnvironments(ctx context.Context, old, now Side) ([]Environment, error
 		return nil, err
 	}
 	s := &environmentSearch{old: sides[0], now: sides[1], changed: changedFiles(sides[0], sides[1]), used: map[string]bool{}}
-	if len(s.changed) == 0 || now.Result == nil {
+	if (len(s.changed) == 0 && s.now.IsTop()) || now.Result == nil {
 		return nil, nil
 	}
 
 	s.markUsed(s.old, s.old.Visited)
 	s.markUsed(s.now, s.now.Visited)
+	if old.Result != nil {
+		s.visitWithoutSet(repo.Choice{}, old.Result, now.Result)
+	}
 	s.visitVariants(repo.Choice{}, now.Result)
 	if len(s.now.Roots) > 0 || now.Result.LeavesOutRoots || (old.Result != nil && old.Result.LeavesOutRoots) {
 		s.visitRoots()
@@ -92,7 +98,7 @@ func (s *environmentSearch) visitRoots() {
 var localDependency = regexp.MustCompile(`file://([^\s"',}]+)`)
 
 // reachedFiles returns the changed files, the charts of deployers, which may lead to one, and each
-// Chart.yaml that depends on any of these.
+// Chart.yaml that depends on any of these, or on a chart outside the folder.
 func (s *environmentSearch) reachedFiles() []string {
 	reached := slices.Clone(s.changed)
 	dependencies := map[string][]string{}
@@ -107,6 +113,11 @@ func (s *environmentSearch) reachedFiles() []string {
 		}
 	}
 
+	for name, dirs := range dependencies {
+		if slices.ContainsFunc(dirs, isOutside) {
+			reached = append(reached, name)
+		}
+	}
 	for i := 0; i < len(reached); i++ {
 		for name, dirs := range dependencies {
 			if slices.ContainsFunc(dirs, func(dir string) bool { return s.now.isInside(dir, reached[i]) }) {
@@ -133,24 +144,66 @@ func (s *environmentSearch) isUntouchedChart(on *side, r repo.Candidate, reached
 // visitVariants visits the other destinations and values that the result of a choice offers.
 func (s *environmentSearch) visitVariants(h repo.Choice, r *repo.Result) {
 	for _, name := range r.OtherDestinations {
-		s.visit(repo.Choice{Root: h.Root, Values: h.Values, Destination: name, Files: h.Files})
+		other := h
+		other.Destination = name
+		s.visit(other)
 	}
-	if h.Values != "" {
+	if h.Values != "" || len(h.ChartValues) > 0 {
+		return
+	}
+	if len(r.RootCharts) > 1 {
+		s.visitValuesOfCharts(r.RootCharts)
 		return
 	}
 
-	for _, dir := range slices.Sorted(maps.Keys(r.RootCharts)) {
+	for dir := range r.RootCharts {
 		chart := s.now.Name(dir)
 		values := sortedUnion(s.old.otherValues(chart), s.now.otherValues(chart))
-		if len(r.RootCharts) > 1 { // the values are not meant for the others
-			h.Root = chart
-		}
 		if h.Root == "" {
 			values = sortedUnion(values, s.strayValues(chart))
 		}
 		for _, h.Values = range values {
 			s.visitVariants(h, s.visit(h))
 		}
+	}
+}
+
+// visitValuesOfCharts keeps the chosen charts together, because the policies of one may select the pods of another.
+// Their files of the same name make one environment. A file beside the chosen values goes to every chart, as these do.
+func (s *environmentSearch) visitValuesOfCharts(dirs map[string]bool) {
+	choices := map[string]repo.Choice{}
+	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
+		chart := s.now.Name(dir)
+		for _, name := range sortedUnion(s.old.otherValues(chart), s.now.otherValues(chart)) {
+			if path.Dir(name) != chart {
+				choices[name] = repo.Choice{Values: name}
+				continue
+			}
+			pattern := "*/" + path.Base(name)
+			choices[pattern] = repo.Choice{ChartValues: append(choices[pattern].ChartValues, name)}
+		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(choices)) {
+		s.visitVariants(choices[key], s.visit(choices[key]))
+	}
+}
+
+// visitWithoutSet visits an environment again if the change edits a switch that the setting set overrules.
+// Nothing tells whether the real release gets that setting, and "weir policy init" writes it only to bring policies out.
+func (s *environmentSearch) visitWithoutSet(h repo.Choice, old, now *repo.Result) {
+	var edited []string
+	for key, use := range now.ChartUses {
+		for entry, is := range use.Forced {
+			if was, known := old.ChartUses[key].Forced[entry]; known && !reflect.DeepEqual(was, is) {
+				edited = append(edited, entry)
+			}
+		}
+	}
+
+	if len(edited) > 0 {
+		h.Unset = sortedUnion(h.Unset, edited)
+		s.visit(h)
 	}
 }
 
@@ -179,10 +232,16 @@ func (s *environmentSearch) strayValues(chart string) (names []string) {
 // visit records the environment of a choice if the change touches it, and returns its new side.
 func (s *environmentSearch) visit(h repo.Choice) *repo.Result {
 	now := s.render(h, s.now)
+
+	// Only the old side has read a deleted file.
+	isFailure := func(g repo.Gap) bool { return g.Cause == repo.Failed }
 	deletes := slices.ContainsFunc(s.changed, func(name string) bool { return !s.now.files[name] })
-	if touched := s.touches(s.now, now); touched || deletes {
+	mayDeleteOutside := len(s.now.readOutside(now)) > 0 || slices.ContainsFunc(now.Gaps, isFailure)
+
+	if touched := s.touches(s.now, now); touched || deletes || mayDeleteOutside {
 		if old := s.render(h, s.old); touched || s.touches(s.old, old) {
 			s.found = append(s.found, Environment{h.String(), old, now})
+			s.visitWithoutSet(h, old, now)
 		}
 	}
 	return now
@@ -190,11 +249,28 @@ func (s *environmentSearch) visit(h repo.Choice) *repo.Result {
 
 // touches also counts a file that the kustomization beside it leaves out, which is then known to be unused.
 func (s *environmentSearch) touches(on *side, r *repo.Result) bool {
+	differs := func(name string) bool { return !bytes.Equal(s.old.text(name), s.now.text(name)) }
+	if slices.ContainsFunc(on.readOutside(r), differs) {
+		return true
+	}
+
 	return slices.ContainsFunc(s.changed, func(name string) bool {
 		file, dir := on.Path(name), on.Path(path.Dir(name))
 		return r.Visited[file] || r.HasFailed(file) || (r.Visited[dir] && !on.IsChart(path.Dir(name))) || mayInsert(on, r, name)
 	})
 }
+
+// readOutside returns what an environment has read outside the folder, where no list of changed files reaches.
+func (s *side) readOutside(r *repo.Result) (names []string) {
+	for file := range r.Visited {
+		if name := s.Name(file); isOutside(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func isOutside(name string) bool { return strings.HasPrefix(name+"/", "../") }
 
 // mayInsert reports whether a file with a policy lies in a chart of the result, which may read it by a computed name.
 func mayInsert(on *side, r *repo.Result, name string) bool {

@@ -103,11 +103,20 @@ func policySetting(changed [][2]string, selected map[string]bool) string {
 		if (path == ".resources" || path == ".components") && policyWord.MatchString(value) {
 			return "whether " + value + " is deployed"
 		}
-		if policyWord.MatchString(path) || manifests.PolicyKindLine.MatchString(value) || (label != nil && selected[label[1]]) {
+		if policyWord.MatchString(path) || isPolicyText(value) || (label != nil && selected[label[1]]) {
 			return settingAt(path)
 		}
 	}
 	return ""
+}
+
+// isPolicyText reports whether a text, such as an inline patch, has a policy in any style of YAML.
+func isPolicyText(text string) bool {
+	if !policyWord.MatchString(text) {
+		return false
+	}
+	docs, _ := manifests.Parse([]byte(text)) // a template has only its lines
+	return manifests.PolicyKindLine.MatchString(text) || slices.ContainsFunc(docs, (*manifests.Object).IsPolicy)
 }
 
 // settingAt names a field by its path, or else the policy that it lies in.

@@ -31,6 +31,7 @@ type side struct {
 	plain    bool // an agent's reader has read it
 	followed bool // Flux or Argo CD deploys it, and fills in its variables
 	refused  []string
+	others   []*repo.Result
 	idle     map[string]bool // files that only environments without policies read
 	files    map[string]bool // from which a tool may deploy something; relative
 }
@@ -38,7 +39,7 @@ type side struct {
 // openSides lists the files of both sides. A missing folder has none.
 func openSides(ctx context.Context, given ...Side) (sides [2]*side, err error) {
 	for i, g := range given {
-		s := &side{Options: g.Options, plain: g.Result == nil, refused: g.Refused}
+		s := &side{Options: g.Options, plain: g.Result == nil, refused: g.Refused, others: g.Others}
 		if s.Folder, err = repo.Open(g.Path, g.Options, g.Result); err != nil {
 			return sides, err
 		}
@@ -72,7 +73,17 @@ func (s *side) text(name string) []byte {
 
 // isBroken reports whether a file is deployed, but its objects are missing.
 func (s *side) isBroken(name string) bool {
-	return s.HasFailed(s.Path(name)) || slices.Contains(s.refused, s.Shown(name))
+	return s.isInFailedPart(name) || slices.Contains(s.refused, s.Shown(name))
+}
+
+// isInFailedPart also counts another environment, unless a further one has read the file, or it can be judged with its chart.
+func (s *side) isInFailedPart(name string) bool {
+	file := s.Path(name)
+	if s.HasFailed(file) {
+		return true
+	}
+	failsElsewhere := slices.ContainsFunc(s.others, func(r *repo.Result) bool { return r.HasFailed(file) })
+	return failsElsewhere && !s.Visited[file] && !s.IsGivenValues(name) && s.chartOf(name) == ""
 }
 
 // hasRead reports whether the content of a file went into the side's objects.

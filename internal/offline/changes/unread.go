@@ -138,7 +138,7 @@ func (c *comparison) checkUnread(name string) {
 	case tool.Name != "":
 		c.stop(name, 0, what+", but "+tool.Name+" is not run", tool.Advice())
 	case c.now.isBroken(name):
-		c.stop(name, 0, what, "correct what weir policy validate reports")
+		c.stop(name, 0, what, "correct what weir policy validate reports for the root that deploys it")
 	case isValues:
 		c.stop(name, 0, what, "if a local chart takes these values, compare them with --values")
 	case manifests.HasExtension(name) && !isHidden(name) && (!c.whole || c.isLeftOutOfItsFolder(name)):
@@ -180,6 +180,11 @@ func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
 	isValues = !repo.IsKustomization(name) && !slices.ContainsFunc(append(old, now...), isObject)
 	if setting := policySetting(changed, c.selected); setting != "" {
 		return "the file changes " + setting, isValues
+	}
+	if dir := path.Dir(name); repo.IsKustomization(name) && c.now.isBroken(name) {
+		if !slices.Equal(c.old.NamedPolicyFiles(dir), c.now.NamedPolicyFiles(dir)) {
+			return "the file changes which policies are deployed", false
+		}
 	}
 	if isValues && len(changed) > 0 {
 		return c.policyChangeByValues(name, changed), true

@@ -12,7 +12,7 @@ import (
 // the changed files whose effect no verdict shows in full.
 func (c *comparison) checkUnjudgedFiles() {
 	for _, name := range c.changed {
-		failed := c.now.HasFailed(c.now.Path(name)) || (!c.now.files[name] && c.old.HasFailed(c.old.Path(name)))
+		failed := c.now.isInFailedPart(name) || (!c.now.files[name] && c.old.isInFailedPart(name))
 		editsRemote := c.now.EditsRemote[c.now.Path(name)]
 		judged := (c.now.hasJudged(name) || c.old.hasJudged(name)) && !failed && !editsRemote
 		if judged || neverDeployed.MatchString(path.Base(name)) {

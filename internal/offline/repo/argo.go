@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -161,7 +162,8 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 		for _, p := range s.Helm.Parameters {
 			single[p.Name] = p.Value
 		}
-		c.noteRemote(o, s.Chart, "chart "+s.Chart, s.revision(), s.Helm.ValueFiles, mergeValues(inline, s.Helm.ValuesObject, single))
+		values := mergeValues(inline, s.Helm.ValuesObject, single)
+		c.noteRemote(o, s.Chart, "chart "+s.Chart, s.revision(), s.Helm.ValueFiles, mergeValues(c.referencedValues(o, s), values))
 		c.noteArgoRelease(o, s)
 		return nil, nil
 	case s.Ref != "" && s.Path == "": // it only holds values
@@ -172,6 +174,9 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 	}
 
 	dir, err := c.locate(o, s.RepoURL, s.Path)
+	if !c.isOwn(s.RepoURL, false) {
+		c.noteRemote(o, "values of "+s.Path, o.Kind()+" "+o.Name(), c.referencedValues(o, s))
+	}
 	if dir == "" {
 		return nil, err
 	}
@@ -183,7 +188,7 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 	for _, name := range []string{".argocd-source.yaml", ".argocd-source-" + o.Name() + ".yaml"} {
 		for _, override := range c.source(filepath.Join(dir, name)) {
 			c.Visited[filepath.Join(dir, name)] = true
-			c.noteUnread(override, relative(c.dir, override.file), name, unreadFields(override.Node, knownFields("source"), ""))
+			c.noteUnread(override, relative(c.dir, override.file), name, unreadOverrides(override))
 			if err := decode(override.Node, &s); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
@@ -195,6 +200,13 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 		c.fail(dir, 0, err)
 	}
 	return objects, nil
+}
+
+// unreadOverrides accepts the Image Updater's spelling of forceString. Unlike in an Application, no schema removes it.
+func unreadOverrides(o *object) map[string]any {
+	unread := unreadFields(o.Node, knownFields("source"), "")
+	maps.DeleteFunc(unread, func(field string, _ any) bool { return strings.HasSuffix(field, "].forcestring") })
+	return unread
 }
 
 func (c *cluster) renderFolder(o *object, s argoSource, dir, namespace string) ([]*object, error) {

@@ -3,6 +3,7 @@ package repo
 import (
 	"cmp"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 )
@@ -11,13 +12,18 @@ import (
 type Choice struct {
 	Root, Values, Destination string
 	Files                     []string // of a root of plain files; nil for any other root
+	ChartValues               []string // in place of Values: files that only the chart in their folder gets
+	Unset                     []string // the entries of Options.Set that are left out
 }
 
 // String returns the name of the environment.
 func (h Choice) String() string {
-	parts := []string{cmp.Or(h.Values, h.Root)}
+	parts := append([]string{cmp.Or(h.Values, h.Root)}, h.ChartValues...)
 	if h.Destination != "" {
 		parts = append(parts, "cluster "+h.Destination)
+	}
+	for _, entry := range h.Unset {
+		parts = append(parts, "without set "+entry)
 	}
 	return strings.TrimPrefix(strings.Join(parts, ", "), ", ")
 }
@@ -52,7 +58,9 @@ func (f *Folder) Deployers() []string {
 
 // Render returns what another environment deploys. The result is empty if the folder lacks its root or its values.
 func (f *Folder) Render(h Choice) (*Result, error) {
-	if !exists(f.Path(h.Root)) || !exists(f.Path(h.Values)) {
+	has := func(name string) bool { return exists(f.Path(name)) }
+	lacksChartValues := len(h.ChartValues) > 0 && !slices.ContainsFunc(h.ChartValues, has)
+	if !has(h.Root) || !has(h.Values) || lacksChartValues {
 		return &Result{}, nil
 	}
 	return Guarded(h.String(), func() *Result { return f.renderChoice(h) })
@@ -85,7 +93,13 @@ func (f *Folder) renderChoice(h Choice) *Result {
 // ones, because those before it are usually common to all environments.
 func (f *Folder) treeFor(h Choice) *tree {
 	t := *f.tree
-	if h.Root != "" {
+	t.Set = slices.DeleteFunc(slices.Clone(t.Set), func(entry string) bool { return slices.Contains(h.Unset, entry) })
+	t.chartValues = map[string]string{}
+	for _, name := range h.ChartValues {
+		t.chartValues[f.Path(path.Dir(name))] = path.Base(name)
+	}
+
+	if h.Root != "" || len(h.ChartValues) > 0 {
 		t.OwnValues = nil
 	}
 	if h.Values != "" {

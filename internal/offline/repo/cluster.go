@@ -153,7 +153,11 @@ func (c *cluster) renderRoot(path string, plain bool) ([]*object, error) {
 	}
 	c.RootCharts[path] = true
 	c.offerValues(path)
-	return c.helm(path, ChartSettings{})
+	values, err := c.rootValues(path)
+	if err != nil {
+		return nil, err
+	}
+	return c.helm(path, ChartSettings{Values: values})
 }
 
 // readPlain returns the documents of a file. One that is no YAML belongs to another program,

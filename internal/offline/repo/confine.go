@@ -60,6 +60,10 @@ func (b *build) confine(file string, k *types.Kustomization) (err error) {
 			g.FileSources = local
 			b.gap(Remote, file, 0, "files of ConfigMap "+g.Name)
 		}
+		b.dropIgnoredSources(file, &g.GeneratorArgs)
+	}
+	for i := range k.SecretGenerator {
+		b.dropIgnoredSources(file, &k.SecretGenerator[i].GeneratorArgs)
 	}
 
 	k.Validators = nil // they change no object
@@ -79,6 +83,22 @@ func (b *build) confine(file string, k *types.Kustomization) (err error) {
 
 	k.Resources = slices.DeleteFunc(k.Resources, func(entry string) bool { return b.malformed(filepath.Join(dir, entry)) })
 	return b.tolerateMissingTargets(dir, k)
+}
+
+// dropIgnoredSources lets a build go on without the files of a generator that are kept out of git, such as passwords.
+func (b *build) dropIgnoredSources(file string, g *types.GeneratorArgs) {
+	for _, sources := range []*[]string{&g.EnvSources, &g.FileSources} {
+		*sources = slices.DeleteFunc(*sources, func(entry string) bool {
+			name := entry[strings.Index(entry, "=")+1:]
+			source := filepath.Join(filepath.Dir(file), name)
+			if exists(source) || !b.isIgnoredByGit(source) {
+				return false
+			}
+
+			b.gap(Noted, file, 0, g.Name+" is generated without "+name+", which git ignores")
+			return true
+		})
+	}
 }
 
 // malformed records a gap for a file that is no YAML.
@@ -186,7 +206,8 @@ func (b *build) inflateCharts(file string, k *types.Kustomization) error {
 		}
 		if h.Repo != "" && !IsChart(chart) {
 			b.partial = true
-			b.noteRemoteOfFile(file, h.ReleaseName, "chart "+h.Name, h.Version, h.ValuesFile, h.AdditionalValuesFiles, h.ValuesInline)
+			files := append([]string{h.ValuesFile}, h.AdditionalValuesFiles...)
+			b.noteRemoteOfFile(file, h.ReleaseName, "chart "+h.Name, h.Version, files, h.ValuesInline, b.remoteValues(dir, files...))
 			b.noteKustomizeRelease(file, h)
 			continue
 		}

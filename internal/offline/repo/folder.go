@@ -52,6 +52,14 @@ func (f *Folder) Excludes(name string) bool { return f.tree.excluded(f.Path(name
 // ReadFile refuses a file that is too large, or outside the repository.
 func (f *Folder) ReadFile(name string) ([]byte, error) { return f.tree.read(f.Path(name)) }
 
+// IsTop reports whether the folder is the whole repository.
+func (f *Folder) IsTop() bool { return f.tree.dir == f.tree.top }
+
+// NamedPolicyFiles returns the files with policies that a kustomization or its bases name, even if it cannot be built.
+func (f *Folder) NamedPolicyFiles(dir string) []string {
+	return f.names(f.tree.namedPolicyFiles(f.Path(dir)))
+}
+
 // deployable holds the extensions of manifests, values, charts, templates and languages of configuration.
 var deployable = strings.Fields(`.yaml .yml .json .env .tgz .tpl .tmpl .gotmpl .template .j2 .jinja .tftpl
 	.jsonnet .libsonnet .cue .tf .tfvars .hcl .nix .pkl .dhall .k .sourceignore`)

@@ -95,12 +95,7 @@ func keepTemplates(ch *chart.Chart, wanted func(name string, text []byte) bool) 
 }
 
 // ValuesWithoutSet is GivenValues without Options.Set.
-func (f *Folder) ValuesWithoutSet() map[string]any {
-	t := *f.tree
-	t.Set = nil
-	values, _ := t.givenValues() // Open has read the same files
-	return values
-}
+func (f *Folder) ValuesWithoutSet() map[string]any { return f.tree.valuesWithoutSet() }
 
 // RenderWith renders a release with further values, for chartalone.Input. Call it inside Guarded.
 func (f *Folder) RenderWith(dir string, r ChartSettings, values map[string]any) (out chartalone.Objects, err error) {

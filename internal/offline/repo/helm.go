@@ -49,6 +49,8 @@ type ChartUse struct {
 	Chart string   // dir, from the folder that is read
 	Key   string   // among the releases of the chart
 	By    Coverage // of the rendering; it tells what has failed
+
+	Forced map[string]any // see forcedSwitches
 }
 
 // Works reports whether the release could be rendered.
@@ -81,9 +83,10 @@ func (c *cluster) helm(dir string, r ChartSettings) ([]*object, error) {
 		return nil, fmt.Errorf("kubeVersion %q: %w", r.kubeVersion, err)
 	}
 
+	forced := c.forcedSwitches(r.Values)
 	r.Values = mergeValues(r.Values, c.values)
-	use := ChartUse{ChartSettings: r, dir: dir, Chart: relative(c.dir, dir), By: c.Coverage}
-	use.Key = fmt.Sprintf("%q", []any{r.name, r.namespace, c.OwnValues, c.Destination})
+	use := ChartUse{ChartSettings: r, dir: dir, Chart: relative(c.dir, dir), By: c.Coverage, Forced: forced}
+	use.Key = fmt.Sprintf("%q", []any{r.name, r.namespace, c.OwnValues, c.Destination, c.chartValues[dir]})
 	c.ChartUses[use.Chart+use.Key] = use
 	if c.Alone {
 		return c.helmAlone(dir, r)

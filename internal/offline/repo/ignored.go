@@ -27,19 +27,30 @@ func (c *cluster) markIgnored(deployer *object, ref reference, path string, obje
 	}
 
 	for _, o := range objects {
-		// Deeper files overrule higher ones, and the source overrules all.
+		// The source overrules all files.
 		parts := strings.Split(relative(top, o.file), "/")
-		ignored := false
-		dir := top
-		for i, part := range parts {
-			ignored = applyIgnoreRules(c.ignoreRulesIn(dir), parts[i:], ignored)
-			dir = filepath.Join(dir, part)
-		}
-
+		ignored := applyIgnoreFiles(top, parts, c.ignoreRulesIn)
 		if applyIgnoreRules(ofSource, parts, ignored) {
 			o.leftOutBy = "the ignore rules of Flux"
 		}
 	}
+}
+
+// isIgnoredByGit reads the rules itself, because the copy of a revision is no repository to git.
+func (t *tree) isIgnoredByGit(file string) bool {
+	return applyIgnoreFiles(t.top, strings.Split(relative(t.top, file), "/"), func(dir string) string {
+		text, _ := t.read(filepath.Join(dir, ".gitignore")) // most folders have none
+		return string(text)
+	})
+}
+
+// applyIgnoreFiles applies the rules of each folder from dir down to a file. Deeper ones overrule higher ones.
+func applyIgnoreFiles(dir string, file []string, rulesIn func(dir string) string) (ignored bool) {
+	for i, part := range file {
+		ignored = applyIgnoreRules(rulesIn(dir), file[i:], ignored)
+		dir = filepath.Join(dir, part)
+	}
+	return ignored
 }
 
 func (c *cluster) ignoreRulesIn(dir string) string {

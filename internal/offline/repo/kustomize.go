@@ -268,3 +268,23 @@ func marshal(objects []*object) (text []byte, err error) {
 	}
 	return text, nil
 }
+
+// namedPolicyFiles returns the files with policies that a kustomization or its bases name. It needs no build.
+func (t *tree) namedPolicyFiles(dir string) (files []string) {
+	seen := map[string]bool{}
+	for queue := []string{dir}; len(queue) > 0; queue = queue[1:] {
+		name, err := t.resolve(queue[0])
+		if err != nil || seen[name] || t.excluded(name) {
+			continue
+		}
+		seen[name] = true
+
+		if KustomizationIn(name) != "" {
+			paths, _ := t.references(name)
+			queue = append(queue, paths...)
+		} else if slices.ContainsFunc(t.source(name), (*object).IsPolicy) {
+			files = append(files, name)
+		}
+	}
+	return sortedUnion(files, nil)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -21,8 +22,10 @@ type Proposal struct {
 	Command           string   // that prints the objects; if there is one, nothing else is proposed
 	Remote            bool     // something is remote
 	AppliedByFlux     bool     // Flux would take a file of settings in the folder for a manifest
+	Dispensable       []string // excluded, because they fail and have no sign of a policy
 	OtherRoots        []string // that have policies, and do not fit into the same cluster
 	OtherDestinations []string
+	OtherValues       []string // files in the chosen charts
 	OtherCharts       []OtherChart
 }
 
@@ -71,6 +74,7 @@ func (t *tree) propose() (p Proposal, err error) {
 	c.documents()
 
 	p.Options = t.Options
+	p.OtherValues = c.otherValues()
 	p.OtherCharts = c.otherCharts(all, roots)
 	isCluster := c.followed && len(c.seen) > 1 // the makers of a chart often add one deployer as a sample
 	if len(p.Set)+len(p.OwnValues) == 0 && !isCluster && !slices.ContainsFunc(c.objects, (*object).IsPolicy) {
@@ -80,7 +84,8 @@ func (t *tree) propose() (p Proposal, err error) {
 	p.Remote = c.hasRemoteInput() || slices.ContainsFunc(roots, func(r *root) bool { return r.cluster.hasRemoteInput() })
 	p.UnknownVars = sortedUnion(p.UnknownVars, c.missingVars)
 	p.SkipKinds = sortedUnion(p.SkipKinds, c.plugins)
-	p.Exclude = sortedUnion(p.Exclude, c.dispensable(all))
+	p.Dispensable = sortedUnion(c.dispensable(all), nil)
+	p.Exclude = sortedUnion(p.Exclude, p.Dispensable)
 
 	isTestData := func(name string) bool { return strings.Contains("/"+name+"/", "/testdata/") }
 	inTestData := func(file string) bool { return isTestData(relative(t.dir, file)) }
@@ -126,13 +131,37 @@ func (t *tree) proposeValues(all *inventory) (err error) {
 		return production([]string{file}) == "" || !t.fitsChart(file, charts[0])
 	})
 	if file := production(append(t.valuesChoices(charts[0]), elsewhere...)); file != "" {
-		t.OwnValues = []string{relative(t.dir, file)}
+		t.OwnValues = append(t.sharedValues(file, charts[0]), relative(t.dir, file))
 	}
 	if all.deployers[charts[0]] {
 		t.completeAppOfApps(all, charts[0])
 	}
 	t.values, err = t.givenValues()
 	return err
+}
+
+var sharedValuesName = regexp.MustCompile(`^(values[-_.])?(common|base|shared|global)([-_.]values)?\.ya?ml$`)
+
+// sharedValues returns the files beside that of an environment which are named as if all environments had them.
+func (t *tree) sharedValues(environment, chart string) (names []string) {
+	dir := filepath.Dir(environment)
+	entries, _ := os.ReadDir(dir) // it was listed before
+	for _, e := range entries {
+		file := filepath.Join(dir, e.Name())
+		if sharedValuesName.MatchString(e.Name()) && t.fitsChart(file, chart) {
+			names = append(names, relative(t.dir, file))
+		}
+	}
+	return names
+}
+
+func (c *cluster) otherValues() (names []string) {
+	for _, dir := range slices.Sorted(maps.Keys(c.RootCharts)) {
+		for _, file := range slices.DeleteFunc(c.valuesChoices(dir), c.isGivenValues) {
+			names = append(names, relative(c.dir, file))
+		}
+	}
+	return names
 }
 
 // oldestProposedMinor bounds the search for a version of Kubernetes.
@@ -219,6 +248,11 @@ func (c *cluster) dispensable(all *inventory) (names []string) {
 	}
 	for _, root := range c.Roots {
 		needed = append(needed, filepath.Join(c.dir, root))
+	}
+	for _, dir := range all.kustomizations {
+		if c.failed[dir] && len(c.namedPolicyFiles(dir)) > 0 {
+			needed = append(needed, dir)
+		}
 	}
 
 	for path := range c.failed {

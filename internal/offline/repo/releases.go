@@ -7,6 +7,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"sigs.k8s.io/kustomize/api/types"
 
@@ -21,7 +22,7 @@ type Release struct {
 	Err    error // why some values are missing
 }
 
-// Releases reads the values of the remote charts. Rendering does not, so their files count as unvisited there.
+// Releases reads the values of the remote charts.
 func (r *Result) Releases() (out []Release) {
 	for _, key := range slices.Sorted(maps.Keys(r.releases)) {
 		out = append(out, r.releases[key]())
@@ -37,15 +38,43 @@ func (r *Result) Charts() (names []string) {
 	return names
 }
 
-func (c *cluster) noteRelease(file, name string, read func() (chart string, values map[string]any, err error)) {
+// noteRelease gives read a copy of the cluster, because what it visits must not count as compared.
+func (c *cluster) noteRelease(file, name string, read func(*cluster) (chart string, values map[string]any, err error)) {
 	c.releases[file+"/"+name] = func() Release {
-		chart, values, err := read()
+		scratch := *c
+		scratch.Coverage = newCoverage()
+		scratch.gaps = nil
+
+		chart, values, err := read(&scratch)
 		return Release{Chart: chart, File: c.shown(file), Values: values, Err: err}
 	}
 }
 
+// remoteValues merges the files that a remote chart gets, for its OpaqueInput. One that is excluded or wrong stays
+// unvisited, so that its changes are judged as those of any unread file.
+func (c *cluster) remoteValues(dir string, names ...string) (all map[string]any) {
+	for _, name := range names {
+		file := filepath.Join(dir, name)
+		text, err := c.read(file)
+		if err != nil || c.excluded(file) {
+			continue
+		}
+		if values, err := parseValues(text); err == nil {
+			all = mergeValues(all, values)
+			c.Visited[file] = true
+		}
+	}
+	return all
+}
+
+// referencedValues returns those that a remote source takes from other sources. Its further files are remote too.
+func (c *cluster) referencedValues(o *object, s argoSource) map[string]any {
+	s.Helm.ValueFiles = slices.DeleteFunc(slices.Clone(s.Helm.ValueFiles), func(name string) bool { return !strings.HasPrefix(name, "$") })
+	return c.remoteValues(c.dir, c.argoValueFiles(o, s, c.dir)...)
+}
+
 func (c *cluster) noteFluxRelease(o *object) {
-	c.noteRelease(o.file, o.Name(), func() (string, map[string]any, error) {
+	c.noteRelease(o.file, o.Name(), func(c *cluster) (string, map[string]any, error) {
 		var spec struct {
 			ChartRef   reference
 			Values     map[string]any
@@ -62,7 +91,6 @@ func (c *cluster) noteFluxRelease(o *object) {
 			}
 		}
 
-		c.gaps = nil // the Result has those of the rendering
 		values, err := c.releaseValues(o, spec.ValuesFrom, spec.Values)
 		for _, g := range c.gaps {
 			err = errors.Join(err, fmt.Errorf("the %s are missing or encrypted", g.Text))
@@ -72,14 +100,14 @@ func (c *cluster) noteFluxRelease(o *object) {
 }
 
 func (c *cluster) noteArgoRelease(o *object, s argoSource) {
-	c.noteRelease(o.file, o.Name()+"/"+s.Chart, func() (string, map[string]any, error) {
+	c.noteRelease(o.file, o.Name()+"/"+s.Chart, func(c *cluster) (string, map[string]any, error) {
 		values, err := c.argoValues(o, s, filepath.Dir(o.file))
 		return path.Base(s.Chart), values, err
 	})
 }
 
 func (c *cluster) noteKustomizeRelease(file string, h types.HelmChart) {
-	c.noteRelease(file, h.Name+"/"+h.ReleaseName, func() (_ string, values map[string]any, err error) {
+	c.noteRelease(file, h.Name+"/"+h.ReleaseName, func(c *cluster) (_ string, values map[string]any, err error) {
 		if h.ValuesFile != "" && h.ValuesMerge != "replace" {
 			values, err = c.readValues(filepath.Dir(file), h.ValuesFile)
 		}
@@ -93,7 +121,7 @@ func (c *cluster) noteKustomizeRelease(file string, h types.HelmChart) {
 }
 
 func (c *cluster) noteDependency(dir, chart string, values map[string]any) {
-	c.noteRelease(filepath.Join(dir, "Chart.yaml"), chart, func() (string, map[string]any, error) { return chart, values, nil })
+	c.noteRelease(filepath.Join(dir, "Chart.yaml"), chart, func(*cluster) (string, map[string]any, error) { return chart, values, nil })
 }
 
 // Renders reports whether a release of the chart in a folder works.

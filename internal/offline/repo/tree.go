@@ -24,6 +24,7 @@ type tree struct {
 	top         string               // nothing outside is read
 	sources     map[string][]*object // parsed files, for their lines
 	values      map[string]any       // of ValueFiles and Set
+	chartValues map[string]string    // the name of a further file of values, by the folder of a chart that is a root
 	kubeVersion *common.KubeVersion
 	baseCounts  map[string]int       // see countBases
 	realDirs    map[string]string    // see evalSymlinks

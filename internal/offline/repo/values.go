@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"helm.sh/helm/v4/pkg/chart/common"
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/strvals"
@@ -39,6 +40,39 @@ func (t *tree) givenValues() (map[string]any, error) {
 		}
 	}
 	return all, nil
+}
+
+// valuesWithoutSet is givenValues without Options.Set.
+func (t *tree) valuesWithoutSet() map[string]any {
+	without := *t
+	without.Set = nil
+	values, _ := without.givenValues() // the same files were read before
+	return values
+}
+
+// forcedSwitches returns the entries KEY=true of Options.Set, each with the value that a release would have had without it.
+func (t *tree) forcedSwitches(release map[string]any) map[string]any {
+	if len(t.Set) == 0 {
+		return nil
+	}
+
+	own := common.Values(mergeValues(release, t.valuesWithoutSet()))
+	forced := map[string]any{}
+	for _, entry := range t.Set {
+		if key, ok := strings.CutSuffix(entry, "=true"); ok {
+			forced[entry], _ = own.PathValue(key) // nil stands for the chart's default
+		}
+	}
+	return forced
+}
+
+// rootValues returns those that Choice.ChartValues gives to a chart.
+func (c *cluster) rootValues(dir string) (map[string]any, error) {
+	name := c.chartValues[dir]
+	if name == "" || !exists(filepath.Join(dir, name)) {
+		return nil, nil
+	}
+	return c.readValues(dir, name)
 }
 
 // isGivenValues reports whether givenValues reads a file.
