@@ -248,9 +248,13 @@ func (l *linter) valuesOf(key string) []string {
 
 // meant is ", did you mean X" for the nearest of the words, if one is near.
 func (l *linter) meant(word string, known []string) string {
+	letters := func(s string) string { return string(slices.Sorted(slices.Values([]byte(s)))) }
+
 	best, distance := "", 3
 	for _, k := range known {
-		if d := spell.Distance(word, k); d < distance {
+		// Two edits turn one short name into another, such as web into db.
+		d := spell.Distance(word, k)
+		if d < distance && (2*d < max(len(word), len(k)) || letters(word) == letters(k)) {
 			best, distance = k, d
 		}
 	}
