@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -116,29 +115,6 @@ func (g *grouping) group(key groupKey) *group {
 		g.groups = append(g.groups, g.byKey[key])
 	}
 	return g.byKey[key]
-}
-
-// addNewPods adds the pods that only the new cluster has. Each is compared with an old pod
-// of the same identity, if there is one, so that a new name alone changes no verdict.
-func (g *grouping) addNewPods() {
-	old := g.clusters[0]
-	byLabels := sync.OnceValue(func() map[string]string {
-		names := map[string]string{}
-		for _, p := range old.world.Pods {
-			names[withoutJobName(p.Labels).Key()] = p.Name
-		}
-		return names
-	})
-	for _, p := range g.clusters[1].world.Pods {
-		if old.byName[p.Name] == nil && old.hostPods[p.Name] == nil {
-			g.addNamed([2]string{byLabels()[withoutJobName(p.Labels).Key()], p.Name}, false)
-		}
-	}
-}
-
-// withoutJobName drops the labels by which Kubernetes tells a pod the name of its Job.
-func withoutJobName(all labels.LabelArray) labels.LabelArray {
-	return slices.DeleteFunc(slices.Clone(all), func(l labels.Label) bool { return l.Key == "job-name" || l.Key == "batch.kubernetes.io/job-name" })
 }
 
 // addNamed adds a pod or host by its name in each cluster; the old name may be empty. A further

@@ -196,11 +196,24 @@ func (d *differ) routes() error {
 		if moved {
 			d.Routes = append(d.Routes, change)
 		}
-		if moved || asked {
+		isNewAlias := len(was.Backends) == 0 && d.clusters[1].isAliasOfPods(name)
+		if asked || (moved && !isNewAlias) {
 			d.route(name, sources, [2][]backends{d.backendsOf(0, was), d.backendsOf(1, is)})
 		}
 	}
 	return nil
+}
+
+// isAliasOfPods reports whether a route leads only to pods that its clients can also address directly.
+// The verdicts of those pods then show all that it allows.
+func (c *Cluster) isAliasOfPods(route string) bool {
+	rest, isService := strings.CutPrefix(route, target.ServicePrefix)
+	key, _, _ := strings.Cut(rest, ":")
+	s := c.Catalog().Services[key]
+	if !isService || s == nil || len(c.Catalog().Imports[key]) > 0 {
+		return false
+	}
+	return len(s.Selector) > 0 && s.ExternalName == "" && s.Exposure == nil && s.Invalid == ""
 }
 
 // route compares the verdicts about the connections to one route.

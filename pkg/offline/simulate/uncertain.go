@@ -37,10 +37,10 @@ type clauseSet struct {
 	byNamespace map[string][]ownedClause
 }
 
-func newClauseSet(policies []*types.Policy) clauseSet {
+func newClauseSet(policies []*types.Policy, tied tiedPolicies) clauseSet {
 	s := clauseSet{has: map[clause]bool{}, byNamespace: map[string][]ownedClause{}}
 	for _, p := range policies {
-		eachClause(p, func(cl clause, peer types.Peer) {
+		tied.eachClause(p, func(cl clause, peer types.Peer) {
 			c := ownedClause{clause: cl, of: p, who: peer}
 			namespace := p.Resource.Namespace
 			s.all = append(s.all, c)
@@ -71,7 +71,8 @@ func (d *differ) uncertain() {
 		return
 	}
 
-	sets := [2]clauseSet{newClauseSet(d.clusters[0].world.Policies), newClauseSet(d.clusters[1].world.Policies)}
+	tied := tiedIn(d.clusters)
+	sets := [2]clauseSet{newClauseSet(d.clusters[0].world.Policies, tied), newClauseSet(d.clusters[1].world.Policies, tied)}
 	listed := map[string]int{} // positions in d.Uncertain, by policy
 	reported := d.reportedCauses()
 

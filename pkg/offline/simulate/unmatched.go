@@ -86,10 +86,11 @@ func eachClause(p *types.Policy, visit func(clause, types.Peer)) {
 // unmatched lists the policies with a clause that only one cluster has, and whose subject or
 // peer matches no pod there, or that may open by hiding a rule for such pods.
 func (d *differ) unmatched() {
+	tied := tiedIn(d.clusters)
 	in := make(map[clause]uint8, 8*len(d.clusters[1].world.Policies)) // a bit per cluster
 	for i, c := range d.clusters {
 		for _, p := range c.world.Policies {
-			eachClause(p, func(cl clause, _ types.Peer) { in[cl] |= 1 << i })
+			tied.eachClause(p, func(cl clause, _ types.Peer) { in[cl] |= 1 << i })
 		}
 	}
 	listed, rewritten := map[string]int{}, map[string]bool{}
@@ -97,7 +98,7 @@ func (d *differ) unmatched() {
 		closes := [...]types.Verdict{types.Allow, types.Deny}[i] // if it is removed, or added
 		unseen := c.unseenRules()
 		for _, p := range c.world.Policies {
-			eachClause(p, func(cl clause, peer types.Peer) {
+			tied.eachClause(p, func(cl clause, peer types.Peer) {
 				if in[cl] == 1<<i && !rewritten[p.Resource.ID()] {
 					rewritten[p.Resource.ID()], d.Rewritten = true, append(d.Rewritten, p.Resource.Placed())
 				}
