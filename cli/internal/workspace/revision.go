@@ -108,6 +108,9 @@ func (r *reader) checkOut(ctx context.Context, rev revision, label string) (*Sid
 		_, missing := filesource.Stat(rev.arg)
 		return nil, fmt.Errorf("%w\nit is also %w", missing, err)
 	}
+	if err == nil && r.options.RunRender != nil {
+		err = repo.AddHistory(ctx, rev.from, rev.name, top)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the revision %s: %w", rev.name, err)
 	}

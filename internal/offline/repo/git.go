@@ -77,9 +77,8 @@ func Checkout(ctx context.Context, dir, revision, into string) (string, error) {
 	}
 	defer func() { _ = root.Close() }()
 
-	// This file marks the top, and tells isOwn the remotes. Git fails if there are none.
-	remotes, _ := git(ctx, dir, "", "config", "--get-regexp", `^remote\..*\.url$`)
-	if err := (blob{path: ".git/config"}).write(root, bytes.ReplaceAll(remotes, []byte(".url "), []byte("\nurl = "))); err != nil {
+	// This file marks the top, and tells isOwn the remotes.
+	if err := (blob{path: ".git/config"}).write(root, []byte(remotesConfig(ctx, dir))); err != nil {
 		return "", err
 	}
 
@@ -94,6 +93,69 @@ func Checkout(ctx context.Context, dir, revision, into string) (string, error) {
 		contents = rest[b.size+1:]
 	}
 	return filepath.Join(into, lines[0]), nil
+}
+
+// remotesConfig returns the URLs of the remotes, in the format of .git/config.
+func remotesConfig(ctx context.Context, dir string) string {
+	listing, _ := git(ctx, dir, "", "config", "--get-regexp", `^remote\..*\.url$`) // it fails if there are none
+
+	var config strings.Builder
+	for line := range strings.Lines(string(listing)) {
+		name, url, _ := strings.Cut(strings.TrimPrefix(line, "remote."), ".url ")
+		fmt.Fprintf(&config, "[remote %q]\nurl = %s", name, strings.ReplaceAll(url, `\`, `\\`))
+	}
+	return config.String()
+}
+
+// AddHistory lets scripts use git in a folder that Checkout has written. The folder borrows the
+// objects of the repository around dir, and cannot change it. Unlike git clone, this runs no hook.
+func AddHistory(ctx context.Context, dir, revision, into string) error {
+	commit, _ := git(ctx, dir, "", "rev-parse", "--verify", "--end-of-options", revision+"^{commit}")
+	if len(commit) == 0 {
+		return nil // the revision is a tree
+	}
+
+	out, err := git(ctx, dir, "", "rev-parse", "--show-object-format", "--path-format=absolute", "--git-common-dir")
+	if err != nil {
+		return err
+	}
+	format, gitDir, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	refs, _ := git(ctx, dir, "", "show-ref")                    // it fails if there are none
+	shallow, _ := os.ReadFile(filepath.Join(gitDir, "shallow")) // a full clone has none
+
+	root, err := os.OpenRoot(into)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+
+	for name, text := range map[string]string{
+		"config":                  "[core]\nrepositoryformatversion = 1\n[extensions]\nobjectformat = " + format + "\n" + remotesConfig(ctx, dir),
+		"HEAD":                    string(commit),
+		"packed-refs":             string(refs),
+		"refs/.keep":              "",
+		"shallow":                 string(shallow),
+		"objects/info/alternates": filepath.Join(gitDir, "objects"),
+	} {
+		if err := (blob{path: ".git/" + name}).write(root, []byte(text)); err != nil {
+			return err
+		}
+	}
+	return writeIndex(ctx, into)
+}
+
+// writeIndex clears the environment, in which a hook of git has the path of the user's own index.
+func writeIndex(ctx context.Context, dir string) error {
+	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
+	defer cancel()
+
+	cmd := exec.CommandContext(ctx, "git", "--git-dir=.git", "-c", "core.hooksPath="+os.DevNull, "read-tree", "HEAD")
+	cmd.Dir = dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("git read-tree: %s (%w)", bytes.TrimSpace(out), err)
+	}
+	return nil
 }
 
 func listBlobs(ctx context.Context, dir, tree string) (out []blob, err error) {
