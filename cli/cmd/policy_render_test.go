@@ -81,8 +81,11 @@ func TestRenderWithoutAWholeOutputStopsTheGate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inChange(t, scripted, tree{"print.sh": c.script})
-			for _, line := range []string{"ci base head", "ci head base --new-only", "ci head head --new-only", "diff base head", "validate head"} {
+			for _, line := range []string{"ci base head", "ci head base", "ci head head --new-only", "diff base head", "validate head"} {
 				policySays(t, line+" --run-render"+c.flags, exitFailed, c.says)
+			}
+			if name != "a failure" { // see TestARepairOfRenderIsNotJudged
+				policySays(t, "ci head base --new-only --run-render"+c.flags, exitFailed, c.says)
 			}
 		})
 	}
@@ -135,6 +138,80 @@ func TestAChangeThatRenderDoesNotShowIsNamed(t *testing.T) {
 	} {
 		inChange(t, base, tree{file: c.text})
 		require.NotContains(t, policySays(t, gateWithRender, c.code, c.says), "nothing differs")
+	}
+}
+
+func TestRenderMayAskGitAboutARevision(t *testing.T) {
+	const script = `cd "$(git rev-parse --show-toplevel)"; sed "s/CLIENT/$(git show HEAD:client)/" "$(git ls-files '*.in')"`
+	inChange(t, scripted.with("print.sh", script), nil)
+	t.Chdir("head")
+	commitAll(t)
+	write(t, "client", "batch")
+	commitAll(t)
+
+	policySays(t, "diff HEAD . --run-render", exitOK, "nothing differs")
+	policySays(t, "diff HEAD^ . --run-render", exitNo, "default/batch -> default/db all ports: deny becomes allow")
+}
+
+func TestARepairOfRenderIsNotJudged(t *testing.T) {
+	inChange(t, scripted.with("print.sh", "exit 3"), scripted)
+	policySays(t, "ci base head --new-only --run-render", exitOK, "the objects of BASE are not known", "exit status 3")
+	policySays(t, gateWithRender+" --new-only", exitNo, "1 change not judged")
+
+	write(t, "base/.weir.yaml", "render: exit 3")
+	policySays(t, gateWithRender+" --new-only", exitFailed, `this was the command of BASE, "exit 3"`)
+}
+
+func TestRenderKeepsTheNamespacesOfReleasesApart(t *testing.T) {
+	const toFolders = `release() { mkdir -p "$RENDER_DIR/$1"; cp $2 "$RENDER_DIR/$1"; }; . ./releases`
+	const toOutput = `release() { cat $2; }; . ./releases`
+	base := tree{".weir.yaml": "render: sh print.sh", "pods": webAndDB, "policy": dbPolicy(ingressFromWeb),
+		"releases": "release shop pods; release ops policy; release shop policy"}
+	removed := tree{"releases": "release shop pods; release ops policy"}
+
+	inChange(t, base.with("print.sh", toFolders), removed)
+	policySays(t, gateWithRender, exitNo, "world -> shop/db all ports: deny becomes allow")
+
+	inChange(t, base.with("print.sh", toOutput), removed)
+	policySays(t, gateWithRender, exitNo, "not judged", "$RENDER_DIR/NAMESPACE")
+
+	inChange(t, scripted.with("helmfile.yaml", "releases: [{namespace: shop}]"), tree{"helmfile.yaml": "releases: [{namespace: ops}]"})
+	policySays(t, gateWithRender, exitNo, "not judged", "--output-dir-template")
+
+	inChange(t, base.with("print.sh", toFolders), tree{"releases": "release . pods"})
+	policySays(t, gateWithRender, exitFailed, "below $RENDER_DIR/NAMESPACE")
+}
+
+func TestThePrintedEnvironmentDoesNotHideTheChangeOfAnother(t *testing.T) {
+	values := func(tag, bits string) string {
+		return "tag: " + tag + "\nnetworkPolicy:\n  cidr: 192.0.2.0/" + bits + "\n"
+	}
+	base := tree{
+		".weir.yaml":   "render: sh print.sh",
+		"print.sh":     `sed "s,TAG,$(grep tag prod.yaml),; s,CIDR,$(grep cidr prod.yaml)," objects.in`,
+		"objects.in":   webAndDB + dbPolicy("ingress: [{from: [{ipBlock: {CIDR}}]}]") + "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {TAG}}",
+		"prod.yaml":    values("old", "24"),
+		"staging.yaml": values("old", "24"),
+	}
+
+	const notJudged = "staging.yaml: error [not-judged]"
+	for name, c := range map[string]struct {
+		prod, staging string
+		code          int
+		says          string
+	}{
+		"a tag":                      {values("new", "24"), values("old", "24"), exitOK, "nothing differs"},
+		"both tags":                  {values("new", "24"), values("new", "24"), exitOK, "not compared"},
+		"a narrowing beside a tag":   {values("old", "25"), values("new", "24"), exitOK, "1 change not compared"},
+		"an opening":                 {values("old", "24"), values("old", "23"), exitNo, notJudged},
+		"an opening beside a tag":    {values("new", "24"), values("old", "23"), exitNo, notJudged},
+		"an opening and a narrowing": {values("old", "25"), values("old", "23"), exitNo, notJudged},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inChange(t, base, tree{"prod.yaml": c.prod, "staging.yaml": c.staging})
+			policySays(t, gateWithRender+" --new-only", c.code, c.says)
+			policySays(t, gateWithRender+" --new-only --exclude staging.yaml", exitOK)
+		})
 	}
 }
 

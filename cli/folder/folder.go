@@ -30,6 +30,8 @@ type Folder struct {
 	Partial bool // pods may be missing
 	// RemoteReleases holds the NAMESPACE/NAME of each release of Flux or Argo CD whose pods are missing.
 	RemoteReleases []string
+	// HasAllObjectsOf reports whether nothing that is remote or has failed deploys into a namespace; nil: that is not known.
+	HasAllObjectsOf func(namespace string) bool
 	// FurtherNetworks holds the pods that ask Multus for a network, by NAMESPACE/NAME.
 	FurtherNetworks map[string]source.Problem
 	// Peers holds the other clusters of a mesh as they were read, in the order of Sketch.Peers.

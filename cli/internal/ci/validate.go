@@ -51,6 +51,7 @@ func (r *run) validateChange() (Step, error) {
 	if _, err := r.sides.Head.ClusterName(); err != nil {
 		return Step{}, err
 	}
+	r.sides.AcceptFailingCommand()
 	base, old, err := r.loadBase()
 	if err != nil {
 		return Step{}, fmt.Errorf("BASE: %w", err)

@@ -1,9 +1,11 @@
 package workspace
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/gate"
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/internal/offline/rendercmd"
@@ -30,7 +32,7 @@ func (r *reader) output(dir, command string, trusted bool) repo.Output {
 
 		objects, err := r.options.RunRender(dir, command)
 		if err != nil {
-			return nil, fmt.Errorf("%s: render: %w", file, err)
+			return nil, diagnosis.Wrap(file+": render", err)
 		}
 		return objects, nil
 	}
@@ -39,17 +41,48 @@ func (r *reader) output(dir, command string, trusted bool) repo.Output {
 // output returns that of the side's own path.
 func (s *Side) output() repo.Output {
 	own := s.reader.output(s.path, s.layout.Render, !s.untrusted && !s.reader.isPeer)
-	if own == nil || s.namesFrom == nil {
-		return own
+	if own == nil {
+		return nil
 	}
 
 	return func() ([]*manifests.Object, error) {
-		old, err := own()
-		now, _ := s.namesFrom() // the head reports its own failure
-		rendercmd.MatchNames(old, now)
-		return old, err
+		objects, err := own()
+		switch {
+		case s.commandErr != nil:
+			return nil, nil
+		case s.namesFrom != nil:
+			now, _ := s.namesFrom() // the head reports its own failure
+			rendercmd.MatchNames(objects, now)
+		case errors.Is(err, rendercmd.ErrFailed) && s.layout.Render != s.reader.settings.Render:
+			return nil, fmt.Errorf("%s; this was the command of BASE, %q, so keep it working until the new setting is merged",
+				diagnosis.Of(err).Cause, s.layout.Render)
+		}
+		return objects, err
 	}
 }
+
+// AcceptFailingCommand lets a change repair the input of render. If the command fails in the base, its
+// objects count as absent there, and CheckUnseen calls the change not judged.
+func (p *Pair) AcceptFailingCommand() {
+	output := p.Base.output()
+	if output == nil {
+		return
+	}
+	if _, err := output(); errors.Is(err, rendercmd.ErrFailed) {
+		p.Base.commandErr = err
+	}
+}
+
+func (p *Pair) failedCommand() []repo.Gap {
+	if p.Base.commandErr == nil {
+		return nil
+	}
+
+	text := "the objects of BASE are not known, so all count as new: " + diagnosis.Of(p.Base.commandErr).Cause
+	return []repo.Gap{{Cause: repo.NotJudged, File: p.Head.settingsFile(), Text: text}}
+}
+
+func (s *Side) settingsFile() string { return s.FileName(filepath.Join(s.path, gate.FileName)) }
 
 // useCommandOfBase keeps a change from choosing what is run.
 func (p *Pair) useCommandOfBase(command string) {
@@ -73,7 +106,5 @@ func (p *Pair) ignoredCommand() []repo.Gap {
 	if command := p.reader.settings.Render; command == "" || command == p.Head.layout.Render {
 		return nil
 	}
-
-	file := p.Head.FileName(filepath.Join(p.Head.path, gate.FileName))
-	return []repo.Gap{{Cause: repo.Noted, File: file, Text: "not compared: the new command of render runs only after it is merged"}}
+	return []repo.Gap{{Cause: repo.Noted, File: p.Head.settingsFile(), Text: "not compared: the new command of render runs only after it is merged"}}
 }

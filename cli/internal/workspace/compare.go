@@ -33,7 +33,7 @@ func (p *Pair) OtherEnvironments(ctx context.Context) ([]Environment, error) {
 	}
 
 	var all []Environment
-	for _, e := range found {
+	for _, e := range changes.JoinMoved(found) {
 		all = append(all, Environment{Name: e.Name, HasPolicies: e.HasPolicies(), IsPeer: p.Head.isPeer(e), Pair: p.inEnvironment(e)})
 	}
 	return all, nil
@@ -104,6 +104,7 @@ func (p *Pair) CheckUnseen(ctx context.Context, refused []source.Problem, compar
 	if err != nil {
 		return Unseen{}, err
 	}
+	report.Gaps = append(p.failedCommand(), report.Gaps...)
 	problems := p.reader.describeGaps(append(p.ignoredCommand(), report.Gaps...))
 
 	unseen := Unseen{Notes: append(warnings, Warnings(problems)...), Changes: report}

@@ -30,8 +30,9 @@ type Side struct {
 	absent       bool                                      // the revision has no such path yet, which counts as an empty folder
 	mayFail      func(own *repo.Result, chart string) bool // see Pair.AcceptFailingCharts; may be nil
 
-	untrusted bool        // its setting render must not run
-	namesFrom repo.Output // of the head, if the side is a base; may be nil
+	untrusted  bool        // its setting render must not run
+	namesFrom  repo.Output // of the head, if the side is a base; may be nil
+	commandErr error       // see Pair.AcceptFailingCommand
 
 	rendering *rendering     // of path; nil until it is needed
 	last      *folder.Folder // what the last read has returned
@@ -216,6 +217,9 @@ func (s *Side) read(read func(filesource.Options) (*folder.Folder, error)) (*fol
 	}
 	if result := s.Repository(); result != nil {
 		f.RemoteReleases = result.RemoteReleases
+		if len(s.addedPaths()) == 0 {
+			f.HasAllObjectsOf = result.HasAllObjectsOf
+		}
 	}
 	s.last = f
 	s.Warn(f.Unread...)

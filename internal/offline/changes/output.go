@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 
@@ -9,7 +10,6 @@ import (
 )
 
 // leaveToCommand accounts for the changed files whose effect the output of the setting render shows, and returns the others.
-// Nothing tells which files the command has read, so a change without any effect is named.
 func (c *comparison) leaveToCommand() (rest []string) {
 	if c.old.Output == nil || c.now.Output == nil {
 		return c.changed
@@ -18,9 +18,14 @@ func (c *comparison) leaveToCommand() (rest []string) {
 	old, _ := c.old.Output() // both sides have been read
 	now, _ := c.now.Output()
 	sameOutput := sameObjects(old, now)
+	effect := effectBetween(old, now)
+	if effect.altersPolicies || len(c.changed) > 0 {
+		c.checkPrintedNamespaces(old, now)
+	}
 	old, now = policiesAmong(old), policiesAmong(now)
 	samePolicies := sameObjects(old, now)
 
+	var inputs []string
 	for _, name := range c.changed {
 		switch {
 		case c.old.hasRead(name) || c.now.hasRead(name) || c.now.isBroken(name) || repo.ToolOf(name) == repo.Terraform:
@@ -31,12 +36,53 @@ func (c *comparison) leaveToCommand() (rest []string) {
 			}
 		case c.changesOnlyComments(name):
 		case samePolicies && c.now.isTemplate(name) && policyText(c.old.text(name)) != policyText(c.now.text(name)):
-			c.notJudged(name, 0, "the template of a policy has changed, but render prints the same policies; let its command turn that part on")
-		case sameOutput:
-			c.note(name, 0, "the file has changed, but the output of render has not; it may be for another environment")
+			c.notJudged(name, 0, "the template of a policy has changed, but render prints the same policies; "+
+				"review what it does with the values of other environments")
+		default:
+			inputs = append(inputs, name)
 		}
 	}
+	c.checkInputs(inputs, effect)
 	return rest
+}
+
+// checkPrintedNamespaces names an output in which the objects of several namespaces may have been thrown together.
+func (c *comparison) checkPrintedNamespaces(old, now []*manifests.Object) {
+	printed := slices.Concat(now, old)
+	i := slices.IndexFunc(printed, lacksNamespace)
+	if i < 0 {
+		return
+	}
+
+	what := "render prints the " + printed[i].Kind() + " " + printed[i].Name() + " without the namespace of its release; "
+	isHelmfile := func(name string) bool { return repo.ToolOf(name) == repo.Helmfile && !c.now.Excludes(name) }
+	switch {
+	case slices.ContainsFunc(slices.Collect(maps.Keys(c.now.files)), isHelmfile):
+		c.notJudged(".weir.yaml", 0, what+"first merge a command that gives helmfile template "+repo.HelmfileByNamespace)
+	case hasNamesakes(old) || hasNamesakes(now):
+		c.notJudged(".weir.yaml", 0, what+"first merge a command that writes each release below $RENDER_DIR/NAMESPACE")
+	}
+}
+
+func lacksNamespace(o *manifests.Object) bool {
+	return o.Namespace() == "" && (o.IsWorkload() || o.Kind() == "NetworkPolicy" || o.Kind() == "CiliumNetworkPolicy")
+}
+
+// hasNamesakes reports whether an object without a namespace is printed twice.
+func hasNamesakes(printed []*manifests.Object) bool {
+	seen := map[[2]string]bool{}
+	for _, o := range printed {
+		if !lacksNamespace(o) || o.Name() == "" {
+			continue
+		}
+
+		id := [2]string{o.Kind(), o.Name()}
+		if seen[id] {
+			return true
+		}
+		seen[id] = true
+	}
+	return false
 }
 
 // sameObjects ignores the order, because helmfile renders its releases in parallel.
@@ -53,7 +99,7 @@ func sameObjects(old, now []*manifests.Object) bool {
 }
 
 func policiesAmong(objects []*manifests.Object) []*manifests.Object {
-	return slices.DeleteFunc(objects, func(o *manifests.Object) bool { return !o.IsPolicy() })
+	return slices.DeleteFunc(slices.Clone(objects), func(o *manifests.Object) bool { return !o.IsPolicy() })
 }
 
 // printsPoliciesOf reports whether the output has a namesake of each policy in a file.

@@ -2,6 +2,7 @@
 // knows where its values go, so Weir reads the tool's output instead of its input.
 //
 // A Runner runs the command. MatchNames pairs the workloads of two outputs, whose names may hold the time.
+// Helm does not print the namespace of a release, so a command may also write into a folder for each namespace (parts.go).
 //
 // # Neighbours
 //

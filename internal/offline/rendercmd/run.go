@@ -7,12 +7,14 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -21,6 +23,11 @@ const (
 	maxOutputBytes  = 32 << 20
 	maxMessageBytes = 1000
 )
+
+// ErrFailed means that the command has ended by itself, with an error.
+var ErrFailed = errors.New("the command failed")
+
+var errTooMuch = fmt.Errorf("the command prints more than %d MiB; leave out the CustomResourceDefinitions", maxOutputBytes>>20)
 
 // Runner runs a command once in each folder, however often that is read.
 type Runner struct {
@@ -31,14 +38,14 @@ type Runner struct {
 
 // Objects returns a new copy of what a command prints, without Secrets. It fails if nothing is left.
 func (r *Runner) Objects(ctx context.Context, dir, command string) ([]*manifests.Object, error) {
-	once := sync.OnceValues(func() ([]byte, error) { return r.run(ctx, dir, command) })
+	once := sync.OnceValues(func() ([]part, error) { return r.run(ctx, dir, command) })
 	first, _ := r.runs.LoadOrStore([2]string{dir, command}, once)
-	text, err := first.(func() ([]byte, error))()
+	parts, err := first.(func() ([]part, error))()
 	if err != nil {
 		return nil, err
 	}
 
-	objects, err := manifests.Parse(text)
+	objects, err := parse(parts)
 	if err != nil {
 		return nil, fmt.Errorf("the output is %s; send messages to the standard error", spell.Printable(err.Error()))
 	}
@@ -50,12 +57,14 @@ func (r *Runner) Objects(ctx context.Context, dir, command string) ([]*manifests
 	return objects, nil
 }
 
-func (r *Runner) run(ctx context.Context, dir, command string) ([]byte, error) {
+func (r *Runner) run(ctx context.Context, dir, command string) ([]part, error) {
 	home, err := os.MkdirTemp("", "weir-render-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(home) }() // the output holds even if a tool has left read-only files
+
+	outputDir := filepath.Join(home, "weir-output") // the command makes it
 
 	// The signals of the terminal do not reach the command.
 	ctx, release := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
@@ -71,7 +80,7 @@ func (r *Runner) run(ctx context.Context, dir, command string) ([]byte, error) {
 	var messages tail
 	cmd := exec.CommandContext(ctx, "sh", "-ec", command)
 	cmd.Dir = dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home, "RENDER_DIR=" + outputDir}
 	cmd.Stdout = output
 	cmd.Stderr = &messages
 	cmd.WaitDelay = 5 * time.Second
@@ -87,9 +96,12 @@ func (r *Runner) run(ctx context.Context, dir, command string) ([]byte, error) {
 		return nil, context.Cause(ctx)
 	case err != nil:
 		said := spell.Printable(strings.Join(strings.Fields(string(messages)), " "))
-		return nil, fmt.Errorf("the command failed (%w) and said %q; try it with no variable but PATH", err, said)
+		return nil, diagnosis.WithFix(fmt.Errorf("%w (%w) and said %q", ErrFailed, err, said),
+			"if it works for you, try it in a fresh clone with no variable but PATH")
 	}
-	return output.text, nil
+
+	written, err := readParts(outputDir, maxOutputBytes-int64(len(output.text)))
+	return append(written, part{text: output.text}), err
 }
 
 // boundedOutput cancels a command that prints too much.
@@ -100,9 +112,8 @@ type boundedOutput struct {
 
 func (b *boundedOutput) Write(p []byte) (int, error) {
 	if len(b.text)+len(p) > maxOutputBytes {
-		err := fmt.Errorf("the command prints more than %d MiB; leave out the CustomResourceDefinitions", maxOutputBytes>>20)
-		b.cancel(err)
-		return 0, err
+		b.cancel(errTooMuch)
+		return 0, errTooMuch
 	}
 	b.text = append(b.text, p...)
 	return len(p), nil

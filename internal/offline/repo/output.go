@@ -36,7 +36,7 @@ func (t *tree) readOutput() (objects []*object, err error) {
 	for _, o := range printed {
 		keepLastKeys(o.Node)
 		setLine(o.Node, 0)
-		objects = append(objects, newObject(o.Node, t.outputFile()))
+		objects = append(objects, &object{Object: *o, file: t.outputFile()})
 	}
 	return objects, err
 }
@@ -45,6 +45,9 @@ func (t *tree) readOutput() (objects []*object, err error) {
 func (c *cluster) isMissingPolicy(o *object) bool {
 	return o.IsPolicy() && (c.Output == nil || c.find(o.Kind(), o.Namespace(), o.Name()) == nil)
 }
+
+// HelmfileByNamespace is the flag with which "helmfile template" tells the namespace of each release.
+const HelmfileByNamespace = `--output-dir-template "$RENDER_DIR"/'{{or .Release.Namespace "default"}}/{{.Release.Name}}'`
 
 // shellWord matches a path that needs no quotes.
 var shellWord = regexp.MustCompile(`^\w[\w./-]*$`)
@@ -67,7 +70,7 @@ func (t *tree) proposeCommand(all *inventory, roots []*root) string {
 		file = dir
 	}
 	if name := relative(t.dir, file); shellWord.MatchString(name) {
-		return "helmfile --file " + name + " template"
+		return "helmfile --file " + name + " template " + HelmfileByNamespace
 	}
 	return ""
 }
