@@ -50,14 +50,29 @@ func (s *service) renew(claims []standin.Claim, l lookup) {
 	}
 
 	trusted := s.isTrusted(s.findPods(l))
+	former := s.frontends
 	s.frontends = nil
 	for _, claim := range claims {
 		f := &standin.Frontend{Frontend: claim.Frontend, Service: s.Key(), DNSCache: claim.DNSCache}
 		if trusted || claim.DNSCache { // the slices of the cluster's DNS are no tenant's, and do not lead the packets
 			f.Backends = s.backends(claim)
 		}
+		if claim.DNSCache && len(f.Backends) == 0 {
+			f.Backends = lastNameServers(former, claim)
+		}
 		s.frontends = append(s.frontends, f)
 	}
+}
+
+// lastNameServers returns the backends that a DNS cache had so far. It still answers without them, and a
+// pod that lost its rule for the cache would also lose the addresses that it has learned there.
+func lastNameServers(former []*standin.Frontend, claim standin.Claim) []standin.Backend {
+	for _, f := range former {
+		if f.DNSCache && f.Proto == claim.Proto {
+			return f.Backends
+		}
+	}
+	return nil
 }
 
 // isTrusted reports whether the known pods may stand for all backends. A Service that was open so far

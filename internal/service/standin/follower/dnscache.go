@@ -26,15 +26,15 @@ type dnsCache struct {
 	gone    map[netip.Addr]time.Time // until when each still counts
 }
 
-// addresses returns the cluster IPs of DNS that the node has, the link-local addresses beside them, and all
+// CacheAddresses returns the cluster IPs of DNS that the node has, the link-local addresses beside them, and all
 // addresses of a cache's own device: nodelocaldns, or localdns on AKS.
-func (c *dnsCache) addresses(services []*workload.Service) []netip.Addr {
+func CacheAddresses(devices map[string][]netip.Addr, services []*workload.Service) []netip.Addr {
 	isClusterDNS := func(a netip.Addr) bool {
 		return slices.ContainsFunc(services, func(s *workload.Service) bool { return standin.ServesDNS(s) && slices.Contains(s.ClusterIPs, a) })
 	}
 
 	var now []netip.Addr
-	for device, addrs := range c.devices {
+	for device, addrs := range devices {
 		ofCache := strings.HasSuffix(device, "localdns")
 		if !ofCache && !slices.ContainsFunc(addrs, isClusterDNS) {
 			continue
@@ -45,7 +45,13 @@ func (c *dnsCache) addresses(services []*workload.Service) []netip.Addr {
 			}
 		}
 	}
+	slices.SortFunc(now, netip.Addr.Compare)
+	return now
+}
 
+// addresses includes those that linger.
+func (c *dnsCache) addresses(services []*workload.Service) []netip.Addr {
+	now := CacheAddresses(c.devices, services)
 	if c.gone == nil {
 		c.gone = map[netip.Addr]time.Time{}
 	}

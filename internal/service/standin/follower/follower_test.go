@@ -203,3 +203,27 @@ func TestTheDNSCacheIsFoundByItsDeviceAndOutlastsARestart(t *testing.T) {
 		})
 	}
 }
+
+func TestTheDNSCacheKeepsItsLastBackendsUntilOthersCome(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		putDNS := func(backends ...string) {
+			dns := gateway(backends...)
+			dns.Namespace = "kube-system"
+			dns.Ports[0].Port = 53
+			s.put(dns)
+		}
+		s.setDevices(map[string][]netip.Addr{"nodelocaldns": addrs("169.254.20.10")})
+		s.putPod("kube-system", "first", "10.0.0.53")
+		putDNS("10.0.0.53")
+
+		s.write(func(txn *tables.Txn) { txn.DeletePod("kube-system", "first") })
+		putDNS()
+		s.wait(time.Hour)
+		require.Equal(t, []string{"10.0.0.53:8080"}, s.backendsOf("169.254.20.10:53"))
+		require.Empty(t, s.backendsOf("192.0.2.20:53"), "a load balancer closes")
+
+		s.putPod("kube-system", "second", "10.0.0.54")
+		putDNS("10.0.0.54")
+		require.Equal(t, []string{"10.0.0.54:8080"}, s.backendsOf("169.254.20.10:53"))
+	})
+}
