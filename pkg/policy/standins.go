@@ -2,7 +2,9 @@ package policy
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"github.com/weirnet/weir/internal/service/standin"
@@ -60,20 +62,58 @@ func (sp *SelectorPolicy) SameWithStandIns(gone, added []*standin.Frontend) bool
 }
 
 func (d *DirectionPolicy) extensions(frontends []*standin.Frontend) (out []extension) {
-	for i := range d.Rules {
-		r := &d.Rules[i]
-		if r.Verdict != types.Allow || r.original != nil {
-			continue
-		}
-
-		for _, f := range frontends {
-			isLeftOut := func(b standin.Backend) bool { return !r.matchesBackend(b, f.Proto) || !d.takesEffect(r, b, f.Proto) }
-			if len(f.Backends) > 0 && !slices.ContainsFunc(f.Backends, isLeftOut) && r.needsCopy(f.Frontend) {
+	for _, f := range frontends {
+		for _, i := range d.rulesForAllBackends(f) {
+			if d.Rules[i].needsCopy(f.Frontend) {
 				out = append(out, extension{i, f})
 			}
 		}
 	}
 	return out
+}
+
+// rulesForAllBackends returns the indices of the rules that allow all backends, alone or together.
+func (d *DirectionPolicy) rulesForAllBackends(f *standin.Frontend) (out []int) {
+	var byBackend [][]int
+	allowed := map[int]int{} // the number of backends, by rule
+	for _, b := range f.Backends {
+		rules := d.rulesForBackend(b, f.Proto)
+		if len(rules) == 0 {
+			return nil
+		}
+
+		byBackend = append(byBackend, rules)
+		for _, i := range rules {
+			allowed[i]++
+		}
+	}
+
+	for _, i := range slices.Sorted(maps.Keys(allowed)) {
+		// A rule that suffices alone helps no other, so that flows name it and not a narrower one.
+		helps := func(other int) bool {
+			return other == i || (allowed[other] < len(f.Backends) && d.Rules[other].grantsAsMuchAs(&d.Rules[i]))
+		}
+		isLeftOut := func(rules []int) bool { return !slices.ContainsFunc(rules, helps) }
+		if !slices.ContainsFunc(byBackend, isLeftOut) {
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+func (d *DirectionPolicy) rulesForBackend(b standin.Backend, proto wtypes.Proto) (out []int) {
+	for i := range d.Rules {
+		r := &d.Rules[i]
+		if r.Verdict == types.Allow && r.original == nil && r.matchesBackend(b, proto) && d.takesEffect(r, b, proto) {
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+// grantsAsMuchAs reports whether an allow has the same requests as another, and at least its strength.
+func (r *ResolvedRule) grantsAsMuchAs(other *ResolvedRule) bool {
+	return r.Precedence >= other.Precedence && reflect.DeepEqual(r.L7, other.L7)
 }
 
 // matchesBackend goes by labels and address. An identity would not do, because it changes with the policies.

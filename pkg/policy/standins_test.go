@@ -124,6 +124,26 @@ func genBackendPolicy(t *rapid.T) *types.Policy {
 	return p
 }
 
+// genSplitPolicy divides each rule of genBackendPolicy between the two apps. The halves sometimes differ.
+func genSplitPolicy(t *rapid.T) *types.Policy {
+	p := genBackendPolicy(t)
+	p.Resource.Name = "split"
+	whole := p.Rules
+	p.Rules = nil
+
+	for _, r := range whole {
+		for _, app := range []string{"a", "b"} {
+			if genRarely(t, "uneven") {
+				r = rapid.SampledFrom(whole).Draw(t, "half")
+			}
+			r.Ref = types.RuleRef{Resource: p.Resource, Section: "egress", Index: len(p.Rules)}
+			r.Peers = []types.Peer{{Labels: new(labels.Equals(labels.New(labels.SourceK8s, "app", app)))}}
+			p.Rules = append(p.Rules, r)
+		}
+	}
+	return p
+}
+
 func workloadService(s oracle.Service) *workload.Service {
 	out := &workload.Service{Namespace: s.Namespace, Name: s.Name, Labels: s.Labels, Selector: s.Selector}
 	out.Exposure = &workload.Exposure{LoadBalancers: s.LoadBalancers, ExternalIPs: s.ExternalIPs, NodePorts: make([]uint16, len(s.Ports))}
@@ -219,6 +239,9 @@ func TestRulesForBackendsAllowAServicesAddressesAsTheOracleSays(t *testing.T) {
 		w := genServiceWorld(t)
 		withoutServices := &oracle.World{Pods: w.Pods, Nodes: w.Nodes}
 		policies := append(genPolicies(t), genBackendPolicy(t))
+		if rapid.Bool().Draw(t, "split rules") {
+			policies = append(policies, genSplitPolicy(t))
+		}
 		if genRarely(t, "more L7") {
 			policies = append(policies, genL7Policy(t))
 		}

@@ -5,6 +5,7 @@ package oracle
 import (
 	"cmp"
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"github.com/weirnet/weir/pkg/labels"
@@ -107,18 +108,29 @@ func (p ServicePort) targetIn(pod Pod) uint16 {
 	return pod.NamedPorts[types.NamedPort{Name: p.TargetName, Proto: p.Proto}]
 }
 
-// rulesForAll returns the rules that allow every backend. Without backends, there are none.
-func (w *World) rulesForAll(policies []*types.Policy, mode types.Mode, src end, backends []Connection) []*types.Rule {
-	if len(backends) == 0 {
-		return nil
+// rulesForAll returns the rules that allow every backend, alone or together. Without backends, there are none.
+func (w *World) rulesForAll(policies []*types.Policy, mode types.Mode, src end, backends []Connection) (out []*types.Rule) {
+	allowed := map[*types.Rule][]int{}
+	for i, c := range backends {
+		for _, r := range rulesForOne(policies, mode, src, w.at(c.Dst), c) {
+			allowed[r] = append(allowed[r], i)
+		}
 	}
 
-	rules := egressRules(policies, src)
-	for _, c := range backends {
-		allowing := rulesForOne(policies, mode, src, w.at(c.Dst), c)
-		rules = slices.DeleteFunc(rules, func(r *types.Rule) bool { return !slices.Contains(allowing, r) })
+	for r, own := range allowed {
+		together := slices.Clone(own)
+		for other, more := range allowed {
+			if len(more) < len(backends) && !outranks(r, other) && reflect.DeepEqual(r.L7, other.L7) {
+				together = append(together, more...)
+			}
+		}
+
+		slices.Sort(together)
+		if len(slices.Compact(together)) == len(backends) {
+			out = append(out, r)
+		}
 	}
-	return rules
+	return out
 }
 
 // rulesForOne returns the rules that allow one backend.
