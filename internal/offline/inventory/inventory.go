@@ -103,7 +103,10 @@ type object struct {
 	Spec       json.RawMessage
 	Endpoints  []struct{ Addresses []string }
 	Webhooks   []webhook
-	Status     struct{ Phase string }
+	Status     struct {
+		Phase        string
+		LoadBalancer corev1.LoadBalancerStatus
+	}
 
 	text json.RawMessage
 }
@@ -159,6 +162,7 @@ func (inv *Inventory) add(o object) (err error) {
 		}
 	case "Service":
 		s := corev1.Service{ObjectMeta: o.Metadata}
+		s.Status.LoadBalancer = o.Status.LoadBalancer
 		err = json.Unmarshal(o.Spec, &s.Spec)
 		inv.services[at.namespace] = append(inv.services[at.namespace], s)
 	default:

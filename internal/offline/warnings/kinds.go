@@ -54,6 +54,7 @@ const (
 	DefaultDenied
 	UncalledPort
 	GlobalService
+	UnknownBackends
 	UnseenStart
 	SingleReplica
 	SingleInstance
