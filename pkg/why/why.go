@@ -126,6 +126,9 @@ func (x Explainer) explain(q Question) (target.Result, error) {
 	if err == nil && !target.HasBackends(q.To.Many) && slices.ContainsFunc(r.Answers, x.translates) {
 		return x.followFrontends(r), nil
 	}
+	if err == nil {
+		err = x.followDNSCache(r)
+	}
 	if err == nil && x.Frontends != nil && target.HasBackends(q.To.Many) && slices.ContainsFunc(r.Answers, func(a target.Answer) bool { return a.From.Labels.HasWorld() }) {
 		r.Notes = append(r.Notes, "this holds if the backend sees the client's address, which a node that forwards it may replace; ask about the load balancer's address or the node port")
 	}

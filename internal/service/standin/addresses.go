@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -25,6 +27,7 @@ type Node struct {
 type Setup struct {
 	Node
 	RunsWeir bool // and no other plugin that enforces policies
+	Disabled bool // its agents extend no rule, because of their settings or their version
 }
 
 // Claim is a Frontend whose backends are not looked up yet.
@@ -42,6 +45,29 @@ func ServesDNS(s *workload.Service) bool {
 // IsUpstream reports whether a Service for DNS is the cache's own way to the name servers.
 func IsUpstream(s *workload.Service) bool { return strings.HasSuffix(s.Name, "-upstream") }
 
+// LocalIPFlag gives NodeLocal DNSCache its addresses.
+const LocalIPFlag = "-localip"
+
+// LocalIPs returns the addresses that LocalIPFlag has among the arguments of a container.
+func LocalIPs(args []string) (addrs []netip.Addr) {
+	_, rest, _ := strings.Cut(strings.Join(args, " "), LocalIPFlag)
+	list, _, _ := strings.Cut(strings.TrimLeft(rest, " ="), " ")
+	for text := range strings.SplitSeq(list, ",") {
+		if a, err := netip.ParseAddr(text); err == nil {
+			addrs = append(addrs, a)
+		}
+	}
+	return addrs
+}
+
+// IsNameServerPort reports whether a port of a backend is one that a DNS cache would serve in its place.
+func IsNameServerPort(s *workload.Service, names policytypes.NamedPorts, proto types.Proto, port uint16) bool {
+	return s.Namespace == DNSNamespace && slices.ContainsFunc(s.Ports, func(p workload.ServicePort) bool {
+		named := names[policytypes.NamedPort{Name: p.Target.Name, Proto: proto}]
+		return p.Port == DNSPort && p.Proto == proto && cmp.Or(named, p.Target.Number) == port
+	})
+}
+
 // Matters reports whether the result of Claims may depend on a Service.
 func Matters(s *workload.Service) bool { return ServesDNS(s) || len(outsideAddresses(s)) > 0 }
 
@@ -55,7 +81,7 @@ func outsideAddresses(s *workload.Service) []netip.Addr {
 // Claims returns the addresses that stand for each Service, by its key. It does not read their slices.
 func (n Node) Claims(services []*workload.Service) map[string][]Claim {
 	contested := contestedFrontends(services)
-	dns := n.clusterDNS(services)
+	dns := n.ClusterDNS(services)
 
 	claims := map[string][]Claim{}
 	for _, s := range services {
@@ -123,9 +149,9 @@ func (n Node) loadBalancers(s *workload.Service) []netip.Addr {
 	})
 }
 
-// clusterDNS returns the Service for which the cache stands, or nil. With IPVS and with Kubespray, the
+// ClusterDNS returns the Service for which the cache stands, or nil. With IPVS and with Kubespray, the
 // cache does not have its cluster IP.
-func (n Node) clusterDNS(services []*workload.Service) *workload.Service {
+func (n Node) ClusterDNS(services []*workload.Service) *workload.Service {
 	candidates := slices.DeleteFunc(slices.Clone(services), func(s *workload.Service) bool { return !ServesDNS(s) })
 	if len(candidates) == 0 {
 		return nil
