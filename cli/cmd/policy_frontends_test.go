@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,4 +66,116 @@ func TestQueriesToADNSCacheGetAndUseTheUsualRule(t *testing.T) {
 	require.Equal(t, 1, strings.Count(suggested, "k8s-app: kube-dns"), suggested)
 
 	require.NotContains(t, policySays(t, "unused . --replay flows.jsonl", exitNo, "egress[1]"), "egress[0]")
+}
+
+// inWeirCluster makes the folders old and new, with a DNS cache and a load balancer. The further files are only in new.
+func inWeirCluster(t *testing.T, changed ...string) {
+	var files []string
+	for _, dir := range []string{"old/", "new/"} {
+		files = append(files, dir+"pods.yaml", webAndDB+clusterDNS, dir+"service.yaml", publicDB,
+			dir+"cache.yaml", dnsCacheDaemonSet, dir+"policy.yaml", usualEgress, dir+"weir.yaml", weirDaemonSet)
+	}
+	inRepository(t, files...)
+
+	for file := range slices.Chunk(changed, 2) {
+		write(t, "new/"+file[0], file[1])
+	}
+}
+
+func rulesOfWeb(rules string) string {
+	return `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: web}, spec: {endpointSelector: {matchLabels: {app: web}}, ` + rules + `}}`
+}
+
+func weirWithSetting(setting string) string {
+	return weirDaemonSet + "\n---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: weir, namespace: kube-system}, data: {weir.yaml: '" + setting + "'}}"
+}
+
+var localDB = strings.Replace(publicDB, "type:", "externalTrafficPolicy: Local, type:", 1)
+
+func TestRulesForSomeBackendsAllowALoadBalancerTogether(t *testing.T) {
+	const canary = `{apiVersion: v1, kind: Pod, metadata: {name: canary, labels: {app: db, track: canary}}}`
+	const toStable = `{toEndpoints: [{matchExpressions: [{key: track, operator: DoesNotExist}]}]}`
+	const toCanary = `toEndpoints: [{matchLabels: {track: canary}}]`
+	const onlyGET = `toPorts: [{ports: [{port: "8080", protocol: TCP}], rules: {http: [{method: GET}]}}]`
+
+	inWeirCluster(t, "canary.yaml", canary, "policy.yaml", rulesOfWeb("egress: ["+toStable+", {"+toCanary+"}]"))
+	policySays(t, "explain -f new web 192.0.2.20:80", exitOK)
+
+	for _, rules := range []string{toStable, toStable + ", {" + toCanary + ", " + onlyGET + "}"} {
+		write(t, "new/policy.yaml", rulesOfWeb("egress: ["+rules+"]"))
+		policySays(t, "explain -f new web 192.0.2.20:80", exitNo)
+		lintNotes(t, "do not allow all backends alike")
+	}
+}
+
+func lintNotes(t *testing.T, reason string) {
+	t.Helper()
+	_, out, _ := runWeir(t, "policy", "lint", "new")
+	require.Regexp(t, "WL310.*"+reason, out)
+}
+
+func TestABackendThatAdmitsOnlyPodsDeniesThemBehindItsLoadBalancer(t *testing.T) {
+	inWeirCluster(t, "db.yaml", dbPolicy("ingress: [{from: [{podSelector: {}}]}]"))
+	policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "unknown", "hides the client")
+	policySays(t, "diff old new", exitNo, "through the load balancer at 192.0.2.20: allow becomes deny")
+	lintNotes(t, "forwarded client")
+
+	write(t, "new/service.yaml", localDB)
+	policySays(t, "explain -f new web 192.0.2.20:80", exitOK)
+	require.NotContains(t, policySays(t, "lint new", exitOK), "WL310")
+}
+
+func TestARuleForTheAddressOfALocalLoadBalancerIsNotEnough(t *testing.T) {
+	inWeirCluster(t, "policy.yaml", rulesOfWeb("egress: [{toCIDR: [192.0.2.20/32]}]"))
+	policySays(t, "explain -f new web 192.0.2.20:80", exitOK)
+
+	write(t, "new/service.yaml", localDB)
+	policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "unknown", "on the node of default/db")
+	policySays(t, "diff old new", exitNo, "192.0.2.20: allow becomes partly allow")
+	lintNotes(t, "on the node of a backend")
+}
+
+func TestLintNamesALoadBalancerThatBypassesADeny(t *testing.T) {
+	inWeirCluster(t, "policy.yaml", rulesOfWeb("egress: [{toEntities: [all]}], egressDeny: [{toEndpoints: [{matchLabels: {app: db}}]}]"))
+	lintNotes(t, "stays reachable through the load balancer at 192.0.2.20")
+}
+
+func TestADenyForTheHostCutsTheDNSCache(t *testing.T) {
+	inWeirCluster(t, "deny.yaml", rulesOfWeb("egressDeny: [{toEntities: [host]}]"))
+	policySays(t, "diff old new", exitNo, "DNS cache at 169.254.25.10: allow becomes deny", "egressDeny[0]")
+	policySays(t, "diff new new", exitOK)
+	lintNotes(t, "denies the node's DNS cache")
+}
+
+func TestAgentsThatExtendNoRuleKeepTheAddressesOfAServiceClosed(t *testing.T) {
+	for name, weir := range map[string]string{
+		"by their settings": weirWithSetting("allow-service-addresses: false"),
+		"by their version":  strings.Replace(weirDaemonSet, "hostNetwork:", "containers: [{name: agent, image: 'weir:0.5.0'}], hostNetwork:", 1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWeirCluster(t, "weir.yaml", weir)
+			policySays(t, "explain -f new web 192.0.2.20:80", exitNo)
+			policySays(t, "explain -f new web svc:kube-dns:53/UDP", exitNo, "DNS cache")
+			policySays(t, "lint new", exitOK, "WL307", "the installed Weir denies")
+			policySays(t, "diff old new", exitNo, "169.254.25.10", "192.0.2.20", "allow becomes deny")
+			policySays(t, "diff new old", exitNo, "deny becomes allow")
+		})
+	}
+}
+
+func TestADiffShowsTheClientsThatATrafficPolicyCuts(t *testing.T) {
+	office := dbPolicy("ingress: [{from: [{ipBlock: {cidr: 198.51.100.0/24}}]}]")
+	inWeirCluster(t, "db.yaml", office)
+	write(t, "old/db.yaml", office)
+	write(t, "old/service.yaml", localDB)
+	policySays(t, "diff old new", exitNo, "198.51.100.0/24 -> svc:default/db:80/TCP", "allow becomes deny")
+}
+
+func TestAnAddressThatWeirTranslatesGetsTheVerdictOfItsBackends(t *testing.T) {
+	inWeirCluster(t,
+		"service.yaml", strings.Replace(publicDB, "type:", "clusterIP: 10.96.0.20, type:", 1),
+		"db.yaml", dbPolicy("ingress: [{from: [{podSelector: {}}]}]"),
+		"weir.yaml", weirWithSetting("kube-proxy-replacement: full"))
+	policySays(t, "explain -f new web 10.96.0.20:80", exitOK, "default/db 8080/TCP")
+	policySays(t, "explain -f new web 192.0.2.20:80", exitOK, "default/db 8080/TCP")
 }

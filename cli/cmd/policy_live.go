@@ -73,6 +73,11 @@ func (in *input) withCluster(options workspace.Options) (workspace.Options, erro
 		}
 	}
 
+	unread := in.live.addAgentSettings(ctx, &objects)
+	if options.Warn != nil {
+		options.Warn(unread...)
+	}
+
 	options.Cluster, err = objects.AsCluster(options.Exclude, options.SkipKinds)
 	return options, err
 }

@@ -3,7 +3,6 @@ package filesource
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -91,11 +90,11 @@ type template struct {
 	pod      workload.Pod // without its name and the labels that the controller adds
 	ports    []workload.NamedPort
 	replicas int
-	first    int          // the first ordinal of a StatefulSet
-	manual   bool         // the controller adds no job-name to the pods of this Job
-	indexed  bool         // the pods of this Job are numbered
-	foreign  bool         // of an unknown kind; see addPodTemplates
-	dnsCache []netip.Addr // the addresses at which it runs NodeLocal DNSCache
+	first    int      // the first ordinal of a StatefulSet
+	manual   bool     // the controller adds no job-name to the pods of this Job
+	indexed  bool     // the pods of this Job are numbered
+	foreign  bool     // of an unknown kind; see addPodTemplates
+	daemons  []daemon // its containers, if it uses the network of its node
 }
 
 // template returns a workload with one replica.
@@ -142,7 +141,7 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 		return objects.Problem(d, at, fmt.Sprintf("asks for %d pods, but at most %d are derived from one workload; leave out --replicas", t.replicas, maxReplicas))
 	}
 	if pod.HostNetwork {
-		t.dnsCache = localIPs(d)
+		t.daemons = daemonsOf(d)
 	}
 	c.templates = append(c.templates, t)
 	c.noteOwner(t.ref, w.Metadata.OwnerReferences)

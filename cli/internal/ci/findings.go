@@ -125,7 +125,7 @@ func lintWorld(snap *filesource.Snapshot, cluster string) lint.World {
 		Services: sketch.Services,
 		Ports:    sketch.Ports(),
 		StandIns: sketch.StandIns(),
-		RunsWeir: sketch.Setup.RunsWeir,
+		Setup:    sketch.Setup,
 	}
 	sketch.Filter = sketch.IdentityFilter()
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirnet/weir/internal/calico"
 	"github.com/weirnet/weir/internal/ingest/kinds"
+	"github.com/weirnet/weir/internal/service/standin"
 )
 
 // workloadKinds are read in addition to the kinds of an agent. A pod's name and labels tell its ReplicaSet's Deployment.
@@ -194,7 +195,12 @@ func trimPodSpec(pod object, keepsConfiguration bool) {
 		containers, _ := pod[name].([]any)
 		for _, item := range containers {
 			container, _ := item.(object)
+			ofCache := dnsCacheArgs(container)
 			keepOnly(container, kept...)
+			if ofCache != nil && !keepsConfiguration {
+				container["args"] = ofCache
+			}
+
 			for _, name := range []string{"startupProbe", "readinessProbe", "livenessProbe"} {
 				probe := field(container, name)
 				keepOnly(probe, "httpGet", "tcpSocket", "grpc")
@@ -202,4 +208,21 @@ func trimPodSpec(pod object, keepsConfiguration bool) {
 			}
 		}
 	}
+}
+
+// dnsCacheArgs returns only those arguments that give NodeLocal DNSCache its addresses.
+func dnsCacheArgs(container object) []string {
+	var args, addrs []string
+	items, _ := container["args"].([]any)
+	for _, item := range items {
+		args = append(args, fmt.Sprint(item))
+	}
+	for _, a := range standin.LocalIPs(args) {
+		addrs = append(addrs, a.String())
+	}
+
+	if addrs == nil {
+		return nil
+	}
+	return []string{standin.LocalIPFlag, strings.Join(addrs, ",")}
 }

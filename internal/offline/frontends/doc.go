@@ -1,9 +1,9 @@
 // Package frontends rewrites a question about a Service into the one that a node really asks.
 //
 // Files let a client reach a backend directly. On a node, egress policy may see a DNS cache or a load balancer
-// in place of the backend, and ingress policy may see a node in place of an outside client.
+// in place of the backend, and ingress policy may see a node in place of the client.
 //
 // # Neighbours
 //
-// pkg/offline/testfile, lint and replay ask the rewritten questions. internal/service/standin knows the addresses.
+// pkg/offline/testfile, simulate, lint and replay ask the rewritten questions. internal/service/standin knows the addresses.
 package frontends

@@ -2,13 +2,16 @@ package frontends
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -16,6 +19,8 @@ import (
 const (
 	DependsOnPlugin = "the result depends on the plugin"
 	KeepClients     = "set externalTrafficPolicy: Local, or admit all outside addresses and use loadBalancerSourceRanges"
+	KeepPods        = "call the cluster IP, or set externalTrafficPolicy: Local"
+	AllowBackends   = "allow the backends too"
 )
 
 // Describe names a frontend for people.
@@ -60,6 +65,46 @@ func AsWeir(x *policy.Index, q explain.Question, f *standin.Frontend) (*policy.I
 	return ByAddress(x, q, f)
 }
 
+// OnNode is AsWeir, unless the agents extend no rule.
+func OnNode(setup standin.Setup, x *policy.Index, q explain.Question, f *standin.Frontend) (*policy.Index, explain.Question) {
+	if setup.Disabled {
+		return ByAddress(x, q, f)
+	}
+	return AsWeir(x, q, f)
+}
+
+// Route names the port of the Service for which a frontend stands, as package target reads it.
+func Route(f *standin.Frontend) string {
+	return target.ServicePrefix + f.Service + ":" + target.Port{Number: f.Addr.Port(), Proto: f.Proto}.String()
+}
+
+// HidesPods reports whether the backends of a load balancer see another source than the pod that calls it.
+func HidesPods(s *workload.Service, f *standin.Frontend) bool {
+	return !s.Exposure.LocalOnly || slices.Contains(s.Exposure.ProxyAddresses, f.Addr.Addr())
+}
+
+// DenialBehind returns the judgement that stops a pod behind a load balancer, or nil. The question is about the pod
+// and one backend. A denial at egress counts only while both share a node, which then judges the client again.
+func DenialBehind(x *policy.Index, q explain.Question, s *workload.Service, f *standin.Frontend) *explain.Judgement {
+	if !peerkind.IsPod(q.To.Identity) || q.To.Policy == nil {
+		return nil
+	}
+
+	q.Policies = nil // the changes are not needed
+	if HidesPods(s, f) {
+		q.From = explain.Peer{Addr: f.Addr.Addr()}
+		q = asForwarded(q)
+	}
+
+	e := explain.Explain(x, q)
+	for _, j := range []*explain.Judgement{e.Ingress, e.Egress} {
+		if j != nil && j.Verdict == types.Deny {
+			return j
+		}
+	}
+	return nil
+}
+
 // HidesClients reports whether a node may replace the address of a Service's outside clients.
 func HidesClients(s *workload.Service) bool {
 	return s != nil && s.Exposure != nil && !s.Exposure.LocalOnly && s.Exposure.ForwardingMode != "dsr"
@@ -72,9 +117,13 @@ func NeedsClientAddress(x *policy.Index, q explain.Question) bool {
 	if !who.HasWorld() || q.To.Policy == nil || explain.Explain(x, q).Verdict != types.Allow {
 		return false
 	}
+	return explain.Explain(x, asForwarded(q)).Verdict == types.Deny
+}
 
+// asForwarded returns the question after a node has replaced the client's address.
+func asForwarded(q explain.Question) explain.Question {
 	q.From.Identity, _ = identity.LookupReservedByLabels(labels.NewLabelArray(labels.WorldLabel(q.From.Addr)))
 	q.From.PrefixIdentity = identity.ForwardedOf(q.From.Addr)
 	q.To.Policy = q.To.Policy.WithForwardedClients()
-	return explain.Explain(x, q).Verdict == types.Deny
+	return q
 }

@@ -58,6 +58,7 @@ var (
 	serviceAddress = Code{"WL307", "service-address", "A rule for the backends of a Service also allows its load balancer or the node's DNS cache in Weir, but not in every plugin."}
 	clientAddress  = Code{"WL308", "client-address", "A rule admits outside clients by address, but nodes replace the addresses of a Service's clients."}
 	broadRule      = Code{"WL309", "broad-rule", "A rule allows so much that narrower rules of other policies have no effect."}
+	serviceDetour  = Code{"WL310", "service-detour", "A call gets another verdict through a load balancer or DNS cache than the rule suggests."}
 
 	OpenToWorld   = Code{"WL401", "open-to-world", "A rule lets the whole internet in, on every port or to every pod of a namespace."}
 	OpenToOutside = Code{"WL402", "open-to-outside", "A rule allows connections from or to a range of public addresses."}
@@ -96,7 +97,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case Refused, ExceptOutside, NotRead:
 		return Error
-	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains, startTLS, notEnforced, serviceAddress, clientAddress, oneFamily:
+	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains, startTLS, notEnforced, serviceAddress, clientAddress, serviceDetour, oneFamily:
 		return Note
 	}
 	if c.FailsWhenNew() {
@@ -117,7 +118,7 @@ func Codes() []Code {
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
 		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace, oneFamily,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
-		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule,
+		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule, serviceDetour,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
 		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort, ServerNameUnchecked, QUICBypass, SearchDomains, startTLS,
 		LocksOutSSH, LocksOutAPIServer, locksOutSpeakers,

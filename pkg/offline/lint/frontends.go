@@ -40,17 +40,23 @@ func (l *linter) frontends() {
 	}
 
 	doubt := ""
-	fix := "nothing is needed, unless these addresses should stay closed; then add a deny rule for them"
-	if !l.world.RunsWeir {
+	effect := "so Weir also allows"
+	fix := "if these addresses should stay closed, add a deny rule for them"
+	switch {
+	case l.world.Setup.Disabled:
+		effect = "but the installed Weir denies"
+		fix = "allow these addresses too, or let Weir do so: that needs version 0.6.0 and allow-service-addresses: true"
+	case !l.world.Setup.RunsWeir:
 		doubt = "; " + frontends.DependsOnPlugin
 		fix = "with another plugin, allow these addresses too"
 	}
 
+	l.detours(c)
 	opened, cut := l.openedStandIns(c), l.cutClients(c)
 	for _, p := range l.parts {
 		for _, r := range p.rules {
 			if list := opened.list(r.Ref); list != "" {
-				l.report(p, serviceAddress, p.rulePath(r), fix, "the rule allows all backends of a Service, so Weir also allows %s%s", list, doubt)
+				l.report(p, serviceAddress, p.rulePath(r), fix, "the rule allows the backends of a Service, %s %s%s", effect, list, doubt)
 			}
 			if list := cut.list(r.Ref); list != "" {
 				l.report(p, clientAddress, p.rulePath(r), frontends.KeepClients,
@@ -72,7 +78,7 @@ func (l *linter) openedStandIns(c *cluster) byRule {
 
 			addr, port := r.Peers[0].CIDR.Prefix.Addr(), r.Ports[0]
 			f := l.world.StandIns.At(workload.Frontend{Addr: netip.AddrPortFrom(addr, port.Port), Proto: port.Proto})
-			text := frontends.Describe(f) + " (Service " + f.Service + ")"
+			text := describeWithService(f)
 			if opened[r.Ref.Key()][text] {
 				continue
 			}

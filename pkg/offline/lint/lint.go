@@ -37,7 +37,7 @@ type World struct {
 	Speakers   bool                             // the nodes announce addresses by ARP and NDP, or choose egress gateways
 	Mesh       *simulate.Sketch                 // the same cluster with its peers; nil: none is known
 	StandIns   *standin.Set                     // the addresses that stand for Services
-	RunsWeir   bool                             // the input shows that Weir enforces the policies
+	Setup      standin.Setup                    // what the input shows of the nodes
 }
 
 // Namespace is a Namespace object, or a namespace of pods without one.

@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // forwarding is a port of a Service with one of its pods.
@@ -16,6 +17,14 @@ type forwarding struct {
 	service string
 	pod     simulate.Pod
 	target  types.Port
+}
+
+func backendSelector(s *workload.Service) labels.Selector {
+	selector := labels.Equals(labels.New(labels.SourceK8s, labels.KeyPodNamespace, s.Namespace))
+	for key, value := range s.Selector {
+		selector = selector.With(labels.Requirement{Source: labels.SourceK8s, Key: key, Operator: labels.In, Values: []string{value}})
+	}
+	return selector
 }
 
 // forwardings returns them by the Service's port, and by the target port.
@@ -27,14 +36,9 @@ func (l *linter) forwardings() (byPort, byTarget map[types.Port][]forwarding) {
 			continue
 		}
 
-		selector := labels.Equals(labels.New(labels.SourceK8s, labels.KeyPodNamespace, s.Namespace))
-		for key, value := range s.Selector {
-			selector = selector.With(labels.Requirement{Source: labels.SourceK8s, Key: key, Operator: labels.In, Values: []string{value}})
-		}
-
 		// A pod with just the Service's labels stands in, unless one is known.
 		pod := simulate.Pod{Labels: labels.PodLabels(labels.Pod{Namespace: s.Namespace, Cluster: l.cluster, Labels: s.Selector})}
-		for pod = range l.known.pods.matching(selector) {
+		for pod = range l.known.pods.matching(backendSelector(s)) {
 			break
 		}
 

@@ -109,6 +109,7 @@ func (d *differ) run() (Difference, error) {
 	d.pairs()
 	beside.Wait()
 	err := d.routes()
+	d.detours()
 	d.Changes = d.changes(d.clusters)
 	d.uncertain()
 	d.gatewayChanges()

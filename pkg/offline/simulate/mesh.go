@@ -141,7 +141,7 @@ func (s Sketch) meshWorld() (World, error) {
 	}
 
 	all := World{Policies: s.MeshPolicies(), Mode: s.Mode, APIServers: map[netip.Addr]string{}, namespaces: map[string]map[string]string{}}
-	all.standIns, all.runsWeir = s.StandIns(), s.Setup.RunsWeir
+	all.standIns, all.setup = s.StandIns(), s.Setup
 	catalogs := map[string]*target.Catalog{}
 	for i, sketch := range members {
 		m := s.member(i)

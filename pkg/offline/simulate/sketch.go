@@ -130,7 +130,7 @@ func (s Sketch) worldOf(m member, used map[netip.Addr]bool) (World, error) {
 	w.Workloads, w.namespaces = s.Workloads, s.Namespaces
 	w.members = []member{m}
 	s.Filter = s.IdentityFilter() // once for all pods
-	w.standIns, w.runsWeir = s.StandIns(), s.Setup.RunsWeir
+	w.standIns, w.setup = s.StandIns(), s.Setup
 	node := Host{Name: NodeName, Node: s.Node, Subject: types.NodeLabels(nil), Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost))}
 	if !slices.ContainsFunc(s.Hosts, func(h SketchedHost) bool { return h.Name == NodeName }) {
 		node.Addrs = []netip.Addr{first4, first6}

@@ -22,10 +22,10 @@ var usualDNS = &workload.Service{
 	},
 }
 
-// StandIns returns the addresses that stand for Services, and whether the cluster is known to run Weir. The
+// StandIns returns the addresses that stand for Services, and what is known of the nodes. The
 // cluster's own verdicts leave them out. It is for Weir's own programs.
-func (c *Cluster) StandIns() (set *standin.Set, runsWeir bool) {
-	return c.world.standIns, c.world.runsWeir
+func (c *Cluster) StandIns() (*standin.Set, standin.Setup) {
+	return c.world.standIns, c.world.setup
 }
 
 // StandIns returns the addresses that stand for Services. It is for Weir's own programs.

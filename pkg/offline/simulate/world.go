@@ -28,7 +28,7 @@ type World struct {
 	namespaces map[string]map[string]string // labels by name; from a Sketch
 	members    []member                     // its own cluster, and then the peers; from a Sketch
 	standIns   *standin.Set                 // from a Sketch
-	runsWeir   bool                         // likewise
+	setup      standin.Setup                // likewise
 }
 
 // Pod is a managed pod.

@@ -22,6 +22,10 @@ func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
 // ask adds the frontends of Services and the egress gateways to the answers of target.Ask.
 func (c cluster) ask(q target.Question) (target.Result, error) {
 	result, err := target.Ask(c, q)
+	if _, notAddress := netip.ParseAddr(q.To); err == nil && notAddress == nil {
+		result = c.atBackends(result, q)
+	}
+
 	c.followFrontends(result.Answers, c.serviceOf(q))
 	for i, a := range result.Answers {
 		if a.Explanation.Verdict == types.Allow {

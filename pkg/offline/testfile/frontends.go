@@ -2,6 +2,7 @@ package testfile
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -28,6 +29,41 @@ func (c cluster) serviceOf(q target.Question) *workload.Service {
 		}
 	}
 	return nil
+}
+
+// atBackends replaces the result for an address that Weir translates, if the input has its backends.
+func (c cluster) atBackends(r target.Result, q target.Question) target.Result {
+	route := c.translated(r.Answers[0])
+	if route == "" {
+		return r
+	}
+
+	q.To, q.Port = route, ""
+	q.Family = r.Answers[0].Family
+	if backends, err := target.Ask(c, q); err == nil {
+		return backends
+	}
+	return r
+}
+
+// translated returns the port of the Service to whose backends Weir leads a pod before it asks the policy, or "".
+func (c cluster) translated(a target.Answer) string {
+	_, setup := c.StandIns()
+	if !setup.RunsWeir || a.Explanation.Egress == nil || slices.Contains(setup.DNSCache, a.To.Addr) {
+		return ""
+	}
+
+	port := target.Port{Number: a.Explanation.Port, Proto: a.Explanation.Proto}
+	isAsked := func(p workload.ServicePort) bool { return p.Port == port.Number && p.Proto == port.Proto }
+	services := c.Catalog().Services
+	for _, key := range slices.Sorted(maps.Keys(services)) {
+		s := services[key]
+		isBalancer := setup.ReplacesKubeProxy && s.Exposure != nil && slices.Contains(s.Exposure.LoadBalancers, a.To.Addr)
+		if (isBalancer || slices.Contains(s.ClusterIPs, a.To.Addr)) && slices.ContainsFunc(s.Ports, isAsked) {
+			return target.ServicePrefix + key + ":" + port.String()
+		}
+	}
+	return ""
 }
 
 // followFrontends adds what a node sees in place of an end. A verdict changes only if the input shows that Weir
@@ -57,34 +93,66 @@ func (c cluster) followFrontends(answers []target.Answer, service *workload.Serv
 
 // judgeStandIn revises the answer for the address of a frontend.
 func (c cluster) judgeStandIn(a *target.Answer, f *standin.Frontend) {
-	index, q := frontends.AsWeir(c.Index, a.Explanation.Question, f)
+	_, setup := c.StandIns()
+	index, q := frontends.OnNode(setup, c.Index, a.Explanation.Question, f)
 	e := explain.Explain(index, q)
 
-	switch _, runsWeir := c.StandIns(); {
-	case runsWeir:
+	switch {
+	case setup.RunsWeir:
 		a.Explanation = e
 		a.To.Peer = q.To
 		a.To.Labels, _ = index.Labels(q.To.Identity)
 		if !f.DNSCache {
-			a.Way = fmt.Sprintf("the address leads to %s%s, whose backends have their own ingress policies", target.ServicePrefix, f.Service)
+			a.Way = "the address leads to " + frontends.Route(f)
+		}
+		if !f.DNSCache && e.Verdict == types.Allow {
+			a.Doubt = c.doubtBehind(*a, f)
 		}
 	case e.Verdict != a.Explanation.Verdict:
 		c.doubt(a, verdictAt(f, e))
 	}
 }
 
+// doubtBehind says what may stop a pod that has reached a load balancer. It is empty if nothing does.
+func (c cluster) doubtBehind(a target.Answer, f *standin.Frontend) string {
+	service := c.Catalog().Services[f.Service]
+	ranges := service.Exposure.SourceRanges
+	if len(ranges) > 0 && !slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a.From.Addr) }) {
+		return "the loadBalancerSourceRanges of the Service may drop the client"
+	}
+
+	direct, err := target.Ask(c, target.Question{From: a.From.Addr.String(), To: frontends.Route(f), Family: a.Family, Request: a.Explanation.Request})
+	if err != nil {
+		return "its backends were not judged: " + err.Error()
+	}
+
+	for _, b := range direct.Answers {
+		switch denial := frontends.DenialBehind(c.Index, b.Explanation.Question, service, f); {
+		case denial == nil:
+		case denial.Direction == types.Egress:
+			return fmt.Sprintf("on the node of %s, egress policy also sees that backend, and denies it by %s; %s", b.To.Name, denial.Decider(), frontends.AllowBackends)
+		case frontends.HidesPods(service, f):
+			return fmt.Sprintf("the load balancer hides the client, and %s denies a forwarded client by %s; %s", b.To.Name, denial.Decider(), frontends.KeepPods)
+		default:
+			return fmt.Sprintf("the backend %s denies the client by %s", b.To.Name, denial.Decider())
+		}
+	}
+	return ""
+}
+
 // remarkOnCache adds the verdict at a DNS cache to the answer for a backend.
 func (c cluster) remarkOnCache(a *target.Answer, f *standin.Frontend) {
+	_, setup := c.StandIns()
 	q := a.Explanation.Question
 	q.Policies = nil // the changes are not needed
 	byAddress := explain.Explain(frontends.ByAddress(c.Index, q, f))
-	e := explain.Explain(frontends.AsWeir(c.Index, q, f))
+	e := explain.Explain(frontends.OnNode(setup, c.Index, q, f))
 	if byAddress.Verdict == e.Verdict && e.Verdict == a.Explanation.Verdict {
 		return
 	}
 
 	text := "the query does not go to the backend; " + verdictAt(f, e)
-	if _, runsWeir := c.StandIns(); runsWeir && e.Verdict == types.Allow {
+	if setup.RunsWeir && e.Verdict == types.Allow {
 		a.Way = text
 	} else {
 		c.doubt(a, text)
@@ -97,7 +165,7 @@ func verdictAt(f *standin.Frontend, e explain.Explanation) string {
 
 // doubt makes an allowed connection unknown if the cluster runs Weir, and otherwise leaves its verdict alone.
 func (c cluster) doubt(a *target.Answer, text string) {
-	if _, runsWeir := c.StandIns(); runsWeir {
+	if _, setup := c.StandIns(); setup.RunsWeir {
 		a.Doubt = text
 	} else {
 		a.Way = frontends.DependsOnPlugin + ": " + text
