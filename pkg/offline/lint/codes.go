@@ -36,6 +36,7 @@ var (
 	notEnforced       = Code{"WL119", "not-enforced", "The cluster seems to run Weir or another plugin that does not enforce Calico's policies."}
 	everyNamespace    = Code{"WL120", "every-namespace", "An empty peer selector in a clusterwide policy matches the pods of all namespaces, not those of the same one."}
 	oneFamily         = Code{"WL121", "one-family", "An egress gateway policy takes all destinations of one IP family, so pods with both leave by the other as before."}
+	sharedAddress     = Code{"WL122", "shared-egress-address", "Egress gateway policies move one address among different nodes. If no node matches both, one loses its packets."}
 	NoNamespace       = Code{"WL201", "no-namespace", "The selector matches no known namespace."}
 	NoSubject         = Code{"WL202", "no-subject", "The policy selects none of the known pods."}
 	NoPeer            = Code{"WL203", "no-peer", "A peer selects none of the known pods."}
@@ -108,7 +109,7 @@ func (c Code) Severity() Severity {
 
 // FailsWhenNew reports whether a note is a probable mistake, which counts as a warning for the change that adds it.
 func (c Code) FailsWhenNew() bool {
-	return c == strayDash || c == everyNamespace || c == servicePort || c == nearNamespace || c == oneEnd
+	return c == strayDash || c == everyNamespace || c == servicePort || c == nearNamespace || c == oneEnd || c == sharedAddress
 }
 
 // Codes returns all codes, in order.
@@ -116,7 +117,7 @@ func Codes() []Code {
 	return []Code{
 		Refused, ExceptOutside, UnknownCode, NotTaken, NotRead,
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
-		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace, oneFamily,
+		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace, oneFamily, sharedAddress,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
 		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule, serviceDetour,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,

@@ -25,6 +25,27 @@ func (l *linter) openFamily(p part) {
 	}
 }
 
+// sharedEgressAddress finds a policy that must yield its moving address to one with an earlier name.
+func (l *linter) sharedEgressAddress(p part) {
+	for _, own := range movingGateways(p) {
+		isRival := func(g egress.Gateway) bool { return g.Address == own.Address && g.Nodes.Key() != own.Nodes.Key() }
+		for _, other := range l.parts {
+			if name := other.policy.Resource.Name; name < p.policy.Resource.Name && slices.ContainsFunc(movingGateways(other), isRival) {
+				l.report(p, sharedAddress, "spec.egressGateway", "give both policies the same nodeSelector, or different addresses",
+					"the policy %s moves %s too, so the packets of this one are dropped unless a node matches both", name, own.Address)
+				return
+			}
+		}
+	}
+}
+
+func movingGateways(p part) []egress.Gateway {
+	if g := p.policy.Gateway; g != nil && g.Failover == egress.FailoverAddress {
+		return g.Gateways
+	}
+	return nil
+}
+
 func (l *linter) sharePods(a, b part) bool {
 	first, second := a.policy.Subject, b.policy.Subject
 	return first.Key() == second.Key() ||

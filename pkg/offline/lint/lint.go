@@ -115,6 +115,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 		l.labelKeys(p)
 		l.emptyClusterwidePeers(p)
 		l.openFamily(p)
+		l.sharedEgressAddress(p)
 	}
 	l.servicePorts()
 	l.frontends()
