@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/internal/egress"
@@ -21,6 +22,19 @@ type Exit struct {
 
 	// Nodes are sorted by name. Without failover there is at most one. With none, packets are dropped.
 	Nodes []string
+
+	// Owner is the node whose own address the policy would move. The exit then has no failover.
+	Owner string
+}
+
+// pinToOwner ends the failover of an address that a Node object has. Moving it would cut that node off.
+func (e *Exit) pinToOwner(owner string) {
+	fixed := *e.Policy
+	fixed.Failover = egress.FailoverNone
+
+	e.Policy = &fixed
+	e.Owner = owner
+	e.Nodes = slices.DeleteFunc(e.Nodes, func(name string) bool { return name != owner })
 }
 
 // ID is the same on all nodes, and differs between all exits of a plan.
@@ -43,6 +57,8 @@ func (e *Exit) Problem() string {
 	switch {
 	case e.Policy.Refused():
 		return "the policy has a mistake"
+	case len(e.Nodes) == 0 && e.Owner != "":
+		return fmt.Sprintf("%s belongs to the node %s, and cannot move", e.Address, e.Owner)
 	case len(e.Nodes) == 0:
 		return "no node matches the gateway's nodeSelector"
 	}

@@ -56,22 +56,27 @@ func New(all []*types.Policy, nodes []*workload.Node) *Plan {
 		return p
 	}
 
+	owners := map[netip.Addr]string{}
 	for _, n := range nodes {
-		if !n.APIServer {
-			p.nodes[n.Name] = types.NodeLabels(n.Labels)
+		if n.APIServer {
+			continue
+		}
+		p.nodes[n.Name] = types.NodeLabels(n.Labels)
+		for _, a := range n.Addresses {
+			owners[a] = max(owners[a], n.Name) // all nodes must choose the same
 		}
 	}
 
 	names := slices.Sorted(maps.Keys(p.nodes))
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		one := byName[name]
-		one.exits = p.exitsOf(one, names)
+		one.exits = p.exitsOf(one, names, owners)
 		p.policies = append(p.policies, one)
 	}
 	return p
 }
 
-func (p *Plan) exitsOf(of *policy, nodes []string) (out []*Exit) {
+func (p *Plan) exitsOf(of *policy, nodes []string, owners map[netip.Addr]string) (out []*Exit) {
 	if of.Refused() {
 		return []*Exit{{Resource: of.resource, Policy: of.Policy}}
 	}
@@ -82,6 +87,9 @@ func (p *Plan) exitsOf(of *policy, nodes []string) (out []*Exit) {
 			if g.Nodes.Matches(p.nodes[name]) {
 				e.Nodes = append(e.Nodes, name)
 			}
+		}
+		if owner := owners[e.Address]; owner != "" && of.Failover == egress.FailoverAddress {
+			e.pinToOwner(owner)
 		}
 		if of.Failover == egress.FailoverNone && len(e.Nodes) > 1 {
 			e.Nodes = e.Nodes[:1]

@@ -20,7 +20,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 
-// host has the addresses and routes of this node. Only a gateway needs them.
+// host has the addresses and routes of this node.
 type host struct {
 	addresses   []device.Address // in the kernel's order; also those of the loopback device
 	own         []netip.Addr     // of the Node object

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/internal/egress/failover"
 	"github.com/weirnet/weir/internal/egress/kernel"
 	"github.com/weirnet/weir/internal/egress/plan"
+	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -29,7 +30,8 @@ type exit struct {
 	borrower      borrower
 	sourceProblem string
 	missedRule    string // no problem of the gateway, because some networks carry the packets all the same
-
+	detour        string // likewise: a moving address leaves by another device than that of its network
+	onDevice      bool   // a device of this node has the egressIP
 	// As the node of pods.
 	gateway     string // empty: none
 	path        kernel.Path
@@ -70,15 +72,22 @@ func newLayout(p *plan.Plan, n network, readHost func() (host, error)) *layout {
 		e := &exit{Exit: planned, candidate: slices.Contains(planned.Nodes, n.Node)}
 		l.exits = append(l.exits, e)
 		l.byID[e.ID()] = e
-		if !e.candidate {
+		if !e.candidate && !e.Address.IsValid() {
 			continue
 		}
 
-		if h, err := readHost(); err != nil {
+		h, err := readHost()
+		e.onDevice = slices.ContainsFunc(h.addresses, func(a device.Address) bool { return a.Addr == e.Address })
+		switch {
+		case e.candidate && err != nil:
 			e.sourceProblem = err.Error()
-		} else {
+		case e.candidate:
 			h.findWays(e, n, &l.steering)
 			l.reserve(h, e, egressIPs)
+		case e.onDevice: // a former gateway sends nothing, but its masquerading would lend the address
+			former := *e
+			h.findWays(&former, n, &kernel.Steering{})
+			l.reserve(h, &former, egressIPs)
 		}
 	}
 	return l
@@ -270,7 +279,7 @@ func (l *layout) translations() (out []kernel.Translation) {
 				t.Devices[w.Addr] = w.Device.Name
 			}
 		}
-		t.Moving = t.Moving || e.Policy.Failover == egress.FailoverAddress
+		t.Moving = t.Moving || (e.Policy.Failover == egress.FailoverAddress && !e.onDevice)
 		t.Failover = t.Failover || e.Policy.Failover != egress.FailoverNone
 	}
 	return out

@@ -27,8 +27,7 @@ func (l *layout) reserve(h host, e *exit, egressIPs []netip.Addr) {
 	if e.Policy.Failover == egress.FailoverAddress {
 		return
 	}
-	isMissing := !slices.ContainsFunc(h.addresses, func(a device.Address) bool { return a.Addr == e.Address })
-	if e.Address.IsValid() && isMissing { // a device may get it at any moment
+	if e.Address.IsValid() && !e.onDevice { // a device may get it at any moment
 		l.addReservation(kernel.Reservation{Address: e.Address}, e.Policy)
 	}
 

@@ -103,6 +103,15 @@ func (e *exit) gaps() (all []health.Warning) {
 			"the egress policy %s takes all destinations of one family, but its pods also have %s, in which they leave as without it", name, e.openFamily)
 	}
 
+	if e.Owner != "" {
+		warn("unmovable", "give the policy an address that no device has, or use the failover node",
+			"the egress policy %s has no failover, because %s belongs to the node %s, and cannot move", name, e.Address, e.Owner)
+	}
+	if e.detour != "" {
+		warn("detour", "add such a route on each gateway, unless the network accepts the address on the other device",
+			"this node is a gateway of the egress policy %s, but %s, which has the network of its address", name, e.detour)
+	}
+
 	switch e.borrower {
 	case everybody:
 		warn("shared", "give the policy a further address of the device, or leave egressIP out if the address need not be exclusive",

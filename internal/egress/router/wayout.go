@@ -21,6 +21,7 @@ type wayOut struct {
 
 // findWays gives an exit its ways in the families that pods have, and says why this node must drop some packets.
 func (h host) findWays(e *exit, n network, steering *kernel.Steering) {
+	isRouted := false
 	for _, ipv6 := range []bool{false, true} {
 		w := wayOut{destinations: e.Policy.DestinationsIn(ipv6)}
 		if len(w.destinations) == 0 || !n.hasFamily(ipv6) {
@@ -40,13 +41,32 @@ func (h host) findWays(e *exit, n network, steering *kernel.Steering) {
 		}
 
 		w.bound = e.Interface != "" || (e.Policy.Failover != egress.FailoverAddress && h.needsOwnDevice(w))
-		if astray := h.steerToDevice(w, followsRules, steering); w.bound && astray.IsValid() {
-			e.sourceProblem = cmp.Or(e.sourceProblem, missedRule, fmt.Sprintf("the route to %s does not lead through %s", astray, w.Device.Name))
+		if astray := h.steerToDevice(w, followsRules, steering); astray.IsValid() {
+			detour := fmt.Sprintf("the route to %s does not lead through %s", astray, w.Device.Name)
+			switch {
+			case w.bound:
+				e.sourceProblem = cmp.Or(e.sourceProblem, missedRule, detour)
+			case !followsRules: // the kernel does not tell where the rules lead for an address that no device has
+				e.detour = detour
+			}
 		}
+		isRouted = isRouted || followsRules || slices.ContainsFunc(w.destinations, h.hasRoute)
+
 		e.missedRule = cmp.Or(e.missedRule, missedRule)
 		e.ways = append(e.ways, w)
 		e.sources = append(e.sources, w.Addr)
 	}
+
+	if len(e.ways) > 0 && !isRouted {
+		e.sourceProblem = cmp.Or(e.sourceProblem, e.missedRule, "it has no route to any of the destinations")
+	}
+}
+
+// hasRoute reports whether the node can send to some part of a destination.
+func (h host) hasRoute(to netip.Prefix) bool {
+	leadsThere := func(r kernel.DeviceRoute) bool { return r.To.Overlaps(to) }
+	return h.deviceTo(sample(to)) != "" ||
+		slices.ContainsFunc(h.addresses, func(a device.Address) bool { return slices.ContainsFunc(h.routesOf(a.Device), leadsThere) })
 }
 
 // isUplink reports whether the node's usual way to the internet is the device of an address.

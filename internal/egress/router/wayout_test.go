@@ -1,0 +1,67 @@
+package router
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/internal/egress/kernel"
+	"github.com/weirnet/weir/pkg/datapath/device"
+)
+
+func movingPolicy(address string) string {
+	return strings.Replace(policyText("p", toBank, "n1", "egressIP: "+address), "{name: p}", "{name: p, annotations: {weir.net/failover: address}}", 1)
+}
+
+func layoutOn(t *testing.T, h host, policy string) *layout {
+	return newLayout(planOf(t, policy), settings.network(threeNodes, 1500, 0), func() (host, error) { return h, nil })
+}
+
+func TestTheAddressOfANodeDoesNotMove(t *testing.T) {
+	own := layoutOf(t, planOf(t, movingPolicy("192.0.2.1")), nil)
+	assert.Equal(t, "n1", own.exits[0].gateway)
+	assert.Empty(t, own.failoverGroups(""))
+	assert.Contains(t, own.exits[0].gaps()[0].Text, "has no failover")
+
+	neighbours := layoutOf(t, planOf(t, movingPolicy("192.0.2.2")), nil)
+	assert.Equal(t, "192.0.2.2 belongs to the node n2, and cannot move", neighbours.exits[0].pathProblem)
+	assert.Empty(t, neighbours.state.Translations)
+	assert.Empty(t, neighbours.state.Named)
+}
+
+func TestAMovingAddressOnADeviceStaysReachable(t *testing.T) {
+	for address, takesOnlyReplies := range map[string]bool{"192.0.2.1": false, "192.0.2.80": false, "192.0.2.81": true} {
+		assert.Equal(t, takesOnlyReplies, layoutOf(t, planOf(t, movingPolicy(address)), nil).state.Translations[0].Moving, address)
+	}
+}
+
+func TestAMovingAddressThatLeavesByAnotherDeviceIsAWarning(t *testing.T) {
+	h, _ := twoLinks()
+	h.addresses[2].Network = prefix("198.51.100.0/24")
+
+	e := layoutOn(t, h, movingPolicy("198.51.100.80")).exits[0]
+	assert.Empty(t, e.sourceProblem)
+	require.Len(t, e.gaps(), 1)
+	assert.Contains(t, e.gaps()[0].Text, "does not lead through eth1")
+}
+
+func TestAGatewayWithoutAnyRouteGivesWay(t *testing.T) {
+	h, _ := twoLinks()
+	h.deviceTo = func(netip.Addr) string { return "" }
+	assert.Contains(t, layoutOn(t, h, movingPolicy("192.0.2.81")).failoverGroups("")[0].Problem, "no route")
+
+	h.routesOf = func(device.Device) []kernel.DeviceRoute {
+		return []kernel.DeviceRoute{{To: prefix("203.0.113.128/25")}}
+	}
+	assert.Empty(t, layoutOn(t, h, movingPolicy("192.0.2.81")).failoverGroups("")[0].Problem)
+}
+
+func TestAFormerGatewayLendsItsAddressToNoPod(t *testing.T) {
+	l := layoutOf(t, planOf(t, policyText("p", toBank, "none", "egressIP: 198.51.100.1")), nil)
+	assert.Empty(t, l.state.Translations)
+	require.Len(t, l.state.Reserved, 1)
+	assert.Equal(t, addr("198.51.100.1"), l.state.Reserved[0].Address)
+}
