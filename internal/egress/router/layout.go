@@ -279,7 +279,7 @@ func (l *layout) translations() (out []kernel.Translation) {
 				t.Devices[w.Addr] = w.Device.Name
 			}
 		}
-		t.Moving = t.Moving || (e.Policy.Failover == egress.FailoverAddress && !e.onDevice)
+		t.Moving = t.Moving || e.Policy.Failover == egress.FailoverAddress
 		t.Failover = t.Failover || e.Policy.Failover != egress.FailoverNone
 	}
 	return out

@@ -32,8 +32,8 @@ func TestTheAddressOfANodeDoesNotMove(t *testing.T) {
 	assert.Empty(t, neighbours.state.Named)
 }
 
-func TestAMovingAddressOnADeviceStaysReachable(t *testing.T) {
-	for address, takesOnlyReplies := range map[string]bool{"192.0.2.1": false, "192.0.2.80": false, "192.0.2.81": true} {
+func TestAMovingAddressTakesOnlyRepliesUnlessItIsTheNodes(t *testing.T) {
+	for address, takesOnlyReplies := range map[string]bool{"192.0.2.1": false, "192.0.2.80": true, "192.0.2.81": true} {
 		assert.Equal(t, takesOnlyReplies, layoutOf(t, planOf(t, movingPolicy(address)), nil).state.Translations[0].Moving, address)
 	}
 }
