@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // route is a port of a Service, or an Ingress, in one cluster.
@@ -197,20 +198,34 @@ func (d *differ) routes() error {
 			d.Routes = append(d.Routes, change)
 		}
 		isNewAlias := len(was.Backends) == 0 && d.clusters[1].isAliasOfPods(name)
-		if asked || (moved && !isNewAlias) {
+		if asked || (moved && !isNewAlias) || d.isNewlyExposed(name) {
 			d.route(name, sources, [2][]backends{d.backendsOf(0, was), d.backendsOf(1, is)})
 		}
 	}
 	return nil
 }
 
+// serviceOf returns nil for an Ingress, and for a Service that the cluster lacks.
+func (c *Cluster) serviceOf(route string) *workload.Service {
+	rest, isService := strings.CutPrefix(route, target.ServicePrefix)
+	if !isService {
+		return nil
+	}
+	key, _, _ := strings.Cut(rest, ":")
+	return c.Catalog().Services[key]
+}
+
+// isNewlyExposed reports whether a Service gets its first node port or outside address.
+func (d *differ) isNewlyExposed(route string) bool {
+	old, now := d.clusters[0].serviceOf(route), d.clusters[1].serviceOf(route)
+	return old != nil && now != nil && old.Exposure == nil && now.Exposure != nil
+}
+
 // isAliasOfPods reports whether a route leads only to pods that its clients can also address directly.
 // The verdicts of those pods then show all that it allows.
 func (c *Cluster) isAliasOfPods(route string) bool {
-	rest, isService := strings.CutPrefix(route, target.ServicePrefix)
-	key, _, _ := strings.Cut(rest, ":")
-	s := c.Catalog().Services[key]
-	if !isService || s == nil || len(c.Catalog().Imports[key]) > 0 {
+	s := c.serviceOf(route)
+	if s == nil || len(c.Catalog().Imports[s.Key()]) > 0 {
 		return false
 	}
 	return len(s.Selector) > 0 && s.ExternalName == "" && s.Exposure == nil && s.Invalid == ""
@@ -223,13 +238,20 @@ func (d *differ) route(name string, sources []*group, all [2][]backends) {
 		c := cmp.Or(b.classes[:]...)
 		return c != nil && c.Labels.HasWorld()
 	})
+	isNewlyExposed := d.isNewlyExposed(name)
+
 	for _, from := range sources {
 		if !from.mayUse(name) || d.skips(from, to) {
 			continue
 		}
 		var found [families]finding
 		for f := range families {
-			was, okWas := routeVerdict(from, 0, f, all[0], &found[f].rules[0])
+			former := all[0]
+			if client := from.classes[0][f]; isNewlyExposed && client != nil && client.Labels.HasWorld() {
+				former = nil // it could not call a cluster IP
+			}
+
+			was, okWas := routeVerdict(from, 0, f, former, &found[f].rules[0])
 			is, okIs := routeVerdict(from, 1, f, all[1], &found[f].rules[1])
 			// A connection fails both without backends and if it is denied.
 			if found[f].asked = okWas && okIs; found[f].asked && max(was, 1) != max(is, 1) {
