@@ -55,6 +55,7 @@ func (b *builder) guardDevice() *nftables.Chain {
 		b.Append(syns, "", lowerMSS(f, b.Network.MTU))
 	}
 	b.eachRoute(syns, countSYNs, source)
+
 	// Until its sweep, a connection keeps the translation from the time when this node was its gateway.
 	// On the new gateway, such a packet would take the connection's own port.
 	c := b.Chain(table, "guard_device")

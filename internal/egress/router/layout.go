@@ -15,7 +15,6 @@ import (
 	"github.com/weirnet/weir/internal/egress/failover"
 	"github.com/weirnet/weir/internal/egress/kernel"
 	"github.com/weirnet/weir/internal/egress/plan"
-	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -31,7 +30,7 @@ type exit struct {
 	sourceProblem string
 	missedRule    string // no problem of the gateway, because some networks carry the packets all the same
 	detour        string // likewise: a moving address leaves by another device than that of its network
-	onDevice      bool   // a device of this node has the egressIP
+
 	// As the node of pods.
 	gateway     string // empty: none
 	path        kernel.Path
@@ -77,14 +76,13 @@ func newLayout(p *plan.Plan, n network, readHost func() (host, error)) *layout {
 		}
 
 		h, err := readHost()
-		e.onDevice = slices.ContainsFunc(h.addresses, func(a device.Address) bool { return a.Addr == e.Address })
 		switch {
 		case e.candidate && err != nil:
 			e.sourceProblem = err.Error()
 		case e.candidate:
 			h.findWays(e, n, &l.steering)
 			l.reserve(h, e, egressIPs)
-		case e.onDevice: // a former gateway sends nothing, but its masquerading would lend the address
+		case h.hasAddress(e.Address): // a former gateway sends nothing, but its masquerading would lend the address
 			former := *e
 			h.findWays(&former, n, &kernel.Steering{})
 			l.reserve(h, &former, egressIPs)

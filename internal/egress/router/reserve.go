@@ -27,7 +27,7 @@ func (l *layout) reserve(h host, e *exit, egressIPs []netip.Addr) {
 	if e.Policy.Failover == egress.FailoverAddress {
 		return
 	}
-	if e.Address.IsValid() && !e.onDevice { // a device may get it at any moment
+	if e.Address.IsValid() && !h.hasAddress(e.Address) { // a device may get it at any moment
 		l.addReservation(kernel.Reservation{Address: e.Address}, e.Policy)
 	}
 
@@ -52,6 +52,10 @@ func (l *layout) reserve(h host, e *exit, egressIPs []netip.Addr) {
 		}
 		l.addReservation(r, e.Policy)
 	}
+}
+
+func (h host) hasAddress(wanted netip.Addr) bool {
+	return slices.ContainsFunc(h.addresses, func(a device.Address) bool { return a.Addr == wanted })
 }
 
 func (h host) choosesSource(w wayOut) bool {

@@ -80,7 +80,10 @@ func (c *comparison) changedInputs(names []string) (inputs []changedInput) {
 func (in changedInput) showsIn(output wordChanges, words []string) bool {
 	return len(words) > 0 && !slices.ContainsFunc(words, func(word string) bool {
 		n := output[word]
-		return word == "true" || word == "false" || n*in.words[word] <= 0 || max(n, -n) < in.edits[word]
+		isSwitch := word == "true" || word == "false" // too common to tell which file has changed it
+		goesSameWay := n*in.words[word] > 0
+		coversAllEdits := max(n, -n) >= in.edits[word]
+		return isSwitch || !goesSameWay || !coversAllEdits
 	})
 }
 
