@@ -62,9 +62,15 @@ func (c *Census) IsObsolete(p *types.Policy) bool {
 	return c.isGone(p.Subject, p)
 }
 
-// IsGone reports whether a peer of a policy is a workload that is gone.
+// IsGone reports whether a peer of a policy is a workload that is gone. The cluster's name servers never are.
 func (c *Census) IsGone(peer types.Peer, p *types.Policy) bool {
-	return peer.Labels != nil && c.isGone(*peer.Labels, p)
+	return peer.Labels != nil && !namesDNS(*peer.Labels) && c.isGone(*peer.Labels, p)
+}
+
+func namesDNS(s labels.Selector) bool {
+	return slices.ContainsFunc(s.Requirements(), func(r labels.Requirement) bool {
+		return r.Key == "k8s-app" && (slices.Contains(r.Values, "kube-dns") || slices.Contains(r.Values, "node-local-dns"))
+	})
 }
 
 func isSuggested(p *types.Policy) bool { return strings.HasPrefix(p.Resource.Name, proposal.Prefix) }
