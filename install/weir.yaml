@@ -49,7 +49,7 @@ rules:
 - {verbs: [get, list, watch, create, update, patch, delete], apiGroups: [weir.net], resources: [weirhistories]}
 - {verbs: [get, create, patch], apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [weirhistories.weir.net]}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-history]}
-- {verbs: [get], apiGroups: [""], resources: [nodes]}
+- {verbs: [get, list, watch], apiGroups: [""], resources: [nodes]}
 ---
 # Source: weir/templates/own-kinds.yaml
 apiVersion: rbac.authorization.k8s.io/v1

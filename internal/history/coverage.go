@@ -17,6 +17,9 @@ type Record struct {
 	Notes []string // of an answer: what cannot be known, although no loss was seen
 	Set
 
+	// Namespace says that a saved record has only the connections with an end in it; empty: it has all.
+	Namespace string
+
 	// Position is where an agent stopped reading the kernel's events. Only the file that it writes at its exit has one.
 	Position string
 }
@@ -29,6 +32,8 @@ type Coverage struct {
 	Joined  time.Time  `json:"joined,omitzero"`   // nothing is missing before this; zero: not known
 	Watched []Interval `json:"watched,omitempty"` // sorted
 	Unseen  []string   `json:"unseen,omitempty"`  // quiet or unmanaged pods, as namespace/name
+	// Preceded has a pod of each namespace that ran on the node before its first interval.
+	Preceded []string `json:"preceded,omitempty"`
 	// Left is when a node that is Gone lost its agent; zero: not known.
 	Left time.Time `json:"left,omitzero"`
 	// FromCopy says that its agent does not answer, so that the rows are those of its copy in the API server.
@@ -82,11 +87,21 @@ func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Ti
 
 func formatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04 MST") }
 
-// Summary judges the coverage by the node that knows least. Only the unseen pods of a namespace count; empty: of all.
+// Summary judges the coverage by the node that knows least. The question concerns one namespace; empty: all.
 func (r *Record) Summary(namespace string) Summary {
 	s := Summary{From: r.Begin(), Until: r.Until, Nodes: len(r.Nodes), Gaps: []string{}, Notes: r.Notes}
 	gap := func(format string, args ...any) {
 		s.Gaps = append(s.Gaps, spell.Printable(fmt.Sprintf(format, args...)))
+	}
+
+	isElsewhere := func(pod string) bool { return namespace != "" && !strings.HasPrefix(pod, namespace+"/") }
+
+	if r.Namespace != "" && r.Namespace != namespace {
+		gap("the record was saved with -n %s, so it lacks the connections of other namespaces", r.Namespace)
+	}
+	if len(r.Nodes) > 0 && r.Since.After(r.Until) {
+		s.From = r.Until
+		gap("you asked for the time since %s, which is after the end of the record", formatTime(r.Since))
 	}
 
 	shortest := ""
@@ -105,6 +120,11 @@ func (r *Record) Summary(namespace string) Summary {
 			if began.Equal(s.From) || (began.After(s.From) && !n.watchedFromTheStart()) {
 				s.From, shortest = began, n.Node
 			}
+
+			early := slices.DeleteFunc(slices.Clone(n.Preceded), isElsewhere)
+			if len(early) > 0 && n.watchedFromTheStart() && began.After(r.Since) {
+				gap("node %s ran pods before its agent began at %s, such as %s", n.Node, formatTime(began), early[0])
+			}
 		}
 
 		if n.HidesClients {
@@ -119,9 +139,7 @@ func (r *Record) Summary(namespace string) Summary {
 			gap("node %s lost %s", n.Node, spell.Count(int(lost), "event"))
 		}
 
-		unseen := slices.DeleteFunc(slices.Clone(n.Unseen), func(pod string) bool {
-			return namespace != "" && !strings.HasPrefix(pod, namespace+"/")
-		})
+		unseen := slices.DeleteFunc(slices.Clone(n.Unseen), isElsewhere)
 		if len(unseen) > 0 {
 			gap("node %s has %s whose connections it does not see, such as %s", n.Node, spell.Count(len(unseen), "pod"), unseen[0])
 		}

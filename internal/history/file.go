@@ -27,12 +27,13 @@ const (
 var ErrNewer = errors.New("a newer version of Weir has written this history; upgrade this one")
 
 type header struct {
-	Version  int       `json:"weirHistory"`
-	Since    time.Time `json:"since,omitzero"`
-	Until    time.Time `json:"until"`
-	Rows     int       `json:"rows"`
-	Position string    `json:"position,omitempty"`
-	Notes    []string  `json:"notes,omitempty"`
+	Version   int       `json:"weirHistory"`
+	Since     time.Time `json:"since,omitzero"`
+	Until     time.Time `json:"until"`
+	Rows      int       `json:"rows"`
+	Position  string    `json:"position,omitempty"`
+	Notes     []string  `json:"notes,omitempty"`
+	Namespace string    `json:"namespace,omitempty"`
 }
 
 type line struct {
@@ -49,7 +50,15 @@ func IsFile(beginning []byte) bool { return bytes.HasPrefix(beginning, []byte(`{
 func (r *Record) Write(to io.Writer) error {
 	buffer := bufio.NewWriterSize(to, 64<<10)
 	out := jsontext.NewEncoder(buffer, jsontext.AllowInvalidUTF8(true))
-	err := json.MarshalEncode(out, header{Version: Version, Since: r.Since, Until: r.Until, Rows: len(r.Rows()), Position: r.Position, Notes: r.Notes})
+	err := json.MarshalEncode(out, header{
+		Version:   Version,
+		Since:     r.Since,
+		Until:     r.Until,
+		Rows:      len(r.Rows()),
+		Position:  r.Position,
+		Notes:     r.Notes,
+		Namespace: r.Namespace,
+	})
 	write := func(l line) {
 		if err == nil {
 			err = json.MarshalEncode(out, &l)
@@ -124,7 +133,7 @@ func read(to receiver, from io.Reader) (*Record, error) {
 		return nil, fmt.Errorf("the history has %d rows, but the limit is %d; ask for a shorter time or one namespace", h.Rows, MaxRows)
 	}
 
-	r := &Record{Since: h.Since, Until: h.Until, Position: h.Position, Notes: h.Notes}
+	r := &Record{Since: h.Since, Until: h.Until, Position: h.Position, Notes: h.Notes, Namespace: h.Namespace}
 	var rows, ends int
 	for number := 2; lines.Scan(); number++ {
 		if len(bytes.TrimSpace(lines.Bytes())) == 0 {

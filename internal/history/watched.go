@@ -53,6 +53,10 @@ func (n Coverage) WatchedUntil(end time.Time) (parts []Interval) {
 
 // Forget removes what was watched before a time.
 func (n *Coverage) Forget(before time.Time) {
+	if len(n.Watched) > 0 && n.Watched[0].From.Before(before) {
+		n.Preceded = nil
+	}
+
 	n.Watched = slices.DeleteFunc(n.Watched, func(w Interval) bool { return w.To.Before(before) })
 	for i, w := range n.Watched {
 		n.Watched[i].From = latest(w.From, before)

@@ -42,7 +42,14 @@ func Node(d k8s.Document, n *corev1.Node, o Options) (*workload.Node, *source.Pr
 	if err := checkNames(d, metav1.NamespaceDefault, n.Name); err != nil {
 		return nil, nil, err
 	}
-	row := &workload.Node{Name: n.Name, Labels: n.Labels, Local: n.Name == o.NodeName, Draining: isDraining(n), Silent: IsSilent(n)}
+	row := &workload.Node{
+		Name:     n.Name,
+		Labels:   n.Labels,
+		Local:    n.Name == o.NodeName,
+		Draining: isDraining(n),
+		Cordoned: IsCordoned(n),
+		Silent:   IsSilent(n),
+	}
 
 	var external []netip.Addr
 	for i, a := range n.Status.Addresses {
@@ -101,6 +108,12 @@ func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err err
 
 func isDraining(n *corev1.Node) bool {
 	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint })
+}
+
+// IsCordoned reports whether kubectl or an autoscaler has closed the node to new pods.
+func IsCordoned(n *corev1.Node) bool {
+	isOfKarpenter := func(t corev1.Taint) bool { return t.Key == "karpenter.sh/disrupted" }
+	return n.Spec.Unschedulable || isDraining(n) || slices.ContainsFunc(n.Spec.Taints, isOfKarpenter)
 }
 
 // IsSilent reports whether the node's kubelet has stopped reporting. Ready=False does not count: a kubelet

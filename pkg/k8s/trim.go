@@ -23,7 +23,7 @@ func trim(object runtime.Object) {
 		*v = corev1.Namespace{ObjectMeta: trimMeta(&v.ObjectMeta)}
 
 	case *corev1.Node:
-		spec := corev1.NodeSpec{PodCIDR: v.Spec.PodCIDR, PodCIDRs: v.Spec.PodCIDRs}
+		spec := corev1.NodeSpec{PodCIDR: v.Spec.PodCIDR, PodCIDRs: v.Spec.PodCIDRs, Unschedulable: objects.IsCordoned(v)}
 		if slices.ContainsFunc(v.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint }) {
 			spec.Taints = []corev1.Taint{{Key: workload.ScaleDownTaint}}
 		}

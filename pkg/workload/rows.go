@@ -100,6 +100,7 @@ type Node struct {
 	Local     bool           // the node that this agent runs on
 	APIServer bool           // the row is not a node but the API servers of the cluster
 	Draining  bool           // it is being deleted or scaled down, so load balancers should avoid it
+	Cordoned  bool           // it takes no new pods
 	External  []netip.Addr   // those of Addresses that are only an ExternalIP
 	Silent    bool           // its condition Ready is Unknown
 	Tunnels   []netip.Addr   // of another plugin's tunnel devices; the node sends to pods from these too

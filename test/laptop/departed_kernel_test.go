@@ -70,6 +70,10 @@ func (f *keptFleet) syncUntil(t *testing.T, holds func([]copies.Object) bool) (a
 	return all
 }
 
+func objectNamed(all []copies.Object, name string) copies.Object {
+	return all[slices.IndexFunc(all, func(o copies.Object) bool { return o.Name == name })]
+}
+
 func (f *keptFleet) awaitObjects(t *testing.T, ofNodes int) []copies.Object {
 	return f.syncUntil(t, func(all []copies.Object) bool { return len(all) == copies.Archives+ofNodes })
 }
@@ -114,9 +118,14 @@ func (f *keptFleet) nodesDepart(t *testing.T) {
 			assert.Equal(t, o.Name == "stays", copies.JoinedOf(&o.ObjectMeta).IsZero(), o.Name)
 		}
 	}
-	drained.drained = true
+	f.run(t, 0, "kubectl cordon drained dead")
+	drained.drained, dead.drained = true, true
 	drained.writeCopy(t.Context())
 	dead.writeCopy(t.Context())
+
+	// This node takes pods again after its agent's last copy.
+	f.run(t, 0, "kubectl uncordon dead")
+	f.syncUntil(t, func(all []copies.Object) bool { return !objectNamed(all, "dead").Copy.Drained })
 
 	const suggestion = "set -o pipefail; weir policy suggest --live 2>/dev/null | grep -v '^ *#'"
 	before := f.run(t, 0, suggestion, "suggested-app-30", "suggested-app-50")
@@ -130,6 +139,8 @@ func (f *keptFleet) nodesDepart(t *testing.T) {
 
 	f.leave(t, "dead")
 	f.leave(t, "brief")
+	f.syncUntil(t, func(all []copies.Object) bool { return !objectNamed(all, "brief").Spec.Left.IsZero() })
+
 	answersAreWhole := func() {
 		assert.Equal(t, before, f.run(t, 0, suggestion))
 		f.run(t, 2, wholeHistory)
@@ -178,7 +189,7 @@ func (f *keptFleet) roomIsShared(t *testing.T) {
 	}
 	assert.Less(t, sum, 64<<20)
 
-	shrunk := all[slices.IndexFunc(all, func(o copies.Object) bool { return o.Name == "busy" })]
+	shrunk := objectNamed(all, "busy")
 	record, err := copies.Unpack(shrunk.Copy.Record)
 	require.NoError(t, err)
 	lost := int(record.Nodes[0].Watched[0].Lost)

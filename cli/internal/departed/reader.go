@@ -30,15 +30,14 @@ type Reader struct{ Server Server }
 type completion struct {
 	answer    *history.Record
 	namespace string
-	reviewed  bool
 
 	answered map[string]int // the places in answer.Nodes before the call
 	departed []history.Coverage
 }
 
 // Complete adds the rows of the nodes that have left or do not answer, if they have an end in a namespace; empty: in any.
-// reviewed says that the agents have judged their denials again. The coverage names what cannot be read.
-func (r Reader) Complete(ctx context.Context, answer *history.Record, namespace string, reviewed bool) {
+// The coverage names what cannot be read.
+func (r Reader) Complete(ctx context.Context, answer *history.Record, namespace string) {
 	objects, err := r.Server.ListMetadata(ctx, copies.Path)
 	keptSince := newestArchive(objects)
 
@@ -54,7 +53,7 @@ func (r Reader) Complete(ctx context.Context, answer *history.Record, namespace 
 		return
 	}
 
-	c := completion{answer: answer, namespace: namespace, reviewed: reviewed, answered: map[string]int{}}
+	c := completion{answer: answer, namespace: namespace, answered: map[string]int{}}
 	for i, n := range answer.Nodes {
 		c.answered[n.Node] = i
 	}
@@ -132,19 +131,16 @@ func (c *completion) addArchive(o *copies.Object) error {
 
 func (c *completion) addRows(record *history.Record) {
 	for _, row := range record.Rows() {
-		if !row.IsSelected(c.answer.Since, c.namespace) {
-			continue
+		if row.IsSelected(c.answer.Since, c.namespace) {
+			c.answer.Add(*row)
 		}
-
-		added := *row
-		if c.reviewed && added.Outcome == history.Denied {
-			added.Review = history.ReviewGone // no agent could ever close it
-		}
-		c.answer.Add(added)
 	}
 }
 
 func (c *completion) finish(keptSince time.Time) {
+	for _, n := range c.departed {
+		c.completeRelayed(n)
+	}
 	c.departed = slices.DeleteFunc(c.departed, func(n history.Coverage) bool {
 		return n.Left.Before(c.answer.Since) || c.isCoveredByAnswer(n)
 	})
@@ -159,6 +155,19 @@ func (c *completion) finish(keptSince time.Time) {
 	}
 	if c.answer.Begin().Before(keptSince.Add(-slack)) {
 		c.answer.Notes = append(c.answer.Notes, "nodes that left before "+copies.FormatTime(keptSince)+" are unknown unless a relay keeps them")
+	}
+}
+
+// completeRelayed adds what a relay cannot know of a departed node: when it came, and whether pods ran after its last answer.
+func (c *completion) completeRelayed(departed history.Coverage) {
+	if c.presentNode(departed.Node) != nil || !c.isCoveredByAnswer(departed) {
+		return
+	}
+
+	relayed := &c.answer.Nodes[c.answered[departed.Node]]
+	relayed.Joined, relayed.Left = departed.Joined, departed.Left
+	if departed.Problem != "" {
+		relayed.Problem = copies.CutShort(departed.Left, relayed.Watched[len(relayed.Watched)-1].To)
 	}
 }
 

@@ -56,7 +56,7 @@ func (s *server) summary(t *testing.T, since int) history.Summary {
 		{Node: "old", Watched: []history.Interval{{From: day(1), To: day(20)}}},
 		{Node: "new", Watched: []history.Interval{{From: day(10), To: day(20)}}},
 	}}
-	Reader{s}.Complete(t.Context(), answer, "", false)
+	Reader{s}.Complete(t.Context(), answer, "")
 	return answer.Summary("")
 }
 
@@ -88,4 +88,14 @@ func TestAFailureToListTheCopiesIsAGap(t *testing.T) {
 	s := newServer(1)
 	s.failure = errors.New("timeout")
 	assert.Regexp(t, "cannot be listed: timeout", s.summary(t, 12).Gaps)
+}
+
+func TestARelayDoesNotHideTheEndOfADeadNode(t *testing.T) {
+	s := newServer(1)
+	s.addNode("dead", day(3), day(4).Add(2*time.Minute))
+	relayed := history.Coverage{Node: "dead", Gone: true, Watched: []history.Interval{{From: day(3), To: day(4)}}}
+	answer := &history.Record{Until: day(20), Nodes: []history.Coverage{relayed}}
+
+	Reader{s}.Complete(t.Context(), answer, "")
+	assert.Equal(t, []string{"node dead: it left by 2026-05-04 00:02 UTC, and its record ends at 2026-05-04 00:00 UTC"}, answer.Summary("").Gaps)
 }

@@ -50,7 +50,7 @@ type Spec struct {
 // Copy is written by the agent, or for an archive by the operator.
 type Copy struct {
 	Record  string `json:"record"`  // a history file in gzip and base64; empty: none yet
-	Drained bool   `json:"drained"` // the node was about to go, and ran no workload any more
+	Drained bool   `json:"drained"` // the node was cordoned, and ran no workload any more
 }
 
 // ArchiveName returns the name of an archive, counted from 0.
@@ -72,6 +72,7 @@ func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
 	node := history.Coverage{Node: o.Name, Gone: true, Joined: JoinedOf(&o.ObjectMeta), Left: left}
 	if len(record.Nodes) == 1 {
 		node.Watched = record.Nodes[0].Watched
+		node.Preceded = record.Nodes[0].Preceded
 		node.HidesClients = record.Nodes[0].HidesClients
 	}
 
@@ -81,11 +82,16 @@ func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
 	case len(node.Watched) == 0:
 		node.Problem = fmt.Sprintf("it left by %s, and its record is lost, because it had written no copy", FormatTime(left))
 	case !o.Copy.Drained || left.Sub(record.Until) > drainedFor:
-		node.Problem = fmt.Sprintf("it left by %s, and its record ends at %s", FormatTime(left), FormatTime(record.Until))
+		node.Problem = CutShort(left, record.Until)
 	}
 
 	record.Nodes = []history.Coverage{node}
 	return record, err
+}
+
+// CutShort is the problem of a node that may have run pods after the end of its record.
+func CutShort(left, end time.Time) string {
+	return fmt.Sprintf("it left by %s, and its record ends at %s", FormatTime(left), FormatTime(end))
 }
 
 // Loss stands for departed nodes whose names are not known. It is a gap of all answers that reach back before a time.

@@ -36,5 +36,6 @@ func (r *Recorder) Restore(earlier *history.Record) {
 
 	r.table.AddAll(earlier.Rows())
 	r.coverage.Watched = slices.Concat(earlier.Nodes[0].Watched, r.coverage.Watched)
+	r.coverage.Preceded = earlier.Nodes[0].Preceded
 	r.unsaved = true
 }

@@ -36,7 +36,7 @@ type Node interface {
 	Connections(report func(f *flow.Flow, open, direct bool)) error
 	// SelectedKeys returns the keys of the labels by which policies select.
 	SelectedKeys() map[string]bool
-	// Coverage returns all but Watched and Problem.
+	// Coverage returns all but Watched, Preceded and Problem.
 	Coverage() history.Coverage
 	// Position stays the same while the kernel keeps its events and no agent reads them. It is empty if that
 	// is not known, or if connections leave no event meanwhile.
@@ -47,6 +47,8 @@ type Node interface {
 type Recorder struct {
 	// IsPod reports whether an address has the identity of a pod by now. It may be nil; set it before Run.
 	IsPod func(netip.Addr) bool
+	// StartedPods returns a pod of each namespace that has run on the node. It is nil if pods cannot start without an agent.
+	StartedPods func() []string
 
 	node     Node
 	days     int // 0: off
@@ -61,7 +63,7 @@ type Recorder struct {
 
 	mu       sync.Mutex
 	table    history.Table
-	coverage history.Coverage // only Watched, in the order of recording
+	coverage history.Coverage // only Preceded, and Watched in the order of recording
 	until    time.Time        // where the next interval begins
 	lost     uint64           // since until
 	unsaved  bool             // there is a new row that passed
@@ -159,6 +161,9 @@ func (r *Recorder) load() {
 	r.until = r.now()
 	if len(saved.Nodes) == 1 {
 		r.coverage.Watched = saved.Nodes[0].Watched
+		r.coverage.Preceded = saved.Nodes[0].Preceded
+	} else if r.StartedPods != nil {
+		r.coverage.Preceded = r.StartedPods()
 	}
 
 	// If the kernel has kept the events since the last agent stopped, the time between has no gap.
@@ -295,6 +300,7 @@ func (r *Recorder) recordToSave(due bool) *history.Record {
 func (r *Recorder) snapshot() *history.Record {
 	self := r.node.Coverage()
 	self.Watched = append(self.Watched, r.coverage.Watched...)
+	self.Preceded = r.coverage.Preceded
 	return &history.Record{Until: r.until, Nodes: []history.Coverage{self}, Set: r.table.Select(time.Time{}, "")}
 }
 
@@ -334,6 +340,7 @@ func (r *Recorder) History(ctx context.Context, since time.Time, namespace strin
 		record.Set = r.table.Select(since, namespace)
 		record.Until = r.until
 		self.Watched = r.coverage.WatchedUntil(r.until)
+		self.Preceded = r.coverage.Preceded
 		r.mu.Unlock()
 	}
 

@@ -273,3 +273,16 @@ func TestTheTimeOfAWrongClockIsAGapAndErasesNoRow(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyThePodsBeforeTheFirstAgentPrecedeTheRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for _, started := range []string{"shop/early", "shop/later"} {
+			r := newRecorder(node{}, 35, dir)
+			r.StartedPods = func() []string { return []string{started} }
+			r.load()
+			require.Equal(t, []string{"shop/early"}, r.History(t.Context(), time.Time{}, "", false).Nodes[0].Preceded)
+			r.save(true, "")
+		}
+	})
+}

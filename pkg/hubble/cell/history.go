@@ -3,6 +3,7 @@ package cell
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -64,6 +65,7 @@ func (c Config) newRecorder(m sources, names *parser.Parser, rows *tables.Tables
 	r := recorder.New(n, c.HistoryDays, c.DataDir, warnings, m.Log)
 	if c.Chained {
 		r.IsPod = func(a netip.Addr) bool { return peerkind.IsPod(addresses.Lookup(a).Identity) }
+		r.StartedPods = n.startedPods
 	}
 	return r, n
 }
@@ -99,6 +101,17 @@ func (n *recordedNode) Sync(ctx context.Context) error {
 func (n *recordedNode) missesPods() bool {
 	bypassed := func(w health.Warning) bool { return w.Code == dropin.CodeFolders || w.Code == adopt.CodeWithoutAdd }
 	return n.config.Chained && (!n.config.HoldsPods || slices.ContainsFunc(n.warnings.List(), bypassed))
+}
+
+func (n *recordedNode) startedPods() []string {
+	byNamespace := map[string]string{}
+	for pod := range n.rows.Pods.All(n.rows.DB.ReadTxn()) {
+		hasStarted := len(pod.IPs) > 0 || pod.Ended()
+		if pod.Node == n.config.Node && !pod.HostNetwork && hasStarted {
+			byNamespace[pod.Namespace] = pod.Key()
+		}
+	}
+	return slices.Sorted(maps.Values(byNamespace))
 }
 
 // Position relies on the file of losses, which agents of all versions write before they read an event.

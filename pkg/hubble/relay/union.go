@@ -136,6 +136,7 @@ func withEarlier(n, kept history.Coverage) history.Coverage {
 	}
 	if len(earlier) > 0 {
 		n.Joined = kept.Joined
+		n.Preceded = kept.Preceded
 		n.Watched = slices.Concat(earlier, n.Watched)
 	}
 	return n

@@ -15,14 +15,14 @@ import (
 func (c *Client) History(ctx context.Context, r *flowv1.GetHistoryRequest) (*history.Record, error) {
 	record, err := c.ReadHistory(ctx, r, history.Read)
 	if err == nil && c.copies != nil {
-		c.copies.Complete(ctx, record, r.Namespace, r.Review)
+		c.copies.Complete(ctx, record, r.Namespace)
 	}
 	return record, err
 }
 
 // historyCopies has the rows of the nodes that cannot answer.
 type historyCopies interface {
-	Complete(ctx context.Context, answer *history.Record, namespace string, reviewed bool)
+	Complete(ctx context.Context, answer *history.Record, namespace string)
 }
 
 // SetHistoryCopies lets History complete its answers; nil: it does not. It is for Weir's own programs.

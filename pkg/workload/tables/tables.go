@@ -129,8 +129,8 @@ func (t *Tables) LocalNode(txn statedb.ReadTxn) (*workload.Node, bool) {
 	return nil, false
 }
 
-// NodeNetworks returns a revision that grows when a node comes, goes, or changes in more than its labels
-// and Draining, and when a peer changes. The channel closes at the next such change.
+// NodeNetworks returns a revision that grows when a node comes, goes, or changes in more than its labels,
+// Draining and Cordoned, and when a peer changes. The channel closes at the next such change.
 func (t *Tables) NodeNetworks(txn statedb.ReadTxn) (statedb.Revision, <-chan struct{}) {
 	_, changed := t.networks.AllWatch(txn)
 	return t.networks.Revision(txn), changed
@@ -176,6 +176,7 @@ func (w *Txn) PutNode(n *workload.Node) {
 	must(w.t.nodes.Insert(w.txn, n))
 	network := *n
 	network.Labels, network.Draining = nil, false
+	network.Cordoned = false
 	if old, _, _ := w.t.networks.Get(w.txn, NodeByName.Query(n.Name)); !reflect.DeepEqual(old, &network) {
 		must(w.t.networks.Insert(w.txn, &network))
 	}

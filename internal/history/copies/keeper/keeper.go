@@ -8,10 +8,12 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/history/copies"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/k8s"
 )
 
@@ -23,7 +25,7 @@ const (
 	metadataBytes  = 1 << 10
 )
 
-// replacementTime is how long an agent's pod may be missing, as in an upgrade, before its node counts as departed.
+// replacementTime is how long an agent's pod may be missing, as in an upgrade, before a Node that still exists counts as departed.
 const replacementTime = 2 * time.Minute
 
 // summary is a WeirHistory without its rows.
@@ -31,6 +33,20 @@ type summary struct {
 	metav1.ObjectMeta `json:"metadata"`
 
 	Spec copies.Spec `json:"spec"`
+	Copy struct {
+		Drained bool `json:"drained"`
+	} `json:"copy"`
+}
+
+// node is a Node without its status.
+type node struct {
+	metav1.ObjectMeta `json:"metadata"`
+
+	Spec corev1.NodeSpec `json:"spec"`
+}
+
+func (n node) isCordoned() bool {
+	return objects.IsCordoned(&corev1.Node{ObjectMeta: n.ObjectMeta, Spec: n.Spec})
 }
 
 type agentPod struct {
@@ -46,11 +62,12 @@ type agentPod struct {
 type Keeper struct {
 	Now func() time.Time
 
-	days    int
-	objects k8s.Resource[copies.Object]
-	nodes   k8s.Resource[metav1.PartialObjectMetadata]
-	stored  *k8s.Cache[summary]
-	agents  *k8s.Cache[agentPod]
+	days       int
+	objects    k8s.Resource[copies.Object]
+	nodes      k8s.Resource[node]
+	knownNodes *k8s.Cache[node]
+	stored     *k8s.Cache[summary]
+	agents     *k8s.Cache[agentPod]
 
 	missingSince map[string]time.Time // of the agent's pod, by node
 	expiredAt    time.Time
@@ -58,11 +75,13 @@ type Keeper struct {
 
 // New watches the agents of a namespace until ctx ends. The keeper keeps departed nodes for a number of days.
 func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, namespace string, days int) *Keeper {
+	nodes := k8s.At[node](c, "/api/v1/nodes")
 	return &Keeper{
 		Now:          time.Now,
 		days:         days,
 		objects:      k8s.At[copies.Object](c, copies.Path),
-		nodes:        k8s.At[metav1.PartialObjectMetadata](c, "/api/v1/nodes"),
+		nodes:        nodes,
+		knownNodes:   nodes.Cache(ctx, group),
 		stored:       k8s.At[summary](c, copies.Path).Cache(ctx, group),
 		agents:       k8s.At[agentPod](c, "/api/v1/namespaces/"+namespace+"/pods").Selected("app.kubernetes.io/name=weir").Cache(ctx, group),
 		missingSince: map[string]time.Time{},
@@ -71,11 +90,17 @@ func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, namespace st
 
 // Sync makes one pass. It sends no request while nothing changes.
 func (k *Keeper) Sync(ctx context.Context) error {
-	isListed := k.stored.Listed() && k.agents.Listed()
+	isListed := k.stored.Listed() && k.agents.Listed() && k.knownNodes.Listed()
 	stored, errStored := k.stored.All()
 	agents, errAgents := k.agents.All()
-	if err := errors.Join(errStored, errAgents); err != nil || !isListed {
+	knownNodes, errNodes := k.knownNodes.All()
+	if err := errors.Join(errStored, errAgents, errNodes); err != nil || !isListed {
 		return err
+	}
+
+	nodes := map[string]node{}
+	for _, n := range knownNodes {
+		nodes[n.Name] = n
 	}
 
 	present := map[string]bool{}
@@ -101,7 +126,8 @@ func (k *Keeper) Sync(ctx context.Context) error {
 	// After a race with another writer, the next pass sees what that one has left to do.
 	return errors.Join(
 		k8s.IgnoreRace(k.createArchives(ctx, exists)),
-		k8s.IgnoreRace(k.noteDepartures(ctx, ofNodes, present)),
+		k8s.IgnoreRace(k.noteReopened(ctx, ofNodes, nodes)),
+		k8s.IgnoreRace(k.noteDepartures(ctx, ofNodes, present, nodes)),
 		k8s.IgnoreRace(k.shareRoom(ctx, ofNodes, archives, joined)),
 		k8s.IgnoreRace(k.foldIfDue(ctx, ofNodes)),
 	)
@@ -126,7 +152,25 @@ func (k *Keeper) createArchives(ctx context.Context, exists map[string]bool) err
 	return nil
 }
 
-func (k *Keeper) noteDepartures(ctx context.Context, ofNodes []summary, present map[string]bool) error {
+// noteReopened withdraws the mark of a drained copy whose node takes pods again. Its agent may have stopped by then.
+func (k *Keeper) noteReopened(ctx context.Context, ofNodes []summary, nodes map[string]node) error {
+	for _, o := range ofNodes {
+		if n, exists := nodes[o.Name]; !o.Copy.Drained || !exists || n.isCordoned() {
+			continue
+		}
+
+		current, err := k.nodes.Get(ctx, o.Name) // the agent may have seen the cordon before the cache
+		if err == nil && !current.isCordoned() {
+			_, err = k.objects.Patch(ctx, copies.Object{ObjectMeta: o.ObjectMeta}, "copy", map[string]any{"drained": false})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) noteDepartures(ctx context.Context, ofNodes []summary, present map[string]bool, nodes map[string]node) error {
 	now := k.Now()
 	before := k.missingSince
 	k.missingSince = map[string]time.Time{}
@@ -137,9 +181,11 @@ func (k *Keeper) noteDepartures(ctx context.Context, ofNodes []summary, present 
 	}
 
 	for _, o := range ofNodes {
+		_, hasNode := nodes[o.Name]
+
 		var left *time.Time
 		switch since, isMissing := k.missingSince[o.Name]; {
-		case isMissing && o.Spec.Left.IsZero() && now.Sub(since) >= replacementTime:
+		case isMissing && o.Spec.Left.IsZero() && (!hasNode || now.Sub(since) >= replacementTime):
 			left = new(since.UTC())
 		case !isMissing && !o.Spec.Left.IsZero(): // it is back
 		default:

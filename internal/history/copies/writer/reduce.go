@@ -51,7 +51,7 @@ func reduceCoverage(node history.Coverage) history.Coverage {
 		sum.Lost = max(sum.Lost, 1)
 		watched = append([]history.Interval{sum}, watched[excess+1:]...)
 	}
-	return history.Coverage{Node: node.Node, Watched: watched, HidesClients: node.HidesClients}
+	return history.Coverage{Node: node.Node, Watched: watched, Preceded: node.Preceded, HidesClients: node.HidesClients}
 }
 
 // withoutVisitors takes the clients' addresses out of the rows of a public port. They are private, and each would cause a write.
@@ -72,7 +72,7 @@ func withoutVisitors(rows []*history.Row) []*history.Row {
 
 	for i, r := range rows {
 		if isVisit(r) && len(clients[portOf(r)]) > maxClients {
-			rows[i] = fromAnywhere(*r)
+			rows[i] = r.WithUnlistedClients()
 		}
 	}
 	return rows
@@ -82,21 +82,4 @@ func withoutVisitors(rows []*history.Row) []*history.Row {
 func isVisit(r *history.Row) bool {
 	isSpecial := func(label string) bool { return !strings.HasPrefix(label, "reserved:world") }
 	return r.From.Prefix.IsValid() && !slices.ContainsFunc(r.From.Labels, isSpecial)
-}
-
-// These addresses are reserved for examples.
-var (
-	anyIPv4 = netip.MustParsePrefix("192.0.2.0/0")
-	anyIPv6 = netip.MustParsePrefix("2001:db8::/0")
-)
-
-func fromAnywhere(r history.Row) *history.Row {
-	anywhere := anyIPv4
-	if r.IPv6 {
-		anywhere = anyIPv6
-	}
-
-	r.From = &history.End{Labels: r.From.Labels, Prefix: anywhere.Masked()}
-	r.Example.FromAddr = anywhere.Addr()
-	return &r
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirnet/weir/internal/history"
@@ -42,7 +43,7 @@ type Writer struct {
 	Recorder Recorder
 	Objects  Objects
 	Warnings *health.Registry
-	// IsLeaving reports whether the node is being removed, and IsDrained whether it runs no workload any more.
+	// IsLeaving reports whether the node takes no new pods, and IsDrained whether it runs no workload any more.
 	IsLeaving, IsDrained func() bool
 
 	object  *copies.Object // as it is stored, without its record; nil: it must be read
@@ -63,9 +64,7 @@ func (w *Writer) Run(ctx context.Context) {
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exitLimit)
 	defer cancel()
-	if w.copied != nil { // an object that was never read must not delay the exit
-		_ = w.sync(ctx, time.Now(), true) // the file has the rows, and an answer names a copy that ends early
-	}
+	_ = w.sync(ctx, time.Now(), true) // the file has the rows, and an answer names a copy that ends early
 }
 
 // pause ends exactly with minPause, so that no row waits for longer than that.
@@ -78,7 +77,7 @@ func (w *Writer) pause(now time.Time) time.Duration {
 
 // Step writes the copy if that is due.
 func (w *Writer) Step(ctx context.Context, now time.Time) {
-	if now.Before(w.retryAt) {
+	if now.Before(w.retryAt) && !w.IsLeaving() {
 		return
 	}
 
@@ -89,9 +88,11 @@ func (w *Writer) Step(ctx context.Context, now time.Time) {
 		return
 	}
 
-	w.retryAt = now.Add(retry)
 	if w.failingSince.IsZero() {
 		w.failingSince = now
+	}
+	if now.Sub(w.failingSince) >= retry { // a new node's object usually comes within seconds
+		w.retryAt = now.Add(retry)
 	}
 	if now.Sub(w.failingSince) >= minPause {
 		w.Warnings.Set(health.Warning{
@@ -130,9 +131,12 @@ func (w *Writer) writeIfDue(ctx context.Context, now time.Time, isExit bool) err
 	// The daily write waits for a pending change. Otherwise a new node would write an empty copy, and its first rows only after minPause.
 	isOld := age >= maxPause && (!hasChange || isChangeDue)
 
-	// A copy stops claiming that its node is drained as soon as a pod comes back.
-	isDrained := (isExit || w.object.Copy.Drained || w.IsLeaving()) && w.IsDrained()
+	// A drained copy claims that nothing more will come. An empty node is not enough for that, because it may get a pod at any time.
+	isDrained := w.IsLeaving() && w.IsDrained()
 	mustWrite := isOld || isDrained != w.object.Copy.Drained
+	if isDrained && !mustWrite {
+		mustWrite = isExit || (hasChange && w.lacksRowOfWorkload())
+	}
 	if !mustWrite && !isChangeDue {
 		return nil
 	}
@@ -150,6 +154,22 @@ func (w *Writer) writeIfDue(ctx context.Context, now time.Time, isExit bool) err
 
 func (w *Writer) isUncopied(r *history.Row) bool {
 	return r.Outcome != history.Denied && !w.copied[r.Hash()]
+}
+
+// lacksRowOfWorkload notices a pod that has come and gone between two steps.
+func (w *Writer) lacksRowOfWorkload() bool {
+	return slices.ContainsFunc(reduce(w.Recorder.Snapshot()).Rows(), func(r *history.Row) bool {
+		local := r.From
+		if r.Ingress {
+			local = r.To
+		}
+		return local.Namespace() != "" && !SurvivesDrain(local.Workload) && w.isUncopied(r)
+	})
+}
+
+// SurvivesDrain reports whether a drain leaves the pods of an owner, given as Kind/name, on their node.
+func SurvivesDrain(owner string) bool {
+	return strings.HasPrefix(owner, "DaemonSet/") || strings.HasPrefix(owner, "Node/")
 }
 
 // read fetches the object by an empty patch, which etcd does not see. The right to get it would cover all nodes.
@@ -171,6 +191,11 @@ func (w *Writer) read(ctx context.Context, now time.Time) error {
 	w.written = record.Until
 	if w.changedAt.IsZero() {
 		w.changedAt = now // the file may have rows that the copy lacks
+	}
+
+	// If the node dies early and its name returns, this copy shows the next agent that there was a time before its own.
+	if object.Copy.Record == "" {
+		return w.write(ctx, reduce(w.Recorder.Snapshot()), false)
 	}
 	return nil
 }

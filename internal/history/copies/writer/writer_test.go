@@ -95,7 +95,7 @@ func TestNewConnectionsAreWrittenEveryTenMinutesAndKnownOnesDaily(t *testing.T) 
 		r.pass(time.Hour)
 	}
 
-	assert.Equal(t, []time.Duration{time.Minute, 11 * time.Minute, 21 * time.Minute, 24*time.Hour + 21*time.Minute}, r.writes)
+	assert.Equal(t, []time.Duration{0, time.Minute, 11 * time.Minute, 21 * time.Minute, 24*time.Hour + 21*time.Minute}, r.writes)
 }
 
 func TestARestartWritesOnlyWhatIsNew(t *testing.T) {
@@ -105,11 +105,11 @@ func TestARestartWritesOnlyWhatIsNew(t *testing.T) {
 		r.pass(time.Hour)
 		r.exit(t)
 	}
-	require.Len(t, r.writes, 1)
+	require.Len(t, r.writes, 2)
 
 	r.visit(1, 81)
 	r.exit(t)
-	assert.Len(t, r.writes, 2)
+	assert.Len(t, r.writes, 3)
 	assert.False(t, r.stored.Copy.Drained)
 }
 
@@ -122,7 +122,7 @@ func TestACopyIsCompleteOnlyWhileItsNodeIsDrained(t *testing.T) {
 	r.leaving = true
 	r.pass(time.Hour)
 	require.True(t, r.stored.Copy.Drained)
-	require.Len(t, r.writes, 2)
+	require.Len(t, r.writes, 3)
 
 	r.restart()
 	r.leaving, r.drained = false, false
@@ -139,7 +139,7 @@ func TestVisitorsOfAPublicPortLeaveNoAddressAndCauseNoWrite(t *testing.T) {
 			r.pass(time.Minute)
 		}
 	}
-	require.Len(t, r.writes, 1)
+	require.Len(t, r.writes, 2)
 
 	record, err := copies.Unpack(r.stored.Copy.Record)
 	require.NoError(t, err)
@@ -167,5 +167,58 @@ func TestALastingFailureWarnsAndIsRepeated(t *testing.T) {
 	r.failure = nil
 	r.pass(time.Minute)
 	assert.False(t, warns())
-	assert.Len(t, r.writes, 2)
+	assert.Len(t, r.writes, 3)
+}
+
+func TestAnEmptyNodeThatTakesPodsIsNotDrained(t *testing.T) {
+	r := newRig()
+	r.leaving, r.drained = true, true
+	r.pass(tick)
+	require.True(t, r.stored.Copy.Drained)
+
+	r.leaving = false
+	r.pass(tick)
+	assert.False(t, r.stored.Copy.Drained, "the taint is withdrawn")
+	r.exit(t)
+	assert.False(t, r.stored.Copy.Drained, "the agent has stopped")
+}
+
+func (r *rig) copiedRecord(t *testing.T) *history.Record {
+	record, err := copies.Unpack(r.stored.Copy.Record)
+	require.NoError(t, err)
+	return record
+}
+
+func TestABriefPodOnADrainedNodeIsCopiedAtOnce(t *testing.T) {
+	r := newRig()
+	r.leaving, r.drained = true, true
+	r.pass(tick)
+
+	r.visit(1, 80)
+	r.pass(tick)
+	assert.Len(t, r.copiedRecord(t).Rows(), 1)
+}
+
+func TestANewNodeLeavesATraceAsSoonAsItHasAnObject(t *testing.T) {
+	r := newRig()
+	r.failure = errors.New("not found")
+	r.pass(tick)
+
+	r.failure = nil
+	r.pass(tick)
+	assert.Len(t, r.copiedRecord(t).Nodes, 1)
+}
+
+func TestTheExitWritesToAnObjectThatCameLate(t *testing.T) {
+	r := newRig()
+	r.start = time.Now()
+	r.failure = errors.New("not found")
+	r.visit(1, 80)
+	r.pass(time.Minute)
+
+	r.failure = nil
+	ended, end := context.WithCancel(t.Context())
+	end()
+	r.Run(ended)
+	assert.Len(t, r.copiedRecord(t).Rows(), 1)
 }

@@ -2,7 +2,6 @@ package cell
 
 import (
 	"context"
-	"strings"
 
 	"github.com/cilium/hive/cell"
 
@@ -62,7 +61,7 @@ func (c Config) run(ctx context.Context, m modules) error {
 func (c Config) isLeaving(rows *tables.Tables) bool {
 	for node := range rows.Nodes.All(rows.DB.ReadTxn()) {
 		if node.Name == c.Node {
-			return node.Draining
+			return node.Cordoned
 		}
 	}
 	return false
@@ -71,10 +70,10 @@ func (c Config) isLeaving(rows *tables.Tables) bool {
 // isDrained ignores the pods that a drain leaves on a node.
 func (c Config) isDrained(rows *tables.Tables) bool {
 	for pod := range rows.Pods.All(rows.DB.ReadTxn()) {
-		if pod.Node != c.Node || pod.HostNetwork || pod.Phase == "Succeeded" || pod.Phase == "Failed" {
+		if pod.Node != c.Node || pod.HostNetwork || pod.Ended() {
 			continue
 		}
-		if kind, _, _ := strings.Cut(pod.Workload, "/"); kind != "DaemonSet" && kind != "Node" {
+		if !writer.SurvivesDrain(pod.Workload) {
 			return false
 		}
 	}
