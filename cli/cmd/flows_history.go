@@ -27,7 +27,7 @@ func (f *coverageFlag) checkCoverage(s history.Summary) error {
 	if !f.required || len(s.Gaps) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the history has %s, such as: %s; ask for a shorter time, or leave out --require-coverage",
+	return fmt.Errorf("the history has %s, such as: %s; use a record or a --since without gaps, or leave out --require-coverage",
 		spell.Count(len(s.Gaps), "gap"), s.Gaps[0])
 }
 
@@ -91,6 +91,7 @@ func (a *app) flowsHistory() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			record.Namespace = q.Namespace
 			coverage := record.Summary(q.Namespace)
 			if err := q.checkCoverage(coverage); err != nil {
 				return err

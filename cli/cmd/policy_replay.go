@@ -24,7 +24,8 @@ type replayFlags struct {
 
 func (a *app) diffRecorded(f replayFlags, stdin io.Reader, old, now *folder.Folder) (replay.Result, error) {
 	a.progress.step("reading flows")
-	recording, coverage, err := a.recordedFile(f.file, stdin).ReadForReplay()
+	recording, record, err := a.recordedFile(f.file, stdin).ReadForReplay()
+	coverage := replay.CoverageOfChange(record, old.Sketch.Policies, now.Sketch.Policies)
 	if err := cmp.Or(err, f.checkCoverage(coverage)); err != nil {
 		return replay.Result{}, err
 	}

@@ -62,7 +62,13 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	if err != nil {
 		return err
 	}
-	coverage := in.Record.Summary("")
+	isPartial := in.Record.Namespace != ""
+	if remove && isPartial {
+		return fmt.Errorf("%s was saved with -n %s, so the workloads of other namespaces could look gone; save a record without -n",
+			recorded.file, printable(in.Record.Namespace))
+	}
+
+	coverage := replay.CoverageOfChange(in.Record, f.Sketch.Policies, nil)
 	if err := recorded.checkCoverage(coverage); err != nil {
 		return err
 	}
@@ -81,7 +87,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 		for _, w := range unread {
 			_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
 		}
-		if unread == nil {
+		if unread == nil && !isPartial {
 			pods = takeCensus(f, cluster, in.Record)
 		}
 	}

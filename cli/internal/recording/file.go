@@ -44,14 +44,14 @@ func (f File) Read() (Recording, error) {
 	return in, nil
 }
 
-// ReadForReplay sums the events up while it reads them. It also returns what the file covers.
-func (f File) ReadForReplay() (*replay.Recording, history.Summary, error) {
+// ReadForReplay sums the events up while it reads them. It also returns the history, which is empty for events.
+func (f File) ReadForReplay() (*replay.Recording, *history.Record, error) {
 	sums := replay.NewRecording()
 	record, err := f.scan(sums.Add)
 	if record != nil {
 		sums.AddRecord(record)
 	}
-	return sums, cmp.Or(record, &history.Record{}).Summary(""), err
+	return sums, cmp.Or(record, &history.Record{}), err
 }
 
 // scan returns the history in a file, or else calls each with its events.

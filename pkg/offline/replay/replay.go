@@ -66,7 +66,7 @@ func (r *Recording) Diff(old, now simulate.Sketch) (Result, error) {
 	unjudged, at := maps.Clone(r.unjudged), map[Change]int{}
 	days := map[Change]history.Row{}
 	if r.record != nil {
-		out.Coverage = new(r.record.Summary(""))
+		out.Coverage = new(CoverageOfChange(r.record, old.Policies, now.Policies))
 	}
 	for _, b := range r.batches() {
 		if err := cmp.Or(before.place(b.ends), after.place(b.ends)); err != nil {
