@@ -37,10 +37,11 @@ type OpenDenials struct {
 
 // OpenDenials looks back for history.DenialLifetime, unless the query has a time.
 func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
-	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: true, onlyAgents: true})
+	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: true})
 	if err != nil {
 		return OpenDenials{}, err
 	}
+	a.reviewDeparted(ctx, record)
 	return openDenialsOf(record, q, a.flag()), nil
 }
 

@@ -145,6 +145,10 @@ func (q Check) Run() (Result, error) {
 				d.Rule = e.Direction.String() + ": " + e.Decider().String() + " allows only some requests, and none was recorded"
 			}
 
+			if v.IsPartial() && c.HasUnlistedClients() && q.mayNarrow(e.namespace) {
+				d.Effect, d.Rule = Cut, someUnlistedClients
+			}
+
 			d.Namespace = e.namespace
 			byName := c.Open && dependsOnName(c, v)
 			if byName {

@@ -84,6 +84,9 @@ type Verdict struct {
 	NeedsName bool
 }
 
+// IsPartial reports whether the policies allow only a part of what a widened row stands for.
+func (v Verdict) IsPartial() bool { return errors.Is(v.Unjudged, errWidened) }
+
 // Judge calls visit for each connection. It is for Weir's own programs.
 func Judge(all []*traffic.Connection, s simulate.Sketch, visit func(*traffic.Connection, Verdict)) (warnings []string, err error) {
 	r := NewRecording()

@@ -1,0 +1,76 @@
+package recording
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/offline/replay"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/source"
+)
+
+// reviewDeparted judges the denials of departed nodes again, since their agents cannot.
+// Without the cluster's policies they stay unreviewed, which their lines say.
+func (a Agents) reviewDeparted(ctx context.Context, record *history.Record) {
+	hasDeparted := slices.ContainsFunc(record.Nodes, func(n history.Coverage) bool { return n.Gone })
+	if a.Cluster == nil || !hasDeparted || !slices.ContainsFunc(record.Rows(), lacksReview) {
+		return
+	}
+
+	c := Check{Agents: a, Files: PolicyFiles{Warn: func(...source.Problem) {}}}
+	s := c.survey(ctx)
+	if s.config == nil {
+		return
+	}
+	if check, err := c.readPolicies(ctx, s); err == nil {
+		reviewByPolicies(record, check.InForce, check.Cluster)
+	}
+}
+
+func lacksReview(r *history.Row) bool { return r.Review == "" && r.StillDenied() }
+
+// reviewByPolicies leaves a row that it cannot judge as it is.
+func reviewByPolicies(record *history.Record, policies simulate.Sketch, cluster *inventory.Inventory) {
+	var denied []*traffic.Connection
+	for _, r := range record.Rows() {
+		if lacksReview(r) {
+			denied = append(denied, &traffic.Connection{Row: *r})
+		}
+	}
+
+	_, _ = staged.Judge(denied, policies, func(c *traffic.Connection, v replay.Verdict) {
+		row := c.Row
+		row.Review = reviewOfVerdict(c, v)
+
+		client := c.Client()
+		if cluster.HasGoneEnd(c) || (client.Kind == "Pod" && !cluster.MayRun(client)) {
+			row.Review = history.ReviewGone
+		}
+		record.Add(row)
+	})
+}
+
+// reviewOfVerdict asks only the end that has denied, as an agent does.
+func reviewOfVerdict(c *traffic.Connection, v replay.Verdict) history.Review {
+	j := v.Egress
+	if c.Ingress {
+		j = v.Ingress
+	}
+
+	switch {
+	case v.Unjudged != nil || j == nil:
+		return ""
+	case v.NeedsName && !staged.MayLookUp(v, c.To.Names):
+		return history.ReviewOpen
+	case j.Verdict == types.Allow:
+		return history.ReviewAllowed
+	case j.Proxy == nil && j.Rule.Ref.Kind == types.KindPolicy && j.Rule.Tier != types.TierBaseline:
+		return history.ReviewDenyRule
+	}
+	return history.ReviewOpen
+}
