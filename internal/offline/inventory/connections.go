@@ -14,9 +14,11 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 )
 
-// Connections returns those of a record as they will be when Weir chooses the backends in place of kube-proxy.
+// Connections returns those of a record as they will be when Weir chooses the backends in place of kube-proxy,
+// and when each workload has the labels of its present template.
 func (inv *Inventory) Connections(r *history.Record) []*traffic.Connection {
-	all := traffic.Join(slices.Concat(r.Rows(), inv.otherBackends(r.Rows()), inv.otherOutsideBackends(r.Rows())))
+	rows := slices.Concat(r.Rows(), inv.otherBackends(r.Rows()), inv.otherOutsideBackends(r.Rows()))
+	all := traffic.Join(append(rows, inv.relabelled(rows)...))
 	if !slices.ContainsFunc(r.Nodes, func(n history.Coverage) bool { return n.HidesClients }) {
 		return all
 	}

@@ -14,6 +14,7 @@ const (
 	Unselectable
 	NotAllowed
 	CutElsewhere
+	OnlyInCluster
 	MissingNamespace
 	ConfiguredCall
 	ClosedBackend
@@ -70,8 +71,9 @@ const (
 var headings = map[Kind]string{
 	Unselectable: "no selector can last for workloads whose pods have only labels that change, so their connections are not allowed; " +
 		"add a label such as app.kubernetes.io/name to their pod templates",
-	NotAllowed:   "not allowed",
-	CutElsewhere: "the policies of other namespaces would cut calls; check those with -n too",
+	NotAllowed:    "not allowed",
+	CutElsewhere:  "the policies of other namespaces would cut calls; check those with -n too",
+	OnlyInCluster: "the cluster's versions of these policies allow more than the directory's; copy the rules that you need before you apply",
 	MissingNamespace: "kubectl apply fails, because the policies need namespaces that do not exist; " +
 		"create them, or delete those policies",
 	ConfiguredCall: "these calls are configured but not recorded, and would be denied; " +

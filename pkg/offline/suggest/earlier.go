@@ -2,6 +2,7 @@ package suggest
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -59,6 +60,7 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 			g.kept[namespace] = append(g.kept[namespace], k)
 			if m.covers(namespace) {
 				policies = append(policies, k.before)
+				m.warnOfRulesOnlyInCluster(k)
 			}
 		}
 	}
@@ -114,6 +116,24 @@ func (m *maker) keep(o k8s.Object) *keptPolicy {
 		k.Comments[dir] = slices.Repeat([]string{"kept from an earlier suggestion"}, count)
 	}
 	return k
+}
+
+// warnOfRulesOnlyInCluster does not copy them, because the user may have removed them from the file on purpose.
+func (m *maker) warnOfRulesOnlyInCluster(k *keptPolicy) {
+	i := slices.IndexFunc(m.inventory.Policies(), func(o k8s.Object) bool { return o.ID() == k.ID() })
+	if i < 0 || !k.isInDirectory {
+		return
+	}
+
+	options := k8s.Options{ClusterName: m.clusterName()}
+	inCluster, _ := k8s.Translate(m.inventory.Policies()[i], options) // an invalid policy allows nothing
+	inDirectory, _ := k8s.Translate(k.Object, options)
+	for _, c := range (clauses.Set{Clauses: clauses.Of(inDirectory...)}).Uncovered(clauses.Of(inCluster...)) {
+		if c.Allows() {
+			m.warn(warnings.OnlyInCluster, fmt.Sprintf("%s/%s (%s)", k.Namespace, k.Name, c),
+				"only the cluster's version of %s/%s has %s; if you need that, copy it into the directory before you apply", k.Namespace, k.Name, c)
+		}
+	}
 }
 
 func (m *maker) clusterName() string { return cmp.Or(m.cluster, "default") }
