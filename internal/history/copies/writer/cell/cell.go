@@ -64,7 +64,7 @@ func (c Config) isLeaving(rows *tables.Tables) bool {
 			return node.Cordoned
 		}
 	}
-	return false
+	return true // a Node is often deleted before its machine stops
 }
 
 // isDrained ignores the pods that a drain leaves on a node.
