@@ -111,3 +111,25 @@ func TestAGroupWithoutPodsStillSaysWhatItsNamespacesReachInEachOther(t *testing.
 	require.True(t, allows(t, later, "pr-102/api pr-103/cache 6379"))
 	assert.Regexp(t, `into any other: .*api.* -> .*cache.* 6379/TCP\]$`, later.Proposal.Open)
 }
+
+func TestGroupingChangesOnlyTheRulesOfTheGroup(t *testing.T) {
+	reviewed := append(callsOf("pr-101"), "shop/web data/db 5432")
+	first := suggestion(t, nil, after(suggest.Result{}), reviewed...)
+
+	leftOut := []string{"shop/web 192.0.2.9 443", "old/cron data/db 5432", "edge/proxy data/db 5432"}
+	o := after(first, previews...)
+	o.Layout.Shared, o.Layout.DefaultDeny = true, true
+	grouped := suggestion(t, nil, o, slices.Concat(reviewed, leftOut, []string{"pr-101/api mail/relay 25"})...)
+
+	for _, call := range append(callsOf("pr-103"), "pr-103/api mail/relay 25", "shop/web data/db 5432") {
+		assert.True(t, allows(t, grouped, call), call)
+	}
+	for _, call := range leftOut {
+		assert.False(t, allows(t, grouped, call), call)
+	}
+	for _, p := range grouped.Proposal.Policies {
+		assert.True(t, p.IsKept || p.Namespace == "", "%s is new", p.Resource)
+	}
+	assert.Regexp(t, "^the ingress of .*mail/relay", grouped.Proposal.Open[0])
+	assert.Len(t, subjectsOf(t, grouped, "not allowed"), len(leftOut))
+}

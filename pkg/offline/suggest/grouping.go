@@ -1,0 +1,68 @@
+package suggest
+
+import (
+	"slices"
+
+	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// isGivenGroup is false for a group that only earlier suggestions name.
+func (m *maker) isGivenGroup(namespace string) bool {
+	return slices.ContainsFunc(m.opts.Layout.Groups, func(g nsgroup.Group) bool { return g.Name() == namespace })
+}
+
+// isBesideGrouping reports whether this run groups the earlier suggestions of other namespaces.
+// The record may have calls that the user has left out on purpose, so this one gets only the rules that the groups need.
+func (m *maker) isBesideGrouping(namespace string) bool {
+	return m.result.Proposal.HasGrown && len(m.opts.Layout.Groups) > 0 && !m.isGivenGroup(namespace)
+}
+
+// allowCallsOfGroups adds the rules for the calls between a namespace and the given groups. It isolates no further pod.
+func (m *maker) allowCallsOfGroups(namespace string) error {
+	m.note("only calls from and to the grouped namespaces get new rules; for the others, suggest again without --group-namespaces")
+
+	var subjects []*subject
+	for _, w := range m.byNamespace[namespace] {
+		m.judged[w.id] = m.isolatedDirections(w)
+		s := &subject{
+			group:    w.group,
+			workload: w,
+			judged:   m.judged[w.id],
+			ingress:  m.callsOfGroups(w, types.Ingress),
+			egress:   m.callsOfGroups(w, types.Egress),
+		}
+		if !s.isEmpty() {
+			subjects = append(subjects, s)
+		}
+	}
+
+	m.nameSubjects(namespace, subjects)
+	for _, s := range subjects {
+		if err := m.growWorkload(*s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isolatedDirections counts the earlier suggestions and the user's own policies.
+func (m *maker) isolatedDirections(w *workload) map[types.Direction]bool {
+	isolated := map[types.Direction]bool{}
+	for _, dir := range directions {
+		bySuggestion := slices.ContainsFunc(m.growth.selecting[w], func(k *keptPolicy) bool { return k.before.Isolates(dir) })
+		isolated[dir] = bySuggestion || m.isolatedBy(w, dir) != nil
+	}
+	return isolated
+}
+
+// callsOfGroups returns none for a direction that is open.
+func (m *maker) callsOfGroups(w *workload, dir types.Direction) []flow {
+	if !m.judged[w.id][dir] {
+		return nil
+	}
+
+	return slices.DeleteFunc(m.proxied(m.flows[side{w.id, dir}], dir), func(f flow) bool {
+		return !m.isGivenGroup(f.from.namespace) && !m.isGivenGroup(f.to.namespace)
+	})
+}
