@@ -26,6 +26,7 @@ func TestFromAuditToEnforcement(t *testing.T) {
 	n.step("the proxy needs an opt-in", s.auditProxy)
 	n.step("with it, Weir translates all Services that have backends", s.unservedService)
 	n.step("an enforced namespace is safe from an audited one", s.oneNamespace)
+	n.step("each emergency switch frees a pod, and the status says so", s.emergencySwitches)
 	n.step("all are enforced, and audited again", func() {
 		n.restart("--chained-mode=enforce")
 		n.requireDropped(defaultDeny, s.client, s.stranger.Addrs, 8080)
@@ -131,6 +132,29 @@ func (s scene) oneNamespace() {
 
 	_, err := s.Agent.ChangeEndpoint(s.t.Context(), "pod-name:x/server", gen.EndpointSettings{Audit: new(true)})
 	require.ErrorContains(s.t, err, "by namespace")
+}
+
+func (s scene) emergencySwitches() {
+	setMode := func(mode string) {
+		output, code := s.runWeir("endpoint", "enforcement", "pod-name:x/server", mode)
+		require.Zero(s.t, code, output)
+	}
+	status := func() string {
+		output, _ := s.runWeir("status")
+		return output
+	}
+
+	setMode("never")
+	s.requireOpen(s.stranger, s.server.Addrs, 8080)
+	require.Contains(s.t, status(), "with enforcement off: 1")
+	setMode("node")
+	s.requireDropped(defaultDeny, s.stranger, s.server.Addrs, 8080)
+
+	s.restart("--chained-mode=enforce", "--policy-enforcement=never")
+	s.requireOpen(s.stranger, s.server.Addrs, 8080)
+	require.Contains(s.t, status(), "enforced: 0, with enforcement off")
+	require.Contains(s.t, status(), "this node ignores the policies")
+	s.restart("--policy-enforcement=default")
 }
 
 func TestTheSourcesOfAnotherFlannelNode(t *testing.T) {

@@ -36,21 +36,34 @@ const (
 )
 
 // Note is the line of chained mode in the agent's status.
-func Note(rows []*endpoint.Row) gen.Component {
-	audited := 0
+func Note(rows []*endpoint.Row, node policytypes.Mode) gen.Component {
+	var audited, exempt int
 	enforced := map[string]bool{}
 	for _, r := range rows {
-		if r.SettingsInForce().Audit {
+		settings := r.SettingsInForce()
+		mode, isOwn := settings.Enforcement.Own()
+		if !isOwn {
+			mode = node
+		}
+
+		switch {
+		case mode == policytypes.ModeNever:
+			exempt++
+		case settings.Audit:
 			audited++
-		} else {
+		default:
 			enforced[r.Pod.Namespace] = true
 		}
 	}
 
-	message := fmt.Sprintf("pods in audit: %d, enforced: %d", audited, len(rows)-audited)
+	message := fmt.Sprintf("pods in audit: %d, enforced: %d", audited, len(rows)-audited-exempt)
 	if len(enforced) > 0 {
 		message += " (in " + spell.FirstFew(slices.Sorted(maps.Keys(enforced)), 10) + ")"
 	}
+	if exempt > 0 {
+		message += fmt.Sprintf(", with enforcement off: %d", exempt)
+	}
+
 	return gen.Component{
 		Name:    "chained",
 		State:   gen.StateOk,

@@ -25,6 +25,7 @@ import (
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/conditions"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint"
 	endpointapi "github.com/weirnet/weir/pkg/endpoint/api"
 	"github.com/weirnet/weir/pkg/endpoint/counters"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
@@ -44,6 +45,7 @@ import (
 	"github.com/weirnet/weir/pkg/nodehealth"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/service"
@@ -125,14 +127,14 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
 	var disruptions func(context.Context) ([]gen.Disruption, error)
-	state := m.state
 	if c.Chained { // an ADD takes no lease
 		shown.AwaitPod, shown.FixedAudit = leases.AwaitPod, true
 		leases.AwaitPod = func(context.Context, gen.PodRef) error { return foreign.NotChained() }
-		disruptions, state = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading}.Disruptions, m.chainedState
+		disruptions = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading}.Disruptions
 	}
-	withDenials := func() api.State {
-		s := state()
+	state := func() api.State {
+		s := m.state()
+		s.Notes = c.notes(s.Endpoints)
 		s.OpenDenials = denials.Count()
 		return s
 	}
@@ -140,7 +142,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 	endpoints.Absent = pods.Absent
 	return handlers{
 		api.NewHandlers(api.Sources{
-			Status:     api.Agent{State: withDenials, Settings: c.Settings, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
+			Status:     api.Agent{State: state, Settings: c.Settings, MTU: m.Cluster.MTU, RouteMTU: m.Cluster.RouteMTU, Pools: m.Leases.Pools, Uses: func() ([]pinned.Use, error) { return m.Maps.Uses(c.Root) }},
 			Identities: api.Identities{Cache: m.Identities},
 			Policies:   &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses},
 			Editor:     editor{m.Source, m.Endpoints},
@@ -175,10 +177,20 @@ func (m asked) state() api.State {
 	return api.State{Started: m.Start.Begun(), Doing: m.Start.Doing(), Warnings: m.Warnings.List(), Endpoints: m.Endpoints.Rows()}
 }
 
-func (m asked) chainedState() api.State {
-	s := m.state()
-	s.Notes = append(s.Notes, impact.Note(s.Endpoints))
-	return s
+// notes say how the node enforces. That is the administrator's choice, so they are no warnings.
+func (c Config) notes(rows []*endpoint.Row) (notes []gen.Component) {
+	if c.Chained {
+		notes = append(notes, impact.Note(rows, c.Mode))
+	}
+	if c.Mode == policytypes.ModeNever {
+		notes = append(notes, gen.Component{
+			Name:    "policy-enforcement",
+			State:   gen.StateOk,
+			Message: "never, so this node ignores the policies",
+			Next:    "the value default enforces them",
+		})
+	}
+	return notes
 }
 
 type looked struct {

@@ -29,7 +29,8 @@ func (a *Endpoints) Change(ctx context.Context, ref id.Ref, s gen.EndpointSettin
 		return gen.Endpoint{}, true, v1.Errorf(v1.CodeInvalid, "correct the field and send the request again", "settings: %w", err)
 	}
 	if s.Audit != nil && a.FixedAudit {
-		return gen.Endpoint{}, true, v1.Errorf(v1.CodeInvalid, "change chained-mode or chained-enforce-namespaces", "in chained mode, pods are audited by namespace")
+		const next = "change chained-mode or chained-enforce-namespaces, or free one pod with weir endpoint enforcement ID never"
+		return gen.Endpoint{}, true, v1.Errorf(v1.CodeInvalid, next, "in chained mode, pods are audited by namespace")
 	}
 	e, err := a.Manager.Lookup(ref)
 	switch {
