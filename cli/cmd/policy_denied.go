@@ -245,7 +245,7 @@ func (r deniedResult) whyNothing() string {
 	switch {
 	case r.configured:
 		return fmt.Sprintf("nothing to add for %s; addresses in code and in Secrets are not seen", r.plan.Workload)
-	case r.plan.AlreadyAllowed > 0:
+	case r.plan.AlreadyAllowed > 0 && r.plan.StillDenied == 0:
 		return fmt.Sprintf("nothing to add for %s: the policies allow its %s since %s; apply them, if you have not",
 			r.plan.Workload, spell.Count(r.plan.AlreadyAllowed, "denied connection"), since)
 	case len(r.plan.Warnings) > 0:

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/denials"
 )
 
 const (
@@ -124,4 +125,9 @@ func TestRequireSettledMakesTheAdviceAGate(t *testing.T) {
 	code, out, _ = runWeir(t, "policy", "suggest", "--require-settled", file)
 	require.Equal(t, exitNo, code)
 	require.Empty(t, out)
+}
+
+func TestACallThatStaysDeniedIsNotReportedAsAllowed(t *testing.T) {
+	plan := denials.Plan{AlreadyAllowed: 2, StillDenied: 1, Warnings: []string{"a deny rule decides"}}
+	require.Contains(t, deniedResult{plan: plan}.whyNothing(), "the warnings say what stays denied")
 }

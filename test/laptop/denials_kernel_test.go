@@ -25,6 +25,7 @@ func TestLivingUnderEnforcement(t *testing.T) {
 
 	t.Run("the command of an Event mends its denial", s.eventsMendDenials)
 	t.Run("a deny rule, a new label and a deleted workload each close a denial", s.denialsClose)
+	t.Run("a deny rule at the other end, on another node, closes a denial too", s.otherEndDismisses)
 	t.Run("a failed Job stays in the list without its pod", s.failedJobStays)
 	t.Run("the pods of a node that has left are no outside addresses", s.departedPodsStayPods)
 	t.Run("a new application learns its rules", s.newApplicationLearns)
@@ -86,6 +87,23 @@ func (s *enforced) denialsClose(t *testing.T) {
 	s.run(t, 0, "kubectl -n vault label --overwrite pod mislabelled app=backup; kubectl -n vault delete --force pod deleted")
 	s.await(t, listDenials, "^0 open denials\nnot listed: 1 connection that a deny rule stops")
 	s.await(t, listDenials, "not listed: 1 denial whose client or server has no pod")
+}
+
+func (s *enforced) otherEndDismisses(t *testing.T) {
+	const policy = "---\n{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: %s, namespace: vault}, spec: {endpointSelector: {matchLabels: {app: %s}}, %s}}"
+	s.server.Apply(fmt.Sprintf(policy, "isolated", "old", "egress: [{}]"))
+	s.await(t, "weir policy list --live --node n1", "isolated")
+
+	old, canary := s.deploy(t, 0, "vault", "old"), s.deploy(t, 0, "vault", "canary")
+	require.False(t, s.reaches(old, s.db.Addresses[0]))
+	require.False(t, s.reaches(canary, s.db.Addresses[0]))
+	s.run(t, 1, listDenials, "old -> vault/db 80/TCP, at egress", "canary -> vault/db 80/TCP, at ingress")
+
+	s.server.Apply(fmt.Sprintf(policy, "no-old", "db", "ingressDeny: [{fromEndpoints: [{matchLabels: {app: old}}]}]"))
+	s.server.Apply(fmt.Sprintf(policy, "no-db", "canary", "egressDeny: [{toEndpoints: [{matchLabels: {app: db}}]}]"))
+	s.await(t, listDenials, "^0 open denials")
+
+	s.run(t, 0, "kubectl -n vault delete --force pod old canary; kubectl -n vault delete cnp isolated no-old no-db")
 }
 
 func (s *enforced) failedJobStays(t *testing.T) {

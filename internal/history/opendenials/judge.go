@@ -21,7 +21,7 @@ type Judge struct {
 	Networks  *PodNetworks
 }
 
-// Judge is a JudgeFunc. It asks only the end that has denied; the other one has a row of its own once it denies too.
+// Judge is a JudgeFunc. Of the end that has not denied, only deny rules count; it has a row of its own once it denies too.
 func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
 	if row.To.IsOutside() && j.Networks.Contains(row.Example.ToAddr) {
 		return Verdict{Review: history.ReviewUnknownPod}
@@ -63,8 +63,10 @@ func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history
 
 	answer := result.Answers[0]
 	subject, judgement := answer.From, answer.Explanation.Egress
+	otherEnd := answer.Explanation.Ingress
 	if row.Ingress {
 		subject, judgement = answer.To, answer.Explanation.Ingress
+		otherEnd = answer.Explanation.Egress
 	}
 
 	// Such a row lacks what may have decided, such as a query. So the verdict of its last attempt is the better evidence.
@@ -73,7 +75,7 @@ func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history
 	switch {
 	case judgement == nil || subject.Audit:
 		return history.ReviewAllowed
-	case isDenyRule(judgement):
+	case isDenyRule(judgement), otherEnd != nil && isDenyRule(otherEnd) && !row.Widened():
 		return history.ReviewDenyRule
 	case judgement.Verdict != types.Allow, isPartial && isCurrent:
 		return history.ReviewOpen

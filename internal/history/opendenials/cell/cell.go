@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/internal/history/denialevents"
 	"github.com/weirnet/weir/internal/history/opendenials"
 	"github.com/weirnet/weir/internal/history/recorder"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/startup"
@@ -35,8 +36,9 @@ func (c Config) Module() startup.Module {
 	}
 }
 
-func newTracker(rows *recorder.Recorder, explainer why.Explainer) (*opendenials.Tracker, *opendenials.PodNetworks) {
+func newTracker(rows *recorder.Recorder, explainer why.Explainer, source *filesource.Source) (*opendenials.Tracker, *opendenials.PodNetworks) {
 	explainer.Encryption, explainer.Gateways = nil, nil // the path changes no verdict
+	explainer.SourceStates = source.Sources             // the other end may be on another node
 	judge := opendenials.Judge{Explainer: explainer, Networks: &opendenials.PodNetworks{}}
 
 	tracker := opendenials.New(rows, judge.Judge)
