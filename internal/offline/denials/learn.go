@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/nsgroup"
@@ -17,11 +19,13 @@ import (
 // learner is a planner for all pods that the selector of its workload matches, because the opening is for all of them.
 type learner struct {
 	*planner
-	own     Addition // has the selector, but no direction
-	matches map[*history.End]bool
+	own         Addition // has the selector, but no direction
+	podSelector string   // for people; without the label of a group, because only one namespace learns
+	matches     map[*history.End]bool
 }
 
 func (q Request) newLearner() (*learner, error) {
+	q = q.withManualRuns()
 	known := q.recordedWorkloads()
 	known.addMembers(q.Cluster)
 	if _, err := known.find(q.For); err != nil { // the planner's error would name a flag
@@ -48,6 +52,7 @@ func (q Request) newLearner() (*learner, error) {
 		neighbours: p.pods,
 	}
 
+	podSelector := metav1.FormatLabelSelector(&own.selector)
 	for _, group := range nsgroup.OfAll(p.Policies.Policies) {
 		if group.Has(p.Policies.Namespaces[own.Namespace]) {
 			own.group, own.selector = group, group.Confine(own.selector)
@@ -63,7 +68,7 @@ func (q Request) newLearner() (*learner, error) {
 	if i := slices.IndexFunc(p.pods, func(pod knownPod) bool { return own.subject.Matches(pod.labels) }); i >= 0 {
 		own.pod = p.pods[i]
 	}
-	return &learner{planner: p, own: own, matches: map[*history.End]bool{}}, nil
+	return &learner{planner: p, own: own, podSelector: podSelector, matches: map[*history.End]bool{}}, nil
 }
 
 // selectable returns the selector of a present or recorded workload.
@@ -100,7 +105,7 @@ func (l *learner) isToLearner(r *history.Row) bool { return l.isLearner(r.To, r.
 
 // isWanted reports whether the opening is meant for a call.
 func (l *learner) isWanted(r *history.Row) bool {
-	return l.isLearner(r.From, r.Example.FromPod) || (l.isToLearner(r) && l.callers.include(r))
+	return l.isLearner(r.From, r.Example.FromPod) || (l.isToLearner(r) && l.isNamedCaller(r))
 }
 
 // isolation returns the additions that close the learner's open directions. A policy of its own that leaves egress open

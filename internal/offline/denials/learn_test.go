@@ -2,6 +2,7 @@ package denials
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/pkg/policy/api"
 )
 
 func calledAgo(from, to gen.EventPeer, port uint16, ago time.Duration) history.Row {
@@ -101,4 +104,78 @@ func TestALinkLocalAddressKeepsItsVerdict(t *testing.T) {
 	plan, calls, _ := learned(t, requestFor(t, []string{denyAll}, calledAgo(pod("web"), metadata, 80, 99*time.Hour), denied(pod("web"), metadata, 80)))
 	assert.Empty(t, calls)
 	assert.Contains(t, fmt.Sprint(plan.Warnings), "learning opens no link-local address")
+}
+
+func inventoryOf(t *testing.T, objects ...string) *inventory.Inventory {
+	cluster, err := inventory.Read([]byte(strings.Join(objects, "\n---\n")))
+	require.NoError(t, err)
+	return cluster
+}
+
+func TestTheWorldIncludesOtherNodesOnlyAtPublicPorts(t *testing.T) {
+	node := gen.EventPeer{IP: "192.0.2.3", Labels: []string{"reserved:remote-node"}}
+	q := requestFor(t, []string{denyAll}, denied(node, pod("web"), 8080), denied(node, pod("web"), 9090))
+	q.Cluster = inventoryOf(t,
+		`{kind: Deployment, metadata: {namespace: shop, name: web}, spec: {selector: {matchLabels: {app: web}}}}`,
+		`{kind: Service, metadata: {namespace: shop, name: web}, spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}`,
+		`{kind: Service, metadata: {namespace: shop, name: admin}, spec: {selector: {app: web}, ports: [{port: 9090}]}}`)
+
+	opening, err := q.Opening()
+	require.NoError(t, err)
+	assert.Empty(t, opening.specs[0].Ingress)
+
+	q.From = []string{"world"}
+	opening, err = q.Opening()
+	require.NoError(t, err)
+	assert.Contains(t, opening.specs[0].Ingress, api.IngressRule{
+		IngressPeers: api.IngressPeers{FromEntities: []string{"remote-node"}},
+		ToPorts:      []api.PortRule{{Ports: []api.PortProtocol{{Port: "8080", Protocol: "TCP"}}}},
+	})
+
+	_, calls, _ := learned(t, q)
+	assert.Equal(t, []string{"remote-node -> shop/web 8080/TCP"}, calls)
+	_, calls, _ = planned(t, q)
+	assert.Equal(t, []string{"remote-node shop/web 8080/TCP [ingress]"}, calls)
+}
+
+func TestAManualRunCountsAsItsCronJob(t *testing.T) {
+	job := func(name, app string) gen.EventPeer {
+		p := pod(name)
+		p.Workload = "Job/" + name
+		p.Labels = append(pod(app).Labels, "k8s:job-name="+name)
+		return p
+	}
+	q := requestFor(t, []string{denyAll},
+		denied(job("backup-deleted", "backup"), pod("db"), 80),
+		denied(job("backup-try", "backup"), pod("db"), 80),
+		denied(job("backup-check", "check"), pod("vault"), 80))
+	q.Cluster = inventoryOf(t,
+		`{kind: CronJob, metadata: {namespace: shop, name: backup}, spec: {jobTemplate: {spec: {template: {metadata: {labels: {app: backup}}}}}}}`,
+		`{kind: Pod, metadata: {namespace: shop, name: backup-try-1, labels: {app: backup, job-name: backup-try, controller-uid: u},
+  ownerReferences: [{kind: Job, name: backup-try, controller: true}]}}`)
+
+	q.For = "shop/cronjob/backup"
+	_, calls, _ := planned(t, q)
+	assert.Equal(t, []string{"shop/backup shop/db 80/TCP [egress ingress]"}, calls)
+
+	plan, calls, text := learned(t, q)
+	assert.Equal(t, []string{"shop/backup -> shop/db 80/TCP"}, calls)
+	assert.Empty(t, plan.Warnings)
+	assert.NotRegexp(t, "backup-(try|deleted)", text)
+
+	q.For = "shop/job/backup-try" // as its Event has it
+	_, calls, _ = planned(t, q)
+	assert.Equal(t, []string{"shop/backup-try shop/db 80/TCP [egress ingress]"}, calls)
+}
+
+func TestTheOpeningInAGroupOfNamespacesNamesItsPods(t *testing.T) {
+	q := requestFor(t, nil, denied(pod("web"), pod("db"), 80))
+	q.Policies.Namespaces = map[string]map[string]string{"shop": {"purpose": "preview"}}
+	q.Policies = applied(t, q.Policies, `{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPolicy, metadata: {name: suggested-web.all-purpose-preview},
+  spec: {endpointSelector: {matchLabels: {io.cilium.k8s.namespace.labels.purpose: preview}}, egress: [{}]}}`)
+	q.Complete = true
+
+	opening, err := q.Opening()
+	require.NoError(t, err)
+	assert.Equal(t, "app=web", opening.Selector)
 }

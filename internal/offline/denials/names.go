@@ -108,6 +108,19 @@ func listed(workloads []workload) string {
 	return target.Some(names)
 }
 
+// withManualRuns counts the Jobs that were started by hand as their CronJob, if the request names that.
+func (q Request) withManualRuns() Request {
+	known := q.recordedWorkloads()
+	known.addMembers(q.Cluster)
+
+	for _, text := range append([]string{q.For}, q.From...) {
+		if w, err := known.find(text); err == nil && w.Kind == "CronJob" {
+			q.Cluster, q.Record = q.Cluster.WithManualRuns(w, q.Record)
+		}
+	}
+	return q
+}
+
 // callers are the clients that the user has named.
 type callers struct {
 	workloads map[workload]bool
@@ -131,6 +144,16 @@ func (d directory) findCallers(texts []string) (callers, error) {
 		}
 	}
 	return c, nil
+}
+
+// isNamedCaller takes another node for the world at the port of a public Service, because kube-proxy gives outside clients its address.
+func (p *planner) isNamedCaller(r *history.Row) bool {
+	if p.callers.include(r) {
+		return true
+	}
+
+	mayBeWorld := slices.Contains(p.callers.entities, labels.NameWorld) && r.From.Is(labels.NameRemoteNode)
+	return mayBeWorld && p.Cluster.IsPublic(r.To, r.Port) && !p.Cluster.IsOnlyHostPort(r.To, r.Port)
 }
 
 func (c callers) include(r *history.Row) bool {

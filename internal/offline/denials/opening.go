@@ -38,7 +38,7 @@ func (q Request) Opening() (Opening, error) {
 	pods := inNamespace(l.own.selector, l.own.Namespace)
 	o := Opening{
 		Workload: l.workload,
-		Selector: metav1.FormatLabelSelector(&l.own.selector),
+		Selector: l.podSelector,
 		specs:    []api.Rule{learnerSpec(pods, l.nameServerPods()), serversSpec(pods), namesSpec()},
 	}
 	if err := l.admitCallers(&o, pods); err != nil {
@@ -130,13 +130,16 @@ func namesSpec() api.Rule {
 
 // admitCallers opens both ends for the callers that the user has named.
 func (l *learner) admitCallers(o *Opening, learner metav1.LabelSelector) error {
-	admit := func(name string, peers api.IngressPeers) {
+	admit := func(name string, peers api.IngressPeers, ports ...api.PortRule) {
 		o.Callers = append(o.Callers, name)
-		o.specs[0].Ingress = append(o.specs[0].Ingress, api.IngressRule{IngressPeers: peers})
+		o.specs[0].Ingress = append(o.specs[0].Ingress, api.IngressRule{IngressPeers: peers, ToPorts: ports})
 	}
 
 	for _, entity := range l.callers.entities {
 		admit(entity, api.IngressPeers{FromEntities: []string{entity}})
+	}
+	if ports := l.publicPorts(); ports != nil && slices.Contains(l.callers.entities, labels.NameWorld) {
+		admit("the nodes that forward clients to its public ports", api.IngressPeers{FromEntities: []string{labels.NameRemoteNode}}, ports...)
 	}
 	for _, block := range l.callers.blocks {
 		admit(block.Masked().String(), api.IngressPeers{FromCIDR: []string{block.Masked().String()}})
@@ -156,6 +159,28 @@ func (l *learner) admitCallers(o *Opening, learner metav1.LabelSelector) error {
 		o.specs = append(o.specs, spec)
 	}
 	return nil
+}
+
+// publicPorts returns those of the learner to which a node port, a load balancer or an external IP leads.
+func (l *learner) publicPorts() (rules []api.PortRule) {
+	var ports []api.PortProtocol
+	for _, m := range l.Cluster.Members(l.workload.Namespace) {
+		if m.Workload(l.workload.Namespace) != l.workload {
+			continue
+		}
+
+		for _, served := range m.Ports {
+			port := api.PortProtocol{Port: fmt.Sprint(served.Port), Protocol: served.Protocol.String()}
+			if slices.Contains(served.Clients, labels.NameWorld) && !slices.Contains(ports, port) {
+				ports = append(ports, port)
+			}
+		}
+	}
+
+	for some := range slices.Chunk(ports, api.MaxPorts) {
+		rules = append(rules, api.PortRule{Ports: some})
+	}
+	return rules
 }
 
 func (l *learner) cutCallers() (names []string, err error) {

@@ -90,6 +90,7 @@ type planner struct {
 
 // Plan finds the additions. It changes nothing.
 func (q Request) Plan() (Plan, error) {
+	q = q.withManualRuns()
 	p, err := q.newPlanner(q.recordedWorkloads())
 	if err != nil {
 		return Plan{}, err
@@ -186,7 +187,7 @@ type denial struct {
 func (p *planner) sortDenials() (chosen, others []denial, err error) {
 	isRecent := func(r *history.Row) bool { return r.Outcome != history.Allowed && !r.Last.Before(p.plan.Since) }
 	isChosen := func(r *history.Row) bool {
-		return r.Client() == p.workload || (r.Server() == p.workload && p.callers.include(r))
+		return r.Client() == p.workload || (r.Server() == p.workload && p.isNamedCaller(r))
 	}
 
 	own := traffic.JoinChosen(p.Record.Rows(), func(r *history.Row) bool { return isRecent(r) && isChosen(r) })

@@ -1,0 +1,91 @@
+package inventory
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/pkg/labels"
+)
+
+// WithManualRuns returns copies of the inventory and of a record in which a CronJob owns the pods of
+// "kubectl create job --from". Such a Job may be deleted by now, so it is recognised by what the record keeps:
+// its name contains that of the CronJob, and its pods have just the labels of the template.
+func (inv *Inventory) WithManualRuns(cronJob history.Workload, record *history.Record) (*Inventory, *history.Record) {
+	if inv == nil {
+		return nil, record
+	}
+
+	at := name{cronJob.Namespace, "CronJob/" + cronJob.Name}
+	template := labelsOfEveryRun(inv.owners[at].labels)
+	isRun := func(owner string, podLabels map[string]string) bool {
+		job, isJob := strings.CutPrefix(owner, "Job/")
+		hasName := isJob && strings.Contains("-"+job+"-", "-"+cronJob.Name+"-")
+		return hasName && len(template) > 0 && maps.Equal(labelsOfEveryRun(podLabels), template)
+	}
+
+	members := slices.Clone(inv.members[at.namespace])
+	for i, m := range members {
+		if isRun(m.Owner, m.Labels) {
+			members[i].Owner = at.workload
+		}
+	}
+	cluster := *inv
+	cluster.members = maps.Clone(inv.members)
+	cluster.members[at.namespace] = members
+
+	attributed := func(e *history.End) *history.End {
+		if e.IsRun() && e.Namespace() == at.namespace && isRun(e.Workload, recordedLabels(e)) {
+			return asScheduledRun(e, at.workload)
+		}
+		return e
+	}
+	copied := *record
+	copied.Set = history.Set{}
+	for _, r := range record.Rows() {
+		row := *r
+		row.From, row.To = attributed(r.From), attributed(r.To)
+		copied.Add(row)
+	}
+	return &cluster, &copied
+}
+
+// asScheduledRun returns the end that an agent would have recorded.
+func asScheduledRun(e *history.End, cronJob string) *history.End {
+	run := &history.End{Workload: cronJob, Omitted: slices.Clone(e.Omitted)}
+	for _, label := range e.Labels {
+		if key, _ := splitLabel(label); history.IsJobKey(key) {
+			run.Omitted = append(run.Omitted, key)
+		} else {
+			run.Labels = append(run.Labels, label)
+		}
+	}
+	slices.Sort(run.Omitted)
+	return run
+}
+
+func recordedLabels(e *history.End) map[string]string {
+	podLabels := map[string]string{}
+	for _, label := range e.Labels {
+		key, value := splitLabel(label)
+		podLabels[key] = value
+	}
+	return podLabels
+}
+
+func splitLabel(label string) (key, value string) {
+	key, value, _ = strings.Cut(strings.TrimPrefix(label, "k8s:"), "=")
+	return key, value
+}
+
+// labelsOfEveryRun leaves out those that Weir, a release or the Job controller adds.
+func labelsOfEveryRun(podLabels map[string]string) map[string]string {
+	lasting := maps.Clone(podLabels)
+	maps.DeleteFunc(lasting, func(key, _ string) bool {
+		isDerived := key == labels.KeyPodNamespace || strings.HasPrefix(key, "io.cilium.k8s")
+		isOfJob := history.IsJobKey(key) || key == "controller-uid" || strings.HasPrefix(key, "batch.kubernetes.io/")
+		return isDerived || isOfJob || history.IsReleaseKey(key)
+	})
+	return lasting
+}
