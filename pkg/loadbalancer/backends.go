@@ -16,6 +16,7 @@ type candidate struct {
 	unused   string
 	refused  bool
 	unproved bool // it is in a peer, and its node does not answer this one
+	outdated bool // it is in a peer whose import has stopped
 }
 
 type candidates []candidate
@@ -133,9 +134,10 @@ func (p *planner) inSlices(s *Service, port workload.ServicePort) (out candidate
 			s.refusef("%s", slice.Problem)
 		}
 		number, _ := workload.PortNumber(slice.Ports, port.Name, port.Proto)
+		outdated := slices.Contains(p.outdated, slice.Peer)
 		for _, e := range slice.Endpoints {
 			unproved := isOfPeer(slice) && p.proved != nil && !p.proved(e.Addr)
-			out = append(out, candidate{ServiceEndpoint: e, port: number, unproved: unproved})
+			out = append(out, candidate{ServiceEndpoint: e, port: number, unproved: unproved, outdated: outdated})
 		}
 	}
 	return out

@@ -11,6 +11,18 @@ import (
 // SetProvedPaths says which backends of peers this node reaches. The others are the last resort; nil: it reaches all.
 func (p *Planner) SetProvedPaths(proved func(netip.Addr) bool) {
 	p.proved = proved
+	p.invalidateShared()
+}
+
+// SetOutdatedPeers names the peers whose import has stopped. Their backends may be gone, so they wait for all others.
+func (p *Planner) SetOutdatedPeers(names []string) {
+	if !slices.Equal(names, p.outdated) {
+		p.outdated = names
+		p.invalidateShared()
+	}
+}
+
+func (p *Planner) invalidateShared() {
 	for _, e := range p.services {
 		if slices.ContainsFunc(e.source.Slices, isOfPeer) {
 			p.dirty[e] = true
@@ -28,6 +40,9 @@ func (cs candidates) chooseInMesh() {
 		cs.keep(proved, "its node does not answer the probes of this one")
 	}
 
+	if cs.some(func(c candidate) bool { return c.ready() && !c.outdated }) {
+		cs.keep(func(c candidate) bool { return !c.outdated }, "its cluster is no longer imported, and others are ready")
+	}
 	if cs.some(candidate.ready) {
 		cs.keep(func(c candidate) bool { return !c.Standby }, "it is on standby while others are ready")
 	}

@@ -76,3 +76,18 @@ func TestAnImportFollowsTheOwnExportWithoutAnOperator(t *testing.T) {
 	p.SetService("x/web", &rolledOut)
 	require.Equal(t, "[10.0.0.7 10.2.0.1]", usedBy(p, "import"))
 }
+
+func TestAnOutdatedPeerServesOnlyWithoutOtherReadyBackends(t *testing.T) {
+	for local, want := range map[workload.Condition]string{workload.Ready: "[10.0.0.1]", workload.Terminating: "[10.2.0.1]"} {
+		all, s := cluster()
+		s.Slices = []*workload.EndpointSlice{
+			sliceOf("", workload.ServiceEndpoint{Addr: ip("10.0.0.1"), Condition: local}),
+			sliceOf("west", workload.ServiceEndpoint{Addr: ip("10.2.0.1"), Preferred: true}),
+		}
+		p := NewPlanner(all)
+		require.Equal(t, "[10.2.0.1]", usedBy(p, "web"))
+
+		p.SetOutdatedPeers([]string{"west"})
+		require.Equal(t, want, usedBy(p, "web"))
+	}
+}

@@ -104,6 +104,7 @@ type planner struct {
 	apiServer map[workload.Frontend]bool        // its endpoints
 	peerPods  []netip.Prefix                    // of the other clusters of a mesh
 	proved    func(netip.Addr) bool             // see SetProvedPaths
+	outdated  []string                          // see SetOutdatedPeers
 	listed    []netip.Addr                      // in the object of this node
 
 	asked []netip.Addr // the backends that the present plan has checked

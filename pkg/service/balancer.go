@@ -89,8 +89,9 @@ type Balancer struct {
 
 	discovered []netip.Prefix // ranges of the API server; guarded by mu
 
-	proved atomic.Pointer[func(netip.Addr) bool] // for the next round; nil: as before
-	paths  chan struct{}                         // proved has changed
+	proved   atomic.Pointer[func(netip.Addr) bool] // for the next round; nil: as before
+	outdated atomic.Pointer[[]string]              // likewise
+	paths    chan struct{}                         // one of them has changed
 }
 
 // New returns a Balancer that does nothing before Run.
@@ -128,6 +129,12 @@ func (b *Balancer) SetDiscoveredRanges(ranges []netip.Prefix) {
 // SetProvedPaths gives the next round the backends of peers that this node reaches; see loadbalancer.Planner.
 func (b *Balancer) SetProvedPaths(proved func(netip.Addr) bool) {
 	b.proved.Store(&proved)
+	wait.Signal(b.paths)
+}
+
+// SetOutdatedPeers gives the next round the peers whose import has stopped; see loadbalancer.Planner.
+func (b *Balancer) SetOutdatedPeers(names []string) {
+	b.outdated.Store(&names)
 	wait.Signal(b.paths)
 }
 
@@ -224,6 +231,10 @@ func (b *Balancer) run(in *input, r round) (wrote, finished bool) {
 	if proved := b.proved.Swap(nil); proved != nil {
 		in.proved = *proved
 		in.planner.SetProvedPaths(in.proved)
+	}
+	if outdated := b.outdated.Swap(nil); outdated != nil {
+		in.outdated = *outdated
+		in.planner.SetOutdatedPeers(in.outdated)
 	}
 	ownNode := in.gather(r.endpoints)
 	if r.whole && !r.afresh {

@@ -33,6 +33,7 @@ type input struct {
 
 	peerPods []netip.Prefix        // that the planner knows
 	proved   func(netip.Addr) bool // likewise
+	outdated []string              // likewise
 
 	local     map[uint16]*workload.Pod
 	localKeys map[string]bool // of the Pod objects that the endpoints may have

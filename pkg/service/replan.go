@@ -32,6 +32,7 @@ func (in *input) replacePlanner(addresses []netip.Addr, ranges []netip.Prefix) {
 	}
 	p.SetPeerPods(in.peerPods)
 	p.SetProvedPaths(in.proved)
+	p.SetOutdatedPeers(in.outdated)
 	for pod := range t.Pods.All(in.knownPods) {
 		p.SetPod(nil, in.withoutEndpoint(pod))
 	}

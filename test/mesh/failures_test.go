@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -191,10 +192,13 @@ func (s *shop) isolatedNodes(t *testing.T) {
 
 	for _, pool := range s.east.specs[1].Pools {
 		eventually(t, func() error {
-			if result := knock(s.west, pool.Addr().Next(), 4240); !strings.Contains(result, "refused") {
-				return fmt.Errorf("the probe of %s: %s", pool, result)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			conn, err := s.west.nodes[0].Node().Dial(ctx, "tcp", netip.AddrPortFrom(pool.Addr().Next(), 4240).String())
+			if err != nil {
+				return fmt.Errorf("the probe of %s: %w", pool, err)
 			}
-			return nil
+			return conn.Close()
 		})
 	}
 	s.awaitVerdicts(t, map[*pod]string{s.web: "api every-pod", s.job: "every-pod"})

@@ -164,7 +164,7 @@ func (c *cluster) awaitProbe(of *cluster, want meshapi.ProbeState) {
 func (s *shop) servicesFailOver(t *testing.T) {
 	s.east.installMCS()
 	s.west.installMCS()
-	s.west.serveFront(s.everyPod)
+	westFront := s.west.serveFront(s.everyPod)
 	s.west.apply(frontExport)
 	global := clientOf("the global Service", s.web.Netns, 80, s.east.serveFront(s.job).Spec.ClusterIPs...)
 	global.await(t, s.job, s.everyPod)
@@ -183,7 +183,17 @@ func (s *shop) servicesFailOver(t *testing.T) {
 	s.east.annotateFront("affinity", "remote")
 	global.await(t, s.everyPod)
 
-	// It also finds a broken path by itself.
+	// A stopped import keeps the clients of both clusters at home.
+	inWest := clientOf("the global Service in west", s.namesake.Netns, 80, westFront.Spec.ClusterIPs...)
+	inWest.await(t, s.job, s.everyPod)
+	s.west.stopOperator()
+	s.west.do(http.MethodPatch, meshapi.PeersPath+"/east/status", "status: {state: Stale}")
+	global.await(t, s.job)
+	inWest.await(t, s.everyPod)
+	s.west.startOperator()
+	global.await(t, s.everyPod)
+
+	// The node also finds a broken path by itself.
 	s.east.stopOperator()
 	s.cut(s.east, s.west)
 	begin := time.Now()

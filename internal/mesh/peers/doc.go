@@ -1,6 +1,6 @@
 // Package peers tells an agent the other clusters of its mesh.
 //
-// The operator has copied their nodes into the own API server, so an agent never talks to a peer.
+// The operator has copied their nodes into the own API server, so an agent never reads a peer's.
 // A Watcher reads the WeirPeers and WeirPeerNodes, checks them against the nodes of this cluster
 // (admit.go), and writes the rest into the tables. It warns of a peer that is not up to date (warnings.go).
 //
@@ -19,5 +19,5 @@
 //
 // # After a restart
 //
-// DATA-DIR/mesh-peers.json has the ranges and the nodes. They count while the kinds cannot be read.
+// DATA-DIR/mesh-peers.json has the ranges, the nodes and which peers are outdated. They count while the kinds cannot be read.
 package peers

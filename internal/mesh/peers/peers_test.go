@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -234,4 +235,36 @@ func TestANewLocalNodeTakesItsAddressFromAPeer(t *testing.T) {
 	txn.DeleteNode("n2")
 	txn.Commit()
 	a.await(wholeWest)
+}
+
+func TestAPeerStaysOutdatedUntilItsNextContactAlsoAfterARestart(t *testing.T) {
+	dir := t.TempDir()
+	a := startAgent(t, dir)
+	outdatedAfter := func(contact int64, state meshapi.State) bool {
+		var outdated atomic.Bool
+		a.ObserveOutdated(func(names []string) { outdated.Store(len(names) > 0) })
+
+		west := meshapi.WeirPeer{Status: meshapi.PeerStatus{State: state, LastContact: new(metav1.Unix(contact, 0))}}
+		west.Name = "west"
+		a.take([]meshapi.WeirPeer{west}, nil, nil)
+		a.Start()
+
+		assert.Equal(t, !outdated.Load(), a.Follows("west"))
+		return outdated.Load()
+	}
+	assert.False(t, outdatedAfter(10, meshapi.Connected))
+
+	a.mu.Lock()
+	a.findOutdated(time.Now().Add(operatorAfter))
+	a.mu.Unlock()
+	assert.True(t, outdatedAfter(10, meshapi.Connected), "no operator runs")
+
+	a = startAgent(t, dir)
+	assert.True(t, outdatedAfter(10, meshapi.Connected), "after a restart")
+	assert.False(t, outdatedAfter(20, meshapi.Connected))
+	assert.True(t, outdatedAfter(20, meshapi.Stale))
+	assert.False(t, outdatedAfter(30, meshapi.Connected))
+
+	a.take(nil, nil, errors.New("no answer"))
+	assert.False(t, a.Follows("west"), "without the API server")
 }

@@ -56,18 +56,21 @@ type Watcher struct {
 	peers    []peer // the oldest first
 	contacts map[string]contact
 	unread   error
+	outdated lastContacts // of the peers whose import has stopped
+	observer func(outdated []string)
 
 	started  bool                // the tables have the nodes of this cluster
 	changed  bool                // peers differs from the tables
 	networks statedb.Revision    // of the nodes against which the tables' peers were checked
 	refused  map[string][]string // see admit
-	stored   []peer
+	stored   storedPeers
 	unsaved  error
 }
 
 type storedPeers struct {
-	Version int    `json:"version"`
-	Peers   []peer `json:"peers"`
+	Version  int          `json:"version"`
+	Peers    []peer       `json:"peers"`
+	Outdated lastContacts `json:"outdated,omitempty"`
 }
 
 // New reads the peers of the last agent, and sends no request.
@@ -78,7 +81,9 @@ func New(cfg Config) *Watcher {
 		cfg.Logger.Warn("The peers of the cluster are unknown until the API server tells them", "error", damage)
 		return w
 	}
-	w.peers, w.stored = file.Peers, file.Peers
+	w.stored = file
+	w.peers = file.Peers
+	w.outdated = file.Outdated
 	w.changed = len(w.peers) > 0
 	return w
 }
@@ -165,6 +170,7 @@ func (w *Watcher) apply() (nodesChanged <-chan struct{}, busy bool) {
 		return nil, false
 	}
 
+	w.findOutdated(time.Now())
 	w.unsaved = w.save() // first, so that the next agent knows all ranges that are in force
 
 	t := w.cfg.Tables
@@ -184,20 +190,21 @@ func (w *Watcher) apply() (nodesChanged <-chan struct{}, busy bool) {
 
 // save writes the peers if they have changed. Without peers there is no file.
 func (w *Watcher) save() error {
-	if reflect.DeepEqual(w.peers, w.stored) {
+	if reflect.DeepEqual(w.peers, w.stored.Peers) && w.outdated.equal(w.stored.Outdated) {
 		return nil
 	}
 
+	file := storedPeers{fileVersion, w.peers, w.outdated}
 	if len(w.peers) == 0 {
 		if err := os.Remove(w.path()); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	} else {
-		text, _ := json.Marshal(storedPeers{fileVersion, w.peers}) // all its values can be encoded
+		text, _ := json.Marshal(file) // all its values can be encoded
 		if err := atomicfile.WriteSync(w.path(), text, 0o600); err != nil {
 			return fmt.Errorf("write %s: %w", w.path(), err)
 		}
 	}
-	w.stored = w.peers
+	w.stored = file
 	return nil
 }

@@ -21,6 +21,8 @@ const (
 	// StandbyAnnotation lists, with commas, the addresses of a slice that are ready in their own cluster but wait here.
 	// No condition can say that: each combination means "usable" to some reader, or "not ready" to all.
 	StandbyAnnotation = "weir.net/standby"
+	// DoubtsAnnotation says why backends of a slice may fail clients: a JSON object with their addresses by reason.
+	DoubtsAnnotation = "weir.net/doubts"
 	// WithheldAnnotation lists, with commas, the hostnames that a peer's backends do not get because another cluster had them.
 	WithheldAnnotation = "weir.net/withheld-hostnames"
 

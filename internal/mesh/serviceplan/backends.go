@@ -76,7 +76,7 @@ func (p *Plan) importShare(peer *Peer, key Key, from []*discoveryv1.EndpointSlic
 	to.labels[meshapi.PeerLabel] = peer.name()
 	to.owners = peer.owners()
 
-	out := share{rank: peer.rank(), silent: peer.silentAddresses()}
+	out := share{rank: peer.rank(), peer: peer}
 	var backends int
 	var anyUnfit, anyFit bool
 	for _, original := range from {

@@ -60,6 +60,7 @@ func peer(name string, n int) Peer {
 	}
 
 	object := &meshapi.WeirPeer{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: meshapi.PeerStatus{KnownAs: "east"}}
+	object.Spec.PodCIDRs = []string{fmt.Sprintf("10.%d.0.0/16", n), fmt.Sprintf("fd00:%d::/32", n)}
 	return Peer{View: meshapi.View{Peer: object, Listed: true, CheckAddress: check}, Probe: meshapi.Answering}
 }
 
@@ -320,4 +321,59 @@ func TestNamesOfLongServicesAreValidAndDiffer(t *testing.T) {
 	a, b := nameWithHash("import-"+long+"x"), nameWithHash("import-"+long+"y")
 	require.NotEqual(t, a, b)
 	require.Empty(t, validation.IsDNS1035Label(a))
+}
+
+func TestTheBackendsOfADoubtedNodeWaitAndSayWhy(t *testing.T) {
+	c := newThreeClusters()
+	c.north.Services = nil
+	c.silenceANode()
+	c.west.SilentNodes = nil
+	c.west.Findings.Nodes = map[string]Doubt{"n1": AgentDown}
+	require.Equal(t, []string{"10.2.0.5", "10.2.1.5 standby", "10.2.9.1 standby"}, backends(c.plan()))
+	require.JSONEq(t, fmt.Sprintf(`{%q: ["10.2.1.5", "10.2.9.1"]}`, AgentDown), c.plan().Slices[0].Annotations[servicemark.DoubtsAnnotation])
+
+	c.Slices = nil
+	c.west.SilentNodes = []string{"n0"}
+	require.Equal(t, []string{"10.2.0.5 standby", "10.2.1.5", "10.2.9.1"}, backends(c.plan()), "they go before a silent node")
+}
+
+func TestABackendOutsideThePodNetworkWaitsUntilItsPortAnswers(t *testing.T) {
+	c := newThreeClusters()
+	c.west.Peer.Spec.PodCIDRs = []string{"10.2.0.0/24"}
+	c.west.EndpointSlices[0] = slice("10.2.0.5", "10.2.9.1")
+	require.Equal(t, []string{"10.2.0.5", "10.2.9.1 standby", "10.3.0.5"}, backends(c.plan()))
+
+	port := netip.MustParseAddrPort("10.2.9.1:8080")
+	require.Equal(t, []netip.AddrPort{port}, PortsToProve(c.west.Peer, c.plan().Slices))
+	c.west.Findings.OpenPorts = map[netip.AddrPort]bool{port: true}
+	require.Equal(t, []string{"10.2.0.5", "10.2.9.1", "10.3.0.5"}, backends(c.plan()))
+
+	c.Services[0].Spec.Ports[0].Protocol = corev1.ProtocolUDP
+	c.west.EndpointSlices[0].Ports[0].Protocol = new(corev1.ProtocolUDP)
+	require.Equal(t, []string{"10.2.0.5", "10.2.9.1 standby"}, backends(c.plan()), "nothing proves UDP")
+}
+
+func TestCopiesHaveEachKindOfHintThatLocalBackendsHave(t *testing.T) {
+	type hints = discoveryv1.EndpointHints
+	zone := func(name string) []discoveryv1.ForZone { return []discoveryv1.ForZone{{Name: name}} }
+	node := func(name string) []discoveryv1.ForNode { return []discoveryv1.ForNode{{Name: name}} }
+	for name, c := range map[string]struct {
+		here, there, want *hints
+		zoneThere         string
+	}{
+		"none":                 {zoneThere: "b"},
+		"nodes on both sides":  {here: &hints{ForNodes: node("n1")}, there: &hints{ForNodes: node("n1")}, want: &hints{ForNodes: node(elsewhere)}},
+		"zones on both sides":  {here: &hints{ForZones: zone("a")}, there: &hints{ForZones: zone("c")}, want: &hints{ForZones: zone("c")}},
+		"zones only here":      {here: &hints{ForZones: zone("a")}, zoneThere: "b", want: &hints{ForZones: zone("b")}},
+		"a peer without zones": {here: &hints{ForZones: zone("a")}, want: &hints{ForZones: zone(elsewhere)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clusters := newThreeClusters()
+			clusters.Slices[0].Endpoints[0].Hints = c.here
+			far := &clusters.west.EndpointSlices[0].Endpoints[0]
+			far.Hints = c.there
+			far.Zone = &c.zoneThere
+			require.Equal(t, c.want, Global(clusters.Local, []Peer{clusters.west}).Slices[0].Endpoints[0].Hints)
+		})
+	}
 }

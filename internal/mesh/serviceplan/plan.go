@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,29 +38,9 @@ type Peer struct {
 	SilentNodes []string // sorted
 	// SilentFamilies has 0.0.0.0/0 or ::/0 if no node has ever answered in that family.
 	SilentFamilies []netip.Prefix
+	Findings       Findings
 
-	silent *netipx.IPSet // nil until silentAddresses has made it
-}
-
-// silentAddresses returns the addresses and pod prefixes of the silent nodes.
-func (p *Peer) silentAddresses() *netipx.IPSet {
-	if p.silent != nil {
-		return p.silent
-	}
-
-	var b netipx.IPSetBuilder
-	for _, family := range p.SilentFamilies {
-		b.AddPrefix(family)
-	}
-	for _, n := range p.Nodes {
-		if _, silent := slices.BinarySearch(p.SilentNodes, n.Spec.Node); silent {
-			for _, prefix := range n.Spec.Prefixes() {
-				b.AddPrefix(prefix)
-			}
-		}
-	}
-	p.silent, _ = b.IPSet() // it leaves invalid prefixes out
-	return p.silent
+	sets *addressSets // nil until addresses has made them
 }
 
 // refusingOwnServers returns peers that may not name this cluster's API servers as backends. These are often no

@@ -2,11 +2,9 @@ package serviceplan
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 	"strings"
 
-	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -21,7 +19,8 @@ type rank int
 const (
 	rankPreferred rank = iota
 	rankOrdinary
-	rankStale // its backends probably work, but the list may be outdated
+	rankStale   // its backends probably work, but the list may be outdated
+	rankDoubted // see Doubt
 	rankSilent
 )
 
@@ -41,18 +40,22 @@ func (p *Peer) rank() rank {
 // share is what one cluster adds to a Service.
 type share struct {
 	rank   rank
-	silent *netipx.IPSet // the addresses on its silent nodes; nil for this cluster
+	peer   *Peer // nil for this cluster
 	slices []*discoveryv1.EndpointSlice
 
 	publishNotReady bool // its members have DNS names in any state
 }
 
-func (sh share) rankOf(e discoveryv1.Endpoint) rank {
-	if sh.silent == nil {
+func (sh share) rankOf(s *discoveryv1.EndpointSlice, e discoveryv1.Endpoint) rank {
+	if sh.peer == nil {
 		return sh.rank
 	}
-	if addr, err := netip.ParseAddr(e.Addresses[0]); err == nil && sh.silent.Contains(addr) {
+
+	switch addr := copiedAddress(e); {
+	case sh.peer.addresses().silent.Contains(addr):
 		return rankSilent
+	case sh.peer.doubtOf(s, addr) != "":
+		return max(sh.rank, rankDoubted)
 	}
 	return sh.rank
 }
@@ -89,7 +92,7 @@ func (p *Plan) addShares(own share, peers []share) {
 				if !isReady(e.Conditions) {
 					continue
 				}
-				r := sh.rankOf(e)
+				r := sh.rankOf(s, e)
 				for _, f := range frontends {
 					if known, ok := best[f]; !ok || r < known {
 						best[f] = r
@@ -99,8 +102,11 @@ func (p *Plan) addShares(own share, peers []share) {
 		}
 	}
 
+	hints := own.hintKinds()
 	for _, sh := range peers {
 		for _, s := range sh.slices {
+			hints.addTo(s)
+			sh.peer.annotateDoubts(s)
 			sh.putOnStandby(s, best)
 			p.Slices = append(p.Slices, s)
 		}
@@ -119,7 +125,7 @@ func (sh share) putOnStandby(s *discoveryv1.EndpointSlice, best map[frontend]ran
 
 	var waiting []string
 	for i, e := range s.Endpoints {
-		if isNeeded(sh.rankOf(e)) {
+		if isNeeded(sh.rankOf(s, e)) {
 			continue
 		}
 
@@ -141,7 +147,7 @@ func (sh share) keepsName(s *discoveryv1.EndpointSlice, e discoveryv1.Endpoint, 
 		return false
 	}
 	hasAffinity := best[frontend{family: s.AddressType}] == rankPreferred
-	return sh.publishNotReady || (sh.rankOf(e) != rankSilent && !hasAffinity)
+	return sh.publishNotReady || (sh.rankOf(s, e) != rankSilent && !hasAffinity)
 }
 
 func annotate(s *discoveryv1.EndpointSlice, key string, items []string) {

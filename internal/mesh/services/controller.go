@@ -32,7 +32,10 @@ type Controller struct {
 	clusterSet *clusterSet
 	probes     *prober
 
-	global, imports part
+	inquiries      *inquirer
+	startInquiries func() // only its first call counts
+
+	subjects, global, imports part
 
 	mu      sync.Mutex
 	refused map[string]map[string][]meshapi.Refusal // by purpose and peer
@@ -47,12 +50,16 @@ type part struct {
 
 // New starts the watches. They and the probes run in goroutines of the group until ctx ends.
 func New(ctx context.Context, group *sync.WaitGroup, client *k8s.Client, log *slog.Logger) *Controller {
+	inquiries := &inquirer{ask: askSubject, log: log}
 	return &Controller{
 		services:   watch[corev1.Service](ctx, group, client, "/api/v1", "services"),
 		slices:     watch[discoveryv1.EndpointSlice](ctx, group, client, "/apis/discovery.k8s.io/v1", "endpointslices"),
 		clusterSet: newClusterSet(ctx, group, client, log),
 		probes:     newProber(ctx, group, probe.TCP, log),
 		refused:    map[string]map[string][]meshapi.Refusal{},
+
+		inquiries:      inquiries,
+		startInquiries: sync.OnceFunc(func() { inquiries.start(ctx, group) }),
 	}
 }
 
@@ -72,6 +79,15 @@ func (c *Controller) Sync(ctx context.Context, views []meshapi.View) error {
 		families := c.probes.silentFamilies(v.Peer.Name)
 		peers[i] = serviceplan.Peer{View: v, Probe: probed.State, SilentNodes: probed.SilentNodes, SilentFamilies: families}
 		input += fmt.Sprintln(v.Peer.UID, v.Revision, v.Listed, v.Stale, v.Peer.Status.KnownAs, probed.State, probed.SilentNodes, families)
+	}
+
+	if err := c.subjects.update(input, func() error { return c.followSubjects(views) }); err != nil {
+		return err
+	}
+	for i, v := range views {
+		found, revision := c.inquiries.findings(v.Peer.Name)
+		peers[i].Findings = found
+		input += fmt.Sprintln(revision)
 	}
 
 	err := c.global.update(input, func() error { return c.syncGlobal(ctx, peers) })
@@ -108,6 +124,17 @@ func (c *Controller) local() (serviceplan.Local, error) {
 	services, errServices := c.services.all()
 	endpoints, errSlices := c.slices.all()
 	return serviceplan.Local{Services: services, Slices: endpoints}, errors.Join(errServices, errSlices)
+}
+
+func (c *Controller) followSubjects(views []meshapi.View) error {
+	local, err := c.slices.all()
+	if err != nil {
+		return err
+	}
+
+	c.inquiries.follow(subjectsOf(views, local))
+	c.startInquiries()
+	return nil
 }
 
 func (c *Controller) syncGlobal(ctx context.Context, peers []serviceplan.Peer) error {

@@ -57,19 +57,21 @@ type path struct {
 
 func newProber(ctx context.Context, group *sync.WaitGroup, knock knock, log *slog.Logger) *prober {
 	p := &prober{knock: knock, log: log}
-	group.Go(func() {
-		ticker := time.NewTicker(probeEvery)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-				p.round(ctx)
-			}
-		}
-	})
+	group.Go(func() { eachRound(ctx, p.round) })
 	return p
+}
+
+func eachRound(ctx context.Context, round func(context.Context)) {
+	ticker := time.NewTicker(probeEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			round(ctx)
+		}
+	}
 }
 
 // follow sets the peers. A new one begins with its stored result, so a restart does not revive a dead peer.

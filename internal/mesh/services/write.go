@@ -125,7 +125,7 @@ func updatedMeta(present, wanted metav1.ObjectMeta) metav1.ObjectMeta {
 		delete(present.Labels, servicemark.PreferredLabel)
 	}
 	present.Annotations = merged(present.Annotations, wanted.Annotations)
-	for _, key := range []string{servicemark.StandbyAnnotation, servicemark.WithheldAnnotation} {
+	for _, key := range []string{servicemark.StandbyAnnotation, servicemark.DoubtsAnnotation, servicemark.WithheldAnnotation} {
 		if wanted.Annotations[key] == "" {
 			delete(present.Annotations, key)
 		}

@@ -35,6 +35,7 @@ func TCPFrom(ctx context.Context, source, host netip.Addr, limit time.Duration) 
 	}
 	c, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(host, tcpPort).String())
 	if err == nil {
+		_ = c.(*net.TCPConn).SetLinger(0) // or each probe of a listening agent would hold a port for a minute
 		c.Close()
 	}
 	return err == nil || errors.Is(err, syscall.ECONNREFUSED)
