@@ -3,6 +3,7 @@ package cmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/cli/internal/joindiff"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/mesh"
 )
@@ -56,14 +58,10 @@ func (a *app) meshStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			for i := range peers {
-				peers[i].CheckBothSides(c.Context(), kube, otherContexts(options))
-			}
 			if len(peers) == 0 {
 				a.say(fmt.Sprintf("the context %q has no peers; add one with weir mesh join", kube.Context))
 			} else {
-				found, _ := kube.Find(c.Context(), "") // without agents, their paths are named as not checked
-				mesh.AddNodeProbes(c.Context(), peers, meshAgents(kube, found))
+				checkPeers(c.Context(), peers, kube, otherContexts(options))
 			}
 
 			if err := a.show(peers, func() error { return a.printPeers(peers) }); err != nil {
@@ -77,6 +75,46 @@ func (a *app) meshStatus() *cobra.Command {
 			return nil
 		},
 	}, &options)
+}
+
+// checkPeers adds what the WeirPeers of this cluster do not show.
+func checkPeers(ctx context.Context, peers []mesh.Peer, kube *kubeclient.Client, connect mesh.Connect) {
+	here := mesh.SurveyAgents(ctx, kube)
+	mesh.AddNodeProbes(ctx, peers, here)
+
+	for i := range peers {
+		p := &peers[i]
+		p.AddHealth(here, "this cluster")
+
+		var there mesh.Survey
+		if api := p.CheckBothSides(ctx, kube, connect); api != nil {
+			there = mesh.SurveyAgents(ctx, api)
+			p.AddHealth(there, p.Name)
+		}
+
+		if len(p.Services) > 0 {
+			p.AddVerdicts(brokenServices(ctx, [2]string{p.Status.KnownAs, p.Name}, [2]mesh.Survey{here, there}))
+		}
+	}
+}
+
+func brokenServices(ctx context.Context, names [2]string, surveys [2]mesh.Survey) ([]string, error) {
+	if surveys[0].Settings == nil || surveys[1].Settings == nil {
+		return nil, errors.New("that needs an agent of each cluster")
+	}
+
+	var both [2]joindiff.Cluster
+	for i, s := range surveys {
+		cluster, gaps, err := readMeshCluster(ctx, s.API, names[i], s.Settings)
+		if err != nil {
+			return nil, err
+		}
+		if len(gaps) > 0 {
+			return nil, errors.New(gaps[0])
+		}
+		both[i] = cluster
+	}
+	return joindiff.BrokenServices(both[0], both[1])
 }
 
 func (a *app) printPeers(peers []mesh.Peer) error {
@@ -99,7 +137,9 @@ func (a *app) printPeers(peers []mesh.Peer) error {
 		})
 		problems = append(problems, p.Problems...)
 		for _, text := range p.Warnings {
-			warnings = append(warnings, "warning: "+text)
+			if line := "warning: " + text; !slices.Contains(warnings, line) {
+				warnings = append(warnings, line)
+			}
 		}
 		for _, what := range p.Unchecked {
 			if line := "not checked: " + what; !slices.Contains(unchecked, line) {
@@ -123,14 +163,6 @@ func (a *app) printPeers(peers []mesh.Peer) error {
 	return a.printLines(slices.Concat(problems, warnings, unchecked)...)
 }
 
-func meshAgents(api *kubeclient.Client, found kubeclient.Installation) map[string]mesh.Agent {
-	agents := map[string]mesh.Agent{}
-	for node, pod := range found.Agents {
-		agents[node] = func(ctx context.Context, args ...string) ([]byte, error) { return api.Run(ctx, pod, args...) }
-	}
-	return agents
-}
-
 // printLines prints texts that may come from a cluster.
 func (a *app) printLines(lines ...string) error {
 	for _, line := range lines {
@@ -143,7 +175,8 @@ func (a *app) printLines(lines ...string) error {
 
 func (a *app) meshLeave() *cobra.Command {
 	var options kubeclient.Options
-	return meshFlags(&cobra.Command{
+	var dryRun bool
+	c := &cobra.Command{
 		Use:   "leave PEER[=CONTEXT]",
 		Short: "remove a peer, with its copies and its token",
 		Args:  exactArgs(1),
@@ -158,17 +191,32 @@ func (a *app) meshLeave() *cobra.Command {
 			}
 
 			name, context, _ := strings.Cut(args[0], "=")
-			parting, err := mesh.Leave(c.Context(), kube, name, context, otherContexts(options))
+			parting, err := mesh.Leave(c.Context(), kube, name, mesh.LeaveOptions{PeerContext: context, DryRun: dryRun}, otherContexts(options))
 			if err != nil {
 				return err
 			}
 			return a.show(parting, func() error { return a.printLines(partingLines(parting)...) })
 		},
-	}, &options)
+	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "only show the Services that would lose their last backends")
+	return meshFlags(c, &options)
 }
 
 func partingLines(p mesh.Parting) []string {
-	if p.PeerProblem == "" {
+	lines := []string{"note: a leave makes the pods' open connections to the other cluster hang, also those to its node ports and hostNetwork pods"}
+	for _, text := range p.Warnings {
+		lines = append(lines, "warning: "+text)
+	}
+	return append(lines, partingResult(p)...)
+}
+
+func partingResult(p mesh.Parting) []string {
+	switch {
+	case p.DryRun && p.PeerProblem != "":
+		return []string{fmt.Sprintf("not checked: the Services of %s (%s)", p.Peer, p.PeerProblem), "nothing was changed"}
+	case p.DryRun:
+		return []string{"nothing was changed"}
+	case p.PeerProblem == "":
 		return []string{fmt.Sprintf("left %s; neither cluster has anything of the other", p.Peer)}
 	}
 	return []string{

@@ -123,7 +123,15 @@ func (a *app) join(ctx context.Context, o joinOptions, args []string, in io.Read
 	}
 	report.Joined = true
 	report.Problems = plan.Problems(ctx, o.timeout)
-	return a.endJoin(report, len(report.Problems) == 0, joinedLines(report.Problems)...)
+
+	lost, checked := plan.CheckFullPackets(ctx, o.timeout, a.say)
+	report.Problems = append(report.Problems, lost...)
+	lines := joinedLines(report.Problems)
+	if !checked {
+		report.Unchecked = []string{"whether full packets pass; weir mesh status shows that after the agents' next probes, which need the setting node-probe"}
+		lines = append(lines, "not checked: "+report.Unchecked[0])
+	}
+	return a.endJoin(report, len(report.Problems) == 0, lines...)
 }
 
 // say prints a line for people, which must stay out of JSON and YAML.
@@ -239,7 +247,7 @@ func (o joinOptions) clusters(ctx context.Context, args []string) ([]mesh.Cluste
 		}
 
 		c.Namespace = found.Namespace
-		c.Agents = meshAgents(c.API, found)
+		c.Agents = mesh.AgentsOf(c.API, found)
 	}
 	return clusters, nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/cli/internal/joindiff"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/mesh"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
@@ -18,7 +19,8 @@ type joinReport struct {
 	// NotCompared says why Changes may be incomplete.
 	NotCompared string   `json:"notCompared,omitempty"`
 	Joined      bool     `json:"joined"`
-	Problems    []string `json:"problems,omitempty"` // after the join
+	Problems    []string `json:"problems,omitempty"`  // after the join
+	Unchecked   []string `json:"unchecked,omitempty"` // what could be wrong without showing in Problems
 }
 
 // previewJoin changes nothing, and tells the user what a join would change.
@@ -43,31 +45,16 @@ func (r *joinReport) compare(ctx context.Context, clusters [2]mesh.Cluster) {
 	var both [2]joindiff.Cluster
 	var gaps []string
 	for i, m := range r.Members {
-		objects, unread, err := clusters[i].API.Objects(ctx)
+		cluster, unread, err := readMeshCluster(ctx, clusters[i].API, m.Name, r.Settings(i))
 		if err != nil {
-			r.NotCompared = fmt.Sprintf("read %s: %v", m.Name, err)
+			r.NotCompared = err.Error()
 			return
 		}
-		for _, u := range unread {
-			gaps = append(gaps, m.Name+": "+u.String())
-		}
+		gaps = append(gaps, unread...)
 
-		enforcement, err := types.ParseMode(r.Setting(i, "policy-enforcement"))
-		if err != nil {
-			gaps = append(gaps, m.Name+": "+err.Error())
-		}
-
-		both[i] = joindiff.Cluster{
-			Name:            m.Name,
-			OwnName:         r.Setting(i, "cluster-name"),
-			IngressPods:     r.Setting(i, "ingress-pods"),
-			Enforcement:     enforcement,
-			Objects:         objects,
-			PodCIDRs:        m.PodCIDRs,
-			Joined:          !r.AddsPods(),
-			Masquerades:     r.Setting(i, "masquerade") != "off",
-			ServesNodePorts: r.Setting(i, "kube-proxy-replacement") == "full",
-		}
+		cluster.PodCIDRs = m.PodCIDRs
+		cluster.Joined = !r.AddsPods()
+		both[i] = cluster
 	}
 
 	preview, err := joindiff.Compare(both[0], both[1])
@@ -77,6 +64,37 @@ func (r *joinReport) compare(ctx context.Context, clusters [2]mesh.Cluster) {
 	r.Changes = append(r.Changes, preview.Changes...)
 	r.Notes = append(r.Notes, preview.Notes...)
 	r.NotCompared = strings.Join(gaps, "; ")
+}
+
+// readMeshCluster returns what decides the verdicts of a cluster. gaps names the parts that cannot be read.
+func readMeshCluster(ctx context.Context, api *kubeclient.Client, name string, settings map[string]string) (_ joindiff.Cluster, gaps []string, _ error) {
+	objects, unread, err := api.Objects(ctx)
+	if err != nil {
+		return joindiff.Cluster{}, nil, fmt.Errorf("read %s: %w", name, err)
+	}
+	for _, u := range unread {
+		gaps = append(gaps, name+": "+u.String())
+	}
+
+	exports, err := mesh.Exports(ctx, api)
+	if err != nil {
+		gaps = append(gaps, name+": list the ServiceExports: "+err.Error())
+	}
+	enforcement, err := types.ParseMode(settings["policy-enforcement"])
+	if err != nil {
+		gaps = append(gaps, name+": "+err.Error())
+	}
+
+	return joindiff.Cluster{
+		Name:            name,
+		OwnName:         settings["cluster-name"],
+		IngressPods:     settings["ingress-pods"],
+		Enforcement:     enforcement,
+		Objects:         objects,
+		Exports:         exports,
+		Masquerades:     settings["masquerade"] != "off",
+		ServesNodePorts: settings["kube-proxy-replacement"] == "full",
+	}, gaps, nil
 }
 
 // preview returns the lines that a user sees before the question.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/cli/internal/mesh"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/pkg/filesource"
@@ -22,7 +23,8 @@ type Cluster struct {
 	OwnName     string // the setting cluster-name
 	IngressPods string // the setting of that name
 	Enforcement types.Mode
-	Objects     []byte         // YAML, as kubeclient reads it
+	Objects     []byte // YAML, as kubeclient reads it
+	Exports     []mesh.Export
 	PodCIDRs    []netip.Prefix // for the workloads that have no pod at the moment
 
 	Joined          bool // it imports the other one's pods already
@@ -30,7 +32,7 @@ type Cluster struct {
 	ServesNodePorts bool // Weir does, instead of kube-proxy
 }
 
-// Change is a verdict that differs after the join, or a rule that gains the other cluster's pods.
+// Change is a verdict or a ServiceImport that differs after the join, or a rule that gains the other cluster's pods.
 type Change struct {
 	Text   string `json:"text"`
 	Widens bool   `json:"widens"` // something is newly allowed
@@ -46,14 +48,32 @@ type Preview struct {
 
 // Compare judges two clusters before and after their join.
 func Compare(a, b Cluster) (Preview, error) {
+	apart, joined, err := sketches(a, b)
+	if err != nil {
+		return Preview{}, err
+	}
+
+	preview, err := compare(apart, joined, [2]Cluster{a, b})
+	if err != nil {
+		return Preview{}, fmt.Errorf("judge %s and %s together: %w", a.Name, b.Name, err)
+	}
+	slices.SortStableFunc(preview.Changes, func(x, y Change) int { return bit(y.Widens) - bit(x.Widens) })
+	return preview, nil
+}
+
+func sketches(a, b Cluster) (apart, joined simulate.Sketch, _ error) {
 	// Both are peers of an empty cluster, so that all names have a suffix. No WeirPeer can have its name.
-	apart, joined := simulate.Sketch{Cluster: "-", Mode: a.Enforcement}, simulate.Sketch{Cluster: "-", Mode: a.Enforcement}
+	apart = simulate.Sketch{Cluster: "-", Mode: a.Enforcement}
+	joined = apart
+
 	for _, pair := range [][2]Cluster{{a, b}, {b, a}} {
 		own, other := pair[0], pair[1]
 		s, err := own.read()
 		if err != nil {
-			return Preview{}, fmt.Errorf("read the policies of %s: %w", own.Name, err)
+			return apart, joined, fmt.Errorf("read the policies of %s: %w", own.Name, err)
 		}
+		dropCopies(&s, other.Name)
+		addImports(&s, own.Exports)
 
 		names := map[string]string{other.Name: other.Name}
 		s.Joined = []string{}
@@ -67,12 +87,7 @@ func Compare(a, b Cluster) (Preview, error) {
 		joined = joined.WithPeer(own.Name, s, names)
 	}
 
-	preview, err := compare(apart, joined, [2]Cluster{a, b})
-	if err != nil {
-		return Preview{}, fmt.Errorf("judge %s and %s together: %w", a.Name, b.Name, err)
-	}
-	slices.SortStableFunc(preview.Changes, func(x, y Change) int { return bit(y.Widens) - bit(x.Widens) })
-	return preview, nil
+	return apart, joined, nil
 }
 
 func compare(apart, joined simulate.Sketch, both [2]Cluster) (p Preview, _ error) {
@@ -93,7 +108,15 @@ func compare(apart, joined simulate.Sketch, both [2]Cluster) (p Preview, _ error
 	if both[0].Joined {
 		return p, nil
 	}
-	p.Changes = append(p.Changes, widenedRules(joined, d)...)
+
+	denied, err := deniedClients(joined)
+	if err != nil {
+		return p, err
+	}
+	for _, c := range denied {
+		p.Changes = append(p.Changes, brokenService(c))
+	}
+	p.Changes = slices.Concat(p.Changes, changedImports(joined, both), widenedRules(joined, d))
 	p.Notes = sharedServices(d)
 
 	for i, clients := range both {
@@ -103,24 +126,10 @@ func compare(apart, joined simulate.Sketch, both [2]Cluster) (p Preview, _ error
 		}
 	}
 	if both[0].Masquerades || both[1].Masquerades {
-		p.Notes = append(p.Notes, "pods will reach the other cluster's nodes from their own addresses; host ports and firewalls are not compared")
+		p.Notes = append(p.Notes, "pods will reach the other cluster's nodes from their own addresses, "+
+			"so their open connections to its node ports and hostNetwork pods will be reset; host ports and firewalls are not compared")
 	}
 	return p, nil
-}
-
-// sharedServices names the Services that gain backends.
-func sharedServices(d simulate.Difference) []string {
-	var names []string
-	for _, r := range d.Routes {
-		if name, isService := strings.CutPrefix(r.Name, target.ServicePrefix); isService {
-			name, _, _ = strings.Cut(name, ":")
-			names = append(names, name)
-		}
-	}
-	if names == nil {
-		return nil
-	}
-	return []string{spell.Printable("these global Services get the other cluster's backends: " + spell.FirstFew(slices.Compact(names), 10))}
 }
 
 func bit(b bool) int {
@@ -157,10 +166,7 @@ func verdictChanges(d simulate.Difference) (out []Change) {
 	for _, c := range d.Changes {
 		opens := c.Risk != simulate.Closed
 		if target.HasBackends(c.To[0]) {
-			if !opens { // an opening shows at its backend
-				out = append(out, brokenService(c))
-			}
-			continue
+			continue // an opening shows at its backend, and deniedClients has the rest
 		}
 
 		_, from := target.CutCluster(c.From[0])
@@ -183,16 +189,6 @@ func verdictChanges(d simulate.Difference) (out []Change) {
 		out = append(out, Change{Text: spell.Count(d.NotAsked, "further pair") + " of pods not compared, because too many differ", Widens: true})
 	}
 	return out
-}
-
-// brokenService describes a Service whose new backends deny a client.
-func brokenService(c simulate.Change) Change {
-	gained := slices.DeleteFunc(slices.Clone(c.New.Rules), func(rule string) bool { return slices.Contains(c.Old.Rules, rule) })
-	text := fmt.Sprintf("connections of %s to %s fail whenever they go to the other cluster's backends", spell.FirstFew(c.From, 3), spell.FirstFew(c.To, 3))
-	if len(gained) > 0 {
-		text += ", by " + strings.Join(gained, " and ")
-	}
-	return Change{Text: spell.Printable(text)}
 }
 
 // widenedRules returns the allows that gain the other cluster, although no verdict between today's pods shows that.

@@ -78,8 +78,10 @@ type side struct {
 }
 
 // setting returns the value that the first agent has. checkAgents makes sure that the others agree.
-func (s *side) setting(name string) string {
-	return s.settings[slices.Min(slices.Collect(maps.Keys(s.settings)))][name]
+func (s *side) setting(name string) string { return s.firstSettings()[name] }
+
+func (s *side) firstSettings() map[string]string {
+	return s.settings[slices.Min(slices.Collect(maps.Keys(s.settings)))]
 }
 
 // settingSinceMesh came in the same release as the mesh. A version would not tell, because whoever builds Weir chooses it.

@@ -190,6 +190,12 @@ func (c *twoClusters) statusListsTheSharedServices() {
 	assert.Contains(c.t, out, "default/here is global here but not in west")
 	assert.Contains(c.t, out, "default/there is global in west but not here")
 	assert.NotContains(c.t, out, "default/mutual is")
+	assert.Contains(c.t, out, "default/here has no ready backend")
+
+	out = c.run(0, fmt.Sprintf(inLab, "leave west --dry-run"))
+	assert.Contains(c.t, out, `default/mutual of the context "east" loses its last ready backends`)
+	assert.Contains(c.t, out, "open connections")
+	c.run(0, status)
 }
 
 func (c *twoClusters) aJoinWithoutAPathIsUndone() {

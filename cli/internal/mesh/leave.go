@@ -156,12 +156,22 @@ type Parting struct {
 	PeerContext string `json:"peerContext,omitempty"`
 	// PeerProblem says why the peer still has its objects for this cluster; empty: they are gone too.
 	PeerProblem string `json:"peerProblem,omitempty"`
+	// Warnings name the Services that stop working.
+	Warnings []string `json:"warnings,omitempty"`
+	// DryRun means that nothing was removed.
+	DryRun bool `json:"dryRun,omitempty"`
+}
+
+// LeaveOptions may be empty.
+type LeaveOptions struct {
+	PeerContext string // the default is the context of the join
+	DryRun      bool
 }
 
 // Leave removes a peer from a cluster. It then tries to remove the cluster from the peer, which connect reaches
-// by a context. Without peerContext, that is the context of the join.
-func Leave(ctx context.Context, api *kubeclient.Client, name, peerContext string, connect Connect) (Parting, error) {
-	parting := Parting{Peer: name, Context: api.Context}
+// by a context.
+func Leave(ctx context.Context, api *kubeclient.Client, name string, o LeaveOptions, connect Connect) (Parting, error) {
+	parting := Parting{Peer: name, Context: api.Context, DryRun: o.DryRun}
 	if !IsName(name) {
 		return parting, fmt.Errorf("%q is no name of a peer; weir mesh status lists them", name)
 	}
@@ -180,9 +190,9 @@ func Leave(ctx context.Context, api *kubeclient.Client, name, peerContext string
 		peer = peers[i]
 	}
 	parting.KnownAs = peer.Status.KnownAs
-	parting.PeerContext = cmp.Or(peerContext, joinContext(peer), name)
+	parting.PeerContext = cmp.Or(o.PeerContext, joinContext(peer), name)
 
-	found, err := remove(ctx, api, name)
+	found, err := parting.removeFrom(ctx, api, name)
 	if err != nil {
 		return parting, fmt.Errorf("remove %s from the context %q: %w; repeat the command when that is mended", name, api.Context, err)
 	}
@@ -192,12 +202,36 @@ func Leave(ctx context.Context, api *kubeclient.Client, name, peerContext string
 
 	other, err := connectToPeer(ctx, connect, parting.PeerContext, peer)
 	if err == nil {
-		err = removeFromPeer(ctx, other, own)
+		err = parting.removeFromPeer(ctx, other, own)
 	}
 	if err != nil {
 		parting.PeerProblem = err.Error()
 	}
 	return parting, nil
+}
+
+// removeFrom notes what one cluster loses with a peer, and then removes that peer.
+func (p *Parting) removeFrom(ctx context.Context, api *kubeclient.Client, name string) (found bool, _ error) {
+	if _, shared, err := readServices(ctx, api, name); err != nil {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("Services of the context %q may lose their last backends: %v", api.Context, err))
+	} else {
+		p.Warnings = append(p.Warnings, losingLastBackends(shared, api.Context)...)
+	}
+
+	if p.DryRun {
+		peers, err := listPeers(ctx, api)
+		return slices.ContainsFunc(peers, named(name)), err
+	}
+	return remove(ctx, api, name)
+}
+
+func losingLastBackends(shared []Service, context string) (warnings []string) {
+	for _, s := range shared {
+		if s.OfPeer.canServe() && !s.worksWithoutPeer() {
+			warnings = append(warnings, fmt.Sprintf("%s of the context %q loses its last ready backends", s.title(), context))
+		}
+	}
+	return warnings
 }
 
 func noSuchPeer(context, name string, peers []meshapi.WeirPeer) error {
@@ -209,11 +243,11 @@ func noSuchPeer(context, name string, peers []meshapi.WeirPeer) error {
 }
 
 // removeFromPeer finds this cluster among the peer's own peers by its UID.
-func removeFromPeer(ctx context.Context, peer *kubeclient.Client, ownUID string) error {
+func (p *Parting) removeFromPeer(ctx context.Context, peer *kubeclient.Client, ownUID string) error {
 	peers, err := listPeers(ctx, peer)
-	for _, p := range peers {
-		if p.Annotations[uidAnnotation] == ownUID {
-			_, err := remove(ctx, peer, p.Name)
+	for _, known := range peers {
+		if known.Annotations[uidAnnotation] == ownUID {
+			_, err := p.removeFrom(ctx, peer, known.Name)
 			return err
 		}
 	}

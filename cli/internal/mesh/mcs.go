@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -16,11 +17,14 @@ import (
 	"github.com/weirnet/weir/internal/mesh/servicemark"
 )
 
-const mcsGroup = "multicluster.x-k8s.io"
+const (
+	mcsGroup   = "multicluster.x-k8s.io"
+	mcsVersion = mcsGroup + "/v1beta1"
+)
 
 // importKinds are those of the objects for ServiceImports.
 var importKinds = []collection{
-	{"/apis/" + mcsGroup + "/v1beta1", "serviceimports"},
+	{"/apis/" + mcsVersion, "serviceimports"},
 	{"/api/v1", "services"},
 	{"/apis/discovery.k8s.io/v1", "endpointslices"},
 }
@@ -93,4 +97,25 @@ func deletePeersImports(ctx context.Context, api *kubeclient.Client) error {
 	// The role of 0.5.0 relies on the rights of the mesh.
 	role := mcsOperatorRole()
 	return api.Apply(ctx, role.path(), role.Object)
+}
+
+// Export is a ServiceExport.
+type Export struct {
+	metav1.ObjectMeta `json:"metadata"`
+}
+
+// Key is namespace/name.
+func (e Export) Key() string { return e.Namespace + "/" + e.Name }
+
+// IsOlderThan reports whether the export wins a conflict with another.
+func (e Export) IsOlderThan(other Export) bool {
+	return cmp.Or(e.CreationTimestamp.Compare(other.CreationTimestamp.Time), cmp.Compare(e.UID, other.UID)) < 0
+}
+
+// Exports returns none if the cluster lacks the kind.
+func Exports(ctx context.Context, api *kubeclient.Client) ([]Export, error) {
+	if served, err := api.Serves(ctx, mcsVersion, "serviceexports"); !served {
+		return nil, err
+	}
+	return kubeclient.ListAs[Export](ctx, api, "/apis/"+mcsVersion+"/serviceexports", "")
 }

@@ -41,13 +41,13 @@ func connectToPeer(ctx context.Context, connect Connect, peerContext string, pee
 }
 
 // CheckBothSides adds the shared Services, and the problems that the peer has with this cluster, such as a stopped operator.
-// A peer that has problems already is not asked, because it is often out of reach.
-func (p *Peer) CheckBothSides(ctx context.Context, here *kubeclient.Client, connect Connect) {
-	var there *kubeclient.Client
+// A peer that has problems already is not asked, because it is often out of reach. The result is nil unless the peer has answered.
+func (p *Peer) CheckBothSides(ctx context.Context, here *kubeclient.Client, connect Connect) (there *kubeclient.Client) {
 	if len(p.Problems) == 0 {
 		there = p.checkOtherSide(ctx, connect)
 	}
 	p.addServices(ctx, here, there)
+	return there
 }
 
 // checkOtherSide returns nil if it cannot reach the peer.

@@ -94,6 +94,9 @@ func decide(a, b *side) (*Plan, error) {
 // Setting returns a setting of the agents of a member.
 func (p *Plan) Setting(member int, name string) string { return p.sides[member].setting(name) }
 
+// Settings returns all of them.
+func (p *Plan) Settings(member int) map[string]string { return p.sides[member].firstSettings() }
+
 // AddsPods reports whether a cluster will take further addresses for pods of the other one.
 func (p *Plan) AddsPods() bool {
 	return slices.ContainsFunc(p.Members[:], func(m Member) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/internal/mesh/meshobjects"
 	"github.com/weirnet/weir/internal/mesh/servicemark"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Service is a global Service or a ServiceImport, as this cluster has it.
@@ -20,7 +21,18 @@ type Service struct {
 	Kind   string   `json:"kind"` // global or import
 	Local  Backends `json:"local"`
 	OfPeer Backends `json:"peer"`
+
+	ofOtherPeers Backends
 }
+
+func (s Service) title() string {
+	if s.Kind == "import" {
+		return "the ServiceImport " + s.Name
+	}
+	return "the Service " + s.Name
+}
+
+func (s Service) worksWithoutPeer() bool { return s.Local.canServe() || s.ofOtherPeers.canServe() }
 
 // Backends counts the backends in one cluster, in the Service's first IP family.
 type Backends struct {
@@ -28,6 +40,8 @@ type Backends struct {
 	Standby  int `json:"standby"`
 	NotReady int `json:"notReady"`
 }
+
+func (b Backends) canServe() bool { return b.Ready+b.Standby > 0 }
 
 func (b Backends) String() string {
 	text := fmt.Sprint(b.Ready, " ready")
@@ -61,19 +75,22 @@ func listServices(ctx context.Context, api *kubeclient.Client) ([]corev1.Service
 	return kubeclient.ListAs[corev1.Service](ctx, api, "/api/v1/services", "")
 }
 
+// readServices returns all Services of a cluster, and the shared ones with the backends of a peer.
+func readServices(ctx context.Context, api *kubeclient.Client, peer string) (all []corev1.Service, shared []Service, _ error) {
+	all, unlisted := listServices(ctx, api)
+	backends, err := kubeclient.ListAs[discoveryv1.EndpointSlice](ctx, api, "/apis/discovery.k8s.io/v1/endpointslices", "")
+	return all, sharedServices(peer, all, backends), cmp.Or(unlisted, err)
+}
+
 // addServices takes nil for a peer that is out of reach.
 func (p *Peer) addServices(ctx context.Context, here, there *kubeclient.Client) {
-	own, unlisted := listServices(ctx, here)
-	backends, err := kubeclient.ListAs[discoveryv1.EndpointSlice](ctx, here, "/apis/discovery.k8s.io/v1/endpointslices", "")
-	if err = cmp.Or(unlisted, err); err != nil {
+	own, shared, err := readServices(ctx, here, p.Name)
+	if err != nil {
 		p.Unchecked = append(p.Unchecked, fmt.Sprintf("the shared Services (%v)", err))
 		return
 	}
-
-	p.Services = sharedServices(p.Name, own, backends)
-	if len(p.Services) > 0 {
-		p.Unchecked = append(p.Unchecked, "whether the policies of all clusters admit the clients of these Services; weir why --live shows that")
-	}
+	p.Services = shared
+	p.Warnings = append(p.Warnings, withoutBackends(shared)...)
 
 	theirs, err := listServices(ctx, there)
 	if err != nil {
@@ -86,6 +103,35 @@ func (p *Peer) addServices(ctx context.Context, here, there *kubeclient.Client) 
 	for _, name := range onlyGlobalIn(theirs, own) {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the Service %s is global in %s but not here, so they share no backends", name, p.Name))
 	}
+}
+
+// AddVerdicts takes the descriptions of the Services whose clients the other cluster denies, or why these are not known.
+func (p *Peer) AddVerdicts(broken []string, err error) {
+	const unchecked = "whether the policies of all clusters admit the clients of %s (%v); weir why --live shows that"
+	if err != nil {
+		p.Unchecked = append(p.Unchecked, fmt.Sprintf(unchecked, "these Services", err))
+		return
+	}
+	p.Warnings = append(p.Warnings, broken...)
+
+	var onlyRemote []string
+	for _, s := range p.Services {
+		if s.Local == (Backends{}) && s.OfPeer.canServe() {
+			onlyRemote = append(onlyRemote, s.Name)
+		}
+	}
+	if len(onlyRemote) > 0 {
+		p.Unchecked = append(p.Unchecked, fmt.Sprintf(unchecked, spell.FirstFew(onlyRemote, 5), "no local backend shows who they are"))
+	}
+}
+
+func withoutBackends(shared []Service) (warnings []string) {
+	for _, s := range shared {
+		if !s.OfPeer.canServe() && !s.worksWithoutPeer() {
+			warnings = append(warnings, s.title()+" has no ready backend, here or from a peer; check its pods")
+		}
+	}
+	return warnings
 }
 
 func isGlobal(s corev1.Service) bool {
@@ -119,7 +165,7 @@ func sharedServices(peer string, all []corev1.Service, backends []discoveryv1.En
 		row := Service{Name: keyOf(s), Kind: "global"}
 		if s.Labels[servicemark.Label] == servicemark.ClusterSet {
 			row = Service{Name: s.Namespace + "/" + s.Labels[servicemark.ImportLabel], Kind: "import"}
-		} else if !isGlobal(s) {
+		} else if !isGlobal(s) || s.Spec.Type == corev1.ServiceTypeExternalName {
 			continue
 		}
 
@@ -144,7 +190,9 @@ func (s *Service) count(peer string, all []discoveryv1.EndpointSlice, family dis
 			s.Local.add(slice)
 		case from == peer:
 			s.OfPeer.add(slice)
+		default:
+			s.ofOtherPeers.add(slice)
 		}
 	}
-	return s.Local != Backends{} || s.OfPeer != Backends{}
+	return s.Local != Backends{} || s.OfPeer != Backends{} || s.ofOtherPeers != Backends{}
 }
