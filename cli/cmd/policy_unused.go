@@ -95,7 +95,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	if remove && pods == nil {
 		return errors.New("a part of the cluster was not read, so a workload that exists could look gone; nothing was removed")
 	} else if remove {
-		return a.removeGone(o, args[0], pods, f.Sketch.Policies, in.Record)
+		return a.removeGone(o, args[0], pods, in.Record)
 	}
 
 	declared, err := cluster.Declared(f.Policies())

@@ -14,7 +14,6 @@ import (
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -25,8 +24,8 @@ func takeCensus(f *folder.Folder, cluster *inventory.Inventory, record *history.
 	return census.New(sketch, cluster, traffic.Pods(record.Rows()))
 }
 
-// removeGone is weir policy unused --remove. policies are those of the path and of the cluster.
-func (a *app) removeGone(o *offline, path string, pods *census.Census, policies []*types.Policy, record *history.Record) (err error) {
+// removeGone is weir policy unused --remove.
+func (a *app) removeGone(o *offline, path string, pods *census.Census, record *history.Record) (err error) {
 	options := o.options()
 	var files recording.PolicyFiles
 	if options.Namespace.Given {
@@ -52,10 +51,6 @@ func (a *app) removeGone(o *offline, path string, pods *census.Census, policies 
 	var warnings, commands []string
 	for _, policy := range removal.Left {
 		warnings = append(warnings, policy.Placed()+" has rules for a workload that is gone, but cannot be edited; remove them by hand")
-	}
-	for _, namespace := range pods.OnlyRecorded(policies) {
-		warnings = append(warnings, fmt.Sprintf("the namespace %s is deleted, but the record has its pods, so its files stay and kubectl apply fails; "+
-			"to remove them, save a record without them by weir flows history --since", namespace))
 	}
 	for _, policy := range removal.Deleted {
 		commands = append(commands, fmt.Sprintf("kubectl delete %s %s -n %s --ignore-not-found", strings.ToLower(policy.Kind), policy.Name, policy.Namespace))

@@ -59,7 +59,10 @@ func (c *Census) IsObsolete(p *types.Policy) bool {
 	if p.Resource.Namespace == "" || (onlyRestricts && !isSuggested(p) && c.namespaces[p.Resource.Namespace]) {
 		return false
 	}
-	return c.isGone(p.Subject, p)
+
+	// No policy can be applied in a deleted namespace, whatever the record has of its pods.
+	isOrphan := !c.namespaces[p.Resource.Namespace] && p.Order == nil
+	return isOrphan || c.isGone(p.Subject, p)
 }
 
 // IsGone reports whether a peer of a policy is a workload that is gone. The cluster's name servers never are.
@@ -124,16 +127,4 @@ func (c *Census) Gone(policies []*types.Policy) (names []string) {
 
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// OnlyRecorded returns the namespaces of some policies that no longer exist, but have pods in the record.
-func (c *Census) OnlyRecorded(policies []*types.Policy) (namespaces []string) {
-	for _, p := range policies {
-		if namespace := p.Resource.Namespace; !c.namespaces[namespace] && len(c.pods[namespace]) > 0 {
-			namespaces = append(namespaces, namespace)
-		}
-	}
-
-	slices.Sort(namespaces)
-	return slices.Compact(namespaces)
 }

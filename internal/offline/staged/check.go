@@ -207,22 +207,16 @@ func (q Check) mayKeepAddress(c *traffic.Connection) bool {
 
 // stillPassing leaves out what never passed, and what an enforced policy has cut since.
 func (q Check) stillPassing(all []*traffic.Connection) (passing []*traffic.Connection, restricted restrictions, err error) {
-	enforced := map[string]bool{}
-	for _, n := range q.Record.Nodes {
-		for namespace, mode := range n.Modes {
-			so, known := enforced[namespace]
-			enforced[namespace] = mode == "enforce" && (so || !known)
-		}
-	}
+	isEnforced := q.enforcement()
 
 	_, err = Judge(all, q.InForce, func(c *traffic.Connection, v replay.Verdict) {
 		ends := endsOf(c, v)
-		cuts := func(e end) bool { return v.Unjudged == nil && enforced[e.namespace] && e.Verdict == types.Deny }
+		cuts := func(e end) bool { return v.Unjudged == nil && e.Verdict == types.Deny && isEnforced(c, e) }
 		if c.Passed() && !c.IsHairpin() && !slices.ContainsFunc(ends, cuts) {
 			passing = append(passing, c)
 		}
 
-		limits := func(e end) bool { return v.Unjudged == nil && enforced[e.namespace] && limitsRequests(v, e) }
+		limits := func(e end) bool { return v.Unjudged == nil && isEnforced(c, e) && limitsRequests(v, e) }
 		switch {
 		case c.IsHairpin():
 		case slices.ContainsFunc(ends, cuts):
