@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -23,6 +24,7 @@ type Service struct {
 	OfPeer Backends `json:"peer"`
 
 	ofOtherPeers Backends
+	doubts       []string // why backends of the peer may fail clients
 }
 
 func (s Service) title() string {
@@ -90,7 +92,7 @@ func (p *Peer) addServices(ctx context.Context, here, there *kubeclient.Client) 
 		return
 	}
 	p.Services = shared
-	p.Warnings = append(p.Warnings, withoutBackends(shared)...)
+	p.Warnings = slices.Concat(p.Warnings, withoutBackends(shared), doubtedBackends(shared, p.Name))
 
 	theirs, err := listServices(ctx, there)
 	if err != nil {
@@ -190,6 +192,7 @@ func (s *Service) count(peer string, all []discoveryv1.EndpointSlice, family dis
 			s.Local.add(slice)
 		case from == peer:
 			s.OfPeer.add(slice)
+			s.addDoubts(slice)
 		default:
 			s.ofOtherPeers.add(slice)
 		}
