@@ -5,6 +5,8 @@
 // Each command asks the agent (pkg/client), reads a pinned map ("weir bpf") or
 // drives a lab (cli/lab), and prints a table for people or JSON for programs.
 //
+// If the standard error is a terminal, the commands of "weir policy" show a progress line there after two seconds.
+//
 // # Neighbours
 //
 // cli/main.go calls Execute; nothing else imports it.

@@ -12,6 +12,8 @@
 // node for each. It plays scheduler and kubelet: the agents watch a copy of the folder in
 // which every Pod has its node and addresses. The shared store of a lab is an etcd, or an API
 // server with weir-operator. Policies, pods and nodes come from the folder in both cases.
+// The API server has its own etcd, and the agents get --identity-store=crd. An agent that starts while that server is stopped
+// waits for it. "weir lab up" prints the command that lists Weir's objects there.
 //
 // Such a lab can have a peer: a second lab below peers/, on the same fabric, with an API server of its own.
 //

@@ -4,6 +4,8 @@
 // agent sets the limits, deletes the backups that have expired or whose pod is gone, and counts
 // the connections that were lost because they had none.
 //
+// A flow's backups include its translation for a Service or a node port. Session affinities have backups too.
+//
 // # Neighbours
 //
 // pkg/datapath/pinned opens the maps, and gives pkg/maps/ctmap a Table for each family. The

@@ -5,6 +5,8 @@
 // identities or rules, which are local. A Record also says what its nodes could not see.
 //
 // A Table bounds a set by rows and bytes. It merges runs, then widens, and at last drops what is least likely to come again.
+// It widens the ranges with the most rows first, so unrelated rows usually stay exact. Too many combinations of names that share
+// an address first become one row for each name. Only widening makes patterns: a looked-up name with "*" is left out of its end.
 //
 // The bytes are a quarter of the Go runtime's limit: GOMEMLIMIT, or three quarters of what BPF maps leave of the cgroup's limit.
 //
@@ -12,6 +14,7 @@
 // known rows keep their dates while the clock is far behind. Only days that have rows count towards the retention.
 //
 // A Job counts as a CronJob's if its name ends with a time from 64 days before the connection to one day after it.
+// That time is in minutes since 1970, so migrate-20261230 is a workload of its own.
 //
 // # A full table
 //

@@ -18,8 +18,10 @@
 //
 //   - nf_conntrack_tcp_be_liberal is set before a packet takes the shortcut. It is never set back, also
 //     not by a cleanup: netfilter would call the segments of open connections invalid.
+//     The setting is needed because netfilter misses the sequence numbers of the packets that skip it.
 //   - The configuration is written before the programs, and cleared after them.
 //   - Netfilter gets an entry for each connection that bypasses the stack before that bypass ends.
+//     The entry says that the connection is established.
 //
 // # After a restart
 //

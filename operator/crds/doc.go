@@ -9,6 +9,7 @@
 // # Neighbours
 //
 // operator/cmd calls Ensure regularly.
+// It upgrades a CRD whose label weir.net/schema has a lower number than its own.
 //
 // # Rules
 //

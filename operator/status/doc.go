@@ -5,6 +5,7 @@
 // Run watches the policy kinds. It sets the condition Valid, and makes an Event for a wrong
 // object. A NetworkPolicy has no status, so it gets only the Event. Enforced counts the
 // WeirNodes that have reached the resource version of a policy, and do not merely audit it.
+// A node has reached a version once that version is in all its kernel maps.
 // Run also deletes the policy of "weir policy learn" after its deadline.
 //
 // # Neighbours

@@ -26,6 +26,7 @@
 //     routers, or, unless it has its route already, the address of another node.
 //   - The nodes of a peer in a mesh get paths like any other. But they and their gateway addresses are
 //     outside addresses, and the tunnel carries no identity numbers to or from them.
+//     Source checks and probes apply to them as to this cluster's nodes.
 //   - A route of another program is never changed.
 //   - The tunnel's map is filled and its programs are attached before its device comes up.
 //     While the tunnel cannot be set up, no route is changed.
@@ -34,11 +35,13 @@
 //     known. A node that stops answering keeps its route and its last MAC.
 //   - A further MAC or link counts for a node only if the reply to a probe has come from it. It outlasts
 //     a restart, and is forgotten after 10 minutes without a reply (senders.go).
+//     A drop causes the probe: a ping to the node's gateway address, with the dropped packet's destination as its source.
 //
 // # After a restart
 //
 // Routes, table, tunnel and bypass stay while no agent runs. The next agent compares them with its plan,
 // and removes them if their settings are off.
+// "weir-agent cleanup" removes the routes, the program on the uplink and the table inet weir.
 //
 // # Try it
 //

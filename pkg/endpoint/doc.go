@@ -5,6 +5,7 @@
 // An Endpoint is one attached pod: its identity, labels, addresses and links, and which
 // policy and programs the kernel has for it. The build queue bounds, merges and orders the
 // expensive work; the record on disk outlives the agent.
+// New pods are built first, then policy changes, then restored pods. Each group gets a turn after a few builds, so none starves.
 //
 // # Neighbours
 //

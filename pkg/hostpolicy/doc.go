@@ -29,7 +29,7 @@
 // After a reboot, the TCP connections that the policy denies are reset once the programs run.
 // One counts as inbound if a socket listens on its local port, or if only the peer's port is 32768 or higher.
 // An agent that must wait for an API server first calls Restore, which enforces the snapshot in
-// host-policy-boot.json.
+// host-policy-boot.json. It has the addresses of nodes, API servers and CIDR rules, but not those of pods.
 //
 // # Try it
 //

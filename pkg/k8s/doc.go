@@ -6,6 +6,7 @@
 // A Mirror lists and watches each kind, and passes each change on by its key. PodPrefixes finds the pools of this node, and Announce keeps its
 // WeirNode. A Store shares identities and endpoints with the other nodes. They and the operator
 // read and write objects by a Resource.
+// Every agent keeps the Pods, Services and EndpointSlices of the whole cluster in memory.
 //
 // Workloads come as protobuf through the reflector of client-go (reflector.go). That cannot apply the
 // lists of several kinds as one change, so the kinds of policies have lists and watches of our own (reflect.go).

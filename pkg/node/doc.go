@@ -11,6 +11,9 @@
 // node's network count as that node. Pods on other nodes have the identity of their
 // labels; Ports tells the policy their named ports.
 //
+// The addresses of Calico's IPIP, VXLAN and WireGuard devices come from the annotations of
+// Nodes. Such an address is ignored if a Pod, a Service or the status of a Node has it.
+//
 // # Neighbours
 //
 // Reads workload and the kernel; writes ipcache and the policy repository.

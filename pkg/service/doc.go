@@ -6,6 +6,7 @@
 // writes the frontends that differ. List returns the last plan. Sockets keeps the hooks
 // through which the node's own processes use the same maps. NodePorts keeps the programs that
 // serve outside clients on the node's devices.
+// These programs pass a fragment that arrives before its first one to the node's stack, so no flow or counter shows it.
 //
 // The hooks translate a socket in its system calls, where its source port cannot change. So a process of the node cannot
 // use one port for two addresses of the same backend at the same time.

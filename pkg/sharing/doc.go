@@ -29,6 +29,7 @@
 //   - A new endpoint waits a few seconds until it is published. If the store takes no write, it starts
 //     unpublished, and a new set gets a provisional number. It cannot start if the store may have other
 //     labels for its address, nor with a new set before the store was read once.
+//     It does not wait until other nodes have read its entry.
 //   - One goroutine claims and releases, and another publishes. Each repeats a write until it succeeds.
 //     After a start or a loss the claims come first; otherwise a pod is published while its claim runs.
 //     If etcd has no free number, each claim searches until it times out after 10 seconds, and eight run at a time.

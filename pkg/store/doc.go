@@ -4,6 +4,7 @@
 //
 // A Store gives each label set one number for the whole cluster, and carries the endpoints
 // of each node to all others. It reports its content to a Mirror.
+// Without a store, each agent numbers its own identities, and learns the pods of other nodes from their Pod objects.
 //
 // # Neighbours
 //

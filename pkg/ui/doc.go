@@ -13,6 +13,8 @@
 // renewed every minute. Ports are folded if they are at most 4,096 apart; a range of the history is folded with any
 // such port. The table of a folder shows 40 rows and columns at a time.
 //
+// The map says how many connections its switches hide. Behind a proxy, the last slash of the path prefix is optional.
+//
 // The panel does not judge an allowed request again, because its flow lacks the headers. For an older connection, it
 // shows the present rule if the verdict is still the same. A suggested policy has at most the labels of the workload's
 // spec.selector, which is why the UI may list workloads.
@@ -24,8 +26,15 @@
 // The line below the map gives the time that the shortest record of any node covers, and says why a workload has no tag.
 // If more than three arrows carry only allowed DNS, they are drawn faintly, unless there are no others or the map
 // shows one workload.
+// Faint arrows do not count towards the 60 that make a level crowded. The cards of a crowded level are sorted by name.
+// The list beside the map has every connection of the level, with the cut and the denied ones first. A click on an
+// arrow's count lists its connections. A notice says if the map has left out ports or pairs.
 //
-// A scraper calls three workloads on one port, or five on any ports. A later flow clears an audited row only if the same
+// A scraper calls three workloads on one port, or five on any ports. At least one of them is in another namespace, and the
+// scraper has no callers outside the cluster.
+//
+// Audited rows take turns to be judged by the agents, except widened ones, which need a later flow.
+// A later flow clears an audited row only if the same
 // end has allowed it, and never that of an HTTP request, which needs the verdict of an agent. Both ways need a history.
 // The panel of an older connection says on how many days it was seen.
 //

@@ -14,6 +14,9 @@
 // With Rules.NewOnly, the first three only count what BASE has too. Lint, Compare and Account also serve the
 // commands that run one check alone.
 //
+// The notes about expectations that a change removes say which of them HEAD does not meet.
+// If some input was not read, diff still shows the differences that it found. The step settings lists each edited key.
+//
 // The step diff calls a change uncertain if a made-up pod gains or loses a rule that no other implies, if labels move a
 // pod or a namespace into or out of a rule, or if the rule names a Service or CIDR group that was not read.
 // If an unchanged rule hides the change of a chart that is not deployed, only the changed rules are compared.

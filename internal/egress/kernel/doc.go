@@ -29,6 +29,7 @@
 //   - A packet finds the rules of its address and its route by a lookup, so their number costs nothing.
 //   - A pod is in the nftables table while it has a routing rule.
 //   - Pods with the same policies share a routing table.
+//   - An nftables rule lowers the segment size of TCP, so that its packets fit into the tunnel.
 //   - Each connection has a conntrack mark, so the programs for outside traffic leave it to the stack.
 //   - Everything happens in the network namespace of the calling thread.
 //

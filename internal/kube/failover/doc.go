@@ -11,6 +11,6 @@
 //
 //   - The first server is chosen at random, which spreads the nodes of a cluster.
 //   - A request is repeated only if it got no connection, because a server may have carried out any other.
-//   - A server also counts as failed if it answers with a status of 500 or more and is not ready, as one without etcd.
+//   - A server also counts as failed if it answers with a status of 500 or more and its /readyz fails, as on a server without etcd.
 //   - Leaving a server ends the requests that it still has. Its watches would otherwise stay silent for minutes.
 package failover

@@ -9,6 +9,7 @@
 // pkg/k8s has the watches, which run only while there is a peer. pkg/cluster makes routes, the tunnel and
 // the identity unknown-peer-pod from the tables, and pkg/sharing reads the copies of the pods.
 // Without a peer, an agent asks only once, at its start, whether the kind WeirPeer exists.
+// An agent takes part in a mesh only if it has the store crd, its routing is not off, and it is not chained.
 //
 // # Rules
 //

@@ -5,6 +5,8 @@
 // the texts in memory. Save renders a copy with these edits, and writes them only if the deployed policies then differ
 // in just the way in which the edited documents do. Otherwise it returns a Refusal, which has the rules.
 //
+// If the user gives a file or a plain folder inside a kustomization or a chart, that is rendered too.
+//
 // A new policy goes beside the workload's others, or into NAMESPACE/WORKLOAD.yaml, which its kustomization then lists.
 //
 // # Neighbours

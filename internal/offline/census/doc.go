@@ -9,5 +9,5 @@
 //
 // Package amend removes the rules.
 //
-// A user's policy that denies or only isolates stays, unless its namespace is deleted.
+// A user's policy that denies or only isolates stays, unless its namespace is deleted. A clusterwide policy always stays.
 package census

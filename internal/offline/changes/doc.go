@@ -29,8 +29,15 @@
 // template, or sets a label of a remote chart to a variable. A kustomization with a remote base is treated like a
 // remote chart.
 //
+// An object has unknown rules if it is a refused policy, belongs to a network plugin, or has a podSelector or a list ingress or egress.
+// In values, the labels of a service, an ingress, a serviceMonitor and the like do not count. In Terraform, Jsonnet and templates,
+// a label counts if a selected key and its value come shortly after the word "label".
+// In an unread values file, the values of a remote chart or a custom resource, a changed value is unread if it is a policy,
+// lies below a key such as networkPolicy, or is a pod label that a policy selects.
+//
 // A changed policy of another root or destination counts as unread if the folder has a .weir.yaml, no flag chooses the
 // root or destination, and no other environment has read it.
+// So does a change in the rendered lines of a chart, if its policies differ only with another of its values files.
 //
 // # Neighbours
 //

@@ -24,6 +24,8 @@
 //
 // Policies renders one side in the same way, for commands that compare nothing.
 // defaultdeny.go prepares the comparison of a deployed chart under the default deny of another.
+// That is a policy of Kubernetes, Cilium or Calico that isolates all pods of a namespace in one direction. Both sides
+// get a default deny for that direction, and the result names the template that has it.
 //
 // A deployed rendering shows only the first installation into an empty cluster. It also misses a changed default that
 // --set hides, and a changed condition whose default values take the same branch as before. A subchart gets its values
@@ -31,6 +33,7 @@
 // label, and that for a CIDR has the length that the template gives.
 // The history of a release is IsInstall, IsUpgrade and Revision of .Release. Values, .Chart, .Files and the texts given
 // to tpl are followed through variables, with, range and the arguments of include.
+// A deployed rendering does not cover a policy that the chart passes on as text, as in the values of another release.
 //
 // # Neighbours
 //

@@ -2,6 +2,8 @@
 // stay with a workload, which ports are probed, public or called by the API server, and which CronJobs and policies exist.
 // A nil Inventory knows nothing.
 //
+// A call to an outside backend of a Service without a selector counts for all present addresses of that Service.
+//
 // The controller of a route is the only workload that takes calls from outside, and that calls the pods of such
 // backends directly and few other pods.
 //

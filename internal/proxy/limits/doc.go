@@ -9,4 +9,5 @@
 //
 // The names are on the wire and in the labels of metrics, so they never change. Agents up to 0.4.0 know only
 // wire.Overloaded, which therefore grows too where it did then.
+// Proxies up to 0.4.0 count only that, for all shared limits together.
 package limits

@@ -18,6 +18,7 @@
 //   - An entry has the identity of the selectors that match its records. While that set has no
 //     number, it has the number of a subset.
 //   - No record expires while the pod uses the address, nor the latest answer of a name in use. Lost trust and Clean end it at once.
+//     The Table looks for open connections three times in each minTTL, so an address can stay open a third longer.
 //   - A pod's latest answers stay until it asks again, up to a count, and for that pod alone. A hostile
 //     pod gains nothing by this, since one connection in each minTTL keeps an address too.
 //   - At a limit, unused records past their TTL make room; otherwise new ones stay out.

@@ -5,6 +5,8 @@
 // ends too, and a shared epoll instance starts another when bytes arrive. A Tunnel copies both
 // directions that way.
 //
+// While the proxy waits for a server, it notices a client's reset within a second, and passes it on.
+//
 // # Neighbours
 //
 // The HTTP and TLS sides of weir-proxy use it.

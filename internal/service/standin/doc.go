@@ -14,5 +14,7 @@
 //
 // A Frontend has backends only if its packets can reach nothing else, whatever the Service's author
 // writes. Therefore an address must come from the Service's status or from a device of the node.
+// A load balancer does not count if kube-proxy ignores it, because the Service lacks its IP family or has the label
+// service.kubernetes.io/service-proxy-name.
 // All values are immutable.
 package standin

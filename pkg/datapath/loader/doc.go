@@ -41,6 +41,9 @@
 // <hash>-old-<n> and a new array is made. The users of an old array are read from the
 // kernel (the map ids of all loaded programs), so nothing must be stored for this.
 //
+// A bpffs that is mounted over the first one hides the pins of a former agent. DetachHiddenLinks detaches those links,
+// so that the new programs replace the old ones.
+//
 // # Try it
 //
 //	go test ./pkg/datapath/loader

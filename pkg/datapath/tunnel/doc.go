@@ -5,6 +5,7 @@
 // One device serves all other nodes: it is "external", so a program chooses the outer header of
 // each packet (bpf/bpf_overlay.c). Ensure makes the device, Open lets it pass packets, and Remove
 // deletes it.
+// A segment that skips the device (bpf/lib/vxlan.h) is not in the sender's counters for it, and its tc filters do not see it.
 //
 // # Neighbours
 //

@@ -12,6 +12,7 @@
 // allow that the other end overruled keeps its flow if the event of the drop is lost.
 //
 // A watched DNS answer counts only if it comes from a server that the pod has asked.
+// When the cache of answers is full, the pods with the most answers lose theirs first.
 //
 // # Neighbours
 //

@@ -8,6 +8,9 @@
 // With KeepHistory, it also fetches the changed rows of the nodes' histories each minute. It
 // saves them every ten minutes, at its exit, and when a node stops answering. The empty file
 // history.jsonl.gz.incomplete tells the next start of a loss, until a save has succeeded.
+// Its answers combine the kept rows with those that the agents have now.
+//
+// Under a memory limit, it answers one request for the history at a time, and asks fewer nodes at once.
 //
 // Without a shared store, each node has its own identity numbers. So flows through a relay always carry a hash of the
 // labels instead.

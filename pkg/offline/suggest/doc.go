@@ -21,9 +21,17 @@
 // get a warning, and ten a range. A client on the pod's own node is taken for the kubelet if it used no cluster IP, and
 // the port has a probe or the pod's probes are unknown.
 //
+// Port ranges that touch are merged, and a name that a pattern covers is left out. A host port that only pods have used
+// is not public. Pods of the same node reach it from the node's bridge, which only the entity world of its family
+// matches.
+//
 // New policies for a folder, or beside shared rules, are CiliumNetworkPolicies, so that no later rule changes their
 // kind. When policies are replaced, one is superseded if its pods have another, or if its kind cannot express its
 // rules. With the objects of a cluster, the warnings leave out workloads that are gone.
+//
+// A scraper calls the same port of at least three workloads, without a Service, and beyond its own namespace. Its line
+// "stays open" has its port and namespaces. Beside shared rules, a NetworkPolicy keeps its own rules for DNS and
+// scrapes, because another plugin may enforce it.
 //
 // If a NetworkPolicy must allow an outside host by its address, the rule's comment has the host's name. The calls that a
 // cluster's objects declare are added even if --keep-label limits the input to the recent flows.

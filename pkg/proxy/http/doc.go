@@ -25,6 +25,7 @@
 // their meaning. Heads are encoded anew, and the frames of a stream that was not allowed never pass.
 // A denial has no body if the client's window has no room for it.
 // Priorities are dropped, because RFC 9113 deprecates them.
+// The proxy announces 1 MiB to each end as the largest head, unless the other end has a lower limit.
 //
 // These cases of h2spec 2.6 fail because of the proxy: 3.5/2, since an invalid preface is taken for HTTP/1;
 // 5.3.1/1 and 2, since priorities are dropped; and, under a rule for one path, 8.1.2.2/1 and 2 and 8.1.2.3/1 to 4,

@@ -9,6 +9,8 @@
 // A node gives way only to one that already announces the address and has a better Standing. Silence is
 // no evidence, so a failure of all nodes withdraws nothing. If two nodes with the same Standing are both
 // alone and answer for one address, the first by name keeps it.
+// With L2, reaching other speakers counts for more than being current: a control plane whose cable is
+// pulled still reads its own API server, but reaches no backend.
 //
 // # Neighbours
 //
