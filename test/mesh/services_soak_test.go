@@ -115,7 +115,7 @@ func (w *twins) oneSided(t *testing.T) {
 		}
 		return nil
 	})
-	w.imported = clientOf(w.imported.name, w.imported.from, 80, w.east.awaitImport("local").Spec.IPs...)
+	w.imported = clientOf(w.imported.name, w.imported.from, 80, w.east.awaitImport("east").Spec.IPs...)
 	w.stays(t, w.near)
 
 	w.join(w.east, w.west)

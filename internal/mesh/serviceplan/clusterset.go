@@ -74,6 +74,9 @@ func ClusterSet(local Local, peers []Peer) Plan {
 	return c.Plan
 }
 
+// unnamed stands for a cluster that has never had a name.
+const unnamed = "local"
+
 // ownName returns what the peers call this cluster, so that a pod has the same DNS name in each of them.
 // While no peer knows the cluster, its last name stays.
 func ownName(local Local, peers []Peer) string {
@@ -89,14 +92,14 @@ func ownName(local Local, peers []Peer) string {
 
 	for _, s := range local.Slices {
 		isOwnCopy := s.Labels[servicemark.Label] != "" && s.Labels[servicemark.PeerLabel] == ""
-		if last := s.Labels[mcs.LabelSourceCluster]; isOwnCopy && last != "" {
+		if last := s.Labels[mcs.LabelSourceCluster]; isOwnCopy && last != "" && last != unnamed {
 			return last
 		}
 	}
 	if len(local.JoinedNames) > 0 {
 		return local.JoinedNames[0]
 	}
-	return "local"
+	return unnamed
 }
 
 // accept sets the conditions Valid and Ready of a ServiceExport, and returns nil unless it is ready.

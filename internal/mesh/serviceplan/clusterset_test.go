@@ -207,6 +207,16 @@ func TestAClusterWithoutBackendsKeepsItsNameAfterItsLastPeer(t *testing.T) {
 	require.Equal(t, "east", settled(east).Imports[0].Status.Clusters[0].Cluster)
 }
 
+func TestAJoinedNameReplacesThePlaceholderBeforeAnyPeerKnowsIt(t *testing.T) {
+	east := exporter(1, 200)
+	before := settled(east)
+	require.Equal(t, "local", before.Imports[0].Status.Clusters[0].Cluster)
+
+	east = stored(east, before)
+	east.JoinedNames = []string{"east"}
+	require.Equal(t, "east", ClusterSet(east, nil).Imports[0].Status.Clusters[0].Cluster)
+}
+
 // announcedByThisRelease must stay readable, because the clusters of a mesh are upgraded one by one.
 const announcedByThisRelease = `{"name":"api","created":"1970-01-01T00:01:40Z","uid":"2",` +
 	`"spec":{"ports":[{"name":"http","protocol":"TCP","port":80}],"type":"ClusterSetIP","ipFamilies":["IPv4"]}}`
