@@ -75,7 +75,7 @@ func (a Answerer) listen(ctx context.Context, at netip.AddrPort) error {
 
 // answer leaves all failures to the side that asks.
 func (a Answerer) answer(conn net.Conn) {
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Now().Add(exchangeTimeout))
 
 	var peer string

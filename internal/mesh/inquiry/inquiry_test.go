@@ -68,10 +68,10 @@ func TestAServerDoesNotSeeThatItsPortIsAsked(t *testing.T) {
 
 	client, err := net.Dial("tcp", at.String())
 	require.NoError(t, err)
-	defer client.Close()
+	defer func() { _ = client.Close() }()
 	first, err := listener.Accept()
 	require.NoError(t, err)
-	defer first.Close()
+	defer func() { _ = first.Close() }()
 	require.Equal(t, client.LocalAddr().String(), first.RemoteAddr().String())
 
 	require.NoError(t, listener.Close())
