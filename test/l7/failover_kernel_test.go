@@ -157,6 +157,21 @@ func (w *world) keepaliveNoticesSilence(t *testing.T) {
 	callOften(t, client, 10)
 }
 
+// awaitDNSProxy repeats its query as a resolver does, because one that comes before the proxy listens is dropped.
+func (w *world) awaitDNSProxy(t *testing.T) {
+	eventually(t, func() error {
+		c, err := dial(w.client.Netns, "udp", at(w.near, 0, 53))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = c.Close() }()
+
+		_ = c.SetDeadline(time.Now().Add(5 * time.Second))
+		_, err = askDNS(c, "ok")
+		return err
+	})
+}
+
 func TestOnlyAServerThatThePolicyMeansIsDialledBeforeAVerdict(t *testing.T) {
 	const (
 		somePaths = `toPorts: [{ports: [{port: "8020", protocol: TCP}], rules: {http: [{path: /ok/.*}]}}]`
@@ -165,7 +180,7 @@ func TestOnlyAServerThatThePolicyMeansIsDialledBeforeAVerdict(t *testing.T) {
 	)
 	w := startNode(t, testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("setpriv")).BPFRoot, "", policyOf("client", "egress: ["+lookups+"]"))
 	near, looked, other := w.near.Addresses[0], w.outside.Addresses[0], w.outside.Addresses[1]
-	eventually(t, func() error { return dnsUDP.once(w.client.Netns, at(w.near, 0, 53), "ok") })
+	w.awaitDNSProxy(t)
 	w.lookUp(t, near, looked, "ok")
 	servers := map[netip.Addr]lab.Netns{near: w.near.Netns, looked: w.outside.Netns, other: w.outside.Netns}
 	// isEarly connects to a closed port. After a handshake it sends what no rule allows.
