@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -55,22 +56,27 @@ func reviewByPolicies(record *history.Record, policies simulate.Sketch, cluster 
 	})
 }
 
-// reviewOfVerdict asks only the end that has denied, as an agent does.
+// reviewOfVerdict judges as an agent does: of the end that has not denied, only deny rules count.
 func reviewOfVerdict(c *traffic.Connection, v replay.Verdict) history.Review {
-	j := v.Egress
+	j, otherEnd := v.Egress, v.Ingress
 	if c.Ingress {
-		j = v.Ingress
+		j, otherEnd = otherEnd, j
 	}
 
 	switch {
 	case v.Unjudged != nil || j == nil:
 		return ""
+	case isDenyRule(j), isDenyRule(otherEnd) && !c.Widened():
+		return history.ReviewDenyRule
 	case v.NeedsName && !staged.MayLookUp(v, c.To.Names):
 		return history.ReviewOpen
 	case j.Verdict == types.Allow:
 		return history.ReviewAllowed
-	case j.Proxy == nil && j.Rule.Ref.Kind == types.KindPolicy && j.Rule.Tier != types.TierBaseline:
-		return history.ReviewDenyRule
 	}
 	return history.ReviewOpen
+}
+
+func isDenyRule(j *explain.Judgement) bool {
+	isDenial := j != nil && j.Verdict != types.Allow && j.Proxy == nil
+	return isDenial && j.Rule.Ref.Kind == types.KindPolicy && j.Rule.Tier != types.TierBaseline
 }

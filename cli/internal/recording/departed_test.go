@@ -32,6 +32,23 @@ func TestTheDenialsOfADepartedNodeStayOpenUntilTheyHaveARule(t *testing.T) {
 	require.False(t, open[0].Unreviewed)
 }
 
+func TestADenyRuleAtTheOtherEndDismissesTheDenialOfADepartedNode(t *testing.T) {
+	denial := *recordWith(t, "shop/web shop/db 81").Rows()[0]
+	denial.Outcome = history.Denied
+	denial.Ingress = false
+	record := recordWith(t)
+	record.Add(denial)
+
+	objects, err := k8s.Decode([]byte(`{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: closed, namespace: shop},
+  spec: {endpointSelector: {}, egress: [{}], ingressDeny: [{fromEntities: [all]}]}}`), "")
+	require.NoError(t, err)
+	policies, err := k8s.TranslateAll(objects, k8s.Options{ClusterName: "default"})
+	require.NoError(t, err)
+
+	reviewByPolicies(record, simulate.Sketch{Cluster: "default", Policies: policies}, nil)
+	require.Equal(t, history.ReviewDenyRule, record.Rows()[0].Review)
+}
+
 func TestAListOfAddressesDoesNotClearTheUnlistedClientsOfACopy(t *testing.T) {
 	const call = "198.51.100.7 shop/sftp 22"
 	record := recordWith(t)
