@@ -28,11 +28,16 @@ func IsReleaseKey(key string) bool {
 		i := len(key) - len(word)
 		return i > 0 && strings.Contains("/._-", key[i-1:i]) && strings.EqualFold(key[i:], word)
 	}
-	return slices.Contains(releaseKeys, key) || (slices.ContainsFunc(releaseWords, endsWith) && !strings.HasPrefix(key, "io.cilium.k8s"))
+	return slices.Contains(releaseKeys, key) || (slices.ContainsFunc(releaseWords, endsWith) && !IsDerivedKey(key))
 }
 
 // IsJobKey reports whether a label has the name of a Job.
 func IsJobKey(key string) bool { return key == "job-name" || key == "batch.kubernetes.io/job-name" }
+
+// IsDerivedKey reports whether Weir adds a label to a pod, from its namespace, service account or cluster.
+func IsDerivedKey(key string) bool {
+	return key == labels.KeyPodNamespace || strings.HasPrefix(key, "io.cilium.k8s")
+}
 
 // EndOf returns the end of an event's peer. It keeps a label that changes only if selected holds for its key.
 func EndOf(p *gen.EventPeer, seen time.Time, selected func(key string) bool) *End {

@@ -51,8 +51,7 @@ func likeLabels(e *End) *End {
 		if IsJobKey(key) {
 			continue
 		}
-		derived := key == "io.kubernetes.pod.namespace" || strings.HasPrefix(key, "io.cilium.k8s")
-		selectable = selectable || !derived
+		selectable = selectable || !IsDerivedKey(key)
 		like.Labels = append(like.Labels, l)
 	}
 

@@ -108,8 +108,7 @@ func (c *Census) isGone(s labels.Selector, p *types.Policy) bool {
 
 // isPlain reports whether a requirement asks for a label that templates, pods and records all have.
 func isPlain(r labels.Requirement) bool {
-	isDerived := r.Key == labels.KeyPodNamespace || strings.HasPrefix(r.Key, "io.cilium.k8s")
-	return r.Operator == labels.In && !isDerived && !history.IsReleaseKey(r.Key) && !history.IsJobKey(r.Key)
+	return r.Operator == labels.In && !history.IsDerivedKey(r.Key) && !history.IsReleaseKey(r.Key) && !history.IsJobKey(r.Key)
 }
 
 // Gone names the workloads that are gone, and that some policies still select or allow.

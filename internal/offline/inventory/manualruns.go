@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/labels"
 )
 
 // WithManualRuns returns copies of the inventory and of a record in which a CronJob owns the pods of
@@ -83,9 +82,8 @@ func splitLabel(label string) (key, value string) {
 func labelsOfEveryRun(podLabels map[string]string) map[string]string {
 	lasting := maps.Clone(podLabels)
 	maps.DeleteFunc(lasting, func(key, _ string) bool {
-		isDerived := key == labels.KeyPodNamespace || strings.HasPrefix(key, "io.cilium.k8s")
 		isOfJob := history.IsJobKey(key) || key == "controller-uid" || strings.HasPrefix(key, "batch.kubernetes.io/")
-		return isDerived || isOfJob || history.IsReleaseKey(key)
+		return history.IsDerivedKey(key) || isOfJob || history.IsReleaseKey(key)
 	})
 	return lasting
 }

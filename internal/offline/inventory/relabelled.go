@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"slices"
-	"strings"
 
 	kubelabels "k8s.io/apimachinery/pkg/labels"
 
@@ -75,6 +74,6 @@ func lastingLabels(own map[string]string) []string {
 }
 
 func isLasting(l labels.Label) bool {
-	isDerived := l.Source != labels.SourceK8s || l.Key == labels.KeyPodNamespace || strings.HasPrefix(l.Key, "io.cilium.k8s")
+	isDerived := l.Source != labels.SourceK8s || history.IsDerivedKey(l.Key)
 	return !isDerived && !history.IsReleaseKey(l.Key) && !history.IsJobKey(l.Key)
 }

@@ -133,5 +133,5 @@ func (p presentLabels) follow(recorded labels.LabelArray, concerns func(key stri
 func isNamespaceLabel(key string) bool { return strings.HasPrefix(key, labels.KeyNamespaceLabels+".") }
 
 func isLastingPodLabel(key string) bool {
-	return key != labels.KeyPodNamespace && !strings.HasPrefix(key, "io.cilium.k8s") && !history.IsReleaseKey(key)
+	return !history.IsDerivedKey(key) && !history.IsReleaseKey(key)
 }
