@@ -11,7 +11,7 @@
 // # Rules
 //
 // The browser runs in a namespace without a network. If SCREENSHOTS names a folder, it gets
-// a picture of each view in both themes; docs/page.png is 60-denial.png.
+// a picture of each view in both themes. docs/page.png shows a lab of examples/shop after six calls by "weir lab exec".
 //
 // # Try it
 //
