@@ -8,9 +8,9 @@ import (
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/why/rejudge"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -66,7 +66,7 @@ func reviewOfVerdict(c *traffic.Connection, v replay.Verdict) history.Review {
 	switch {
 	case v.Unjudged != nil || j == nil:
 		return ""
-	case isDenyRule(j), isDenyRule(otherEnd) && !c.Widened():
+	case rejudge.IsDenyRule(j), rejudge.IsDenyRule(otherEnd) && !c.Widened():
 		return history.ReviewDenyRule
 	case v.NeedsName && !staged.MayLookUp(v, c.To.Names):
 		return history.ReviewOpen
@@ -74,9 +74,4 @@ func reviewOfVerdict(c *traffic.Connection, v replay.Verdict) history.Review {
 		return history.ReviewAllowed
 	}
 	return history.ReviewOpen
-}
-
-func isDenyRule(j *explain.Judgement) bool {
-	isDenial := j != nil && j.Verdict != types.Allow && j.Proxy == nil
-	return isDenial && j.Rule.Ref.Kind == types.KindPolicy && j.Rule.Tier != types.TierBaseline
 }

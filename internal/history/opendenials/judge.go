@@ -9,7 +9,6 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/why/rejudge"
-	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/why"
 	"github.com/weirnet/weir/pkg/workload"
@@ -75,18 +74,12 @@ func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history
 	switch {
 	case judgement == nil || subject.Audit:
 		return history.ReviewAllowed
-	case isDenyRule(judgement), otherEnd != nil && isDenyRule(otherEnd) && !row.Widened():
+	case rejudge.IsDenyRule(judgement), rejudge.IsDenyRule(otherEnd) && !row.Widened():
 		return history.ReviewDenyRule
 	case judgement.Verdict != types.Allow, isPartial && isCurrent:
 		return history.ReviewOpen
 	}
 	return history.ReviewAllowed
-}
-
-// isDenyRule is false for the tier Baseline, which is a default deny that the policies of a namespace are meant to override.
-func isDenyRule(j *explain.Judgement) bool {
-	byRule := j.Verdict != types.Allow && j.Proxy == nil && j.Rule.Ref.Kind == types.KindPolicy
-	return byRule && j.Rule.Tier != types.TierBaseline
 }
 
 // presentEnd is what has become of an end of a row.

@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // WithDraft returns the verdict of an explained connection with the policies of a draft added. The source has looked up the names.
@@ -28,6 +29,13 @@ func WithDraft(e explain.Explanation, draft string, names []string) (string, err
 		return "", err
 	}
 	return e.WithPolicies(added, names).Verdict.String(), nil
+}
+
+// IsDenyRule reports whether a rule has denied a connection on purpose. It is false for nil, and for the
+// tier Baseline, which is a default deny that the policies of a namespace are meant to override.
+func IsDenyRule(j *explain.Judgement) bool {
+	isDenial := j != nil && j.Verdict != types.Allow && j.Proxy == nil
+	return isDenial && j.Rule.Ref.Kind == types.KindPolicy && j.Rule.Tier != types.TierBaseline
 }
 
 // HTTPRequest returns "GET /path" for a flow; empty: it has none. A query that was the cause of a denial gets a stand-in.
