@@ -150,8 +150,10 @@ func TestAManualRunCountsAsItsCronJob(t *testing.T) {
 		denied(job("backup-try", "backup"), pod("db"), 80),
 		denied(job("backup-check", "check"), pod("vault"), 80))
 	q.Cluster = inventoryOf(t,
-		`{kind: CronJob, metadata: {namespace: shop, name: backup}, spec: {jobTemplate: {spec: {template: {metadata: {labels: {app: backup}}}}}}}`,
-		`{kind: Pod, metadata: {namespace: shop, name: backup-try-1, labels: {app: backup, job-name: backup-try, controller-uid: u},
+		// No identity has the label of kubernetes.io, so the record lacks it.
+		`{kind: CronJob, metadata: {namespace: shop, name: backup},
+  spec: {jobTemplate: {spec: {template: {metadata: {labels: {app: backup, kubernetes.io/name: a}}}}}}}`,
+		`{kind: Pod, metadata: {namespace: shop, name: backup-try-1, labels: {app: backup, kubernetes.io/name: a, job-name: backup-try, controller-uid: u},
   ownerReferences: [{kind: Job, name: backup-try, controller: true}]}}`)
 
 	q.For = "shop/cronjob/backup"

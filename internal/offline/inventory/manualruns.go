@@ -17,11 +17,11 @@ func (inv *Inventory) WithManualRuns(cronJob history.Workload, record *history.R
 	}
 
 	at := name{cronJob.Namespace, "CronJob/" + cronJob.Name}
-	template := labelsOfEveryRun(inv.owners[at].labels)
+	template := lastingLabels(inv.owners[at].labels)
 	isRun := func(owner string, podLabels map[string]string) bool {
 		job, isJob := strings.CutPrefix(owner, "Job/")
 		hasName := isJob && strings.Contains("-"+job+"-", "-"+cronJob.Name+"-")
-		return hasName && len(template) > 0 && maps.Equal(labelsOfEveryRun(podLabels), template)
+		return hasName && len(template) > 0 && slices.Equal(lastingLabels(podLabels), template)
 	}
 
 	members := slices.Clone(inv.members[at.namespace])
@@ -76,14 +76,4 @@ func recordedLabels(e *history.End) map[string]string {
 func splitLabel(label string) (key, value string) {
 	key, value, _ = strings.Cut(strings.TrimPrefix(label, "k8s:"), "=")
 	return key, value
-}
-
-// labelsOfEveryRun leaves out those that Weir, a release or the Job controller adds.
-func labelsOfEveryRun(podLabels map[string]string) map[string]string {
-	lasting := maps.Clone(podLabels)
-	maps.DeleteFunc(lasting, func(key, _ string) bool {
-		isOfJob := history.IsJobKey(key) || key == "controller-uid" || strings.HasPrefix(key, "batch.kubernetes.io/")
-		return history.IsDerivedKey(key) || isOfJob || history.IsReleaseKey(key)
-	})
-	return lasting
 }
