@@ -89,6 +89,11 @@ func (u unjudged) namespace() string {
 	return cmp.Or(u.Document.Namespace, u.Document.DefaultNamespace)
 }
 
+// isRoute is about the Gateway API. A route can publish pods that admit the gateway already.
+func (u unjudged) isRoute() bool {
+	return u.Document.Group() == "gateway.networking.k8s.io" && strings.HasSuffix(u.Document.Kind, "Route")
+}
+
 // object has the whole text as one value if that needs the anchors of other items of a list.
 func (u unjudged) object() *manifests.Object {
 	if docs, _ := manifests.Parse([]byte(u.text)); len(docs) == 1 {
@@ -163,6 +168,8 @@ func (c *leftOutCheck) checkObject(old, now unjudged) {
 		c.report(repo.NotJudged, h.unjudged, effect)
 	case effect != "":
 		c.report(repo.NotJudged, h.unjudged, effect+"; to accept that, give --skip-kind "+d.Kind)
+	case now.isRoute() && len(c.now.Policies) > 0:
+		c.report(repo.Noted, now, h.verb+", and no verdict shows whose requests it forwards")
 	case !h.Harmless && !h.Refused && len(h.Templates) == 0 && !slices.Contains(c.skipKinds, d.Kind):
 		c.report(repo.Noted, h.unjudged, h.verb+", and its kind is not known")
 	}
