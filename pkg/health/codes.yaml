@@ -337,7 +337,7 @@
       cause: Nodes of a peer do not answer this node on the path of the pods, so their backends are its last resort.
       next: Check those nodes, and the ports and routes between them and this one.
     - code: mesh-refused
-      cause: A peer has the name or addresses of this cluster, or of an older peer.
+      cause: A peer has the name or addresses of this cluster, or of an older peer. The agent ignores that peer, or the part that conflicts.
       next: Correct the WeirPeer.
     - code: mesh-unread
       cause: The agent cannot read or store the peers. The known ones stay in force.
