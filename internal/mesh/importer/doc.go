@@ -27,6 +27,7 @@
 //   - A label set gets the WeirPeer's name as its cluster, whatever the peer says.
 //   - An address that two clusters claim stays with this one, or with the peer that had it first.
 //   - The token goes only to spec.servers, follows no redirect, and is removed from the text of errors.
+//   - The operator stops using the token when its Secret is deleted, and ignores other keys than token and ca.crt.
 //   - One lock guards all tables. No request is sent while it is held.
 //
 // # After a restart
