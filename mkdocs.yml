@@ -79,7 +79,7 @@ nav:
       - upgrade.md
       - Package, logs and bug reports: operations.md
       - one-machine.md
-      - node.md
+      - The agent and its limits: node.md
       - operator.md
       - kubernetes-source.md
       - what-happens-when.md
