@@ -157,13 +157,8 @@ func argoDestination(o *object) string {
 func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*object, error) {
 	switch {
 	case s.Chart != "":
-		inline, _ := parseValues([]byte(s.Helm.Values)) // Argo CD deploys nothing if they are wrong
-		single := map[string]any{}
-		for _, p := range s.Helm.Parameters {
-			single[p.Name] = p.Value
-		}
-		values := mergeValues(inline, s.Helm.ValuesObject, single)
-		c.noteRemote(o, s.Chart, "chart "+s.Chart, s.revision(), s.Helm.ValueFiles, mergeValues(c.referencedValues(o, s), values))
+		values, _ := s.withInlineValues(o, c.referencedValues(o, s)) // Argo CD deploys nothing if they are wrong
+		c.noteRemote(o, s.Chart, "chart "+s.Chart, s.revision(), s.Helm.ValueFiles, values)
 		c.noteArgoRelease(o, s)
 		return nil, nil
 	case s.Ref != "" && s.Path == "": // it only holds values
@@ -251,30 +246,35 @@ func (c *cluster) argoValues(o *object, s argoSource, dir string) (values map[st
 		return nil, err
 	}
 
-	inline := s.Helm.ValuesObject
-	if inline == nil {
-		inline, err = parseValues([]byte(s.Helm.Values))
-	}
-	values = mergeValues(values, inline)
-
-	for _, p := range s.Helm.Parameters {
-		set := strvals.ParseInto
-		if p.ForceString {
-			set = strvals.ParseIntoString
-		}
-		p.Value = s.expand(o, p.Value)
-		if !strings.HasPrefix(p.Value, "{") {
-			p.Value = strings.NewReplacer(`\,`, `\,`, ",", `\,`).Replace(p.Value)
-		}
-		err = errors.Join(err, set(p.Name+"="+p.Value, values))
-	}
-
+	values, err = s.withInlineValues(o, values)
 	for _, p := range s.Helm.FileParameters {
 		read := func([]rune) (any, error) {
 			text, err := c.readBesideChart(dir, c.argoPath(o, s, dir, p.Path))
 			return string(text), err
 		}
 		err = errors.Join(err, strvals.ParseIntoFile(p.Name+"="+p.Path, values, read))
+	}
+	return values, err
+}
+
+// withInlineValues adds the values and parameters that the Application itself holds. Its valuesObject replaces its text of values.
+func (s argoSource) withInlineValues(app *object, ofFiles map[string]any) (values map[string]any, err error) {
+	inline := s.Helm.ValuesObject
+	if inline == nil {
+		inline, err = parseValues([]byte(s.Helm.Values))
+	}
+	values = mergeValues(ofFiles, inline)
+
+	for _, p := range s.Helm.Parameters {
+		set := strvals.ParseInto
+		if p.ForceString {
+			set = strvals.ParseIntoString
+		}
+		p.Value = s.expand(app, p.Value)
+		if !strings.HasPrefix(p.Value, "{") {
+			p.Value = strings.NewReplacer(`\,`, `\,`, ",", `\,`).Replace(p.Value)
+		}
+		err = errors.Join(err, set(p.Name+"="+p.Value, values))
 	}
 	return values, err
 }

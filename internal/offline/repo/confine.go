@@ -207,7 +207,8 @@ func (b *build) inflateCharts(file string, k *types.Kustomization) error {
 		if h.Repo != "" && !IsChart(chart) {
 			b.partial = true
 			files := append([]string{h.ValuesFile}, h.AdditionalValuesFiles...)
-			b.noteRemoteOfFile(file, h.ReleaseName, "chart "+h.Name, h.Version, files, h.ValuesInline, b.remoteValues(dir, files...))
+			values := kustomizeValues(h, b.remoteValues(dir, h.ValuesFile), b.remoteValues(dir, h.AdditionalValuesFiles...))
+			b.noteRemoteOfFile(file, h.ReleaseName, "chart "+h.Name, h.Version, files, values)
 			b.noteKustomizeRelease(file, h)
 			continue
 		}
@@ -221,19 +222,10 @@ func (b *build) inflateCharts(file string, k *types.Kustomization) error {
 			return err
 		}
 
-		switch h.ValuesMerge {
-		case "replace":
-			values = h.ValuesInline
-		case "merge":
-			values = mergeValues(h.ValuesInline, values)
-		default:
-			values = mergeValues(values, h.ValuesInline)
-		}
-
 		objects, err := b.helm(chart, ChartSettings{
 			name:        h.ReleaseName,
 			namespace:   cmp.Or(h.Namespace, k.Namespace),
-			Values:      mergeValues(values, more),
+			Values:      kustomizeValues(h, values, more),
 			kubeVersion: h.KubeVersion,
 			apiVersions: h.ApiVersions,
 		})

@@ -122,7 +122,7 @@ func (c *cluster) noteRemote(o *object, part, name string, content ...any) {
 		Name:    o.Kind() + " " + o.Name(),
 		File:    o.file,
 		Line:    o.Node.Line,
-		Content: content,
+		Content: withNullsAsText(content),
 		Why:     RemoteSource,
 
 		Release:   o.Name(),
@@ -141,7 +141,7 @@ func targetNamespace(o *object) string {
 // noteRemoteOfFile records a remote chart or base that a file names.
 func (c *cluster) noteRemoteOfFile(file, release, name string, content ...any) {
 	c.gap(Remote, file, 0, name)
-	c.Opaque[relative(c.dir, file)+"/"+release+"/"+name] = OpaqueInput{Name: name, File: file, Content: content, Why: RemoteSource}
+	c.Opaque[relative(c.dir, file)+"/"+release+"/"+name] = OpaqueInput{Name: name, File: file, Content: withNullsAsText(content), Why: RemoteSource}
 }
 
 // noteEditors records the files of a build that may change its remote objects: all that bring none of their own.

@@ -318,15 +318,23 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 	return c.deployedTo(fluxDestination(o), objects), err
 }
 
-// remoteSettings returns the spec of a deployer, the version of its chart, and the values that it refers to.
+// remoteSettings returns the spec of a deployer with the values that its chart gets, the version of that chart,
+// and the referenced values that cannot be merged.
 func (c *cluster) remoteSettings(o *object) []any {
 	var spec struct {
 		ChartRef   reference
+		Values     map[string]any
 		ValuesFrom []reference
 	}
 	_ = decode(manifests.Field(o.Node, "spec"), &spec) // a wrong reference brings no values
 
-	out := []any{manifests.PlainValue(manifests.Field(o.Node, "spec"))}
+	plainSpec := manifests.PlainValue(manifests.Field(o.Node, "spec"))
+	values, invalid := c.scratch().releaseValues(o, spec.ValuesFrom, spec.Values)
+	if fields, ok := plainSpec.(map[string]any); ok && len(values) > 0 {
+		fields["values"] = values
+	}
+
+	out := []any{plainSpec}
 	if source := c.find(spec.ChartRef.Kind, cmp.Or(spec.ChartRef.Namespace, o.Namespace()), spec.ChartRef.Name); source != nil {
 		out = append(out, manifests.PlainValue(manifests.Field(source.Node, "spec", "ref")))
 		if source.Kind() == "HelmChart" {
@@ -338,6 +346,8 @@ func (c *cluster) remoteSettings(o *object) []any {
 		text := c.data(o.Namespace(), ref)[key]
 		if secret := c.find(ref.Kind, o.Namespace(), ref.Name); secret != nil && text == "${"+key+"}" {
 			text = secret.Text("stringData", key) + secret.Text("data", key) // encrypted, but a change shows
+		} else if invalid == nil {
+			continue
 		}
 		out = append(out, map[string]any{cmp.Or(ref.TargetPath, "values"): text})
 	}

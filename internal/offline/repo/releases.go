@@ -38,14 +38,18 @@ func (r *Result) Charts() (names []string) {
 	return names
 }
 
+// scratch returns a copy of the cluster whose visits and gaps do not count.
+func (c *cluster) scratch() *cluster {
+	scratch := *c
+	scratch.Coverage = newCoverage()
+	scratch.gaps = nil
+	return &scratch
+}
+
 // noteRelease gives read a copy of the cluster, because what it visits must not count as compared.
 func (c *cluster) noteRelease(file, name string, read func(*cluster) (chart string, values map[string]any, err error)) {
 	c.releases[file+"/"+name] = func() Release {
-		scratch := *c
-		scratch.Coverage = newCoverage()
-		scratch.gaps = nil
-
-		chart, values, err := read(&scratch)
+		chart, values, err := read(c.scratch())
 		return Release{Chart: chart, File: c.shown(file), Values: values, Err: err}
 	}
 }
@@ -111,12 +115,8 @@ func (c *cluster) noteKustomizeRelease(file string, h types.HelmChart) {
 		if h.ValuesFile != "" && h.ValuesMerge != "replace" {
 			values, err = c.readValues(filepath.Dir(file), h.ValuesFile)
 		}
-		layers := []map[string]any{values, h.ValuesInline}
-		if h.ValuesMerge == "merge" {
-			slices.Reverse(layers)
-		}
 		more, failed := c.readValues(filepath.Dir(file), h.AdditionalValuesFiles...)
-		return h.Name, mergeValues(append(layers, more)...), errors.Join(err, failed)
+		return h.Name, kustomizeValues(h, values, more), errors.Join(err, failed)
 	})
 }
 

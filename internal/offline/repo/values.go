@@ -12,6 +12,7 @@ import (
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/strvals"
+	"sigs.k8s.io/kustomize/api/types"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 )
@@ -198,6 +199,40 @@ func mergeValues(layers ...map[string]any) map[string]any {
 		}
 	}
 	return out
+}
+
+// kustomizeValues merges the values of an entry of helmCharts with those of its valuesFile and its additionalValuesFiles.
+func kustomizeValues(h types.HelmChart, ofFile, additional map[string]any) map[string]any {
+	switch h.ValuesMerge {
+	case "replace":
+		return mergeValues(h.ValuesInline, additional)
+	case "merge":
+		return mergeValues(h.ValuesInline, ofFile, additional)
+	}
+	return mergeValues(ofFile, h.ValuesInline, additional)
+}
+
+// withNullsAsText returns a copy in which each null of a mapping is the text "null".
+// Such a null removes a default of a chart, so a comparison must not take it for a missing key.
+func withNullsAsText(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		out := map[string]any{}
+		for key, child := range v {
+			if child == nil {
+				child = "null"
+			}
+			out[key] = withNullsAsText(child)
+		}
+		return out
+	case []any:
+		out := make([]any, len(v))
+		for i, child := range v {
+			out[i] = withNullsAsText(child)
+		}
+		return out
+	}
+	return value
 }
 
 // parseValues merges all documents of a file, as Helm 4 does.
