@@ -38,6 +38,10 @@ func (c *comparison) checkOpaque() {
 			if _, remains := c.now.Opaque[key]; remains {
 				c.reportInstallRules(input, old, now)
 			}
+		case input.Why == repo.Deployer:
+			if by := c.now.Opaque[key].SuspendedBy; by != "" {
+				c.notJudged(input.File, input.Line, input.Name+" is left to the suspended "+by+", so it may not be installed")
+			}
 		case input.Why == repo.UnreadFields:
 			if _, remains := c.now.Opaque[key]; remains {
 				c.notJudged(input.File, input.Line, input.Name+" changes "+firstChangedPath(old, now)+", which is not read")

@@ -83,6 +83,9 @@ func (t *tree) deploy(roots ...*root) *cluster {
 		if err != nil {
 			c.fail(o.file, o.Node.Line, fmt.Errorf("%s %s: %w", o.Kind(), o.Name(), err))
 		}
+		for _, deployed := range objects {
+			deployed.deployer = o
+		}
 		c.supersede(o, objects)
 		c.add(objects)
 	}

@@ -39,6 +39,7 @@ type OpaqueInput struct {
 
 	Release, Namespace string // of the pods of a remote source; empty: not known
 	BesidePolicies     bool   // a RootWorkload is rendered together with some
+	SuspendedBy        string // of a Deployer: the kind and name of the object that Flux does not reconcile; empty: none
 }
 
 // Opacity is the reason why an input is opaque.
@@ -53,6 +54,7 @@ const (
 	InstallRules         // the annotations that say whether a policy is installed
 	RootWorkload         // a workload of a chart that is a root, whose policies may be elsewhere
 	UnreadFields         // those of an object of Flux or Argo CD, by their paths
+	Deployer             // the identity of the object that installs a policy
 )
 
 func newCoverage() Coverage {
@@ -191,6 +193,19 @@ func (c *cluster) noteHook(o *object) {
 	c.Opaque[o.id(c.Namespace)+" as a hook"] = input
 }
 
+// noteDeployer lets a comparison tell a policy that stays with a suspended deployer from one that newly depends on it.
+func (c *cluster) noteDeployer(o *object) {
+	if o.deployer == nil {
+		return
+	}
+
+	input := OpaqueInput{Name: o.Kind() + " " + o.Name(), File: o.file, Line: o.Node.Line, Content: o.deployer.id(""), Why: Deployer}
+	if suspended := o.suspendedBy(); suspended != nil {
+		input.SuspendedBy = suspended.Kind() + " " + suspended.Name()
+	}
+	c.Opaque[o.id(c.Namespace)+" by its deployer"] = input
+}
+
 // noteObject records what a comparison needs to know about an object of the result.
 func (c *cluster) noteObject(o *object) {
 	switch skipped := slices.Contains(c.SkipKinds, o.Kind()); {
@@ -199,6 +214,7 @@ func (c *cluster) noteObject(o *object) {
 	case o.IsPolicy():
 		c.Judged[o.file] = true
 		c.noteHook(o)
+		c.noteDeployer(o)
 		manifests.EachScalar(o.Node, "", func(key string, n *yaml.Node) {
 			if key == "matchLabels" || key == "key" {
 				c.Selected[n.Value[strings.Index(n.Value, ":")+1:]] = true

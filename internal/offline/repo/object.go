@@ -17,6 +17,8 @@ type object struct {
 	file      string
 	bootstrap bool   // it comes from a root, not from a deployer
 	leftOutBy string // what keeps its deployer from applying it; empty: nothing
+
+	deployer *object // nil for an object of a root
 }
 
 func newObject(n *yaml.Node, file string) *object {
@@ -42,6 +44,15 @@ func (o *object) scope(defaultNS string) string {
 
 func (o *object) id(defaultNS string) string {
 	return strings.Join([]string{o.Group(), o.Kind(), o.scope(defaultNS), cmp.Or(o.Name(), o.Text("metadata", "generateName"))}, "/")
+}
+
+// suspendedBy returns the deployer, or the one above it, that Flux does not reconcile; nil: there is none.
+func (o *object) suspendedBy() *object {
+	d := o.deployer
+	for d != nil && d.Text("spec", "suspend") != "true" {
+		d = d.deployer
+	}
+	return d
 }
 
 // decode fills a struct as encoding/json does, so its fields need no tags.
