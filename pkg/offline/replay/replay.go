@@ -62,6 +62,7 @@ type Unjudged struct {
 // Diff judges the recording with the policies of two folders.
 func (r *Recording) Diff(old, now simulate.Sketch) (Result, error) {
 	out := Result{Events: r.events, Lost: r.lost, Changes: []Change{}, Warnings: r.missingKeys(now)}
+	out.Warnings = append(out.Warnings, relabelWarnings(old, now)...)
 	before, after := newJudge(old), newJudge(now)
 	unjudged, at := maps.Clone(r.unjudged), map[Change]int{}
 	days := map[Change]history.Row{}
