@@ -11,7 +11,7 @@ import (
 )
 
 // explanationHelp describes the output of "weir policy explain".
-const explanationHelp = "Prints sentences; with -o table one line for each rule, with -o json everything.\nExit code 1 if the connection is denied."
+const explanationHelp = "Prints sentences; with -o table one line for each rule, with -o json everything.\nExit code 1 if the connection is denied, or the verdict is \"unknown\"."
 
 // manyHelp describes the ends that stand for many ends.
 const manyHelp = "Either end may also be an outside host, a CIDR, or \"world\" (all addresses outside the cluster). The destination may be a\n" +

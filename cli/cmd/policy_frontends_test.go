@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -178,4 +179,21 @@ func TestAnAddressThatWeirTranslatesGetsTheVerdictOfItsBackends(t *testing.T) {
 		"weir.yaml", weirWithSetting("kube-proxy-replacement: full"))
 	policySays(t, "explain -f new web 10.96.0.20:80", exitOK, "default/db 8080/TCP")
 	policySays(t, "explain -f new web 192.0.2.20:80", exitOK, "default/db 8080/TCP")
+}
+
+func TestTheHintForALoadBalancerNamesThePortThatTheRuleNeeds(t *testing.T) {
+	const wrongPort = `toPorts: [{ports: [{port: "%s", protocol: TCP}]}]`
+	inWeirCluster(t, "policy.yaml", rulesOfWeb("egress: [{toEndpoints: [{matchLabels: {app: db}}], "+fmt.Sprintf(wrongPort, "80")+"}]"))
+	out := policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "would be allowed with port 8080/TCP")
+	require.NotContains(t, out, "with port 80/TCP")
+
+	write(t, "new/policy.yaml", rulesOfWeb("egress: [{toCIDR: [192.0.2.20/32], "+fmt.Sprintf(wrongPort, "8080")+"}]"))
+	policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "would be allowed with port 80/TCP")
+}
+
+func TestAnOutsideClientOfALoadBalancerIsReferredToItsService(t *testing.T) {
+	inWeirCluster(t, "policy.yaml", dbPolicy(ingressFromWeb))
+	out := policySays(t, "explain -f new 198.51.100.7 192.0.2.20:80", exitFailed, "give svc:default/db:80/TCP")
+	require.NotContains(t, out, "no policy judges")
+	policySays(t, "explain -f new 198.51.100.7 svc:default/db:80/TCP", exitNo, "deny")
 }

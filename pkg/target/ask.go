@@ -128,7 +128,7 @@ func Ask(c Cluster, q Question) (Result, error) {
 	t, translates := c.(translator)
 	translates = translates && slices.ContainsFunc(a.Answers, t.Translates)
 	if !translates && !slices.ContainsFunc(a.Answers, Answer.Judged) && !slices.ContainsFunc(a.Answers, Answer.partial) {
-		return Result{}, unjudged(q, sources[0], destinations[0])
+		return Result{}, unjudged(q, sources[0], destinations[0], c.Catalog())
 	}
 	if a.many {
 		a.From, a.To = from, to
@@ -137,7 +137,7 @@ func Ask(c Cluster, q Question) (Result, error) {
 }
 
 // unjudged explains why no policy judges a question.
-func unjudged(q Question, from, to member) error {
+func unjudged(q Question, from, to member, catalog Catalog) error {
 	why := ""
 	for _, m := range []member{from, to} {
 		if m.Network != "" {
@@ -149,6 +149,9 @@ func unjudged(q Question, from, to member) error {
 		return fmt.Errorf("no policy judges a connection of %s to itself%s", from.owner(), why)
 	case why == "" && from.Reason+to.Reason != "":
 		return fmt.Errorf("no policy of this node judges a connection of %s to %s: %s; ask the agent there", q.From, q.To, cmp.Or(from.Reason, to.Reason))
+	}
+	if service := catalog.exposedAt(to.Addr, to.port); service != "" {
+		return fmt.Errorf("%s leads to a Service, whose backends decide; give %s%s:%s as the destination", to.Addr, ServicePrefix, service, to.port)
 	}
 	return fmt.Errorf("neither %s nor %s is a pod, so no policy judges the connection%s", q.From, q.To, why)
 }

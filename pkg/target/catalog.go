@@ -28,6 +28,21 @@ type Catalog struct {
 	Imports  map[string][]string // by Service: the other clusters whose backends it has too
 }
 
+// exposedAt returns the Service that outside clients reach at an address and port, or "".
+func (c Catalog) exposedAt(addr netip.Addr, port Port) string {
+	isAsked := func(p workload.ServicePort) bool { return p.Port == port.Number && p.Proto == port.Proto }
+	for _, key := range slices.Sorted(maps.Keys(c.Services)) {
+		s := c.Services[key]
+		if s.Exposure == nil || !slices.ContainsFunc(s.Ports, isAsked) {
+			continue
+		}
+		if slices.Contains(slices.Concat(s.Exposure.LoadBalancers, s.Exposure.ProxyAddresses, s.Exposure.ExternalIPs), addr) {
+			return key
+		}
+	}
+	return ""
+}
+
 // Pod is a pod that a Service may select. It may use the network of its node.
 type Pod struct {
 	Name   string          // namespace/name

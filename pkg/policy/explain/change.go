@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Kinds of a Change.
@@ -236,10 +237,10 @@ func (s search) ruleChanges() []candidate {
 			case r.Ref.Compare(s.j.Rule.Ref) == 0:
 				out = append(out, s.rewrite(1, n, i, nil, "without "+r.Ref.String(), &r.Ref))
 			case r.Verdict == types.Allow && s.j.Verdict == types.Deny:
-				anyPort, anybody := r, r
-				anyPort.Ports, anybody.Peers = nil, nil
+				anybody := r
+				anybody.Peers = nil
 				if r.L7 == nil && s.takesPort(p, r) {
-					out = append(out, s.rewrite(1, n, i, &anyPort, fmt.Sprintf("with port %s in %s", port, r.Ref), &r.Ref))
+					out = append(out, s.portChanges(n, i)...)
 				}
 				if peer != "" && (!isCilium(p) || s.fitsAmong(r.Peers)) {
 					out = append(out, s.rewrite(2, n, i, &anybody, fmt.Sprintf("with %s among the peers of %s", peer, r.Ref), &r.Ref))
@@ -258,6 +259,28 @@ func (s search) ruleChanges() []candidate {
 	if s.j.Rule.Ref.Kind == types.KindNotIsolated {
 		text := fmt.Sprintf("with a policy that isolates %s and does not allow this", subject.Name)
 		out = append(out, candidate{cost: 1, change: Change{Kind: ChangeRule, Text: text}})
+	}
+	return out
+}
+
+// portChanges lists the ports with which a rule may allow the connection.
+// A rule for the backends of a Service allows its address by their port, which need not be the one that was asked for.
+func (s search) portChanges(number, place int) (out []candidate) {
+	r := s.q.Policies[number].Rules[place]
+	change := func(port uint16, ports []types.Port) candidate {
+		wider := r
+		wider.Ports = ports
+		return s.rewrite(1, number, place, &wider, fmt.Sprintf("with port %s in %s", PortText(s.q.Proto, port), r.Ref), &r.Ref)
+	}
+
+	asked := workload.Frontend{Addr: netip.AddrPortFrom(s.q.To.Addr, s.q.Port), Proto: s.q.Proto}
+	frontend := s.q.policyOf(s.j).Subject.StandIns.At(asked)
+	if frontend == nil || len(frontend.Backends) == 0 {
+		return []candidate{change(s.q.Port, nil)}
+	}
+
+	for _, port := range slices.Compact([]uint16{s.q.Port, frontend.Backends[0].Addr.Port()}) {
+		out = append(out, change(port, append(slices.Clip(r.Ports), types.Port{Proto: s.q.Proto, Port: port})))
 	}
 	return out
 }
