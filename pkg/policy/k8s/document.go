@@ -251,7 +251,11 @@ func withField(n *yaml.Node, name string, value *yaml.Node) *yaml.Node {
 }
 
 func textNode(text string, line int) *yaml.Node {
-	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text, Line: line}
+	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text, Line: line}
+	if slices.Contains(oldBooleans, text) {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	return n
 }
 
 // text returns the value of a scalar that is text, else "".
