@@ -50,6 +50,7 @@ func TestALateReplyIsNoDenial(t *testing.T) {
 	assert.True(t, isRecorded(dropped(db, 5432, web, 41000, syn)), "a call back")
 	assert.True(t, isRecorded(dropped(web, 41000, db, 50051, ack)), "an open connection that is cut")
 	assert.True(t, isRecorded(dropped(db, 53, web, 53, 0)), "peers that use one port")
+	assert.True(t, isRecorded(dropped(db, 53, web, 8125, 0)), "a server calls a port of its client")
 	assert.True(t, isRecorded(dropped(db, 2000, web, 51820, 0)), "a datagram to a high port")
 }
 

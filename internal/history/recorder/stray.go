@@ -19,7 +19,9 @@ func continuesConnection(f *flow.Flow) bool {
 // isLateReply reports whether a denied packet only answers a connection that has ended. Its row would have the server
 // as its client, raise an alarm, and suggest a rule for a port that never comes again. It needs r.mu.
 func (r *Recorder) isLateReply(f *flow.Flow, row *history.Row) bool {
-	mayBeReply := f.Protocol == types.ProtoUDP || continuesConnection(f)
+	// A datagram does not show whether it answers, and a server may call its own client from its listening port.
+	toClientPort := row.Port >= firstClientPort
+	mayBeReply := continuesConnection(f) || (f.Protocol == types.ProtoUDP && toClientPort)
 	if row.Outcome != history.Denied || f.L7 != nil || !mayBeReply || f.Source.Port == row.Port {
 		return false
 	}
@@ -34,5 +36,5 @@ func (r *Recorder) isLateReply(f *flow.Flow, row *history.Row) bool {
 	r.table.RestoreNames(&call)
 
 	// Another pod may have the client's address by now, and then no row has the call.
-	return r.table.HasPassed(call.Key) || (continuesConnection(f) && row.Port >= firstClientPort)
+	return r.table.HasPassed(call.Key) || (continuesConnection(f) && toClientPort)
 }
