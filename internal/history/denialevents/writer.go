@@ -43,8 +43,14 @@ type Writer struct {
 type written struct {
 	at          time.Time
 	client      history.Workload
+	podUID      string
 	isRun       bool
 	connections map[string]bool
+}
+
+// tells is false for another pod of the workload, because "kubectl describe" shows only a pod's own Events.
+func (e written) tells(d opendenials.Denial) bool {
+	return e.podUID == d.Pod.UID && e.connections[d.Connection()]
 }
 
 // Report writes an Event for each client that has a denial of which its recent Events do not tell.
@@ -80,7 +86,7 @@ func (w *Writer) newAmong(denials []opendenials.Denial) []opendenials.Denial {
 	for _, e := range w.written {
 		if e.client == client {
 			own++
-			denials = slices.DeleteFunc(denials, func(d opendenials.Denial) bool { return e.connections[d.Connection()] })
+			denials = slices.DeleteFunc(denials, func(d opendenials.Denial) bool { return e.tells(d) })
 		}
 		if isRun && e.isRun && e.client.Namespace == client.Namespace {
 			ofRuns++
@@ -110,7 +116,13 @@ func (w *Writer) write(ctx context.Context, denials []opendenials.Denial) {
 	for _, d := range denials {
 		connections[d.Connection()] = true
 	}
-	w.written = append(w.written, written{at: time.Now(), client: first.Client(), isRun: first.From.IsRun(), connections: connections})
+	w.written = append(w.written, written{
+		at:          time.Now(),
+		client:      first.Client(),
+		podUID:      first.Pod.UID,
+		isRun:       first.From.IsRun(),
+		connections: connections,
+	})
 }
 
 func newEvent(pod *workload.Pod, text string) corev1.Event {
