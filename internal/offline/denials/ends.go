@@ -34,6 +34,9 @@ func (p *planner) additionsFor(d denial) (all []Addition, err error) {
 	if d.verdict.Unjudged != nil {
 		return nil, d.verdict.Unjudged
 	}
+	if service := p.Cluster.ServiceLacking(d.Example.ToAddr, d.Protocol.String(), d.Port); service != "" {
+		return nil, fmt.Errorf("the Service %s has no such port, so no rule would help; correct the client or the Service", service)
+	}
 
 	needsLookup := d.verdict.NeedsName
 	for _, j := range p.denyingEnds(d) {

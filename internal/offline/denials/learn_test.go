@@ -181,3 +181,14 @@ func TestTheOpeningInAGroupOfNamespacesNamesItsPods(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "app=web", opening.Selector)
 }
+
+func TestACallToAPortThatTheServiceLacksGetsNoRule(t *testing.T) {
+	const service = `{kind: Service, metadata: {namespace: shop, name: api}, spec: {clusterIP: 192.0.2.9, ports: [{port: 80, targetPort: 8080}]}}`
+	q := requestFor(t, []string{denyAll}, denied(pod("web"), outside(), 8080), denied(pod("web"), outside(), 80))
+	q.Cluster = inventoryOf(t, service)
+
+	plan, lines, _ := planned(t, q)
+	assert.Equal(t, []string{"shop/web 192.0.2.9 80/TCP [egress]"}, lines, "kube-proxy may serve a port that the Service has")
+	assert.Equal(t, 1, plan.StillDenied)
+	assert.Contains(t, strings.Join(plan.Warnings, "\n"), "the Service shop/api has no such port")
+}

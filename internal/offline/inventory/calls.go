@@ -206,7 +206,7 @@ var ordinal = regexp.MustCompile(`-\d+$`)
 func (inv *Inventory) serviceAt(clusterIP string) string {
 	for namespace, services := range inv.services {
 		for i := range services {
-			if services[i].Spec.ClusterIP == clusterIP {
+			if services[i].Spec.ClusterIP == clusterIP || slices.Contains(services[i].Spec.ClusterIPs, clusterIP) {
 				return namespace + "/" + services[i].Name
 			}
 		}

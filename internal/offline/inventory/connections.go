@@ -85,6 +85,22 @@ func (inv *Inventory) service(namespaceAndName string) corev1.Service {
 	return corev1.Service{}
 }
 
+// ServiceLacking returns the Service, as namespace/name, that has a cluster IP but not a port; "": there is none.
+func (inv *Inventory) ServiceLacking(clusterIP netip.Addr, protocol string, port uint16) string {
+	if inv == nil {
+		return ""
+	}
+
+	isAsked := func(p corev1.ServicePort) bool {
+		return uint16(p.Port) == port && string(cmp.Or(p.Protocol, corev1.ProtocolTCP)) == protocol
+	}
+	service := inv.serviceAt(clusterIP.String())
+	if service == "" || slices.ContainsFunc(inv.service(service).Spec.Ports, isAsked) {
+		return ""
+	}
+	return service
+}
+
 // IsGlobal reports whether a Service, given as namespace/name, has the backends of other clusters too.
 func (inv *Inventory) IsGlobal(service string) bool {
 	if inv == nil {
