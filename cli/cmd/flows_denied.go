@@ -101,6 +101,9 @@ func denialTotals(open recording.OpenDenials) []string {
 	if open.Gone > 0 { // a workload that is scaled to zero, or the pod of a workflow, may come back
 		lines = append(lines, "not listed: "+spell.Count(open.Gone, "denial")+" whose client or server has no pod now; see weir flows history")
 	}
+	if open.Unknown > 0 { // a short Job may end before other nodes know it
+		lines = append(lines, "not listed: "+spell.Count(open.Unknown, "denial")+" of a pod that the server's node did not know; see weir flows history")
+	}
 	if len(open.Audited) > 0 {
 		lines = append(lines, "not listed: what audit mode lets through in "+spell.FirstFew(open.Audited, 5)+"; see weir check enforcement")
 	}

@@ -29,6 +29,7 @@ type OpenDenials struct {
 	Older    int             `json:"older"`      // connections that still lack a rule, but were last tried earlier
 	ByRule   int             `json:"byDenyRule"` // connections that a deny rule has stopped in this time
 	Gone     int             `json:"gone"`       // connections of this time whose client or server has no pod now
+	Unknown  int             `json:"unknown"`    // connections of this time whose client the denying node did not know
 	Audited  []string        `json:"audited"`    // the namespaces with pods whose denials are let through
 	Coverage history.Summary `json:"coverage"`
 
@@ -56,6 +57,7 @@ func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
 	older := map[string]bool{}
 	byRule := map[string]bool{}
 	gone := map[string]bool{}
+	unknown := map[string]bool{}
 	for _, r := range history.WithPodsRecognised(record.Rows()) {
 		switch isRecent := !r.Last.Before(since); {
 		case r.StillDenied() && isRecent:
@@ -66,6 +68,8 @@ func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
 			byRule[r.Connection()] = true
 		case r.Review == history.ReviewGone && isRecent:
 			gone[r.Connection()] = true
+		case r.Outcome == history.Denied && r.From.IsUnknownPod() && isRecent:
+			unknown[r.Connection()] = true
 		}
 	}
 
@@ -81,6 +85,7 @@ func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
 		Older:    len(older),
 		ByRule:   len(byRule),
 		Gone:     len(gone),
+		Unknown:  len(unknown),
 		Audited:  auditedNamespaces(record, q),
 		Coverage: record.Summary(q.Namespace),
 		Unasked:  missingNode(record),
