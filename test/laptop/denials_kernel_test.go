@@ -27,6 +27,7 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	t.Run("a deny rule, a new label and a deleted workload each close a denial", s.denialsClose)
 	t.Run("a deny rule at the other end, on another node, closes a denial too", s.otherEndDismisses)
 	t.Run("a failed Job stays in the list without its pod", s.failedJobStays)
+	t.Run("the search list of an allowed name causes no open denial", s.searchListIsNoDenial)
 	t.Run("the pods of a node that has left are no outside addresses", s.departedPodsStayPods)
 	t.Run("a new application learns its rules", s.newApplicationLearns)
 	t.Run("learning opens no link-local address, and ends at Ctrl-C", s.linkLocalStaysClosed)
@@ -116,6 +117,23 @@ func (s *enforced) failedJobStays(t *testing.T) {
 	s.run(t, 1, listDenials, "--for blog/job/migrate")
 
 	s.run(t, 0, "weir policy suggest --live --denied --for blog/job/migrate | kubectl apply -f -")
+	s.await(t, listDenials, "^0 open denials")
+}
+
+func (s *enforced) searchListIsNoDenial(t *testing.T) {
+	s.server.Apply(`---
+{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: one-name, namespace: vault},
+  spec: {endpointSelector: {matchLabels: {app: searcher}}, egress: [{toEntities: [cluster],
+    toPorts: [{ports: [{port: "53", protocol: UDP}], rules: {dns: [{matchName: pay.example.test}]}}]}]}}`)
+	s.await(t, "weir policy list --live --node n1", "one-name")
+
+	searcher := s.deploy(t, 0, "vault", "searcher")
+	for _, name := range []string{"pay.example.test.vault.svc.cluster.local", "pay.example.test.ec2.internal", "db.vault.svc.cluster.local"} {
+		s.lookUp(t, searcher, name)
+	}
+	s.await(t, listDenials, `^vault/searcher -> .* DNS db\.vault\.svc\.cluster\.local, .*\n  to allow: .*\n1 open denial\n`)
+
+	s.run(t, 0, "kubectl -n vault delete --force pod searcher; kubectl -n vault delete cnp one-name")
 	s.await(t, listDenials, "^0 open denials")
 }
 

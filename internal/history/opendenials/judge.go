@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -13,6 +14,9 @@ import (
 	"github.com/weirnet/weir/pkg/why"
 	"github.com/weirnet/weir/pkg/workload"
 )
+
+// maxSearchedLabels is the usual ndots of a pod. A resolver tries a longer name as it is before it adds a suffix.
+const maxSearchedLabels = 5
 
 // Judge judges rows by the present state of the agent.
 type Judge struct {
@@ -37,7 +41,28 @@ func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
 	// A new label mends a denial as well as a new rule does.
 	event := row.Event()
 	event.Source.Labels, event.Destination.Labels = client.labels, server.labels
-	return Verdict{Review: j.review(row, event, isCurrent), Pod: client.pod}
+	review := j.review(row, event, isCurrent)
+	if review == history.ReviewOpen && j.extendsAllowedName(row, event) {
+		review = history.ReviewAllowed
+	}
+	return Verdict{Review: review, Pod: client.pod}
+}
+
+// extendsAllowedName reports whether a denied query is an allowed name with a suffix, as a resolver makes it from
+// its search list. The proxy answers it by NXDOMAIN, so the client goes on to the allowed name.
+func (j Judge) extendsAllowedName(row *history.Row, event gen.Event) bool {
+	if row.Request.Protocol != "DNS" || row.Widened() {
+		return false
+	}
+
+	parts := strings.Split(event.L7.Query, ".")
+	for n := 2; n < min(len(parts), maxSearchedLabels+1); n++ {
+		event.L7.Query = strings.Join(parts[:n], ".")
+		if j.review(row, event, false) == history.ReviewAllowed {
+			return true
+		}
+	}
+	return false
 }
 
 // mayRunAgain holds for a Job in a namespace that still exists. Its failed pods are often deleted at once, and its next run will fail too.
