@@ -57,6 +57,14 @@ func lazyHost(own []netip.Addr) func() (host, error) {
 	})
 }
 
+// outside leaves out the addresses that Weir has given to lo as the gateways of its pods. No outside host routes them.
+func (h host) outside(pools []netip.Prefix) host {
+	h.addresses = slices.DeleteFunc(slices.Clone(h.addresses), func(a device.Address) bool {
+		return slices.ContainsFunc(pools, func(p netip.Prefix) bool { return p.Contains(a.Addr) })
+	})
+	return h
+}
+
 // memoize asks the kernel once for each argument.
 func memoize[K comparable, V any](ask func(K) V) func(K) V {
 	known := map[K]V{}

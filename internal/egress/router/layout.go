@@ -76,6 +76,7 @@ func newLayout(p *plan.Plan, n network, readHost func() (host, error)) *layout {
 		}
 
 		h, err := readHost()
+		h = h.outside(n.Pools)
 		switch {
 		case e.candidate && err != nil:
 			e.sourceProblem = err.Error()

@@ -65,3 +65,15 @@ func TestAFormerGatewayLendsItsAddressToNoPod(t *testing.T) {
 	require.Len(t, l.state.Reserved, 1)
 	assert.Equal(t, addr("198.51.100.1"), l.state.Reserved[0].Address)
 }
+
+func TestTheGatewayAddressOfThePodsIsNoEgressAddress(t *testing.T) {
+	h, _ := twoLinks()
+	h.holdsOnly = func(d device.Device) bool { return d.Name == "lo" }
+	for _, a := range []netip.Addr{settings.Pools[0].Addr().Next(), addr("198.18.0.7"), addr("2001:db8:f::7")} {
+		h.addresses = append(h.addresses, device.Address{Device: device.Device{Name: "lo"}, Addr: a})
+	}
+
+	l := layoutOn(t, h, policyText("p", toBank, "n1", `egressIP: "2001:db8:f::7"`))
+	require.Len(t, l.exits[0].ways, 1)
+	assert.Equal(t, addr("198.18.0.7"), l.exits[0].ways[0].Addr)
+}
