@@ -95,8 +95,23 @@ func FormerSource(t testing.TB, commit string) string {
 	if out, err := exec.CommandContext(t.Context(), "git", "-C", checkout(), "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
 		t.Fatalf("this clone has no commit %s, from which the upgrade is tried: %v %s; fetch it with: git fetch --unshallow", commit, err, out)
 	}
-	runScript(t, checkout(), `rm -rf "$2.tmp"; mkdir "$2.tmp"; git archive "$1" | tar -x -C "$2.tmp"; mv "$2.tmp" "$2"`, commit, dir)
+
+	runScript(t, checkout(), `rm -rf "$2.tmp"; mkdir "$2.tmp"; git archive "$1" | tar -x -C "$2.tmp"`, commit, dir)
+	if releases := Releases(t); commit == releases[len(releases)-1] {
+		shareBaseLibraries(t, dir+".tmp")
+	}
+	if err := os.Rename(dir+".tmp", dir); err != nil {
+		t.Fatal(err)
+	}
 	return dir
+}
+
+// shareBaseLibraries gives a former tree this tree's versions of golang.org/x and genproto, whose interfaces are stable.
+// gRPC and the Kubernetes client import them, and would otherwise be compiled a second time.
+func shareBaseLibraries(t testing.TB, source string) {
+	t.Helper()
+	runScript(t, source, `base() { awk '$1 ~ /^(golang.org\/x|google.golang.org\/genproto)\// { print $1, $2 }' "$1" | sort; }
+		join <(base go.mod) <(base "$1/go.mod") | awk '$2 != $3 { print $1 "@" $3 }' | xargs -r go get`, checkout())
 }
 
 // FormerBinaries builds agent, plugin and proxy of a former version, and for a release also
