@@ -143,6 +143,7 @@ vet-portable: go # check that make unit would compile for macOS, and weir for ma
 # It also runs the test of a big cluster, which has only one goroutine.
 unit-race: export RAPID_CHECKS ?= 20
 unit-race: export CGO_ENABLED = 1
+unit-race: export GORACE = atexit_sleep_ms=0
 unit-race: go # the unit tests of the concurrent core, with the race detector
 	@$(call UNIT,-race -skip ^TestABigClusterIsValidInput $(CONCURRENT))
 
@@ -168,7 +169,7 @@ race: deps build # the tests of PACKAGES (default: all) with the race detector; 
 
 SOAK_PARTS := soak-node soak-cluster soak-packages soak-builds soak-l7 soak-modes soak-why twin test-kube day
 SOAK_PARTS += conformance conformance-mcs test-chained test-encryption test-mesh test-edge test-egress test-ui test-metallb
-SOAK_PARTS += machines neighbours test-publish fresh
+SOAK_PARTS += kernels machines neighbours test-publish fresh
 LONG_TESTS = WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -skip "^Test(MetalLB|Edge)" -count=1 -p 1 -timeout 4h
 
 soak: ## the long tests, for many hours; SOAK_PARTS chooses some (root)
@@ -184,7 +185,7 @@ soak-node: deps build # the long tests of one node: hundreds of restarts and of 
 soak-cluster: deps build kube # the long tests of several nodes and clusters (root)
 	@test/kube/programs.sh edge
 	@$(LONG_TESTS) ./operator ./test/{apisource/...,cluster,egress,encryption,formats,mesh,scale,services}
-	@$(LONG_TESTS) -run RareCombinations ./test/twin
+	@$(LONG_TESTS) -run "RareCombinations|ChangesOfMode" ./test/twin
 
 soak-packages: deps build # the long tests of single packages, and their properties with new seeds (root)
 	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./bpf ./cli/internal/mesh ./install ./internal/history/otlp ./internal/mesh/importer

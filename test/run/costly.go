@@ -8,13 +8,17 @@ var costlyTests = []string{
 	"TestTheLabProbesServices",                                           // test/cluster
 	"TestTheShopWithEachStore",                                           // test/cluster
 	"TestTheStoreChangesUnderTraffic",                                    // test/cluster
-	"TestMutations",                                                      // test/differential
-	"TestB52ChurnOfTwoNodesLeavesNothing",                                // test/node
-	"TestSampledCasesByLivePackets",                                      // test/node
-	"TestTheShopRunsFromThePackages",                                     // test/ops
-	"TestFloodsBreakNoIdleConnectionOfOthers",                            // test/services
-	"TestRareCombinationsWorkBesideKubeProxy",                            // test/twin
-	"TestExplanationsAgreeWithPacketsOnOneNode",                          // test/twin
+	"TestAProgramForTheFirstReleasePrintsTheSame",                        // test/compat
+	"TestJSONFieldsOfTheFirstReleaseStandBesideTheNewOnes",               // test/compat
+	"TestMutations", // test/differential
+	"TestTheMapOfLargeClustersAndAFolderInChromium",         // test/hubble
+	"TestB52ChurnOfTwoNodesLeavesNothing",                   // test/node
+	"TestSampledCasesByLivePackets",                         // test/node
+	"TestTheShopRunsFromThePackages",                        // test/ops
+	"TestFloodsBreakNoIdleConnectionOfOthers",               // test/services
+	"TestChangesOfModeBreakNoAllowedConnectionBetweenNodes", // test/twin
+	"TestRareCombinationsWorkBesideKubeProxy",               // test/twin
+	"TestExplanationsAgreeWithPacketsOnOneNode",             // test/twin
 
 	// Those of test/faults need a second build of the agent.
 	"TestReleaseBinariesHaveNoFaultPoints",
