@@ -128,10 +128,10 @@ func (s *enforced) searchListIsNoDenial(t *testing.T) {
 	s.await(t, "weir policy list --live --node n1", "one-name")
 
 	searcher := s.deploy(t, 0, "vault", "searcher")
-	for _, name := range []string{"pay.example.test.vault.svc.cluster.local", "pay.example.test.ec2.internal", "db.vault.svc.cluster.local"} {
+	for _, name := range []string{"pay.example.test.vault.svc.cluster.local", "pay.example.test.ec2.internal", "pay.example.test.au"} {
 		s.lookUp(t, searcher, name)
 	}
-	s.await(t, listDenials, `^vault/searcher -> .* DNS db\.vault\.svc\.cluster\.local, .*\n  to allow: .*\n1 open denial\n`)
+	s.await(t, listDenials, `^vault/searcher -> .* DNS pay\.example\.test\.au, .*\n  to allow: .*\n1 open denial\n`)
 
 	s.run(t, 0, "kubectl -n vault delete --force pod searcher; kubectl -n vault delete cnp one-name")
 	s.await(t, listDenials, "^0 open denials")

@@ -55,8 +55,9 @@ func (j Judge) extendsAllowedName(row *history.Row, event gen.Event) bool {
 		return false
 	}
 
+	// A suffix of one label is more likely a country's, as in example.com.au, than a search domain.
 	parts := strings.Split(event.L7.Query, ".")
-	for n := 2; n < min(len(parts), maxSearchedLabels+1); n++ {
+	for n := 2; n <= min(len(parts)-2, maxSearchedLabels); n++ {
 		event.L7.Query = strings.Join(parts[:n], ".")
 		if j.review(row, event, false) == history.ReviewAllowed {
 			return true
