@@ -48,11 +48,6 @@ type written struct {
 	connections map[string]bool
 }
 
-// tells is false for another pod of the workload, because "kubectl describe" shows only a pod's own Events.
-func (e written) tells(d opendenials.Denial) bool {
-	return e.podUID == d.Pod.UID && e.connections[d.Connection()]
-}
-
 // Report writes an Event for each client that has a denial of which its recent Events do not tell.
 func (w *Writer) Report(ctx context.Context, open []opendenials.Denial) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
@@ -82,19 +77,27 @@ func (w *Writer) Report(ctx context.Context, open []opendenials.Denial) {
 func (w *Writer) newAmong(denials []opendenials.Denial) []opendenials.Denial {
 	client, isRun := denials[0].Client(), denials[0].From.IsRun()
 
-	own, ofRuns := 0, 0
+	var own []written
+	ofRuns := 0
 	for _, e := range w.written {
 		if e.client == client {
-			own++
-			denials = slices.DeleteFunc(denials, func(d opendenials.Denial) bool { return e.tells(d) })
+			own = append(own, e)
 		}
 		if isRun && e.isRun && e.client.Namespace == client.Namespace {
 			ofRuns++
 		}
 	}
 
-	if _, waits := w.failed[client.Namespace]; waits || own >= perWorkload || ofRuns >= perRuns {
+	if _, waits := w.failed[client.Namespace]; waits || len(own) >= perWorkload || ofRuns >= perRuns {
 		return nil
+	}
+
+	// "kubectl describe" shows only a pod's own Events, so another pod gets one too. But the last is kept for a new connection.
+	isLast := len(own) == perWorkload-1
+	for _, e := range own {
+		denials = slices.DeleteFunc(denials, func(d opendenials.Denial) bool {
+			return e.connections[d.Connection()] && (isLast || e.podUID == d.Pod.UID)
+		})
 	}
 	return denials
 }

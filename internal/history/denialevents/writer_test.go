@@ -74,14 +74,14 @@ func TestAScanGetsThreeEventsInHalfAnHourAndACrashLoopOne(t *testing.T) {
 	assert.Equal(t, map[string]int{"scanner": 6, "crashing": 2}, counts)
 }
 
-func TestAPodThatReplacesAnotherGetsItsOwnEventWithinTheLimit(t *testing.T) {
+func TestAPodThatReplacesAnotherGetsAnEventButLeavesOneForANewConnection(t *testing.T) {
 	counts := new(server).reportFor(t, 10*time.Minute, func(round int) []opendenials.Denial {
-		d := denial("shop", "Deployment/web", 80)
+		d := denial("shop", "Deployment/web", 80+round/48)
 		d.Pod.Name = fmt.Sprint("web-", round/6)
 		d.Pod.UID = d.Pod.Name
 		return []opendenials.Denial{d}
 	})
-	assert.Equal(t, map[string]int{"web-0": 1, "web-1": 1, "web-2": 1}, counts)
+	assert.Equal(t, map[string]int{"web-0": 1, "web-1": 1, "web-8": 1}, counts)
 }
 
 func TestAFloodOfJobsIsBoundedAndHidesNoDeployment(t *testing.T) {
