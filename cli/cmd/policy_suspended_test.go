@@ -2,34 +2,36 @@ package cmd
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
-func TestAPolicyThatMovesToASuspendedKustomizationIsNotJudged(t *testing.T) {
-	deployer := func(name, path string, suspend bool) string {
-		return fmt.Sprintf(`{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, metadata: {name: %s, namespace: flux-system},
+func fluxDeployer(name, path string, suspend bool) string {
+	return fmt.Sprintf(`{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, metadata: {name: %s, namespace: flux-system},
   spec: {path: %s, prune: true, suspend: %t, sourceRef: {kind: GitRepository, name: flux-system}}}
 ---
 `, name, path, suspend)
-	}
+}
+
+func TestAPolicyThatMovesToASuspendedKustomizationIsNotJudged(t *testing.T) {
 	base := tree{
 		".weir.yaml":         "{fail-on-diff: opens}",
-		"cluster/all.yaml":   deployer("team", "./team", false) + deployer("apps", "./apps", false),
-		"team/policies.yaml": deployer("central", "./policies", false),
+		"cluster/all.yaml":   fluxDeployer("team", "./team", false) + fluxDeployer("apps", "./apps", false),
+		"team/policies.yaml": fluxDeployer("central", "./policies", false),
 		"apps/pods.yaml":     webAndDB,
 		"policies/db.yaml":   dbPolicy(ingressFromWeb),
 	}
-	renamed := deployer("shop", "./policies", false)
+	renamed := fluxDeployer("shop", "./policies", false)
 
 	for name, c := range map[string]struct {
 		edited tree
 		want   string
 	}{
-		"a new, suspended one":    {tree{"team/policies.yaml": deployer("shop", "./policies", true)}, "Kustomization shop"},
+		"a new, suspended one":    {tree{"team/policies.yaml": fluxDeployer("shop", "./policies", true)}, "Kustomization shop"},
 		"a new, running one":      {tree{"team/policies.yaml": renamed}, ""},
-		"the same one, suspended": {tree{"team/policies.yaml": deployer("central", "./policies", true)}, ""},
+		"the same one, suspended": {tree{"team/policies.yaml": fluxDeployer("central", "./policies", true)}, ""},
 		"below a suspended one": {
-			tree{"team/policies.yaml": renamed, "cluster/all.yaml": deployer("team", "./team", true) + deployer("apps", "./apps", false)},
+			tree{"team/policies.yaml": renamed, "cluster/all.yaml": fluxDeployer("team", "./team", true) + fluxDeployer("apps", "./apps", false)},
 			"Kustomization team",
 		},
 	} {
@@ -39,6 +41,43 @@ func TestAPolicyThatMovesToASuspendedKustomizationIsNotJudged(t *testing.T) {
 				policySays(t, "ci base head", exitOK, "nothing differs")
 			} else {
 				policySays(t, "ci base head", exitNo, "NetworkPolicy db is left to the suspended "+c.want)
+			}
+		})
+	}
+}
+
+func TestARelabellingOfWhichFluxWouldApplyOnlyHalfIsNotJudged(t *testing.T) {
+	policy := dbPolicy(ingressFromWeb)
+	relabel := strings.NewReplacer("app: db", "app: store").Replace
+	relabelled := tree{"apps/pods.yaml": relabel(webAndDB), "policies/db.yaml": relabel(policy)}
+	annotated := tree{"apps/pods.yaml": strings.Replace(webAndDB, "name: db", "name: db, annotations: {owner: shop}", 1)}
+
+	for name, c := range map[string]struct {
+		suspended string
+		edited    tree
+		want      string
+	}{
+		"both run":                {"", relabelled, ""},
+		"the policy is suspended": {"policies", relabelled, "NetworkPolicy db is left to the suspended Kustomization policies"},
+		"the pods are suspended":  {"apps", relabelled, " db is left to the suspended Kustomization apps, and changes"},
+		"no label changes":        {"apps", annotated, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			deployers := ""
+			for _, folder := range []string{"apps", "policies"} {
+				deployers += fluxDeployer(folder, "./"+folder, folder == c.suspended)
+			}
+			inChange(t, tree{
+				".weir.yaml":       "{fail-on-diff: opens}",
+				"cluster/all.yaml": deployers,
+				"apps/pods.yaml":   webAndDB,
+				"policies/db.yaml": policy,
+			}, c.edited)
+
+			if c.want == "" {
+				policySays(t, "ci base head", exitOK, "differs")
+			} else {
+				policySays(t, "ci base head", exitNo, c.want)
 			}
 		})
 	}

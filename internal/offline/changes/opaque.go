@@ -42,6 +42,8 @@ func (c *comparison) checkOpaque() {
 			if by := c.now.Opaque[key].SuspendedBy; by != "" {
 				c.notJudged(input.File, input.Line, input.Name+" is left to the suspended "+by+", so it may not be installed")
 			}
+		case input.Why == repo.DeployedPods:
+			c.checkSuspendedPods(c.now.Opaque[key].SuspendedBy, input, old, now)
 		case input.Why == repo.UnreadFields:
 			if _, remains := c.now.Opaque[key]; remains {
 				c.notJudged(input.File, input.Line, input.Name+" changes "+firstChangedPath(old, now)+", which is not read")
@@ -61,6 +63,16 @@ func (c *comparison) checkOpaque() {
 			c.stop(input.File, input.Line, input.Name+" is remote, and changes "+setting,
 				"compare the outputs of helm template with weir policy diff")
 		}
+	}
+}
+
+// checkSuspendedPods judges a changed workload, whose pods stay as they are while its deployer is suspended.
+func (c *comparison) checkSuspendedPods(suspendedBy string, input repo.OpaqueInput, old, now leaves) {
+	if suspendedBy == "" || len(old) == 0 {
+		return
+	}
+	if setting := c.selection.changedSetting(old, now); setting != "" {
+		c.notJudged(input.File, input.Line, input.Name+" is left to the suspended "+suspendedBy+", and changes "+setting)
 	}
 }
 

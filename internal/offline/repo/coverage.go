@@ -39,7 +39,7 @@ type OpaqueInput struct {
 
 	Release, Namespace string // of the pods of a remote source; empty: not known
 	BesidePolicies     bool   // a RootWorkload is rendered together with some
-	SuspendedBy        string // of a Deployer: the kind and name of the object that Flux does not reconcile; empty: none
+	SuspendedBy        string // of a Deployer or DeployedPods: the kind and name of the object that Flux does not reconcile; empty: none
 }
 
 // Opacity is the reason why an input is opaque.
@@ -54,7 +54,8 @@ const (
 	InstallRules         // the annotations that say whether a policy is installed
 	RootWorkload         // a workload of a chart that is a root, whose policies may be elsewhere
 	UnreadFields         // those of an object of Flux or Argo CD, by their paths
-	Deployer             // the identity of the object that installs a policy
+	Deployer             // a policy, with the identity of the object that installs it
+	DeployedPods         // a workload that such an object installs
 )
 
 func newCoverage() Coverage {
@@ -169,14 +170,17 @@ func (b *build) isPatch(file string) bool {
 
 // noteOpaque records the spec of an object. where is empty for the cluster that is read.
 func (c *cluster) noteOpaque(o *object, where string, why Opacity) {
-	content := []any{manifests.PlainValue(manifests.Field(o.Node, "spec")), manifests.PlainValue(manifests.Field(o.Node, "specs"))}
 	c.Opaque[o.id(c.Namespace)+where] = OpaqueInput{
 		Name:    o.Kind() + " " + o.Name() + where,
 		File:    o.file,
 		Line:    o.Node.Line,
-		Content: content,
+		Content: specsOf(o),
 		Why:     why,
 	}
+}
+
+func specsOf(o *object) []any {
+	return []any{manifests.PlainValue(manifests.Field(o.Node, "spec")), manifests.PlainValue(manifests.Field(o.Node, "specs"))}
 }
 
 // noteHook also records a policy that is no hook, so that a lost annotation differs from a removed policy.
@@ -193,13 +197,21 @@ func (c *cluster) noteHook(o *object) {
 	c.Opaque[o.id(c.Namespace)+" as a hook"] = input
 }
 
-// noteDeployer lets a comparison tell a policy that stays with a suspended deployer from one that newly depends on it.
+// noteDeployer lets a comparison tell an object that only stays with a suspended deployer from a change that depends on it.
 func (c *cluster) noteDeployer(o *object) {
 	if o.deployer == nil {
 		return
 	}
 
-	input := OpaqueInput{Name: o.Kind() + " " + o.Name(), File: o.file, Line: o.Node.Line, Content: o.deployer.id(""), Why: Deployer}
+	input := OpaqueInput{Name: o.Kind() + " " + o.Name(), File: o.file, Line: o.Node.Line}
+	if o.IsPolicy() {
+		input.Why = Deployer
+		input.Content = append(specsOf(o), o.deployer.id(""))
+	} else {
+		input.Why = DeployedPods
+		input.Content = manifests.PlainValue(o.Node)
+	}
+
 	if suspended := o.suspendedBy(); suspended != nil {
 		input.SuspendedBy = suspended.Kind() + " " + suspended.Name()
 	}
@@ -222,6 +234,10 @@ func (c *cluster) noteObject(o *object) {
 		})
 	case !skipped && strings.Contains(o.Group(), ".") && !strings.HasSuffix(o.Group(), ".k8s.io") && o.Group() != "cilium.io":
 		c.noteOpaque(o, "", ForOperator)
+	}
+
+	if o.IsWorkload() {
+		c.noteDeployer(o)
 	}
 }
 
