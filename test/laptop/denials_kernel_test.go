@@ -124,7 +124,7 @@ func (s *enforced) searchListIsNoDenial(t *testing.T) {
 	s.server.Apply(`---
 {apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: one-name, namespace: vault},
   spec: {endpointSelector: {matchLabels: {app: searcher}}, egress: [{toEntities: [cluster],
-    toPorts: [{ports: [{port: "53", protocol: UDP}], rules: {dns: [{matchName: pay.example.test}]}}]}]}}`)
+    toPorts: [{ports: [{port: "53", protocol: UDP}], rules: {dns: [{matchName: pay.example.test}, {matchName: db.vault}]}}]}]}}`)
 	s.await(t, "weir policy list --live --node n1", "one-name")
 
 	searcher := s.deploy(t, 0, "vault", "searcher")
@@ -132,6 +132,9 @@ func (s *enforced) searchListIsNoDenial(t *testing.T) {
 		s.lookUp(t, searcher, name)
 	}
 	s.await(t, listDenials, `^vault/searcher -> .* DNS pay\.example\.test\.au, .*\n  to allow: .*\n1 open denial\n`)
+
+	s.lookUp(t, searcher, "db.vault.svc.cluster.local")
+	s.await(t, listDenials, `(?s)DNS db\.vault\.svc\.cluster\.local, .*\n2 open denials\n`)
 
 	s.run(t, 0, "kubectl -n vault delete --force pod searcher; kubectl -n vault delete cnp one-name")
 	s.await(t, listDenials, "^0 open denials")

@@ -55,8 +55,13 @@ func (j Judge) extendsAllowedName(row *history.Row, event gen.Event) bool {
 		return false
 	}
 
-	// A suffix of one label is more likely a country's, as in example.com.au, than a search domain.
+	// The client needs the full name of a Service, even if a rule allows its short form.
 	parts := strings.Split(event.L7.Query, ".")
+	if len(parts) > 2 && parts[2] == "svc" && j.hasNamespace(parts[1]) {
+		return false
+	}
+
+	// A suffix of one label is more likely a country's, as in example.com.au, than a search domain.
 	for n := 2; n <= min(len(parts)-2, maxSearchedLabels); n++ {
 		event.L7.Query = strings.Join(parts[:n], ".")
 		if j.review(row, event, false) == history.ReviewAllowed {
@@ -68,9 +73,13 @@ func (j Judge) extendsAllowedName(row *history.Row, event gen.Event) bool {
 
 // mayRunAgain holds for a Job in a namespace that still exists. Its failed pods are often deleted at once, and its next run will fail too.
 func (j Judge) mayRunAgain(w history.Workload) bool {
+	return j.hasNamespace(w.Namespace) && (w.Kind == "Job" || w.Kind == "CronJob")
+}
+
+func (j Judge) hasNamespace(name string) bool {
 	rows := j.Explainer.Pods.Tables
-	_, _, hasNamespace := rows.Namespace(rows.DB.ReadTxn(), w.Namespace)
-	return hasNamespace && (w.Kind == "Job" || w.Kind == "CronJob")
+	_, _, found := rows.Namespace(rows.DB.ReadTxn(), name)
+	return found
 }
 
 func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history.Review {
