@@ -11,9 +11,12 @@ MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacemen
 WHOLE = bash -c 'out=$$($(1) "$$@" 2>&1); code=$$?; printf "== %s\n%s\n" "$$*" "$$out"; exit $$code' -
 # Runs unit tests with a fixed seed, and leaves out the packages without tests from the output.
 UNIT = set -o pipefail; WEIR_KERNEL_TESTS=skip RAPID_SEED=$${RAPID_SEED:-1} $(GO) test -vet=off $(1) | sed '/\[no test files\]$$/d'
-CONCURRENT := ./pkg/endpoint/... ./pkg/endpointmanager ./pkg/identity/cache ./pkg/ipcache ./pkg/ipam ./pkg/policy/repository ./pkg/health
+# The packages with goroutines or locks that their unit tests use.
+CONCURRENT := ./pkg/endpoint/{.,cell,counters,creator,metadata,regenerator,restorer}
+CONCURRENT += ./pkg/endpointmanager ./pkg/identity/cache ./pkg/ipcache ./pkg/ipam ./pkg/policy/repository ./pkg/health
 CONCURRENT += ./pkg/hubble/cell ./pkg/hubble/parser ./pkg/hubble/ring ./pkg/service ./pkg/sharing ./internal/ingest ./internal/proxy/podnames
-CONCURRENT += ./internal/{mesh,egress,service/speaker,history}/...
+CONCURRENT += ./internal/mesh/{importer,inquiry,paths,peers,services} ./internal/egress/{failover,router}
+CONCURRENT += ./internal/service/speaker/rollcall ./internal/history/{denialevents,opendenials,recorder}
 # The tests on kubelets and in guests have targets of their own.
 SUBJECTS := $(filter-out kube kernels machines,$(sort $(patsubst test/%/,%,$(dir $(wildcard test/*/*_test.go)))))
 L7_SERVERS = $$(test/l7/servers.sh)
@@ -141,7 +144,7 @@ vet-portable: go # check that make unit would compile for macOS, and weir for ma
 
 # The detector makes properties five times slower, and "make test" runs all their cases.
 # It also runs the test of a big cluster, which has only one goroutine.
-unit-race: export RAPID_CHECKS ?= 20
+unit-race: export RAPID_CHECKS ?= 10
 unit-race: export CGO_ENABLED = 1
 unit-race: export GORACE = atexit_sleep_ms=0
 unit-race: go # the unit tests of the concurrent core, with the race detector
