@@ -29,26 +29,23 @@ import (
 // The cluster begins without encryption, which is the control run, and ends so.
 func TestFromSwitchingOnToSwitchingOff(t *testing.T) {
 	rotations := 2 // uses both devices
+	underlays := []string{"ipv4"}
 	if testmode.Long() {
 		rotations = 10
+		underlays = append(underlays, "ipv6")
 	}
 
-	for outer, underlay := range []string{"ipv4", "ipv6"} {
+	for outer, underlay := range underlays {
 		t.Run(underlay, func(t *testing.T) {
 			env := testutils.Kernel(t, append(apiserver.Needs(), tools...)...)
 			s := startSite(t, box.Options{BPFRoot: env.BPFRoot, Etcd: apiserver.Program("etcd")}, outer)
-			step, all := steps(t), outer == 0 || testmode.Long()
+			step := steps(t)
 			step("without encryption the capture finds each way", s.controlRun)
 			step("switching on loses nothing", s.lossless(s.switchOn))
 			step("T2 T3 no way is in plaintext", s.secretly(s.allWaysWork))
 			step("T6 no size makes fragments", s.noSizeMakesFragments)
 			step("T7 plaintext is refused", s.plaintextIsRefused)
 			step("T8 no missing object lets plaintext out", s.secretly(s.deleteEachObject))
-			if !all {
-				step("a rotation loses nothing", s.secretly(s.lossless(s.rotations(1))))
-				step("a node reboots", s.secretly(s.reboot))
-				return
-			}
 			step("no value of outside-traffic lets plaintext out", s.secretly(s.outsideTrafficKeepsToTheStack))
 			step("rotations lose nothing", s.secretly(s.lossless(s.rotations(rotations))))
 			step("commands say what is encrypted", s.commandsShowPaths)

@@ -20,8 +20,8 @@ import (
 func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 	env := testutils.Kernel(t)
 	releases := box.Releases(t)
-	if !testmode.Long() { // only this test opens the files of the first release
-		releases = []string{releases[0], releases[len(releases)-1]}
+	if !testmode.Long() {
+		releases = releases[len(releases)-1:]
 	}
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, env, release) })

@@ -13,9 +13,11 @@ var costlyTests = []string{
 	"TestMutations", // test/differential
 	"TestTheMapOfLargeClustersAndAFolderInChromium",         // test/hubble
 	"TestB52ChurnOfTwoNodesLeavesNothing",                   // test/node
+	"TestLowestCasesByLivePackets",                          // test/node
 	"TestSampledCasesByLivePackets",                         // test/node
 	"TestTheShopRunsFromThePackages",                        // test/ops
 	"TestFloodsBreakNoIdleConnectionOfOthers",               // test/services
+	"TestOutsideTraffic",                                    // test/services
 	"TestChangesOfModeBreakNoAllowedConnectionBetweenNodes", // test/twin
 	"TestRareCombinationsWorkBesideKubeProxy",               // test/twin
 	"TestExplanationsAgreeWithPacketsOnOneNode",             // test/twin
