@@ -18,6 +18,7 @@ import (
 
 const (
 	patience   = 5 * time.Second  // for an answer of the proxy
+	maxLoading = 20 * time.Second // for the proxy's programs, which a busy node takes long to verify
 	maxBackoff = 30 * time.Second // between two starts; a longer connection ends the back-off
 	checkEvery = time.Minute
 	pingEvery  = 5 * time.Second
@@ -68,6 +69,7 @@ type Manager struct {
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced when one of the fields below changes
 	session *session      // nil: not connected
+	loading bool          // the agent sets the host up, before it connects
 	known   map[types.L7SetID]types.L7Set
 	named   map[types.NameMatch]bool // the selectors that the proxy has accepted
 	asked   uint64                   // counts the requests to send the policy
@@ -94,8 +96,8 @@ func (m *Manager) OnProblem(receive func(p wire.Problem, more uint64)) {
 	m.onProblem = append(m.onProblem, receive)
 }
 
-// Prepare waits until the proxy knows the sets, for 5 seconds at most. It fails only if ctx
-// ends or with ErrRejected; any other trouble becomes a warning.
+// Prepare waits until the proxy knows the sets, for 5 seconds at most once its programs are loaded.
+// It fails only if ctx ends or with ErrRejected; any other trouble becomes a warning.
 func (m *Manager) Prepare(ctx context.Context, sets []types.L7SetID) error {
 	m.mu.Lock()
 	missing := slices.ContainsFunc(sets, func(id types.L7SetID) bool { _, ok := m.known[id]; return !ok })
@@ -152,13 +154,23 @@ func (m *Manager) push(ctx context.Context) error {
 	var request uint64
 	m.update(func() { m.asked++; request = m.asked })
 	wait.Signal(m.wake)
-	for timeout := time.After(patience); ; {
+	for timeout, wasLoading := time.After(patience), false; ; {
 		m.mu.Lock()
 		settled, failure, changed := m.settled >= request, m.failure, m.changed
+		loading := m.loading
 		m.mu.Unlock()
 		if settled || failure != nil && !errors.Is(failure, ErrRejected) {
 			return failure
 		}
+
+		// The agent's own work is no silence of the proxy. A pod that started meanwhile would have its lookups refused.
+		if loading && !wasLoading {
+			timeout = time.After(maxLoading)
+		} else if wasLoading && !loading {
+			timeout = time.After(patience)
+		}
+		wasLoading = loading
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -223,7 +235,10 @@ func (m *Manager) Run(ctx context.Context) {
 
 // serve connects to the proxy and keeps it up to date. It returns nil if it stopped the proxy.
 func (m *Manager) serve(ctx context.Context, start bool) error {
-	if err := m.setUp(ctx); err != nil {
+	m.update(func() { m.loading = true })
+	err := m.setUp(ctx)
+	m.update(func() { m.loading = false })
+	if err != nil {
 		return err
 	}
 	conn, err := m.cfg.Host.Connect(ctx, start)

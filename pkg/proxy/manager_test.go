@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // fake is the host, the proxy and the names of a Manager. The tests run on a virtual clock.
@@ -32,6 +33,7 @@ type fakeState struct {
 	names                 []types.NameSet
 	broken                error // of Connect
 	stuck                 bool
+	loadTime              time.Duration // of SetUp
 	rejects               string
 	conn                  *wire.Conn
 	policy                wire.Policy // the last one that was accepted
@@ -42,11 +44,16 @@ func (f *fake) with(change func()) { f.mu.Lock(); defer f.mu.Unlock(); change() 
 
 func (f *fake) state() (s fakeState) { f.with(func() { s = f.fakeState }); return s }
 
-func (f *fake) Used() bool                  { return f.state().setUps > 0 }
-func (f *fake) SetUp(context.Context) error { f.with(func() { f.setUps++ }); return nil }
-func (f *fake) Upgrade(string) error        { return nil }
-func (f *fake) Stop() error                 { f.with(func() { f.stops++ }); return nil }
-func (f *fake) Sets() []types.NameSet       { return f.state().names }
+func (f *fake) Used() bool            { return f.state().setUps > 0 }
+func (f *fake) Upgrade(string) error  { return nil }
+func (f *fake) Stop() error           { f.with(func() { f.stops++ }); return nil }
+func (f *fake) Sets() []types.NameSet { return f.state().names }
+
+func (f *fake) SetUp(ctx context.Context) error {
+	f.with(func() { f.setUps++ })
+	wait.Sleep(ctx, f.state().loadTime)
+	return nil
+}
 
 func (f *fake) Want(_ context.Context, selectors []types.NameMatch) (types.NameSet, error) {
 	set := types.NameSet{Selectors: selectors}
@@ -142,6 +149,34 @@ func TestB53AStuckProxyDelaysOnlyOneBuild(t *testing.T) {
 		require.Empty(t, f.warnings())
 		f.requireSet(t, 9)
 	})
+}
+
+func TestABuildWaitsForProgramsThatLoadSlowly(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		f.with(func() { f.loadTime = 3 * patience })
+
+		require.NoError(t, f.prepare(t, 1))
+		f.requireSet(t, 1)
+		require.Empty(t, f.warnings())
+	})
+}
+
+func TestTheWaitForTheFirstProxyIsBounded(t *testing.T) {
+	for name, c := range map[string]struct{ loadTime, want time.Duration }{
+		"the programs never load":     {time.Hour, maxLoading},
+		"the proxy hangs after those": {2 * patience, 3 * patience},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFake(t, func(t *testing.T, f *fake) {
+				f.with(func() { f.loadTime, f.stuck = c.loadTime, true })
+
+				began := time.Now()
+				require.NoError(t, f.prepare(t, 1))
+				require.Equal(t, c.want, time.Since(began))
+				require.Contains(t, f.warnings(), "has not answered")
+			})
+		})
+	}
 }
 
 func TestAHangIsNoticedWithoutAPolicyChangeAndSoIsItsEnd(t *testing.T) {
