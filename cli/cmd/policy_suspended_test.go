@@ -82,3 +82,44 @@ func TestARelabellingOfWhichFluxWouldApplyOnlyHalfIsNotJudged(t *testing.T) {
 		})
 	}
 }
+
+func TestAnObjectThatStaysWhileItsPolicyChangesIsNotJudged(t *testing.T) {
+	const (
+		namespace = "{apiVersion: v1, kind: Namespace, metadata: {name: default, labels: {zone: blue}}}\n---\n"
+		byZone    = `{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPolicy, metadata: {name: zone},
+  spec: {endpointSelector: {matchLabels: {io.cilium.k8s.namespace.labels.zone: blue}}, ingress: [{fromEntities: [cluster]}]}}`
+		group   = "{apiVersion: cilium.io/v2, kind: CiliumCIDRGroup, metadata: {name: blue}, spec: {externalCIDRs: [192.0.2.0/24]}}\n---\n"
+		service = "{apiVersion: v1, kind: Service, metadata: {name: blue}, spec: {selector: {app: db}, ports: [{port: 80}]}}\n---\n"
+	)
+	byGroup := webPolicy("egress: [{toEntities: [all]}], egressDeny: [{toCIDRSet: [{cidrGroupRef: blue}]}]")
+	byService := webPolicy("egress: [{toServices: [{k8sService: {serviceName: blue, namespace: default}}]}]")
+	toDB := "egress: [{toEndpoints: [{matchLabels: {app: db}}]}]"
+	rename := strings.NewReplacer("blue", "green").Replace
+
+	for kind, c := range map[string]struct{ object, policy, nextObject, nextPolicy string }{
+		"Namespace":       {namespace, byZone, rename(namespace), rename(byZone)},
+		"CiliumCIDRGroup": {group, byGroup, rename(group), rename(byGroup)},
+		"Service":         {service, byService, rename(service), rename(byService)},
+		"Deployment": {
+			appNamed("store"), webPolicy(toDB) + strings.ReplaceAll(dbPolicy(ingressFromWeb), "db", "store"),
+			"", webPolicy(toDB),
+		},
+	} {
+		for _, suspend := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, suspended: %t", kind, suspend), func(t *testing.T) {
+				inChange(t, tree{
+					".weir.yaml":        "{fail-on-diff: opens}",
+					"cluster/all.yaml":  fluxDeployer("apps", "./apps", suspend) + fluxDeployer("policies", "./policies", false),
+					"apps/all.yaml":     webAndDB + c.object,
+					"policies/all.yaml": c.policy,
+				}, tree{"apps/all.yaml": webAndDB + c.nextObject, "policies/all.yaml": c.nextPolicy})
+
+				if suspend {
+					policySays(t, "ci base head", exitNo, kind+" ", " is left to the suspended Kustomization apps")
+				} else {
+					policySays(t, "ci base head", exitOK)
+				}
+			})
+		}
+	}
+}

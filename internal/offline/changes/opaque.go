@@ -21,6 +21,11 @@ func (c *comparison) checkOpaque() {
 
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		input := all[key]
+		if input.Deployer != "" {
+			c.checkSuspended(key, input)
+			continue
+		}
+
 		old, now := leavesOf(c.old.Opaque[key].Content), leavesOf(c.now.Opaque[key].Content)
 		if maps.Equal(old, now) && c.old.Opaque[key].Namespace == c.now.Opaque[key].Namespace {
 			continue
@@ -38,12 +43,6 @@ func (c *comparison) checkOpaque() {
 			if _, remains := c.now.Opaque[key]; remains {
 				c.reportInstallRules(input, old, now)
 			}
-		case input.Why == repo.Deployer:
-			if by := c.now.Opaque[key].SuspendedBy; by != "" {
-				c.notJudged(input.File, input.Line, input.Name+" is left to the suspended "+by+", so it may not be installed")
-			}
-		case input.Why == repo.DeployedPods:
-			c.checkSuspendedPods(c.now.Opaque[key].SuspendedBy, input, old, now)
 		case input.Why == repo.UnreadFields:
 			if _, remains := c.now.Opaque[key]; remains {
 				c.notJudged(input.File, input.Line, input.Name+" changes "+firstChangedPath(old, now)+", which is not read")
@@ -66,13 +65,27 @@ func (c *comparison) checkOpaque() {
 	}
 }
 
-// checkSuspendedPods judges a changed workload, whose pods stay as they are while its deployer is suspended.
-func (c *comparison) checkSuspendedPods(suspendedBy string, input repo.OpaqueInput, old, now leaves) {
-	if suspendedBy == "" || len(old) == 0 {
+// checkSuspended judges an object that stays as it is if its deployer is suspended, while the rest of the change is applied.
+func (c *comparison) checkSuspended(key string, input repo.OpaqueInput) {
+	by, remains := c.now.SuspendedBy[input.Deployer]
+	if !remains { // Flux does not prune for a suspended object that is deleted
+		by = c.old.SuspendedBy[input.Deployer]
+	}
+	if by == "" {
 		return
 	}
-	if setting := c.selection.changedSetting(old, now); setting != "" {
-		c.notJudged(input.File, input.Line, input.Name+" is left to the suspended "+suspendedBy+", and changes "+setting)
+
+	old, now := leavesOf(c.old.Opaque[key].Content), leavesOf(c.now.Opaque[key].Content)
+	left := input.Name + " is left to the suspended " + by
+	switch {
+	case maps.Equal(old, now):
+	case input.Why == repo.DeployedPods && len(old) == 0: // it has no pods yet
+	case input.Why == repo.DeployedRules:
+		c.notJudged(input.File, input.Line, left+", so its change may not be applied")
+	default:
+		if setting := c.selection.changedSetting(old, now); setting != "" {
+			c.notJudged(input.File, input.Line, left+", and changes "+setting)
+		}
 	}
 }
 

@@ -71,6 +71,8 @@ func (t *tree) deploy(roots ...*root) *cluster {
 			break
 		}
 
+		c.noteSuspension(o)
+
 		known := len(c.gaps)
 		objects, err := c.follower(o)(o)
 		isRemote := slices.ContainsFunc(c.gaps[known:], func(g Gap) bool { return g.Cause == Remote })

@@ -25,6 +25,10 @@ type Coverage struct {
 
 	EditsRemote map[string]bool // the kustomizations and patches of builds with a remote base or chart
 
+	// SuspendedBy has all deployers. A value is the kind and name of the one, at or above it,
+	// that Flux does not reconcile, or is empty.
+	SuspendedBy map[string]string
+
 	failed   map[string]bool           // files and folders whose objects are missing, even if they were visited
 	releases map[string]func() Release // of remote charts
 }
@@ -39,7 +43,7 @@ type OpaqueInput struct {
 
 	Release, Namespace string // of the pods of a remote source; empty: not known
 	BesidePolicies     bool   // a RootWorkload is rendered together with some
-	SuspendedBy        string // of a Deployer or DeployedPods: the kind and name of the object that Flux does not reconcile; empty: none
+	Deployer           string // of a deployed object: a key of Coverage.SuspendedBy
 }
 
 // Opacity is the reason why an input is opaque.
@@ -47,15 +51,16 @@ type Opacity int
 
 // The reasons.
 const (
-	RemoteSource Opacity = iota
-	OtherCluster         // a policy for another destination
-	ForOperator          // a custom resource, which may have settings for policies
-	PartialChart         // the values of a chart of which templates were left out
-	InstallRules         // the annotations that say whether a policy is installed
-	RootWorkload         // a workload of a chart that is a root, whose policies may be elsewhere
-	UnreadFields         // those of an object of Flux or Argo CD, by their paths
-	Deployer             // a policy, with the identity of the object that installs it
-	DeployedPods         // a workload that such an object installs
+	RemoteSource      Opacity = iota
+	OtherCluster              // a policy for another destination
+	ForOperator               // a custom resource, which may have settings for policies
+	PartialChart              // the values of a chart of which templates were left out
+	InstallRules              // the annotations that say whether a policy is installed
+	RootWorkload              // a workload of a chart that is a root, whose policies may be elsewhere
+	UnreadFields              // those of an object of Flux or Argo CD, by their paths
+	DeployedRules             // a policy or what it may refer to, with the identity of the object that installs it
+	DeployedPods              // a workload that such an object installs
+	DeployedNamespace         // the labels that it gives to a Namespace
 )
 
 func newCoverage() Coverage {
@@ -70,6 +75,7 @@ func newCoverage() Coverage {
 		releases:   map[string]func() Release{},
 
 		EditsRemote: map[string]bool{},
+		SuspendedBy: map[string]string{},
 	}
 }
 
@@ -81,6 +87,7 @@ func (v Coverage) include(other Coverage) {
 	maps.Copy(v.Opaque, other.Opaque)
 	maps.Copy(v.releases, other.releases)
 	maps.Copy(v.EditsRemote, other.EditsRemote)
+	maps.Copy(v.SuspendedBy, other.SuspendedBy)
 }
 
 // WithEnvironments returns the coverage of a comparison that has also looked at other environments.
@@ -98,7 +105,13 @@ func (v Coverage) WithEnvironments(others []*Result) Coverage {
 			}
 		}
 		for key, input := range other.Opaque {
+			if input.Deployer != "" {
+				input.Deployer = fmt.Sprint(input.Deployer, " in ", i)
+			}
 			all.Opaque[fmt.Sprint(key, " in ", i)] = input
+		}
+		for deployer, by := range other.SuspendedBy {
+			all.SuspendedBy[fmt.Sprint(deployer, " in ", i)] = by
 		}
 		maps.Copy(all.ChartUses, other.ChartUses)
 		maps.Copy(all.Selected, other.Selected)
@@ -197,27 +210,6 @@ func (c *cluster) noteHook(o *object) {
 	c.Opaque[o.id(c.Namespace)+" as a hook"] = input
 }
 
-// noteDeployer lets a comparison tell an object that only stays with a suspended deployer from a change that depends on it.
-func (c *cluster) noteDeployer(o *object) {
-	if o.deployer == nil {
-		return
-	}
-
-	input := OpaqueInput{Name: o.Kind() + " " + o.Name(), File: o.file, Line: o.Node.Line}
-	if o.IsPolicy() {
-		input.Why = Deployer
-		input.Content = append(specsOf(o), o.deployer.id(""))
-	} else {
-		input.Why = DeployedPods
-		input.Content = manifests.PlainValue(o.Node)
-	}
-
-	if suspended := o.suspendedBy(); suspended != nil {
-		input.SuspendedBy = suspended.Kind() + " " + suspended.Name()
-	}
-	c.Opaque[o.id(c.Namespace)+" by its deployer"] = input
-}
-
 // noteObject records what a comparison needs to know about an object of the result.
 func (c *cluster) noteObject(o *object) {
 	switch skipped := slices.Contains(c.SkipKinds, o.Kind()); {
@@ -226,7 +218,7 @@ func (c *cluster) noteObject(o *object) {
 	case o.IsPolicy():
 		c.Judged[o.file] = true
 		c.noteHook(o)
-		c.noteDeployer(o)
+		c.noteDeployed(o)
 		manifests.EachScalar(o.Node, "", func(key string, n *yaml.Node) {
 			if key == "matchLabels" || key == "key" {
 				c.Selected[n.Value[strings.Index(n.Value, ":")+1:]] = true
@@ -236,8 +228,8 @@ func (c *cluster) noteObject(o *object) {
 		c.noteOpaque(o, "", ForOperator)
 	}
 
-	if o.IsWorkload() {
-		c.noteDeployer(o)
+	if !o.IsPolicy() {
+		c.noteDeployed(o)
 	}
 }
 

@@ -46,15 +46,6 @@ func (o *object) id(defaultNS string) string {
 	return strings.Join([]string{o.Group(), o.Kind(), o.scope(defaultNS), cmp.Or(o.Name(), o.Text("metadata", "generateName"))}, "/")
 }
 
-// suspendedBy returns the deployer, or the one above it, that Flux does not reconcile; nil: there is none.
-func (o *object) suspendedBy() *object {
-	d := o.deployer
-	for d != nil && d.Text("spec", "suspend") != "true" {
-		d = d.deployer
-	}
-	return d
-}
-
 // decode fills a struct as encoding/json does, so its fields need no tags.
 func decode(n *yaml.Node, into any) error {
 	text, err := json.Marshal(manifests.PlainValue(n))
