@@ -83,7 +83,7 @@ type end struct {
 
 func endsOf(c *traffic.Connection, v replay.Verdict) []end {
 	var ends []end
-	if podname.Peer(c.Example.FromPod) == "" {
+	if podname.Peer(c.Example.FromPod) == "" && !c.Redirected {
 		ends = append(ends, end{c.From.Namespace(), v.Egress})
 	}
 	if podname.Peer(c.Example.ToPod) == "" {

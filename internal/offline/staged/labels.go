@@ -32,6 +32,10 @@ func Judge(all []*traffic.Connection, s simulate.Sketch, visit func(*traffic.Con
 		if original := recorded[c]; original != nil {
 			c = original
 		}
+		if c.Redirected && v.Ingress != nil {
+			v.Egress = nil
+			v.Verdict = v.Ingress.Verdict
+		}
 		visit(c, v)
 	})
 }

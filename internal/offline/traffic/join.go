@@ -17,6 +17,9 @@ type Connection struct {
 	Outcomes [2]string
 	// ByLearning says that the policy of "weir policy learn" was the last to allow it at one end.
 	ByLearning bool
+	// Redirected says that the client has called another node or a load balancer, which has led it to To.
+	// The client's policy judges only that call, which is a connection of its own.
+	Redirected bool
 }
 
 // Passed reports whether no end has always denied the connection.
