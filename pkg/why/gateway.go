@@ -58,7 +58,7 @@ func (x Explainer) withGateway(a target.Answer) target.Answer {
 		}
 	}
 	if a.Gateway.Problem != "" && a.Doubt == "" {
-		a.Doubt = "the network policies allow it, but the egress gateway does not carry it; see weir egress list"
+		a.Doubt = whytext.GatewayDrops
 	}
 
 	switch {

@@ -60,10 +60,12 @@ func TestEgressGuide(t *testing.T) {
 	require.Contains(t, follow("Apply a policy"), "leaves by node2 as "+address.String())
 	requireSource("under the policy")
 
-	c.must(fmt.Sprintf(`helm upgrade weir install/chart -n kube-system --reuse-values --set loadBalancer.enabled=true,loadBalancer.probeInterval=1s
+	c.must(fmt.Sprintf("%s ip addr del %s/24 dev eth0", onGateway, address))
+	c.eventually("(bin/weir why --live default/billing " + partner + ":443 || true) | grep 'node2 says: no device has the address'")
+
+	c.must(`helm upgrade weir install/chart -n kube-system --reuse-values --set loadBalancer.enabled=true,loadBalancer.probeInterval=1s
 		kubectl -n kube-system rollout status daemonset/weir; kubectl -n kube-system rollout status daemonset/weir-speaker
-		kubectl annotate ciliumegressgatewaypolicy bank weir.net/failover=address; kubectl label node node1 role=egress
-		%s ip addr del %s/24 dev eth0`, onGateway, address))
+		kubectl annotate ciliumegressgatewaypolicy bank weir.net/failover=address; kubectl label node node1 role=egress`)
 	c.eventually("bin/weir status --all-nodes")
 	requireSource("with failover")
 	c.must("nsenter --net=$OUTSIDE ip link set node2 nomaster")

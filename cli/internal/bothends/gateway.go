@@ -2,34 +2,78 @@ package bothends
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
+	"github.com/weirnet/weir/api/v1/gen"
 	gateway "github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/identity"
 )
 
-// askGateways finds the connections that end at their egress gateway, and leaves their ingress to it.
-// Only that node knows the addresses that its Node object lacks, such as a virtual one.
+// askGateways adds what only the egress gateway of a connection knows: whether it drops the packets, and whether
+// the destination is an address that its Node object lacks, such as a virtual one. Then it judges the ingress.
 func (c Cluster) askGateways(ctx context.Context, connections []*connection) {
-	lost := map[string]bool{}
+	type state struct {
+		exits []gen.EgressGateway
+		err   error
+	}
+	states := map[string]state{}
+
 	for _, e := range connections {
 		node := e.Gateway.Gateway
-		if lost[node] || !slices.Contains(c.Nodes, node) || e.Gateway.Problem != "" || e.Via != "" {
+		if !slices.Contains(c.Nodes, node) || e.Gateway.Problem != "" {
 			continue
 		}
 
-		has, err := c.hasAddress(ctx, node, e.To.Address)
-		if err != nil { // the answer keeps its reservation
-			lost[node] = true
+		s, asked := states[node]
+		if !asked {
+			s.exits, s.err = c.exitsOf(ctx, node)
+		}
+		endsThere := false
+		if s.err == nil && e.Via == "" {
+			endsThere, s.err = c.hasAddress(ctx, node, e.To.Address)
+		}
+		states[node] = s
+
+		if s.err != nil { // packets also pass a gateway without an agent, so the verdict stays
+			e.answer.Remarks = append(e.answer.Remarks, fmt.Sprintf("the gateway %s has not said whether it carries it: %v", node, s.err))
 			continue
 		}
+
 		e.answer.MayEndAtGateway = false
-
-		if has {
+		if endsThere {
 			e.Gateway.Source = gateway.EndsAtGateway
 			e.To.JudgedOn = node
+		} else {
+			e.adoptProblem(s.exits)
 		}
 	}
+}
+
+// adoptProblem takes the exits as the connection's gateway sees them.
+func (e *connection) adoptProblem(exits []gen.EgressGateway) {
+	i := slices.IndexFunc(exits, func(exit gen.EgressGateway) bool {
+		return exit.Policy == e.Gateway.Policy && slices.Contains(exit.Candidates, e.Gateway.Gateway) && exit.Problem != ""
+	})
+	if i < 0 {
+		return
+	}
+
+	e.Gateway.Problem = fmt.Sprintf("the gateway %s says: %s", e.Gateway.Gateway, exits[i].Problem)
+	if e.Doubt == "" {
+		e.Doubt = whytext.GatewayDrops
+		e.answer.Remarks = append(e.answer.Remarks, e.Doubt)
+	}
+}
+
+func (c Cluster) exitsOf(ctx context.Context, node string) ([]gen.EgressGateway, error) {
+	agent, err := c.Agent(node)
+	if err != nil {
+		return nil, err
+	}
+	list, err := agent.Egress(ctx)
+	return list.Gateways, err
 }
 
 func (c Cluster) hasAddress(ctx context.Context, node, address string) (bool, error) {

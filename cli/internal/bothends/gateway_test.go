@@ -1,6 +1,7 @@
 package bothends
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -37,4 +38,37 @@ func TestAGatewayJudgesItsAddress(t *testing.T) {
 	require.Equal(t, "  it leaves by n2 as the pod itself, and ends at that node (CiliumEgressGatewayPolicy all)\n", afterDirections(connections[0]))
 	require.Empty(t, connections[1].To.JudgedOn)
 	require.Equal(t, "  it leaves by n2 as 192.0.2.80 (CiliumEgressGatewayPolicy all)\n", afterDirections(connections[1]))
+}
+
+func TestAGatewayThatDropsThePacketsMakesTheVerdictUnknown(t *testing.T) {
+	const problem = "no device has the address 192.0.2.80"
+	agent := fakeAgent(t, func(*http.Request) gen.Egress {
+		return gen.Egress{Gateways: []gen.EgressGateway{
+			{Policy: "bank", Candidates: []string{"n2"}, Problem: problem},
+			{Policy: "mail", Candidates: []string{"n2"}},
+			{Policy: "mail", Candidates: []string{"n3"}, Problem: "another gateway's"},
+		}}
+	})
+	c := Cluster{Nodes: []string{"n2", "n3"}, Agent: func(node string) (*client.Client, error) {
+		if node == "n3" {
+			return nil, errors.New("its agent is down")
+		}
+		return agent, nil
+	}}
+
+	for _, want := range []struct {
+		path          gen.EgressPath
+		verdict, text string
+	}{
+		{gen.EgressPath{Policy: "bank", Gateway: "n2"}, "unknown", "it is dropped, because the gateway n2 says: " + problem},
+		{gen.EgressPath{Policy: "mail", Gateway: "n2"}, "allow", "it leaves by n2"},
+		{gen.EgressPath{Policy: "mail", Gateway: "n3"}, "allow", "the gateway n3 has not said whether it carries it: its agent is down"},
+	} {
+		e := newConnection(gen.Explanation{To: gen.Peer{Address: "203.0.113.10"}, Gateway: want.path, Outline: &gen.Outline{}})
+		c.askGateways(t.Context(), []*connection{e})
+		conclude(e)
+
+		require.EqualValues(t, want.verdict, e.Verdict, e.Text)
+		require.Contains(t, e.Text, want.text)
+	}
 }

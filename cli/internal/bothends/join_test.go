@@ -22,7 +22,7 @@ import (
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
-func fakeAgent(t *testing.T, answer func(*http.Request) gen.Explanation) *client.Client {
+func fakeAgent[T any](t *testing.T, answer func(*http.Request) T) *client.Client {
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
 	require.NoError(t, err)

@@ -9,6 +9,9 @@ import (
 // MayEndAtGateway is the line of weir why for a destination that the gateway could have.
 const MayEndAtGateway = "if the gateway itself has this address, it sees the pod's own, and its host policy decides; weir why --live asks it"
 
+// GatewayDrops is the doubt about a connection whose egress gateway has a problem.
+const GatewayDrops = "the network policies allow it, but the egress gateway does not carry it; see weir egress list"
+
 // Answer is the explanation of one connection. Whoever knows more changes its fields, and String comes last.
 type Answer struct {
 	Question, Verdict string
