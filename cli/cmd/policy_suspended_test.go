@@ -123,3 +123,42 @@ func TestAnObjectThatStaysWhileItsPolicyChangesIsNotJudged(t *testing.T) {
 		}
 	}
 }
+
+func TestTheWorkloadsOfADeletedKustomizationStayIfItWasSuspended(t *testing.T) {
+	running := fluxDeployer("apps", "./apps", false)
+	storePolicy := strings.ReplaceAll(dbPolicy(ingressFromWeb), "db", "store")
+
+	for _, suspend := range []bool{false, true} {
+		t.Run(fmt.Sprint("suspended: ", suspend), func(t *testing.T) {
+			inChange(t, tree{
+				".weir.yaml":       "{fail-on-diff: opens}",
+				"cluster/all.yaml": running + fluxDeployer("store", "./store", suspend),
+				"apps/all.yaml":    webAndDB + dbPolicy(ingressFromWeb) + storePolicy,
+				"store/all.yaml":   appNamed("store"),
+			}, tree{"cluster/all.yaml": running, "apps/all.yaml": webAndDB + dbPolicy(ingressFromWeb), "store/all.yaml": ""})
+
+			if suspend {
+				policySays(t, "ci base head", exitNo, "Deployment store is left to the suspended Kustomization store")
+			} else {
+				policySays(t, "ci base head", exitOK)
+			}
+		})
+	}
+}
+
+func TestASuspendedObjectOfASkippedOrForeignKindPasses(t *testing.T) {
+	const service = "{apiVersion: %s, kind: Service, metadata: {name: shop}, spec: {selector: {app: %s}, ports: [{port: 80}]}}\n---\n"
+
+	for apiVersion, flags := range map[string]string{"v1": " --skip-kind Service", "serving.knative.dev/v1": ""} {
+		t.Run(apiVersion, func(t *testing.T) {
+			base := webAndDB + dbPolicy(ingressFromWeb)
+			inChange(t, tree{
+				".weir.yaml":       "{fail-on-diff: opens}",
+				"cluster/all.yaml": fluxDeployer("apps", "./apps", true),
+				"apps/all.yaml":    base + fmt.Sprintf(service, apiVersion, "blue"),
+			}, tree{"apps/all.yaml": base + fmt.Sprintf(service, apiVersion, "green")})
+
+			policySays(t, "ci base head"+flags, exitOK)
+		})
+	}
+}

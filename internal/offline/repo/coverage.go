@@ -212,7 +212,8 @@ func (c *cluster) noteHook(o *object) {
 
 // noteObject records what a comparison needs to know about an object of the result.
 func (c *cluster) noteObject(o *object) {
-	switch skipped := slices.Contains(c.SkipKinds, o.Kind()); {
+	skipped := slices.Contains(c.SkipKinds, o.Kind())
+	switch {
 	case o.IsPolicy() && skipped && !slices.Contains([]string{"networking.k8s.io", "cilium.io"}, o.Group()):
 		// The reader leaves it out.
 	case o.IsPolicy():
@@ -228,7 +229,7 @@ func (c *cluster) noteObject(o *object) {
 		c.noteOpaque(o, "", ForOperator)
 	}
 
-	if !o.IsPolicy() {
+	if !o.IsPolicy() && !skipped {
 		c.noteDeployed(o)
 	}
 }

@@ -30,7 +30,7 @@ func (c *cluster) noteDeployed(o *object) {
 	key := o.id(c.Namespace) + " by its deployer"
 	input := OpaqueInput{Name: o.Kind() + " " + o.Name(), File: o.file, Line: o.Node.Line, Deployer: o.deployer.id("")}
 
-	switch {
+	switch kind := kinds.Named(o.Kind()); {
 	case o.IsPolicy():
 		input.Why = DeployedRules
 		input.Content = append(specsOf(o), input.Deployer)
@@ -41,7 +41,7 @@ func (c *cluster) noteDeployed(o *object) {
 		key += input.Deployer // several may each give it some labels
 		input.Why = DeployedNamespace
 		input.Content = map[string]any{"labels": field("metadata", "labels")}
-	case kinds.Named(o.Kind()).Name != "":
+	case kind.Name != "" && kind.Group == o.Group():
 		input.Why = DeployedRules
 		input.Content = []any{field("spec"), field("endpoints"), field("metadata", "labels")}
 	default:
