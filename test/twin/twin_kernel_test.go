@@ -120,6 +120,8 @@ type play struct {
 	clients []*client
 	done    chan struct{} // closed after the silence
 	restart bool
+
+	overlapped bool // a later round has changed Services during the silence
 }
 
 // startAPI returns a twin without clusters.
@@ -182,6 +184,9 @@ func (w *twin) batches(scenarios []*scenario) (all [][]*scenario) {
 
 // playRound returns while its idle scenarios go on.
 func (w *twin) playRound(scenarios []*scenario, restart bool) (plays []*play) {
+	for _, p := range w.idling {
+		p.overlapped = true
+	}
 	for _, s := range scenarios {
 		w.createServices(s)
 		p := &play{scenario: s, done: make(chan struct{}), restart: restart}
@@ -214,26 +219,60 @@ func (w *twin) playRound(scenarios []*scenario, restart bool) (plays []*play) {
 		w.eachCluster((*cluster).startAgents)
 		w.talk(plays, "after the restart", true)
 	}
-	for _, p := range plays {
-		go func() {
-			defer close(p.done)
-			if p.idle > 0 {
-				p.onAllClusters((*client).stayIdle)
-			}
-		}()
-	}
-	w.idling = slices.DeleteFunc(append(w.idling, plays...), func(p *play) bool {
+	w.judgeEarlierRounds()
+	w.beginSilences(plays)
+	return plays
+}
+
+// judgeEarlierRounds ends the scenarios whose silence is over, or whose slot is needed soon.
+func (w *twin) judgeEarlierRounds() {
+	w.idling = slices.DeleteFunc(w.idling, func(p *play) bool {
 		select {
 		case <-p.done:
 		default:
-			if p.idle > 0 && (w.usedSlots-p.slot)%slots < slots/2 { // else its slot is needed soon
+			if (w.usedSlots-p.slot)%slots < slots/2 {
 				return false
 			}
 		}
 		w.judge(p)
 		return true
 	})
-	return plays
+}
+
+// beginSilences first ends the scenarios that have none. When a UDP Service goes, kube-proxy also sweeps the masqueraded
+// flows to the node ports of other nodes. A late answer is then lost, but only on the clusters that swept after the request.
+func (w *twin) beginSilences(plays []*play) {
+	var idle []*play
+	for _, p := range plays {
+		if p.idle > 0 {
+			idle = append(idle, p)
+		} else {
+			close(p.done)
+			w.judge(p)
+		}
+	}
+	if len(idle) == 0 {
+		return
+	}
+
+	w.awaitObjects()
+	for _, p := range idle {
+		go func() {
+			defer close(p.done)
+			p.onAllClusters((*client).stayIdle)
+		}()
+	}
+	w.idling = append(w.idling, idle...)
+}
+
+// endSilences deletes no Service while a scenario still waits for its answer.
+func (w *twin) endSilences() {
+	for _, p := range w.idling {
+		<-p.done
+	}
+	for _, p := range w.idling {
+		w.judge(p)
+	}
 }
 
 func (w *twin) eachCluster(do func(*cluster)) {
@@ -338,9 +377,11 @@ func (w *twin) judgeSuspect(p *play) {
 		copies = append(copies, new(*p.scenario))
 	}
 	plays := linux.playRound(append(copies, udpRollout(p.family)), p.restart)[:replays]
-	for _, replay := range linux.idling {
-		linux.judge(replay)
+	if p.overlapped { // so the replays meet a sweep in their silence too
+		time.Sleep(2 * streamAfter)
+		linux.playRound([]*scenario{udpRollout(p.family)}, false)
 	}
+	linux.endSilences()
 	w.usedSlots = linux.usedSlots
 	for _, replay := range plays {
 		for s, results := range replay.clients[0].seen {
@@ -357,9 +398,7 @@ func (w *twin) judgeSuspect(p *play) {
 }
 
 func (w *twin) finish() {
-	for _, p := range w.idling {
-		w.judge(p)
-	}
+	w.endSilences()
 	for _, p := range w.suspects {
 		w.judgeSuspect(p)
 	}
