@@ -3,6 +3,13 @@
 groups:
   - name: weir
     rules:
+      # A job may scrape other programs too, so an agent is known by its last metrics, and later by this alert.
+      - alert: WeirAgentDown
+        expr: (up and on (job, instance) (last_over_time(weir_restart_seconds[1h]) or ALERTS{alertname="WeirAgentDown"})) == 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The agent at {{ $labels.instance }} does not answer. Read the log of its pod."
       - alert: WeirEnforcementImpaired
         expr: weir_warnings{breaks="enforcement"} > 0
         for: 10m

@@ -44,7 +44,7 @@ func queries(t *testing.T) (all []string) {
 	}
 	text, err := os.ReadFile(monitoring + "rules.yaml")
 	require.NoError(t, err)
-	alerts := regexp.MustCompile(`expr: (.*) > [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
+	alerts := regexp.MustCompile(`expr: (.*) (?:>|==) [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
 	require.Len(t, alerts, strings.Count(string(text), "- alert:"))
 	for _, m := range alerts {
 		all = append(all, m[1])
@@ -75,10 +75,12 @@ func (s *site) metrics(t *testing.T) {
 	promtool(t, agent, "check", "metrics")
 	promtool(t, flows, "check", "metrics")
 	promtool(t, "", "check", "rules", monitoring+"rules.yaml")
+	promtool(t, "", "test", "rules", "testdata/agent-down.yaml")
 
 	// Each series of the scrape grows from 0 to its value, and each query must return something.
 	type object = map[string]any
-	var series, checks []object
+	var checks []object
+	series := []object{{"series": "up", "values": "1 1"}} // Prometheus adds it to a scrape
 	for _, m := range regexp.MustCompile(`(?m)^(\w.*) (\S+)$`).FindAllStringSubmatch(agent+strings.ReplaceAll(flows, "\npromhttp_", "\n#"), -1) {
 		value, err := strconv.ParseFloat(m[2], 64)
 		require.NoError(t, err)
