@@ -378,7 +378,7 @@ func (w *twin) judgeSuspect(p *play) {
 	}
 	plays := linux.playRound(append(copies, udpRollout(p.family)), p.restart)[:replays]
 	if p.overlapped { // so the replays meet a sweep in their silence too
-		time.Sleep(2 * streamAfter)
+		time.Sleep(2 * streamAfter) // until they have sent their last request
 		linux.playRound([]*scenario{udpRollout(p.family)}, false)
 	}
 	linux.endSilences()
