@@ -4,8 +4,9 @@ groups:
   - name: weir
     rules:
       # A job may scrape other programs too, so an agent is known by its last metrics, and later by this alert.
+      # The average also finds an agent that answers briefly between its crashes.
       - alert: WeirAgentDown
-        expr: (up and on (job, instance) (last_over_time(weir_restart_seconds[1h]) or ALERTS{alertname="WeirAgentDown"})) == 0
+        expr: (avg_over_time(up[5m]) and on (job, instance) (last_over_time(weir_restart_seconds[1h]) or ALERTS{alertname="WeirAgentDown"})) < 0.5
         for: 10m
         labels: {severity: critical}
         annotations:

@@ -44,7 +44,7 @@ func queries(t *testing.T) (all []string) {
 	}
 	text, err := os.ReadFile(monitoring + "rules.yaml")
 	require.NoError(t, err)
-	alerts := regexp.MustCompile(`expr: (.*) (?:>|==) [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
+	alerts := regexp.MustCompile(`expr: (.*) [<>] [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
 	require.Len(t, alerts, strings.Count(string(text), "- alert:"))
 	for _, m := range alerts {
 		all = append(all, m[1])

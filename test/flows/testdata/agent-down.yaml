@@ -20,3 +20,11 @@ tests:
             exp_annotations: {summary: "The agent at dead:9962 does not answer. Read the log of its pod."}
       - {alertname: WeirAgentDown, eval_time: 3h, exp_alerts: *dead}
       - {alertname: WeirAgentDown, eval_time: 3h10m, exp_alerts: []}
+
+  - name: an agent that answers briefly between its crashes raises it too
+    interval: 1m
+    input_series:
+      - {series: 'up{job="pods", instance="dead:9962"}', values: 1 0x4 1 0x4 1 0x4 1 0x4}
+      - {series: 'weir_restart_seconds{job="pods", instance="dead:9962"}', values: 2 stale _x4 2 stale _x4 2 stale _x4 2 stale}
+    alert_rule_test:
+      - {alertname: WeirAgentDown, eval_time: 18m, exp_alerts: *dead}
