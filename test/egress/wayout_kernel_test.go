@@ -123,17 +123,41 @@ func (s *story) addressOrderIsIgnored(t *testing.T) {
 	s.apply("other", otherPolicy.String())
 	s.awaitOtherSees(t, own(2)...)
 
-	moveToEnd := func(addresses ...netip.Addr) {
-		for _, a := range addresses {
-			box.Sh(t, s.n2.Node(), "sysctl -w net.ipv4.conf.eth0.promote_secondaries=1; ip addr del %s/24 dev eth0; ip addr add %[1]s/24 dev eth0", a)
-		}
-	}
-	moveToEnd(own(2)[0])
+	s.moveToEnd(t, own(2)[0])
 	awaitWarning(t, s.n2, "the kernel prefers the address "+bankSource[0].String()) // so the agent has seen the new order
 	s.awaitOtherSees(t, own(2)...)
 
-	moveToEnd(fixed(2, 0)[0], fixed(2, 1)[0])
+	s.moveToEnd(t, fixed(2, 0)[0], fixed(2, 1)[0])
 	s.removeOtherPolicy(t)
+}
+
+// firstAddressIsTheSource puts a public address before the private one of the Node object.
+func (s *story) firstAddressIsTheSource(t *testing.T) {
+	const warning = "has no egressIP of IPv4"
+	public := netip.MustParseAddr("198.51.100.2")
+	box.Sh(t, s.Node(), "ip route add %s via %s", public, own(2)[0])
+	box.Sh(t, s.n2.Node(), "ip addr add %s/24 dev eth0", public)
+	s.moveToEnd(t, own(2)[0], fixed(2, 0)[0], fixed(2, 1)[0])
+	require.Contains(t, box.Sh(t, s.n2.Node(), "ip -4 -oneline addr show eth0 | head -1"), public.String())
+
+	s.apply("other", otherPolicy.String())
+	s.awaitOtherSees(t, public, own(2)[1])
+	awaitWarning(t, s.n2, warning+" and leaves with "+public.String())
+
+	s.apply("other", otherPolicy.as([]netip.Addr{public, own(2)[1]}))
+	awaitNoWarning(t, s.n2, warning)
+	s.awaitOtherSees(t, public, own(2)[1])
+
+	s.removeOtherPolicy(t)
+	box.Sh(t, s.n2.Node(), "ip addr del %s/24 dev eth0", public)
+	box.Sh(t, s.Node(), "ip route del %s", public)
+}
+
+// moveToEnd removes IPv4 addresses of n2, and adds them again.
+func (s *story) moveToEnd(t *testing.T, addresses ...netip.Addr) {
+	for _, a := range addresses {
+		box.Sh(t, s.n2.Node(), "sysctl -w net.ipv4.conf.eth0.promote_secondaries=1; ip addr del %s/24 dev eth0; ip addr add %[1]s/24 dev eth0", a)
+	}
 }
 
 // linkLocalStays has a server with a link-local address in the lab, which both nodes reach by their default route.

@@ -24,6 +24,7 @@ import (
 type host struct {
 	addresses   []device.Address // in the kernel's order; also those of the loopback device
 	own         []netip.Addr     // of the Node object
+	egressIPs   []netip.Addr     // of all policies
 	deviceTo    func(netip.Addr) string
 	ruledDevice func(from, to netip.Addr) string
 	rules       []netlink.Rule

@@ -26,6 +26,7 @@ type exit struct {
 	candidate     bool
 	ways          []wayOut
 	sources       []netip.Addr // of the ways
+	choice        sourceChoice // zero: the policy names its IPv4 address, or needs none
 	borrower      borrower
 	sourceProblem string
 	missedRule    string // no problem of the gateway, because some networks carry the packets all the same
@@ -77,16 +78,17 @@ func newLayout(p *plan.Plan, n network, readHost func() (host, error)) *layout {
 
 		h, err := readHost()
 		h = h.outside(n.Pools)
+		h.egressIPs = egressIPs
 		switch {
 		case e.candidate && err != nil:
 			e.sourceProblem = err.Error()
 		case e.candidate:
 			h.findWays(e, n, &l.steering)
-			l.reserve(h, e, egressIPs)
+			l.reserve(h, e)
 		case h.hasAddress(e.Address): // a former gateway sends nothing, but its masquerading would lend the address
 			former := *e
 			h.findWays(&former, n, &kernel.Steering{})
-			l.reserve(h, &former, egressIPs)
+			l.reserve(h, &former)
 		}
 	}
 	return l

@@ -23,7 +23,7 @@ const (
 
 // reserve keeps the addresses of an exit from the gateway's other pods. It cannot do that for the address by which
 // the node itself reaches the internet or the cluster.
-func (l *layout) reserve(h host, e *exit, egressIPs []netip.Addr) {
+func (l *layout) reserve(h host, e *exit) {
 	if e.Policy.Failover == egress.FailoverAddress {
 		return
 	}
@@ -36,7 +36,7 @@ func (l *layout) reserve(h host, e *exit, egressIPs []netip.Addr) {
 		isNamed := w.Addr == e.Address
 		isPreferred := h.isPreferred(w)
 		if isNamed && isPreferred {
-			r.Substitute = h.substitute(w.Address, egressIPs)
+			r.Substitute = h.substitute(w.Address)
 		}
 
 		isNeeded := h.isUplink(w.Address) && (isPreferred || !isNamed) && !r.Substitute.IsValid()
@@ -69,11 +69,11 @@ func (h host) isPreferred(w wayOut) bool {
 }
 
 // substitute returns another address of the device that reaches the same hosts; invalid: there is none.
-func (h host) substitute(of device.Address, egressIPs []netip.Addr) netip.Addr {
+func (h host) substitute(of device.Address) netip.Addr {
 	return h.first(func(a device.Address) bool {
 		isOwn := slices.Contains(h.own, a.Addr)
 		switch {
-		case a.Device != of.Device || a.Addr.Is6() != of.Addr.Is6() || (!isOwn && slices.Contains(egressIPs, a.Addr)):
+		case a.Device != of.Device || a.Addr.Is6() != of.Addr.Is6() || (!isOwn && slices.Contains(h.egressIPs, a.Addr)):
 			return false
 		case a.Addr.Is6():
 			return a.Addr.IsPrivate() == of.Addr.IsPrivate()

@@ -17,6 +17,8 @@ const (
 	code      = "egress-gateway"
 	codeSweep = "egress-connections"
 	manual    = "https://weirnet.github.io/weir/egress-reference/#failures"
+
+	sourceManual = "https://weirnet.github.io/weir/egress-reference/#the-default-source-address"
 )
 
 // Status returns what this node has put in force.
@@ -110,6 +112,12 @@ func (e *exit) gaps() (all []health.Warning) {
 	if e.detour != "" {
 		warn("detour", "add such a route on each gateway, unless the network accepts the address on the other device",
 			"this node is a gateway of the egress policy %s, but %s, which has the network of its address", name, e.detour)
+	}
+
+	if c := e.choice; c.first.Addr != c.ofNode.Addr {
+		warn("source", "set egressIP to the address that the destinations admit; see "+sourceManual,
+			"the egress policy %s has no egressIP of IPv4 and leaves with %s, but Weir's releases differ in that choice: the first address of %s is %s, and that of the Node object is %s",
+			name, e.sources[0], c.first.Device.Name, c.first.Addr, c.ofNode.Addr)
 	}
 
 	switch e.borrower {

@@ -34,6 +34,10 @@ func (h host) findWays(e *exit, n network, steering *kernel.Steering) {
 			continue
 		}
 
+		if !ipv6 && !e.Address.Is4() {
+			e.choice = h.choiceOn(w.Device.Name)
+		}
+
 		followsRules := steering.Add(w.Addr, h.rules)
 		missedRule := ""
 		if !followsRules {
@@ -122,7 +126,7 @@ func (h host) missedRule(w wayOut) string {
 	return ""
 }
 
-// first prefers the addresses of the Node object, because the kernel's order changes when one is added again.
+// first returns a matching address of the Node object, or else the first one in the kernel's order.
 func (h host) first(match func(device.Address) bool) (found device.Address) {
 	for _, a := range h.addresses {
 		switch {
@@ -164,9 +168,38 @@ func (h host) source(e *plan.Exit, ipv6 bool) (device.Address, error) {
 		}
 	}
 
-	found := h.first(func(a device.Address) bool { return a.Device.Name == name && a.Addr.Is6() == ipv6 })
+	found := h.defaultSource(name, ipv6)
 	if !found.Addr.IsValid() {
 		return found, fmt.Errorf("there is no device %s with an %s address", name, family)
 	}
 	return found, nil
+}
+
+// defaultSource returns the address of a device for the policies that name none; invalid: the device has none.
+func (h host) defaultSource(name string, ipv6 bool) device.Address {
+	if ipv6 { // the kernel lists the newest address first, so a further one would change the source
+		return h.first(func(a device.Address) bool { return a.Device.Name == name && a.Addr.Is6() })
+	}
+
+	// The gateway keeps the egressIP of a policy from all other pods, if they can have a substitute.
+	first := h.choiceOn(name).first
+	if substitute := h.substitute(first); substitute.IsValid() && slices.Contains(h.egressIPs, first.Addr) {
+		return h.first(func(a device.Address) bool { return a.Device == first.Device && a.Addr == substitute })
+	}
+	return first
+}
+
+// sourceChoice has the two IPv4 addresses of a device that a user may expect of a policy without an egressIP.
+type sourceChoice struct {
+	first  device.Address // in the kernel's order
+	ofNode device.Address // which 0.6.0 chose; the first one, if the Node object has none of the device
+}
+
+func (h host) choiceOn(name string) sourceChoice {
+	isCandidate := func(a device.Address) bool { return a.Device.Name == name && a.Addr.Is4() }
+	i := slices.IndexFunc(h.addresses, isCandidate)
+	if i < 0 {
+		return sourceChoice{}
+	}
+	return sourceChoice{first: h.addresses[i], ofNode: h.first(isCandidate)}
 }

@@ -2,6 +2,7 @@ package router
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/egress/kernel"
 	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/health"
 )
 
 func movingPolicy(address string) string {
@@ -76,4 +78,84 @@ func TestTheGatewayAddressOfThePodsIsNoEgressAddress(t *testing.T) {
 	l := layoutOn(t, h, policyText("p", toBank, "n1", `egressIP: "2001:db8:f::7"`))
 	require.Len(t, l.exits[0].ways, 1)
 	assert.Equal(t, addr("198.18.0.7"), l.exits[0].ways[0].Addr)
+}
+
+func TestTheSourceOfAPolicyWithoutEgressIP(t *testing.T) {
+	const (
+		public  = "198.51.100.2/24"
+		further = "192.168.130.80/24"
+		ofNode  = "192.168.130.2/24"
+	)
+
+	for name, c := range map[string]struct {
+		uplink  []string // in the kernel's order
+		gateway string   // further fields of the policy
+		taken   string   // the egressIP of another policy
+		want    string
+		warns   bool
+	}{
+		"is the first address, although the Node object has another": {
+			uplink: []string{public, ofNode}, want: "198.51.100.2", warns: true,
+		},
+		"is the first address of a network that also has the Node object's": {
+			uplink: []string{further, ofNode}, want: "192.168.130.80", warns: true,
+		},
+		"is the first address of a named interface": {
+			uplink: []string{public, ofNode}, gateway: "interface: eth0", want: "198.51.100.2", warns: true,
+		},
+		"is the first address of the device with an egressIP of IPv6": {
+			uplink: []string{public, ofNode, "2001:db8::7/64"}, gateway: `egressIP: "2001:db8::7"`, want: "198.51.100.2", warns: true,
+		},
+		"is another policy's egressIP if all pods of the node share that": {
+			uplink: []string{public, ofNode}, taken: "198.51.100.2", want: "198.51.100.2", warns: true,
+		},
+		"is not an egressIP that the gateway keeps from other pods": {
+			uplink: []string{further, ofNode}, taken: "192.168.130.80", want: "192.168.130.2", warns: true,
+		},
+		"gets no warning if the Node object has the first address": {
+			uplink: []string{ofNode, public}, want: "192.168.130.2",
+		},
+		"gets no warning if the Node object has no address of the device": {
+			uplink: []string{public, further}, want: "198.51.100.2",
+		},
+		"gets no warning once the policy has an egressIP": {
+			uplink: []string{public, ofNode}, gateway: "egressIP: 198.51.100.2", want: "198.51.100.2",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := hostWithUplink(c.uplink...)
+			h.own = []netip.Addr{addr("192.168.130.2")}
+			policies := []string{policyText("p", toBank, "n1", c.gateway)}
+			if c.taken != "" {
+				policies = append(policies, policyText("q", toBank, "n1", "egressIP: "+c.taken))
+			}
+
+			e := newLayout(planOf(t, policies...), settings.network(threeNodes, 1500, 0), func() (host, error) { return h, nil }).exits[0]
+			require.NotEmpty(t, e.sources)
+			assert.Equal(t, addr(c.want), e.sources[0])
+
+			isAboutSource := func(w health.Warning) bool {
+				return strings.Contains(w.Text, "no egressIP of IPv4 and leaves with "+c.want)
+			}
+			assert.Equal(t, c.warns, slices.ContainsFunc(e.gaps(), isAboutSource), "%v", e.gaps())
+		})
+	}
+}
+
+func TestANewerAddressOfIPv6DoesNotReplaceThatOfTheNodeObject(t *testing.T) {
+	h := hostWithUplink("2001:db8::80/64", "2001:db8::1/64")
+	h.own = []netip.Addr{addr("2001:db8::1")}
+
+	assert.Equal(t, addr("2001:db8::1"), h.defaultSource("eth0", true).Addr)
+}
+
+// hostWithUplink returns a host whose only device has addresses with prefix lengths.
+func hostWithUplink(addresses ...string) host {
+	h, _ := twoLinks()
+	h.addresses = nil
+	for _, text := range addresses {
+		p := netip.MustParsePrefix(text)
+		h.addresses = append(h.addresses, device.Address{Device: device.Device{Name: "eth0"}, Addr: p.Addr(), Network: p.Masked()})
+	}
+	return h
 }
