@@ -38,13 +38,14 @@ func TestTheProgramsStoreAllThatTheLastReleaseStoredForAnEgressGateway(t *testin
 	speaker := s.startGateway(bin)
 
 	s.callThroughGateway(filepath.Join(bin, "weir"))
-	s.listEgressRouting()
+	s.listEgressRouting("kernel")
+	s.useSecondUplink()
 	s.fallBehind(second, speaker)
 
 	// The first scene has the other files of the agent.
 	require.NoError(t, s.node.StopAgent())
 	s.collectFiles()
-	wanted := regexp.MustCompile(`^(data/sources/|run/speaker/|run/state/egress-|kernel/|[^/]*$)`)
+	wanted := regexp.MustCompile(`^(data/sources/|run/speaker/|run/state/egress-|kernel/|second-uplink/|[^/]*$)`)
 	maps.DeleteFunc(s.files, func(name string, _ []byte) bool { return !wanted.MatchString(name) })
 
 	recordOrCompare(t, "egress", s.files)
@@ -91,16 +92,38 @@ func (s *scene) callThroughGateway(weir string) {
 }
 
 // listEgressRouting keeps what the next agent takes over from the kernel. The numbers of its tables have ten digits.
-func (s *scene) listEgressRouting() {
+func (s *scene) listEgressRouting(folder string) {
 	for name, command := range map[string]string{
 		"device.txt":     "ip -details link show weir_egress",
-		"rules.txt":      "ip -4 -details -Numeric rule | grep -E '^(89|90):'",
+		"rules.txt":      "ip -4 -details -Numeric rule | grep -E '^(89|90|91):'",
 		"routes.txt":     "ip -4 route show table all | grep -E 'table [0-9]{10}'",
 		"neighbours.txt": "ip -4 neighbour show nud permanent | grep weir_egress",
 		"table.nft":      "nft --stateless list table inet weir_egress",
 	} {
-		s.files["kernel/"+name] = s.run(command, "sh")
+		s.files[folder+"/"+name] = s.run(command, "sh")
 	}
+}
+
+const secondUplinkPolicy = `{apiVersion: cilium.io/v2, kind: CiliumEgressGatewayPolicy, metadata: {name: second},
+  spec: {selectors: [{podSelector: {matchLabels: {app: db}}}], destinationCIDRs: [192.0.2.128/25],
+    egressGateway: {nodeSelector: {matchLabels: {kubernetes.io/hostname: n1}}, egressIP: 198.19.3.2}}}
+`
+
+// useSecondUplink gives a policy the address of another device, which gets a routing table and a guard. It then removes both.
+func (s *scene) useSecondUplink() {
+	s.run(`ip link add eth2 up type veth peer name far; ip link set far up
+		ip address add 198.19.3.2/24 dev eth2
+		ip route add default via 198.19.3.1 metric 200`, "sh", "-e")
+	s.kubectl("---\n"+secondUplinkPolicy, "create", "--validate=false", "-f", "-")
+	s.await("the rule of the second uplink", func() []byte { return s.run("", "ip", "rule") }, "\n91:")
+	s.await("its guard", func() []byte { return s.run("", "nft", "list", "table", "inet", "weir_egress") }, `"eth2"`)
+
+	s.listEgressRouting("second-uplink")
+	s.files["second-uplink/uplink.txt"] = s.run("", "ip", "-oneline", "link", "show", "eth2")
+	s.files["second-uplink/policy.yaml"] = []byte(secondUplinkPolicy)
+
+	s.kubectl("", "delete", "ciliumegressgatewaypolicy", "second")
+	s.run("", "ip", "link", "delete", "eth2")
 }
 
 // fallBehind cuts the node from the API server until its speaker is overdue, and then stops that.

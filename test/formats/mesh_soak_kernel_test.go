@@ -3,11 +3,17 @@
 package formats
 
 import (
+	"bufio"
 	"encoding/base64"
+	"encoding/json"
+	"io"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -40,10 +46,18 @@ func TestTheProgramsStoreAllThatTheLastReleaseStoredForAMesh(t *testing.T) {
 
 	imported := []string{`source-cluster": "east"`, `source-cluster": "west"`, `"ips"`, `"cluster": "east"`, `"cluster": "west"`, `"Conflict"`}
 	east.files["west.json"] = west.awaitObjects([]string{meshKinds}, append(imported, "refusedByPeer")...)
-	east.files["east.json"] = east.awaitObjects([]string{meshKinds}, append(imported, "peer-refused-nodes", `"refused"`, "weir.net/preferred", `"ready": false`)...)
+	east.files["east.json"] = east.awaitObjects([]string{meshKinds}, append(imported, "peer-refused-nodes", `"refused"`, "weir.net/preferred", `"ready": false`,
+		"weir.net/standby", "weir.net/doubts", "weir.net/withheld-hostnames", "weir.net/known-as", "weir.net/found-servers", "publishNotReady")...)
 	east.files["crds.json"] = east.awaitObjects([]string{"crd", "weirpeernodes.weir.net", "weirpeers.weir.net"})
 	east.files["access.json"] = withoutCredentials(east.awaitObjects([]string{accessKinds, "-A", "-l", "weir.net/access-for"}, "weir-peer-west"))
-	east.files["data/mesh-peers.json"] = east.awaitFile(filepath.Join(east.node.Dir(), "data/mesh-peers.json"), "n2")
+	east.files["roles.json"] = east.awaitObjects([]string{"clusterroles", "weir-mesh-operator", "weir-mesh-agent", "weir-mesh-reader"})
+	east.files["kube-system.json"] = east.awaitObjects([]string{"namespace", "kube-system"}, "weir.dev/cluster-names")
+	east.files["run/state/mesh-paths.json"] = east.awaitFile(filepath.Join(east.node.Dir(), "run/state/mesh-paths.json"), "10.78.1.1")
+	east.files["inquiry.json"] = west.recordInquiry()
+
+	// Without the peer's API server, the import stops.
+	require.NoError(t, peer.StopAPI(false))
+	east.files["data/mesh-peers.json"] = east.awaitFile(filepath.Join(east.node.Dir(), "data/mesh-peers.json"), "n2", `"outdated"`)
 
 	recordOrCompare(t, "mesh", east.files)
 }
@@ -105,6 +119,44 @@ func (s *scene) readMeshSettings(weir string) {
 
 	require.Contains(s.t, string(s.run("", weir, "policy", "table", filepath.Join(dir, "east"))), "@west")
 	s.files["repository/.weir.yaml"] = settings
+}
+
+// recordInquiry asks the node's agent as an operator does. It then takes the agent's port, and waits for the peer's operator.
+func (s *scene) recordInquiry() []byte {
+	const agent = "10.78.1.1:4240"
+	firstLine := func(conn net.Conn) string {
+		defer func() { _ = conn.Close() }()
+		require.NoError(s.t, conn.SetDeadline(time.Now().Add(time.Minute)))
+		line, _ := bufio.NewReader(conn).ReadString('\n') // empty: a probe of the path, which only knocks
+		return line
+	}
+
+	conn, err := s.node.Node().Dial(s.t.Context(), "tcp", agent)
+	require.NoError(s.t, err)
+	_, err = io.WriteString(conn, "east\n")
+	require.NoError(s.t, err)
+	answer := firstLine(conn)
+	require.NotEmpty(s.t, answer)
+
+	require.NoError(s.t, s.node.StopAgent())
+	var listener *net.TCPListener
+	require.NoError(s.t, s.node.Node().Do(func() (err error) {
+		listener, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(agent)))
+		return err
+	}))
+	defer func() { _ = listener.Close() }()
+	require.NoError(s.t, listener.SetDeadline(time.Now().Add(2*time.Minute)))
+
+	question := ""
+	for question == "" {
+		conn, err := listener.Accept()
+		require.NoError(s.t, err)
+		question = firstLine(conn)
+	}
+
+	text, err := json.MarshalIndent(map[string]string{"agent": agent, "question": question, "answer": answer}, "", "  ")
+	require.NoError(s.t, err)
+	return text
 }
 
 // withoutCredentials replaces the tokens and certificates of Secrets.

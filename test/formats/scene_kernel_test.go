@@ -148,7 +148,7 @@ func startScene(t *testing.T, env *testutils.Env, bin string, args ...string) *s
 	return s
 }
 
-// playScene makes the programs of a folder write every format but those of the mesh and the egress gateway.
+// playScene makes the programs of a folder write every format but those of the slower scenes.
 func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
 	s := startScene(t, env, bin, "testdata/scene", "--nodes=2", "--store=kube", "--encryption=wireguard",
 		"--agent-flag=--kube-proxy-replacement=full", "--agent-flag=--dns-servers=192.0.2.53")
@@ -173,7 +173,8 @@ func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
 	s.askResolver()
 	s.kubectl("---\n"+journaledPolicy, "create", "-f", "-")
 	for name, word := range map[string]string{
-		"run/state/proxy/names.json": "rates", "run/state/remote-pods.json": "shop/db", "flows.jsonl": "rates",
+		"run/state/proxy/policy.json": "keepLatest",
+		"run/state/proxy/names.json":  "rates", "run/state/remote-pods.json": "shop/db", "flows.jsonl": "rates",
 		"run/state/proxy/answers.json": "rates", "run/state/outside/health-checks.json": "32000", "data/address-history.json": "shop/web",
 		"data/encryption/peers.json": "n2", "data/sources/index.journal": "journaled", "data/host-policy-boot.json": "peers",
 		"data/identities.json": "\n{", "data/host-policy.json": "graceEnds", "data/api-server/store.json": "resourceVersion",

@@ -45,7 +45,7 @@ func (s *scene) useSpeaker(bin string) {
 	for name, words := range map[string][]string{
 		"served.json": {"198.19.0.80", "10.77.1.0/24"},
 		"plan.json":   {`"policies":["lan"]`, `"addresses":["198.19.0.80"]`},
-		"status.json": {`"protocol":"L2"`, `"protocol":"BGP","withheld"`, "the BGP session with"},
+		"status.json": {`"protocol":"L2"`, `"protocol":"BGP","withheld"`, "the BGP session with", `"problems"`},
 	} {
 		s.files["run/speaker/"+name] = s.awaitFile(filepath.Join(dir, name), words...)
 	}
