@@ -193,7 +193,7 @@ spec:
             - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
       initContainers:
       - name: install-cni
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -214,7 +214,7 @@ spec:
           mv -f .weir-cni.new weir-cni
       # The mount propagates to the node, so that pinned maps and programs outlive the pod.
       - name: mount-bpffs
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -228,7 +228,7 @@ spec:
       containers:
       - name: agent
         command: [weir-agent]
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -290,7 +290,7 @@ spec:
         - --bpf-root=/sys/fs/bpf/weir
         - --ready-file=/tmp/ready
         - --stay
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -334,7 +334,7 @@ spec:
       initContainers:
       - name: cleanup
         command: [weir-agent, cleanup]
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -350,7 +350,7 @@ spec:
         - {name: cni-conf, mountPath: "/etc/cni/net.d"}
       - name: remove-cni
         command: [rm, -f, weir-cni]
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -363,7 +363,7 @@ spec:
       containers:
       - name: done
         command: [sleep, "2147483647"]
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -419,7 +419,7 @@ spec:
         - --history-days=35
         - --history-owner-role=weir-history
         - --owner-role=weir-operator
-        image: "localhost/weir:0.6.0-dev"
+        image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:

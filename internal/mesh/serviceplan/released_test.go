@@ -52,14 +52,15 @@ func assertReleasedPlan(t *testing.T, f formats.Fixture, view meshapi.View) {
 	assert.Empty(t, set.Refused)
 
 	released := releasedLocal(f)
-	require.Positive(t, moveStandbyToAnnotations(released.Slices))
+	moveStandbyToAnnotations(released.Slices)
+	require.True(t, slices.ContainsFunc(released.Slices, func(s *discoveryv1.EndpointSlice) bool { return s.Annotations["weir.net/standby"] != "" }))
 	assertPlanned(t, released.Slices, append(global.Slices, set.Slices...), func(s *discoveryv1.EndpointSlice) any { return []any{s.Ports, s.Endpoints} })
 	assertPlanned(t, released.Services, set.Services, func(s *corev1.Service) any { return s.Spec.Ports })
 	assertPlanned(t, released.Imports, set.Imports, func(i *mcs.ServiceImport) any { return i.Spec })
 }
 
-// moveStandbyToAnnotations gives the slices of 0.5.0 today's form, and counts their backends on standby.
-func moveStandbyToAnnotations(all []*discoveryv1.EndpointSlice) (moved int) {
+// moveStandbyToAnnotations gives the slices of 0.5.0 today's form.
+func moveStandbyToAnnotations(all []*discoveryv1.EndpointSlice) {
 	for _, s := range all {
 		var waiting []string
 		for _, e := range s.Endpoints {
@@ -69,9 +70,7 @@ func moveStandbyToAnnotations(all []*discoveryv1.EndpointSlice) (moved int) {
 			}
 		}
 		annotate(s, "weir.net/standby", waiting)
-		moved += len(waiting)
 	}
-	return moved
 }
 
 // assertPlanned compares the planned objects with those that the released operator has written.

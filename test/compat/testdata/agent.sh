@@ -20,11 +20,16 @@ for source in shop/frontend ops/scanner world nobody; do json why $source shop/a
 for number in 1 60000; do json identity get $number; done
 json observe --last 1000 --verdict deny
 json flows stats
+json flows denied
 json flows history
 weir flows history -o history.jsonl
 json policy unused examples/shop --replay history.jsonl
 record weir policy suggest history.jsonl --output-dir suggested --shared --default-deny
+json policy suggest history.jsonl --output-dir suggested --replace
+json policy suggest history.jsonl --output-dir grouped --group-namespaces kubernetes.io/metadata.name=shop
 record weir policy suggest history.jsonl --denied --for ops/scanner
+cp -r examples/shop mended
+json policy suggest history.jsonl --denied --for ops/scanner --into mended
 record weir policy suggest history.jsonl --require-settled
 json node probes
 json fqdn cache
@@ -33,6 +38,7 @@ json encryption status
 json encryption rotate
 json check enforcement
 json check enforcement -f extra.yaml
+json check enforcement -f extra.yaml --fail-on-removal
 json log level
 json policy apply bad.yaml
 json policy apply extra.yaml

@@ -32,10 +32,20 @@ for head in green red; do record weir policy ci examples/ci/base examples/ci/$he
 for command in lint test table; do record weir policy $command examples/mesh/east -o json; done
 record weir policy table examples/mesh/west --peer east=examples/mesh/east -o json
 record weir policy explain -f examples/mesh/east shop/web shop/api@west http -o json
+record weir policy explain -f examples/shop -f empty.yaml frontend api http -o json
+mkdir rendered
+echo "render: cat $PWD/examples/shop/policies.yaml" >rendered/.weir.yaml
+record weir policy validate rendered -o json
+record weir policy validate rendered --run-render -o json
+record weir policy learn shop/api --into examples/shop --dry-run --live --kubeconfig missing
+record weir policy suggest --configured --for shop/api --live --kubeconfig missing
+record weir policy unused examples/shop --replay missing --remove --live --kubeconfig missing
+record weir flows denied
 record weir mesh mcs
 record weir mesh join east west --kubeconfig missing
 record weir mesh status --kubeconfig missing
 record weir mesh leave west --kubeconfig missing
+record weir mesh leave west --dry-run --kubeconfig missing
 record weir version -o json
 record weir status -o json
 record weir endpoint list -o json

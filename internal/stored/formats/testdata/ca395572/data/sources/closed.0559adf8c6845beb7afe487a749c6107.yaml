@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumNetworkPolicy","metadata":{"namespace":"default","name":"closed","uid":"53c4838d-ec6d-4866-8c5c-0b449cd0b718"},"spec":{"endpointSelector":{},"ingress":[{}]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy","metadata":{"namespace":"default","name":"journaled","uid":"821c33c7-8f49-4a8e-bfaf-f63904435697"},"spec":{"podSelector":{},"policyTypes":["Ingress"]}}

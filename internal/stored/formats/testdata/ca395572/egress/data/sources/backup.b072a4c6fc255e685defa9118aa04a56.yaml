@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"backup","uid":"574479ea-9028-45b0-9238-3f7d591e407f","annotations":{"weir.net/failover":"node"}},"spec":{"destinationCIDRs":["198.51.100.0/25"],"egressGateway":{"interface":"eth0","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"bank","uid":"3920e4ef-ce56-4438-a658-397351728072","annotations":{"weir.net/failover":"address"}},"spec":{"destinationCIDRs":["203.0.113.0/24"],"egressGateway":{"egressIP":"198.19.0.70","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"rates","uid":"cc5c4826-e0ed-4dd8-9b19-5cacb0aa18e6"},"spec":{"destinationCIDRs":["192.0.2.64/26"],"egressGateway":{"egressIP":"198.19.0.2","nodeSelector":{"matchLabels":{"kubernetes.io/hostname":"n2"}}},"excludedCIDRs":["192.0.2.96/28"],"selectors":[{"podSelector":{"matchLabels":{"app":"job"}}}]}}
