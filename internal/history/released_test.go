@@ -12,15 +12,7 @@ import (
 
 func TestAReleasedSavedHistoryOpensWhole(t *testing.T) {
 	const name = "history/saved.jsonl"
-	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
-		require.True(t, IsFile(f.Original(name)))
-		record, err := Read(bytes.NewReader(f.Original(name)))
-		require.NoError(t, err)
-
-		var written bytes.Buffer
-		require.NoError(t, record.Write(&written))
-		formats.RequireWhole(t, formats.Lines(f.Original(name)), formats.Lines(written.Bytes()))
-	})
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) { requireReadWhole(t, f.Original(name)) })
 }
 
 func TestReleasedLogBodiesOpenWhole(t *testing.T) {
@@ -36,4 +28,21 @@ func TestReleasedLogBodiesOpenWhole(t *testing.T) {
 			formats.RequireWhole(t, body, json.RawMessage(written))
 		}
 	})
+}
+
+func TestTheCoverageAndReviewsOfReleasedAnswersOpenWhole(t *testing.T) {
+	for _, sample := range []string{"from-copy", "left", "notes", "preceded", "reviewed"} {
+		name := "cluster/history/" + sample + ".jsonl"
+		formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) { requireReadWhole(t, f.Original(name)) })
+	}
+}
+
+func requireReadWhole(t *testing.T, original []byte) {
+	require.True(t, IsFile(original))
+	record, err := Read(bytes.NewReader(original))
+	require.NoError(t, err)
+
+	var written bytes.Buffer
+	require.NoError(t, record.Write(&written))
+	formats.RequireWhole(t, formats.Lines(original), formats.Lines(written.Bytes()))
 }

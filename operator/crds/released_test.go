@@ -17,3 +17,12 @@ func TestTheReleasedCRDOfEgressPoliciesIsKept(t *testing.T) {
 		formats.RequireCRDKept(t, f.Original(name), current)
 	})
 }
+
+func TestTheReleasedCRDOfHistoriesIsKept(t *testing.T) {
+	const name = "cluster/crd.json"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		var current any
+		require.NoError(t, yaml.Unmarshal([]byte(historyCRD), &current))
+		formats.RequireCRDKept(t, f.Original(name), current)
+	})
+}

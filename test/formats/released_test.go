@@ -25,7 +25,7 @@ func TestReleasedCommitsHaveSamples(t *testing.T) {
 }
 
 func TestReleasedFlowsOpenWhole(t *testing.T) {
-	for _, name := range []string{"flows.jsonl", "egress/flows.jsonl"} {
+	for _, name := range []string{"flows.jsonl", "egress/flows.jsonl", "cluster/flows.jsonl"} {
 		formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
 			for line := range bytes.Lines(f.Original(name)) {
 				var event gen.Event
@@ -51,6 +51,22 @@ func TestSuggestFindsItsReleasedFilesInAnotherFolder(t *testing.T) {
 		assert.Len(t, answer.Policies, len(f.Names("^suggested/")))
 		assert.Empty(t, answer.Superseded)
 		assert.NoDirExists(t, f.Path("suggested/shop"), "a policy was written a second time")
+	})
+}
+
+func TestSuggestKeepsAReleasedGroupOfNamespaces(t *testing.T) {
+	weir := box.Binary(t, "weir")
+	formats.EachWith(t, "cluster/suggested", func(t *testing.T, f formats.Fixture) {
+		f = f.Sub("cluster")
+		out, err := exec.CommandContext(t.Context(), weir, "policy", "suggest", f.Path("history/saved.jsonl"), "--output-dir", f.Path("suggested")).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+
+		assert.NoDirExists(t, f.Path("suggested/shop"), "a namespace of the group got its own policies")
+		for _, name := range f.Names("^suggested/") {
+			text, err := os.ReadFile(f.Path(name))
+			require.NoError(t, err)
+			assert.Equal(t, string(f.Original(name)), string(text))
+		}
 	})
 }
 
@@ -101,7 +117,8 @@ func TestReleasedPackagesKeepTheNamesOfTheirJSONFields(t *testing.T) {
 	source := box.FormerSource(t, releases[len(releases)-1])
 	for _, dir := range []string{
 		"cli/lab", "pkg/endpoint", "pkg/filesource/lastgood", "pkg/ipam", "pkg/k8s", "pkg/k8s/v1alpha1", "pkg/policy/types", "pkg/proxy/wire", "pkg/types",
-		"internal/mesh/meshapi", "internal/mesh/peers", "internal/mesh/serviceplan",
+		"internal/history", "internal/history/copies",
+		"internal/mesh/meshapi", "internal/mesh/paths", "internal/mesh/peers", "internal/mesh/serviceplan",
 		"internal/service/speaker/files", "internal/service/speaker/plan", "internal/service/speaker/rollcall",
 	} {
 		assert.Subset(t, fields(box.Tree(t, dir)), fields(filepath.Join(source, dir)), dir)

@@ -6,8 +6,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
 	"github.com/weirnet/weir/internal/stored/formats"
 )
@@ -56,5 +58,38 @@ func TestAReleasedPeerIsRecognisedUnderAnotherContext(t *testing.T) {
 
 		assert.Equal(t, "west", chooseName(west, east))
 		assert.Equal(t, "west", east.peers[0].Annotations[contextAnnotation])
+	})
+}
+
+func TestAJoinGrantsAllRightsOfAReleasedOne(t *testing.T) {
+	const name = "mesh/roles.json"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		current := map[string][]rbacv1.PolicyRule{
+			operatorRole: meshapi.OperatorRules(),
+			agentRole:    meshapi.AgentRules(),
+			readerRole:   meshapi.ReaderRules(),
+		}
+		for _, role := range formats.Objects[rbacv1.ClusterRole](f, name, "ClusterRole") {
+			assert.Subset(t, current[role.Name], role.Rules, role.Name)
+		}
+	})
+}
+
+func TestARepeatedJoinKeepsTheReleasedNameAndFollowsAMovedServer(t *testing.T) {
+	const name = "mesh/kube-system.json"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		var system metav1.PartialObjectMetadata
+		f.Decode(name, &system)
+		assert.Equal(t, clustername.Namespace, system.Name)
+		assert.Equal(t, []string{"east"}, clustername.Parse(system.Annotations[clustername.Annotation]))
+
+		peer := formats.Objects[meshapi.WeirPeer](f, "mesh/east.json", meshapi.PeerKind)[0]
+		assert.Equal(t, "east", peer.Annotations[clustername.PeerAnnotation])
+
+		west := ordinary("west", 78)
+		west.foundServers = []string{"https://moved"}
+		servers, found := chooseServers(west, &peer)
+		assert.Equal(t, west.foundServers, servers)
+		assert.True(t, found)
 	})
 }

@@ -18,13 +18,13 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// restoreListings makes the objects that ip and nft have listed.
+// restoreListings makes the objects that ip and nft have listed. A listing omits the scope global.
 const restoreListings = `
 ip link set lo up
 ip link add weir_egress address $(awk '/link.ether/ { print $2 }' device.txt) $(grep -o ' mtu [0-9]*' device.txt) arp off up \
 	type vxlan external $(grep -o 'srcport [0-9 ]* dstport [0-9]*' device.txt)
 sed 's/^/neighbour add /; s/PERMANENT//' neighbours.txt | ip -batch -
-sed 's/^/route add /' routes.txt | ip -batch -
+sed 's/^/route add /; s/$/ scope global/' routes.txt | ip -batch -
 sed 's/^/rule add priority /; s/://' rules.txt | ip -batch -
 nft -f table.nft`
 
@@ -35,35 +35,61 @@ ip -4 route show table all proto 87
 ip -4 neighbour show nud permanent | sort
 nft list tables`
 
+// addSecondUplink makes the device that the scene has given to the node. Its index is part of the number of its table.
+const addSecondUplink = `
+ip link add eth2 index $(cut -d: -f1 uplink.txt) up type veth peer name far
+ip link set far up
+ip address add 198.19.3.2/24 dev eth2
+ip route add default via 198.19.3.1 metric 200`
+
 func TestReleasedRoutingIsTakenOverUnchanged(t *testing.T) {
 	formats.EachWith(t, "egress/kernel", func(t *testing.T, f formats.Fixture) {
 		testutils.Kernel(t, testutils.Tool("ip"), testutils.Tool("nft"))
 		f = f.Sub("egress")
-		shell := func(script string) string {
-			cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
-			cmd.Dir = f.Path("kernel")
-			out, err := cmd.CombinedOutput()
-			require.NoError(t, err, "%s", out)
-			return string(out)
-		}
-
-		clean := shell(listRouting)
-		shell(restoreListings)
-		released := shell(listRouting)
-
-		stateDir := t.TempDir()
-		require.NoError(t, kernel.NewWriter(stateDir).Apply(t.Context(), stateOfScene(t, f)))
-		require.Equal(t, released, shell(listRouting))
-
-		require.NoError(t, kernel.Remove(t.Context(), stateDir))
-		require.Equal(t, clean, shell(listRouting))
+		requireTakenOver(t, f.Path("kernel"), stateOfScene(t, f, nil))
 	})
 }
 
+func TestTheReleasedRoutingOfASecondUplinkIsTakenOverUnchanged(t *testing.T) {
+	formats.EachWith(t, "egress/second-uplink", func(t *testing.T, f formats.Fixture) {
+		testutils.Kernel(t, testutils.Tool("ip"), testutils.Tool("nft"))
+		f = f.Sub("egress")
+		shellIn(t, f.Path("second-uplink"), addSecondUplink)
+		defer shellIn(t, "", "ip link delete eth2")
+		further, err := device.Addresses()
+		require.NoError(t, err)
+
+		requireTakenOver(t, f.Path("second-uplink"), stateOfScene(t, f, further, "second-uplink/policy.yaml"))
+	})
+}
+
+func shellIn(t *testing.T, dir, script string) string {
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return string(out)
+}
+
+// requireTakenOver restores the listings of a folder. A state must change none of them, and the removal must leave none.
+func requireTakenOver(t *testing.T, listings string, state *kernel.State) {
+	clean := shellIn(t, listings, listRouting)
+	shellIn(t, listings, restoreListings)
+	released := shellIn(t, listings, listRouting)
+
+	stateDir := t.TempDir()
+	require.NoError(t, kernel.NewWriter(stateDir).Apply(t.Context(), state))
+	require.Equal(t, released, shellIn(t, listings, listRouting))
+
+	require.NoError(t, kernel.Remove(t.Context(), stateDir))
+	require.Equal(t, clean, shellIn(t, listings, listRouting))
+}
+
 // stateOfScene returns what the stored policies need for IPv4 on the first node of test/formats.
-func stateOfScene(t *testing.T, f formats.Fixture) *kernel.State {
+// The node may have further addresses, and the files of further policies.
+func stateOfScene(t *testing.T, f formats.Fixture, addresses []device.Address, files ...string) *kernel.State {
 	var objects []k8s.Object
-	for _, name := range f.Names(`^data/sources/(rates|bank|backup)\.`) {
+	for _, name := range append(f.Names(`^data/sources/(rates|bank|backup)\.`), files...) {
 		decoded, err := k8s.Decode(f.Original(name), name)
 		require.NoError(t, err)
 		objects = append(objects, decoded...)
@@ -74,12 +100,15 @@ func stateOfScene(t *testing.T, f formats.Fixture) *kernel.State {
 	own, gateway := node(1, "198.19.0.1"), node(2, "198.19.0.2")
 	own.Paths[0].Prefix = prefix("10.77.1.0/24")
 	gateway.Paths[0].Prefix = prefix("10.77.2.0/24")
+	own.Labels["kubernetes.io/hostname"] = "n1"
 	gateway.Labels["kubernetes.io/hostname"] = "n2"
 	p := plan.New(policies, []*workload.Node{own.Node, gateway.Node})
 
 	readHost := func() (host, error) {
 		h, err := twoLinks()
 		h.addresses = []device.Address{{Device: device.Device{Name: "eth0"}, Addr: own.Addresses[0]}}
+		h.addresses = append(h.addresses, addresses...)
+		h.routesOf = routesThrough
 		return h, err
 	}
 	ofNode := Settings{Node: "n1", Port: 8473, Pools: []netip.Prefix{own.Paths[0].Prefix}}
