@@ -55,7 +55,10 @@ func (sp *SelectorPolicy) MatchingIn(earlier []Match, x *Index, dir types.Direct
 		return 0
 	})
 	if out = decidingFirst(out); d.Unproxied != nil {
-		return d.withUnproxied(x, id, out)
+		out = d.withUnproxied(x, id, out)
+	}
+	if sp.ofEngine != nil && !id.IsUnknownPod() && !prefixID.IsForwarded() { // the engine may know those peers
+		out = sp.withEngineVerdict(out, sp.ofEngine.Matching(x, dir, id, prefixID, proto, dport)[0])
 	}
 	return out
 }

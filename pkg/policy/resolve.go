@@ -29,6 +29,8 @@ type Subject struct {
 	Peers      PeerRanges // of a node
 	// StandIns are the addresses that stand for Services on the node of a pod; nil: none.
 	StandIns *standin.Set `json:"-"`
+	// Engine names another plugin that enforces the NetworkPolicies of a pod too; empty: none.
+	Engine string `json:",omitempty"`
 }
 
 // ResolvedRule is a rule of the subject with its place among the others.
@@ -99,6 +101,7 @@ type SelectorPolicy struct {
 	Egress   DirectionPolicy
 
 	numberSet func(types.L7Set) types.L7SetID // see WithSets
+	ofEngine  *SelectorPolicy                 // see resolveForEngine
 }
 
 // At returns the same policy with another revision of the repository.
@@ -129,7 +132,7 @@ func Resolve(s Subject, policies []*types.Policy, mode types.Mode, numberOf func
 	if node && mode == types.ModeAlways {
 		mode = types.ModeDefault
 	}
-	sp := &SelectorPolicy{Subject: s, Mode: mode}
+	sp := &SelectorPolicy{Subject: s, Mode: mode, ofEngine: resolveForEngine(s, policies, numberOf)}
 	var calico []*types.Policy
 	for _, p := range policies {
 		if !p.Selects(s.Labels) {

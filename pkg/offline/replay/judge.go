@@ -62,7 +62,7 @@ func workloadKey(a labels.LabelArray) string {
 
 // place replaces the pods and hosts by recorded ones.
 func (j *judge) place(ends map[netip.Addr]*end) (err error) {
-	w := simulate.World{Policies: j.sketch.Policies, Mode: j.sketch.Mode}
+	w := simulate.World{Policies: j.sketch.Policies, Mode: j.sketch.Mode, Engine: j.sketch.Engine}
 	j.hasPeers = slices.ContainsFunc(slices.Collect(maps.Values(ends)), func(e *end) bool { return podname.Peer(e.Pod) != "" })
 	if j.hasPeers {
 		w.Policies = j.inMesh()

@@ -196,7 +196,7 @@ func (c *Cluster) Policy(e End) *policy.SelectorPolicy {
 	}
 	sp := c.policies[e.Name]
 	if sp == nil {
-		subject := policy.Subject{Identity: e.Identity, Labels: e.Labels, NamedPorts: e.NamedPorts}
+		subject := policy.Subject{Identity: e.Identity, Labels: e.Labels, NamedPorts: e.NamedPorts, Engine: c.world.Engine}
 		if !e.Pod {
 			subject = policy.Subject{Identity: identity.ReservedHost, Labels: e.Subject}
 		}

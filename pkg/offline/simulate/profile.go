@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -40,6 +41,10 @@ func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 	d := s.policy.Direction(dir)
 	s.selectors = make([]selectorUse, 0, len(d.Rules))
 	meaning := appendInts(make([]byte, 0, 128), int(d.Default.Verdict))
+	hasEngine := s.policy.Subject.Engine != "" // that reads only some kinds
+	if hasEngine {
+		meaning = appendInts(meaning, bit(slices.ContainsFunc(d.Isolating, otherengine.Reads)))
+	}
 	for i := range d.Rules {
 		r := &d.Rules[i]
 		selectors := c.selectorsOf(r.Peers)
@@ -51,6 +56,9 @@ func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 			s.selectors = append(s.selectors, use)
 		}
 		meaning = appendInts(appendInts(meaning, int(r.Precedence), int(r.Verdict), bit(r.Ports == nil), len(r.Ports)), selectors...)
+		if hasEngine {
+			meaning = appendInts(meaning, bit(otherengine.Reads(r.Ref.Resource)))
+		}
 		if r.L7 != nil { // the class of the precedence announces this part
 			meaning = appendInts(meaning, c.words.of(r.L7.String()), bit(namesHost(&r.Rule)))
 			s.needsLookup = s.needsLookup || d.NeedsLookup(r)

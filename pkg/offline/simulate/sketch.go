@@ -35,6 +35,7 @@ type Sketch struct {
 	PodRanges  []PodRange            // for pods without addresses; a family without one has the pool of a lab
 	Workloads  []Workload
 	Setup      standin.Setup
+	Engine     string // see World
 
 	Peers    []Sketch           // the other clusters of a mesh; see WithPeer
 	Joined   []string           // the clusters whose pods it imports, also if they are not among Peers; nil: all
@@ -129,6 +130,7 @@ func (s Sketch) worldOf(m member, used map[netip.Addr]bool) (World, error) {
 	w := World{Policies: s.Policies, Mode: s.Mode, Ended: s.Ended, Catalog: s.catalog(), Stated: s.stated(), APIServers: s.APIServers, Partial: s.Partial}
 	w.Workloads, w.namespaces = s.Workloads, s.Namespaces
 	w.members = []member{m}
+	w.Engine = s.Engine
 	s.Filter = s.IdentityFilter() // once for all pods
 	w.standIns, w.setup = s.StandIns(), s.Setup
 	node := Host{Name: NodeName, Node: s.Node, Subject: types.NodeLabels(nil), Labels: labels.NewLabelArray(labels.Reserved(labels.NameHost))}

@@ -24,6 +24,7 @@ type World struct {
 	// APIServers holds the node of each address of the API server that belongs to one.
 	APIServers map[netip.Addr]string
 	Workloads  []Workload
+	Engine     string // another plugin that enforces the NetworkPolicies too; empty: none. Decide leaves its verdict out
 
 	namespaces map[string]map[string]string // labels by name; from a Sketch
 	members    []member                     // its own cluster, and then the peers; from a Sketch

@@ -178,6 +178,8 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 // lost says why a line that matches did not decide.
 func lost(won types.Entry, decider types.RuleRef, m policy.Match) string {
 	switch {
+	case decider.Engine != "":
+		return "because " + decider.Engine + " must allow the connection too, and does not read this kind"
 	case m.Skipped:
 		return "skipped, because a stronger rule of the same tier passed to the next tier"
 	case m.Entry.Verdict == types.Pass && m.Entry.Beats(won):

@@ -65,7 +65,7 @@ func (j *Judgement) outline(end Peer) (out whytext.End) {
 	if end.Predicted != "" {
 		out.Details = append(out.Details, fmt.Sprintf("judged from this node's copy of pods and policies; node %s enforces it, and was not asked for policies or settings of its own", end.Predicted))
 	}
-	if end.Audit && j.Verdict == types.Deny && !j.closed() {
+	if end.Audit && j.Verdict == types.Deny && !j.closed() && j.Rule.Ref.Engine == "" {
 		out.Audited = true
 		out.Details = append(out.Details, fmt.Sprintf("but let through, because %s is in audit mode", end.Name))
 	}

@@ -201,6 +201,8 @@ type RuleRef struct {
 	Order    *Order     `json:"-"`          // of a rule of Calico's policies, and of the defaults that these imply
 	// Service is namespace/name of a Service if the rule allows an address only because it stands for that Service.
 	Service string `json:",omitempty"`
+	// Engine names another plugin if the verdict is that plugin's, and not Weir's.
+	Engine string `json:",omitempty"`
 }
 
 // Compare orders rules by resource, section and index; rules without a
@@ -223,6 +225,9 @@ func (r RuleRef) Key() string {
 	if r.Order != nil && r.Kind != KindPolicy {
 		key += "|tier " + r.Order.Tier
 	}
+	if r.Engine != "" {
+		key += "|engine " + r.Engine
+	}
 	return key
 }
 
@@ -236,6 +241,10 @@ func (r RuleRef) PartPath() string {
 
 // String prints one line for people: the policy, the rule and its place.
 func (r RuleRef) String() string {
+	if engine := r.Engine; engine != "" {
+		r.Engine = ""
+		return r.String() + ", which " + engine + " enforces"
+	}
 	subject := "pod"
 	if r.Node {
 		subject = "node"

@@ -1,0 +1,11 @@
+// Package otherengine describes a network plugin that enforces NetworkPolicies beside Weir, as those of k3s, kind,
+// RKE2 and Calico do.
+//
+// Such an engine ignores Cilium's kinds and knows no audit mode. So a call needs two verdicts: Weir's, and that of the
+// NetworkPolicies alone. The second is computed by the same resolver, from fewer policies.
+//
+// # Neighbours
+//
+// internal/chained/survey finds the engine. pkg/policy adds its verdict to a subject that names it.
+// internal/offline/blocked corrects a record by it, and internal/offline/placement gives new rules a kind that it reads.
+package otherengine
