@@ -9,10 +9,12 @@ import (
 
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/chained/survey"
 	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -38,6 +40,15 @@ func (c *Cluster) Objects(ctx context.Context) (Objects, error) {
 		return Objects{}, fmt.Errorf("read the cluster: %w", err)
 	}
 	return Objects{Name: "cluster " + kube.Context, Text: text, Unread: unread, ContextNamespace: kube.Namespace}, nil
+}
+
+// Engine returns the plugin that enforces NetworkPolicies beside Weir.
+func (c *Cluster) Engine(ctx context.Context) (otherengine.Engine, error) {
+	kube, err := kubeclient.New(c.Options)
+	if err != nil {
+		return otherengine.Engine{}, err
+	}
+	return survey.FindEngine(ctx, kube)
 }
 
 // WithConfiguration returns a cluster whose objects and inventory also show the calls that are configured.

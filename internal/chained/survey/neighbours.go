@@ -14,6 +14,7 @@ const (
 	aws     = "AWS VPC CNI"
 	azure   = "Azure CNI"
 	calico  = "Calico"
+	cilium  = "Cilium"
 	flannel = "flannel"
 )
 
@@ -45,7 +46,7 @@ var products = []product{
 	{name: "kube-network-policies", marks: []string{"kube-network-policies"}, onlyEngine: true, enforces: always},
 	{name: "kube-router", marks: []string{"kube-router"}, enforces: kubeRouterEnforces},
 	{name: "Antrea", marks: []string{"antrea-agent"}, enforces: always, refusal: openVSwitch},
-	{name: "Cilium", marks: []string{"cilium", "cilium-agent", "anetd"}, enforces: always, refusal: "it redirects packets by BPF"},
+	{name: cilium, marks: []string{"cilium", "cilium-agent", "anetd"}, enforces: always, refusal: "it redirects packets by BPF"},
 	{name: "Kube-OVN", marks: []string{"kube-ovn-cni"}, enforces: always, refusal: openVSwitch},
 	{name: "Multus", marks: []string{"multus", "kube-multus", "rke2-multus"}, refusal: "it hides which plugin connects the pods"},
 	{name: "OVN-Kubernetes", marks: []string{"ovnkube-node"}, enforces: always, refusal: openVSwitch},
@@ -108,7 +109,7 @@ func (c *cluster) runsWith(name, variable string) bool {
 func (c *cluster) checkNeighbours(ctx context.Context) {
 	c.findNeighbours()
 	for _, d := range c.daemonSets {
-		if d.Spec.Template.Labels["app.kubernetes.io/name"] == "weir" {
+		if isWeir(d) {
 			c.block("installed", "Weir is installed already, in the namespace "+d.Namespace, "ask its agents: weir status --live")
 		}
 	}

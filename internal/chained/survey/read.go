@@ -44,10 +44,14 @@ func (c *cluster) readWorkloads(ctx context.Context) {
 		c.Unread = append(c.Unread, "Nodes: the cluster has none yet")
 	}
 
-	c.daemonSets = slices.DeleteFunc(list[appsv1.DaemonSet](ctx, c, "/apis/apps/v1/daemonsets", "DaemonSets"),
-		func(d appsv1.DaemonSet) bool { return d.Status.DesiredNumberScheduled == 0 })
+	c.readDaemonSets(ctx)
 	c.systemPods = list[corev1.Pod](ctx, c, systemPath+"/pods", "the Pods of kube-system")
 	c.sawWorkloads = len(c.Unread) == 0
+}
+
+func (c *cluster) readDaemonSets(ctx context.Context) {
+	c.daemonSets = slices.DeleteFunc(list[appsv1.DaemonSet](ctx, c, "/apis/apps/v1/daemonsets", "DaemonSets"),
+		func(d appsv1.DaemonSet) bool { return d.Status.DesiredNumberScheduled == 0 })
 }
 
 func (c *cluster) readServiceCIDRs(ctx context.Context) (out []string) {
