@@ -1,0 +1,13 @@
+// Package blocked finds the recorded calls that a second engine has stopped, and turns them into denials.
+//
+// Weir judges a packet when it leaves its pod, before the other plugin does. So the record has a blocked call as
+// passed: with the client's verdict alone, or with both if the two pods share a node. Correct judges the rows by the
+// policies that the engine reads. All later readers of the record then see an ordinary denial.
+//
+// What was seen beats that prediction, because an engine may be installed and yet not work. A call stays passed if it
+// is open, or if its last attempt has arrived from another node.
+//
+// # Neighbours
+//
+// cli/internal/recording gives it the record and the cluster. Packages denials and suggest ask it for the engine's verdicts.
+package blocked
